@@ -3,12 +3,15 @@ package cli_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -28,6 +31,7 @@ import (
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mesosjson"
 	"mezzo/api/recordio"
+	"mezzo/api/web"
 	"mezzo/cli"
 	"mezzo/client/login"
 	"mezzo/master/core"
@@ -58,10 +62,10 @@ type cluster struct {
 	roles         string                      // see setRoles
 	setOrder      []master.Call_Type          // the keys of answers, in the order in which they were last set
 	snapshot      *core.Snapshot              // if not nil, /views shows it instead of the answers
-	agentState    string                      // the agent's /state
 	drainPlan     string                      // the answer to /services/drain
 	drainProgress func() string               // returns the answer to /services/drain/progress
-	files         map[string]string           // the agent's files, by path
+	sandboxes     map[string]string           // by task ID; an empty one may not be read
+	output        map[string][]web.LogEvent   // by sandbox
 
 	oneOffs
 
@@ -86,7 +90,8 @@ type subscription struct {
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{
 		t: t, answers: make(map[master.Call_Type]string), refuse: make(map[master.Call_Type]string),
-		files: make(map[string]string), schedulerCalls: make(chan *wire.Call, 100), drainPlan: "{}",
+		sandboxes: map[string]string{}, output: map[string][]web.LogEvent{},
+		schedulerCalls: make(chan *wire.Call, 100), drainPlan: "{}",
 		drainProgress: func() string { return "{}" },
 	}
 	mux := http.NewServeMux()
@@ -99,8 +104,7 @@ func newCluster(t *testing.T) *cluster {
 		_, _ = io.WriteString(w, c.drainProgress())
 	})
 	c.serveViews(mux)
-	mux.HandleFunc("GET /state", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.agentState) })
-	mux.HandleFunc("GET /files/download", c.download)
+	mux.HandleFunc("GET "+web.LogPath, c.taskLog)
 	c.serveOneOffs(mux)
 	c.server = startServer(t, mux)
 	t.Cleanup(func() {
@@ -160,23 +164,43 @@ func (c *cluster) operator(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(b)
 }
 
-// download serves c.files as an agent does, including range requests.
-func (c *cluster) download(w http.ResponseWriter, r *http.Request) {
+// taskLog serves c.output as an agent does, but ends the log even if the request asks to follow it. Each write counts as one line.
+func (c *cluster) taskLog(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
-	text, ok := c.files[r.URL.Query().Get("path")]
+	sandbox, ok := c.sandboxes[r.URL.Query().Get("task")]
+	events := c.output[sandbox]
 	c.mu.Unlock()
 	if !ok {
-		http.Error(w, "no such file", http.StatusNotFound)
+		http.Error(w, "this agent knows no such task", http.StatusNotFound)
 		return
 	}
-	http.ServeContent(w, r, "", time.Time{}, strings.NewReader(text))
+	if sandbox == "" {
+		http.Error(w, "ann may not read the output and files of this task", http.StatusForbidden)
+		return
+	}
+	first, err := strconv.Atoi(r.URL.Query().Get("cursor"))
+	if lines, linesErr := strconv.Atoi(r.URL.Query().Get("lines")); err != nil && linesErr == nil {
+		first = max(0, len(events)-lines)
+	}
+	for _, e := range slices.Concat(events[first:], []web.LogEvent{{End: true, Cursor: strconv.Itoa(len(events))}}) {
+		_ = json.NewEncoder(w).Encode(e) // the client may be gone
+	}
 }
 
-// write appends text to a file on the fake agent, creating the file if necessary.
-func (c *cluster) write(path, text string) {
+// setSandbox gives a task on the fake agent a sandbox without output.
+func (c *cluster) setSandbox(task, sandbox string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.files[path] += text
+	c.sandboxes[task] = sandbox
+}
+
+// write appends text to stdout or stderr in a sandbox of the fake agent.
+func (c *cluster) write(file, text string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	sandbox, events := path.Dir(file), c.output[path.Dir(file)]
+	e := web.LogEvent{Stream: path.Base(file), Data: []byte(text), Ordered: true, Cursor: strconv.Itoa(len(events) + 1)}
+	c.output[sandbox] = append(events, e)
 }
 
 // scheduler serves the scheduler API. It runs c.script for SUBSCRIBE and queues all other calls.

@@ -71,12 +71,7 @@ func (j *fakeJob) send(state string, change func(*services.OneOff)) {
 
 // launch reports that the task was sent to the agent a1, and creates its sandbox at /sandbox.
 func (j *fakeJob) launch() *fakeJob {
-	state, _ := json.Marshal(map[string]any{"frameworks": []any{map[string]any{"id": "fw", "executors": []any{
-		map[string]any{"id": j.ID, "directory": "/sandbox"},
-	}}}})
-	j.c.agentState = string(state)
-	j.c.write("/sandbox/stdout", "")
-	j.c.write("/sandbox/stderr", "")
+	j.c.setSandbox(j.ID, "/sandbox")
 	j.AgentID, j.Host, j.Size = "a1", "host1", services.Size{CPUs: 0.5, MemMB: 64}
 	j.send("staging", nil)
 	return j

@@ -4,7 +4,6 @@ package cli_test
 // code of the group. The fake master is in fake_test.go.
 
 import (
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -44,17 +43,9 @@ func (s *subscription) launchGroup() *v1.Offer_Operation_LaunchGroup {
 		return nil
 	}
 	g := ops[0].GetLaunchGroup()
-	var tasks []any
 	for _, task := range g.GetTaskGroup().GetTasks() {
-		id := task.GetTaskId().GetValue()
-		tasks = append(tasks, map[string]any{"id": id})
-		s.c.write("/pod/tasks/"+id+"/stdout", "")
-		s.c.write("/pod/tasks/"+id+"/stderr", "")
+		s.c.setSandbox(task.GetTaskId().GetValue(), "/pod/tasks/"+task.GetTaskId().GetValue())
 	}
-	state, _ := json.Marshal(map[string]any{"frameworks": []any{map[string]any{"id": "fw", "executors": []any{
-		map[string]any{"id": g.GetExecutor().GetExecutorId().GetValue(), "type": "DEFAULT", "directory": "/pod", "tasks": tasks},
-	}}}})
-	s.c.agentState = string(state)
 	return g
 }
 

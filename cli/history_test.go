@@ -46,7 +46,6 @@ func historyCluster(t *testing.T) *cluster {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, clusterState)
 	c.set(master.Call_GET_HISTORY, historyResponse)
-	c.agentState = `{}` // the agent knows no sandbox
 	return c
 }
 
@@ -157,9 +156,11 @@ func TestLogsFromHistory(t *testing.T) {
 	wantOutput(t, c.run("logs", "--tail=0", "web-0002"), "")
 	wantOutput(t, c.run("logs", "--previous", "web-0002"), "first\n") // from web-0001, the earlier task of that name
 
-	// Now the sandbox named in the record exists, although the agent's /state does not list it.
-	c.write("/old-sandbox/stdout", "zero\none\ntwo\n")
-	c.write("/old-sandbox/stderr", "")
+	// Now the agent still has the sandbox.
+	c.setSandbox("web-0002", "/old-sandbox")
+	for _, line := range []string{"zero\n", "one\n", "two\n"} {
+		c.write("/old-sandbox/stdout", line)
+	}
 	wantOutput(t, c.run("logs", "web-0002"), "zero\none\ntwo\n")
 	wantOutput(t, c.run("logs", "-n2", "web-0002"), "one\ntwo\n")
 	c.wantErrors([][2]string{

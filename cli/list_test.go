@@ -183,9 +183,8 @@ func TestLargeCluster(t *testing.T) {
 
 func testFetchedBytes(t *testing.T, c *largeCluster) {
 	id := string(runningTask("worker-77777", 77777).ID)
-	c.agentState = fmt.Sprintf(`{"frameworks":[{"id":"%s-0077","executors":[{"id":%q,"directory":"/box"}]}]}`, largeMaster, id)
+	c.setSandbox(id, "/box")
 	c.write("/box/stdout", "working\n")
-	c.write("/box/stderr", "")
 	c.addLargeService(id)
 	for _, tc := range []struct{ line, want string }{
 		{"exec MASTER shop/web true", ""}, {"exec MASTER web.7 true", ""}, {"logs MASTER shop/web.7", "working"},

@@ -132,9 +132,8 @@ func TestTaskThatOnlyItsSchedulerKnows(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, `{"get_state":{"get_agents":{"recovered_agents":[{"hostname":"host1","id":{"value":"a1"}}]}}}`)
 	c.waiting.Store(&[]services.WaitingTask{{Framework: "fw", ID: "web-2222", Name: "web", Agent: "a1", Launched: true}})
-	c.agentState = `{"frameworks":[{"id":"fw","executors":[{"id":"web-2222","directory":"/box"}]}]}`
+	c.setSandbox("web-2222", "/box")
 	c.write("/box/stdout", "back\n")
-	c.write("/box/stderr", "")
 	var polls atomic.Int64
 	addr := c.front(func(_ http.ResponseWriter, call master.Call_Type) bool {
 		if call == master.Call_GET_STATE && polls.Add(1) == 4 {

@@ -229,13 +229,11 @@ func TestServerIsNotMaster(t *testing.T) {
 func TestLogs(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, clusterState)
-	// The agent's /state lists each sandbox under an executor with the ID of the task.
-	c.agentState = `{"frameworks":[{"id":"fw","executors":[{"id":"web-2222","directory":"/box"}]}],
-	 "completed_frameworks":[{"id":"old","completed_executors":[{"id":"greedy-4444","directory":"/oldbox"}]}]}`
+	c.setSandbox("web-2222", "/box")
+	c.setSandbox("greedy-4444", "/oldbox")
 	c.write("/box/stdout", "bytes \xff\x00 as they are\n")
 	c.write("/box/stderr", "careful\n")
 	c.write("/oldbox/stdout", "eating\n")
-	c.write("/oldbox/stderr", "")
 	for _, ref := range []string{"web-2222", "web-2"} {
 		if r := c.run("logs", ref); r.stdout != "bytes \xff\x00 as they are\n" || r.stderr != "careful\n" || r.err != nil {
 			t.Errorf("logs %s = %+v", ref, r)
@@ -249,7 +247,7 @@ func TestLogs(t *testing.T) {
 		"greeedy":  "did you mean greedy?",
 		"":         `"": no such service or task`,
 		"web-1111": "task web-1111: its agent a404 is not registered",
-		"done":     "agent host1 has no files of task done-3333",
+		"done":     "task done-3333 on host1: this agent knows no such task",
 	} {
 		if r := c.run("logs", ref); r.err == nil || !strings.Contains(r.err.Error(), wantErr) {
 			t.Errorf("logs %q: error %v, want an error containing %q", ref, r.err, wantErr)
@@ -261,12 +259,11 @@ func TestLogs(t *testing.T) {
 func TestLogsDenied(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, clusterState)
-	c.agentState = `{"frameworks":[{"id":"fw","executors":[{"id":"web-2222","directory":"","denied_sandboxes":["web-2222"]}]}],
-	 "completed_frameworks":[{"id":"old","completed_executors":[
-	  {"id":"group","type":"DEFAULT","directory":"/pod","completed_tasks":[{"id":"greedy-4444"}],"denied_sandboxes":["greedy-4444"]}]}]}`
+	c.setSandbox("web-2222", "")
+	c.setSandbox("greedy-4444", "")
 	for _, task := range []string{"web-2222", "greedy-4444"} {
 		r := c.run("logs", task)
-		if r.err == nil || !strings.Contains(r.err.Error(), "you may not read its output and files") {
+		if r.err == nil || !strings.Contains(r.err.Error(), "may not read the output and files of this task; to allow it") {
 			t.Errorf("logs %s: error %v, want a refusal", task, r.err)
 		}
 	}
@@ -276,9 +273,8 @@ func TestLogsDenied(t *testing.T) {
 func TestLogsLosesMaster(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, clusterState)
-	c.agentState = `{"frameworks":[{"id":"fw","executors":[{"id":"web-2222","directory":"/box"}]}]}`
+	c.setSandbox("web-2222", "/box")
 	c.write("/box/stdout", "serving\n")
-	c.write("/box/stderr", "")
 	// As soon as the command prints output, the master starts to fail.
 	stdout := writerFunc(func(p []byte) (int, error) {
 		c.mu.Lock()
@@ -302,9 +298,8 @@ func TestLogsNewest(t *testing.T) {
 	}
 	c.set(master.Call_GET_STATE, `{"type":"GET_STATE","get_state":{"get_agents":{"agents":[{"agent_info":{"hostname":"host1","id":{"value":"a1"}},"active":true,"version":"1","pid":"slave(1)@AGENT"}]},
 	 "get_tasks":{"completed_tasks":[`+ended("job-1", "1799999001")+`,`+ended("job-3", "1799999003")+`,`+ended("job-2", "1799999002")+`]}}}`)
-	c.agentState = `{"frameworks":[{"id":"fw","completed_executors":[{"id":"job-3","directory":"/box"}]}]}`
+	c.setSandbox("job-3", "/box")
 	c.write("/box/stdout", "the third\n")
-	c.write("/box/stderr", "")
 	wantOutput(t, c.run("logs", "job"), "the third\n")
 	if r := c.run("logs", "job-"); r.err == nil || !strings.Contains(r.err.Error(), "matches several: job-1, job-2, job-3") {
 		t.Errorf("ambiguous ID prefix: %v", r.err)

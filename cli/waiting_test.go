@@ -156,9 +156,8 @@ func TestQueueExplainsLaterRows(t *testing.T) {
 // TestFollowWaitingTask checks that `mezzo logs -f` waits until a queued job starts, and then prints its output.
 func TestFollowWaitingTask(t *testing.T) {
 	c := waitingCluster(t)
-	c.agentState = `{"completed_frameworks":[{"id":"old","completed_executors":[{"id":"web-aaaaaa","directory":"/box"}]}]}`
+	c.setSandbox("web-aaaaaa", "/box")
 	c.write("/box/stdout", "eating\n")
-	c.write("/box/stderr", "")
 	stderr := writerFunc(func(p []byte) (int, error) {
 		if strings.Contains(string(p), "waiting for task web-aaaaaa to start") {
 			c.waiting.Store(nil)

@@ -24,7 +24,7 @@ import (
 // The limits that callers share. docs/reference/limits.md lists them.
 var (
 	requestLimit = ledger.Limit{What: "requests and streams in progress on this agent", Each: 4096, Total: 16_384, Fix: "close some"}
-	// A task can make each log keep 128 files open.
+	// A task can make each log keep 160 files open.
 	logLimit        = ledger.Limit{What: "open logs on this agent", Each: 512, Total: 2048, Fix: "close some"}
 	callMemoryLimit = ledger.Limit{
 		What: "memory for large calls on this agent", Unit: ledger.Bytes, Each: callMemoryBytes / 2, Total: callMemoryBytes,

@@ -16,9 +16,9 @@ import (
 	"github.com/coder/websocket"
 
 	"mezzo/agent/core"
+	"mezzo/agent/sandbox/tasklog"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/agent"
 	"mezzo/internal/tenantfs/files"
 	"mezzo/internal/testenv"
 )
@@ -30,20 +30,23 @@ func TestQuietFollowersHaveNoBuffers(t *testing.T) {
 	if err := os.WriteFile(dir+"/stdout", make([]byte, 32<<10), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	streams, before := map[*fileFollower]*outputStream{}, testenv.LiveBytes()
+	streams, before := map[*tasklog.Log]*outputStream{}, testenv.LiveBytes()
 	for range followers {
 		out, err := openOutput(&httptest.ResponseRecorder{}, httptest.NewRequest(http.MethodPost, "/", nil)) // it keeps no body
 		if err != nil {
 			t.Fatal(err)
 		}
-		x := &fileFollower{place: files.Place{Root: dir, Rel: "stdout"}, stream: agent.ProcessIO_Data_STDOUT, changes: &writeWatcher{}}
-		defer x.close()
+		x, err := tasklog.Open(files.Place{Root: dir}, tasklog.Options{Streams: []string{"stdout"}, Lines: tasklog.All, Bytes: tasklog.All})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer x.Close()
 		streams[x] = out
 	}
 	poll := func() {
 		for x, out := range streams {
-			if err := x.advance(out.data); err != nil || x.offset != 32<<10 {
-				t.Fatal(x.offset, err)
+			if err := sendRemaining(x, out); err != nil || x.Backlog() != 0 {
+				t.Fatal(x.Backlog(), err)
 			}
 		}
 	}

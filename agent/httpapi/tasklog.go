@@ -1,18 +1,17 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"mime"
 	"net/http"
 	"net/url"
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/coder/websocket"
@@ -28,38 +27,66 @@ import (
 )
 
 const (
-	// defaultTailBytes is how much of each stream's earlier output a log begins with.
+	// defaultTailBytes is how much earlier output a log begins with.
 	defaultTailBytes = 64 << 10
 	// logInterval is the time between two looks for new output.
 	logInterval = 200 * time.Millisecond
-	// maxCatchUp is how many chunks of each stream a log sends before it counts as live, even if the task writes faster.
-	maxCatchUp = 16 << 10
+	// catchUpBytes is how much new output a log sends after the earlier output before it counts as live, even if the task writes faster.
+	catchUpBytes = 4 << 20
 )
 
 // taskLog is a task's output, opened as a request asks for it.
 type taskLog struct {
 	task    *namedTask
-	streams []string          // logger.Stdout, logger.Stderr or both
-	readers []*tasklog.Reader // one for each stream; nil if the sandbox was removed
-	times   bool              // the request asks for the times of the lines
+	streams []string     // logger.Stdout, logger.Stderr or both
+	output  *tasklog.Log // nil if the sandbox was removed
+
+	times, bytes bool // the request has these parameters
+}
+
+// logOptions returns the output that the parameters of a request ask for.
+//
+// Errors: errs.Invalid.
+func logOptions(q url.Values) (o tasklog.Options, err error) {
+	o = tasklog.Options{Streams: []string{logger.Stdout, logger.Stderr}, Cursor: q.Get("cursor"), Lines: tasklog.All, Bytes: tasklog.All}
+	if name := q.Get("stream"); slices.Contains(o.Streams, name) {
+		o.Streams = []string{name}
+	} else if name != "" {
+		return o, fmt.Errorf("stream %.20q: want stdout or stderr: %w", name, errs.Invalid)
+	}
+	if q.Get("tail")+q.Get("lines")+q.Get("since") == "" && !isSet(q, "download") {
+		o.Bytes = defaultTailBytes
+	}
+	for name, limit := range map[string]*int64{"tail": &o.Bytes, "lines": &o.Lines} {
+		if text := q.Get(name); text != "" && text != "all" {
+			if *limit, err = strconv.ParseInt(text, 10, 64); err != nil || *limit < 0 {
+				return o, fmt.Errorf("%s %.20q: want a number from 0, or all: %w", name, text, errs.Invalid)
+			}
+		}
+	}
+	if text := q.Get("since"); text != "" {
+		if o.Since, err = time.Parse(time.RFC3339, text); err != nil {
+			return o, fmt.Errorf("since %.40q: want a time such as 2026-01-31T08:00:00Z: %w", text, errs.Invalid)
+		}
+	}
+	return o, nil
 }
 
 // openLog opens the output of r's task. The caller must close the result.
 //
 // Errors: errs.Invalid; errs.Forbidden; errs.NotFound.
-func (s *Server) openLog(r *http.Request, tailBytes int64) (*taskLog, error) {
+func (s *Server) openLog(r *http.Request) (*taskLog, error) {
 	q := r.URL.Query()
-	l := &taskLog{streams: []string{logger.Stdout, logger.Stderr}, times: isSet(q, "times")}
-	if name := q.Get("stream"); slices.Contains(l.streams, name) {
-		l.streams = []string{name}
-	} else if name != "" {
-		return nil, fmt.Errorf("stream %.20q: want stdout or stderr: %w", name, errs.Invalid)
+	o, err := logOptions(q)
+	if err != nil {
+		return nil, err
 	}
-	positions := strings.Split(q.Get("cursor"), "~")
-	if q.Get("cursor") != "" && len(positions) != len(l.streams) {
-		return nil, fmt.Errorf("the cursor is not from a log with these streams: %w", errs.Invalid)
+	leave, err := s.accounts.reads.Enter(r.Context(), accountIn(r.Context())) // a task can make the search for the beginning costly
+	if err != nil {
+		return nil, err
 	}
-	var err error
+	defer leave()
+	l := &taskLog{streams: o.Streams, times: isSet(q, "times"), bytes: isSet(q, "bytes")}
 	if l.task, err = s.findTask(r); err != nil {
 		return nil, err
 	}
@@ -75,24 +102,10 @@ func (s *Server) openLog(r *http.Request, tailBytes int64) (*taskLog, error) {
 	if _, statErr := os.Stat(top.Root); l.task.container == nil && (err != nil || statErr != nil) {
 		return l, s.useRecord(r, l)
 	}
-	for i, name := range l.streams {
-		var reader *tasklog.Reader
-		p := top
-		p.Rel, p.Virtual = name, name
-		switch {
-		case err != nil:
-		case q.Get("cursor") != "":
-			reader, err = tasklog.Resume(p, positions[i])
-		default:
-			reader, err = tasklog.Tail(p, tailBytes)
-		}
-		if err != nil {
-			l.close()
-			return nil, err
-		}
-		l.readers = append(l.readers, reader)
+	if err == nil {
+		l.output, err = tasklog.Open(top, o)
 	}
-	return l, nil
+	return l, err
 }
 
 // useRecord makes l show the last output in the history, because the sandbox was removed.
@@ -107,8 +120,8 @@ func (s *Server) useRecord(r *http.Request, l *taskLog) (err error) {
 }
 
 func (l *taskLog) close() {
-	for _, r := range l.readers {
-		r.Close()
+	if l.output != nil {
+		l.output.Close()
 	}
 }
 
@@ -120,65 +133,64 @@ func (l *taskLog) lastOutput(stream string) *history.Output {
 	return l.task.record.GetStdout()
 }
 
-func (l *taskLog) cursor() string {
-	var positions []string
-	for _, r := range l.readers {
-		positions = append(positions, r.Position())
+// event returns the event for some output.
+func (l *taskLog) event(p tasklog.Piece) web.LogEvent {
+	e := web.LogEvent{Stream: p.Stream, Skipped: p.Skipped}
+	if l.bytes {
+		e.Data = p.Data
+	} else {
+		e.Text = string(p.Data)
 	}
-	return strings.Join(positions, "~")
+	if l.times {
+		e.Times = p.Times
+	}
+	return e
 }
 
-// drain sends the output that exists now. The streams take turns, so that a busy one does not hold up the other.
-func (l *taskLog) drain(ended bool, send func(any) error) error {
-	for turn, more := 0, true; more && turn < maxCatchUp; turn++ {
-		more = false
-		for i, r := range l.readers {
-			chunk, skipped, err := r.Next(true /* wholeRunes */)
-			if len(chunk) == 0 && err == nil && ended {
-				chunk, skipped, err = r.Next(false /* wholeRunes */)
-			}
-			if len(chunk) > 0 {
-				more = true
-				event := web.LogEvent{Stream: l.streams[i], Text: string(chunk), Skipped: skipped, Cursor: l.cursor()}
-				if l.times {
-					event.Times = r.Times(chunk)
-				}
-				err = send(event)
-			}
-			if err != nil {
-				return err
-			}
+// drain sends the output that exists now, but stops after limit bytes, because the task may write faster. more reports that.
+func (l *taskLog) drain(limit int64, ended bool, send func(any) error) (more bool, err error) {
+	for limit > 0 {
+		p, err := l.output.Next(!ended && !l.bytes /* wholeRunes */)
+		if len(p.Data) == 0 || err != nil {
+			return false, err
 		}
+		e := l.event(p)
+		e.Cursor, e.Ordered = l.output.Cursor(), true
+		if err := send(e); err != nil {
+			return false, err
+		}
+		limit -= int64(len(p.Data))
 	}
-	return nil
+	return true, nil
 }
 
-// sendLog sends the events of l, except for a failure, which it returns.
-func (s *Server) sendLog(ctx context.Context, l *taskLog, q url.Values, send func(any) error) error {
-	if l.readers == nil {
+// sendLog sends the events of l, except for a failure, which it returns. It calls flush before it waits for more output.
+func (s *Server) sendLog(ctx context.Context, l *taskLog, q url.Values, send func(any) error, flush func() error) error {
+	if l.output == nil {
 		for _, stream := range l.streams {
 			if last := l.lastOutput(stream); len(last.GetTail()) > 0 && q.Get("cursor") == "" {
-				if err := send(web.LogEvent{Stream: stream, Text: string(last.GetTail()), Skipped: last.GetCut()}); err != nil {
+				if err := send(l.event(tasklog.Piece{Stream: stream, Data: last.GetTail(), Skipped: last.GetCut()})); err != nil {
 					return err
 				}
 			}
 		}
 		return send(web.LogEvent{End: true, Removed: true})
 	}
-	ended := l.task.container == nil
+	ended, limit := l.task.container == nil, l.output.Backlog()+catchUpBytes
 	for turn := 0; ; turn++ {
-		if err := l.drain(ended, send); err != nil {
-			return err
+		more, err := l.drain(limit, ended, send)
+		switch {
+		case err != nil:
+		case ended && (turn == 0 || !more), !isSet(q, "follow"):
+			return send(web.LogEvent{End: true, Cursor: l.output.Cursor()})
+		case turn == 0:
+			err = send(web.LogEvent{Live: true, Cursor: l.output.Cursor()})
+		case turn%int(heartbeatInterval/logInterval) == 0:
+			err = send(web.LogEvent{})
 		}
-		if ended || !isSet(q, "follow") {
-			return send(web.LogEvent{End: true, Cursor: l.cursor()})
+		if limit = catchUpBytes; err == nil && !more {
+			err = cmp.Or(flush(), pause.For(ctx, logInterval))
 		}
-		if turn%int(heartbeatInterval/logInterval) == 0 {
-			if err := send(web.LogEvent{Live: turn == 0}); err != nil {
-				return err
-			}
-		}
-		err := pause.For(ctx, logInterval)
 		if err == nil && turn%5 == 0 { // before the next drain, so that the last one sees all output
 			ended, err = s.hasEnded(ctx, ids.ContainerID(l.task.container.GetValue()))
 		}
@@ -204,22 +216,6 @@ func (s *Server) hasEnded(ctx context.Context, id ids.ContainerID) (bool, error)
 
 func isSet(q url.Values, name string) bool { return q.Get(name) == "1" || q.Get(name) == "true" }
 
-// openTail is like openLog, with the parameter tail.
-func (s *Server) openTail(r *http.Request) (*taskLog, error) {
-	switch tail := r.URL.Query().Get("tail"); tail {
-	case "":
-		return s.openLog(r, defaultTailBytes)
-	case "all":
-		return s.openLog(r, math.MaxInt64)
-	default:
-		n, err := strconv.ParseInt(tail, 10, 64)
-		if err != nil || n < 0 {
-			return nil, fmt.Errorf("tail %.20q: want a number of bytes, or all: %w", tail, errs.Invalid)
-		}
-		return s.openLog(r, n)
-	}
-}
-
 // taskLog serves web.LogPath.
 func (s *Server) taskLog(w http.ResponseWriter, r *http.Request) error {
 	done, err := s.accounts.logs.Open(accountIn(r.Context()))
@@ -236,15 +232,15 @@ func (s *Server) taskLog(w http.ResponseWriter, r *http.Request) error {
 	if isSet(r.URL.Query(), "download") {
 		return s.downloadLog(w, r)
 	}
-	l, err := s.openTail(r)
+	l, err := s.openLog(r)
 	if err != nil {
 		return err
 	}
 	defer l.close()
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	send := func(event any) error { return errors.Join(json.NewEncoder(w).Encode(event), control.Flush()) }
-	if err := s.sendLog(r.Context(), l, r.URL.Query(), send); err != nil && r.Context().Err() == nil {
+	send := func(event any) error { return json.NewEncoder(w).Encode(event) }
+	if err := s.sendLog(r.Context(), l, r.URL.Query(), send, control.Flush); err != nil && r.Context().Err() == nil {
 		_ = send(failureOf(err)) // the client may be gone
 	}
 	return nil
@@ -257,10 +253,10 @@ func (s *Server) logOnSocket(w http.ResponseWriter, r *http.Request) {
 	}
 	defer client.close()
 	go client.receive(func(websocket.MessageType, []byte) {})
-	l, err := s.openTail(r)
+	l, err := s.openLog(r)
 	if err == nil {
 		defer l.close()
-		err = s.sendLog(client.ctx, l, r.URL.Query(), client.send)
+		err = s.sendLog(client.ctx, l, r.URL.Query(), client.send, func() error { return nil })
 	}
 	if err != nil && client.ctx.Err() == nil {
 		_ = client.send(failureOf(err)) // the client may be gone
@@ -273,7 +269,7 @@ func (s *Server) downloadLog(w http.ResponseWriter, r *http.Request) error {
 	if q.Get("stream") == "" {
 		return fmt.Errorf("a download needs stream=stdout or stream=stderr: %w", errs.Invalid)
 	}
-	l, err := s.openLog(r, math.MaxInt64)
+	l, err := s.openLog(r)
 	if err != nil {
 		return err
 	}
@@ -282,16 +278,16 @@ func (s *Server) downloadLog(w http.ResponseWriter, r *http.Request) error {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
-	if l.readers == nil {
+	if l.output == nil {
 		_, _ = w.Write(l.lastOutput(l.streams[0]).GetTail()) // fails only if the client is gone
 		return nil
 	}
 	for r.Context().Err() == nil {
-		chunk, _, err := l.readers[0].Next(false /* wholeRunes */)
-		if err == nil && len(chunk) == 0 {
+		p, err := l.output.Next(false /* wholeRunes */)
+		if err == nil && len(p.Data) == 0 {
 			return nil
 		}
-		if _, writeErr := w.Write(chunk); err != nil || writeErr != nil {
+		if _, writeErr := w.Write(p.Data); err != nil || writeErr != nil {
 			break
 		}
 	}

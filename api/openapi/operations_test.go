@@ -133,8 +133,8 @@ var operations = map[string][]operation{
 			"uploads.Removed", oci | accepted},
 	},
 	"agents": {
-		{"get_log", "GET /task/log", "Read or follow a task's output", ofTask + "stream tail log.cursor follow times download", "",
-			"lines web.LogEvent | application/octet-stream", atAgent | relayed},
+		{"get_log", "GET /task/log", "Read or follow a task's output", ofTask + "stream tail lines log.since log.cursor follow times bytes download",
+			"", "lines web.LogEvent | application/octet-stream", atAgent | relayed},
 		{"list_files", "GET /task/files", "List a directory of a task", ofTask + "path", "", "web.Files", atAgent | relayed},
 		{"get_file", "GET /task/file", "Download a file of a task", ofTask + "path!", "", "application/octet-stream", atAgent | relayed},
 		{"open_terminal", "GET /task/terminal", "Run a program with a terminal in a task, over a WebSocket: see docs/reference/web-api.md",
@@ -222,7 +222,10 @@ var parameters = map[string]parameter{
 	"if_tag":         {"string", "answer with 409 unless the plan still has this tag"},
 
 	"stream":           {"stdout | stderr", "the default is both"},
-	"tail":             {"string", "how many bytes of each stream's earlier output to send, or all; the default is 65536"},
+	"tail":             {"string", "how many bytes of the earlier output to send at most, or all; the default is 65536, or all with lines or since"},
+	"lines":            {"int", "how many lines of the earlier output to send at most"},
+	"log.since":        {"string", "leave out the lines that arrived before this time, in the format of RFC 3339"},
+	"bytes":            {"bool", "send the exact output in data, as Base64, instead of text"},
 	"log.cursor":       {"string", "continue after the event that had this cursor"},
 	"follow":           {"bool", "send new output until the task ends"},
 	"times":            {"bool", "add the time of each line"},

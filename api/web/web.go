@@ -93,6 +93,8 @@ type Failure struct {
 type LogEvent struct {
 	Stream  string `json:"stream,omitempty"`  // "stdout" or "stderr"
 	Text    string `json:"text,omitempty"`    // any piece of the output; invalid UTF-8 is replaced
+	Data    []byte `json:"data,omitempty"`    // with the parameter bytes, the exact output instead of Text
+	Ordered bool   `json:"ordered,omitempty"` // the output of both streams comes in the order of its arrival; agents of 0.1.0 don't set it
 	Skipped bool   `json:"skipped,omitempty"` // some output before Text is missing: not asked for, or rotated away
 	Cursor  string `json:"cursor,omitempty"`  // resumes the log after this event
 	// Times, with the parameter times, has an entry for each line of Text whose time differs from that of the line before it.

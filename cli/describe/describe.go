@@ -228,7 +228,7 @@ func describeTask(t *views.TaskDetail) *description {
 	x.addFact("Slowed", cmp.Or(t.Stall, &views.Stall{}).Message)
 	for _, stream := range [][2]string{{"stdout", t.Stdout}, {"stderr", t.Stderr}} {
 		if stream[1] != "" {
-			x.texts = append(x.texts, [2]string{"Last output on " + stream[0], lastOutputLines([]byte(stream[1]))})
+			x.texts = append(x.texts, [2]string{"Last output on " + stream[0], output.LastLines(stream[1], 10)})
 		}
 	}
 	for _, e := range slices.Backward(t.Events) {
@@ -236,14 +236,6 @@ func describeTask(t *views.TaskDetail) *description {
 		x.addEvent(e.Time, output.StateWord(state)+" "+health, e.Message)
 	}
 	return x
-}
-
-// lastOutputLines returns the last few lines of a task's output.
-func lastOutputLines(tail []byte) string {
-	const lines = 10
-	var b bytes.Buffer
-	_ = (&output.LastLines{Out: &b, MaxLines: lines}).WriteAll(tail) // writes to a Buffer never fail
-	return b.String()
 }
 
 // nameAndID returns, for example, "web (m-0001)".

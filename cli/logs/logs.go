@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/errs"
 	"mezzo/api/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -22,8 +23,9 @@ import (
 	"mezzo/client/sandbox"
 )
 
-const logsLong = `Print the output of a task: its stdout to stdout and its stderr to stderr. With -o json,
-both go to stdout, as one object per line of output with the fields stream and line.
+const logsLong = `Print the output of a task: its stdout to stdout and its stderr to stderr, in the order in
+which its agent got them. With -o json, both go to stdout, as one object per line of output
+with the fields stream and line.
 
 You can read the output of an ended task until its agent needs the disk space. After
 that, the last 4 KiB of each stream remain for some days.
@@ -36,7 +38,7 @@ same team.
 For SERVICEs or a PROJECT, this prints the output of all replicas, each line with the name
 of its replica, such as web.2. With --follow it goes on with the tasks that replace them.
 With --timestamps each line has the time at which its agent got it, and the lines of all
-replicas and streams are merged by that time.
+replicas are merged by that time.
 Without an argument, the project is that of the Compose file in the current directory.`
 
 const logsExample = `  mezzo logs web
@@ -64,11 +66,11 @@ func Command(d cmdutil.Deps) *cobra.Command {
 		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.TaskIDs(true /* includeEnded */)),
 	}
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "wait until the task starts, and print new output until it ends")
-	cmd.Flags().IntVarP(&l.tail, "tail", "n", -1, "print only the last `lines` of each stream (default: all)")
+	cmd.Flags().IntVarP(&l.tail, "tail", "n", -1, "print only the last `lines` of each task (default: all)")
 	cmd.Flags().BoolVarP(&previous, "previous", "p", false, "print the output of the task with the same name that ended before this one")
 	cmd.Flags().StringVar(&from, "since", "",
 		"print what all tasks with that name have written since a `time`, or in the last 90m, 24h or 7d")
-	cmd.Flags().BoolVarP(&l.timestamps, "timestamps", "t", false, "begin each line with its time, and merge the lines by it")
+	cmd.Flags().BoolVarP(&l.timestamps, "timestamps", "t", false, "begin each line with its time, and merge the replicas by it")
 	cmd.Flags().BoolVar(&l.noLabels, "no-log-prefix", false, "don't begin each line with the name of its replica")
 	cmdutil.AcceptFlags(cmd, "no-color")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
@@ -85,16 +87,10 @@ func Command(d cmdutil.Deps) *cobra.Command {
 			}
 		}
 		l.op, l.since = op, begin
-		if l.timestamps {
-			l.merged = &timeline{}
-		}
 		if len(args) == 0 {
 			args = []string{resolve.LocalProject(ctx, d) + "/"}
 		}
-		l.behind = &atomic.Int32{}
-		return l.merged.flushWhile(ctx, follow, func() bool { return l.behind.Load() > 0 }, func(ctx context.Context) error {
-			return l.printNamed(ctx, args, follow, previous, o.JSON())
-		})
+		return l.printNamed(ctx, args, follow, previous, o.JSON())
 	})
 }
 
@@ -124,12 +120,8 @@ func (l *logPrinter) printNamed(ctx context.Context, args []string, follow, prev
 		return err
 	}
 	l.stdout, l.stderr = d.Stdout, d.Stderr
-	if asJSON || l.timestamps {
+	if asJSON {
 		stdout, stderr := output.JSONLines("stdout", d.Stdout, l.timestamps), output.JSONLines("stderr", d.Stdout, l.timestamps)
-		if !asJSON {
-			stdout, stderr = output.PlainLines(d.Stdout), output.PlainLines(d.Stderr)
-		}
-		stdout.Print, stderr.Print = l.merged.hold(stdout.Print), l.merged.hold(stderr.Print)
 		defer func() { err = errors.Join(err, stdout.Flush(), stderr.Flush()) }()
 		l.stdout, l.stderr = stdout, stderr
 	}
@@ -155,12 +147,12 @@ func (l *logPrinter) printNamed(ctx context.Context, args []string, follow, prev
 type logPrinter struct {
 	d              cmdutil.Deps
 	op             *cmdutil.Operator
-	tail           int // number of lines of each stream to print; negative: all
+	tail           int // number of lines of each task to print; negative: all
 	stdout, stderr io.Writer
 
 	timestamps, noLabels bool
 	since                time.Time     // earlier lines are left out; may be zero
-	merged               *timeline     // nil without timestamps
+	merged               *timeline     // nil unless several tasks are merged by time
 	behind               *atomic.Int32 // counts the followers that have not read the earlier output yet; may be nil
 	caughtUp             func()        // if not nil, it is called when this printer has read the earlier output
 }
@@ -220,9 +212,7 @@ func (l *logPrinter) printRow(ctx context.Context, t *views.Task, follow bool) e
 	return l.print(ctx, &resolve.KnownTask{TaskDetail: views.TaskDetail{Task: *t}, AgentView: a}, follow)
 }
 
-// print prints a task's output from the first source that is available: the sandbox listed in the
-// agent's /state, the sandbox named in the task's history record, or the last output saved in that
-// record.
+// print prints a task's log, or else the last output in its history record.
 func (l *logPrinter) print(ctx context.Context, t *resolve.KnownTask, follow bool) error {
 	if t.State == views.TaskError {
 		return fmt.Errorf("task %s has no output, because the cluster refused it: %s", t.ID, output.OneLine(t.Message))
@@ -230,14 +220,16 @@ func (l *logPrinter) print(ctx context.Context, t *resolve.KnownTask, follow boo
 	// err records why the sandbox could not be read. It is returned if there is no record either.
 	err := fmt.Errorf("task %s: its agent %s is not registered", t.ID, t.Agent)
 	if t.IsOnRegisteredAgent() {
-		var s *sandbox.Sandbox
-		if s, err = sandbox.Find(ctx, l.op.AgentHTTP(t.AgentView), t.AgentView, t.Framework, t.ID); err == nil {
-			if err = l.read(ctx, s, t, follow); !cmdutil.IsNotFound(err) {
-				return err
-			}
+		log := l.logOf(t)
+		switch err = l.read(ctx, log, t, follow); {
+		case err == nil && !log.HasOutput() && l.tail != 0 && l.since.IsZero():
+			return neverStarted(t)
+		case err == nil || log.HasOutput():
+			return err
 		}
+		err = fmt.Errorf("task %s on %s: %w", t.ID, t.AgentView.Host, err)
 	}
-	if errors.Is(err, sandbox.ErrDenied) { // the output in a history record needs the same permission
+	if errors.Is(err, errs.Forbidden) { // the output in a history record needs the same permission
 		if me, whoErr := l.op.Identity(ctx); whoErr == nil {
 			return fmt.Errorf("%w%s", err, output.OneLine(resolve.SandboxAdvice(me, t.Team)))
 		}
@@ -251,59 +243,64 @@ func (l *logPrinter) print(ctx context.Context, t *resolve.KnownTask, follow boo
 	if recordErr != nil || !t.Recorded {
 		return errors.Join(err, recordErr)
 	}
-	if t.IsOnRegisteredAgent() && t.Sandbox != "" {
-		s := &sandbox.Sandbox{HTTP: l.op.AgentHTTP(t.AgentView), Agent: t.AgentView.Address, Dir: t.Sandbox}
-		if err := l.read(ctx, s, t, false /* follow */); !cmdutil.IsNotFound(err) {
-			return err
-		}
-	}
-	if t.Reason == "container_launch_failed" && t.Stdout+t.Stderr == "" {
-		return fmt.Errorf("task %s has no output, because it never started: %s", t.ID, output.OneLine(t.Message))
+	if err := neverStarted(t); err != nil && t.Stdout+t.Stderr == "" {
+		return err
 	}
 	l.op.Progress("the files of task %s were removed; this is its last output", t.ID)
-	if err := l.tailWriter(l.stdout).WriteAll([]byte(t.Stdout)); err != nil {
+	stdout, stderr := t.Stdout, t.Stderr // the record has no times, so their order is unknown
+	if l.tail >= 0 {
+		stdout, stderr = output.LastLines(stdout, l.tail), output.LastLines(stderr, l.tail)
+	}
+	if _, err := io.WriteString(l.stdout, stdout); err != nil {
 		return err
 	}
-	return l.tailWriter(l.stderr).WriteAll([]byte(t.Stderr))
+	_, err = io.WriteString(l.stderr, stderr)
+	return err
 }
 
-// read prints the files of a sandbox. With --follow it continues until the task ends.
-func (l *logPrinter) read(ctx context.Context, s *sandbox.Sandbox, t *resolve.KnownTask, follow bool) error {
-	stdout, stderr := l.tailWriter(l.stdout), l.tailWriter(l.stderr)
-	// Read the existing output. With --tail, the writers buffer it until release prints the last
-	// lines.
-	out := s.Output(stdout, stderr)
-	if l.timestamps || !l.since.IsZero() {
-		for _, stream := range out {
-			(&lineTimes{show: l.timestamps, since: l.since}).attach(stream)
-		}
+// neverStarted returns the error that explains an empty log, or nil if the task has started.
+func neverStarted(t *resolve.KnownTask) error {
+	if t.Reason != "container_launch_failed" {
+		return nil
 	}
-	if err := out.Drain(ctx); err != nil {
-		return err
+	return fmt.Errorf("task %s has no output, because it never started: %s", t.ID, output.OneLine(t.Message))
+}
+
+// logOf returns the log of a task on a registered agent.
+func (l *logPrinter) logOf(t *resolve.KnownTask) *sandbox.Log {
+	log := &sandbox.Log{
+		HTTP: l.op.AgentHTTP(t.AgentView), Agent: t.AgentView.Address, Framework: t.Framework, Task: t.ID,
+		Stdout: l.stdout, Stderr: l.stderr, Since: l.since,
 	}
-	if err := errors.Join(stdout.Release(), stderr.Release()); err != nil || !follow || t.HasEnded() {
+	if l.tail >= 0 {
+		log.Tail = new(int64(l.tail))
+	}
+	if l.timestamps {
+		log.Prefix = output.TimePrefix
+	}
+	return log
+}
+
+// read prints the log of t. With --follow it continues until the task ends.
+func (l *logPrinter) read(ctx context.Context, log *sandbox.Log, t *resolve.KnownTask, follow bool) error {
+	if err := log.Drain(ctx); err != nil || !follow || t.HasEnded() {
 		return err
 	}
 	if l.caughtUp != nil {
 		l.caughtUp()
 	}
-	resolve.FollowAgent(s, l.op, t.Agent, l.op.Progress)
+	resolve.FollowAgent(log, l.op, t.Agent, l.op.Progress)
 	ended := make(chan struct{})
 	var awaitErr error // set before ended is closed
 	go func() {
 		defer close(ended)
 		_, awaitErr = resolve.AwaitEnd(ctx, l.op, t, func(*resolve.KnownTask) error { return nil }) // an error also stops following
 	}()
-	if err := out.Follow(ctx, ended); err != nil {
+	if err := log.Follow(ctx, ended); err != nil {
 		return err
 	}
 	<-ended
 	return awaitErr
-}
-
-// tailWriter wraps w in a writer that applies --tail.
-func (l *logPrinter) tailWriter(w io.Writer) *output.LastLines {
-	return &output.LastLines{Out: w, MaxLines: l.tail, PassThrough: l.tail < 0}
 }
 
 // PrintAll prints all output that some replicas have written so far.
@@ -312,7 +309,7 @@ func PrintAll(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, replica
 	return l.printReplicas(ctx, replicas, false /* asJSON */)
 }
 
-// LastOutput returns the last lines of both streams of a task.
+// LastOutput returns the last lines of the log of a task.
 func LastOutput(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, fullID string, lines int) (string, error) {
 	var text bytes.Buffer
 	l := logPrinter{d: d, op: op, tail: lines, stdout: &text, stderr: &text}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -89,17 +90,24 @@ func (l *logPrinter) printServices(
 		names = append(names, s.String())
 	}
 	name := strings.Join(names, " and ")
+	if l.timestamps && (follow || len(list) > 1) {
+		l.merged = &timeline{}
+	}
 	switch {
 	case len(list) > maxLogReplicas && follow:
 		return fmt.Errorf("%s: --follow can follow at most %d tasks; name one, such as %s", name, maxLogReplicas, list[0].Label)
-	case follow:
-		return l.followServices(ctx, all, asJSON)
 	case len(list) == 0 && previous:
 		return fmt.Errorf("no task of %s has ended", name)
-	case len(list) == 0:
+	case len(list) == 0 && !follow:
 		return fmt.Errorf("%s has no running task; `mezzo services %s` says why", name, all[0].Project.Name)
 	}
-	return l.printReplicas(ctx, list, asJSON)
+	l.behind = &atomic.Int32{}
+	return l.merged.flushWhile(ctx, follow, func() bool { return l.behind.Load() > 0 }, func(ctx context.Context) error {
+		if follow {
+			return l.followServices(ctx, all, asJSON)
+		}
+		return l.printReplicas(ctx, list, asJSON)
+	})
 }
 
 // printReplicas prints the output of one task after the other. If there are several, each line has a label.
@@ -213,8 +221,9 @@ func (e outputError) Unwrap() error { return e.error }
 
 // printLabelled prints the output of one task, with its label on each line. mu guards the program's output.
 func (l *logPrinter) printLabelled(ctx context.Context, r resolve.Replica, width int, mu *sync.Mutex, asJSON, follow bool) error {
+	var latest string
 	writer := func(stream string, w io.Writer) *output.LineWriter {
-		return &output.LineWriter{Print: l.merged.hold(func(line []byte) (err error) {
+		return &output.LineWriter{Print: l.merged.hold(&latest, func(line []byte) (err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			if asJSON {

@@ -69,51 +69,34 @@ func (c *console) copyOutput(ctx context.Context, m *runTask) {
 func (c *console) copyFiles(ctx context.Context, m *runTask) error {
 	ctx, cancel := m.drainContext(ctx)
 	defer cancel()
-	s, err := c.sandboxOf(ctx, m)
+	a, err := c.agentOf(ctx, m)
 	if err != nil {
 		return err
 	}
+	log := &sandbox.Log{
+		HTTP: c.op.AgentHTTP(a), Agent: a.Address, Framework: m.framework, Task: m.id,
+		Stdout: m.output(c.d.Stdout), Stderr: m.output(c.d.Stderr), Answered: func() { m.steps.Add(1) },
+	}
+	resolve.FollowAgent(log, c.op, m.agent, c.warn)
 	if !c.labelled {
-		return s.Output(m.output(c.d.Stdout), m.output(c.d.Stderr)).Follow(ctx, m.ended)
+		return log.Follow(ctx, m.ended)
 	}
-	name := m.name
-	stdout := output.LabelledLines(name, &c.outputMu, c.d.Stdout)
-	stderr := output.LabelledLines(name, &c.outputMu, c.d.Stderr)
-	err = s.Output(m.output(stdout), m.output(stderr)).Follow(ctx, m.ended)
-	return errors.Join(err, stdout.Flush(), stderr.Flush())
-}
-
-// sandboxOf returns m's sandbox. It waits for an agent that is restarting or unreachable.
-func (c *console) sandboxOf(ctx context.Context, m *runTask) (*sandbox.Sandbox, error) {
-	retry := liveness.NewRetry(backoff.Cluster)
-	notice := cmdutil.RemindAfter(cmdutil.ElectionTime, c.warn)
-	for {
-		var s *sandbox.Sandbox
-		a, err := c.agentOf(ctx, m)
-		if err == nil {
-			s, err = sandbox.Find(ctx, c.op.AgentHTTP(a), a, m.framework, m.id)
-		}
-		if err == nil {
-			m.steps.Add(1)
-			s.Answered = func() { m.steps.Add(1) }
-			resolve.FollowAgent(s, c.op, m.agent, c.warn)
-			return s, nil
-		}
-		if !client.IsTransient(err) || pause.For(ctx, retry.Next()) != nil {
-			return nil, err
-		}
-		notice.Remind("can't read the output of task %s; retrying: %v", m.id, err)
-	}
+	stdout := output.LabelledLines(m.name, &c.outputMu, c.d.Stdout)
+	stderr := output.LabelledLines(m.name, &c.outputMu, c.d.Stderr)
+	log.Stdout, log.Stderr = m.output(stdout), m.output(stderr)
+	return errors.Join(log.Follow(ctx, m.ended), stdout.Flush(), stderr.Flush())
 }
 
 // agentOf returns the agent on which m runs, or ran. It waits for the end of a failover.
 func (c *console) agentOf(ctx context.Context, m *runTask) (*views.Agent, error) {
 	retry := liveness.NewRetry(backoff.Cluster)
+	notice := cmdutil.RemindAfter(cmdutil.ElectionTime, c.warn)
 	for {
 		a, err := resolve.RegisteredAgent(ctx, c.op, m.agent)
 		if !client.IsTransient(err) || pause.For(ctx, retry.Next()) != nil {
 			return a, err
 		}
+		notice.Remind("can't read the output of task %s; retrying: %v", m.id, err)
 	}
 }
 

@@ -31,7 +31,7 @@ const (
 // twoWays is a transport to a leader and its agent a1, whose task t has printed "last words".
 type twoWays struct {
 	direct, relay time.Duration // how long a request to the agent takes on each way
-	relayed       atomic.Bool   // the relay has served a file
+	relayed       atomic.Bool   // the relay has served the log
 }
 
 func (n *twoWays) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -54,16 +54,14 @@ func (n *twoWays) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := pause.For(r.Context(), delay); err != nil {
 		return nil, err
 	}
-	switch file := r.URL.Query().Get("path"); {
+	switch {
 	case path == "/api/v1" && r.Method == http.MethodGet: // the search for the leader
 		w.WriteHeader(http.StatusMethodNotAllowed)
 	case path == "/views/agents":
 		fmt.Fprint(w, `{"items":[{"id":"a1","host":"a1","address":"10.0.0.1:5051","state":"active"}]}`)
-	case path == "/state":
-		fmt.Fprint(w, `{"frameworks":[{"executors":[{"id":"t","directory":"/box"}]}]}`)
-	case file == "/box/stdout" || file == "/box/stderr":
+	case path == web.LogPath:
 		n.relayed.Store(relayed)
-		http.ServeContent(w, r, "", time.Time{}, strings.NewReader("last words"))
+		fmt.Fprintln(w, `{"stream":"stdout","data":"bGFzdCB3b3Jkcw==","ordered":true,"cursor":"1"}`+"\n"+`{"end":true}`)
 	case path != "/health":
 		w.WriteHeader(http.StatusNotFound)
 	}

@@ -22,8 +22,6 @@ const Addr = "localhost:5050"
 type Master struct {
 	Handler   http.Handler // its HTTP API
 	Component string       // the name that the audit log shows instead of an address
-	// MaxAnswerBytes limits an answer that is no stream, because all of it is kept in memory. 0 is no limit.
-	MaxAnswerBytes int
 }
 
 // HTTP returns an HTTP client that asks actor who sends each request. It follows no redirects, which would lead back here.

@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/intake"
 	"mezzo/api/services"
+	"mezzo/api/web"
 )
 
 // transport passes requests to the handler of a master. The handler gets the values of the request's context.
@@ -62,21 +64,20 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// isStream reports whether r is a watch of jobs, or the SUBSCRIBE of a framework, whose other calls name their stream.
+// isStream reports whether r is a watch of jobs, a request to an agent, or the SUBSCRIBE of a framework, whose other calls name
+// their stream.
 func isStream(r *http.Request) bool {
-	return r.URL.Path == services.OneOffWatchPath || r.URL.Path == "/api/v1/scheduler" && r.Header.Get("Mesos-Stream-Id") == ""
+	return r.URL.Path == services.OneOffWatchPath || strings.HasPrefix(r.URL.Path, web.RelayPath+"/") ||
+		r.URL.Path == "/api/v1/scheduler" && r.Header.Get("Mesos-Stream-Id") == ""
 }
 
 // call serves a request on the caller's goroutine, since a framework makes one for every status update. The answer
 // is no stream, and the master gives it or ends its term within --registry_store_timeout.
 func (t transport) call(r *http.Request) (resp *http.Response, err error) {
-	w := &bufferWriter{header: http.Header{}, limit: t.master.MaxAnswerBytes}
+	w := &bufferWriter{header: http.Header{}}
 	defer func() {
 		if p := recover(); p != nil { // as net/http does
 			err = fmt.Errorf("the master's handler failed: %v", p)
-		}
-		if w.err != nil {
-			resp, err = nil, w.err
 		}
 	}()
 	t.master.Handler.ServeHTTP(w, r)
@@ -91,18 +92,10 @@ func (t transport) call(r *http.Request) (resp *http.Response, err error) {
 type bufferWriter struct {
 	body   bytes.Buffer
 	header http.Header
-	status int   // 0 until WriteHeader
-	limit  int   // see Master.MaxAnswerBytes
-	err    error // set once the answer has exceeded the limit
+	status int // 0 until WriteHeader
 }
 
-func (w *bufferWriter) Write(b []byte) (int, error) {
-	if w.limit > 0 && w.body.Len()+len(b) > w.limit {
-		w.err = fmt.Errorf("the answer has more than %d bytes", w.limit)
-		return 0, w.err
-	}
-	return w.body.Write(b)
-}
+func (w *bufferWriter) Write(b []byte) (int, error) { return w.body.Write(b) }
 
 func (w *bufferWriter) Header() http.Header { return w.header }
 

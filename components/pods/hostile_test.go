@@ -284,9 +284,8 @@ func TestLongPaths(t *testing.T) {
 	}
 }
 
-// TestLargeStateOfAgent checks how much the leader reads from an agent to serve a log. A team member can give the ID of a pod's
-// job to large tasks of the member's own frameworks.
-func TestLargeStateOfAgent(t *testing.T) {
+// TestEndlessEventOfAgent checks how much the leader reads from an agent whose log is one endless event.
+func TestEndlessEventOfAgent(t *testing.T) {
 	var read atomic.Int64
 	var query atomic.Value
 	n := openShop(t, func(w http.ResponseWriter, r *http.Request) {
@@ -307,7 +306,7 @@ func TestLargeStateOfAgent(t *testing.T) {
 	if got := read.Load(); got == 0 || got > 8<<20 || w.Code == http.StatusOK {
 		t.Errorf("the leader has read %d MiB, and answers %d: %.200s", got>>20, w.Code, w.Body)
 	}
-	if !strings.Contains(fmt.Sprint(query.Load()), "framework_id=f") {
+	if !strings.Contains(fmt.Sprint(query.Load()), "framework=f") {
 		t.Errorf("the leader asks for the tasks of all frameworks: %v", query.Load())
 	}
 }

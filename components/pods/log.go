@@ -1,7 +1,6 @@
 package pods
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -15,7 +14,6 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/intake"
-	"mezzo/api/views"
 	"mezzo/api/web"
 	"mezzo/client"
 	"mezzo/client/sandbox"
@@ -32,7 +30,7 @@ func (q *request) log() error {
 	if pod == nil {
 		return q.key.NotFound()
 	}
-	out, err := q.newLogWriter(pod.Object)
+	output, limitBytes, err := q.podLog(pod)
 	if err != nil {
 		return err
 	}
@@ -47,42 +45,31 @@ func (q *request) log() error {
 	ended := make(chan struct{})
 	go q.superviseLog(ctx, pod, sync.OnceFunc(func() { close(ended) }), cancel)
 	_ = http.NewResponseController(q.w).SetReadDeadline(time.Time{}) // the stream lasts longer than the server's read deadline
-	agent := &views.Agent{ID: pod.Launch.Agent, Host: pod.Object.Spec.NodeName, Address: inprocess.Addr}
-	files, err := sandbox.Find(ctx, q.relayTo(agent.ID), agent, pod.Launch.Framework, translate.JobID(pod.Object))
-	switch {
-	case errors.Is(err, sandbox.ErrDenied):
-		return object.Refuse(http.StatusForbidden, "%s", err.Error())
-	case client.IsTransient(err):
-		return object.Refuse(http.StatusServiceUnavailable, "%s", errs.Text(err))
-	case err != nil:
-		return object.Refuse(http.StatusBadRequest, "%s", errs.Text(err))
-	}
 	q.w.Header().Set("Content-Type", "text/plain")
 	q.w.Header().Set("X-Content-Type-Options", "nosniff") // a browser must not run what a task has printed
-	output := files.Output(out, out)
-	if err = output.Drain(ctx); err == nil {
-		err = out.release()
+	out := &logWriter{w: q.w, room: limitBytes}
+	output.Stdout, output.Stderr = out, out
+	if err = output.Drain(ctx); err == nil && q.isTrue("follow") {
+		if _, err = out.Write(nil); err == nil { // send the header, even if there is no output yet
+			err = output.Follow(ctx, ended)
+		}
 	}
-	if err == nil && q.isTrue("follow") {
-		err = output.Follow(ctx, ended)
-	}
-	if err == nil || errors.Is(err, errEnough) {
+	switch {
+	case err == nil || errors.Is(err, errEnough):
 		return nil
-	}
-	if out.begun {
+	case out.begun:
 		panic(http.ErrAbortHandler) // half a log must not look complete
+	case errors.Is(err, errs.Forbidden):
+		return object.Refuse(http.StatusForbidden, "%s", errs.Text(err))
+	case client.IsTransient(err):
+		return object.Refuse(http.StatusServiceUnavailable, "%s", errs.Text(err))
 	}
-	return err
+	return object.Refuse(http.StatusBadRequest, "%s", errs.Text(err))
 }
-
-// maxRelayedBytes limits one answer of an agent. The agent's reservations alone may take half of this limit.
-const maxRelayedBytes = 8 << 20
 
 // relayTo returns a client whose requests reach an agent.
 func (q *request) relayTo(agent string) *http.Client {
-	bounded := q.term.master
-	bounded.MaxAnswerBytes = maxRelayedBytes
-	master := bounded.HTTP(func(context.Context) (access.Caller, error) { return q.caller, nil })
+	master := q.term.master.HTTP(func(context.Context) (access.Caller, error) { return q.caller, nil })
 	return httpcall.Direct(httpcall.Transport(func(r *http.Request) (*http.Response, error) {
 		r = r.Clone(r.Context())
 		r.URL.Path = web.RelayPath + "/" + agent + r.URL.Path
@@ -106,68 +93,70 @@ func (q *request) superviseLog(ctx context.Context, pod *history.Revision, ended
 	abort()
 }
 
-// maxTailBytes limits the output among which tailLines looks for the last lines.
-const maxTailBytes = 1 << 20
+// maxSortedBytes limits the output that the leader holds for one log from an agent of release 0.1.0.
+const maxSortedBytes = 2 << 20
 
-var errEnough = errors.New("the log has reached limitBytes")
-
-// logWriter applies the parameters of a request for a log.
-type logWriter struct {
-	w     http.ResponseWriter
-	lines int64  // the value of tailLines; negative if that parameter is not set, and after release
-	held  []byte // the end of the output so far, while lines is not negative
-	room  int64  // how many more bytes limitBytes allows
-	begun bool   // the answer has begun
-}
-
-// newLogWriter checks the parameters, and that the pod has a log.
-func (q *request) newLogWriter(pod *object.Object) (*logWriter, error) {
-	for _, name := range []string{"previous", "timestamps", "sinceSeconds", "sinceTime"} {
-		if q.isTrue(name) {
-			return nil, object.Refuse(http.StatusBadRequest, "mezzo does not support the parameter %s; use `mezzo logs`", name)
-		}
+// podLog checks the parameters, and that the pod has a log. It returns that log without its writers, and the parameter limitBytes.
+func (q *request) podLog(pod *history.Revision) (l *sandbox.Log, limitBytes int64, err error) {
+	refuse := func(format string, args ...any) (*sandbox.Log, int64, error) {
+		return nil, 0, object.Refuse(http.StatusBadRequest, format, args...)
 	}
-	l := &logWriter{w: q.w, lines: -1, room: math.MaxInt64}
-	for name, into := range map[string]*int64{"tailLines": &l.lines, "limitBytes": &l.room} {
+	if q.isTrue("previous") {
+		return refuse("mezzo does not support the parameter previous; use `mezzo logs`")
+	}
+	l = &sandbox.Log{
+		HTTP: q.relayTo(pod.Launch.Agent), Agent: inprocess.Addr, Framework: pod.Launch.Framework, Task: translate.JobID(pod.Object),
+		MaxSortedBytes: maxSortedBytes,
+	}
+	lines, seconds, limitBytes := int64(-1), int64(-1), int64(math.MaxInt64)
+	for name, into := range map[string]*int64{"tailLines": &lines, "sinceSeconds": &seconds, "limitBytes": &limitBytes} {
 		if text := q.query.Get(name); text != "" {
-			var err error
 			if *into, err = strconv.ParseInt(text, 10, 64); err != nil || *into < 0 {
-				return nil, object.Refuse(http.StatusBadRequest, "%s: %.50q is not a number from 0", name, text)
+				return refuse("%s: %.50q is not a number from 0", name, text)
 			}
 		}
 	}
-	name := pod.Spec.Containers[0].Name
+	if lines >= 0 {
+		l.Tail = &lines
+	}
+	switch text := q.query.Get("sinceTime"); {
+	case text != "" && seconds >= 0:
+		return refuse("give either sinceTime or sinceSeconds")
+	case text != "":
+		if l.Since, err = time.Parse(time.RFC3339, text); err != nil {
+			return refuse("sinceTime: %.50q is not a time such as 2026-01-31T08:00:00Z", text)
+		}
+	case seconds >= 0:
+		l.Since = time.Now().Add(-time.Duration(min(seconds, math.MaxInt32)) * time.Second)
+	}
+	if q.isTrue("timestamps") {
+		l.Prefix = func(at time.Time) string { return at.UTC().Format("2006-01-02T15:04:05.000000000Z ") }
+	}
+	o := pod.Object
+	name := o.Spec.Containers[0].Name
 	if asked := q.query.Get("container"); cmp.Or(asked, name) != name {
-		return nil, object.Refuse(http.StatusBadRequest, "container %.70s is not valid for pod %s", asked, pod.Metadata.Name)
+		return refuse("container %.70s is not valid for pod %s", asked, o.Metadata.Name)
 	}
-	if pod.Status.Phase == object.Pending || pod.Status.StartTime.IsZero() || pod.Spec.NodeName == "" {
-		return nil, object.Refuse(http.StatusBadRequest, "container %q in pod %q has not started", name, pod.Metadata.Name)
+	if o.Status.Phase == object.Pending || o.Status.StartTime.IsZero() || o.Spec.NodeName == "" {
+		return refuse("container %q in pod %q has not started", name, o.Metadata.Name)
 	}
-	return l, nil
+	return l, limitBytes, nil
+}
+
+var errEnough = errors.New("the log has reached limitBytes")
+
+// logWriter writes the answer to a request for a log.
+type logWriter struct {
+	w     http.ResponseWriter
+	room  int64 // how many more bytes limitBytes allows
+	begun bool  // the answer has begun
 }
 
 func (l *logWriter) Write(b []byte) (int, error) {
-	if l.lines >= 0 {
-		l.held = append(l.held, b...)
-		l.held = l.held[max(0, len(l.held)-maxTailBytes):]
-		return len(b), nil
-	}
 	l.begun = true
 	n, err := l.w.Write(b[:min(int64(len(b)), l.room)])
 	if l.room -= int64(n); l.room == 0 {
 		return n, errEnough
 	}
 	return n, cmp.Or(err, http.NewResponseController(l.w).Flush())
-}
-
-// release writes the last l.lines lines of the buffered output. After that, Write no longer buffers.
-func (l *logWriter) release() error {
-	start := len(l.held)
-	for ; l.lines > 0 && start > 0; l.lines-- {
-		start = bytes.LastIndexByte(l.held[:start-1], '\n') + 1
-	}
-	last := l.held[start:]
-	l.lines, l.held = -1, nil
-	_, err := l.Write(last)
-	return err
 }

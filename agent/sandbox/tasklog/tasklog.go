@@ -1,217 +1,166 @@
-// Package tasklog reads a task's stdout or stderr from its sandbox as one stream, although the logger rotates it.
+// Package tasklog reads the output of a task from its sandbox as one log, in the order of its arrival.
 //
-// When stdout is full, the logger renames it to stdout.1, stdout.1 to stdout.2, and so on. A Reader therefore
-// keeps the files open that it has yet to read, and names its position by a file's identity instead of its name.
-// The task can change its sandbox at will, so no content or number of files may be trusted.
+// The output is in the files stdout and stderr, and each of them has a file of marks (see package outputtimes). A mark begins a span:
+// output that arrived at one time. A Log merges the spans of both streams by their ranks:
+//
+//	stdout   |a\n      |b\nc\n            |e\n        spans with the ranks 10, 11 and 30
+//	stderr                      |d\n                  a span with the rank 20
+//	log       a\nb\nc\n          d\n       e\n        three pieces
+//
+// To find the last lines, or those since a time, a Log does the same merge backwards from the ends of the files. So the cost depends
+// on what the caller asks for, and not on the size of the files.
+//
+// All four files are rotated: stdout becomes stdout.1, stdout.1 becomes stdout.2, and so on. A Log therefore keeps the files open
+// that it has yet to read, and names its position by a file's identity instead of its name.
+//
+// The task can change its sandbox at will, so no content, size or number of files may be trusted. A task that does so can spoil the
+// order and the times of its own log. The work of a Log is limited by constants, plus a multiple of the output that it returns.
 package tasklog
 
 import (
-	"bytes"
-	"errors"
-	"io"
+	"fmt"
+	"math"
 	"os"
-	"slices"
-	"strconv"
 	"strings"
-	"unicode/utf8"
+	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/web"
 	"mezzo/internal/tenantfs/files"
 )
 
-const (
-	// maxFiles is the number of the newest files that a Reader looks at.
-	maxFiles = 64
-	// chunkBytes is the most that Next returns.
-	chunkBytes = 64 << 10
-)
+// All is the value of Options.Lines and Options.Bytes that sets no limit.
+const All = math.MaxInt64
 
-// Reader reads one stream. It is not safe for concurrent use, and the caller must close it.
-type Reader struct {
-	place   files.Place // of the newest file
-	queue   []file      // the current file and newer ones; empty until a file exists
-	offset  int64       // of the next byte in queue[0]
-	skipped bool        // output before that byte is missing, and Next has not reported it yet
+// Options says which output a Log returns.
+type Options struct {
+	Streams []string // the names of one or two files, such as "stdout"
+
+	// The Log begins with the longest end of the earlier output that is within all these limits.
+	Lines, Bytes int64
+	Since        time.Time // may be zero
+	// Raw makes Bytes count for each stream, and lets the Log begin within a line.
+	Raw bool
+	// Cursor is a result of Log.Cursor, or empty. It replaces the limits. If its file is gone, the Log begins with the oldest one.
+	Cursor string
+
+	// Watch, unless nil, gets each output file when the Log has opened it. The Log still owns the file.
+	Watch func(*os.File)
 }
 
-type file struct {
-	*os.File
-	id   string // see files.Identity
-	size int64  // when it was opened
+// Log reads the output of one task. It is not safe for concurrent use, and the caller must close it.
+type Log struct {
+	streams []*stream
+	skipped bool // output before the next piece is missing, and Next has not reported it yet
 }
 
-// Tail returns a Reader for the last tailBytes of the stream whose newest file is at p. If that skips any output, it
-// begins at the start of a line. The files need not exist yet.
+// Piece is output of one stream. It need not be whole lines.
+type Piece struct {
+	Stream  string
+	Data    []byte
+	Times   []web.LogTime // of the lines in Data
+	Skipped bool          // output before Data is missing
+}
+
+// Open returns the Log of the sandbox at top. The files need not exist yet.
 //
-// Errors: errs.Invalid if the newest file is not a regular file.
-func Tail(p files.Place, tailBytes int64) (*Reader, error) {
-	r := &Reader{place: p}
-	var err error
-	if r.queue, _, err = r.openUntil(""); err != nil {
-		return nil, err
+// Errors: errs.Invalid if the cursor is wrong, or the newest file of a stream is not a regular file.
+func Open(top files.Place, o Options) (*Log, error) {
+	positions := strings.Split(o.Cursor, "~")
+	if o.Cursor != "" && len(positions) != len(o.Streams) {
+		return nil, fmt.Errorf("the cursor is not from a log with these streams: %w", errs.Invalid)
 	}
-	for i, f := range slices.Backward(r.queue) {
-		if f.size >= tailBytes {
-			r.offset = f.size - tailBytes
-			r.skipped = i > 0 || r.offset > 0
-			r.drop(i)
+	l := &Log{}
+	for i, name := range o.Streams {
+		s := newStream(top, name, o.Watch)
+		l.streams = append(l.streams, s)
+		var err error
+		if o.Cursor == "" {
+			_, err = s.open("")
+		} else {
+			var lost bool
+			lost, err = s.resume(positions[i])
+			l.skipped = l.skipped || lost
+		}
+		if err != nil {
+			l.Close()
+			return nil, err
+		}
+	}
+	switch {
+	case o.Cursor != "":
+	case o.Raw:
+		for _, s := range l.streams {
+			seekTail([]*stream{s}, o)
+		}
+	default:
+		l.skipped = seekTail(l.streams, o)
+	}
+	return l, nil
+}
+
+// Cursor returns where the next piece begins.
+func (l *Log) Cursor() string {
+	var positions []string
+	for _, s := range l.streams {
+		positions = append(positions, s.position())
+	}
+	return strings.Join(positions, "~")
+}
+
+// Backlog returns how many bytes are known to be unread. After Open, that is the earlier output.
+func (l *Log) Backlog() (bytes int64) {
+	const most = math.MaxInt64 / (4 * maxFiles) // sparse files must not make the sum overflow
+	for _, s := range l.streams {
+		for _, f := range s.output.files {
+			bytes += min(f.size, most)
+		}
+		bytes -= min(s.offset, most)
+	}
+	return max(bytes, 0)
+}
+
+// Next returns the next piece, whose Data is empty if there is no more output for now. If wholeRunes is true, a piece does not end
+// within a UTF-8 character whose rest may yet arrive.
+func (l *Log) Next(wholeRunes bool) (Piece, error) {
+	// A stream without output may only be passed over if it was checked after the other one. Otherwise it could have got earlier
+	// output in between. So the first stream is checked again, unless it has output.
+	var ready []*stream
+	for i := range 2*len(l.streams) - 1 {
+		if i == len(l.streams) && (len(ready) != 1 || ready[0] == l.streams[0]) {
 			break
 		}
-		tailBytes -= f.size
-	}
-	if r.offset > 0 {
-		buf := make([]byte, 4<<10) // a longer line is cut
-		n, _ := r.queue[0].ReadAt(buf, r.offset-1)
-		r.offset += int64(max(0, bytes.IndexByte(buf[:n], '\n')))
-	}
-	return r, nil
-}
-
-// Resume returns a Reader that continues at a result of Position. If that file is gone, it begins with the oldest one.
-//
-// Errors: errs.Invalid if the newest file is not a regular file.
-func Resume(p files.Place, position string) (*Reader, error) {
-	id, offset, _ := strings.Cut(position, "_")
-	r := &Reader{place: p}
-	queue, found, err := r.openUntil(id)
-	if err != nil {
-		return nil, err
-	}
-	r.queue = queue
-	r.skipped = !found && id != ""
-	if n, err := strconv.ParseInt(offset, 10, 64); found && err == nil {
-		r.offset = max(0, n)
-	}
-	return r, nil
-}
-
-// Position returns where the next chunk begins. It is empty while no file exists.
-func (r *Reader) Position() string {
-	if len(r.queue) == 0 {
-		return ""
-	}
-	return r.queue[0].id + "_" + strconv.FormatInt(r.offset, 10)
-}
-
-// openUntil opens the files from the newest back to the one with an identity, and returns them oldest first. A rotation
-// moves files in the direction of this search, which may thus meet a file twice, but can't miss one.
-func (r *Reader) openUntil(id string) (list []file, found bool, err error) {
-	for i, missing := 0, 0; i < maxFiles && missing < 2 && !found; i++ { // a rotation leaves a gap of one file for a moment
-		p := r.place
-		if i > 0 {
-			p.Rel += "." + strconv.Itoa(i)
+		s := l.streams[i%len(l.streams)]
+		has, err := s.hasOutput(wholeRunes)
+		if err != nil {
+			return Piece{}, err
 		}
-		f, err := open(p)
-		switch {
-		case err != nil && i == 0 && !errors.Is(err, errs.NotFound):
-			return nil, false, err
-		case err != nil:
-			missing++
-		case slices.ContainsFunc(list, func(other file) bool { return other.id == f.id }):
-			f.Close()
-		default:
-			list = append(list, f)
-			missing = 0
-			found = f.id == id
+		if has {
+			ready = append(ready, s)
 		}
 	}
-	slices.Reverse(list)
-	return list, found, nil
-}
-
-func open(p files.Place) (file, error) {
-	f, err := files.Open(p)
-	if err != nil {
-		return file{}, err
+	if len(ready) == 0 {
+		return Piece{}, nil
 	}
-	id, idErr := files.Identity(f)
-	size, err := f.Seek(0, io.SeekEnd)
-	if err = errors.Join(idErr, err); err != nil {
-		f.Close()
-		return file{}, err
-	}
-	return file{f, id, size}, nil
-}
-
-// Next returns the next chunk, or nothing if there is no more output for now. skipped reports that output is missing
-// before the chunk. If wholeRunes is true, a chunk does not end within a UTF-8 character, unless its file is complete.
-func (r *Reader) Next(wholeRunes bool) (chunk []byte, skipped bool, err error) {
-	for looked := false; ; {
-		if len(r.queue) > 0 {
-			if chunk, err = r.read(wholeRunes); len(chunk) > 0 || err != nil {
-				skipped = r.skipped
-				r.skipped = false
-				return chunk, skipped, err
-			}
+	first, lastRank := ready[0], int64(math.MaxInt64)
+	if len(ready) == 2 {
+		second := ready[1]
+		if second.stamp.rank < first.stamp.rank {
+			first, second = second, first
 		}
-		switch {
-		case len(r.queue) > 1: // the newer file existed before that read, so this one is complete
-			r.drop(1)
-			r.offset = 0
-		case looked:
-			return nil, false, nil
-		default:
-			looked = true
-			if err := r.addNewer(); err != nil {
-				return nil, false, err
-			}
-		}
+		lastRank = second.stamp.rank
 	}
-}
-
-// read returns the next chunk of the current file. If the task has truncated it, read starts again at its beginning.
-func (r *Reader) read(wholeRunes bool) ([]byte, error) {
-	size, err := r.queue[0].Seek(0, io.SeekEnd)
-	if err != nil {
-		return nil, err
+	p, err := first.read(lastRank, wholeRunes)
+	if len(p.Data) > 0 {
+		p.Skipped, l.skipped = l.skipped, false
 	}
-	if size < r.offset {
-		r.offset = 0
-	}
-	chunk := make([]byte, min(size-r.offset, chunkBytes))
-	n, err := r.queue[0].ReadAt(chunk, r.offset)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	chunk = chunk[:n]
-	if complete := len(r.queue) > 1 && r.offset+int64(n) == size; wholeRunes && !complete {
-		chunk = withoutPartialRune(chunk)
-	}
-	r.offset += int64(len(chunk))
-	return chunk, nil
-}
-
-func withoutPartialRune(b []byte) []byte {
-	for i := len(b) - 1; i >= max(0, len(b)-utf8.UTFMax+1); i-- {
-		if utf8.RuneStart(b[i]) && !utf8.FullRune(b[i:]) {
-			return b[:i]
-		}
-	}
-	return b
-}
-
-// addNewer adds the files that are newer than the current one, which is the only one in the queue.
-func (r *Reader) addNewer() error {
-	id := ""
-	if len(r.queue) > 0 {
-		id = r.queue[0].id
-	}
-	newer, found, err := r.openUntil(id)
-	if found {
-		newer[0].Close()
-		newer = newer[1:]
-	}
-	r.queue = append(r.queue, newer...)
-	return err
-}
-
-// drop closes the n oldest files.
-func (r *Reader) drop(n int) {
-	for _, f := range r.queue[:n] {
-		f.Close() // read-only, so no data can be lost
-	}
-	r.queue = r.queue[n:]
+	return p, err
 }
 
 // Close closes the files.
-func (r *Reader) Close() { r.drop(len(r.queue)) }
+func (l *Log) Close() {
+	for _, s := range l.streams {
+		s.output.drop(len(s.output.files))
+		s.marks.drop(len(s.marks.files))
+	}
+}

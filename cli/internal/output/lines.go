@@ -35,14 +35,6 @@ func JSONLines(stream string, w io.Writer, timestamps bool) *LineWriter {
 	}}
 }
 
-// PlainLines returns a writer that prints each line as it is.
-func PlainLines(w io.Writer) *LineWriter {
-	return &LineWriter{Print: func(line []byte) error {
-		_, err := fmt.Fprintf(w, "%s\n", line)
-		return err
-	}}
-}
-
 // LabelledLines returns a writer that prefixes each line with label. All writers to w must share mu,
 // so that their lines don't interleave.
 func LabelledLines(label string, mu *sync.Mutex, w io.Writer) *LineWriter {
@@ -82,69 +74,24 @@ func (l *LineWriter) Flush() error {
 	return l.Print(line)
 }
 
-// LastLines is an io.Writer that works like `tail -n`. It buffers the last MaxLines lines until
-// Release writes them to Out. After that, it passes writes straight through, as --follow requires.
-type LastLines struct {
-	Out         io.Writer
-	MaxLines    int    // number of lines to keep
-	PassThrough bool   // writes go straight to Out; set by Release, or from the start for no limit
-	buffer      []byte // the last lines, and what was written since the last trim
-	trimmedLen  int    // length of buffer after the last trim
+// LastLines returns the last n lines of text, like `tail -n`.
+func LastLines(text string, n int) string {
+	start := len(text)
+	for ; n > 0 && start > 0; n-- {
+		start = strings.LastIndexByte(text[:start-1], '\n') + 1
+	}
+	return text[start:]
 }
 
-func (l *LastLines) Write(p []byte) (int, error) {
-	if l.PassThrough {
-		return l.Out.Write(p)
+// TimePrefix returns the text that `mezzo logs -t` puts before a line. A zero time is unknown.
+func TimePrefix(at time.Time) string {
+	if at.IsZero() {
+		return UnknownTime + " "
 	}
-	l.buffer = append(l.buffer, p...)
-	// Trim only after the buffer has doubled, to amortize the cost of copying.
-	if len(l.buffer) > 2*l.trimmedLen+maxLineBytes {
-		l.trim()
-	}
-	return len(p), nil
+	return at.UTC().Format(TimeLayout) + " "
 }
 
-// trim removes all but the last lines from the buffer.
-func (l *LastLines) trim() {
-	// Move cut back to the newline before the first line to keep, or to -1 to keep everything.
-	cut := len(l.buffer)
-	if cut > 0 && l.buffer[cut-1] == '\n' {
-		cut-- // a trailing newline does not start another line
-	}
-	for range l.MaxLines {
-		cut = bytes.LastIndexByte(l.buffer[:max(cut, 0)], '\n')
-		if cut < 0 {
-			break
-		}
-	}
-	if l.MaxLines == 0 {
-		cut = len(l.buffer) - 1 // keep nothing, not even an unterminated line
-	}
-	l.buffer = append([]byte{}, l.buffer[cut+1:]...)
-	l.trimmedLen = len(l.buffer)
-}
-
-// Release writes the buffered lines to w and stops buffering.
-func (l *LastLines) Release() error {
-	if l.PassThrough {
-		return nil
-	}
-	l.trim()
-	l.PassThrough = true
-	_, err := l.Out.Write(l.buffer)
-	l.buffer = nil
-	return err
-}
-
-// WriteAll writes the last lines of text.
-func (l *LastLines) WriteAll(text []byte) error {
-	if _, err := l.Write(text); err != nil {
-		return err
-	}
-	return l.Release()
-}
-
-// CutTime separates the time that lineTimes has put before a line. at is empty if the line has none.
+// CutTime separates the time that TimePrefix has put before a line. at is empty if the line has none.
 func CutTime(line []byte) (at string, rest []byte) {
 	if n := len(TimeLayout); len(line) > n && line[n] == ' ' {
 		if _, err := time.Parse(TimeLayout, string(line[:n])); err == nil || string(line[:n]) == UnknownTime {

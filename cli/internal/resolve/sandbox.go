@@ -18,10 +18,10 @@ import (
 
 // FollowAgent makes s report it if new output can't be read for a while, and ask the master whether the
 // agent has a new address.
-func FollowAgent(s *sandbox.Sandbox, op *cmdutil.Operator, id string, print func(format string, args ...any)) {
+func FollowAgent(s *sandbox.Log, op *cmdutil.Operator, id string, print func(format string, args ...any)) {
 	notice := cmdutil.RemindAfter(cmdutil.ElectionTime, print)
 	retry := liveness.NewRetry(backoff.Cluster)
-	s.AfterPoll = func(ctx context.Context, err error) {
+	s.AfterAttempt = func(ctx context.Context, err error) {
 		if err == nil || cmdutil.IsNotFound(err) {
 			notice = cmdutil.RemindAfter(cmdutil.ElectionTime, print)
 			retry.Reset()
@@ -39,7 +39,7 @@ func FollowAgent(s *sandbox.Sandbox, op *cmdutil.Operator, id string, print func
 	}
 }
 
-// SandboxAdvice returns the advice that ends a sandbox.ErrDenied. team is the task's team, or empty if the task has none.
+// SandboxAdvice returns the advice that ends the refusal to read a sandbox. team is the task's team, or empty if the task has none.
 func SandboxAdvice(me accounts.Identity, team string) string {
 	login := output.ShellWord(me.Principal)
 	var commands []string

@@ -85,6 +85,7 @@ func TestCommands(t *testing.T) {
 	t.Run("interrupt", func(t *testing.T) { testInterrupt(t, c) })
 	t.Run("detach", func(t *testing.T) { testDetached(t, c) })
 	t.Run("history", func(t *testing.T) { testHistory(t, c) })
+	t.Run("log order", func(t *testing.T) { testLogOrder(t, c) })
 	t.Run("group", func(t *testing.T) { testGroup(t, c) })
 	t.Run("health", func(t *testing.T) { testHealth(t, c) })
 	t.Run("disk", func(t *testing.T) { testDisk(t, c) })

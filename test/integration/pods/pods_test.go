@@ -196,7 +196,10 @@ func (s *site) runExecutors(driver kube, owner string) {
 	driver.must(201, "POST pods", pod("short", script, labels, `"serviceAccountName": "driver",`, ""))
 	driver.await(200, "pods/short", `"exitCode":3`)
 	s.member.Succeeds("mezzo ps -a && mezzo logs short", "pod-short-", "served")
-	for query, want := range map[string]string{"tailLines=2": "2\n3\n", "tailLines=0": "", "limitBytes=3&container=main": "ser"} {
+	for query, want := range map[string]string{
+		"tailLines=2": "2\n3\n", "tailLines=0": "", "limitBytes=3&container=main": "ser", "follow=true&tailLines=1&sinceSeconds=9999": "3\n",
+		"sinceTime=2999-01-01T00:00:00Z": "", "timestamps=true&limitBytes=2": "20",
+	} {
 		if got := driver.must(200, "GET pods/short/log?"+query, ""); got != want {
 			s.t.Errorf("the log with %s is %q, want %q", query, got, want)
 		}
@@ -208,7 +211,7 @@ func (s *site) runExecutors(driver kube, owner string) {
 		s.t.Errorf("the watch got %q", got)
 	}
 	driver.must(201, "POST pods", pod("long", "echo started; "+forever, labels, "", ""))
-	driver.must(400, "GET pods/long/log?timestamps=true", "", "timestamps")
+	driver.must(400, "GET pods/long/log?previous=true", "", "previous")
 	driver.await(200, "pods/long", `"phase":"Running"`)
 	driver.await(200, "pods/long/log", "started")
 }

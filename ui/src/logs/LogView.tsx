@@ -17,7 +17,7 @@ const streams = [
   ["stderr", "stderr"],
 ] as const;
 
-/** Bytes of each stream to begin with, and after "Show more". */
+/** Bytes of each task's log to begin with, and after "Show more". */
 const tails = { one: 64 << 10, merged: 8 << 10, more: 512 << 10 };
 
 interface Props {

@@ -10,7 +10,7 @@ export interface Line {
   text: string;
   /** When the agent got its beginning, in Unix milliseconds; undefined if that is unknown. */
   time?: number;
-  /** The latest time in its stream so far. Sorting by it keeps each stream in order, even if a clock is set back. */
+  /** The latest time of its task so far. Sorting by it keeps each task's log in order, even if a clock is set back. */
   order: number;
 }
 
@@ -38,21 +38,21 @@ export class LogBuffer {
   #nextID = 0;
   /** The unfinished last line of each stream. */
   #open = new Map<string, Draft>();
-  /** The Line.order of each stream's last line. */
+  /** The Line.order of each task's last line. If its agent does not order the streams, each of them has an entry. */
   #orders = new Map<string, number>();
 
-  /** add takes any piece of a stream, and the times of its lines. */
-  add(source: string, stream: Stream, piece: string, times: LineTime[] = []): void {
+  /** add takes any piece of a stream, and the times of its lines. ordered is the field of the Go type web.LogEvent. */
+  add(source: string, stream: Stream, piece: string, times: LineTime[] = [], ordered = false): void {
     let [start, line] = [0, 0];
     let time: number | undefined;
     for (const next of times) {
       let end = start;
       for (; line < next.line && end < piece.length; line++) end = piece.indexOf("\n", end) + 1 || piece.length;
-      if (end > start) this.#add(source, stream, piece.slice(start, end), time);
+      if (end > start) this.#add(source, stream, piece.slice(start, end), ordered, time);
       start = end;
       time = next.unix_millis;
     }
-    this.#add(source, stream, piece.slice(start), time);
+    this.#add(source, stream, piece.slice(start), ordered, time);
     this.#trim();
   }
 
@@ -71,10 +71,11 @@ export class LogBuffer {
   }
 
   /** #add takes text of one time. A carriage return ends a line too, so that output can't hide earlier output. */
-  #add(source: string, stream: Stream, piece: string, time?: number): void {
+  #add(source: string, stream: Stream, piece: string, ordered: boolean, time?: number): void {
     const key = `${stream} ${source}`;
-    const order = Math.max(this.#orders.get(key) ?? 0, time ?? 0);
-    this.#orders.set(key, order);
+    const orderKey = ordered ? `both ${source}` : key;
+    const order = Math.max(this.#orders.get(orderKey) ?? 0, time ?? 0);
+    this.#orders.set(orderKey, order);
     const fresh: Draft = { source, stream, text: "", time, order };
     let draft = this.#open.get(key) ?? fresh;
     // A carriage return at the very end may be the first half of "\r\n".

@@ -16,6 +16,7 @@ interface Message {
   stream?: Stream;
   text?: string;
   times?: LineTime[];
+  ordered?: boolean;
   cursor?: string;
   skipped?: boolean;
   live?: boolean;
@@ -35,7 +36,7 @@ const silence = 45_000;
 export function followLog(
   task: TaskRef,
   tail: number,
-  onText: (stream: Stream, text: string, times?: LineTime[]) => void,
+  onText: (stream: Stream, text: string, times?: LineTime[], ordered?: boolean) => void,
   onState: (state: LogState) => void,
 ) {
   let state: LogState = { phase: "connecting" };
@@ -71,7 +72,7 @@ export function followLog(
     expectMessage();
     cursor = m.cursor ?? cursor;
     if (m.skipped) update({ skipped: true });
-    if (m.text) onText(m.stream ?? "stdout", m.text, m.times);
+    if (m.text) onText(m.stream ?? "stdout", m.text, m.times, m.ordered);
     if (m.live) {
       failures = 0;
       update({ phase: "live" });

@@ -52,8 +52,8 @@ class Reader {
     entry.stop = followLog(
       source,
       this.tail,
-      (stream, text, times) => {
-        this.buffer.add(source.label, stream, text, times);
+      (stream, text, times, ordered) => {
+        this.buffer.add(source.label, stream, text, times, ordered);
         this.#changed();
       },
       (state) => {
@@ -72,7 +72,7 @@ class Reader {
   }
 }
 
-/** useLogs returns the output of tasks in the order of its times, beginning with the last tail bytes of each stream. */
+/** useLogs returns the output of tasks in the order of its times, beginning with the last tail bytes of each task. */
 export function useLogs(sources: Source[], tail: number): Logs {
   const [version, setVersion] = useState(0);
   const reader = useMemo(() => new Reader(tail, () => setVersion((n) => n + 1)), [tail]);

@@ -2590,9 +2590,11 @@ class WebLogEvent(TypedDict):
     """LogEvent is one message of a task's log. The zero LogEvent is a heartbeat."""
 
     cursor: NotRequired[str]
+    data: NotRequired[str]
     end: NotRequired[bool]
     error: NotRequired[str]
     live: NotRequired[bool]
+    ordered: NotRequired[bool]
     removed: NotRequired[bool]
     skipped: NotRequired[bool]
     status: NotRequired[int]
@@ -2779,14 +2781,14 @@ class Operations:
         request = Request("GET", "/relay/{agent}/task/files", parts={"agent": agent}, query={"framework": framework, "task": task, "path": path})
         return cast('WebFiles', self.transport.json(request))
 
-    def get_log(self, agent: str, framework: str, task: str, *, stream: Literal["stdout", "stderr"] | None = None, tail: str | None = None, cursor: str | None = None, follow: bool | None = None, times: bool | None = None, download: bool | None = None) -> Generator[WebLogEvent, None, None]:
+    def get_log(self, agent: str, framework: str, task: str, *, stream: Literal["stdout", "stderr"] | None = None, tail: str | None = None, lines: int | None = None, since: str | None = None, cursor: str | None = None, follow: bool | None = None, times: bool | None = None, bytes: bool | None = None, download: bool | None = None) -> Generator[WebLogEvent, None, None]:
         """Read or follow a task's output."""
-        request = Request("GET", "/relay/{agent}/task/log", parts={"agent": agent}, query={"framework": framework, "task": task, "stream": stream, "tail": tail, "cursor": cursor, "follow": follow, "times": times, "download": download})
+        request = Request("GET", "/relay/{agent}/task/log", parts={"agent": agent}, query={"framework": framework, "task": task, "stream": stream, "tail": tail, "lines": lines, "since": since, "cursor": cursor, "follow": follow, "times": times, "bytes": bytes, "download": download})
         return self.transport.lines(request)
 
-    def get_log_once(self, agent: str, framework: str, task: str, *, stream: Literal["stdout", "stderr"] | None = None, tail: str | None = None, cursor: str | None = None, follow: bool | None = None, times: bool | None = None, download: bool | None = None) -> bytes:
+    def get_log_once(self, agent: str, framework: str, task: str, *, stream: Literal["stdout", "stderr"] | None = None, tail: str | None = None, lines: int | None = None, since: str | None = None, cursor: str | None = None, follow: bool | None = None, times: bool | None = None, bytes: bool | None = None, download: bool | None = None) -> bytes:
         """Read or follow a task's output."""
-        request = Request("GET", "/relay/{agent}/task/log", parts={"agent": agent}, query={"framework": framework, "task": task, "stream": stream, "tail": tail, "cursor": cursor, "follow": follow, "times": times, "download": download})
+        request = Request("GET", "/relay/{agent}/task/log", parts={"agent": agent}, query={"framework": framework, "task": task, "stream": stream, "tail": tail, "lines": lines, "since": since, "cursor": cursor, "follow": follow, "times": times, "bytes": bytes, "download": download})
         return self.transport.read(request)
 
     def get_repository(self) -> RepositoryStatus:

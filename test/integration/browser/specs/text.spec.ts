@@ -57,6 +57,13 @@ test("lines are merged by the time of their beginning, and each stream keeps its
   expect(buffer.snapshot().map((line) => line.id)).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
 });
 
+test("the streams of a task keep their agent's order when its clock is set back", () => {
+  const buffer = new LogBuffer();
+  buffer.add("a", "stdout", "first\n", [{ line: 0, unix_millis: 50 }], true);
+  buffer.add("a", "stderr", "second\n", [{ line: 0, unix_millis: 5 }], true);
+  expect(texts(buffer)).toEqual(["first", "second"]);
+});
+
 test("only a port that a browser can reach is a link", () => {
   expect(addressOf("8080:80/tcp", "n1").url).toBe("http://n1:8080/");
   expect(addressOf("10.0.0.7:8443:443/tcp", "n1").url).toBe("https://10.0.0.7:8443/");

@@ -1,0 +1,155 @@
+package sandbox
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mezzo/api/errs"
+	"mezzo/api/web"
+	"mezzo/internal/httpcall"
+)
+
+// newLog returns a Log whose agent answers with the events that serve returns. The address "silent" never answers, and "closed" fails.
+// The result has the output, with "!" before each write to stderr.
+func newLog(serve func(q url.Values) []web.LogEvent, files map[string]string) (*Log, *strings.Builder) {
+	agent := httpcall.Transport(func(r *http.Request) (*http.Response, error) {
+		w, q := httptest.NewRecorder(), r.URL.Query()
+		switch {
+		case r.URL.Host == "silent":
+			<-r.Context().Done()
+			fallthrough
+		case r.URL.Host == "closed":
+			return nil, io.EOF
+		case q.Has("download"):
+			file, offset := positionIn(q.Get("cursor"), "stdout")
+			w.WriteString(files[file][offset:])
+		default:
+			for _, e := range serve(q) {
+				_ = json.NewEncoder(w).Encode(e) // a recorder never fails
+			}
+		}
+		return w.Result(), nil
+	})
+	out := &strings.Builder{}
+	return &Log{HTTP: &http.Client{Transport: agent}, Agent: "agent", Stdout: out, Stderr: marked{out}}, out
+}
+
+type marked struct{ io.Writer }
+
+func (m marked) Write(b []byte) (int, error) { return fmt.Fprintf(m.Writer, "!%s", b) }
+
+func ordered(stream, data, cursor string) web.LogEvent {
+	return web.LogEvent{Stream: stream, Data: []byte(data), Cursor: cursor, Ordered: true}
+}
+
+func closedChannel() chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return c
+}
+
+// TestOutputOfMovedAgent checks that the output of a task that ends just after its agent has moved is
+// copied within the time that `mezzo run` allows.
+func TestOutputOfMovedAgent(t *testing.T) {
+	for _, old := range []string{"silent", "closed"} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			l, out := newLog(func(url.Values) []web.LogEvent {
+				return []web.LogEvent{ordered("stdout", "last words", "1"), {End: true}}
+			}, nil)
+			l.Agent = old
+			l.AfterAttempt = func(context.Context, error) { l.Agent = "new" }
+			if err := l.Follow(ctx, closedChannel()); err != nil || out.String() != "last words" {
+				t.Errorf("from a %s address: got %q, %v", old, out, err)
+			}
+		})
+	}
+}
+
+// TestBrokenConnections checks that nothing is lost or repeated, and that the tail applies only to the earlier output.
+func TestBrokenConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ended := make(chan struct{})
+		var requests []string
+		l, out := newLog(func(q url.Values) []web.LogEvent {
+			requests = append(requests, q.Get("cursor")+"/"+q.Get("lines")+"/"+q.Get("follow"))
+			switch len(requests) {
+			case 1:
+				return []web.LogEvent{ordered("stdout", "a\xff", "1")}
+			case 2:
+				return []web.LogEvent{ordered("stderr", "b\n", "2"), {End: true, Cursor: "2"}}
+			case 3:
+				return []web.LogEvent{{Live: true}, ordered("stdout", "c\n", "3"), {Failure: web.Failure{Error: "stopping", Status: 503}}}
+			case 4:
+				close(ended)
+				return nil
+			}
+			return []web.LogEvent{ordered("stdout", "d\n", "4"), {End: true}}
+		}, nil)
+		l.Tail, l.Prefix = new(int64(5)), func(time.Time) string { return ">" }
+		err := errors.Join(l.Drain(t.Context()), l.Follow(t.Context(), ended))
+		if got := fmt.Sprint(requests); err != nil || out.String() != ">a\xff!>b\nc\n>d\n" || got != "[/5/ 1/5/ 2//1 3//1 3//]" {
+			t.Errorf("got %q, %v, with the requests %s", out, err, got)
+		}
+	})
+}
+
+func TestRemovedSandbox(t *testing.T) {
+	l, out := newLog(func(url.Values) []web.LogEvent {
+		return []web.LogEvent{{Stream: "stdout", Text: "from the history"}, {End: true, Removed: true}}
+	}, nil)
+	if err := l.Drain(t.Context()); !errors.Is(err, errs.NotFound) || out.Len() > 0 || l.HasOutput() {
+		t.Errorf("got %q, %v", out, err)
+	}
+}
+
+// TestAgentOfRelease010 checks that the order, the tail, the times and the exact bytes need no new agent.
+func TestAgentOfRelease010(t *testing.T) {
+	files := map[string]string{"o": "2\n3 \xff\xfe\n5 \xff\n", "e": "1\n4\n"}
+	at := func(millis ...int64) (times []web.LogTime) {
+		for line, m := range millis {
+			times = append(times, web.LogTime{Line: line, UnixMillis: m})
+		}
+		return times
+	}
+	serve := func(url.Values) []web.LogEvent {
+		return []web.LogEvent{
+			{Stream: "stdout", Text: "2\n3 \ufffd\ufffd\n5", Times: at(2, 3, 5), Cursor: "o_8~e_0"},
+			{Stream: "stderr", Text: "1\n4\n", Times: at(1, 4), Cursor: "o_8~e_4"},
+			{Stream: "stdout", Text: " \ufffd\n", Times: at(6), Cursor: "o_11~e_4"},
+			{End: true, Cursor: "o_11~e_4"},
+		}
+	}
+	l, out := newLog(func(url.Values) []web.LogEvent {
+		return []web.LogEvent{{Stream: "stdout", Text: "a\nb\nc\nd\ne", Cursor: "o_9~e_0"}, {Live: true}, {End: true}}
+	}, nil)
+	if l.Tail = new(int64(2)); l.Drain(t.Context()) != nil || out.String() != "d\ne" {
+		t.Errorf("the tail of lines with one time is %q", out)
+	}
+	for want, change := range map[string]func(*Log){
+		"!1\n2\n3 \xff\xfe\n!4\n5 \xff\n": func(*Log) {},
+		"!4\n5 \xff\n":                    func(l *Log) { l.Tail = new(int64(2)) },
+		"":                                func(l *Log) { l.Tail = new(int64(0)) },
+		"5:5 \xff\n": func(l *Log) {
+			l.Since, l.Prefix = time.UnixMilli(5), func(at time.Time) string { return fmt.Sprint(at.UnixMilli(), ":") }
+		},
+		"2\n3 \xff\xfe\n5!1\n4\n \xff\n": func(l *Log) { l.MaxSortedBytes = 1 }, // too much to sort, but nothing is lost
+	} {
+		l, out := newLog(serve, files)
+		change(l)
+		if err := l.Drain(t.Context()); err != nil || out.String() != want {
+			t.Errorf("got %q, %v; want %q", out, err, want)
+		}
+	}
+}
