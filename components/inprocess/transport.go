@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"mezzo/access"
@@ -95,7 +96,16 @@ type bufferWriter struct {
 	status int // 0 until WriteHeader
 }
 
-func (w *bufferWriter) Write(b []byte) (int, error) { return w.body.Write(b) }
+// Write makes room for the announced length at once, because a document arrives in many pieces.
+func (w *bufferWriter) Write(b []byte) (int, error) {
+	const most = 8 << 20 // the length of a relayed answer is only an agent's claim
+	if w.body.Len() == 0 {
+		if n, err := strconv.Atoi(w.header.Get("Content-Length")); err == nil && n > 0 {
+			w.body.Grow(min(n, most))
+		}
+	}
+	return w.body.Write(b)
+}
 
 func (w *bufferWriter) Header() http.Header { return w.header }
 

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // gzipMinBytes is the size of the smallest response that is compressed.
@@ -13,15 +14,24 @@ import (
 // Source: libprocess, GZIP_MINIMUM_BODY_LENGTH.
 const gzipMinBytes = 1024
 
+// compressors has idle *gzip.Writers. The garbage collector empties it when no answers are compressed.
+var compressors = sync.Pool{New: func() any {
+	z, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // fails only for an unknown level
+	return z
+}}
+
 // Respond writes body as the response, compressed if it is large and the client accepts gzip.
 func Respond(w http.ResponseWriter, r *http.Request, contentType string, body []byte) {
 	w.Header().Set("Content-Type", contentType)
 	if NegotiateGzip(w, r, len(body)) {
 		// The compressor takes a megabyte, so it must not wait for a slow client.
 		var zipped bytes.Buffer
-		z, _ := gzip.NewWriterLevel(&zipped, gzip.BestSpeed) // fails only for an unknown level
+		z := compressors.Get().(*gzip.Writer)
+		z.Reset(&zipped)
 		_, _ = z.Write(body)
 		_ = z.Close()
+		z.Reset(nil) // so that the pool does not keep the answer
+		compressors.Put(z)
 		body = zipped.Bytes()
 	}
 	Send(w, body)

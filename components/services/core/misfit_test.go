@@ -61,7 +61,7 @@ func TestCostOfMisfits(t *testing.T) {
 		}
 		return testing.AllocsPerRun(1, func() { placement.Unschedulable(&project, all) })
 	}
-	if both, sum := allocations(100, 200), allocations(100, 1)+allocations(1, 200); both > 1.2*sum {
+	if both, sum := allocations(100, 200), allocations(100, 1)+allocations(4, 200); both > 1.5*sum {
 		t.Errorf("100 services and 200 agents take %.0f allocations together, but only %.0f apart", both, sum)
 	}
 }

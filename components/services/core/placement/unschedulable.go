@@ -16,16 +16,11 @@ import (
 // and for each whose constraints would prevent the recovery of its protected volumes.
 // It is not a method of Placer, because the core of a team's first project has not seen the agents yet.
 func Unschedulable(project *spec.Project, agents *master.Response_GetAgents) (warnings []string) {
-	var nodes []*state.Node
-	for _, a := range agents.GetAgents() {
-		info := a.GetAgentInfo()
-		facts := constraint.NewAgent(info.GetId().GetValue(), info.GetHostname(), info.GetDomain(), info.GetAttributes())
-		nodes = append(nodes, &state.Node{Agent: facts, Total: state.Plain(a.GetTotalResources())})
-	}
+	nodes := &nodeList{agents: agents.GetAgents()}
 	for i := range project.Services {
 		s := &project.Services[i]
 		hasTasks := s.Replicas > 0 || s.Global || s.Job != nil
-		if len(nodes) == 0 || !hasTasks {
+		if len(nodes.agents) == 0 || !hasTasks {
 			continue
 		}
 		if why := whyUnschedulable(s, nodes, isProtected(project, s)); why != "" {
@@ -33,6 +28,23 @@ func Unschedulable(project *spec.Project, agents *master.Response_GetAgents) (wa
 		}
 	}
 	return warnings
+}
+
+// nodeList turns agents into nodes when they are needed, because most searches end early.
+type nodeList struct {
+	agents []*master.Response_GetAgents_Agent
+	nodes  []*state.Node // of the first agents
+}
+
+// at returns the node of agent i.
+func (l *nodeList) at(i int) *state.Node {
+	for len(l.nodes) <= i {
+		a := l.agents[len(l.nodes)]
+		info := a.GetAgentInfo()
+		facts := constraint.NewAgent(info.GetId().GetValue(), info.GetHostname(), info.GetDomain(), info.GetAttributes())
+		l.nodes = append(l.nodes, &state.Node{Agent: facts, Total: state.Plain(a.GetTotalResources())})
+	}
+	return l.nodes[i]
 }
 
 // isProtected reports whether a project's file gives a schedule of snapshots to a volume of a service.
@@ -46,14 +58,15 @@ func isProtected(project *spec.Project, s *spec.Service) bool {
 
 // whyUnschedulable returns the end of the warning about a service, or "" if it needs none. nodes is not empty.
 // It stops once it has found an agent for each replica, and allocates nothing for an agent that it passes.
-func whyUnschedulable(s *spec.Service, nodes []*state.Node, protected bool) string {
+func whyUnschedulable(s *spec.Service, nodes *nodeList, protected bool) string {
 	v := state.Draft(s)
 	needs := v.Needs(sizing.Size{CPUMilli: s.Task.Size.CPUMilli, MemMB: s.Task.Size.MemMB})
 	needs = slices.DeleteFunc(needs, func(q resources.Quantity) bool { return q.Amount == 0 }) // an automatic size shrinks to fit
 	var largest resources.Quantities
 	var unmet Reason
 	allowed, fitting := 0, 0
-	for _, n := range nodes {
+	for i := range nodes.agents {
+		n := nodes.at(i)
 		if !Eligible(v, n) {
 			if !unmet.Rejects() {
 				unmet = Ineligible(v, n)
@@ -74,9 +87,9 @@ func whyUnschedulable(s *spec.Service, nodes []*state.Node, protected bool) stri
 	someReplicasFit := fitting > 0 && s.Job == nil
 	switch limit := s.Placement.MaxPerAgent; {
 	case allowed == 0 && unmet.Code != Constraint:
-		return fmt.Sprintf("fits no agent, and will wait: %s %s", nodes[0].Host, unmet.Text)
+		return fmt.Sprintf("fits no agent, and will wait: %s %s", nodes.at(0).Host, unmet.Text)
 	case allowed == 0:
-		return fmt.Sprintf("fits no agent, and will wait: none meets its constraints; %s fails %s", nodes[0].Host, unmet.Need)
+		return fmt.Sprintf("fits no agent, and will wait: none meets its constraints; %s fails %s", nodes.at(0).Host, unmet.Need)
 	case someReplicasFit && limit > 0 && s.Replicas > limit*fitting:
 		return fmt.Sprintf("has %d replicas, but the agents may run only %d, at most %d on each; the others will wait",
 			s.Replicas, limit*fitting, limit)
@@ -90,7 +103,7 @@ func whyUnschedulable(s *spec.Service, nodes []*state.Node, protected bool) stri
 		return ""
 	}
 	which, why := "agent", "no agent has all that it reserves"
-	if allowed < len(nodes) {
+	if allowed < len(nodes.agents) {
 		which = "agent that meets its constraints"
 	}
 	if short := needs.Minus(largest); len(short) > 0 {
