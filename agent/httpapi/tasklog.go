@@ -31,6 +31,8 @@ const (
 	defaultTailBytes = 64 << 10
 	// logInterval is the time between two looks for new output.
 	logInterval = 200 * time.Millisecond
+	// heartbeatTurns is how many looks there are between two heartbeats. They let a follower notice a lost agent within seconds.
+	heartbeatTurns = 10
 	// catchUpBytes is how much new output a log sends after the earlier output before it counts as live, even if the task writes faster.
 	catchUpBytes = 4 << 20
 )
@@ -185,7 +187,7 @@ func (s *Server) sendLog(ctx context.Context, l *taskLog, q url.Values, send fun
 			return send(web.LogEvent{End: true, Cursor: l.output.Cursor()})
 		case turn == 0:
 			err = send(web.LogEvent{Live: true, Cursor: l.output.Cursor()})
-		case turn%int(heartbeatInterval/logInterval) == 0:
+		case turn%heartbeatTurns == 0:
 			err = send(web.LogEvent{})
 		}
 		if limit = catchUpBytes; err == nil && !more {

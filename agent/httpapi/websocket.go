@@ -17,7 +17,7 @@ import (
 	"mezzo/internal/pause"
 )
 
-// heartbeatInterval is the time between two signs of life on a quiet log or terminal. Proxies close idle connections.
+// heartbeatInterval is the time between two signs of life on a quiet WebSocket. Proxies close idle connections.
 const heartbeatInterval = 15 * time.Second
 
 // smallMessageBytes is the size up to which a message to a client is free. It is also the default limit of a client's messages.

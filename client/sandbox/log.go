@@ -27,8 +27,11 @@ const (
 	FollowInterval = 200 * time.Millisecond
 	// secondTryAfter is how long a request may wait for its answer before it is also sent on a new connection.
 	secondTryAfter = 2 * liveness.Suspect
-	// maxSilence is how long an agent may send nothing. It is twice the time between two heartbeats.
+	// maxSilence is how long an agent may take to answer, or to go on with the earlier output.
 	maxSilence = 30 * time.Second
+	// maxQuiet is how long a live log may lack a heartbeat before Follow asks again, to find out whether the agent is still there.
+	// That is no error, because an agent of 0.1.0 sends one only every 15 seconds.
+	maxQuiet = 2 * liveness.Suspect
 	// maxEventBytes limits the JSON of one event. An agent sends less than 800 KiB.
 	maxEventBytes = 1 << 20
 	// joinedBytes is the size from which a write does not wait for more output.
@@ -37,6 +40,8 @@ const (
 
 // ErrRemoved means that the agent has removed the task's sandbox. Its history may still have the last output.
 var ErrRemoved = fmt.Errorf("the agent has removed the files of the task: %w", errs.NotFound)
+
+var errSilent = fmt.Errorf("%w for %v", liveness.ErrSilent, maxSilence)
 
 // Log copies the output of one task. Each call continues where the last one has stopped. It is not safe for concurrent use.
 type Log struct {
@@ -159,11 +164,11 @@ func (l *Log) query(follow bool) url.Values {
 	return q
 }
 
-// request copies the events of one request, up to the last one.
+// request copies the events of one request, up to the last one, or until a live log is quiet.
 func (l *Log) request(ctx context.Context, follow bool) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(maxSilence, func() { cancel(fmt.Errorf("%w for %v", liveness.ErrSilent, maxSilence)) })
+	silence := time.AfterFunc(maxSilence, func() { cancel(errSilent) })
 	defer silence.Stop()
 	body, err := l.open(ctx, l.query(follow))
 	if err != nil {
@@ -177,7 +182,8 @@ func (l *Log) request(ctx context.Context, follow bool) error {
 	lines := bufio.NewScanner(body)
 	lines.Buffer(nil, maxEventBytes)
 	lines.Split(func(b []byte, _ bool) (int, []byte, error) { return bufio.ScanLines(b, false /* atEOF */) }) // half an event is none
-	for silence.Reset(maxSilence); lines.Scan(); silence.Reset(maxSilence) {
+	patience := maxSilence
+	for silence.Reset(patience); lines.Scan(); silence.Reset(patience) {
 		silence.Stop() // the writers may take any time
 		if l.Answered != nil {
 			l.Answered()
@@ -189,11 +195,17 @@ func (l *Log) request(ctx context.Context, follow bool) error {
 		if err := l.handle(ctx, &e); err != nil {
 			return err
 		}
+		if e.Live {
+			patience = maxQuiet
+		}
 		if e.End {
-			silence.Reset(maxSilence)
+			silence.Reset(maxQuiet)
 			lines.Scan() // the end of the body, so that the connection can be used again
 			return nil
 		}
+	}
+	if patience == maxQuiet && errors.Is(context.Cause(ctx), errSilent) {
+		return nil
 	}
 	if errors.Is(lines.Err(), bufio.ErrTooLong) {
 		return fmt.Errorf("the agent at %s has sent an event of more than %d bytes", l.Agent, maxEventBytes)

@@ -105,6 +105,30 @@ func TestBrokenConnections(t *testing.T) {
 	})
 }
 
+// TestQuietLog checks that Follow asks again when the heartbeats stop, and that this alone is no error.
+func TestQuietLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var cursors []string
+		l := &Log{Agent: "agent", HTTP: httpcall.Direct(httpcall.Transport(func(r *http.Request) (*http.Response, error) {
+			cursors = append(cursors, r.URL.Query().Get("cursor"))
+			rest, w := io.Pipe()
+			context.AfterFunc(r.Context(), func() { w.CloseWithError(r.Context().Err()) })
+			body := io.MultiReader(strings.NewReader(`{"live":true,"cursor":"7"}`+"\n"), rest)
+			return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(body)}, nil
+		}))}
+		l.AfterAttempt = func(_ context.Context, err error) {
+			if err != nil {
+				t.Error(err)
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 2*maxQuiet)
+		defer cancel()
+		if err := l.Follow(ctx, nil); !errors.Is(err, context.DeadlineExceeded) || fmt.Sprint(cursors) != "[ 7]" {
+			t.Errorf("got %v after requests with the cursors %q", err, cursors)
+		}
+	})
+}
+
 func TestRemovedSandbox(t *testing.T) {
 	l, out := newLog(func(url.Values) []web.LogEvent {
 		return []web.LogEvent{{Stream: "stdout", Text: "from the history"}, {End: true, Removed: true}}
