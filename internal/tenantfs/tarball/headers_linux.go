@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"io"
+	"path"
 	"strings"
 
 	"mezzo/api/errs"
@@ -21,6 +22,8 @@ const (
 	maxHeaderBytes = 4 << 20
 	// The memory for a path and for a PAX record, besides their text.
 	keptPathBytes, keptRecordBytes = 128, 192
+	// keptHashBytes is the memory for an element of headerMeter.dirs.
+	keptHashBytes = 40
 )
 
 // headerMeter is the stream of a layer. It bounds each header, and estimates the memory that the entries take.
@@ -34,15 +37,14 @@ type headerMeter struct {
 	holes int64
 
 	kept int64 // the estimate so far
-	// links has the hashes of the paths of all links. If an entry's path passes through a link, its real path is unknown, and
-	// so are the links it creates. behindLink is then set, and keep adds maxPath for this and every later entry.
-	links      map[uint64]bool
-	seed       maphash.Seed
-	behindLink bool
+	// dirs has the hashes of the paths of all directories that have an entry, and of their parents. At the end, containerd
+	// resolves those paths once more, so they must not have become symlinks.
+	dirs map[uint64]bool
+	seed maphash.Seed
 }
 
 func newHeaderMeter(from io.Reader) *headerMeter {
-	return &headerMeter{from: from, links: map[uint64]bool{}, seed: maphash.MakeSeed()}
+	return &headerMeter{from: from, dirs: map[uint64]bool{}, seed: maphash.MakeSeed()}
 }
 
 func (m *headerMeter) Read(p []byte) (int, error) {
@@ -56,25 +58,18 @@ func (m *headerMeter) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// keep adds the latest header to the estimate, and expects its content next. parts are those of its path.
+// keep adds the latest header to the estimate, and expects its content next. h has its real path.
 //
-// Errors: errs.Exhausted.
-func (m *headerMeter) keep(h *tar.Header, parts []string) error {
-	var prefix maphash.Hash
-	prefix.SetSeed(m.seed)
-	for _, part := range parts {
-		m.behindLink = m.behindLink || m.links[prefix.Sum64()]
-		_, _ = prefix.WriteString("/" + part) // it never fails
-	}
-	if len(parts) > 0 && (h.Typeflag == tar.TypeSymlink || h.Typeflag == tar.TypeLink) { // a hard link can copy a symlink
-		m.links[prefix.Sum64()] = true
+// Errors: errs.Exhausted; errs.Invalid if a link replaces a directory.
+func (m *headerMeter) keep(h *tar.Header) error {
+	isLink := h.Typeflag == tar.TypeSymlink || h.Typeflag == tar.TypeLink // a hard link can copy a symlink
+	if isLink && m.dirs[maphash.String(m.seed, h.Name)] {
+		return fmt.Errorf("%.80q is a directory and then a link; build the layer with only one of them: %w", h.Name, errs.Invalid)
 	}
 	m.kept += keptPathBytes + int64(len(h.Name))
-	if m.behindLink {
-		m.kept += maxPath
-	}
 	if h.Typeflag == tar.TypeDir {
 		m.kept += min(m.bytes, maxHeaderBytes) + keptRecordBytes*int64(len(h.PAXRecords))
+		m.addDir(h.Name)
 	}
 	m.bytes, m.content, m.holes = 0, 0, 0
 	switch {
@@ -88,6 +83,17 @@ func (m *headerMeter) keep(h *tar.Header, parts []string) error {
 			"divide the files among several layers: %w", maxKeptBytes>>20, errs.Exhausted)
 	}
 	return nil
+}
+
+func (m *headerMeter) addDir(name string) {
+	for ; name != "."; name = path.Dir(name) {
+		hash := maphash.String(m.seed, name)
+		if m.dirs[hash] {
+			return
+		}
+		m.dirs[hash] = true
+		m.kept += keptHashBytes
+	}
 }
 
 // isSparse reports whether h is a file that may have holes.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
 	"slices"
 
 	"github.com/containerd/containerd/v2/pkg/archive"
@@ -20,7 +19,8 @@ const MaxLayerMemory = 2*imageBuffer + layerWindow + maxKeptBytes
 
 // Layer says where a layer of an image goes, and who decides what it may cost.
 type Layer struct {
-	// Dir is an empty directory that no task can reach. If Dir is "", the layer is only read.
+	// Dir is an empty directory that no task can reach. If Dir is "", the layer is only read. After a cancellation,
+	// UnpackLayer renames it for a moment, to Dir+".revoked".
 	Dir string
 	// Lower has the directories of the layers below, the top one first. They are not read before AwaitLower has returned.
 	Lower []string
@@ -62,11 +62,10 @@ type layerUnpacker struct {
 	budget  *Budget
 	headers *headerMeter
 
-	memory    int64    // of the buffers and the decompressor
-	existing  []string // the path of a directory that an earlier entry has made
-	mustAwait bool     // the layers below may be incomplete
-	dir       int      // the descriptor of Dir
-	refusal   error    // why an entry was not admitted
+	memory    int64     // of the buffers and the decompressor
+	mustAwait bool      // the layers below may be incomplete
+	paths     realPaths // in Dir
+	refusal   error     // why an entry was not admitted
 }
 
 func (u *layerUnpacker) unpack(r *bufio.Reader) error {
@@ -111,38 +110,39 @@ func (u *layerUnpacker) read() error {
 }
 
 func (u *layerUnpacker) write() (err error) {
-	u.dir, err = unix.Open(u.Dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	u.paths.root, err = unix.Open(u.Dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
-	defer unix.Close(u.dir)
-	options := []archive.ApplyOpt{archive.WithFilter(func(h *tar.Header) (bool, error) {
-		u.refusal = u.admit(h)
-		return true, u.refusal
-	})}
-	if len(u.Lower) > 0 { // the lowest layer may be mounted without overlayfs, so it must have no whiteouts
-		options = append(options, archive.WithConvertWhiteout(archive.OverlayConvertWhiteout), archive.WithParents(u.Lower))
-	}
-	_, err = archive.Apply(u.budget.ctx, u.Dir, u.headers, options...)
-	return err
+	defer unix.Close(u.paths.root)
+	return revocable(u.budget.ctx, u.Dir, u.Lower, func(lower []string) error {
+		options := []archive.ApplyOpt{archive.WithFilter(func(h *tar.Header) (bool, error) {
+			u.refusal = u.admit(h)
+			return true, u.refusal
+		})}
+		if len(lower) > 0 { // the lowest layer may be mounted without overlayfs, so it must have no whiteouts
+			options = append(options, archive.WithConvertWhiteout(archive.OverlayConvertWhiteout), archive.WithParents(lower))
+		}
+		_, err := archive.Apply(u.budget.ctx, u.Dir, u.headers, options...)
+		return err
+	})
 }
 
-// admit decides whether an entry may be written, and waits for the lower layers if it may need them.
-func (u *layerUnpacker) admit(h *tar.Header) (err error) {
-	if len(h.Name) > maxPath || h.Typeflag == tar.TypeLink && len(h.Linkname) > maxPath {
-		return fmt.Errorf("%.80q: a path can have at most %d bytes: %w", h.Name, maxPath, errs.Invalid)
+// admit decides whether an entry may be written, and waits for the lower layers if it may need them. It changes the paths in h
+// to the real ones.
+func (u *layerUnpacker) admit(h *tar.Header) error {
+	missing, err := u.resolve(h)
+	if err != nil {
+		return err
 	}
-	name := path.Join(".", path.Clean("/"+h.Name))
-	parts := partsOf(name)
-	if err := u.headers.keep(h, parts); err != nil {
+	if err := u.headers.keep(h); err != nil {
 		return err
 	}
 	b := u.budget
-	u.existing, err = b.addLayerEntry(h, parts, u.existing)
-	if err != nil {
+	if err := b.addLayerEntry(h, missing); err != nil {
 		return err
 	}
-	if u.mustAwait && len(parts) > 1 && !u.hasDir(path.Dir(name)) { // containerd copies its attributes from a lower layer
+	if u.mustAwait && missing > 0 { // containerd copies their attributes from a lower layer
 		u.mustAwait = false
 		if err := u.AwaitLower(); err != nil {
 			return err
@@ -151,35 +151,32 @@ func (u *layerUnpacker) admit(h *tar.Header) (err error) {
 	return u.Admit(Cost{Bytes: b.bytes + b.created*entryBytes, Files: b.created}, u.memory+u.headers.kept)
 }
 
-// hasDir reports whether a directory surely exists in the layer, with no symlink in its path.
-func (u *layerUnpacker) hasDir(name string) bool {
-	fd, err := unix.Openat2(u.dir, name, &unix.OpenHow{
-		Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_BENEATH,
-	})
-	return err == nil && unix.Close(fd) == nil
+// resolve changes the paths in h to the real ones, and returns how many parent directories containerd will create for it.
+func (u *layerUnpacker) resolve(h *tar.Header) (missing int, err error) {
+	if len(h.Name) > maxPath || h.Typeflag == tar.TypeLink && len(h.Linkname) > maxPath {
+		return 0, fmt.Errorf("%.80q: a path can have at most %d bytes: %w", h.Name, maxPath, errs.Invalid)
+	}
+	h.Name = cleanName(h.Name)
+	if u.Dir == "" {
+		return 0, nil
+	}
+	h.Name, missing, err = u.paths.resolve(h.Name)
+	if err == nil && h.Typeflag == tar.TypeLink {
+		h.Linkname, _, err = u.paths.resolve(cleanName(h.Linkname))
+	}
+	return missing, err
 }
 
-// addLayerEntry charges an entry, with the parent directories that containerd may have to create for it. parts are those of
-// its path. It gets and returns the parts of a path that is known to exist.
-func (b *Budget) addLayerEntry(h *tar.Header, parts, existing []string) ([]string, error) {
-	known := 0
-	for known < min(len(existing), len(parts)-1) && existing[known] == parts[known] {
-		known++
+// addLayerEntry charges an entry, with the parent directories that containerd will create for it.
+func (b *Budget) addLayerEntry(h *tar.Header, missing int) error {
+	created, attributes := missing, 0
+	if h.Name != "." {
+		created++
 	}
-	attributes := 0
 	for key, value := range h.PAXRecords {
 		attributes += len(key) + len(value)
 	}
-	if err := errors.Join(b.addEntry(h), b.addCreated(len(parts)-known), b.addBytes(int64(attributes))); err != nil {
-		return nil, err
-	}
-	switch {
-	case h.Typeflag == tar.TypeDir:
-		return parts, nil
-	case isFile(h) && len(parts) > 0:
-		return parts[:len(parts)-1], nil
-	}
-	return nil, nil // containerd follows symlinks, so after a new link any path may lead elsewhere
+	return errors.Join(b.addEntry(h), b.addCreated(created), b.addBytes(int64(attributes)))
 }
 
 // errorWatcher remembers an error of its reader, so that it is not mistaken for damage.

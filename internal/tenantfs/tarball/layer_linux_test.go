@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -55,14 +56,7 @@ func TestCostlyLayers(t *testing.T) {
 	file := func(name string, size int64) tar.Header {
 		return tar.Header{Typeflag: tar.TypeReg, Name: name, Size: size}
 	}
-	var repeated, deep, relinked []tar.Header
-	for i := range 101 {
-		repeated = append(repeated, tar.Header{Typeflag: tar.TypeDir, Name: "./"})
-		if i < 3 {
-			deep = append(deep, file(fmt.Sprint(i, strings.Repeat("/d", 40)), 0))
-			relinked = append(relinked, tar.Header{Typeflag: tar.TypeSymlink, Name: strings.Repeat("d/", 40) + "l", Linkname: "x"})
-		}
-	}
+	repeated := slices.Repeat([]tar.Header{{Typeflag: tar.TypeDir, Name: "./"}}, 101)
 	comment := layerOf(t, tar.Header{Typeflag: tar.TypeReg, Name: "f", PAXRecords: map[string]string{"comment": strings.Repeat("x", 1<<19)}})
 	var zipped bytes.Buffer
 	z := gzip.NewWriter(&zipped)
@@ -71,12 +65,10 @@ func TestCostlyLayers(t *testing.T) {
 		layer []byte
 		want  error
 	}{
-		"zeros after the end":       {zstdZeros(300), errs.Exhausted},
-		"a large file":              {layerOf(t, file("f", 1<<40)), errs.Exhausted},
-		"entries that create none":  {layerOf(t, repeated...), errs.Exhausted},
-		"parents without an entry":  {layerOf(t, deep...), errs.Exhausted},
-		"parents behind a new link": {layerOf(t, relinked...), errs.Exhausted},
-		"headers without an entry":  {bytes.Repeat(comment[:len(comment)-512], 140), errs.Exhausted},
+		"zeros after the end":      {zstdZeros(300), errs.Exhausted},
+		"a large file":             {layerOf(t, file("f", 1<<40)), errs.Exhausted},
+		"entries that create none": {layerOf(t, repeated...), errs.Exhausted},
+		"headers without an entry": {bytes.Repeat(comment[:len(comment)-512], 140), errs.Exhausted},
 		"a tar that looks like zstd": {layerOf(t, tar.Header{
 			Typeflag: tar.TypeReg, Name: "\x50\x2a\x4d\x18\x01\x01", Size: 1 << 40, Format: tar.FormatGNU,
 		}), errs.Invalid},
@@ -100,21 +92,18 @@ func TestMemoryOfLayer(t *testing.T) {
 	for i := range 10_000 {
 		records[fmt.Sprint(i)] = "x"
 	}
-	link := entry(tar.Header{Typeflag: tar.TypeSymlink, Name: "l", Linkname: long})
 	for name, c := range map[string]struct {
-		first, repeated []byte
-		count           int
-		want            error
+		repeated []byte
+		count    int
+		want     error
 	}{
-		"many records":        {nil, entry(tar.Header{Typeflag: tar.TypeDir, Name: "d", PAXRecords: records}), 140, errs.Exhausted},
-		"long paths":          {nil, entry(tar.Header{Name: long, Format: tar.FormatGNU}), 70_000, errs.Exhausted},
-		"paths behind a link": {link, entry(tar.Header{Name: "./l/f"}), 70_000, errs.Exhausted},
-		"paths beside a link": {link, entry(tar.Header{Name: "d/l/f"}), 70_000, nil},
+		"many records": {entry(tar.Header{Typeflag: tar.TypeDir, Name: "d", PAXRecords: records}), 140, errs.Exhausted},
+		"long paths":   {entry(tar.Header{Name: long, Format: tar.FormatGNU}), 70_000, errs.Exhausted},
 		"long targets of directories": {
-			nil, entry(tar.Header{Typeflag: tar.TypeDir, Name: "d", Linkname: long + long + long, Format: tar.FormatGNU}), 23_000, errs.Exhausted,
+			entry(tar.Header{Typeflag: tar.TypeDir, Name: "d", Linkname: long + long + long, Format: tar.FormatGNU}), 23_000, errs.Exhausted,
 		},
 	} {
-		parts := []io.Reader{bytes.NewReader(c.first)}
+		var parts []io.Reader
 		for range c.count {
 			parts = append(parts, bytes.NewReader(c.repeated))
 		}
@@ -130,8 +119,8 @@ func TestCostOfLayer(t *testing.T) {
 		tar.Header{Typeflag: tar.TypeReg, Name: "usr/bin/b", Size: 512})
 	layer = append(layer, make([]byte, 10240)...)
 	var seen bytes.Buffer
-	cost, err := readLayer(bytes.NewReader(layer), NewBudget(t.Context(), Limits{Bytes: 512, Entries: 4}), &seen)
-	if want := (Cost{Bytes: 512 + 4*entryBytes, Files: 4}); err != nil || cost != want || !bytes.Equal(seen.Bytes(), layer) {
+	cost, err := readLayer(bytes.NewReader(layer), NewBudget(t.Context(), Limits{Bytes: 512, Entries: 3}), &seen)
+	if want := (Cost{Bytes: 512 + 3*entryBytes, Files: 3}); err != nil || cost != want || !bytes.Equal(seen.Bytes(), layer) {
 		t.Errorf("got %v, %v and %d bytes; want %v and %d", cost, err, seen.Len(), want, len(layer))
 	}
 }
