@@ -17,6 +17,7 @@ import (
 	ctdimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/images/archive"
 	"github.com/containerd/errdefs"
+	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"mezzo/api/errs"
@@ -82,7 +83,8 @@ func (s *Store) importStream(ctx context.Context, ref Ref, r io.Reader, labels m
 		reading, cancel := context.WithTimeoutCause(ctx, s.cfg.Unpack.Time, s.guard.tooCostly("the import takes too long"))
 		defer cancel()
 		limited := io.LimitReader(uncompressed, s.cfg.Unpack.Bytes) // a longer archive counts as cut off
-		index, err := archive.ImportIndex(reading, prefixedIngests{Store: withLayers{store, s.guard.shares.blobs}, prefix: rand.Text()}, limited)
+		ingests := archiveIngests{Store: withLayers{store, s.guard.shares.blobs}, prefix: rand.Text(), delivered: map[digest.Digest]bool{}}
+		index, err := archive.ImportIndex(reading, ingests, limited)
 		if err != nil {
 			return classifyArchive(cmp.Or(context.Cause(reading), err))
 		}
@@ -95,14 +97,39 @@ func (s *Store) importStream(ctx context.Context, ref Ref, r io.Reader, labels m
 		if err := ctdimages.WalkNotEmpty(ctx, children, target); err != nil {
 			return classifyArchive(err)
 		}
-		rec, err := s.saveRecord(ctx, ctdimages.Image{Name: ref.name, Target: target, Labels: labels})
+		rec := ctdimages.Image{Name: ref.name, Target: target, Labels: labels}
+		img, err = s.unpackArchive(ctx, rec, ingests.delivered)
 		if err != nil {
-			return err
+			return classifyArchive(err)
 		}
-		img, err = s.ensureUnpacked(ctx, rec)
-		return classifyArchive(err)
+		_, err = s.saveRecord(ctx, rec) // last, because a record counts as proof
+		return err
 	})
 	return img, err
+}
+
+// unpackArchive unpacks an imported image, with the proof that its archive has delivered it (see proof.go).
+func (s *Store) unpackArchive(ctx context.Context, rec ctdimages.Image, delivered map[digest.Digest]bool) (Image, error) {
+	c, err := s.readContents(ctx, s.client.ContentStore(), rec.Target)
+	if err != nil {
+		return Image{}, classify(err)
+	}
+	if !delivered[c.config.Digest] {
+		return Image{}, fmt.Errorf("configuration %s: %w", c.config.Digest, errs.NotFound)
+	}
+	for i, diffID := range c.diffIDs {
+		if delivered[diffID] { // for a docker archive, containerd lists a compressed copy instead if it has one
+			c.blobs[i].Digest = diffID
+		}
+	}
+	img, err := s.describe(ctx, rec)
+	if err != nil {
+		return Image{}, err
+	}
+	if err := s.unpack(ctx, c, storedLayers{s.guard.shares.blobs, func(d digest.Digest) bool { return delivered[d] }}); err != nil {
+		return Image{}, fmt.Errorf("unpack: %w", classify(err))
+	}
+	return img, nil
 }
 
 // selectImage looks up an image in an archive's index. want is the image's name, as given after the
@@ -189,21 +216,44 @@ func (w withLayers) ReaderAt(ctx context.Context, desc ocispec.Descriptor) (cont
 	return w.unguarded.ReaderAt(ctx, desc)
 }
 
-// prefixedIngests is a content store that adds a prefix to the name of every ingest (containerd's
+// archiveIngests is a content store that adds a prefix to the name of every ingest (containerd's
 // term for a blob that is still being written). containerd's importer names ingests after paths in
 // the archive, and different archives use the same paths. Without a unique prefix, an import could
 // write into the ingests of a concurrent or interrupted import.
-type prefixedIngests struct {
+type archiveIngests struct {
 	content.Store
-	prefix string
+	prefix    string
+	delivered map[digest.Digest]bool // gets the digest of each blob that the importer has written
 }
 
-func (p prefixedIngests) Writer(ctx context.Context, opts ...content.WriterOpt) (content.Writer, error) {
+func (p archiveIngests) Writer(ctx context.Context, opts ...content.WriterOpt) (content.Writer, error) {
 	var w content.WriterOpts
 	for _, opt := range opts {
 		if err := opt(&w); err != nil {
 			return nil, err
 		}
 	}
-	return p.Store.Writer(ctx, append(opts, content.WithRef(p.prefix+w.Ref))...)
+	writer, err := p.Store.Writer(ctx, append(opts, content.WithRef(p.prefix+w.Ref))...)
+	if err != nil {
+		return nil, err
+	}
+	return deliveryWriter{writer, digest.Canonical.Digester(), p.delivered}, nil
+}
+
+// deliveryWriter notes the digest of what it has written. containerd does not report that for a blob that it has already.
+type deliveryWriter struct {
+	content.Writer
+	written   digest.Digester
+	delivered map[digest.Digest]bool
+}
+
+func (w deliveryWriter) Write(p []byte) (int, error) {
+	n, err := w.Writer.Write(p)
+	_, _ = w.written.Hash().Write(p[:n]) // it never fails
+	return n, err
+}
+
+func (w deliveryWriter) Commit(ctx context.Context, size int64, expected digest.Digest, opts ...content.Opt) error {
+	w.delivered[w.written.Digest()] = true
+	return w.Writer.Commit(ctx, size, expected, opts...)
 }

@@ -65,14 +65,21 @@ func (c contents) layers() []*layer {
 }
 
 // storedLayers is the layerSource of an archive, whose blobs containerd has verified and stored.
-type storedLayers struct{ blobs content.Provider }
+type storedLayers struct {
+	blobs content.Provider
+	// delivered reports whether a blob belongs to the image. Those of other tenants are in the same store.
+	delivered func(digest.Digest) bool
+}
 
-func (storedLayers) name() string                      { return "" }
-func (storedLayers) owes(context.Context, *layer) bool { return false }
-func (storedLayers) expect(int64)                      {}
-func (storedLayers) label() string                     { return "" }
+func (storedLayers) name() string                          { return "" }
+func (storedLayers) owes(_ context.Context, l *layer) bool { return l.labels[labelPublic] == "" }
+func (storedLayers) expect(int64)                          {}
+func (storedLayers) label() string                         { return "" }
 
 func (s storedLayers) open(ctx context.Context, blob ocispec.Descriptor) (io.ReadCloser, error) {
+	if !s.delivered(blob.Digest) {
+		return nil, fmt.Errorf("layer %s: %w", blob.Digest, errs.NotFound)
+	}
 	stored, err := s.blobs.ReaderAt(ctx, ocispec.Descriptor{Digest: blob.Digest}) // not the manifest's size or data
 	if err != nil {
 		return nil, err

@@ -73,6 +73,7 @@ func (s *Store) findLocal(ctx context.Context, ref Ref, principal string) (_ Ima
 
 // ensureUnpacked returns the Image for containerd's image record rec, and unpacks its stored layers if
 // there is no snapshot of them yet. A pull stores none, so for its image that fails with errs.NotFound.
+// The image must have passed its proof.
 func (s *Store) ensureUnpacked(ctx context.Context, rec ctdimages.Image) (Image, error) {
 	img, err := s.describe(ctx, rec)
 	if err != nil {
@@ -89,7 +90,7 @@ func (s *Store) ensureUnpacked(ctx context.Context, rec ctdimages.Image) (Image,
 		if err != nil {
 			return err
 		}
-		return s.unpack(ctx, c, storedLayers{s.guard.shares.blobs})
+		return s.unpack(ctx, c, storedLayers{s.guard.shares.blobs, func(digest.Digest) bool { return true }})
 	})
 	if err != nil {
 		return Image{}, fmt.Errorf("unpack: %w", classify(err))

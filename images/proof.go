@@ -9,6 +9,8 @@ package images
 //   - Likewise it has delivered, for each layer, a blob that unpacks to the diff ID that the configuration lists. Labels of
 //     the snapshots record that, because the blobs of layers are not kept (see unpack.go).
 //
+// An archive must likewise contain its configuration, and each layer that is not public (see archive.go).
+//
 // For example, ann pulls r.example/ann/app, whose first layer is that of the public debian. That layer
 // needs no download. bob's registry then serves her manifest. The agent asks it for her configuration,
 // although that is stored, and the pull fails.
