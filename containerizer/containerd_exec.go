@@ -147,10 +147,11 @@ func (p *containerdProcess) open(s Streams, terminal bool) (err error) {
 	if p.dir, err = os.MkdirTemp(p.e.cfg.execDir(), ""); err != nil {
 		return err
 	}
-	in, out, errOut := s.Stdin, s.Stdout, s.Stderr
-	if in == nil {
-		in = noInput{}
+	var in io.Reader // if it stays nil, the process reads /dev/null, which saves a pipe and a call
+	if s.Stdin != nil {
+		in = &closingReader{s.Stdin, p.closeInput}
 	}
+	out, errOut := s.Stdout, s.Stderr
 	if out == nil {
 		out = io.Discard
 	}
@@ -158,7 +159,7 @@ func (p *containerdProcess) open(s Streams, terminal bool) (err error) {
 		errOut = io.Discard
 	}
 	out, errOut = countedWriter{out, &p.writes}, countedWriter{errOut, &p.writes}
-	opts := []cio.Opt{cio.WithStreams(&closingReader{in, p.closeInput}, out, errOut), cio.WithFIFODir(p.dir)}
+	opts := []cio.Opt{cio.WithStreams(in, out, errOut), cio.WithFIFODir(p.dir)}
 	if terminal {
 		opts = append(opts, cio.WithTerminal)
 	}
@@ -180,11 +181,6 @@ func (w countedWriter) Write(b []byte) (int, error) {
 	defer w.writes.Add(-1)
 	return w.to.Write(b)
 }
-
-// noInput is a reader that is always at EOF.
-type noInput struct{}
-
-func (noInput) Read([]byte) (int, error) { return 0, io.EOF }
 
 // closingReader calls onEOF once, when the underlying reader returns EOF or another error. Closing
 // the stdin pipe is not enough to signal EOF to the process, because the shim keeps its own write
