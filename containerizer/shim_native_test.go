@@ -1,6 +1,8 @@
 package containerizer_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -139,27 +141,98 @@ func TestShimAlone(t *testing.T) {
 }
 
 // TestFloodSlowsOnlyItsWriter stops the logger of a container that floods, as its cgroup would. A container of the same shim must still
-// start, write and end, and the flooding one must still be removable.
+// start, write and end.
 func TestFloodSlowsOnlyItsWriter(t *testing.T) {
 	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	hog := b.launchIn(t, "a", "yes")
-	var stopped int
-	testenv.Until(t, "a logger has taken over", func() bool {
-		for _, stopped = range testenv.Processes(logger.Name) {
-			if parent, _ := parentPID(stopped); parent == hog.shim {
-				return syscall.Kill(stopped, syscall.SIGSTOP) == nil
-			}
-		}
-		return false
-	})
+	stopped := loggerOf(t, hog, 0)
+	if err := syscall.Kill(stopped, syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
 	s := b.spec(t, "seq 3")
 	s.ShimGroup = "a"
 	if _, stdout, _ := b.run(t, s); stdout != "1\n2\n3\n" {
 		t.Errorf("the neighbour has written %q", stdout)
 	}
-	if err := b.Destroy(t.Context(), hog.ID); err != nil {
+	if err := errors.Join(syscall.Kill(stopped, syscall.SIGCONT), b.Destroy(t.Context(), hog.ID)); err != nil {
 		t.Error(err)
 	}
 	testenv.Until(t, "the logger has ended", func() bool { return hasEnded(stopped) })
+}
+
+// loggerOf waits until the shim of m has a logger other than the given one, and returns it.
+func loggerOf(t *testing.T, m member, other int) (pid int) {
+	t.Helper()
+	testenv.Until(t, "a logger has taken over", func() bool {
+		for _, pid = range testenv.Processes(logger.Name) {
+			if parent, _ := parentPID(pid); parent == m.shim && pid != other {
+				return true
+			}
+		}
+		return false
+	})
+	return pid
+}
+
+// TestLoggerFaults kills a container's logger, which must not end the container. The next logger is too slow for Wait, and must still
+// get to write the last words.
+func TestLoggerFaults(t *testing.T) {
+	b := newTestbed(t)
+	defer b.wantNothingLeft(t)
+	m := b.launchIn(t, "a", `until [ -e gate ]; do seq 20000 || exit 1; sleep 0.05; done
+		touch waits; until [ -e last ]; do sleep 0.05; done; echo last words >&2`)
+	first := loggerOf(t, m, 0)
+	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	second := loggerOf(t, m, first)
+	openGate(t, m.Spec)
+	testenv.Until(t, "the container waits", func() bool { _, err := os.Stat(m.Sandbox + "/waits"); return err == nil })
+	if err := errors.Join(syscall.Kill(second, syscall.SIGSTOP), os.WriteFile(m.Sandbox+"/last", nil, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	if end, err := b.Wait(t.Context(), m.ID); err != nil || end.Code != 0 {
+		t.Errorf("got %+v, %v; want the code 0", end, err)
+	}
+	destroyed := make(chan error)
+	go func() { destroyed <- b.Destroy(t.Context(), m.ID) }()
+	testenv.Until(t, "the runtime has removed the container", func() bool {
+		_, err := os.Stat(filepath.Join(b.daemon.RuncRoot(), "mezzo", string(m.ID)))
+		return err != nil
+	})
+	_ = syscall.Kill(second, syscall.SIGCONT) // the check below fails if it is gone
+	if err := <-destroyed; err != nil || output(t, m.Spec, "stderr") != "last words\n" {
+		t.Errorf("%v; stderr has %q, want the last words", err, output(t, m.Spec, "stderr"))
+	}
+}
+
+// TestHungRuntime lets a container make the runtime wait forever for its /etc/passwd. A canceled Exec must end that runtime.
+func TestHungRuntime(t *testing.T) {
+	b := newTestbed(t)
+	defer b.wantNothingLeft(t)
+	m := b.launchIn(t, "a", "rm -f /etc/passwd; mkfifo /etc/passwd; echo ready; sleep 1000")
+	defer b.Destroy(t.Context(), m.ID)
+	testenv.Until(t, "the trap is set", func() bool { return output(t, m.Spec, "stdout") != "" })
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	returned := make(chan struct{})
+	go func() {
+		defer close(returned)
+		if p, err := b.Exec(ctx, m.ID, containerizer.ExecSpec{Shell: true, Value: "true"}, containerizer.Streams{}); err == nil {
+			_ = p.Close(t.Context()) // newer runtimes don't read the file
+		}
+	}()
+	runtimes := func() []int { return testenv.Processes("\x00exec\x00", string(m.ID)) }
+	testenv.Until(t, "the runtime runs", func() bool {
+		select {
+		case <-returned:
+			return true
+		default:
+			return len(runtimes()) > 0
+		}
+	})
+	cancel()
+	<-returned
+	testenv.Until(t, "the runtime has ended", func() bool { return len(runtimes()) == 0 })
 }

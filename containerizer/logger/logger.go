@@ -52,12 +52,29 @@ func (o *Output) Handover(stdout, stderr, null int, cgroup string) (args []strin
 	return append(args, cgroup), fds
 }
 
-// Abandon closes o after a logger has taken over. That logger reports the dropped output.
+// Abandon closes the files after a logger has taken over. Otherwise they would keep their space after that logger has rotated them away.
+// The caller must then call Reopen or Close.
 func (o *Output) Abandon() {
 	o.mu.Lock()
-	o.stdout.lossy.dropped, o.stderr.lossy.dropped = 0, 0
-	o.mu.Unlock()
-	o.Close()
+	defer o.mu.Unlock()
+	o.stdout.lossy.dropped, o.stderr.lossy.dropped = 0, 0 // the logger reports them
+	o.closeFiles()
+}
+
+// Reopen continues o after its logger has died. It fails if the task has removed or replaced its output files.
+func (o *Output) Reopen() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, name := range streams {
+		s := o.files(name)
+		if err := s.file.open(); err != nil {
+			return err
+		}
+		if s.times.out = marksOf(s.file); s.times.out.open() != nil {
+			s.times.out = nil // the next mark creates the file
+		}
+	}
+	return nil
 }
 
 // resume returns the Output that Handover has described to this process.
@@ -103,13 +120,18 @@ func run(args []string) int {
 	}
 	out := resume(args)
 	defer out.Close()
-	dirty := 0
+	dirty, gone := 0, make(chan struct{})
+	go func() {
+		in.awaitHangUp()
+		gone <- struct{}{} // only once, because a task can open its pipes again
+	}()
 	in.CopyTo(out, func(n int) bool {
 		if dirty += n; dirty >= maxDirtyBytes {
 			dirty = 0
-			start := time.Now()
-			out.writeBack()
-			time.Sleep(min(time.Since(start), maxPause)) // the disk is free for others about half of the time
+			select {
+			case <-out.writeBack():
+			case <-gone: // the container's last output must not wait for a busy disk
+			}
 		}
 		return true
 	})
@@ -123,14 +145,22 @@ const (
 	maxPause      = 100 * time.Millisecond
 )
 
-// writeBack writes the output files to the disk, and waits for that. It neither commits the journal nor flushes the disk's cache.
-func (o *Output) writeBack() {
+// writeBack writes the output files to the disk. It neither commits the journal nor flushes the disk's cache. It closes the result after
+// twice the time that this took, so that the disk is free for others about half of the time.
+func (o *Output) writeBack() <-chan struct{} {
 	const writeAndWait = 1 | 2 | 4 // SYNC_FILE_RANGE_WAIT_BEFORE, _WRITE and _WAIT_AFTER
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, name := range streams {
-		syscall.SyncFileRange(int(o.files(name).file.f.Fd()), 0, 0, writeAndWait) // after an error, the kernel writes them later
-	}
+	fds, done := []uintptr{o.stdout.file.f.Fd(), o.stderr.file.f.Fd()}, make(chan struct{})
+	go func() {
+		defer close(done)
+		start := time.Now()
+		for _, fd := range fds { // it is harmless if a rotation has reused one by now
+			syscall.SyncFileRange(int(fd), 0, 0, writeAndWait) // after an error, the kernel writes them later
+		}
+		time.Sleep(min(time.Since(start), maxPause))
+	}()
+	return done
 }
 
 // enterCgroup moves this process to the cgroup in dir. When a container runs out of memory, the kernel kills all

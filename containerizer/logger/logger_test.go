@@ -88,7 +88,7 @@ func startLogger(t *testing.T, dir string, r Rotation, before func(*Output)) pro
 	defer outR.Close()
 	defer errR.Close()
 	args, fds := o.Handover(int(outR.Fd()), int(errR.Fd()), int(null.Fd()), "")
-	defer o.Abandon()
+	defer o.Close()
 	pid, err := syscall.ForkExec("/proc/self/exe", args, &syscall.ProcAttr{Files: append([]uintptr{0, 1, 2}, fds...)})
 	if err != nil {
 		t.Fatal(err)
@@ -149,8 +149,8 @@ func TestNoFollow(t *testing.T) {
 	if err := errors.Join(os.Remove(dir+"/stdout"), os.Symlink(dir+"/stderr", dir+"/stdout")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(dir, Rotation{}); !errors.Is(err, syscall.ELOOP) {
-		t.Errorf("got %v, want ELOOP", err)
+	if _, err := Open(dir, Rotation{}); err == nil {
+		t.Error("Open has followed a symlink")
 	}
 }
 

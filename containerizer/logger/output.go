@@ -89,16 +89,20 @@ func (o *Output) Close() {
 	if o.dir < 0 {
 		return
 	}
-	for _, s := range []*streamFiles{&o.stdout, &o.stderr} {
-		s.lossy.close()
-		for _, r := range []*rotatingFile{s.file, s.times.out} {
-			if r != nil {
-				r.f.Close()
-			}
-		}
-	}
+	o.stdout.lossy.close()
+	o.stderr.lossy.close()
+	o.closeFiles()
 	syscall.Close(o.dir)
 	o.dir = -1
+}
+
+// closeFiles closes all but the sandbox. The caller holds o.mu.
+func (o *Output) closeFiles() {
+	for _, r := range []*rotatingFile{o.stdout.file, o.stdout.times.out, o.stderr.file, o.stderr.times.out} {
+		if r != nil {
+			r.f.Close()
+		}
+	}
 }
 
 // lossyWriter writes output to a file and drops whatever can't be written, so that a full disk never

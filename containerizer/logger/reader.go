@@ -4,6 +4,7 @@ import (
 	"os"
 	"sync"
 	"syscall"
+	"unsafe"
 )
 
 const (
@@ -19,6 +20,7 @@ var buffers = sync.Pool{New: func() any { return new([bufferBytes]byte) }}
 type Reader struct {
 	epoll   *os.File // lists the sources in the order in which they became readable
 	sources [2]int   // descriptors of stdout and stderr
+	exists  [2]bool  // false for /dev/null
 	open    int      // how many sources have not ended
 }
 
@@ -40,6 +42,7 @@ func NewReader(stdout, stderr int) (*Reader, error) {
 		if err == syscall.EPERM { // /dev/null
 			err = nil
 		} else if err == nil {
+			r.exists[i] = true
 			r.open++
 			err = syscall.SetNonblock(r.sources[i], true)
 		}
@@ -53,6 +56,19 @@ func NewReader(stdout, stderr int) (*Reader, error) {
 
 // Close ends a running CopyTo, and waits until that no longer uses the sources.
 func (r *Reader) Close() { r.epoll.Close() }
+
+// awaitHangUp blocks its thread until the writers of both streams are gone.
+func (r *Reader) awaitHangUp() {
+	for i, fd := range r.sources {
+		poll := struct { // struct pollfd; the kernel always reports a hang-up
+			fd              int32
+			events, revents int16
+		}{fd: int32(fd)}
+		for r.exists[i] && poll.revents == 0 {
+			syscall.Syscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&poll)), 1, 0, 0, 0, 0)
+		}
+	}
+}
 
 // CopyTo copies output until both streams have ended or r is closed, and then returns true. After each write to out it calls goOn with
 // the number of bytes, unless the stream's writers are gone already. If goOn returns false, so does CopyTo. Only a new Reader for the

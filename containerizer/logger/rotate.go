@@ -30,17 +30,32 @@ type rotatingFile struct {
 
 // openRotating opens an existing output file in the sandbox. dir and path are the sandbox's file descriptor and path.
 func openRotating(dir int, path, name string, maxBytes int64, keep int) (*rotatingFile, error) {
-	fd, err := syscall.Openat(dir, name, OpenFlags|syscall.O_CLOEXEC, 0)
+	r := &rotatingFile{dir: dir, name: name, maxBytes: maxBytes, keep: max(keep, 0), exchange: exchange}
+	if err := r.open(); err != nil {
+		return nil, &os.PathError{Op: "open regular file", Path: path + "/" + name, Err: err}
+	}
+	return r, nil
+}
+
+// open sets r.f to the existing file. A task may have put anything in its place, and merely opening a device as root can harm the host.
+// So open pins the file first, and accepts only a regular one without other names.
+func (r *rotatingFile) open() error {
+	const pathOnly = 0x200000 // O_PATH
+	pinned, err := syscall.Openat(r.dir, r.name, pathOnly|syscall.O_NOFOLLOW|syscall.O_CLOEXEC, 0)
 	if err != nil {
-		return nil, &os.PathError{Op: "open", Path: path + "/" + name, Err: err}
+		return err
 	}
-	size, isFile := sizeOf(fd)
-	if !isFile { // a write to a FIFO could wait forever
-		syscall.Close(fd)
-		return nil, &os.PathError{Op: "open regular file", Path: path + "/" + name, Err: syscall.EINVAL}
+	defer syscall.Close(pinned)
+	var st syscall.Stat_t
+	if syscall.Fstat(pinned, &st) != nil || st.Mode&syscall.S_IFMT != syscall.S_IFREG || st.Nlink != 1 {
+		return syscall.EINVAL
 	}
-	f := os.NewFile(uintptr(fd), name)
-	return &rotatingFile{dir: dir, name: name, f: f, size: size, maxBytes: maxBytes, keep: max(keep, 0), exchange: exchange}, nil
+	fd, err := syscall.Open("/proc/self/fd/"+decimal(pinned), OpenFlags&^syscall.O_NOFOLLOW|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	r.f, r.size = os.NewFile(uintptr(fd), r.name), st.Size
+	return nil
 }
 
 // sizeOf returns the size of an open file, and whether it is a regular one.

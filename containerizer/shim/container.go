@@ -44,7 +44,7 @@ type container struct {
 func newContainer(r *taskapi.CreateTaskRequest) *container {
 	return &container{
 		id: r.GetID(), bundle: r.GetBundle(), extras: map[string]*process{},
-		first: &process{stdin: r.GetStdin(), stdout: r.GetStdout(), hasTerminal: r.GetTerminal(), spawned: make(chan struct{})},
+		first: newProcess(nil, r.GetStdin(), r.GetStdout(), "", r.GetTerminal()),
 	}
 }
 
@@ -91,7 +91,7 @@ func (c *container) create(h *host, r *taskapi.CreateTaskRequest) (err error) {
 
 // spawnFirst has the runtime create the first process, and connects its streams.
 func (c *container) spawnFirst() (*child, error) {
-	create := call{args: []string{"create", "--bundle", c.bundle, c.id}}
+	create := call{args: []string{"create", "--bundle", c.bundle, c.id}, abort: c.first.spawning.Done()}
 	if !c.first.hasTerminal {
 		ends, err := c.output.fromPipes()
 		defer ends[0].Close() // after an error it may be nil
@@ -150,7 +150,8 @@ func (c *container) start(ctx context.Context, p *process) (err error) {
 		err = c.runtime.run(call{args: []string{"start", c.id}})
 	} else {
 		defer close(p.spawned)
-		if err = c.spawnExtra(ctx, p); err != nil {
+		defer context.AfterFunc(ctx, p.abort)()
+		if err = c.spawnExtra(p); err != nil {
 			p.close()
 		}
 	}
@@ -159,10 +160,10 @@ func (c *container) start(ctx context.Context, p *process) (err error) {
 }
 
 // spawnExtra has the runtime start an extra process. Without a terminal, the process gets the agent's named pipes themselves.
-func (c *container) spawnExtra(ctx context.Context, p *process) error {
+func (c *container) spawnExtra(p *process) error {
 	in, inErr := p.openInput()
-	out, outErr := p.openOutput(ctx, p.stdout)
-	errOut, errOutErr := p.openOutput(ctx, p.stderr)
+	out, outErr := p.openOutput(p.stdout)
+	errOut, errOutErr := p.openOutput(p.stderr)
 	specRead, specWrite, specErr := os.Pipe()
 	defer specRead.Close() // after an error they are nil
 	defer specWrite.Close()
@@ -171,7 +172,7 @@ func (c *container) spawnExtra(ctx context.Context, p *process) error {
 	}
 	defer errOut.Close()
 	exec := call{
-		args: []string{"exec", "--detach", "--process", "/proc/self/fd/3", c.id}, files: []*os.File{3: specRead},
+		args: []string{"exec", "--detach", "--process", "/proc/self/fd/3", c.id}, files: []*os.File{3: specRead}, abort: p.spawning.Done(),
 		// crun sets no OOM score for an extra process, which would inherit the shim's protection. The runtime can't create the process
 		// before it has read the spec, so it gets the container's score in time.
 		started: func(runtime *child) {
@@ -262,6 +263,7 @@ func (c *container) signal(p *process, sig syscall.Signal) error {
 
 // delete removes a process that has exited or was never started. For the first one, it removes the container.
 func (c *container) delete(p *process) error {
+	p.abort()
 	p.busy.Lock()
 	defer p.busy.Unlock()
 	if _, now := p.state(); now == task.Status_RUNNING {
@@ -277,6 +279,9 @@ func (c *container) delete(p *process) error {
 	return nil
 }
 
+// lastOutputTimeout is how long destroy waits for output that is still in the pipes. It normally takes no time, but a disk may hang.
+const lastOutputTimeout = 10 * time.Second
+
 // destroy kills and removes the container. The caller holds c.first.busy.
 func (c *container) destroy() error {
 	if c.deleted {
@@ -285,12 +290,17 @@ func (c *container) destroy() error {
 	if err := c.undo(); err != nil {
 		return err
 	}
+	select {
+	case <-c.output.complete:
+	case <-time.After(lastOutputTimeout):
+	}
 	c.release()
 	return nil
 }
 
 // abandon kills a container that containerd has forgotten, and leaves its bundle alone.
 func (c *container) abandon() {
+	c.first.abort()
 	<-c.first.spawned
 	first, _ := c.first.state()
 	if first == nil {
@@ -312,6 +322,7 @@ func (c *container) release() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range c.extras {
+		p.abort()
 		p.close()
 	}
 }

@@ -12,7 +12,7 @@
 //
 // # Where it differs from containerd's own shim
 //
-//   - A call runs to its end even if containerd dies. So the shim always knows whether a command has begun.
+//   - The start of a container runs to its end even if containerd dies. So the shim always knows whether a command has begun.
 //   - Pids lists a container that has exited. Otherwise containerd 1.7 and later would delete it, with its exit code, when they restart.
 //   - CloseIO of a container that has exited returns once its output is in the files.
 //

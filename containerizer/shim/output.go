@@ -47,7 +47,7 @@ const (
 	minWriteBytes      = 1 << 10
 )
 
-// loggerRetry is how long a container's output waits after its logger could not be started.
+// loggerRetry is how long a container's output waits after its logger has failed.
 const loggerRetry = 100 * time.Millisecond
 
 // output copies one container's output to its sandbox.
@@ -71,10 +71,10 @@ func (o *output) copy() {
 		if ended {
 			return
 		}
-		if err == nil && o.runLogger() == nil {
+		if err == nil && o.runLogger() {
 			return
 		}
-		select { // The machine is out of processes, memory or descriptors. That must only slow the container.
+		select { // The machine is out of processes, memory or descriptors, or the logger was killed. That must only slow the container.
 		case <-o.stop:
 			return
 		case <-time.After(loggerRetry):
@@ -100,22 +100,23 @@ func (o *output) copyWhile(goOn func(n int) bool) (ended bool, err error) {
 	return ended, nil
 }
 
-// runLogger hands the output to a logger, and waits for its exit. After an error, nothing has changed.
-func (o *output) runLogger() error {
+// runLogger hands the output to a logger, and waits for its exit. It returns false if the caller must go on copying.
+func (o *output) runLogger() (ended bool) {
 	null := o.null.Fd()
 	args, fds := o.files.Handover(o.sources[0], o.sources[1], int(null), o.log.Cgroup)
 	env := append([]string{"GOMAXPROCS=1"}, bootstrap.Environment...) // its threads count in the container's cgroup
 	process, err := o.children.start("/proc/self/exe", args, env, append([]uintptr{null, null, os.Stderr.Fd()}, fds...))
 	if err != nil {
-		return err
+		return false
 	}
 	o.files.Abandon()
 	select {
 	case <-process.exited:
+		return process.code == 0 || o.files.Reopen() != nil
 	case <-o.stop:
 		_, _ = o.children.signal(process, syscall.SIGKILL) // the agent removes its cgroup, and waits for it there
+		return true
 	}
-	return nil
 }
 
 func (o *output) close() {

@@ -27,6 +27,9 @@ type process struct {
 	// busy is held while the runtime starts or deletes the process. State, Wait and Kill don't need it.
 	busy    sync.Mutex
 	spawned chan struct{} // closed when child is set, or will never be
+	// spawning ends when abort is called. That stops the runtime if it is still creating the process.
+	spawning context.Context
+	abort    context.CancelFunc
 
 	mu       sync.Mutex // guards the fields below
 	child    *child     // nil until the runtime has created the process
@@ -35,6 +38,15 @@ type process struct {
 	// input is a write end of stdin. It hides from the process that the agent's end is not open yet, or has closed with the agent.
 	input *os.File
 	files []*os.File // all that close must close
+}
+
+func newProcess(spec []byte, stdin, stdout, stderr string, hasTerminal bool) *process {
+	p := &process{spec: spec, stdin: stdin, stdout: stdout, hasTerminal: hasTerminal, spawned: make(chan struct{})}
+	if !hasTerminal { // a terminal has only one output stream
+		p.stderr = stderr
+	}
+	p.spawning, p.abort = context.WithCancel(context.Background())
+	return p
 }
 
 // state returns the process, which is nil if it does not exist yet, and its status.
@@ -114,11 +126,11 @@ const (
 )
 
 // openOutput opens a named pipe for writing, once it has a reader. It returns nil if path is empty.
-func (p *process) openOutput(ctx context.Context, path string) (*os.File, error) {
+func (p *process) openOutput(path string) (*os.File, error) {
 	if path == "" {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, readerTimeout)
+	ctx, cancel := context.WithTimeout(p.spawning, readerTimeout)
 	defer cancel()
 	for {
 		out, err := os.OpenFile(path, os.O_WRONLY|syscall.O_NONBLOCK, 0) // a blocking call would hold a thread forever if the agent died

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/containerd/containerd/api/types/runc/options"
 )
@@ -42,6 +43,8 @@ func newRuntime(h *host, o *options.Options, namespace, bundle string) (*ociRunt
 type call struct {
 	args  []string
 	files []*os.File // its descriptors from 0 on; those up to 2 that are missing or nil are /dev/null
+	// abort, if not nil, kills the runtime when it is closed. A tenant can make the runtime wait forever, as for a FIFO at /etc/passwd.
+	abort <-chan struct{}
 	// started, if not nil, is called while the runtime runs.
 	started func(*child)
 }
@@ -66,6 +69,15 @@ func (r *ociRuntime) run(c call) error {
 	process, err := r.children.start(r.program, args, r.env, fds)
 	if err != nil {
 		return err
+	}
+	if c.abort != nil {
+		go func() {
+			select {
+			case <-c.abort:
+				_, _ = r.children.signal(process, syscall.SIGKILL) // it may have exited
+			case <-process.exited:
+			}
+		}()
 	}
 	if c.started != nil {
 		c.started(process)

@@ -91,8 +91,9 @@ func (s *service) find(ctx context.Context, id, execID string) (*container, *pro
 }
 
 // Create creates a container whose first process waits for Start.
-func (s *service) Create(_ context.Context, r *taskapi.CreateTaskRequest) (*taskapi.CreateTaskResponse, error) {
+func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*taskapi.CreateTaskResponse, error) {
 	c := newContainer(r)
+	defer context.AfterFunc(ctx, c.first.abort)() // no command has begun, so nothing is lost
 	s.mu.Lock()
 	earlier := s.containers[c.id]
 	s.containers[c.id] = c
@@ -127,13 +128,7 @@ func (s *service) Exec(ctx context.Context, r *taskapi.ExecProcessRequest) (*emp
 	if c.extras[r.GetExecID()] != nil {
 		return nil, status.Errorf(codes.AlreadyExists, "container %s has a process %s", c.id, r.GetExecID())
 	}
-	p := &process{
-		spec: r.GetSpec().GetValue(), stdin: r.GetStdin(), stdout: r.GetStdout(), hasTerminal: r.GetTerminal(), spawned: make(chan struct{}),
-	}
-	if !p.hasTerminal { // a terminal has only one output stream
-		p.stderr = r.GetStderr()
-	}
-	c.extras[r.GetExecID()] = p
+	c.extras[r.GetExecID()] = newProcess(r.GetSpec().GetValue(), r.GetStdin(), r.GetStdout(), r.GetStderr(), r.GetTerminal())
 	return &emptypb.Empty{}, nil
 }
 
@@ -216,6 +211,12 @@ func (s *service) ResizePty(ctx context.Context, r *taskapi.ResizePtyRequest) (*
 
 // Delete removes an extra process, or a container.
 func (s *service) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskapi.DeleteResponse, error) {
+	// ttrpc does not tell a call that its caller has given up. The caller then deletes what it has asked for.
+	s.mu.Lock()
+	if c := s.containers[r.GetID()]; c != nil && r.GetExecID() == "" {
+		c.first.abort()
+	}
+	s.mu.Unlock()
 	c, p, err := s.find(ctx, r.GetID(), r.GetExecID())
 	if err != nil {
 		return nil, err
