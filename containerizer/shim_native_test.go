@@ -211,16 +211,22 @@ func TestLoggerFaults(t *testing.T) {
 func TestHungRuntime(t *testing.T) {
 	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
-	m := b.launchIn(t, "a", "rm -f /etc/passwd; mkfifo /etc/passwd; echo ready; sleep 1000")
+	m := b.launchIn(t, "a", "rm -f /etc/passwd; mknod /etc/passwd p; echo $?; sleep 1000")
 	defer b.Destroy(t.Context(), m.ID)
 	testenv.Until(t, "the trap is set", func() bool { return output(t, m.Spec, "stdout") != "" })
+	if output(t, m.Spec, "stdout") != "0\n" {
+		t.Fatal(output(t, m.Spec, "stderr"))
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	returned := make(chan struct{})
 	go func() {
 		defer close(returned)
-		if p, err := b.Exec(ctx, m.ID, containerizer.ExecSpec{Shell: true, Value: "true"}, containerizer.Streams{}); err == nil {
-			_ = p.Close(t.Context()) // newer runtimes don't read the file
+		p, err := b.Exec(ctx, m.ID, containerizer.ExecSpec{Shell: true, Value: "true", Terms: m.Terms}, containerizer.Streams{})
+		if err == nil {
+			_ = p.Close(t.Context()) // this runtime does not read the file
+		} else if ctx.Err() == nil {
+			t.Error(err)
 		}
 	}()
 	runtimes := func() []int { return testenv.Processes("\x00exec\x00", string(m.ID)) }
