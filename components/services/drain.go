@@ -37,6 +37,12 @@ func (t *term) serveDrain(w http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, err
 	}
 	defer done()
+	for _, id := range drain.Agents {
+		isIt := func(a *master.Response_GetAgents_Agent) bool { return a.GetAgentInfo().GetId().GetValue() == id }
+		if !slices.ContainsFunc(drain.Cluster.GetAgents(), isIt) {
+			return nil, fmt.Errorf("agent %.100q is not registered; `mezzo agents` lists them: %w", id, errs.Invalid)
+		}
+	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // a large plan may outlast it
 	plan := api.DrainPlan{Tasks: []api.DrainedTask{}, Volumes: []api.DrainedVolume{}}
 	if err := t.addTeamsToDrain(ctx, drain, &plan); err != nil {
@@ -56,7 +62,8 @@ func (t *term) serveDrain(w http.ResponseWriter, r *http.Request) (any, error) {
 	return plan, intake.TakeTurn(ctx)
 }
 
-// serveDrainProgress counts the volumes of all teams on some agents, for a caller that may drain those.
+// serveDrainProgress counts the volumes of all teams on some agents, for a caller that may drain those. An agent need not be
+// registered: during a drain, it can fail, or wait to register with a new leader.
 func (t *term) serveDrainProgress(_ http.ResponseWriter, r *http.Request) (any, error) {
 	drain, done, err := t.beginDrainRequest(r)
 	if err != nil {
@@ -150,13 +157,13 @@ func (t *term) drainOf(r *http.Request) (d dryrun.Drain, err error) {
 	for _, a := range d.Cluster.GetAgents() {
 		hosts[a.GetAgentInfo().GetId().GetValue()] = a.GetAgentInfo().GetHostname()
 	}
+	for _, info := range d.Cluster.GetRecoveredAgents() {
+		hosts[info.GetId().GetValue()] = info.GetHostname()
+	}
 	for _, id := range d.Agents {
 		need := access.Need{Action: access.DrainAgents, Object: access.Object{Value: hosts[id]}}
 		if decision := t.guard.Policy().Decide(guard.Caller(r.Context()), need); !decision.Allowed {
 			return d, fmt.Errorf("%s: %w", decision.Refusal(), errs.Forbidden)
-		}
-		if _, registered := hosts[id]; !registered {
-			return d, fmt.Errorf("agent %.100q is not registered; `mezzo agents` lists them: %w", id, errs.Invalid)
 		}
 	}
 	return d, nil
