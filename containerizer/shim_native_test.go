@@ -222,7 +222,7 @@ func TestHungRuntime(t *testing.T) {
 	returned := make(chan struct{})
 	go func() {
 		defer close(returned)
-		p, err := b.Exec(ctx, m.ID, containerizer.ExecSpec{Shell: true, Value: "true", Terms: m.Terms}, containerizer.Streams{})
+		p, err := b.Exec(ctx, m.ID, containerizer.ExecSpec{Shell: true, Value: "true", Grant: m.Terms.Grant}, containerizer.Streams{})
 		if err == nil {
 			_ = p.Close(t.Context()) // this runtime does not read the file
 		} else if ctx.Err() == nil {
