@@ -39,9 +39,10 @@ func NewReader(stdout, stderr int) (*Reader, error) {
 		// With level triggering, a source would keep its place in the list after it was read.
 		const edge = 1 << 31 // EPOLLET, which package syscall has as a negative number on some machines
 		err = syscall.EpollCtl(fd, syscall.EPOLL_CTL_ADD, r.sources[i], &syscall.EpollEvent{Events: syscall.EPOLLIN | edge, Fd: int32(i)})
-		if err == syscall.EPERM { // /dev/null
+		switch err {
+		case syscall.EPERM: // /dev/null
 			err = nil
-		} else if err == nil {
+		case nil:
 			r.exists[i] = true
 			r.open++
 			err = syscall.SetNonblock(r.sources[i], true)

@@ -164,12 +164,15 @@ func (c *container) spawnExtra(p *process) error {
 	in, inErr := p.openInput()
 	out, outErr := p.openOutput(p.stdout)
 	errOut, errOutErr := p.openOutput(p.stderr)
-	specRead, specWrite, specErr := os.Pipe()
-	defer specRead.Close() // after an error they are nil
-	defer specWrite.Close()
-	if err := errors.Join(inErr, outErr, errOutErr, specErr); err != nil {
+	if err := errors.Join(inErr, outErr, errOutErr); err != nil {
 		return err
 	}
+	specRead, specWrite, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer specRead.Close()
+	defer specWrite.Close()
 	defer errOut.Close()
 	exec := call{
 		args: []string{"exec", "--detach", "--process", "/proc/self/fd/3", c.id}, files: []*os.File{3: specRead}, abort: p.spawning.Done(),

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/usage"
 	"mezzo/containerizer/shim"
+	"mezzo/internal/pause"
 	"mezzo/internal/testenv"
 )
 
@@ -43,21 +45,25 @@ func TestManyKilledAtOnce(t *testing.T) {
 	if r.code != 0 {
 		t.Fatalf("mezzo run: code %d\n%s", r.code, r.stderr)
 	}
-	awaitAll := func(state v1.TaskState) {
+	// await looks only now and then, because each look at 200 tasks is much work for the machine.
+	await := func(what string, ok func() bool) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(10*time.Minute))
 		defer cancel()
-		if err := s.until(ctx, "all tasks are "+state.String(), func(c *usage.Cluster) bool {
-			n := 0
-			for _, task := range c.GetTasks() {
-				if strings.HasPrefix(task.GetName(), "many") && task.GetState() == state {
-					n++
-				}
+		for !ok() {
+			if pause.For(ctx, 5*time.Second) != nil {
+				t.Fatalf("timed out waiting until %s", what)
 			}
-			return n == tasks
-		}); err != nil {
-			t.Fatal(err)
 		}
+	}
+	awaitAll := func(state v1.TaskState) {
+		t.Helper()
+		await("all tasks are "+state.String(), func() bool {
+			c, _ := s.usage(t.Context()) // a busy master may not answer
+			return tasks == len(slices.DeleteFunc(c.GetTasks(), func(task *usage.TaskUsage) bool {
+				return !strings.HasPrefix(task.GetName(), "many") || task.GetState() != state
+			}))
+		})
 	}
 	awaitAll(v1.TaskState_TASK_RUNNING)
 	const shims = `pgrep -fc '^\S*containerd-shim-mezzo' || true`
@@ -70,6 +76,7 @@ func TestManyKilledAtOnce(t *testing.T) {
 	if strings.Contains(got, "was lost") || !strings.Contains(got, "137") {
 		t.Errorf("want the exit code 137 for each task:\n%.2000s", got)
 	}
-	s.awaitNoContainers(t)
-	testenv.Until(t, "the shims have exited", func() bool { return s.sh(t, shims) == "0" })
+	await("no shim and no container is left", func() bool {
+		return s.sh(t, shims) == "0" && s.sh(t, testenv.Find(cgroupRoot, "-path '*mezzo*' -name ctr -type d")) == ""
+	})
 }

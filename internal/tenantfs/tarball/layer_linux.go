@@ -50,7 +50,7 @@ func UnpackLayer(r io.Reader, b *Budget, l Layer) error {
 	case err == nil || b.ctx.Err() != nil || slices.ContainsFunc(notDamage, isCause):
 		return err
 	}
-	return fmt.Errorf("the layer is damaged, or is not a tar archive: %.1000s: %w", err, errs.Invalid)
+	return fmt.Errorf("the layer is damaged, or is not a tar archive: %.1000s: %w", err.Error(), errs.Invalid)
 }
 
 // notDamage lists the errors that have a class already, or that this machine has caused.
