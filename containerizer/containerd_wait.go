@@ -122,7 +122,7 @@ func stateOf(s task.Status) state {
 }
 
 // list returns the containers of the agent that owner identifies. It includes incomplete ones, of
-// which only an image lease or (without an image) a root directory exists. Their records have only
+// which only an image lease, a root directory or a place in a shim exists. Their records have only
 // an ID.
 func (e *containerdEngine) list(ctx context.Context, owner string) ([]record, error) {
 	ctx = e.context(ctx)
@@ -163,6 +163,9 @@ func (e *containerdEngine) list(ctx context.Context, owner string) ([]record, er
 	}
 	for _, d := range roots {
 		add(record{id: ids.ContainerID(d.Name())})
+	}
+	for _, id := range e.shims.Members() { // an agent that was rolled back to 0.1.0 leaves these
+		add(record{id: id})
 	}
 	return all, nil
 }

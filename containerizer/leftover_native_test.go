@@ -1,11 +1,13 @@
 package containerizer_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
 
+	"mezzo/containerizer"
 	"mezzo/internal/testenv"
 )
 
@@ -57,4 +59,22 @@ func TestOrphan(t *testing.T) {
 		t.Fatal("the runtime still has the container")
 	}
 	testenv.Until(t, "the container's process has exited", func() bool { return syscall.Kill(int(l.PID), 0) != nil })
+}
+
+// TestLeftoverInShim checks that Recover finds a container of which only its place in a shim's group is left.
+func TestLeftoverInShim(t *testing.T) {
+	b := newTestbed(t)
+	group := filepath.Join(containerizer.ShimsDir(filepath.Join(b.dir, "state")), "dead")
+	if err := errors.Join(os.Mkdir(group, 0o700), os.WriteFile(filepath.Join(group, "gone"), nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, orphans, err := b.Recover(t.Context(), nil); err != nil || len(orphans) != 1 {
+		t.Fatalf("got the orphans %v, %v; want one", orphans, err)
+	}
+	if err := b.Destroy(t.Context(), "gone"); err != nil {
+		t.Error(err)
+	}
+	if _, err := os.Stat(group); err == nil {
+		t.Error("the group is left")
+	}
 }

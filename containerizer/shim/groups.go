@@ -116,6 +116,18 @@ func addMember(group string, id ids.ContainerID) error {
 	return os.WriteFile(filepath.Join(group, string(id)), nil, 0o600)
 }
 
+// Members returns the containers that have joined and not left.
+func (g *Groups) Members() (all []ids.ContainerID) {
+	groups, _ := os.ReadDir(g.dir) // it is missing if somebody has emptied /run
+	for _, group := range groups {
+		members, _ := os.ReadDir(filepath.Join(g.dir, group.Name())) // it may be another file, or its shim may just have removed it
+		for _, m := range members {
+			all = append(all, ids.ContainerID(m.Name()))
+		}
+	}
+	return all
+}
+
 // Leave undoes Join, once containerd no longer has the container. A container without a shim is not an error.
 func (g *Groups) Leave(id ids.ContainerID) error {
 	g.mu.Lock()
