@@ -267,8 +267,7 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 
 // shimGroup returns s.ShimGroup, or "" if the container can write to a volume. Such a container should not end with another's shim.
 func shimGroup(s *Spec) string {
-	isVolume := func(m Mount) bool { return m.Persistent || !m.Secret && !within(m.Source, s.Sandbox) }
-	if slices.ContainsFunc(s.Mounts, func(m Mount) bool { return !m.ReadOnly && isVolume(m) }) {
+	if slices.ContainsFunc(s.Mounts, Mount.isWritableVolume) {
 		return ""
 	}
 	return s.ShimGroup

@@ -1,10 +1,14 @@
 package launch
 
 import (
+	"slices"
+	"strings"
+
 	"mezzo/agent/workdir"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
+	"mezzo/containerizer"
 	"mezzo/containerizer/speccheck"
 )
 
@@ -20,9 +24,15 @@ func (p *Plan) tenantOf(f *v1.FrameworkInfo, role string) string {
 	return request.Tenant(role, f.GetPrincipal())
 }
 
-// shimGroupOf returns containerizer.Spec.ShimGroup. A gang's rank has a shim of its own, because its end is that of the whole gang.
-func shimGroupOf(t Task) string {
-	if labels.Value(t.Info.GetLabels(), labels.Gang) != "" {
+// shimGroupOf returns containerizer.Spec.ShimGroup. A gang's rank has a shim of its own, because its end is that of the whole gang. So
+// has a service that writes to a path of the host or to shared storage, which may be a database. Jobs write their results there, and
+// can be retried.
+func (p *Plan) shimGroupOf(t Task) string {
+	keepsData := func(m containerizer.Mount) bool {
+		return !m.ReadOnly && !m.Secret && !strings.HasPrefix(m.Source, p.Spec.Sandbox+"/")
+	}
+	isService := labels.IsTrue(t.Info.GetLabels(), labels.Endless)
+	if labels.Value(t.Info.GetLabels(), labels.Gang) != "" || isService && slices.ContainsFunc(p.Spec.Mounts, keepsData) {
 		return ""
 	}
 	return request.Tenant(roleOf(t), t.Framework.GetPrincipal())

@@ -6,7 +6,9 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/containerizer"
 )
 
 // TestTenant checks that a task's tenant, which selects the IDs of its user namespace, is derived
@@ -46,6 +48,30 @@ func TestTenant(t *testing.T) {
 		})
 		if err != nil || p.Spec.Tenant != row.want {
 			t.Errorf("%s with role %q, %s: tenant %q, %v; want %q", row.principal, row.role, row.container, p.Spec.Tenant, err, row.want)
+		}
+	}
+}
+
+// TestShimGroup checks which tasks may share a shim. The containerizer also separates those with a writable volume.
+func TestShimGroup(t *testing.T) {
+	group := func(principal, role, label string, mounts ...containerizer.Mount) string {
+		p := Plan{Spec: containerizer.Spec{Sandbox: "/sandbox", Mounts: mounts}}
+		info := &v1.TaskInfo{Labels: &v1.Labels{Labels: []*v1.Label{{Key: &label, Value: new("true")}}}}
+		return p.shimGroupOf(Task{Framework: &v1.FrameworkInfo{Principal: &principal}, Role: role, Info: info})
+	}
+	shared, host := group("p", "r", ""), containerizer.Mount{Source: "/srv/data"}
+	if shared == "" || shared == group("other", "r", "") || shared == group("p", "other", "") {
+		t.Errorf("the group %q must be that of one principal and role", shared)
+	}
+	for name, row := range map[string]struct{ got, want string }{
+		"a rank":                               {group("p", "r", labels.Gang), ""},
+		"a service that writes to a host path": {group("p", "r", labels.Endless, host), ""},
+		"a job that writes to a host path":     {group("p", "r", "", host), shared},
+		"a service that only reads":            {group("p", "r", labels.Endless, containerizer.Mount{Source: "/srv", ReadOnly: true}), shared},
+		"a service with its private tmp":       {group("p", "r", labels.Endless, containerizer.Mount{Source: "/sandbox/tmp"}), shared},
+	} {
+		if row.got != row.want {
+			t.Errorf("%s: got %q, want %q", name, row.got, row.want)
 		}
 	}
 }
