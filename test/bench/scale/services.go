@@ -162,7 +162,16 @@ func servicesRound(ctx context.Context, o options, perNetwork int, w *tabwriter.
 		return err
 	}
 	fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%v\t%d MB\t%s\t%s\t\n", perNetwork, placed, plan, status, replace, residentMB(lead.pid()), before, after)
-	return nil
+	if o.profiles == "" {
+		return nil
+	}
+	// These profiles come last, so that they do not change the figures.
+	o.profileMemory(fmt.Sprint("services-", perNetwork), lead)
+	defer o.profileCPU(fmt.Sprint("plan-", perNetwork), o.window, lead)()
+	for start := time.Now(); time.Since(start) < o.window && err == nil; {
+		_, err = b.api.Plan(ctx, b.sub)
+	}
+	return err
 }
 
 // servicesBench is the cluster of one round.
