@@ -22,7 +22,9 @@ func (s *runSpec) setArguments(flags *pflag.FlagSet, args []string) {
 	s.command = args
 	// Fetched files are in the sandbox. Scripts that use `--image IMAGE -- COMMAND` rely on starting there too.
 	s.inSandbox = len(s.uris) > 0 || s.image != "" && len(args) > 0
-	if s.image != "" || s.hostFiles || s.groupFile != "" || flags.ArgsLenAtDash() == 0 || len(args) == 0 || !imageLike().MatchString(args[0]) {
+	flagSaysWhat := s.image != "" || s.hostFiles || s.groupFile != ""
+	beginsWithImage := len(args) > 0 && flags.ArgsLenAtDash() != 0 && imageLike().MatchString(args[0])
+	if flagSaysWhat || !beginsWithImage {
 		return
 	}
 	s.image = args[0]

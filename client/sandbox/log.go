@@ -120,9 +120,12 @@ func (l *Log) Follow(ctx context.Context, ended <-chan struct{}) error {
 			return err
 		case !last && running.Err() != nil:
 			continue
-		case last && (!mayPass || l.found && retries == 0), !l.found && !mayPass:
+		case !mayPass && (last || !l.found): // the output is complete, or the agent refuses for good
 			return err
 		case last && l.found:
+			if retries == 0 {
+				return err
+			}
 			retries--
 		}
 		if l.AfterAttempt != nil {
