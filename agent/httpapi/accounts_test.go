@@ -61,7 +61,7 @@ func newClosedServer(t *testing.T) (s *Server, running ids.ContainerID) {
 		t.Fatal(err, snapErr)
 	}
 	s.accounts = newAccounts(false)
-	s.containers.watchers = s.accounts.watchers
+	s.containers.accounts = s.accounts
 	task := snap.Frameworks[0].Tasks[len(snap.Frameworks[0].Tasks)-1]
 	if err := os.MkdirAll(task.Run.Path(s.WorkDir), 0o755); err != nil {
 		t.Fatal(err)

@@ -112,5 +112,8 @@ func TestFollowersKeepNoSnapshot(t *testing.T) {
 		if each := (testenv.LiveBytes() - before) / n; each > 32<<10 {
 			t.Errorf("each follower keeps %d bytes", each)
 		}
+		if open := s.accounts.logs.All(); open != n { // each can hold many files of the task
+			t.Errorf("%d of %d followers count as open logs", open, n)
+		}
 	})
 }

@@ -17,7 +17,6 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/grant"
 	"mezzo/api/ids"
-	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 )
@@ -31,7 +30,7 @@ type containerCalls struct {
 	core      Core
 	snapshot  func(context.Context) (*Snapshot, error)
 	viewOf    func(context.Context, ids.ContainerID) (*core.View, error) // see Config
-	watchers  *ledger.Shared                                             // the inotify instances of followers
+	accounts  *accounts                                                  // the Server's
 	sessions  *session.Sessions
 	terminals Processes                                                  // opens the terminals of containers' first processes
 	authorize func(http.ResponseWriter, *http.Request, *agent.Call) bool // false: denied, and the error response is written

@@ -21,17 +21,27 @@ const followPoll = 100 * time.Millisecond
 // send from each file first. Once the headers are sent, errors can't be reported, so follow just
 // ends the stream and returns nil.
 func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, c listedContainer, tailBytes uint64) error {
-	root := c.sandbox(s.workDir)
+	root, account := c.sandbox(s.workDir), accountIn(r.Context())
+	closed, err := s.accounts.logs.Open(account)
+	if err != nil {
+		return err
+	}
+	defer closed()
 	changes := &writeWatcher{} // without inotify, the files are only polled
-	if done, err := s.watchers.Open(accountIn(r.Context())); err == nil {
+	if done, err := s.accounts.watchers.Open(account); err == nil {
 		defer done()
 		changes = newWriteWatcher()
 	}
 	defer changes.close()
+	leave, err := s.accounts.reads.Enter(r.Context(), account) // a task can make the search for the beginning costly
+	if err != nil {
+		return err
+	}
 	log, err := tasklog.Open(files.Place{Root: root}, tasklog.Options{
 		Streams: []string{logger.Stdout, logger.Stderr}, Watch: changes.watch,
 		Lines: tasklog.All, Bytes: int64(min(tailBytes, tasklog.All)), Raw: true,
 	})
+	leave()
 	if err != nil {
 		return err
 	}

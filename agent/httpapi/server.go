@@ -112,7 +112,7 @@ func New(c Config) *Server {
 	s.containers = &containerCalls{
 		core: c.Core, snapshot: c.Snapshot, sessions: session.New(c.Processes.Exec), terminals: c.Processes,
 		authorize: s.authorizeCall, grant: s.grantFor, workDir: c.WorkDir, log: c.Log,
-		viewOf: c.ViewOf, watchers: s.accounts.watchers,
+		viewOf: c.ViewOf, accounts: s.accounts,
 	}
 	return s
 }
