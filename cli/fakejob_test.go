@@ -3,6 +3,7 @@ package cli_test
 import (
 	"encoding/json"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -44,6 +45,18 @@ func (c *cluster) serveOneOffs(mux *http.ServeMux) {
 		_ = json.NewDecoder(r.Body).Decode(&kill)
 		c.kills <- kill
 		_ = json.NewEncoder(w).Encode(services.OneOff{ID: kill.ID})
+	})
+	mux.HandleFunc("GET "+services.OneOffPath, func(w http.ResponseWriter, r *http.Request) {
+		id := r.URL.Query().Get("id")
+		i := slices.IndexFunc(c.queue.Jobs, func(j services.OneOff) bool { return j.ID == id || j.Name == id })
+		switch {
+		case i >= 0:
+			_ = json.NewEncoder(w).Encode(c.queue.Jobs[i])
+		case c.play != nil:
+			_ = json.NewEncoder(w).Encode(services.OneOff{ID: id, State: services.OneOffWaiting})
+		default:
+			http.NotFound(w, r)
+		}
 	})
 	mux.HandleFunc("GET "+services.OneOffQueuePath, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(c.queue) })
 	mux.HandleFunc("GET "+services.OneOffWatchPath, func(w http.ResponseWriter, r *http.Request) {

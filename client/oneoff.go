@@ -30,6 +30,13 @@ func (s *Services) OneOff(ctx context.Context, team, id string) (*services.OneOf
 	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffPath, Query: url.Values{"team": {team}, "id": {id}}})
 }
 
+// FindOneOff is like OneOff, and also takes a name, or NAME.INDEX for an element. A name means the job that waits or runs, and
+// otherwise the one that was submitted last. The error is errs.Conflict if several wait or run. All other calls take only IDs.
+func (s *Services) FindOneOff(ctx context.Context, team, ref string) (*services.OneOff, error) {
+	query := url.Values{"team": {team}, "id": {ref}, "or_name": {"true"}}
+	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffPath, Query: query})
+}
+
 // OneOffSince is like OneOff, for a job that may have been submitted at a time or later. After errs.NotFound, no such submission
 // has reached the cluster. The error is errs.Conflict if the cluster may have forgotten the job.
 func (s *Services) OneOffSince(ctx context.Context, team, id string, since time.Time) (*services.OneOff, error) {

@@ -50,7 +50,7 @@ var operations = map[string][]operation{
 			"services.DrainProgress", 0},
 		{"submit_one_off", "POST /services/one-offs/submit", "Run a task once", "", "services.OneOffSubmission", "services.OneOff", 0},
 		{"kill_one_off", "POST /services/one-offs/kill", "End a one-off job for good", "", "services.OneOffKill", "services.OneOff", 0},
-		{"get_one_off", "GET /services/one-offs", "Get the state of a one-off job", "id! team submitted_since", "", "services.OneOff", 0},
+		{"get_one_off", "GET /services/one-offs", "Get the state of a one-off job", "id! team or_name submitted_since", "", "services.OneOff", 0},
 		{"get_queue", "GET /services/one-offs/queue", "List the one-off jobs that wait or run", "team array", "", "services.Queue", 0},
 		{"watch_one_off", "GET /services/one-offs/watch", "Follow a one-off job, or with the ID * all of them", "id! team attach prefix", "",
 			"lines services.OneOffUpdate", 0},
@@ -176,6 +176,7 @@ var parameters = map[string]parameter{
 	"drain.agent": {"[]string", "the ID of each agent to drain"},
 	"grace":       {"string", "the drain's max_grace_period, such as 30s"},
 
+	"or_name":         {"bool", "id may also be a name, or NAME.INDEX; the status is 409 if several jobs with that name wait or run"},
 	"submitted_since": {"time", "answer with 409 instead of 404 if a job that was submitted since this time may have been forgotten"},
 
 	"q":             {"string", "words that must all occur in an item's names, IDs or state"},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
 	"mezzo/client"
 )
 
@@ -34,8 +36,8 @@ func (q *queueFlags) add(f *pflag.FlagSet) {
 	f.IntVar(&q.Gang, "gang", 0, "run this `number` of ranks that start, fail and restart together, each with its own $MEZZO_RANK, from 0")
 	f.IntVar(&q.perAgent, "per-agent", 0, "with --gang: put at most this `number` of ranks on one agent")
 	f.IntVar(&q.Priority, "priority", 0, "start before your team's jobs with a lower `number`; from -1000 to 1000")
-	f.StringArrayVar(&q.after, "after", nil, "start only after the job or array with this `ID` has succeeded; can be repeated")
-	f.StringArrayVar(&q.afterAny, "after-any", nil, "start only after the job or array with this `ID` has ended; can be repeated")
+	f.StringArrayVar(&q.after, "after", nil, "start only after the job or array with this `ID` or name has succeeded; can be repeated")
+	f.StringArrayVar(&q.afterAny, "after-any", nil, "start only after the job or array with this `ID` or name has ended; can be repeated")
 	f.IntVar(&q.Retries, "retries", 0, "with --detach: after a failure, start the command again, up to this `number` of times")
 	f.BoolVar(&q.Preemptible, "preemptible", false,
 		"with --detach: also use room that is kept for a gang; the task is killed when the gang starts, and then runs again")
@@ -52,37 +54,46 @@ func checkCounts(f *pflag.FlagSet) error {
 	return nil
 }
 
+// terms returns the terms without their prerequisites.
 func (q *queueFlags) terms() services.Terms {
 	t := q.Terms
 	t.Expire = spec.Duration(q.expire)
-	for _, id := range q.after {
-		t.After = append(t.After, services.Prerequisite{ID: jobOf(id)})
-	}
-	for _, id := range q.afterAny {
-		t.After = append(t.After, services.Prerequisite{ID: jobOf(id), AnyEnd: true})
-	}
 	return t
 }
 
-// jobOf returns the job ID for id, which is either a job ID or the task ID of a retry.
-func jobOf(id string) string {
-	job, _ := services.JobOf(id)
-	return job
+// prerequisites finds the jobs that the values of --after and --after-any mean.
+func prerequisites(ctx context.Context, op *cmdutil.Operator, after, afterAny []string) (all []services.Prerequisite, err error) {
+	for i, ref := range slices.Concat(after, afterAny) {
+		job, err := resolve.Job(ctx, op, ref)
+		if err != nil {
+			return nil, fmt.Errorf("after: %w", err)
+		}
+		all = append(all, services.Prerequisite{ID: job.ID, AnyEnd: i >= len(after)})
+	}
+	return all, nil
 }
 
 // QueueCommand returns `mezzo queue`, which lists one-off jobs, and its subcommands.
 func QueueCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := cmdutil.OperatorCommand(d, &cobra.Command{
-		Use:   "queue [ID]",
+		Use:   "queue [JOB]",
 		Short: "List the jobs of mezzo run that wait or run, and why they wait",
 		Long: "List your team's jobs of `mezzo run` that wait or run, in the order in which they get room.\n" +
-			"An array or a gang is one row. With its ID, list its elements or ranks, also those that have ended.\n" +
-			"With the ID of another job, show that job, even if it has ended in the last hour.",
+			"An array or a gang is one row. Name it to list its elements or ranks, also those that have ended.\n" +
+			"Name another job to show only that, even if it has ended in the last hour.\n\n" + resolve.JobNaming,
 		Example: "  id=$(mezzo run -d --array 100 --retries 2 upload://render)\n" +
 			"  mezzo run -d --after $id upload://encode\n  mezzo queue\n  mezzo queue $id\n  mezzo queue wait $id",
 		Args: cmdutil.ArgCount("", 0, 1),
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		q, err := op.Services().Queue(ctx, "", append(args, "")[0])
+		id := ""
+		if len(args) > 0 {
+			job, err := resolve.Job(ctx, op, args[0])
+			if err != nil {
+				return err
+			}
+			id = job.ID
+		}
+		q, err := op.Services().Queue(ctx, "", id)
 		if err != nil {
 			return fmt.Errorf("list the queue: %w", err)
 		}
@@ -156,19 +167,25 @@ func jobDetails(job *services.OneOff) string {
 
 func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.OperatorCommand(d, &cobra.Command{
-		Use:   "wait ID",
+		Use:   "wait JOB",
 		Short: "Wait until a job, an array or a gang has ended",
 		Long: "Wait until a job, an array or a gang has ended. The exit code is that of the job, as for `mezzo run`.\n" +
-			"For an array it is 0 if all elements have succeeded, and otherwise 1. Ctrl-C leaves the job alone.",
+			"For an array it is 0 if all elements have succeeded, and otherwise 1. Ctrl-C leaves the job alone.\n\n" + resolve.JobNaming,
 		Example: "  id=$(mezzo run -d --array 100 upload://render)\n  mezzo queue wait $id",
-		Args:    cmdutil.ArgCount("the ID of a job", 1, 1),
+		Args:    cmdutil.ArgCount(missingJob, 1, 1),
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		var job *services.OneOff
 		notice := cmdutil.RemindAfter(client.ElectionTime, op.Progress)
-		err := watchJob(ctx, op, jobOf(args[0]), false /* attach */, func(next *services.OneOff) error {
-			job = next
-			return nil
-		}, func(err error) { notice.Remind("%v; retrying", err) })
+		err := op.Outlast(ctx, func() (err error) {
+			job, err = resolve.Job(ctx, op, args[0])
+			return err
+		})
+		if err == nil {
+			err = watchJob(ctx, op, job.ID, false /* attach */, func(next *services.OneOff) error {
+				job = next
+				return nil
+			}, func(err error) { notice.Remind("%v; retrying", err) })
+		}
 		if err != nil {
 			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: fmt.Errorf("wait for %s: %w", args[0], err)}
 		}
@@ -184,27 +201,42 @@ func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 
 func queueKillCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.OperatorCommand(d, &cobra.Command{
-		Use:   "kill ID...",
+		Use:   "kill JOB...",
 		Short: "End jobs, gangs, whole arrays, or single elements",
 		Long: "End jobs, gangs, whole arrays, or single elements for good, whether they wait or run. They are not retried.\n" +
-			"The command returns when that is saved; `mezzo queue wait` waits for the end.",
-		Example: "  mezzo queue kill render-5be0c1d27a43.17\n  mezzo queue kill render-5be0c1d27a43",
-		Args:    cmdutil.ArgCount("the ID of a job", 1, math.MaxInt),
+			"The command returns when that is saved; `mezzo queue wait` waits for the end.\n\n" + resolve.JobNaming,
+		Example: "  mezzo queue kill render.17\n  mezzo queue kill render-5be0c1d27a43",
+		Args:    cmdutil.ArgCount(missingJob, 1, math.MaxInt),
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		var problems []error
-		for _, id := range args {
-			if job, err := op.Services().KillOneOff(ctx, services.OneOffKill{ID: id}); err != nil {
-				problems = append(problems, fmt.Errorf("kill %s: %w", id, err))
-			} else {
-				state := output.StateWord(job.State)
-				if job.Ended.IsZero() {
-					state = "KILLING"
-				}
-				problems = append(problems, printJob(d, op, o, job, state))
+		return eachJob(ctx, op, "kill", args, func(id string) error {
+			job, err := op.Services().KillOneOff(ctx, services.OneOffKill{ID: id})
+			if err != nil {
+				return err
 			}
-		}
-		return errors.Join(problems...)
+			if job.Ended.IsZero() {
+				return printJob(d, op, o, job, "KILLING")
+			}
+			return printJob(d, op, o, job, output.StateWord(job.State))
+		})
 	})
+}
+
+// missingJob is what a command says that it lacks.
+const missingJob = "JOB: `mezzo queue` lists them"
+
+// eachJob calls act with the ID of the job that each ref means. It goes on after an error, and returns all of them.
+func eachJob(ctx context.Context, op *cmdutil.Operator, verb string, refs []string, act func(id string) error) error {
+	var problems []error
+	for _, ref := range refs {
+		job, err := resolve.Job(ctx, op, ref)
+		if err == nil {
+			err = act(job.ID)
+		}
+		if err != nil {
+			problems = append(problems, fmt.Errorf("%s %s: %w", verb, ref, err))
+		}
+	}
+	return errors.Join(problems...)
 }
 
 // printJob prints the state of a job on one line.

@@ -288,6 +288,15 @@ func run(ctx context.Context, d cmdutil.Deps, o *cmdutil.Options, s *runSpec) (i
 	// The user names a detached task in order to refer to it later.
 	sub := &services.OneOffSubmission{ID: resolve.NewTaskID(job.Name), Job: *job, Attached: !s.detach, UniqueName: s.detach && s.name != ""}
 	sub.Terms, sub.Job.Placement.MaxPerAgent = s.queue.terms(), s.queue.perAgent
+	if len(s.queue.after)+len(s.queue.afterAny) > 0 {
+		err := cmdutil.Interruptibly(ctx, d, func(ctx context.Context) (err error) {
+			sub.Terms.After, err = prerequisites(ctx, c.op, s.queue.after, s.queue.afterAny)
+			return err
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
 	sub.Data.Share = s.data.Share
 	if sub.Terms.Gang > 0 {
 		c.labelled, c.interactive = true, false

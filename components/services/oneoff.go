@@ -195,7 +195,12 @@ func (t *term) serveOneOff(_ http.ResponseWriter, r *http.Request) (any, error) 
 	if err != nil && q.Has("submitted_since") {
 		return nil, fmt.Errorf("?submitted_since= wants a time such as 2026-01-31T12:00:00Z: %w", errs.Invalid)
 	}
-	err = t.withJobs(r, q.Get("team"), access.ViewServices, func(one *tenant) error {
+	err = t.withJobs(r, q.Get("team"), access.ViewServices, func(one *tenant) (err error) {
+		if q.Get("or_name") == "true" {
+			if id, err = one.core.OneOffs().Resolve(id); err != nil {
+				return fmt.Errorf("team %s: %w", one.team, err)
+			}
+		}
 		var known bool
 		switch answer, known = one.oneOff(id); {
 		case known:

@@ -218,7 +218,7 @@ func (c *Catalog) FindService(ref string) (Selection, error) {
 func LookUpTaskOrService(
 	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref string, includeEnded bool,
 ) (*views.Lookup, *Selection, error) {
-	l, err := LookUp(ctx, op, ref, includeEnded)
+	l, err := lookUpTask(ctx, op, ref, includeEnded)
 	if err != nil || ref == "" || isFullID(ref) {
 		return l, nil, err
 	}
@@ -227,6 +227,10 @@ func LookUpTaskOrService(
 		var cancel context.CancelFunc
 		limited, cancel = context.WithTimeout(ctx, liveness.Suspect)
 		defer cancel()
+	}
+	asTask := func() (*views.Lookup, *Selection, error) {
+		l, err := preferJob(ctx, op, l, ref, includeEnded)
+		return l, nil, err
 	}
 	var s Selection
 	for _, scope := range scopesOf(ref) {
@@ -241,12 +245,12 @@ func LookUpTaskOrService(
 	switch {
 	case isProjectRef(ref):
 	case errors.Is(err, ErrUnknown):
-		return l, nil, nil
+		return asTask()
 	case l.Rival != nil && !strings.Contains(ref, "/"):
 		return nil, nil, fmt.Errorf("%q names both your service and a task of %s: use PROJECT/SERVICE for the service, or %s for the task",
 			ref, output.OneLine(teams.Describe(l.Rival.Principal)), output.ShellWord(l.Rival.FullID()))
 	case l.OwnNamesake:
-		return l, nil, nil
+		return asTask()
 	}
 	return l, &s, err
 }

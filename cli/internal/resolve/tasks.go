@@ -60,8 +60,19 @@ func TaskWaitsFor(t *views.Task, a *views.Agent) string {
 }
 
 // LookUp asks the master which task ref means: the one with that ID, else with that name, else whose ID begins with it. Unless
-// includeEnded is set, the command needs a task that has not ended.
+// includeEnded is set, the command needs a task that has not ended. The name of a one-off job means the same as for Job.
+//
+// Errors: *ArrayError, among others.
 func LookUp(ctx context.Context, op *cmdutil.Operator, ref string, includeEnded bool) (*views.Lookup, error) {
+	l, err := lookUpTask(ctx, op, ref, includeEnded)
+	if err != nil {
+		return nil, err
+	}
+	return preferJob(ctx, op, l, ref, includeEnded)
+}
+
+// lookUpTask is LookUp without the rules for one-off jobs.
+func lookUpTask(ctx context.Context, op *cmdutil.Operator, ref string, includeEnded bool) (*views.Lookup, error) {
 	query := url.Values{"ref": {ref}}
 	if !includeEnded {
 		query.Set("state", "active")
@@ -97,10 +108,6 @@ func TaskOf(l *views.Lookup, ref string, includeEnded bool) (*KnownTask, error) 
 func AwaitTaskOrService(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref string, includeEnded bool) (*KnownTask, error) {
 	t, err := awaitTask(ctx, op, l, ref, includeEnded)
 	if errors.Is(err, ErrUnknown) && l.Reconnecting == 0 && !isFullID(ref) {
-		job, unknown := op.Services().OneOff(ctx, "", ref) // A job that was dropped has never had a task.
-		if unknown == nil && !job.Ended.IsZero() && job.AgentID == "" && job.Array.Count == 0 {
-			return nil, fmt.Errorf("job %s has no task: %s: %s", ref, output.StateWord(job.State), output.OneLine(job.Message))
-		}
 		err = &unknownError{fmt.Sprintf("%q: no such service or task; %s`mezzo services` and `mezzo ps%s` list them",
 			ref, cmdutil.DidYouMean(l.Guess), output.OrEmpty(includeEnded, " -a"))}
 		err = &cmdutil.GuessError{Err: err, Guess: l.Guess}

@@ -15,6 +15,7 @@ import (
 
 // These verbs show what the clients of one-off jobs see, and control the order of events:
 //
+//	job_resolve REF…               shows the ID that each means
 //	job_fields ID FIELD…           of its api.OneOff
 //	job_follow ID FIELD…           from now on, the log has each update that its clients get; without fields, it has none
 //	job_grace TASK [DURATION]      kills it with that grace period; shows the one that the shell would use
@@ -29,6 +30,15 @@ import (
 func init() {
 	serviceKeys["one_gpu"] = func(s *spec.Service, _ string) { s.Task.Size.Scalars = map[string]int64{"gpus": 1} }
 	addVerbs(map[string]verb{
+		"job_resolve": func(w *world, args []string) {
+			for _, ref := range args {
+				id, err := w.core.OneOffs().Resolve(ref)
+				if err != nil {
+					id = err.Error()
+				}
+				w.print("%s: %s", ref, id)
+			}
+		},
 		"job_fields": func(w *world, args []string) {
 			job, _ := w.core.OneOffs().Get(args[0])
 			w.print("%s: %s", args[0], w.fields(job, args[1:]))

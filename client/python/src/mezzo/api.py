@@ -2841,9 +2841,9 @@ class Operations:
         request = Request("GET", "/services/metrics", query={"team": team, "project": project, "service": service})
         return self.transport.read(request)
 
-    def get_one_off(self, id: str, *, team: str | None = None, submitted_since: str | None = None) -> ServicesOneOff:
+    def get_one_off(self, id: str, *, team: str | None = None, or_name: bool | None = None, submitted_since: str | None = None) -> ServicesOneOff:
         """Get the state of a one-off job."""
-        request = Request("GET", "/services/one-offs", query={"id": id, "team": team, "submitted_since": submitted_since})
+        request = Request("GET", "/services/one-offs", query={"id": id, "team": team, "or_name": or_name, "submitted_since": submitted_since})
         return cast('ServicesOneOff', self.transport.json(request))
 
     def kill_one_off(self, body: ServicesOneOffKill) -> ServicesOneOff:

@@ -37,10 +37,15 @@ class Client(api.Operations):
         self.transport = Transport(current, team or os.environ.get("MEZZO_TEAM", "") or first.team, patience)
 
     def start(self, job: api.SpecOneOff, *, terms: api.ServicesTerms | None = None, attached: bool = True) -> "Job":
-        """Submits a one-off job, and follows it. The cluster kills an attached job a minute after this process has ended."""
+        """Submits a one-off job, and follows it. The cluster kills an attached job a minute after this process has ended.
+
+        The prerequisites in terms may be names, as for find.
+        """
         submission: api.ServicesOneOffSubmission = {"id": f"{job['name']}-{secrets.token_hex(6)}", "job": job, "attached": attached}
         if terms:
-            submission["terms"] = terms
+            submission["terms"] = terms.copy()
+            if terms.get("after"):
+                submission["terms"]["after"] = self._with_ids(terms["after"])
         state = self.submit_one_off(submission)
         try:
             return Job(self, state, attached)
@@ -48,6 +53,17 @@ class Client(api.Operations):
             with suppress(Error):
                 self.kill_one_off({"id": state["id"]})
             raise
+
+    def find(self, job: str) -> "Job":
+        """Follows the job, the array or the gang with an ID or a name. NAME.INDEX is one element.
+
+        A name means the job that waits or runs, and otherwise the one that was submitted last. If several wait or run, find
+        raises Refused with the status 409.
+        """
+        return Job(self, self.get_one_off(job, or_name=True), attached=False)
+
+    def _with_ids(self, after: Sequence[api.ServicesPrerequisite]) -> list[api.ServicesPrerequisite]:
+        return [{"id": self.get_one_off(p["id"], or_name=True)["id"], "any_end": p.get("any_end", False)} for p in after]
 
 
 class Job:

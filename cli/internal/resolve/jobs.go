@@ -1,0 +1,84 @@
+package resolve
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"mezzo/api/services"
+	"mezzo/api/views"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+	"mezzo/client"
+)
+
+// JobNaming is a paragraph for the help of the commands that take a one-off job.
+const JobNaming = `JOB is an ID or a name, and JOB.INDEX is one element or rank. A name means the job that waits
+or runs, and otherwise the one that was submitted last. If several wait or run, use an ID.`
+
+// Job returns the one-off job, the array or the gang of the user's team that ref means. The leader applies the rules of JobNaming.
+// Use the result's ID in all further requests.
+func Job(ctx context.Context, op *cmdutil.Operator, ref string) (*services.OneOff, error) {
+	return op.Services().FindOneOff(ctx, "", ref)
+}
+
+// ArrayError is the error of a lookup whose ref means a whole array or gang, and so no single task.
+type ArrayError struct {
+	Job *services.OneOff
+	ref string
+}
+
+func (e *ArrayError) Error() string {
+	kind, part := "an array", "INDEX"
+	if e.Job.Gang {
+		kind, part = "a gang", "RANK"
+	}
+	return fmt.Sprintf("%s is %s; name one of its tasks as %[1]s.%[3]s: `mezzo queue %[1]s` lists them", output.ShellWord(e.ref), kind, part)
+}
+
+// preferJob corrects l, the lookup of ref among tasks, if ref means a one-off job of the user's team. Tasks alone can't show that:
+// all elements of an array have its name, and a job that has ended may never have had a task.
+//
+// Errors: *ArrayError, among others.
+func preferJob(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref string, includeEnded bool) (*views.Lookup, error) {
+	found := "" // the job of the task that l has
+	if l.Task != nil {
+		found, _ = services.JobOf(l.Task.ID)
+	}
+	settled := l.Task != nil && (l.Task.ID == ref || found == ref || !l.Task.OneOff || !l.Own)
+	if settled || ref == "" || isFullID(ref) {
+		return l, nil
+	}
+	hasRivals := l.Contested || slices.ContainsFunc(l.Matches, func(t views.Task) bool { return !t.OneOff })
+	job, err := Job(ctx, op, ref)
+	switch {
+	case hasRivals && (err != nil || job.ID != ref):
+		return l, nil
+	case client.StatusOf(err) == http.StatusConflict, client.IsTransient(err) && l.Total > 0:
+		return nil, err
+	case err != nil: // There is no such job, or the user has no team.
+		return l, nil
+	case job.Array.Count > 0:
+		return nil, &ArrayError{job, ref}
+	case job.ID == found:
+		return l, nil
+	case !job.Ended.IsZero() && job.AgentID == "" && job.Retried == 0:
+		return nil, fmt.Errorf("job %s has no task: %s: %s", job.ID, output.StateWord(job.State), output.OneLine(job.Message))
+	}
+	id := TaskIDOf(job)
+	if l, err = lookUpTask(ctx, op, id, includeEnded); err == nil && l.Total == 0 && includeEnded && !job.Ended.IsZero() {
+		return cmdutil.View[views.Lookup](ctx, op, "lookup", url.Values{"ref": {id}, "archive": {"true"}})
+	}
+	return l, err
+}
+
+// TaskIDOf returns a ref for the latest task of a job that is no array. It is a full ID, unless the team has no framework now.
+func TaskIDOf(job *services.OneOff) string {
+	id := services.TaskOf(job.ID, job.Retried)
+	if job.FrameworkID == "" {
+		return id
+	}
+	return views.FullID(job.FrameworkID, id)
+}
