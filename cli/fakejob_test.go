@@ -26,6 +26,8 @@ type oneOffs struct {
 	submitted atomic.Pointer[services.OneOffSubmission]
 	kills     chan services.OneOffKill
 	queue     services.Queue
+	// afterQueue, unless nil, runs after each answer with the queue, and may change it.
+	afterQueue func()
 }
 
 // serveOneOffs adds the paths for one-off jobs to mux.
@@ -47,6 +49,8 @@ func (c *cluster) serveOneOffs(mux *http.ServeMux) {
 		_ = json.NewEncoder(w).Encode(services.OneOff{ID: kill.ID})
 	})
 	mux.HandleFunc("GET "+services.OneOffPath, func(w http.ResponseWriter, r *http.Request) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
 		id := r.URL.Query().Get("id")
 		i := slices.IndexFunc(c.queue.Jobs, func(j services.OneOff) bool { return j.ID == id || j.Name == id })
 		switch {
@@ -58,7 +62,14 @@ func (c *cluster) serveOneOffs(mux *http.ServeMux) {
 			http.NotFound(w, r)
 		}
 	})
-	mux.HandleFunc("GET "+services.OneOffQueuePath, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(c.queue) })
+	mux.HandleFunc("GET "+services.OneOffQueuePath, func(w http.ResponseWriter, _ *http.Request) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		_ = json.NewEncoder(w).Encode(c.queue)
+		if c.afterQueue != nil {
+			c.afterQueue()
+		}
+	})
 	mux.HandleFunc("GET "+services.OneOffWatchPath, func(w http.ResponseWriter, r *http.Request) {
 		j := &fakeJob{OneOff: services.OneOff{ID: r.URL.Query().Get("id"), FrameworkID: "fw"}, c: c, w: w, r: r}
 		c.play(j)

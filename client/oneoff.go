@@ -25,6 +25,14 @@ func (s *Services) KillOneOff(ctx context.Context, kill services.OneOffKill) (*s
 	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffKillPath, JSON: kill, Repeatable: true})
 }
 
+// ChangeOneOff holds, releases or changes a one-off job that waits. It returns when that is saved.
+func (s *Services) ChangeOneOff(ctx context.Context, change services.OneOffChange) (*services.OneOff, error) {
+	if err := s.requireClaims(ctx, "can't hold or change a job; upgrade the masters first"); err != nil {
+		return nil, err
+	}
+	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffChangePath, JSON: change, Repeatable: true})
+}
+
 // OneOff returns the state of a one-off job. team may be empty, as in services.Scope.
 func (s *Services) OneOff(ctx context.Context, team, id string) (*services.OneOff, error) {
 	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffPath, Query: url.Values{"team": {team}, "id": {id}}})

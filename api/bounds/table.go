@@ -215,7 +215,9 @@ var servicesRows = []row{
 	{text(Word), `Scope.Team Scope.Project Scope.Service Submission.Team Submission.ID Command.Verb OneOffSubmission.Team OneOffKill.Team
 		Pull.Project`},
 	{text(Name), `Command.Volume Command.Agent OneOffSubmission.ID OneOffKill.ID Prerequisite.ID`},
-	{list(32), `Terms.After`},
+	{text(Word), `OneOffChange.Team`},
+	{text(Name), `OneOffChange.ID`},
+	{list(32), `Terms.After OneOffChange.After`},
 	{text(Word), `SnapshotCommand.Team SnapshotCommand.Verb SnapshotCommand.ID SnapshotCommand.Host`},
 	{texts(1000, Word), `SnapshotCommand.Volumes SnapshotCommand.Snapshots`},
 	{text(Word), `TransferRequest.Team TransferRequest.Kind TransferRequest.ID TransferCancel.Team`},

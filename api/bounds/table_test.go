@@ -36,6 +36,7 @@ var (
 	values   = []any{
 		services.SnapshotCommand{},
 		services.TransferRequest{}, services.TransferCancel{},
+		services.OneOffChange{},
 		services.Submission{}, services.Command{}, services.OneOffSubmission{}, services.OneOffKill{}, accounts.UserChange{},
 		accounts.TeamChange{}, accounts.PasswordChange{}, accounts.RuleChange{}, accounts.Question{}, web.Login{},
 		repository.Change{}, repository.KeyRequest{},

@@ -50,6 +50,8 @@ var operations = map[string][]operation{
 			"services.DrainProgress", 0},
 		{"submit_one_off", "POST /services/one-offs/submit", "Run a task once", "", "services.OneOffSubmission", "services.OneOff", 0},
 		{"kill_one_off", "POST /services/one-offs/kill", "End a one-off job for good", "", "services.OneOffKill", "services.OneOff", 0},
+		{"change_one_off", "POST /services/one-offs/change", "Hold, release or change a one-off job that waits", "",
+			"services.OneOffChange", "services.OneOff", 0},
 		{"get_one_off", "GET /services/one-offs", "Get the state of a one-off job", "id! team or_name submitted_since", "", "services.OneOff", 0},
 		{"get_queue", "GET /services/one-offs/queue", "List the one-off jobs that wait or run", "team array", "", "services.Queue", 0},
 		{"watch_one_off", "GET /services/one-offs/watch", "Follow a one-off job, or with the ID * all of them", "id! team attach prefix", "",

@@ -35,6 +35,7 @@ const (
 
 	NoRoom      Code = "no_room"      // a job lacks only an offer that is large enough
 	AgentSilent Code = "agent_silent" // the agent of a job's task does not answer
+	OnHold      Code = "on_hold"      // a user has put the job on hold
 )
 
 // With returns an error with the text and the class of err, for which Of returns code.

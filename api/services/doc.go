@@ -31,6 +31,7 @@ const (
 	OneOffPath       = "/services/one-offs"        // GET ?Scope&id=ID: OneOff
 	OneOffSubmitPath = "/services/one-offs/submit" // POST OneOffSubmission: OneOff
 	OneOffKillPath   = "/services/one-offs/kill"   // POST OneOffKill: OneOff
+	OneOffChangePath = "/services/one-offs/change" // POST OneOffChange: OneOff
 	OneOffQueuePath  = "/services/one-offs/queue"  // GET ?team, optionally with array=ID: Queue
 	OneOffWatchPath  = "/services/one-offs/watch"  // GET ?Scope&id=ID, optionally with attach=true: one OneOffUpdate on each line
 )

@@ -40,6 +40,8 @@ type Terms struct {
 	Preemptible bool `json:"preemptible,omitempty"`
 	// Expire, unless 0, ends a job that has not been launched this long after its submission.
 	Expire spec.Duration `json:"expire,omitempty"`
+	// Hold submits the job on hold: it does not start until a OneOffChange releases it.
+	Hold bool `json:"hold,omitempty"`
 }
 
 // Count returns how many elements or ranks the submission has, or 0 for a single job.

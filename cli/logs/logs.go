@@ -39,13 +39,18 @@ For SERVICEs or a PROJECT, this prints the output of all replicas, each line wit
 of its replica, such as web.2. With --follow it goes on with the tasks that replace them.
 With --timestamps each line has the time at which its agent got it, and the lines of all
 replicas are merged by that time.
-Without an argument, the project is that of the Compose file in the current directory.`
+Without an argument, the project is that of the Compose file in the current directory.
+
+For an array or a gang, this prints the latest task of each element, one after the other,
+each line with NAME.INDEX. That also names a single element. With --follow it goes on with
+later elements and retries, until the last one has ended.`
 
 const logsExample = `  mezzo logs web
   mezzo logs -f --tail 10 web
   mezzo logs --previous web      # the task before this one, to see why it ended
   mezzo logs -t web db           # merged by time
-  mezzo logs --since 2h web      # the last two hours, of all tasks with that name`
+  mezzo logs --since 2h web      # the last two hours, of all tasks with that name
+  mezzo logs --failed -n 5 render   # how each failed element of an array has ended`
 
 // Command returns `mezzo logs`.
 func Command(d cmdutil.Deps) *cobra.Command {
@@ -71,6 +76,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 	cmd.Flags().StringVar(&from, "since", "",
 		"print what all tasks with that name have written since a `time`, or in the last 90m, 24h or 7d")
 	cmd.Flags().BoolVarP(&l.timestamps, "timestamps", "t", false, "begin each line with its time, and merge the replicas by it")
+	cmd.Flags().BoolVar(&l.failed, "failed", false, "of an array or a gang, print only the elements that have ended without success")
 	cmd.Flags().BoolVar(&l.noLabels, "no-log-prefix", false, "don't begin each line with the name of its replica")
 	cmdutil.AcceptFlags(cmd, "no-color")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
@@ -99,8 +105,16 @@ func (l *logPrinter) printNamed(ctx context.Context, args []string, follow, prev
 	d, op, begin := l.d, l.op, l.since
 	ref := args[0]
 	found, service, err := resolve.LookUpTaskOrService(ctx, d, op, ref, true /* includeEnded */)
-	if err != nil {
+	array, isArray := errors.AsType[*resolve.ArrayError](err)
+	switch {
+	case isArray && len(args) == 1:
+		return l.printArray(ctx, array.Job, follow, previous, asJSON)
+	case isArray:
+		return fmt.Errorf("%s is an array or a gang; name it alone", ref)
+	case err != nil:
 		return err
+	case l.failed:
+		return errors.New("--failed needs an array or a gang; `mezzo queue` lists them")
 	}
 	if service != nil || len(args) > 1 {
 		all, err := l.selectServices(ctx, service, args)
@@ -112,6 +126,8 @@ func (l *logPrinter) printNamed(ctx context.Context, args []string, follow, prev
 	t, err := resolve.AwaitTaskOrService(ctx, op, found, ref, true /* includeEnded */)
 	if waiting := (*resolve.WaitingError)(nil); follow && errors.As(err, &waiting) {
 		t, err = resolve.AwaitStart(ctx, op, waiting.Task.ID)
+	} else if (previous || !begin.IsZero()) && errors.As(err, &waiting) { // Only its name matters.
+		t, err = &resolve.KnownTask{TaskDetail: views.TaskDetail{Task: *waiting.Task}}, nil
 	}
 	if errors.Is(err, resolve.ErrUnknown) {
 		t, err = resolve.FindArchived(ctx, op, ref, err)
@@ -151,6 +167,7 @@ type logPrinter struct {
 	stdout, stderr io.Writer
 
 	timestamps, noLabels bool
+	failed               bool          // only the elements of an array that have not succeeded
 	since                time.Time     // earlier lines are left out; may be zero
 	merged               *timeline     // nil unless several tasks are merged by time
 	behind               *atomic.Int32 // counts the followers that have not read the earlier output yet; may be nil

@@ -180,8 +180,8 @@ func (r *jobRun) follow(ctx context.Context, stop context.CancelCauseFunc, state
 		case job := <-states:
 			r.show(job)
 			silence = cmdutil.RemindAfter(client.RemindInterval, r.warn)
-			// An array has no task of its own, and a job with prerequisites is meant to wait.
-			queued := r.sub.Terms.Array+len(r.sub.Terms.After) > 0
+			// An array has no task of its own, and a job with prerequisites or on hold is meant to wait.
+			queued := r.sub.Terms.Array+len(r.sub.Terms.After) > 0 || r.sub.Terms.Hold
 			if r.spec.detach && (queued || !job.Started.IsZero()) && r.interrupts == 0 {
 				return errDetached
 			}

@@ -41,6 +41,7 @@ func (q *queueFlags) add(f *pflag.FlagSet) {
 	f.IntVar(&q.Retries, "retries", 0, "with --detach: after a failure, start the command again, up to this `number` of times")
 	f.BoolVar(&q.Preemptible, "preemptible", false,
 		"with --detach: also use room that is kept for a gang; the task is killed when the gang starts, and then runs again")
+	f.BoolVar(&q.Hold, "hold", false, "submit the job on hold: it starts only after mezzo queue release")
 	f.DurationVar(&q.expire, "expire", 0, "drop the job if it has not started within this `time` (default: never)")
 }
 
@@ -103,6 +104,7 @@ func QueueCommand(d cmdutil.Deps) *cobra.Command {
 		}
 		return printQueue(d, op, q)
 	})
+	cmd.AddCommand(queueHoldCommand(d), queueReleaseCommand(d), queueChangeCommand(d))
 	cmd.AddCommand(queueWaitCommand(d), queueKillCommand(d))
 	return cmd
 }

@@ -48,6 +48,8 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodPost, (*term).serveOneOffSubmission}, true
 	case api.OneOffKillPath:
 		return endpoint{http.MethodPost, (*term).serveOneOffKill}, true
+	case api.OneOffChangePath:
+		return endpoint{http.MethodPost, (*term).serveOneOffChange}, true
 	case api.OneOffQueuePath:
 		return endpoint{http.MethodGet, (*term).serveQueue}, true
 	case api.OneOffWatchPath:

@@ -143,3 +143,11 @@ func CheckPull(project string, p *Placement) Problems {
 	c.checkPlacement(p)
 	return c.problems
 }
+
+// CheckAmounts returns the problems of the size and the time limit of a one-off job's task.
+func CheckAmounts(t *Task) Problems {
+	c := &checker{oneOff: true}
+	c.checkSize(&t.Size)
+	c.durations("time_limit", t.TimeLimit)
+	return c.problems
+}

@@ -35,7 +35,8 @@ func (e *ArrayError) Error() string {
 	if e.Job.Gang {
 		kind, part = "a gang", "RANK"
 	}
-	return fmt.Sprintf("%s is %s; name one of its tasks as %[1]s.%[3]s: `mezzo queue %[1]s` lists them", output.ShellWord(e.ref), kind, part)
+	return fmt.Sprintf("%s is %s; name one of its tasks as %[1]s.%[3]s. `mezzo queue %[1]s` lists them, and `mezzo queue kill %[1]s` ends all",
+		output.ShellWord(e.ref), kind, part)
 }
 
 // preferJob corrects l, the lookup of ref among tasks, if ref means a one-off job of the user's team. Tasks alone can't show that:

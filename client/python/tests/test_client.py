@@ -45,6 +45,15 @@ def test_runs_a_job(client: mezzo.Client, image: str) -> None:
     assert job.output() == "hello\n"
 
 
+def test_holds_changes_and_releases_by_name(client: mezzo.Client, image: str) -> None:
+    client.start({"name": "first", "task": mezzo.task(image, ["true"])}, terms={"hold": True})
+    second = client.start({"name": "second", "task": mezzo.task(image, ["true"])}, terms={"after": [{"id": "first"}]})
+    client.find("second").change(priority=7, mem_mb=48)
+    client.find("first").release()
+    last = second.wait(TIMEOUT)
+    assert (last["state"], last["priority"], last["size"]["mem_mb"]) == ("finished", 7, 48)
+
+
 def test_a_retry_has_its_own_output(client: mezzo.Client, image: str) -> None:
     job = client.start({"name": "again", "task": mezzo.task(image, ["sh", "-c", "echo $MESOS_TASK_ID; exit 1"])}, terms={"retries": 1})
     assert job.wait(TIMEOUT)["retried"] == 1

@@ -20,7 +20,7 @@ import (
 //
 //	job submit ID [attached] [unique] [name=NAME] [network=NAME] [of=SERVICE] [command] KEY=VALUE…   the keys are those of parseService
 //	job submit ID [array=N] [parallel=N] [priority=N] [retries=N] [expire=DURATION] [after=ID+…] [after_any=ID+…] …
-//	job submit ID [gang=N] [per_agent=N] [limit=DURATION] [preemptible] …
+//	job submit ID [gang=N] [per_agent=N] [limit=DURATION] [preemptible] [hold] …
 //	job submit ID … [JSON] [elsewhere=VOLUME]   JSON sets more of the api.OneOffSubmission; team "ops" has that volume too
 //	job queue [ARRAY]
 //	job kill ID | clients ID N | show ID… | waiting | volumes
@@ -103,6 +103,7 @@ func (w *world) submitOneOff(id string, args []string) {
 	sub.Job.Task, sub.Job.Placement = s.Task, s.Placement
 	sub.Job.Task.TimeLimit = spec.Duration(duration(cmp.Or(options["limit"], "0")))
 	sub.Job.Placement.MaxPerAgent = must(strconv.Atoi(cmp.Or(options["per_agent"], "0")))
+	sub.Terms.Hold = slices.Contains(args, "hold")
 	sub.Terms.Preemptible = slices.Contains(args, "preemptible")
 	if service := options["of"]; service != "" {
 		sub.Job.Project, sub.Job.Service = "p", service

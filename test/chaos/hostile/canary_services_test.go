@@ -81,6 +81,7 @@ func (p *prober) useServices(victim known) {
 		p.readEvents(api.EventsPath + "?team=" + team)
 		run := "?" + url.Values{"team": {team}, "id": {victim["run"]}}.Encode()
 		p.send(api.OneOffPath, http.MethodGet, p.cluster.Master, api.OneOffPath+run, http.Header{}, nil)
+		p.send(api.OneOffPath, http.MethodGet, p.cluster.Master, api.OneOffPath+run+"&or_name=true", http.Header{}, nil)
 		p.readEvents(api.OneOffWatchPath + run)
 		if p.onlyReads {
 			continue
@@ -93,6 +94,8 @@ func (p *prober) useServices(victim known) {
 			fmt.Appendf(nil, `{"team": %q, "kind": "move", "volume": "none", "dry_run": true}`, team))
 		p.send(api.TransferCancelPath, http.MethodPost, p.cluster.Master, api.TransferCancelPath, http.Header{},
 			fmt.Appendf(nil, `{"team": %q, "id": "none"}`, team))
+		p.send(api.OneOffChangePath, http.MethodPost, p.cluster.Master, api.OneOffChangePath, http.Header{},
+			fmt.Appendf(nil, `{"team": %q, "id": %q, "hold": false}`, team, victim["run"]))
 		p.send(api.OneOffKillPath, http.MethodPost, p.cluster.Master, api.OneOffKillPath, http.Header{},
 			fmt.Appendf(nil, `{"team": %q, "id": %q}`, team, victim["run"]))
 		p.send(api.SnapshotCommandPath, http.MethodPost, p.cluster.Master, api.SnapshotCommandPath, http.Header{},

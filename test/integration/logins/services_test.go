@@ -46,6 +46,7 @@ func (p probes) addServices(c cluster) {
 	add(access.ManageServices, api.SnapshotCommandPath, `{"verb": "snapshot", "volumes": ["v"]}`)
 	add(access.UseVolumes, api.SnapshotCommandPath, `{"verb": "protect", "all": true}`)
 	add(access.DestroyVolumes, api.SnapshotCommandPath, `{"verb": "remove", "volumes": ["v"], "all": true}`)
+	add(access.ManageServices, api.OneOffChangePath, `{"id": "x", "hold": true}`)
 	add(access.ManageServices, api.OneOffKillPath, `{"id": "x"}`)
 	add(access.ManageServices, api.OneOffSubmitPath, `{"id": "x", "job": {"name": "x", "task": {"image": {"name": "x"}}}}`)
 	add(access.ManageServices, api.CommandPath, `{"verb": "down", "project": "p"}`)

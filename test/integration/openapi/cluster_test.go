@@ -156,6 +156,8 @@ func (c *checker) useOneOffs(cluster *native.Cluster) {
 		"task": {"image": {"name": %q}, "network_mode": "none", "command": ["true"]}}}`, cluster.Image))
 	c.awaitTask("q=hi-1&state=ended")
 	c.succeed("GET /services/one-offs/watch?id=hi-1", "GET /services/one-offs?id=hi-1", "GET /services/one-offs/queue")
+	c.succeed("GET /services/one-offs?id=hi&or_name=true")
+	c.expect(http.StatusOK, "POST /services/one-offs/change", `{"id": "hi-1", "hold": false}`)
 	c.expect(http.StatusOK, "POST /services/one-offs/kill", `{"id": "hi-1", "grace": "1s"}`)
 	c.expect(http.StatusNotFound, "POST /services/one-offs/kill", `{"id": "none"}`)
 }

@@ -39,7 +39,7 @@ func TestQueue(t *testing.T) {
 	ann.Succeeds(t, "waits for the end of "+gate+"; of 4: 0 succeeded", "queue")
 	c.until(ann, "waits for the end of "+squares, "ps")
 
-	ann.Succeeds(t, "KILLED", "kill", squares+".2")
+	ann.Succeeds(t, "KILLED", "kill", "squares.2")
 	ann.Must(t, "queue", "kill", gate)
 	wantExit(1, "1 of 4 elements did not succeed, such as "+squares+".2", squares)
 	wantExit(125, "needs "+squares+" to succeed", strict)
@@ -60,7 +60,43 @@ func TestQueue(t *testing.T) {
 	ann.Succeeds(t, "needs "+squares+" to succeed", "queue", strict)
 	ann.Fails(t, "needs "+squares+" to succeed", "logs", strict)
 	c.root.Must(t, "team", "add", "other")
-	c.add("mal", "", "--team=other").Fails(t, "default", "queue", "--team=default")
+	mal := c.add("mal", "", "--team=other")
+	mal.Fails(t, "default", "queue", "--team=default")
+
+	// A job on hold is changed and released by its name. Its log has all tasks, also those that start later.
+	frames := run(`echo one $MEZZO_ARRAY_INDEX; echo two; test $MEZZO_ARRAY_INDEX != 1`, "-d", "--name=frames", "--array=3", "--hold")
+	ann.Succeeds(t, "`mezzo queue release "+frames+"`: ann has put it on hold", "queue")
+	mal.Fails(t, "no job", "queue", "release", "frames")
+	mal.Fails(t, "default", "queue", "release", "--team=default", frames)
+	ann.Succeeds(t, "CHANGED", "queue", "change", "--parallel=1", "--retries=1", "--mem=48", "frames")
+	ann.Succeeds(t, "RELEASED", "queue", "release", "frames.0")
+	ann.Succeeds(t, `"mem_mb": 48`, "queue", "wait", "-o", "json", "frames.0")
+	run("true", "-d", "--name=between", "--hold")
+	ann.Must(t, "queue", "change", "--after=between", "frames")
+	ann.Must(t, "queue", "release", "frames", "between")
+	followed := ann.Must(t, "logs", "-f", "frames")
+	for _, line := range []string{"frames.0 | one 0", "frames.1 | one 1", "frames.2 | one 2"} {
+		if !strings.Contains(followed, line) {
+			t.Errorf("logs -f lacks %q:\n%s", line, followed)
+		}
+	}
+	for flag, want := range map[string]string{
+		"--tail=1": "frames.0 | two\nframes.1 | two\nframes.2 | two", "--failed": "frames.1 | one 1\nframes.1 | two",
+		"--previous": "frames.1 | one 1\nframes.1 | two",
+	} {
+		if got := ann.Must(t, "logs", flag, "frames"); got != want {
+			t.Errorf("logs %s prints %q; want %q", flag, got, want)
+		}
+	}
+	ann.Succeeds(t, "one 2", "logs", "frames.2")
+
+	// A member may hold a job that has more powers, but can't decide when or how it runs.
+	c.root.Must(t, "run", "-dq", "--team=default", "--network=none", "--name=mighty", "--cpus=1000", "--wait=0s", "--privileged",
+		"upload://box", "true")
+	ann.Succeeds(t, "ON HOLD", "queue", "hold", "mighty")
+	ann.Fails(t, "has that power", "queue", "release", "mighty")
+	ann.Fails(t, "has that power", "queue", "change", "--cpus=1", "mighty")
+	c.root.Succeeds(t, "RELEASED", "queue", "release", "--team=default", "mighty")
 }
 
 // TestQueueMistakes checks that each common mistake gets an answer that leads to the fix.
@@ -79,11 +115,16 @@ func TestQueueMistakes(t *testing.T) {
 		return ann.Must(t, append(append([]string{"run", "-dq", "--wait=0s", "--network=mezzo"}, flags...), "upload://box", "true")...)
 	}
 	array, gang := submit("--name=frames", "--array=2", "--cpus=1000"), submit("--name=train", "--gang=2", "--cpus=1000")
-	ann.Fails(t, "did you mean "+array+"?", "queue", "frames")
-	ann.Fails(t, "did you mean "+gang+"?", "queue", "kill", "train")
-	ann.Fails(t, "did you mean "+array+"?", "run", "-d", "--network=none", "--after=frames", "upload://box", "true")
-	ann.Fails(t, "`mezzo queue kill "+gang+"`", "kill", "train")
-	if out := ann.Must(t, "queue", "kill", gang); !strings.Contains(out, "\tKILL") {
+	ann.Succeeds(t, array+".1", "queue", "frames")
+	ann.Fails(t, "`mezzo queue kill train`", "kill", "train")
+	ann.Fails(t, "frames.INDEX", "exec", "frames", "true")
+	ann.Fails(t, "has started", "logs", "frames")
+	ann.Fails(t, "name its gang, "+gang, "queue", "hold", "train.0")
+	ann.Fails(t, "nothing to change", "queue", "change", "train")
+	one, other := submit("--hold"), submit("--hold") // Both have the name of their image.
+	ann.Fails(t, one, "queue", "kill", "box")
+	ann.Fails(t, other, "kill", "box")
+	if out := ann.Must(t, "queue", "kill", "train"); !strings.Contains(out, "\tKILL") {
 		t.Errorf("the kill of a gang prints %q", out)
 	}
 	c.until(ann, "waits for room: no agent fits cpus:1000", "queue")

@@ -428,7 +428,7 @@ class OpenidClient(TypedDict):
     scopes: NotRequired[list[str] | None]
 
 
-ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "command_not_found", "command_not_executable", "no_cluster_network", "not_listening", "listens_elsewhere", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "filled_once", "no_room", "agent_silent"]'
+ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "command_not_found", "command_not_executable", "no_cluster_network", "not_listening", "listens_elsewhere", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "filled_once", "no_room", "agent_silent", "on_hold"]'
 
 
 class Refusal(TypedDict):
@@ -924,6 +924,27 @@ class ServicesOneOff(TypedDict):
     waits_for: NotRequired[str]
 
 
+class ServicesOneOffChange(TypedDict):
+    """OneOffChange holds, releases or changes a one-off job that waits. What it leaves out stays as it is, and so does the job's age. For
+    an array it applies to all elements that have not ended, and at least one must wait. A task that runs is never touched: its element gets
+    the change with its next retry. A gang changes only as a whole. The request can be repeated. Any member may put a job on hold. All else
+    needs the permissions to submit that job, and the job keeps those of its submitter."""
+
+    after: NotRequired[list[ServicesPrerequisite]]
+    cpu_limit_milli: NotRequired[int]
+    cpu_milli: NotRequired[int]
+    expire: NotRequired[SpecDuration]
+    hold: NotRequired[bool]
+    id: str
+    mem_limit_mb: NotRequired[int]
+    mem_mb: NotRequired[int]
+    parallel: NotRequired[int]
+    priority: NotRequired[int]
+    retries: NotRequired[int]
+    team: NotRequired[str]
+    time_limit: NotRequired[SpecDuration]
+
+
 class ServicesOneOffKill(TypedDict):
     """OneOffKill ends a one-off job or all elements of an array for good, whether they wait or run. It can be repeated."""
 
@@ -1237,6 +1258,7 @@ class ServicesTerms(TypedDict):
     array: NotRequired[int]
     expire: NotRequired[SpecDuration]
     gang: NotRequired[int]
+    hold: NotRequired[bool]
     parallel: NotRequired[int]
     preemptible: NotRequired[bool]
     priority: NotRequired[int]
@@ -2844,6 +2866,11 @@ class Operations:
     def get_one_off(self, id: str, *, team: str | None = None, or_name: bool | None = None, submitted_since: str | None = None) -> ServicesOneOff:
         """Get the state of a one-off job."""
         request = Request("GET", "/services/one-offs", query={"id": id, "team": team, "or_name": or_name, "submitted_since": submitted_since})
+        return cast('ServicesOneOff', self.transport.json(request))
+
+    def change_one_off(self, body: ServicesOneOffChange) -> ServicesOneOff:
+        """Hold, release or change a one-off job that waits."""
+        request = Request("POST", "/services/one-offs/change", body=body)
         return cast('ServicesOneOff', self.transport.json(request))
 
     def kill_one_off(self, body: ServicesOneOffKill) -> ServicesOneOff:

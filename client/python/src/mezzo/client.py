@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import closing, suppress
-from typing import Self
+from typing import Any, Self, cast
 
 from . import api
 from .errors import Error, Refused
@@ -45,7 +45,7 @@ class Client(api.Operations):
         if terms:
             submission["terms"] = terms.copy()
             if terms.get("after"):
-                submission["terms"]["after"] = self._with_ids(terms["after"])
+                submission["terms"]["after"] = _with_ids(self, terms["after"])
         state = self.submit_one_off(submission)
         try:
             return Job(self, state, attached)
@@ -62,8 +62,10 @@ class Client(api.Operations):
         """
         return Job(self, self.get_one_off(job, or_name=True), attached=False)
 
-    def _with_ids(self, after: Sequence[api.ServicesPrerequisite]) -> list[api.ServicesPrerequisite]:
-        return [{"id": self.get_one_off(p["id"], or_name=True)["id"], "any_end": p.get("any_end", False)} for p in after]
+
+def _with_ids(client: Client, after: Sequence[api.ServicesPrerequisite]) -> list[api.ServicesPrerequisite]:
+    """Replaces the names among prerequisites with IDs."""
+    return [{"id": client.get_one_off(p["id"], or_name=True)["id"], "any_end": p.get("any_end", False)} for p in after]
 
 
 class Job:
@@ -101,6 +103,20 @@ class Job:
         except Error:
             self._released = True
             raise
+
+    def hold(self) -> None:
+        """Keeps a job that waits from starting until its release."""
+        self._client.change_one_off({"id": self.id, "hold": True})
+
+    def release(self) -> None:
+        """Lets a job start that is on hold."""
+        self._client.change_one_off({"id": self.id, "hold": False})
+
+    def change(self, **values: Any) -> None:
+        """Changes a job that waits. The keywords are those of api.ServicesOneOffChange, as in change(priority=10, time_limit="2h")."""
+        if "after" in values:
+            values["after"] = _with_ids(self._client, values["after"])
+        self._client.change_one_off(cast(api.ServicesOneOffChange, {**values, "id": self.id}))
 
     def output(self, tail: int | None = None) -> str:
         """Returns what the job's latest task has printed so far, or the last lines of that. An array has no task of its own."""

@@ -63,13 +63,28 @@ func (q *Queue) Enter(s *state.Service) state.Controller {
 	if a != nil && s.OneOff.Launched {
 		a.Launched++
 	}
-	for _, p := range s.OneOff.Entry.After {
+	q.await(o)
+	return rules
+}
+
+// await adds a job to the waiters of its prerequisites.
+func (q *Queue) await(o *job) {
+	for _, p := range o.OneOff.Entry.After {
 		if q.waiters[p.ID] == nil {
 			q.waiters[p.ID] = map[*state.Service]bool{}
 		}
-		q.waiters[p.ID][s] = true
+		q.waiters[p.ID][o.Service] = true
 	}
-	return rules
+}
+
+// stopAwaiting undoes await.
+func (q *Queue) stopAwaiting(o *job) {
+	q.store.Compaction.Removed(len(o.OneOff.Entry.After))
+	for _, p := range o.OneOff.Entry.After {
+		if delete(q.waiters[p.ID], o.Service); len(q.waiters[p.ID]) == 0 {
+			delete(q.waiters, p.ID)
+		}
+	}
 }
 
 func compareJobs(a, b *job) int { return state.CompareServices(a.Service, b.Service) }
@@ -79,12 +94,7 @@ func (q *Queue) leave(o *job, ended *api.OneOff) {
 	e := &o.OneOff.Entry
 	i := slices.Index(q.jobs, o)
 	q.jobs = slices.Delete(q.jobs, i, i+1)
-	q.store.Compaction.Removed(len(e.After))
-	for _, p := range e.After {
-		if delete(q.waiters[p.ID], o.Service); len(q.waiters[p.ID]) == 0 {
-			delete(q.waiters, p.ID)
-		}
-	}
+	q.stopAwaiting(o)
 	o.setLaunched(false)
 	if o.keepsRoom {
 		q.store.ReviveOffers()

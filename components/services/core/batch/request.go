@@ -94,7 +94,7 @@ func (q *Queue) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	return next, err
 }
 
-// checkPrerequisites refuses those that are unknown, or have failed. A job can only wait for earlier ones, so there is no cycle.
+// checkPrerequisites refuses those that are unknown, or have failed. No job waits for a new one yet, so that makes no cycle.
 func (q *Queue) checkPrerequisites(p *proposal.Proposal, after []api.Prerequisite) {
 	for _, one := range after {
 		if job, known := q.Get(one.ID); !known {
@@ -108,10 +108,7 @@ func (q *Queue) checkPrerequisites(p *proposal.Proposal, after []api.Prerequisit
 // checkArray refuses an array that is too large for one entry of the log, or whose elements collide with other jobs or each other.
 func (q *Queue) checkArray(p *proposal.Proposal, sub *api.OneOffSubmission, next *spec.Service) {
 	t := sub.Terms
-	each := state.VersionBytes(len(state.Encode(next))+state.PrerequisiteBytes*len(t.After), next.Placement.Patterns())
-	if most := maxArrayBytes / each; int64(t.Count()) > most {
-		p.Refuse(errs.Exhausted, "", "array: a task of this size can have %d elements; submit several arrays, or move data into files", most)
-	}
+	checkArraySize(p, t.Count(), t.After, next)
 	for i := range t.Count() {
 		id := api.ElementID(sub.ID, i)
 		if _, known := q.Get(id); known || q.hasTask(id) {
@@ -119,11 +116,24 @@ func (q *Queue) checkArray(p *proposal.Proposal, sub *api.OneOffSubmission, next
 			break
 		}
 	}
-	if task := &next.Task; t.Array > 1 && t.Parallel != 1 && !sub.Data.Share && len(task.Command)+len(task.Entrypoint) == 0 {
-		if i := slices.IndexFunc(task.Mounts, state.WritesToVolume); i >= 0 {
-			p.Refuse(errs.Conflict, "", "the elements would run the same image on volume %s, and two writers can destroy its data; "+
-				"add :ro, a command, --parallel=1 or %s", task.Mounts[i].Source, api.ShareDataFlag)
-		}
+	if t.Array > 1 && t.Parallel != 1 && !sub.Data.Share {
+		checkElementsWrite(p, &next.Task)
+	}
+}
+
+// checkArraySize refuses an array that is too large for one entry of the log.
+func checkArraySize(p *proposal.Proposal, elements int, after []api.Prerequisite, next *spec.Service) {
+	each := state.VersionBytes(len(state.Encode(next))+state.PrerequisiteBytes*len(after), next.Placement.Patterns())
+	if most := maxArrayBytes / each; int64(elements) > most {
+		p.Refuse(errs.Exhausted, "", "array: a task of this size can have %d elements; submit several arrays, or move data into files", most)
+	}
+}
+
+// checkElementsWrite refuses a task whose elements must not run side by side.
+func checkElementsWrite(p *proposal.Proposal, task *spec.Task) {
+	if i := slices.IndexFunc(task.Mounts, state.WritesToVolume); i >= 0 && len(task.Command)+len(task.Entrypoint) == 0 {
+		p.Refuse(errs.Conflict, "", "the elements would run the same image on volume %s, and two writers can destroy its data; "+
+			"add :ro, a command, --parallel=1 or %s", task.Mounts[i].Source, api.ShareDataFlag)
 	}
 }
 
@@ -199,6 +209,9 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 		Attached: sub.Attached, Project: sub.Job.Project, Service: sub.Job.Service,
 		Shares: sub.Data.Share, Joins: claims.Joins(q.store, &sub.Job, next),
 		AnyNetwork: !namesNetwork && !acceptsTraffic,
+	}
+	if sub.Terms.Hold {
+		r.Entry.OnHoldBy = by.Name
 	}
 	if sub.Pull != nil {
 		r.PullOnly, r.PullFor = true, sub.Pull.Project

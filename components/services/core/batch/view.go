@@ -96,7 +96,9 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 
 // waitsFor returns api.OneOff.WaitsFor, and its code. first is the first job that waits for room, and may be nil.
 func (o *job) waitsFor(first *api.OneOff) (string, reasons.Code) {
-	if term := o.heldByTerms(); term != "" {
+	if term := o.heldByTerms(); o.OneOff.Entry.OnHoldBy != "" {
+		return term, reasons.OnHold
+	} else if term != "" {
 		return term, ""
 	}
 	if why := o.waiting().Why; why != "" {
@@ -110,6 +112,9 @@ func (o *job) waitsFor(first *api.OneOff) (string, reasons.Code) {
 
 // heldByTerms returns the term that keeps a job without a task from starting, or "".
 func (o *job) heldByTerms() string {
+	if e := &o.OneOff.Entry; e.OnHoldBy != "" {
+		return fmt.Sprintf("`mezzo queue release %s`: %s has put it on hold", cmp.Or(e.Array, o.Name), e.OnHoldBy)
+	}
 	if len(o.OneOff.Entry.After) > 0 {
 		return o.OneOff.Entry.WaitsFor()
 	}
@@ -123,18 +128,19 @@ func (o *job) waiting() api.WaitingTask {
 
 // Waiting returns the jobs that have no agent yet, in their order, without their owner and framework.
 func (q *Queue) Waiting() (all []api.WaitingTask) {
-	byArray := map[string]api.WaitingTask{} // Elements that have not run yet all wait for the same.
+	byArray := map[[2]string]api.WaitingTask{} // Elements with the same task that have not run yet all wait for the same.
 	for _, o := range q.jobs {
 		r := o.OneOff
 		if o.task() != nil || r.RankEnd != "" {
 			continue
 		}
-		w, known := byArray[r.Entry.Array]
+		key := [2]string{r.Entry.Array, o.Current.Hash}
+		w, known := byArray[key]
 		if !known || r.Shown.Retried > 0 {
 			w = o.waiting()
 		}
 		if r.Entry.Array != "" && r.Shown.Retried == 0 {
-			byArray[r.Entry.Array] = w
+			byArray[key] = w
 		}
 		w.ID, w.Name, w.Since = o.taskID(), r.Shown.Name, r.Shown.Submitted
 		if term := o.heldByTerms(); term != "" {

@@ -176,17 +176,7 @@ func (pl Planner) CheckOneOff(p *proposal.Proposal, job *spec.OneOff, next *spec
 	if job.Project != "" && job.Service != "" && !p.Choice.Leave {
 		pl.checkNewNames(p, job, next)
 	}
-	var placed []*state.Volume
-	for _, name := range state.ForSlot(next.Task.Volumes(), 1) {
-		if v := p.Store.Lookup(name); v != nil && v.Agent != "" {
-			placed = append(placed, v)
-		}
-	}
-	if len(placed) > 0 {
-		if unmet := checkHome(p, state.Draft(next), placed); unmet.Rejects() {
-			refuseHome(p, next, placed[0], unmet)
-		}
-	}
+	pl.CheckHome(p, next)
 	if p.Choice.Share {
 		return
 	}
@@ -202,6 +192,21 @@ func (pl Planner) CheckOneOff(p *proposal.Proposal, job *spec.OneOff, next *spec
 				Text: fmt.Sprintf("%s writes to volume %s, and two writers can destroy a database. Stop it first, or add :ro",
 					other.Title(), v.Name),
 			})
+		}
+	}
+}
+
+// CheckHome checks that a one-off job can run where its volumes are.
+func (Planner) CheckHome(p *proposal.Proposal, next *spec.Service) {
+	var placed []*state.Volume
+	for _, name := range state.ForSlot(next.Task.Volumes(), 1) {
+		if v := p.Store.Lookup(name); v != nil && v.Agent != "" {
+			placed = append(placed, v)
+		}
+	}
+	if len(placed) > 0 {
+		if unmet := checkHome(p, state.Draft(next), placed); unmet.Rejects() {
+			refuseHome(p, next, placed[0], unmet)
 		}
 	}
 }

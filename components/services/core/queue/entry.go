@@ -22,6 +22,8 @@ type Entry struct {
 	After   []api.Prerequisite `json:"after,omitempty"` // those that have not ended; replaced, never changed in place
 	Retries int                `json:"retries,omitempty"`
 	Expires time.Time          `json:"expires,omitzero"`
+	// OnHoldBy is the user who has put the job on hold, or empty. Such a job asks for no room, so none is kept for it.
+	OnHoldBy string `json:"on_hold_by,omitempty"`
 	// Preemptions counts the restarts of a Preemptible job that have cost no retry.
 	Preemptible bool `json:"preemptible,omitempty"`
 	Preemptions int  `json:"preemptions,omitempty"`
@@ -48,6 +50,7 @@ func Check(sub *api.OneOffSubmission) (problems []string) {
 	require(t.Parallel == 0 || t.Parallel > 0 && t.Array > 0, "parallel: it must be positive, and needs an array")
 	require(t.Priority >= -api.MaxPriority && t.Priority <= api.MaxPriority, "priority: it must be between -%d and %[1]d", api.MaxPriority)
 	require(t.Retries >= 0 && t.Retries <= api.MaxRetries, "retries: it must be between 0 and %d", api.MaxRetries)
+	require(!t.Hold || sub.Pull == nil, "hold: a pull can't be on hold")
 	require(t.Expire >= 0, "expire: it can't be negative")
 	require(!t.Preemptible || t.Gang == 0 && !sub.Attached, "preemptible: the job can be neither a gang nor attached")
 	require(t.Array <= 0 || !sub.Attached && sub.Pull == nil, "array: it can be neither attached nor a pull")

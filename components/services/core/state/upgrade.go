@@ -6,6 +6,7 @@ import (
 
 	"mezzo/api/reasons"
 	"mezzo/api/reasons/oldpeer"
+	api "mezzo/api/services"
 	"mezzo/internal/sorted"
 )
 
@@ -20,6 +21,25 @@ func (r *ServiceRecord) upgrade() {
 			o.KilledBy = ByUser
 		}
 	}
+	if o, self := r.OneOff, (api.Prerequisite{ID: r.Name}); o != nil && slices.Contains(o.Entry.After, self) { // See withOldHold.
+		o.Entry.After = slices.DeleteFunc(o.Entry.After, func(p api.Prerequisite) bool { return p == self })
+		if len(o.Entry.After) == 0 {
+			o.Entry.After = nil
+		}
+		o.Entry.OnHoldBy = cmp.Or(o.Entry.OnHoldBy, "a user")
+	}
+}
+
+// withOldHold returns the record to store. Release 0.1.0 knows no hold, so a job on hold is also stored as its own prerequisite.
+// A leader of that release then neither starts the job nor loses the hold. upgrade removes that prerequisite again.
+func (r *ServiceRecord) withOldHold() *ServiceRecord {
+	if r.OneOff == nil || r.OneOff.Entry.OnHoldBy == "" {
+		return r
+	}
+	stored, job := *r, *r.OneOff
+	job.Entry.After = append(slices.Clip(job.Entry.After), api.Prerequisite{ID: r.Name})
+	stored.OneOff = &job
+	return &stored
 }
 
 // volumeFormat marks the record of a volume that has the facts of docs/design/085-data.md. Release 0.1.0 drops the mark and those

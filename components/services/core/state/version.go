@@ -237,6 +237,9 @@ func (s *Service) RunningPlaceholder(hash string) *Version {
 // TrimVersions forgets the oldest versions that nothing needs.
 func (s *Service) TrimVersions() {
 	extra := len(s.Versions) - KeptVersions
+	if s.OneOff != nil { // It has no rollback.
+		extra = len(s.Versions) - 1
+	}
 	s.Versions = slices.DeleteFunc(s.Versions, func(v *Version) bool {
 		running := slices.ContainsFunc(s.Runs, func(r *Run) bool { return r.Active() && r.Version == v.Number })
 		if extra <= 0 || v.InUse() || running {
