@@ -39,6 +39,7 @@ var operations = []operation{
 	{"run PROGRAM", 4, run},
 	{"run-array PROGRAM", 3, runArray},
 	{"run-gang RANKS PROGRAM", 4, runGang},
+	{"hold DURATION NUMBER", 4, holdJob},
 	{"kill ID", 0, func(w *world, a arguments) { killJob(w, a.word(0)) }},
 	{"quota ROLE QUOTA", 0, setQuota},
 	{"rival DURATION NUMBER", 0, startRival},

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	api "mezzo/api/services"
@@ -66,8 +67,48 @@ func submitOneOff(w *world, s *spec.Service, terms api.Terms) {
 	}})
 }
 
-// checkTerms checks a task that has just started against those that run, if it belongs to an array.
+// holdJob puts the latest job, array or gang on hold for a duration, if it still waits. It also changes its priority and its memory.
+func holdJob(w *world, a arguments) {
+	u := w.user
+	if len(u.oneOffs) == 0 || len(u.onHold) > 0 {
+		return
+	}
+	id := u.oneOffs[len(u.oneOffs)-1]
+	var waiting []string // the tasks that the last attempt has put on hold
+	change := func(c *core.Core, req api.OneOffChange) bool {
+		planned, err := c.OneOffs().PlanChange(&req, author.Name)
+		if err == nil { // Otherwise the job no longer waits.
+			planned.Apply(w.now)
+		}
+		return err == nil
+	}
+	hold := api.OneOffChange{ID: id, Hold: new(true), Priority: new(a.number(1)), MemMB: new(int64(32 + a.number(1)))}
+	u.add(&request{team: u.teamOf(id), acknowledged: func() { u.onHold = waiting }, apply: func(c *core.Core) error {
+		waiting = nil
+		if !change(c, hold) {
+			return nil
+		}
+		for _, job := range c.OneOffs().List(w.now, id).Jobs {
+			if job.State == api.OneOffWaiting {
+				waiting = append(waiting, api.TaskOf(job.ID, job.Retried))
+			}
+		}
+		return nil
+	}})
+	w.until(a.duration(0), func() {
+		u.add(&request{team: u.teamOf(id), acknowledged: func() {}, apply: func(c *core.Core) error {
+			u.onHold = nil
+			change(c, api.OneOffChange{ID: id, Hold: new(false)})
+			return nil
+		}})
+	})
+}
+
+// checkTerms checks that a task that has just started is not on hold. If it belongs to an array, it also checks it against those that run.
 func checkTerms(w *world, t *launched) {
+	if slices.Contains(w.user.onHold, t.id) {
+		w.fail(OutOfTurn, "%s starts, but is on hold", t.id)
+	}
 	after := t.label(labelAfter)
 	if after == "" {
 		return

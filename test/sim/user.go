@@ -31,6 +31,7 @@ type user struct {
 	// What leaders have acknowledged.
 	services map[string]*promise // by name
 	oneOffs  []string            // IDs
+	onHold   []string            // the IDs of the tasks that must not start now
 	draining *drainage           // nil unless a step has drained a machine, which is not active again yet
 }
 

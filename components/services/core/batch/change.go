@@ -53,6 +53,7 @@ func (q *Queue) PlanChange(req *api.OneOffChange, user string) (*Change, error) 
 	}
 	if !p.Refused() {
 		c.compare(p, all, user)
+		c.checkSize(p)
 	}
 	onlyReleases := req.SetsOnlyHold() && (req.Hold == nil || !*req.Hold)
 	switch waits := slices.ContainsFunc(all, func(o *job) bool { return !o.OneOff.Launched }); {
@@ -94,7 +95,6 @@ func (c *Change) checkTerms(p *proposal.Proposal, all []*job) {
 	if len(req.After) > 0 {
 		q.checkPrerequisites(p, req.After)
 		q.checkCycle(p, all, req.After)
-		checkArraySize(p, len(all), req.After, first.Current.Spec)
 	}
 }
 
@@ -149,6 +149,14 @@ func (c *Change) compare(p *proposal.Proposal, all []*job, user string) {
 		if !slices.ContainsFunc(c.Versions, isKnown) {
 			c.Versions = append(c.Versions, v)
 		}
+	}
+}
+
+// checkSize refuses new specs and prerequisites that are too large for one entry of the log. Each element may have got its own.
+func (c *Change) checkSize(p *proposal.Proposal) {
+	if len(c.req.After) > 0 && !c.Empty() || slices.ContainsFunc(c.jobs, func(one jobChange) bool { return one.next.data != nil }) {
+		most := slices.MaxFunc(c.jobs, func(a, b jobChange) int { return cmp.Compare(len(a.entry.After), len(b.entry.After)) })
+		checkArraySize(p, len(c.jobs), most.entry.After, most.next.Service)
 	}
 }
 
