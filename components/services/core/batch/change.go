@@ -206,7 +206,7 @@ func (c jobChange) apply() {
 		by := state.Author{Name: old.User, Grant: old.Grant()}
 		c.SetCurrent(c.AddVersion(by, c.next.data, old.Digest, old.Patterns, true /* restart */))
 	}
-	// The next Flush may postpone the job's reconciliation, and must not launch it on its old terms meanwhile.
+	// A full Flush postpones the job's reconciliation, and no offer may launch it on its old terms meanwhile.
 	if c.next.data != nil || r.Entry.OnHoldBy != "" || len(r.Entry.After) > 0 {
 		for _, sl := range c.Slots {
 			sl.ClearWant()
