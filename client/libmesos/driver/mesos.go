@@ -27,7 +27,7 @@ type V1Scheduler interface {
 // MesosConfig configures a Mesos connection.
 type MesosConfig struct {
 	Master     string         // an address for election.Parse, or "local" to start a private cluster
-	Credential *v1.Credential // nil if the framework does not log in
+	Credential *v1.Credential // nil: the login of the environment, if any
 	Log        *slog.Logger
 	// Enter, if not nil, runs on the callback goroutine before the first callback, and leave after
 	// the last. The JNI bindings use it to attach the goroutine's thread to the JVM.

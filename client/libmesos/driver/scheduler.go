@@ -43,7 +43,7 @@ type SchedulerConfig struct {
 	// Acknowledge makes the driver acknowledge updates after StatusUpdate. Otherwise
 	// the framework calls SchedulerDriver.Acknowledge.
 	Acknowledge bool
-	Credential  *v1.Credential // nil: the framework does not log in
+	Credential  *v1.Credential // nil: the login of the environment, if any
 	Log         *slog.Logger
 	// Enter, if not nil, is called on the callback goroutine before the first callback. The function
 	// that it returns is called after the last one. The JNI bindings use Enter to attach the
@@ -97,8 +97,14 @@ func withDefaults(f *v1.FrameworkInfo) *v1.FrameworkInfo {
 	return f
 }
 
-// newClient returns a client that uses TLS if the process's environment asks for it, as in Mesos.
+// newClient returns a client that uses TLS if the process's environment asks for it, as in Mesos. If the
+// framework gives no login, the client takes that of the environment.
 func newClient(cfg scheduler.Config) (_ *scheduler.Client, err error) {
+	if cfg.Credential == nil {
+		if cfg.Credential, err = loginFromEnv(); err != nil {
+			return nil, err
+		}
+	}
 	if cfg.TLS, err = scheduler.TLSFromEnv(); err != nil {
 		return nil, err
 	}
