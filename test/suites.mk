@@ -1,5 +1,5 @@
 # The targets that each run one suite or tool, outside the tiers.
-.PHONY: release-check install-test frameworks vagrant-test conformance shop faults leaks soak upgrade bench sim mutate fuzz
+.PHONY: release-check install-test frameworks framework-tests vagrant-test conformance shop faults leaks soak upgrade bench sim mutate fuzz
 
 SUITE := MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test -v -count=1 -timeout 0
 
@@ -18,6 +18,11 @@ frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and co
 	@test/deps.sh native libmesos
 	client/libmesos/build.sh bin/libmesos.so
 	go run ./test/bench/frameworks $(FLAGS)
+
+framework-tests: build ## run Hadoop, Storm, Chronos, DPark and Toil on a closed cluster; docs/frameworks/README.md names the variables for their installations
+	@test/deps.sh native libmesos
+	client/libmesos/build.sh bin/libmesos.so
+	MEZZO_TEST_LONG=1 MEZZO_LIBMESOS=$(CURDIR)/bin/libmesos.so $(SUITE) ./test/compat/frameworks
 
 vagrant-test: build ## run all end-to-end tests, also the long ones, on NODES (3) machines from the Vagrantfile; RUN=PATTERN selects some
 	@test/e2e/vm/host-deps.sh

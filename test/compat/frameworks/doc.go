@@ -1,0 +1,6 @@
+// Package frameworks runs Hadoop, Storm, Chronos, DPark and Toil on a closed cluster, with the commands of their pages in
+// docs/frameworks, and checks their results.
+//
+// No registry has these programs ready to run. So each test takes an installation from a variable, such as
+// MEZZO_TEST_HADOOP, and is skipped without it. docs/frameworks/README.md lists the variables.
+package frameworks
