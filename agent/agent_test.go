@@ -216,7 +216,9 @@ func TestShortTask(t *testing.T) {
 	startAgent(t, m.addr, func(c *Config) { c.UsageInterval = time.Hour })
 	s := m.accept()
 	s.welcome("a1")
-	s.run("t1", "exit 3")
+	run := runMessage("t1", "exit 3")
+	run.GetRunTask().Task.Labels = &v1.Labels{Labels: []*v1.Label{{Key: new(labels.OneOff), Value: new("true")}}}
+	s.send(run)
 	var used []*usage.ContainerUsage
 	var states []v1.TaskState
 	var end *v1.TaskStatus
@@ -242,6 +244,9 @@ func TestShortTask(t *testing.T) {
 	}
 	if code, ok := labels.ExitCodeOf(end.GetLabels()); !ok || code != 3 {
 		t.Errorf("unexpected status %v", end)
+	}
+	if totals, _ := labels.UsedOf(end.GetLabels()); totals.CPU != time.Second {
+		t.Errorf("the last status of a one-off job lacks its CPU time: %v", end)
 	}
 }
 

@@ -30,10 +30,12 @@ func newArray(t *testing.T) (c *cluster, lines []string) {
 		c.write("/"+id+"/stdout", fmt.Sprintln("scene", i))
 		lines = append(lines, fmt.Sprintf("%-9s | scene %d\n", fmt.Sprint("frames.", i), i))
 	}
-	whole := services.OneOff{ID: "frames-1", Name: "frames", Array: services.ArrayStatus{Count: arrayElements}, Ended: at}
+	whole := services.OneOff{ID: "frames-1", Name: "frames", Team: "film", Array: services.ArrayStatus{Count: arrayElements}, Ended: at}
 	c.queue.Jobs = append(c.queue.Jobs, whole)
 	c.set(master.Call_GET_STATE, `{"type":"GET_STATE","get_state":{"get_agents":{"agents":[{"active":true,"version":"1","pid":"slave(1)@AGENT",
-		"agent_info":{"hostname":"host1","id":{"value":"a1"}}}]},"get_tasks":{"completed_tasks":[`+strings.Join(tasks, ",")+`]}}}`)
+		"agent_info":{"hostname":"host1","id":{"value":"a1"}}}]},
+		"get_frameworks":{"completed_frameworks":[{"framework_info":{"id":{"value":"fw"},"name":"f","user":"","principal":"team:film"},
+		"active":false,"connected":false,"recovered":false}]},"get_tasks":{"completed_tasks":[`+strings.Join(tasks, ",")+`]}}}`)
 	return c, lines
 }
 
@@ -53,6 +55,17 @@ func TestArrayLogs(t *testing.T) {
 	if r.stdout != strings.Join(slices.Delete(lines, 3, 4), "") || !strings.Contains(fmt.Sprint(r.err), "frames.3: ") {
 		t.Errorf("without the output of element 3: %+v", r)
 	}
+}
+
+// TestArrayLogsNextMorning checks that the command finds the tasks of elements whose agent the queue has forgotten.
+func TestArrayLogsNextMorning(t *testing.T) {
+	t.Parallel()
+	c, lines := newArray(t)
+	for i, job := range c.queue.Jobs[:arrayElements] {
+		c.queue.Jobs[i] = services.OneOff{ID: job.ID, State: job.State, Ended: job.Ended, Summarized: true}
+	}
+	wantOutput(t, c.run("logs", "frames-1"), strings.Join(lines, ""))
+	wantOutput(t, c.run("logs", "frames-1.7"), "scene 7\n")
 }
 
 // TestArrayLogsFollow checks that -f prints each element once: those that run, those beyond its limit, and those that start later.

@@ -33,6 +33,23 @@ func (s *Services) ChangeOneOff(ctx context.Context, change services.OneOffChang
 	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffChangePath, JSON: change, Repeatable: true})
 }
 
+// RetryOneOff starts what has failed of a job again, and returns when that is saved. It sends the request only once: the job could
+// fail again before a second one.
+func (s *Services) RetryOneOff(ctx context.Context, retry services.OneOffRetry) (*services.Retried, error) {
+	return fetch[services.Retried](ctx, s.c, Request{Path: services.OneOffRetryPath, JSON: retry})
+}
+
+// JobHistory returns the summaries of a team's one-off jobs that have ended.
+func (s *Services) JobHistory(ctx context.Context, team string, f services.HistoryFilter) (*services.JobHistory, error) {
+	query := url.Values{
+		"team": {team}, "name": {f.Name}, "user": {f.User}, "failed": {strconv.FormatBool(f.Failed)}, "limit": {strconv.Itoa(f.Limit)},
+	}
+	if !f.Since.IsZero() {
+		query.Set("since", f.Since.UTC().Format(time.RFC3339))
+	}
+	return fetch[services.JobHistory](ctx, s.c, Request{Path: services.OneOffHistoryPath, Query: query})
+}
+
 // OneOff returns the state of a one-off job. team may be empty, as in services.Scope.
 func (s *Services) OneOff(ctx context.Context, team, id string) (*services.OneOff, error) {
 	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffPath, Query: url.Values{"team": {team}, "id": {id}}})

@@ -11,6 +11,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/grant"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/reasons"
 )
@@ -31,6 +32,8 @@ type container struct {
 	frozenWhy string     // the message of its task's statuses while it is frozen; else empty
 	image     imageNotes // what its task's statuses report about its image
 	ports     portWatch  // checks that it listens on the published ports of its task
+
+	used *labels.Totals // nil until it has exited, and if it was not measured; it is saved only in the task's last status
 
 	// networks has its addresses from the launch on. It is nil on the host's network. It is not saved: after a
 	// restart, it comes from the shell or from the task's last status.
@@ -175,6 +178,13 @@ func (e *taskEntry) launchFailed(c *Core, ev LaunchFailed) {
 	e.container.exists = false
 	c.markUnsaved(e)
 	c.maybeRetire(e) // move it to the completed tasks, unless an update awaits its acknowledgement
+}
+
+// noteTotals records what the container of a one-off job has used, for its last status. Other frameworks don't expect that.
+func (c *Core) noteTotals(ev Exited) {
+	if e := c.taskIn(ev.Container); e != nil && labels.Value(e.info.GetLabels(), labels.OneOff) != "" {
+		e.container.used = ev.Used
+	}
 }
 
 func (e *taskEntry) exited(c *Core, exit task.Exited) { c.stepTask(e, exit) }

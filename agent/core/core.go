@@ -143,6 +143,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		}
 	case Exited:
 		c.noteLastVolumes(ev)
+		c.noteTotals(ev)
 		if o := c.ownerOf(ev.Container, "exited"); o != nil {
 			o.exited(c, ev.Exit)
 		}

@@ -305,6 +305,9 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 		s.Labels = labels.WithExitCode(*u.ExitCode)
 	}
 	labels.AddReason(s, u.Code)
+	if used := e.container.used; used != nil {
+		labels.AddUsed(s, *used)
+	}
 	e.probes.Describe(s)
 	e.describeFrozen(s)
 	e.container.ports.describe(s)

@@ -94,6 +94,7 @@ type (
 		Container ids.ContainerID
 		Exit      task.Exited
 		Volumes   []labels.Volume // as in VolumesChecked, after the exit
+		Used      *labels.Totals  // nil if it was not measured
 	}
 
 	// Destroyed reports that a container was removed. If Err is set, the removal failed.

@@ -19,6 +19,7 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	"mezzo/containerizer"
 	"mezzo/containerizer/tasknet"
 	"mezzo/internal/liveness"
@@ -183,6 +184,9 @@ func (r *Runner) watch(id ids.ContainerID) {
 		exited := core.Exited{Container: id, Exit: task.Exited{
 			Code: t.Code, Unknown: t.Unknown, Limitation: t.Limitation, Hint: t.Hint,
 		}}
+		if !t.Usage.At.IsZero() {
+			exited.Used = &labels.Totals{CPU: t.Usage.CPU, PeakMemBytes: t.Usage.MemPeakBytes}
+		}
 		for _, h := range slices.Backward(only[exitHook](r.hooks)) {
 			h.exited(r.ctx, &exited)
 		}

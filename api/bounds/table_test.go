@@ -34,7 +34,7 @@ import (
 var (
 	messages = []proto.Message{&scheduler.Call{}, &executor.Call{}, &master.Call{}, &agent.Call{}}
 	values   = []any{
-		services.SnapshotCommand{},
+		services.SnapshotCommand{}, services.OneOffRetry{},
 		services.TransferRequest{}, services.TransferCancel{},
 		services.OneOffChange{},
 		services.Submission{}, services.Command{}, services.OneOffSubmission{}, services.OneOffKill{}, accounts.UserChange{},

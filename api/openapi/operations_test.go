@@ -53,6 +53,10 @@ var operations = map[string][]operation{
 		{"change_one_off", "POST /services/one-offs/change", "Hold, release or change a one-off job that waits", "",
 			"services.OneOffChange", "services.OneOff", 0},
 		{"get_one_off", "GET /services/one-offs", "Get the state of a one-off job", "id! team or_name submitted_since", "", "services.OneOff", 0},
+		{"retry_one_off", "POST /services/one-offs/retry", "Run what has failed of a one-off job again", "", "services.OneOffRetry",
+			"services.Retried", 0},
+		{"get_job_history", "GET /services/one-offs/history", "List the one-off jobs that have ended",
+			"team job.name job.user job.failed job.since limit", "", "services.JobHistory", 0},
 		{"get_queue", "GET /services/one-offs/queue", "List the one-off jobs that wait or run", "team array", "", "services.Queue", 0},
 		{"watch_one_off", "GET /services/one-offs/watch", "Follow a one-off job, or with the ID * all of them", "id! team attach prefix", "",
 			"lines services.OneOffUpdate", 0},
@@ -178,6 +182,10 @@ var parameters = map[string]parameter{
 	"drain.agent": {"[]string", "the ID of each agent to drain"},
 	"grace":       {"string", "the drain's max_grace_period, such as 30s"},
 
+	"job.name":        {"string", "only the jobs with this name"},
+	"job.user":        {"string", "only the jobs that this login has submitted"},
+	"job.failed":      {"bool", "only the jobs that have not succeeded"},
+	"job.since":       {"time", "leave out the jobs that ended before this time"},
 	"or_name":         {"bool", "id may also be a name, or NAME.INDEX; the status is 409 if several jobs with that name wait or run"},
 	"submitted_since": {"time", "answer with 409 instead of 404 if a job that was submitted since this time may have been forgotten"},
 

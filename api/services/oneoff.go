@@ -47,7 +47,7 @@ type OneOffKill struct {
 const (
 	// AttachTimeout is how long an attached job survives without a client. It starts again with each leader.
 	AttachTimeout = time.Minute
-	// OneOffRetention is how long the cluster remembers a job that has ended, and so its ID.
+	// OneOffRetention is how long the cluster remembers all details of a job that has ended. See also SummaryRetention.
 	OneOffRetention = time.Hour
 )
 
@@ -89,11 +89,15 @@ type OneOff struct {
 	ContainerID string `json:"container_id,omitempty"`
 	Size        Size   `json:"size,omitzero"` // set at the launch
 	// ImageDigest is set when a job with OneOffSubmission.Pull has got its image.
-	ImageDigest string `json:"image_digest,omitempty"`
+	ImageDigest string   `json:"image_digest,omitempty"`
+	Usage       JobUsage `json:"usage,omitzero"`
+	// Summarized is set for an element of which only its array's summary is left. It has no agent and no usage, even if it has run,
+	// and its times are those of the array.
+	Summarized bool `json:"summarized,omitempty"`
 
 	Submitted time.Time `json:"submitted"`
 	Started   time.Time `json:"started,omitzero"` // when it was first seen running
-	Ended     time.Time `json:"ended,omitzero"`   // once it is set, nothing changes any more
+	Ended     time.Time `json:"ended,omitzero"`   // once it is set, only a OneOffRetry changes anything
 }
 
 // Some states of a one-off job.

@@ -23,6 +23,8 @@ type Terms struct {
 	// Array, unless 0, submits that many jobs with the same task. These elements have the IDs ID.0, ID.1 and so on, and the
 	// other terms apply to each. The ID of the submission stands for all of them.
 	Array int `json:"array,omitempty"`
+	// Indexes, in place of Array, submits an array whose elements have these indexes. They must be in ascending order.
+	Indexes []int `json:"indexes,omitempty"`
 	// Parallel, unless 0, is how many elements may have a task at one time.
 	Parallel int `json:"parallel,omitempty"`
 	// Gang, unless 0, submits that many jobs that start together, and restart together if one of them fails. These ranks have
@@ -42,10 +44,15 @@ type Terms struct {
 	Expire spec.Duration `json:"expire,omitempty"`
 	// Hold submits the job on hold: it does not start until a OneOffChange releases it.
 	Hold bool `json:"hold,omitempty"`
+	// Managed says that the submitter replaces the job by itself, as for a pod. The cluster then refuses a OneOffRetry.
+	Managed bool `json:"managed,omitempty"`
 }
 
 // Count returns how many elements or ranks the submission has, or 0 for a single job.
-func (t *Terms) Count() int { return max(t.Array, t.Gang) }
+func (t *Terms) Count() int { return max(t.Elements(), t.Gang) }
+
+// Elements returns how many elements the submission has, or 0 unless it is an array.
+func (t *Terms) Elements() int { return max(t.Array, len(t.Indexes)) }
 
 // Prerequisite is a job or an array for which another job waits.
 type Prerequisite struct {
@@ -66,6 +73,8 @@ type ArrayStatus struct {
 	Launched  int   `json:"launched"` // have a task now
 	Succeeded int   `json:"succeeded"`
 	Failed    []int `json:"failed,omitempty"` // the indexes of those that have ended in any other way, in the order of their ends
+	// Indexes are those of Terms. If it is empty, the elements have the indexes from 0 to Count-1.
+	Indexes []int `json:"indexes,omitempty"`
 }
 
 // MaxQueueShown limits Queue.Jobs.
@@ -76,6 +85,8 @@ const MaxQueueShown = 1000
 type Queue struct {
 	Jobs    []OneOff `json:"jobs"`
 	Omitted int      `json:"omitted,omitempty"` // how many more there are
+	// Whole is the array or the gang whose elements these are.
+	Whole *OneOff `json:"whole,omitempty"`
 }
 
 // ElementID returns the ID of an element of an array.

@@ -111,7 +111,8 @@ func (a *arrayLogs) elements(ctx context.Context, withForgotten bool) ([]service
 		return nil, fmt.Errorf("list the tasks of %s: %w", a.whole.ID, err)
 	}
 	byIndex := map[int]services.OneOff{}
-	if withForgotten && len(q.Jobs) < a.whole.Array.Count {
+	summarized := slices.ContainsFunc(q.Jobs, func(job services.OneOff) bool { return job.Summarized })
+	if withForgotten && (summarized || len(q.Jobs) < a.whole.Array.Count) {
 		// An hour covers the difference between the clocks of the master and an agent.
 		tasks, err := a.endedWithName(ctx, teams.Principal(a.whole.Team), a.whole.Name, a.whole.Submitted.Add(-time.Hour), client.Everything)
 		if err != nil {
@@ -127,7 +128,13 @@ func (a *arrayLogs) elements(ctx context.Context, withForgotten bool) ([]service
 		}
 	}
 	for _, job := range q.Jobs {
-		if index, ok := a.indexOf(job.ID); ok {
+		index, ok := a.indexOf(job.ID)
+		if task, found := byIndex[index]; found && job.Summarized {
+			job.FrameworkID, job.AgentID, job.Retried, job.Ended = task.FrameworkID, task.AgentID, task.Retried, task.Ended
+		} else if job.Summarized {
+			continue
+		}
+		if ok {
 			byIndex[index] = job
 		}
 	}

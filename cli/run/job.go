@@ -181,7 +181,7 @@ func (r *jobRun) follow(ctx context.Context, stop context.CancelCauseFunc, state
 			r.show(job)
 			silence = cmdutil.RemindAfter(client.RemindInterval, r.warn)
 			// An array has no task of its own, and a job with prerequisites or on hold is meant to wait.
-			queued := r.sub.Terms.Array+len(r.sub.Terms.After) > 0 || r.sub.Terms.Hold
+			queued := r.sub.Terms.Elements()+len(r.sub.Terms.After) > 0 || r.sub.Terms.Hold
 			if r.spec.detach && (queued || !job.Started.IsZero()) && r.interrupts == 0 {
 				return errDetached
 			}

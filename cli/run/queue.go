@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
 	"mezzo/client"
+	"mezzo/internal/sorted"
 )
 
 // queueFlags are the flags of `mezzo run` that say when a job may start, and how often.
@@ -31,7 +33,8 @@ type queueFlags struct {
 }
 
 func (q *queueFlags) add(f *pflag.FlagSet) {
-	f.IntVar(&q.Array, "array", 0, "with --detach: submit this `number` of jobs, each with its own $MEZZO_ARRAY_INDEX, from 0")
+	f.Var(arrayFlag{&q.Terms}, "array",
+		"with --detach: submit this `number` of jobs, each with its own $MEZZO_ARRAY_INDEX, from 0; or list the indexes: 1,3,7-9,20-50:10")
 	f.IntVar(&q.Parallel, "parallel", 0, "with --array: run at most this `number` of elements at one time")
 	f.IntVar(&q.Gang, "gang", 0, "run this `number` of ranks that start, fail and restart together, each with its own $MEZZO_RANK, from 0")
 	f.IntVar(&q.perAgent, "per-agent", 0, "with --gang: put at most this `number` of ranks on one agent")
@@ -45,10 +48,27 @@ func (q *queueFlags) add(f *pflag.FlagSet) {
 	f.DurationVar(&q.expire, "expire", 0, "drop the job if it has not started within this `time` (default: never)")
 }
 
+// arrayFlag is the value of --array: a count, or a list of indexes as in Slurm.
+type arrayFlag struct{ terms *services.Terms }
+
+func (a arrayFlag) Type() string { return "indexes" }
+
+func (a arrayFlag) String() string { return services.FormatIndexes(a.terms.Indexes) }
+
+func (a arrayFlag) Set(text string) (err error) {
+	a.terms.Indexes = nil
+	if a.terms.Array, err = strconv.Atoi(text); err != nil {
+		a.terms.Array = 0
+		a.terms.Indexes, err = services.ParseIndexes(text)
+	}
+	return err
+}
+
 // checkCounts refuses a count of 0. The API would take it as not set, so `--array $n` would run one job for an empty list.
-func checkCounts(f *pflag.FlagSet) error {
-	for _, name := range []string{"array", "parallel", "gang", "per-agent"} {
-		if n, err := f.GetInt(name); err == nil && n == 0 && f.Changed(name) {
+func (q *queueFlags) checkCounts(f *pflag.FlagSet) error {
+	counts := map[string]int{"array": cmp.Or(q.Array, len(q.Indexes)), "parallel": q.Parallel, "gang": q.Gang, "per-agent": q.perAgent}
+	for _, name := range sorted.Keys(counts) {
+		if counts[name] == 0 && f.Changed(name) {
 			return fmt.Errorf("--%s 0: it must be at least 1", name)
 		}
 	}
@@ -81,7 +101,7 @@ func QueueCommand(d cmdutil.Deps) *cobra.Command {
 		Short: "List the jobs of mezzo run that wait or run, and why they wait",
 		Long: "List your team's jobs of `mezzo run` that wait or run, in the order in which they get room.\n" +
 			"An array or a gang is one row. Name it to list its elements or ranks, also those that have ended.\n" +
-			"Name another job to show only that, even if it has ended in the last hour.\n\n" + resolve.JobNaming,
+			"Name another job to show only that, even if it has ended. `mezzo queue history` lists those that have.\n\n" + resolve.JobNaming,
 		Example: "  id=$(mezzo run -d --array 100 --retries 2 upload://render)\n" +
 			"  mezzo run -d --after $id upload://encode\n  mezzo queue\n  mezzo queue $id\n  mezzo queue wait $id",
 		Args: cmdutil.ArgCount("", 0, 1),
@@ -106,6 +126,7 @@ func QueueCommand(d cmdutil.Deps) *cobra.Command {
 	})
 	cmd.AddCommand(queueHoldCommand(d), queueReleaseCommand(d), queueChangeCommand(d))
 	cmd.AddCommand(queueWaitCommand(d), queueKillCommand(d))
+	cmd.AddCommand(queueRetryCommand(d), queueHistoryCommand(d))
 	return cmd
 }
 
@@ -127,7 +148,11 @@ func explainRoom(ctx context.Context, op *cmdutil.Operator, jobs []services.OneO
 	}
 }
 
+// printQueue prints the rows of a queue. A job that has ended gets its summary instead, and an array below its elements.
 func printQueue(d cmdutil.Deps, op *cmdutil.Operator, q *services.Queue) error {
+	if q.Whole == nil && len(q.Jobs) == 1 && !q.Jobs[0].Ended.IsZero() {
+		return printSummaries(d.Stdout, d.Now(), q.Jobs[0])
+	}
 	t := output.NewTable(d.Stdout, "ID", "USER", "PRIORITY", "STATE", "AGE", "PLACE", "DETAILS")
 	for i := range q.Jobs {
 		job, place := &q.Jobs[i], ""
@@ -140,7 +165,11 @@ func printQueue(d cmdutil.Deps, op *cmdutil.Operator, q *services.Queue) error {
 	if q.Omitted > 0 {
 		defer op.Progress("%d more jobs are not shown", q.Omitted)
 	}
-	return t.Flush()
+	if err := t.Flush(); err != nil || q.Whole == nil || q.Whole.Ended.IsZero() {
+		return err
+	}
+	fmt.Fprintln(d.Stdout)
+	return printSummaries(d.Stdout, d.Now(), *q.Whole)
 }
 
 // jobDetails returns how far a job or an array has got, and what it waits for.
@@ -153,6 +182,10 @@ func jobDetails(job *services.OneOff) string {
 		text = fmt.Sprintf("of %d: %d succeeded, %d failed, %d running", a.Count, a.Succeeded, len(a.Failed), a.Launched)
 	case a.Count > 0 && job.Succeeded():
 		text = fmt.Sprintf("all %d elements succeeded", a.Count)
+	case len(a.Failed) > 1:
+		text = job.Message + "; all of them: " + shortIndexes(a.Failed)
+	case job.Message == "" && job.ExitCode != nil:
+		text = fmt.Sprint("exit code ", *job.ExitCode)
 	case job.Ended.IsZero() && job.Host != "":
 		text = "task " + services.TaskOf(job.ID, job.Retried) + " on " + job.Host
 	default:
@@ -205,7 +238,7 @@ func queueKillCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.OperatorCommand(d, &cobra.Command{
 		Use:   "kill JOB...",
 		Short: "End jobs, gangs, whole arrays, or single elements",
-		Long: "End jobs, gangs, whole arrays, or single elements for good, whether they wait or run. They are not retried.\n" +
+		Long: "End jobs, gangs, whole arrays, or single elements, whether they wait or run. Only `mezzo queue retry` starts them again.\n" +
 			"The command returns when that is saved; `mezzo queue wait` waits for the end.\n\n" + resolve.JobNaming,
 		Example: "  mezzo queue kill render.17\n  mezzo queue kill render-5be0c1d27a43",
 		Args:    cmdutil.ArgCount(missingJob, 1, math.MaxInt),

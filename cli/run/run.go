@@ -222,7 +222,7 @@ var groupFlags = []string{"group", "host-files", "network", "publish", "service"
 
 // check rejects flags that contradict each other, and a command without an image. common has the flags of all commands.
 func (s *runSpec) check(flags *pflag.FlagSet, common []string) (err error) {
-	if err := checkCounts(flags); err != nil {
+	if err := s.queue.checkCounts(flags); err != nil {
 		return err
 	}
 	switch {
@@ -230,7 +230,7 @@ func (s *runSpec) check(flags *pflag.FlagSet, common []string) (err error) {
 		return errors.New("--wait needs --detach and a non-negative duration; without --detach, mezzo run waits until you interrupt it")
 	case s.masterTimeout < 0:
 		return fmt.Errorf("--master-timeout %v: can't be negative", s.masterTimeout)
-	case !s.detach && s.groupFile == "" && (s.queue.Array != 0 || s.queue.Retries != 0 || s.queue.Preemptible):
+	case !s.detach && s.groupFile == "" && (flags.Changed("array") || s.queue.Retries != 0 || s.queue.Preemptible):
 		return errors.New("--array, --retries and --preemptible need --detach, because they start several tasks; " +
 			"`mezzo queue wait ID` waits for the end")
 	case s.queue.perAgent != 0 && s.queue.Gang == 0:

@@ -122,6 +122,7 @@ func (r *runner) launch(pod *history.Revision) error {
 	}
 	r.mark(func() { r.names[sub.ID] = pod.Object.Metadata.Name })
 	creator := callerOf(saved.Launch.Creator)
+	sub.Terms.Managed = true // A pod that has ended must stay so.
 	job, err := r.term.jobs(creator).SubmitOneOff(guard.PaidBy(r.ctx, creator, r.team), sub)
 	switch code := client.StatusOf(err); {
 	case err == nil:

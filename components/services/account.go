@@ -22,14 +22,20 @@ type budget struct {
 	time, writes    *ledger.Meter // of the teams' schedulers
 	requests        *ledger.Meter // the time for requests; apart from time, so that no read pauses a scheduler
 	memory, streams *ledger.Shared
+	memoryLimit     ledger.Limit
 }
 
 func newBudget(l *ledger.Ledger) budget {
 	return budget{
 		time: l.Meter(ledger.SchedulerTime), writes: l.Meter(ledger.LogWrites),
 		requests: ledger.NewMeter(l.Settings().Limit(ledger.SchedulerTime)),
-		memory:   l.Shared(ledger.ServiceMemory), streams: l.Shared(ledger.Streams),
+		memory:   l.Shared(ledger.ServiceMemory), streams: l.Shared(ledger.Streams), memoryLimit: l.Settings().Limit(ledger.ServiceMemory),
 	}
+}
+
+// memoryOf returns the service_memory of an account as the operator has set it, whatever other accounts use.
+func (b budget) memoryOf(account string) int64 {
+	return b.memoryLimit.Of(b.memoryLimit.Account(account))
 }
 
 // delay returns how long an account must wait before more work is done for it.

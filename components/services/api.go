@@ -52,6 +52,10 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodPost, (*term).serveOneOffChange}, true
 	case api.OneOffQueuePath:
 		return endpoint{http.MethodGet, (*term).serveQueue}, true
+	case api.OneOffRetryPath:
+		return endpoint{http.MethodPost, (*term).serveOneOffRetry}, true
+	case api.OneOffHistoryPath:
+		return endpoint{http.MethodGet, (*term).serveJobHistory}, true
 	case api.OneOffWatchPath:
 		return endpoint{http.MethodGet, (*term).serveOneOffWatch}, true
 	case api.VersionsPath:

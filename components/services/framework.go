@@ -125,7 +125,7 @@ func (t *tenant) handler(f *framework) scheduler.Handler {
 			return f.post(ctx, func() {
 				f.subscribed = true
 				f.failures, f.refusal = 0, ""
-				t.handle(event.Subscribed{})
+				t.handle(event.Subscribed{Framework: t.header.Framework})
 			})
 		},
 		Disconnected: func(ctx context.Context, _ error) error { return f.post(ctx, func() { t.disconnected(f) }) },

@@ -119,8 +119,13 @@ func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) e
 				"and --team %[1]s: %[3]w", team, strings.Join(owned, ", "), errs.Conflict)
 		}
 		controller.Forget()
-		one.core.OneOffs().ForgetResults()
-		one.dirty = true
+		for more := true; more; {
+			more = one.core.OneOffs().ForgetResults()
+			one.dirty = true
+			if err := one.flush(t.ctx); err != nil {
+				return err
+			}
+		}
 		var events []effect.Record
 		for key := range one.records.below(one.records.event) {
 			events = append(events, effect.Record{Key: one.records.event + key})

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -150,8 +151,13 @@ func (t *term) volumesOfOthers(ctx context.Context, c access.Caller, team string
 // oneOff returns the state of a job, and whether the tenant knows it.
 func (t *tenant) oneOff(id string) (api.OneOff, bool) {
 	job, known := t.core.OneOffs().Get(id)
-	job.Team, job.FrameworkID = t.team, t.header.Framework
+	t.addOwner(&job)
 	return job, known
+}
+
+// addOwner sets the team and the framework of a job. A summary has its framework already.
+func (t *tenant) addOwner(job *api.OneOff) {
+	job.Team, job.FrameworkID = t.team, cmp.Or(job.FrameworkID, t.header.Framework)
 }
 
 // unknownJob returns the error for an ID that the tenant does not know.
@@ -223,7 +229,10 @@ func (t *term) serveQueue(_ http.ResponseWriter, r *http.Request) (any, error) {
 		}
 		answer = one.core.OneOffs().List(time.Now(), array)
 		for i := range answer.Jobs {
-			answer.Jobs[i].Team, answer.Jobs[i].FrameworkID = one.team, one.header.Framework
+			one.addOwner(&answer.Jobs[i])
+		}
+		if answer.Whole != nil {
+			one.addOwner(answer.Whole)
 		}
 		return nil
 	})
@@ -351,7 +360,7 @@ func (t *tenant) setWatchers(id string, list []*watcher) {
 // notifyWatchers sends saved states of jobs to their watchers.
 func (t *tenant) notifyWatchers(jobs []api.OneOff) {
 	for _, job := range jobs {
-		job.Team, job.FrameworkID = t.team, t.header.Framework
+		t.addOwner(&job)
 		for _, id := range []string{job.ID, api.AnyOneOff} {
 			for _, w := range slices.Clone(t.watchers[id]) {
 				if !strings.HasPrefix(job.ID, w.prefix) {

@@ -54,8 +54,8 @@ func (f *Framework) reconcileKnown(now time.Time, t *Task) *v1.TaskStatus {
 // StateOf returns a status from the master with the last state of t that was forwarded to the
 // framework (see Task.sentState). Reporting a newer state would overtake pending status updates.
 //
-// A terminal status also carries the exit code and the message of the agent's update, because a framework
-// may act on this status and never read that update.
+// A terminal status also carries the exit code, the usage and the message of the agent's update, because a
+// framework may act on this status and never read that update.
 func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason, message string) *v1.TaskStatus {
 	s := f.statusOf(now, t, Outcome{State: t.sentState(), Reason: reason, Message: message})
 	last := t.Latest()
@@ -74,6 +74,9 @@ func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason,
 	s.Limitation = last.Limitation
 	if code, exited := labels.ExitCodeOf(last.GetLabels()); exited {
 		s.Labels = labels.WithExitCode(code)
+	}
+	if used, measured := labels.UsedOf(last.GetLabels()); measured {
+		labels.AddUsed(s, used)
 	}
 	if text := last.GetMessage(); text != "" { // One call can ask for thousands of copies.
 		limit := bounds.Line.Bytes

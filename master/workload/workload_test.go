@@ -155,6 +155,8 @@ func TestReconcileEndedTask(t *testing.T) {
 	tracker.Add(task("f", "a", "t"))
 	running, failed := status(v1.TaskState_TASK_RUNNING, "1"), status(v1.TaskState_TASK_FAILED, "2")
 	failed.Labels, failed.Message = labels.WithExitCode(3), proto.String("Command exited with status 3")
+	used := labels.Totals{CPU: 7, PeakMemBytes: 9}
+	labels.AddUsed(failed, used)
 
 	// The framework is disconnected, so the master forwards no update.
 	tracker.Update(f.Task("t"), running, failed)
@@ -166,6 +168,9 @@ func TestReconcileEndedTask(t *testing.T) {
 	code, _ := labels.ExitCodeOf(s.GetLabels())
 	if s.GetState() != v1.TaskState_TASK_FAILED || code != 3 || !strings.HasSuffix(s.GetMessage(), failed.GetMessage()) {
 		t.Errorf("got %v, want the state, exit code and message of %v", s, failed)
+	}
+	if got, _ := labels.UsedOf(s.GetLabels()); got != used {
+		t.Errorf("got the usage %v, want %v", got, used)
 	}
 }
 

@@ -213,7 +213,7 @@ func (c *checks) started(started *container) {
 		if t.label(labelEvery) != "" {
 			completion += " " + t.label(taskinfo.LabelRun)
 		}
-		if c.starts[completion]++; c.starts[completion] > 1+t.number(labelRetries) {
+		if c.starts[completion]++; c.starts[completion] > w.user.allowedStarts(t) {
 			w.fail(RanTwice, "%s is attempt %d of %s, which allows %d retries", t.id, c.starts[completion], t.service, t.number(labelRetries))
 		}
 	}

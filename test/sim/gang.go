@@ -101,7 +101,7 @@ func (g *gangs) started(t *launched, takes time.Duration) {
 	if g.attempts[attempt] = all; len(all) < t.number(labelRanks) {
 		return
 	}
-	if g.whole[t.service]++; g.whole[t.service] > 1+t.number(labelRetries) && !g.excused {
+	if g.whole[t.service]++; g.whole[t.service] > w.user.allowedStarts(t) && !g.excused {
 		w.fail(RanTwice, "%s has started %d times, but allows %d retries", t.service, g.whole[t.service], t.number(labelRetries))
 	}
 	w.after(takes, func() {

@@ -40,6 +40,7 @@ var operations = []operation{
 	{"run-array PROGRAM", 3, runArray},
 	{"run-gang RANKS PROGRAM", 4, runGang},
 	{"hold DURATION NUMBER", 4, holdJob},
+	{"retry-job", 2, retryJob},
 	{"kill ID", 0, func(w *world, a arguments) { killJob(w, a.word(0)) }},
 	{"quota ROLE QUOTA", 0, setQuota},
 	{"rival DURATION NUMBER", 0, startRival},

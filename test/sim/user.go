@@ -33,6 +33,8 @@ type user struct {
 	oneOffs  []string            // IDs
 	onHold   []string            // the IDs of the tasks that must not start now
 	draining *drainage           // nil unless a step has drained a machine, which is not active again yet
+
+	retried map[string]int // how often it may have retried each one-off job, array or gang
 }
 
 // promise is the state of a service after an acknowledged request.
@@ -56,6 +58,7 @@ var author = state.Author{Name: "ann", Grant: grant.Everything()}
 
 func newUser(w *world) *user {
 	u := &user{w: w, file: map[string]*spec.Service{}, teams: map[string]string{}, crashed: map[string]bool{}, services: map[string]*promise{}}
+	u.retried = map[string]int{}
 	w.outside.every(time.Second, u.ask)
 	return u
 }

@@ -65,7 +65,7 @@ func preferJob(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref s
 		return nil, &ArrayError{job, ref}
 	case job.ID == found:
 		return l, nil
-	case !job.Ended.IsZero() && job.AgentID == "" && job.Retried == 0:
+	case !job.Ended.IsZero() && job.AgentID == "" && job.Retried == 0 && !job.Summarized:
 		return nil, fmt.Errorf("job %s has no task: %s: %s", job.ID, output.StateWord(job.State), output.OneLine(job.Message))
 	}
 	id := TaskIDOf(job)
@@ -75,10 +75,10 @@ func preferJob(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref s
 	return l, err
 }
 
-// TaskIDOf returns a ref for the latest task of a job that is no array. It is a full ID, unless the team has no framework now.
+// TaskIDOf returns a ref for the latest task of a job that is no array. It is a full ID, unless its framework is not known.
 func TaskIDOf(job *services.OneOff) string {
 	id := services.TaskOf(job.ID, job.Retried)
-	if job.FrameworkID == "" {
+	if job.FrameworkID == "" || job.Summarized && job.AgentID == "" {
 		return id
 	}
 	return views.FullID(job.FrameworkID, id)

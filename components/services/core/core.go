@@ -78,6 +78,7 @@ func (c *Core) Handle(now time.Time, ev event.Event) {
 	switch ev := ev.(type) {
 	case event.Subscribed:
 		c.queue.ResetGangs()
+		c.queue.SetFramework(ev.Framework)
 		c.mover.DropArrivals()
 		c.store.Subscribe()
 	case event.Disconnected:
@@ -138,6 +139,7 @@ func (c *Core) Flush(now time.Time) effect.Effects {
 	if c.store.Cluster.Known {
 		c.store.WakeAt(c.volumes.Snapshots.Flush())
 	}
+	c.queue.Summaries.Expire()
 	effects := c.store.TakeEffects()
 	c.store.CompactIfDue(c.queue.Compact)
 	return effects
@@ -175,7 +177,8 @@ func reconcile(s *state.Service) {
 	s.Controller.Reconcile()
 }
 
-// Empty reports whether the core has no service and knows no one-off job, so that it needs no subscription. It may still have volumes.
+// Empty reports whether the core has no service and no recent one-off job, so that it needs no subscription. It may still have volumes
+// and summaries.
 func (c *Core) Empty() bool { return len(c.store.Projects) == 0 && c.queue.Empty() }
 
 // HoldBack splits status updates into those that the shell may acknowledge now, and those that it must pass here again after the

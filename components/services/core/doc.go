@@ -9,6 +9,7 @@
 //
 //	adoption, dryrun        catch up after a restore; try a drain on a copy
 //	batch                   controllers of one-off jobs and gangs, and their queue
+//	summary                 what remains of one-off jobs for a week
 //	admission               turns a file or a command into a plan
 //	claims                  finds what a request would do to data, and asks
 //	replicas, jobs          controllers of replicated and global services; of a project's jobs

@@ -59,7 +59,8 @@ func (w *world) playOneOff(verb string, args []string) {
 			if job.Gang {
 				line += fmt.Sprintf(", gang after %d restarts (%s)", job.Retried, job.Message)
 			} else if job.Array.Count > 0 {
-				line += fmt.Sprintf(" %+v", job.Array)
+				a := job.Array
+				line += fmt.Sprintf(" {Count:%d Launched:%d Succeeded:%d Failed:%v}", a.Count, a.Launched, a.Succeeded, a.Failed)
 			}
 			if job.Place > 0 {
 				line += fmt.Sprintf(", place %d, waits for %s", job.Place, job.WaitsFor)
@@ -160,5 +161,9 @@ func (w *world) launchOneOff(p *process) bool {
 		return false
 	}
 	w.ran[p.Task] = true
+	if w.mended && p.Spec.Task.Image.Name == "crash:1" {
+		p.Spec = p.Spec.Clone()
+		p.Spec.Task.Image.Name = "exit:1"
+	}
 	return true
 }

@@ -38,13 +38,17 @@ func (c *Core) Spec(project, service string) *spec.Service {
 	return nil
 }
 
-// Specs returns the specs of all kept versions, of all projects. Their uploads and secrets must be kept.
+// Specs returns the specs of all kept versions, of all projects, and of the jobs that can be retried.
+// Their uploads and secrets must be kept.
 func (c *Core) Specs() (all []*spec.Service) {
 	c.store.EachServiceAndOneOff(func(s *state.Service) {
 		for _, v := range s.Versions {
 			all = append(all, v.Spec)
 		}
 	})
+	for s := range c.queue.Summaries.Retryable() {
+		all = append(all, s.Recipe.Spec)
+	}
 	return all
 }
 
@@ -52,7 +56,9 @@ func (c *Core) Specs() (all []*spec.Service) {
 func (c *Core) InUse() []state.Granted { return c.store.InUse() }
 
 // Footprint estimates the bytes of memory that state.RecordBytes does not cover.
-func (c *Core) Footprint() int64 { return c.store.Footprint() + c.volumes.Snapshots.Footprint() }
+func (c *Core) Footprint() int64 {
+	return c.store.Footprint() + c.volumes.Snapshots.Footprint() + c.queue.Summaries.Footprint()
+}
 
 // MayWait reports whether Waiting or SilentTasks may return anything.
 func (c *Core) MayWait() bool { return c.status.MayWait() }

@@ -73,6 +73,7 @@ type world struct {
 	finished map[string]int    // successful tasks, by job and run
 
 	ran         map[string]bool // the one-off jobs that have reached an agent
+	mended      bool            // see the verb "job_mend"
 	losesLaunch bool            // the next launch of one does not
 	losesResize bool            // the next resize does not reach its agent
 
@@ -285,6 +286,9 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 	}
 	if code, err := strconv.Atoi(strings.TrimPrefix(message, "exit ")); err == nil {
 		s.Labels = labels.WithExitCode(code)
+		if p.OneOff && !p.agent.legacy {
+			labels.AddUsed(s, labels.Totals{CPU: 1500 * time.Millisecond, PeakMemBytes: 20 << 20})
+		}
 	}
 	if message == pulled {
 		s.Labels = labels.WithExitCode(127)

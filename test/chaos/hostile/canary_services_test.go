@@ -69,7 +69,7 @@ func (p *prober) useServices(victim known) {
 			for _, path := range []string{
 				api.Path, api.VersionsPath, api.RunsPath, api.VolumesPath, api.TraefikPath, api.PrometheusPath, api.MetricsPath,
 				api.TransfersPath,
-				api.SnapshotsPath,
+				api.SnapshotsPath, api.OneOffHistoryPath,
 			} {
 				p.send(path, http.MethodGet, p.cluster.Master, path+query, http.Header{}, nil)
 			}
@@ -96,6 +96,8 @@ func (p *prober) useServices(victim known) {
 			fmt.Appendf(nil, `{"team": %q, "id": "none"}`, team))
 		p.send(api.OneOffChangePath, http.MethodPost, p.cluster.Master, api.OneOffChangePath, http.Header{},
 			fmt.Appendf(nil, `{"team": %q, "id": %q, "hold": false}`, team, victim["run"]))
+		p.send(api.OneOffRetryPath, http.MethodPost, p.cluster.Master, api.OneOffRetryPath, http.Header{},
+			fmt.Appendf(nil, `{"team": %q, "id": %q}`, team, victim["run"]))
 		p.send(api.OneOffKillPath, http.MethodPost, p.cluster.Master, api.OneOffKillPath, http.Header{},
 			fmt.Appendf(nil, `{"team": %q, "id": %q}`, team, victim["run"]))
 		p.send(api.SnapshotCommandPath, http.MethodPost, p.cluster.Master, api.SnapshotCommandPath, http.Header{},

@@ -32,7 +32,7 @@ func (p probes) addServices(c cluster) {
 	} {
 		add(access.ViewServices, path+"?project=p&service=s", "")
 	}
-	for _, path := range []string{api.OneOffPath, api.OneOffWatchPath, api.OneOffQueuePath} {
+	for _, path := range []string{api.OneOffPath, api.OneOffWatchPath, api.OneOffQueuePath, api.OneOffHistoryPath} {
 		add(access.ViewServices, path+"?id=x", "")
 	}
 	add(access.ManageServices, api.OneOffWatchPath+"?id=x&attach=true", "")
@@ -47,6 +47,7 @@ func (p probes) addServices(c cluster) {
 	add(access.UseVolumes, api.SnapshotCommandPath, `{"verb": "protect", "all": true}`)
 	add(access.DestroyVolumes, api.SnapshotCommandPath, `{"verb": "remove", "volumes": ["v"], "all": true}`)
 	add(access.ManageServices, api.OneOffChangePath, `{"id": "x", "hold": true}`)
+	add(access.ManageServices, api.OneOffRetryPath, `{"id": "x"}`)
 	add(access.ManageServices, api.OneOffKillPath, `{"id": "x"}`)
 	add(access.ManageServices, api.OneOffSubmitPath, `{"id": "x", "job": {"name": "x", "task": {"image": {"name": "x"}}}}`)
 	add(access.ManageServices, api.CommandPath, `{"verb": "down", "project": "p"}`)

@@ -160,6 +160,12 @@ func (c *checker) useOneOffs(cluster *native.Cluster) {
 	c.expect(http.StatusOK, "POST /services/one-offs/change", `{"id": "hi-1", "hold": false}`)
 	c.expect(http.StatusOK, "POST /services/one-offs/kill", `{"id": "hi-1", "grace": "1s"}`)
 	c.expect(http.StatusNotFound, "POST /services/one-offs/kill", `{"id": "none"}`)
+	c.expect(http.StatusOK, "POST /services/one-offs/submit", `{"id": "big", "terms": {"indexes": [3]}, "job": {"name": "big",
+		"task": {"image": {"name": "none"}, "network_mode": "none", "size": {"cpu_milli": 1000000}}}}`)
+	c.expect(http.StatusOK, "POST /services/one-offs/kill", `{"id": "big"}`)
+	c.succeed("GET /services/one-offs/history")
+	c.expect(http.StatusOK, "POST /services/one-offs/retry", `{"id": "big"}`)
+	c.expect(http.StatusOK, "POST /services/one-offs/kill", `{"id": "big"}`)
 }
 
 func (c *checker) useViews(task views.Task) {

@@ -97,6 +97,22 @@ func TestQueue(t *testing.T) {
 	ann.Fails(t, "has that power", "queue", "release", "mighty")
 	ann.Fails(t, "has that power", "queue", "change", "--cpus=1", "mighty")
 	c.root.Succeeds(t, "RELEASED", "queue", "release", "--team=default", "mighty")
+	ann.Must(t, "queue", "kill", "mighty")
+	ann.Fails(t, "has that power", "queue", "retry", "mighty")
+
+	// Element 3 fails once. The retry runs only that one, and then the job that was dropped.
+	odd := run(`cd /work; i=$MEZZO_ARRAY_INDEX; echo $i >>odd; test $i != 3 || ! mkdir odd-failed`, "-d", "--name=odd", "--array=1-5:2")
+	sum := run("sort /work/odd | xargs echo ran", "-d", "--after="+odd)
+	wantExit(125, "needs "+odd+" to succeed", sum)
+	ann.Succeeds(t, "did not succeed, such as "+odd+".3", "queue", "history", "odd", "--failed")
+	ann.Succeeds(t, "PEAK MEM", "queue", "odd")
+	mal.Fails(t, "default", "queue", "history", "--team=default")
+	mal.Fails(t, "default", "queue", "retry", odd, "--team=default")
+	ann.Succeeds(t, sum, "queue", "retry", "odd")
+	ann.Succeeds(t, "FINISHED", "queue", "wait", sum)
+	ann.Succeeds(t, "ran 1 3 3 5", "logs", sum)
+	ann.Succeeds(t, "FINISHED", "queue", "wait", "odd.3")
+	ann.Fails(t, "has succeeded", "queue", "retry", odd)
 }
 
 // TestQueueMistakes checks that each common mistake gets an answer that leads to the fix.
@@ -106,7 +122,7 @@ func TestQueueMistakes(t *testing.T) {
 	ann := c.add("ann", "in the team default")
 	ann.Must(t, "image", "push", strings.TrimPrefix(c.Image, "file://"), "box")
 	for flag, want := range map[string]string{
-		"--array=0": "at least 1", "--gang=0": "at least 1", "--array=0-9": "--array 100 --parallel 10", "--priority=high": "a whole number",
+		"--array=0": "at least 1", "--gang=0": "at least 1", "--array=0-9%2": "--array 100 --parallel 10", "--priority=high": "a whole number",
 		"--timeout=01:00:00": "such as 90s", "--ntasks=2": "use --gang", "--priorty=1": "did you mean --priority?",
 	} {
 		ann.Fails(t, want, "run", "-d", "--network=none", flag, "upload://box", "true")

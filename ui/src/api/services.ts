@@ -210,6 +210,7 @@ export interface Snapshot {
 }
 
 export interface Queue {
+  whole?: OneOff;
   jobs: OneOff[] | null;
   omitted?: number;
 }
@@ -222,6 +223,7 @@ export interface OneOff {
   message?: string;
   priority?: number;
   retried?: number;
+  exit_code?: number;
   array?: { count: number; launched: number; succeeded: number; failed?: number[] };
   gang?: boolean;
   place?: number;
@@ -230,6 +232,24 @@ export interface OneOff {
   framework_id?: string;
   agent_id?: string;
   host?: string;
+  usage?: JobUsage;
   submitted: string;
   ended?: string;
+}
+
+export interface JobUsage {
+  wait_seconds: number;
+  tasks?: number;
+  measured?: number;
+  run_seconds?: number;
+  reserved_cpu_seconds?: number;
+  reserved_mem_mb?: number;
+  cpu_seconds?: number;
+  peak_mem_mb?: number;
+}
+
+export interface JobHistory {
+  jobs: OneOff[] | null;
+  omitted?: number;
+  forgotten?: string;
 }

@@ -5,6 +5,7 @@ import { Age, type Column, Empty, Loaded, LocalTable, Notice, Page, Prose, Secti
 import { capital, count, none, plural } from "../lib/format";
 import { href, type SectionProps, to } from "../lib/router";
 import { useTeam, useTeams } from "../lib/team";
+import { History, Summary } from "./History";
 import "./queue.css";
 
 /** Each team's queue takes one of the 16 requests of a watch. */
@@ -22,6 +23,13 @@ export function Queue({ path: [team, array] }: SectionProps) {
       </Page>
     );
   }
+  if (team) {
+    return (
+      <Page title={`Ended jobs of ${team}`} crumbs={[["Queue", href(["queue"])]]}>
+        <History team={team} />
+      </Page>
+    );
+  }
   const teams = chosen ? [chosen] : (all ?? []);
   return (
     <Page title="Queue" summary={<Prose text="The jobs of `mezzo run` that wait or run, in the order in which they get room." />}>
@@ -32,6 +40,9 @@ export function Queue({ path: [team, array] }: SectionProps) {
       {teams.slice(0, maxTeams).map((name) => (
         <Section key={name} title={`Team ${name}`}>
           <TeamQueue team={name} waiting={waiting} brief={teams.length > 1} />
+          <p>
+            <a href={href(["queue", name])}>Ended jobs of {name}</a>
+          </p>
         </Section>
       ))}
     </Page>
@@ -53,7 +64,8 @@ function TeamQueue({ team, array, waiting, brief }: { team: string; array?: stri
     const cause = job.waits_for === "room" && waiting.find((task) => task.team === team && isOwn(task))?.message;
     return `Waits for ${job.waits_for}${cause ? `: ${cause}` : ""}`;
   };
-  const details = (job: OneOff) => <Prose text={reason(job) || capital(job.message ?? "")} />;
+  const exit = ({ exit_code }: OneOff) => (exit_code === undefined ? "" : `exit code ${exit_code}`);
+  const details = (job: OneOff) => <Prose text={reason(job) || capital(job.message ?? exit(job))} />;
   const columns: Column<OneOff>[] = [
     {
       title: "Job",
@@ -81,8 +93,9 @@ function TeamQueue({ team, array, waiting, brief }: { team: string; array?: stri
   );
   return (
     <Loaded live={live} what={array ? "job" : "queue"}>
-      {({ jobs, omitted }) => (
+      {({ jobs, omitted, whole = array ? jobs?.[0] : undefined }) => (
         <>
+          {whole?.ended && <Summary job={whole} />}
           {!!omitted && <Notice tone="idle">The list lacks the last {plural(omitted, "job")}.</Notice>}
           <LocalTable
             label={`jobs of ${array ?? team}`}

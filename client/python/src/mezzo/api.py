@@ -698,6 +698,7 @@ class ServicesArrayStatus(TypedDict):
 
     count: int
     failed: NotRequired[list[int]]
+    indexes: NotRequired[list[int]]
     launched: int
     succeeded: int
 
@@ -871,6 +872,27 @@ class ServicesEvents(TypedDict):
     events: NotRequired[list[ServicesEvent] | None]
 
 
+class ServicesJobHistory(TypedDict):
+    """JobHistory lists the summaries of a team's one-off jobs, arrays and gangs that have ended, the latest first."""
+
+    forgotten: NotRequired[str]
+    jobs: NotRequired[list[ServicesOneOff] | None]
+    omitted: NotRequired[int]
+
+
+class ServicesJobUsage(TypedDict):
+    """JobUsage is what the ended tasks of a one-off job have reserved and used. That of an array covers its ended elements."""
+
+    cpu_seconds: NotRequired[float]
+    measured: NotRequired[int]
+    peak_mem_mb: NotRequired[float]
+    reserved_cpu_seconds: NotRequired[float]
+    reserved_mem_mb: NotRequired[float]
+    run_seconds: NotRequired[float]
+    tasks: NotRequired[int]
+    wait_seconds: float
+
+
 class ServicesOldCopy(TypedDict):
     """OldCopy is a copy of a volume that no service gets. It stays until a user removes it, or until it Expires."""
 
@@ -918,7 +940,9 @@ class ServicesOneOff(TypedDict):
     started: NotRequired[str]
     state: str
     submitted: str
+    summarized: NotRequired[bool]
     team: NotRequired[str]
+    usage: NotRequired[ServicesJobUsage]
     user: NotRequired[str]
     wait_reason: NotRequired[ReasonsCode]
     waits_for: NotRequired[str]
@@ -949,6 +973,15 @@ class ServicesOneOffKill(TypedDict):
     """OneOffKill ends a one-off job or all elements of an array for good, whether they wait or run. It can be repeated."""
 
     grace: NotRequired[SpecDuration]
+    id: str
+    team: NotRequired[str]
+
+
+class ServicesOneOffRetry(TypedDict):
+    """OneOffRetry starts a job, a gang, an element, or the elements of an array again, unless they have succeeded or not ended yet. The
+    jobs that were dropped because of them wait again."""
+
+    force: NotRequired[bool]
     id: str
     team: NotRequired[str]
 
@@ -1058,6 +1091,22 @@ class ServicesQueue(TypedDict):
 
     jobs: NotRequired[list[ServicesOneOff] | None]
     omitted: NotRequired[int]
+    whole: NotRequired[ServicesOneOff]
+
+
+class ServicesRetried(TypedDict):
+    """Retried is the answer to a OneOffRetry."""
+
+    jobs: NotRequired[list[ServicesRetriedJob] | None]
+    left: NotRequired[list[ServicesRetriedJob]]
+
+
+class ServicesRetriedJob(TypedDict):
+    """RetriedJob is a job, a gang or an array that a retry has concerned."""
+
+    id: str
+    indexes: NotRequired[list[int]]
+    why: NotRequired[str]
 
 
 class ServicesRollout(TypedDict):
@@ -1259,6 +1308,8 @@ class ServicesTerms(TypedDict):
     expire: NotRequired[SpecDuration]
     gang: NotRequired[int]
     hold: NotRequired[bool]
+    indexes: NotRequired[list[int]]
+    managed: NotRequired[bool]
     parallel: NotRequired[int]
     preemptible: NotRequired[bool]
     priority: NotRequired[int]
@@ -2873,6 +2924,11 @@ class Operations:
         request = Request("POST", "/services/one-offs/change", body=body)
         return cast('ServicesOneOff', self.transport.json(request))
 
+    def get_job_history(self, *, team: str | None = None, name: str | None = None, user: str | None = None, failed: bool | None = None, since: str | None = None, limit: int | None = None) -> ServicesJobHistory:
+        """List the one-off jobs that have ended."""
+        request = Request("GET", "/services/one-offs/history", query={"team": team, "name": name, "user": user, "failed": failed, "since": since, "limit": limit})
+        return cast('ServicesJobHistory', self.transport.json(request))
+
     def kill_one_off(self, body: ServicesOneOffKill) -> ServicesOneOff:
         """End a one-off job for good."""
         request = Request("POST", "/services/one-offs/kill", body=body)
@@ -2882,6 +2938,11 @@ class Operations:
         """List the one-off jobs that wait or run."""
         request = Request("GET", "/services/one-offs/queue", query={"team": team, "array": array})
         return cast('ServicesQueue', self.transport.json(request))
+
+    def retry_one_off(self, body: ServicesOneOffRetry) -> ServicesRetried:
+        """Run what has failed of a one-off job again."""
+        request = Request("POST", "/services/one-offs/retry", body=body)
+        return cast('ServicesRetried', self.transport.json(request))
 
     def submit_one_off(self, body: ServicesOneOffSubmission) -> ServicesOneOff:
         """Run a task once."""

@@ -144,11 +144,13 @@ func (o *job) PrepareLaunch(t *state.Task, l *effect.Launch) {
 }
 
 func (o *job) TaskResized(t *state.Task) {
+	o.countReservation(t)
 	o.edit().Shown.Size = state.ShowSize(t.Size, &t.Version.Spec.Task.Size)
 	o.publish()
 }
 
 func (o *job) TaskEnded(t *state.Task, end restart.End, message string) {
+	o.countTask(t, end.Cause)
 	mayStillRun := state.IsLost(t.State) || t.IsOrphan()
 	switch {
 	case end.Cause == restart.Succeeded:
@@ -195,7 +197,7 @@ func (o *job) waitAgain(why string) {
 	r.Shown = api.OneOff{
 		ID: r.Shown.ID, Name: r.Shown.Name, User: r.Shown.User, State: api.OneOffWaiting, Message: why,
 		Notes: r.Shown.Notes, NewVolumes: r.Shown.NewVolumes,
-		Submitted: r.Shown.Submitted, Priority: r.Shown.Priority, Retried: r.Shown.Retried,
+		Submitted: r.Shown.Submitted, Priority: r.Shown.Priority, Retried: r.Shown.Retried, Usage: r.Shown.Usage,
 	}
 }
 
@@ -215,18 +217,21 @@ func (o *job) dropIfHopeless() bool {
 	}
 	var pending []api.Prerequisite
 	for _, p := range r.Entry.After {
-		switch ended := o.queue.results.byID[p.ID]; {
-		case o.Store.OneOffs.Services[p.ID] != nil || o.queue.arrays[p.ID] != nil:
+		if o.queue.active(p.ID) {
 			pending = append(pending, p)
-		case ended == nil:
+			continue
+		}
+		switch ended, known := o.queue.Get(p.ID); {
+		case !known:
 			return drop(api.ReasonPrerequisiteFailed, "it waits for "+p.ID+", whose result is not known")
-		case queue.Unmet(p, &ended.Shown) != "":
-			return drop(api.ReasonPrerequisiteFailed, queue.Unmet(p, &ended.Shown))
+		case queue.Unmet(p, &ended) != "":
+			return drop(api.ReasonPrerequisiteFailed, queue.Unmet(p, &ended))
 		}
 	}
 	if len(pending) < len(r.Entry.After) {
 		o.edit().Entry.After = pending
 	}
+	o.queue.await(o) // A prerequisite may have ended, and been retried, before this job could look.
 	if at := r.Entry.Expires; !at.IsZero() && o.DueOrRequeue(at) {
 		return drop(api.ReasonExpired, fmt.Sprintf("it has not started within %v", at.Sub(r.Shown.Submitted).Round(time.Millisecond)))
 	}

@@ -70,5 +70,10 @@ func (q *Queue) named(name string) (string, error) {
 			latest = r.Shown
 		}
 	}
+	for s := range q.Summaries.All() {
+		if s.Shown.Name == name && s.Shown.Submitted.After(latest.Submitted) {
+			latest = s.Shown
+		}
+	}
 	return latest.ID, nil
 }

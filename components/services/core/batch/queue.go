@@ -10,6 +10,7 @@ import (
 	"mezzo/components/services/core/queue"
 	"mezzo/components/services/core/sizing"
 	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/summary"
 )
 
 // Queue has the one-off jobs of a team.
@@ -23,6 +24,9 @@ type Queue struct {
 	waiters map[string]map[*state.Service]bool // by the ID of a job or an array: the jobs that wait for its end
 	gangs   gangScheduler
 	results results // of the jobs and arrays that have ended
+
+	Summaries *summary.Store // they outlast the results
+	framework string         // the ID of the team's framework at its latest subscription
 }
 
 // NewQueue returns a Queue with the arrays and the results of records. Its jobs enter when the store is loaded.
@@ -46,8 +50,15 @@ func NewQueue(store *state.Store, placer *placement.Placer, planner claims.Plann
 	for _, r := range ended {
 		q.results.add(r)
 	}
+	if err != nil {
+		return nil, err
+	}
+	q.Summaries, err = summary.Load(store, records)
 	return q, err
 }
+
+// SetFramework records the ID of the team's framework. A summary keeps it, because the team may have another one later.
+func (q *Queue) SetFramework(id string) { q.framework = id }
 
 // Enter adds a one-off job to the queue, and returns its controller. Its array must be known.
 func (q *Queue) Enter(s *state.Service) state.Controller {
@@ -95,18 +106,26 @@ func (q *Queue) leave(o *job, ended *api.OneOff) {
 	i := slices.Index(q.jobs, o)
 	q.jobs = slices.Delete(q.jobs, i, i+1)
 	q.stopAwaiting(o)
+	launched := o.OneOff.Launched
 	o.setLaunched(false)
 	if o.keepsRoom {
 		q.store.ReviveOffers()
 	}
 	a := o.array()
 	if a == nil {
+		var ends queue.Ends
+		ends.Add(0, ended, launched)
+		o.summarize(*ended, ends)
 		return
 	}
-	if last := q.editArray(a).End(q.store.Now, e.Index, ended); last {
+	if !ended.Succeeded() {
+		a.NoteFailure(o.Profile, e.After)
+	}
+	if last := q.editArray(a).End(q.store.Now, e.Index, ended, launched); last {
 		delete(q.arrays, e.Array)
 		q.store.Journal.Put(arrayKey(e.Array), nil)
 		q.addResult(&result{Shown: a.Show()})
+		o.summarize(a.Show(), a.Ends)
 	}
 }
 
@@ -126,6 +145,11 @@ func (q *Queue) editArray(a *queue.Array) *queue.Array {
 	return a
 }
 
+// active reports whether a job or an array waits or runs.
+func (q *Queue) active(id string) bool {
+	return q.store.OneOffs.Services[id] != nil || q.arrays[id] != nil
+}
+
 // job returns the job with an ID, or nil unless it waits or runs.
 func (q *Queue) job(id string) *job { return jobOf(q.store.OneOffs.Services[id]) }
 
@@ -143,6 +167,7 @@ func (q *Queue) Empty() bool { return len(q.jobs)+len(q.results.byID) == 0 }
 
 // Compact frees the unused room of the queue's lists.
 func (q *Queue) Compact(x *state.Compaction) {
+	q.Summaries.Compact(x)
 	for id, waiters := range q.waiters {
 		state.ShrinkMap(x, &waiters)
 		q.waiters[id] = waiters

@@ -100,7 +100,7 @@ func (q *Queue) checkPrerequisites(p *proposal.Proposal, after []api.Prerequisit
 		if job, known := q.Get(one.ID); !known {
 			p.Refuse(errs.NotFound, "", "after: %s", q.Unknown(one.ID))
 		} else if why := queue.Unmet(one, &job); !job.Ended.IsZero() && why != "" {
-			p.Refuse(errs.Conflict, "", "after: %s; run that again, or use --after-any", why)
+			p.Refuse(errs.Conflict, "", "after: %s; run `mezzo queue retry %s` first, or use --after-any", why, one.ID)
 		}
 	}
 }
@@ -109,14 +109,14 @@ func (q *Queue) checkPrerequisites(p *proposal.Proposal, after []api.Prerequisit
 func (q *Queue) checkArray(p *proposal.Proposal, sub *api.OneOffSubmission, next *spec.Service) {
 	t := sub.Terms
 	checkArraySize(p, t.Count(), t.After, next)
-	for i := range t.Count() {
+	for _, i := range new(countsOf(&t)).All() {
 		id := api.ElementID(sub.ID, i)
 		if _, known := q.Get(id); known || q.hasTask(id) {
 			p.Refuse(errs.Conflict, "", "id: %s exists, so it can't be an element; choose another ID", id)
 			break
 		}
 	}
-	if t.Array > 1 && t.Parallel != 1 && !sub.Data.Share {
+	if t.Elements() > 1 && t.Parallel != 1 && !sub.Data.Share {
 		checkElementsWrite(p, &next.Task)
 	}
 }
@@ -216,35 +216,50 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 	if sub.Pull != nil {
 		r.PullOnly, r.PullFor = true, sub.Pull.Project
 	}
-	added := q.newVolumes(next)
-	for _, name := range added[:min(len(added), maxNotes/2)] {
-		note := "volume " + name + " is new"
-		if team := elsewhere[name]; team != "" {
-			note += " and empty; team " + team + " has one of that name too, and to use that one, add --team " + team
-		}
-		r.Shown.Notes = append(r.Shown.Notes, note)
-		r.Shown.NewVolumes = append(r.Shown.NewVolumes, name)
-	}
+	q.noteNewVolumes(&r.Shown, next, elsewhere)
 	q.store.HurryOffers()
 	if sub.Terms.Count() == 0 {
 		q.add(by, next, r)
 		return
 	}
 	a := &queue.Array{Shown: r.Shown, Parallel: sub.Terms.Parallel}
-	a.Shown.Array.Count = sub.Terms.Count()
+	a.Shown.Array = countsOf(&sub.Terms)
 	if sub.Terms.Gang > 0 {
 		a.Gang, r.AnyNetwork = gang.New(sub), false
 	}
 	q.arrays[sub.ID] = q.editArray(a)
-	elements := make([]*state.OneOffRecord, sub.Terms.Count())
-	for i := range elements {
-		e := *r
-		e.Shown.ID, e.Entry.Array, e.Entry.Index = api.ElementID(sub.ID, i), sub.ID, i
-		e.Shown.Notes, e.Shown.NewVolumes = nil, nil
-		e.Attached = e.Attached && i == 0 // The first rank counts the clients of a gang.
-		elements[i] = &e
+	var elements []*state.OneOffRecord
+	for _, i := range a.Shown.Array.All() {
+		elements = append(elements, elementOf(*r, i))
 	}
 	q.add(by, next, elements...)
+}
+
+// noteNewVolumes tells the user of a job which volumes it creates. elsewhere is as for Submit.
+func (q *Queue) noteNewVolumes(job *api.OneOff, next *spec.Service, elsewhere map[string]string) {
+	added := q.newVolumes(next)
+	for _, name := range added[:min(len(added), maxNotes/2)] {
+		note := "volume " + name + " is new"
+		if team := elsewhere[name]; team != "" {
+			note += " and empty; team " + team + " has one of that name too, and to use that one, add --team " + team
+		}
+		job.Notes = append(job.Notes, note)
+		job.NewVolumes = append(job.NewVolumes, name)
+	}
+}
+
+// countsOf returns the counts of a new array or gang.
+func countsOf(t *api.Terms) api.ArrayStatus {
+	return api.ArrayStatus{Count: t.Count(), Indexes: slices.Clone(t.Indexes)}
+}
+
+// elementOf turns a record with the ID of an array into that of an element.
+func elementOf(r state.OneOffRecord, index int) *state.OneOffRecord {
+	r.Entry.Array, r.Entry.Index = r.Shown.ID, index
+	r.Shown.ID = api.ElementID(r.Shown.ID, index)
+	r.Shown.Notes, r.Shown.NewVolumes = nil, nil
+	r.Attached = r.Attached && index == 0 // The first rank counts the clients of a gang.
+	return &r
 }
 
 // newVolumes returns the volumes of a job that the core does not know yet.
@@ -276,8 +291,8 @@ func (q *Queue) Kill(now time.Time, id string, grace *spec.Duration) bool {
 	}
 	if a := q.arrays[id]; a != nil {
 		q.editArray(a).Killed = true
-		for i := range a.Shown.Array.Count {
-			if o := q.element(a, i); o != nil && o.OneOff.Entry.Array == id {
+		for _, o := range slices.Clone(q.jobs) { // A leader of 0.1.0 may have dropped the list of indexes.
+			if o.array() == a {
 				o.kill(state.ByUser, killedByUser, grace)
 			}
 		}

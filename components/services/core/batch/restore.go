@@ -61,5 +61,6 @@ func (q *Queue) EndJobsOfBackup() (more bool) {
 		}
 		o.rules.abandon(mayHaveRun)
 	}
+	q.Summaries.NoteRestore(len(q.arrays) > 0)
 	return false
 }

@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"slices"
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
@@ -12,7 +13,8 @@ import (
 // maxResults limits each of a tenant's two lists of results: one for array elements, and one for other jobs and whole arrays.
 const maxResults = 10_000
 
-// result is what remains of a one-off job for api.OneOffRetention after its end. It is stored as JSON.
+// result is what remains of a one-off job for api.OneOffRetention after its end. It is stored as JSON. It stays during
+// a retry, until the next end replaces it.
 type result struct {
 	Shown   api.OneOff `json:"shown"`
 	Element bool       `json:"element,omitempty"` // the job was in an array
@@ -32,13 +34,24 @@ func (all *results) add(r *result) {
 	if all.byID == nil {
 		all.byID, all.byHash = map[string]*result{}, map[string]*result{}
 	}
-	if r.Element {
-		all.elements = append(all.elements, r)
-	} else {
-		all.jobs = append(all.jobs, r)
+	if old := all.byID[r.Shown.ID]; old != nil { // The job was retried.
+		list := all.listOf(old)
+		*list = slices.DeleteFunc(*list, func(other *result) bool { return other == old })
+		if all.byHash[old.Hash] == old {
+			delete(all.byHash, old.Hash)
+		}
 	}
+	list := all.listOf(r)
+	*list = append(*list, r)
 	all.byID[r.Shown.ID] = r
 	all.byHash[r.Hash] = r
+}
+
+func (all *results) listOf(r *result) *[]*result {
+	if r.Element {
+		return &all.elements
+	}
+	return &all.jobs
 }
 
 // addResult records the end of a job or an array, and reports it to its clients and to the jobs that wait for it.
@@ -53,6 +66,9 @@ func (q *Queue) addResult(r *result) {
 func (o *job) end(last v1.TaskState, message string) {
 	r := &result{Shown: o.OneOff.Shown, Element: o.array() != nil, Hash: o.Current.Hash, Profile: o.Profile}
 	r.Shown.State, r.Shown.Message, r.Shown.Ended = stateName(last), message, o.Store.Now
+	if o.OneOff.Counted.IsZero() {
+		r.Shown.Usage.Add(api.JobUsage{WaitSeconds: seconds(o.Store.Now.Sub(r.Shown.Submitted))})
+	}
 	o.queue.addResult(r)
 	o.queue.leave(o, &r.Shown)
 	mounted := o.Volumes
@@ -65,11 +81,13 @@ func (o *job) end(last v1.TaskState, message string) {
 	o.Delete()
 }
 
-// ForgetResults makes all results expire at the next Flush, for a team that is removed.
-func (q *Queue) ForgetResults() {
+// ForgetResults makes all results expire at the next Flush, and deletes summaries, for a team that is removed. If it returns
+// true, call Flush and then ForgetResults again.
+func (q *Queue) ForgetResults() (more bool) {
 	for _, r := range q.results.byID {
 		r.Shown.Ended = time.Time{}
 	}
+	return q.Summaries.Forget()
 }
 
 // KnowsAllSince reports whether the core still knows each job that was submitted at a time or later, apart from array elements.

@@ -7,13 +7,14 @@ import (
 
 	api "mezzo/api/services"
 	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/summary"
 )
 
 // TestKnowsAllSince checks that the core never vouches for a time from which it has forgotten a job.
 func TestKnowsAllSince(t *testing.T) {
 	start := time.Unix(1e9, 0)
 	store := state.New(state.Config{}, nil)
-	jobs := &Queue{store: store}
+	jobs := &Queue{store: store, Summaries: &summary.Store{}}
 	expire := func(now time.Time) {
 		store.SetNow(now)
 		jobs.ExpireResults()

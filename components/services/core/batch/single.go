@@ -103,4 +103,7 @@ func (o *single) heldBy() string {
 
 func (o *single) adopted() {}
 
-func (o *single) abandon(why string) { o.end(v1.TaskState_TASK_UNKNOWN, o.withKillReason(why)) }
+func (o *single) abandon(why string) {
+	o.edit().Shown.Usage.Tasks++ // Nobody has measured it.
+	o.end(v1.TaskState_TASK_UNKNOWN, o.withKillReason(why))
+}

@@ -64,6 +64,7 @@ func (o *job) handleLastStatus(t *state.Task, status *v1.TaskStatus) {
 		lifecycle.Orphan(t)
 	default:
 		o.describe(t, status)
+		o.countMeasurement(status)
 		if state.IsLost(status.GetState()) && writes {
 			t.RememberAbandoned()
 		}

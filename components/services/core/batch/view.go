@@ -21,7 +21,7 @@ func (q *Queue) Get(id string) (api.OneOff, bool) {
 	if r := q.results.byID[id]; r != nil {
 		return r.Shown, true
 	}
-	return api.OneOff{}, false
+	return q.summarized(id)
 }
 
 // Unknown returns the text of the error for an ID that Get does not know. Users often give the name of a job instead.
@@ -31,7 +31,7 @@ func (q *Queue) Unknown(id string) string {
 			return fmt.Sprintf("%q is a name, and not an ID; did you mean %s?", id, cmp.Or(r.Entry.Array, o.Name))
 		}
 	}
-	return fmt.Sprintf("the team has no job %.130q, or it ended more than %v ago; `mezzo queue` lists the jobs", id, api.OneOffRetention)
+	return fmt.Sprintf("the team has no job %.130q, or has forgotten it; `mezzo queue` and `mezzo queue history` list the jobs", id)
 }
 
 // List returns the jobs and arrays that wait or run, without Team and FrameworkID. If array is not empty, it returns the
@@ -57,8 +57,10 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 	whole, known := q.Get(array)
 	if known && whole.Array.Count == 0 {
 		add(array)
+	} else if known {
+		out.Whole = &whole
 	}
-	for i := range whole.Array.Count {
+	for _, i := range whole.Array.All() {
 		if _, known := q.Get(api.ElementID(array, i)); known {
 			add(api.ElementID(array, i))
 		}

@@ -18,7 +18,9 @@ type Event interface{ isEvent() }
 
 // Subscribed reports a new subscription of the framework, which must have the capability PARTITION_AWARE. The core
 // launches and kills nothing before the first one.
-type Subscribed struct{}
+type Subscribed struct {
+	Framework string // its ID
+}
 
 // Disconnected reports the end of the subscription.
 type Disconnected struct{}

@@ -67,7 +67,7 @@ func Check(sub *api.OneOffSubmission, task *spec.Task) (problems []string) {
 		}
 	}
 	require(t.Gang > 0 && t.Gang <= api.MaxGang, "it can have 1 to %d ranks; let each rank start several processes", api.MaxGang)
-	require(t.Array == 0 && sub.Pull == nil, "it can be neither an array nor a pull")
+	require(t.Elements() == 0 && sub.Pull == nil, "it can be neither an array nor a pull")
 	perAgent := sub.Job.Placement.MaxPerAgent
 	require(perAgent >= 0 && perAgent <= api.MaxGang, "the limit of ranks on one agent must be between 0 and %d", api.MaxGang)
 	require(len(task.Volumes()) == 0, "a volume is on one agent, and ranks may run on several; mount NFS or a shared path instead")

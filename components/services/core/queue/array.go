@@ -7,6 +7,7 @@ import (
 
 	api "mezzo/api/services"
 	"mezzo/components/services/core/gang"
+	"mezzo/components/services/core/sizing"
 )
 
 // Array counts the elements of an array, until the last one has ended. It is stored as JSON, so its counts outlive the results
@@ -16,6 +17,13 @@ type Array struct {
 	Parallel int        `json:"parallel,omitempty"`
 	Killed   bool       `json:"killed,omitempty"` // a user has killed the whole array
 	Gang     *gang.Gang `json:"gang,omitempty"`   // nil unless the elements are the ranks of a gang
+	// Ends says how the elements have ended, and LastEnd when the latest one did.
+	Ends    Ends      `json:"ends,omitempty"`
+	LastEnd time.Time `json:"last_end,omitzero"`
+	// Profile is that of the failed element that needs the most memory. A retry starts from it.
+	Profile sizing.Profile `json:"profile,omitzero"`
+	// Unmet has the prerequisites for which failed elements still waited, apart from elements of the array. A retry waits for all.
+	Unmet []api.Prerequisite `json:"unmet,omitempty"`
 	// Launched is how many elements have a task. The core counts them.
 	Launched int `json:"-"`
 }
@@ -23,8 +31,11 @@ type Array struct {
 // Full reports whether no further element may be launched now. a may be nil.
 func (a *Array) Full() bool { return a != nil && a.Parallel > 0 && a.Launched >= a.Parallel }
 
-// End records the last state of an element, and reports whether that ends the array.
-func (a *Array) End(now time.Time, index int, element *api.OneOff) bool {
+// End records the last state of an element, and reports whether that ends the array. launched is as in End.
+func (a *Array) End(now time.Time, index int, element *api.OneOff, launched bool) bool {
+	a.Ends.Add(index, element, launched)
+	a.LastEnd = now
+	a.Shown.Usage.Add(element.Usage)
 	counts := &a.Shown.Array
 	if element.Succeeded() {
 		counts.Succeeded++
@@ -39,6 +50,34 @@ func (a *Array) End(now time.Time, index int, element *api.OneOff) bool {
 	}
 	a.Shown.Ended = now
 	return true
+}
+
+// maxUnmet limits Array.Unmet. Only a change of single elements can give an array more prerequisites.
+const maxUnmet = 32
+
+// NoteFailure adds an element that has not succeeded to Profile and Unmet.
+func (a *Array) NoteFailure(p sizing.Profile, after []api.Prerequisite) {
+	for _, one := range after {
+		array, _, isElement := api.SplitElementID(one.ID)
+		isOwn := isElement && array == a.Shown.ID
+		if !isOwn && len(a.Unmet) < maxUnmet && !slices.Contains(a.Unmet, one) {
+			a.Unmet = append(slices.Clip(a.Unmet), one)
+		}
+	}
+	known, _ := a.Profile.Recommend()
+	if next, _ := p.Recommend(); next.MemMB > known.MemMB {
+		a.Profile = p
+	}
+}
+
+// Reopen forgets the ends of some elements, which are about to wait again. indexes must be sorted.
+func (a *Array) Reopen(indexes []int) {
+	counts := &a.Shown.Array
+	failed := without(counts.Failed, indexes)
+	counts.Succeeded -= len(indexes) - (len(counts.Failed) - len(failed)) // A gang repeats all its ranks.
+	counts.Failed = failed
+	a.Ends = a.Ends.Without(indexes)
+	a.Killed = false
 }
 
 // Show returns the state of the array. The state is "finished" only if every element has succeeded.

@@ -24,14 +24,15 @@ type Entry struct {
 	Expires time.Time          `json:"expires,omitzero"`
 	// OnHoldBy is the user who has put the job on hold, or empty. Such a job asks for no room, so none is kept for it.
 	OnHoldBy string `json:"on_hold_by,omitempty"`
-	// Preemptions counts the restarts of a Preemptible job that have cost no retry.
+	// Preemptions counts the restarts that have cost no retry: those of a Preemptible job, and all before a user's retry.
 	Preemptible bool `json:"preemptible,omitempty"`
 	Preemptions int  `json:"preemptions,omitempty"`
+	Managed     bool `json:"managed,omitempty"`
 }
 
 // NewEntry returns the entry of a job that is submitted now. For an array element, the caller must set Array and Index.
 func NewEntry(now time.Time, t api.Terms) Entry {
-	e := Entry{After: slices.Clone(t.After), Retries: t.Retries, Preemptible: t.Preemptible}
+	e := Entry{After: slices.Clone(t.After), Retries: t.Retries, Preemptible: t.Preemptible, Managed: t.Managed}
 	if t.Expire > 0 {
 		e.Expires = now.Add(t.Expire.D())
 	}
@@ -47,17 +48,31 @@ func Check(sub *api.OneOffSubmission) (problems []string) {
 		}
 	}
 	require(t.Array >= 0 && t.Array <= api.MaxArray, "array: it can have 1 to %d elements; submit several arrays", api.MaxArray)
-	require(t.Parallel == 0 || t.Parallel > 0 && t.Array > 0, "parallel: it must be positive, and needs an array")
+	require(t.Array == 0 || len(t.Indexes) == 0, "indexes: they can't be combined with array")
+	require(validIndexes(t.Indexes), "indexes: there can be %d, from 0 to %d, in ascending order", api.MaxArray, api.MaxIndex)
+	require(t.Parallel == 0 || t.Parallel > 0 && t.Elements() > 0, "parallel: it must be positive, and needs an array")
 	require(t.Priority >= -api.MaxPriority && t.Priority <= api.MaxPriority, "priority: it must be between -%d and %[1]d", api.MaxPriority)
 	require(t.Retries >= 0 && t.Retries <= api.MaxRetries, "retries: it must be between 0 and %d", api.MaxRetries)
 	require(!t.Hold || sub.Pull == nil, "hold: a pull can't be on hold")
 	require(t.Expire >= 0, "expire: it can't be negative")
 	require(!t.Preemptible || t.Gang == 0 && !sub.Attached, "preemptible: the job can be neither a gang nor attached")
-	require(t.Array <= 0 || !sub.Attached && sub.Pull == nil, "array: it can be neither attached nor a pull")
+	require(t.Elements() == 0 || !sub.Attached && sub.Pull == nil, "array: it can be neither attached nor a pull")
 	if t.Count() > 0 {
-		require(len(api.ElementID(sub.ID, t.Count()-1)) <= spec.MaxIDBytes, "id: it leaves no room for the index; choose a shorter one")
+		last := slices.Max(append([]int{t.Count() - 1}, t.Indexes...))
+		require(len(api.ElementID(sub.ID, last)) <= spec.MaxIDBytes, "id: it leaves no room for the index; choose a shorter one")
 	}
 	return problems
+}
+
+func validIndexes(indexes []int) bool {
+	previous := -1
+	for _, i := range indexes {
+		if i <= previous {
+			return false
+		}
+		previous = i
+	}
+	return previous <= api.MaxIndex && len(indexes) <= api.MaxArray
 }
 
 // Compare orders two jobs: the higher priority first, then the older one, and the elements of an array by their index.

@@ -26,6 +26,7 @@ import (
 //	claims/PROJECT/SERVICE          of a service that is down
 //	tag/PROJECT/HASH                the digest of an image
 //	result/ID                       of a one-off job; until its end it is a service whose PROJECT is empty
+//	summary/ID, summaries/gaps      see package summary
 //	array/ID                        see package queue
 //	abandoned/TASK                  the ID of its agent
 //	protect/…                       see package snapshots
@@ -79,6 +80,12 @@ const recordBytes = 1500
 // mountRecordBytes is what a mount takes in a record, apart from its texts.
 const mountRecordBytes = 80
 
+// The record of an array may list an index three times. Each way in which its elements have ended takes endRecordBytes.
+const (
+	elementRecordBytes = 3 * len("9999999,")
+	endRecordBytes     = 150
+)
+
 // PrerequisiteBytes is the most that one prerequisite adds to the record of a one-off job.
 const PrerequisiteBytes = spec.MaxIDBytes + 30
 
@@ -100,7 +107,9 @@ func sizeOf(value any) int {
 		}
 		return bytes
 	case *queue.Array:
-		return recordBytes + len("999,")*v.Shown.Array.Count
+		return recordBytes + elementRecordBytes*v.Shown.Array.Count + endRecordBytes*len(v.Ends) + PrerequisiteBytes*len(v.Unmet)
+	case json.RawMessage:
+		return max(recordBytes, len(v))
 	}
 	return recordBytes
 }

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"time"
+
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/gang"
@@ -30,6 +32,8 @@ type OneOffRecord struct {
 	Killed   string         `json:"killed,omitempty"`
 	KilledBy Killer         `json:"killed_by,omitempty"`
 	Grace    *spec.Duration `json:"grace,omitempty"`
+	// Counted is the time up to which Shown.Usage covers the job's reservations. It is zero until its first task ends or is resized.
+	Counted time.Time `json:"counted,omitzero"`
 	// RankEnd is set for a rank whose task has ended, until its gang restarts or ends.
 	RankEnd gang.End `json:"rank_end,omitempty"`
 }

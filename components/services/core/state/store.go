@@ -24,6 +24,8 @@ type Config struct {
 	CeilingMB int64
 	// Lease is the lease of the tasks that need one. 0 means DefaultLease.
 	Lease time.Duration
+	// MemoryBytes is the team's limit of service_memory, of which its summaries take a part. 0 means no limit.
+	MemoryBytes int64
 	// Restored is when the records were restored from a backup, if the pause after that is not over. See package adoption.
 	Restored time.Time
 }

@@ -23,4 +23,10 @@ test("the queue shows places, reasons, arrays and gangs", async ({ page }) => {
   await row(page, `${array}.0`).getByRole("link").click();
   await expect(page.getByRole("main")).toContainText("Failed with exit code 1");
   await mezzo("bob", "queue", "kill", gang, film, huge, array);
+
+  await section(page, "Queue");
+  await page.getByRole("link", { name: "Ended jobs of bob" }).click();
+  await expect(row(page, array)).toContainText("3 of 3 elements did not succeed");
+  await expect(row(page, array)).toContainText(/(unknown|\ds) of [\d.]+[sm]/);
+  await accessible(page);
 });

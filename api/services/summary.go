@@ -1,0 +1,82 @@
+package services
+
+import "time"
+
+// SummaryRetention is how long the cluster keeps the summary of a one-off job or an array that has ended, unless the team has too
+// many. It exceeds a week, so that a weekly job finds the previous one.
+const SummaryRetention = 8 * 24 * time.Hour
+
+// JobUsage is what the ended tasks of a one-off job have reserved and used. That of an array covers its ended elements.
+type JobUsage struct {
+	// WaitSeconds is the time from the submission to the first launch, or to the end if there was none. For an array it is the
+	// longest such time.
+	WaitSeconds float64 `json:"wait_seconds"`
+	// Tasks counts the tasks that may have run, and Measured those whose agent has reported their usage. An agent without cgroups
+	// reports none, and neither does a lost one.
+	Tasks    int `json:"tasks,omitempty"`
+	Measured int `json:"measured,omitempty"`
+	// RunSeconds sums the times from each launch until the scheduler learned of the task's end. ReservedCPUSeconds multiplies each of
+	// them by the task's CPUs.
+	RunSeconds         float64 `json:"run_seconds,omitempty"`
+	ReservedCPUSeconds float64 `json:"reserved_cpu_seconds,omitempty"`
+	// ReservedMemMB is the largest reservation of one task.
+	ReservedMemMB float64 `json:"reserved_mem_mb,omitempty"`
+	// CPUSeconds sums the CPU time of the measured tasks. It is absent if it is unknown.
+	CPUSeconds *float64 `json:"cpu_seconds,omitempty"`
+	// PeakMemMB is the most memory that one measured task has had, with its page cache. It is absent if it is unknown.
+	PeakMemMB float64 `json:"peak_mem_mb,omitempty"`
+}
+
+// Add adds the usage of further tasks.
+func (u *JobUsage) Add(other JobUsage) {
+	u.WaitSeconds = max(u.WaitSeconds, other.WaitSeconds)
+	u.Tasks += other.Tasks
+	u.Measured += other.Measured
+	u.RunSeconds += other.RunSeconds
+	u.ReservedCPUSeconds += other.ReservedCPUSeconds
+	u.ReservedMemMB = max(u.ReservedMemMB, other.ReservedMemMB)
+	u.PeakMemMB = max(u.PeakMemMB, other.PeakMemMB)
+	if u.CPUSeconds == nil {
+		u.CPUSeconds = other.CPUSeconds
+	} else if other.CPUSeconds != nil {
+		u.CPUSeconds = new(*u.CPUSeconds + *other.CPUSeconds) // Copies of u share the old value.
+	}
+}
+
+// HistoryFilter selects summaries. A zero field selects all.
+type HistoryFilter struct {
+	Name, User string
+	Failed     bool      // only the jobs that have not succeeded
+	Since      time.Time // only those that have ended then or later
+	Limit      int       // at most MaxQueueShown
+}
+
+// JobHistory lists the summaries of a team's one-off jobs, arrays and gangs that have ended, the latest first.
+type JobHistory struct {
+	Jobs    []OneOff `json:"jobs"`
+	Omitted int      `json:"omitted,omitempty"` // how many more there are
+	// Forgotten is set if the team has had too many summaries. The list may lack jobs that have ended at that time or earlier.
+	Forgotten time.Time `json:"forgotten,omitzero"`
+}
+
+// OneOffRetry starts a job, a gang, an element, or the elements of an array again, unless they have succeeded or not ended yet.
+// The jobs that were dropped because of them wait again.
+type OneOffRetry struct {
+	Team string `json:"team,omitempty"` // as in Scope
+	ID   string `json:"id"`
+	// Force includes the jobs that may have succeeded unseen: those whose agent was lost, and those of a restored backup.
+	Force bool `json:"force,omitempty"`
+}
+
+// Retried is the answer to a OneOffRetry.
+type Retried struct {
+	Jobs []RetriedJob `json:"jobs"`           // those that wait again, each after its prerequisites
+	Left []RetriedJob `json:"left,omitempty"` // those that stay as they have ended
+}
+
+// RetriedJob is a job, a gang or an array that a retry has concerned.
+type RetriedJob struct {
+	ID      string `json:"id"`
+	Indexes []int  `json:"indexes,omitempty"` // of an array's elements
+	Why     string `json:"why,omitempty"`     // it is left
+}

@@ -1,0 +1,139 @@
+package run
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/readable"
+	"mezzo/api/services"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
+)
+
+func queueHistoryCommand(d cmdutil.Deps) *cobra.Command {
+	var filter services.HistoryFilter
+	var since string
+	cmd := &cobra.Command{
+		Use:   "history [NAME]",
+		Short: "List the jobs that have ended, with what they reserved and used",
+		Long: "List your team's jobs, arrays and gangs that have ended in the last 8 days, the latest first; with a name, only those of that name.\n" +
+			"WAITED is the time until the launch, and RAN sums the times of all tasks. CPU TIME and PEAK MEM are followed by what was reserved.\n" +
+			"They are unknown if no agent has measured them, and marked with >= if some tasks were not measured.",
+		Example: "  mezzo queue history\n  mezzo queue history --failed --since 24h\n  mezzo queue history frames -o json",
+		Args:    cmdutil.ArgCount("", 0, 1),
+	}
+	cmd.Flags().BoolVar(&filter.Failed, "failed", false, "list only the jobs that have not succeeded")
+	cmd.Flags().StringVar(&since, "since", "", "list only the jobs that ended since a `time`, or in the last 90m, 24h or 7d")
+	cmd.Flags().StringVarP(&filter.User, "user", "u", "", "list only the jobs of this `login`")
+	cmd.Flags().IntVar(&filter.Limit, "limit", 100, "list at most this `number` of jobs, up to 1000")
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
+		filter.Name = append(args, "")[0]
+		if since != "" {
+			if filter.Since, err = resolve.ParseSince(since, d.Now()); err != nil {
+				return err
+			}
+		}
+		h, err := op.Services().JobHistory(ctx, "", filter)
+		if err != nil {
+			return fmt.Errorf("list the jobs that have ended: %w", err)
+		}
+		if o.JSON() {
+			return op.PrintAny(h)
+		}
+		err = printSummaries(d.Stdout, d.Now(), h.Jobs...)
+		if h.Omitted > 0 {
+			op.Progress("%d more jobs are not shown; use --limit, --since, --failed or a name", h.Omitted)
+		}
+		if !h.Forgotten.IsZero() {
+			op.Progress("the team has had too many jobs to keep all; some that ended %s or earlier are forgotten", readable.Ago(d.Now(), h.Forgotten))
+		}
+		return err
+	})
+}
+
+// printSummaries prints how jobs have ended, and what they have used.
+func printSummaries(w io.Writer, now time.Time, jobs ...services.OneOff) error {
+	t := output.NewTable(w, "ID", "USER", "STATE", "ENDED", "WAITED", "RAN", "CPU TIME", "PEAK MEM", "DETAILS")
+	for i := range jobs {
+		job, u := &jobs[i], &jobs[i].Usage
+		var ran, cpu, mem string
+		if u.Tasks > 0 {
+			ran = secondsText(u.RunSeconds)
+			cpu, mem = usageTexts(u)
+		}
+		t.Row(job.ID, job.User, output.StateWord(job.State), readable.Ago(now, job.Ended),
+			output.OrEmpty(*u != services.JobUsage{}, secondsText(u.WaitSeconds)), ran, cpu, mem, jobDetails(job))
+	}
+	return t.Flush()
+}
+
+// usageTexts returns the CPU time and the peak memory of a job, each with what was reserved.
+func usageTexts(u *services.JobUsage) (cpu, mem string) {
+	cpu, mem = "unknown", "unknown"
+	atLeast := output.OrEmpty(u.Measured < u.Tasks, ">=")
+	if u.CPUSeconds != nil {
+		cpu = atLeast + secondsText(*u.CPUSeconds)
+	}
+	if u.PeakMemMB > 0 {
+		mem = atLeast + readable.MiB(u.PeakMemMB)
+	}
+	return cpu + " of " + secondsText(u.ReservedCPUSeconds), mem + " of " + readable.MiB(u.ReservedMemMB)
+}
+
+// secondsText returns a text such as "0.4s", "75s", "12m" or "310h5m". CPU time is rarely counted in days.
+func secondsText(s float64) string {
+	switch minutes := int64(s / 60); {
+	case s < 10:
+		return strconv.FormatFloat(math.Round(10*s)/10, 'f', -1, 64) + "s"
+	case minutes < 2:
+		return fmt.Sprintf("%.0fs", s)
+	case minutes < 120:
+		return fmt.Sprintf("%dm", minutes)
+	default:
+		return fmt.Sprintf("%dh%dm", minutes/60, minutes%60)
+	}
+}
+
+// shortIndexes returns a list of indexes that fits into a cell.
+func shortIndexes(indexes []int) string { return readable.Cut(services.FormatIndexes(indexes), 60) }
+
+func queueRetryCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "retry JOB",
+		Short: "Run a job, a gang, or the failed elements of an array again",
+		Long: "Run a job, a gang, one element, or all failed elements of an array again, with the same IDs. Nothing that has succeeded\n" +
+			"runs again, except that a gang repeats all its ranks. The jobs that were dropped because of the failure wait again.\n" +
+			"This works for 8 days, for jobs that were submitted with --detach. The command returns when the retry is saved.\n\n" + resolve.JobNaming,
+		Example: "  mezzo queue retry frames && mezzo queue wait frames\n  mezzo queue retry frames.17",
+		Args:    cmdutil.ArgCount("the ID or the name of a job", 1, 1),
+	}
+	force := cmd.Flags().Bool("force", false, "also run what may have succeeded unseen, as on a lost agent")
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		job, err := resolve.Job(ctx, op, args[0])
+		if err != nil {
+			return err
+		}
+		retried, err := op.Services().RetryOneOff(ctx, services.OneOffRetry{ID: job.ID, Force: *force})
+		if err != nil {
+			return fmt.Errorf("retry %s: %w", job.ID, err)
+		}
+		if o.JSON() {
+			return op.PrintAny(retried)
+		}
+		t := output.NewTable(d.Stdout, "ID", "ELEMENTS", "RESULT")
+		for _, one := range retried.Jobs {
+			t.Row(one.ID, shortIndexes(one.Indexes), "waits again")
+		}
+		for _, one := range retried.Left {
+			t.Row(one.ID, shortIndexes(one.Indexes), "not retried: "+one.Why)
+		}
+		return t.Flush()
+	})
+}

@@ -1,0 +1,97 @@
+package queue
+
+import (
+	"slices"
+	"time"
+
+	api "mezzo/api/services"
+)
+
+// End is the way in which some elements of an array have ended. It is stored as JSON.
+type End struct {
+	Indexes  []int  `json:"indexes"` // a single job counts as index 0
+	State    string `json:"state"`
+	Reason   string `json:"reason,omitempty"`
+	ExitCode *int   `json:"exit_code,omitempty"`
+	Retried  int    `json:"retried,omitempty"`
+	Launched bool   `json:"launched,omitempty"` // the task ID that follows from Retried is used up
+}
+
+// Succeeded reports whether the elements have succeeded.
+func (e *End) Succeeded() bool { return e.State == api.OneOffFinished }
+
+// Certain reports whether the outcome is known. A task that is lost or gone may have succeeded unseen.
+func (e *End) Certain() bool {
+	return slices.Contains([]string{api.OneOffFinished, "failed", "killed", "error"}, e.State) || e.State == "dropped" && !e.Launched
+}
+
+// NextRetried returns api.OneOff.Retried for the next task of the elements.
+func (e *End) NextRetried() int {
+	if e.Launched {
+		return e.Retried + 1
+	}
+	return e.Retried
+}
+
+// Ends groups the ended elements of an array. It leaves out the usual ones: those whose first task has succeeded.
+type Ends []End
+
+// Add records the last state of an element.
+func (all *Ends) Add(index int, element *api.OneOff, launched bool) {
+	if element.Succeeded() && element.Retried == 0 {
+		return
+	}
+	i := slices.IndexFunc(*all, func(e End) bool {
+		sameTask := e.Retried == element.Retried && e.Launched == launched
+		return sameTask && e.State == element.State && e.Reason == element.Reason && sameCode(e.ExitCode, element.ExitCode)
+	})
+	if i < 0 {
+		i = len(*all)
+		*all = append(*all, End{
+			State: element.State, Reason: element.Reason, ExitCode: element.ExitCode, Retried: element.Retried, Launched: launched,
+		})
+	}
+	(*all)[i].Indexes = append((*all)[i].Indexes, index)
+}
+
+func sameCode(a, b *int) bool { return a == b || a != nil && b != nil && *a == *b }
+
+// Of returns the end of an element that has ended. counts are those of its array.
+func (all Ends) Of(counts *api.ArrayStatus, index int) End {
+	for _, e := range all {
+		if slices.Contains(e.Indexes, index) {
+			return e
+		}
+	}
+	if slices.Contains(counts.Failed, index) { // It has ended under a leader of 0.1.0.
+		return End{State: "unknown", Launched: true}
+	}
+	return End{State: api.OneOffFinished, ExitCode: new(0), Launched: true}
+}
+
+// Without returns a copy without some elements. indexes must be sorted.
+func (all Ends) Without(indexes []int) (rest Ends) {
+	for _, e := range all {
+		e.Indexes = without(e.Indexes, indexes)
+		if len(e.Indexes) > 0 {
+			rest = append(rest, e)
+		}
+	}
+	return rest
+}
+
+func without(list, sorted []int) []int {
+	return slices.DeleteFunc(slices.Clone(list), func(i int) bool {
+		_, found := slices.BinarySearch(sorted, i)
+		return found
+	})
+}
+
+// Element returns what is still known about an element of whole that has ended, at a time or earlier.
+func (all Ends) Element(whole *api.OneOff, index int, ended time.Time) api.OneOff {
+	e := all.Of(&whole.Array, index)
+	return api.OneOff{
+		ID: api.ElementID(whole.ID, index), Name: whole.Name, User: whole.User, Priority: whole.Priority, FrameworkID: whole.FrameworkID,
+		State: e.State, Reason: e.Reason, ExitCode: e.ExitCode, Retried: e.Retried, Submitted: whole.Submitted, Ended: ended, Summarized: true,
+	}
+}

@@ -1,0 +1,69 @@
+import { useLive } from "../api/live";
+import type { JobHistory, JobUsage, OneOff } from "../api/services";
+import { Age, type Column, Loaded, LocalTable, Notice, Prose, Status, Table } from "../components";
+import { capital, dateTime, duration, megabytes, none, plural } from "../lib/format";
+import { href } from "../lib/router";
+
+const limit = 200;
+
+/** History lists the jobs of a team that have ended, as `mezzo queue history` does. */
+export function History({ team }: { team: string }) {
+  const live = useLive<JobHistory>("services/one-offs/history", { team, limit });
+  return (
+    <Loaded live={live} what="jobs that have ended">
+      {({ jobs, omitted, forgotten }) => (
+        <>
+          {!!omitted && (
+            <Notice tone="idle">
+              <Prose text={`The list lacks ${plural(omitted, "older job")}; \`mezzo queue history\` finds them.`} />
+            </Notice>
+          )}
+          {forgotten && (
+            <Notice tone="idle">The team has had too many jobs to keep all. Some that ended by {dateTime(forgotten)} are forgotten.</Notice>
+          )}
+          <LocalTable
+            label={`ended jobs of ${team}`}
+            rows={jobs ?? []}
+            columns={columns}
+            text={(job) => `${job.id} ${job.name} ${job.state} ${job.user}`}
+            rowKey={(job) => job.id}
+            rowHref={(job) => href(["queue", team, job.id])}
+            empty={<p class="muted">No job has ended in the last 8 days.</p>}
+          />
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+/** Summary shows one job or array that has ended. */
+export function Summary({ job }: { job: OneOff }) {
+  return <Table label={`summary of ${job.id}`} rows={[job]} columns={columns} rowKey={({ id }) => id} />;
+}
+
+const seconds = (s = 0) => (s < 10 ? `${Math.round(10 * s) / 10}s` : duration(s));
+
+/** beside puts a measurement beside its reservation. It never shows a missing or partial one as complete. */
+function beside(usage: JobUsage | undefined, used: string | undefined, reserved: string): string {
+  if (!usage?.tasks) return none;
+  const partial = (usage.measured ?? 0) < usage.tasks;
+  return `${used === undefined ? "unknown" : `${partial ? "at least " : ""}${used}`} of ${reserved}`;
+}
+
+const cpuTime = ({ usage: u }: OneOff) =>
+  beside(u, u?.cpu_seconds === undefined ? undefined : seconds(u.cpu_seconds), seconds(u?.reserved_cpu_seconds));
+
+const peakMemory = ({ usage: u }: OneOff) =>
+  beside(u, u?.peak_mem_mb ? megabytes(u.peak_mem_mb) : undefined, megabytes(u?.reserved_mem_mb));
+
+const columns: Column<OneOff>[] = [
+  { title: "Job", cell: (job) => job.id },
+  { title: "State", cell: (job) => <Status state={job.state} /> },
+  { title: "Ended", kind: "number", cell: (job) => <Age at={job.ended} /> },
+  { title: "User", wide: true, cell: (job) => job.user },
+  { title: "Waited", kind: "number", wide: true, cell: ({ usage }) => (usage ? seconds(usage.wait_seconds) : none) },
+  { title: "Ran", kind: "number", wide: true, cell: ({ usage }) => (usage?.tasks ? seconds(usage.run_seconds) : none) },
+  { title: "CPU time of reserved", kind: "number", wide: true, cell: cpuTime },
+  { title: "Peak memory of reserved", kind: "number", wide: true, cell: peakMemory },
+  { title: "Details", kind: "text", wide: true, cell: (job) => <Prose text={capital(job.message ?? "")} /> },
+];
