@@ -3,6 +3,7 @@ package pods
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -88,6 +89,12 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 			"and a pod gets a token with serviceAccountName: %s", pods.DriverAccount)
 	}
 	path := strings.TrimSuffix(strings.TrimPrefix(r.URL.Path, pods.Path), "/")
+	if path == "/openapi/v2" && r.Method == http.MethodGet {
+		// kubectl asks for this before it applies a kind that /openapi/v3 lacks. An empty body is the protobuf of a document without
+		// schemas. kubectl then names the missing kind; after a 404 it would only suggest --validate=false.
+		w.Header().Set("Content-Type", "application/octet-stream")
+		return nil
+	}
 	if page := discoveryPage(path); page != nil && r.Method == http.MethodGet {
 		answer(w, http.StatusOK, object.Encode(page))
 		return nil
@@ -147,7 +154,8 @@ func serveNamespace(w http.ResponseWriter, r *http.Request, team string) error {
 
 // parsePath splits /api/v1/namespaces/TEAM[/RESOURCE[/NAME[/PART]]].
 func parsePath(path string) (team string, key object.Key, part string, err error) {
-	const supported = "mezzo has only pods, configmaps and headless services, in one namespace at a time; see docs/guides/pods.md"
+	const supported = "mezzo has only pods, configmaps, persistentvolumeclaims and headless services, in one namespace at a time; " +
+		"see docs/guides/pods.md"
 	rest, ok := strings.CutPrefix(path, "/api/v1/namespaces/")
 	parts := append(strings.SplitN(rest, "/", 4), "", "", "")
 	i := slices.IndexFunc(object.Kinds(), func(k object.Kind) bool { return k.Resource() == parts[1] })
@@ -159,7 +167,7 @@ func parsePath(path string) (team string, key object.Key, part string, err error
 		return rest, key, "", nil
 	case !ok || i < 0 || parts[0] == "":
 		err = object.Refuse(http.StatusNotFound, "%.200s is not supported: %s", path, supported)
-	case parts[3] != "" && (parts[3] != "log" || object.Kinds()[i] != object.Pod):
+	case parts[3] != "" && (parts[3] != "log" && parts[3] != "status" || object.Kinds()[i] != object.Pod):
 		err = object.Refuse(http.StatusNotFound, "%s/%.50s is not supported; `mezzo exec` and `mezzo port-forward` reach a pod's task",
 			parts[1], parts[3])
 	default:
@@ -171,9 +179,9 @@ func parsePath(path string) (team string, key object.Key, part string, err error
 // dispatch serves the request. part is what follows the object's name in the path.
 func (q *request) dispatch(part string) error {
 	switch method, named := q.r.Method, q.key.Name != ""; {
-	case part != "" && method == http.MethodGet:
+	case part == "log" && method == http.MethodGet:
 		return q.log()
-	case part != "":
+	case method != http.MethodGet && (part != "" || q.key.Kind == object.Event):
 	case method == http.MethodGet && q.isTrue("watch"):
 		return q.watch()
 	case method == http.MethodGet && named:
@@ -182,8 +190,6 @@ func (q *request) dispatch(part string) error {
 		return q.readAll()
 	case method == http.MethodDelete:
 		return q.inLane(q.delete)
-	case q.key.Kind == object.VolumeClaim:
-		return object.Refuse(http.StatusMethodNotAllowed, "mezzo does not support persistentvolumeclaims; use emptyDir")
 	case method == http.MethodPost && !named, method == http.MethodPut && named, method == http.MethodPatch && named:
 		return q.inLane(q.write)
 	}
@@ -219,13 +225,19 @@ func discoveryPage(path string) any {
 		}
 		return fields{"openapi": "3.0.0", "paths": paths, "components": fields{"schemas": fields{}}}
 	case "/api/v1":
-		resource := func(name string, k object.Kind, verbs string) fields {
-			singular := strings.ToLower(string(k))
-			return fields{"name": name, "singularName": singular, "namespaced": true, "kind": k, "verbs": strings.Fields(verbs)}
+		resource := func(k object.Kind, part, verbs string, more fields) fields {
+			one := fields{"name": k.Resource() + part, "singularName": "", "namespaced": true, "kind": k, "verbs": strings.Fields(verbs)}
+			maps.Copy(one, more)
+			return one
 		}
-		all := []fields{resource("pods/log", object.Pod, "get")}
-		for _, k := range []object.Kind{object.ConfigMap, object.Pod, object.Service} {
-			all = append(all, resource(k.Resource(), k, "create delete deletecollection get list patch update watch"))
+		named := func(k object.Kind, verbs, short string, categories ...string) fields {
+			return resource(k, "", verbs, fields{"singularName": strings.ToLower(string(k)), "shortNames": []string{short}, "categories": categories})
+		}
+		const verbs = "create delete deletecollection get list patch update watch"
+		all := []fields{
+			named(object.ConfigMap, verbs, "cm"), named(object.Event, "get list watch", "ev"), named(object.VolumeClaim, verbs, "pvc"),
+			named(object.Pod, verbs, "po", "all"), named(object.Service, verbs, "svc", "all"),
+			resource(object.Pod, "/log", "get", nil), resource(object.Pod, "/status", "get", nil),
 		}
 		return fields{"kind": "APIResourceList", "groupVersion": "v1", "resources": all}
 	}

@@ -12,6 +12,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/services/spec"
 	"mezzo/api/teams"
 	"mezzo/components/pods/history"
 	"mezzo/components/pods/object"
@@ -44,9 +45,10 @@ func (t *term) driver(token string) *history.Revision {
 
 // driverLogin is the result of Front's check of a driver's token.
 type driverLogin struct {
-	term  *term // nil if this master could not check the token
-	token string
-	pod   *object.Object // nil if the token is not valid
+	term   *term // nil if this master could not check the token
+	token  string
+	pod    *object.Object            // nil if the token is not valid
+	claims map[string]object.Binding // those of pod
 }
 
 type driverKey struct{}
@@ -72,6 +74,7 @@ func (s *Server) Front(w http.ResponseWriter, r *http.Request) *http.Request {
 	if login.term != nil {
 		if pod := login.term.driver(token); pod != nil {
 			login.pod, caller = pod.Object, callerOf(pod.Launch.Creator)
+			login.claims = pod.Launch.Claims
 			ctx = guard.PaidBy(ctx, caller, pod.Object.Metadata.Namespace)
 		}
 	}
@@ -122,12 +125,41 @@ func (d *driverLogin) checkJob(ctx context.Context) error {
 	return err
 }
 
-// checkImage keeps a driver from using its creator's permission for the agents' archives, except for its own image.
-func (d *driverLogin) checkImage(pod *object.Object) error {
-	for _, c := range pod.Spec.Containers {
-		if d != nil && strings.HasPrefix(c.Image, "file:") && c.Image != d.pod.Spec.Containers[0].Image {
-			return object.Refuse(http.StatusForbidden, "a driver can't use a file of the agent as an image; use `mezzo image push`")
+// checkTask keeps a driver from using its creator's permissions for the agents' archives and for shared storage, except for the image
+// and the mounts that the driver has itself.
+func (d *driverLogin) checkTask(t *spec.Task) error {
+	if d == nil {
+		return nil
+	}
+	if strings.HasPrefix(t.Image.Name, "file:") && t.Image.Name != d.pod.Spec.Containers[0].Image {
+		return object.Refuse(http.StatusForbidden, "a driver can't use a file of the agent as an image; use `mezzo image push`")
+	}
+	own := translate.Shares(d.pod, d.claims)
+	for _, m := range t.Mounts {
+		if m.Kind == spec.ShareMount && !translate.Covers(own, m) {
+			return object.Refuse(http.StatusForbidden, "a driver's pods can mount only what the driver mounts; "+
+				"give the mount at %.200s the claim, the subPath and the readOnly of a mount of pod %s, or mount all of %s writable there",
+				m.Target, d.pod.Metadata.Name, m.Source)
 		}
 	}
 	return nil
+}
+
+// checkChange refuses a driver's change of a claim. Otherwise the driver would choose the storage of other members' pods.
+func (d *driverLogin) checkChange(next *history.Revision) error {
+	if d != nil && next != nil && next.Object.Kind == object.VolumeClaim {
+		return object.Refuse(http.StatusForbidden, "a driver's token can't create, change or delete a claim; use a member's login")
+	}
+	return nil
+}
+
+// sign notes in the record of a new object, or of a config map with new data, that a driver has written it.
+func (d *driverLogin) sign(l *history.Launch) {
+	switch {
+	case d == nil:
+	case !l.ByDriver:
+		l.ByDriver, l.Driver = true, d.pod.Metadata.UID
+	case l.Driver != d.pod.Metadata.UID:
+		l.Driver = ""
+	}
 }

@@ -1,6 +1,7 @@
 package pods
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -33,8 +34,10 @@ func callerOf(c history.Creator) access.Caller {
 // prepare returns the job of a pod, as translate.Job does, and notes its services and its token in pod.Launch. The caller holds
 // n.mu or n.writing.
 func (n *namespace) prepare(pod *history.Revision) (sub *api.OneOffSubmission, missing string, err error) {
-	c := translate.Context{ConfigMap: func(name string) *object.Object {
+	var foreign error // the refusal of a config map that the pod reads
+	c := translate.Context{Claims: pod.Launch.Claims, ConfigMap: func(name string) *object.Object {
 		if found := n.history.Get(object.Key{Kind: object.ConfigMap, Name: name}); found != nil {
+			foreign = cmp.Or(foreign, checkAuthor(found, pod))
 			return found.Object
 		}
 		return nil
@@ -54,11 +57,13 @@ func (n *namespace) prepare(pod *history.Revision) (sub *api.OneOffSubmission, m
 			}
 		}
 	}
-	return translate.Job(pod.Object, c)
+	sub, missing, err = translate.Job(pod.Object, c)
+	return sub, missing, cmp.Or(err, foreign)
 }
 
 // review returns why the job of a new pod would be refused, or nil. It reviews the job without the config maps that are missing.
-func (n *namespace) review(ctx context.Context, pod *history.Revision) error {
+// driver is nil unless the creator has used a driver's token.
+func (n *namespace) review(ctx context.Context, pod *history.Revision, driver *driverLogin) error {
 	sub, _, err := func() (*api.OneOffSubmission, string, error) {
 		n.mu.RLock()
 		defer n.mu.RUnlock()
@@ -66,6 +71,9 @@ func (n *namespace) review(ctx context.Context, pod *history.Revision) error {
 		return n.prepare(pod.Edit())
 	}()
 	if err != nil {
+		return err
+	}
+	if err := driver.checkTask(&sub.Job.Task); err != nil {
 		return err
 	}
 	sub.DryRun = true

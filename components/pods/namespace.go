@@ -161,7 +161,7 @@ func (n *namespace) save(step history.Step) error {
 	variables := n.term.deps.Ensemble.State()
 	var txn state.Txn
 	if step.Add != nil {
-		value := object.Encode(step.Add)
+		value := step.Add.Stored()
 		txn.Put = append(txn.Put, state.New(n.prefix+strconv.FormatUint(step.Add.Number, 10)).Mutate(value))
 		n.term.writes.Spend(time.Now(), n.principal(), int64(len(value)))
 	}

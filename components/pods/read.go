@@ -23,7 +23,7 @@ func (q *request) read() error {
 		return q.key.NotFound()
 	}
 	if q.wantsTable() {
-		answer(q.w, http.StatusOK, table(found.Object.Metadata.ResourceVersion, found))
+		answer(q.w, http.StatusOK, q.table(found.Object.Metadata.ResourceVersion, found))
 	} else {
 		answer(q.w, http.StatusOK, found.Text)
 	}
@@ -53,7 +53,7 @@ func (q *request) readAll() error {
 
 func (q *request) answerList(all []*history.Revision, last uint64) {
 	if q.wantsTable() {
-		httpserve.Respond(q.w, q.r, jsonType, table(strconv.FormatUint(last, 10), all...))
+		httpserve.Respond(q.w, q.r, jsonType, q.table(strconv.FormatUint(last, 10), all...))
 		return
 	}
 	kind, version := string(q.key.Kind), "v1"
@@ -216,7 +216,7 @@ func (q *request) pay(ctx context.Context, cost time.Duration) bool {
 // A client that wants a table gets the row of r instead of text.
 func (q *request) sendPaid(ctx context.Context, event string, r *history.Revision, text []byte) bool {
 	if q.wantsTable() {
-		text = table(r.Object.Metadata.ResourceVersion, r)
+		text = q.table(r.Object.Metadata.ResourceVersion, r)
 	}
 	q.term.watchTime.Spend(time.Now(), guard.Account(ctx), int64(byteCost)*int64(len(text)))
 	return q.send(event, text)

@@ -1,4 +1,4 @@
-// Package pods serves the part of Kubernetes's API that Spark and Airflow use: pods, config maps and headless services.
+// Package pods serves the part of Kubernetes's API that Spark, Airflow and Dagster use: pods, config maps, claims and headless services.
 //
 //	client ──▶ HTTP API ──▶ namespace ──▶ history, in the log ──▶ watches
 //	                            │  ▲

@@ -19,19 +19,23 @@ func (q *request) prefers(kind string) bool {
 }
 
 // wantsTable reports whether the answer is a table. Without one, `kubectl get` shows only names and ages, which is enough for
-// all kinds but pods.
+// all kinds but pods and claims.
 func (q *request) wantsTable() bool {
-	return q.key.Kind == object.Pod && q.r.Method == http.MethodGet && q.prefers("Table")
+	return columns[q.key.Kind] != "" && q.r.Method == http.MethodGet && q.prefers("Table")
 }
 
-// podColumns has the priority 1 for the columns of `kubectl get -o wide`.
-const podColumns = `[{"name":"Name","type":"string","format":"name"},{"name":"Ready","type":"string"},{"name":"Status","type":"string"},` +
-	`{"name":"Age","type":"string"},{"name":"IP","type":"string","priority":1},{"name":"Node","type":"string","priority":1}]`
+// columns has the priority 1 for the columns of `kubectl get -o wide`.
+var columns = map[object.Kind]string{
+	object.Pod: `[{"name":"Name","type":"string","format":"name"},{"name":"Ready","type":"string"},{"name":"Status","type":"string"},` +
+		`{"name":"Age","type":"string"},{"name":"IP","type":"string","priority":1},{"name":"Node","type":"string","priority":1}]`,
+	object.VolumeClaim: `[{"name":"Name","type":"string","format":"name"},{"name":"Status","type":"string"},` +
+		`{"name":"Volume","type":"string"},{"name":"Access Modes","type":"string"},{"name":"Age","type":"string"}]`,
+}
 
-// table returns pods as a Table. Each row has its whole pod, which kubectl needs to sort and to show labels.
-func table(version string, all ...*history.Revision) []byte {
+// table returns objects as a Table. Each row has its whole object, which kubectl needs to sort and to show labels.
+func (q *request) table(version string, all ...*history.Revision) []byte {
 	const head = `{"kind":"Table","apiVersion":"meta.k8s.io/v1","metadata":{"resourceVersion":%q},"columnDefinitions":%s,"rows":[`
-	text, now := fmt.Appendf(nil, head, version, podColumns), time.Now()
+	text, now := fmt.Appendf(nil, head, version, columns[q.key.Kind]), time.Now()
 	for i, one := range all {
 		if i > 0 {
 			text = append(text, ',')
@@ -41,8 +45,15 @@ func table(version string, all ...*history.Revision) []byte {
 	return append(text, "]}"...)
 }
 
-// cells returns a pod's values for podColumns.
-func cells(now time.Time, pod *object.Object) []string {
+// cells returns an object's values for its columns.
+func cells(now time.Time, o *object.Object) []string {
+	if o.Kind == object.Pod {
+		return podCells(now, o)
+	}
+	return []string{o.Metadata.Name, o.Status.Phase, o.Spec.Share, strings.Join(o.Spec.AccessModes, ","), readable.Age(now, o.Metadata.Created)}
+}
+
+func podCells(now time.Time, pod *object.Object) []string {
 	ready, status := "0/1", cmp.Or(pod.Status.Reason, pod.Status.Phase)
 	for _, c := range pod.Status.Containers {
 		if c.Ready {

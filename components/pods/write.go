@@ -82,7 +82,9 @@ func (q *request) throttleBetweenChanges() error {
 func (q *request) apply(k object.Key, decide func(*history.Revision) (*history.Revision, error)) (*history.Revision, error) {
 	var decided *history.Revision
 	latest, err := q.change(k, func(old *history.Revision) (_ *history.Revision, err error) {
-		if decided, err = decide(old); q.query.Has("dryRun") {
+		decided, err = decide(old)
+		err = cmp.Or(err, q.driver.checkChange(decided))
+		if q.query.Has("dryRun") {
 			return nil, err
 		}
 		return decided, err
@@ -151,15 +153,8 @@ func (q *request) create(o *object.Object) error {
 		return err
 	}
 	next := &history.Revision{Object: o}
-	if o.Kind == object.Pod {
-		o.Status.Phase = object.Pending
-		next.Launch = history.Launch{Creator: creatorOf(q.caller), ByDriver: q.driver != nil}
-		if err := q.driver.checkImage(o); err != nil {
-			return err
-		}
-		if err := q.review(q.r.Context(), next); err != nil {
-			return err
-		}
+	if err := q.admit(next); err != nil {
+		return err
 	}
 	saved, err := q.apply(o.Key(), func(old *history.Revision) (*history.Revision, error) {
 		switch {
@@ -176,6 +171,25 @@ func (q *request) create(o *object.Object) error {
 	return err
 }
 
+// admit gives the first revision of an object its status and its record, and checks that the caller may have that object.
+func (q *request) admit(next *history.Revision) (err error) {
+	q.driver.sign(&next.Launch)
+	switch o := next.Object; o.Kind {
+	case object.Pod:
+		o.Status.Phase = object.Pending
+		next.Launch.Creator = creatorOf(q.caller)
+		if next.Launch.Claims, err = q.bind(o); err != nil {
+			return err
+		}
+		return q.review(q.r.Context(), next, q.driver)
+	case object.VolumeClaim:
+		o.Status.Phase = object.Bound
+		return cmp.Or(q.driver.checkChange(next), q.checkClaim(o))
+	default:
+		return nil
+	}
+}
+
 // update replaces an object with what edit returns for it.
 func (q *request) update(edit func(old *object.Object) (*object.Object, error)) error {
 	saved, err := q.apply(q.key, func(old *history.Revision) (*history.Revision, error) {
@@ -189,7 +203,11 @@ func (q *request) update(edit func(old *object.Object) (*object.Object, error)) 
 		if err := cmp.Or(q.checkPlace(o), o.Replace(old.Object)); err != nil || bytes.Equal(object.Encode(o), old.Text) {
 			return nil, err
 		}
-		return &history.Revision{Object: o, Launch: old.Launch}, q.checkRoom(o, old)
+		next := &history.Revision{Object: o, Launch: old.Launch}
+		if !o.SameData(old.Object) {
+			q.driver.sign(&next.Launch)
+		}
+		return next, q.checkRoom(o, old)
 	})
 	if err == nil {
 		answer(q.w, http.StatusOK, saved.Text)

@@ -36,7 +36,7 @@ type Revision struct {
 	At      time.Time      `json:"at"`
 	Deleted bool           `json:"deleted,omitempty"` // Object is the last state of an object that is gone
 	Object  *object.Object `json:"object"`
-	Launch  Launch         `json:"launch,omitzero"` // only for a pod
+	Launch  Launch         `json:"launch,omitzero"` // of a pod; a config map has only ByDriver and Driver
 
 	Text []byte `json:"-"` // the JSON of Object
 }
@@ -45,7 +45,12 @@ type Revision struct {
 type Launch struct {
 	Creator Creator `json:"creator"`
 	// ByDriver is set if the creator has used a driver's token. Such a pod gets no token, which could outlive that driver.
+	// For a config map, it is set if a driver's token has ever written the data.
 	ByDriver bool `json:"by_driver,omitempty"`
+	// Driver is the UID of that driver. It is empty if several drivers have written the config map, and in records of release 0.1.0.
+	Driver string `json:"driver,omitempty"`
+	// Claims has the pod's claims by their names, as they were when the pod was created.
+	Claims map[string]object.Binding `json:"claims,omitempty"`
 	// Attempted is saved before each submission of the pod's job. Submitted is set once the job is known to exist.
 	Attempted time.Time `json:"attempted,omitzero"`
 	Submitted bool      `json:"submitted,omitempty"`
@@ -69,6 +74,27 @@ type Creator struct {
 // their maps and lists.
 func (r *Revision) Edit() *Revision {
 	return &Revision{Object: new(*r.Object), Launch: r.Launch}
+}
+
+// needsClaims is a mount without a volume, for which every release fails a pod. A leader of release 0.1.0 would take a claim for an
+// empty directory, and the pod's results would be lost. So the log has this mount in each pod with claims that has no job yet.
+const needsClaims = "for a claim, because a leader had release 0.1.0"
+
+// editMounts replaces the mounts of r's pod with a changed copy, if the log has needsClaims for r.
+func (r *Revision) editMounts(edit func([]object.Mount) []object.Mount) {
+	if len(r.Launch.Claims) > 0 && !r.Launch.Submitted {
+		r.Object = new(*r.Object)
+		c := r.Object.Spec.Containers[0]
+		c.Mounts = edit(slices.Clone(c.Mounts))
+		r.Object.Spec.Containers = []object.Container{c}
+	}
+}
+
+// Stored returns r as the log keeps it. Pass it to New after decoding it.
+func (r *Revision) Stored() []byte {
+	stored := *r
+	stored.editMounts(func(all []object.Mount) []object.Mount { return append(all, object.Mount{Name: needsClaims}) })
+	return object.Encode(stored)
 }
 
 // Change is a revision with the previous one of its object.
@@ -110,6 +136,7 @@ func New(floor uint64, saved []*Revision) *History {
 	h := &History{floor: max(floor, 1), objects: map[object.Key]*Revision{}, numbered: map[uint64]*Revision{}}
 	slices.SortFunc(saved, func(a, b *Revision) int { return cmp.Compare(a.Number, b.Number) })
 	for _, r := range saved {
+		r.editMounts(func(all []object.Mount) []object.Mount { return all[:len(all)-1] })
 		r.Text = object.Encode(r.Object)
 		h.add(r)
 	}

@@ -87,7 +87,9 @@ func (o *Object) Check() error {
 		}
 	case Service:
 		o.Spec.ServiceSpec.check(&p)
-	case VolumeClaim: // nobody can create one
+	case VolumeClaim:
+		o.Spec.ClaimSpec.check(&p)
+	case Event: // nobody can create one
 	}
 	return p.Err(o.Key())
 }
@@ -140,10 +142,7 @@ func (o *Object) Replace(old *Object) error {
 	var p Problems
 	p.Require(bytes.Equal(Encode(o.Spec), Encode(old.Spec)), "spec", "it can't be changed; delete the object, and create a new one")
 	if old.Immutable != nil && *old.Immutable {
-		content := func(o *Object) []byte {
-			return Encode(Object{Data: o.Data, BinaryData: o.BinaryData, Immutable: o.Immutable})
-		}
-		p.Require(bytes.Equal(content(o), content(old)), "data", "it can't be changed, because the config map is immutable")
+		p.Require(o.SameData(old) && o.Immutable != nil && *o.Immutable, "data", "it can't be changed, because the config map is immutable")
 	}
 	return p.Err(o.Key())
 }

@@ -31,7 +31,7 @@ func checkSize(text []byte) error {
 }
 
 // Decode reads an object of a kind that a client has sent. It drops the status. It refuses each field that the types of this
-// package lack, unless the field is null or has no elements.
+// package lack, unless the field is null or empty.
 //
 // Errors: *Status.
 func Decode(kind Kind, text []byte) (*Object, error) {
@@ -95,8 +95,10 @@ func (w *walker) walk(path string, value any, t reflect.Type) {
 		fields := w.fields(t)
 		for _, name := range sorted.Keys(value) {
 			at := strings.TrimPrefix(fmt.Sprintf("%s.%.70s", path, name), ".")
-			if field := fields[name]; field != nil {
-				w.walk(at, value[name], field)
+			if field, known := fields[name]; known {
+				only, isFixed := field.Tag.Lookup("default")
+				w.Require(!isFixed || isEmpty(value[name]) || fmt.Sprint(value[name]) == only, at, "mezzo supports only %q; remove the field", only)
+				w.walk(at, value[name], field.Type)
 			} else {
 				isSource := t == reflect.TypeFor[Volume]() && value[name] != nil // an empty one still says what kind the volume is
 				if (!isEmpty(value[name]) || isSource) && len(w.Problems) < maxProblems {
@@ -108,7 +110,7 @@ func (w *walker) walk(path string, value any, t reflect.Type) {
 }
 
 // adviceFor returns what to do about a field that is not among the known ones.
-func adviceFor(name string, known map[string]reflect.Type) string {
+func adviceFor(name string, known map[string]reflect.StructField) string {
 	const longest = 40 // of the known names; the comparison takes time
 	if guess := spell.OneTypo(name[:min(len(name), longest)], sorted.Keys(known)); guess != "" {
 		return "did you mean " + guess + "?"
@@ -116,9 +118,9 @@ func adviceFor(name string, known map[string]reflect.Type) string {
 	return "remove it"
 }
 
-// fields returns the types of the fields of a struct, by their names in JSON.
-func (w *walker) fields(t reflect.Type) map[string]reflect.Type {
-	all := map[string]reflect.Type{}
+// fields returns the fields of a struct, by their names in JSON.
+func (w *walker) fields(t reflect.Type) map[string]reflect.StructField {
+	all := map[string]reflect.StructField{}
 	for f := range t.Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		switch {
@@ -126,7 +128,7 @@ func (w *walker) fields(t reflect.Type) map[string]reflect.Type {
 		case f.Anonymous:
 			maps.Copy(all, w.fields(f.Type))
 		default:
-			all[name] = f.Type
+			all[name] = f
 		}
 	}
 	return all
@@ -139,5 +141,5 @@ func isEmpty(value any) bool {
 	case map[string]any:
 		return len(value) == 0
 	}
-	return value == nil
+	return value == nil || value == ""
 }

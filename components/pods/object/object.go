@@ -1,11 +1,15 @@
-// Package object reads, checks, selects and patches the Kubernetes objects that mezzo supports: pods, config maps and headless
-// services. Its types have only the supported fields, so Decode can refuse each other field by its name.
+// Package object reads, checks, selects and patches the Kubernetes objects that mezzo supports: pods, config maps, volume claims
+// and headless services. Its types have only the supported fields, so Decode can refuse each other field by its name.
+// A field with the tag "default" stands for a feature that mezzo lacks: Decode accepts only that value, which is Kubernetes's default.
 //
 //mezzo:pure package
 package object
 
 import (
+	"bytes"
 	"encoding/json"
+	"maps"
+	"strings"
 	"time"
 )
 
@@ -14,19 +18,20 @@ type Kind string
 
 // The kinds.
 const (
-	Pod       Kind = "Pod"
-	ConfigMap Kind = "ConfigMap"
-	Service   Kind = "Service"
-	// VolumeClaim has no objects. Spark deletes its claims at its end, also if it has made none.
+	Pod         Kind = "Pod"
+	ConfigMap   Kind = "ConfigMap"
+	Service     Kind = "Service"
 	VolumeClaim Kind = "PersistentVolumeClaim"
+	// Event has no objects. Clients list and watch the events of their pods, and some fail if they can't.
+	Event Kind = "Event"
 )
 
 // Kinds lists all kinds.
-func Kinds() []Kind { return []Kind{ConfigMap, VolumeClaim, Pod, Service} }
+func Kinds() []Kind { return []Kind{ConfigMap, Event, VolumeClaim, Pod, Service} }
 
 // Resource returns the name of the kind in paths.
 func (k Kind) Resource() string {
-	return map[Kind]string{Pod: "pods", ConfigMap: "configmaps", Service: "services", VolumeClaim: "persistentvolumeclaims"}[k]
+	return strings.ToLower(string(k)) + "s"
 }
 
 // Key names an object in a namespace.
@@ -49,10 +54,11 @@ type Object struct {
 	Status PodStatus `json:"status,omitzero"`
 }
 
-// Spec is the spec of a pod or of a service. Their fields have different names.
+// Spec is the spec of a pod, a service or a claim. Their fields have different names.
 type Spec struct {
 	PodSpec     `only:"Pod"`
 	ServiceSpec `only:"Service"`
+	ClaimSpec   `only:"PersistentVolumeClaim"`
 }
 
 // Meta is the metadata of an object.
@@ -114,6 +120,11 @@ func (o *Object) Value(key string) ([]byte, bool) {
 	}
 	data, ok := o.BinaryData[key]
 	return data, ok
+}
+
+// SameData reports whether two config maps have the same keys and values.
+func (o *Object) SameData(other *Object) bool {
+	return maps.Equal(o.Data, other.Data) && maps.EqualFunc(o.BinaryData, other.BinaryData, bytes.Equal)
 }
 
 // Selects reports whether a service selects a pod.

@@ -21,6 +21,16 @@ type PodSpec struct {
 	MountToken *bool  `json:"automountServiceAccountToken,omitempty"`
 	// ServiceLinks changes nothing, because headless services have no links.
 	ServiceLinks *bool `json:"enableServiceLinks,omitempty"`
+
+	HostNetwork  *bool   `json:"hostNetwork,omitempty" default:"false"`
+	HostPID      *bool   `json:"hostPID,omitempty" default:"false"`
+	HostIPC      *bool   `json:"hostIPC,omitempty" default:"false"`
+	HostUsers    *bool   `json:"hostUsers,omitempty" default:"true"`
+	SharePID     *bool   `json:"shareProcessNamespace,omitempty" default:"false"`
+	FullHostname *bool   `json:"setHostnameAsFQDN,omitempty" default:"false"`
+	Scheduler    *string `json:"schedulerName,omitempty" default:"default-scheduler"`
+	Priority     *int32  `json:"priority,omitempty" default:"0"`
+	Preemption   *string `json:"preemptionPolicy,omitempty" default:"PreemptLowerPriority"`
 }
 
 // Reference names a secret.
@@ -50,6 +60,9 @@ type Security struct {
 	Capabilities struct {
 		Drop []string `json:"drop,omitempty"`
 	} `json:"capabilities,omitzero"`
+
+	Privileged *bool   `json:"privileged,omitempty" default:"false"`
+	ProcMount  *string `json:"procMount,omitempty" default:"Default"`
 }
 
 // Container is the container of a pod.
@@ -75,6 +88,12 @@ type Container struct {
 		Resource string `json:"resourceName"`
 		Restart  string `json:"restartPolicy"`
 	} `json:"resizePolicy,omitempty"`
+
+	Stdin         *bool   `json:"stdin,omitempty" default:"false"`
+	StdinOnce     *bool   `json:"stdinOnce,omitempty" default:"false"`
+	TTY           *bool   `json:"tty,omitempty" default:"false"`
+	MessagePath   *string `json:"terminationMessagePath,omitempty" default:"/dev/termination-log"`
+	MessagePolicy *string `json:"terminationMessagePolicy,omitempty" default:"File"`
 }
 
 // Resources has amounts by the names of resources.
@@ -100,7 +119,10 @@ type Source struct {
 		KeyReference
 		Optional bool `json:"optional,omitempty"`
 	} `json:"configMapKeyRef,omitempty"`
-	Secret *KeyReference `json:"secretKeyRef,omitempty"`
+	Secret *struct {
+		KeyReference
+		Optional *bool `json:"optional,omitempty" default:"false"`
+	} `json:"secretKeyRef,omitempty"`
 }
 
 // KeyReference names one value of a config map or a secret.
@@ -115,6 +137,8 @@ type Mount struct {
 	Path     string `json:"mountPath"`
 	SubPath  string `json:"subPath,omitempty"`
 	ReadOnly bool   `json:"readOnly,omitempty"`
+
+	Propagation *string `json:"mountPropagation,omitempty" default:"None"`
 }
 
 // Volume has at most one source. Without any, it is an empty directory.
@@ -131,7 +155,12 @@ type Volume struct {
 	Secret *struct {
 		Name string `json:"secretName"`
 		Files
+		Optional *bool `json:"optional,omitempty" default:"false"`
 	} `json:"secret,omitempty"`
+	Claim *struct {
+		Name     string `json:"claimName"`
+		ReadOnly bool   `json:"readOnly,omitempty"`
+	} `json:"persistentVolumeClaim,omitempty"`
 }
 
 // Files selects the keys that become the files of a volume.
@@ -156,7 +185,10 @@ const (
 	Unknown   = "Unknown"
 )
 
-// PodStatus is the status of a pod.
+// Bound is the phase of every claim.
+const Bound = "Bound"
+
+// PodStatus is the status of a pod. That of a claim has only a phase.
 type PodStatus struct {
 	Phase      string            `json:"phase,omitempty"`
 	Reason     string            `json:"reason,omitempty"`

@@ -126,7 +126,7 @@ func fieldOf(o *Object, name string) (string, bool) {
 	case "spec.nodeName":
 		return o.Spec.NodeName, o.Kind == Pod
 	}
-	return "", false
+	return "", o.Kind == Event // there are no events, so no field matters
 }
 
 // SelectedAlike reports whether each selector selects either both versions of an object, or neither.

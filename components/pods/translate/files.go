@@ -29,7 +29,7 @@ func (b *builder) setMounts(s *object.PodSpec) {
 	for i := range s.Volumes {
 		v, field := &s.Volumes[i], fmt.Sprintf("spec.volumes[%d]", i)
 		b.Require(volumes[v.Name] == nil, field+".name", "%.70q is listed twice", v.Name)
-		b.Require(count(v.EmptyDir != nil, v.ConfigMap != nil, v.Secret != nil) <= 1, field, "give it only one source")
+		b.Require(count(v.EmptyDir != nil, v.ConfigMap != nil, v.Secret != nil, v.Claim != nil) <= 1, field, "give it only one source")
 		b.Require(v.EmptyDir == nil || v.EmptyDir.Medium == "" || v.EmptyDir.Medium == "Memory", field+".emptyDir.medium", "want Memory")
 		b.Require(v.Secret == nil || len(v.Secret.Items) > 0, field+".secret.items", "list the keys of the secret")
 		volumes[v.Name] = v
@@ -43,6 +43,8 @@ func (b *builder) setMounts(s *object.PodSpec) {
 		switch {
 		case !b.Require(max(len(m.Path), len(m.SubPath)) <= maxPathBytes, field, "a path can have %d bytes", maxPathBytes):
 		case !b.Require(v != nil, field+".name", "the pod has no volume %.70q", m.Name):
+		case v.Claim != nil:
+			b.task.Mounts = append(b.task.Mounts, shareMount(m, v, b.Claims))
 		case v.ConfigMap != nil:
 			b.mountConfigMap(field, m, v)
 		case v.Secret != nil:

@@ -36,6 +36,7 @@ const maxServices = 5
 type Context struct {
 	ConfigMap func(name string) *object.Object // returns nil if there is none
 	Services  []string                         // the names of the services that select the pod
+	Claims    map[string]object.Binding        // has each claim that the pod names
 	Driver    *Driver                          // nil unless the pod gets a token
 }
 

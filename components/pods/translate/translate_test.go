@@ -25,7 +25,8 @@ func translate(spec, container string) string {
 		"conf":  {Data: map[string]string{"a": "1", "b": ""}},
 		"large": {Data: map[string]string{"a": strings.Repeat("x", 60<<10)}},
 	}
-	sub, missing, err := Job(pod, Context{ConfigMap: func(name string) *object.Object { return maps[name] }})
+	claims := map[string]object.Binding{"data": {Share: "nfs:h:/x"}, "fixed": {Share: "shared:/y", ReadOnly: true}}
+	sub, missing, err := Job(pod, Context{Claims: claims, ConfigMap: func(name string) *object.Object { return maps[name] }})
 	if err != nil {
 		return err.Error()
 	}
@@ -65,6 +66,14 @@ func TestJob(t *testing.T) {
 		{volume(`"secret": {"secretName": "s", "defaultMode": 256, "items": [{"key": "k", "path": "d/f"}]}`), mount + `}]`,
 			`{"target":"/m/d/f","secret":{"name":"s","key":"k"},"access":{"mode":256}}`},
 		{volume(`"emptyDir": {"medium": "Memory"}`), mount + `}]`, `{"key":"tmpfs","value":"/m:exec,mode=1777"}`},
+		{volume(`"persistentVolumeClaim": {"claimName": "data"}`), mount + `, "subPath": "./a/"}]`,
+			`{"kind":"share","source":"nfs:h:/x","subpath":"a","target":"/m"}`},
+		{volume(`"persistentVolumeClaim": {"claimName": "data"}`), mount + `, "subPath": "../a"}]`, "not a clean relative path"},
+		{volume(`"persistentVolumeClaim": {"claimName": "data", "readOnly": true}`), mount + `}]`, `"target":"/m","read_only":true`},
+		{volume(`"persistentVolumeClaim": {"claimName": "fixed"}`), mount + `}]`, `"target":"/m","read_only":true`},
+		{`, "hostNetwork": false, "priority": 0, "subdomain": ""`, `, "terminationMessagePolicy": "File", "tty": null`, `"name":"p"`},
+		{`, "hostNetwork": true`, "", `spec.hostNetwork: mezzo supports only "false"`},
+		{"", `, "terminationMessagePolicy": "FallbackToLogsOnError"`, `terminationMessagePolicy: mezzo supports only "File"`},
 		{volume(`"hostPath": {"path": "/"}`), "", "spec.volumes[0].hostPath: mezzo does not support"},
 		{volume(`"downwardAPI": {}`), mount + `}]`, "spec.volumes[0].downwardAPI: mezzo does not support"},
 		{`, "securityContext": {"runAsUser": 1, "runAsGroup": 2, "fsGroup": 3}`, `, "securityContext": {"runAsUser": 4}`,

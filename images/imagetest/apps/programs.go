@@ -18,6 +18,7 @@ import (
 // The images of programs for data and machine learning. Each has busybox, bash, Python and the unmodified packages that
 // requirements/NAME.txt lists. They take up to 1 GB each, so only long tests use them.
 const (
+	Dagster App = "dagster" // with dagster-k8s
 	Dask    App = "dask"
 	Ray     App = "ray"
 	PyTorch App = "pytorch" // for CPUs, from conda-forge; has torchrun and numpy
@@ -28,6 +29,7 @@ const (
 const programPath = "PATH=/usr/local/bin:/usr/bin:/bin"
 
 var programs = map[App]v1.Config{
+	Dagster: {Env: []string{programPath, "LANG=C.UTF-8"}},
 	Dask:    {Env: []string{programPath}},
 	Ray:     {Env: []string{programPath}},
 	PyTorch: {Env: []string{"PATH=/opt/conda/bin:/usr/bin:/bin"}},

@@ -25,6 +25,8 @@ add_user() {
 	install -d -o "$2" -g "$3" "root$4"
 }
 
+fill_dagster() { add_python; }
+
 fill_dask() { add_python; }
 
 fill_ray() {

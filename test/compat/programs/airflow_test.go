@@ -10,6 +10,7 @@ import (
 	"mezzo/api/views"
 	"mezzo/images/imagetest/apps"
 	"mezzo/internal/testenv"
+	"mezzo/test/harness/native"
 	"mezzo/test/harness/netns"
 )
 
@@ -80,5 +81,51 @@ func TestAirflow(t *testing.T) {
 		if !slices.ContainsFunc(crashed, func(t views.Task) bool { return t.ExitCode != nil && *t.ExitCode == 3 }) {
 			t.Errorf("the failed tasks of crash are %v, want the exit code 3", crashed)
 		}
+	})
+}
+
+// operatorPod runs the DAG "hello" with a driver's token, as a pod of the KubernetesExecutor would. Its argument is the image.
+const operatorPod = `
+apiVersion: v1
+kind: Pod
+metadata: {name: worker}
+spec:
+  restartPolicy: Never
+  serviceAccountName: driver
+  containers:
+    - name: base
+      image: %s
+      command: [sh, -c, "airflow db migrate && airflow dags test hello"]
+      resources: {requests: {memory: 1Gi}}
+      env:
+        - {name: AIRFLOW__CORE__LOAD_EXAMPLES, value: "False"}
+        - {name: AIRFLOW__CORE__DAGBAG_IMPORT_TIMEOUT, value: "600"}
+      volumeMounts: [{name: dags, mountPath: /opt/airflow/dags}]
+  volumes: [{name: dags, configMap: {name: dags}}]
+`
+
+// TestPodOperator runs the page's KubernetesPodOperator with a driver's token. It then runs one whose pod fails, with a kubeconfig.
+func TestPodOperator(t *testing.T) {
+	testenv.Long(t)
+	kubectl := testenv.Conda(t, "kubectl", "kubernetes-client=1.34.3")
+	withSite(t, netns.Options{Masters: 1, Agents: 1}, []apps.App{apps.Airflow}, func(s *site) {
+		m := s.addTeam("etl", apps.Image(t, apps.Airflow))
+		m.Shell = m.With("KUBECONFIG=mezzo.kubeconfig")
+		dag := s.Write("hello.py", m.example("airflow", "operator.py", "busybox", m.image))
+		m.Succeeds(fmt.Sprintf("mezzo kubeconfig > $KUBECONFIG && %s create cm dags --from-file=%s --dry-run=client -o json | "+
+			"%[1]s apply -f - -f %[3]s", kubectl, dag, s.Write("worker.yaml", fmt.Sprintf(operatorPod, m.image))))
+		s.until("the worker has ended", func() bool { return strings.Contains(m.Succeeds(kubectl+" get po worker -o json"), `"terminated"`) })
+		output := m.Succeeds(kubectl + " logs worker")
+		s.Expect("the task's log", output, `\[base\] six times seven is 42`)
+		m.checkNoLine(output, `ApiException|Traceback`)
+		s.Expect("the pods", m.Succeeds(kubectl+" get po --no-headers"), `\Aworker +0/1 +Completed .*\n\z`)
+
+		s.Write("airflow/dags/hello.py", m.example("airflow", "operator.py", "busybox", m.image,
+			"$((6*7))", "$((6*7)); exit 3", "cmds=", `config_file="mezzo.kubeconfig", in_cluster=False, cmds=`))
+		m.start("export AIRFLOW_HOME=$PWD/airflow AIRFLOW__CORE__LOAD_EXAMPLES=False AIRFLOW__CORE__DAGBAG_IMPORT_TIMEOUT=600 PYTHONPATH=%s; "+
+			"%s -m airflow db migrate && ! %[2]s -m airflow dags test hello", apps.Packages(t, apps.Airflow), native.Python)
+		m.awaitEnd()
+		s.Expect("the task's log", m.command.Output(), `\[base\] six times seven is 42`, `returned a failure`)
+		m.checkNoLine(m.command.Output(), `ApiException`)
 	})
 }

@@ -19,8 +19,7 @@ func TestSameAnswers(t *testing.T) {
 	testenv.Long(t)
 	programs := filepath.Dir(testenv.Conda(t, "kube-apiserver", "kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "etcd"))
 	netns.Run(t, func(n *netns.Network) {
-		c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1})
-		member := c.AddTeam(c.Client, "shop").With("PATH=" + programs + ":/usr/bin:/bin")
+		member := startSite(t, n, netns.Options{Masters: 1}).member.With("PATH=" + programs + ":/usr/bin:/bin")
 		theirs, ours := startKubernetes(t, n, programs), fromKubeconfig(t, member, "")
 		var watches [2][]*watch
 		for i, k := range []kube{theirs, ours} {
@@ -40,7 +39,7 @@ func TestSameAnswers(t *testing.T) {
 				t.Errorf("watch %d: Kubernetes has sent\n%s\nand mezzo\n%s", i, strings.Join(a, "\n"), strings.Join(b, "\n"))
 			}
 		}
-		useKubectl(n, member)
+		useKubectl(t, n, member)
 	})
 }
 
@@ -226,6 +225,7 @@ func podCalls() []call {
 		create("bad", `"dir", "emptyDir"`, `"other", "emptyDir"`), create("bad", `"/dir"`, `"/conf"`),
 		create("bad", `"path": "k"`, `"path": "../k"`), create("bad", "status.podIP", "status.other"), create("bad", "420", "512"),
 		{"GET pods?fieldSelector=status.phase%3DPending,metadata.name!%3Db"}, {"GET pods?fieldSelector=status.phase!%3DPending"},
+		{"GET pods/a/status"}, {"GET pods/none/status"}, {"GET events?fieldSelector=involvedObject.name%3Da"}, {"GET events/a"},
 		{"GET pods/none/log"}, {"GET pods/a/log?container=other"},
 		{"PATCH pods/a" + strategicPatch, `{"kind": "Pod", "apiVersion": "v1", "metadata": {"labels": {"inactive": "true"}}}`},
 		{"PATCH pods/a" + strategicPatch, `{"status": {"phase": "Succeeded"}}`},
@@ -256,7 +256,7 @@ func lastCalls() []call {
 	}
 }
 
-func useKubectl(n *netns.Network, member netns.Shell) {
+func useKubectl(t *testing.T, n *netns.Network, member netns.Shell) {
 	n.Busybox()
 	member.Succeeds("mezzo image push busybox.tar box:1 && mezzo kubeconfig > mezzo.kubeconfig")
 	member = member.With("KUBECONFIG=mezzo.kubeconfig")
@@ -264,6 +264,9 @@ func useKubectl(n *netns.Network, member netns.Shell) {
 	member.Succeeds("kubectl run hello --image=box --restart=Never --override-type=json --overrides='" + upload + "' -- echo hello, world")
 	member.Succeeds("kubectl wait pod/hello --for=jsonpath={.status.phase}=Succeeded --timeout=3m")
 	member.Succeeds("kubectl logs hello", "hello, world")
+	n.Expect("the log", member.Succeeds("kubectl logs hello --timestamps --since=1h --tail=1"), `^\d{4}-\S+Z hello, world$`)
+	member.Succeeds("kubectl get all && kubectl get po,cm,svc,pvc,ev && kubectl events --for pod/hello", "hello")
+	member.Succeeds("kubectl get po hello --subresource=status && kubectl describe po hello", "Completed", "Events:")
 	member.Succeeds("kubectl label pod hello a=b && kubectl get pods -l a=b", "hello", "Completed")
 	member.Succeeds("kubectl delete pod hello", "deleted")
 	member.Fails("kubectl logs hello", `pods "hello" not found`)
@@ -271,4 +274,12 @@ func useKubectl(n *netns.Network, member netns.Shell) {
 	member.Fails("kubectl get deployments", "deployments")
 	file := n.Write("pod.json", `{"apiVersion": "v1", "kind": "Pod", `+pod("file", "true", "", `"hostNetwork": true,`, "")[1:])
 	member.Fails("kubectl apply -f "+file, "spec.hostNetwork")
+	job := n.Write("job.yaml", "{apiVersion: batch/v1, kind: Job, metadata: {name: j}}")
+	member.Fails("kubectl apply -f "+job, `no matches for kind "Job" in version "batch/v1"`)
+
+	example := testenv.Example(t, "../../../docs/guides/pods.md", "claim.yaml", "busybox", "upload://box:1\n      stdin: false")
+	apply := "kubectl apply -f " + n.Write("claim.yaml", example)
+	member.Succeeds(apply+" && "+apply, "pod/writer created", "pod/writer unchanged", "data unchanged")
+	member.Succeeds("kubectl wait pod/writer --for=jsonpath={.status.phase}=Succeeded --timeout=3m && cat shared/shop/result", "kept")
+	member.Succeeds("kubectl get pvc && kubectl describe pvc data && kubectl delete pvc data", "Bound    shared:/mnt/shop", "writer")
 }

@@ -34,13 +34,22 @@ func pod(name, script, metadata, spec, container string) string {
 
 const forever = "trap 'echo stopped; exit 7' TERM; sleep 100000 & wait"
 
+// startSite starts a cluster with one agent, and adds the team shop. Its member may mount shared:/mnt/shop, which is shared/shop in n.Dir.
+func startSite(t *testing.T, n *netns.Network, o netns.Options) *site {
+	o.Agents, o.AgentFlags = 1, []string{"--shared_paths=/mnt"}
+	s := &site{Cluster: netns.StartCluster(n, o), t: t}
+	s.member = s.AddTeam(s.Client, "shop").With("MEZZO_TEAM=shop")
+	s.member.Succeeds("umask 0; mkdir -p shared/shop/in shared/shop/out; echo input > shared/shop/in/file")
+	s.Agents[0].Run("mount", "--bind", n.Dir+"/shared", "/mnt")
+	s.Mezzo("acl", "allow", "shop", "use_host", "shared:/mnt/shop")
+	return s
+}
+
 // TestPods uses pods as Spark's cluster mode does.
 func TestPods(t *testing.T) {
 	testenv.Story(t)
 	netns.Run(t, func(n *netns.Network) {
-		options := netns.Options{Agents: 1, MasterFlags: []string{"--account_limits=streams@team:lab=3"}}
-		s := &site{Cluster: netns.StartCluster(n, options), t: t}
-		s.member = s.AddTeam(s.Client, "shop").With("MEZZO_TEAM=shop")
+		s := startSite(t, n, netns.Options{MasterFlags: []string{"--account_limits=streams@team:lab=3"}})
 		n.Busybox()
 		s.member.Succeeds("mezzo image push busybox.tar box:1")
 		// The follower outlasts the failover, and must forward each request.
@@ -48,6 +57,7 @@ func TestPods(t *testing.T) {
 		s.shop = fromKubeconfig(t, s.member, "--server="+follower.IP+":5050")
 		s.lab = fromKubeconfig(t, s.AddTeam(s.Client, "lab"), "--token --server="+follower.IP+":5050")
 		s.useFields()
+		s.useClaims()
 		s.deleteEarly()
 		s.askForUnknownJob()
 		driver, owner := s.startDriver()
@@ -84,6 +94,32 @@ func (s *site) useFields() {
 	k.must(201, "POST pods", pod("slow", "sleep 99999", "", `"activeDeadlineSeconds": 1,`, ""))
 	k.await(200, "pods/slow", `"phase":"Failed","reason":"DeadlineExceeded"`)
 	k.must(200, "DELETE configmaps/files", "")
+}
+
+// useClaims lets a driver pass on its shared storage, and checks that nobody else can mount it.
+func (s *site) useClaims() {
+	const claim = `{"metadata": {"name": "data"}, "spec": {"volumeName": "shared:/mnt/shop"}}`
+	const volumes = `"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}],`
+	const mounts = `"volumeMounts": [{"name": "v", "mountPath": "/in", "subPath": "in", "readOnly": true},
+		{"name": "v", "mountPath": "/out", "subPath": "out"}],`
+	s.shop.must(201, "POST persistentvolumeclaims", claim, `"phase":"Bound"`)
+	s.lab.must(403, "POST persistentvolumeclaims", claim, "mezzo acl allow lab use_host shared:/mnt/shop")
+	s.lab.must(403, "GET /api/v1/namespaces/shop/persistentvolumeclaims", "")
+	s.lab.must(403, "GET /api/v1/namespaces/shop/events", "")
+	s.lab.must(422, "POST pods", pod("thief", "true", "", volumes, mounts), `there is no claim \"data\"`)
+	fromKubeconfig(s.t, s.AddUser(s.Client, "intern", "--team=shop"), "").must(403, "POST pods", pod("intern", "true", "", volumes, mounts),
+		"use_host shared:/mnt/shop")
+
+	script := "echo $(cat " + account + "token) $(cat /in/file); " + forever
+	s.shop.must(201, "POST pods", pod("parent", script, "", volumes+`"serviceAccountName": "driver",`, mounts))
+	driver := s.shop
+	driver.token = strings.Fields(s.shop.await(200, "pods/parent/log", " input\n"))[0]
+	driver.must(403, "POST pods", pod("wide", "true", "", volumes, `"volumeMounts": [{"name": "v", "mountPath": "/all"}],`),
+		"only what the driver mounts")
+	driver.must(201, "POST pods", pod("child", "cp /in/file /out && ! touch /in/new", "", volumes, mounts))
+	driver.await(200, "pods/child/status", `"phase":"Succeeded"`)
+	s.shop.must(200, "DELETE persistentvolumeclaims/data", "")
+	s.member.Succeeds("cat shared/shop/out/file", "input")
 }
 
 // deleteEarly deletes a pod that waits for a GPU, and one that ignores SIGTERM.
