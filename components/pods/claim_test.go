@@ -39,7 +39,7 @@ func (s shop) must(status int, token, request, body string) string {
 	method, path, _ := strings.Cut(request, " ")
 	w, r := httptest.NewRecorder(), newRequest(s.t.Context(), method, path, body)
 	if token != "" {
-		r.Header.Set("Authorization", "Bearer "+token)
+		r.Header.Set("Authorization", "bearer "+token) // as Python's client spells it in a pod
 	}
 	if method == http.MethodPatch {
 		r.Header.Set("Content-Type", object.MergePatch)

@@ -64,8 +64,8 @@ func (s *Server) Front(w http.ResponseWriter, r *http.Request) *http.Request {
 			r = asPlainWatch(r)
 		}
 	}
-	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	if !strings.HasPrefix(token, tokenPrefix) {
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") || !strings.HasPrefix(token, tokenPrefix) {
 		return r
 	}
 	// Unless the token is valid, the request is anonymous. A follower then forwards it with its token.
