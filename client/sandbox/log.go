@@ -52,7 +52,7 @@ type Log struct {
 	Stdout, Stderr io.Writer // get the output, one write at a time
 	Tail           *int64    // unless nil, only so many lines of the earlier output are copied
 	Since          time.Time // earlier lines are left out; may be zero
-	// Prefix, unless nil, returns the text to put before a line that arrived at a time. The time is zero if it is unknown.
+	// Prefix, unless nil, is called for each line, and returns the text to put before it. It gets the time of arrival, or zero if unknown.
 	Prefix func(time.Time) string
 	// MaxSortedBytes limits the output that waits in memory if the agent does not order it; see sorter. 0 means 256 MiB.
 	MaxSortedBytes int
@@ -289,10 +289,9 @@ func (l *Log) write(runs []run) error {
 		if l.Prefix == nil {
 			out = append(out, x.data...)
 		} else {
-			prefix := l.Prefix(x.at)
 			for line := range bytes.Lines(x.data) {
 				if !l.midLine[x.stream] {
-					out = append(out, prefix...)
+					out = append(out, l.Prefix(x.at)...)
 				}
 				out = append(out, line...)
 				l.midLine[x.stream] = line[len(line)-1] != '\n'

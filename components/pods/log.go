@@ -1,9 +1,11 @@
 package pods
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"math"
 	"net/http"
 	"strconv"
@@ -48,11 +50,15 @@ func (q *request) log() error {
 	q.w.Header().Set("Content-Type", "text/plain")
 	q.w.Header().Set("X-Content-Type-Options", "nosniff") // a browser must not run what a task has printed
 	out := &logWriter{w: q.w, room: limitBytes}
-	output.Stdout, output.Stderr = out, out
+	stdout, stderr := &lineWriter{w: out}, &lineWriter{w: out}
+	output.Stdout, output.Stderr = stdout, stderr
 	if err = output.Drain(ctx); err == nil && q.isTrue("follow") {
 		if _, err = out.Write(nil); err == nil { // send the header, even if there is no output yet
 			err = output.Follow(ctx, ended)
 		}
+	}
+	if err == nil {
+		err = endLines(stdout, stderr)
 	}
 	switch {
 	case err == nil || errors.Is(err, errEnough):
@@ -130,7 +136,7 @@ func (q *request) podLog(pod *history.Revision) (l *sandbox.Log, limitBytes int6
 		l.Since = time.Now().Add(-time.Duration(min(seconds, math.MaxInt32)) * time.Second)
 	}
 	if q.isTrue("timestamps") {
-		l.Prefix = func(at time.Time) string { return at.UTC().Format("2006-01-02T15:04:05.000000000Z ") }
+		l.Prefix = distinctStamps()
 	}
 	o := pod.Object
 	name := o.Spec.Containers[0].Name
@@ -141,6 +147,62 @@ func (q *request) podLog(pod *history.Revision) (l *sandbox.Log, limitBytes int6
 		return refuse("container %q in pod %q has not started", name, o.Metadata.Name)
 	}
 	return l, limitBytes, nil
+}
+
+// distinctStamps returns a function that returns the timestamp of each line in turn. Lines that have arrived together get times that
+// are a nanosecond apart. Dagster takes lines with the same timestamp for one, and would lose its messages among them.
+func distinctStamps() func(arrived time.Time) string {
+	var last time.Time
+	var offset time.Duration
+	return func(arrived time.Time) string {
+		offset++
+		if !arrived.Equal(last) {
+			last, offset = arrived, 0
+		}
+		return arrived.Add(offset).UTC().Format("2006-01-02T15:04:05.000000000Z ")
+	}
+}
+
+// maxLineBytes limits the beginning of a line that a lineWriter keeps.
+const maxLineBytes = 64 << 10
+
+// lineWriter passes on whole lines of one stream, as Kubernetes does. Otherwise a line of the other stream could begin in the middle of
+// one, where no program would recognize it.
+type lineWriter struct {
+	w    io.Writer
+	rest []byte // the beginning of the next line
+}
+
+func (l *lineWriter) Write(b []byte) (int, error) {
+	l.rest = append(l.rest, b...)
+	end := bytes.LastIndexByte(b, '\n') + 1 // in b
+	if tail := len(b) - end; end > 0 && tail <= maxLineBytes {
+		return len(b), l.pass(len(l.rest) - tail)
+	}
+	if len(l.rest) > maxLineBytes {
+		return len(b), l.pass(len(l.rest))
+	}
+	return len(b), nil
+}
+
+// pass writes the first n bytes of l.rest.
+func (l *lineWriter) pass(n int) (err error) {
+	if n > 0 {
+		_, err = l.w.Write(l.rest[:n])
+		l.rest = bytes.Clone(l.rest[n:])
+	}
+	return err
+}
+
+// endLines writes the incomplete last lines of both streams.
+func endLines(first, second *lineWriter) error {
+	if len(first.rest) > 0 && len(second.rest) > 0 {
+		first.rest = append(first.rest, '\n')
+	}
+	if err := first.pass(len(first.rest)); err != nil {
+		return err
+	}
+	return second.pass(len(second.rest))
 }
 
 var errEnough = errors.New("the log has reached limitBytes")

@@ -20,7 +20,7 @@ func TestDagsterPipes(t *testing.T) {
 		m.start("%s", run)
 		m.awaitEnd()
 		s.Expect("Dagster's output", m.command.Output(), `INFO .*the sum is 5050`, `ASSET_MATERIALIZATION - `, `RUN_SUCCESS`)
-		m.checkNoLine(m.command.Output(), `ApiException|Traceback`)
+		m.checkNoLine(m.command.Output(), `ApiException|Traceback|did not receive`)
 
 		s.Write("assets.py", m.example("dagster", "assets.py", "pipes.report_asset_materialization", "1/0; print"))
 		m.start("! {\n%s}", run)

@@ -57,6 +57,7 @@ func TestPods(t *testing.T) {
 		s.shop = fromKubeconfig(t, s.member, "--server="+follower.IP+":5050")
 		s.lab = fromKubeconfig(t, s.AddTeam(s.Client, "lab"), "--token --server="+follower.IP+":5050")
 		s.useFields()
+		s.readLines()
 		s.useClaims()
 		s.deleteEarly()
 		s.askForUnknownJob()
@@ -94,6 +95,17 @@ func (s *site) useFields() {
 	k.must(201, "POST pods", pod("slow", "sleep 99999", "", `"activeDeadlineSeconds": 1,`, ""))
 	k.await(200, "pods/slow", `"phase":"Failed","reason":"DeadlineExceeded"`)
 	k.must(200, "DELETE configmaps/files", "")
+}
+
+// readLines checks that each line of a log is whole, and has a timestamp of its own. Dagster Pipes loses messages otherwise.
+func (s *site) readLines() {
+	s.shop.must(201, "POST pods", pod("lines", `printf hal; sleep 0.1; printf 'a\nb\n' >&2; sleep 0.1; printf 'f\nend'`, "", "", ""))
+	s.shop.await(200, "pods/lines", `"phase":"Succeeded"`)
+	words := strings.Fields(s.shop.must(200, "GET pods/lines/log?timestamps=true", ""))
+	slices.Sort(words) // the streams are two pipes, so their order is not certain
+	if words = slices.Compact(words); len(words) != 8 || !slices.Equal(words[4:], []string{"a", "b", "end", "half"}) {
+		s.t.Errorf("want four timestamps and four lines, got %q", words)
+	}
 }
 
 // useClaims lets a driver pass on its shared storage, and checks that nobody else can mount it.
