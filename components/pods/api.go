@@ -231,7 +231,8 @@ func discoveryPage(path string) any {
 			return one
 		}
 		named := func(k object.Kind, verbs, short string, categories ...string) fields {
-			return resource(k, "", verbs, fields{"singularName": strings.ToLower(string(k)), "shortNames": []string{short}, "categories": categories})
+			singular := strings.ToLower(string(k))
+			return resource(k, "", verbs, fields{"singularName": singular, "shortNames": []string{short}, "categories": categories})
 		}
 		const verbs = "create delete deletecollection get list patch update watch"
 		all := []fields{

@@ -50,7 +50,8 @@ func cells(now time.Time, o *object.Object) []string {
 	if o.Kind == object.Pod {
 		return podCells(now, o)
 	}
-	return []string{o.Metadata.Name, o.Status.Phase, o.Spec.Share, strings.Join(o.Spec.AccessModes, ","), readable.Age(now, o.Metadata.Created)}
+	age := readable.Age(now, o.Metadata.Created)
+	return []string{o.Metadata.Name, o.Status.Phase, o.Spec.Share, strings.Join(o.Spec.AccessModes, ","), age}
 }
 
 func podCells(now time.Time, pod *object.Object) []string {
