@@ -139,6 +139,7 @@ var AgentPaths = map[string]Path{
 	"/volumes/archive":   {Area: Write},  // the handler checks VolumeArchive
 	"/volumes/inventory": {Area: Public}, // the handler asks for a master's certificate
 	"/volumes/steps":     {Area: Public}, // likewise
+	"/daily-usage/batch": {Area: Public}, // likewise
 	"/repositories":      {Area: Public}, // the handler requires a ticket from the masters
 
 	"/debug":            DebugPath,

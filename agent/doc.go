@@ -12,6 +12,7 @@
 //	runner      takes a container through its life, with hooks that prepare, recover and undo
 //	volume      the store of all volumes, and their snapshots, restores and moves
 //	qos         protects tasks from their neighbours: disk space, memory, I/O and lent CPUs
+//	tally       adds up what each team reserves and uses, by day
 //	masterlink  follows the leading master, and ends tasks whose lease has run out
 //	httpapi     answers operators and executors, from an immutable snapshot of the state
 //	sandbox, fetch, probe, traffic         a task's directory, downloads, checks and endpoints

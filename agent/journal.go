@@ -16,6 +16,7 @@ import (
 	"mezzo/agent/core/nested"
 	"mezzo/agent/health"
 	"mezzo/agent/masterlink/lease"
+	"mezzo/agent/tally"
 	pb "mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
@@ -188,7 +189,11 @@ func decodeRecords(records map[string][]byte, inv *inventory) (r recovery, probl
 		return err == nil
 	}
 	r.Updates = map[string]*v1.TaskStatus{}
+	r.usage = map[string][]byte{}
 	for key := range records {
+		if strings.HasPrefix(key, tally.Prefix) {
+			r.usage[key] = records[key]
+		}
 		if strings.HasPrefix(key, prefixes[core.FrameworkRecord]) {
 			if f := new(pb.Framework); parse(key, f) {
 				r.Frameworks = append(r.Frameworks, f)

@@ -51,6 +51,7 @@ type loop struct {
 	executors  *executors         // event streams of custom executors
 	checks     *checks            // runs health checks and other checks
 	usage      *usageMeter        // resource usage and oversubscription
+	tally      *usageTally        // sums of usage by day and team
 	disk       *diskWatch         // disk space of containers
 	sandboxes  *collector         // removal of old sandboxes
 	volumes    *volume.Store      // all volumes
@@ -191,12 +192,14 @@ func (l *loop) resetWakeTimer(t *time.Timer) {
 func (l *loop) step(ev core.Event) {
 	l.pulse.Beat()
 	l.disk.notice(ev)
+	l.tally.noticeEvent(ev)
 	l.enqueue(l.core.Step(time.Now(), ev))
 }
 
 // enqueue adds effects to the journal, and at once performs those that need not wait for a commit.
 func (l *loop) enqueue(effects []core.Effect) {
 	for _, e := range effects {
+		l.tally.noticeEffect(e) // adds records to the commit that the effect waits for
 		if v, ok := e.(core.Volumes); ok {
 			l.volumes.Persistent.Update(v.Converted, v.Created, v.Destroyed) // adds records to the same commit as the operation
 		} else if l.journal.add(e) {

@@ -14,7 +14,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	"mezzo/api/network/reach"
-	"mezzo/isolator"
+	"mezzo/containerizer"
 )
 
 // openParts creates the parts that perform the core's effects.
@@ -42,6 +42,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules)
 	})
 	l.disk = newDiskWatch(l, d, l.log)
 	l.volumeOps = operation.New(operation.Config{Log: l.log, Host: operationHost{l}, Volumes: l.volumes, Cgroups: d.Workers})
+	l.tally = openTally(l)
 	l.conditions = newConditions(l)
 	l.routes = newRouter(l, d)
 	l.sandboxes = newCollector(l, d)
@@ -49,7 +50,10 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules)
 	l.checks = newChecks(l, d)
 	l.runner = runner.New(runner.Config{
 		Inbox: l.Inbox, Log: l.log, WorkDir: l.cfg.WorkDir, Runtime: d.Containers, Step: l.step, Refusal: l.conditions.tracker.Refusal,
-		OnExit: func(id ids.ContainerID, c *runner.Container, u isolator.Usage) { l.usage.reportFinal(id, c, u) },
+		OnExit: func(id ids.ContainerID, c *runner.Container, end containerizer.Termination) {
+			l.tally.exit(id, end)
+			l.usage.reportFinal(id, c, end.Usage)
+		},
 		Leases: l.leases.Table, Volumes: l.volumes, Mounters: l.mounters, Disk: l.disk, Fetcher: l.fetcher,
 		Network: runner.Network{
 			Reach: rules, ClusterRange: d.ClusterRange, Announce: l.routes.announce, Serve: l.inside.open, StopServing: l.inside.close,

@@ -22,6 +22,7 @@ type recovery struct {
 	core.Recovered                       // the saved tasks, executors and nested containers; cleared by loop.recover
 	converted      *checkpoint.Converted // reservations and volumes that operations created; nil if there is no record
 	volumes        []*checkpoint.Volume  // unfinished work on volumes, and MOUNT disks
+	usage          map[string][]byte     // the records of package tally; cleared by openTally
 
 	effects []core.Effect // effects of the core's recovery; performed once the loop runs
 	errors  int           // records that could not be read
@@ -228,6 +229,7 @@ func (l *loop) checkCapacity() error {
 func (l *loop) resume() {
 	l.enqueue(l.recovery.effects)
 	l.recovery.effects = nil
+	l.tally.Recovered(time.Now())
 	l.volumes.Persistent.AwaitOrphans()
 	l.records.recordMissed(l.core.View())
 	if l.cfg.Recover == RecoverCleanup {

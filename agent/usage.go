@@ -36,6 +36,7 @@ type usageMeter struct {
 	runner       *runner.Runner                               // has the containers to sample
 	master       *uplink                                      // receives the reports
 	onFinalUsage func(ids.ContainerID, *usage.ContainerUsage) // receives a task's final usage
+	tally        *usageTally                                  // adds up the samples
 	step         func(core.Event)                             // gives an event, such as an eviction, to the core
 	disk         func() *disk.Status                          // returns the newest measurements of disk space
 	volumeOps    *operation.Manager                           // has the workers, which are sampled like task groups
@@ -60,7 +61,7 @@ func newUsageMeter(ctx context.Context, l *loop, d Deps, offered []*v1.Resource)
 	}
 	return &usageMeter{
 		Inbox: l.Inbox, log: l.log, interval: l.cfg.UsageInterval, daemon: d.Containers, runner: l.runner, master: l.master,
-		onFinalUsage: l.records.setFinalUsage, step: l.step, disk: l.disk.manager.Status, volumeOps: l.volumeOps,
+		onFinalUsage: l.records.setFinalUsage, tally: l.tally, step: l.step, disk: l.disk.manager.Status, volumeOps: l.volumeOps,
 		groups: make(map[ids.ContainerID]*isolator.Usage), oversub: newOversubscription(l.cfg), pool: pool, io: newIOGuard(l.log, d),
 	}, nil
 }
@@ -159,6 +160,7 @@ func (m *usageMeter) handleSamples(s samples) {
 	}
 	clear(m.groups)
 	for id, u := range s.containers {
+		m.tally.Sample(now, id, sampleOf(u))
 		switch c := m.runner.Containers()[id]; {
 		case c == nil: // task groups are no containers
 			m.groups[id] = &u
@@ -174,6 +176,7 @@ func (m *usageMeter) handleSamples(s samples) {
 			c.LastSample = &u
 		}
 	}
+	m.tally.Tick(now)
 	addContention(report, &m.stalls, pairs, nodeBefore, s.node)
 	addIOCaps(report, s.ioCaps, m.runner.Containers())
 	if due {
@@ -185,7 +188,7 @@ func (m *usageMeter) handleSamples(s samples) {
 // reportFinal reports a container's total usage. u is the sample taken at the container's exit, or
 // zero if none was taken.
 func (m *usageMeter) reportFinal(id ids.ContainerID, c *runner.Container, u isolator.Usage) {
-	if u.At.IsZero() {
+	if u.At.IsZero() || c.Nested { // the usage of nested and standalone containers is not reported
 		return
 	}
 	last := usageReport(id, c, u)

@@ -33,7 +33,7 @@ func Commands(d Deps) []*cobra.Command {
 		project.UpCommand(d), project.ServicesCommand(d), project.ScaleCommand(d), project.RestartCommand(d),
 		project.RollbackCommand(d), project.DownCommand(d), project.JobsCommand(d), project.StopCommand(d),
 		project.StartCommand(d), project.PullCommand(d),
-		role.Command(d), role.QuotaCommand(d), role.WeightsCommand(d),
+		role.Command(d), role.QuotaCommand(d), role.WeightsCommand(d), role.UsageCommand(d),
 		run.Command(d), run.QueueCommand(d), run.MPIRunCommand(d),
 		secret.Command(d),
 		task.PsCommand(d), task.TopCommand(d), task.AttachCommand(d), task.ExecCommand(d),

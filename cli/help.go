@@ -26,7 +26,7 @@ var allCommands = []section{
 	{"Applications:", "up down stop start pull services jobs scale restart rollback volumes secret image network ui"},
 	{"Tasks:", "run queue ps top describe logs attach exec cp port-forward kill mpirun kubeconfig"},
 	{"Logins:", "login logout whoami context user team acl"},
-	{"Cluster:", "agents drain recover maintenance quota limits doctor backup repository token authority replog state profile"},
+	{"Cluster:", "agents drain recover maintenance quota usage limits doctor backup repository token authority replog state profile"},
 	{"Mesos frameworks:", "frameworks explain roles weights"},
 	{"This machine:", "init join config"},
 	{"Daemons:", "local master agent"},

@@ -139,6 +139,9 @@ func (c *Core) View() *View {
 	return v
 }
 
+// AgentID returns the ID of the agent, or "" before it has registered.
+func (c *Core) AgentID() string { return c.agent.GetId().GetValue() }
+
 // ViewOf returns a View with only the live task or executor of a container, and its framework. It is empty
 // if there is none. Unlike View, it takes constant time.
 func (c *Core) ViewOf(id ids.ContainerID) *View {

@@ -20,6 +20,7 @@ import (
 	"mezzo/agent/volume/operation"
 	"mezzo/api/backup"
 	"mezzo/api/condition"
+	"mezzo/api/dailyusage"
 	"mezzo/api/discovery"
 	"mezzo/api/history"
 	"mezzo/api/ids"
@@ -51,6 +52,8 @@ type Config struct {
 
 	// History returns records of ended tasks, the newest first. It may be nil.
 	History func(*history.Query) (records []*history.Record, more bool, err error)
+	// UsageBatch returns the sums of usage for masters that have stored the batch with this number. agent is the ID that they expect.
+	UsageBatch func(ctx context.Context, agent string, stored uint64) (*dailyusage.Batch, error)
 
 	Core      Core         // answers calls about nested and standalone containers
 	Executors Executors    // handles the calls of custom executors
@@ -159,6 +162,7 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		backup.VolumePath:     s.volumeArchive,
 		volumes.StepsPath:     s.volumeOperation,
 		volumes.InventoryPath: s.volumeInventory,
+		dailyusage.BatchPath:  s.usageBatch,
 		"/health":             s.health,
 		"/help":               s.help,
 		"/logging/toggle":     s.Guard.LogLevel(s.LogLevel),

@@ -26,15 +26,14 @@ func fromMaster(r *http.Request) bool {
 	return channel.From(r.Context()).Machine.Kind == authority.Master
 }
 
-// allowOperation reports whether the caller of r may order or cancel an operation, or read the inventory. If not, it writes the error
-// response. An agent without a certificate can't recognize a master, and requires an admin instead. In an open cluster, each caller is
-// an admin.
-func (s *Server) allowOperation(w http.ResponseWriter, r *http.Request) bool {
+// allowMaster reports whether the caller of r is a master. If not, it writes the error response, which names the command for people.
+// An agent without a certificate can't recognize a master, and requires an admin instead. In an open cluster, each caller is an admin.
+func (s *Server) allowMaster(w http.ResponseWriter, r *http.Request, command string) bool {
 	switch {
 	case fromMaster(r):
 		return true
 	case s.HasCertificate:
-		s.Guard.Forbid(w, r, "only a master of this cluster may do this; use `mezzo volumes`")
+		s.Guard.Forbid(w, r, "only a master of this cluster may do this; use `%s`", command)
 		return false
 	}
 	return s.Guard.LoggedIn(w, r, access.Write) && s.Guard.Allow(w, r, access.Need{Action: access.Diagnose})
@@ -42,7 +41,7 @@ func (s *Server) allowOperation(w http.ResponseWriter, r *http.Request) bool {
 
 // volumeOperation serves volumes.StepsPath.
 func (s *Server) volumeOperation(w http.ResponseWriter, r *http.Request) {
-	if !s.allowOperation(w, r) {
+	if !s.allowMaster(w, r, "mezzo volumes") {
 		return
 	}
 	_, id, _ := strings.Cut(r.URL.Path, volumes.StepsPath+"/")
@@ -94,7 +93,7 @@ func (s *Server) putOperation(w http.ResponseWriter, r *http.Request, id string)
 
 // volumeInventory serves volumes.InventoryPath.
 func (s *Server) volumeInventory(w http.ResponseWriter, r *http.Request) {
-	if !s.allowOperation(w, r) {
+	if !s.allowMaster(w, r, "mezzo volumes") {
 		return
 	}
 	all, err := s.Volumes.Inventory()

@@ -57,9 +57,9 @@ type Config struct {
 	Runtime Runtime
 
 	// The Runner calls these on the loop's goroutine.
-	Step    func(core.Event)                                  // passes an event to the core
-	Refusal func() error                                      // returns why a sick agent launches nothing, or nil
-	OnExit  func(ids.ContainerID, *Container, isolator.Usage) // receives the final usage of a task or an executor
+	Step    func(core.Event)                                             // passes an event to the core
+	Refusal func() error                                                 // returns why a sick agent launches nothing, or nil
+	OnExit  func(ids.ContainerID, *Container, containerizer.Termination) // receives the end of a container, with its final usage
 
 	// Only the hooks use these.
 	Leases  *lease.Table
@@ -196,9 +196,7 @@ func (r *Runner) watch(id ids.ContainerID) {
 		r.loop.PostResult(func() {
 			if c := r.all[id]; c != nil {
 				c.Running = false
-				if !c.Nested { // the usage of nested and standalone containers is not reported
-					r.cfg.OnExit(id, c, t.Usage)
-				}
+				r.cfg.OnExit(id, c, t)
 			}
 			r.cfg.Step(exited)
 		})

@@ -31,7 +31,6 @@ import (
 	"mezzo/containerizer"
 	"mezzo/containerizer/tasknet"
 	"mezzo/internal/pause"
-	"mezzo/isolator"
 )
 
 // machine runs a Runner with its real hooks, leases and volumes. It plays the loop, the Runtime, the Disk and the Network.
@@ -67,7 +66,8 @@ func (m *machine) start(known ...ids.ContainerID) {
 	})
 	m.runner = New(Config{
 		Inbox: loop, Log: log, WorkDir: m.dir, Runtime: m, Leases: leases, Volumes: store, Disk: m,
-		Step: func(e core.Event) { m.events <- e }, Refusal: func() error { return nil }, OnExit: func(ids.ContainerID, *Container, isolator.Usage) {},
+		Step: func(e core.Event) { m.events <- e }, Refusal: func() error { return nil },
+		OnExit: func(ids.ContainerID, *Container, containerizer.Termination) {},
 		Network: Network{
 			Reach:       func(_, _ string) reach.Rules { return reach.Rules{} },
 			Serve:       func(ids.ContainerID, string) error { return m.hold("socket") },

@@ -119,6 +119,8 @@ var operations = map[string][]operation{
 		{"get_description", "GET /openapi.json", "Get this description", "", "", "map[string]any", public},
 		{"get_network", "GET /network", "List the subnets, addresses and ports of the cluster network", "", "", "routes.Listing", 0},
 		{"get_limits", "GET /limits", "List what accounts use of the limits of the masters", "", "", "ledger.Report", 0},
+		{"get_daily_usage", "GET /daily-usage", "Get what teams have reserved and used on each day", "usage.from usage.to usage.for_team usage.format",
+			"", "dailyusage.Report | text/csv", 0},
 		{"get_replicas", "GET /log/status", "List the replicas of the masters' log", "", "", "[]main.replicaStatus", 0},
 		{"change_voters", "POST /log/members", "Add or remove one voter of the masters' log", "add remove", "", "", 0},
 		{"plan_machine_removal", "GET /machines/removal", "Find out what the removal of a dead machine would remove and lose",
@@ -168,7 +170,12 @@ type parameter struct{ typ, text string }
 
 // parameters has all parameters. A key may have a prefix with a dot, to tell it from another one with the same name.
 var parameters = map[string]parameter{
-	"tasks":      {"bool", "false leaves out the tasks of each service"},
+	"tasks":          {"bool", "false leaves out the tasks of each service"},
+	"usage.from":     {"string", "the first day, such as 2026-11-01, in UTC; by default the report has 30 days"},
+	"usage.to":       {"string", "the last day; by default today"},
+	"usage.for_team": {"string", "only this team; by default all that the caller may see"},
+	"usage.format":   {"json | csv", "the format of the answer; the default is json"},
+
 	"slot":       {"int", "only the tasks of the replica with this number"},
 	"max_tasks":  {"int", "at most this many tasks of each service; ready ones are preferred, and then running ones"},
 	"against":    {"uint64", "the version to compare each one with; the default is the one before it"},

@@ -53,7 +53,7 @@ on stderr how many there are.`,
   mezzo ps --filter "web host1" --limit 0
   mezzo ps -o wide
   mezzo ps --watch`,
-		Annotations: map[string]string{cmdutil.WideAnnotation: ""},
+		Annotations: map[string]string{cmdutil.FormatAnnotation: "wide"},
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 && cmdutil.CommandHints["ps "+args[0]] != "" {
 				return cmdutil.HabitError(c, args[0])

@@ -8,6 +8,7 @@ import (
 	"mezzo/access/enroll"
 	api "mezzo/api/services"
 	"mezzo/components/backup"
+	"mezzo/components/dailyusage"
 	"mezzo/components/machines"
 	"mezzo/components/pods"
 	"mezzo/components/services"
@@ -23,6 +24,7 @@ type servicesFeature struct {
 	scheduler *services.Scheduler // set by start; it must be attached to the master before that runs
 	pods      *pods.Server        // likewise
 	machines  *machines.Server    // likewise
+	usage     *dailyusage.Server  // likewise
 }
 
 // add sets the defaults of f and registers its flags.
@@ -34,8 +36,8 @@ func (f *servicesFeature) add(s *flags.Set) {
 		"Time without the masters after which a service with failover stops, from 10s to 1h. A failover waits a little longer.")
 }
 
-// start creates the scheduler, and adds its routes and its component to d, with those for backups, repositories, pods and machines.
-// u must have been started. m is nil if the master has no certificate.
+// start creates the scheduler, and adds its routes and its component to d, with those for backups, repositories, pods, machines
+// and daily usage. u must have been started. m is nil if the master has no certificate.
 func (f *servicesFeature) start(roles []string, u *uploadsFeature, m *enroll.Machine, ens *ensemble.Ensemble, d *master.Deps) {
 	f.cfg.Roles = roles
 	repositories := addRepositories(u, addBackup(u, f, ens, d), ens, d)
@@ -58,6 +60,7 @@ func (f *servicesFeature) start(roles []string, u *uploadsFeature, m *enroll.Mac
 	d.Components = append(d.Components, master.Component{Name: "services", Run: s.Run})
 	f.pods = addPods(ens, s, d)
 	f.machines = addMachines(d)
+	f.usage = addDailyUsage(ens, deps.AgentTLS, d)
 }
 
 // attach connects the components to their master, which must not be running yet.
@@ -65,4 +68,5 @@ func (f *servicesFeature) attach(m *master.Master) {
 	f.scheduler.Attach(m)
 	f.pods.Attach(m)
 	f.machines.Master = m
+	f.usage.Attach(m)
 }

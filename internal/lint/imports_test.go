@@ -65,6 +65,8 @@ var importRules = []importRule{
 		"the gateway has only what the master's API hands to it"},
 	{"components/machines", []string{"access", "access/guard", "client", "components/inprocess"},
 		"a machine is removed through the public API alone, with the caller's permissions"},
+	{"components/dailyusage", []string{"access", "access/guard", "master/core", "replog/state"},
+		"the sums of usage come from the agents, and need only the master's snapshots"},
 	{"components/uploads", []string{"access/...", "replog/state"},
 		"the store of uploads runs beside the master, and knows neither it nor containerd"},
 	{"components/backup", []string{"access/...", "components/uploads", "master/registry", "replog/..."},

@@ -73,7 +73,7 @@ func (e *ExitError) Unwrap() error { return e.Err }
 
 // Options are the flags that all commands have.
 type Options struct {
-	hasWide bool // the command has the output format wide
+	extraFormat string // the command's third output format, if it has one
 	ClusterFlags
 	Output string
 }
@@ -84,20 +84,20 @@ func (o *Options) AddFlags(cmd *cobra.Command, d Deps) {
 	o.AddOutputFlag(cmd)
 }
 
-// WideAnnotation is the key of an annotation of the commands that also have the output format wide.
-const WideAnnotation = "wide"
+// FormatAnnotation is the key of an annotation that names a command's third output format, such as wide.
+const FormatAnnotation = "format"
 
 // AddOutputFlag adds only --output.
 func (o *Options) AddOutputFlag(cmd *cobra.Command) {
-	_, o.hasWide = cmd.Annotations[WideAnnotation]
+	o.extraFormat = cmd.Annotations[FormatAnnotation]
 	cmd.Flags().StringVarP(&o.Output, "output", "o", "table", "output `format`: "+strings.Join(o.formats(), " or "))
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(o.formats(), cobra.ShellCompDirectiveNoFileComp))
 }
 
 // formats returns the values of --output.
 func (o *Options) formats() []string {
-	if o.hasWide {
-		return []string{"table", "json", "wide"}
+	if o.extraFormat != "" {
+		return []string{"table", "json", o.extraFormat}
 	}
 	return []string{"table", "json"}
 }

@@ -21,9 +21,11 @@ import (
 	"mezzo/test/harness/native"
 )
 
-// betweenMachines are the paths with which masters and agents enroll, share logins and work on snapshots.
+// betweenMachines are the paths with which masters and agents enroll, share logins, work on snapshots and collect usage.
 // They are no API for clients.
-var betweenMachines = []string{"/repositories", "/volumes/inventory", "/volumes/steps", "/join", "/renew", "/trust", "/access/"}
+var betweenMachines = []string{
+	"/repositories", "/volumes/inventory", "/volumes/steps", "/daily-usage/batch", "/join", "/renew", "/trust", "/access/",
+}
 
 // onlyRefused are the operations whose success needs more than one process on the loopback interface.
 var onlyRefused = map[string]string{
@@ -42,6 +44,8 @@ func TestAnswers(t *testing.T) {
 	c.useOneOffs(cluster)
 	c.useViews(task)
 	c.useAgent(task)
+	c.succeed("GET /daily-usage")
+	c.succeed("GET /daily-usage?format=csv")
 	c.succeed("GET /machines/removal?machine=" + task.Agent)
 	c.expect(http.StatusConflict, "POST /machines/removal?machine="+task.Agent, "")
 	c.useAccounts()

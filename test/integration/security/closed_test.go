@@ -1,11 +1,16 @@
 package security
 
 import (
+	"crypto/tls"
+	"encoding/json"
+	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
+	"mezzo/api/dailyusage"
 	"mezzo/internal/testenv"
 	"mezzo/test/harness/daemons"
 	"mezzo/test/harness/native"
@@ -34,7 +39,7 @@ func TestClosedCluster(t *testing.T) {
 		`--acls={"use_host": [{"principals": {"values": ["web"]}, "features": {"values": ["archives", "network"]}}]}`}
 	m := &daemons.Masters{T: t, Addrs: addrs}
 	firstDir, secondDir := filepath.Join(dir, "m1"), filepath.Join(dir, "m2")
-	native.Launch(t, append(m.Args(addrs[0], firstDir), masterFlags...)...)
+	masters := []*native.Process{native.Launch(t, append(m.Args(addrs[0], firstDir), masterFlags...)...)}
 	token := func(kind string) (join string) {
 		t.Helper()
 		testenv.Until(t, "the first master has an authority", func() bool {
@@ -44,7 +49,7 @@ func TestClosedCluster(t *testing.T) {
 		})
 		return join
 	}
-	native.Launch(t, append(append(m.Args(addrs[1], secondDir), masterFlags...), "--join="+token("master"))...)
+	masters = append(masters, native.Launch(t, append(append(m.Args(addrs[1], secondDir), masterFlags...), "--join="+token("master"))...))
 
 	// Start one agent with a join token and one without.
 	agentAddrs := daemons.FreeAddrs(2)
@@ -156,6 +161,49 @@ func TestClosedCluster(t *testing.T) {
 	root.Fails(t, "No such file", "run", "--host-files", "--", "ls", "/run/mezzo/api")
 
 	ann.Succeeds(t, "site", "kill", "site")
+
+	// The admin sees the usage of all teams, a member only that of its own, and only masters collect it from an agent.
+	testenv.Until(t, "the admin sees the usage of two teams", func() bool {
+		out, err := ann.Output(t, "usage", "-o", "csv")
+		return err == nil && strings.Contains(out, ",web,0.") && strings.Contains(out, ",default,0.")
+	})
+	if out := web.Must(t, "usage"); !regexp.MustCompile(`total +web +(<0.01|\d)`).MatchString(out) || strings.Contains(out, "default") {
+		t.Errorf("want only the usage of web:\n%s", out)
+	}
+	ads.Succeeds(t, "No usage is recorded", "usage")
+	ads.Fails(t, `may not see the usage of "web"`, "usage", "--team=web")
+	insecure := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
+	resp, err := insecure.Post("https://"+agentAddrs[0]+dailyusage.BatchPath+"?stored=0", "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = resp.Body.Close()
+	if resp.StatusCode != http.StatusForbidden {
+		t.Errorf("a stranger who asks an agent for its sums gets %s", resp.Status)
+	}
+
+	// The sums survive a kill -9 of everything, and a task on a dead agent is a gap until that agent returns.
+	usageOfWeb := func(what string, ok func(dailyusage.Report) bool) (r dailyusage.Report) {
+		testenv.Until(t, what, func() bool {
+			r = dailyusage.Report{}
+			out, _, err := web.Run(t, "usage", "-o", "json")
+			return err == nil && json.Unmarshal([]byte(out), &r) == nil && ok(r)
+		})
+		return r
+	}
+	web.Succeeds(t, "", "run", "-d", "--wait=1h", "--name=last", "--image=file://"+archive, "--", "sleep", "1000")
+	before := usageOfWeb("web has sums", func(r dailyusage.Report) bool { return len(r.Totals) == 1 }).Totals[0]
+	member.Kill()
+	usageOfWeb("the dead agent is a gap", func(r dailyusage.Report) bool { return len(r.Gaps) == 1 && r.Totals[0].Gap })
+	for _, p := range masters {
+		p.Kill()
+		p.Start()
+	}
+	member.Start()
+	usageOfWeb("the gap has closed", func(r dailyusage.Report) bool {
+		return len(r.Gaps) == 0 && len(r.Totals) == 1 && *r.Totals[0].ReservedCPUHours > *before.ReservedCPUHours
+	})
+	web.Succeeds(t, "last", "kill", "last")
 
 	// The agent without a token never registered, and its log explains how to join.
 	if log := tokenless.Log(); !strings.Contains(log, "--join=TOKEN") {

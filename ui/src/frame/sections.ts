@@ -9,6 +9,7 @@ import { Queue } from "../queue/Queue";
 import { Roles } from "../roles/Roles";
 import { Jobs, Services } from "../services/Services";
 import { Tasks } from "../tasks/Tasks";
+import { Usage } from "../usage/Usage";
 import { Volumes } from "../volumes/Volumes";
 
 interface Section {
@@ -30,6 +31,7 @@ export const sections: Section[] = [
   { name: "agents", title: "Agents", key: "a", View: Agents },
   { name: "frameworks", title: "Frameworks", key: "f", View: Frameworks },
   { name: "roles", title: "Roles", key: "r", View: Roles },
+  { name: "usage", title: "Usage", key: "u", View: Usage },
   { name: "volumes", title: "Volumes", key: "v", View: Volumes },
   { name: "masters", title: "Masters", key: "m", View: Masters },
 ];

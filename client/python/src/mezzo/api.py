@@ -178,6 +178,42 @@ class BackupStatus(TypedDict):
     review: NotRequired[BackupReview]
 
 
+DailyusageGap = TypedDict("DailyusageGap", {
+    "from": "str",
+    "host": "NotRequired[str]",
+    "reason": "DailyusageGapReason",
+    "teams": "NotRequired[list[str]]",
+    "to": "str"
+})
+
+
+DailyusageGapReason: TypeAlias = 'Literal["silent", "old_agent", "lost"]'
+
+
+DailyusageReport = TypedDict("DailyusageReport", {
+    "as_of": "str",
+    "days": "NotRequired[list[DailyusageRow] | None]",
+    "from": "str",
+    "gaps": "NotRequired[list[DailyusageGap] | None]",
+    "to": "str",
+    "totals": "NotRequired[list[DailyusageRow] | None]"
+})
+
+
+class DailyusageRow(TypedDict):
+    """Row has the sums of one team. An amount is left out if nothing is known about it."""
+
+    day: NotRequired[str]
+    gap: bool
+    reserved_cpu_hours: NotRequired[float]
+    reserved_device_hours: NotRequired[dict[str, float]]
+    reserved_mem_gib_hours: NotRequired[float]
+    team: str
+    unmeasured_task_hours: NotRequired[float]
+    used_cpu_hours: NotRequired[float]
+    used_mem_gib_hours: NotRequired[float]
+
+
 class DiscoveryCluster(TypedDict):
     """Cluster is what one master knows about its cluster."""
 
@@ -2763,6 +2799,11 @@ class Operations:
         """Get the masters and the certificates of their authority."""
         request = Request("GET", "/cluster")
         return cast('DiscoveryCluster', self.transport.json(request))
+
+    def get_daily_usage(self, *, from_: str | None = None, to: str | None = None, for_team: str | None = None, format: Literal["json", "csv"] | None = None) -> DailyusageReport:
+        """Get what teams have reserved and used on each day."""
+        request = Request("GET", "/daily-usage", query={"from": from_, "to": to, "for_team": for_team, "format": format})
+        return cast('DailyusageReport', self.transport.json(request))
 
     def get_facts(self) -> DoctorMachine:
         """Examine the machine of a master or an agent."""

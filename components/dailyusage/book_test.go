@@ -1,0 +1,186 @@
+package dailyusage
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	api "mezzo/api/dailyusage"
+)
+
+// leader is a book with its log.
+type leader struct {
+	*book
+	t             *testing.T
+	log           map[string][]byte
+	writes        int
+	now, previous time.Time
+}
+
+func newLeader(t *testing.T) *leader {
+	l := &leader{t: t, log: map[string][]byte{}, now: time.Date(2026, 12, 30, 12, 0, 0, 0, time.UTC)}
+	l.failOver()
+	return l
+}
+
+func (l *leader) failOver() {
+	var problems []error
+	if l.book, problems = loadBook(l.log); len(problems) > 0 {
+		l.t.Fatal(problems)
+	}
+}
+
+// round lets time pass, and enters the answer of the agent "a": a batch, or the reason for its absence.
+func (l *leader) round(after time.Duration, answer any, seen sighting) {
+	l.previous = l.now
+	l.now = l.now.Add(after)
+	switch answer := answer.(type) {
+	case api.Batch:
+		l.merge(l.now, l.previous, "a", seen, &answer)
+	case api.GapReason:
+		l.miss(l.now, l.previous, "a", seen, answer)
+	}
+	l.expire(l.now, map[string]sighting{"a": seen})
+	changes, err := l.changes()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	for name, value := range changes {
+		l.writes++
+		l.log[name] = value
+		if value == nil {
+			delete(l.log, name)
+		}
+	}
+}
+
+// batch has one hour of today for each team.
+func (l *leader) batch(number uint64, teams ...string) api.Batch {
+	day := api.Teams{}
+	for _, team := range teams {
+		day[team] = api.Sums{ReservedCPU: 2, UsedCPU: 1, Measured: 1}
+	}
+	return api.Batch{Number: number, Days: map[api.Day]api.Teams{api.DayOf(l.now): day}, Running: teams}
+}
+
+// expect compares the rows and gaps that a caller sees who does not see the team "secret".
+func (l *leader) expect(want string) {
+	l.t.Helper()
+	today := api.DayOf(l.now)
+	r, err := l.report(query{from: today - 400, to: today, shows: func(team string) bool { return team != "secret" }})
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	var got []string
+	for _, row := range r.Days {
+		text := row.Day[8:] + " " + row.Team + " ?"
+		if row.UsedCPUHours != nil {
+			text = fmt.Sprint(text[:len(text)-1], *row.UsedCPUHours)
+		}
+		if row.Gap {
+			text += " gap"
+		}
+		got = append(got, text)
+	}
+	for _, g := range r.Gaps {
+		got = append(got, fmt.Sprintf("%s %s-%s %v", g.Reason, g.From.Format("15:04"), g.To.Format("15:04"), g.Teams))
+	}
+	if text := strings.Join(got, "; "); text != want {
+		l.t.Errorf("got  %s\nwant %s", text, want)
+	}
+}
+
+func with(teams ...string) sighting { return sighting{listed: true, teams: teams} }
+
+func TestBatchCountsOnce(t *testing.T) {
+	l := newLeader(t)
+	l.round(interval, l.batch(1, "shop", "secret"), with())
+	l.failOver()
+	l.round(interval, l.batch(1, "shop", "secret"), with())
+	l.round(interval, l.batch(2, "shop"), with())
+	l.expect("30 shop 2")
+}
+
+func TestIdleClusterWritesNothing(t *testing.T) {
+	l := newLeader(t)
+	l.round(interval, api.Batch{}, with())
+	l.round(interval, api.Silent, with())
+	l.round(interval, api.Silent, sighting{})
+	l.expect("")
+	if l.writes > 0 {
+		t.Errorf("%d writes", l.writes)
+	}
+}
+
+func TestSilentAgent(t *testing.T) {
+	l := newLeader(t)
+	l.round(interval, l.batch(1, "shop", "secret"), with())
+	l.round(interval, api.Silent, with("blog"))
+	l.round(interval, api.Silent, sighting{}) // unreachable
+	l.round(24*time.Hour, api.Silent, sighting{})
+	l.failOver()
+	const open = "30 blog ? gap; 30 shop 1 gap; silent 12:05-12:15 [blog shop]"
+	l.expect(open)
+
+	l.now = l.now.Add(-24 * time.Hour)
+	repeated := l.batch(1, "shop")
+	repeated.More = true
+	l.round(interval, repeated, with())
+	l.expect(open)
+	l.round(interval, l.batch(2, "shop", "blog"), with())
+	l.failOver()
+	l.expect("30 blog 1; 30 shop 2")
+}
+
+func TestAgentDiesWithLeader(t *testing.T) {
+	l := newLeader(t)
+	l.round(interval, api.Silent, sighting{listed: true, anyTeam: true})
+	l.round(interval, api.Silent, with("shop"))
+	l.expect("30 (any team) ? gap; silent 12:00-12:10 []")
+}
+
+func TestOldAgent(t *testing.T) {
+	l := newLeader(t)
+	l.round(interval, api.OldAgent, with("shop"))
+	l.round(interval, api.OldAgent, with())
+	l.round(24*time.Hour, api.OldAgent, with())
+	l.failOver()
+	l.round(interval, api.Silent, with("blog")) // its upgrade
+	l.round(interval, l.batch(1, "blog"), with())
+	l.expect("30 shop ? gap; 31 blog 1 gap; old_agent 12:00-12:05 [shop]; old_agent 12:10-12:15 [blog]")
+}
+
+func TestLostBatches(t *testing.T) {
+	for number, want := range map[uint64]string{
+		5: "30 (any team) ? gap; 30 shop 3 gap; lost 12:10-12:15 []", // the masters were restored from a backup
+		1: "30 (any team) ? gap; 30 shop 2 gap; lost 12:10-12:15 []", // the agent was
+	} {
+		l := newLeader(t)
+		l.round(interval, l.batch(1, "shop"), with())
+		l.round(interval, l.batch(2, "shop"), with())
+		l.round(interval, l.batch(number, "shop"), with())
+		l.expect(want)
+		if l.stored("a") != number {
+			t.Errorf("the next request would name batch %d, not %d", l.stored("a"), number)
+		}
+	}
+}
+
+func TestBounds(t *testing.T) {
+	l := newLeader(t)
+	for i := range uint64(400) {
+		l.round(24*time.Hour, l.batch(i+1, "shop"), with())
+		l.addGap(api.Gap{From: l.now, To: l.now, Teams: []string{"x"}})
+		l.addGap(api.Gap{From: l.now, To: l.now, Teams: []string{"y"}})
+	}
+	covered := slices.ContainsFunc(l.gaps, func(g api.Gap) bool { return api.DayOf(g.From) <= api.DayOf(l.now)-api.KeptDays })
+	if len(l.days) != api.KeptDays || len(l.gaps) > maxGaps || !covered {
+		t.Errorf("%d days and %d gaps; the oldest gap begins at %v", len(l.days), len(l.gaps), l.gaps[0].From)
+	}
+	l.round(368*24*time.Hour, api.Silent, sighting{})
+	if _, hasGaps := l.log[gapsName]; len(l.log) != 1 || !hasGaps {
+		t.Errorf("%d variables are left after a year", len(l.log))
+	}
+}
