@@ -161,12 +161,12 @@ func (l *logPrinter) printNamed(ctx context.Context, args []string, follow, prev
 
 // logPrinter implements `mezzo logs`. It reads the output of tasks from their agents.
 type logPrinter struct {
-	d              cmdutil.Deps
-	op             *cmdutil.Operator
-	tail           int // number of lines of each task to print; negative: all
-	stdout, stderr io.Writer
+	d              cmdutil.Deps      // its Stdout and Stderr get the lines with labels
+	op             *cmdutil.Operator // reaches the cluster
+	tail           int               // number of lines of each task to print; negative: all
+	stdout, stderr io.Writer         // get the streams of the task that is printed now
 
-	timestamps, noLabels bool
+	timestamps, noLabels bool          // --timestamps and --no-log-prefix
 	failed               bool          // only the elements of an array that have not succeeded
 	since                time.Time     // earlier lines are left out; may be zero
 	merged               *timeline     // nil unless several tasks are merged by time

@@ -17,7 +17,7 @@ import (
 
 // user makes requests one after the other. It reaches every machine, and repeats a request until a leader answers.
 type user struct {
-	w        *world
+	w        *world     // in which it acts
 	requests []*request // without an answer; the first is under way
 	asked    *term      // the leader that has the first; nil if none has
 

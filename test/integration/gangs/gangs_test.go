@@ -99,7 +99,7 @@ func TestGangs(t *testing.T) {
 		one, two := submit(red, "--gang=4 %s", meeting(red, "one")), submit(blue, "--gang=4 %s", meeting(blue, "two"))
 		blue.Succeeds("mezzo queue kill " + full)
 		red.Succeeds("mezzo queue wait "+one+"; mezzo logs "+one+".3", "FINISHED", "rank 3 of 4 has 6")
-		blue.Succeeds("mezzo queue wait "+two+"; mezzo logs "+two+".0", "FINISHED", "rank 0 of 4 has 6")
+		blue.Succeeds("mezzo queue wait "+two+"; mezzo logs two", "FINISHED", "two.0 | rank 0 of 4 has 6", "two.3 | rank 3 of 4 has 6")
 		red.Succeeds("mezzo queue kill " + huge + ".2")
 		red.Fails("mezzo queue wait "+huge, "KILLED")
 
