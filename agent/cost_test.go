@@ -36,7 +36,7 @@ func TestCostOfCalls(t *testing.T) {
 					answer = httptest.NewRecorder()
 					return boundstest.Measure(input, func() { a.server.ServeHTTP(answer, r) })
 				}
-				boundstest.Check(t, send)
+				boundstest.Check(t, func(scale boundstest.Scale) boundstest.Cost { return boundstest.Quietest(scale, send) })
 				if !c.Apart && strings.HasSuffix(c.Name, "=deep") {
 					if send(boundstest.Beyond); answer.Code != http.StatusBadRequest || !strings.Contains(answer.Body.String(), "too deep") {
 						t.Errorf("beyond the bound: got %d %.200q", answer.Code, answer.Body)

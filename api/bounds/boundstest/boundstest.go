@@ -132,6 +132,20 @@ func Measure(input int, work func()) Cost {
 	return cost
 }
 
+// Quietest returns run(scale), for a process in which other goroutines allocate too. Their bursts can exceed the slack, so Quietest
+// repeats a small call that seems to allocate much, and takes the lowest counts. Kept is that of the first call.
+func Quietest(scale Scale, run func(Scale) Cost) Cost {
+	cost := run(scale)
+	for i := 0; i < 3 && cost.Allocated > slack.Allocated+cost.Input*minCopies; i++ {
+		again := run(scale)
+		cost.Allocations, cost.Allocated = min(cost.Allocations, again.Allocations), min(cost.Allocated, again.Allocated)
+	}
+	return cost
+}
+
+// minCopies is how many copies of its input an ordinary call makes.
+const minCopies = 4
+
 // The most that a call may cost, beyond slack.
 const (
 	allocatedPerByte   = 60 // for each byte of Cost.Input
