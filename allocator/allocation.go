@@ -20,7 +20,7 @@ type Release struct {
 	Resources resources.Resources // as they were offered: allocated to a role
 	Refuse    time.Duration       // how long the framework refuses them; 0: not at all
 	Declined  bool                // they are a whole offer, of which the framework used nothing
-	Backfill  bool                // they come from a backfill offer. Declining one refuses all backfill offers, and no others.
+	Gap       bool                // they come from a gap offer. Declining one refuses all gap offers, and no others.
 }
 
 // Release makes allocated resources free again. The framework may have been removed since.
@@ -41,7 +41,7 @@ func (a *Allocator) Release(now time.Time, r Release) error {
 			// c is never nil: a framework has a client for every role in which it holds resources, even
 			// after it has left the role. It gets no offers in such a role, so it needs no refusal there.
 			c, part := fw.clients[role], ag.stripAllocationRoles(part)
-			if r.Backfill {
+			if r.Gap {
 				if r.Declined {
 					c.noBackfillUntil = now.Add(min(max(r.Refuse, a.cfg.MinRefuse), MaxRefuse))
 				}

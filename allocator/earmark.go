@@ -57,8 +57,9 @@ func (o *overtaker) hasFramework(fw *framework) bool {
 
 // earmarks decides which agents are earmarked for which clients.
 type earmarks struct {
-	a    *Allocator
-	list []*earmark // those in force, the oldest first
+	a      *Allocator
+	list   []*earmark // those in force, the oldest first
+	lifted bool       // the cycle makes gap offers
 }
 
 // backoff limits the earmarks of one client. A launch resets it.
@@ -70,7 +71,7 @@ type backoff struct {
 // withholds reports whether an earmark keeps the agent's unreserved resources from client c.
 func (m *earmarks) withholds(ag *agent, c *client) bool {
 	e := ag.earmark
-	if e == nil || e.client == c {
+	if e == nil || e.client == c || m.lifted {
 		return false
 	}
 	return c.role.path == e.overtaker.role && e.overtaker.hasFramework(c.framework) || c.compare(e.client, m.a.roleOrder) >= 0

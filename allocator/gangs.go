@@ -21,17 +21,25 @@ import (
 //     allocation, so it counts toward share and quota.
 //  4. A cycle offers the rest.
 //  5. Other gangs get their offers if they fit into the resources that the cycle left free.
-//  6. A second cycle offers the held resources for short or preemptible tasks, which backfill them until the gang starts.
+//  6. If the gang has stalled, steps 4 and 5 are repeated over its holds, for the roles below their fair share.
+//  7. One client gets what is still held or earmarked, in gap offers: for services, for the workers of drivers, and for backfill.
 //
 // round.go has the round, and hold.go the holds. Package gang has the requests and the rules for turns.
 // docs/design/075-gathering.md has the reasons.
 
+// Workload tells a GangScheduler about the tasks on an agent.
+type Workload interface {
+	// TasksOn returns the resources of the endless tasks, of those that have ended and will be replaced, and of gap offers and backfill.
+	TasksOn(ids.AgentID) (endless resources.Resources, vacant, backfill resources.Quantities)
+	// LaunchedBefore returns the resources of the tasks that are older than a time and not endless, and how many tasks it has looked at.
+	LaunchedBefore(ids.AgentID, time.Time) (resources.Resources, int)
+}
+
 // GangScheduler makes all-or-nothing offers. Its caller runs cycles through it.
 type GangScheduler struct {
 	*gang.Queue[*client]
-	a *Allocator
-	// tasksOn returns the resources of an agent's endless tasks, and those of its backfill offers and the tasks launched on them.
-	tasksOn func(ids.AgentID) (endless resources.Resources, backfill resources.Quantities)
+	a     *Allocator
+	tasks Workload
 
 	plan      plan      // zero if no gang gathers
 	nextRound time.Time // cycles before this time only fill the holds
@@ -40,9 +48,9 @@ type GangScheduler struct {
 // waiter is a requested gang.
 type waiter = gang.Waiter[*client]
 
-// NewGangScheduler returns a GangScheduler without gangs. See GangScheduler.tasksOn for the function.
-func NewGangScheduler(a *Allocator, tasksOn func(ids.AgentID) (resources.Resources, resources.Quantities)) *GangScheduler {
-	g := &GangScheduler{a: a, tasksOn: tasksOn}
+// NewGangScheduler returns a GangScheduler without gangs.
+func NewGangScheduler(a *Allocator, tasks Workload) *GangScheduler {
+	g := &GangScheduler{a: a, tasks: tasks}
 	g.Queue = gang.NewQueue[*client](g.free)
 	return g
 }
@@ -63,11 +71,17 @@ func (g *GangScheduler) Set(now time.Time, id ids.FrameworkID, list []gang.Reque
 	g.Replace(now, id, g.a.frameworks[id].account(), list)
 }
 
-// Allocate is Allocator.Allocate with gangs. It also returns the statuses that have changed.
-func (g *GangScheduler) Allocate(now time.Time, agents []ids.AgentID) ([]Offer, []gang.Status) {
+// Allocate is Allocator.Allocate with gangs. It also returns the statuses that have changed. It makes gap offers only if all earlier ones
+// are answered, so that some round finds the holds complete.
+func (g *GangScheduler) Allocate(now time.Time, agents []ids.AgentID, gapsAnswered bool) (offers []Offer, changed []gang.Status) {
 	if !g.IsEmpty() && !now.Before(g.nextRound) {
-		return g.round(now), g.Changed()
+		offers, changed = g.round(now), g.Changed()
+	} else {
+		g.take()
+		offers, gapsAnswered = g.a.Allocate(now, agents), gapsAnswered && g.IsEmpty()
 	}
-	g.take()
-	return g.a.Allocate(now, agents), nil
+	if gapsAnswered {
+		offers = append(offers, g.offerGaps(now)...)
+	}
+	return offers, changed
 }

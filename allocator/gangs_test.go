@@ -24,8 +24,13 @@ func withGangScheduler(t *testing.T, agents int, frameworks ...Framework) (*Allo
 			t.Fatal(err)
 		}
 	}
-	return a, NewGangScheduler(a, func(ids.AgentID) (resources.Resources, resources.Quantities) { return resources.Resources{}, nil })
+	return a, NewGangScheduler(a, noTasks{})
 }
+
+// noTasks is the Workload of an empty cluster.
+type noTasks struct{ Workload }
+
+func (noTasks) TasksOn(ids.AgentID) (_ resources.Resources, _, _ resources.Quantities) { return }
 
 // quiet returns a framework that wants offers only for its gangs.
 func quiet(id, account string) Framework {
@@ -44,14 +49,14 @@ func TestNoGangsCostNothing(t *testing.T) {
 	a, g := withGangScheduler(t, 100, Framework{ID: "f", Roles: []string{"f"}, Caps: CapBackfill})
 	now := time.Unix(0, 0)
 	g.Set(now, "f", gangs(1, 1000, "f", "cpus:1"))
-	g.Allocate(now, nil)
+	g.Allocate(now, nil, true)
 	g.Set(now, "f", nil)
 	now = now.Add(time.Hour)
 	before := a.work
 	direct := testing.AllocsPerRun(10, func() { a.Allocate(now, nil) })
 	through := testing.AllocsPerRun(10, func() {
 		now = now.Add(time.Hour)
-		g.Allocate(now, nil)
+		g.Allocate(now, nil, true)
 	})
 	if through > direct || a.work != before {
 		t.Errorf("a cycle makes %v allocations instead of %v, and does %d units of work", through, direct, a.work-before)
@@ -84,7 +89,7 @@ func TestCostlyGangsStarveNobody(t *testing.T) {
 		}
 	}
 	g.Set(now, "z", gangs(1, agents, "honest", "cpus:4"))
-	offers, _ := g.Allocate(now, nil)
+	offers, _ := g.Allocate(now, nil, true)
 	if len(offers) != agents || slices.ContainsFunc(offers, func(o Offer) bool { return o.Framework != "z" }) {
 		t.Errorf("got %d offers, want all agents for the honest gang", len(offers))
 	}
@@ -92,7 +97,7 @@ func TestCostlyGangsStarveNobody(t *testing.T) {
 		t.Errorf("a round did %d units of work and %d tests of the constraint; the limit is %d units", a.work, calls, limit)
 	}
 	before := a.work
-	if g.Allocate(now.Add(500*time.Millisecond), nil); a.work != before {
+	if g.Allocate(now.Add(500*time.Millisecond), nil, true); a.work != before {
 		t.Error("the next round followed without a pause")
 	}
 	if err := a.Check(); err != nil {
@@ -106,7 +111,7 @@ func TestOffersForGangsCount(t *testing.T) {
 	const agents, reservations = 5, 1500
 	total, _ := reservedToRoles(reservations, "")
 	a, now := withAgents(t, agents, func(int) string { return total }), time.Unix(0, 0)
-	g := NewGangScheduler(a, func(ids.AgentID) (resources.Resources, resources.Quantities) { return resources.Resources{}, nil })
+	g := NewGangScheduler(a, noTasks{})
 	for i := range gang.MaxPerAccount {
 		f, list := quiet(fmt.Sprint(i), "hostile"), gangs(1, agents, "hostile", "mem:0.001")
 		list[0].MaxPerAgent = 1
@@ -115,7 +120,7 @@ func TestOffersForGangsCount(t *testing.T) {
 		}
 		g.Set(now, f.ID, list)
 	}
-	if offers, _ := g.Allocate(now, nil); len(offers) == 0 || len(offers)*reservations*clientWork > maxWork {
+	if offers, _ := g.Allocate(now, nil, true); len(offers) == 0 || len(offers)*reservations*clientWork > maxWork {
 		t.Errorf("one round has made %d offers, and has counted %d units of work", len(offers), a.work)
 	}
 }
@@ -126,7 +131,7 @@ func TestLoansWaitForAnswers(t *testing.T) {
 	now, unanswered, amount := time.Unix(0, 0), MaxUnanswered+1, quantities("cpus:2;mem:512")
 	a.LimitUnanswered(func(string) int { return unanswered })
 	g.Set(now, "f", gangs(1, 1, "owner", "cpus:1;mem:32"))
-	g.Allocate(now, nil)
+	g.Allocate(now, nil, true)
 	for _, want := range []bool{false, true} {
 		owner := &reclaim.Owner{Role: "owner", Guarantee: amount, Lack: amount, Spare: amount}
 		if got := g.OfferLoan(now, owner, []reclaim.Agent{{ID: "0", Total: amount}}); len(got) > 0 != want {

@@ -2,6 +2,7 @@ package allocator
 
 import (
 	"iter"
+	"slices"
 	"time"
 
 	"mezzo/allocator/gang"
@@ -13,9 +14,9 @@ import (
 
 // plan is where the gang that has the turn wants its ranks. list and byAgent have the same holdings.
 type plan struct {
-	framework *framework
-	list      []*Holding
-	byAgent   map[*agent]*Holding
+	client  *client
+	list    []*Holding
+	byAgent map[*agent]*Holding
 }
 
 // Holding is the part of a gang's plan on one agent.
@@ -45,16 +46,18 @@ func (g *GangScheduler) HoldOn(id ids.AgentID) Holding {
 	return Holding{}
 }
 
-// take adds the free resources that the plan needs to the holds, as far as quotas allow.
-func (g *GangScheduler) take() {
+// take adds the free resources that the plan needs to the holds, as far as quotas allow. It returns what they still lack.
+func (g *GangScheduler) take() (lack resources.Quantities) {
 	for _, h := range g.Holds() {
-		c, part := g.plan.framework.clients[h.Role], reclaim.Least(h.Need.Minus(h.Held), reclaim.Amount(h.agent.free))
+		c, part := g.plan.client.framework.clients[h.Role], reclaim.Least(h.Need.Minus(h.Held), reclaim.Amount(h.agent.free))
 		if c != nil && len(part) > 0 {
 			taken := g.a.limitTo(part.Resources(), 1 /* parts */, g.a.allowanceOf(c.role, false /* guaranteedOnly */))
 			g.give(h.agent, c, taken)
 			h.Held = h.Held.Add(taken.Quantities())
 		}
+		lack = lack.Add(h.Need.Minus(h.Held))
 	}
+	return lack
 }
 
 // give allocates resources of an agent to a client, and returns them as an offer.
@@ -69,7 +72,7 @@ func (g *GangScheduler) give(ag *agent, c *client, res resources.Resources) Offe
 func (g *GangScheduler) free(turnEnds bool) float64 {
 	var sum resources.Quantities
 	for _, h := range g.Holds() {
-		f, held := g.plan.framework.ID, h.Held.Resources().Allocated(h.Role)
+		f, held := g.plan.client.framework.ID, h.Held.Resources().Allocated(h.Role)
 		g.a.deallocate(h.agent, f, held, h.agent.allocations[f].MustSub(held))
 		g.a.updateFree(h.agent)
 		sum, h.Held = sum.Add(h.Held), nil
@@ -88,32 +91,58 @@ func (g *GangScheduler) shareOf(amount resources.Quantities) (share float64) {
 	return share
 }
 
-// offerBackfill runs a cycle over the holds, for the clients with CapBackfill.
-func (g *GangScheduler) offerBackfill(now time.Time) []Offer {
-	a := g.a
-	var candidates bitset.Set
-	for index := range a.activeClients.Common(a.activeClients) {
-		if c := a.clients.All()[index]; c.framework.Caps&CapBackfill != 0 && !now.Before(c.noBackfillUntil) {
-			candidates.Add(int32(index))
-		}
+// offerHolds runs a cycle for some clients over the freed holds, and over further agents.
+func (g *GangScheduler) offerHolds(now time.Time, clients bitset.Set, agents ...ids.AgentID) []Offer {
+	for id := range g.Holds() {
+		agents = append(agents, id)
 	}
-	var agents []ids.AgentID
-	for id, h := range g.Holds() {
-		if len(h.Held) > 0 {
-			agents = append(agents, id)
-		}
-	}
-	if len(agents) == 0 || candidates.IsEmpty() || g.Due() {
+	if len(agents) == 0 {
 		return nil
 	}
-	g.Yield(now)
-	offers := a.runCycle(now, agents, candidates)
-	for _, id := range agents {
-		a.agents[id].skipVersion = 0 // the cycle has not considered all clients
+	forget := func() { // what a cycle for other clients has found out
+		for _, id := range agents {
+			g.a.agents[id].skipVersion = 0
+		}
 	}
-	for i := range offers {
-		offers[i].Backfill = gang.MaxBackfill
+	defer forget()
+	forget()
+	return g.a.runCycle(now, agents, clients)
+}
+
+// offerGaps offers all that is held or earmarked to one client with CapBackfill, so that no part is too small for it.
+func (g *GangScheduler) offerGaps(now time.Time) []Offer {
+	a := g.a
+	if len(g.plan.list)+len(a.earmarks.list) == 0 {
+		return nil
 	}
+	willing := slices.DeleteFunc(slices.Collect(a.sampleClients()), func(c *client) bool {
+		return c.framework.Caps&CapBackfill == 0 || now.Before(c.noBackfillUntil)
+	})
+	if len(willing) == 0 {
+		return nil
+	}
+	c := willing[a.rand.IntN(len(willing))] // and not by share, so that a client that answers slowly can't exclude the others
+	var awaited, earmarked []ids.AgentID
+	for id, h := range g.Holds() {
+		if !h.Held.Contains(h.Need) && !h.agent.allocations[c.framework.ID].IsEmpty() {
+			awaited = append(awaited, id)
+		}
+	}
+	for _, e := range a.earmarks.list {
+		earmarked = append(earmarked, e.agent.ID)
+	}
+	var only bitset.Set
+	only.Add(c.index)
+	g.Release(now)
+	a.earmarks.lifted = true
+	offers := g.offerHolds(now, only, earmarked...)
+	a.earmarks.lifted = false
 	g.take()
+	for i := range offers {
+		o := &offers[i]
+		if o.Gap, o.Awaited, awaited = true, awaited, nil; g.HoldOn(o.Agent).ranks > 0 && !g.Due() {
+			o.Backfill = gang.MaxBackfill
+		}
+	}
 	return offers
 }

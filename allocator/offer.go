@@ -17,7 +17,9 @@ type Offer struct {
 	Requests  int                 // how many of the framework's pending requests (REQUEST call) the offer satisfies
 	Owner     string              // for a loan offer, the role whose guarantee it stands for; see Allocator.OfferLoan
 	Gang      string              // the ID of the gang that the offer is for, or ""
-	Backfill  time.Duration       // for an offer of resources that a gang holds, the longest time limit of its tasks; else 0
+	Gap       bool                // the resources are held or earmarked
+	Backfill  time.Duration       // for a gap offer, the longest time limit of backfill; 0 if it admits none
+	Awaited   []ids.AgentID       // for the first gap offer of a cycle, the framework's agents on which the gang waits for tasks to end
 }
 
 // offer allocates part, a subset of ag.free, to client c and adds it to the cycle's offers. A client

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mezzo/allocator/gang"
+	"mezzo/allocator/internal/bitset"
 	"mezzo/allocator/reclaim"
 	"mezzo/api/ids"
 	"mezzo/api/resources"
@@ -25,40 +26,62 @@ type round struct {
 	// lasting is the ledger as it will be when only endless tasks remain, and room is the amount that will be free then.
 	lasting *quota.Ledger
 	room    resources.Amounts
+	fitting []*waiter // the gangs that would fit then
+	work    int       // without that of cycles
 }
 
 // round runs a round, with a cycle over all agents.
 func (g *GangScheduler) round(now time.Time) (offers []Offer) {
-	g.Yield(now)
-	g.Expire(now)
+	g.Release(now)
 	r := &round{GangScheduler: g, now: now}
 	before := g.a.work
 	g.Sort(now, g.clientOf, func(c, d *client) int { return c.compare(d, g.a.roleOrder) })
 	r.measureSites()
 	g.a.budget.begin(len(r.agents))
-	var fitting []*waiter
 	for _, w := range g.Order() {
-		if r.judge(w) {
-			fitting = append(fitting, w)
-			offers = append(offers, r.charged(w, r.gather)...)
-		}
+		offers = append(offers, r.charged(w, r.gather)...)
 	}
-	work := g.a.work - before + (len(g.Order())+len(g.a.ledger.Quotas()))*partWork
+	r.work = g.a.work - before + (len(g.Order())+len(g.a.ledger.Quotas()))*partWork
 
 	offers = append(offers, g.a.Allocate(now, nil)...)
-	before = g.a.work
-	r.measureFree()
-	g.a.budget.begin(len(r.agents))
+	offers = append(offers, r.offerFree(func(*client) bool { return true })...)
+	if g.YieldsTo(now, time.Time{}) {
+		g.Release(now)
+		var clients bitset.Set
+		for c := range g.a.sampleClients() {
+			if r.passes(c) {
+				clients.Add(c.index)
+			}
+		}
+		offers = slices.Concat(offers, g.offerHolds(now, clients), r.offerFree(r.passes))
+		g.take()
+	}
+	g.nextRound = now.Add((time.Duration(len(r.agents))*pausePerAgent + time.Duration(r.work)*pausePerWork).Truncate(time.Millisecond))
+	return offers
+}
+
+// passes reports whether the holds yield to client c. They are freed, so that they count toward no share.
+func (r *round) passes(c *client) bool {
+	r.a.work += len(r.a.roles) * clientWork
+	return r.YieldsTo(r.now, c.launchedAt) && r.a.roleOrder.BelowFairShare(c.role.node, r.plan.client.role.node)
+}
+
+// offerFree returns the offers for the gangs of some clients that fit into what is free after a cycle.
+func (r *round) offerFree(may func(*client) bool) (offers []Offer) {
+	defer func(before int) { r.work += r.a.work - before }(r.a.work)
+	for i, ag := range r.agents {
+		r.sites[i].Free = reclaim.Amount(ag.free).Minus(r.sites[i].Vacant)
+		r.sites[i].Soon = r.sites[i].Free
+	}
+	r.a.budget.begin(len(r.agents))
 	served := map[*client]bool{} // one gang for each client, because the order of the queue is out of date after that
-	for _, w := range fitting {
-		if !w.Done && !g.HasTurn(w) && !served[w.Client] && g.a.budget.admits(w.Client) {
+	for _, w := range r.fitting {
+		if waits := !w.Done && !r.HasTurn(w); waits && !served[w.Client] && r.a.budget.admits(w.Client) && may(w.Client) {
 			offers = append(offers, r.charged(w, r.offerIfFree)...)
 			served[w.Client] = w.Done
 		}
 	}
-	work += g.a.work - before
-	g.nextRound = now.Add((time.Duration(len(r.agents))*pausePerAgent + time.Duration(work)*pausePerWork).Truncate(time.Millisecond))
-	return append(offers, g.offerBackfill(now)...)
+	return offers
 }
 
 // charged returns step(w), and charges its work to the account of w.
@@ -84,7 +107,7 @@ func (r *round) measureSites() {
 		}
 	}
 	for _, ag := range r.a.agentList {
-		endless, backfill := r.tasksOn(ag.ID)
+		endless, vacant, backfill := r.tasks.TasksOn(ag.ID)
 		r.a.work += (ag.Total.Len() + ag.allocated.Len()) * clientWork
 		for item := range ag.Total.Add(endless.Unreserved()).All() {
 			if role := cmp.Or(item.ReservedTo(), item.AllocatedTo()); role != "" && underQuota(&item) && !ag.lost {
@@ -92,22 +115,15 @@ func (r *round) measureSites() {
 			}
 		}
 		if len(ag.holds) == 0 {
-			total, free := reclaim.Amount(ag.Total), reclaim.Amount(ag.free)
-			site := gang.Site{Room: total.Minus(reclaim.Amount(endless)), Free: free, Planned: r.HoldOn(ag.ID).ranks}
+			site := gang.Site{Vacant: vacant, Planned: r.HoldOn(ag.ID).ranks}
+			total := reclaim.Amount(ag.Total).Minus(site.Vacant)
+			site.Room, site.Free = total.Minus(reclaim.Amount(endless)), reclaim.Amount(ag.free).Minus(site.Vacant)
 			site.Soon = total.Add(backfill).Minus(reclaim.Amount(ag.allocated))
 			r.agents, r.sites = append(r.agents, ag), append(r.sites, site)
 			for _, v := range site.Room {
 				r.room.Add(r.lasting.Names.Of(v.Name), v.Amount)
 			}
 		}
-	}
-}
-
-// measureFree updates the sites after a cycle.
-func (r *round) measureFree() {
-	for i, ag := range r.agents {
-		r.sites[i].Free = reclaim.Amount(ag.free)
-		r.sites[i].Soon = r.sites[i].Free
 	}
 }
 
@@ -128,33 +144,54 @@ func (r *round) count(w *waiter) (later, now int, example *agent) {
 	return later, now, example
 }
 
-// judge reports whether w fits. It sets the status of w, and gives w the turn or ends it.
-func (r *round) judge(w *waiter) (fits bool) {
+// judge sets the status of w, and gives w the turn or ends it. It returns the sites for the plan of w, or nil if w does not fit.
+func (r *round) judge(w *waiter) []gang.Site {
 	if !r.a.budget.admits(w.Client) && !r.HasTurn(w) {
 		w.SetStatus(gang.Queued, "other gangs of its account come first, or the account must first answer its offers")
-		return false
+		return nil
 	}
-	defer func(before int) { r.a.budget.spend(w.Client, r.a.work-before) }(r.a.work)
 	r.a.work += (maxSample + w.Count) * partWork // to compare it with other clients, and to place it
 	n, _, example := r.count(w)
 	if n < w.Count {
 		w.SetStatus(gang.TooLarge, "only %d of its %d ranks of %v fit beside services and reservations; add agents, or ask for less",
 			n, w.Count, w.Rank)
 		r.EndTurn(r.now, w)
-		return false
+		return nil
 	}
+	sites := r.restrict(w, r.agents, r.sites)
+	around, own := r.avoidOlder(w, sites)
 	var allowance quota.Allowance
 	allowance.Measure(r.lasting, r.lasting.Pin(w.Role), r.room, false /* guaranteedOnly */)
 	for _, q := range w.Times(w.Count) {
-		if left := allowance.Left(r.lasting.Names.Find(q.Name), 0 /* depth */); left < q.Amount {
+		left := allowance.Left(r.lasting.Names.Find(q.Name), 0 /* depth */)
+		if left < q.Amount {
 			w.SetStatus(gang.Forbidden, "it needs %v %s, but quotas leave role %q only %v beside services and reservations; "+
 				"see `mezzo quota ls`", q.Amount, q.Name, w.Role, max(left, 0))
 			r.EndTurn(r.now, w)
-			return false
+			return nil
+		} else if left-own.Get(q.Name) < q.Amount {
+			around = nil
 		}
 	}
+	if w.Fits(around) {
+		sites = around
+		r.Retry(r.now, w)
+	}
+	r.fitting = append(r.fitting, w)
 	r.Claim(r.now, w, func() bool { return r.isOutranked(w, example) })
-	return true
+	return sites
+}
+
+// avoidOlder returns a copy of the sites without the room of the tasks that are older than the stall of w, and the part of these tasks
+// that its role has. Both are nil if w has never stalled.
+func (r *round) avoidOlder(w *waiter, sites []gang.Site) (around []gang.Site, own resources.Quantities) {
+	for i := 0; i < len(sites) && !w.Stalled.IsZero(); i++ {
+		older, tasks := r.tasks.LaunchedBefore(r.agents[i].ID, w.Stalled)
+		r.a.work += tasks * partWork
+		around, own = append(around, sites[i]), own.Add(reclaim.Amount(older.AllocatedTo(w.Role)))
+		around[i].Room = sites[i].Room.Minus(reclaim.Amount(older))
+	}
+	return around, own
 }
 
 // isOutranked reports whether another framework with a smaller share might use a rank's resources on agent ag.
@@ -168,26 +205,27 @@ func (r *round) isOutranked(w *waiter, ag *agent) bool {
 	return false
 }
 
-// gather returns the offers for w if w has the turn and is complete. Otherwise it renews the plan and the holds.
+// gather judges w, and returns its offers if it has the turn and is complete. Otherwise it renews the plan and the holds.
 func (r *round) gather(w *waiter) []Offer {
+	sites := r.judge(w)
 	if !r.HasTurn(w) {
 		return nil
 	}
+	need := r.shareOf(w.Times(w.Count))
 	if offers := r.offerIfFree(w); w.Done {
-		r.Complete(r.now, r.shareOf(w.Times(w.Count)))
+		r.Complete(r.now, need)
 		return offers
 	}
-	r.plan = plan{framework: w.Client.framework, byAgent: map[*agent]*Holding{}}
+	r.plan = plan{client: w.Client, byAgent: map[*agent]*Holding{}}
 	ready := 0
-	for i, n := range w.Place(r.restrict(w, r.agents, r.sites)) {
+	for i, n := range w.Place(sites) {
 		if n > 0 {
 			h := &Holding{Role: w.Role, Need: w.Times(n), agent: r.agents[i], ranks: n}
 			r.plan.list, r.plan.byAgent[h.agent] = append(r.plan.list, h), h
-			ready += min(n, w.Fit(r.sites[i].Soon))
+			ready += min(n, w.Fit(sites[i].Soon))
 		}
 	}
-	r.take()
-	r.SetReady(ready)
+	r.Observe(r.now, ready, r.shareOf(r.take())/need)
 	return nil
 }
 

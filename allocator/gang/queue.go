@@ -52,13 +52,14 @@ type Status struct {
 type Waiter[C comparable] struct {
 	Request
 	Framework ids.FrameworkID
-	Client    C    // as of the last Sort; zero if the framework had left the role
-	Done      bool // it was offered or withdrawn
+	Client    C         // as of the last Sort; zero if the framework had left the role
+	Done      bool      // it was offered or withdrawn
+	Stalled   time.Time // when it last stalled, or zero
+	Yields    bool      // it has not tried again since then
 
-	account     string        // its framework's key for limits and cooldowns
-	since       time.Time     // when it was requested, or its framework's last turn ended
-	patience    time.Duration // the length of its next turn
-	behindUntil time.Time     // until then all other gangs go first, because its last turn expired
+	account  string        // its framework's key for limits and cooldowns
+	since    time.Time     // when it was requested, or its framework's last turn ended
+	patience time.Duration // how long it may hold resources without progress
 
 	status, reported Status
 }
@@ -76,7 +77,7 @@ type Queue[C comparable] struct {
 	lists map[ids.FrameworkID][]*Waiter[C] // in the order of preference; no list is empty
 	order []*Waiter[C]                     // as of the last Sort, the most entitled first
 	turn  *turn[C]                         // nil if no gang gathers
-	// cooldowns has the time before which an account gets no turn. Expire removes an entry once it is firstTurn in the past.
+	// cooldowns has the time before which an account gets no turn. Sort removes an entry once it is overdueAfter in the past.
 	cooldowns map[string]time.Time
 }
 
@@ -123,7 +124,7 @@ func (q *Queue[C]) Replace(now time.Time, id ids.FrameworkID, account string, li
 			delete(old, r.ID)
 			w.Agents = r.Agents // CheckSize has counted these, and a done gang may have had far more
 		} else {
-			w = &Waiter[C]{Request: r, Framework: id, account: account, since: now, patience: firstTurn}
+			w = &Waiter[C]{Request: r, Framework: id, account: account, since: now, patience: Patience}
 		}
 		q.lists[id] = append(q.lists[id], w)
 	}

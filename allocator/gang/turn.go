@@ -9,16 +9,21 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// Holds are idle, and a gang may wait for a task that never ends, or never use its offers. So turns are limited:
+// Holds are idle, and a gang may wait for a task that never ends, or never use its offers. So it must make progress, and pay:
 //
-//   - A turn expires after firstTurn. The gang's next one is twice as long, so that some turn eventually outlasts the tasks in its way.
+//   - A gang stalls if its shortfall has not shrunk by minProgress within its patience, which is Patience at first. It then yields: roles
+//     below their fair share get what it holds, and another gang may take its turn.
+//   - It tries again, with twice the patience, once it would fit beside the tasks that are older than the stall. So its patience
+//     outlasts tasks that do end, and does not grow behind one that never ends.
+//   - A turn ends when it has kept the whole cluster idle for turnFactor times the patience. The gang then stalls too.
 //   - After any turn the account cools down: cooldownFactor times as long as the turn has kept the whole cluster idle. Half of the
 //     cluster for two minutes costs three minutes. One account thus wastes at most a quarter of the cluster.
-//   - A gang whose turn has expired goes behind all others, for as long as that turn lasted.
 const (
-	firstTurn      = 5 * time.Minute
-	cooldownFactor = 3
-	// MaxBackfill is the longest time limit of a backfill task. A turn does not expire while it waits only for such tasks.
+	Patience                   = time.Minute
+	minProgress                = 0.05 // of all that the gang needs
+	turnFactor, cooldownFactor = 4, 3
+	overdueAfter               = 5 * time.Minute
+	// MaxBackfill is the longest time limit of a backfill task. A gang that waits only for such tasks has that much more patience.
 	MaxBackfill = 5 * time.Minute
 	// AnswerTime is how long a framework has to answer the offers for a gang, or an offer that a gang waits for. A
 	// gang's offers count as idle for that long, even if the framework accepts them at once.
@@ -27,45 +32,75 @@ const (
 
 // turn is the time in which one gang gathers.
 type turn[C comparable] struct {
-	gang  *Waiter[C]
-	until time.Time
+	gang *Waiter[C]
 	// idle is the time for which the holds have kept the whole cluster idle, up to the time measured.
 	idle     time.Duration
 	measured time.Time
-	// due is set if only the backfill offers and tasks are in the gang's way.
-	due bool
+	// shortfall is the fraction of its needs that the gang lacked at its last progress.
+	shortfall  float64
+	progressed time.Time
+	due        bool // only backfill is in the gang's way
 }
 
 // HasTurn reports whether w gathers.
 func (q *Queue[C]) HasTurn(w *Waiter[C]) bool { return q.turn != nil && q.turn.gang == w }
 
-// Due reports whether a gang waits only for the backfill offers and tasks. No new backfill offers are made then.
+// Due reports whether a gang waits only for backfill. No further backfill is admitted then.
 func (q *Queue[C]) Due() bool { return q.turn != nil && q.turn.due }
 
-// SetReady records for how many ranks the gang with the turn has room, once the backfill has ended.
-func (q *Queue[C]) SetReady(ranks int) {
-	w := q.turn.gang
-	q.turn.due = ranks == w.Count
+// Observe records the state of the gang with the turn: for how many ranks it has room once the backfill has ended, and which
+// fraction of its needs it lacks. The gang may stall, and its turn may end.
+func (q *Queue[C]) Observe(now time.Time, ranks int, shortfall float64) {
+	t, w := q.turn, q.turn.gang
+	if t.progressed.IsZero() || shortfall <= t.shortfall-minProgress {
+		t.shortfall, t.progressed = shortfall, now
+	}
 	w.SetStatus(Gathering, "it has room for %d of its %d ranks, and waits for tasks to end", ranks, w.Count)
-}
-
-// Yield frees the holds until the next cycle. The caller uses it before a change that held resources must not block, such as a new quota.
-func (q *Queue[C]) Yield(now time.Time) {
-	if q.turn != nil {
-		q.charge(now, q.free(false /* turnEnds */))
+	var extra time.Duration
+	if t.due = ranks == w.Count; t.due {
+		extra = MaxBackfill + Patience
+	}
+	spent := t.idle >= turnFactor*w.patience+extra
+	if !w.Yields && (spent || now.Sub(t.progressed) >= w.patience+extra) {
+		w.Yields, w.Stalled = true, now
+	}
+	if spent {
+		q.EndTurn(now, w)
 	}
 }
 
-// charge adds a share of the cluster, which was idle since the last charge, to the cost of the turn.
-func (q *Queue[C]) charge(now time.Time, share float64) {
-	q.turn.idle += time.Duration(share * float64(now.Sub(q.turn.measured)))
-	q.turn.measured = now
+// Retry ends the yielding of w, which fits beside the tasks that are older than its stall.
+func (q *Queue[C]) Retry(now time.Time, w *Waiter[C]) {
+	if w.Yields && now.Sub(w.Stalled) >= AnswerTime {
+		w.Yields, w.patience = false, 2*w.patience
+		if q.HasTurn(w) {
+			q.turn.progressed = time.Time{}
+		}
+	}
+}
+
+// YieldsTo reports whether the holds yield to a client below its fair share, given the time of its last launch. A grown patience applies
+// only to those that have launched since the last stall.
+func (q *Queue[C]) YieldsTo(now, launched time.Time) bool {
+	t := q.turn
+	return t != nil && (t.gang.Yields || now.Sub(t.progressed) >= Patience && launched.Before(t.gang.Stalled))
+}
+
+// Release frees the holds until the next cycle. The caller uses it before a change that they must not block, such as a new quota.
+func (q *Queue[C]) Release(now time.Time) { q.release(now, false /* turnEnds */) }
+
+// release frees the holds, and adds their idle time to the cost of the turn.
+func (q *Queue[C]) release(now time.Time, turnEnds bool) {
+	if t := q.turn; t != nil {
+		t.idle += time.Duration(q.free(turnEnds) * float64(now.Sub(t.measured)))
+		t.measured = now
+	}
 }
 
 // EndTurn ends the turn of w, if w has it, and starts its account's cooldown.
 func (q *Queue[C]) EndTurn(now time.Time, w *Waiter[C]) {
 	if q.HasTurn(w) {
-		q.charge(now, q.free(true /* turnEnds */))
+		q.release(now, true /* turnEnds */)
 		q.cooldowns[w.account] = now.Add(cooldownFactor * q.turn.idle)
 		q.turn = nil
 		for _, sibling := range q.lists[w.Framework] {
@@ -80,40 +115,34 @@ func (q *Queue[C]) Complete(now time.Time, share float64) {
 	q.EndTurn(now, q.turn.gang)
 }
 
-// Expire ends the turn and the cooldowns whose time is over.
-func (q *Queue[C]) Expire(now time.Time) {
-	if t := q.turn; t != nil && !now.Before(t.until) && (!t.due || now.Sub(t.until) > 2*MaxBackfill) {
-		t.gang.behindUntil, t.gang.patience = now.Add(t.gang.patience), 2*t.gang.patience
-		q.EndTurn(now, t.gang)
-	}
-	maps.DeleteFunc(q.cooldowns, func(_ string, until time.Time) bool { return now.Sub(until) > firstTurn })
-}
-
 // Claim gives the turn to w, which fits, or sets the status that says why not. isOutranked reports whether a framework with a smaller
 // share wants the same resources.
 func (q *Queue[C]) Claim(now time.Time, w *Waiter[C], isOutranked func() bool) {
 	switch t := q.turn; {
 	case q.HasTurn(w):
+	case w.Yields:
+		w.SetStatus(Queued, "the tasks in its way have not ended for a while, so it holds nothing until they do")
 	case now.Before(q.cooldowns[w.account]):
 		w.SetStatus(Queued, "its account has just had a turn to gather resources")
-	case t != nil && (!t.gang.isBehind(now) || w.isBehind(now)):
+	case t != nil && (!t.gang.Yields || now.Sub(t.gang.Stalled) < AnswerTime): // Those that it yields to come first.
 		w.SetStatus(Queued, "another gang has the turn to gather resources")
 	case !q.isOverdue(now, w) && isOutranked():
 		w.SetStatus(Queued, "frameworks with smaller shares are served first")
+	case t != nil:
+		q.EndTurn(now, t.gang)
+		q.Claim(now, w, isOutranked) // The cooldown may be that of its own account.
 	default:
-		if t != nil {
-			q.EndTurn(now, t.gang)
-		}
-		q.turn = &turn[C]{gang: w, measured: now, until: now.Add(max(0, w.behindUntil.Sub(now)) + w.patience)}
+		q.turn = &turn[C]{gang: w, measured: now}
 	}
 }
 
-// Sort renews Order. The gangs of one client keep their order, except for those that are behind. clientOf returns zero if a gang's
-// framework has left its role, and Sort then withdraws the gang. compare orders clients by their shares.
+// Sort renews Order. The gangs of one client keep their order. clientOf returns zero if a gang's framework has left its role, and Sort
+// then withdraws the gang. compare orders clients by their shares.
 func (q *Queue[C]) Sort(now time.Time, clientOf func(*Waiter[C]) C, compare func(c, d C) int) {
+	maps.DeleteFunc(q.cooldowns, func(_ string, until time.Time) bool { return now.Sub(until) > overdueAfter })
 	q.order = q.order[:0]
 	var none C
-	since := map[C]time.Time{} // of the clients that have an overdue gang
+	overdue := map[C]time.Duration{} // how long the oldest overdue gang of a client has waited
 	for _, id := range sorted.Keys(q.lists) {
 		for _, w := range q.lists[id] {
 			if w.Client = clientOf(w); w.Client == none {
@@ -121,35 +150,25 @@ func (q *Queue[C]) Sort(now time.Time, clientOf func(*Waiter[C]) C, compare func
 				q.EndTurn(now, w)
 			} else if !w.Done {
 				q.order = append(q.order, w)
-				if at, ok := since[w.Client]; q.isOverdue(now, w) && (!ok || w.since.Before(at)) {
-					since[w.Client] = w.since
+				if q.isOverdue(now, w) {
+					overdue[w.Client] = max(overdue[w.Client], now.Sub(w.since))
 				}
 			}
 		}
 	}
-	const gathering, overdue, ordinary, behind = 0, 1, 2, 3
-	class := func(w *Waiter[C]) int {
-		switch _, isOverdue := since[w.Client]; {
-		case w.isBehind(now):
-			return behind
-		case q.HasTurn(w):
-			return gathering
-		case isOverdue:
-			return overdue
-		}
-		return ordinary
-	}
 	slices.SortStableFunc(q.order, func(v, w *Waiter[C]) int {
-		if class(v) != ordinary || class(w) != ordinary {
-			return cmp.Or(class(v)-class(w), since[v.Client].Compare(since[w.Client]))
+		switch {
+		case q.HasTurn(v):
+			return -1
+		case q.HasTurn(w):
+			return 1
 		}
-		return cmp.Or(compare(v.Client, w.Client), q.cooldowns[v.account].Compare(q.cooldowns[w.account]))
+		return cmp.Or(cmp.Compare(overdue[w.Client], overdue[v.Client]), compare(v.Client, w.Client),
+			q.cooldowns[v.account].Compare(q.cooldowns[w.account]))
 	})
 }
 
 // isOverdue reports whether a gang, and its account, have waited so long for a turn that shares no longer matter.
 func (q *Queue[C]) isOverdue(now time.Time, w *Waiter[C]) bool {
-	return now.Sub(w.since) >= firstTurn && now.Sub(q.cooldowns[w.account]) >= firstTurn
+	return !w.Yields && now.Sub(w.since) >= overdueAfter && now.Sub(q.cooldowns[w.account]) >= overdueAfter
 }
-
-func (w *Waiter[C]) isBehind(now time.Time) bool { return now.Before(w.behindUntil) }

@@ -245,6 +245,28 @@ func (s *DRF[T]) Compare(a, b *Node[T]) int {
 	return shareA.CompareWeighted(a.weight, shareB, b.weight)
 }
 
+// BelowFairShare implements Sorter.
+func (s *DRF[T]) BelowFairShare(n, rival *Node[T]) bool { return s.fairShare(n, rival) > 0 }
+
+// fairShare returns the part of the cluster that n is entitled to, or 0 if n or a node above it has that much already.
+func (s *DRF[T]) fairShare(n, rival *Node[T]) float64 {
+	if n.parent == nil {
+		return 1
+	}
+	_, rivals := siblingsAbove(n, rival)
+	var weights uint64
+	for _, c := range n.parent.children { // The order does not affect the sum.
+		if d, _ := s.totals.dominant(c.charged); c == n || c == rivals || c.active || d >= 0 {
+			weights += uint64(c.weight)
+		}
+	}
+	fair := s.fairShare(n.parent, rival) * float64(n.weight) / float64(weights)
+	if _, has := s.totals.dominant(n.charged); has.Num > 0 && float64(has.Num)/float64(has.Den) >= fair {
+		return 0
+	}
+	return fair
+}
+
 // siblingsAbove returns the nodes at or above a and b that have the same parent.
 func siblingsAbove[T any](a, b *Node[T]) (_, _ *Node[T]) {
 	for a.depth > b.depth {

@@ -53,6 +53,9 @@ type Sorter[T any] interface {
 	// Compare returns a negative number if a is more entitled to the next offer than b, and 0 if they are
 	// tied. It is slower than Tied, but the clients need not be active.
 	Compare(a, b *Node[T]) int
+	// BelowFairShare reports whether a client, and each node above it, has less than its weighted part of the cluster. It is divided
+	// among the nodes that are active or charged, or lead to the client or to rival.
+	BelowFairShare(client, rival *Node[T]) bool
 	// Dominant returns the share of the node at path.
 	Dominant(path string) Share
 	// Check verifies the invariants, and that each client's charge equals charged(client).

@@ -214,7 +214,7 @@ var specRows = []row{
 var servicesRows = []row{
 	{text(Word), `Scope.Team Scope.Project Scope.Service Submission.Team Submission.ID Command.Verb OneOffSubmission.Team OneOffKill.Team
 		Pull.Project`},
-	{text(Name), `Command.Volume Command.Agent OneOffSubmission.ID OneOffKill.ID Prerequisite.ID`},
+	{text(Name), `Command.Volume Command.Agent OneOffSubmission.ID OneOffKill.ID Prerequisite.ID Terms.Driver`},
 	{text(Word), `OneOffChange.Team`},
 	{text(Name), `OneOffChange.ID`},
 	{list(32), `Terms.After OneOffChange.After`},

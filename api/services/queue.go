@@ -40,6 +40,9 @@ type Terms struct {
 	// Preemptible lets the job use the room that is gathered for a gang, whatever its time limit. The cluster kills its task when
 	// the gang needs that room. The job then starts again, which costs no retry.
 	Preemptible bool `json:"preemptible,omitempty"`
+	// Driver is the ID of the team's task that submits this job as one of its workers, and can't end without them. No room is kept from the
+	// workers for a job that waits for the end of that task, or of its other workers. An unknown ID has no effect.
+	Driver string `json:"driver,omitempty"`
 	// Expire, unless 0, ends a job that has not been launched this long after its submission.
 	Expire spec.Duration `json:"expire,omitempty"`
 	// Hold submits the job on hold: it does not start until a OneOffChange releases it.

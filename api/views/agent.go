@@ -36,6 +36,7 @@ type Agent struct {
 	Total     Amounts `json:"total"`     // without revocable resources
 	Allocated Amounts `json:"allocated"` // to the tasks and executors of all tenants, without revocable resources
 	Offered   Amounts `json:"offered"`
+	Held      Amounts `json:"held"`           // idle, for a gang or a large job that waits for more
 	Used      *Usage  `json:"used,omitempty"` // by the whole machine
 	Tasks     int     `json:"tasks"`          // the live ones
 

@@ -336,7 +336,8 @@ func (x *describer) agent(ctx context.Context, ref string) error {
 	out.addFact("Version", a.Version)
 	out.addFact("Total", output.AmountsText(output.AmountsByName(a.Total)))
 	out.addFact("Allocated", output.AmountsText(output.AmountsByName(a.Allocated)))
-	out.addFact("Held for scheduling", output.AmountsText(output.AmountsByName(a.Offered)))
+	out.addFact("Offered", output.AmountsText(output.AmountsByName(a.Offered)))
+	out.addFact("Held for a gang", output.AmountsText(output.AmountsByName(a.Held)))
 	return x.printWithTasks(ctx, out, "agent", a.ID, a.Events)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -23,7 +24,7 @@ func AgentsCommand(d cmdutil.Deps) *cobra.Command {
 		Use:   "agents",
 		Short: "List agents and their resources; keep new tasks away from some",
 		Long: `List agents with their state and resources. CPUS, MEM and DISK show what is taken,
-and the total.
+and the total. HELD appears while a gang or a large job holds idle room, and waits for more.
 
 An agent is UNREACHABLE if it has not answered the master for some time (75 s by default).
 Its tasks may still run, and reappear when the agent returns. After another master became
@@ -56,17 +57,26 @@ until the fault is over.`,
 
 // agentsTable prints agents. It then explains on stderr why agents are not offered, and what their drains wait for.
 func agentsTable(d cmdutil.Deps, op *cmdutil.Operator, agents []views.Agent) error {
-	w := output.NewTable(d.Stdout, "HOST", "ADDRESS", "STATE", "CPUS", "MEM", "DISK", "AGE", "AGENT")
+	holds := slices.ContainsFunc(agents, func(a views.Agent) bool { return len(output.AmountsByName(a.Held)) > 0 })
+	columns := func(held string, cells ...string) []string {
+		if holds {
+			return slices.Insert(cells, len(cells)-2, held)
+		}
+		return cells
+	}
+	w := output.NewTable(d.Stdout, columns("HELD", "HOST", "ADDRESS", "STATE", "CPUS", "MEM", "DISK", "AGE", "AGENT")...)
 	for _, a := range agents {
 		switch {
 		case a.State == views.AgentUnreachable:
-			w.Row(a.Host, "", "UNREACHABLE for "+readable.Age(d.Now(), a.Since), "", "", "", "", a.ID)
+			w.Row(columns("", a.Host, "", "UNREACHABLE for "+readable.Age(d.Now(), a.Since), "", "", "", "", a.ID)...)
 		case !a.IsRegistered():
-			w.Row(a.Host, "", output.AgentState(&a), "", "", "", "", a.ID)
+			w.Row(columns("", a.Host, "", output.AgentState(&a), "", "", "", "", a.ID)...)
 		default:
-			w.Row(a.Host, a.Address, output.AgentState(&a), readable.CPUs(a.Allocated.CPUs+a.Offered.CPUs)+"/"+readable.CPUs(a.Total.CPUs),
+			w.Row(columns(output.AmountsText(output.AmountsByName(a.Held)), a.Host, a.Address, output.AgentState(&a),
+				readable.CPUs(a.Allocated.CPUs+a.Offered.CPUs)+"/"+readable.CPUs(a.Total.CPUs),
 				readable.Bytes(a.Allocated.MemBytes+a.Offered.MemBytes)+"/"+readable.Bytes(a.Total.MemBytes),
-				readable.Bytes(a.Allocated.DiskBytes+a.Offered.DiskBytes)+"/"+readable.Bytes(a.Total.DiskBytes), readable.Age(d.Now(), a.Since), a.ID)
+				readable.Bytes(a.Allocated.DiskBytes+a.Offered.DiskBytes)+"/"+readable.Bytes(a.Total.DiskBytes),
+				readable.Age(d.Now(), a.Since), a.ID)...)
 		}
 	}
 	if err := w.Flush(); err != nil {

@@ -288,6 +288,7 @@ func run(ctx context.Context, d cmdutil.Deps, o *cmdutil.Options, s *runSpec) (i
 	// The user names a detached task in order to refer to it later.
 	sub := &services.OneOffSubmission{ID: resolve.NewTaskID(job.Name), Job: *job, Attached: !s.detach, UniqueName: s.detach && s.name != ""}
 	sub.Terms, sub.Job.Placement.MaxPerAgent = s.queue.terms(), s.queue.perAgent
+	sub.Terms.Driver = fmt.Sprintf("%.255s", d.Env("MESOS_TASK_ID")) // set if this command runs in a task
 	if len(s.queue.after)+len(s.queue.afterAny) > 0 {
 		err := cmdutil.Interruptibly(ctx, d, func(ctx context.Context) (err error) {
 			sub.Terms.After, err = prerequisites(ctx, c.op, s.queue.after, s.queue.afterAny)

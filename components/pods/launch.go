@@ -57,7 +57,9 @@ func (n *namespace) prepare(pod *history.Revision) (sub *api.OneOffSubmission, m
 			}
 		}
 	}
-	sub, missing, err = translate.Job(pod.Object, c)
+	if sub, missing, err = translate.Job(pod.Object, c); sub != nil {
+		sub.Terms.Driver = pod.Launch.DriverJob
+	}
 	return sub, missing, cmp.Or(err, foreign)
 }
 

@@ -22,6 +22,7 @@ import (
 	"mezzo/api/intake"
 	"mezzo/components/pods/history"
 	"mezzo/components/pods/object"
+	"mezzo/components/pods/translate"
 )
 
 // inLane calls serve when the account has room for another change, and the team may make one.
@@ -178,6 +179,9 @@ func (q *request) admit(next *history.Revision) (err error) {
 	case object.Pod:
 		o.Status.Phase = object.Pending
 		next.Launch.Creator = creatorOf(q.caller)
+		if q.driver != nil {
+			next.Launch.DriverJob = translate.JobID(q.driver.pod)
+		}
 		if next.Launch.Claims, err = q.bind(o); err != nil {
 			return err
 		}

@@ -137,7 +137,7 @@ func (t *tenant) handler(f *framework) scheduler.Handler {
 		Gangs: func(ctx context.Context, statuses []*wire.Event_Gangs_Status) error {
 			return f.post(ctx, func() {
 				for _, s := range statuses {
-					t.handle(event.GangStatus{ID: s.GetId(), Message: s.GetMessage()})
+					t.handle(messages.GangStatus(s))
 				}
 			})
 		},

@@ -53,7 +53,8 @@ type acceptance struct {
 	secrets  map[*v1.TaskInfo]int         // see SchedulerCall.SecretBytes
 	sizes    map[*v1.TaskInfo]bounds.Size // see SchedulerCall.MeasureTasks
 	owner    string                       // the offer.Offer.Owner of a loan offer among the accepted ones, or ""
-	backfill time.Duration                // the offer.Offer.Backfill of a backfill offer among the accepted ones, or 0
+	gap      bool                         // one of the offers is a gap offer
+	backfill time.Duration                // the offer.Offer.Backfill of that one
 	tally    *lending.Tally               // the other offers; nil until the reclaimer needs it
 	// executors describes each of the framework's executors on the agent, together with its
 	// live tasks; nil until the reclaimer needs it.
@@ -104,7 +105,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 		c.offers.Remove(o)
 		acc.remaining.Add(o.Resources)
 		acc.owner = max(acc.owner, o.Owner)
-		acc.backfill = max(acc.backfill, o.Backfill)
+		acc.gap, acc.backfill = acc.gap || o.Gap, max(acc.backfill, o.Backfill)
 	}
 	offered := acc.remaining.Resources()
 	acc.volumes.Total = acc.agent.Total
@@ -125,7 +126,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	unused := remaining.Equal(offered)
 	if !remaining.IsEmpty() {
 		must(c.alloc.Release(c.now, allocator.Release{
-			Framework: f.ID, Agent: acc.agent.ID, Resources: remaining, Refuse: refusal, Declined: unused, Backfill: acc.backfill > 0,
+			Framework: f.ID, Agent: acc.agent.ID, Resources: remaining, Refuse: refusal, Declined: unused, Gap: acc.gap,
 		}))
 	}
 	if !unused {
@@ -197,7 +198,7 @@ func (c *Core) operate(acc *acceptance, op *v1.Offer_Operation) {
 	switch {
 	case isResize(op):
 		c.resize(acc, op)
-	case !isLaunch(op) && acc.backfill > 0:
+	case !isLaunch(op) && acc.gap:
 		c.refuseOperation(acc.framework, op, "a gap offer is only for launches")
 	case !isLaunch(op):
 		c.convert(acc, op)

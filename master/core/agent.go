@@ -53,8 +53,9 @@ type Agent struct {
 	// Total is all resources of the agent. It contains Offered and Used, except after the agent took
 	// revocable resources back, when Used can exceed Total.
 	Total   resources.Resources
-	Used    resources.Resources // the resources of its live tasks and executors
-	Offered resources.Resources // the resources in its outstanding offers
+	Used    resources.Resources  // the resources of its live tasks and executors
+	Offered resources.Resources  // the resources in its outstanding offers
+	Held    resources.Quantities // what a waiting gang holds; set only in snapshots
 
 	Usage   *usage.NodeUsage // the latest usage sample of the machine
 	Sampled workload.Samples // the latest usage samples of its tasks and executors; see Usages

@@ -15,6 +15,9 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/resources"
 	"mezzo/internal/sorted"
+	"mezzo/master/framework"
+	"mezzo/master/offer"
+	"mezzo/master/vacancy"
 	"mezzo/master/workload"
 )
 
@@ -25,6 +28,8 @@ type gangTracker struct {
 	c *Core
 	// backfillTasks were launched on backfill offers. A task stays here for later turns and gangs, until it ends.
 	backfillTasks map[ids.AgentID][]*backfillTask
+	gapOffers     []*offer.Offer // those of the last cycle that made any; some may be answered
+	vacancies     *vacancy.Tracker
 }
 
 // backfillTask runs on resources that a gang holds.
@@ -45,8 +50,8 @@ const (
 )
 
 func newGangTracker(c *Core) *gangTracker {
-	g := &gangTracker{c: c, backfillTasks: map[ids.AgentID][]*backfillTask{}}
-	g.GangScheduler = allocator.NewGangScheduler(c.alloc, g.tasksOn)
+	g := &gangTracker{c: c, backfillTasks: map[ids.AgentID][]*backfillTask{}, vacancies: vacancy.New()}
+	g.GangScheduler = allocator.NewGangScheduler(c.alloc, g)
 	return g
 }
 
@@ -77,11 +82,11 @@ func parseGangs(list []*scheduler.Call_Request_Gang) (out []gang.Request, _ erro
 	return out, nil
 }
 
-// tasksOn returns the resources of an agent's endless tasks, and those of its backfill offers and backfill tasks.
-func (g *gangTracker) tasksOn(id ids.AgentID) (endless resources.Resources, backfill resources.Quantities) {
+// TasksOn implements allocator.Workload.
+func (g *gangTracker) TasksOn(id ids.AgentID) (endless resources.Resources, vacant, backfill resources.Quantities) {
 	a := g.c.agents[id]
 	for o := range a.offers.All() {
-		if o.Backfill > 0 {
+		if o.Gap {
 			backfill = backfill.Add(reclaim.Amount(o.Resources))
 		}
 	}
@@ -90,11 +95,23 @@ func (g *gangTracker) tasksOn(id ids.AgentID) (endless resources.Resources, back
 			backfill = backfill.Add(reclaim.Amount(f.task.Resources))
 		}
 	}
-	return a.work.Endless(), backfill
+	return a.work.Endless(), g.vacancies.On(id), backfill
 }
 
-// forgetEnded removes the backfill tasks that have ended, or whose agent is no longer registered.
+// LaunchedBefore implements allocator.Workload.
+func (g *gangTracker) LaunchedBefore(id ids.AgentID, t time.Time) (resources.Resources, int) {
+	return g.c.agents[id].work.LaunchedBefore(t)
+}
+
+// gapsAnswered reports whether no gap offer is outstanding.
+func (g *gangTracker) gapsAnswered() bool {
+	g.gapOffers = slices.DeleteFunc(g.gapOffers, func(o *offer.Offer) bool { return !g.c.isOutstanding(o) })
+	return len(g.gapOffers) == 0
+}
+
+// forgetEnded removes the vacancies that are over, and the backfill tasks that have ended, or whose agent is no longer registered.
 func (g *gangTracker) forgetEnded() {
+	g.vacancies.Expire(g.c.now)
 	for id, list := range g.backfillTasks {
 		a := g.c.agents[id]
 		g.backfillTasks[id] = slices.DeleteFunc(list, func(f *backfillTask) bool { return a == nil || !a.work.IsLive(f.task) })
@@ -126,7 +143,7 @@ func (g *gangTracker) explain(e *allocator.Explanation, onlyAgent ids.AgentID) {
 	for _, s := range statuses[:min(len(statuses), maxGangsExplained)] {
 		reasons = append(reasons, allocator.Reason{Why: allocator.WhyGang, Detail: fmt.Sprintf("gang %q: %s", s.ID, s.Detail)})
 	}
-	holds := allocator.Reason{Why: allocator.WhyGathered, Detail: "what becomes free is kept for a gang"}
+	holds := allocator.Reason{Why: allocator.WhyGathered, Detail: "what becomes free is kept for a gang or a large job"}
 	for id := range g.Holds() {
 		if onlyAgent == "" || id == onlyAgent {
 			holds.Agents, holds.Example = holds.Agents+1, min(id, cmp.Or(holds.Example, id))
@@ -146,7 +163,7 @@ func (g *gangTracker) clearWay() {
 			return len(reclaim.Only(reclaim.Amount(res), h.Need.Minus(h.Held))) > 0
 		}
 		for _, o := range c.agents[id].offers.Sorted() {
-			expired := o.Backfill > 0 && g.Due() || c.now.Sub(o.CreatedAt) >= gang.AnswerTime
+			expired := o.Backfill > 0 && g.Due() || !o.Gap && c.now.Sub(o.CreatedAt) >= gang.AnswerTime
 			if o.Owner == "" && expired && inTheWay(o.Resources) {
 				c.rescind(o)
 			}
@@ -161,32 +178,55 @@ func (g *gangTracker) clearWay() {
 	}
 }
 
-// checkBackfill returns an error if the call has a backfill offer, and l might delay the gang for longer than the offer allows.
+// passesHolds reports whether a task with these labels may be launched on each gap offer.
+func passesHolds(l *v1.Labels) bool {
+	return labels.IsTrue(l, labels.Endless) || labels.IsTrue(l, labels.Urgent)
+}
+
+// checkBackfill returns an error if the call has a gap offer, and l might delay the gang for longer than the offer allows.
 func (acc *acceptance) checkBackfill(l *launch) error {
 	info := l.infos[0]
 	switch limit := time.Duration(info.GetMaxCompletionTime().GetNanoseconds()); {
+	case !acc.gap:
+	case l.executor != nil || !l.need.Volumes().IsEmpty():
+		return invalid("a gap offer is only for command tasks without persistent volumes")
+	case passesHolds(info.GetLabels()):
 	case acc.backfill == 0:
-	case l.executor != nil || !l.need.Volumes().IsEmpty() || labels.IsTrue(info.GetLabels(), labels.Endless):
-		return invalid("a gap offer is only for command tasks without persistent volumes and without the label %s", labels.Endless)
+		return invalid("a task on an offer with a gap of 0 needs the label %s or %s", labels.Endless, labels.Urgent)
 	case (limit == 0 || limit > acc.backfill) && !labels.IsTrue(info.GetLabels(), labels.Preemptible):
 		return invalid("a task on a gap offer needs a max_completion_time of at most %v, or the label %s", acc.backfill, labels.Preemptible)
 	}
 	return nil
 }
 
-// addBackfill records a task that has passed checkBackfill.
-func (g *gangTracker) addBackfill(t *workload.Task, info *v1.TaskInfo) {
-	f := &backfillTask{task: t}
-	if !labels.IsTrue(info.GetLabels(), labels.Preemptible) {
-		f.safeTo = g.c.now.Add(time.Duration(info.GetMaxCompletionTime().GetNanoseconds()))
+// launched records a task that has passed checkBackfill.
+func (g *gangTracker) launched(acc *acceptance, t *workload.Task, info *v1.TaskInfo) {
+	switch l := info.GetLabels(); {
+	case labels.IsTrue(l, labels.Endless):
+		g.vacancies.Fill(ownerOf(acc.framework), reclaim.Amount(t.Resources))
+	case acc.gap && !passesHolds(l):
+		f := &backfillTask{task: t}
+		if !labels.IsTrue(l, labels.Preemptible) {
+			f.safeTo = g.c.now.Add(time.Duration(info.GetMaxCompletionTime().GetNanoseconds()))
+		}
+		g.backfillTasks[t.Agent] = append(g.backfillTasks[t.Agent], f)
 	}
-	g.backfillTasks[t.Agent] = append(g.backfillTasks[t.Agent], f)
 }
+
+// ended records that a task of framework f has freed its resources.
+func (g *gangTracker) ended(f *framework.Member, t *workload.Task) {
+	if l := t.Info.GetLabels(); labels.IsTrue(l, labels.Endless) {
+		g.vacancies.Add(g.c.now, ownerOf(f), t.Agent, reclaim.Amount(t.Resources), l)
+	}
+}
+
+// ownerOf returns the owner of a framework's vacancies. More frameworks give a login no more of them.
+func ownerOf(f *framework.Member) string { return cmp.Or(f.Info.GetPrincipal(), " "+string(f.ID)) }
 
 // adopt records a task that its agent has reported, if the task is a preemptible backfill task. Agents don't report time limits, so
 // the other backfill tasks become ordinary tasks, which end within minutes.
 func (g *gangTracker) adopt(t *workload.Task) {
-	if labels.IsTrue(t.Info.GetLabels(), labels.Preemptible) && !labels.IsTrue(t.Info.GetLabels(), labels.Endless) &&
+	if labels.IsTrue(t.Info.GetLabels(), labels.Preemptible) && !passesHolds(t.Info.GetLabels()) &&
 		executorOf(g.c.agents[t.Agent], t) == nil && t.Resources.Volumes().IsEmpty() {
 		g.backfillTasks[t.Agent] = append(g.backfillTasks[t.Agent], &backfillTask{task: t})
 	}

@@ -14,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/internal/testenv"
+	"mezzo/master/vacancy"
 )
 
 // These tests check the promises of docs/design/075-gathering.md, with the programs of gangyard_test.go.
@@ -123,7 +124,9 @@ func TestBackfillDelaysAGangByABoundedTime(t *testing.T) {
 			free, c := y.chores[0].ends, &crew{count: 8, size: 1}
 			y.request(y.join(&tenant{name: "user"}), c)
 			y.until(3*time.Second, func() bool { return false })
-			y.join(&tenant{name: "stream", small: time.Hour, wants: 8})
+			if blocked < gang.Patience { // Otherwise the gang yields to it.
+				y.join(&tenant{name: "stream", small: time.Hour, wants: 8})
+			}
 			y.join(&tenant{name: "filler", gap: row.runs, backfillOption: row.option})
 			if !y.until(20*time.Second, func() bool { return y.sum(func(c *chore) bool { return c.isBackfill }) == 7 }) {
 				t.Errorf("%+v: the gaps are not filled", row)
@@ -401,5 +404,93 @@ func TestStuckGangLetsOthersGo(t *testing.T) {
 	y.request(y.join(&tenant{name: "user"}), c)
 	if !y.until(time.Minute, func() bool { return c.offered }) {
 		t.Errorf("the other gang waits: %+v", c)
+	}
+}
+
+// stuck returns a yard of 8 CPUs. A task that never ends has one, and a gang that needs all holds the others.
+func stuck(t *testing.T) (*yard, *crew) {
+	y := newYard(t, 4, 4)
+	blocker := y.join(&tenant{name: "blocker", small: 1000 * time.Hour, wants: 1})
+	y.second()
+	user, c := y.join(&tenant{name: "user"}), &crew{count: 8, size: 1}
+	y.request(user, c)
+	y.until(3*time.Second, func() bool { return false })
+	blocker.wants = 0
+	return y, c
+}
+
+// TestStalledGangYieldsByShare has one tenant below its fair share, and one above it. Later the gang must hold nothing, however long it
+// has waited, and it must start when the task has ended.
+func TestStalledGangYieldsByShare(t *testing.T) {
+	t.Parallel()
+	y := newYard(t, 4, 4)
+	rich := y.join(&tenant{name: "rich", small: 1000 * time.Hour, wants: 5})
+	y.second()
+	user, c := y.join(&tenant{name: "user"}), &crew{count: 8, size: 1}
+	y.request(user, c)
+	y.until(3*time.Second, func() bool { return false })
+	rich.wants = 6
+	poor := y.join(&tenant{name: "poor", small: 1000 * time.Hour, wants: 1})
+	if y.until(gang.Patience-10*time.Second, func() bool { return poor.launched > 0 }) {
+		t.Error("the gang yields at once")
+	}
+	if !y.until(15*time.Second, func() bool { return poor.launched > 0 }) {
+		t.Error("the gang does not yield to the tenant that has nothing")
+	}
+	if y.until(3*time.Minute, func() bool { return rich.launched > 5 }) {
+		t.Error("the gang yields to the tenant that has more than its share")
+	}
+	if !y.until(20*time.Minute, func() bool { return rich.launched > 5 }) {
+		t.Error("the turn does not end")
+	}
+	if y.until(2*time.Hour, func() bool { return y.gathered(user) > 0 }) {
+		t.Error("the gang holds again, although the same tasks are in its way")
+	}
+	rich.wants, poor.wants = 0, 0
+	for _, task := range slices.Clone(y.chores) {
+		y.end(task)
+	}
+	if !y.until(5*time.Second, func() bool { return c.offered }) {
+		t.Errorf("the gang does not start: %+v", c)
+	}
+}
+
+// TestUnansweredGapOffers has tenants that never answer gap offers. They may delay a service and the gang, but only by seconds.
+func TestUnansweredGapOffers(t *testing.T) {
+	t.Parallel()
+	y, c := stuck(t)
+	for _, name := range []string{"mute1", "mute2"} {
+		y.join(&tenant{name: name, spurns: true})
+	}
+	y.second()
+	service := y.join(&tenant{name: "service", serves: 1})
+	if !y.until(2*gang.AnswerTime+3*time.Second, func() bool { return service.launched == 1 }) {
+		t.Fatal("the service gets no gap offer")
+	}
+	service.serves = 0
+	for _, task := range slices.Clone(y.chores) {
+		y.end(task)
+	}
+	if !y.until(vacancy.Margin+2*gang.AnswerTime, func() bool { return c.offered }) {
+		t.Errorf("the gang does not start: %+v", c)
+	}
+}
+
+// TestServicePassesAnEarmark has a full agent that is earmarked for a tenant that declines all. A task there ends.
+func TestServicePassesAnEarmark(t *testing.T) {
+	t.Parallel()
+	y := newYard(t, 4)
+	service := y.join(&tenant{name: "service", wants: 1})
+	y.second()
+	stream := y.join(&tenant{name: "stream", small: time.Hour, wants: 2})
+	y.second()
+	y.join(&tenant{name: "large"})
+	y.until(3*time.Second, func() bool { return false })
+	stream.wants = 3
+	y.until(10*time.Second, func() bool { return stream.launched == 3 })
+	service.serves = 1
+	y.end(y.chores[0])
+	if !y.until(4*time.Second, func() bool { return service.launched == 2 }) {
+		t.Error("the service has not got its room back")
 	}
 }

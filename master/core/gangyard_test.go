@@ -80,7 +80,8 @@ type tenant struct {
 	small, gap     time.Duration
 	wants          int
 	backfillOption string
-	spurns         bool // it never answers the offers for its gangs
+	spurns         bool // it never answers the offers for its gangs, nor gap offers
+	serves         int  // it launches up to that many endless tasks on gap offers
 	launched       int  // tasks, without ranks
 }
 
@@ -258,7 +259,11 @@ func (y *yard) answer(t *tenant, offers []*v1.Offer) {
 			if t.spurns {
 				continue
 			}
-		case o.Gap != nil && t.gap > 0:
+		case o.Gap != nil && t.spurns:
+			continue
+		case o.Gap != nil && t.serves > 0:
+			n = min(n, t.serves-y.sum(func(c *chore) bool { return c.tenant == t && c.endless }))
+		case o.GetGap().GetNanoseconds() > 0 && t.gap > 0:
 			like.runs, like.isBackfill, options = t.gap, true, []string{t.backfillOption}
 		case o.Gap != nil:
 			n = 0

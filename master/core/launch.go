@@ -100,10 +100,9 @@ func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
 			t.Info.ExecutorId = l.runsIn.ID.Proto()
 		}
 		tasks[i] = t
+		t.Launched = c.now
 		c.workload.Add(t)
-		if acc.backfill > 0 {
-			c.gangs.addBackfill(t, info)
-		}
+		c.gangs.launched(acc, t, info)
 		c.notify(TaskAdded{t, f.Info})
 		c.trace(Info, "task launched", "task_id", string(t.ID), "framework_id", string(f.ID),
 			"agent_id", string(a.ID), "resources", l.used[i].String())

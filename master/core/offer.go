@@ -31,7 +31,7 @@ func (c *Core) offerPeriodically() {
 func (c *Core) makeOffers() {
 	agents := c.cycle.Start(c.now) // the agents for which a run was requested; nil means all
 	c.counts[AllocationRuns]++
-	offers, statuses := c.gangs.Allocate(c.now, agents)
+	offers, statuses := c.gangs.Allocate(c.now, agents, c.gangs.gapsAnswered())
 	c.sendOffers(offers)
 	c.gangs.report(statuses)
 	c.gangs.clearWay()
@@ -57,15 +57,18 @@ func (c *Core) sendOffers(list []allocator.Offer) {
 			ID: c.newID.offer(), Framework: f.ID, Agent: a.ID, Role: allocated.Role, Resources: allocated.Resources,
 			Executors: executors[h],
 			Info:      a.Info, URL: a.url, Unavailability: a.Unavailability, Owner: allocated.Owner,
-			Gang: allocated.Gang, Backfill: allocated.Backfill,
+			Gang: allocated.Gang, Gap: allocated.Gap, Backfill: allocated.Backfill, Awaited: allocated.Awaited,
 		}
 		o.Account, o.Size = c.alloc.SizeOf(allocated)
 		c.offers.Add(c.now, o, &f.Offers, &a.offers)
 		c.logOffer("offer made", o, 0)
-		if o.Gang != "" {
+		if o.Gap {
+			c.gangs.gapOffers = append(c.gangs.gapOffers, o)
+		}
+		if o.Gang != "" || o.Gap {
 			c.timers.After(c.now, gang.AnswerTime, func() {
-				if f.Offers.Get(o.ID) == o {
-					c.rescind(o)
+				if c.isOutstanding(o) {
+					c.rescindUnanswered(o)
 				}
 			})
 		}
@@ -107,7 +110,10 @@ func (c *Core) release(f ids.FrameworkID, a ids.AgentID, r resources.Resources, 
 // receive and decline them in a busy loop.
 func (c *Core) returnOffer(o *offer.Offer, refusal time.Duration) {
 	c.offers.Remove(o)
-	c.release(o.Framework, o.Agent, o.Resources, refusal)
+	must(c.alloc.Release(c.now, allocator.Release{
+		Framework: o.Framework, Agent: o.Agent, Resources: o.Resources, Refuse: refusal, Gap: o.Gap, Declined: o.Gap && refusal > 0,
+	}))
+	c.reclaimer.Released(o.Agent)
 	if refusal != 0 {
 		c.cycle.Request(c.now, o.Agent)
 	}
@@ -115,6 +121,21 @@ func (c *Core) returnOffer(o *offer.Offer, refusal time.Duration) {
 
 // rescind withdraws an outstanding offer and notifies its framework.
 func (c *Core) rescind(o *offer.Offer) { c.rescindFor(o, 0) }
+
+// rescindUnanswered rescinds an offer for a gang or a gap after gang.AnswerTime. All other gap offers wait for an unanswered one, so its
+// framework gets none for a minute.
+func (c *Core) rescindUnanswered(o *offer.Offer) {
+	if o.Gap {
+		c.rescindFor(o, time.Minute)
+	} else {
+		c.rescind(o)
+	}
+}
+
+func (c *Core) isOutstanding(o *offer.Offer) bool {
+	f := c.frameworks.Get(o.Framework)
+	return f != nil && f.Offers.Get(o.ID) == o
+}
 
 // rescindIfWanted rescinds an offer that has not been answered for ContendedOfferTimeout, if another
 // framework waits for its resources. The holder does not get them again for twice that time, because its
@@ -176,7 +197,7 @@ func (c *Core) decline(f *framework.Member, call *scheduler.Call_Decline) {
 			c.logOffer("offer declined", o, refusal)
 			c.offers.Remove(o)
 			must(c.alloc.Release(c.now, allocator.Release{
-				Framework: f.ID, Agent: o.Agent, Resources: o.Resources, Refuse: refusal, Declined: true, Backfill: o.Backfill > 0,
+				Framework: f.ID, Agent: o.Agent, Resources: o.Resources, Refuse: refusal, Declined: true, Gap: o.Gap,
 			}))
 			if refusal != 0 { // as in returnOffer
 				c.cycle.Request(c.now, o.Agent)

@@ -109,7 +109,7 @@ func (c *Core) operateByOperator(ev Operate) error {
 		return fmt.Errorf("agent %s: %w", a.ID, err)
 	}
 	c.rescindDestroyed(a, ev.Operation, conversion)
-	c.gangs.Yield(c.now)
+	c.gangs.Release(c.now)
 	err = c.alloc.Convert(a.ID, "", conversion) // Without a framework, it converts free resources.
 	for o := a.offers.NewestWith(conversion.From); err != nil && o != nil; o = a.offers.NewestWith(conversion.From) {
 		c.rescind(o)

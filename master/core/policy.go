@@ -56,7 +56,7 @@ func (c *Core) setQuotas(ev SetQuotas) error {
 	if err := c.policy.CheckQuotaRoles(ev.Quotas, ev.Before); err != nil {
 		return err
 	}
-	c.gangs.Yield(c.now)
+	c.gangs.Release(c.now)
 	if err := c.alloc.SetQuotas(maps.Clone(ev.Quotas), ev.Force); err != nil {
 		return err
 	}

@@ -124,7 +124,7 @@ func (acc *acceptance) checkResizable(a *agent, t *workload.Task, backfillTasks 
 		return invalid("its agent is not connected")
 	case acc.agent != nil && (acc.agent != a || acc.role != t.Role()):
 		return invalid("the task is on agent %q in role %q, but the offers are for agent %q and role %q", a.ID, t.Role(), acc.agent.ID, acc.role)
-	case acc.backfill > 0 || slices.ContainsFunc(backfillTasks, func(f *backfillTask) bool { return f.task.Info == t.Info }):
+	case acc.gap || slices.ContainsFunc(backfillTasks, func(f *backfillTask) bool { return f.task.Info == t.Info }):
 		return invalid("gap offers and their tasks are not for resizing")
 	case acc.resized[t.ID]:
 		return invalid("this call has resized the task already")

@@ -105,7 +105,9 @@ func (c *Core) Snapshot() *Unsorted {
 		s.Completed = append(s.Completed, viewWithTasks(f))
 	}
 	for _, a := range c.agents {
-		s.Agents = append(s.Agents, a.view())
+		v := a.view()
+		v.Held = c.gangs.HoldOn(a.ID).Held
+		s.Agents = append(s.Agents, v)
 		for _, x := range a.work.Executors() {
 			s.Executors = append(s.Executors, x)
 			f := &s.Frameworks[indexOf[x.Framework]]

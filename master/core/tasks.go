@@ -30,6 +30,7 @@ func (c *Core) taskChanged(ch workload.Change) {
 	}
 	if ch.Frees() {
 		c.releaseUsed(f.ID, a.ID, ch.After.Resources)
+		c.gangs.ended(f, ch.After)
 		c.countEnd(f, ch.Status)
 		c.routes.EndTask(c.now, a.ID, f.ID, ch.After.ID)
 	}

@@ -22,9 +22,12 @@ type Offer struct {
 	CreatedAt time.Time           // when the offer was made
 	Executors []*v1.ExecutorID    // the executors of the framework on the agent, when the offer was made
 	// Owner is set if borrowers still use some of the resources. It is the role whose guarantee the offer stands for.
-	Owner    string
-	Gang     string        // the ID of the gang that the offer is for, or ""
-	Backfill time.Duration // if a gang has gathered the resources, the longest time limit of the offer's tasks; else 0
+	Owner string
+	Gang  string // the ID of the gang that the offer is for, or ""
+	// Gap, Backfill and Awaited are as in allocator.Offer.
+	Gap      bool
+	Backfill time.Duration
+	Awaited  []ids.AgentID
 	// Account is the account of the framework, and Size what the offer counts against it; see allocator.SizeOf. After
 	// Tracker.Add, only the Tracker changes them.
 	Account string
@@ -64,8 +67,11 @@ func (o *Offer) protoWith(list []*v1.Resource) *v1.Offer {
 	if o.Gang != "" {
 		p.GangId = &o.Gang
 	}
-	if o.Backfill > 0 {
+	if o.Gap {
 		p.Gap = &v1.DurationInfo{Nanoseconds: proto.Int64(o.Backfill.Nanoseconds())}
+	}
+	for _, id := range o.Awaited {
+		p.AwaitedAgentIds = append(p.AwaitedAgentIds, id.Proto())
 	}
 	return p
 }

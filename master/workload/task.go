@@ -2,6 +2,7 @@ package workload
 
 import (
 	"google.golang.org/protobuf/proto"
+	"time"
 
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
@@ -21,6 +22,7 @@ type Task struct {
 	Info      *v1.Task // the fixed description; for the state and statuses, use the fields below
 	Bytes     int      // approximate size of its description and its secrets; counts against the master's memory limits
 	Resources resources.Resources
+	Launched  time.Time // zero if an earlier leader launched it
 
 	// State is the newest state that the agent reported. It decides whether the task still
 	// uses its resources.

@@ -187,6 +187,17 @@ func (a *Agent) Used() resources.Resources { return a.used.Resources() }
 // Endless returns the part of Used that belongs to tasks with the label labels.Endless.
 func (a *Agent) Endless() resources.Resources { return a.endless.Resources() }
 
+// LaunchedBefore returns the resources of the live tasks that are older than a time and not endless, and the number of all tasks.
+func (a *Agent) LaunchedBefore(at time.Time) (resources.Resources, int) {
+	var sum resources.Tally
+	for _, t := range a.tasks { // The order does not affect the sum.
+		if t.Live() && !t.Launched.After(at) && !labels.IsTrue(t.Info.GetLabels(), labels.Endless) {
+			sum.Add(t.Resources)
+		}
+	}
+	return sum.Resources(), len(a.tasks)
+}
+
 // count applies change, which adds or subtracts, to the sums that include a live task.
 func (a *Agent) count(t *Task, change func(*resources.Tally, resources.Resources)) {
 	change(&a.used, t.Resources)

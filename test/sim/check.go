@@ -27,6 +27,8 @@ const (
 	OutOfTurn     Kind = "a job started against its terms"
 	PartOfGang    Kind = "a part of a gang runs"
 	Starved       Kind = "a job has not succeeded in time"
+	Blocked       Kind = "a hold blocks a replica or a worker"
+	NoYield       Kind = "a hold without progress does not yield"
 	HeldInVain    Kind = "a team holds resources for no gang that fits"
 	TwoGatherers  Kind = "two teams gather at once"
 	WrongReason   Kind = "a gang shows the wrong reason"

@@ -223,6 +223,8 @@ func (l launcher) start() {
 	c.started, c.running = true, true
 	w.logf("%s starts on %s", c.task.id, c.host.name)
 	w.checks.started(c)
+	w.contest.noteStart(c.task)
+	drive(c)
 	if takes, err := time.ParseDuration(c.task.label(labelTakes)); c.task.label(labelRanks) != "" {
 		w.gangs.started(c.task, takes)
 	} else if err == nil {
@@ -254,6 +256,7 @@ func (c *container) exit(code int) {
 	c.stop()
 	c.exitCode = code
 	c.task.succeeded = code == 0
+	endDriver(c)
 	c.host.w.notice("exit", c.host)
 	if c.watcher != nil {
 		c.watch(c.watcher)
@@ -265,6 +268,7 @@ func (c *container) stop() {
 	if c.running {
 		c.running = false
 		c.task.ended = c.host.w.log.led()
+		c.host.w.contest.noteEnd(c.task)
 		c.host.w.logf("%s ends on %s", c.task.id, c.host.name)
 	}
 }

@@ -41,11 +41,14 @@ const (
 
 // contest checks the promises to the gangs of teams that compete.
 type contest struct {
-	w      *world
-	begun  bool
-	over   bool
-	greed  greed
-	doubts map[doubt]time.Duration // when each doubt first appeared; every review since has confirmed it
+	w           *world
+	begun       bool
+	over        bool
+	greed       greed
+	served      map[string]bool         // the teams of which a task has started
+	ends        int                     // how many tasks have ended
+	vacantUntil time.Duration           // until then the leader may keep the room of a replica for its replacement
+	doubts      map[doubt]time.Duration // when each doubt first appeared; every review since has confirmed it
 }
 
 // doubt is a promise that seems broken for a gang or a team.
@@ -55,7 +58,7 @@ type doubt struct {
 }
 
 func newContest(w *world) *contest {
-	c := &contest{w: w}
+	c := &contest{w: w, served: map[string]bool{}}
 	w.outside.every(reviewInterval, c.review)
 	return c
 }
@@ -164,16 +167,23 @@ func (c *contest) review() {
 	if m == nil {
 		return
 	}
-	m.compare(c.reasons(), w.gangs.submitted, func(kind Kind, subject, format string, args ...any) {
-		d := doubt{kind, subject}
+	suspect := func(kind Kind, subject, format string, args ...any) {
+		d, limit := doubt{kind, subject}, patience
 		since, known := before[d]
 		if !known {
 			since = w.elapsed
 		}
-		if c.doubts[d] = since; w.elapsed-since > patience {
+		if kind == NoYield {
+			limit = yieldPatience
+		}
+		if c.doubts[d] = since; w.elapsed-since > limit {
 			w.fail(kind, "%s "+format, append([]any{subject}, args...)...)
 		}
-	})
+	}
+	if w.elapsed >= c.vacantUntil {
+		m.compare(c.reasons(), w.gangs.submitted, c.largestJobs(), suspect)
+	}
+	c.checkHolds(m, suspect)
 }
 
 // reasons returns what `mezzo queue` shows for the jobs and gangs that wait, by ID.
@@ -187,9 +197,12 @@ func (c *contest) reasons() map[string]string {
 	return all
 }
 
-// compare calls suspect for each promise that seems broken now.
-func (m *model) compare(reasons map[string]string, gangs []gang, suspect func(kind Kind, subject, format string, args ...any)) {
-	least, most := map[string]resources.Scalar{}, map[string]resources.Scalar{} // what each team may have gathered
+// suspicion reports a promise that seems broken now.
+type suspicion func(kind Kind, subject, format string, args ...any)
+
+// compare calls suspect for each promise to gangs that seems broken. most has what each team may gather for a job, and compare changes it.
+func (m *model) compare(reasons map[string]string, gangs []gang, most map[string]resources.Scalar, suspect suspicion) {
+	least := map[string]resources.Scalar{} // what each team must have gathered
 	for _, g := range gangs {
 		says, obstacle := reasons[g.id], m.obstacle(g)
 		if !strings.HasPrefix(says, saysAsked) {

@@ -19,7 +19,7 @@
 //   - operation.go lists the steps. request.go has those of users, and fault.go the faults.
 //   - check.go and rest.go have the promises. ledger.go has those about data, and data.go and file.go the steps that change
 //     data. gang.go has the promises about gangs. contest.go has the promises to teams that compete, and rival.go is a greedy
-//     framework. reuse.go has a framework that reuses its IDs and makes reservations.
+//     framework. hold.go has the promises about held room. reuse.go has a framework that reuses its IDs and makes reservations.
 //   - master.go, tenant.go, framework.go, agent.go, link.go, router.go, steps.go, inventory.go and backup.go stand in for the shells.
 //     Update them when a shell changes what it passes between two cores.
 //   - clock.go, network.go, log.go, machine.go, disk.go, container.go and lease.go are the models.

@@ -106,7 +106,7 @@ func (f *framework) deliver(stream mastercore.StreamID, ev *wire.Event) {
 	case wire.Event_GANGS:
 		for _, s := range ev.GetGangs().GetStatuses() {
 			t.w.logf("gang: %s %v: %s", s.GetId(), s.GetState(), s.GetMessage())
-			post(event.GangStatus{ID: s.GetId(), Message: s.GetMessage()})
+			post(messages.GangStatus(s))
 		}
 	case wire.Event_FAILURE:
 		t.hurry()

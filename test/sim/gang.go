@@ -13,6 +13,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
 	"mezzo/components/services/core/effect"
+	"mezzo/components/services/taskinfo"
 	"mezzo/internal/sorted"
 )
 
@@ -172,9 +173,15 @@ func (g *gangs) accepted(call *wire.Call_Accept) {
 	inGap := slices.ContainsFunc(call.GetOfferIds(), func(id *v1.OfferID) bool { return g.gaps[id.GetValue()] })
 	for _, op := range call.GetOperations() {
 		for _, info := range op.GetLaunch().GetTaskInfos() {
-			g.fillers[info.GetTaskId().GetValue()] = inGap
+			g.fillers[info.GetTaskId().GetValue()] = inGap && !passesHolds(info)
 		}
 	}
+}
+
+// passesHolds reports whether a task is a replica, a pull for one, or a worker.
+func passesHolds(info *v1.TaskInfo) bool {
+	l := info.GetLabels()
+	return labels.IsTrue(l, labels.Endless) || labels.Value(l, taskinfo.LabelPullOnly) != "" || labels.Value(l, labelWorkerOf) != ""
 }
 
 // checkFiller checks that a task on a gap offer has a short time limit, or that its user allows a preemption.

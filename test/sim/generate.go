@@ -93,11 +93,13 @@ func (g *generator) addContest() {
 		"run-gang RANKS PROGRAM SIZE TEAM", "run-gang RANKS PROGRAM SIZE TEAM", "run-gang RANKS takes=1m SIZE TEAM",
 		"run PROGRAM SIZE TEAM", "run takes=1h SIZE TEAM", "run takes=1h SIZE TEAM",
 		"run takes=1h SIZE TEAM preemptible", "run takes=1h SIZE TEAM preemptible", "run takes=1h SIZE TEAM LIMIT",
+		"run-driver 20s SIZE TEAM",
 	}
 	if g.oneIn(2) {
 		g.add("up web replicas=" + pick(g.random, "1", "2", "3") + " cpus=" + pick(g.random, "4", "10"))
+		usages = append(usages, "crash web", "crash web")
 	}
-	if !g.oneIn(3) {
+	if g.oneIn(2) {
 		usages = append(usages, "quota ROLE QUOTA")
 		for range 1 + g.IntN(3) {
 			g.add("quota ROLE QUOTA")
@@ -114,6 +116,10 @@ func (g *generator) addContest() {
 		}
 		g.add(pick(g.random, usages...))
 		g.add(pick(g.random, "await EVENT", "wait MOMENT", "wait MOMENT", "wait 20s"))
+	}
+	if g.oneIn(2) { // The long jobs go on, so a gang may stall.
+		g.add("run takes=1s cpus=4 team=green")
+		g.add("wait 2m")
 	}
 }
 

@@ -27,6 +27,7 @@ var operations = []operation{
 	{"await EVENT", 0, await},
 	{"expect-success ID", 0, expectSuccess},
 	{"expect-share NUMBER", 0, expectShare},
+	{"expect-running NAME NUMBER", 0, expectRunning},
 
 	// What users do.
 	{"up SERVICE", 3, up},
@@ -41,6 +42,8 @@ var operations = []operation{
 	{"run-gang RANKS PROGRAM", 4, runGang},
 	{"hold DURATION NUMBER", 4, holdJob},
 	{"retry-job", 2, retryJob},
+	{"run-driver DURATION SIZE TEAM", 0, runDriver},
+	{"run-stream NUMBER PROGRAM", 0, runStream},
 	{"kill ID", 0, func(w *world, a arguments) { killJob(w, a.word(0)) }},
 	{"quota ROLE QUOTA", 0, setQuota},
 	{"rival DURATION NUMBER", 0, startRival},

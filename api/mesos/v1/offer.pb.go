@@ -227,12 +227,15 @@ type Offer struct {
 	Domain *DomainInfo `protobuf:"bytes,11,opt,name=domain" json:"domain,omitempty"`
 	// mezzo's own. Set if the offer is a part of the answer to a gang of a REQUEST.
 	GangId *string `protobuf:"bytes,1001,opt,name=gang_id,json=gangId" json:"gang_id,omitempty"`
-	// mezzo's own. Set if the resources are gathered for a gang that still waits for others. An ACCEPT with such an offer
-	// may only launch command tasks without persistent volumes and without the label mezzo.endless. Each needs a
-	// max_completion_time of at most this long, or the label mezzo.preemptible.
-	Gap           *DurationInfo `protobuf:"bytes,1002,opt,name=gap" json:"gap,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// mezzo's own. Set if the resources are held for a gang or a large task that still waits for others. An ACCEPT with such
+	// an offer may only launch command tasks without persistent volumes. Each needs the label mezzo.endless or mezzo.urgent.
+	// Unless this is 0, a max_completion_time of at most this long, or the label mezzo.preemptible, will do too.
+	Gap *DurationInfo `protobuf:"bytes,1002,opt,name=gap" json:"gap,omitempty"`
+	// mezzo's own. Set in the first gap offer of an event: the agents on which the framework has tasks, and the gang waits
+	// for tasks to end.
+	AwaitedAgentIds []*AgentID `protobuf:"bytes,1003,rep,name=awaited_agent_ids,json=awaitedAgentIds" json:"awaited_agent_ids,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Offer) Reset() {
@@ -352,6 +355,13 @@ func (x *Offer) GetGangId() string {
 func (x *Offer) GetGap() *DurationInfo {
 	if x != nil {
 		return x.Gap
+	}
+	return nil
+}
+
+func (x *Offer) GetAwaitedAgentIds() []*AgentID {
+	if x != nil {
+		return x.AwaitedAgentIds
 	}
 	return nil
 }
@@ -1358,7 +1368,7 @@ var File_mesos_v1_offer_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\n" +
-	"\x14mesos/v1/offer.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x12mesos/v1/net.proto\x1a\x13mesos/v1/node.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\"\x91\x17\n" +
+	"\x14mesos/v1/offer.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x12mesos/v1/net.proto\x1a\x13mesos/v1/node.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\"\xd1\x17\n" +
 	"\x05Offer\x12!\n" +
 	"\x02id\x18\x01 \x02(\v2\x11.mesos.v1.OfferIDR\x02id\x128\n" +
 	"\fframework_id\x18\x02 \x02(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12,\n" +
@@ -1375,7 +1385,8 @@ const file_mesos_v1_offer_proto_rawDesc = "" +
 	" \x01(\v2!.mesos.v1.Resource.AllocationInfoR\x0eallocationInfo\x12,\n" +
 	"\x06domain\x18\v \x01(\v2\x14.mesos.v1.DomainInfoR\x06domain\x12\x18\n" +
 	"\agang_id\x18\xe9\a \x01(\tR\x06gangId\x12)\n" +
-	"\x03gap\x18\xea\a \x01(\v2\x16.mesos.v1.DurationInfoR\x03gap\x1a\x9e\x12\n" +
+	"\x03gap\x18\xea\a \x01(\v2\x16.mesos.v1.DurationInfoR\x03gap\x12>\n" +
+	"\x11awaited_agent_ids\x18\xeb\a \x03(\v2\x11.mesos.v1.AgentIDR\x0fawaitedAgentIds\x1a\x9e\x12\n" +
 	"\tOperation\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.Offer.Operation.TypeR\x04type\x128\n" +
 	"\x06launch\x18\x02 \x01(\v2 .mesos.v1.Offer.Operation.LaunchR\x06launch\x12;\n" +
@@ -1552,62 +1563,63 @@ var file_mesos_v1_offer_proto_depIdxs = []int32{
 	28, // 8: mesos.v1.Offer.allocation_info:type_name -> mesos.v1.Resource.AllocationInfo
 	29, // 9: mesos.v1.Offer.domain:type_name -> mesos.v1.DomainInfo
 	30, // 10: mesos.v1.Offer.gap:type_name -> mesos.v1.DurationInfo
-	20, // 11: mesos.v1.InverseOffer.id:type_name -> mesos.v1.OfferID
-	26, // 12: mesos.v1.InverseOffer.url:type_name -> mesos.v1.URL
-	21, // 13: mesos.v1.InverseOffer.framework_id:type_name -> mesos.v1.FrameworkID
-	22, // 14: mesos.v1.InverseOffer.agent_id:type_name -> mesos.v1.AgentID
-	27, // 15: mesos.v1.InverseOffer.unavailability:type_name -> mesos.v1.Unavailability
-	23, // 16: mesos.v1.InverseOffer.resources:type_name -> mesos.v1.Resource
-	21, // 17: mesos.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
-	22, // 18: mesos.v1.Operation.agent_id:type_name -> mesos.v1.AgentID
-	6,  // 19: mesos.v1.Operation.info:type_name -> mesos.v1.Offer.Operation
-	5,  // 20: mesos.v1.Operation.latest_status:type_name -> mesos.v1.OperationStatus
-	5,  // 21: mesos.v1.Operation.statuses:type_name -> mesos.v1.OperationStatus
-	31, // 22: mesos.v1.Operation.uuid:type_name -> mesos.v1.UUID
-	32, // 23: mesos.v1.OperationStatus.operation_id:type_name -> mesos.v1.OperationID
-	0,  // 24: mesos.v1.OperationStatus.state:type_name -> mesos.v1.OperationState
-	23, // 25: mesos.v1.OperationStatus.converted_resources:type_name -> mesos.v1.Resource
-	31, // 26: mesos.v1.OperationStatus.uuid:type_name -> mesos.v1.UUID
-	22, // 27: mesos.v1.OperationStatus.agent_id:type_name -> mesos.v1.AgentID
-	33, // 28: mesos.v1.OperationStatus.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
-	1,  // 29: mesos.v1.Offer.Operation.type:type_name -> mesos.v1.Offer.Operation.Type
-	7,  // 30: mesos.v1.Offer.Operation.launch:type_name -> mesos.v1.Offer.Operation.Launch
-	8,  // 31: mesos.v1.Offer.Operation.reserve:type_name -> mesos.v1.Offer.Operation.Reserve
-	9,  // 32: mesos.v1.Offer.Operation.unreserve:type_name -> mesos.v1.Offer.Operation.Unreserve
-	10, // 33: mesos.v1.Offer.Operation.create:type_name -> mesos.v1.Offer.Operation.Create
-	11, // 34: mesos.v1.Offer.Operation.destroy:type_name -> mesos.v1.Offer.Operation.Destroy
-	12, // 35: mesos.v1.Offer.Operation.launch_group:type_name -> mesos.v1.Offer.Operation.LaunchGroup
-	32, // 36: mesos.v1.Offer.Operation.id:type_name -> mesos.v1.OperationID
-	13, // 37: mesos.v1.Offer.Operation.grow_volume:type_name -> mesos.v1.Offer.Operation.GrowVolume
-	14, // 38: mesos.v1.Offer.Operation.shrink_volume:type_name -> mesos.v1.Offer.Operation.ShrinkVolume
-	15, // 39: mesos.v1.Offer.Operation.create_disk:type_name -> mesos.v1.Offer.Operation.CreateDisk
-	16, // 40: mesos.v1.Offer.Operation.destroy_disk:type_name -> mesos.v1.Offer.Operation.DestroyDisk
-	17, // 41: mesos.v1.Offer.Operation.resize_task:type_name -> mesos.v1.Offer.Operation.ResizeTask
-	34, // 42: mesos.v1.Offer.Operation.Launch.task_infos:type_name -> mesos.v1.TaskInfo
-	23, // 43: mesos.v1.Offer.Operation.Reserve.resources:type_name -> mesos.v1.Resource
-	23, // 44: mesos.v1.Offer.Operation.Reserve.source:type_name -> mesos.v1.Resource
-	23, // 45: mesos.v1.Offer.Operation.Unreserve.resources:type_name -> mesos.v1.Resource
-	23, // 46: mesos.v1.Offer.Operation.Create.volumes:type_name -> mesos.v1.Resource
-	23, // 47: mesos.v1.Offer.Operation.Destroy.volumes:type_name -> mesos.v1.Resource
-	35, // 48: mesos.v1.Offer.Operation.LaunchGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	36, // 49: mesos.v1.Offer.Operation.LaunchGroup.task_group:type_name -> mesos.v1.TaskGroupInfo
-	23, // 50: mesos.v1.Offer.Operation.GrowVolume.volume:type_name -> mesos.v1.Resource
-	23, // 51: mesos.v1.Offer.Operation.GrowVolume.addition:type_name -> mesos.v1.Resource
-	23, // 52: mesos.v1.Offer.Operation.ShrinkVolume.volume:type_name -> mesos.v1.Resource
-	37, // 53: mesos.v1.Offer.Operation.ShrinkVolume.subtract:type_name -> mesos.v1.Value.Scalar
-	23, // 54: mesos.v1.Offer.Operation.CreateDisk.source:type_name -> mesos.v1.Resource
-	38, // 55: mesos.v1.Offer.Operation.CreateDisk.target_type:type_name -> mesos.v1.Resource.DiskInfo.Source.Type
-	23, // 56: mesos.v1.Offer.Operation.DestroyDisk.source:type_name -> mesos.v1.Resource
-	39, // 57: mesos.v1.Offer.Operation.ResizeTask.task_id:type_name -> mesos.v1.TaskID
-	18, // 58: mesos.v1.Offer.Operation.ResizeTask.requests:type_name -> mesos.v1.Offer.Operation.ResizeTask.RequestsEntry
-	19, // 59: mesos.v1.Offer.Operation.ResizeTask.limits:type_name -> mesos.v1.Offer.Operation.ResizeTask.LimitsEntry
-	37, // 60: mesos.v1.Offer.Operation.ResizeTask.RequestsEntry.value:type_name -> mesos.v1.Value.Scalar
-	37, // 61: mesos.v1.Offer.Operation.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	62, // [62:62] is the sub-list for method output_type
-	62, // [62:62] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	22, // 11: mesos.v1.Offer.awaited_agent_ids:type_name -> mesos.v1.AgentID
+	20, // 12: mesos.v1.InverseOffer.id:type_name -> mesos.v1.OfferID
+	26, // 13: mesos.v1.InverseOffer.url:type_name -> mesos.v1.URL
+	21, // 14: mesos.v1.InverseOffer.framework_id:type_name -> mesos.v1.FrameworkID
+	22, // 15: mesos.v1.InverseOffer.agent_id:type_name -> mesos.v1.AgentID
+	27, // 16: mesos.v1.InverseOffer.unavailability:type_name -> mesos.v1.Unavailability
+	23, // 17: mesos.v1.InverseOffer.resources:type_name -> mesos.v1.Resource
+	21, // 18: mesos.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
+	22, // 19: mesos.v1.Operation.agent_id:type_name -> mesos.v1.AgentID
+	6,  // 20: mesos.v1.Operation.info:type_name -> mesos.v1.Offer.Operation
+	5,  // 21: mesos.v1.Operation.latest_status:type_name -> mesos.v1.OperationStatus
+	5,  // 22: mesos.v1.Operation.statuses:type_name -> mesos.v1.OperationStatus
+	31, // 23: mesos.v1.Operation.uuid:type_name -> mesos.v1.UUID
+	32, // 24: mesos.v1.OperationStatus.operation_id:type_name -> mesos.v1.OperationID
+	0,  // 25: mesos.v1.OperationStatus.state:type_name -> mesos.v1.OperationState
+	23, // 26: mesos.v1.OperationStatus.converted_resources:type_name -> mesos.v1.Resource
+	31, // 27: mesos.v1.OperationStatus.uuid:type_name -> mesos.v1.UUID
+	22, // 28: mesos.v1.OperationStatus.agent_id:type_name -> mesos.v1.AgentID
+	33, // 29: mesos.v1.OperationStatus.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
+	1,  // 30: mesos.v1.Offer.Operation.type:type_name -> mesos.v1.Offer.Operation.Type
+	7,  // 31: mesos.v1.Offer.Operation.launch:type_name -> mesos.v1.Offer.Operation.Launch
+	8,  // 32: mesos.v1.Offer.Operation.reserve:type_name -> mesos.v1.Offer.Operation.Reserve
+	9,  // 33: mesos.v1.Offer.Operation.unreserve:type_name -> mesos.v1.Offer.Operation.Unreserve
+	10, // 34: mesos.v1.Offer.Operation.create:type_name -> mesos.v1.Offer.Operation.Create
+	11, // 35: mesos.v1.Offer.Operation.destroy:type_name -> mesos.v1.Offer.Operation.Destroy
+	12, // 36: mesos.v1.Offer.Operation.launch_group:type_name -> mesos.v1.Offer.Operation.LaunchGroup
+	32, // 37: mesos.v1.Offer.Operation.id:type_name -> mesos.v1.OperationID
+	13, // 38: mesos.v1.Offer.Operation.grow_volume:type_name -> mesos.v1.Offer.Operation.GrowVolume
+	14, // 39: mesos.v1.Offer.Operation.shrink_volume:type_name -> mesos.v1.Offer.Operation.ShrinkVolume
+	15, // 40: mesos.v1.Offer.Operation.create_disk:type_name -> mesos.v1.Offer.Operation.CreateDisk
+	16, // 41: mesos.v1.Offer.Operation.destroy_disk:type_name -> mesos.v1.Offer.Operation.DestroyDisk
+	17, // 42: mesos.v1.Offer.Operation.resize_task:type_name -> mesos.v1.Offer.Operation.ResizeTask
+	34, // 43: mesos.v1.Offer.Operation.Launch.task_infos:type_name -> mesos.v1.TaskInfo
+	23, // 44: mesos.v1.Offer.Operation.Reserve.resources:type_name -> mesos.v1.Resource
+	23, // 45: mesos.v1.Offer.Operation.Reserve.source:type_name -> mesos.v1.Resource
+	23, // 46: mesos.v1.Offer.Operation.Unreserve.resources:type_name -> mesos.v1.Resource
+	23, // 47: mesos.v1.Offer.Operation.Create.volumes:type_name -> mesos.v1.Resource
+	23, // 48: mesos.v1.Offer.Operation.Destroy.volumes:type_name -> mesos.v1.Resource
+	35, // 49: mesos.v1.Offer.Operation.LaunchGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	36, // 50: mesos.v1.Offer.Operation.LaunchGroup.task_group:type_name -> mesos.v1.TaskGroupInfo
+	23, // 51: mesos.v1.Offer.Operation.GrowVolume.volume:type_name -> mesos.v1.Resource
+	23, // 52: mesos.v1.Offer.Operation.GrowVolume.addition:type_name -> mesos.v1.Resource
+	23, // 53: mesos.v1.Offer.Operation.ShrinkVolume.volume:type_name -> mesos.v1.Resource
+	37, // 54: mesos.v1.Offer.Operation.ShrinkVolume.subtract:type_name -> mesos.v1.Value.Scalar
+	23, // 55: mesos.v1.Offer.Operation.CreateDisk.source:type_name -> mesos.v1.Resource
+	38, // 56: mesos.v1.Offer.Operation.CreateDisk.target_type:type_name -> mesos.v1.Resource.DiskInfo.Source.Type
+	23, // 57: mesos.v1.Offer.Operation.DestroyDisk.source:type_name -> mesos.v1.Resource
+	39, // 58: mesos.v1.Offer.Operation.ResizeTask.task_id:type_name -> mesos.v1.TaskID
+	18, // 59: mesos.v1.Offer.Operation.ResizeTask.requests:type_name -> mesos.v1.Offer.Operation.ResizeTask.RequestsEntry
+	19, // 60: mesos.v1.Offer.Operation.ResizeTask.limits:type_name -> mesos.v1.Offer.Operation.ResizeTask.LimitsEntry
+	37, // 61: mesos.v1.Offer.Operation.ResizeTask.RequestsEntry.value:type_name -> mesos.v1.Value.Scalar
+	37, // 62: mesos.v1.Offer.Operation.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	63, // [63:63] is the sub-list for method output_type
+	63, // [63:63] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_offer_proto_init() }

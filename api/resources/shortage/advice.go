@@ -40,7 +40,7 @@ var advice = map[string]string{
 	QuotaLimit:                "`mezzo quota set ROLE --limit=…` raises it, `mezzo quota ls` shows all",
 	"headroom for guarantees": "`mezzo quota ls` shows the guarantees; `mezzo quota set ROLE --guarantee=…` lowers one",
 	"earmarked":               "wait: this ends when the other framework launches, or after the master's --earmark_timeout",
-	"gathered":                "wait: this ends when the gang starts, or when its turn expires",
+	"gathered":                "wait: this ends when the gang starts; it yields if it makes no progress for a minute",
 	"gang":                    "a gang starts when all ranks have room; one that does not fit needs more agents or quota",
 	"reclaiming":              "wait: the tasks start when the borrowers have left; `mezzo quota set ROLE --reclaim-after=…` shortens that",
 	"borrowed":                "the role uses more than its guarantee; `mezzo quota set ROLE --guarantee=…` protects more of its tasks",

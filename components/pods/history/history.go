@@ -49,6 +49,8 @@ type Launch struct {
 	ByDriver bool `json:"by_driver,omitempty"`
 	// Driver is the UID of that driver. It is empty if several drivers have written the config map, and in records of release 0.1.0.
 	Driver string `json:"driver,omitempty"`
+	// DriverJob is the ID of the job of that driver, for a pod.
+	DriverJob string `json:"driver_job,omitempty"`
 	// Claims has the pod's claims by their names, as they were when the pod was created.
 	Claims map[string]object.Binding `json:"claims,omitempty"`
 	// Attempted is saved before each submission of the pod's job. Submitted is set once the job is known to exist.

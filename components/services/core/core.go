@@ -158,7 +158,7 @@ func (c *Core) schedule() {
 		c.placer.UseOffers(c.queue.UseOffers)
 		c.store.AnswerOffers(false /* marked */)
 	}
-	c.queue.UseMarkedOffers()
+	c.queue.UseMarkedOffers(c.mover.UseOffers)
 
 	c.store.WakeAt(c.mover.Advance(true))
 	c.store.ReconcileDirty(reconcile)

@@ -93,7 +93,7 @@ func (w *world) playOneOff(verb string, args []string) {
 func (w *world) submitOneOff(id string, args []string) {
 	_, options := split(args)
 	sub := &api.OneOffSubmission{ID: id, Attached: slices.Contains(args, "attached"), UniqueName: slices.Contains(args, "unique")}
-	const own = "name network of array parallel priority retries expire after after_any gang per_agent limit elsewhere"
+	const own = "name network of array parallel priority retries expire after after_any gang per_agent limit elsewhere driver"
 	keys := slices.DeleteFunc(slices.Clone(args), func(a string) bool {
 		key, _, ok := strings.Cut(a, "=")
 		return !ok || slices.Contains(strings.Fields(own), key)
@@ -105,6 +105,7 @@ func (w *world) submitOneOff(id string, args []string) {
 	sub.Job.Task.TimeLimit = spec.Duration(duration(cmp.Or(options["limit"], "0")))
 	sub.Job.Placement.MaxPerAgent = must(strconv.Atoi(cmp.Or(options["per_agent"], "0")))
 	sub.Terms.Hold = slices.Contains(args, "hold")
+	sub.Terms.Driver = options["driver"]
 	sub.Terms.Preemptible = slices.Contains(args, "preemptible")
 	if service := options["of"]; service != "" {
 		sub.Job.Project, sub.Job.Service = "p", service

@@ -65,6 +65,12 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 		}
 		if isEndless(&l) {
 			launch.Labels[labels.Endless] = "true"
+			if l.RestartDelay > 0 {
+				launch.Labels[labels.RestartDelay] = l.RestartDelay.String()
+			}
+		}
+		if l.Urgent {
+			launch.Labels[labels.Urgent] = "true"
 		}
 		if l.DrainNotice > 0 {
 			launch.Labels[labels.DrainNotice] = l.DrainNotice.String()
@@ -145,4 +151,9 @@ func Gangs(team string, requests []effect.GangRequest) (all []*wire.Call_Request
 		all = append(all, g)
 	}
 	return all
+}
+
+// GangStatus returns the event for a status in GANGS.
+func GangStatus(s *wire.Event_Gangs_Status) event.GangStatus {
+	return event.GangStatus{ID: s.GetId(), Message: s.GetMessage(), Gathering: s.GetState() == wire.Event_Gangs_Status_GATHERING}
 }

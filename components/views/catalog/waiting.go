@@ -168,6 +168,9 @@ func (r *explainer) explain(d demand) reason {
 	}
 	r.vis.Work += len(d.Want) * len(agents)
 	why, certain := shortage.OfAgents(d.Want, agents)
+	if !certain && !d.Revocable && isHeld(d, agents) {
+		why, certain = roomIsHeld, true
+	}
 	if d.Revocable && len(agents) > 0 { // It could also take lent memory and regular CPUs.
 		why, certain = "counting only lent CPUs, "+why, false
 	}
@@ -178,6 +181,25 @@ func (r *explainer) explain(d demand) reason {
 		why = shortage.NotReregistered(n) + "; of the others, " + why
 	}
 	return reason{why: why, certain: certain}
+}
+
+// roomIsHeld is the reason of a task that would fit, but for the holds of a gang.
+const roomIsHeld = "what is free is held for a gang or a large job, which waits for more: see `mezzo agents`"
+
+// isHeld reports whether a task fits into the idle room of some agent, and on each of these only into what is held.
+func isHeld(d demand, agents []candidate) (held bool) {
+	for _, c := range agents {
+		fits, fitsBeside := c.Offered(), true
+		for name, want := range d.Want {
+			_, free := c.Amount(name)
+			fits, fitsBeside = fits && free >= want, fitsBeside && free-c.a.src.Held.Get(name).Float() >= want
+		}
+		if fits && fitsBeside {
+			return false
+		}
+		held = held || fits
+	}
+	return held
 }
 
 // nothingLent is the reason of a revocable task in a cluster without revocable resources.

@@ -35,6 +35,8 @@ export interface Agent {
   /** to the tasks and executors of all tenants, without revocable resources */
   allocated: Amounts;
   offered: Amounts;
+  /** idle, for a gang or a large job that waits for more */
+  held: Amounts;
   /** by the whole machine */
   used?: Usage;
   /** the live ones */

@@ -1341,6 +1341,7 @@ class ServicesTerms(TypedDict):
 
     after: NotRequired[list[ServicesPrerequisite]]
     array: NotRequired[int]
+    driver: NotRequired[str]
     expire: NotRequired[SpecDuration]
     gang: NotRequired[int]
     hold: NotRequired[bool]
@@ -1884,6 +1885,7 @@ class ViewsAgent(TypedDict):
     conditions: NotRequired[list[ViewsCondition]]
     deactivated: NotRequired[bool]
     drain: NotRequired[ViewsAgentState]
+    held: ViewsAmounts
     host: str
     id: str
     last_address: NotRequired[str]
@@ -1909,6 +1911,7 @@ class ViewsAgentDetail(TypedDict):
     drain: NotRequired[ViewsAgentState]
     events: list[ViewsEvent]
     executors: list[ViewsExecutor]
+    held: ViewsAmounts
     host: str
     id: str
     last_address: NotRequired[str]

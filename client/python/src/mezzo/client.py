@@ -39,13 +39,15 @@ class Client(api.Operations):
     def start(self, job: api.SpecOneOff, *, terms: api.ServicesTerms | None = None, attached: bool = True) -> "Job":
         """Submits a one-off job, and follows it. The cluster kills an attached job a minute after this process has ended.
 
-        The prerequisites in terms may be names, as for find.
+        The prerequisites in terms may be names, as for find. If this process runs in a task, that is the job's driver.
         """
         submission: api.ServicesOneOffSubmission = {"id": f"{job['name']}-{secrets.token_hex(6)}", "job": job, "attached": attached}
         if terms:
             submission["terms"] = terms.copy()
             if terms.get("after"):
                 submission["terms"]["after"] = _with_ids(self, terms["after"])
+        if driver := os.environ.get("MESOS_TASK_ID"):
+            submission.setdefault("terms", {}).setdefault("driver", driver[:255])
         state = self.submit_one_off(submission)
         try:
             return Job(self, state, attached)

@@ -1,6 +1,8 @@
 package batch
 
 import (
+	"cmp"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -12,17 +14,21 @@ import (
 	"mezzo/components/services/core/event"
 	"mezzo/components/services/core/placement"
 	"mezzo/components/services/core/sizing"
+	"mezzo/components/services/core/state"
 	"mezzo/internal/sorted"
 )
 
 // The core holds no offer, so the allocator gathers the resources of a gang, and offers them at once. Meanwhile the allocator
-// lends the gathered resources, in gap offers, to jobs that will end in time. The core never pools either kind with ordinary offers.
+// lends the gathered resources, in gap offers, to services, to the workers of drivers in the gang's way, and to jobs that will end
+// in time. A job that younger ones have passed is requested as a gang of one. The core never pools either kind with ordinary offers.
 
 const (
 	// These are the bounds of one REQUEST.
 	maxGangRequests = 100
 	maxAgentsOfGang = 10_000
 	maxGangAgents   = 50_000 // in all gangs together
+	// maxPassed limits the jobs that are requested as gangs of one. Each turn delays the team's later gangs.
+	maxPassed = 4
 	// requestPause is how long the core waits before it repeats a REQUEST that the master has refused.
 	requestPause = 10 * time.Second
 )
@@ -30,6 +36,7 @@ const (
 // gangScheduler tracks the core's gang requests, and the gang and gap offers that the allocator has sent.
 type gangScheduler struct {
 	waiting   map[*job]sizing.Size // by rank 0: the gangs whose terms let them start, with the size of each rank
+	passed    map[*job]bool        // the jobs that younger ones have passed; see Queue.place
 	requested []effect.GangRequest // the list that the master has
 	asks      map[*job]*ask        // by rank 0: one for each of requested
 	made      int                  // how many asks there have been
@@ -45,11 +52,14 @@ type gangScheduler struct {
 // ask is the request for one gang. The master answers each ID only once.
 type ask struct {
 	effect.GangRequest
-	status string // the master's reason for the wait; empty until it has given one
+	status  string // the master's reason for the wait; empty until it has given one
+	gathers bool   // it has the turn
 }
 
 // ResetGangs forgets the requests and offers of the previous subscription.
-func (q *Queue) ResetGangs() { q.gangs = gangScheduler{waiting: q.gangs.waiting, made: q.gangs.made} }
+func (q *Queue) ResetGangs() {
+	q.gangs = gangScheduler{waiting: q.gangs.waiting, passed: q.gangs.passed, made: q.gangs.made}
+}
 
 // TakeMarked keeps the offers for gangs and gaps until the next Flush, and returns the others.
 func (q *Queue) TakeMarked(offers []*v1.Offer) (ordinary []*v1.Offer) {
@@ -92,7 +102,7 @@ func (g *gangScheduler) find(id string) *job {
 // NoteGangStatus records the master's reason why a gang waits.
 func (q *Queue) NoteGangStatus(ev event.GangStatus) {
 	if o := q.gangs.find(ev.ID); o != nil {
-		q.gangs.asks[o].status = ev.Message
+		q.gangs.asks[o].status, q.gangs.asks[o].gathers = ev.Message, ev.Gathering
 	}
 }
 
@@ -107,7 +117,8 @@ func (q *Queue) NoteGangsRefused(reason string) {
 // RequestGangs sets Effects.Gangs if the list of the gangs that may start has changed.
 func (q *Queue) RequestGangs() {
 	g := &q.gangs
-	if len(g.waiting)+len(g.requested)+len(g.feasible.latest) == 0 {
+	maps.DeleteFunc(g.passed, func(o *job, _ bool) bool { return o.Removed || !o.wantsRoom() })
+	if len(g.waiting)+len(g.passed)+len(g.requested)+len(g.feasible.latest) == 0 {
 		return
 	}
 	g.feasible.begin(&q.store.Budget)
@@ -115,14 +126,14 @@ func (q *Queue) RequestGangs() {
 	asks, agents, repeat := map[*job]*ask{}, 0, false
 	unsearched := false // the agents of an earlier gang are not known yet, and no new request may overtake that gang
 	for _, o := range q.gangsInTurn() {
-		whole := o.array()
-		r := effect.GangRequest{Count: whole.Shown.Array.Count, Needs: o.Current.Needs(g.waiting[o]), PerAgent: whole.Gang.PerAgent}
-		if placement.Selective(o.Current) {
+		r, find := q.requestFor(o)
+		if find != nil {
 			var known bool
-			r.Agents, known = g.feasible.agents(o, false /* volatile */, func() []string {
-				return q.placer.EligibleAgents(o.Current, maxAgentsOfGang)
-			})
+			r.Agents, known = g.feasible.agents(o, g.passed[o] /* volatile */, find)
 			unsearched = unsearched || !known
+			if known && len(r.Agents) == 0 {
+				delete(g.passed, o)
+			}
 			if agents += len(r.Agents); len(r.Agents) == 0 || agents > maxGangAgents {
 				continue
 			}
@@ -134,7 +145,7 @@ func (q *Queue) RequestGangs() {
 		repeat = !g.repeatAt.IsZero() && o.DueOrRequeue(g.repeatAt)
 		if a == nil {
 			g.made++
-			a = &ask{GangRequest: effect.GangRequest{ID: o.OneOff.Entry.Array + "#" + strconv.Itoa(g.made)}}
+			a = &ask{GangRequest: effect.GangRequest{ID: cmp.Or(o.OneOff.Entry.Array, o.Name) + "#" + strconv.Itoa(g.made)}}
 		}
 		r.ID = a.ID
 		a.GangRequest, asks[o] = r, a
@@ -148,25 +159,45 @@ func (q *Queue) RequestGangs() {
 	}
 }
 
-// gangsInTurn returns rank 0 of the first gangs that wait, in the order of the queue. It leaves out those behind a job of a
-// higher priority that finds no room, because they would gather that job's room.
+// requestFor returns the request for rank 0 of a gang, or for a job that was passed. If it can't use every agent, find returns its agents.
+func (q *Queue) requestFor(o *job) (r effect.GangRequest, find func() []string) {
+	v := o.Current
+	if size, isGang := q.gangs.waiting[o]; isGang {
+		r = effect.GangRequest{Count: o.array().Shown.Array.Count, Needs: v.Needs(size), PerAgent: o.gang().PerAgent}
+		if placement.Selective(v) {
+			find = func() []string { return q.placer.EligibleAgents(v, maxAgentsOfGang) }
+		}
+		return r, find
+	}
+	if placement.Selective(v) || !placement.FollowsFromHash(v) {
+		find = func() []string { return q.placer.SuitableAgents(o.slot(), maxAgentsOfGang) }
+	}
+	return effect.GangRequest{Count: 1, Needs: v.Needs(o.slot().Want.Size)}, find
+}
+
+// gangsInTurn returns rank 0 of the first gangs that wait, and the first jobs that were passed, in the order of the queue. It leaves out
+// those behind a job of a higher priority that finds no room, because they would gather that job's room.
 func (q *Queue) gangsInTurn() (first []*job) {
 	g := &q.gangs
 	g.ahead = ""
 	var higher []*job // the jobs before o that wait for room, and are not examined yet
+	singles := 0
 	for _, o := range q.jobs {
-		if _, waits := g.waiting[o]; waits {
+		if _, waits := g.waiting[o]; waits || g.passed[o] && singles < maxPassed {
 			for ; len(higher) > 0 && higher[0].OneOff.Shown.Priority > o.OneOff.Shown.Priority; higher = higher[1:] {
 				if q.lacksOnlyRoom(higher[0]) {
 					g.ahead = higher[0].Name
 					return first
 				}
 			}
-			first = append(first, o)
-		} else if len(higher) < maxGangRequests && q.store.Wanting[o.Service] {
+			if first = append(first, o); !waits {
+				singles++
+			}
+		}
+		if len(higher) < maxGangRequests && q.store.Wanting[o.Service] {
 			higher = append(higher, o)
 		}
-		if len(first) == min(len(g.waiting), maxGangRequests) {
+		if len(first) == min(len(g.waiting)+min(len(g.passed), maxPassed), maxGangRequests) {
 			break
 		}
 	}
@@ -178,12 +209,10 @@ func (q *Queue) lacksOnlyRoom(o *job) bool {
 	if o.array().Full() || !o.slot().Unplaced() {
 		return false
 	}
-	found, _ := q.gangs.feasible.agents(o, true /* volatile */, func() []string {
-		if n := q.placer.FirstAgent(o.slot()); n != nil {
-			return []string{n.ID}
-		}
-		return nil
-	})
+	if q.gangs.passed[o] { // Its entry in the cache lists all of its agents.
+		return true
+	}
+	found, _ := q.gangs.feasible.agents(o, true /* volatile */, func() []string { return q.placer.SuitableAgents(o.slot(), 1) })
 	return len(found) > 0
 }
 
@@ -205,37 +234,63 @@ func (g *gangScheduler) waitsFor(first *job) string {
 	return "room, after earlier gangs of its team"
 }
 
-// UseMarkedOffers launches gangs, backfills gaps, and declines the rest.
-func (q *Queue) UseMarkedOffers() {
+// UseMarkedOffers launches gangs, fills gaps, and declines the rest. moves may launch pulls for the moves of volumes.
+func (q *Queue) UseMarkedOffers(moves func()) {
 	g := &q.gangs
 	for _, id := range sorted.Keys(g.answers) {
 		q.store.AddOffers(g.answers[id])
 		if o := g.find(id); o != nil {
 			delete(g.asks, o)
-			if size, waits := g.waiting[o]; waits && !q.store.Journal.Full() {
+			size, waits := g.waiting[o]
+			switch {
+			case q.store.Journal.Full():
+			case waits:
 				q.ranksOf(o.array()).launch(size)
+			case g.passed[o] && !o.Removed && o.wantsRoom():
+				attempts{}.place(o)
 			}
+			delete(g.passed, o)
 		}
 		q.store.AnswerOffers(true /* marked */)
 	}
 	if len(g.gaps) > 0 {
-		q.backfill(g.gaps)
+		q.fillGaps(g.gaps, moves)
 	}
 	g.answers, g.gaps = nil, nil
 }
 
-// backfill gives gap offers to the jobs that end in time, or that may be preempted.
-func (q *Queue) backfill(offers []*v1.Offer) {
+// fillGaps gives gap offers to services, then to the workers of the drivers in the gang's way, and then to the jobs that end in time or may
+// be preempted.
+func (q *Queue) fillGaps(offers []*v1.Offer, moves func()) {
+	k := &q.store.Cluster
 	gap := offers[0].GetGap().GetNanoseconds()
+	var awaited []*state.Node
 	for _, o := range offers {
 		gap = min(gap, o.GetGap().GetNanoseconds())
+		for _, id := range o.GetAwaitedAgentIds() {
+			if n := k.Nodes[id.GetValue()]; n != nil {
+				awaited = append(awaited, n)
+			}
+		}
+	}
+	drivers := q.driversOn(awaited)
+	q.store.AddOffers(offers)
+	moves()
+	q.placer.UseGaps()
+	q.place(func(o *job) bool { return drivers[o.OneOff.Entry.Driver] })
+	urgent := map[*state.Node]int{}
+	for _, n := range k.Offered {
+		urgent[n] = len(n.Launches)
 	}
 	endsInTime := func(s *spec.Service) bool { return s.Task.TimeLimit > 0 && int64(s.Task.TimeLimit) <= gap }
-	q.store.AddOffers(offers)
-	q.place(func(o *job) bool { return o.OneOff.Entry.Preemptible || endsInTime(o.Current.Spec) })
-	for _, n := range q.store.Cluster.Offered {
+	if gap > 0 {
+		q.place(func(o *job) bool { return o.OneOff.Entry.Preemptible || endsInTime(o.Current.Spec) })
+	}
+	for _, n := range k.Offered {
 		for i := range n.Launches {
-			n.Launches[i].Preemptible = !endsInTime(n.Launches[i].Spec)
+			l := &n.Launches[i]
+			l.Urgent = i < urgent[n]
+			l.Preemptible = !l.Urgent && !endsInTime(l.Spec)
 		}
 	}
 	q.store.AnswerOffers(true /* marked */)

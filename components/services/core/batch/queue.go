@@ -35,7 +35,7 @@ type Queue struct {
 func NewQueue(store *state.Store, placer *placement.Placer, planner claims.Planner, records map[string][]byte) (*Queue, error) {
 	q := &Queue{store: store, placer: placer, claims: planner}
 	q.arrays, q.waiters = map[string]*queue.Array{}, map[string]map[*state.Service]bool{}
-	q.gangs.waiting = map[*job]sizing.Size{}
+	q.gangs.waiting, q.gangs.passed = map[*job]sizing.Size{}, map[*job]bool{}
 	store.AgentsChanged.Watch(func() { q.gangs.feasible.changes++ })
 	var ended []*result
 	err := state.EachRecord(records, func(kind, id string, data []byte) error {

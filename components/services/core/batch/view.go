@@ -66,7 +66,8 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 		}
 	}
 	place := 0
-	var first *api.OneOff // of the jobs that wait for room
+	var first *api.OneOff // of the jobs that wait for room, and that some agent suits
+	unsuited := ""        // the last array whose elements no agent suits
 	for _, o := range q.jobs {
 		s, r := o.Service, o.OneOff
 		var row *api.OneOff
@@ -83,8 +84,10 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 			continue
 		}
 		place++
-		if first == nil && q.store.Wanting[s] && !o.array().Full() {
-			first = &r.Shown
+		if kind := cmp.Or(r.Entry.Array, s.Name); first == nil && kind != unsuited && o.wantsRoom() && !q.store.Budget.Spent() {
+			if unsuited = kind; o.slot().Wants() && len(q.placer.SuitableAgents(o.slot(), 1)) > 0 {
+				first = &r.Shown
+			}
 		}
 		if row != nil && row.Place == 0 {
 			row.Place = place
@@ -108,6 +111,9 @@ func (o *job) waitsFor(first *api.OneOff) (string, reasons.Code) {
 	}
 	if first != nil && first.Priority > o.OneOff.Shown.Priority {
 		return "room, after " + first.ID + " with a higher priority", ""
+	}
+	if a := o.queue.gangs.asks[o]; a != nil && a.gathers {
+		return "room, which it gathers because younger jobs have passed it", ""
 	}
 	return api.WaitsForRoom, reasons.NoRoom
 }

@@ -130,6 +130,9 @@ type Launch struct {
 	Index, Elements int
 	// Preemptible is set if the master may kill the task for a gang.
 	Preemptible bool
+	// Urgent is set if the task takes a gap offer, and is no backfill. RestartDelay is the value for the label labels.RestartDelay.
+	Urgent       bool
+	RestartDelay time.Duration
 	// Member is set for a rank of a gang.
 	Member *gang.Member
 }

@@ -32,7 +32,10 @@ type Offers struct{ Offers []*v1.Offer }
 type Rescind struct{ Offer string }
 
 // GangStatus has the master's reason why the gang of a GangRequest waits.
-type GangStatus struct{ ID, Message string }
+type GangStatus struct {
+	ID, Message string
+	Gathering   bool // the master holds room for it
+}
 
 // GangsRefused reports that the master has refused Effects.Gangs, as when other frameworks of the team request too many.
 type GangsRefused struct{ Reason string }

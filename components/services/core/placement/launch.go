@@ -8,6 +8,7 @@ import (
 	"mezzo/api/labels"
 	"mezzo/components/services/core/edits"
 	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/restart"
 	"mezzo/components/services/core/sizing"
 	"mezzo/components/services/core/state"
 	"mezzo/components/services/core/volume"
@@ -31,6 +32,7 @@ func (p *Placer) Launch(sl *state.Slot, v *state.Version, size sizing.Size, n *s
 	l.Refill = edits.Order(s, v)
 	l.DrainNotice = DrainNotice(t)
 	l.Patience = startPatience(s, v)
+	l.RestartDelay = restart.Backoff(sl.Failures+1, v.Spec.Restart.Delay.D())
 	s.Controller.PrepareLaunch(t, l)
 	p.store.Journal.AddLaunch(v, l)
 	return l

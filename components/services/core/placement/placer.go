@@ -34,11 +34,17 @@ func New(store *state.Store, volumes *volume.Manager) *Placer {
 	return &Placer{store: store, volumes: volumes}
 }
 
-// UseOffers gives the ordinary offers to the services and jobs of projects. Those that can use only one agent choose first.
+// UseOffers gives the offers to the services and jobs of projects. Those that can use only one agent choose first.
 // It then calls others, which may use the rest with PlaceNow.
-func (p *Placer) UseOffers(others func()) {
+func (p *Placer) UseOffers(others func()) { p.use(p.store.WantingServices(), others) }
+
+// UseGaps gives gap offers to the services. No hold applies to them, but it does to the jobs of projects.
+func (p *Placer) UseGaps() {
+	p.use(slices.DeleteFunc(p.store.WantingServices(), func(s *state.Service) bool { return s.Current.Spec.Job != nil }), func() {})
+}
+
+func (p *Placer) use(waiting []*state.Service, others func()) {
 	p.turns.open = true
-	waiting := p.store.WantingServices()
 	for _, movable := range []bool{false, true} {
 		for _, s := range waiting {
 			if s.Current.Movable() == movable {
@@ -314,8 +320,8 @@ func (p *Placer) Unbalanced(s *state.Service) (tasks []*state.Task, receivers ma
 	return tasks, receiversOf(candidates)
 }
 
-// FirstAgent returns one agent that would take what a slot wants if it were empty, or nil.
-func (p *Placer) FirstAgent(sl *state.Slot) *state.Node {
+// SuitableAgents returns the IDs of the active agents that would take what a slot wants if they were empty, up to a limit.
+func (p *Placer) SuitableAgents(sl *state.Slot, limit int) (ids []string) {
 	r := &request{Want: sl.Want, slot: sl, volumes: p.volumes, needs: sl.Want.Version.Needs(sl.Want.Size)}
 	for _, n := range p.store.Cluster.Sorted() {
 		p.store.Budget.Add(1 + len(r.needs))
@@ -324,10 +330,12 @@ func (p *Placer) FirstAgent(sl *state.Slot) *state.Node {
 		}
 		p.store.Budget.Add(stepsOn(n, r.Version, nil))
 		if r.passes(n, suitability) {
-			return n
+			if ids = append(ids, n.ID); len(ids) == limit {
+				break
+			}
 		}
 	}
-	return nil
+	return ids
 }
 
 // EligibleAgents returns the IDs of the registered agents that meet the requirements of a version, up to a limit.

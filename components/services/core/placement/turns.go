@@ -7,7 +7,7 @@ import "mezzo/components/services/core/state"
 // all slots have had their turn.
 type groupTurns struct {
 	rounds  int  // how many have ended
-	open    bool // the core is placing tasks with ordinary offers; gap offers are only for some jobs, and take no turns
+	open    bool // the core is placing services; backfill and the answers for gangs take no turns
 	skipped bool // a slot still waits for its turn in this round
 }
 

@@ -24,6 +24,8 @@ type Entry struct {
 	Expires time.Time          `json:"expires,omitzero"`
 	// OnHoldBy is the user who has put the job on hold, or empty. Such a job asks for no room, so none is kept for it.
 	OnHoldBy string `json:"on_hold_by,omitempty"`
+	// Driver is api.Terms.Driver, if that can be the task of a one-off job.
+	Driver string `json:"driver,omitempty"`
 	// Preemptions counts the restarts that have cost no retry: those of a Preemptible job, and all before a user's retry.
 	Preemptible bool `json:"preemptible,omitempty"`
 	Preemptions int  `json:"preemptions,omitempty"`
@@ -33,6 +35,9 @@ type Entry struct {
 // NewEntry returns the entry of a job that is submitted now. For an array element, the caller must set Array and Index.
 func NewEntry(now time.Time, t api.Terms) Entry {
 	e := Entry{After: slices.Clone(t.After), Retries: t.Retries, Preemptible: t.Preemptible, Managed: t.Managed}
+	if job, retried := api.JobOf(t.Driver); spec.IsID(job) {
+		e.Driver = api.TaskOf(job, retried)
+	}
 	if t.Expire > 0 {
 		e.Expires = now.Add(t.Expire.D())
 	}

@@ -1,0 +1,88 @@
+// Package vacancy remembers the room of endless tasks that have ended, until their replacements are launched.
+//
+// No gang starts in such room. Otherwise a gang that does not fit beside a service would start at the service's first crash, and keep
+// it down for as long as the gang runs. Nothing else changes: a vacancy is offered as usual. It is not saved.
+//
+//mezzo:pure package
+package vacancy
+
+import (
+	"slices"
+	"time"
+
+	"mezzo/api/ids"
+	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
+)
+
+const (
+	// Margin is how long a vacancy outlasts the restart delay of its task, and maxDelay limits that delay.
+	Margin, maxDelay = 10 * time.Second, 5 * time.Minute
+	// maxCompared limits the search for a vacancy of the same size.
+	maxCompared = 100
+)
+
+// Tracker has the vacancies. An owner never has more vacancies and endless tasks together than it has had endless tasks at one time.
+type Tracker struct {
+	byOwner map[string][]vacancy // the oldest first; no list is empty
+	byAgent map[ids.AgentID]resources.Quantities
+}
+
+type vacancy struct {
+	agent  ids.AgentID
+	amount resources.Quantities
+	until  time.Time
+}
+
+// New returns a Tracker without vacancies.
+func New() *Tracker {
+	return &Tracker{byOwner: map[string][]vacancy{}, byAgent: map[ids.AgentID]resources.Quantities{}}
+}
+
+// On returns the sum of an agent's vacancies.
+func (t *Tracker) On(agent ids.AgentID) resources.Quantities { return t.byAgent[agent] }
+
+// Add records the end of an endless task with these labels.
+func (t *Tracker) Add(now time.Time, owner string, agent ids.AgentID, amount resources.Quantities, l *v1.Labels) {
+	delay, _ := time.ParseDuration(labels.Value(l, labels.RestartDelay)) // 0 if it is missing or malformed
+	t.byOwner[owner] = append(t.byOwner[owner], vacancy{agent, amount, now.Add(min(max(delay, 0), maxDelay) + Margin)})
+	t.byAgent[agent] = t.byAgent[agent].Add(amount)
+}
+
+// Fill records the launch of an endless task on any agent. It ends the owner's oldest vacancy of the same size, or else the oldest.
+func (t *Tracker) Fill(owner string, amount resources.Quantities) {
+	list := t.byOwner[owner]
+	if len(list) == 0 {
+		return
+	}
+	i := max(0, slices.IndexFunc(list[:min(len(list), maxCompared)], func(v vacancy) bool { return slices.Equal(v.amount, amount) }))
+	t.subtract(list[i])
+	copy(list[1:], list[:i])
+	t.set(owner, list[1:])
+}
+
+// Expire ends the vacancies whose time is over.
+func (t *Tracker) Expire(now time.Time) {
+	for owner, list := range t.byOwner { // The order does not affect the sums.
+		t.set(owner, slices.DeleteFunc(list, func(v vacancy) bool {
+			over := !now.Before(v.until)
+			if over {
+				t.subtract(v)
+			}
+			return over
+		}))
+	}
+}
+
+func (t *Tracker) set(owner string, list []vacancy) {
+	if t.byOwner[owner] = list; len(list) == 0 {
+		delete(t.byOwner, owner)
+	}
+}
+
+func (t *Tracker) subtract(v vacancy) {
+	if t.byAgent[v.agent] = t.byAgent[v.agent].Minus(v.amount); len(t.byAgent[v.agent]) == 0 {
+		delete(t.byAgent, v.agent)
+	}
+}

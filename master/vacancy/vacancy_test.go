@@ -1,0 +1,47 @@
+package vacancy
+
+import (
+	"testing"
+	"time"
+
+	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
+)
+
+func cpus(n int) resources.Quantities {
+	return resources.Quantities{{Name: "cpus", Amount: resources.Scalar(1000 * n)}}
+}
+
+func delayed(text string) *v1.Labels {
+	return &v1.Labels{Labels: []*v1.Label{{Key: new(labels.RestartDelay), Value: &text}}}
+}
+
+func TestVacancies(t *testing.T) {
+	v, start := New(), time.Unix(0, 0)
+	expect := func(why string, want float64) {
+		t.Helper()
+		if got := v.On("a").Get("cpus").Float(); got != want {
+			t.Fatalf("%s: %v CPUs are vacant, want %v", why, got, want)
+		}
+	}
+	v.Add(start, "ann", "a", cpus(1), nil)
+	v.Add(start, "ann", "a", cpus(2), nil)
+	v.Add(start, "ann", "a", cpus(4), delayed("-1h"))
+	v.Add(start, "ann", "a", cpus(8), delayed("30s"))
+	v.Add(start, "ann", "a", cpus(16), delayed("1000h"))
+	v.Fill("bob", cpus(1))
+	expect("another owner fills none", 31)
+	v.Fill("ann", cpus(2))
+	expect("a replacement fills the one of its size", 29)
+	v.Fill("ann", cpus(3))
+	expect("any other task fills the oldest", 28)
+	v.Expire(start.Add(Margin - time.Second))
+	expect("each lasts for the margin", 28)
+	v.Expire(start.Add(Margin))
+	expect("a delay makes it last longer", 24)
+	v.Expire(start.Add(Margin + maxDelay))
+	if len(v.byAgent)+len(v.byOwner) > 0 {
+		t.Errorf("after the longest delay, these are left: %v", v.byOwner)
+	}
+}
