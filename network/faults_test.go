@@ -20,7 +20,8 @@ var starts = flag.Int("starts", 40, "the number of tasks that TestKilledAgentLea
 
 // state describes what the host's kernel has, in a stable order.
 func (h *host) state() string {
-	return h.sh(`ip -o -4 addr; ip -br link | cut -c-16; ip route; ip neigh show nud permanent; bridge fdb | grep dst || true
+	return h.sh(`ip -o -4 addr; ip -br link | cut -c-16; ip route; ip route show table local proto 109
+		ip neigh show nud permanent; bridge fdb | grep dst || true
 		nft list ruleset | sed '/set called/,/^\t}/d' | tr -s ',\t{}' '\n' | sed 's/^ *//; s/ *$//' | sort`)
 }
 

@@ -307,6 +307,33 @@ func TestDevices(t *testing.T) {
 	}
 }
 
+// TestDevicesHaveNoAddress checks that programs on the host's network find no address of the cluster network, also after an
+// upgrade from release 0.1.0. MPI would try to reach other machines from it.
+func TestDevicesHaveNoAddress(t *testing.T) {
+	l := newLab(t, 2)
+	h := l.hosts[0]
+	client, near, far := h.task("client", "ann", "a"), h.task("near", "ann", "a"), l.hosts[1].task("far", "ann", "a")
+	verify := func() {
+		t.Helper()
+		if got := h.sh("ip -o address"); strings.Contains(got, " mz") || strings.Contains(got, " 10.4") {
+			t.Errorf("the machine's addresses:\n%s", got)
+		}
+		client.expect(near, "near sees %s", client)
+		client.expect(far, "far sees %s", client)
+		h.expect(near, "near sees %s", gateway)
+		h.expect(far, "far sees 10.42.1.0")
+	}
+	verify()
+	device := h.sh("ip -o link show mzvx")
+	h.kill()
+	h.sh("ip route flush table local proto 109; ip address add 10.42.1.0/32 dev mzvx; ip address add %s/32 dev mzvx", gateway)
+	h.start()
+	verify()
+	if now := h.sh("ip -o link show mzvx"); now != device {
+		t.Errorf("the upgrade has replaced the tunnel %q by %q", device, now)
+	}
+}
+
 // TestRulesCanBeSavedAndLoaded checks that the nft program understands the table. Operators save the
 // output of `nft list ruleset`, and their whole firewall would fail to load because of one rule.
 func TestRulesCanBeSavedAndLoaded(t *testing.T) {

@@ -117,7 +117,7 @@ func (h *Host) Load(all wiring.Changes) error {
 	if err := h.replaceTable(all.Add); err != nil {
 		return err
 	}
-	if err := errors.Join(h.reroute(), h.replacePeers(all.Peers)); err != nil {
+	if err := errors.Join(h.claimAddresses(), h.reroute(), h.replacePeers(all.Peers)); err != nil {
 		return err
 	}
 	return switchOn("ipv4/ip_forward")

@@ -128,7 +128,7 @@ func MachineNetworks() (networks []netip.Prefix, err error) {
 	})
 }
 
-// MachineAddresses returns the machine's IPv4 addresses.
+// MachineAddresses returns the IPv4 addresses of the machine's devices. None of them is in the cluster network.
 func MachineAddresses() (out []netip.Addr, err error) {
 	all, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V4) })
 	for _, a := range all {

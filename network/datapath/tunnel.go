@@ -70,7 +70,7 @@ func (h *Host) findUnderlay(encrypted bool) error {
 	return nil
 }
 
-// buildTunnel creates the tunnel's device with its addresses and routes, or completes an existing one.
+// buildTunnel creates the tunnel's device, or completes an existing one.
 func (h *Host) buildTunnel() error {
 	own := wiring.HostAddress(h.cfg.Subnet)
 	link, err := h.tunnelDevice(own)
@@ -93,9 +93,28 @@ func (h *Host) buildTunnel() error {
 	if errors.Is(err, unix.EADDRINUSE) {
 		return h.portInUse()
 	}
+	return err
+}
+
+// claimAddresses gives the machine its two addresses in the cluster network, and routes the cluster's range to the tunnel.
+//
+// They are local routes, and not addresses of a device. MPI, NCCL and other programs on the host's network use any device
+// that has an address, but our rules refuse their connections through the tunnel.
+//
+// Release 0.1.0 gave the addresses to the tunnel. With them, the kernel deletes the routes to peers and tasks, so the caller
+// must restore those at once.
+func (h *Host) claimAddresses() error {
+	tunnel := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: h.tunnel, Name: tunnelDevice}}
+	old, err := dump(func() ([]netlink.Addr, error) { return h.links.AddrList(tunnel, netlink.FAMILY_V4) })
+	for _, a := range old {
+		err = errors.Join(err, h.links.AddrDel(tunnel, &a))
+	}
+	own := wiring.HostAddress(h.cfg.Subnet)
+	for _, a := range []netip.Addr{own, h.cfg.Gateway} {
+		err = errors.Join(err, h.links.RouteReplace(&netlink.Route{Dst: single(a), LinkIndex: h.tunnel, Src: a.AsSlice(),
+			Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST, Protocol: routeProtocol}))
+	}
 	return errors.Join(err,
-		h.links.AddrReplace(link, &netlink.Addr{IPNet: single(own)}),
-		h.links.AddrReplace(link, &netlink.Addr{IPNet: single(h.cfg.Gateway)}),
 		h.links.RouteReplace(&netlink.Route{Dst: ipNet(h.cfg.Range), LinkIndex: h.tunnel, Src: own.AsSlice(), Protocol: routeProtocol}))
 }
 

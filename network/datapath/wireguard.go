@@ -76,11 +76,13 @@ func openWireGuard() (*wireGuard, error) {
 func (h *Host) wireGuardDevice(found netlink.Link, own netip.Addr) (netlink.Link, error) {
 	link, fits := found.(*netlink.Wireguard)
 	if fits {
-		addresses, err := dump(func() ([]netlink.Addr, error) { return h.links.AddrList(link, netlink.FAMILY_V4) })
+		routes, err := h.routes()
 		if err != nil {
 			return nil, err
 		}
-		fits = slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return address(a.IP) == own })
+		fits = slices.ContainsFunc(routes, func(r netlink.Route) bool {
+			return r.Type == unix.RTN_LOCAL && r.LinkIndex == link.Index && prefix(r.Dst).Addr() == own
+		})
 	}
 	if !fits {
 		link = &netlink.Wireguard{LinkAttrs: netlink.NewLinkAttrs()}
