@@ -1,6 +1,7 @@
 package containerizer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -141,7 +142,7 @@ func bindAsIs(source, target string) specs.Mount {
 // sandbox, since on the host only root can traverse that directory.
 func (c *Containerizer) coverSandboxes(s *Spec, o *specs.Spec) {
 	dirIndex := slices.IndexFunc(c.cfg.Sandboxes, func(dir string) bool { return isBelow(s.Sandbox, dir) })
-	mounted := slices.ContainsFunc(o.Mounts, func(m specs.Mount) bool { return m.Destination == s.Sandbox })
+	mounted := slices.ContainsFunc(o.Mounts, func(m specs.Mount) bool { return m.Destination == s.sandboxTop() })
 	if s.Image != "" || dirIndex < 0 || !mounted { // !mounted: the sandbox is nested in a volume (see nest)
 		return
 	}
@@ -150,6 +151,9 @@ func (c *Containerizer) coverSandboxes(s *Spec, o *specs.Spec) {
 		Options: []string{"nosuid", "nodev", "noexec", "mode=0711", "size=64k"},
 	})
 }
+
+// sandboxTop returns the target of the mount that brings the sandbox into a container without an image.
+func (s *Spec) sandboxTop() string { return cmp.Or(s.Siblings, s.Sandbox) }
 
 // bind returns a recursive bind mount of a directory, with nosuid and nodev.
 func bind(source, target string) specs.Mount {

@@ -93,7 +93,7 @@ func (c *Containerizer) applySettings(ctx context.Context, s *Spec, o *specs.Spe
 func mountBeforeSandbox(s *Spec, o *specs.Spec, m specs.Mount) {
 	// With an image, the sandbox is mounted at SandboxPath. Without one, it keeps its host path.
 	sandboxIndex := slices.IndexFunc(o.Mounts, func(m specs.Mount) bool {
-		return m.Destination == SandboxPath && s.Image != "" || m.Destination == s.Sandbox && s.Image == ""
+		return m.Destination == SandboxPath && s.Image != "" || m.Destination == s.sandboxTop() && s.Image == ""
 	})
 	if sandboxIndex < 0 {
 		sandboxIndex = len(o.Mounts)

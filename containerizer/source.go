@@ -42,7 +42,7 @@ func (s source) procPath() string { return fmt.Sprintf("/proc/self/fd/%d", s.Fd(
 
 // sources are the opened sources of a Spec's mounts, in the same order. The runtime normally mounts
 // the sandbox by its path. The sandbox is appended as an extra source only if it is nested with
-// other mounts (see nest), or needs a user mapping (see mapUsers).
+// other mounts (see nest), or needs a user mapping (see mapUsers). Spec.Siblings is an extra source too.
 type sources []source
 
 // sandboxIndex returns the index of the sandbox, or -1 if the runtime mounts it by its path.
@@ -91,19 +91,19 @@ func openSources(s *Spec, hidden []string) (resolved *Spec, opened sources, err 
 		r.Mounts[i], opened[i].Mount = m, m
 	}
 	if s.Image == "" {
-		opened, err = nest(opened, s.Sandbox)
+		opened, err = nest(opened, s.Sandbox, s.Siblings)
 	}
 	return &r, opened, err
 }
 
 // nest sets the parent of each source, for a container without an image. For example, given the
 // targets /data and /data/cache, the first is the parent of the second. If the sandbox is a parent
-// or has one, nest appends it to the result.
+// or has one, nest appends it to the result. It also appends siblings, which is Spec.Siblings.
 //
 // With an image, the runtime creates missing mount points in the container's own file system.
 // Without one, it would create them on the host, and a symlink that a task planted in its sandbox
 // could redirect it anywhere. So nested sources are mounted by stagingDir.bind instead of the runtime.
-func nest(all sources, sandbox string) (sources, error) {
+func nest(all sources, sandbox, siblings string) (sources, error) {
 	f, err := openSource(sandbox, sandbox)
 	if err != nil {
 		return all, err
@@ -112,6 +112,13 @@ func nest(all sources, sandbox string) (sources, error) {
 		if err := all[i].resolveTarget(all, sandbox); err != nil {
 			return all, errors.Join(err, f.Close())
 		}
+	}
+	if siblings != "" {
+		dir, err := openSource(siblings, sandbox)
+		if err != nil {
+			return all, errors.Join(err, f.Close())
+		}
+		all = append(all, source{File: dir, Mount: Mount{Source: siblings, Target: siblings, ReadOnly: true}, parent: -1})
 	}
 	sandboxIndex := len(all)
 	all = append(all, sandboxSource(f, sandbox))

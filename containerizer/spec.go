@@ -68,6 +68,9 @@ type Spec struct {
 	// user the owner of the sandbox, and of any mount source inside the sandbox.
 	Sandbox string
 	Mounts  []Mount // volumes and secrets to mount in the container
+	// Siblings is a directory above Sandbox that a container without an image sees read-only, or empty. The modes in it decide
+	// which other sandboxes the container can read.
+	Siblings string
 
 	// Tenant names the party that the container runs for. If the container has an image, its users are mapped
 	// to unprivileged users of the host, different ones for each tenant (see userns.go). If Tenant is empty,

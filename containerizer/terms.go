@@ -181,10 +181,14 @@ func (c *Containerizer) authorize(s *Spec, base *launchBase, ctr createRequest) 
 
 // lentFiles returns the real paths of the host's files that a container may mount read-only.
 func lentFiles(s *Spec) []string {
+	lent := slices.Clone(s.Terms.Lent)
 	if slices.ContainsFunc(s.Mounts, Mount.isTimeZone) {
-		return withSymlinkTargets(slices.Concat(s.Terms.Lent, grant.TimeZoneFiles))
+		lent = append(lent, grant.TimeZoneFiles...)
 	}
-	return withSymlinkTargets(s.Terms.Lent)
+	if s.Siblings != "" {
+		lent = append(lent, s.Siblings)
+	}
+	return withSymlinkTargets(lent)
 }
 
 func (m Mount) isTimeZone() bool { return m.ReadOnly && slices.Contains(grant.TimeZoneFiles, m.Source) }

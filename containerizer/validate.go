@@ -27,6 +27,9 @@ func (s *Spec) validate(hidden []string) error {
 	if !cleanAbs(s.Sandbox) {
 		return invalid("sandbox %q is not a clean absolute path", s.Sandbox)
 	}
+	if s.Siblings != "" && (s.Image != "" || !isBelow(s.Sandbox, s.Siblings)) {
+		return invalid("siblings %q: the container must have no image, and its sandbox must be in that directory", s.Siblings)
+	}
 	if withinAny(s.Sandbox, hidden) {
 		return invalid("sandbox %q is in a directory that containers may not see, choose another one", s.Sandbox)
 	}

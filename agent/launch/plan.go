@@ -104,6 +104,8 @@ type Plan struct {
 	// Principal is the principal of the container's framework; empty if there is none.
 	Principal string
 	Role      string // the role that it runs in; empty for a standalone container
+	// SiblingKey is the same for the containers of a framework that may read each other's sandboxes. It is empty for most.
+	SiblingKey string
 	// SecretsLost is true if the container needs secrets whose values were lost in an agent restart.
 	// Such a plan must not be launched.
 	SecretsLost bool
@@ -209,6 +211,7 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 	p.provideLibmesos(t)
 	p.Spec.Tenant = p.tenantOf(t.Framework, roleOf(t))
 	p.Spec.ShimGroup = p.shimGroupOf(t)
+	p.SiblingKey = p.siblingKeyOf(t)
 	p.URIs = t.Info.GetCommand().GetUris()
 	return p, nil
 }

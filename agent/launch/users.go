@@ -38,6 +38,17 @@ func (p *Plan) shimGroupOf(t Task) string {
 	return request.Tenant(roleOf(t), t.Framework.GetPrincipal())
 }
 
+// siblingKeyOf returns Plan.SiblingKey. Spark's executors on one agent read each other's files by their paths on the host, as they
+// can under Mesos. Only containers like them get a key: their framework uses libmesos, they have no image, and they name no user.
+// A framework that names users runs tasks for several people, and so do mezzo's own, which don't use libmesos.
+func (p *Plan) siblingKeyOf(t Task) string {
+	alone := p.Spec.Image != "" || t.Info.GetCommand().GetUser() != "" || t.GroupSandbox != ""
+	if alone || !labels.UsesLibmesos(t.Framework) {
+		return ""
+	}
+	return p.Spec.User + "\x00" + request.Tenant(roleOf(t), t.Framework.GetPrincipal())
+}
+
 // roleOf returns the role for which a task runs: that of its parent container (t.Role), or else that of
 // its resources.
 func roleOf(t Task) string {

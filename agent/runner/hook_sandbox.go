@@ -23,5 +23,10 @@ func (h sandboxHook) prepare(l *launch) error {
 		return err
 	}
 	sandbox.NotePrincipal(h.workDir, l.Run, p.Principal)
-	return nil
+	if p.SiblingKey == "" {
+		return nil
+	}
+	var err error
+	p.Spec.Siblings, err = sandbox.JoinSiblings(h.workDir, l.Run, p.SiblingKey)
+	return err
 }

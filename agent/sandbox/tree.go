@@ -23,7 +23,7 @@ const (
 	// rootOnlyMode is the mode of the parent directories of sandboxes. It keeps the
 	// host's users out, because root in a container could leave a setuid file in its sandbox and
 	// make the sandbox world-readable. Containers don't need to traverse these directories, because
-	// the runtime mounts their sandboxes and volumes for them.
+	// the runtime mounts their sandboxes and volumes for them. JoinSiblings gives this mode to a higher directory instead.
 	rootOnlyMode = 0o700
 	// sharedMode is the mode of directories that several users write to, such as /tmp. The tasks of
 	// a task group may run as different users.

@@ -17,7 +17,8 @@ import (
 
 // TestSpark follows docs/frameworks/spark3.md on a closed cluster. It checks that unmodified Spark from
 // PyPI correctly runs a word count that includes a shuffle, and that the reason shows if its executors are
-// refused. Spark finds the master once by its address and once through ZooKeeper.
+// refused. Spark finds the master once by its address and once through ZooKeeper. It waits for both
+// executors, which are on one agent, and so read each other's sandboxes.
 func TestSpark(t *testing.T) {
 	testenv.Long(t)
 	packages := readableCopy(t, native.PythonPackages(t, "pyspark==3.5.1", "py4j==0.10.9.7"))
@@ -57,7 +58,8 @@ func TestSpark(t *testing.T) {
 		cmd := exec.CommandContext(ctx, filepath.Join(home, "bin", "spark-submit"), "--master", "mesos://"+master,
 			"--driver-memory", "512m", "--conf", "spark.cores.max=2", "--conf", "spark.executor.memory=512m",
 			"--conf", "spark.mesos.executor.home="+home, "--conf", "spark.executorEnv.PYTHONPATH="+packages,
-			"--conf", "spark.ui.enabled=false", "testdata/jvm/wordcount.py")
+			"--conf", "spark.executor.cores=1", "--conf", "spark.scheduler.minRegisteredResourcesRatio=1",
+			"--conf", "spark.scheduler.maxRegisteredResourcesWaitingTime=5min", "--conf", "spark.ui.enabled=false", "testdata/jvm/wordcount.py")
 		cmd.Env = append(os.Environ(), "SPARK_HOME="+home, "SPARK_LOCAL_IP=127.0.0.1", "PYTHONPATH="+packages,
 			"PYSPARK_PYTHON=/usr/bin/python3", "MESOS_NATIVE_JAVA_LIBRARY="+library,
 			"SPARK_MESOS_PRINCIPAL=spark", "SPARK_MESOS_SECRET="+words[len(words)-1], "SPARK_USER=nobody",
@@ -92,7 +94,7 @@ func TestSpark(t *testing.T) {
 	root.Succeeds(t, "", "acl", "allow", "spark", "use_host", "files", "network")
 	for name, master := range map[string]string{"address": addrs[0], "ZooKeeper": "zk://" + zk + "/mesos"} {
 		t.Run(name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 			defer cancel()
 			var log testenv.Output
 			err := submit(ctx, master, &log).Run()
