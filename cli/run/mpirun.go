@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/api/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/resolve"
 	"mezzo/client/scheduler/mpich"
@@ -24,7 +26,8 @@ all ranks appears here. The exit code is the program's, 125 if it could not run,
 you interrupted it.
 
 The ranks are a gang of your team: they start together when there is room for all, and
-mezzo queue shows why they wait.
+mezzo queue shows why they wait. They are packed into as few tasks as the free room
+allows, because the ranks of one task talk through shared memory.
 
 You need MPICH:
   on this machine   mpiexec
@@ -61,7 +64,7 @@ func MPIRunCommand(d cmdutil.Deps) *cobra.Command {
 	f := cmd.Flags()
 	f.SetInterspersed(false) // flags after the program belong to the program
 	f.IntVarP(&s.ranks, "ranks", "n", 1, "`number` of ranks")
-	f.IntVar(&s.perAgent, "ppn", 0, "`number` of ranks on each agent, where they share memory (default: each rank goes wherever it fits)")
+	f.IntVar(&s.perAgent, "ppn", 0, "`number` of ranks on each agent, where they share memory (default: as many as fit)")
 	f.StringVar(&s.cpus, "cpus", s.cpus, "`number` of CPUs for each rank")
 	f.StringVar(&s.mem, "mem", s.mem, "`amount` of memory for each rank, in MiB or with a unit (64, 64MiB, 1GiB)")
 	f.StringVarP(&s.user, "user", "u", "", "`name` of the user to run as (default: the agent's user)")
@@ -86,30 +89,61 @@ func MPIRunCommand(d cmdutil.Deps) *cobra.Command {
 	return cmd
 }
 
-// submission checks s, and returns a gang without its command. It also returns how many MPI ranks each task starts.
-func (s *mpiSpec) submission() (sub *services.OneOffSubmission, ranks []int, err error) {
+// packedWait is how long a gang waits for the large tasks that mpirun has chosen. The room that mpirun saw may be gone, or be
+// reserved for others. Smaller tasks then fit sooner.
+const packedWait = 30 * time.Second
+
+// errNoRoomToPack means that a gang was dropped after packedWait, and that none of its tasks has run.
+var errNoRoomToPack = errors.New("the packed ranks have found no room")
+
+// rankSize checks s, and returns what one rank needs.
+func (s *mpiSpec) rankSize() (views.Amounts, error) {
 	cpus, cpusErr := cmdutil.ParseCPUs("--cpus", s.cpus)
 	mem, memErr := cmdutil.ParseMiB("--mem", s.mem)
 	problems := []error{cpusErr, memErr}
 	if len(s.program) == 0 {
 		problems = append(problems, errors.New("missing PROGRAM"))
 	}
-	each := max(min(s.perAgent, s.ranks), 1)
 	if s.ranks < 1 {
 		problems = append(problems, fmt.Errorf("-n %d: want at least 1 rank", s.ranks))
-	} else if (s.ranks-1)/each >= services.MaxGang {
-		problems = append(problems, fmt.Errorf("-n %d: that needs more than %d tasks; raise --ppn", s.ranks, services.MaxGang))
 	}
 	if s.perAgent < 0 {
 		problems = append(problems, fmt.Errorf("--ppn %d: want at least 1 rank", s.perAgent))
 	}
-	if err := errors.Join(problems...); err != nil {
-		return nil, nil, err
+	return views.Amounts{CPUs: cpus, MemBytes: mem * (1 << 20)}, errors.Join(problems...)
+}
+
+// pack returns the largest number of ranks for each task with which the gang fits into the agents' free room, or else 1. The
+// number divides the number of ranks, because all tasks of a gang reserve the same.
+func pack(ranks int, rank views.Amounts, agents []views.Agent) int {
+	const slack = 1e-6 // 0.3 / 0.1 is less than 3
+	for tasks := 1; tasks < min(ranks, services.MaxGang+1); tasks++ {
+		if ranks%tasks != 0 {
+			continue
+		}
+		each, fitting := ranks/tasks, 0.0
+		for i := range agents {
+			if a := &agents[i]; a.State == views.AgentActive {
+				room := min((a.Total.CPUs-a.Allocated.CPUs)/rank.CPUs, (a.Total.MemBytes-a.Allocated.MemBytes)/rank.MemBytes)
+				fitting += max(math.Floor(room/float64(each)+slack), 0)
+			}
+		}
+		if fitting >= float64(tasks) {
+			return each
+		}
+	}
+	return 1
+}
+
+// submission returns a gang without its command, whose tasks have room for each ranks. It also returns how many each task starts.
+func (s *mpiSpec) submission(rank views.Amounts, each int) (sub *services.OneOffSubmission, ranks []int, err error) {
+	if (s.ranks-1)/each >= services.MaxGang {
+		return nil, nil, fmt.Errorf("-n %d: that needs more than %d tasks; raise --ppn", s.ranks, services.MaxGang)
 	}
 	for left := s.ranks; left > 0; left -= each {
 		ranks = append(ranks, min(left, each))
 	}
-	milli, mb := int64(math.Round(1000*cpus*float64(each))), int64(math.Ceil(mem*float64(each)))
+	milli, mb := int64(math.Round(1000*rank.CPUs*float64(each))), int64(math.Ceil(rank.MemBytes/(1<<20)*float64(each)))
 	job := spec.OneOff{Name: taskName(&taskSpec{command: s.program}), Task: spec.Task{
 		HostFiles: true, NetworkMode: spec.HostNetwork, StopGrace: spec.Duration(defaultKillGrace),
 		Size:   spec.Size{CPUMilli: milli, CPULimitMilli: milli, MemMB: mb, MemLimitMB: mb},
@@ -120,13 +154,15 @@ func (s *mpiSpec) submission() (sub *services.OneOffSubmission, ranks []int, err
 	}
 	job.Placement.MaxPerAgent = min(s.perAgent, 1)
 	terms := services.Terms{Gang: len(ranks)}
+	if s.perAgent == 0 && each > 1 {
+		terms.Expire = spec.Duration(packedWait)
+	}
 	return &services.OneOffSubmission{ID: resolve.NewTaskID(job.Name), Job: job, Attached: true, Terms: terms}, ranks, nil
 }
 
-// mpirun starts MPICH's mpiexec on this machine, and submits a gang. Each task of the gang is a proxy that connects back to
-// mpiexec and starts its ranks (see package mpich). mpirun returns the exit code.
+// mpirun chooses how many ranks share a task, runs the program, and returns its exit code.
 func mpirun(ctx context.Context, d cmdutil.Deps, o *cmdutil.Options, s *mpiSpec) (int, error) {
-	sub, ranks, err := s.submission()
+	rank, err := s.rankSize()
 	if err := cmp.Or(o.Check(), err); err != nil {
 		return 0, err
 	}
@@ -136,6 +172,35 @@ func mpirun(ctx context.Context, d cmdutil.Deps, o *cmdutil.Options, s *mpiSpec)
 		}
 	}
 	op, err := cmdutil.NewOperator(o.ClusterFlags, d)
+	if err != nil {
+		return 0, err
+	}
+	each := max(min(s.perAgent, s.ranks), 1)
+	if s.perAgent == 0 && s.ranks > 1 {
+		err := cmdutil.Interruptibly(ctx, d, func(ctx context.Context) error {
+			agents, err := cmdutil.ReadList[views.Agent](ctx, op, "agents", nil, 0)
+			if err == nil {
+				each = pack(s.ranks, rank, agents.Items)
+			}
+			return nil // without the list, the ranks are not packed; the submission reports a cluster that does not answer
+		})
+		if err != nil {
+			return cmdutil.CodeInterrupted, nil
+		}
+	}
+	code, err := s.run(ctx, d, op, rank, each)
+	if errors.Is(err, errNoRoomToPack) {
+		return s.run(ctx, d, op, rank, 1)
+	}
+	return code, err
+}
+
+// run starts MPICH's mpiexec on this machine, and submits a gang. Each task of the gang is a proxy that connects back to
+// mpiexec and starts its ranks (see package mpich). run returns the exit code.
+//
+// Errors: errNoRoomToPack, among others.
+func (s *mpiSpec) run(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, rank views.Amounts, each int) (int, error) {
+	sub, ranks, err := s.submission(rank, each)
 	if err != nil {
 		return 0, err
 	}
@@ -176,10 +241,19 @@ func mpirun(ctx context.Context, d cmdutil.Deps, o *cmdutil.Options, s *mpiSpec)
 		return cmdutil.CodeInterrupted, nil
 	case proxies.err != nil && ctx.Err() == nil:
 		return 0, proxies.err
+	case sub.Terms.Expire > 0 && proxies.code != 0 && hasExpired(ctx, op, sub.ID):
+		r.warn("found no room for %d ranks in each task within %v; trying again with a task for each rank", each, packedWait)
+		return 0, errNoRoomToPack
 	case !program.endsSoon():
 		return 0, errors.New("the ranks have ended, but mpiexec still waits for them; check that the agents reach this machine (--address)")
 	}
 	return program.code, program.err
+}
+
+// hasExpired reports whether a gang is known to have been dropped before its launch. Only its ranks have that reason.
+func hasExpired(ctx context.Context, op *cmdutil.Operator, id string) bool {
+	q, err := op.Services().Queue(ctx, "", id)
+	return err == nil && slices.ContainsFunc(q.Jobs, func(rank services.OneOff) bool { return rank.Reason == services.ReasonExpired })
 }
 
 // outcome is the result of a function that runs in the background.

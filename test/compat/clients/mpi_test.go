@@ -2,8 +2,7 @@ package clients
 
 import (
 	"bufio"
-	"context"
-	"os"
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -13,52 +12,66 @@ import (
 
 	"mezzo/internal/testenv"
 	"mezzo/test/harness/native"
+	"mezzo/test/harness/netns"
 )
 
-// TestMPI checks that `mezzo mpirun` and the example framework in docs/mpi run three MPI ranks on
-// two agents and pass on the program's exit code. It uses Debian's MPICH.
-//
-// Each rank of testdata/mpi/hello.c prints "rank R of N: sum S, parent EXECUTOR_ID", where S is
-// 1+…+N. The program's optional argument is its exit code.
-func TestMPI(t *testing.T) {
-	for _, tool := range []string{"mpicc", "mpiexec.hydra"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			testenv.Skip(t, tool+" is not installed")
-		}
-	}
-	dir := t.TempDir()
-	hello, example := filepath.Join(dir, "hello"), filepath.Join(dir, "mpi")
+// buildHello compiles testdata/mpi/hello.c with Debian's MPICH, and returns the program's path in dir.
+func buildHello(t *testing.T, dir string) string {
+	t.Helper()
+	testenv.NeedProgram(t, "mpicc", "mpiexec.hydra")
+	hello := filepath.Join(dir, "hello")
 	run(t, exec.CommandContext(timeoutContext(t), "mpicc", "-Wall", "-Werror", "-o", hello, "testdata/mpi/hello.c"))
+	return hello
+}
+
+// checkRanks verifies that the output is that of so many ranks of hello.c, which ran in so many tasks.
+func checkRanks(t *testing.T, out string, ranks, tasks int) {
+	t.Helper()
+	line := regexp.MustCompile(fmt.Sprintf(`rank \d of %d: sum %d, parent (\S+)`, ranks, ranks*(ranks+1)/2))
+	found, executors := line.FindAllStringSubmatch(out, -1), map[string]bool{}
+	for _, m := range found {
+		executors[m[1]] = true
+	}
+	if len(found) != ranks || len(executors) != tasks {
+		t.Errorf("%d ranks in %d tasks, want %d in %d:\n%s", len(found), len(executors), ranks, tasks, out)
+	}
+}
+
+// outputAndCode runs a command, and returns its output and exit code.
+func outputAndCode(cmd *exec.Cmd) (string, int) {
+	cmd.WaitDelay = time.Second // a killed command may leave mpiexec behind
+	out, _ := cmd.CombinedOutput()
+	return string(out), cmd.ProcessState.ExitCode()
+}
+
+// TestMPI checks that `mezzo mpirun` and the example framework in docs/mpi run MPI ranks on
+// two agents and pass on the program's exit code.
+func TestMPI(t *testing.T) {
+	dir := t.TempDir()
+	hello, example := buildHello(t, dir), filepath.Join(dir, "mpi")
 	run(t, exec.CommandContext(timeoutContext(t), "go", "build", "-o", example, "mezzo/docs/mpi"))
 	// A rank needs one CPU, so three ranks need both agents.
 	c := native.Start(t, "--agents=2", "--resources=cpus:2;mem:512")
 
 	mpirun := func(args ...string) (string, int) {
-		return retryIfHung(t, func(ctx context.Context) *exec.Cmd {
-			return c.Command(ctx, "mpirun", append([]string{"--address=127.0.0.1"}, args...)...)
-		})
+		return outputAndCode(c.Command(timeoutContext(t), "mpirun", append([]string{"--address=127.0.0.1"}, args...)...))
 	}
-	// check verifies that three ranks ran in that many tasks, and that the exit code is wantCode.
-	check := func(what, out string, tasks, code, wantCode int) {
+	check := func(out string, ranks, tasks, code, wantCode int) {
 		t.Helper()
-		executors := map[string]bool{}
-		for _, m := range regexp.MustCompile(`rank \d of 3: sum 6, parent (\S+)`).FindAllStringSubmatch(out, -1) {
-			executors[m[1]] = true
-		}
-		if got := strings.Count(out, "of 3: sum 6"); got != 3 || code != wantCode || len(executors) != tasks {
-			t.Errorf("%s: code %d, want %d; %d ranks in %d executors, want 3 in %d:\n%s", what, code, wantCode, got, len(executors), tasks, out)
+		checkRanks(t, out, ranks, tasks)
+		if code != wantCode {
+			t.Errorf("code %d, want %d:\n%s", code, wantCode, out)
 		}
 	}
-	out, code := mpirun("-n", "3", hello)
-	check("mpirun", out, 3, code, 0)
-	out, code = mpirun("-n", "3", hello, "7")
-	check("mpirun of a program that fails", out, 3, code, 7)
-	out, code = mpirun("--ppn=2", "-n", "3", hello)
-	check("two ranks on each agent", out, 2, code, 0)
-	out, code = retryIfHung(t, func(ctx context.Context) *exec.Cmd {
-		return exec.CommandContext(ctx, example, "--master="+c.Master, "--address=127.0.0.1", "-n", "3", hello, "5")
-	})
-	check("the example", out, 2, code, 5)
+	out, code := mpirun("-n", "4", hello, t.TempDir()) // first, because the packing depends on the free room
+	check(out, 4, 2, code, 0)
+	out, code = mpirun("-n", "3", hello, t.TempDir(), "7") // equal tasks can't have more than one of three ranks here
+	check(out, 3, 3, code, 7)
+	out, code = mpirun("--ppn=2", "-n", "3", hello, t.TempDir())
+	check(out, 3, 2, code, 0)
+	out, code = outputAndCode(exec.CommandContext(timeoutContext(t), example, "--master="+c.Master, "--address=127.0.0.1",
+		"-n", "3", hello, t.TempDir(), "5"))
+	check(out, 3, 2, code, 5)
 
 	// Invalid invocations. Exit code 125 means that mezzo itself failed, not the program.
 	if out, code := mpirun("-n", "0", hello); code != 125 || !strings.Contains(out, "-n 0") {
@@ -105,27 +118,38 @@ func TestMPIWaits(t *testing.T) {
 	}
 }
 
-// retryIfHung runs an MPI command and returns its output and exit code. If the command hangs, it is
-// stopped with SIGINT, which also stops its ranks, and retried, for up to six attempts.
-//
-// The hang is not mezzo's fault: with Debian 12's MPICH 4.0.2, ranks that communicate over TCP
-// sometimes hang in UCX during MPI_Finalize (16 of 30 runs of plain mpiexec with UCX_TLS=tcp,self).
-func retryIfHung(t *testing.T, command func(context.Context) *exec.Cmd) (out string, code int) {
-	t.Helper()
-	for range 6 {
-		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
-		cmd := command(ctx)
-		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-		cmd.WaitDelay = 15 * time.Second
-		text, _ := cmd.CombinedOutput()
-		hung := ctx.Err() != nil
-		cancel()
-		out, code = string(text), cmd.ProcessState.ExitCode()
-		if !hung {
-			return out, code
-		}
-		t.Logf("%v hung:\n%s", cmd.Args, out)
+// TestMPIUnpacks checks that ranks don't wait forever for room that looks free, but is reserved for another role.
+func TestMPIUnpacks(t *testing.T) {
+	testenv.Long(t)
+	hello := buildHello(t, t.TempDir())
+	c := native.Start(t, "--agents=2", "--resources=cpus:1;cpus(other):1;mem:512")
+	out := run(t, c.Command(timeoutContext(t), "mpirun", "--address=127.0.0.1", "-n", "2", hello, t.TempDir()))
+	checkRanks(t, out, 2, 2)
+	if !strings.Contains(out, "trying again with a task for each rank") {
+		t.Errorf("the ranks were never packed:\n%s", out)
 	}
-	t.Fatal("the program hangs each time")
-	return out, code
+}
+
+// TestMPIAcrossMachines runs ranks on two machines of a closed cluster, while another team's service has replicas on both.
+func TestMPIAcrossMachines(t *testing.T) {
+	testenv.NeedProgram(t, "mpicc", "mpiexec.hydra")
+	netns.Run(t, func(n *netns.Network) {
+		hello := buildHello(t, n.Dir)
+		c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 2, Resources: "cpus:3;mem:2048;disk:1000"})
+		web, ml := c.AddTeam(c.Client, "web"), c.AddTeam(c.Client, "ml")
+		c.Mezzo("acl", "allow", "web", "use_host", "archives") // the image is a file
+		c.Mezzo("acl", "allow", "ml", "use_host", "files", "network", "paths")
+		web.Succeeds("mezzo up -d -p site -f " + c.Write("site.yaml", fmt.Sprintf(`services:
+  www:
+    image: %s
+    command: httpd -f
+    deploy: {mode: global, resources: {reservations: {cpus: "0.1", memory: 32M}}}
+`, c.Busybox())))
+		for _, a := range c.Agents {
+			c.Until("a replica runs on "+a.Name, func() bool { return a.Processes("^httpd") != "" })
+		}
+		out := ml.Succeeds(fmt.Sprintf("mkdir -m777 met && mezzo mpirun -n 4 --user nobody --address %s %s %s/met", c.Client.IP, hello, n.Dir),
+			"runs on a1", "runs on a2")
+		checkRanks(t, out, 4, 2)
+	})
 }
