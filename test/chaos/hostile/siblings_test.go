@@ -13,6 +13,7 @@ import (
 
 // TestSiblings checks who can read the sandbox of a task on the host's files. All tasks run as nobody. Only those of one framework of
 // libmesos that have no image and name no user see each other, in whatever order they start, and they can't write there.
+// They don't see each other's secrets either.
 func TestSiblings(t *testing.T) {
 	testenv.NeedContainerd(t)
 	board, err := os.MkdirTemp("/var/tmp", "mezzo") // tasks don't see the host's /tmp
@@ -30,6 +31,7 @@ func TestSiblings(t *testing.T) {
 		while read name path; do
 			test $path = $PWD && continue
 			cat $path/data >/dev/null 2>&1 && echo -n "reads $name "
+			test -s $path/secret && echo -n "has the secret of $name "
 			touch $path/new 2>/dev/null && echo -n "writes $name "
 		done <` + board + `/paths >found; mv found report`
 	sandboxes, paths := map[string]string{}, ""
@@ -58,7 +60,11 @@ func TestSiblings(t *testing.T) {
 		return subscribe(t, c.Master, info)
 	}
 	f := newFramework(true)
-	launch(f, "early", plain)
+	launch(f, "early", func(task *v1.TaskInfo) {
+		task.Command.Value = new("test -s secret && " + script)
+		task.Container = parse(t, &v1.ContainerInfo{}, `type: MESOS
+			volumes { container_path: "secret" mode: RO source { type: SECRET secret { type: VALUE value { data: "x" } } } }`)
+	})
 	launch(f, "named", func(task *v1.TaskInfo) { task.Command.User = new("nobody") })
 	launch(f, "image", func(task *v1.TaskInfo) {
 		task.Container = parse(t, &v1.ContainerInfo{}, `type: MESOS mesos { image { type: DOCKER docker { name: %q } } }`, c.Image)
@@ -78,7 +84,8 @@ func TestSiblings(t *testing.T) {
 	if err := os.Rename(board+"/next", board+"/paths"); err != nil {
 		t.Fatal(err)
 	}
-	for name, want := range map[string]string{"early": "reads late ", "late": "reads early ", "named": "", "stranger": "", "one": "", "two": ""} {
+	reports := map[string]string{"early": "reads late ", "late": "reads early ", "named": "", "stranger": "", "one": "", "two": ""}
+	for name, want := range reports {
 		var got []byte
 		testenv.Until(t, name+" has reported", func() bool {
 			got, err = os.ReadFile(sandboxes[name] + "/report")
