@@ -44,6 +44,16 @@ func outputAndCode(cmd *exec.Cmd) (string, int) {
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
+// startTwoAgents starts a cluster, and waits for both agents, because mpirun packs its ranks for those that it sees.
+func startTwoAgents(t *testing.T, resources string) *native.Cluster {
+	t.Helper()
+	c := native.Start(t, "--agents=2", "--resources="+resources)
+	testenv.Until(t, "both agents are active", func() bool {
+		return strings.Count(run(t, c.Command(timeoutContext(t), "agents")), "ACTIVE") == 2
+	})
+	return c
+}
+
 // TestMPI checks that `mezzo mpirun` and the example framework in docs/mpi run MPI ranks on
 // two agents and pass on the program's exit code.
 func TestMPI(t *testing.T) {
@@ -51,7 +61,7 @@ func TestMPI(t *testing.T) {
 	hello, example := buildHello(t, dir), filepath.Join(dir, "mpi")
 	run(t, exec.CommandContext(timeoutContext(t), "go", "build", "-o", example, "mezzo/docs/mpi"))
 	// A rank needs one CPU, so three ranks need both agents.
-	c := native.Start(t, "--agents=2", "--resources=cpus:2;mem:512")
+	c := startTwoAgents(t, "cpus:2;mem:512")
 
 	mpirun := func(args ...string) (string, int) {
 		return outputAndCode(c.Command(timeoutContext(t), "mpirun", append([]string{"--address=127.0.0.1"}, args...)...))
@@ -122,7 +132,7 @@ func TestMPIWaits(t *testing.T) {
 func TestMPIUnpacks(t *testing.T) {
 	testenv.Long(t)
 	hello := buildHello(t, t.TempDir())
-	c := native.Start(t, "--agents=2", "--resources=cpus:1;cpus(other):1;mem:512")
+	c := startTwoAgents(t, "cpus:1;cpus(other):1;mem:512")
 	out := run(t, c.Command(timeoutContext(t), "mpirun", "--address=127.0.0.1", "-n", "2", hello, t.TempDir()))
 	checkRanks(t, out, 2, 2)
 	if !strings.Contains(out, "trying again with a task for each rank") {
