@@ -155,6 +155,12 @@ var agentCalls = map[agent.Call_Type]agentCall{
 	agent.Call_REMOVE_VOLUME: func(c *agent.Call, _ Node) []Need {
 		return []Need{{Action: DestroyVolumes, Object: createdBy(c.GetRemoveVolume().GetPrincipal())}}
 	},
+	// A signal can end a task, so it needs the permission of the master's KILL_TASK.
+	agent.Call_SIGNAL_TASK: func(c *agent.Call, node Node) []Need {
+		task := outermostObject(c.GetSignalTask().GetContainerId(), node)
+		task.Value = task.Owner
+		return []Need{{Action: TeardownFrameworks, Object: task}}
+	},
 
 	agent.Call_LAUNCH_NESTED_CONTAINER: onLaunch(LaunchNestedContainersUnderParent, LaunchNestedContainersAsUser,
 		func(c *agent.Call) *v1.ContainerID { return c.GetLaunchNestedContainer().GetContainerId() },

@@ -36,7 +36,7 @@ The snapshots of volume shop_files of team ann stay on host1. No restore can use
 	}
 	c.wantCalls()
 
-	const drained = `type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } }`
+	const drained = `type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } job_deadline { seconds: 3600 } }`
 	c.set(master.Call_GET_STATE, drainState("DRAINED"))
 	for _, tc := range []struct{ plan, flag string }{
 		{c.drainPlan, "--yes"},
@@ -61,6 +61,28 @@ The snapshots of volume shop_files of team ann stay on host1. No restore can use
 		t.Errorf("with an outage and an unknown team: %v", r.err)
 	}
 	c.wantCalls()
+}
+
+// TestDrainAsksBeforeItKillsJobs checks what counts as consent, also with a leader that can't let jobs finish.
+func TestDrainAsksBeforeItKillsJobs(t *testing.T) {
+	c := maintenanceCluster(t)
+	c.set(master.Call_GET_STATE, drainState("DRAINED"))
+	refused := func(flag string) {
+		t.Helper()
+		if r := c.run("drain", "host1", flag); !strings.HasPrefix(fmt.Sprint(r.err), "1 job may be killed, so nothing has changed") {
+			t.Errorf("with %s: %v", flag, r.err)
+		}
+		c.wantCalls()
+	}
+	c.drainPlan = `{"jobs_killed": 1, "tasks": [{"name": "train", "outcome": "may_kill"}]}`
+	refused("--grace=10m")
+	c.run("drain", "host1", "--job-deadline=1m")
+	c.run("drain", "host1", "--job-deadline=0")
+	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } job_deadline { seconds: 60 } }`,
+		`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } }`)
+
+	c.drainPlan, c.earlier = `{"tasks": [{"name": "train", "outcome": "ends"}]}`, true
+	refused("--job-deadline=1m")
 }
 
 // TestDrainAwaitsHiddenVolumes checks that `mezzo drain` waits for the moves that its plan does not name.
@@ -114,7 +136,7 @@ func TestDrainDeadline(t *testing.T) {
 				t.Errorf("the output lacks %q:\n%s", want, r.stderr)
 			}
 		}
-		c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } }`,
+		c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } job_deadline { seconds: 3600 } }`,
 			`type: REACTIVATE_AGENT reactivate_agent { agent_id { value: "m-S0" } cancel_drain: true }`)
 	})(t)
 }

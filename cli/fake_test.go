@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -26,6 +27,7 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/api/codec"
+	"mezzo/api/discovery"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	wire "mezzo/api/mesos/v1/scheduler"
@@ -63,6 +65,7 @@ type cluster struct {
 	setOrder      []master.Call_Type          // the keys of answers, in the order in which they were last set
 	snapshot      *core.Snapshot              // if not nil, /views shows it instead of the answers
 	drainPlan     string                      // the answer to /services/drain
+	earlier       bool                        // it runs 0.1.0
 	drainProgress func() string               // returns the answer to /services/drain/progress
 	sandboxes     map[string]string           // by task ID; an empty one may not be read
 	output        map[string][]web.LogEvent   // by sandbox
@@ -102,6 +105,9 @@ func newCluster(t *testing.T) *cluster {
 	mux.HandleFunc("GET /services/drain", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.drainPlan) })
 	mux.HandleFunc("GET /services/drain/progress", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, c.drainProgress())
+	})
+	mux.HandleFunc("GET "+discovery.Path, func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"api_revision": %d}`, map[bool]int{false: discovery.APIRevision}[c.earlier])
 	})
 	c.serveViews(mux)
 	mux.HandleFunc("GET "+web.LogPath, c.taskLog)

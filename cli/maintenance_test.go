@@ -200,7 +200,7 @@ func TestDrain(t *testing.T) {
 
 	// The agent is drained at the first poll. Naming it twice sends only one call.
 	wantOutput(t, c.run("drain", "host1", "m-S0"), "m-S0\thost1\tDRAINED\n")
-	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } }`)
+	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } job_deadline { seconds: 3600 } }`)
 	if r := c.run("drain", "host1", "-o", "json"); !strings.Contains(r.stdout, `"state": "drained"`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
@@ -209,7 +209,8 @@ func TestDrain(t *testing.T) {
 	// --detach returns while the agent is still draining.
 	c.set(master.Call_GET_STATE, drainState("DRAINING"))
 	wantOutput(t, c.run("drain", "host1", "--detach", "--grace=1500ms"), "m-S0\thost1\tDRAINING\n")
-	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } max_grace_period { seconds: 1 nanos: 500000000 } }`)
+	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } max_grace_period { seconds: 1 nanos: 500000000 }
+		job_deadline { seconds: 1 nanos: 500000000 } }`)
 
 	// The agent disappears from the state.
 	c.set(master.Call_GET_AGENTS, strings.Replace(agentList, `"host1","id":{"value":"m-S0"}`, `"host9","id":{"value":"m-S9"}`, 1))

@@ -241,3 +241,9 @@ func (a *Agent) Signal(ctx context.Context, id *v1.ContainerID, sig int32) error
 	})
 	return err
 }
+
+// SignalTask sends a signal, such as "HUP", to the program of the running task that has this container. It never repeats the call.
+func (a *Agent) SignalTask(ctx context.Context, id *v1.ContainerID, sig string) error {
+	_, err := a.Call(ctx, &agent.Call{Type: agent.Call_SIGNAL_TASK.Enum(), SignalTask: &agent.Call_SignalTask{ContainerId: id, Signal: &sig}})
+	return err
+}

@@ -116,9 +116,10 @@ func (s *Services) VolumesStoredOn(ctx context.Context, agents []string) (*servi
 	return complete(fetch[services.Volumes](ctx, s.c, Request{Path: services.VolumesPath, Query: q}))
 }
 
-// DrainPlan returns what a drain of the agents with these IDs would do. grace is its max_grace_period, or nil.
-func (s *Services) DrainPlan(ctx context.Context, agents []string, grace *time.Duration) (*services.DrainPlan, error) {
-	q := url.Values{"agent": agents}
+// DrainPlan returns what a drain of the agents with these IDs would do. grace is its max_grace_period, or nil, and jobs is
+// its job_deadline. A leader before discovery.JobDeadlines ignores the latter, both here and in DRAIN_AGENT.
+func (s *Services) DrainPlan(ctx context.Context, agents []string, grace *time.Duration, jobs time.Duration) (*services.DrainPlan, error) {
+	q := url.Values{"agent": agents, "job_deadline": {jobs.String()}}
 	if grace != nil {
 		q.Set("grace", grace.String())
 	}

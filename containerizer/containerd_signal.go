@@ -25,6 +25,8 @@ func (e *containerdEngine) kill(ctx context.Context, id ids.ContainerID, number 
 	// If the Spec or the image chose a stop signal, send that instead of SIGTERM.
 	if n, err := strconv.Atoi(rec.labels[labelStop]); err == nil && sig == syscall.SIGTERM {
 		sig = syscall.Signal(n)
+	} else if sig == PlainTERM {
+		sig = syscall.SIGTERM
 	}
 	if rec.labels[labelInit] == initFirst && rec.state == running && sig != syscall.SIGKILL {
 		awaitInit(ctx, rec.pid)

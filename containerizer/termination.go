@@ -100,6 +100,9 @@ func stopSignal(s *Spec, c *ocispec.ImageConfig) syscall.Signal {
 	return syscall.SIGTERM
 }
 
+// PlainTERM makes Signal send SIGTERM itself, also to a container that has another stop signal.
+const PlainTERM = -syscall.SIGTERM
+
 // Signal sends a signal to the container's main process. SIGTERM becomes the container's stop signal (see
 // Spec.StopSignal). A process that has exited is not an error.
 //

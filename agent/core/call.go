@@ -35,6 +35,13 @@ type (
 		Signal int
 	}
 
+	// SignalTask sends a signal to the program of a running task. It changes no state, so it never counts as a kill.
+	SignalTask struct {
+		Call   CallID
+		ID     *v1.ContainerID
+		Signal int
+	}
+
 	// RemoveContainer forgets a container that has ended, and removes its sandbox.
 	RemoveContainer struct {
 		Call CallID
@@ -54,6 +61,7 @@ type (
 func (LaunchContainer) isEvent() {}
 func (WaitContainer) isEvent()   {}
 func (KillContainer) isEvent()   {}
+func (SignalTask) isEvent()      {}
 func (RemoveContainer) isEvent() {}
 func (HungUp) isEvent()          {}
 func (SandboxRemoved) isEvent()  {}

@@ -155,6 +155,8 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		c.performNested(c.nested.Wait(ev.Call, ev.ID))
 	case KillContainer:
 		c.performNested(c.nested.Kill(ev.Call, ev.ID, ev.Signal))
+	case SignalTask:
+		c.signalTask(ev)
 	case RemoveContainer:
 		c.performNested(c.nested.Remove(ev.Call, ev.ID))
 	case SandboxRemoved:

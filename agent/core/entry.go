@@ -138,6 +138,7 @@ func (c *Core) taskConfig(f *framework, i *v1.TaskInfo, l isolator.Limits) task.
 		Description:   launch.Describe(i),
 		Grace:         graceOf(i),
 		MaxCompletion: durationFromNanos(i.GetMaxCompletionTime().GetNanoseconds()),
+		GraceAtLimit:  labels.IsTrue(i.GetLabels(), labels.GraceAtLimit),
 		MemLimitBytes: l.MemLimitBytes,
 		DiskBytes:     diskBytes(i.GetResources()),
 		SendKilling:   f.hasCapability(v1.FrameworkInfo_Capability_TASK_KILLING_STATE),

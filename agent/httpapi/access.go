@@ -59,7 +59,7 @@ var mutatingCalls = []agent.Call_Type{
 	agent.Call_SET_LOGGING_LEVEL, agent.Call_PRUNE_IMAGES, agent.Call_REMOVE_VOLUME,
 	agent.Call_LAUNCH_NESTED_CONTAINER, agent.Call_LAUNCH_CONTAINER, agent.Call_LAUNCH_NESTED_CONTAINER_SESSION,
 	agent.Call_KILL_NESTED_CONTAINER, agent.Call_KILL_CONTAINER, agent.Call_REMOVE_NESTED_CONTAINER, agent.Call_REMOVE_CONTAINER,
-	agent.Call_ATTACH_CONTAINER_INPUT,
+	agent.Call_ATTACH_CONTAINER_INPUT, agent.Call_SIGNAL_TASK,
 }
 
 // authorizeCall reports whether the caller of r may make an operator API call. If not, it writes the

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"syscall"
 
+	"github.com/moby/sys/signal"
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/core"
@@ -19,6 +20,7 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/containerizer"
 )
 
 // containerCalls handles the operator API calls for nested containers, standalone containers and
@@ -78,6 +80,8 @@ func (s *containerCalls) answer(w http.ResponseWriter, r *http.Request, call *ag
 		return true, s.kill(ctx, call.GetKillContainer().GetContainerId(), call.GetKillContainer().Signal)
 	case agent.Call_KILL_NESTED_CONTAINER:
 		return true, s.kill(ctx, call.GetKillNestedContainer().GetContainerId(), call.GetKillNestedContainer().Signal)
+	case agent.Call_SIGNAL_TASK:
+		return true, s.signalTask(ctx, call.GetSignalTask())
 	case agent.Call_REMOVE_CONTAINER:
 		return true, s.remove(ctx, call.GetRemoveContainer().GetContainerId())
 	case agent.Call_REMOVE_NESTED_CONTAINER:
@@ -153,14 +157,36 @@ func (s *containerCalls) wait(ctx context.Context, id *v1.ContainerID) (*agent.R
 	return s.waitSession(ctx, id)
 }
 
+func checkSignal(number syscall.Signal) error {
+	if number <= 0 || number > 64 { // 64 is SIGRTMAX on Linux
+		return fmt.Errorf("unknown signal %d: %w", int(number), errs.Invalid)
+	}
+	return nil
+}
+
+// signalTask answers SIGNAL_TASK. As in kill, the request stays open until the signal is sent.
+func (s *containerCalls) signalTask(ctx context.Context, call *agent.Call_SignalTask) error {
+	number, err := signal.ParseSignal(call.GetSignal())
+	if err != nil || checkSignal(number) != nil {
+		return fmt.Errorf("there is no signal %.40q; use a name such as HUP or USR1: %w", call.GetSignal(), errs.Invalid)
+	}
+	if number == syscall.SIGTERM {
+		number = containerizer.PlainTERM
+	}
+	_, err = s.core.Call(context.WithoutCancel(ctx), func(n core.CallID) core.Event {
+		return core.SignalTask{Call: n, ID: call.GetContainerId(), Signal: int(number)}
+	})
+	return err
+}
+
 // kill signals the first process of a container or a session: SIGKILL unless sig is set.
 func (s *containerCalls) kill(ctx context.Context, id *v1.ContainerID, sig *int32) error {
 	number := syscall.SIGKILL
 	if sig != nil {
 		number = syscall.Signal(*sig)
 	}
-	if number <= 0 || number > 64 { // 64 is SIGRTMAX on Linux
-		return fmt.Errorf("unknown signal %d: %w", int(number), errs.Invalid)
+	if err := checkSignal(number); err != nil {
+		return err
 	}
 	// The agent sends the signal even if the caller hangs up, perhaps after a long launch. So the request stays open until then,
 	// and keeps counting against the caller's limit.

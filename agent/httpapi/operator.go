@@ -150,6 +150,7 @@ var callsWithPayload = []agent.Call_Type{
 	agent.Call_KILL_NESTED_CONTAINER,
 	agent.Call_REMOVE_NESTED_CONTAINER,
 	agent.Call_REMOVE_VOLUME,
+	agent.Call_SIGNAL_TASK,
 }
 
 // checkCall refuses a call that lacks its type or the field that its type needs. It also refuses

@@ -179,7 +179,7 @@ var masterRows = []row{
 }
 
 var agentRows = []row{
-	{text(Word), `Call.RemoveResourceProviderConfig.type Call.RemoveResourceProviderConfig.name`},
+	{text(Word), `Call.RemoveResourceProviderConfig.type Call.RemoveResourceProviderConfig.name Call.SignalTask.signal`},
 	{text(Name), `Call.RemoveVolume.name Call.RemoveVolume.principal Call.RemoveVolume.role`},
 	{text(FilePath), `Call.ListFiles.path Call.ReadFile.path`},
 	{text(Data), `ProcessIO.Data.data`},

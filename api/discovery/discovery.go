@@ -36,8 +36,10 @@ const (
 	RemovalRules = 1
 	// DataClaims is the revision from which a master asks before a plan changes data, and keeps deleted volumes for some days.
 	DataClaims = 2
+	// JobDeadlines is the revision from which a drain can let jobs finish.
+	JobDeadlines = 3
 	// APIRevision is the revision of this release.
-	APIRevision = DataClaims
+	APIRevision = JobDeadlines
 )
 
 // Cluster is what one master knows about its cluster.

@@ -1,6 +1,10 @@
 package labels
 
-import v1 "mezzo/api/mesos/v1"
+import (
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+)
 
 // Gang is a label of a rank of a gang. When a role reclaims what it has lent, the tasks of a framework and role that have
 // the same value are preempted together.
@@ -21,6 +25,9 @@ const Urgent = "mezzo.urgent"
 // Preemptible is a label of a task that is launched on a gap offer. Its value is "true". The task needs no time limit,
 // because the master kills it when a gang needs its resources. A new leader recognizes such a task by this label alone.
 const Preemptible = "mezzo.preemptible"
+
+// GapGrace is the longest grace period that a task on a gap offer can count on.
+const GapGrace = 10 * time.Second
 
 // IsTrue reports whether the first label with a key has the value "true".
 func IsTrue(l *v1.Labels, key string) bool { return Value(l, key) == "true" }

@@ -75,6 +75,16 @@ const Project = "mezzo.project"
 // OneOff is a label of the task of a one-off job, such as one of `mezzo run`. The task's ID begins with that of the job.
 const OneOff = "mezzo.one_off"
 
+// Run is a label of the tasks of a project's job. Its value is the number of the run.
+const Run = "mezzo.run"
+
+// IsJob reports whether a task with these labels belongs to a one-off job, or to a project's job.
+func IsJob(l *v1.Labels) bool { return has(l, OneOff) || has(l, Run) }
+
+// GraceAtLimit is a label of a task with a max_completion_time. Its value is "true". At that time the task gets its stop signal
+// and its grace period, instead of SIGKILL. It fails all the same. An agent of 0.1.0 ignores the label.
+const GraceAtLimit = "mezzo.grace_at_limit"
+
 // ServiceOf returns the project and the service or job of a task with this name and these labels, or empty strings.
 func ServiceOf(name string, l *v1.Labels) (project, service string) {
 	if project = Value(l, Project); project != "" {

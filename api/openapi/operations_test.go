@@ -45,7 +45,8 @@ var operations = map[string][]operation{
 			"services.TransferRequest", "services.Transfers", 0},
 		{"cancel_transfer", "POST /services/transfers/cancel", "Cancel a move or a restore", "",
 			"services.TransferCancel", "services.Transfers", 0},
-		{"plan_drain", "GET /services/drain", "Find out what a drain would move and stop", "drain.agent! grace", "", "services.DrainPlan", 0},
+		{"plan_drain", "GET /services/drain", "Find out what a drain would move and stop", "drain.agent! grace job_deadline", "",
+			"services.DrainPlan", 0},
 		{"get_drain_progress", "GET /services/drain/progress", "Count the volumes that are still on drained agents", "drain.agent!", "",
 			"services.DrainProgress", 0},
 		{"submit_one_off", "POST /services/one-offs/submit", "Run a task once", "", "services.OneOffSubmission", "services.OneOff", 0},
@@ -186,8 +187,9 @@ var parameters = map[string]parameter{
 	"attach":     {"bool", "keep an attached job alive"},
 	"servers":    {"names | tasks", "whether a server is the name of a service, which is the default, or each ready task"},
 
-	"drain.agent": {"[]string", "the ID of each agent to drain"},
-	"grace":       {"string", "the drain's max_grace_period, such as 30s"},
+	"drain.agent":  {"[]string", "the ID of each agent to drain"},
+	"job_deadline": {"string", "how long the drain lets jobs finish, such as 1h"},
+	"grace":        {"string", "the drain's max_grace_period, such as 30s"},
 
 	"job.name":        {"string", "only the jobs with this name"},
 	"job.user":        {"string", "only the jobs that this login has submitted"},

@@ -1,5 +1,10 @@
 package services
 
+import "time"
+
+// DefaultJobDeadline is how long `mezzo drain` lets jobs finish, and MaxJobDeadline is the longest time that a drain accepts.
+const DefaultJobDeadline, MaxJobDeadline = time.Hour, 30 * 24 * time.Hour
+
 // DrainPlan says what a drain of some agents would do now. It assumes that new tasks start, and that nothing else changes.
 type DrainPlan struct {
 	Unknown
@@ -8,6 +13,8 @@ type DrainPlan struct {
 	// Outages counts the services that lose their last replica, or a majority of replicas that each have their own data.
 	// It includes the services that the caller may not see.
 	Outages int `json:"outages"`
+	// JobsKilled counts the tasks of jobs that the drain kills, or may kill, also those that the caller may not see.
+	JobsKilled int `json:"jobs_killed,omitempty"`
 	// Hidden counts the tasks that the caller may not see. HiddenDown counts those of them that will be down or end.
 	Hidden     int `json:"hidden,omitempty"`
 	HiddenDown int `json:"hidden_down,omitempty"`
@@ -55,9 +62,11 @@ const (
 	DrainDown      DrainOutcome = "down"       // nothing takes its place until the agent is reactivated, or until the cause is gone
 	DrainWaits     DrainOutcome = "waits"      // it has data and keeps running, because another replica with data will not be ready
 	DrainEnds      DrainOutcome = "ends"       // it is a run, a job or a task of another framework, and mezzo does not start it again
+	DrainMayKill   DrainOutcome = "may_kill"   // it belongs to a job, and is killed if it still runs at the deadline for jobs
 	DrainMovesData DrainOutcome = "moves_data" // its volumes move, and it is briefly down
 	DrainRestarts  DrainOutcome = "restarts"   // it stops, and then starts on another agent
 	DrainMoves     DrainOutcome = "moves"      // its replacement is ready before it stops
+	DrainFinishes  DrainOutcome = "finishes"   // it belongs to a job whose time limit ends before that deadline, and the drain waits
 	DrainLeaves    DrainOutcome = "leaves"     // it belongs to a global service, which runs on the other agents too
 )
 

@@ -40,6 +40,8 @@ type Agent struct {
 	Used      *Usage  `json:"used,omitempty"` // by the whole machine
 	Tasks     int     `json:"tasks"`          // the live ones
 
+	// JobDeadline is set while a drain lets jobs finish. At that time, it kills those that still run.
+	JobDeadline time.Time `json:"job_deadline,omitzero"`
 	// Unacknowledged is set while it drains. It has up to 10 frameworks that have yet to acknowledge the end of a task.
 	Unacknowledged []Ref `json:"unacknowledged,omitempty"`
 }

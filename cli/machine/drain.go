@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"mezzo/api/discovery"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
@@ -29,14 +30,18 @@ import (
 func DrainCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drain AGENT...",
-		Short: "Empty agents: show what moves and what will be down, then move or end their tasks",
-		Long: `Empty agents before maintenance: stop offering them, move their services, end their other
-tasks, and wait until that is done. Each task has its own grace period, or 3s if it has none.
+		Short: "Empty agents: show what moves and what will be down, move services, let jobs finish",
+		Long: `Empty agents before maintenance: stop offering them, move their services, let their jobs
+finish, end their other tasks, and wait until that is done. Each task has its own grace
+period, or 3s if it has none.
+
+Jobs that still run after --job-deadline are killed. Those that allow retries then begin
+again elsewhere, without using one up.
 
 The command first shows the scheduler's plan for each task, and asks you to confirm if a
 task will be down or end. Without a terminal, it needs --yes if a service would lose its last
-replica or its quorum, or if the drain would not finish. It fails if a service does not move
-as planned.
+replica or its quorum, or if the drain would not finish. If a job may be killed, it needs
+--yes or --job-deadline. It fails if a service does not move as planned.
 
 In each project, the tasks with data stop one at a time, and only while the others are ready.
 If one is not ready within --deadline, the command cancels the drain of the agents that are not
@@ -50,6 +55,7 @@ again, use ` + "`mezzo agents reactivate`" + `. To retire its machine, switch it
 
 AGENT is an ID, the beginning of an ID, or a host name.`,
 		Example: `  mezzo drain host1 --dry-run
+  mezzo drain host1 --job-deadline=8h
   mezzo drain host1 --grace=30s
   mezzo drain host1 host2 --yes --detach`,
 		Args:              cmdutil.ArgCount(cmdutil.MissingAgent, 1, math.MaxInt),
@@ -57,11 +63,14 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 	}
 	grace := cmd.Flags().Duration("grace", 0, "longest time between SIGTERM and SIGKILL, even if a task has a longer grace period")
 	deadline := cmd.Flags().Duration("deadline", 5*time.Minute, "cancel the drain if a task with data is not ready for this long; 0: never")
+	jobs := cmd.Flags().Duration("job-deadline", services.DefaultJobDeadline,
+		"how long jobs may keep running; 0 kills them at once. A shorter --grace replaces the default")
 	detach := cmd.Flags().BoolP("detach", "d", false, "return at once instead of waiting until the agents are empty")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only show the plan")
-	yes := cmd.Flags().Bool("yes", false, "don't ask, even if a service will be down")
+	yes := cmd.Flags().Bool("yes", false, "don't ask, even if a service will be down or a job is killed")
 	_ = cmd.RegisterFlagCompletionFunc("grace", cobra.NoFileCompletions)
 	_ = cmd.RegisterFlagCompletionFunc("deadline", cobra.NoFileCompletions)
+	_ = cmd.RegisterFlagCompletionFunc("job-deadline", cobra.NoFileCompletions)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		if *grace < 0 {
 			return fmt.Errorf("--grace %v: can't be negative", *grace)
@@ -69,18 +78,24 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 		if *deadline < 0 {
 			return fmt.Errorf("--deadline %v: can't be negative", *deadline)
 		}
-		r := drainer{d: d, op: op, detach: *detach, deadline: *deadline}
+		if *jobs < 0 || *jobs > services.MaxJobDeadline {
+			return fmt.Errorf("--job-deadline %v: must be between 0 and %v", *jobs, services.MaxJobDeadline)
+		}
+		r := drainer{d: d, op: op, detach: *detach, deadline: *deadline, jobs: *jobs, jobsChosen: cmd.Flags().Changed("job-deadline")}
 		if cmd.Flags().Changed("grace") {
 			r.grace = grace
 		}
 		if r.grace != nil && !cmd.Flags().Changed("deadline") { // The user wants the drain to end in any case.
 			r.deadline = 0
 		}
+		if r.grace != nil && !r.jobsChosen {
+			r.jobs = min(r.jobs, *r.grace)
+		}
 		targets, err := resolve.FindAgents(ctx, op, args)
 		if err != nil {
 			return err
 		}
-		plan, err := op.Services().DrainPlan(ctx, targets, r.grace)
+		plan, err := r.plan(ctx, targets)
 		switch {
 		case err != nil && (*dryRun || ctx.Err() != nil || errors.Is(err, errs.Forbidden)):
 			return err
@@ -98,7 +113,7 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 			return printDrainPlan(d.Stdout, plan)
 		}
 		if err = printDrainPlan(d.Stderr, plan); err == nil && !*yes {
-			err = confirmDrain(ctx, d, plan)
+			err = confirmDrain(ctx, d, plan, r.jobsChosen)
 		}
 		if err != nil {
 			return err
@@ -114,8 +129,35 @@ type drainer struct {
 	grace    *time.Duration // nil: each task has its own
 	detach   bool
 	deadline time.Duration // as in drainFollower
+	// jobs is how long jobs may keep running. jobsChosen is set if the user has named that time, and so agrees to their end.
+	jobs       time.Duration
+	jobsChosen bool
 	// unplanned is set if the masters gave no plan.
 	unplanned bool
+}
+
+// plan returns the plan of the drain. An earlier leader kills jobs at once, and does not say which tasks are jobs. So with such a
+// leader, each task that ends counts as a killed job, and the user has not agreed to that.
+func (r *drainer) plan(ctx context.Context, targets []string) (*services.DrainPlan, error) {
+	plan, err := r.op.Services().DrainPlan(ctx, targets, r.grace, r.jobs)
+	if err != nil {
+		return nil, err
+	}
+	cluster, _, err := r.op.Client.Cluster(ctx)
+	if err != nil || cluster.APIRevision >= discovery.JobDeadlines {
+		return plan, err
+	}
+	plan.JobsKilled = plan.HiddenDown
+	for _, t := range plan.Tasks {
+		if t.Outcome == services.DrainEnds {
+			plan.JobsKilled++
+		}
+	}
+	if r.jobs > 0 {
+		r.op.Progress("the leader runs an earlier release, which kills jobs at once; to let them finish, use `mezzo agents deactivate`")
+		r.jobs, r.jobsChosen = 0, false
+	}
+	return plan, nil
 }
 
 // drain drains all agents at the same time, so that no replica moves twice, and prints their states.
@@ -129,6 +171,9 @@ func (r drainer) drain(ctx context.Context, o *cmdutil.Options, targets []string
 		call := &master.Call_DrainAgent{AgentId: &v1.AgentID{Value: &id}}
 		if r.grace != nil {
 			call.MaxGracePeriod = durationpb.New(*r.grace)
+		}
+		if r.jobs > 0 {
+			call.JobDeadline = durationpb.New(r.jobs)
 		}
 		agents.Go(func() {
 			if _, err := r.op.Call(ctx, &master.Call{Type: master.Call_DRAIN_AGENT.Enum(), DrainAgent: call}); err != nil {
@@ -220,6 +265,7 @@ func awaitDrained(ctx context.Context, op *cmdutil.Operator, id string, plan *se
 		case len(tasks.Items) > 0 && isMoving(&tasks.Items[0], a, plan):
 			notice.Remind("waiting for task %s to move; it runs on %s until its replacement or the copy of its volumes is ready",
 				output.OneLine(tasks.Items[0].ID), output.OneLine(a.Host))
+		case len(tasks.Items) > 0 && mayFinish(&tasks.Items[0], a, plan): // DrainBlockers has the deadline.
 		case len(tasks.Items) > 0:
 			notice.Remind("%s", resolve.TaskWaitsFor(&tasks.Items[0], a))
 		case output.DrainBlockers(a) == "":
@@ -237,6 +283,14 @@ func awaitDrained(ctx context.Context, op *cmdutil.Operator, id string, plan *se
 			return nil, err
 		}
 	}
+}
+
+// mayFinish reports whether task t belongs to a job that the drain of agent a still lets run.
+func mayFinish(t *views.Task, a *views.Agent, plan *services.DrainPlan) bool {
+	spared := func(p services.DrainedTask) bool {
+		return p.Task == t.ID && (p.Outcome == services.DrainFinishes || p.Outcome == services.DrainMayKill)
+	}
+	return a.IsConnected() && time.Now().Before(a.JobDeadline) && slices.ContainsFunc(plan.Tasks, spared)
 }
 
 // isMoving reports whether task t only waits to be moved off the draining agent a, as the plan intends.

@@ -20,7 +20,7 @@ import (
 var drainOutcomes = map[services.DrainOutcome]string{
 	services.DrainDown: "WILL BE DOWN", services.DrainEnds: "ends", services.DrainMovesData: "moves with its data, briefly down",
 	services.DrainRestarts: "restarts, briefly down", services.DrainMoves: "moves without a gap", services.DrainLeaves: "stops here",
-	services.DrainWaits: "HOLDS UP THE DRAIN",
+	services.DrainWaits: "HOLDS UP THE DRAIN", services.DrainMayKill: "MAY BE KILLED", services.DrainFinishes: "runs to its end",
 }
 
 // printDrainPlan shows what a drain would do. It prints nothing for agents without tasks and volumes.
@@ -85,8 +85,8 @@ func printTurns(w io.Writer, plan *services.DrainPlan) {
 
 // confirmDrain returns an error unless the user accepts what a plan takes down. A script needs --yes only for the outage of
 // a whole service, for a drain that would not finish, or for a team whose state is unknown, because a drain is meant to end
-// tasks.
-func confirmDrain(ctx context.Context, d cmdutil.Deps, plan *services.DrainPlan) error {
+// tasks. It also needs that to kill a job, whose work is lost, unless killJobs is set.
+func confirmDrain(ctx context.Context, d cmdutil.Deps, plan *services.DrainPlan, killJobs bool) error {
 	stops := func(t services.DrainedTask) bool {
 		return t.Outcome == services.DrainDown || t.Outcome == services.DrainEnds
 	}
@@ -102,10 +102,17 @@ func confirmDrain(ctx context.Context, d cmdutil.Deps, plan *services.DrainPlan)
 	if unknown := plan.Describe(); unknown != "" {
 		risks = append(risks, output.OneLine(unknown))
 	}
+	consent := "--yes"
+	if plan.JobsKilled > 0 && !killJobs {
+		if len(risks) == 0 {
+			consent = "--yes, or say with --job-deadline how long jobs may run"
+		}
+		risks = append(risks, output.Counted(plan.JobsKilled, "job")+" may be killed")
+	}
 	outages := strings.Join(risks, ", and ")
 	switch {
 	case outages != "" && d.Keyboard == nil:
-		return fmt.Errorf("%s, so nothing has changed; to drain all the same, add --yes", outages)
+		return fmt.Errorf("%s, so nothing has changed; to drain all the same, add %s", outages, consent)
 	case outages != "":
 		return cmdutil.AskYes(ctx, d, outages+". Drain all the same?")
 	case d.Keyboard != nil && (plan.HiddenDown > 0 || slices.ContainsFunc(plan.Tasks, stops)):

@@ -27,20 +27,31 @@ import (
 func KillCommand(d cmdutil.Deps) *cobra.Command {
 	var grace time.Duration
 	var detach bool
+	var signal string
 	cmd := &cobra.Command{
 		Use:   "kill TASK...",
-		Short: "End tasks and wait until they have ended",
+		Short: "End tasks and wait until they have ended, or send them a signal",
 		Long: "End tasks, and wait until they have ended. " +
 			"Tasks get SIGTERM first, and SIGKILL after their grace period.\n\n" +
 			"TASK is an ID, the beginning of an ID, or a name. web.2 is replica 2 of the service web, which\nreplaces the task.\n" +
-			resolve.FullIDHelp,
-		Example:           "  mezzo kill web.2\n  mezzo kill --grace=1s backup",
+			resolve.FullIDHelp + "\n\n" +
+			"With --signal, the command only sends that signal to each program. TASK can then also be a whole\n" +
+			"service, project, array or gang. If a program ends of it, that counts like any other exit.",
+		Example:           "  mezzo kill web.2\n  mezzo kill --grace=1s backup\n  mezzo kill -s HUP web",
 		Args:              cmdutil.ArgCount(cmdutil.MissingTask, 1, math.MaxInt),
 		ValidArgsFunction: cmdutil.CompleteArguments(d, math.MaxInt, resolve.TaskIDs(false /* includeEnded */)),
 	}
 	cmd.Flags().DurationVar(&grace, "grace", 0, "time between SIGTERM and SIGKILL (default: the task's own grace period, or 3s)")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return at once instead of waiting until the tasks have ended")
+	cmd.Flags().StringVarP(&signal, "signal", "s", "", "only send this `signal`, such as HUP or USR1")
+	_ = cmd.RegisterFlagCompletionFunc("signal", cobra.FixedCompletions(commonSignals, cobra.ShellCompDirectiveNoFileComp))
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		if cmd.Flags().Changed("signal") {
+			if cmd.Flags().Changed("grace") {
+				return errors.New("--grace can't be combined with --signal")
+			}
+			return signalAll(ctx, d, op, o, args, signal)
+		}
 		var policy *v1.KillPolicy
 		if cmd.Flags().Changed("grace") {
 			if grace < 0 {

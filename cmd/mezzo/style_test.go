@@ -22,7 +22,7 @@ var shortFlags = map[string]string{
 var borrowedFlags = []string{
 	"logs -f --follow", "logs -p --previous", "services events -f --follow", "down -v --volumes",
 	"run -p --publish", "run -w --workdir", "run -l --label", "run -m --memory", "mpirun -n --ranks",
-	"exec -w --workdir", "logs -t --timestamps",
+	"exec -w --workdir", "kill -s --signal", "logs -t --timestamps",
 }
 
 // withoutJSON are the commands that print no result, only a confirmation or a file.

@@ -54,7 +54,8 @@ func (t *term) serveDrain(w http.ResponseWriter, r *http.Request) (any, error) {
 		}
 	}
 	order := []api.DrainOutcome{
-		api.DrainDown, api.DrainWaits, api.DrainEnds, api.DrainMovesData, api.DrainRestarts, api.DrainMoves, api.DrainLeaves,
+		api.DrainDown, api.DrainWaits, api.DrainEnds, api.DrainMayKill, api.DrainMovesData, api.DrainRestarts, api.DrainMoves,
+		api.DrainFinishes, api.DrainLeaves,
 	}
 	slices.SortStableFunc(plan.Tasks, func(a, b api.DrainedTask) int {
 		return cmp.Compare(slices.Index(order, a.Outcome), slices.Index(order, b.Outcome))
@@ -147,6 +148,12 @@ func (t *term) drainOf(r *http.Request) (d dryrun.Drain, err error) {
 			return d, fmt.Errorf("?grace= wants a duration such as 30s: %w", errs.Invalid)
 		}
 		d.Grace = &grace
+	}
+	if q.Has("job_deadline") {
+		d.JobDeadline, err = time.ParseDuration(q.Get("job_deadline"))
+		if err != nil || d.JobDeadline < 0 || d.JobDeadline > api.MaxJobDeadline {
+			return d, fmt.Errorf("?job_deadline= wants a duration such as 1h, of at most %v: %w", api.MaxJobDeadline, errs.Invalid)
+		}
 	}
 	resp, err := t.call(r.Context(), observerCaller, &master.Call{Type: master.Call_GET_AGENTS.Enum()})
 	if err != nil {
@@ -270,6 +277,7 @@ func (t *term) addBytesToDrain(ctx context.Context, plan *api.DrainPlan, volumes
 // addToPlan adds one team's part to a plan. If the caller does not see the team, it only counts the tasks and volumes.
 func addToPlan(plan *api.DrainPlan, part api.DrainPlan, team string, seen bool) {
 	plan.Outages += part.Outages
+	plan.JobsKilled += part.JobsKilled
 	for _, task := range part.Tasks {
 		task.Team = team
 		addTask(plan, task, seen)

@@ -114,6 +114,7 @@ func (c *Core) setDrainState(a *agent, state v1.DrainState) {
 // killTasksForDrain kills the live tasks of a draining or drained agent, and does nothing for other
 // agents. Tasks that already have a kill request are skipped unless repeatKills is true. For a task
 // with the label labels.DrainNotice, it first notifies the framework, which may move the task.
+// A job runs undisturbed until the drain's job_deadline.
 func (c *Core) killTasksForDrain(a *agent, repeatKills bool) {
 	if a.Drain == nil {
 		return
@@ -121,10 +122,16 @@ func (c *Core) killTasksForDrain(a *agent, repeatKills bool) {
 	if a.Drain.GetState() == v1.DrainState_DRAINED && a.work.HasTasks() { // it returned with tasks the master did not know
 		c.setDrainState(a, v1.DrainState_DRAINING)
 	}
-	var wait time.Duration // until the first notice runs out; 0 if no task has one
+	var wait time.Duration // until the first notice or the job_deadline runs out; 0 if no task has one
 	for _, t := range a.work.Tasks() {
 		earlier, alreadyKilled := a.work.Killed(t)
-		if !t.Live() || alreadyKilled && !repeatKills {
+		if left := a.timeToFinish(t, c.now); left > 0 && t.Live() {
+			wait = min(left, cmp.Or(wait, left))
+			continue
+		}
+		// A job that was killed before the deadline has not had the drain's limit on its grace period yet.
+		uncapped := a.waitsFor(t) && earlier.Reason == nil
+		if !t.Live() || alreadyKilled && !repeatKills && !uncapped {
 			continue
 		}
 		notice, config := roster.DrainNotice(a.Drain.GetConfig(), askedNotice(t))
@@ -151,6 +158,20 @@ func (c *Core) killTasksForDrain(a *agent, repeatKills bool) {
 		})
 	}
 	c.queueIfDrained(a)
+}
+
+// waitsFor reports whether the job_deadline of the agent's drain applies to a task, which may be nil.
+func (a *agent) waitsFor(t *workload.Task) bool {
+	return t != nil && a.Drain.GetConfig().GetJobDeadline().GetNanoseconds() > 0 && labels.IsJob(t.Info.GetLabels())
+}
+
+// timeToFinish returns how much longer the agent's drain spares a task, which may be nil. The result is positive only for a job.
+func (a *agent) timeToFinish(t *workload.Task, now time.Time) time.Duration {
+	if !a.waitsFor(t) {
+		return 0
+	}
+	whole := time.Duration(a.Drain.GetConfig().GetJobDeadline().GetNanoseconds())
+	return min(whole, a.DrainStarted.Add(whole).Sub(now)) // An earlier leader's clock may have been ahead.
 }
 
 // askedNotice returns the notice of a drain that a task asks for. A task that asks for any gets the longest once it has written to an

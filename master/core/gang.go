@@ -44,7 +44,7 @@ const (
 	// maxAgentIDBytes bounds the memory that a gang's list of agent IDs takes. The IDs that masters generate are shorter.
 	maxAgentIDBytes = 100
 	// backfillGrace limits the time that a backfill task gets to exit.
-	backfillGrace = 10 * time.Second
+	backfillGrace = labels.GapGrace
 	// maxGangsExplained leaves room in an Explanation for the reasons that concern agents.
 	maxGangsExplained = 10
 )

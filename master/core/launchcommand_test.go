@@ -165,6 +165,10 @@ var taskOptions = map[string]func(tester, *v1.TaskInfo, string){
 			ExecutorId: executorID(id), Command: &v1.CommandInfo{Value: proto.String("x")}, Resources: mustResources(t, res),
 		}
 	},
+	// job=mezzo.run sets that label, which marks a job.
+	"job": func(_ tester, info *v1.TaskInfo, key string) {
+		info.Labels = &v1.Labels{Labels: []*v1.Label{{Key: &key}}}
+	},
 	// notice=5m sets the label labels.DrainNotice.
 	"notice": func(_ tester, info *v1.TaskInfo, value string) {
 		info.Labels = &v1.Labels{Labels: []*v1.Label{{Key: proto.String(labels.DrainNotice), Value: &value}}}

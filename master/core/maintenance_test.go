@@ -156,6 +156,9 @@ func drainCommand(w *world, d *datadriven.TestData) {
 	if g := a.number("grace", 0); g != 0 {
 		config.MaxGracePeriod = &v1.DurationInfo{Nanoseconds: proto.Int64(int64(g * 1e9))}
 	}
+	if s := a.number("jobs", 0); s != 0 {
+		config.JobDeadline = &v1.DurationInfo{Nanoseconds: proto.Int64(int64(s * 1e9))}
+	}
 	w.step(core.DrainAgent{Agent: w.agent(firstArg(d)), Config: config})
 }
 

@@ -86,9 +86,11 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 		c.trace(Warn, "invalid status update ignored", "agent_id", string(a.ID), "task_id", status.GetTaskId().GetValue())
 		return
 	}
-	status, newest = a.withDrainReason(status), a.withDrainReason(newest)
 	id := ids.FrameworkID(u.GetFrameworkId().GetValue())
 	t := a.work.Task(id, ids.TaskID(status.GetTaskId().GetValue()))
+	if a.timeToFinish(t, c.now) <= 0 { // Before that, the drain is not why a job was killed.
+		status, newest = a.withDrainReason(status), a.withDrainReason(newest)
+	}
 	// The master itself acknowledges the updates of a removed framework. A new framework may have
 	// reused the ID: if the agent registered with the removed one (a.endedFrameworks), any task that
 	// the master does not know belongs to the removed one.

@@ -9,6 +9,7 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/services"
 	"mezzo/master/core"
 )
 
@@ -24,6 +25,12 @@ func drainAgent(call *master.Call) (core.Event, error) {
 			return nil, fmt.Errorf("max_grace_period: %w: %w", err, errs.Invalid)
 		}
 		config.MaxGracePeriod = &v1.DurationInfo{Nanoseconds: proto.Int64(grace.AsDuration().Nanoseconds())}
+	}
+	if deadline := call.GetDrainAgent().GetJobDeadline(); deadline != nil {
+		if d := deadline.AsDuration(); deadline.CheckValid() != nil || d < 0 || d > services.MaxJobDeadline {
+			return nil, fmt.Errorf("job_deadline must be between 0 and %v: %w", services.MaxJobDeadline, errs.Invalid)
+		}
+		config.JobDeadline = &v1.DurationInfo{Nanoseconds: proto.Int64(deadline.AsDuration().Nanoseconds())}
 	}
 	return core.DrainAgent{Agent: ids.AgentID(call.GetDrainAgent().GetAgentId().GetValue()), Config: config}, nil
 }

@@ -215,7 +215,11 @@ func (c *checks) started(started *container) {
 		if t.label(labelEvery) != "" {
 			completion += " " + t.label(taskinfo.LabelRun)
 		}
-		if c.starts[completion]++; c.starts[completion] > w.user.allowedStarts(t) {
+		allowed := w.user.allowedStarts(t)
+		if t.number(labelRetries) > 0 { // The start after a drain is free, but only for a job that may run more than once.
+			allowed += w.user.drains
+		}
+		if c.starts[completion]++; c.starts[completion] > allowed {
 			w.fail(RanTwice, "%s is attempt %d of %s, which allows %d retries", t.id, c.starts[completion], t.service, t.number(labelRetries))
 		}
 	}

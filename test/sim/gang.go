@@ -142,6 +142,7 @@ func (g *gangs) checkKills(t *term, kills []*link.KillTask) {
 	var victims []*launched
 	for _, k := range kills {
 		if task := w.checks.tasks[k.GetTaskId().GetValue()]; task != nil && !task.killed && t == w.leader() {
+			w.user.draining.checkKill(task, v1.TaskStatus_Reason(k.GetReason()))
 			if task.killed = true; k.Reason != nil && v1.TaskStatus_Reason(k.GetReason()) == v1.TaskStatus_REASON_CONTAINER_PREEMPTED {
 				victims = append(victims, task)
 			}

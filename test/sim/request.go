@@ -162,24 +162,40 @@ func down(w *world, a arguments) {
 type drainage struct {
 	w        *world
 	host     *machine
-	operator *process // repeats each call until a leader has accepted it
-	asked    *term    // the leader that has a call; nil if none has
-	accepted bool     // the drain is acknowledged
-	over     bool     // it is time to reactivate
-	turn     turn     // of the task with data that it has stopped last
+	operator *process      // repeats each call until a leader has accepted it
+	asked    *term         // the leader that has a call; nil if none has
+	accepted bool          // the drain is acknowledged
+	over     bool          // it is time to reactivate
+	began    time.Duration // the value of world.elapsed at the first call
+	jobs     time.Duration // its job_deadline
+	turn     turn          // of the task with data that it has stopped last
 }
 
-// drain drains a machine for a time, unless another drain is under way.
+// drain drains a machine for a time, unless another drain is under way. A third argument lets jobs finish for so long.
 func drain(w *world, a arguments) {
 	hosts := a.hosts(0)
 	if w.user.draining != nil || len(hosts) != 1 || hosts[0].disk.agentID == nil || w.log.paused() {
 		return
 	}
-	d := &drainage{w: w, host: hosts[0], operator: newProcess(w.clock)}
+	d := &drainage{w: w, host: hosts[0], operator: newProcess(w.clock), began: w.elapsed}
+	if len(a.step) > 3 {
+		d.jobs = a.duration(2)
+	}
+	w.user.drains++
 	w.user.draining, w.gangs.excused = d, true
 	w.until(a.duration(1), func() { d.over = true })
 	d.operator.every(time.Second, d.call)
 	d.call()
+}
+
+// checkKill checks the first kill of a task: the drain must not end a job before its deadline. d may be nil.
+func (d *drainage) checkKill(t *launched, reason v1.TaskStatus_Reason) {
+	if d == nil || reason != v1.TaskStatus_REASON_AGENT_DRAINING || t.label(labelJob) == "" {
+		return
+	}
+	if waited := d.w.elapsed - d.began; waited < d.jobs {
+		d.w.fail(WrongVictim, "the drain kills %s after %v, but lets jobs finish for %v", t.id, waited, d.jobs)
+	}
 }
 
 func (d *drainage) call() {
@@ -189,7 +205,8 @@ func (d *drainage) call() {
 	}
 	d.asked = t
 	reactivates := d.accepted
-	var call mastercore.Event = mastercore.DrainAgent{Agent: agent, Config: &v1.DrainConfig{}}
+	config := &v1.DrainConfig{JobDeadline: &v1.DurationInfo{Nanoseconds: new(int64(d.jobs))}}
+	var call mastercore.Event = mastercore.DrainAgent{Agent: agent, Config: config}
 	if reactivates {
 		call = mastercore.SetDeactivated{Agent: agent}
 	}

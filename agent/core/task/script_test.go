@@ -27,6 +27,7 @@ func TestScripts(t *testing.T) {
 					Description:   `command "x"`,
 					Grace:         durationArg(t, d, "grace", DefaultGrace),
 					MaxCompletion: durationArg(t, d, "max", 0),
+					GraceAtLimit:  d.HasArg("graceful"),
 					MemLimitBytes: 64 << 20,
 					SendKilling:   d.HasArg("killing"),
 				})

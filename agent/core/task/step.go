@@ -114,10 +114,13 @@ func (t *Task) kill(now time.Time, ev Event) []Effect {
 	return t.terminate(now)
 }
 
-// expire kills a task that has exceeded its max_completion_time. As in Mesos, there is no grace
-// period.
+// expire kills a task that has exceeded its max_completion_time. The task fails, even if it exits with 0 in its grace period.
 func (t *Task) expire(now time.Time, _ Event) []Effect {
-	t.recordKill(Kill{Grace: new(time.Duration), End: End{
+	var grace time.Duration
+	if t.cfg.GraceAtLimit {
+		grace = t.cfg.Grace
+	}
+	t.recordKill(Kill{Grace: &grace, End: End{
 		State:   v1.TaskState_TASK_FAILED,
 		Reason:  v1.TaskStatus_REASON_MAX_COMPLETION_TIME_REACHED.Enum(),
 		Message: fmt.Sprintf("Ran longer than its time limit of %v", t.cfg.MaxCompletion),

@@ -47,6 +47,7 @@ type Config struct {
 	Description   string        // describes the task in messages: `command "sleep 1" in image "busybox"`
 	Grace         time.Duration // time from SIGTERM to SIGKILL
 	MaxCompletion time.Duration // a task that runs longer is killed; 0 if it may run forever
+	GraceAtLimit  bool          // that kill has the grace period; otherwise it is only a SIGKILL, as in Mesos
 	MemLimitBytes int64         // memory limit, quoted in the update of a task that exceeded it
 	DiskBytes     int64         // disk limit, quoted in the update of a task that exceeded it
 	SendKilling   bool          // the framework understands TASK_KILLING

@@ -1253,7 +1253,9 @@ type DrainConfig struct {
 	// Caps the grace period of every task. Unset means no cap.
 	MaxGracePeriod *DurationInfo `protobuf:"bytes,1,opt,name=max_grace_period,json=maxGracePeriod" json:"max_grace_period,omitempty"`
 	// Mark the agent as gone when it is drained.
-	MarkGone      *bool `protobuf:"varint,2,opt,name=mark_gone,json=markGone,def=0" json:"mark_gone,omitempty"`
+	MarkGone *bool `protobuf:"varint,2,opt,name=mark_gone,json=markGone,def=0" json:"mark_gone,omitempty"`
+	// A mezzo extension: see master.Call.DrainAgent.
+	JobDeadline   *DurationInfo `protobuf:"bytes,1001,opt,name=job_deadline,json=jobDeadline" json:"job_deadline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1305,6 +1307,13 @@ func (x *DrainConfig) GetMarkGone() bool {
 		return *x.MarkGone
 	}
 	return Default_DrainConfig_MarkGone
+}
+
+func (x *DrainConfig) GetJobDeadline() *DurationInfo {
+	if x != nil {
+		return x.JobDeadline
+	}
+	return nil
 }
 
 // DrainInfo is the state and configuration of an agent's drain.
@@ -1619,10 +1628,11 @@ const file_mesos_v1_node_proto_rawDesc = "" +
 	"\x05mtime\x18\x04 \x01(\v2\x12.mesos.v1.TimeInfoR\x05mtime\x12\x12\n" +
 	"\x04mode\x18\x05 \x01(\rR\x04mode\x12\x10\n" +
 	"\x03uid\x18\x06 \x01(\tR\x03uid\x12\x10\n" +
-	"\x03gid\x18\a \x01(\tR\x03gid\"s\n" +
+	"\x03gid\x18\a \x01(\tR\x03gid\"\xaf\x01\n" +
 	"\vDrainConfig\x12@\n" +
 	"\x10max_grace_period\x18\x01 \x01(\v2\x16.mesos.v1.DurationInfoR\x0emaxGracePeriod\x12\"\n" +
-	"\tmark_gone\x18\x02 \x01(\b:\x05falseR\bmarkGone\"f\n" +
+	"\tmark_gone\x18\x02 \x01(\b:\x05falseR\bmarkGone\x12:\n" +
+	"\fjob_deadline\x18\xe9\a \x01(\v2\x16.mesos.v1.DurationInfoR\vjobDeadline\"f\n" +
 	"\tDrainInfo\x12*\n" +
 	"\x05state\x18\x01 \x02(\x0e2\x14.mesos.v1.DrainStateR\x05state\x12-\n" +
 	"\x06config\x18\x02 \x02(\v2\x15.mesos.v1.DrainConfigR\x06config*4\n" +
@@ -1707,16 +1717,17 @@ var file_mesos_v1_node_proto_depIdxs = []int32{
 	20, // 22: mesos.v1.ResourceProviderInfo.storage:type_name -> mesos.v1.ResourceProviderInfo.Storage
 	21, // 23: mesos.v1.FileInfo.mtime:type_name -> mesos.v1.TimeInfo
 	22, // 24: mesos.v1.DrainConfig.max_grace_period:type_name -> mesos.v1.DurationInfo
-	0,  // 25: mesos.v1.DrainInfo.state:type_name -> mesos.v1.DrainState
-	16, // 26: mesos.v1.DrainInfo.config:type_name -> mesos.v1.DrainConfig
-	2,  // 27: mesos.v1.MasterInfo.Capability.type:type_name -> mesos.v1.MasterInfo.Capability.Type
-	3,  // 28: mesos.v1.AgentInfo.Capability.type:type_name -> mesos.v1.AgentInfo.Capability.Type
-	11, // 29: mesos.v1.ResourceProviderInfo.Storage.plugin:type_name -> mesos.v1.CSIPluginInfo
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	22, // 25: mesos.v1.DrainConfig.job_deadline:type_name -> mesos.v1.DurationInfo
+	0,  // 26: mesos.v1.DrainInfo.state:type_name -> mesos.v1.DrainState
+	16, // 27: mesos.v1.DrainInfo.config:type_name -> mesos.v1.DrainConfig
+	2,  // 28: mesos.v1.MasterInfo.Capability.type:type_name -> mesos.v1.MasterInfo.Capability.Type
+	3,  // 29: mesos.v1.AgentInfo.Capability.type:type_name -> mesos.v1.AgentInfo.Capability.Type
+	11, // 30: mesos.v1.ResourceProviderInfo.Storage.plugin:type_name -> mesos.v1.CSIPluginInfo
+	31, // [31:31] is the sub-list for method output_type
+	31, // [31:31] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_node_proto_init() }

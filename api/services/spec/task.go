@@ -52,7 +52,7 @@ type Task struct {
 
 	// HostFiles runs Command on the agent's own files. The task then has no Image, and no option but "user".
 	HostFiles bool `json:"host_files,omitempty"`
-	// TimeLimit is how long the task may run before its agent kills it. 0 means no limit.
+	// TimeLimit is how long the task may run before it gets its stop signal and StopGrace. It has then failed. 0 means no limit.
 	TimeLimit Duration `json:"time_limit,omitempty"`
 	// Terminal gives the task a terminal of this size.
 	Terminal *Terminal `json:"terminal,omitempty"`

@@ -131,7 +131,6 @@ var otherFlagHints = map[string]string{
 	"ps services": "`mezzo services` lists them", "ps format": "use -o json", "ps status": "use --filter, or --all",
 	"logs until": "use --timestamps, and cut the output", "logs index": "name the replica, as in web.2",
 	"exec privileged":         "the command has the task's powers; -u root chooses the user",
-	"kill s":                  "`mezzo exec TASK kill -HUP 1` sends a signal",
 	"restart no-deps":         "only services with `restart: true` in their depends_on restart too",
 	"down rmi":                "agents remove unused images by themselves",
 	"mezzo project-directory": "change to that directory, or name its file with -f",

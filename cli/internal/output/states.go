@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/api/mesos/v1"
 	"mezzo/api/services"
@@ -61,10 +62,12 @@ func HealthSuffix(s *v1.TaskStatus) string {
 // StateText returns a state with spaces instead of underscores.
 func StateText[T ~string](state T) string { return strings.ReplaceAll(string(state), "_", " ") }
 
-// DrainBlockers returns a message that names the frameworks that still have to acknowledge terminal
-// status updates before the agent counts as drained. It returns "" if there are none, or if the
-// agent still has active tasks.
+// DrainBlockers returns what the drain of an agent waits for, or "": tasks that may run until the deadline for jobs, or frameworks that
+// still have to acknowledge terminal status updates.
 func DrainBlockers(a *views.Agent) string {
+	if a.Tasks > 0 && time.Now().Before(a.JobDeadline) {
+		return fmt.Sprintf("%s left; jobs may finish until %s", Counted(a.Tasks, "task"), TimestampText(a.JobDeadline))
+	}
 	if a.Tasks > 0 || len(a.Unacknowledged) == 0 {
 		return ""
 	}

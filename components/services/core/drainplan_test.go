@@ -29,16 +29,22 @@ func (w *world) idsOf(hosts []string) (ids []string) {
 }
 
 func (w *world) drainPlan(hosts []string, grace *time.Duration) api.DrainPlan {
-	d := dryrun.Drain{Agents: w.idsOf(hosts), Cluster: w.agentList(), Grace: grace, Taken: map[string]resources.Quantities{}}
+	return w.drainPlanWith(hosts, grace, 0)
+}
+
+func (w *world) drainPlanWith(hosts []string, grace *time.Duration, jobs time.Duration) api.DrainPlan {
+	d := dryrun.Drain{
+		Agents: w.idsOf(hosts), Cluster: w.agentList(), Grace: grace, JobDeadline: jobs, Taken: map[string]resources.Quantities{},
+	}
 	return must(w.core.Copy(maps.Clone(w.records)).DryRun(w.now, d))
 }
 
-func (w *world) showDrainPlan(hosts []string, grace string) {
+func (w *world) showDrainPlan(hosts []string, grace string, jobs time.Duration) {
 	var limit *time.Duration
 	if grace != "" {
 		limit = new(duration(grace))
 	}
-	plan := w.drainPlan(hosts, limit)
+	plan := w.drainPlanWith(hosts, limit, jobs)
 	for _, t := range plan.Tasks {
 		line := fmt.Sprintf("drain: %s on %s: %s to %s: %s", t.Name, t.Host, t.Outcome, cmp.Or(t.To, "-"), t.Detail)
 		if t.Turn > 0 {
@@ -49,6 +55,9 @@ func (w *world) showDrainPlan(hosts []string, grace string) {
 	for _, v := range plan.Volumes {
 		name := map[bool]string{false: "volume ", true: "repository of "}[v.Stored] + v.Name
 		w.print("%s", strings.TrimSuffix(fmt.Sprintf("drain: %s on %s goes to %s: %s", name, v.Host, cmp.Or(v.To, "-"), v.Detail), ": "))
+	}
+	if jobs > 0 {
+		w.print("drain: %d jobs may be killed", plan.JobsKilled)
 	}
 	w.print("drain: %d outages", plan.Outages)
 }
@@ -97,7 +106,7 @@ func planAndDrain(t *testing.T, r *rand.Rand) api.DrainPlan {
 	}
 	hosts := pick(r, []string{"a"}, []string{"b"}, []string{"a", "b"})
 	plan := w.drainPlan(hosts, nil)
-	w.showDrainPlan(hosts, "")
+	w.showDrainPlan(hosts, "", 0)
 	do("watch members")
 	do("watch apart")
 	before := 0

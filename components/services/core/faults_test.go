@@ -9,13 +9,17 @@ import (
 	"mezzo/components/services/core/state"
 )
 
-func (w *world) drain(m *machine) {
-	m.draining = true
+func (w *world) drain(m *machine, jobs time.Duration) {
+	m.draining, m.drainStart, m.jobDeadline = true, w.now, jobs
 	for _, p := range w.on(m) {
 		kill := func() {
 			if slices.Contains(w.tasks, p) && m.draining {
 				w.kill(p, "drain kills", v1.TaskStatus_REASON_AGENT_DRAINING)
 			}
+		}
+		if jobs > 0 && (p.OneOff || p.Run != 0) {
+			w.after(jobs, kill)
+			continue
 		}
 		if p.DrainNotice == 0 || p.orphan {
 			kill()

@@ -35,7 +35,8 @@ import (
 //	failover [OUTAGE [unheard]] [returned=HOST]      unheard: the new core decides once before a status arrives
 //	clock DURATION | blocked [REASON…] | quota NAME=LIMIT | trickle | teardown
 //	lose, return, drain, renew, wipe, occupy, vacate HOST | maintenance, preempt HOST IN | crash SERVICE
-//	drain_plan HOST… [grace=DURATION]                shows the plan, and drains nothing
+//	drain HOST DURATION                              jobs may finish for so long
+//	drain_plan HOST… [grace=DURATION] [jobs=DURATION]   shows the plan, and drains nothing
 //	lose_unseen HOST                                 its updates don't arrive, but the master has not noticed
 //	suspect HOST [lost] | answer HOST                the master suspects it, and may think it lost; it speaks again
 //	await HOST                                       likewise, and a new leader says nothing about its tasks
@@ -360,7 +361,7 @@ func (w *world) play(line []string) {
 			}
 		}
 	case "drain_plan":
-		w.showDrainPlan(words, options["grace"])
+		w.showDrainPlan(words, options["grace"], duration(cmp.Or(options["jobs"], "0s")))
 	case "states":
 		w.showStates(first, duration(words[1]))
 	case "load":
@@ -389,7 +390,7 @@ func (w *world) changeAgent(verb string, m *machine, args []string) {
 	case "await":
 		m.lost, m.awaited = true, true
 	case "drain":
-		w.drain(m)
+		w.drain(m, duration(append(args, "0s")[0]))
 	case "wipe":
 		clear(m.volumes)
 		clear(m.labels)

@@ -97,6 +97,8 @@ type machine struct {
 	id, host, zone string
 	total, foreign resources.Quantities // foreign is used by other frameworks
 	lost, draining bool
+	drainStart     time.Time
+	jobDeadline    time.Duration // of its drain
 	noNetwork      bool
 	shared         string        // its --shared_paths
 	verdict        state.Verdict // if not present, it is lost, but the master still lists it and its tasks
@@ -245,7 +247,8 @@ func (w *world) agentList() *master.Response_GetAgents {
 			Unavailability: m.unavailability(), DiskId: new(m.diskID()),
 		}
 		if m.draining {
-			a.DrainInfo = &v1.DrainInfo{}
+			a.DrainInfo = &v1.DrainInfo{Config: &v1.DrainConfig{JobDeadline: &v1.DurationInfo{Nanoseconds: new(int64(m.jobDeadline))}}}
+			a.EstimatedDrainStartTime = &v1.TimeInfo{Nanoseconds: new(m.drainStart.UnixNano())}
 		}
 		list.Agents = append(list.Agents, a)
 	}

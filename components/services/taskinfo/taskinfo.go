@@ -31,7 +31,7 @@ const (
 	LabelProject = request.LabelProject
 	LabelVersion = "mezzo.version"
 	LabelSlot    = "mezzo.slot"
-	LabelRun     = "mezzo.run" // only for a job
+	LabelRun     = ownlabels.Run
 	// Masters that were restored from a backup recognize a version by these two.
 	LabelSpec   = "mezzo.spec"   // the result of spec.Service.Hash
 	LabelGlobal = "mezzo.global" // only for a global service or job
@@ -85,6 +85,9 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 
 		HealthCheck: healthCheck(t.Health),
 	}
+	if limit := l.timeLimit(); limit > 0 {
+		info.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(int64(limit))}
+	}
 	if l.OneOff {
 		l.applyOneOff(info)
 	}
@@ -124,13 +127,19 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 	return info, errors.Join(problems...)
 }
 
+// timeLimit returns how long the agent lets the task run; 0 means no limit. The scheduler ends the run of a project's job at
+// Job.Timeout, but only the agent can do that while no master leads.
+func (l *Launch) timeLimit() spec.Duration {
+	if l.Run != 0 && l.Service.Job != nil {
+		return l.Service.Job.Timeout
+	}
+	return l.Service.Task.TimeLimit
+}
+
 // applyOneOff sets what differs for a one-off job.
 func (l *Launch) applyOneOff(info *v1.TaskInfo) {
 	t := &l.Service.Task
 	info.Name = &l.Service.Name
-	if t.TimeLimit > 0 {
-		info.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(int64(t.TimeLimit))}
-	}
 	if info.HealthCheck != nil { // It need not imitate Docker's first wait.
 		info.HealthCheck.GracePeriodSeconds = proto.Float64(t.Health.StartPeriod.D().Seconds())
 	}
@@ -164,6 +173,9 @@ func (l *Launch) labels() *v1.Labels {
 	}
 	if l.Run != 0 {
 		add(LabelRun, strconv.FormatUint(l.Run, 10))
+	}
+	if l.timeLimit() > 0 {
+		add(ownlabels.GraceAtLimit, "true")
 	}
 	l.labelAnonymous(add)
 	l.labelData(add)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
@@ -89,6 +90,9 @@ func (a *agent) show(vis *Visibility) api.Agent {
 		out.Drain = api.AgentDrained
 	} else if a.src.Drain != nil {
 		out.Drain, out.Unacknowledged = api.AgentDraining, a.unacknowledged(vis)
+		if wait := a.src.Drain.GetConfig().GetJobDeadline().GetNanoseconds(); wait > 0 {
+			out.JobDeadline = a.src.DrainStarted.Add(time.Duration(wait))
+		}
 	}
 	for _, c := range a.src.Conditions {
 		out.Conditions = append(out.Conditions, api.Condition{Type: c.GetType(), Message: c.GetMessage(), Since: timeOfInfo(c.GetSince())})

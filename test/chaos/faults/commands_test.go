@@ -124,7 +124,7 @@ func commandsLoseLeader(w *workload) {
 
 	a := w.Agents[slices.IndexFunc(w.Agents, func(a *netns.Host) bool { return a.Processes("^sleep 1000") != "" })]
 	m = w.Leader()
-	drain := w.SpawnMezzo("drain", a.Name)
+	drain := w.SpawnMezzo("drain", a.Name, "--job-deadline=0")
 	w.Until("the drain has begun", func() bool { return a.Processes("flock -s ") == "" })
 	m.PowerOff()
 	w.Mezzo("agents", "reactivate", netns.Without(w.Agents, a)[0].Name) // it has not reregistered yet

@@ -380,7 +380,12 @@ func testDetached(t *testing.T, c *native.Cluster) {
 	}
 	agents := strings.Fields(run(t, c, "agents").stdout)
 	agent := agents[len(agents)-1] // the last column is the agent ID
-	if r := run(t, c, "drain", agent); r.code != 0 || !isAgentState(r.stdout, agent, "DRAINED") {
+	if r := run(t, c, "drain", agent); r.code != 1 || !strings.Contains(r.stderr, "2 jobs may be killed") {
+		t.Errorf("a drain without consent: %+v", r)
+	}
+	drain := start(t, c, "drain", agent, "--yes")
+	testenv.Until(t, "the drain waits", func() bool { return strings.Contains(drain.stderr.String(), "2 tasks left; jobs may finish until") })
+	if r := run(t, c, "drain", agent, "--job-deadline=1ms"); wait(t, drain).code != 0 || r.code != 0 || !isAgentState(r.stdout, agent, "DRAINED") {
 		t.Errorf("drain: %+v", r)
 	}
 	if r := run(t, c, "agents", "reactivate", agent); r.code != 0 || !isAgentState(r.stdout, agent, "ACTIVE") {

@@ -161,7 +161,7 @@ func TestMaintenance(t *testing.T) {
 
 	// Drain the agent and reactivate it, then drain it permanently, which only the API can.
 	task = spare.startTask(t, "drained")
-	if got := mustRun(t, c, "drain", "spare", "--grace=1s"); got != id+"\tspare\tDRAINED\n" {
+	if got := mustRun(t, c, "drain", "spare", "--grace=1s", "--yes"); got != id+"\tspare\tDRAINED\n" {
 		t.Errorf("drain printed %q", got)
 	}
 	if r := wait(t, task); r.code != exitSIGKILL && r.code != exitSIGTERM {

@@ -91,6 +91,7 @@ func TestLogins(t *testing.T) {
 	t.Run("ending", func(t *testing.T) { testEnding(t, c, credentials) })
 	t.Run("Mesos CLI", func(t *testing.T) { testMesosCLI(t, c) })
 	t.Run("entering", func(t *testing.T) { testEntering(t, c) })
+	t.Run("signals", func(t *testing.T) { testSignals(t, c) })
 	t.Run("sessions", func(t *testing.T) { testSessions(t, c) })
 	t.Run("relay", func(t *testing.T) { testRelay(t, c) })
 	t.Run("views", func(t *testing.T) { testViews(t, c) })

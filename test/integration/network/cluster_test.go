@@ -293,7 +293,7 @@ func (c *threeAgents) removeBackends() *load {
 	c.Mezzo("frameworks", "teardown", c.task("torn").FrameworkID)
 	c.Until("only one backend is left on a2", func() bool { return strings.Count(c.a2.Processes("^nginx: master"), "\n") == 1 })
 	l.check("after a kill, a failed health check and a teardown")
-	c.Mezzo("drain", c.a2.Name)
+	c.Mezzo("drain", c.a2.Name, "--job-deadline=0")
 	l.check("after a drain")
 	// A signal often loses the race against the withdrawal even if it doesn't wait, so the load alone proves too little.
 	for _, name := range names {

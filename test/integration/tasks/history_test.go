@@ -73,7 +73,7 @@ func TestHistory(t *testing.T) {
 	}
 
 	// The drain ends the running task.
-	if out := mezzo("drain", "host1", "--grace=0s"); !strings.HasSuffix(out, "\tDRAINED\n") {
+	if out := mezzo("drain", "host1", "--grace=0s", "--yes"); !strings.HasSuffix(out, "\tDRAINED\n") {
 		t.Errorf("drain: %s", out)
 	}
 

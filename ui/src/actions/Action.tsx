@@ -81,18 +81,12 @@ export const operatorCall = <T = undefined>(name: string, fields?: object) =>
   post<T>("api/v1", { type: name.toUpperCase(), [name]: fields });
 
 /** GraceField asks for a number of seconds. Its value is "" for the default. */
-export function GraceField({ label, value, onChange }: { label: string; value: string; onChange: (value: string) => void }) {
+export function GraceField(props: { label: string; value: string; placeholder?: string; onChange: (value: string) => void }) {
+  const { label, value, placeholder = "as the task defines", onChange } = props;
   return (
     <label class="field">
       {label}
-      <input
-        type="number"
-        min={0}
-        max={86400}
-        placeholder="as the task defines"
-        value={value}
-        onInput={(e) => onChange(e.currentTarget.value)}
-      />
+      <input type="number" min={0} max={86400} placeholder={placeholder} value={value} onInput={(e) => onChange(e.currentTarget.value)} />
     </label>
   );
 }

@@ -7,18 +7,24 @@ import { bytes, capital, count, plural } from "../lib/format";
 import { Confirm, GraceField, operatorCall } from "./Action";
 import { commandLine } from "./commands";
 
+/** How long jobs may finish, unless the grace period is shorter: the default of `mezzo drain`. */
+const jobSeconds = 3600;
+
 /** DrainDialog shows the scheduler's plan for a drain, and drains the agent once the user agrees. */
 export function DrainDialog({ agent, onClose }: { agent: AgentDetail; onClose: () => void }) {
   const [grace, setGrace] = useState("");
   const limit = grace ? `${Number(grace)}s` : undefined;
-  const { plan, error } = usePlan(agent.id, limit);
-  const run = () => operatorCall("drain_agent", { agent_id: { value: agent.id }, max_grace_period: limit });
+  const [wait, setWait] = useState("");
+  const usual = Math.min(jobSeconds, grace ? Number(grace) : jobSeconds);
+  const jobs = `${wait ? Number(wait) : usual}s`;
+  const { plan, error } = usePlan(agent.id, jobs, limit);
+  const run = () => operatorCall("drain_agent", { agent_id: { value: agent.id }, max_grace_period: limit, job_deadline: jobs });
   return (
     <Confirm
       title={`Drain ${agent.host}`}
       verb="Drain"
       danger
-      command={commandLine(["drain"], [agent.id], { grace: limit })}
+      command={commandLine(["drain"], [agent.id], { grace: limit, "job-deadline": wait ? jobs : undefined })}
       run={plan || error ? run : undefined}
       onClose={onClose}
     >
@@ -26,28 +32,31 @@ export function DrainDialog({ agent, onClose }: { agent: AgentDetail; onClose: (
       {plan && <Plan plan={plan} />}
       {error && <Notice title="Without a plan, it is unknown what will be down">{capital(error)}</Notice>}
       {!plan && !error && <Loading what="plan" />}
+      <GraceField label="Seconds for which jobs may finish" placeholder={String(usual)} value={wait} onChange={setWait} />
       <GraceField label="Longest grace period in seconds" value={grace} onChange={setGrace} />
     </Confirm>
   );
 }
 
-/** usePlan asks for the plan again whenever the grace period changes. */
-function usePlan(agent: string, grace?: string) {
-  const [answer, setAnswer] = useState<{ plan?: DrainPlan; error?: string; grace?: string }>({});
+/** usePlan asks for the plan again whenever one of the times changes. */
+function usePlan(agent: string, jobs: string, grace?: string) {
+  const [answer, setAnswer] = useState<{ plan?: DrainPlan; error?: string; grace?: string; jobs?: string }>({});
   useEffect(() => {
     const stop = new AbortController();
-    get<DrainPlan>("services/drain", { agent, grace }, stop.signal).then(
-      (plan) => setAnswer({ plan, grace }),
-      (thrown) => stop.signal.aborted || setAnswer({ error: messageOf(thrown), grace }),
+    get<DrainPlan>("services/drain", { agent, grace, job_deadline: jobs }, stop.signal).then(
+      (plan) => setAnswer({ plan, grace, jobs }),
+      (thrown) => stop.signal.aborted || setAnswer({ error: messageOf(thrown), grace, jobs }),
     );
     return () => stop.abort();
-  }, [agent, grace]);
-  return answer.grace === grace ? answer : {};
+  }, [agent, jobs, grace]);
+  return answer.grace === grace && answer.jobs === jobs ? answer : {};
 }
 
 const outcomes: Record<DrainedTask["outcome"], [Tone, string]> = {
   down: ["bad", "will be down"],
   ends: ["warn", "ends"],
+  may_kill: ["warn", "may be killed"],
+  finishes: ["ok", "runs to its end"],
   moves_data: ["busy", "moves with its data, briefly down"],
   restarts: ["busy", "restarts, briefly down"],
   moves: ["ok", "moves without a gap"],
@@ -68,6 +77,11 @@ function Plan({ plan }: { plan: DrainPlan }) {
           <b>
             {plural(plan.outages, "service")} will be down, or lose {plan.outages === 1 ? "its" : "their"} quorum.
           </b>
+        </p>
+      )}
+      {!!plan.jobs_killed && (
+        <p>
+          <b>{plural(plan.jobs_killed, "job")} may be killed.</b>
         </p>
       )}
       <ul class="drain-plan" aria-label="Plan">

@@ -168,6 +168,7 @@ export interface DrainPlan {
   outages: number;
   hidden?: number;
   hidden_down?: number;
+  jobs_killed?: number;
   hidden_volumes?: number;
   hidden_moves?: number;
 }
@@ -176,7 +177,7 @@ export interface DrainedTask {
   team?: string;
   task: string;
   name: string;
-  outcome: "down" | "ends" | "moves_data" | "restarts" | "moves" | "leaves";
+  outcome: "down" | "ends" | "may_kill" | "finishes" | "moves_data" | "restarts" | "moves" | "leaves";
   to?: string;
   detail?: string;
 }

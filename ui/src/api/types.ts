@@ -41,6 +41,8 @@ export interface Agent {
   used?: Usage;
   /** the live ones */
   tasks: number;
+  /** JobDeadline is set while a drain lets jobs finish. At that time, it kills those that still run. */
+  job_deadline?: string;
   /** Unacknowledged is set while it drains. It has up to 10 frameworks that have yet to acknowledge the end of a task. */
   unacknowledged?: Ref[];
 }

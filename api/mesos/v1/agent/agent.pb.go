@@ -70,6 +70,8 @@ const (
 	// A mezzo extension: lists the agent's Docker volumes, which outlive tasks.
 	Call_GET_VOLUMES   Call_Type = 1001
 	Call_REMOVE_VOLUME Call_Type = 1002
+	// A mezzo extension: sends a signal to the program of a running task.
+	Call_SIGNAL_TASK Call_Type = 1003
 )
 
 // Enum value maps for Call_Type.
@@ -110,6 +112,7 @@ var (
 		32:   "MARK_RESOURCE_PROVIDER_GONE",
 		1001: "GET_VOLUMES",
 		1002: "REMOVE_VOLUME",
+		1003: "SIGNAL_TASK",
 	}
 	Call_Type_value = map[string]int32{
 		"UNKNOWN":                         0,
@@ -147,6 +150,7 @@ var (
 		"MARK_RESOURCE_PROVIDER_GONE":     32,
 		"GET_VOLUMES":                     1001,
 		"REMOVE_VOLUME":                   1002,
+		"SIGNAL_TASK":                     1003,
 	}
 )
 
@@ -245,7 +249,7 @@ func (x *Call_AttachContainerInput_Type) UnmarshalJSON(b []byte) error {
 
 // Deprecated: Use Call_AttachContainerInput_Type.Descriptor instead.
 func (Call_AttachContainerInput_Type) EnumDescriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 9, 0}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 10, 0}
 }
 
 // Type selects the field that is set. Its numbers are not those of Call.Type.
@@ -572,6 +576,7 @@ type Call struct {
 	PruneImages                  *Call_PruneImages                  `protobuf:"bytes,21,opt,name=prune_images,json=pruneImages" json:"prune_images,omitempty"`
 	MarkResourceProviderGone     *Call_MarkResourceProviderGone     `protobuf:"bytes,22,opt,name=mark_resource_provider_gone,json=markResourceProviderGone" json:"mark_resource_provider_gone,omitempty"`
 	RemoveVolume                 *Call_RemoveVolume                 `protobuf:"bytes,1002,opt,name=remove_volume,json=removeVolume" json:"remove_volume,omitempty"`
+	SignalTask                   *Call_SignalTask                   `protobuf:"bytes,1003,opt,name=signal_task,json=signalTask" json:"signal_task,omitempty"`
 	unknownFields                protoimpl.UnknownFields
 	sizeCache                    protoimpl.SizeCache
 }
@@ -767,6 +772,13 @@ func (x *Call) GetMarkResourceProviderGone() *Call_MarkResourceProviderGone {
 func (x *Call) GetRemoveVolume() *Call_RemoveVolume {
 	if x != nil {
 		return x.RemoveVolume
+	}
+	return nil
+}
+
+func (x *Call) GetSignalTask() *Call_SignalTask {
+	if x != nil {
+		return x.SignalTask
 	}
 	return nil
 }
@@ -1021,6 +1033,63 @@ func (x *ProcessIO) GetControl() *ProcessIO_Control {
 	return nil
 }
 
+// SignalTask sends exactly this signal, once. It does not count as a kill: if
+// the program ends, the task has the state that its exit code calls for.
+type Call_SignalTask struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The task's container.
+	ContainerId *v1.ContainerID `protobuf:"bytes,1,req,name=container_id,json=containerId" json:"container_id,omitempty"`
+	// A name such as "HUP" or "SIGHUP", or a number. The agent resolves names,
+	// because the caller's system may number signals differently.
+	Signal        *string `protobuf:"bytes,2,req,name=signal" json:"signal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Call_SignalTask) Reset() {
+	*x = Call_SignalTask{}
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Call_SignalTask) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Call_SignalTask) ProtoMessage() {}
+
+func (x *Call_SignalTask) ProtoReflect() protoreflect.Message {
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Call_SignalTask.ProtoReflect.Descriptor instead.
+func (*Call_SignalTask) Descriptor() ([]byte, []int) {
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 0}
+}
+
+func (x *Call_SignalTask) GetContainerId() *v1.ContainerID {
+	if x != nil {
+		return x.ContainerId
+	}
+	return nil
+}
+
+func (x *Call_SignalTask) GetSignal() string {
+	if x != nil && x.Signal != nil {
+		return *x.Signal
+	}
+	return ""
+}
+
 // RemoveVolume removes a volume that no container uses, with its data.
 type Call_RemoveVolume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1033,7 +1102,7 @@ type Call_RemoveVolume struct {
 
 func (x *Call_RemoveVolume) Reset() {
 	*x = Call_RemoveVolume{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[3]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1045,7 +1114,7 @@ func (x *Call_RemoveVolume) String() string {
 func (*Call_RemoveVolume) ProtoMessage() {}
 
 func (x *Call_RemoveVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[3]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1058,7 +1127,7 @@ func (x *Call_RemoveVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_RemoveVolume.ProtoReflect.Descriptor instead.
 func (*Call_RemoveVolume) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 0}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 1}
 }
 
 func (x *Call_RemoveVolume) GetName() string {
@@ -1093,7 +1162,7 @@ type Call_GetMetrics struct {
 
 func (x *Call_GetMetrics) Reset() {
 	*x = Call_GetMetrics{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[4]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1105,7 +1174,7 @@ func (x *Call_GetMetrics) String() string {
 func (*Call_GetMetrics) ProtoMessage() {}
 
 func (x *Call_GetMetrics) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[4]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1118,7 +1187,7 @@ func (x *Call_GetMetrics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_GetMetrics.ProtoReflect.Descriptor instead.
 func (*Call_GetMetrics) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 1}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 2}
 }
 
 func (x *Call_GetMetrics) GetTimeout() *v1.DurationInfo {
@@ -1140,7 +1209,7 @@ type Call_SetLoggingLevel struct {
 
 func (x *Call_SetLoggingLevel) Reset() {
 	*x = Call_SetLoggingLevel{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[5]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1152,7 +1221,7 @@ func (x *Call_SetLoggingLevel) String() string {
 func (*Call_SetLoggingLevel) ProtoMessage() {}
 
 func (x *Call_SetLoggingLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[5]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1165,7 +1234,7 @@ func (x *Call_SetLoggingLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_SetLoggingLevel.ProtoReflect.Descriptor instead.
 func (*Call_SetLoggingLevel) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 2}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 3}
 }
 
 func (x *Call_SetLoggingLevel) GetLevel() uint32 {
@@ -1194,7 +1263,7 @@ type Call_ListFiles struct {
 
 func (x *Call_ListFiles) Reset() {
 	*x = Call_ListFiles{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[6]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1275,7 @@ func (x *Call_ListFiles) String() string {
 func (*Call_ListFiles) ProtoMessage() {}
 
 func (x *Call_ListFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[6]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1288,7 @@ func (x *Call_ListFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_ListFiles.ProtoReflect.Descriptor instead.
 func (*Call_ListFiles) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 3}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 4}
 }
 
 func (x *Call_ListFiles) GetPath() string {
@@ -1244,7 +1313,7 @@ type Call_ReadFile struct {
 
 func (x *Call_ReadFile) Reset() {
 	*x = Call_ReadFile{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[7]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +1325,7 @@ func (x *Call_ReadFile) String() string {
 func (*Call_ReadFile) ProtoMessage() {}
 
 func (x *Call_ReadFile) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[7]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1269,7 +1338,7 @@ func (x *Call_ReadFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_ReadFile.ProtoReflect.Descriptor instead.
 func (*Call_ReadFile) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 4}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 5}
 }
 
 func (x *Call_ReadFile) GetPath() string {
@@ -1305,7 +1374,7 @@ type Call_LaunchNestedContainer struct {
 
 func (x *Call_LaunchNestedContainer) Reset() {
 	*x = Call_LaunchNestedContainer{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[8]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1317,7 +1386,7 @@ func (x *Call_LaunchNestedContainer) String() string {
 func (*Call_LaunchNestedContainer) ProtoMessage() {}
 
 func (x *Call_LaunchNestedContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[8]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1330,7 +1399,7 @@ func (x *Call_LaunchNestedContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_LaunchNestedContainer.ProtoReflect.Descriptor instead.
 func (*Call_LaunchNestedContainer) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 5}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 6}
 }
 
 func (x *Call_LaunchNestedContainer) GetContainerId() *v1.ContainerID {
@@ -1364,7 +1433,7 @@ type Call_WaitNestedContainer struct {
 
 func (x *Call_WaitNestedContainer) Reset() {
 	*x = Call_WaitNestedContainer{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[9]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1445,7 @@ func (x *Call_WaitNestedContainer) String() string {
 func (*Call_WaitNestedContainer) ProtoMessage() {}
 
 func (x *Call_WaitNestedContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[9]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1458,7 @@ func (x *Call_WaitNestedContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_WaitNestedContainer.ProtoReflect.Descriptor instead.
 func (*Call_WaitNestedContainer) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 6}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 7}
 }
 
 func (x *Call_WaitNestedContainer) GetContainerId() *v1.ContainerID {
@@ -1411,7 +1480,7 @@ type Call_KillNestedContainer struct {
 
 func (x *Call_KillNestedContainer) Reset() {
 	*x = Call_KillNestedContainer{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[10]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1423,7 +1492,7 @@ func (x *Call_KillNestedContainer) String() string {
 func (*Call_KillNestedContainer) ProtoMessage() {}
 
 func (x *Call_KillNestedContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[10]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1436,7 +1505,7 @@ func (x *Call_KillNestedContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_KillNestedContainer.ProtoReflect.Descriptor instead.
 func (*Call_KillNestedContainer) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 7}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 8}
 }
 
 func (x *Call_KillNestedContainer) GetContainerId() *v1.ContainerID {
@@ -1468,7 +1537,7 @@ type Call_LaunchNestedContainerSession struct {
 
 func (x *Call_LaunchNestedContainerSession) Reset() {
 	*x = Call_LaunchNestedContainerSession{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[11]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1480,7 +1549,7 @@ func (x *Call_LaunchNestedContainerSession) String() string {
 func (*Call_LaunchNestedContainerSession) ProtoMessage() {}
 
 func (x *Call_LaunchNestedContainerSession) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[11]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1493,7 +1562,7 @@ func (x *Call_LaunchNestedContainerSession) ProtoReflect() protoreflect.Message 
 
 // Deprecated: Use Call_LaunchNestedContainerSession.ProtoReflect.Descriptor instead.
 func (*Call_LaunchNestedContainerSession) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 8}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 9}
 }
 
 func (x *Call_LaunchNestedContainerSession) GetContainerId() *v1.ContainerID {
@@ -1530,7 +1599,7 @@ type Call_AttachContainerInput struct {
 
 func (x *Call_AttachContainerInput) Reset() {
 	*x = Call_AttachContainerInput{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[12]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1611,7 @@ func (x *Call_AttachContainerInput) String() string {
 func (*Call_AttachContainerInput) ProtoMessage() {}
 
 func (x *Call_AttachContainerInput) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[12]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,7 +1624,7 @@ func (x *Call_AttachContainerInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_AttachContainerInput.ProtoReflect.Descriptor instead.
 func (*Call_AttachContainerInput) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 9}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 10}
 }
 
 func (x *Call_AttachContainerInput) GetType() Call_AttachContainerInput_Type {
@@ -1592,7 +1661,7 @@ type Call_AttachContainerOutput struct {
 
 func (x *Call_AttachContainerOutput) Reset() {
 	*x = Call_AttachContainerOutput{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[13]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1673,7 @@ func (x *Call_AttachContainerOutput) String() string {
 func (*Call_AttachContainerOutput) ProtoMessage() {}
 
 func (x *Call_AttachContainerOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[13]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1686,7 @@ func (x *Call_AttachContainerOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_AttachContainerOutput.ProtoReflect.Descriptor instead.
 func (*Call_AttachContainerOutput) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 10}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 11}
 }
 
 func (x *Call_AttachContainerOutput) GetContainerId() *v1.ContainerID {
@@ -1644,7 +1713,7 @@ type Call_RemoveNestedContainer struct {
 
 func (x *Call_RemoveNestedContainer) Reset() {
 	*x = Call_RemoveNestedContainer{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[14]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1656,7 +1725,7 @@ func (x *Call_RemoveNestedContainer) String() string {
 func (*Call_RemoveNestedContainer) ProtoMessage() {}
 
 func (x *Call_RemoveNestedContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[14]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1669,7 +1738,7 @@ func (x *Call_RemoveNestedContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_RemoveNestedContainer.ProtoReflect.Descriptor instead.
 func (*Call_RemoveNestedContainer) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 11}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 12}
 }
 
 func (x *Call_RemoveNestedContainer) GetContainerId() *v1.ContainerID {
@@ -1698,7 +1767,7 @@ type Call_LaunchContainer struct {
 
 func (x *Call_LaunchContainer) Reset() {
 	*x = Call_LaunchContainer{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[15]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1710,7 +1779,7 @@ func (x *Call_LaunchContainer) String() string {
 func (*Call_LaunchContainer) ProtoMessage() {}
 
 func (x *Call_LaunchContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[15]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1723,7 +1792,7 @@ func (x *Call_LaunchContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_LaunchContainer.ProtoReflect.Descriptor instead.
 func (*Call_LaunchContainer) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 12}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 13}
 }
 
 func (x *Call_LaunchContainer) GetContainerId() *v1.ContainerID {
@@ -1771,7 +1840,7 @@ type Call_WaitContainer struct {
 
 func (x *Call_WaitContainer) Reset() {
 	*x = Call_WaitContainer{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[16]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +1852,7 @@ func (x *Call_WaitContainer) String() string {
 func (*Call_WaitContainer) ProtoMessage() {}
 
 func (x *Call_WaitContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[16]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +1865,7 @@ func (x *Call_WaitContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_WaitContainer.ProtoReflect.Descriptor instead.
 func (*Call_WaitContainer) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 13}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 14}
 }
 
 func (x *Call_WaitContainer) GetContainerId() *v1.ContainerID {
@@ -1818,7 +1887,7 @@ type Call_KillContainer struct {
 
 func (x *Call_KillContainer) Reset() {
 	*x = Call_KillContainer{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[17]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1830,7 +1899,7 @@ func (x *Call_KillContainer) String() string {
 func (*Call_KillContainer) ProtoMessage() {}
 
 func (x *Call_KillContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[17]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1843,7 +1912,7 @@ func (x *Call_KillContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_KillContainer.ProtoReflect.Descriptor instead.
 func (*Call_KillContainer) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 14}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 15}
 }
 
 func (x *Call_KillContainer) GetContainerId() *v1.ContainerID {
@@ -1870,7 +1939,7 @@ type Call_RemoveContainer struct {
 
 func (x *Call_RemoveContainer) Reset() {
 	*x = Call_RemoveContainer{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[18]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +1951,7 @@ func (x *Call_RemoveContainer) String() string {
 func (*Call_RemoveContainer) ProtoMessage() {}
 
 func (x *Call_RemoveContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[18]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +1964,7 @@ func (x *Call_RemoveContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_RemoveContainer.ProtoReflect.Descriptor instead.
 func (*Call_RemoveContainer) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 15}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 16}
 }
 
 func (x *Call_RemoveContainer) GetContainerId() *v1.ContainerID {
@@ -1915,7 +1984,7 @@ type Call_AddResourceProviderConfig struct {
 
 func (x *Call_AddResourceProviderConfig) Reset() {
 	*x = Call_AddResourceProviderConfig{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[19]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +1996,7 @@ func (x *Call_AddResourceProviderConfig) String() string {
 func (*Call_AddResourceProviderConfig) ProtoMessage() {}
 
 func (x *Call_AddResourceProviderConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[19]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2009,7 @@ func (x *Call_AddResourceProviderConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_AddResourceProviderConfig.ProtoReflect.Descriptor instead.
 func (*Call_AddResourceProviderConfig) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 16}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 17}
 }
 
 func (x *Call_AddResourceProviderConfig) GetInfo() *v1.ResourceProviderInfo {
@@ -1961,7 +2030,7 @@ type Call_UpdateResourceProviderConfig struct {
 
 func (x *Call_UpdateResourceProviderConfig) Reset() {
 	*x = Call_UpdateResourceProviderConfig{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[20]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1973,7 +2042,7 @@ func (x *Call_UpdateResourceProviderConfig) String() string {
 func (*Call_UpdateResourceProviderConfig) ProtoMessage() {}
 
 func (x *Call_UpdateResourceProviderConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[20]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1986,7 +2055,7 @@ func (x *Call_UpdateResourceProviderConfig) ProtoReflect() protoreflect.Message 
 
 // Deprecated: Use Call_UpdateResourceProviderConfig.ProtoReflect.Descriptor instead.
 func (*Call_UpdateResourceProviderConfig) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 17}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 18}
 }
 
 func (x *Call_UpdateResourceProviderConfig) GetInfo() *v1.ResourceProviderInfo {
@@ -2007,7 +2076,7 @@ type Call_RemoveResourceProviderConfig struct {
 
 func (x *Call_RemoveResourceProviderConfig) Reset() {
 	*x = Call_RemoveResourceProviderConfig{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[21]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2019,7 +2088,7 @@ func (x *Call_RemoveResourceProviderConfig) String() string {
 func (*Call_RemoveResourceProviderConfig) ProtoMessage() {}
 
 func (x *Call_RemoveResourceProviderConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[21]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2032,7 +2101,7 @@ func (x *Call_RemoveResourceProviderConfig) ProtoReflect() protoreflect.Message 
 
 // Deprecated: Use Call_RemoveResourceProviderConfig.ProtoReflect.Descriptor instead.
 func (*Call_RemoveResourceProviderConfig) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 18}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 19}
 }
 
 func (x *Call_RemoveResourceProviderConfig) GetType() string {
@@ -2062,7 +2131,7 @@ type Call_GetContainers struct {
 
 func (x *Call_GetContainers) Reset() {
 	*x = Call_GetContainers{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[22]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2074,7 +2143,7 @@ func (x *Call_GetContainers) String() string {
 func (*Call_GetContainers) ProtoMessage() {}
 
 func (x *Call_GetContainers) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[22]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2087,7 +2156,7 @@ func (x *Call_GetContainers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_GetContainers.ProtoReflect.Descriptor instead.
 func (*Call_GetContainers) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 19}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 20}
 }
 
 func (x *Call_GetContainers) GetShowNested() bool {
@@ -2115,7 +2184,7 @@ type Call_PruneImages struct {
 
 func (x *Call_PruneImages) Reset() {
 	*x = Call_PruneImages{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[23]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2196,7 @@ func (x *Call_PruneImages) String() string {
 func (*Call_PruneImages) ProtoMessage() {}
 
 func (x *Call_PruneImages) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[23]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2209,7 @@ func (x *Call_PruneImages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_PruneImages.ProtoReflect.Descriptor instead.
 func (*Call_PruneImages) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 20}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 21}
 }
 
 func (x *Call_PruneImages) GetExcludedImages() []*v1.Image {
@@ -2161,7 +2230,7 @@ type Call_MarkResourceProviderGone struct {
 
 func (x *Call_MarkResourceProviderGone) Reset() {
 	*x = Call_MarkResourceProviderGone{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[24]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2242,7 @@ func (x *Call_MarkResourceProviderGone) String() string {
 func (*Call_MarkResourceProviderGone) ProtoMessage() {}
 
 func (x *Call_MarkResourceProviderGone) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[24]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2255,7 @@ func (x *Call_MarkResourceProviderGone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call_MarkResourceProviderGone.ProtoReflect.Descriptor instead.
 func (*Call_MarkResourceProviderGone) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 21}
+	return file_mesos_v1_agent_agent_proto_rawDescGZIP(), []int{0, 22}
 }
 
 func (x *Call_MarkResourceProviderGone) GetResourceProviderId() *v1.ResourceProviderID {
@@ -2206,7 +2275,7 @@ type Response_GetVolumes struct {
 
 func (x *Response_GetVolumes) Reset() {
 	*x = Response_GetVolumes{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[26]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2218,7 +2287,7 @@ func (x *Response_GetVolumes) String() string {
 func (*Response_GetVolumes) ProtoMessage() {}
 
 func (x *Response_GetVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[26]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2320,7 @@ type Response_GetHealth struct {
 
 func (x *Response_GetHealth) Reset() {
 	*x = Response_GetHealth{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[27]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2332,7 @@ func (x *Response_GetHealth) String() string {
 func (*Response_GetHealth) ProtoMessage() {}
 
 func (x *Response_GetHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[27]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2296,7 +2365,7 @@ type Response_GetFlags struct {
 
 func (x *Response_GetFlags) Reset() {
 	*x = Response_GetFlags{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[28]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2308,7 +2377,7 @@ func (x *Response_GetFlags) String() string {
 func (*Response_GetFlags) ProtoMessage() {}
 
 func (x *Response_GetFlags) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[28]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2341,7 +2410,7 @@ type Response_GetVersion struct {
 
 func (x *Response_GetVersion) Reset() {
 	*x = Response_GetVersion{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[29]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2353,7 +2422,7 @@ func (x *Response_GetVersion) String() string {
 func (*Response_GetVersion) ProtoMessage() {}
 
 func (x *Response_GetVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[29]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2386,7 +2455,7 @@ type Response_GetMetrics struct {
 
 func (x *Response_GetMetrics) Reset() {
 	*x = Response_GetMetrics{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[30]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2398,7 +2467,7 @@ func (x *Response_GetMetrics) String() string {
 func (*Response_GetMetrics) ProtoMessage() {}
 
 func (x *Response_GetMetrics) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[30]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2431,7 +2500,7 @@ type Response_GetLoggingLevel struct {
 
 func (x *Response_GetLoggingLevel) Reset() {
 	*x = Response_GetLoggingLevel{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[31]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2443,7 +2512,7 @@ func (x *Response_GetLoggingLevel) String() string {
 func (*Response_GetLoggingLevel) ProtoMessage() {}
 
 func (x *Response_GetLoggingLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[31]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2476,7 +2545,7 @@ type Response_ListFiles struct {
 
 func (x *Response_ListFiles) Reset() {
 	*x = Response_ListFiles{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[32]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2488,7 +2557,7 @@ func (x *Response_ListFiles) String() string {
 func (*Response_ListFiles) ProtoMessage() {}
 
 func (x *Response_ListFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[32]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2523,7 +2592,7 @@ type Response_ReadFile struct {
 
 func (x *Response_ReadFile) Reset() {
 	*x = Response_ReadFile{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[33]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2535,7 +2604,7 @@ func (x *Response_ReadFile) String() string {
 func (*Response_ReadFile) ProtoMessage() {}
 
 func (x *Response_ReadFile) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[33]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2577,7 +2646,7 @@ type Response_GetState struct {
 
 func (x *Response_GetState) Reset() {
 	*x = Response_GetState{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[34]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2589,7 +2658,7 @@ func (x *Response_GetState) String() string {
 func (*Response_GetState) ProtoMessage() {}
 
 func (x *Response_GetState) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[34]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +2705,7 @@ type Response_GetContainers struct {
 
 func (x *Response_GetContainers) Reset() {
 	*x = Response_GetContainers{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[35]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2648,7 +2717,7 @@ func (x *Response_GetContainers) String() string {
 func (*Response_GetContainers) ProtoMessage() {}
 
 func (x *Response_GetContainers) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[35]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +2751,7 @@ type Response_GetFrameworks struct {
 
 func (x *Response_GetFrameworks) Reset() {
 	*x = Response_GetFrameworks{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[36]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2694,7 +2763,7 @@ func (x *Response_GetFrameworks) String() string {
 func (*Response_GetFrameworks) ProtoMessage() {}
 
 func (x *Response_GetFrameworks) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[36]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2736,7 +2805,7 @@ type Response_GetExecutors struct {
 
 func (x *Response_GetExecutors) Reset() {
 	*x = Response_GetExecutors{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[37]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2748,7 +2817,7 @@ func (x *Response_GetExecutors) String() string {
 func (*Response_GetExecutors) ProtoMessage() {}
 
 func (x *Response_GetExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[37]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2796,7 +2865,7 @@ type Response_GetTasks struct {
 
 func (x *Response_GetTasks) Reset() {
 	*x = Response_GetTasks{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[38]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2808,7 +2877,7 @@ func (x *Response_GetTasks) String() string {
 func (*Response_GetTasks) ProtoMessage() {}
 
 func (x *Response_GetTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[38]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2876,7 +2945,7 @@ type Response_WaitNestedContainer struct {
 
 func (x *Response_WaitNestedContainer) Reset() {
 	*x = Response_WaitNestedContainer{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[39]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2888,7 +2957,7 @@ func (x *Response_WaitNestedContainer) String() string {
 func (*Response_WaitNestedContainer) ProtoMessage() {}
 
 func (x *Response_WaitNestedContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[39]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3021,7 @@ type Response_GetAgent struct {
 
 func (x *Response_GetAgent) Reset() {
 	*x = Response_GetAgent{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[40]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2964,7 +3033,7 @@ func (x *Response_GetAgent) String() string {
 func (*Response_GetAgent) ProtoMessage() {}
 
 func (x *Response_GetAgent) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[40]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3018,7 +3087,7 @@ type Response_WaitContainer struct {
 
 func (x *Response_WaitContainer) Reset() {
 	*x = Response_WaitContainer{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[41]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3099,7 @@ func (x *Response_WaitContainer) String() string {
 func (*Response_WaitContainer) ProtoMessage() {}
 
 func (x *Response_WaitContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[41]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3091,7 +3160,7 @@ type Response_GetResourceProviders struct {
 
 func (x *Response_GetResourceProviders) Reset() {
 	*x = Response_GetResourceProviders{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[42]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3103,7 +3172,7 @@ func (x *Response_GetResourceProviders) String() string {
 func (*Response_GetResourceProviders) ProtoMessage() {}
 
 func (x *Response_GetResourceProviders) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[42]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3136,7 +3205,7 @@ type Response_GetOperations struct {
 
 func (x *Response_GetOperations) Reset() {
 	*x = Response_GetOperations{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[43]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3148,7 +3217,7 @@ func (x *Response_GetOperations) String() string {
 func (*Response_GetOperations) ProtoMessage() {}
 
 func (x *Response_GetOperations) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[43]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3187,7 +3256,7 @@ type Response_GetVolumes_Volume struct {
 
 func (x *Response_GetVolumes_Volume) Reset() {
 	*x = Response_GetVolumes_Volume{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[44]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3199,7 +3268,7 @@ func (x *Response_GetVolumes_Volume) String() string {
 func (*Response_GetVolumes_Volume) ProtoMessage() {}
 
 func (x *Response_GetVolumes_Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[44]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3273,7 +3342,7 @@ type Response_GetContainers_Container struct {
 
 func (x *Response_GetContainers_Container) Reset() {
 	*x = Response_GetContainers_Container{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[45]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3285,7 +3354,7 @@ func (x *Response_GetContainers_Container) String() string {
 func (*Response_GetContainers_Container) ProtoMessage() {}
 
 func (x *Response_GetContainers_Container) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[45]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3353,7 +3422,7 @@ type Response_GetFrameworks_Framework struct {
 
 func (x *Response_GetFrameworks_Framework) Reset() {
 	*x = Response_GetFrameworks_Framework{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[46]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3365,7 +3434,7 @@ func (x *Response_GetFrameworks_Framework) String() string {
 func (*Response_GetFrameworks_Framework) ProtoMessage() {}
 
 func (x *Response_GetFrameworks_Framework) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[46]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3398,7 +3467,7 @@ type Response_GetExecutors_Executor struct {
 
 func (x *Response_GetExecutors_Executor) Reset() {
 	*x = Response_GetExecutors_Executor{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[47]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3410,7 +3479,7 @@ func (x *Response_GetExecutors_Executor) String() string {
 func (*Response_GetExecutors_Executor) ProtoMessage() {}
 
 func (x *Response_GetExecutors_Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[47]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3444,7 +3513,7 @@ type Response_GetResourceProviders_ResourceProvider struct {
 
 func (x *Response_GetResourceProviders_ResourceProvider) Reset() {
 	*x = Response_GetResourceProviders_ResourceProvider{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[48]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3456,7 +3525,7 @@ func (x *Response_GetResourceProviders_ResourceProvider) String() string {
 func (*Response_GetResourceProviders_ResourceProvider) ProtoMessage() {}
 
 func (x *Response_GetResourceProviders_ResourceProvider) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[48]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3497,7 +3566,7 @@ type ProcessIO_Data struct {
 
 func (x *ProcessIO_Data) Reset() {
 	*x = ProcessIO_Data{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[49]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3509,7 +3578,7 @@ func (x *ProcessIO_Data) String() string {
 func (*ProcessIO_Data) ProtoMessage() {}
 
 func (x *ProcessIO_Data) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[49]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3551,7 +3620,7 @@ type ProcessIO_Control struct {
 
 func (x *ProcessIO_Control) Reset() {
 	*x = ProcessIO_Control{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[50]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3563,7 +3632,7 @@ func (x *ProcessIO_Control) String() string {
 func (*ProcessIO_Control) ProtoMessage() {}
 
 func (x *ProcessIO_Control) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[50]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3611,7 +3680,7 @@ type ProcessIO_Control_Heartbeat struct {
 
 func (x *ProcessIO_Control_Heartbeat) Reset() {
 	*x = ProcessIO_Control_Heartbeat{}
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[51]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3623,7 +3692,7 @@ func (x *ProcessIO_Control_Heartbeat) String() string {
 func (*ProcessIO_Control_Heartbeat) ProtoMessage() {}
 
 func (x *ProcessIO_Control_Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_agent_agent_proto_msgTypes[51]
+	mi := &file_mesos_v1_agent_agent_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3650,7 +3719,7 @@ var File_mesos_v1_agent_agent_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_agent_agent_proto_rawDesc = "" +
 	"\n" +
-	"\x1amesos/v1/agent/agent.proto\x12\x0emesos.v1.agent\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/container.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/usage.proto\x1a\x14mesos/v1/value.proto\x1a\x15mesos/v1/volume.proto\"\x96*\n" +
+	"\x1amesos/v1/agent/agent.proto\x12\x0emesos.v1.agent\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/container.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/usage.proto\x1a\x14mesos/v1/value.proto\x1a\x15mesos/v1/volume.proto\"\xcb+\n" +
 	"\x04Call\x12-\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x19.mesos.v1.agent.Call.TypeR\x04type\x12@\n" +
 	"\vget_metrics\x18\x02 \x01(\v2\x1f.mesos.v1.agent.Call.GetMetricsR\n" +
@@ -3677,7 +3746,13 @@ const file_mesos_v1_agent_agent_proto_rawDesc = "" +
 	"\x0eget_containers\x18\x14 \x01(\v2\".mesos.v1.agent.Call.GetContainersR\rgetContainers\x12C\n" +
 	"\fprune_images\x18\x15 \x01(\v2 .mesos.v1.agent.Call.PruneImagesR\vpruneImages\x12l\n" +
 	"\x1bmark_resource_provider_gone\x18\x16 \x01(\v2-.mesos.v1.agent.Call.MarkResourceProviderGoneR\x18markResourceProviderGone\x12G\n" +
-	"\rremove_volume\x18\xea\a \x01(\v2!.mesos.v1.agent.Call.RemoveVolumeR\fremoveVolume\x1aT\n" +
+	"\rremove_volume\x18\xea\a \x01(\v2!.mesos.v1.agent.Call.RemoveVolumeR\fremoveVolume\x12A\n" +
+	"\vsignal_task\x18\xeb\a \x01(\v2\x1f.mesos.v1.agent.Call.SignalTaskR\n" +
+	"signalTask\x1a^\n" +
+	"\n" +
+	"SignalTask\x128\n" +
+	"\fcontainer_id\x18\x01 \x02(\v2\x15.mesos.v1.ContainerIDR\vcontainerId\x12\x16\n" +
+	"\x06signal\x18\x02 \x02(\tR\x06signal\x1aT\n" +
 	"\fRemoveVolume\x12\x12\n" +
 	"\x04name\x18\x01 \x02(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x1c\n" +
@@ -3753,7 +3828,7 @@ const file_mesos_v1_agent_agent_proto_rawDesc = "" +
 	"\vPruneImages\x128\n" +
 	"\x0fexcluded_images\x18\x01 \x03(\v2\x0f.mesos.v1.ImageR\x0eexcludedImages\x1aj\n" +
 	"\x18MarkResourceProviderGone\x12N\n" +
-	"\x14resource_provider_id\x18\x01 \x02(\v2\x1c.mesos.v1.ResourceProviderIDR\x12resourceProviderId\"\xb0\x06\n" +
+	"\x14resource_provider_id\x18\x01 \x02(\v2\x1c.mesos.v1.ResourceProviderIDR\x12resourceProviderId\"\xc2\x06\n" +
 	"\x04Type\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -3792,7 +3867,8 @@ const file_mesos_v1_agent_agent_proto_rawDesc = "" +
 	"\x0eGET_OPERATIONS\x10\x1f\x12\x1f\n" +
 	"\x1bMARK_RESOURCE_PROVIDER_GONE\x10 \x12\x10\n" +
 	"\vGET_VOLUMES\x10\xe9\a\x12\x12\n" +
-	"\rREMOVE_VOLUME\x10\xea\a\"\x8d'\n" +
+	"\rREMOVE_VOLUME\x10\xea\a\x12\x10\n" +
+	"\vSIGNAL_TASK\x10\xeb\a\"\x8d'\n" +
 	"\bResponse\x121\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1d.mesos.v1.agent.Response.TypeR\x04type\x12A\n" +
 	"\n" +
@@ -3979,7 +4055,7 @@ func file_mesos_v1_agent_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_mesos_v1_agent_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_mesos_v1_agent_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_mesos_v1_agent_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_mesos_v1_agent_agent_proto_goTypes = []any{
 	(Call_Type)(0),                                         // 0: mesos.v1.agent.Call.Type
 	(Call_AttachContainerInput_Type)(0),                    // 1: mesos.v1.agent.Call.AttachContainerInput.Type
@@ -3990,208 +4066,211 @@ var file_mesos_v1_agent_agent_proto_goTypes = []any{
 	(*Call)(nil),                                           // 6: mesos.v1.agent.Call
 	(*Response)(nil),                                       // 7: mesos.v1.agent.Response
 	(*ProcessIO)(nil),                                      // 8: mesos.v1.agent.ProcessIO
-	(*Call_RemoveVolume)(nil),                              // 9: mesos.v1.agent.Call.RemoveVolume
-	(*Call_GetMetrics)(nil),                                // 10: mesos.v1.agent.Call.GetMetrics
-	(*Call_SetLoggingLevel)(nil),                           // 11: mesos.v1.agent.Call.SetLoggingLevel
-	(*Call_ListFiles)(nil),                                 // 12: mesos.v1.agent.Call.ListFiles
-	(*Call_ReadFile)(nil),                                  // 13: mesos.v1.agent.Call.ReadFile
-	(*Call_LaunchNestedContainer)(nil),                     // 14: mesos.v1.agent.Call.LaunchNestedContainer
-	(*Call_WaitNestedContainer)(nil),                       // 15: mesos.v1.agent.Call.WaitNestedContainer
-	(*Call_KillNestedContainer)(nil),                       // 16: mesos.v1.agent.Call.KillNestedContainer
-	(*Call_LaunchNestedContainerSession)(nil),              // 17: mesos.v1.agent.Call.LaunchNestedContainerSession
-	(*Call_AttachContainerInput)(nil),                      // 18: mesos.v1.agent.Call.AttachContainerInput
-	(*Call_AttachContainerOutput)(nil),                     // 19: mesos.v1.agent.Call.AttachContainerOutput
-	(*Call_RemoveNestedContainer)(nil),                     // 20: mesos.v1.agent.Call.RemoveNestedContainer
-	(*Call_LaunchContainer)(nil),                           // 21: mesos.v1.agent.Call.LaunchContainer
-	(*Call_WaitContainer)(nil),                             // 22: mesos.v1.agent.Call.WaitContainer
-	(*Call_KillContainer)(nil),                             // 23: mesos.v1.agent.Call.KillContainer
-	(*Call_RemoveContainer)(nil),                           // 24: mesos.v1.agent.Call.RemoveContainer
-	(*Call_AddResourceProviderConfig)(nil),                 // 25: mesos.v1.agent.Call.AddResourceProviderConfig
-	(*Call_UpdateResourceProviderConfig)(nil),              // 26: mesos.v1.agent.Call.UpdateResourceProviderConfig
-	(*Call_RemoveResourceProviderConfig)(nil),              // 27: mesos.v1.agent.Call.RemoveResourceProviderConfig
-	(*Call_GetContainers)(nil),                             // 28: mesos.v1.agent.Call.GetContainers
-	(*Call_PruneImages)(nil),                               // 29: mesos.v1.agent.Call.PruneImages
-	(*Call_MarkResourceProviderGone)(nil),                  // 30: mesos.v1.agent.Call.MarkResourceProviderGone
-	nil,                                                    // 31: mesos.v1.agent.Call.LaunchContainer.LimitsEntry
-	(*Response_GetVolumes)(nil),                            // 32: mesos.v1.agent.Response.GetVolumes
-	(*Response_GetHealth)(nil),                             // 33: mesos.v1.agent.Response.GetHealth
-	(*Response_GetFlags)(nil),                              // 34: mesos.v1.agent.Response.GetFlags
-	(*Response_GetVersion)(nil),                            // 35: mesos.v1.agent.Response.GetVersion
-	(*Response_GetMetrics)(nil),                            // 36: mesos.v1.agent.Response.GetMetrics
-	(*Response_GetLoggingLevel)(nil),                       // 37: mesos.v1.agent.Response.GetLoggingLevel
-	(*Response_ListFiles)(nil),                             // 38: mesos.v1.agent.Response.ListFiles
-	(*Response_ReadFile)(nil),                              // 39: mesos.v1.agent.Response.ReadFile
-	(*Response_GetState)(nil),                              // 40: mesos.v1.agent.Response.GetState
-	(*Response_GetContainers)(nil),                         // 41: mesos.v1.agent.Response.GetContainers
-	(*Response_GetFrameworks)(nil),                         // 42: mesos.v1.agent.Response.GetFrameworks
-	(*Response_GetExecutors)(nil),                          // 43: mesos.v1.agent.Response.GetExecutors
-	(*Response_GetTasks)(nil),                              // 44: mesos.v1.agent.Response.GetTasks
-	(*Response_WaitNestedContainer)(nil),                   // 45: mesos.v1.agent.Response.WaitNestedContainer
-	(*Response_GetAgent)(nil),                              // 46: mesos.v1.agent.Response.GetAgent
-	(*Response_WaitContainer)(nil),                         // 47: mesos.v1.agent.Response.WaitContainer
-	(*Response_GetResourceProviders)(nil),                  // 48: mesos.v1.agent.Response.GetResourceProviders
-	(*Response_GetOperations)(nil),                         // 49: mesos.v1.agent.Response.GetOperations
-	(*Response_GetVolumes_Volume)(nil),                     // 50: mesos.v1.agent.Response.GetVolumes.Volume
-	(*Response_GetContainers_Container)(nil),               // 51: mesos.v1.agent.Response.GetContainers.Container
-	(*Response_GetFrameworks_Framework)(nil),               // 52: mesos.v1.agent.Response.GetFrameworks.Framework
-	(*Response_GetExecutors_Executor)(nil),                 // 53: mesos.v1.agent.Response.GetExecutors.Executor
-	(*Response_GetResourceProviders_ResourceProvider)(nil), // 54: mesos.v1.agent.Response.GetResourceProviders.ResourceProvider
-	(*ProcessIO_Data)(nil),                                 // 55: mesos.v1.agent.ProcessIO.Data
-	(*ProcessIO_Control)(nil),                              // 56: mesos.v1.agent.ProcessIO.Control
-	(*ProcessIO_Control_Heartbeat)(nil),                    // 57: mesos.v1.agent.ProcessIO.Control.Heartbeat
-	(*v1.DurationInfo)(nil),                                // 58: mesos.v1.DurationInfo
+	(*Call_SignalTask)(nil),                                // 9: mesos.v1.agent.Call.SignalTask
+	(*Call_RemoveVolume)(nil),                              // 10: mesos.v1.agent.Call.RemoveVolume
+	(*Call_GetMetrics)(nil),                                // 11: mesos.v1.agent.Call.GetMetrics
+	(*Call_SetLoggingLevel)(nil),                           // 12: mesos.v1.agent.Call.SetLoggingLevel
+	(*Call_ListFiles)(nil),                                 // 13: mesos.v1.agent.Call.ListFiles
+	(*Call_ReadFile)(nil),                                  // 14: mesos.v1.agent.Call.ReadFile
+	(*Call_LaunchNestedContainer)(nil),                     // 15: mesos.v1.agent.Call.LaunchNestedContainer
+	(*Call_WaitNestedContainer)(nil),                       // 16: mesos.v1.agent.Call.WaitNestedContainer
+	(*Call_KillNestedContainer)(nil),                       // 17: mesos.v1.agent.Call.KillNestedContainer
+	(*Call_LaunchNestedContainerSession)(nil),              // 18: mesos.v1.agent.Call.LaunchNestedContainerSession
+	(*Call_AttachContainerInput)(nil),                      // 19: mesos.v1.agent.Call.AttachContainerInput
+	(*Call_AttachContainerOutput)(nil),                     // 20: mesos.v1.agent.Call.AttachContainerOutput
+	(*Call_RemoveNestedContainer)(nil),                     // 21: mesos.v1.agent.Call.RemoveNestedContainer
+	(*Call_LaunchContainer)(nil),                           // 22: mesos.v1.agent.Call.LaunchContainer
+	(*Call_WaitContainer)(nil),                             // 23: mesos.v1.agent.Call.WaitContainer
+	(*Call_KillContainer)(nil),                             // 24: mesos.v1.agent.Call.KillContainer
+	(*Call_RemoveContainer)(nil),                           // 25: mesos.v1.agent.Call.RemoveContainer
+	(*Call_AddResourceProviderConfig)(nil),                 // 26: mesos.v1.agent.Call.AddResourceProviderConfig
+	(*Call_UpdateResourceProviderConfig)(nil),              // 27: mesos.v1.agent.Call.UpdateResourceProviderConfig
+	(*Call_RemoveResourceProviderConfig)(nil),              // 28: mesos.v1.agent.Call.RemoveResourceProviderConfig
+	(*Call_GetContainers)(nil),                             // 29: mesos.v1.agent.Call.GetContainers
+	(*Call_PruneImages)(nil),                               // 30: mesos.v1.agent.Call.PruneImages
+	(*Call_MarkResourceProviderGone)(nil),                  // 31: mesos.v1.agent.Call.MarkResourceProviderGone
+	nil,                                                    // 32: mesos.v1.agent.Call.LaunchContainer.LimitsEntry
+	(*Response_GetVolumes)(nil),                            // 33: mesos.v1.agent.Response.GetVolumes
+	(*Response_GetHealth)(nil),                             // 34: mesos.v1.agent.Response.GetHealth
+	(*Response_GetFlags)(nil),                              // 35: mesos.v1.agent.Response.GetFlags
+	(*Response_GetVersion)(nil),                            // 36: mesos.v1.agent.Response.GetVersion
+	(*Response_GetMetrics)(nil),                            // 37: mesos.v1.agent.Response.GetMetrics
+	(*Response_GetLoggingLevel)(nil),                       // 38: mesos.v1.agent.Response.GetLoggingLevel
+	(*Response_ListFiles)(nil),                             // 39: mesos.v1.agent.Response.ListFiles
+	(*Response_ReadFile)(nil),                              // 40: mesos.v1.agent.Response.ReadFile
+	(*Response_GetState)(nil),                              // 41: mesos.v1.agent.Response.GetState
+	(*Response_GetContainers)(nil),                         // 42: mesos.v1.agent.Response.GetContainers
+	(*Response_GetFrameworks)(nil),                         // 43: mesos.v1.agent.Response.GetFrameworks
+	(*Response_GetExecutors)(nil),                          // 44: mesos.v1.agent.Response.GetExecutors
+	(*Response_GetTasks)(nil),                              // 45: mesos.v1.agent.Response.GetTasks
+	(*Response_WaitNestedContainer)(nil),                   // 46: mesos.v1.agent.Response.WaitNestedContainer
+	(*Response_GetAgent)(nil),                              // 47: mesos.v1.agent.Response.GetAgent
+	(*Response_WaitContainer)(nil),                         // 48: mesos.v1.agent.Response.WaitContainer
+	(*Response_GetResourceProviders)(nil),                  // 49: mesos.v1.agent.Response.GetResourceProviders
+	(*Response_GetOperations)(nil),                         // 50: mesos.v1.agent.Response.GetOperations
+	(*Response_GetVolumes_Volume)(nil),                     // 51: mesos.v1.agent.Response.GetVolumes.Volume
+	(*Response_GetContainers_Container)(nil),               // 52: mesos.v1.agent.Response.GetContainers.Container
+	(*Response_GetFrameworks_Framework)(nil),               // 53: mesos.v1.agent.Response.GetFrameworks.Framework
+	(*Response_GetExecutors_Executor)(nil),                 // 54: mesos.v1.agent.Response.GetExecutors.Executor
+	(*Response_GetResourceProviders_ResourceProvider)(nil), // 55: mesos.v1.agent.Response.GetResourceProviders.ResourceProvider
+	(*ProcessIO_Data)(nil),                                 // 56: mesos.v1.agent.ProcessIO.Data
+	(*ProcessIO_Control)(nil),                              // 57: mesos.v1.agent.ProcessIO.Control
+	(*ProcessIO_Control_Heartbeat)(nil),                    // 58: mesos.v1.agent.ProcessIO.Control.Heartbeat
 	(*v1.ContainerID)(nil),                                 // 59: mesos.v1.ContainerID
-	(*v1.CommandInfo)(nil),                                 // 60: mesos.v1.CommandInfo
-	(*v1.ContainerInfo)(nil),                               // 61: mesos.v1.ContainerInfo
-	(*v1.Resource)(nil),                                    // 62: mesos.v1.Resource
-	(*v1.ResourceProviderInfo)(nil),                        // 63: mesos.v1.ResourceProviderInfo
-	(*v1.Image)(nil),                                       // 64: mesos.v1.Image
-	(*v1.ResourceProviderID)(nil),                          // 65: mesos.v1.ResourceProviderID
-	(*v1.Value_Scalar)(nil),                                // 66: mesos.v1.Value.Scalar
-	(*v1.Flag)(nil),                                        // 67: mesos.v1.Flag
-	(*v1.VersionInfo)(nil),                                 // 68: mesos.v1.VersionInfo
-	(*v1.Metric)(nil),                                      // 69: mesos.v1.Metric
-	(*v1.FileInfo)(nil),                                    // 70: mesos.v1.FileInfo
-	(*v1.Task)(nil),                                        // 71: mesos.v1.Task
-	(v1.TaskState)(0),                                      // 72: mesos.v1.TaskState
-	(v1.TaskStatus_Reason)(0),                              // 73: mesos.v1.TaskStatus.Reason
-	(*v1.TaskResourceLimitation)(nil),                      // 74: mesos.v1.TaskResourceLimitation
-	(*v1.AgentInfo)(nil),                                   // 75: mesos.v1.AgentInfo
-	(*v1.DrainConfig)(nil),                                 // 76: mesos.v1.DrainConfig
-	(*v1.TimeInfo)(nil),                                    // 77: mesos.v1.TimeInfo
-	(*v1.Operation)(nil),                                   // 78: mesos.v1.Operation
-	(*v1.AgentID)(nil),                                     // 79: mesos.v1.AgentID
-	(*v1.FrameworkID)(nil),                                 // 80: mesos.v1.FrameworkID
-	(*v1.ExecutorID)(nil),                                  // 81: mesos.v1.ExecutorID
-	(*v1.ContainerStatus)(nil),                             // 82: mesos.v1.ContainerStatus
-	(*v1.ResourceStatistics)(nil),                          // 83: mesos.v1.ResourceStatistics
-	(*v1.FrameworkInfo)(nil),                               // 84: mesos.v1.FrameworkInfo
-	(*v1.ExecutorInfo)(nil),                                // 85: mesos.v1.ExecutorInfo
-	(*v1.TTYInfo)(nil),                                     // 86: mesos.v1.TTYInfo
+	(*v1.DurationInfo)(nil),                                // 60: mesos.v1.DurationInfo
+	(*v1.CommandInfo)(nil),                                 // 61: mesos.v1.CommandInfo
+	(*v1.ContainerInfo)(nil),                               // 62: mesos.v1.ContainerInfo
+	(*v1.Resource)(nil),                                    // 63: mesos.v1.Resource
+	(*v1.ResourceProviderInfo)(nil),                        // 64: mesos.v1.ResourceProviderInfo
+	(*v1.Image)(nil),                                       // 65: mesos.v1.Image
+	(*v1.ResourceProviderID)(nil),                          // 66: mesos.v1.ResourceProviderID
+	(*v1.Value_Scalar)(nil),                                // 67: mesos.v1.Value.Scalar
+	(*v1.Flag)(nil),                                        // 68: mesos.v1.Flag
+	(*v1.VersionInfo)(nil),                                 // 69: mesos.v1.VersionInfo
+	(*v1.Metric)(nil),                                      // 70: mesos.v1.Metric
+	(*v1.FileInfo)(nil),                                    // 71: mesos.v1.FileInfo
+	(*v1.Task)(nil),                                        // 72: mesos.v1.Task
+	(v1.TaskState)(0),                                      // 73: mesos.v1.TaskState
+	(v1.TaskStatus_Reason)(0),                              // 74: mesos.v1.TaskStatus.Reason
+	(*v1.TaskResourceLimitation)(nil),                      // 75: mesos.v1.TaskResourceLimitation
+	(*v1.AgentInfo)(nil),                                   // 76: mesos.v1.AgentInfo
+	(*v1.DrainConfig)(nil),                                 // 77: mesos.v1.DrainConfig
+	(*v1.TimeInfo)(nil),                                    // 78: mesos.v1.TimeInfo
+	(*v1.Operation)(nil),                                   // 79: mesos.v1.Operation
+	(*v1.AgentID)(nil),                                     // 80: mesos.v1.AgentID
+	(*v1.FrameworkID)(nil),                                 // 81: mesos.v1.FrameworkID
+	(*v1.ExecutorID)(nil),                                  // 82: mesos.v1.ExecutorID
+	(*v1.ContainerStatus)(nil),                             // 83: mesos.v1.ContainerStatus
+	(*v1.ResourceStatistics)(nil),                          // 84: mesos.v1.ResourceStatistics
+	(*v1.FrameworkInfo)(nil),                               // 85: mesos.v1.FrameworkInfo
+	(*v1.ExecutorInfo)(nil),                                // 86: mesos.v1.ExecutorInfo
+	(*v1.TTYInfo)(nil),                                     // 87: mesos.v1.TTYInfo
 }
 var file_mesos_v1_agent_agent_proto_depIdxs = []int32{
 	0,   // 0: mesos.v1.agent.Call.type:type_name -> mesos.v1.agent.Call.Type
-	10,  // 1: mesos.v1.agent.Call.get_metrics:type_name -> mesos.v1.agent.Call.GetMetrics
-	11,  // 2: mesos.v1.agent.Call.set_logging_level:type_name -> mesos.v1.agent.Call.SetLoggingLevel
-	12,  // 3: mesos.v1.agent.Call.list_files:type_name -> mesos.v1.agent.Call.ListFiles
-	13,  // 4: mesos.v1.agent.Call.read_file:type_name -> mesos.v1.agent.Call.ReadFile
-	14,  // 5: mesos.v1.agent.Call.launch_nested_container:type_name -> mesos.v1.agent.Call.LaunchNestedContainer
-	15,  // 6: mesos.v1.agent.Call.wait_nested_container:type_name -> mesos.v1.agent.Call.WaitNestedContainer
-	16,  // 7: mesos.v1.agent.Call.kill_nested_container:type_name -> mesos.v1.agent.Call.KillNestedContainer
-	17,  // 8: mesos.v1.agent.Call.launch_nested_container_session:type_name -> mesos.v1.agent.Call.LaunchNestedContainerSession
-	18,  // 9: mesos.v1.agent.Call.attach_container_input:type_name -> mesos.v1.agent.Call.AttachContainerInput
-	19,  // 10: mesos.v1.agent.Call.attach_container_output:type_name -> mesos.v1.agent.Call.AttachContainerOutput
-	20,  // 11: mesos.v1.agent.Call.remove_nested_container:type_name -> mesos.v1.agent.Call.RemoveNestedContainer
-	21,  // 12: mesos.v1.agent.Call.launch_container:type_name -> mesos.v1.agent.Call.LaunchContainer
-	22,  // 13: mesos.v1.agent.Call.wait_container:type_name -> mesos.v1.agent.Call.WaitContainer
-	23,  // 14: mesos.v1.agent.Call.kill_container:type_name -> mesos.v1.agent.Call.KillContainer
-	24,  // 15: mesos.v1.agent.Call.remove_container:type_name -> mesos.v1.agent.Call.RemoveContainer
-	25,  // 16: mesos.v1.agent.Call.add_resource_provider_config:type_name -> mesos.v1.agent.Call.AddResourceProviderConfig
-	26,  // 17: mesos.v1.agent.Call.update_resource_provider_config:type_name -> mesos.v1.agent.Call.UpdateResourceProviderConfig
-	27,  // 18: mesos.v1.agent.Call.remove_resource_provider_config:type_name -> mesos.v1.agent.Call.RemoveResourceProviderConfig
-	28,  // 19: mesos.v1.agent.Call.get_containers:type_name -> mesos.v1.agent.Call.GetContainers
-	29,  // 20: mesos.v1.agent.Call.prune_images:type_name -> mesos.v1.agent.Call.PruneImages
-	30,  // 21: mesos.v1.agent.Call.mark_resource_provider_gone:type_name -> mesos.v1.agent.Call.MarkResourceProviderGone
-	9,   // 22: mesos.v1.agent.Call.remove_volume:type_name -> mesos.v1.agent.Call.RemoveVolume
-	2,   // 23: mesos.v1.agent.Response.type:type_name -> mesos.v1.agent.Response.Type
-	33,  // 24: mesos.v1.agent.Response.get_health:type_name -> mesos.v1.agent.Response.GetHealth
-	34,  // 25: mesos.v1.agent.Response.get_flags:type_name -> mesos.v1.agent.Response.GetFlags
-	35,  // 26: mesos.v1.agent.Response.get_version:type_name -> mesos.v1.agent.Response.GetVersion
-	36,  // 27: mesos.v1.agent.Response.get_metrics:type_name -> mesos.v1.agent.Response.GetMetrics
-	37,  // 28: mesos.v1.agent.Response.get_logging_level:type_name -> mesos.v1.agent.Response.GetLoggingLevel
-	38,  // 29: mesos.v1.agent.Response.list_files:type_name -> mesos.v1.agent.Response.ListFiles
-	39,  // 30: mesos.v1.agent.Response.read_file:type_name -> mesos.v1.agent.Response.ReadFile
-	40,  // 31: mesos.v1.agent.Response.get_state:type_name -> mesos.v1.agent.Response.GetState
-	41,  // 32: mesos.v1.agent.Response.get_containers:type_name -> mesos.v1.agent.Response.GetContainers
-	42,  // 33: mesos.v1.agent.Response.get_frameworks:type_name -> mesos.v1.agent.Response.GetFrameworks
-	43,  // 34: mesos.v1.agent.Response.get_executors:type_name -> mesos.v1.agent.Response.GetExecutors
-	44,  // 35: mesos.v1.agent.Response.get_tasks:type_name -> mesos.v1.agent.Response.GetTasks
-	45,  // 36: mesos.v1.agent.Response.wait_nested_container:type_name -> mesos.v1.agent.Response.WaitNestedContainer
-	46,  // 37: mesos.v1.agent.Response.get_agent:type_name -> mesos.v1.agent.Response.GetAgent
-	47,  // 38: mesos.v1.agent.Response.wait_container:type_name -> mesos.v1.agent.Response.WaitContainer
-	48,  // 39: mesos.v1.agent.Response.get_resource_providers:type_name -> mesos.v1.agent.Response.GetResourceProviders
-	49,  // 40: mesos.v1.agent.Response.get_operations:type_name -> mesos.v1.agent.Response.GetOperations
-	32,  // 41: mesos.v1.agent.Response.get_volumes:type_name -> mesos.v1.agent.Response.GetVolumes
-	3,   // 42: mesos.v1.agent.ProcessIO.type:type_name -> mesos.v1.agent.ProcessIO.Type
-	55,  // 43: mesos.v1.agent.ProcessIO.data:type_name -> mesos.v1.agent.ProcessIO.Data
-	56,  // 44: mesos.v1.agent.ProcessIO.control:type_name -> mesos.v1.agent.ProcessIO.Control
-	58,  // 45: mesos.v1.agent.Call.GetMetrics.timeout:type_name -> mesos.v1.DurationInfo
-	58,  // 46: mesos.v1.agent.Call.SetLoggingLevel.duration:type_name -> mesos.v1.DurationInfo
-	59,  // 47: mesos.v1.agent.Call.LaunchNestedContainer.container_id:type_name -> mesos.v1.ContainerID
-	60,  // 48: mesos.v1.agent.Call.LaunchNestedContainer.command:type_name -> mesos.v1.CommandInfo
-	61,  // 49: mesos.v1.agent.Call.LaunchNestedContainer.container:type_name -> mesos.v1.ContainerInfo
-	59,  // 50: mesos.v1.agent.Call.WaitNestedContainer.container_id:type_name -> mesos.v1.ContainerID
-	59,  // 51: mesos.v1.agent.Call.KillNestedContainer.container_id:type_name -> mesos.v1.ContainerID
-	59,  // 52: mesos.v1.agent.Call.LaunchNestedContainerSession.container_id:type_name -> mesos.v1.ContainerID
-	60,  // 53: mesos.v1.agent.Call.LaunchNestedContainerSession.command:type_name -> mesos.v1.CommandInfo
-	61,  // 54: mesos.v1.agent.Call.LaunchNestedContainerSession.container:type_name -> mesos.v1.ContainerInfo
-	1,   // 55: mesos.v1.agent.Call.AttachContainerInput.type:type_name -> mesos.v1.agent.Call.AttachContainerInput.Type
-	59,  // 56: mesos.v1.agent.Call.AttachContainerInput.container_id:type_name -> mesos.v1.ContainerID
-	8,   // 57: mesos.v1.agent.Call.AttachContainerInput.process_io:type_name -> mesos.v1.agent.ProcessIO
-	59,  // 58: mesos.v1.agent.Call.AttachContainerOutput.container_id:type_name -> mesos.v1.ContainerID
-	59,  // 59: mesos.v1.agent.Call.RemoveNestedContainer.container_id:type_name -> mesos.v1.ContainerID
-	59,  // 60: mesos.v1.agent.Call.LaunchContainer.container_id:type_name -> mesos.v1.ContainerID
-	60,  // 61: mesos.v1.agent.Call.LaunchContainer.command:type_name -> mesos.v1.CommandInfo
-	62,  // 62: mesos.v1.agent.Call.LaunchContainer.resources:type_name -> mesos.v1.Resource
-	61,  // 63: mesos.v1.agent.Call.LaunchContainer.container:type_name -> mesos.v1.ContainerInfo
-	31,  // 64: mesos.v1.agent.Call.LaunchContainer.limits:type_name -> mesos.v1.agent.Call.LaunchContainer.LimitsEntry
-	59,  // 65: mesos.v1.agent.Call.WaitContainer.container_id:type_name -> mesos.v1.ContainerID
-	59,  // 66: mesos.v1.agent.Call.KillContainer.container_id:type_name -> mesos.v1.ContainerID
-	59,  // 67: mesos.v1.agent.Call.RemoveContainer.container_id:type_name -> mesos.v1.ContainerID
-	63,  // 68: mesos.v1.agent.Call.AddResourceProviderConfig.info:type_name -> mesos.v1.ResourceProviderInfo
-	63,  // 69: mesos.v1.agent.Call.UpdateResourceProviderConfig.info:type_name -> mesos.v1.ResourceProviderInfo
-	64,  // 70: mesos.v1.agent.Call.PruneImages.excluded_images:type_name -> mesos.v1.Image
-	65,  // 71: mesos.v1.agent.Call.MarkResourceProviderGone.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
-	66,  // 72: mesos.v1.agent.Call.LaunchContainer.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	50,  // 73: mesos.v1.agent.Response.GetVolumes.volumes:type_name -> mesos.v1.agent.Response.GetVolumes.Volume
-	67,  // 74: mesos.v1.agent.Response.GetFlags.flags:type_name -> mesos.v1.Flag
-	68,  // 75: mesos.v1.agent.Response.GetVersion.version_info:type_name -> mesos.v1.VersionInfo
-	69,  // 76: mesos.v1.agent.Response.GetMetrics.metrics:type_name -> mesos.v1.Metric
-	70,  // 77: mesos.v1.agent.Response.ListFiles.file_infos:type_name -> mesos.v1.FileInfo
-	44,  // 78: mesos.v1.agent.Response.GetState.get_tasks:type_name -> mesos.v1.agent.Response.GetTasks
-	43,  // 79: mesos.v1.agent.Response.GetState.get_executors:type_name -> mesos.v1.agent.Response.GetExecutors
-	42,  // 80: mesos.v1.agent.Response.GetState.get_frameworks:type_name -> mesos.v1.agent.Response.GetFrameworks
-	51,  // 81: mesos.v1.agent.Response.GetContainers.containers:type_name -> mesos.v1.agent.Response.GetContainers.Container
-	52,  // 82: mesos.v1.agent.Response.GetFrameworks.frameworks:type_name -> mesos.v1.agent.Response.GetFrameworks.Framework
-	52,  // 83: mesos.v1.agent.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.agent.Response.GetFrameworks.Framework
-	53,  // 84: mesos.v1.agent.Response.GetExecutors.executors:type_name -> mesos.v1.agent.Response.GetExecutors.Executor
-	53,  // 85: mesos.v1.agent.Response.GetExecutors.completed_executors:type_name -> mesos.v1.agent.Response.GetExecutors.Executor
-	71,  // 86: mesos.v1.agent.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
-	71,  // 87: mesos.v1.agent.Response.GetTasks.queued_tasks:type_name -> mesos.v1.Task
-	71,  // 88: mesos.v1.agent.Response.GetTasks.launched_tasks:type_name -> mesos.v1.Task
-	71,  // 89: mesos.v1.agent.Response.GetTasks.terminated_tasks:type_name -> mesos.v1.Task
-	71,  // 90: mesos.v1.agent.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
-	72,  // 91: mesos.v1.agent.Response.WaitNestedContainer.state:type_name -> mesos.v1.TaskState
-	73,  // 92: mesos.v1.agent.Response.WaitNestedContainer.reason:type_name -> mesos.v1.TaskStatus.Reason
-	74,  // 93: mesos.v1.agent.Response.WaitNestedContainer.limitation:type_name -> mesos.v1.TaskResourceLimitation
-	75,  // 94: mesos.v1.agent.Response.GetAgent.agent_info:type_name -> mesos.v1.AgentInfo
-	76,  // 95: mesos.v1.agent.Response.GetAgent.drain_config:type_name -> mesos.v1.DrainConfig
-	77,  // 96: mesos.v1.agent.Response.GetAgent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
-	72,  // 97: mesos.v1.agent.Response.WaitContainer.state:type_name -> mesos.v1.TaskState
-	73,  // 98: mesos.v1.agent.Response.WaitContainer.reason:type_name -> mesos.v1.TaskStatus.Reason
-	74,  // 99: mesos.v1.agent.Response.WaitContainer.limitation:type_name -> mesos.v1.TaskResourceLimitation
-	54,  // 100: mesos.v1.agent.Response.GetResourceProviders.resource_providers:type_name -> mesos.v1.agent.Response.GetResourceProviders.ResourceProvider
-	78,  // 101: mesos.v1.agent.Response.GetOperations.operations:type_name -> mesos.v1.Operation
-	79,  // 102: mesos.v1.agent.Response.GetVolumes.Volume.agent_id:type_name -> mesos.v1.AgentID
-	80,  // 103: mesos.v1.agent.Response.GetContainers.Container.framework_id:type_name -> mesos.v1.FrameworkID
-	81,  // 104: mesos.v1.agent.Response.GetContainers.Container.executor_id:type_name -> mesos.v1.ExecutorID
-	59,  // 105: mesos.v1.agent.Response.GetContainers.Container.container_id:type_name -> mesos.v1.ContainerID
-	82,  // 106: mesos.v1.agent.Response.GetContainers.Container.container_status:type_name -> mesos.v1.ContainerStatus
-	83,  // 107: mesos.v1.agent.Response.GetContainers.Container.resource_statistics:type_name -> mesos.v1.ResourceStatistics
-	84,  // 108: mesos.v1.agent.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
-	85,  // 109: mesos.v1.agent.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
-	63,  // 110: mesos.v1.agent.Response.GetResourceProviders.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
-	62,  // 111: mesos.v1.agent.Response.GetResourceProviders.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
-	4,   // 112: mesos.v1.agent.ProcessIO.Data.type:type_name -> mesos.v1.agent.ProcessIO.Data.Type
-	5,   // 113: mesos.v1.agent.ProcessIO.Control.type:type_name -> mesos.v1.agent.ProcessIO.Control.Type
-	86,  // 114: mesos.v1.agent.ProcessIO.Control.tty_info:type_name -> mesos.v1.TTYInfo
-	57,  // 115: mesos.v1.agent.ProcessIO.Control.heartbeat:type_name -> mesos.v1.agent.ProcessIO.Control.Heartbeat
-	58,  // 116: mesos.v1.agent.ProcessIO.Control.Heartbeat.interval:type_name -> mesos.v1.DurationInfo
-	117, // [117:117] is the sub-list for method output_type
-	117, // [117:117] is the sub-list for method input_type
-	117, // [117:117] is the sub-list for extension type_name
-	117, // [117:117] is the sub-list for extension extendee
-	0,   // [0:117] is the sub-list for field type_name
+	11,  // 1: mesos.v1.agent.Call.get_metrics:type_name -> mesos.v1.agent.Call.GetMetrics
+	12,  // 2: mesos.v1.agent.Call.set_logging_level:type_name -> mesos.v1.agent.Call.SetLoggingLevel
+	13,  // 3: mesos.v1.agent.Call.list_files:type_name -> mesos.v1.agent.Call.ListFiles
+	14,  // 4: mesos.v1.agent.Call.read_file:type_name -> mesos.v1.agent.Call.ReadFile
+	15,  // 5: mesos.v1.agent.Call.launch_nested_container:type_name -> mesos.v1.agent.Call.LaunchNestedContainer
+	16,  // 6: mesos.v1.agent.Call.wait_nested_container:type_name -> mesos.v1.agent.Call.WaitNestedContainer
+	17,  // 7: mesos.v1.agent.Call.kill_nested_container:type_name -> mesos.v1.agent.Call.KillNestedContainer
+	18,  // 8: mesos.v1.agent.Call.launch_nested_container_session:type_name -> mesos.v1.agent.Call.LaunchNestedContainerSession
+	19,  // 9: mesos.v1.agent.Call.attach_container_input:type_name -> mesos.v1.agent.Call.AttachContainerInput
+	20,  // 10: mesos.v1.agent.Call.attach_container_output:type_name -> mesos.v1.agent.Call.AttachContainerOutput
+	21,  // 11: mesos.v1.agent.Call.remove_nested_container:type_name -> mesos.v1.agent.Call.RemoveNestedContainer
+	22,  // 12: mesos.v1.agent.Call.launch_container:type_name -> mesos.v1.agent.Call.LaunchContainer
+	23,  // 13: mesos.v1.agent.Call.wait_container:type_name -> mesos.v1.agent.Call.WaitContainer
+	24,  // 14: mesos.v1.agent.Call.kill_container:type_name -> mesos.v1.agent.Call.KillContainer
+	25,  // 15: mesos.v1.agent.Call.remove_container:type_name -> mesos.v1.agent.Call.RemoveContainer
+	26,  // 16: mesos.v1.agent.Call.add_resource_provider_config:type_name -> mesos.v1.agent.Call.AddResourceProviderConfig
+	27,  // 17: mesos.v1.agent.Call.update_resource_provider_config:type_name -> mesos.v1.agent.Call.UpdateResourceProviderConfig
+	28,  // 18: mesos.v1.agent.Call.remove_resource_provider_config:type_name -> mesos.v1.agent.Call.RemoveResourceProviderConfig
+	29,  // 19: mesos.v1.agent.Call.get_containers:type_name -> mesos.v1.agent.Call.GetContainers
+	30,  // 20: mesos.v1.agent.Call.prune_images:type_name -> mesos.v1.agent.Call.PruneImages
+	31,  // 21: mesos.v1.agent.Call.mark_resource_provider_gone:type_name -> mesos.v1.agent.Call.MarkResourceProviderGone
+	10,  // 22: mesos.v1.agent.Call.remove_volume:type_name -> mesos.v1.agent.Call.RemoveVolume
+	9,   // 23: mesos.v1.agent.Call.signal_task:type_name -> mesos.v1.agent.Call.SignalTask
+	2,   // 24: mesos.v1.agent.Response.type:type_name -> mesos.v1.agent.Response.Type
+	34,  // 25: mesos.v1.agent.Response.get_health:type_name -> mesos.v1.agent.Response.GetHealth
+	35,  // 26: mesos.v1.agent.Response.get_flags:type_name -> mesos.v1.agent.Response.GetFlags
+	36,  // 27: mesos.v1.agent.Response.get_version:type_name -> mesos.v1.agent.Response.GetVersion
+	37,  // 28: mesos.v1.agent.Response.get_metrics:type_name -> mesos.v1.agent.Response.GetMetrics
+	38,  // 29: mesos.v1.agent.Response.get_logging_level:type_name -> mesos.v1.agent.Response.GetLoggingLevel
+	39,  // 30: mesos.v1.agent.Response.list_files:type_name -> mesos.v1.agent.Response.ListFiles
+	40,  // 31: mesos.v1.agent.Response.read_file:type_name -> mesos.v1.agent.Response.ReadFile
+	41,  // 32: mesos.v1.agent.Response.get_state:type_name -> mesos.v1.agent.Response.GetState
+	42,  // 33: mesos.v1.agent.Response.get_containers:type_name -> mesos.v1.agent.Response.GetContainers
+	43,  // 34: mesos.v1.agent.Response.get_frameworks:type_name -> mesos.v1.agent.Response.GetFrameworks
+	44,  // 35: mesos.v1.agent.Response.get_executors:type_name -> mesos.v1.agent.Response.GetExecutors
+	45,  // 36: mesos.v1.agent.Response.get_tasks:type_name -> mesos.v1.agent.Response.GetTasks
+	46,  // 37: mesos.v1.agent.Response.wait_nested_container:type_name -> mesos.v1.agent.Response.WaitNestedContainer
+	47,  // 38: mesos.v1.agent.Response.get_agent:type_name -> mesos.v1.agent.Response.GetAgent
+	48,  // 39: mesos.v1.agent.Response.wait_container:type_name -> mesos.v1.agent.Response.WaitContainer
+	49,  // 40: mesos.v1.agent.Response.get_resource_providers:type_name -> mesos.v1.agent.Response.GetResourceProviders
+	50,  // 41: mesos.v1.agent.Response.get_operations:type_name -> mesos.v1.agent.Response.GetOperations
+	33,  // 42: mesos.v1.agent.Response.get_volumes:type_name -> mesos.v1.agent.Response.GetVolumes
+	3,   // 43: mesos.v1.agent.ProcessIO.type:type_name -> mesos.v1.agent.ProcessIO.Type
+	56,  // 44: mesos.v1.agent.ProcessIO.data:type_name -> mesos.v1.agent.ProcessIO.Data
+	57,  // 45: mesos.v1.agent.ProcessIO.control:type_name -> mesos.v1.agent.ProcessIO.Control
+	59,  // 46: mesos.v1.agent.Call.SignalTask.container_id:type_name -> mesos.v1.ContainerID
+	60,  // 47: mesos.v1.agent.Call.GetMetrics.timeout:type_name -> mesos.v1.DurationInfo
+	60,  // 48: mesos.v1.agent.Call.SetLoggingLevel.duration:type_name -> mesos.v1.DurationInfo
+	59,  // 49: mesos.v1.agent.Call.LaunchNestedContainer.container_id:type_name -> mesos.v1.ContainerID
+	61,  // 50: mesos.v1.agent.Call.LaunchNestedContainer.command:type_name -> mesos.v1.CommandInfo
+	62,  // 51: mesos.v1.agent.Call.LaunchNestedContainer.container:type_name -> mesos.v1.ContainerInfo
+	59,  // 52: mesos.v1.agent.Call.WaitNestedContainer.container_id:type_name -> mesos.v1.ContainerID
+	59,  // 53: mesos.v1.agent.Call.KillNestedContainer.container_id:type_name -> mesos.v1.ContainerID
+	59,  // 54: mesos.v1.agent.Call.LaunchNestedContainerSession.container_id:type_name -> mesos.v1.ContainerID
+	61,  // 55: mesos.v1.agent.Call.LaunchNestedContainerSession.command:type_name -> mesos.v1.CommandInfo
+	62,  // 56: mesos.v1.agent.Call.LaunchNestedContainerSession.container:type_name -> mesos.v1.ContainerInfo
+	1,   // 57: mesos.v1.agent.Call.AttachContainerInput.type:type_name -> mesos.v1.agent.Call.AttachContainerInput.Type
+	59,  // 58: mesos.v1.agent.Call.AttachContainerInput.container_id:type_name -> mesos.v1.ContainerID
+	8,   // 59: mesos.v1.agent.Call.AttachContainerInput.process_io:type_name -> mesos.v1.agent.ProcessIO
+	59,  // 60: mesos.v1.agent.Call.AttachContainerOutput.container_id:type_name -> mesos.v1.ContainerID
+	59,  // 61: mesos.v1.agent.Call.RemoveNestedContainer.container_id:type_name -> mesos.v1.ContainerID
+	59,  // 62: mesos.v1.agent.Call.LaunchContainer.container_id:type_name -> mesos.v1.ContainerID
+	61,  // 63: mesos.v1.agent.Call.LaunchContainer.command:type_name -> mesos.v1.CommandInfo
+	63,  // 64: mesos.v1.agent.Call.LaunchContainer.resources:type_name -> mesos.v1.Resource
+	62,  // 65: mesos.v1.agent.Call.LaunchContainer.container:type_name -> mesos.v1.ContainerInfo
+	32,  // 66: mesos.v1.agent.Call.LaunchContainer.limits:type_name -> mesos.v1.agent.Call.LaunchContainer.LimitsEntry
+	59,  // 67: mesos.v1.agent.Call.WaitContainer.container_id:type_name -> mesos.v1.ContainerID
+	59,  // 68: mesos.v1.agent.Call.KillContainer.container_id:type_name -> mesos.v1.ContainerID
+	59,  // 69: mesos.v1.agent.Call.RemoveContainer.container_id:type_name -> mesos.v1.ContainerID
+	64,  // 70: mesos.v1.agent.Call.AddResourceProviderConfig.info:type_name -> mesos.v1.ResourceProviderInfo
+	64,  // 71: mesos.v1.agent.Call.UpdateResourceProviderConfig.info:type_name -> mesos.v1.ResourceProviderInfo
+	65,  // 72: mesos.v1.agent.Call.PruneImages.excluded_images:type_name -> mesos.v1.Image
+	66,  // 73: mesos.v1.agent.Call.MarkResourceProviderGone.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
+	67,  // 74: mesos.v1.agent.Call.LaunchContainer.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	51,  // 75: mesos.v1.agent.Response.GetVolumes.volumes:type_name -> mesos.v1.agent.Response.GetVolumes.Volume
+	68,  // 76: mesos.v1.agent.Response.GetFlags.flags:type_name -> mesos.v1.Flag
+	69,  // 77: mesos.v1.agent.Response.GetVersion.version_info:type_name -> mesos.v1.VersionInfo
+	70,  // 78: mesos.v1.agent.Response.GetMetrics.metrics:type_name -> mesos.v1.Metric
+	71,  // 79: mesos.v1.agent.Response.ListFiles.file_infos:type_name -> mesos.v1.FileInfo
+	45,  // 80: mesos.v1.agent.Response.GetState.get_tasks:type_name -> mesos.v1.agent.Response.GetTasks
+	44,  // 81: mesos.v1.agent.Response.GetState.get_executors:type_name -> mesos.v1.agent.Response.GetExecutors
+	43,  // 82: mesos.v1.agent.Response.GetState.get_frameworks:type_name -> mesos.v1.agent.Response.GetFrameworks
+	52,  // 83: mesos.v1.agent.Response.GetContainers.containers:type_name -> mesos.v1.agent.Response.GetContainers.Container
+	53,  // 84: mesos.v1.agent.Response.GetFrameworks.frameworks:type_name -> mesos.v1.agent.Response.GetFrameworks.Framework
+	53,  // 85: mesos.v1.agent.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.agent.Response.GetFrameworks.Framework
+	54,  // 86: mesos.v1.agent.Response.GetExecutors.executors:type_name -> mesos.v1.agent.Response.GetExecutors.Executor
+	54,  // 87: mesos.v1.agent.Response.GetExecutors.completed_executors:type_name -> mesos.v1.agent.Response.GetExecutors.Executor
+	72,  // 88: mesos.v1.agent.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
+	72,  // 89: mesos.v1.agent.Response.GetTasks.queued_tasks:type_name -> mesos.v1.Task
+	72,  // 90: mesos.v1.agent.Response.GetTasks.launched_tasks:type_name -> mesos.v1.Task
+	72,  // 91: mesos.v1.agent.Response.GetTasks.terminated_tasks:type_name -> mesos.v1.Task
+	72,  // 92: mesos.v1.agent.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
+	73,  // 93: mesos.v1.agent.Response.WaitNestedContainer.state:type_name -> mesos.v1.TaskState
+	74,  // 94: mesos.v1.agent.Response.WaitNestedContainer.reason:type_name -> mesos.v1.TaskStatus.Reason
+	75,  // 95: mesos.v1.agent.Response.WaitNestedContainer.limitation:type_name -> mesos.v1.TaskResourceLimitation
+	76,  // 96: mesos.v1.agent.Response.GetAgent.agent_info:type_name -> mesos.v1.AgentInfo
+	77,  // 97: mesos.v1.agent.Response.GetAgent.drain_config:type_name -> mesos.v1.DrainConfig
+	78,  // 98: mesos.v1.agent.Response.GetAgent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
+	73,  // 99: mesos.v1.agent.Response.WaitContainer.state:type_name -> mesos.v1.TaskState
+	74,  // 100: mesos.v1.agent.Response.WaitContainer.reason:type_name -> mesos.v1.TaskStatus.Reason
+	75,  // 101: mesos.v1.agent.Response.WaitContainer.limitation:type_name -> mesos.v1.TaskResourceLimitation
+	55,  // 102: mesos.v1.agent.Response.GetResourceProviders.resource_providers:type_name -> mesos.v1.agent.Response.GetResourceProviders.ResourceProvider
+	79,  // 103: mesos.v1.agent.Response.GetOperations.operations:type_name -> mesos.v1.Operation
+	80,  // 104: mesos.v1.agent.Response.GetVolumes.Volume.agent_id:type_name -> mesos.v1.AgentID
+	81,  // 105: mesos.v1.agent.Response.GetContainers.Container.framework_id:type_name -> mesos.v1.FrameworkID
+	82,  // 106: mesos.v1.agent.Response.GetContainers.Container.executor_id:type_name -> mesos.v1.ExecutorID
+	59,  // 107: mesos.v1.agent.Response.GetContainers.Container.container_id:type_name -> mesos.v1.ContainerID
+	83,  // 108: mesos.v1.agent.Response.GetContainers.Container.container_status:type_name -> mesos.v1.ContainerStatus
+	84,  // 109: mesos.v1.agent.Response.GetContainers.Container.resource_statistics:type_name -> mesos.v1.ResourceStatistics
+	85,  // 110: mesos.v1.agent.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
+	86,  // 111: mesos.v1.agent.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
+	64,  // 112: mesos.v1.agent.Response.GetResourceProviders.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
+	63,  // 113: mesos.v1.agent.Response.GetResourceProviders.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
+	4,   // 114: mesos.v1.agent.ProcessIO.Data.type:type_name -> mesos.v1.agent.ProcessIO.Data.Type
+	5,   // 115: mesos.v1.agent.ProcessIO.Control.type:type_name -> mesos.v1.agent.ProcessIO.Control.Type
+	87,  // 116: mesos.v1.agent.ProcessIO.Control.tty_info:type_name -> mesos.v1.TTYInfo
+	58,  // 117: mesos.v1.agent.ProcessIO.Control.heartbeat:type_name -> mesos.v1.agent.ProcessIO.Control.Heartbeat
+	60,  // 118: mesos.v1.agent.ProcessIO.Control.Heartbeat.interval:type_name -> mesos.v1.DurationInfo
+	119, // [119:119] is the sub-list for method output_type
+	119, // [119:119] is the sub-list for method input_type
+	119, // [119:119] is the sub-list for extension type_name
+	119, // [119:119] is the sub-list for extension extendee
+	0,   // [0:119] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_agent_agent_proto_init() }
@@ -4205,7 +4284,7 @@ func file_mesos_v1_agent_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mesos_v1_agent_agent_proto_rawDesc), len(file_mesos_v1_agent_agent_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2246,7 +2246,10 @@ type Call_DrainAgent struct {
 	// Caps the grace period of every task. Unset means no cap.
 	MaxGracePeriod *durationpb.Duration `protobuf:"bytes,2,opt,name=max_grace_period,json=maxGracePeriod" json:"max_grace_period,omitempty"`
 	// Mark the agent as gone when it is drained.
-	MarkGone      *bool `protobuf:"varint,3,opt,name=mark_gone,json=markGone,def=0" json:"mark_gone,omitempty"`
+	MarkGone *bool `protobuf:"varint,3,opt,name=mark_gone,json=markGone,def=0" json:"mark_gone,omitempty"`
+	// A mezzo extension: the jobs of mezzo's own scheduler keep running for this
+	// long, so that they can finish. Unset means that they are killed at once.
+	JobDeadline   *durationpb.Duration `protobuf:"bytes,1001,opt,name=job_deadline,json=jobDeadline" json:"job_deadline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2305,6 +2308,13 @@ func (x *Call_DrainAgent) GetMarkGone() bool {
 		return *x.MarkGone
 	}
 	return Default_Call_DrainAgent_MarkGone
+}
+
+func (x *Call_DrainAgent) GetJobDeadline() *durationpb.Duration {
+	if x != nil {
+		return x.JobDeadline
+	}
+	return nil
 }
 
 // DeactivateAgent stops offers from an agent. Its tasks keep running.
@@ -5705,7 +5715,7 @@ var File_mesos_v1_master_master_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\n" +
-	"\x1cmesos/v1/master/master.proto\x12\x0fmesos.v1.master\x1a\x19condition/condition.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x1amesos/v1/quota/quota.proto\x1a\x17mesos/v1/resource.proto\x1a\"mesos/v1/scheduler/scheduler.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\x1a\x11usage/usage.proto\"\xf0/\n" +
+	"\x1cmesos/v1/master/master.proto\x12\x0fmesos.v1.master\x1a\x19condition/condition.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x1amesos/v1/quota/quota.proto\x1a\x17mesos/v1/resource.proto\x1a\"mesos/v1/scheduler/scheduler.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\x1a\x11usage/usage.proto\"\xaf0\n" +
 	"\x04Call\x12.\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1a.mesos.v1.master.Call.TypeR\x04type\x12A\n" +
 	"\vget_metrics\x18\x02 \x01(\v2 .mesos.v1.master.Call.GetMetricsR\n" +
@@ -5805,12 +5815,13 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\bsubtract\x18\x03 \x02(\v2\x16.mesos.v1.Value.ScalarR\bsubtract\x1ae\n" +
 	"\vUpdateQuota\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\x12@\n" +
-	"\rquota_configs\x18\x02 \x03(\v2\x1b.mesos.v1.quota.QuotaConfigR\fquotaConfigs\x1a\xa3\x01\n" +
+	"\rquota_configs\x18\x02 \x03(\v2\x1b.mesos.v1.quota.QuotaConfigR\fquotaConfigs\x1a\xe2\x01\n" +
 	"\n" +
 	"DrainAgent\x12,\n" +
 	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x12C\n" +
 	"\x10max_grace_period\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0emaxGracePeriod\x12\"\n" +
-	"\tmark_gone\x18\x03 \x01(\b:\x05falseR\bmarkGone\x1a?\n" +
+	"\tmark_gone\x18\x03 \x01(\b:\x05falseR\bmarkGone\x12=\n" +
+	"\fjob_deadline\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\vjobDeadline\x1a?\n" +
 	"\x0fDeactivateAgent\x12,\n" +
 	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x1ac\n" +
 	"\x0fReactivateAgent\x12,\n" +
@@ -6444,114 +6455,115 @@ var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	92,  // 91: mesos.v1.master.Call.UpdateQuota.quota_configs:type_name -> mesos.v1.quota.QuotaConfig
 	85,  // 92: mesos.v1.master.Call.DrainAgent.agent_id:type_name -> mesos.v1.AgentID
 	93,  // 93: mesos.v1.master.Call.DrainAgent.max_grace_period:type_name -> google.protobuf.Duration
-	85,  // 94: mesos.v1.master.Call.DeactivateAgent.agent_id:type_name -> mesos.v1.AgentID
-	85,  // 95: mesos.v1.master.Call.ReactivateAgent.agent_id:type_name -> mesos.v1.AgentID
-	90,  // 96: mesos.v1.master.Call.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	94,  // 97: mesos.v1.master.Call.KillTask.task_id:type_name -> mesos.v1.TaskID
-	95,  // 98: mesos.v1.master.Call.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	90,  // 99: mesos.v1.master.Call.Explain.framework_id:type_name -> mesos.v1.FrameworkID
-	85,  // 100: mesos.v1.master.Call.Explain.agent_id:type_name -> mesos.v1.AgentID
-	93,  // 101: mesos.v1.master.Call.RotateAuthority.notice:type_name -> google.protobuf.Duration
-	96,  // 102: mesos.v1.master.Call.GetHistory.query:type_name -> mezzo.history.v1.Query
-	85,  // 103: mesos.v1.master.Call.GetHistory.agent_ids:type_name -> mesos.v1.AgentID
-	97,  // 104: mesos.v1.master.Response.GetFlags.flags:type_name -> mesos.v1.Flag
-	98,  // 105: mesos.v1.master.Response.GetVersion.version_info:type_name -> mesos.v1.VersionInfo
-	99,  // 106: mesos.v1.master.Response.GetMetrics.metrics:type_name -> mesos.v1.Metric
-	100, // 107: mesos.v1.master.Response.ListFiles.file_infos:type_name -> mesos.v1.FileInfo
-	47,  // 108: mesos.v1.master.Response.GetState.get_tasks:type_name -> mesos.v1.master.Response.GetTasks
-	46,  // 109: mesos.v1.master.Response.GetState.get_executors:type_name -> mesos.v1.master.Response.GetExecutors
-	45,  // 110: mesos.v1.master.Response.GetState.get_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks
-	44,  // 111: mesos.v1.master.Response.GetState.get_agents:type_name -> mesos.v1.master.Response.GetAgents
-	61,  // 112: mesos.v1.master.Response.GetAgents.agents:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	101, // 113: mesos.v1.master.Response.GetAgents.recovered_agents:type_name -> mesos.v1.AgentInfo
-	62,  // 114: mesos.v1.master.Response.GetAgents.unreachable_agents:type_name -> mesos.v1.master.Response.GetAgents.UnreachableAgent
-	63,  // 115: mesos.v1.master.Response.GetAgents.suspect_agents:type_name -> mesos.v1.master.Response.GetAgents.SuspectAgent
-	65,  // 116: mesos.v1.master.Response.GetFrameworks.frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	65,  // 117: mesos.v1.master.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	102, // 118: mesos.v1.master.Response.GetFrameworks.recovered_frameworks:type_name -> mesos.v1.FrameworkInfo
-	66,  // 119: mesos.v1.master.Response.GetExecutors.executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
-	66,  // 120: mesos.v1.master.Response.GetExecutors.orphan_executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
-	103, // 121: mesos.v1.master.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
-	103, // 122: mesos.v1.master.Response.GetTasks.tasks:type_name -> mesos.v1.Task
-	103, // 123: mesos.v1.master.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
-	103, // 124: mesos.v1.master.Response.GetTasks.orphan_tasks:type_name -> mesos.v1.Task
-	103, // 125: mesos.v1.master.Response.GetTasks.unreachable_tasks:type_name -> mesos.v1.Task
-	104, // 126: mesos.v1.master.Response.GetRoles.roles:type_name -> mesos.v1.Role
-	84,  // 127: mesos.v1.master.Response.GetWeights.weight_infos:type_name -> mesos.v1.WeightInfo
-	105, // 128: mesos.v1.master.Response.GetMaster.master_info:type_name -> mesos.v1.MasterInfo
-	106, // 129: mesos.v1.master.Response.GetMaintenanceStatus.status:type_name -> mesos.v1.maintenance.ClusterStatus
-	87,  // 130: mesos.v1.master.Response.GetMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
-	107, // 131: mesos.v1.master.Response.GetQuota.status:type_name -> mesos.v1.quota.QuotaStatus
-	108, // 132: mesos.v1.master.Response.GetOperations.operations:type_name -> mesos.v1.Operation
-	67,  // 133: mesos.v1.master.Response.GetAuthority.authorities:type_name -> mesos.v1.master.Response.GetAuthority.Authority
-	68,  // 134: mesos.v1.master.Response.GetAuthority.machines:type_name -> mesos.v1.master.Response.GetAuthority.Machine
-	109, // 135: mesos.v1.master.Response.GetAuthority.next_step:type_name -> mesos.v1.TimeInfo
-	68,  // 136: mesos.v1.master.Response.RevokeMachine.machine:type_name -> mesos.v1.master.Response.GetAuthority.Machine
-	70,  // 137: mesos.v1.master.Response.Explain.standings:type_name -> mesos.v1.master.Response.Explain.Standing
-	90,  // 138: mesos.v1.master.Response.Explain.framework_id:type_name -> mesos.v1.FrameworkID
-	109, // 139: mesos.v1.master.Response.Explain.oldest_offer:type_name -> mesos.v1.TimeInfo
-	71,  // 140: mesos.v1.master.Response.Explain.holders:type_name -> mesos.v1.master.Response.Explain.Holder
-	110, // 141: mesos.v1.master.Response.GetHistory.records:type_name -> mezzo.history.v1.Record
-	72,  // 142: mesos.v1.master.Response.GetHistory.unheard:type_name -> mesos.v1.master.Response.GetHistory.Unheard
-	73,  // 143: mesos.v1.master.Response.GetSecrets.secrets:type_name -> mesos.v1.master.Response.GetSecrets.Secret
-	101, // 144: mesos.v1.master.Response.GetAgents.Agent.agent_info:type_name -> mesos.v1.AgentInfo
-	109, // 145: mesos.v1.master.Response.GetAgents.Agent.registered_time:type_name -> mesos.v1.TimeInfo
-	109, // 146: mesos.v1.master.Response.GetAgents.Agent.reregistered_time:type_name -> mesos.v1.TimeInfo
-	86,  // 147: mesos.v1.master.Response.GetAgents.Agent.total_resources:type_name -> mesos.v1.Resource
-	86,  // 148: mesos.v1.master.Response.GetAgents.Agent.allocated_resources:type_name -> mesos.v1.Resource
-	86,  // 149: mesos.v1.master.Response.GetAgents.Agent.offered_resources:type_name -> mesos.v1.Resource
-	111, // 150: mesos.v1.master.Response.GetAgents.Agent.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	64,  // 151: mesos.v1.master.Response.GetAgents.Agent.resource_providers:type_name -> mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
-	112, // 152: mesos.v1.master.Response.GetAgents.Agent.drain_info:type_name -> mesos.v1.DrainInfo
-	109, // 153: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
-	113, // 154: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
-	114, // 155: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
-	85,  // 156: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
-	109, // 157: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
-	112, // 158: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
-	109, // 159: mesos.v1.master.Response.GetAgents.UnreachableAgent.silent_since:type_name -> mesos.v1.TimeInfo
-	85,  // 160: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
-	109, // 161: mesos.v1.master.Response.GetAgents.SuspectAgent.silent_since:type_name -> mesos.v1.TimeInfo
-	115, // 162: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
-	86,  // 163: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
-	102, // 164: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
-	109, // 165: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
-	109, // 166: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
-	109, // 167: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
-	116, // 168: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
-	117, // 169: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
-	86,  // 170: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
-	86,  // 171: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
-	118, // 172: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
-	119, // 173: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
-	109, // 174: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
-	120, // 175: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
-	85,  // 176: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
-	109, // 177: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
-	109, // 178: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
-	85,  // 179: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
-	109, // 180: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
-	119, // 181: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
-	69,  // 182: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
-	90,  // 183: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
-	109, // 184: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
-	85,  // 185: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
-	109, // 186: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
-	43,  // 187: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
-	103, // 188: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
-	90,  // 189: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
-	121, // 190: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
-	122, // 191: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
-	61,  // 192: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	85,  // 193: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
-	65,  // 194: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	65,  // 195: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	102, // 196: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
-	197, // [197:197] is the sub-list for method output_type
-	197, // [197:197] is the sub-list for method input_type
-	197, // [197:197] is the sub-list for extension type_name
-	197, // [197:197] is the sub-list for extension extendee
-	0,   // [0:197] is the sub-list for field type_name
+	93,  // 94: mesos.v1.master.Call.DrainAgent.job_deadline:type_name -> google.protobuf.Duration
+	85,  // 95: mesos.v1.master.Call.DeactivateAgent.agent_id:type_name -> mesos.v1.AgentID
+	85,  // 96: mesos.v1.master.Call.ReactivateAgent.agent_id:type_name -> mesos.v1.AgentID
+	90,  // 97: mesos.v1.master.Call.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	94,  // 98: mesos.v1.master.Call.KillTask.task_id:type_name -> mesos.v1.TaskID
+	95,  // 99: mesos.v1.master.Call.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	90,  // 100: mesos.v1.master.Call.Explain.framework_id:type_name -> mesos.v1.FrameworkID
+	85,  // 101: mesos.v1.master.Call.Explain.agent_id:type_name -> mesos.v1.AgentID
+	93,  // 102: mesos.v1.master.Call.RotateAuthority.notice:type_name -> google.protobuf.Duration
+	96,  // 103: mesos.v1.master.Call.GetHistory.query:type_name -> mezzo.history.v1.Query
+	85,  // 104: mesos.v1.master.Call.GetHistory.agent_ids:type_name -> mesos.v1.AgentID
+	97,  // 105: mesos.v1.master.Response.GetFlags.flags:type_name -> mesos.v1.Flag
+	98,  // 106: mesos.v1.master.Response.GetVersion.version_info:type_name -> mesos.v1.VersionInfo
+	99,  // 107: mesos.v1.master.Response.GetMetrics.metrics:type_name -> mesos.v1.Metric
+	100, // 108: mesos.v1.master.Response.ListFiles.file_infos:type_name -> mesos.v1.FileInfo
+	47,  // 109: mesos.v1.master.Response.GetState.get_tasks:type_name -> mesos.v1.master.Response.GetTasks
+	46,  // 110: mesos.v1.master.Response.GetState.get_executors:type_name -> mesos.v1.master.Response.GetExecutors
+	45,  // 111: mesos.v1.master.Response.GetState.get_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks
+	44,  // 112: mesos.v1.master.Response.GetState.get_agents:type_name -> mesos.v1.master.Response.GetAgents
+	61,  // 113: mesos.v1.master.Response.GetAgents.agents:type_name -> mesos.v1.master.Response.GetAgents.Agent
+	101, // 114: mesos.v1.master.Response.GetAgents.recovered_agents:type_name -> mesos.v1.AgentInfo
+	62,  // 115: mesos.v1.master.Response.GetAgents.unreachable_agents:type_name -> mesos.v1.master.Response.GetAgents.UnreachableAgent
+	63,  // 116: mesos.v1.master.Response.GetAgents.suspect_agents:type_name -> mesos.v1.master.Response.GetAgents.SuspectAgent
+	65,  // 117: mesos.v1.master.Response.GetFrameworks.frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	65,  // 118: mesos.v1.master.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	102, // 119: mesos.v1.master.Response.GetFrameworks.recovered_frameworks:type_name -> mesos.v1.FrameworkInfo
+	66,  // 120: mesos.v1.master.Response.GetExecutors.executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
+	66,  // 121: mesos.v1.master.Response.GetExecutors.orphan_executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
+	103, // 122: mesos.v1.master.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
+	103, // 123: mesos.v1.master.Response.GetTasks.tasks:type_name -> mesos.v1.Task
+	103, // 124: mesos.v1.master.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
+	103, // 125: mesos.v1.master.Response.GetTasks.orphan_tasks:type_name -> mesos.v1.Task
+	103, // 126: mesos.v1.master.Response.GetTasks.unreachable_tasks:type_name -> mesos.v1.Task
+	104, // 127: mesos.v1.master.Response.GetRoles.roles:type_name -> mesos.v1.Role
+	84,  // 128: mesos.v1.master.Response.GetWeights.weight_infos:type_name -> mesos.v1.WeightInfo
+	105, // 129: mesos.v1.master.Response.GetMaster.master_info:type_name -> mesos.v1.MasterInfo
+	106, // 130: mesos.v1.master.Response.GetMaintenanceStatus.status:type_name -> mesos.v1.maintenance.ClusterStatus
+	87,  // 131: mesos.v1.master.Response.GetMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
+	107, // 132: mesos.v1.master.Response.GetQuota.status:type_name -> mesos.v1.quota.QuotaStatus
+	108, // 133: mesos.v1.master.Response.GetOperations.operations:type_name -> mesos.v1.Operation
+	67,  // 134: mesos.v1.master.Response.GetAuthority.authorities:type_name -> mesos.v1.master.Response.GetAuthority.Authority
+	68,  // 135: mesos.v1.master.Response.GetAuthority.machines:type_name -> mesos.v1.master.Response.GetAuthority.Machine
+	109, // 136: mesos.v1.master.Response.GetAuthority.next_step:type_name -> mesos.v1.TimeInfo
+	68,  // 137: mesos.v1.master.Response.RevokeMachine.machine:type_name -> mesos.v1.master.Response.GetAuthority.Machine
+	70,  // 138: mesos.v1.master.Response.Explain.standings:type_name -> mesos.v1.master.Response.Explain.Standing
+	90,  // 139: mesos.v1.master.Response.Explain.framework_id:type_name -> mesos.v1.FrameworkID
+	109, // 140: mesos.v1.master.Response.Explain.oldest_offer:type_name -> mesos.v1.TimeInfo
+	71,  // 141: mesos.v1.master.Response.Explain.holders:type_name -> mesos.v1.master.Response.Explain.Holder
+	110, // 142: mesos.v1.master.Response.GetHistory.records:type_name -> mezzo.history.v1.Record
+	72,  // 143: mesos.v1.master.Response.GetHistory.unheard:type_name -> mesos.v1.master.Response.GetHistory.Unheard
+	73,  // 144: mesos.v1.master.Response.GetSecrets.secrets:type_name -> mesos.v1.master.Response.GetSecrets.Secret
+	101, // 145: mesos.v1.master.Response.GetAgents.Agent.agent_info:type_name -> mesos.v1.AgentInfo
+	109, // 146: mesos.v1.master.Response.GetAgents.Agent.registered_time:type_name -> mesos.v1.TimeInfo
+	109, // 147: mesos.v1.master.Response.GetAgents.Agent.reregistered_time:type_name -> mesos.v1.TimeInfo
+	86,  // 148: mesos.v1.master.Response.GetAgents.Agent.total_resources:type_name -> mesos.v1.Resource
+	86,  // 149: mesos.v1.master.Response.GetAgents.Agent.allocated_resources:type_name -> mesos.v1.Resource
+	86,  // 150: mesos.v1.master.Response.GetAgents.Agent.offered_resources:type_name -> mesos.v1.Resource
+	111, // 151: mesos.v1.master.Response.GetAgents.Agent.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	64,  // 152: mesos.v1.master.Response.GetAgents.Agent.resource_providers:type_name -> mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
+	112, // 153: mesos.v1.master.Response.GetAgents.Agent.drain_info:type_name -> mesos.v1.DrainInfo
+	109, // 154: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
+	113, // 155: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
+	114, // 156: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
+	85,  // 157: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
+	109, // 158: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
+	112, // 159: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
+	109, // 160: mesos.v1.master.Response.GetAgents.UnreachableAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	85,  // 161: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
+	109, // 162: mesos.v1.master.Response.GetAgents.SuspectAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	115, // 163: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
+	86,  // 164: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
+	102, // 165: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
+	109, // 166: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
+	109, // 167: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
+	109, // 168: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
+	116, // 169: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
+	117, // 170: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
+	86,  // 171: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
+	86,  // 172: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
+	118, // 173: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
+	119, // 174: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
+	109, // 175: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
+	120, // 176: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
+	85,  // 177: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
+	109, // 178: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
+	109, // 179: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
+	85,  // 180: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
+	109, // 181: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
+	119, // 182: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
+	69,  // 183: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
+	90,  // 184: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
+	109, // 185: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
+	85,  // 186: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
+	109, // 187: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
+	43,  // 188: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
+	103, // 189: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
+	90,  // 190: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
+	121, // 191: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
+	122, // 192: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
+	61,  // 193: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
+	85,  // 194: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
+	65,  // 195: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	65,  // 196: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	102, // 197: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
+	198, // [198:198] is the sub-list for method output_type
+	198, // [198:198] is the sub-list for method input_type
+	198, // [198:198] is the sub-list for extension type_name
+	198, // [198:198] is the sub-list for extension extendee
+	0,   // [0:198] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_master_master_proto_init() }

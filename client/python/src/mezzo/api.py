@@ -807,7 +807,7 @@ class ServicesDifference(TypedDict):
     old: NotRequired[str]
 
 
-ServicesDrainOutcome: TypeAlias = 'Literal["down", "waits", "ends", "moves_data", "restarts", "moves", "leaves"]'
+ServicesDrainOutcome: TypeAlias = 'Literal["down", "waits", "ends", "may_kill", "moves_data", "restarts", "moves", "finishes", "leaves"]'
 
 
 class ServicesDrainPlan(TypedDict):
@@ -817,6 +817,7 @@ class ServicesDrainPlan(TypedDict):
     hidden_down: NotRequired[int]
     hidden_moves: NotRequired[int]
     hidden_volumes: NotRequired[int]
+    jobs_killed: NotRequired[int]
     outages: int
     tasks: NotRequired[list[ServicesDrainedTask] | None]
     unknown_teams: NotRequired[list[str]]
@@ -1888,6 +1889,7 @@ class ViewsAgent(TypedDict):
     held: ViewsAmounts
     host: str
     id: str
+    job_deadline: NotRequired[str]
     last_address: NotRequired[str]
     offered: ViewsAmounts
     since: NotRequired[str]
@@ -1914,6 +1916,7 @@ class ViewsAgentDetail(TypedDict):
     held: ViewsAmounts
     host: str
     id: str
+    job_deadline: NotRequired[str]
     last_address: NotRequired[str]
     maintenance: NotRequired[str]
     may: list[ViewsPermission]
@@ -2933,9 +2936,9 @@ class Operations:
         request = Request("POST", "/services/command", body=body)
         return cast('ServicesPlan', self.transport.json(request))
 
-    def plan_drain(self, agent: list[str], *, grace: str | None = None) -> ServicesDrainPlan:
+    def plan_drain(self, agent: list[str], *, grace: str | None = None, job_deadline: str | None = None) -> ServicesDrainPlan:
         """Find out what a drain would move and stop."""
-        request = Request("GET", "/services/drain", query={"agent": agent, "grace": grace})
+        request = Request("GET", "/services/drain", query={"agent": agent, "grace": grace, "job_deadline": job_deadline})
         return cast('ServicesDrainPlan', self.transport.json(request))
 
     def get_drain_progress(self, agent: list[str]) -> ServicesDrainProgress:

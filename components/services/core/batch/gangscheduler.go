@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/effect"
@@ -282,7 +283,9 @@ func (q *Queue) fillGaps(offers []*v1.Offer, moves func()) {
 	for _, n := range k.Offered {
 		urgent[n] = len(n.Launches)
 	}
-	endsInTime := func(s *spec.Service) bool { return s.Task.TimeLimit > 0 && int64(s.Task.TimeLimit) <= gap }
+	endsInTime := func(s *spec.Service) bool {
+		return s.Task.TimeLimit > 0 && int64(s.Task.TimeLimit) <= gap && s.Task.StopGrace.D() <= labels.GapGrace
+	}
 	if gap > 0 {
 		q.place(func(o *job) bool { return o.OneOff.Entry.Preemptible || endsInTime(o.Current.Spec) })
 	}

@@ -117,6 +117,7 @@ func (o *job) Reconcile() {
 		if t := o.task(); t != nil {
 			t.AskIfSilent()
 			o.showSilence(t)
+			o.showDrain(t)
 		}
 		o.rules.advance()
 	}

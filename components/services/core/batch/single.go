@@ -49,7 +49,9 @@ func (o *single) follow(t *state.Task, end restart.End, message string) {
 	var terms restart.Terms // A job that was killed has neither.
 	if r.KilledBy == "" {
 		terms.RetryLeft = o.retriesUsed() < r.Entry.Retries
-		terms.Evictable = r.Entry.Preemptible && r.Shown.Retried < api.MaxRestarts-api.MaxRetries
+		mayBeFree := r.Shown.Retried < api.MaxRestarts-api.MaxRetries
+		terms.Evictable = mayBeFree && r.Entry.Preemptible
+		terms.Repeatable = mayBeFree && r.Entry.Retries > 0
 	}
 	switch restart.OneOff.Decide(end, terms).Action {
 	case restart.Relaunch:

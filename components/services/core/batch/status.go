@@ -2,6 +2,7 @@ package batch
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"mezzo/api/labels"
@@ -150,6 +151,19 @@ func (o *job) showSilence(t *state.Task) {
 		shown.State, shown.Message = stateName(t.State), ""
 	}
 	o.publish()
+}
+
+// showDrain tells the job's clients when a drain will kill its task.
+func (o *job) showDrain(t *state.Task) {
+	if !t.Node.SparesJobs(o.Store.Now) {
+		return
+	}
+	at := t.Node.JobDeadline.UTC().Format("2006-01-02 15:04 MST")
+	note := "a drain of " + t.Host + " has begun, which stops the task if it still runs at " + at
+	if notes := o.OneOff.Shown.Notes; len(notes) < maxNotes && !slices.Contains(notes, note) {
+		o.edit().Shown.Notes = append(slices.Clip(notes), note)
+		o.publish()
+	}
 }
 
 func stateName(s v1.TaskState) string {

@@ -165,9 +165,9 @@ func AfterDrain(s *state.Service) (api.DrainOutcome, string) {
 	case g != nil && !g.Attached && !s.Removed:
 		return api.DrainRestarts, "its whole gang stops, and begins again when there is room for all ranks"
 	case s.OneOff.Shown.Retried > 0 && !s.Removed:
-		return api.DrainRestarts, "it begins again, and uses up one retry"
-	case s.OneOff.Entry.Retries > 0:
-		return api.DrainEnds, "it has no retry left"
+		return api.DrainRestarts, "it begins again, and uses up no retry"
+	case s.OneOff.KilledBy != "":
+		return api.DrainEnds, "it is being killed already"
 	}
-	return api.DrainEnds, "a run is never repeated"
+	return api.DrainEnds, "it is not repeated"
 }

@@ -21,13 +21,16 @@ import (
 // watched is a task on a drained agent, with what happened to its slot in the dry run.
 type watched struct {
 	*state.Task
-	volumes  []*state.Volume // those that it mounts
-	gap      bool            // its slot has had no ready task at some time
-	lasted   time.Duration   // how long it has run on after the start of the drain
-	stuck    string          // why it had no replacement when the master killed it; empty if the core has stopped it
-	stopped  time.Time       // when it was first seen stopping or ended; zero if it still runs
-	awaited  *state.Slot     // the replica with data that was not ready when its notice ended, or nil
-	warnings []string        // of the move of its volumes
+	volumes   []*state.Volume // those that it mounts
+	gap       bool            // its slot has had no ready task at some time
+	lasted    time.Duration   // how long it has run on after the start of the drain
+	stuck     string          // why it had no replacement when the master killed it; empty if the core has stopped it
+	stopped   time.Time       // when it was first seen stopping or ended; zero if it still runs
+	awaited   *state.Slot     // the replica with data that was not ready when its notice ended, or nil
+	left      time.Duration   // until the time limit of its job, at the start of the drain; valid if limited is set
+	limited   bool
+	reachable bool     // its agent answered at the start of the drain
+	warnings  []string // of the move of its volumes
 }
 
 // observer watches a dry run.
@@ -85,7 +88,8 @@ func newObserver(s *simulator) *observer {
 		if newest := cmp.Or(t.Slot.Staying(), t); newest != t && slices.Contains(s.Agents, newest.Agent) {
 			continue
 		}
-		w := &watched{Task: t}
+		w := &watched{Task: t, reachable: t.InContact()}
+		w.left, w.limited = timeLeft(t, s.now)
 		for _, name := range t.Volumes() {
 			w.volumes = append(w.volumes, store.Volumes[name])
 		}
@@ -194,6 +198,12 @@ func (o *observer) plan() (plan api.DrainPlan) {
 			row.Scope, row.Name, row.Slot = api.Scope{}, cmp.Or(s.OneOff.Shown.Name, s.Name), 0
 		}
 		row.Outcome, row.Detail = o.outcome(w)
+		if o.spares(w.Task) && w.reachable {
+			row.Outcome, row.Detail = o.jobOutcome(w, row.Detail)
+		}
+		if isJob(w.Task) && row.Outcome != api.DrainFinishes {
+			plan.JobsKilled++
+		}
 		if next := w.Slot.Staying(); row.Outcome.Returns() && next != nil { // A one-off job may have to wait for room.
 			row.To = next.Host
 		}
@@ -203,7 +213,7 @@ func (o *observer) plan() (plan api.DrainPlan) {
 		if row.Outcome == api.DrainMovesData && len(w.warnings) > 0 {
 			row.Detail += "; " + strings.Join(w.warnings, "; ")
 		}
-		if w.lasted > aftermath && !w.Unknown() && row.Outcome != api.DrainWaits {
+		if waited := w.lasted > aftermath && !isJob(w.Task); waited && !w.Unknown() && row.Outcome != api.DrainWaits {
 			row.Detail += "; the drain waits " + spec.Duration(w.lasted.Round(time.Minute)).Short() + " before it stops the task"
 		}
 		row.Detail = readable.Cut(strings.Trim(row.Detail+"; "+outages[s], "; "), state.MaxLongMessageBytes)
@@ -283,7 +293,7 @@ func (o *observer) outcome(w *watched) (api.DrainOutcome, string) {
 	case next != nil && len(moved) > 0:
 		return api.DrainMovesData, strings.Join(moved, ", ")
 	case next != nil && sl.Run != 0:
-		return api.DrainRestarts, "it begins again, and uses up one retry"
+		return api.DrainRestarts, "it begins again, and uses up no retry"
 	case next != nil && !w.gap:
 		return api.DrainMoves, ""
 	case next != nil && o.sick[sl]:
@@ -302,6 +312,19 @@ func (o *observer) outcome(w *watched) (api.DrainOutcome, string) {
 		return api.DrainDown, o.whyStays(sl)
 	}
 	return api.DrainDown, o.Status.Explain(s)
+}
+
+// jobOutcome returns the outcome for a job that the drain lets run until its deadline. ifKilled says what follows a kill.
+func (o *observer) jobOutcome(w *watched, ifKilled string) (api.DrainOutcome, string) {
+	short := func(d time.Duration) string { return spec.Duration(d.Round(time.Second)).Short() }
+	limit := "it has no time limit"
+	if w.limited {
+		limit = "its time limit ends in " + short(w.left)
+	}
+	if w.limited && w.left < o.JobDeadline {
+		return api.DrainFinishes, limit
+	}
+	return api.DrainMayKill, fmt.Sprintf("%s; if it is killed after %s, %s", limit, short(o.JobDeadline), ifKilled)
 }
 
 // whyStopsFirst returns why the core stops a task before it starts the replacement.

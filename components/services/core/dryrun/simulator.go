@@ -8,6 +8,7 @@
 package dryrun
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -35,6 +36,9 @@ const (
 	tick = time.Second
 	// aftermath is how long a dry run goes on after the last task has left, while replicas are still missing.
 	aftermath = 2 * time.Minute
+	// longestJob is how long a job runs at most in a dry run, which saves ticks. It exceeds the notice of a replica without data, so
+	// the order of their ends is the true one.
+	longestJob = 10 * time.Minute
 	// maxTicks bounds the work of a dry run. Time in which nothing happens takes no ticks.
 	maxTicks = 2000
 )
@@ -60,6 +64,8 @@ type Drain struct {
 	Agents []string // their IDs
 	// Grace is the drain's max_grace_period, or nil.
 	Grace *time.Duration
+	// JobDeadline is its job_deadline, or 0.
+	JobDeadline time.Duration
 	// Cluster is the answer to GET_AGENTS, with the allocated resources.
 	Cluster *master.Response_GetAgents
 	// Taken has what the replacements of other teams need, by agent ID. Run adds this team's. It must not be nil.
@@ -94,7 +100,9 @@ func newSimulator(now time.Time, from Scheduler, d Drain) *simulator {
 	for _, a := range s.listed.GetAgents() {
 		id := a.GetAgentInfo().GetId().GetValue()
 		if slices.Contains(d.Agents, id) {
-			a.DrainInfo = &v1.DrainInfo{}
+			wait := &v1.DurationInfo{Nanoseconds: new(int64(min(d.JobDeadline, longestJob)))}
+			a.DrainInfo = &v1.DrainInfo{Config: &v1.DrainConfig{JobDeadline: wait}}
+			a.EstimatedDrainStartTime = &v1.TimeInfo{Nanoseconds: new(now.UnixNano())}
 		} else if a.GetActive() && !a.GetDeactivated() && a.DrainInfo == nil {
 			s.free[id] = s.usable(a.GetTotalResources()).Minus(s.usable(a.GetAllocatedResources())).Minus(d.Taken[id])
 		}
@@ -136,6 +144,10 @@ func (s *simulator) begin() {
 		if t.Node.State != state.Draining || !t.InContact() {
 			continue
 		}
+		if s.spares(t) {
+			s.kills[t] = s.now.Add(min(s.JobDeadline, longestJob))
+			continue
+		}
 		notice := placement.DrainNotice(t)
 		if s.Grace != nil {
 			notice = min(notice, *s.Grace/2)
@@ -147,6 +159,20 @@ func (s *simulator) begin() {
 			lifecycle.Live(t, status)
 		}
 	}
+}
+
+// spares reports whether the drain lets a task run until JobDeadline.
+func (s *simulator) spares(t *state.Task) bool { return s.JobDeadline > 0 && isJob(t) }
+
+func isJob(t *state.Task) bool { return t.Service().OneOff != nil || t.Slot.Run != 0 }
+
+// timeLeft returns how long a job's task may still run from now on, and false if it has no time limit.
+func timeLeft(t *state.Task, now time.Time) (time.Duration, bool) {
+	limit, since := t.Version.Spec.Task.TimeLimit, cmp.Or(t.Running, now)
+	if i := slices.IndexFunc(t.Service().Runs, func(r *state.Run) bool { return r.Number == t.Slot.Run }); i >= 0 {
+		limit, since = t.Version.Spec.Job.Timeout, t.Service().Runs[i].Started
+	}
+	return max(limit.D()-now.Sub(since), 0), limit > 0
 }
 
 func (s *simulator) status(id string, state v1.TaskState) *v1.TaskStatus {

@@ -106,7 +106,7 @@ func (c *controller) TaskEnded(t *state.Task, end restart.End) {
 		end.Cause = restart.Unknown
 	}
 	own := t.Version.Spec
-	terms := restart.Terms{RetryLeft: r.Failed < own.Job.Retries, Evictable: own.Task.Size.Revocable}
+	terms := restart.Terms{RetryLeft: r.Failed < own.Job.Retries, Repeatable: own.Job.Retries > 0, Evictable: own.Task.Size.Revocable}
 	switch restart.PolicyOf(own).Decide(end, terms).Action {
 	case restart.Complete:
 		r.Succeeded++

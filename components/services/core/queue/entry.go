@@ -26,7 +26,8 @@ type Entry struct {
 	OnHoldBy string `json:"on_hold_by,omitempty"`
 	// Driver is api.Terms.Driver, if that can be the task of a one-off job.
 	Driver string `json:"driver,omitempty"`
-	// Preemptions counts the restarts that have cost no retry: those of a Preemptible job, and all before a user's retry.
+	// Preemptions counts the restarts that have cost no retry: those after a drain, those of a Preemptible job, and all before
+	// a user's retry.
 	Preemptible bool `json:"preemptible,omitempty"`
 	Preemptions int  `json:"preemptions,omitempty"`
 	Managed     bool `json:"managed,omitempty"`

@@ -411,7 +411,11 @@ func (g *group) warn(t *transfer.Transfer, to *state.Node) {
 		}
 	}
 	for _, task := range g.tasks {
-		if g.mounts(t, task) && !task.Version.Interruptible && g.store.Cluster.Nodes[task.Agent].State != state.Draining {
+		switch {
+		case !g.mounts(t, task) || task.Version.Interruptible:
+		case task.Node.SparesJobs(g.store.Now):
+			t.Warnings = append(t.Warnings, "it first waits for the end of task "+task.ID)
+		case task.Node.State != state.Draining:
 			t.Warnings = append(t.Warnings, fmt.Sprintf("it waits up to an hour for the end of task %s", task.ID))
 		}
 	}

@@ -186,6 +186,13 @@ func (m *Mover) Runs(t *transfer.Transfer) bool {
 	return len(g.tasks) > 0 || slices.ContainsFunc(g.slots, scheduled)
 }
 
+func (m *Mover) JobDeadline(t *transfer.Transfer) (at time.Time) {
+	if n := m.store.Cluster.Nodes[t.From.Agent]; n != nil {
+		at = n.JobDeadline
+	}
+	return at
+}
+
 func (m *Mover) Waits(t *transfer.Transfer) string {
 	g := m.groupOf(t.Names()...)
 	for _, task := range g.tasks {

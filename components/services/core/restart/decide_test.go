@@ -27,7 +27,9 @@ func TestDecide(t *testing.T) {
 		"more memory, but no restart":   {Never, grows, left, Decision{Action: GiveUp, Final: true, FailsVersion: true}},
 		"an agreed eviction":            {Job, End{Cause: Evicted}, Terms{Evictable: true}, Decision{Action: Requeue}},
 		"another eviction":              {Job, End{Cause: Evicted}, Terms{}, Decision{Action: GiveUp}},
-		"a drain is no eviction":        {Job, End{Cause: Drained}, Terms{Evictable: true}, Decision{Action: GiveUp}},
+		"a drain of a repeatable job":   {Job, End{Cause: Drained}, Terms{Repeatable: true}, Decision{Action: Requeue}},
+		"a drain of a revocable job":    {Job, End{Cause: Drained}, Terms{Evictable: true}, Decision{Action: Requeue}},
+		"a drain of any other job":      {Job, End{Cause: Drained}, Terms{}, Decision{Action: GiveUp}},
 	} {
 		if got := c.policy.Decide(c.end, c.terms); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)

@@ -77,8 +77,9 @@ const (
 
 // These cells depend on a further fact. Decide turns them into one of the actions above.
 const (
-	retryLarger     = Relaunch + 1 + iota // Retry, even beyond the limit if the next task gets more memory
-	requeueIfAgreed                       // Requeue if the workload has agreed to evictions, and otherwise Retry
+	retryLarger         = Relaunch + 1 + iota // Retry, even beyond the limit if the next task gets more memory
+	requeueIfAgreed                           // Requeue if the workload has agreed to evictions, and otherwise Retry
+	requeueIfRepeatable                       // likewise, but it also suffices that the workload allows retries
 )
 
 // table has the action for each cause. Its columns are Always, OnFailure, Never, Job, OneOff and Gang.
@@ -90,8 +91,8 @@ var table = [...][policies]Action{
 	Refused:      {Retry, Retry, Retry, Retry, GiveUp, GiveUp},
 	LaunchFailed: {Retry, Retry, Retry, Retry, Retry, Retry},
 	Dropped:      {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch},
-	Drained:      {Replace, Replace, GiveUp, Retry, Retry, Requeue},
-	DrainedEarly: {Relaunch, Relaunch, Relaunch, Relaunch, Retry, Requeue},
+	Drained:      {Replace, Replace, GiveUp, requeueIfRepeatable, requeueIfRepeatable, Requeue},
+	DrainedEarly: {Relaunch, Relaunch, Relaunch, Relaunch, requeueIfRepeatable, Requeue},
 	Evicted:      {Replace, Replace, GiveUp, requeueIfAgreed, requeueIfAgreed, Requeue},
 	EvictedEarly: {Relaunch, Relaunch, Relaunch, Relaunch, requeueIfAgreed, Requeue},
 	Gone:         {Replace, Replace, GiveUp, Retry, Retry, Retry},
@@ -109,8 +110,9 @@ type End struct {
 
 // Terms has what the user has allowed for the workload.
 type Terms struct {
-	RetryLeft bool
-	Evictable bool // it is revocable or preemptible
+	RetryLeft  bool
+	Repeatable bool // it has retries, or has had some, so its command may run more than once
+	Evictable  bool // it is revocable or preemptible
 }
 
 // Decision is the result of Policy.Decide.
@@ -130,9 +132,9 @@ func (p Policy) Decide(end End, terms Terms) Decision {
 		d.Action = Relaunch
 	case cell == retryLarger && end.Grows:
 		d.Action = Retry
-	case cell == requeueIfAgreed && terms.Evictable:
+	case cell == requeueIfAgreed && terms.Evictable, cell == requeueIfRepeatable && (terms.Repeatable || terms.Evictable):
 		d.Action = Requeue
-	case cell == Retry, cell == retryLarger, cell == requeueIfAgreed:
+	case cell == Retry, cell == retryLarger, cell == requeueIfAgreed, cell == requeueIfRepeatable:
 		d.Action = retry(end.Cause, terms)
 	}
 	if end.Cause.ownFault() {

@@ -25,7 +25,7 @@ func TestDocs(t *testing.T) {
 	}
 	cells := map[Action]string{
 		Complete: "**done**", GiveUp: "**fails**", Retry: "retry", Requeue: "free retry", Replace: "replace", Relaunch: "launch again",
-		retryLarger: "retry¹", requeueIfAgreed: "retry²",
+		retryLarger: "retry¹", requeueIfAgreed: "retry²", requeueIfRepeatable: "free retry³",
 	}
 	want := "| the task | " + strings.Join(columns[:], " | ") + " |\n" + strings.Repeat("|---", len(columns)+1) + "|\n"
 	for cause, row := range table {

@@ -68,6 +68,8 @@ type Node struct {
 	Closed bool
 	// Down and Up are the start and the end of its maintenance. Down is zero if there is none, Up if it has no end.
 	Down, Up time.Time
+	// JobDeadline is when its drain kills the jobs that still run. It is zero unless a drain has such a deadline.
+	JobDeadline time.Time
 	// NoNetwork says why it has no cluster network. That counts until NoNetworkUntil. Package batch sets both.
 	NoNetwork      string
 	NoNetworkUntil time.Time
@@ -110,6 +112,11 @@ func (k *Cluster) Sorted() []*Node {
 // Leaving reports whether replicas should leave the agent now.
 func (n *Node) Leaving(now time.Time) bool {
 	return n.State == Draining || n.Scheduled(now) && !now.Before(n.Down.Add(-MaintenanceLead))
+}
+
+// SparesJobs reports whether the agent is being drained, and its jobs may still finish.
+func (n *Node) SparesJobs(now time.Time) bool {
+	return n.State == Draining && now.Before(n.JobDeadline)
 }
 
 // Scheduled reports whether the agent has a maintenance that is not over.
@@ -177,7 +184,9 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		n.HasGPUs = n.Total.Get("gpus") > 0
 		k.Largest = k.Largest.Max(n.Total)
 		facts := constraint.NewAgent(n.ID, info.GetHostname(), info.GetDomain(), info.GetAttributes())
-		if n.describe(facts, info.GetPort(), state, a.GetUnavailability()) || !sameDisk {
+		sameDeadline := n.JobDeadline.Equal(jobDeadline(a))
+		n.JobDeadline = jobDeadline(a)
+		if n.describe(facts, info.GetPort(), state, a.GetUnavailability()) || !sameDisk || !sameDeadline {
 			changed = append(changed, n)
 		}
 	}
@@ -221,6 +230,15 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		st.EachServiceAndOneOff((*Service).MarkDirty)
 	}
 	st.NodesChanged(changed)
+}
+
+// jobDeadline returns Node.JobDeadline for an agent.
+func jobDeadline(a *master.Response_GetAgents_Agent) time.Time {
+	wait := a.GetDrainInfo().GetConfig().GetJobDeadline().GetNanoseconds()
+	if wait == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, a.GetEstimatedDrainStartTime().GetNanoseconds()+wait)
 }
 
 // NodesChanged marks the services dirty that a change of these agents concerns.

@@ -220,6 +220,8 @@ type World interface {
 	Runs(*Transfer) bool
 	// Waits returns why the tasks must not stop yet.
 	Waits(*Transfer) (why string)
+	// JobDeadline returns until when a drain of the source lets jobs run, or the zero time.
+	JobDeadline(*Transfer) time.Time
 	// Stop stops the tasks of the volumes, and reports whether all have ended. It may add Items to a move.
 	Stop(*Transfer) (ended bool)
 	// Generation returns the highest LastGeneration of the earlier transfers of the volumes.

@@ -52,7 +52,7 @@ test("an admin sets a quota, tears down a framework, and drains an agent", async
   const host = (await mezzo("test", "volumes", "--team=ann")).includes("a1 ") ? "a2" : "a1";
   await open(page, "Agents", host);
   await act(page, "Deactivate", "mezzo agents deactivate");
-  await act(page, "Drain", "mezzo drain");
+  await act(page, "Drain", "mezzo drain", (dialog) => dialog.getByLabel("jobs may finish").fill("0"));
   await expect(page.getByRole("main")).toContainText(/drained/i);
   await act(page, "Reactivate", "mezzo agents reactivate");
   await expect(button(page, "Drain")).toBeVisible();
