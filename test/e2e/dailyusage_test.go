@@ -22,7 +22,8 @@ import (
 // time of removed children, and the shell adds up its working set over time.
 func TestDailyUsage(t *testing.T) {
 	s := setup(t)
-	const team, shorts, reservedCPUs = "counted", 3, 0.5
+	team := fmt.Sprint("counted", time.Now().Unix()) // a VM that was kept has the sums of earlier runs
+	const shorts, reservedCPUs = 3, 0.5
 	const longLife = 20 * time.Second // at least, so that half an interval of the samples stays well below 5 %
 	flags := []string{"--team=" + team, "--cpus=0.5", "--cpu-limit=2", "--mem=160"}
 	const stop = "/tmp/usage-stop"
