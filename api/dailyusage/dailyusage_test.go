@@ -51,10 +51,10 @@ func TestCheck(t *testing.T) {
 	for text, valid := range map[string]bool{
 		`{"days": {"1": {"shop": {"used_cpu": 1}, "*": {}, "(other teams)": {}}}, "running": ["shop"]}`: true,
 
-		`{"days": {"1": {"shop": {"used_cpu": -1}}}}`:            false,
+		`{"days": {"1": {"shop": {"used_cpu": -1}}}}`:             false,
 		`{"days": {"1": {"shop": {"devices": {"gpus": 1e300}}}}}`: false,
-		`{"days": {"1": {"shop/web": {}}}}`:                      false,
-		`{"running": ["(any team)"]}`:                            false,
+		`{"days": {"1": {"shop/web": {}}}}`:                       false,
+		`{"running": ["(any team)"]}`:                             false,
 	} {
 		var b Batch
 		if err := json.Unmarshal([]byte(text), &b); err != nil || (b.Check() == nil) != valid {

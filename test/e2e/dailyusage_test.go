@@ -49,7 +49,6 @@ func TestDailyUsage(t *testing.T) {
 	// dd keeps a buffer of 96 MiB while it waits for sleep to read, and the loop uses a part of a CPU.
 	long := s.startTask(t, "usage-long", flags, "sh", "-c",
 		"dd if=/dev/zero bs=96M count=1 | sleep 1000 & while :; do head -c 3000000 /dev/zero | md5sum; sleep 1; done")
-	began := time.Now()
 	s.await(t, "the long task has its memory", func(c *usage.Cluster) *usage.TaskUsage {
 		if u := byName(c, "usage-long"); u.GetUsed().GetMemory().GetWorkingSetBytes() >= 96<<20 {
 			return u
@@ -58,7 +57,12 @@ func TestDailyUsage(t *testing.T) {
 	})
 	s.dailyUsage(t, team) // so that the masters have a part of the sums, and the agent the rest
 	s.restartHard(t)
-	time.Sleep(longLife - time.Since(began))
+	s.await(t, "the long task has run long enough", func(c *usage.Cluster) *usage.TaskUsage {
+		if u := byName(c, "usage-long"); u.GetUsed().GetTimestamp() >= long.GetUsed().GetTimestamp()+longLife.Seconds() {
+			return u
+		}
+		return nil
+	})
 	if r := s.mezzo(t, "kill", "--team="+team, long.GetTaskId().GetValue()); r.code != 0 {
 		t.Fatalf("mezzo kill: code %d\n%s", r.code, r.stderr)
 	}
