@@ -23,7 +23,7 @@ func queueHistoryCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "history [NAME]",
 		Short: "List the jobs that have ended, with what they reserved and used",
-		Long: "List your team's jobs, arrays and gangs that have ended in the last 8 days, the latest first; with a name, only those of that name.\n" +
+		Long: "List your team's jobs, arrays and gangs that have ended in the last 8 days, the latest first, or only those with a name.\n" +
 			"WAITED is the time until the launch, and RAN sums the times of all tasks. CPU TIME and PEAK MEM are followed by what was reserved.\n" +
 			"They are unknown if no agent has measured them, and marked with >= if some tasks were not measured.",
 		Example: "  mezzo queue history\n  mezzo queue history --failed --since 24h\n  mezzo queue history frames -o json",
@@ -52,7 +52,8 @@ func queueHistoryCommand(d cmdutil.Deps) *cobra.Command {
 			op.Progress("%d more jobs are not shown; use --limit, --since, --failed or a name", h.Omitted)
 		}
 		if !h.Forgotten.IsZero() {
-			op.Progress("the team has had too many jobs to keep all; some that ended %s or earlier are forgotten", readable.Ago(d.Now(), h.Forgotten))
+			when := readable.Ago(d.Now(), h.Forgotten)
+			op.Progress("the team has had too many jobs to keep all; some that ended %s or earlier are forgotten", when)
 		}
 		return err
 	})
@@ -110,7 +111,8 @@ func queueRetryCommand(d cmdutil.Deps) *cobra.Command {
 		Short: "Run a job, a gang, or the failed elements of an array again",
 		Long: "Run a job, a gang, one element, or all failed elements of an array again, with the same IDs. Nothing that has succeeded\n" +
 			"runs again, except that a gang repeats all its ranks. The jobs that were dropped because of the failure wait again.\n" +
-			"This works for 8 days, for jobs that were submitted with --detach. The command returns when the retry is saved.\n\n" + resolve.JobNaming,
+			"This works for 8 days, for jobs that were submitted with --detach. The command returns when the retry is saved.\n\n" +
+			resolve.JobNaming,
 		Example: "  mezzo queue retry frames && mezzo queue wait frames\n  mezzo queue retry frames.17",
 		Args:    cmdutil.ArgCount("the ID or the name of a job", 1, 1),
 	}

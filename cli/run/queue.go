@@ -182,8 +182,8 @@ func jobDetails(job *services.OneOff) string {
 		text = fmt.Sprintf("of %d: %d succeeded, %d failed, %d running", a.Count, a.Succeeded, len(a.Failed), a.Launched)
 	case a.Count > 0 && job.Succeeded():
 		text = fmt.Sprintf("all %d elements succeeded", a.Count)
-	case len(a.Failed) > 1:
-		text = job.Message + "; all of them: " + shortIndexes(a.Failed)
+	case len(a.Failed) > 1: // The message names only the first.
+		text = fmt.Sprintf("%d of %d elements did not succeed: %s", len(a.Failed), a.Count, shortIndexes(a.Failed))
 	case job.Message == "" && job.ExitCode != nil:
 		text = fmt.Sprint("exit code ", *job.ExitCode)
 	case job.Ended.IsZero() && job.Host != "":

@@ -177,13 +177,18 @@ func (c *company) addSecondTeam(shop string) {
 	c.op.Must(t, "team", "use", "default")
 	bob.Must(t, "image", "push", strings.TrimPrefix(c.Image, "file://"), "box")
 	bob.Must(t, "run", c.group("true", volumeField("shop_data", "RO")))
+	bob.Must(t, "queue", "kill", bob.Must(t, "run", "-dq", "--hold", "--network=none", "upload://box", "true"))
 	bob.Must(t, "image", "rm", "box")
 	c.root.Fails(t, "still owns volume shop_data", "team", "rm", "payments") // bob's run has made one of his own
 	bob.Must(t, "volumes", "rm", c.agent(), "shop_data", "--purge")
+	bob.Succeeds(t, "bob", "queue", "history")
 	c.root.Must(t, "team", "rm", "payments")
 	bob.Fails(t, "(the login of bob was changed or removed): run `mezzo login`", "services")
 	c.root.Fails(t, "would get its quota, its rules, and the logs", "team", "add", "payments")
 	c.root.Must(t, "team", "add", "payments", "--reuse")
+	if out := c.root.Must(t, "queue", "history", "--team=payments"); strings.Contains(out, "bob") {
+		t.Errorf("the new team has the jobs of the old one:\n%s", out)
+	}
 	c.root.Must(t, "team", "rm", "payments")
 }
 

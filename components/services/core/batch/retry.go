@@ -131,7 +131,8 @@ func (r *Retrier) Result() (api.Retried, error) {
 }
 
 func errNoRecipe(id string) error {
-	return fmt.Errorf("the cluster has not kept the task of %s, as for a pod or a run without --detach; submit it again: %w", id, errs.Conflict)
+	return fmt.Errorf("the cluster has not kept the task of %s, as for a pod or a run without --detach; submit it again: %w",
+		id, errs.Conflict)
 }
 
 // pass has Continue look at the dependents of a job or an array.
