@@ -99,14 +99,11 @@ func (g *GangScheduler) offerHolds(now time.Time, clients bitset.Set, agents ...
 	if len(agents) == 0 {
 		return nil
 	}
-	forget := func() { // what a cycle for other clients has found out
-		for _, id := range agents {
-			g.a.agents[id].skipVersion = 0
-		}
+	offers := g.a.runCycle(now, agents, clients)
+	for _, id := range agents {
+		g.a.agents[id].skipVersion = 0 // the cycle has not considered all clients
 	}
-	defer forget()
-	forget()
-	return g.a.runCycle(now, agents, clients)
+	return offers
 }
 
 // offerGaps offers all that is held or earmarked to one client with CapBackfill, so that no part is too small for it.

@@ -127,23 +127,6 @@ func (r *round) measureSites() {
 	}
 }
 
-// allows reports whether gang w may use an agent.
-func (g *GangScheduler) allows(w *waiter, ag *agent) bool {
-	g.a.work += partWork
-	return (len(w.Agents) == 0 || w.Agents[ag.ID]) && ag.relevantCaps&^w.Client.framework.Caps&(CapGPU|CapRegion) == 0 &&
-		g.a.surelyAllows(ag, w.Client)
-}
-
-// count returns how many ranks of w fit once tasks have ended, and how many fit now. example is an agent with room for a rank.
-func (r *round) count(w *waiter) (later, now int, example *agent) {
-	for i, ag := range r.agents {
-		if n := w.Fit(r.sites[i].Room); r.allows(w, ag) && n > 0 {
-			later, now, example = later+n, now+min(n, w.Fit(r.sites[i].Free)), ag
-		}
-	}
-	return later, now, example
-}
-
 // judge sets the status of w, and gives w the turn or ends it. It returns the sites for the plan of w, or nil if w does not fit.
 func (r *round) judge(w *waiter) []gang.Site {
 	if !r.a.budget.admits(w.Client) && !r.HasTurn(w) {
@@ -151,14 +134,13 @@ func (r *round) judge(w *waiter) []gang.Site {
 		return nil
 	}
 	r.a.work += (maxSample + w.Count) * partWork // to compare it with other clients, and to place it
-	n, _, example := r.count(w)
-	if n < w.Count {
+	sites := r.restrict(w, r.agents, r.sites)
+	if n := w.Ranks(sites); n < w.Count {
 		w.SetStatus(gang.TooLarge, "only %d of its %d ranks of %v fit beside services and reservations; add agents, or ask for less",
 			n, w.Count, w.Rank)
 		r.EndTurn(r.now, w)
 		return nil
 	}
-	sites := r.restrict(w, r.agents, r.sites)
 	around, own := r.avoidOlder(w, sites)
 	var allowance quota.Allowance
 	allowance.Measure(r.lasting, r.lasting.Pin(w.Role), r.room, false /* guaranteedOnly */)
@@ -173,12 +155,12 @@ func (r *round) judge(w *waiter) []gang.Site {
 			around = nil
 		}
 	}
-	if w.Fits(around) {
+	if w.Ranks(around) == w.Count {
 		sites = around
 		r.Retry(r.now, w)
 	}
 	r.fitting = append(r.fitting, w)
-	r.Claim(r.now, w, func() bool { return r.isOutranked(w, example) })
+	r.Claim(r.now, w, func() bool { return r.isOutranked(w, sites) })
 	return sites
 }
 
@@ -194,9 +176,9 @@ func (r *round) avoidOlder(w *waiter, sites []gang.Site) (around []gang.Site, ow
 	return around, own
 }
 
-// isOutranked reports whether another framework with a smaller share might use a rank's resources on agent ag.
-func (r *round) isOutranked(w *waiter, ag *agent) bool {
-	rank := w.Rank.Resources()
+// isOutranked reports whether another framework with a smaller share might use the room of a rank on one of the sites.
+func (r *round) isOutranked(w *waiter, sites []gang.Site) bool {
+	rank, ag := w.Rank.Resources(), r.agents[slices.IndexFunc(sites, func(s gang.Site) bool { return w.Fit(s.Room) > 0 })]
 	for c := range r.a.sampleClients() {
 		if c.framework != w.Client.framework && c.compare(w.Client, r.a.roleOrder) < 0 && r.a.mayUse(r.now, ag, c, rank) && !ag.refuses(c, rank) {
 			return true
@@ -232,8 +214,10 @@ func (r *round) gather(w *waiter) []Offer {
 // restrict returns a copy of the agents' sites, without room on those that w may not use.
 func (g *GangScheduler) restrict(w *waiter, agents []*agent, sites []gang.Site) []gang.Site {
 	sites = slices.Clone(sites)
+	g.a.work += len(agents) * partWork
 	for i, ag := range agents {
-		if !g.allows(w, ag) {
+		listed := len(w.Agents) == 0 || w.Agents[ag.ID]
+		if !listed || ag.relevantCaps&^w.Client.framework.Caps&(CapGPU|CapRegion) != 0 || !g.a.surelyAllows(ag, w.Client) {
 			sites[i].Room = nil
 		}
 	}
@@ -244,10 +228,16 @@ func (g *GangScheduler) restrict(w *waiter, agents []*agent, sites []gang.Site) 
 func (r *round) offerIfFree(w *waiter) []Offer {
 	total := w.Times(w.Count)
 	allowed := r.a.limitTo(total.Resources(), 1 /* parts */, r.a.allowanceOf(w.Client.role, false /* guaranteedOnly */))
-	if _, n, _ := r.count(w); n < w.Count || !allowed.Quantities().Contains(total) {
+	sites := r.restrict(w, r.agents, r.sites)
+	for i := range sites {
+		if w.Fit(sites[i].Free) < w.Fit(sites[i].Room) {
+			sites[i].Room = sites[i].Free
+		}
+	}
+	if w.Ranks(sites) < w.Count || !allowed.Quantities().Contains(total) {
 		return nil
 	}
-	ranks := w.Place(r.restrict(w, r.agents, r.sites))
+	ranks := w.Place(sites)
 	for i, n := range ranks {
 		r.sites[i].Free, r.sites[i].Soon = r.sites[i].Free.Minus(w.Times(n)), r.sites[i].Soon.Minus(w.Times(n))
 	}
@@ -298,7 +288,7 @@ func (g *GangScheduler) OfferLoan(now time.Time, o *reclaim.Owner, views []recla
 		overLimit := func(q resources.Quantity) bool {
 			return q.Amount-lack.Minus(o.Lack).Get(q.Name) > g.a.ledger.UnderLimits(w.Client.role.account, q.Name)
 		}
-		if w.Fits(sites) && !slices.ContainsFunc(w.Times(w.Count), overLimit) {
+		if w.Ranks(sites) == w.Count && !slices.ContainsFunc(w.Times(w.Count), overLimit) {
 			g.EndTurn(now, w)
 			return g.offer(w, agents, w.Place(sites), o.Role)
 		}

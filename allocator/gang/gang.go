@@ -65,13 +65,12 @@ func (s Shape) missing(n int, amount resources.Quantities) (sum float64) {
 	return sum
 }
 
-// Fits reports whether the sites have Room for all ranks.
-func (s Shape) Fits(sites []Site) bool {
-	n := 0
+// Ranks returns for how many of the ranks the sites have Room.
+func (s Shape) Ranks(sites []Site) (n int) {
 	for i := range sites {
 		n += s.Fit(sites[i].Room)
 	}
-	return n >= s.Count
+	return min(n, s.Count)
 }
 
 // Place returns the number of ranks for each site. Among equal choices it keeps the previous plan, and then fills one site

@@ -50,7 +50,7 @@ func TestPlace(t *testing.T) {
 			sites[i] = Site{Room: amount(cpus, mem), Soon: free, Free: free}
 		}
 		want := leastLack(s, sites, s.Count)
-		if fits := s.Fits(sites); fits == math.IsInf(want, 1) {
+		if fits := s.Ranks(sites) == s.Count; fits == math.IsInf(want, 1) {
 			t.Fatalf("Fits returns %t, and the best plan lacks %v", fits, want)
 		} else if !fits {
 			return
