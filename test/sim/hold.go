@@ -22,7 +22,7 @@ import (
 const (
 	// labelDriver marks a driver, and labelWorkerOf has the ID of the driver of a worker.
 	labelDriver, labelWorkerOf = "driver", "worker-of"
-	workerCPUs     = 4
+	workerCPUs                 = 4
 	// yieldPatience is how long a team that has nothing may wait beside a gang that makes no progress.
 	yieldPatience = 2*turns.AnswerTime + turns.Patience + patience
 	// vacancyTime is how long after the end of a replica the leader may count its room as taken.
