@@ -196,6 +196,9 @@ func (o *observer) plan() (plan api.DrainPlan) {
 		}
 		if s.OneOff != nil {
 			row.Scope, row.Name, row.Slot = api.Scope{}, cmp.Or(s.OneOff.Shown.Name, s.Name), 0
+			if s.OneOff.Entry.Array != "" { // All elements have the same name.
+				row.Name = s.Name
+			}
 		}
 		row.Outcome, row.Detail = o.outcome(w)
 		if o.spares(w.Task) && w.reachable {
