@@ -3,12 +3,15 @@
 package dailyusage
 
 import (
+	"encoding/json"
 	"fmt"
 	"iter"
 	"maps"
 	"strings"
 	"time"
+	"unicode/utf8"
 
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/resources"
 )
@@ -119,7 +122,7 @@ func (t Teams) Add(team string, s Sums) string {
 		room = max(0, room-bytes)
 		return fits
 	}
-	if _, known := t[team]; !known && !fits(sumsBytes+len(team)) {
+	if _, known := t[team]; !known && !fits(sumsBytes+NameBytes(team)) {
 		team = OtherTeams
 	}
 	sum, devices := t[team], s.Devices
@@ -127,7 +130,7 @@ func (t Teams) Add(team string, s Sums) string {
 	s.Devices = nil
 	sum.Add(s)
 	for name, hours := range devices {
-		if _, known := sum.Devices[name]; !known && !fits(deviceBytes+len(name)) {
+		if _, known := sum.Devices[name]; !known && !fits(deviceBytes+NameBytes(name)) {
 			name = OtherDevices
 		}
 		sum.AddDevice(name, hours)
@@ -136,11 +139,21 @@ func (t Teams) Add(team string, s Sums) string {
 	return team
 }
 
+// NameBytes returns the length of a name in JSON, where one byte can take six.
+func NameBytes(name string) int {
+	isEscaped := func(r rune) bool { return r < ' ' || r > '~' || strings.ContainsRune(`"\<>&`, r) }
+	if !strings.ContainsFunc(name, isEscaped) {
+		return len(name)
+	}
+	quoted, _ := json.Marshal(name) // a string can't fail
+	return len(quoted) - len(`""`)
+}
+
 func (t Teams) bytes() (n int) {
 	for team, s := range t {
-		n += sumsBytes + len(team)
+		n += sumsBytes + NameBytes(team)
 		for name := range s.Devices {
-			n += deviceBytes + len(name)
+			n += deviceBytes + NameBytes(name)
 		}
 	}
 	return n
@@ -168,7 +181,8 @@ func (b *Batch) Check() error {
 	const maxSum = 1e12 // so that sums of sums stay finite
 	valid := len(b.Days) <= MaxBatchDays
 	isTeam := func(name string) bool {
-		return name == OtherTeams || resources.ValidateRole(name) == nil && TeamOf(name) == name
+		isShort := utf8.RuneCountInString(name) <= bounds.MaxRoleBytes // JSON replaces each invalid byte with a longer character
+		return name == OtherTeams || isShort && resources.ValidateRole(name) == nil && TeamOf(name) == name
 	}
 	for _, team := range b.Running {
 		valid = valid && isTeam(team)

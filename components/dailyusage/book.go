@@ -24,6 +24,7 @@ const (
 const (
 	maxGaps     = 500    // final gaps; beyond that, the oldest are merged
 	maxGapTeams = 16     // a gap of more teams is one of all teams
+	maxGapBytes = 1024   // so is one whose teams have longer names together
 	maxAbsent   = 20_000 // agents that are remembered after they have left
 )
 
@@ -150,7 +151,10 @@ func (b *book) merge(now, previous time.Time, id string, seen sighting, batch *a
 	}
 	if batch.Number != a.Stored && batch.Number != a.Stored+1 { // either side has gone back to an earlier state
 		if isNew && batch.Since.Before(lost.From) && !batch.Since.IsZero() {
-			lost.From = batch.Since
+			lost.From = batch.Since.UTC() // JSON can read zones and years that it can't write
+			if oldest := (api.DayOf(now) - api.KeptDays).Start(); lost.From.Before(oldest) {
+				lost.From = oldest
+			}
 		}
 		b.addGap(lost)
 	}
@@ -226,9 +230,10 @@ func (b *book) miss(now, previous time.Time, id string, seen sighting, reason ap
 	b.dirty[agentPrefix+id] = true
 }
 
-// union returns the teams sorted and without repetitions, or nil, which stands for all teams, if they are too many for a gap.
+// union returns the teams sorted and without repetitions, or nil, which stands for all teams, if they don't fit into a gap.
 func union(teams []string) []string {
-	if teams = slices.Compact(slices.Sorted(slices.Values(teams))); len(teams) <= maxGapTeams {
+	teams = slices.Compact(slices.Sorted(slices.Values(teams)))
+	if len(teams) <= maxGapTeams && api.NameBytes(strings.Join(teams, "")) <= maxGapBytes {
 		return teams
 	}
 	return nil

@@ -1,6 +1,7 @@
 package dailyusage
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -182,5 +183,46 @@ func TestBounds(t *testing.T) {
 	l.round(368*24*time.Hour, api.Silent, sighting{})
 	if _, hasGaps := l.log[gapsName]; len(l.log) != 1 || !hasGaps {
 		t.Errorf("%d variables are left after a year", len(l.log))
+	}
+}
+
+// No answer of a hostile agent may keep the leader from storing the sums of the others, or from encoding a report.
+func TestHostileAgent(t *testing.T) {
+	const maxVariableBytes = 512 << 10 // one entry of the log may have 16 days and the gaps
+	today := api.DayOf(newLeader(t).now)
+	marks := func(n int) string { return strings.Repeat("<", n) } // JSON has six bytes for each
+	var running []string
+	for i := range maxGapTeams {
+		running = append(running, fmt.Sprintf(`"%d%s"`, i, marks(250)))
+	}
+	for name, text := range map[string]string{
+		"zone":    `{"number": 5, "since": "2020-01-01T00:00:00+24:00"}`,
+		"year":    `{"number": 5, "since": "0000-01-01T00:00:00+01:00"}`,
+		"team":    fmt.Sprintf(`{"number": 1, "days": {"%d": {"%s": {}}}}`, today, marks(250_000)),
+		"device":  fmt.Sprintf(`{"number": 1, "days": {"%d": {"a": {"devices": {"%s": 1}}}}}`, today, marks(250_000)),
+		"running": fmt.Sprintf(`{"number": 1, "running": ["%s"]}`, marks(100_000)),
+		"gaps":    fmt.Sprintf(`{"number": 1, "running": [%s]}`, strings.Join(running, ",")),
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLeader(t)
+			var batch api.Batch
+			if json.Unmarshal([]byte(text), &batch) != nil || batch.Check() != nil {
+				return
+			}
+			for range 30 { // each turn leaves a final gap
+				l.round(time.Minute, batch, with())
+				l.round(time.Minute, api.OldAgent, with())
+				batch.Number++
+			}
+			for name, value := range l.log {
+				if len(value) > maxVariableBytes {
+					t.Errorf("%s has %d bytes", name, len(value))
+				}
+			}
+			r, err := l.report(query{from: today, to: today, shows: func(string) bool { return true }})
+			if _, encodeErr := json.Marshal(r); err != nil || encodeErr != nil {
+				t.Errorf("the report: %v, %v", err, encodeErr)
+			}
+		})
 	}
 }
