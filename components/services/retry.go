@@ -13,6 +13,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/state"
+	"mezzo/components/services/powers"
 )
 
 func (t *term) serveOneOffRetry(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -39,15 +40,7 @@ func (t *term) serveOneOffRetry(w http.ResponseWriter, r *http.Request) (any, er
 //
 // Errors: those of batch.Queue.Retry and batch.Retrier.Result; those of flush.
 func (t *tenant) retry(ctx context.Context, c access.Caller, request api.OneOffRetry) (api.Retried, error) {
-	retrier, err := t.core.OneOffs().Retry(time.Now(), request, t.author(c), func(v state.Granted) error {
-		var found problems
-		job := []*spec.Service{v.Spec}
-		found.add("", t.checkSpace())
-		t.reviewPorts(ctx, c, "", job, &found)
-		t.keepUploads(ctx, job, &found)
-		t.reviewStarts(ctx, c, []state.Granted{v}, &found)
-		return found.err()
-	})
+	retrier, err := t.core.OneOffs().Retry(time.Now(), request, t.author(c), t.retryChecker(ctx, c))
 	if err != nil {
 		return api.Retried{}, err
 	}
@@ -63,6 +56,41 @@ func (t *tenant) retry(ctx context.Context, c access.Caller, request api.OneOffR
 		t.resume()
 	}
 	return answer, err
+}
+
+// retryChecker returns a function that returns why c may not start a version again.
+func (t *tenant) retryChecker(ctx context.Context, c access.Caller) func(state.Granted) error {
+	return func(v state.Granted) error {
+		var found problems
+		job := []*spec.Service{v.Spec}
+		found.add("", t.checkSpace())
+		t.reviewPorts(ctx, c, "", job, &found)
+		t.keepUploads(ctx, job, &found)
+		t.reviewStarts(ctx, c, []state.Granted{v}, &found)
+		if !v.Grant.Covers(t.author(c).Grant) { // Otherwise the review of c's powers is enough.
+			found.add("", t.checkSubmittersVolumes(v))
+		}
+		return found.err()
+	}
+}
+
+// checkSubmittersVolumes refuses a version that writes to a volume through which it would gain powers that its submitter has not
+// had. Nothing has protected those volumes from it since its end, and the user who retries may not even know the job.
+func (t *tenant) checkSubmittersVolumes(v state.Granted) error {
+	info, _ := sampleTask("", v.Spec) // review reports the problems
+	written := powers.WrittenBy(info, t.core.VolumeExists)
+	if len(written) == 0 {
+		return nil
+	}
+	index, err := t.fullPowerIndex()
+	if err != nil {
+		return err
+	}
+	if h := index.Exceeding(v.Grant, written); h != nil {
+		return fmt.Errorf("its volumes would affect %.200s, which has more powers than its submitter had; if you trust the job, "+
+			"submit it yourself: %w", h.Name, errs.Forbidden)
+	}
+	return nil
 }
 
 func (t *term) serveJobHistory(_ http.ResponseWriter, r *http.Request) (any, error) {

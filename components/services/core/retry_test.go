@@ -133,3 +133,36 @@ func TestRetryOfLongChain(t *testing.T) {
 		t.Fatalf("%d jobs wait after the second request", n)
 	}
 }
+
+// Changes of single elements can give an array more prerequisites than its submission could have. They must still fit into the log.
+func TestPrerequisitesOfElementsFitIntoLog(t *testing.T) {
+	const maxEntryBytes = 8 << 20
+	w := newWorld(t, time.Unix(1e9, 0))
+	q := w.core.OneOffs()
+	sub := &api.OneOffSubmission{ID: "all", Terms: api.Terms{Array: 1000, Hold: true}}
+	task := spec.Task{Image: spec.Image{Name: "ok:1"}, Command: []string{strings.Repeat("x", 2690)}}
+	sub.Job = spec.OneOff{Name: "job", Task: task}
+	q.Submit(w.now, sub, must(q.Plan(sub)), state.Author{Name: "ann", Grant: grant.Everything()}, nil)
+	for i := range 32 {
+		id := fmt.Sprintf("%0*d", spec.MaxIDBytes, i)
+		w.submitOneOff(id, []string{"name=first", "hold"})
+		req := &api.OneOffChange{ID: api.ElementID("all", i), After: []api.Prerequisite{{ID: id, AnyEnd: true}}}
+		must(q.PlanChange(req, "ann")).Apply(w.now)
+	}
+	q.Kill(w.now, "all", nil)
+	w.flush(nil, nil)
+	retry := func(id string) error {
+		_, err := q.Retry(w.now, api.OneOffRetry{ID: id}, state.Author{Name: "ann"}, func(state.Granted) error { return nil })
+		return err
+	}
+	err, bytes := retry("all"), 0
+	for _, r := range w.core.Flush(w.now).Save {
+		bytes += len(r.Key) + len(r.Value)
+	}
+	if bytes > maxEntryBytes {
+		t.Fatalf("the retry saves %d bytes at once (%v)", bytes, err)
+	}
+	if err := retry("all.0"); err != nil {
+		t.Errorf("the retry of one element: %v", err)
+	}
+}

@@ -226,6 +226,21 @@ func (r *Review) check(what string, reached []*Holder) error {
 	return nil
 }
 
+// Exceeding returns a holder that a writer to some volumes would reach, and whose powers g does not cover. It returns nil if there is
+// none. A grant says nothing about low ports, so only one with all other powers covers those.
+func (x *Index) Exceeding(g *grant.Grant, volumes []string) *Holder {
+	if g.Covers(grant.Everything()) && g.AllowsAllUsers() {
+		return nil
+	}
+	exceeds := func(n access.Need) bool { return n.Action != access.UseHost || !g.Allows(n.Object.Value) }
+	for _, h := range x.Review(nil, access.Caller{}).reach(nil, volumes) {
+		if slices.ContainsFunc(h.Needs, exceeds) || !g.Covers(&grant.Grant{Users: h.Grant.GetUsers()}) {
+			return h
+		}
+	}
+	return nil
+}
+
 // CheckInputs is like Review.Holders for the holders that use some inputs.
 func (x *Index) CheckInputs(p *access.Policy, c access.Caller, kind access.InputKind, names ...string) error {
 	r := x.Review(p, c)

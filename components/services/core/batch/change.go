@@ -78,6 +78,8 @@ func (c *Change) checkTerms(p *proposal.Proposal, all []*job) {
 		p.Refuse(errs.Invalid, "", "%s is a rank, and all ranks start together; name its gang, %s", req.ID, r.Entry.Array)
 	case r.PullOnly:
 		p.Refuse(errs.Invalid, "", "%s only pulls an image; it can't be held or changed", req.ID)
+	case r.Entry.Managed && req.Retries != nil:
+		p.Refuse(errs.Invalid, "", "retries: %s is a pod, or has another owner that replaces it; it never runs twice", req.ID)
 	case r.Attached && req.Retries != nil:
 		p.Refuse(errs.Invalid, "", "retries: a client follows the task of %s; submit the job again with --detach", req.ID)
 	}
@@ -94,22 +96,25 @@ func (c *Change) checkTerms(p *proposal.Proposal, all []*job) {
 	}
 	if len(req.After) > 0 {
 		q.checkPrerequisites(p, req.After)
-		q.checkCycle(p, all, req.After)
+		var ids []string
+		for _, o := range all {
+			ids = append(ids, o.Name, o.OneOff.Entry.Array)
+		}
+		q.checkCycle(p, ids, req.After)
 	}
 }
 
-// checkCycle refuses a prerequisite that waits for one of the jobs, directly or through others.
-func (q *Queue) checkCycle(p *proposal.Proposal, jobs []*job, after []api.Prerequisite) {
-	later := map[string]bool{} // the IDs of the jobs and arrays that can't end before all of jobs have
-	for todo := slices.Clone(jobs); len(todo) > 0; todo = todo[1:] {
-		for _, id := range []string{todo[0].Name, todo[0].OneOff.Entry.Array} {
-			if id == "" || later[id] {
-				continue
-			}
-			later[id] = true
-			for _, s := range state.SortedServices(q.waiters[id]) {
-				todo = append(todo, jobOf(s))
-			}
+// checkCycle refuses a prerequisite that waits for one of the jobs and arrays with these IDs, directly or through others.
+func (q *Queue) checkCycle(p *proposal.Proposal, ids []string, after []api.Prerequisite) {
+	later := map[string]bool{} // the IDs of the jobs and arrays that can't end before all of those have
+	for todo := slices.Clone(ids); len(todo) > 0; todo = todo[1:] {
+		id := todo[0]
+		if id == "" || later[id] {
+			continue
+		}
+		later[id] = true
+		for _, s := range state.SortedServices(q.waiters[id]) {
+			todo = append(todo, s.Name, s.OneOff.Entry.Array)
 		}
 	}
 	for _, one := range after {

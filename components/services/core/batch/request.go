@@ -83,11 +83,14 @@ func (q *Queue) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 		image.Resolved = admission.TakeDigests(proposal.New(q.store, sub.Job.Project), asService)[0]
 	}
 	if sub.UniqueName {
-		q.checkNameIsFree(p, next.Name)
+		if other := q.namesake(next.Name, sub.ID); other != "" {
+			p.Refuse(errs.Conflict, "", "--name %s: task %s has this name: choose another one, or end that task with `mezzo kill %[2]s`",
+				next.Name, other)
+		}
 	}
 	p.CheckLimit("one-off jobs", len(q.store.OneOffs.Services)+max(sub.Terms.Count(), 1), maxOneOffs)
 	p.CheckNewVolumes(len(q.newVolumes(next)))
-	q.claims.CheckOneOff(p, &sub.Job, next)
+	q.claims.CheckOneOff(p, sub.ID, &sub.Job, next)
 	p.RequireAnswers()
 	admission.CheckService(p, next, nil)
 	_, err := p.Result()
@@ -183,18 +186,19 @@ func (q *Queue) hasTask(task string) bool {
 	return q.store.Tasks[task] != nil || q.store.Pulls[task] != nil
 }
 
-// checkNameIsFree refuses a name that another job has. A job on an unreachable agent does not count, so that it can be replaced.
-func (q *Queue) checkNameIsFree(p *proposal.Proposal, name string) {
+// namesake returns the ID of a job that has a name and is no element of the array id, or "". A job on an unreachable agent does not
+// count, so that it can be replaced.
+func (q *Queue) namesake(name, id string) string {
 	var holders []string
 	for _, o := range q.jobs {
-		if t := o.task(); o.OneOff.Shown.Name == name && (t == nil || !t.Lost()) {
+		if t := o.task(); o.OneOff.Shown.Name == name && o.OneOff.Entry.Array != id && (t == nil || !t.Lost()) {
 			holders = append(holders, o.Name)
 		}
 	}
-	if len(holders) > 0 {
-		p.Refuse(errs.Conflict, "", "--name %s: task %s has this name: choose another one, or end that task with `mezzo kill %[2]s`",
-			name, slices.Min(holders))
+	if len(holders) == 0 {
+		return ""
 	}
+	return slices.Min(holders)
 }
 
 // Submit adds the job or the array that Plan has just returned for sub. Answer the user after the records of the next Flush
@@ -210,6 +214,7 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 		Shares: sub.Data.Share, Joins: claims.Joins(q.store, &sub.Job, next),
 		AnyNetwork: !namesNetwork && !acceptsTraffic,
 	}
+	r.Entry.UniqueName = sub.UniqueName
 	if sub.Terms.Hold {
 		r.Entry.OnHoldBy = by.Name
 	}

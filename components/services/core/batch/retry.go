@@ -192,6 +192,10 @@ func (q *Queue) rerunOf(id string, wanted func(index int, e *queue.End) bool) (r
 	for _, i := range slices.Sorted(slices.Values(failed)) {
 		// A restore may have found a task of the element, which is then a job of its own.
 		job, _ := q.Get(run.idOf(i))
+		if run.whole.Array.Count > 0 && q.Summaries.Get(job.ID) != nil {
+			run.ends = run.ends.Without([]int{i})
+			run.ends.Add(i, &job, true /* launched */)
+		}
 		if wanted(i, run.endOf(i)) && !job.Ended.IsZero() && !job.Succeeded() {
 			run.indexes = append(run.indexes, i)
 		}
@@ -276,7 +280,12 @@ func (run *rerun) origin() *spec.OneOff {
 func (q *Queue) checkRerun(run *rerun) error {
 	p, next := proposal.New(q.store, ""), run.recipe.Spec
 	p.Choice.Share = run.recipe.Shares
-	q.checkPrerequisites(p, run.recipe.Entry.After)
+	q.checkPrerequisitesOfRerun(p, run)
+	if run.recipe.Entry.UniqueName {
+		if other := q.namesake(next.Name, run.whole.ID); other != "" {
+			p.Refuse(errs.Conflict, "", "task %s has the name %s now; wait for its end, or run `mezzo kill %[1]s`", other, next.Name)
+		}
+	}
 	for _, i := range run.indexes {
 		if id := run.idOf(i); q.active(id) || run.endOf(i).NextRetried() > maxRetried {
 			p.Refuse(errs.Conflict, "", "%s can't start again under that ID; submit it again", id)
@@ -285,11 +294,28 @@ func (q *Queue) checkRerun(run *rerun) error {
 	}
 	p.CheckLimit("one-off jobs", len(q.store.OneOffs.Services)+len(run.indexes), maxOneOffs)
 	p.CheckNewVolumes(len(q.newVolumes(next)))
-	q.claims.CheckOneOff(p, run.origin(), next)
+	q.claims.CheckOneOff(p, run.whole.ID, run.origin(), next)
 	p.RequireAnswers()
 	admission.CheckService(p, next, nil)
 	_, err := p.Result()
 	return err
+}
+
+// checkPrerequisitesOfRerun is checkPrerequisites for jobs that a change may have concerned. Others may wait for their array by now,
+// and each element gets the prerequisites of all.
+func (q *Queue) checkPrerequisitesOfRerun(p *proposal.Proposal, run *rerun) {
+	after, ids := run.recipe.Entry.After, []string{run.whole.ID}
+	if len(after) == 0 {
+		return
+	}
+	q.checkPrerequisites(p, after)
+	for _, i := range run.indexes {
+		ids = append(ids, run.idOf(i))
+	}
+	q.checkCycle(p, ids, after)
+	if len(run.indexes)*(len(run.recipe.Version.SpecJSON)+state.PrerequisiteBytes*len(after)) > maxArrayBytes/2 {
+		p.Refuse(errs.Exhausted, "", "the elements of %s have too many prerequisites together; retry them one by one", run.whole.ID)
+	}
 }
 
 // addRerun adds the jobs of a rerun at the end of their priority, with all their retries and without an expiry.
@@ -326,6 +352,7 @@ func (q *Queue) addRerun(run *rerun, by state.Author) {
 	q.store.HurryOffers()
 	q.add(by, recipe.Spec, jobs...)
 	for _, r := range jobs {
+		q.Summaries.Remove(r.Shown.ID) // An element has one only after a restore. It would hide the next end.
 		o := q.job(r.Shown.ID)
 		if profile := recipe.Profile; len(profile.Days) > 0 {
 			profile.Days = slices.Clone(profile.Days)

@@ -71,7 +71,9 @@ func (o *job) recipe() *summary.Recipe {
 	}
 	recipe := &summary.Recipe{
 		Version: state.VersionRecord{User: v.User, Granted: v.Granted, SpecJSON: v.SpecJSON}, Spec: v.Spec, Profile: o.Profile,
-		Entry:   queue.Entry{Retries: r.Entry.Retries, Preemptible: r.Entry.Preemptible, OnHoldBy: r.Entry.OnHoldBy},
+		Entry: queue.Entry{
+			Retries: r.Entry.Retries, Preemptible: r.Entry.Preemptible, OnHoldBy: r.Entry.OnHoldBy, UniqueName: r.Entry.UniqueName,
+		},
 		Project: r.Project, Service: r.Service, Shares: r.Shares, AnyNetwork: r.AnyNetwork,
 	}
 	after := r.Entry.After

@@ -172,7 +172,8 @@ func askToScale(p *proposal.Proposal, s *state.Service, replicas int) {
 }
 
 // CheckOneOff checks that a one-off job can run where its volumes are, and asks if it would be a second writer.
-func (pl Planner) CheckOneOff(p *proposal.Proposal, job *spec.OneOff, next *spec.Service) {
+// id is that of the job or its array.
+func (pl Planner) CheckOneOff(p *proposal.Proposal, id string, job *spec.OneOff, next *spec.Service) {
 	if job.Project != "" && job.Service != "" && !p.Choice.Leave {
 		pl.checkNewNames(p, job, next)
 	}
@@ -186,7 +187,7 @@ func (pl Planner) CheckOneOff(p *proposal.Proposal, job *spec.OneOff, next *spec
 		if !state.WritesToVolume(m) || v == nil || slices.Contains(joins, v.Name) {
 			continue
 		}
-		if other := activeWriter(v, next); other != nil {
+		if other := activeWriter(v, next, id); other != nil {
 			p.Ask(api.DataQuestion{
 				Kind: api.SecondWriter, Volume: v.Name, Share: shareText,
 				Text: fmt.Sprintf("%s writes to volume %s, and two writers can destroy a database. Stop it first, or add :ro",
@@ -253,7 +254,7 @@ func Joins(store *state.Store, job *spec.OneOff, next *spec.Service) (names []st
 		if !state.WritesToVolume(m) || v == nil {
 			continue
 		}
-		if other := activeWriter(v, next); other != nil && other.Project == job.Project {
+		if other := activeWriter(v, next, ""); other != nil && other.Project == job.Project {
 			names = append(names, v.Name)
 		}
 	}
@@ -261,8 +262,12 @@ func Joins(store *state.Store, job *spec.OneOff, next *spec.Service) (names []st
 }
 
 // activeWriter returns a workload that writes to a volume, or will, and beside which a one-off job with a spec may not.
-func activeWriter(v *state.Volume, next *spec.Service) (first *state.Service) {
+// It leaves out the elements of array, which a retry joins: they were accepted together. array may be empty.
+func activeWriter(v *state.Volume, next *spec.Service, array string) (first *state.Service) {
 	for s := range v.Users {
+		if array != "" && s.OneOff != nil && s.OneOff.Entry.Array == array {
+			continue
+		}
 		idle := (s.Stopped() || s.Replicas == 0 && !s.Current.Spec.Global || s.Current.Spec.OneShot()) && len(s.AllTasks()) == 0
 		if s.OneOff != nil {
 			idle = volume.SharesWithAll(s, v) || volume.HasCommand(&s.Current.Spec.Task) && volume.HasCommand(&next.Task)

@@ -31,6 +31,8 @@ type Entry struct {
 	Preemptible bool `json:"preemptible,omitempty"`
 	Preemptions int  `json:"preemptions,omitempty"`
 	Managed     bool `json:"managed,omitempty"`
+	// UniqueName is that of the submission. A user's retry needs it.
+	UniqueName bool `json:"unique_name,omitempty"`
 }
 
 // NewEntry returns the entry of a job that is submitted now. For an array element, the caller must set Array and Index.
