@@ -23,7 +23,8 @@ const (
 	maxCompared = 100
 )
 
-// Tracker has the vacancies. An owner never has more vacancies and endless tasks together than it has had endless tasks at one time.
+// Tracker has the vacancies. An owner's vacancies and endless tasks together never exceed the endless tasks that it has had at one time,
+// in number or in any resource.
 type Tracker struct {
 	byOwner map[string][]vacancy // the oldest first; no list is empty
 	byAgent map[ids.AgentID]resources.Quantities
@@ -50,16 +51,28 @@ func (t *Tracker) Add(now time.Time, owner string, agent ids.AgentID, amount res
 	t.byAgent[agent] = t.byAgent[agent].Add(amount)
 }
 
-// Fill records the launch of an endless task on any agent. It ends the owner's oldest vacancy of the same size, or else the oldest.
+// Fill records the launch of an endless task on any agent. Of the owner's vacancies of the same size, it ends the one whose restart is due
+// first. If there is none, it ends the oldest ones, until they add up to the task.
 func (t *Tracker) Fill(owner string, amount resources.Quantities) {
-	list := t.byOwner[owner]
-	if len(list) == 0 {
-		return
+	list, due := t.byOwner[owner], -1
+	for i, v := range list[:min(len(list), maxCompared)] {
+		if slices.Equal(v.amount, amount) && (due < 0 || v.until.Before(list[due].until)) {
+			due = i
+		}
 	}
-	i := max(0, slices.IndexFunc(list[:min(len(list), maxCompared)], func(v vacancy) bool { return slices.Equal(v.amount, amount) }))
-	t.subtract(list[i])
-	copy(list[1:], list[:i])
-	t.set(owner, list[1:])
+	if due > 0 {
+		v := list[due]
+		copy(list[1:], list[:due])
+		list[0] = v
+	}
+	for ; len(list) > 0; list = list[1:] {
+		t.subtract(list[0])
+		if amount = amount.Minus(list[0].amount); len(amount) == 0 {
+			list = list[1:]
+			break
+		}
+	}
+	t.set(owner, list)
 }
 
 // Expire ends the vacancies whose time is over.

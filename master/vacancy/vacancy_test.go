@@ -34,7 +34,7 @@ func TestVacancies(t *testing.T) {
 	expect("another owner fills none", 31)
 	v.Fill("ann", cpus(2))
 	expect("a replacement fills the one of its size", 29)
-	v.Fill("ann", cpus(3))
+	v.Fill("ann", resources.Quantities{{Name: "cpus", Amount: 500}})
 	expect("any other task fills the oldest", 28)
 	v.Expire(start.Add(Margin - time.Second))
 	expect("each lasts for the margin", 28)
@@ -43,5 +43,33 @@ func TestVacancies(t *testing.T) {
 	v.Expire(start.Add(Margin + maxDelay))
 	if len(v.byAgent)+len(v.byOwner) > 0 {
 		t.Errorf("after the longest delay, these are left: %v", v.byOwner)
+	}
+}
+
+// TestFillTakesTheOneThatIsDue has two replicas of one size. The second ends later, but has the shorter restart delay.
+func TestFillTakesTheOneThatIsDue(t *testing.T) {
+	v, start := New(), time.Unix(0, 0)
+	v.Add(start, "ann", "a", cpus(1), delayed("1m"))
+	v.Add(start.Add(time.Second), "ann", "b", cpus(1), delayed("1s"))
+	v.Fill("ann", cpus(1))
+	if len(v.On("a")) == 0 || len(v.On("b")) > 0 {
+		t.Errorf("vacant are %v, want only the room of the replica that still waits", v.byAgent)
+	}
+}
+
+// TestVacanciesStayWithinWhatTheOwnerHad has an owner that never runs more than 4 CPUs, and swaps small vacancies for large ones.
+func TestVacanciesStayWithinWhatTheOwnerHad(t *testing.T) {
+	v, start := New(), time.Unix(0, 0)
+	for range 4 {
+		v.Add(start, "eve", "a", cpus(1), delayed("5m"))
+	}
+	for i := range 4 {
+		size := cpus(4)
+		size[0].Amount -= resources.Scalar(i)
+		v.Fill("eve", size)
+		v.Add(start, "eve", "a", size, delayed("5m"))
+	}
+	if got := v.On("a"); !cpus(4).Contains(got) {
+		t.Errorf("%v is vacant", got)
 	}
 }
