@@ -89,6 +89,7 @@ func (c *Core) launchGroup(acc *acceptance, op *v1.Offer_Operation_LaunchGroup) 
 func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
 	f, a := acc.framework, acc.agent
 	if l.newExecutor {
+		l.runsIn.Launched = c.now
 		c.workload.AddExecutor(l.runsIn)
 	}
 	tasks := make([]*workload.Task, len(l.infos))

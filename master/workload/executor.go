@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -26,6 +27,7 @@ type Executor struct {
 	Info      *v1.ExecutorInfo // its framework_id is set
 	Size      bounds.Size      // of Info
 	Resources resources.Resources
+	Launched  time.Time             // zero if an earlier leader launched it
 	Usage     *usage.ContainerUsage // includes its tasks; may be nil or stale, so read it through Usages.OfExecutor
 }
 

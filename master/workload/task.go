@@ -1,8 +1,9 @@
 package workload
 
 import (
-	"google.golang.org/protobuf/proto"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/bounds"
 	"mezzo/api/ids"

@@ -187,7 +187,8 @@ func (a *Agent) Used() resources.Resources { return a.used.Resources() }
 // Endless returns the part of Used that belongs to tasks with the label labels.Endless.
 func (a *Agent) Endless() resources.Resources { return a.endless.Resources() }
 
-// LaunchedBefore returns the resources of the live tasks that are older than a time and not endless, and the number of all tasks.
+// LaunchedBefore returns the resources of the executors and live tasks that are older than a time, without endless tasks. It also returns
+// how many it has looked at.
 func (a *Agent) LaunchedBefore(at time.Time) (resources.Resources, int) {
 	var sum resources.Tally
 	for _, t := range a.tasks { // The order does not affect the sum.
@@ -195,7 +196,12 @@ func (a *Agent) LaunchedBefore(at time.Time) (resources.Resources, int) {
 			sum.Add(t.Resources)
 		}
 	}
-	return sum.Resources(), len(a.tasks)
+	for _, x := range a.executors {
+		if !x.Launched.After(at) {
+			sum.Add(x.Resources)
+		}
+	}
+	return sum.Resources(), len(a.tasks) + len(a.executors)
 }
 
 // count applies change, which adds or subtracts, to the sums that include a live task.

@@ -306,3 +306,17 @@ func TestReconcileRepeatsLittle(t *testing.T) {
 		t.Errorf("the message has %d bytes, want its beginning", n)
 	}
 }
+
+// TestOldExecutorIsInTheWay checks that a stalled gang sees an executor, which may never end although its tasks do.
+func TestOldExecutorIsInTheWay(t *testing.T) {
+	tracker, a := workload.New(workload.Config{}), &workload.Agent{}
+	tracker.AddFramework(framework("f"))
+	tracker.AddAgent("a", a)
+	tracker.AddExecutor(&workload.Executor{ID: "old", Framework: "f", Agent: "a", Resources: resources.MustParse("cpus:1")})
+	young := &workload.Executor{ID: "young", Framework: "f", Agent: "a", Resources: resources.MustParse("cpus:2")}
+	young.Launched = now.Add(time.Second)
+	tracker.AddExecutor(young)
+	if got, _ := a.LaunchedBefore(now); got.String() != "cpus:1" {
+		t.Errorf("got %q, want the CPU of the old executor", got)
+	}
+}
