@@ -1,6 +1,8 @@
 package allocator
 
 import (
+	"time"
+
 	"mezzo/allocator/sorter"
 	"mezzo/api/resources"
 )
@@ -35,9 +37,10 @@ type client struct {
 	expiryCount int64
 	payer       string
 
-	answers          // what they reveal about its needs
-	earmark *earmark // nil if no agent is earmarked for it
-	backoff          // when it may get the next earmark
+	answers           // what they reveal about its needs
+	earmark *earmark  // nil if no agent is earmarked for it
+	backoff           // when it may get the next earmark
+	gapAt   time.Time // when it last had its turn for gap offers
 }
 
 // client returns the client for a framework in the role at path. If none exists, it creates an

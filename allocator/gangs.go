@@ -43,6 +43,9 @@ type GangScheduler struct {
 
 	plan      plan      // zero if no gang gathers
 	nextRound time.Time // cycles before this time only fill the holds
+	inGaps    float64   // the share of the cluster that the holds had before the gap offers that may be outstanding; it is idle too
+	// gapAt has the time at which each account last had its turn for gap offers, if that was in the last hour.
+	gapAt map[string]time.Time
 }
 
 // waiter is a requested gang.
@@ -50,7 +53,7 @@ type waiter = gang.Waiter[*client]
 
 // NewGangScheduler returns a GangScheduler without gangs.
 func NewGangScheduler(a *Allocator, tasks Workload) *GangScheduler {
-	g := &GangScheduler{a: a, tasks: tasks}
+	g := &GangScheduler{a: a, tasks: tasks, gapAt: map[string]time.Time{}}
 	g.Queue = gang.NewQueue[*client](g.free)
 	return g
 }

@@ -1,8 +1,9 @@
 package allocator
 
 import (
+	"cmp"
 	"iter"
-	"slices"
+	"maps"
 	"time"
 
 	"mezzo/allocator/gang"
@@ -52,7 +53,7 @@ func (g *GangScheduler) take() (lack resources.Quantities) {
 		c, part := g.plan.client.framework.clients[h.Role], reclaim.Least(h.Need.Minus(h.Held), reclaim.Amount(h.agent.free))
 		if c != nil && len(part) > 0 {
 			taken := g.a.limitTo(part.Resources(), 1 /* parts */, g.a.allowanceOf(c.role, false /* guaranteedOnly */))
-			g.give(h.agent, c, taken)
+			g.a.give(h.agent, c, taken)
 			h.Held = h.Held.Add(taken.Quantities())
 		}
 		lack = lack.Add(h.Need.Minus(h.Held))
@@ -61,14 +62,14 @@ func (g *GangScheduler) take() (lack resources.Quantities) {
 }
 
 // give allocates resources of an agent to a client, and returns them as an offer.
-func (g *GangScheduler) give(ag *agent, c *client, res resources.Resources) Offer {
+func (a *Allocator) give(ag *agent, c *client, res resources.Resources) Offer {
 	o := Offer{Framework: c.framework.ID, Agent: ag.ID, Role: c.role.path, Resources: res.Allocated(c.role.path)}
-	g.a.allocate(ag, o.Framework, ag.allocations[o.Framework], o.Resources)
-	g.a.updateFree(ag)
+	a.allocate(ag, o.Framework, ag.allocations[o.Framework], o.Resources)
+	a.updateFree(ag)
 	return o
 }
 
-// free frees the holds, and returns their share of the cluster. If the turn ends, it also drops the plan.
+// free frees the holds, and returns their share of the cluster, with those in gap offers. If the turn ends, it also drops the plan.
 func (g *GangScheduler) free(turnEnds bool) float64 {
 	var sum resources.Quantities
 	for _, h := range g.Holds() {
@@ -77,10 +78,11 @@ func (g *GangScheduler) free(turnEnds bool) float64 {
 		g.a.updateFree(h.agent)
 		sum, h.Held = sum.Add(h.Held), nil
 	}
+	share := max(g.shareOf(sum), g.inGaps)
 	if turnEnds {
-		g.plan = plan{}
+		g.plan, g.inGaps = plan{}, 0
 	}
-	return g.shareOf(sum)
+	return share
 }
 
 // shareOf returns the dominant share of the cluster that an amount has.
@@ -109,16 +111,23 @@ func (g *GangScheduler) offerHolds(now time.Time, clients bitset.Set, agents ...
 // offerGaps offers all that is held or earmarked to one client with CapBackfill, so that no part is too small for it.
 func (g *GangScheduler) offerGaps(now time.Time) []Offer {
 	a := g.a
-	if len(g.plan.list)+len(a.earmarks.list) == 0 {
+	if g.inGaps = 0; len(g.plan.list)+len(a.earmarks.list) == 0 {
 		return nil
 	}
-	willing := slices.DeleteFunc(slices.Collect(a.sampleClients()), func(c *client) bool {
-		return c.framework.Caps&CapBackfill == 0 || now.Before(c.noBackfillUntil)
-	})
-	if len(willing) == 0 {
+	// The longest wait decides, and not the share, so that an account that answers slowly, or has many clients, can't exclude the others.
+	maps.DeleteFunc(g.gapAt, func(_ string, at time.Time) bool { return now.Sub(at) > time.Hour })
+	var c *client
+	for i := range a.activeClients.Common(a.activeClients) {
+		d := a.clients.All()[i]
+		if d.framework.Caps&CapBackfill != 0 && !now.Before(d.noBackfillUntil) &&
+			(c == nil || cmp.Or(g.gapAt[d.framework.account()].Compare(g.gapAt[c.framework.account()]), d.gapAt.Compare(c.gapAt)) < 0) {
+			c = d
+		}
+	}
+	if c == nil {
 		return nil
 	}
-	c := willing[a.rand.IntN(len(willing))] // and not by share, so that a client that answers slowly can't exclude the others
+	g.gapAt[c.framework.account()], c.gapAt = now, now
 	var awaited, earmarked []ids.AgentID
 	for id, h := range g.Holds() {
 		if !h.Held.Contains(h.Need) && !h.agent.allocations[c.framework.ID].IsEmpty() {
@@ -130,8 +139,7 @@ func (g *GangScheduler) offerGaps(now time.Time) []Offer {
 	}
 	var only bitset.Set
 	only.Add(c.index)
-	g.Release(now)
-	a.earmarks.lifted = true
+	g.inGaps, a.earmarks.lifted = g.free(false /* turnEnds */), true // The round has just counted their idle time.
 	offers := g.offerHolds(now, only, earmarked...)
 	a.earmarks.lifted = false
 	g.take()

@@ -84,28 +84,19 @@ func (a *Allocator) OfferLoan(now time.Time, owner string, id ids.AgentID, amoun
 	}
 	defer a.countLoanWork(a.work)
 	a.expire(now)
-	var chosen *client
-	var part resources.Resources
-search:
 	for r := range a.roleOrder.Order() {
 		if !resources.Within(r.path, owner) {
 			continue
 		}
 		for c := range r.order.Order() {
-			if part = a.loanPartFor(ag, c, amount); !part.IsEmpty() {
-				chosen = c
-				break search
+			if part := a.loanPartFor(ag, c, amount); !part.IsEmpty() {
+				o := a.give(ag, c, part) // That changes the sorters, but their iterations end here.
+				o.Owner = owner
+				return o, true
 			}
 		}
 	}
-	if chosen == nil {
-		return Offer{}, false
-	}
-	f := chosen.framework.ID
-	o := Offer{Framework: f, Agent: id, Role: chosen.role.path, Resources: part.Allocated(chosen.role.path), Owner: owner}
-	a.allocate(ag, f, ag.allocations[f], o.Resources)
-	a.updateFree(ag)
-	return o, true
+	return Offer{}, false
 }
 
 // loanPartFor returns the resources of a loan offer to c, or nothing if c is not eligible.

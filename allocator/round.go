@@ -250,7 +250,7 @@ func (g *GangScheduler) offer(w *waiter, agents []*agent, ranks []int, owner str
 		if ranks[i] > 0 {
 			ports := ag.free.Unreserved().NonRevocable().Filter(func(item resources.Resource) bool { return item.Kind() != resources.KindScalar })
 			ports = g.a.portShareOf(ag, w.Client.framework).trim(ports, false /* highest */)
-			o := g.give(ag, w.Client, w.Times(ranks[i]).Resources().Add(ports))
+			o := g.a.give(ag, w.Client, w.Times(ranks[i]).Resources().Add(ports))
 			g.a.work += offerSize(ag, o.Framework) * sizeWork
 			o.Gang, o.Owner = w.ID, owner
 			offers = append(offers, o)

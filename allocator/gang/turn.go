@@ -15,7 +15,8 @@ import (
 //     below their fair share get what it holds, and another gang may take its turn.
 //   - It tries again, with twice the patience, once it would fit beside the tasks that are older than the stall. So its patience
 //     outlasts tasks that do end, and does not grow behind one that never ends.
-//   - A turn ends when it has kept the whole cluster idle for turnFactor times the patience. The gang then stalls too.
+//   - A turn ends when it has kept the whole cluster idle for turnFactor times the patience. The gang then stalls too. While it
+//     yields, the first patience applies: a patience that doubles at each stall would always stay ahead of the idle time.
 //   - After any turn the account cools down: cooldownFactor times as long as the turn has kept the whole cluster idle. Half of the
 //     cluster for two minutes costs three minutes. One account thus wastes at most a quarter of the cluster.
 const (
@@ -60,7 +61,7 @@ func (q *Queue[C]) Observe(now time.Time, ranks int, shortfall float64) {
 	if t.due = ranks == w.Count; t.due {
 		extra = MaxBackfill + Patience
 	}
-	spent := t.idle >= turnFactor*w.patience+extra
+	spent := t.idle >= turnFactor*w.patience+extra || w.Yields && t.idle >= turnFactor*Patience+extra
 	if !w.Yields && (spent || now.Sub(t.progressed) >= w.patience+extra) {
 		w.Yields, w.Stalled = true, now
 	}

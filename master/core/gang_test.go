@@ -494,3 +494,78 @@ func TestServicePassesAnEarmark(t *testing.T) {
 		t.Error("the service has not got its room back")
 	}
 }
+
+// TestRenewedBlockerEndsTheTurn replaces the task in a gang's way after each stall, so that the gang always tries again. Its turn must
+// end all the same, and be paid for.
+func TestRenewedBlockerEndsTheTurn(t *testing.T) {
+	t.Parallel()
+	y, _ := stuck(t)
+	blocker, user := y.tenants[0], y.tenants[1]
+	blocker.wants = 2
+	y.pass(time.Second / 2) // At whole seconds, a gap offer has the held room.
+	const period = 30 * time.Minute
+	var idle time.Duration
+	for end := y.now.Add(period); y.now.Before(end); y.second() {
+		if len(y.chores) == 2 { // Its first launch is as old as the stall, so it launches twice.
+			y.end(y.chores[1-blocker.launched%2])
+			blocker.wants = 2 - blocker.launched%2
+		} else if y.now.Second()%30 == 0 {
+			blocker.wants = 2
+		}
+		idle += time.Second * time.Duration(y.gathered(user)) / 8
+	}
+	if idle > period/2 {
+		t.Errorf("the gang has kept the whole cluster idle for %v of %v", idle, period)
+	}
+}
+
+// TestServiceAmongManyTakersOfGaps has a service that needs held room, while many others want gap offers too. With 40 agents, the
+// allocator makes gap offers only once a second.
+func TestServiceAmongManyTakersOfGaps(t *testing.T) {
+	t.Parallel()
+	for _, mute := range []bool{false, true} {
+		y := newYard(t, slices.Repeat([]int{1}, 40)...)
+		blocker := y.join(&tenant{name: "blocker", small: 1000 * time.Hour, wants: 1})
+		y.second()
+		y.request(y.join(&tenant{name: "user"}), &crew{count: 40, size: 1})
+		y.second()
+		blocker.wants = 0
+		for i := range 20 {
+			name := fmt.Sprint("other", i)
+			if !mute {
+				y.join(&tenant{name: name})
+				continue
+			}
+			y.command(fmt.Sprintf("subscribe %s role=mute principal=mute caps=(GAP_OFFERS)", name))
+			y.tenants = append(y.tenants, &tenant{name: name, spurns: true})
+		}
+		y.until(25*time.Second, func() bool { return false })
+		service, limit := y.join(&tenant{name: "service", serves: 1}), 2*time.Second
+		if mute {
+			limit += gang.AnswerTime
+		}
+		if !y.until(limit, func() bool { return service.launched == 1 }) {
+			t.Errorf("one mute account: %t: the service has got no gap offer within %v", mute, limit)
+		}
+	}
+}
+
+// TestUnansweredGapOffersCountAsIdle has an account that keeps all held room in gap offers. The turn must end as usual, for a tenant
+// above its fair share.
+func TestUnansweredGapOffersCountAsIdle(t *testing.T) {
+	t.Parallel()
+	y := newYard(t, 4, 4)
+	rich := y.join(&tenant{name: "rich", small: 1000 * time.Hour, wants: 4})
+	y.second()
+	y.request(y.join(&tenant{name: "user"}), &crew{count: 8, size: 1})
+	y.until(3*time.Second, func() bool { return false })
+	rich.wants = 5
+	for i := range 8 {
+		name := fmt.Sprint("mute", i)
+		y.command(fmt.Sprintf("subscribe %s role=rich principal=mute caps=(GAP_OFFERS)", name))
+		y.tenants = append(y.tenants, &tenant{name: name, spurns: true})
+	}
+	if !y.until(10*time.Minute, func() bool { return rich.launched == 5 }) {
+		t.Error("the turn does not end")
+	}
+}
