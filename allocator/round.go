@@ -63,6 +63,7 @@ func (g *GangScheduler) round(now time.Time) (offers []Offer) {
 // passes reports whether the holds yield to client c. They are freed, so that they count toward no share.
 func (r *round) passes(c *client) bool {
 	r.a.work += len(r.a.roles) * clientWork
+	r.a.budget.spend(c, len(r.a.roles)*clientWork)
 	return r.YieldsTo(r.now, c.launchedAt) && r.a.roleOrder.BelowFairShare(c.role.node, r.plan.client.role.node)
 }
 
