@@ -233,7 +233,11 @@ func TestFTP(t *testing.T) {
 		{"huge reply", "ftp://%s/a/x.txt", map[string]string{"USER": "331-" + strings.Repeat("x", maxReplyBytes)}, errs.Unavailable, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			f := newFetcher(t, Config{StallTimeout: 300 * time.Millisecond})
+			patience := time.Minute // A busy machine must not look like a stall.
+			if strings.HasPrefix(tc.name, "stall") {
+				patience = 300 * time.Millisecond
+			}
+			f := newFetcher(t, Config{StallTimeout: patience})
 			j := newJob(t, newURI(fmt.Sprintf(tc.uri, startFTPServer(t, tc.replies, "data"))))
 			err := f.Fetch(t.Context(), j)
 			if tc.class == nil {
