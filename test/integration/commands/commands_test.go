@@ -186,7 +186,7 @@ func testRun(t *testing.T, c *native.Cluster) {
 			125, "", digest,
 		},
 		{"no such scheme", []string{image, "--uri=gopher://x/y", "--", "true"}, 125, "", "gopher"},
-		{"timeout", []string{image, "--timeout=500ms", "--", "sleep", "100"}, exitSIGKILL, "", "Ran longer than"},
+		{"timeout", []string{image, "--timeout=500ms", "--", "sleep", "100"}, exitSIGTERM, "", "Ran longer than"},
 		{"quiet", []string{"-q", image, "--", "echo", "hi"}, 0, "hi\n", ""},
 		{"json", []string{"-o", "json", image, "--", "echo", "hi"}, 0, "hi\n", `"state":"finished"`},
 	} {
