@@ -16,6 +16,7 @@ import (
 	"mezzo/api/labels"
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/services/spec"
 	"mezzo/api/uploads"
 	corestate "mezzo/components/services/core/state"
 	"mezzo/components/services/taskinfo"
@@ -174,11 +175,15 @@ func (s *Scheduler) Uses(ctx context.Context) (all []uploads.Use, err error) {
 	for _, one := range current.list(anyTeam) {
 		patience, cancel := context.WithTimeout(ctx, usesPatience)
 		err := one.do(patience, func(t *tenant) error {
-			for _, service := range t.core.Specs() {
-				for _, ref := range taskinfo.Uploads(service) {
-					all = append(all, uploads.Use{Owner: t.principal(), Ref: ref})
+			add := func(specs []*spec.Service, weak bool) {
+				for _, service := range specs {
+					for _, ref := range taskinfo.Uploads(service) {
+						all = append(all, uploads.Use{Owner: t.principal(), Ref: ref, Weak: weak})
+					}
 				}
 			}
+			add(t.core.VersionSpecs(), false)
+			add(t.core.RetrySpecs(), true)
 			return nil
 		})
 		cancel()

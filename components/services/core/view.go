@@ -40,12 +40,20 @@ func (c *Core) Spec(project, service string) *spec.Service {
 
 // Specs returns the specs of all kept versions, of all projects, and of the jobs that can be retried.
 // Their uploads and secrets must be kept.
-func (c *Core) Specs() (all []*spec.Service) {
+func (c *Core) Specs() []*spec.Service { return append(c.VersionSpecs(), c.RetrySpecs()...) }
+
+// VersionSpecs is Specs without the jobs that have ended.
+func (c *Core) VersionSpecs() (all []*spec.Service) {
 	c.store.EachServiceAndOneOff(func(s *state.Service) {
 		for _, v := range s.Versions {
 			all = append(all, v.Spec)
 		}
 	})
+	return all
+}
+
+// RetrySpecs returns the specs of the jobs that can be retried.
+func (c *Core) RetrySpecs() (all []*spec.Service) {
 	for s := range c.queue.Summaries.Retryable() {
 		all = append(all, s.Recipe.Spec)
 	}

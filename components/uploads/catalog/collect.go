@@ -116,9 +116,11 @@ func (c *Catalog) Untag(owner string, img uploads.Image) (d digest.Digest, chang
 }
 
 // Discard returns the changes that remove a manifest and its blobs without a delay, and the bytes that this
-// frees. It keeps what a tag, a use or another manifest refers to. listed is when the caller began to list the uses.
+// frees. It keeps what a tag, a use that is not weak, or another manifest refers to.
+// listed is when the caller began to list the uses.
 // A blob that was touched since then may have a use that the list lacks.
 func (c *Catalog) Discard(owner string, manifest digest.Digest, uses []uploads.Use, listed time.Time) (changes []Change, bytes int64) {
+	uses = slices.DeleteFunc(slices.Clone(uses), func(u uploads.Use) bool { return u.Weak })
 	s, kept, garbage := c.shelf(owner), c.needed(owner, uses), blobSet{}
 	s.reach(garbage, manifest)
 	for d := range s.blobs {

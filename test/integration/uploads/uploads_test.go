@@ -221,5 +221,14 @@ func garbage(ann, _ user) {
 	ann.Succeeds("mezzo kill keeper")
 	ann.Succeeds("mezzo image rm gc", "which frees")
 	c.Until("the removed image is gone from all masters", func() bool { return copies(c, tagged) == 0 })
-	c.Until("the image of the ended task is gone", func() bool { return !ann.has(running) })
+
+	// The killed job can be retried, so only a user removes its image.
+	c.Until("the job has ended", func() bool { return strings.Contains(ann.Succeeds("mezzo queue history"), "keeper") })
+	if !ann.has(running) {
+		ann.t.Error("the image of the killed job is gone")
+	}
+	c.Until("a user can remove the image of the ended task", func() bool {
+		ann.Succeeds("mezzo image rm " + running)
+		return !ann.has(running)
+	})
 }
