@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/services"
 	"mezzo/cli"
 )
 
@@ -84,6 +85,22 @@ func TestKillOfServiceSparesSimilarTask(t *testing.T) {
 	c.addService()
 	c.wantErrors([][2]string{{"kill|-d|db", "is a service"}})
 	c.wantCalls()
+}
+
+// TestLogsStayWithElement uses tasks that only the agents' records have, and so no labels. All elements of an array have one name.
+func TestLogsStayWithElement(t *testing.T) {
+	var records []string
+	for i, id := range []string{"a-1.0", "a-1.1", "a-1.0~2", "a-1.1~2", "p.web.1.100000000001", "p.web.1.100000000002"} {
+		records = append(records, fmt.Sprintf(`{"framework_name": %q, "principal": "ann", "stdout": {"tail": %q}, "task": {
+			"framework_id": {"value": %q}, "task_id": {"value": %q}, "name": %q, "agent_id": {"value": "a"}, "state": "TASK_FAILED",
+			"statuses": [{"task_id": {"value": %[4]q}, "state": "TASK_FAILED", "timestamp": %[6]d}]}}`,
+			services.FrameworkName, base64.StdEncoding.EncodeToString([]byte(id+"\n")), services.FrameworkPrefix+"1", id, id[:1], now-100+i))
+	}
+	c := tenantCluster(t)
+	c.set(master.Call_GET_HISTORY, `{"get_history": {"records": [`+strings.Join(records, ",")+`]}}`)
+	wantOutput(t, c.run("logs", "--previous", "a-1.1~2"), "a-1.1\n")
+	wantOutput(t, c.run("logs", "--since=1h", "a-1.0~2"), "a-1.0\na-1.0~2\n")
+	wantOutput(t, c.run("logs", "--previous", "p.web.1.100000000002"), "p.web.1.100000000001\n") // a replica is no element
 }
 
 func TestLogsStayWithPrincipal(t *testing.T) {

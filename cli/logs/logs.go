@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/errs"
+	"mezzo/api/services"
 	"mezzo/api/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -182,6 +183,19 @@ func (l *logPrinter) endedWithName(ctx context.Context, principal, name string, 
 	return slices.DeleteFunc(all, func(t views.Task) bool { return t.Principal != principal }), err // the filter can't select ""
 }
 
+// withoutOtherElements removes the tasks of other jobs from all if t belongs to an array or a gang, whose elements share one name.
+func withoutOtherElements(all []views.Task, t *views.Task) []views.Task {
+	element, _ := services.JobOf(t.ID)
+	// An agent's record lacks OneOff, so the ID must decide. That of a replica ends with 12 hex digits, which exceed MaxIndex.
+	if _, index, ok := services.SplitElementID(element); !t.BuiltIn || !ok || index > services.MaxIndex {
+		return all
+	}
+	return slices.DeleteFunc(all, func(o views.Task) bool {
+		job, _ := services.JobOf(o.ID)
+		return job != element
+	})
+}
+
 // previousTask returns the last task with t's name and principal that ended before t, as a list of one.
 func (l *logPrinter) previousTask(ctx context.Context, t *views.Task) ([]views.Task, error) {
 	for _, limit := range []int{cmdutil.TaskRows / 10, client.Everything} { // it is nearly always one of the newest
@@ -190,6 +204,7 @@ func (l *logPrinter) previousTask(ctx context.Context, t *views.Task) ([]views.T
 			return nil, err
 		}
 		complete := len(all) < limit && t.Principal != ""
+		all = withoutOtherElements(all, t)
 		// Drop t itself and, if t has ended, the tasks that started after it.
 		all = slices.DeleteFunc(all, func(o views.Task) bool { return o.ID == t.ID || t.HasEnded() && o.Started.After(t.Started) })
 		if len(all) > 0 {
@@ -214,6 +229,7 @@ func (l *logPrinter) tasksSince(ctx context.Context, t *views.Task, begin time.T
 		return nil, err
 	}
 	all = append(all, slices.DeleteFunc(active.Items, func(o views.Task) bool { return o.Principal != t.Principal })...)
+	all = withoutOtherElements(all, t)
 	if len(all) == 0 {
 		return nil, fmt.Errorf("no task with the name %s has run since %s", t.Name, begin.Format(time.RFC3339))
 	}

@@ -89,6 +89,12 @@ func TestQueue(t *testing.T) {
 		}
 	}
 	ann.Succeeds(t, "one 2", "logs", "frames.2")
+	// All elements have the array's name, but the earlier tasks of an element are only its own.
+	ann.Fails(t, "ended before it", "logs", "--previous", "frames.2")
+	if got, want := ann.Must(t, "logs", "--since=1h", "frames.2"), "one 2\ntwo"; got != want {
+		t.Errorf("logs --since of an element prints %q; want %q", got, want)
+	}
+	ann.Succeeds(t, "one 1", "logs", "--previous", "frames.1")
 
 	// A member may hold a job that has more powers, but can't decide when or how it runs.
 	c.root.Must(t, "run", "-dq", "--team=default", "--network=none", "--name=mighty", "--cpus=1000", "--wait=0s", "--privileged",
