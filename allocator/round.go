@@ -137,8 +137,8 @@ func (r *round) judge(w *waiter) []gang.Site {
 	r.a.work += (maxSample + w.Count) * partWork // to compare it with other clients, and to place it
 	sites := r.restrict(w, r.agents, r.sites)
 	if n := w.Ranks(sites); n < w.Count {
-		w.SetStatus(gang.TooLarge, "only %d of its %d ranks of %v fit beside services and reservations; add agents, or ask for less",
-			n, w.Count, w.Rank)
+		w.SetStatus(gang.TooLarge, "only %d of its %d ranks of %v fit on the agents that it may use, beside services and reservations "+
+			"and within any limit per agent; add agents, or ask for less", n, w.Count, w.Rank)
 		r.EndTurn(r.now, w)
 		return nil
 	}

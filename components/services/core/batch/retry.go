@@ -131,8 +131,8 @@ func (r *Retrier) Result() (api.Retried, error) {
 }
 
 func errNoRecipe(id string) error {
-	return fmt.Errorf("the cluster has not kept the task of %s, as for a pod or a run without --detach; submit it again: %w",
-		id, errs.Conflict)
+	return fmt.Errorf("the cluster has not kept the task of %s, as for a pod, a run without --detach, or a job of release 0.1.0; "+
+		"submit it again: %w", id, errs.Conflict)
 }
 
 // pass has Continue look at the dependents of a job or an array.
@@ -235,7 +235,7 @@ func (run *rerun) describe(indexes []int, why string) api.RetriedJob {
 
 // revive checks a rerun like a submission, and makes its jobs. Without Force it leaves out those that may have succeeded.
 func (r *Retrier) revive(run rerun) error {
-	const doubt = "may have succeeded unseen, because its agent was lost or the masters were restored; check that, and add --force"
+	const doubt = "may have succeeded unseen, as after the loss of its agent, a restore or an upgrade; check that, and add --force"
 	id := run.whole.ID
 	if run.recipe == nil {
 		return errNoRecipe(id)
