@@ -1,5 +1,5 @@
 # The targets that each run one suite or tool, outside the tiers.
-.PHONY: release-check install-test frameworks framework-tests vagrant-test conformance shop faults leaks soak upgrade bench sim mutate fuzz
+.PHONY: release-check install-test frameworks framework-tests mixed vagrant-test conformance shop faults leaks soak upgrade bench sim mutate fuzz
 
 SUITE := MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test -v -count=1 -timeout 0
 
@@ -23,6 +23,10 @@ framework-tests: build ## run Hadoop, Storm, Chronos, DPark and Toil on a closed
 	@test/deps.sh native libmesos
 	client/libmesos/build.sh bin/libmesos.so
 	MEZZO_TEST_LONG=1 MEZZO_LIBMESOS=$(CURDIR)/bin/libmesos.so $(SUITE) ./test/compat/frameworks
+
+mixed: build ## run Spark 4, MPI, gangs, an array and a crashing service together through a drain, and print how long CPUs were idle while work waited; ARRAY=--timeout=3m lets the array backfill
+	@test/deps.sh native long
+	MEZZO_TEST_LONG=1 $(SUITE) ./test/compat/programs -run TestMixedWork -array-flags '$(ARRAY)'
 
 vagrant-test: build ## run all end-to-end tests, also the long ones, on NODES (3) machines from the Vagrantfile; RUN=PATTERN selects some
 	@test/e2e/vm/host-deps.sh

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -32,6 +33,8 @@ type step struct {
 	open    chan struct{} // requests wait until it is closed; nil: they don't
 	delay   time.Duration // how long each request then takes
 	waiting int           // the requests that have no answer yet
+	quorum  int           // open is closed when this many requests have come; 0: never
+	seen    []string      // the N of each request so far
 }
 
 func startGate(t *testing.T, n *netns.Network) *gate {
@@ -67,6 +70,9 @@ func (g *gate) pass(w http.ResponseWriter, r *http.Request) {
 	var rules step
 	g.change(team, name, func(s *step) {
 		s.waiting++
+		if s.seen = append(s.seen, r.PathValue("n")); len(s.seen) == s.quorum {
+			close(s.open)
+		}
 		rules = *s
 	})
 	defer g.change(team, name, func(s *step) { s.waiting-- })
@@ -86,6 +92,17 @@ func (g *gate) hold(team, name string) (release func()) {
 	open := make(chan struct{})
 	g.change(team, name, func(s *step) { s.open = open })
 	return func() { close(open) }
+}
+
+// gather makes the tasks of a team wait until this many have come.
+func (g *gate) gather(team string, tasks int) {
+	g.change(team, stepTask, func(s *step) { s.open, s.quorum = make(chan struct{}), tasks })
+}
+
+// seen returns the number that each task of a team has reported.
+func (g *gate) seen(team string) (numbers []string) {
+	g.change(team, stepTask, func(s *step) { numbers = slices.Clone(s.seen) })
+	return numbers
 }
 
 // slow makes each task of a team take some time.

@@ -57,14 +57,27 @@ func TestScenario(t *testing.T) {
 	})
 }
 
-// unpackJob is a Compose file that brings an image to an agent.
+// unpackJob is a job of a Compose file that brings an image to an agent.
 const unpackJob = `
-services:
-  unpack:
-    image: %s
+  unpack-%[2]s:
+    image: %[1]s
     entrypoint: ["true"]
-    deploy: {mode: replicated-job, placement: {constraints: [node.hostname==%s]}}
+    deploy: {mode: replicated-job, placement: {constraints: [node.hostname==%[2]s]}}
 `
+
+// unpack brings the team's image to some agents.
+func (m *team) unpack(agents ...*netns.Host) {
+	text := "services:"
+	for _, agent := range agents {
+		text += fmt.Sprintf(unpackJob, m.image, agent.Name)
+	}
+	file := m.site.Write("unpack/compose.yaml", text)
+	up := m.Spawn("mezzo up -f " + file + " && mezzo down -f " + file)
+	m.site.until("the image of "+m.Name+" is unpacked", up.Ended)
+	if up.Wait() != 0 {
+		m.site.t.Fatalf("mezzo up has failed:\n%s", up.Output())
+	}
+}
 
 // addAgents adds an agent for each pair of jobs. In a partitioned cluster, half of it is reserved for each of the two teams. The
 // agents get the images that they may need, so that the times don't include the unpacking.
@@ -94,8 +107,7 @@ func (s *site) addAgents(plan record.Plan) {
 		s.until("the agent "+agent.Name+" is active", func() bool { return s.Active(agent) })
 		for _, m := range s.teams {
 			if slices.ContainsFunc(users, func(j record.Job) bool { return j.Name == m.Name }) {
-				file := s.Write("unpack/compose.yaml", fmt.Sprintf(unpackJob, m.image, agent.Name))
-				m.Succeeds("mezzo up -f " + file + " && mezzo down -f " + file)
+				m.unpack(agent)
 			}
 		}
 	}

@@ -121,6 +121,16 @@ func view[T any](s *site, name string, query url.Values) *T {
 	return answer
 }
 
+// list returns all items of a list of that API.
+func list[T any](s *site, name string, query url.Values) []T {
+	s.t.Helper()
+	answer, err := client.List[T](s.t.Context(), s.admin, name, query, client.Everything)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return answer.Items
+}
+
 // roles returns the roles by name. Each team has the role of its name.
 func (s *site) roles() map[string]views.Role {
 	s.t.Helper()
@@ -134,8 +144,8 @@ func (s *site) roles() map[string]views.Role {
 // tasks returns the team's tasks in a state, such as "active", whose names contain a text.
 func (m *team) tasks(state, text string) []views.Task {
 	m.site.t.Helper()
-	list := view[views.List[views.Task]](m.site, "tasks", url.Values{"team": {m.Name}, "state": {state}, "current": {"true"}})
-	return slices.DeleteFunc(list.Items, func(t views.Task) bool { return !strings.Contains(t.Name, text) })
+	all := list[views.Task](m.site, "tasks", url.Values{"team": {m.Name}, "state": {state}})
+	return slices.DeleteFunc(all, func(t views.Task) bool { return !strings.Contains(t.Name, text) })
 }
 
 // start starts the command line of the team's program.

@@ -47,27 +47,34 @@ func TestSparkClusterMode(t *testing.T) {
 	withSite(t, netns.Options{Combined: true}, []apps.App{apps.Spark4}, func(s *site) {
 		m, first := s.addTeam("etl", apps.Image(t, apps.Spark4)), s.Leader()
 		follower := netns.Without(s.Masters, first)[0].IP + ":5050"
-		m.Succeeds("mezzo kubeconfig --server=" + follower + " >$HOME/kubeconfig")
-		m.writeSparkConf()
-		submit := func() {
-			m.start("%s; KUBECONFIG=$HOME/kubeconfig spark-submit --master k8s://https://%s/kubernetes --deploy-mode cluster "+
-				"--properties-file spark.conf --name squares %s %s/files/on_spark.py %s",
-				m.sparkVariables(), follower, sparkFlags(sparkWork), s.gate.url, m.arguments(sparkWork))
-		}
-		m.growsAndShrinks(submit, func() {
+		m.growsAndShrinks(func() { m.startSparkCluster(follower, sparkWork) }, func() {
 			first.Master.Signal(syscall.SIGKILL)
 			first.Master.Wait()
 			s.Logf("the master of %s is killed, and %s leads", first, s.Leader())
 		})
-		s.Expect("the output of spark-submit", m.command.Output(), `exit code: 0$`, `phase: Succeeded$`)
-		drivers := m.tasks("finished", "-driver")
-		if len(drivers) != 1 {
-			t.Fatalf("the drivers that have finished are %v, want one", drivers)
-		}
-		output := m.Succeeds("mezzo logs " + drivers[0].ID)
-		m.checkResult(output, sparkWork)
-		m.checkNoLine(output, refusedCall)
+		m.checkSparkCluster(sparkWork)
 	})
+}
+
+// startSparkCluster submits Spark's driver in cluster mode, through the master at an address.
+func (m *team) startSparkCluster(master string, w work) {
+	m.writeSparkConf()
+	m.start("set -e; mezzo kubeconfig --server=%s >$HOME/kubeconfig; %s; "+
+		"KUBECONFIG=$HOME/kubeconfig spark-submit --master k8s://https://%[1]s/kubernetes --deploy-mode cluster "+
+		"--properties-file spark.conf --name squares %[3]s %s/files/on_spark.py %s",
+		master, m.sparkVariables(), sparkFlags(w), m.site.gate.url, m.arguments(w))
+}
+
+// checkSparkCluster checks that the driver of startSparkCluster has run once, and has printed the right result.
+func (m *team) checkSparkCluster(w work) {
+	m.site.Expect("the output of spark-submit", m.command.Output(), `exit code: 0$`, `phase: Succeeded$`)
+	drivers := m.tasks("finished", "-driver")
+	if len(drivers) != 1 {
+		m.site.t.Fatalf("the drivers that have finished are %v, want one", drivers)
+	}
+	output := m.Succeeds("mezzo logs " + drivers[0].ID)
+	m.checkResult(output, w)
+	m.checkNoLine(output, refusedCall)
 }
 
 // growsAndShrinks calls start, and follows Spark to its end. Spark must have executors only while it has tasks. whileBusy is
