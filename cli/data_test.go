@@ -21,7 +21,6 @@ import (
 // dataCluster is a fake master that keeps volumes and asks questions. Commands send one request at a time.
 type dataCluster struct {
 	*cluster
-	revision  int
 	volumes   services.Volumes
 	questions func(plans int, choice services.DataChoice) []services.DataQuestion // plans counts from 1
 	plans     int
@@ -32,7 +31,7 @@ type dataCluster struct {
 }
 
 func newDataCluster(t *testing.T, volumes string) *dataCluster {
-	c := &dataCluster{cluster: maintenanceCluster(t), revision: discovery.DataClaims}
+	c := &dataCluster{cluster: maintenanceCluster(t)}
 	if err := json.Unmarshal([]byte(volumes), &c.volumes); err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +46,6 @@ func newDataCluster(t *testing.T, volumes string) *dataCluster {
 		})
 	}
 	serve("/services/", func(func(any)) any { return struct{}{} })
-	serve("GET "+discovery.Path, func(func(any)) any { return discovery.Cluster{Name: "prod", APIRevision: c.revision} })
 	serve("GET "+services.VolumesPath, func(func(any)) any {
 		if c.purges--; c.purges == 0 {
 			c.volumes.Copies = slices.DeleteFunc(c.volumes.Copies, func(old services.OldCopy) bool {

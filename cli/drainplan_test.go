@@ -81,7 +81,7 @@ func TestDrainAsksBeforeItKillsJobs(t *testing.T) {
 	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } job_deadline { seconds: 60 } }`,
 		`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } }`)
 
-	c.drainPlan, c.earlier = `{"tasks": [{"name": "train", "outcome": "ends"}]}`, true
+	c.drainPlan, c.revision = `{"tasks": [{"name": "train", "outcome": "ends"}]}`, 0
 	refused("--job-deadline=1m")
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -65,7 +64,7 @@ type cluster struct {
 	setOrder      []master.Call_Type          // the keys of answers, in the order in which they were last set
 	snapshot      *core.Snapshot              // if not nil, /views shows it instead of the answers
 	drainPlan     string                      // the answer to /services/drain
-	earlier       bool                        // it runs 0.1.0
+	revision      int                         // of its API; 0 for release 0.1.0
 	drainProgress func() string               // returns the answer to /services/drain/progress
 	sandboxes     map[string]string           // by task ID; an empty one may not be read
 	output        map[string][]web.LogEvent   // by sandbox
@@ -97,6 +96,7 @@ func newCluster(t *testing.T) *cluster {
 		schedulerCalls: make(chan *wire.Call, 100), drainPlan: "{}",
 		drainProgress: func() string { return "{}" },
 	}
+	c.revision = discovery.APIRevision
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /api/v1", c.operator)
 	mux.HandleFunc("POST /api/v1/scheduler", c.scheduler)
@@ -107,7 +107,7 @@ func newCluster(t *testing.T) *cluster {
 		_, _ = io.WriteString(w, c.drainProgress())
 	})
 	mux.HandleFunc("GET "+discovery.Path, func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, `{"api_revision": %d}`, map[bool]int{false: discovery.APIRevision}[c.earlier])
+		_ = json.NewEncoder(w).Encode(discovery.Cluster{Name: "prod", APIRevision: c.revision})
 	})
 	c.serveViews(mux)
 	mux.HandleFunc("GET "+web.LogPath, c.taskLog)

@@ -13,7 +13,6 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
-	"mezzo/api/discovery"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/services"
 	"mezzo/cli"
@@ -62,9 +61,6 @@ func newDeadMachine(t *testing.T) *deadMachine {
 		if r.URL.Query().Get("stored_on") == "m-S1" {
 			_, _ = io.WriteString(w, c.stored)
 		}
-	})
-	mux.HandleFunc("GET "+discovery.Path, func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, `{"api_revision": %d}`, discovery.APIRevision)
 	})
 	remover := &machines.Server{Master: viewedMaster{mux, c.cluster, c.guard}, Now: func() time.Time { return time.Unix(now, 0) }}
 	mux.HandleFunc("/machines/removal", func(w http.ResponseWriter, r *http.Request) {
@@ -171,7 +167,7 @@ func TestLeaderRefusesRemoval(t *testing.T) {
 func TestRemovalsAtAnEarlierLeader(t *testing.T) {
 	c := newCluster(t)
 	mux := c.server.Config.Handler.(*http.ServeMux)
-	mux.HandleFunc("GET "+discovery.Path, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"leads": true}`) })
+	c.revision = 0
 	mux.HandleFunc("DELETE /v2/", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("force") != "true" {
 			t.Errorf("the master got %s", r.URL)

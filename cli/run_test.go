@@ -114,7 +114,8 @@ func TestRunTaskInfo(t *testing.T) {
 	   {"key":"shm-size","value":"1g"},{"key":"tmpfs","value":"/a:size=1m,ro"},{"key":"default-workdir","value":"/mnt/mesos/sandbox"}]},
 	  "volumes":[{"host_path":"/srv","container_path":"/data","mode":"RO"},{"host_path":"/tmp","container_path":"/tmp","mode":"RW"}]},
 	 "health_check":{"type":"HTTP","http":{"port":80,"path":"/live?x=1"},"delay_seconds":0,"interval_seconds":10,"timeout_seconds":20,"grace_period_seconds":10,"consecutive_failures":5},
-	 "limits":{"cpus":{"value":1},"mem":{"value":"Infinity"}},"labels":{"labels":[{"key":"mezzo.one_off","value":"true"}]},
+	 "limits":{"cpus":{"value":1},"mem":{"value":"Infinity"}},"labels":{"labels":[{"key":"mezzo.one_off","value":"true"},
+	   {"key":"mezzo.grace_at_limit","value":"true"}]},
 	 "kill_policy":{"grace_period":{"nanoseconds":6000000000}},"max_completion_time":{"nanoseconds":60000000000}}`), want)
 	if err != nil {
 		t.Fatal(err)
