@@ -28,6 +28,7 @@ const (
 type Tracker struct {
 	byOwner map[string][]vacancy // the oldest first; no list is empty
 	byAgent map[ids.AgentID]resources.Quantities
+	sums    map[string]resources.Quantities // of each list in byOwner
 }
 
 type vacancy struct {
@@ -38,7 +39,8 @@ type vacancy struct {
 
 // New returns a Tracker without vacancies.
 func New() *Tracker {
-	return &Tracker{byOwner: map[string][]vacancy{}, byAgent: map[ids.AgentID]resources.Quantities{}}
+	return &Tracker{byOwner: map[string][]vacancy{}, byAgent: map[ids.AgentID]resources.Quantities{},
+		sums: map[string]resources.Quantities{}}
 }
 
 // On returns the sum of an agent's vacancies.
@@ -49,10 +51,11 @@ func (t *Tracker) Add(now time.Time, owner string, agent ids.AgentID, amount res
 	delay, _ := time.ParseDuration(labels.Value(l, labels.RestartDelay)) // 0 if it is missing or malformed
 	t.byOwner[owner] = append(t.byOwner[owner], vacancy{agent, amount, now.Add(min(max(delay, 0), maxDelay) + Margin)})
 	t.byAgent[agent] = t.byAgent[agent].Add(amount)
+	t.sums[owner] = t.sums[owner].Add(amount)
 }
 
 // Fill records the launch of an endless task on any agent. Of the owner's vacancies of the same size, it ends the one whose restart is due
-// first. If there is none, it ends the oldest ones, until they add up to the task.
+// first. If there is none, it ends the oldest ones, until they add up to the task, or those that are left have none of the rest.
 func (t *Tracker) Fill(owner string, amount resources.Quantities) {
 	list, due := t.byOwner[owner], -1
 	for i, v := range list[:min(len(list), maxCompared)] {
@@ -65,8 +68,9 @@ func (t *Tracker) Fill(owner string, amount resources.Quantities) {
 		copy(list[1:], list[:due])
 		list[0] = v
 	}
+	amount = amount.Minus(amount.Minus(t.sums[owner])) // at most what is vacant
 	for ; len(list) > 0; list = list[1:] {
-		t.subtract(list[0])
+		t.subtract(owner, list[0])
 		if amount = amount.Minus(list[0].amount); len(amount) == 0 {
 			list = list[1:]
 			break
@@ -81,7 +85,7 @@ func (t *Tracker) Expire(now time.Time) {
 		t.set(owner, slices.DeleteFunc(list, func(v vacancy) bool {
 			over := !now.Before(v.until)
 			if over {
-				t.subtract(v)
+				t.subtract(owner, v)
 			}
 			return over
 		}))
@@ -91,10 +95,12 @@ func (t *Tracker) Expire(now time.Time) {
 func (t *Tracker) set(owner string, list []vacancy) {
 	if t.byOwner[owner] = list; len(list) == 0 {
 		delete(t.byOwner, owner)
+		delete(t.sums, owner)
 	}
 }
 
-func (t *Tracker) subtract(v vacancy) {
+func (t *Tracker) subtract(owner string, v vacancy) {
+	t.sums[owner] = t.sums[owner].Minus(v.amount)
 	if t.byAgent[v.agent] = t.byAgent[v.agent].Minus(v.amount); len(t.byAgent[v.agent]) == 0 {
 		delete(t.byAgent, v.agent)
 	}

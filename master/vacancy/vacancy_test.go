@@ -41,7 +41,7 @@ func TestVacancies(t *testing.T) {
 	v.Expire(start.Add(Margin))
 	expect("a delay makes it last longer", 24)
 	v.Expire(start.Add(Margin + maxDelay))
-	if len(v.byAgent)+len(v.byOwner) > 0 {
+	if len(v.byAgent)+len(v.byOwner)+len(v.sums) > 0 {
 		t.Errorf("after the longest delay, these are left: %v", v.byOwner)
 	}
 }
@@ -71,5 +71,17 @@ func TestVacanciesStayWithinWhatTheOwnerHad(t *testing.T) {
 	}
 	if got := v.On("a"); !cpus(4).Contains(got) {
 		t.Errorf("%v is vacant", got)
+	}
+}
+
+// TestFillIgnoresResourcesThatAreNotVacant launches a task with a GPU while three replicas without one wait for their restart.
+func TestFillIgnoresResourcesThatAreNotVacant(t *testing.T) {
+	v := New()
+	for range 3 {
+		v.Add(time.Unix(0, 0), "ann", "a", cpus(1), delayed("1m"))
+	}
+	v.Fill("ann", append(cpus(1), resources.Quantity{Name: "gpus", Amount: 1000}))
+	if got := v.On("a").Get("cpus").Float(); got != 2 {
+		t.Errorf("%v CPUs are vacant, want 2", got)
 	}
 }
