@@ -16,9 +16,11 @@ export function DrainDialog({ agent, onClose }: { agent: AgentDetail; onClose: (
   const limit = grace ? `${Number(grace)}s` : undefined;
   const [wait, setWait] = useState("");
   const usual = Math.min(jobSeconds, grace ? Number(grace) : jobSeconds);
-  const jobs = `${wait ? Number(wait) : usual}s`;
+  const seconds = wait ? Number(wait) : usual;
+  const jobs = `${seconds}s`;
+  const times = { max_grace_period: grace ? { seconds: Number(grace) } : undefined, job_deadline: { seconds } };
   const { plan, error } = usePlan(agent.id, jobs, limit);
-  const run = () => operatorCall("drain_agent", { agent_id: { value: agent.id }, max_grace_period: limit, job_deadline: jobs });
+  const run = () => operatorCall("drain_agent", { agent_id: { value: agent.id }, ...times });
   return (
     <Confirm
       title={`Drain ${agent.host}`}

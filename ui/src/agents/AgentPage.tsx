@@ -108,7 +108,7 @@ export function AgentPage({ id }: { id: string }) {
                 [agent.state === "unreachable" ? "Unreachable since" : "Registered", agent.since && dateTime(agent.since)],
                 ["Region", agent.region],
                 ["Zone", agent.zone],
-                ["Held for a gang", agent.held.cpus > 0 && amounts(agent.held)],
+                ["Held for a gang", agent.held?.cpus > 0 && amounts(agent.held)],
                 ["On offer", mesos && amounts(agent.offered)],
                 ["Attributes", agent.attributes.length > 0 && <Labels labels={agent.attributes} />],
                 ["ID", <code>{agent.id}</code>],

@@ -52,7 +52,12 @@ test("an admin sets a quota, tears down a framework, and drains an agent", async
   const host = (await mezzo("test", "volumes", "--team=ann")).includes("a1 ") ? "a2" : "a1";
   await open(page, "Agents", host);
   await act(page, "Deactivate", "mezzo agents deactivate");
-  await act(page, "Drain", "mezzo drain", (dialog) => dialog.getByLabel("jobs may finish").fill("0"));
+  const drain = page.waitForRequest((r) => r.postData()?.includes("DRAIN_AGENT") ?? false);
+  await act(page, "Drain", "mezzo drain", async (dialog) => {
+    await dialog.getByLabel("jobs may finish").fill("2");
+    await dialog.getByLabel("Longest grace period").fill("30");
+  });
+  expect((await drain).postDataJSON().drain_agent).toMatchObject({ job_deadline: { seconds: 2 }, max_grace_period: { seconds: 30 } });
   await expect(page.getByRole("main")).toContainText(/drained/i);
   await act(page, "Reactivate", "mezzo agents reactivate");
   await expect(button(page, "Drain")).toBeVisible();
