@@ -77,7 +77,8 @@ func (r *round) offerFree(may func(*client) bool) (offers []Offer) {
 	r.a.budget.begin(len(r.agents))
 	served := map[*client]bool{} // one gang for each client, because the order of the queue is out of date after that
 	for _, w := range r.fitting {
-		if waits := !w.Done && !r.HasTurn(w); waits && !served[w.Client] && r.a.budget.admits(w.Client) && may(w.Client) {
+		queued := !w.Done && !r.HasTurn(w) && !served[w.Client]
+		if queued && r.a.budget.admits(w.Client) && may(w.Client) {
 			offers = append(offers, r.charged(w, r.offerIfFree)...)
 			served[w.Client] = w.Done
 		}

@@ -225,12 +225,13 @@ func (s *runSpec) check(flags *pflag.FlagSet, common []string) (err error) {
 	if err := s.queue.checkCounts(flags); err != nil {
 		return err
 	}
+	severalTasks := flags.Changed("array") || s.queue.Retries != 0 || s.queue.Preemptible
 	switch {
 	case flags.Changed("wait") && (!s.detach || s.wait < 0):
 		return errors.New("--wait needs --detach and a non-negative duration; without --detach, mezzo run waits until you interrupt it")
 	case s.masterTimeout < 0:
 		return fmt.Errorf("--master-timeout %v: can't be negative", s.masterTimeout)
-	case !s.detach && s.groupFile == "" && (flags.Changed("array") || s.queue.Retries != 0 || s.queue.Preemptible):
+	case !s.detach && s.groupFile == "" && severalTasks:
 		return errors.New("--array, --retries and --preemptible need --detach, because they start several tasks; " +
 			"`mezzo queue wait ID` waits for the end")
 	case s.queue.perAgent != 0 && s.queue.Gang == 0:

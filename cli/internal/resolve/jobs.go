@@ -44,11 +44,12 @@ func (e *ArrayError) Error() string {
 //
 // Errors: *ArrayError, among others.
 func preferJob(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref string, includeEnded bool) (*views.Lookup, error) {
-	found := "" // the job of the task that l has
-	if l.Task != nil {
-		found, _ = services.JobOf(l.Task.ID)
+	found, settled := "", false // the job of the task that l has, and whether no job can be a better match
+	if t := l.Task; t != nil {
+		found, _ = services.JobOf(t.ID)
+		byID, ownJob := t.ID == ref || found == ref, t.OneOff && l.Own
+		settled = byID || !ownJob
 	}
-	settled := l.Task != nil && (l.Task.ID == ref || found == ref || !l.Task.OneOff || !l.Own)
 	if settled || ref == "" || isFullID(ref) {
 		return l, nil
 	}
