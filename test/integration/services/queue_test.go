@@ -107,8 +107,10 @@ func TestQueue(t *testing.T) {
 	ann.Fails(t, "has that power", "queue", "retry", "mighty")
 
 	// Element 3 fails once. The retry runs only that one, and then the job that was dropped.
-	odd := run(`cd /work; i=$MEZZO_ARRAY_INDEX; echo $i >>odd; test $i != 3 || ! mkdir odd-failed`, "-d", "--name=odd", "--array=1-5:2")
+	odd := run(`cd /work; i=$MEZZO_ARRAY_INDEX; echo $i >>odd; test $i != 3 || ! mkdir odd-failed`,
+		"-d", "--name=odd", "--array=1-5:2", "--hold") // It must not fail before its dependent is submitted.
 	sum := run("sort /work/odd | xargs echo ran", "-d", "--after="+odd)
+	ann.Succeeds(t, "RELEASED", "queue", "release", odd)
 	wantExit(125, "needs "+odd+" to succeed", sum)
 	ann.Succeeds(t, "did not succeed, such as "+odd+".3", "queue", "history", "odd", "--failed")
 	ann.Succeeds(t, "PEAK MEM", "queue", "odd")
