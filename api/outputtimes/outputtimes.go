@@ -15,6 +15,10 @@ package outputtimes
 // FileName returns the name of the file with the marks of a stream.
 func FileName(stream string) string { return "." + stream + ".times" }
 
+// TempName returns the temporary name that the rotation of a file uses. The writer creates the next file under it, which is still empty,
+// exchanges the two names, and then renames the full file to NAME.1. So a file of this name that has content is older than NAME.
+func TempName(name string) string { return "." + name + ".next" }
+
 // Mark gives the time of the output from an offset in a file up to the next mark for that file.
 type Mark struct {
 	Inode     uint64 // of the output file; its name changes in a rotation

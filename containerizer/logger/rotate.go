@@ -4,6 +4,8 @@ import (
 	"os"
 	"syscall"
 	"unsafe"
+
+	"mezzo/api/outputtimes"
 )
 
 // rotatingFile is an output file that is rotated when it is full. The full file is renamed to
@@ -168,7 +170,7 @@ func (r *rotatingFile) create() (*os.File, error) {
 }
 
 // temp returns the temporary name of the next file.
-func (r *rotatingFile) temp() string { return "." + r.name + ".next" }
+func (r *rotatingFile) temp() string { return outputtimes.TempName(r.name) }
 
 // numbered returns the name of an old file; 1 is the newest.
 func (r *rotatingFile) numbered(i int) string { return r.name + "." + decimal(i) }

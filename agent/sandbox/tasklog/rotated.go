@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"mezzo/api/errs"
+	"mezzo/api/outputtimes"
 	"mezzo/internal/tenantfs/files"
 )
 
@@ -24,6 +25,8 @@ type rotated struct {
 	most  int            // limits len(files)
 	files []file         // the oldest first; empty until a file exists
 	watch func(*os.File) // see Options.Watch
+
+	open func(files.Place) (file, error) // tests replace it
 }
 
 type file struct {
@@ -55,23 +58,30 @@ func (f *file) measure() (err error) {
 	return err
 }
 
-// addUntil opens the files from the newest back to the one with an identity, and appends those that r lacks. A rotation
-// moves files in the direction of this search, which may thus meet a file twice, but can't miss one.
+// addUntil opens the files from the newest back to the one with an identity, and appends those that r lacks.
+//
+// A rotation moves files in the direction of this search, so the search can't miss one. But rotations can overtake it. It then meets
+// newer files after an older one, and the older one again after them. So the latest meeting gives a file its place.
 func (r *rotated) addUntil(id string) (found bool, err error) {
 	known := len(r.files)
-	for i, missing := 0, 0; i < r.most && missing < 2 && !found; i++ { // a rotation leaves a gap of one file for a moment
-		p := r.place
-		if i > 0 {
-			p.Rel += "." + strconv.Itoa(i)
-		}
-		f, err := open(p)
+	for i, missing := 0, 0; i <= r.most && missing < 2 && !found; i++ { // a rotation leaves a gap of one file for a moment
+		f, err := r.open(r.placeAt(i))
 		found = err == nil && f.id == id
+		met := slices.IndexFunc(r.files, func(other file) bool { return other.id == f.id })
 		switch {
 		case err != nil && i == 0 && !errors.Is(err, errs.NotFound):
 			return false, err
+		case err != nil && i == inTransit:
 		case err != nil:
 			missing++
-		case slices.ContainsFunc(r.files, func(other file) bool { return other.id == f.id }):
+		case met >= 0:
+			f.Close()
+			missing = 0
+			if met > known {
+				f = r.files[met]
+				r.files = slices.Insert(slices.Delete(r.files, met, met+1), known, f)
+			}
+		case i == inTransit && f.size == 0: // the next file, which is not in use yet
 			f.Close()
 		default:
 			r.files = slices.Insert(r.files, known, f)
@@ -86,6 +96,21 @@ func (r *rotated) addUntil(id string) (found bool, err error) {
 		r.watch(r.files[len(r.files)-1].File)
 	}
 	return found, nil
+}
+
+// inTransit is the step at which a file has its temporary name; see outputtimes.TempName.
+const inTransit = 1
+
+// placeAt returns where a file is after some steps of its life: stdout, the temporary name, stdout.1, stdout.2, and so on.
+func (r *rotated) placeAt(step int) files.Place {
+	p := r.place
+	switch {
+	case step == inTransit:
+		p.Rel = outputtimes.TempName(p.Rel)
+	case step > inTransit:
+		p.Rel += "." + strconv.Itoa(step-inTransit)
+	}
+	return p
 }
 
 // addNewer adds the files that are newer than those of r.

@@ -56,8 +56,8 @@ func newStream(top files.Place, name string, watch func(*os.File)) *stream {
 	in := func(name string) files.Place { return files.Place{Root: top.Root, Rel: name, Virtual: name} }
 	return &stream{
 		name: name, budget: maxMarks,
-		output: rotated{place: in(name), most: maxFiles, watch: watch},
-		marks:  rotated{place: in(outputtimes.FileName(name)), most: maxMarkFiles},
+		output: rotated{place: in(name), most: maxFiles, watch: watch, open: open},
+		marks:  rotated{place: in(outputtimes.FileName(name)), most: maxMarkFiles, open: open},
 	}
 }
 

@@ -198,6 +198,56 @@ func TestFollowKeepsOrder(t *testing.T) {
 	expect(t, "read afterwards", s.read(nil), want.String())
 }
 
+// TestFollowDuringRotation stops the writer after it has exchanged the names, and before it renames the full file.
+func TestFollowDuringRotation(t *testing.T) {
+	s := sandbox{t, t.TempDir()}
+	s.append("stdout", "one\n")
+	l := s.open(nil)
+	defer l.Close()
+	s.append("stdout", "two\n")
+	s.must(os.Rename(s.path("stdout"), s.path("stdout.2")))
+	s.append(outputtimes.TempName("stdout"), "three\n")
+	s.append("stdout", "")
+	got := s.drain(l)
+	s.must(os.Rename(s.path(outputtimes.TempName("stdout")), s.path("stdout.1")))
+	s.append("stdout", "four\n")
+	s.append(outputtimes.TempName("stdout"), "") // the next rotation begins
+	expect(t, "followed", got+s.drain(l), "one\ntwo\nthree\nfour\n")
+}
+
+// TestRotationsOvertakeReader lets the writer fill any number of files between any two files that the reader opens.
+func TestRotationsOvertakeReader(t *testing.T) {
+	base := t.TempDir()
+	rapid.Check(t, func(t *rapid.T) {
+		dir, _ := os.MkdirTemp(base, "")
+		s := sandbox{t, dir}
+		out := s.output(logger.Rotation{MaxBytes: 1, Files: maxFiles})
+		defer out.Close()
+		l := s.open(nil)
+		defer l.Close()
+		want := ""
+		bursts := rapid.SliceOfN(rapid.IntRange(0, 3), 1, 5).Draw(t, "files before each open")
+		l.streams[0].output.open = func(p files.Place) (file, error) {
+			if len(bursts) > 0 {
+				for range bursts[0] {
+					line := fmt.Sprintln(len(want))
+					want += line
+					out.Write(logger.Stdout, []byte(line))
+				}
+				bursts = bursts[1:]
+			}
+			return open(p)
+		}
+		got := ""
+		for len(bursts) > 0 {
+			got += s.drain(l)
+		}
+		if got += s.drain(l); got != want {
+			t.Fatalf("read %q, want %q", got, want)
+		}
+	})
+}
+
 func TestBeginning(t *testing.T) {
 	s := sandbox{t, t.TempDir()}
 	s.write("stderr", "fetched\n") // the fetcher writes no marks
