@@ -28,11 +28,14 @@ func (c *ioControl) add(s *flags.Set) {
 		}, func() string { return text })
 }
 
+// diskRecord returns the file in which an agent notes its changes of disks.
+func diskRecord(workDir string) string { return filepath.Join(workDir, "meta", "disks.json") }
+
 // apply changes the disks of m as the flag says, and logs the result. A failure only makes isolation weaker.
 // It returns the disks on which the agent may slow borrowers.
 func (c *ioControl) apply(m *machine, workDir string, log *slog.Logger) []disks.Disk {
 	log = log.With("component", "isolator")
-	record := filepath.Join(workDir, "meta", "disks.json")
+	record := diskRecord(workDir)
 	if !c.auto || m.cfg.isolation == isolationNone {
 		restored, err := disks.Host.Restore(record)
 		if len(restored) > 0 {

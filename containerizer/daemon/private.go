@@ -270,6 +270,16 @@ func (d *Daemon) Stop(ctx context.Context) error {
 	return d.signalAndWait(ctx, unix.SIGTERM)
 }
 
+// StopPrivate is Stop for the private containerd of a Config.Dir, without a connection. It reports whether one was running.
+func StopPrivate(ctx context.Context, dir string) (stopped bool, err error) {
+	d := &Daemon{private: true, address: newPaths(dir).socket}
+	if probe(d.address) != nil {
+		return false, nil
+	}
+	err = d.signalAndWait(ctx, unix.SIGTERM)
+	return err == nil, err
+}
+
 // Kill sends SIGKILL to a private containerd, to simulate a crash, and waits for it to exit. Unlike
 // Stop, it does not prevent a restart by Config.AutoRestart.
 func (d *Daemon) Kill(ctx context.Context) error { return d.signalAndWait(ctx, unix.SIGKILL) }

@@ -47,6 +47,7 @@ var ownFiles = []struct {
 	{"mount", []string{"components/services/taskinfo/volume.go"}, "a method that describes a volume"},
 	{"remove", []string{"allocator"}, "a method of a set"},
 	{"walk", []string{"isolator/cgroups2", "isolator/freezer", "ui/serve"}, "cgroups, and the embedded page"},
+	{"mount", []string{"cmd/mezzo/cleanup.go"}, "it changes only the propagation of mounts, after all tasks have ended"},
 	{"mount", []string{"containerizer/source.go", "containerizer/staging.go", "containerizer/userns_rootfs.go", "agent/fetch/jail",
 		"containerizer/shim/container.go"},
 		"they build the view of a container or a worker, in a directory or a namespace that only root can enter"},

@@ -7,8 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 
+	"mezzo/internal/hostchange"
 	"mezzo/isolator/internal/kfile"
 )
 
@@ -55,11 +55,7 @@ func raiseProtection(ctx context.Context, dir string, lowBytes, minBytes int64) 
 	if len(properties) == 0 {
 		return nil
 	}
-	unit := filepath.Base(dir)
-	if _, err := commandOutput(ctx, "systemctl", append([]string{"set-property", "--runtime", unit}, properties...)...); err != nil {
-		return fmt.Errorf("set %s on %s: %w", strings.Join(properties, " "), unit, err)
-	}
-	return nil
+	return hostchange.Host.SetProperties(ctx, filepath.Base(dir), properties...)
 }
 
 // readLimit returns the number in a file of a cgroup. "max" is the largest number, and a file that can't be read is 0.

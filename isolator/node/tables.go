@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"mezzo/internal/hostchange"
 )
 
 // WidenTables raises the limits of the kernel's tables that all users share, so that a task reaches a limit of its own first.
@@ -41,5 +43,5 @@ func raise(path string, n uint64) error {
 	if old >= n {
 		return nil
 	}
-	return os.WriteFile(path, fmt.Appendln(nil, n), 0)
+	return hostchange.Host.Write(path, fmt.Sprintln(n))
 }

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
+	"mezzo/internal/hostchange"
 	"mezzo/network/wiring"
 )
 
@@ -120,7 +121,7 @@ func (h *Host) Load(all wiring.Changes) error {
 	if err := errors.Join(h.claimAddresses(), h.reroute(), h.replacePeers(all.Peers)); err != nil {
 		return err
 	}
-	return switchOn("ipv4/ip_forward")
+	return hostchange.Host.Track(func() error { return switchOn("ipv4/ip_forward") }, ForwardingFile)
 }
 
 // Apply makes changes. After an error, the caller must call Load.

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs after an installation or upgrade of the .deb or the .rpm. It starts nothing that is not running.
 set -e
+rm -rf /usr/lib/mezzo-removed # see preremove.sh
 systemd-sysusers mezzo.conf
 [ -d /run/systemd/system ] || exit 0
 

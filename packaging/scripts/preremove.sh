@@ -7,6 +7,16 @@ systemctl --quiet disable mezzo-agent.service mezzo-master.service || true # fai
 [ -d /run/systemd/system ] || exit 0
 
 systemctl stop mezzo-agent.service mezzo-master.service
-if grep -qs '^populated 1' /sys/fs/cgroup/mezzo.slice/mezzo-tasks.service/tasks/cgroup.events; then
-	echo "mezzo: tasks keep running on this machine until it restarts." >&2
-fi
+mezzo cleanup && exit 0
+
+# A removal stops no task, so the cleanup must wait. A purge comes after the program and agent.conf are gone, so both are kept.
+kept=/usr/lib/mezzo-removed
+rm -rf $kept
+mkdir $kept
+ln /usr/bin/mezzo $kept/mezzo 2>/dev/null || cp /usr/bin/mezzo $kept/mezzo
+cp -p /etc/mezzo/agent.conf $kept/agent.conf || : >$kept/agent.conf
+ln -s /etc/mezzo/agent.conf.d $kept/agent.conf.d
+cat >&2 <<END
+mezzo: running tasks stay until a purge or a reboot, and a reinstalled agent takes them over. To stop them and clean up, run:
+  sudo $kept/mezzo cleanup --stop-tasks --config=$kept/agent.conf && sudo rm -r $kept
+END

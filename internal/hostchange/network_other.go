@@ -1,0 +1,5 @@
+//go:build !linux
+
+package hostchange
+
+func networkOf(string) uint64 { return 0 }
