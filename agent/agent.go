@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"os"
 	"strconv"
 	"time"
 
@@ -23,6 +22,7 @@ import (
 	"mezzo/access/channel"
 	"mezzo/access/site"
 	"mezzo/access/store"
+	"mezzo/agent/capacity"
 	"mezzo/agent/core"
 	"mezzo/agent/fetch"
 	"mezzo/agent/health"
@@ -45,7 +45,6 @@ import (
 	"mezzo/internal/loglevel"
 	"mezzo/internal/prom"
 	"mezzo/isolator"
-	"mezzo/isolator/node"
 	"mezzo/network"
 )
 
@@ -118,6 +117,9 @@ type Deps struct {
 // Agent runs the tasks of one machine. It ties together the event loop, the connection to the master
 // and the HTTP server. Create it with New and start it with Run.
 type Agent struct {
+	machine capacity.Machine // as it was at the start
+	plan    capacity.Plan
+
 	cfg      Config          // never changes
 	log      *slog.Logger    // has the component agent
 	listener net.Listener    // the agent's port
@@ -263,7 +265,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	if err := a.loop.openParts(d, rules); err != nil {
 		return err
 	}
-	if a.loop.usage, err = newUsageMeter(ctx, a.loop, d, info.GetResources()); err != nil {
+	if a.loop.usage, err = newUsageMeter(ctx, a.loop, d, a.machine, a.plan); err != nil {
 		return err
 	}
 	d.User = nil // a caller in another network namespace is never one of this machine's users
@@ -302,7 +304,8 @@ func (a *Agent) coreConfig(info *v1.AgentInfo, version, endpoint, ip string) cor
 		ExecutorReregistrationTimeout: a.cfg.ExecutorReregistrationTimeout,
 
 		WorkDir:      a.cfg.WorkDir,
-		Permit:       permitOf(a.cfg),
+		MemDetected:  a.plan.MemDetected,
+		Permit:       permitOf(a.cfg, a.machine.CPUs),
 		Environment:  a.cfg.ExecutorEnvironment,
 		LibmesosPath: a.cfg.LibmesosPath,
 		CheckURIs:    fetch.Check,
@@ -336,19 +339,13 @@ func (a *Agent) info(port int) (*v1.AgentInfo, error) {
 	if err := a.home.loadGeneration(); err != nil {
 		return nil, err
 	}
-	sample, err := node.Read(os.DirFS("/proc"))
-	if err != nil {
+	if a.machine, err = describeMachine(a.cfg); err != nil {
 		return nil, err
 	}
-	disk, err := diskBytes(a.cfg.WorkDir)
-	if err != nil {
+	if a.plan, err = capacity.PlanFor(a.cfg.Resources, a.machine); err != nil {
 		return nil, err
 	}
-	found := machine{cpus: sample.CPUs, memBytes: sample.MemTotalBytes, diskBytes: disk, devices: a.cfg.Devices}
-	total, err := capacity(a.cfg.Resources, found)
-	if err != nil {
-		return nil, err
-	}
+	total := a.plan.Offer
 	if total.Total(resources.GPUs) > 0 && a.cfg.Devices[resources.GPUs] == 0 {
 		a.log.Warn("--resources has gpus, but no CDI file describes a GPU, so tasks get no devices; see docs/guides/devices.md")
 	}

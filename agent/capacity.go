@@ -2,78 +2,34 @@ package agent
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
+	"mezzo/agent/capacity"
 	"mezzo/agent/qos/disk"
 	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
-	"mezzo/api/errs"
-	"mezzo/api/resources"
+	"mezzo/isolator/node"
 )
 
-// machine holds the detected hardware capacity of the host.
-type machine struct {
-	cpus                int
-	memBytes, diskBytes uint64
-	devices             map[string]int // by the name of their resource
-}
-
-// The agent leaves this much memory and disk to the system, but at most half of what the machine
-// has (mesos attributes-resources.md).
-const (
-	systemMemBytes  = 1 << 30
-	systemDiskBytes = 5 << 30
-)
-
-const defaultPorts = "ports:[31000-32000]"
-
-// capacity returns the resources that an agent offers, given the value of --resources. If cpus, mem,
-// disk or a kind of device is missing there, it is derived from the machine's hardware. Missing ports
-// default to defaultPorts. "cpus:0" and "ports:[]" mean none.
-//
-// Errors: errs.Invalid if flagValue can't be parsed, or has more devices than the machine.
-func capacity(flagValue string, m machine) (resources.Resources, error) {
-	total, listed, err := resources.ParseWithNames(flagValue, "*")
+// describeMachine returns what this machine has for an agent with that configuration.
+func describeMachine(c Config) (capacity.Machine, error) {
+	proc := os.DirFS("/proc")
+	sample, err := node.Read(proc)
 	if err != nil {
-		return resources.Resources{}, fmt.Errorf("resources %q: %w", flagValue, err)
+		return capacity.Machine{}, err
 	}
-	defaults := map[string]string{
-		"cpus":  fmt.Sprintf("cpus:%d", m.cpus),
-		"mem":   fmt.Sprintf("mem:%d", minusSystemReserve(m.memBytes, systemMemBytes)>>20),
-		"disk":  fmt.Sprintf("disk:%d", minusSystemReserve(m.diskBytes, systemDiskBytes)>>20),
-		"ports": defaultPorts,
+	pids, err := node.MaxPids(proc)
+	if err != nil {
+		return capacity.Machine{}, err
 	}
-	for name, n := range m.devices {
-		if given := total.Total(name); given%1000 != 0 || given > resources.Scalar(n)*1000 { // in thousandths
-			return resources.Resources{}, fmt.Errorf("--resources has %s:%v, but the agent has found %d of these devices: "+
-				"give a whole number up to that, or leave it out: %w", name, given, n, errs.Invalid)
-		}
-		defaults[name] = fmt.Sprintf("%s:%d", name, n)
-	}
-	for name, text := range defaults {
-		if slices.Contains(listed, name) {
-			continue
-		}
-		measured, err := resources.Parse(text, "*")
-		if err != nil {
-			return resources.Resources{}, fmt.Errorf("parse detected resources: %w", err)
-		}
-		total = total.Add(measured)
-	}
-	return total, nil
-}
-
-// minusSystemReserve returns total minus the amount reserved for the system, but at least half of
-// total.
-func minusSystemReserve(total, system uint64) uint64 {
-	if total < 2*system {
-		return total / 2
-	}
-	return total - system
+	disk, err := diskBytes(c.WorkDir)
+	return capacity.Machine{
+		CPUs: sample.CPUs, MemBytes: int64(sample.MemTotalBytes), HugePageBytes: int64(sample.HugePageBytes),
+		WatermarkBytes: int64(node.Watermark(proc, sample.MemTotalBytes)), Pids: pids, DiskBytes: int64(disk), Devices: c.Devices,
+	}, err
 }
 
 // diskBytes returns how much of its disk an agent has for tasks. Call it before the checkpoint is opened.

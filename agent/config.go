@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mezzo/access/guard"
+	"mezzo/agent/capacity"
 	"mezzo/agent/fetch"
 	"mezzo/api/errs"
 )
@@ -175,7 +176,7 @@ func (c *Config) Validate() error {
 	check(c.MaxCompletedFrameworks >= 0, "max_completed_frameworks %d must not be negative", c.MaxCompletedFrameworks)
 	check(c.MaxCompletedTasksPerFramework >= 0,
 		"max_completed_executors_per_framework %d must not be negative", c.MaxCompletedTasksPerFramework)
-	_, wrongResources := capacity(c.Resources, machine{})
+	_, wrongResources := capacity.PlanFor(c.Resources, capacity.Machine{})
 	_, wrongAttributes := attributesOf(*c)
 	return errors.Join(append(problems, wrongResources, wrongAttributes)...)
 }

@@ -18,7 +18,6 @@ import (
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/resources"
 )
 
 func TestDefaultIsValid(t *testing.T) {
@@ -49,40 +48,6 @@ func TestValidateNamesEveryProblem(t *testing.T) {
 	} {
 		if !strings.Contains(err.Error(), field+" ") {
 			t.Errorf("%s is not named in:\n%v", field, err)
-		}
-	}
-}
-
-// TestCapacity checks that resources missing from --resources get defaults based on the machine's
-// size. The agent leaves 1 GiB of memory and 5 GiB of disk to the system, but at most half of each.
-// mem and disk are in MiB.
-func TestCapacity(t *testing.T) {
-	big := machine{cpus: 8, memBytes: 16 << 30, diskBytes: 100 << 30}
-	withDevices := machine{devices: map[string]int{"gpus": 2, "example.com/fpga": 1}}
-	for _, tc := range []struct {
-		flag string
-		m    machine
-		want string
-	}{
-		{"", big, "cpus:8;mem:15360;disk:97280;ports:[31000-32000]"},
-		{"", machine{cpus: 2, memBytes: 1 << 30, diskBytes: 6 << 30}, "cpus:2;mem:512;disk:3072;ports:[31000-32000]"},
-		{"cpus:0.5;ports:[1-2]", big, "cpus:0.5;mem:15360;disk:97280;ports:[1-2]"},
-		{"cpus:0;mem:0;disk:0;ports:[];gpus:0", big, ""},
-		{"disk(web):0;ports:0", big, "cpus:8;mem:15360"},
-		{`[{"name":"cpus","type":"SCALAR","scalar":{"value":0}}]`, big, "mem:15360;disk:97280;ports:[31000-32000]"},
-		{"cpus(web):2", big, "cpus(web):2;mem:15360;disk:97280;ports:[31000-32000]"},
-		{"mem:1;disk:2;cpus:3;ports:[4-5];gpus:1", big, "mem:1;disk:2;cpus:3;ports:[4-5];gpus:1"},
-		{"cpus:0;mem:0;disk:0;ports:[]", withDevices, "gpus:2;example.com/fpga:1"},
-		{"cpus:0;mem:0;disk:0;ports:[];gpus(ml):1;example.com/fpga:0", withDevices, "gpus(ml):1"},
-	} {
-		got, err := capacity(tc.flag, tc.m)
-		if want := resources.MustParse(tc.want); err != nil || !got.Equal(want) {
-			t.Errorf("%q of %+v: %v, %v, want %v", tc.flag, tc.m, got, err, want)
-		}
-	}
-	for _, flag := range []string{"cpus:-1", "cpus", "ports:[2-1]", "cpus:nan", "gpus:3", "gpus:1.5"} {
-		if _, err := capacity(flag, withDevices); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), flag) {
-			t.Errorf("%q: %v", flag, err)
 		}
 	}
 }

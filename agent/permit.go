@@ -20,8 +20,9 @@ var rlimitNumbers = map[string]int{
 
 // permitOf returns the privileges and rlimits that tasks may request on this agent. It records the
 // agent's own hard limits, and whether the agent lacks the capability to exceed them.
-func permitOf(c Config) launch.Permit {
+func permitOf(c Config, cpus int) launch.Permit {
 	p := launch.Permit{Privileged: c.AllowPrivileged, Devices: c.Devices, SharedPaths: c.SharedPaths, Rlimits: make(map[string]uint64)}
+	p.CPUs = cpus
 	if capabilities, err := cap.Current(); err == nil {
 		p.CannotRaiseRlimits = !slices.Contains(capabilities, "CAP_SYS_RESOURCE")
 	}

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
 	"syscall"
 	"time"
 
+	"mezzo/agent/capacity"
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
 	"mezzo/agent/inbox"
@@ -17,7 +17,6 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
-	"mezzo/api/resources"
 	"mezzo/isolator"
 	"mezzo/isolator/disks"
 	"mezzo/isolator/node"
@@ -54,6 +53,8 @@ type poolGuard struct {
 	*inbox.Inbox
 	log        *slog.Logger
 	pool       Pool
+	protect    func(ctx context.Context, offeredBytes int64) error
+	machine    capacity.Machine
 	policy     *eviction.Policy
 	containers map[ids.ContainerID]*runner.Container // those of the runner
 	signal     func(ids.ContainerID, syscall.Signal)
@@ -70,38 +71,36 @@ type poolSample struct {
 	reservations map[ids.ContainerID]isolator.Limits
 }
 
-// newPoolGuard sets the caps of d.Pool for an agent that offers these resources. It returns nil if there is no Pool.
-func newPoolGuard(ctx context.Context, l *loop, d Deps, offered []*v1.Resource) (*poolGuard, error) {
+// newPoolGuard sets the caps of d.Pool for an agent with that plan. It returns nil if there is no Pool.
+func newPoolGuard(ctx context.Context, l *loop, d Deps, m capacity.Machine, plan capacity.Plan) (*poolGuard, error) {
 	if d.Pool == nil {
 		return nil, nil
 	}
-	total, err := resources.FromProto(offered)
-	if err != nil {
-		return nil, err
-	}
-	machine, err := node.Read(os.DirFS("/proc"))
-	if err != nil {
-		return nil, err
-	}
-	pids, err := node.MaxPids(os.DirFS("/proc"))
-	if err != nil {
-		return nil, err
-	}
-	caps := eviction.CapsFor(total.MemBytes(), int64(machine.MemTotalBytes), pids)
-	if err := d.Pool.SetCaps(caps.MemBytes, caps.Pids); err != nil {
-		return nil, fmt.Errorf("limit all tasks together: %w", err)
-	}
-	l.log.Info("limited all tasks together", "memory", readable.Bytes(float64(caps.MemBytes)), "processes", caps.Pids)
-	if caps.MemBytes < total.MemBytes() {
-		l.log.Warn("--resources offers more memory than the machine can spare, so a task may be killed within its reservation")
-	}
-	if err := d.Protect(ctx, min(total.MemBytes(), caps.MemBytes)); err != nil {
-		l.log.Warn("can't protect the memory of tasks and daemons from other programs", "err", err)
-	}
-	return &poolGuard{
-		Inbox: l.Inbox, log: l.log, pool: d.Pool, policy: eviction.NewPolicy(caps),
+	g := &poolGuard{
+		Inbox: l.Inbox, log: l.log, pool: d.Pool, protect: d.Protect, machine: m,
 		containers: l.runner.Containers(), signal: l.runner.Signal, volumeOps: l.volumeOps, step: l.step,
-	}, nil
+	}
+	return g, g.limit(ctx, plan.Offer.MemBytes())
+}
+
+// limit sets the caps for an agent that offers this much memory. Call it before the first sample.
+func (g *poolGuard) limit(ctx context.Context, offeredBytes int64) error {
+	if g == nil {
+		return nil
+	}
+	caps := g.machine.Caps(offeredBytes)
+	if err := g.pool.SetCaps(caps.MemBytes, caps.Pids); err != nil {
+		return fmt.Errorf("limit all tasks together: %w", err)
+	}
+	g.policy = eviction.NewPolicy(caps)
+	g.log.Info("limited all tasks together", "memory", readable.Bytes(float64(caps.MemBytes)), "processes", caps.Pids)
+	if caps.MemBytes < offeredBytes {
+		g.log.Warn("the agent offers more memory than the machine can spare, so a task may be killed within its reservation")
+	}
+	if err := g.protect(ctx, min(offeredBytes, caps.MemBytes)); err != nil {
+		g.log.Warn("can't protect the memory of tasks and daemons from other programs", "err", err)
+	}
+	return nil
 }
 
 // watch calls sample on the loop's goroutine whenever the machine stalls for memory, at most twice a second.

@@ -13,6 +13,7 @@ import (
 	"mezzo/agent/masterlink/lease"
 	"mezzo/api/checkpoint"
 	"mezzo/api/ids"
+	"mezzo/api/readable"
 	"mezzo/api/resources"
 )
 
@@ -37,6 +38,7 @@ func (l *loop) recover(ctx context.Context) error {
 	defer func() { l.recovery.took = time.Since(start) }()
 	r := l.recovery.Recovered
 	l.recovery.Recovered = core.Recovered{}
+	detected := l.offeredMemBytes()
 	if err := l.recoverReservations(); err != nil {
 		return err
 	}
@@ -70,7 +72,7 @@ func (l *loop) recover(ctx context.Context) error {
 		}
 		l.log.Error("part of the agent's saved state can't be read", "err", p)
 	}
-	if err := l.checkCapacity(); err != nil {
+	if err := l.checkCapacity(ctx, detected); err != nil {
 		return err
 	}
 	if err := l.runner.RemoveOrphans(ctx, orphans); err != nil {
@@ -215,13 +217,25 @@ func recoverUsers(ctx context.Context, daemon Containers, r core.Recovered, log 
 	}
 }
 
-// checkCapacity returns an error if the running tasks need more resources than the agent has now.
-func (l *loop) checkCapacity() error {
-	total, err := resources.FromProto(l.core.View().Agent.GetResources())
-	if err != nil {
-		return fmt.Errorf("read the agent's resources: %w", err)
+// checkCapacity returns an error if the running tasks need more resources than the agent has now. If the core has kept more memory
+// than the agent started with, the caps follow.
+func (l *loop) checkCapacity(ctx context.Context, startBytes int64) error {
+	if err := l.core.FitTasks(); err != nil {
+		return err
 	}
-	return l.core.Fits(total)
+	kept := l.offeredMemBytes()
+	if kept == startBytes {
+		return nil
+	}
+	l.log.Warn("tasks and reservations have more memory than the agent would now offer, so it keeps offering that much; "+
+		"to lower it, end some of them and restart the agent", "promised", readable.Bytes(float64(kept)),
+		"detected", readable.Bytes(float64(startBytes)))
+	return l.usage.pool.limit(ctx, kept)
+}
+
+func (l *loop) offeredMemBytes() int64 {
+	total, _ := resources.FromProto(l.core.View().Agent.GetResources()) // the agent has made them itself
+	return total.MemBytes()
 }
 
 // resume completes the recovery when the loop starts. It queues the effects of the core's recovery,

@@ -29,6 +29,7 @@ import (
 	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/testenv"
 )
 
@@ -267,6 +268,34 @@ func TestRestartWithTooFewResources(t *testing.T) {
 	_, _, states := prev.restart(func(c *Config) { c.Resources, c.Attributes = "cpus:2;mem:300;disk:100", "rack:r2" })
 	if len(states) != 3 {
 		t.Errorf("unexpected tasks after the restart: %v", states)
+	}
+}
+
+// TestDetectedMemoryKeepsPromises restarts an agent that now detects less memory than its task and its reservation have together.
+func TestDetectedMemoryKeepsPromises(t *testing.T) {
+	prev := &stoppedAgent{t: t, master: startMaster(t), containers: newFakeContainers(), workDir: t.TempDir()}
+	a := startAgentOn(t, prev.master.addr, prev.containers, func(c *Config) {
+		prev.config(c)
+		c.Resources = "cpus:1;mem:300000000;disk:100"
+	})
+	s := prev.master.accept()
+	s.welcome("a1")
+	s.apply("reserve", parseResources(t, "mem:100000000"), parseResources(t, "mem(r,p):100000000"))
+	s.expectOperation(v1.OperationState_OPERATION_FINISHED)
+	s.run("running", "sleep")
+	s.expect(v1.TaskState_TASK_STARTING)
+	s.expect(v1.TaskState_TASK_RUNNING)
+	if err := a.stop(); err != nil {
+		t.Fatal(err)
+	}
+	startAgentOn(t, prev.master.addr, prev.containers, func(c *Config) {
+		prev.config(c)
+		c.Resources = "cpus:1;disk:100"
+	})
+	h := prev.master.accept().welcome("a1")
+	total, err := resources.FromProto(h.GetAgent().GetResources())
+	if err != nil || len(h.GetTasks()) != 1 || total.MemBytes()>>20 != 100_000_064 || total.Unreserved().MemBytes()>>20 != 64 {
+		t.Errorf("the agent has %v and %d tasks (%v), want the memory of the reservation and of the task", total, len(h.GetTasks()), err)
 	}
 }
 

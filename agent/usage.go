@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"mezzo/agent/capacity"
 	"mezzo/agent/core"
 	"mezzo/agent/inbox"
 	"mezzo/agent/qos/contention"
@@ -19,7 +20,6 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/usage"
 	"mezzo/isolator"
 	"mezzo/isolator/node"
@@ -54,8 +54,8 @@ type usageMeter struct {
 }
 
 // newUsageMeter returns the meter of an agent that offers these resources, with the guards that act on its samples.
-func newUsageMeter(ctx context.Context, l *loop, d Deps, offered []*v1.Resource) (*usageMeter, error) {
-	pool, err := newPoolGuard(ctx, l, d, offered)
+func newUsageMeter(ctx context.Context, l *loop, d Deps, m capacity.Machine, plan capacity.Plan) (*usageMeter, error) {
+	pool, err := newPoolGuard(ctx, l, d, m, plan)
 	if err != nil {
 		return nil, err
 	}

@@ -156,7 +156,7 @@ func TestRestartWithSharedVolume(t *testing.T) {
 	d.launch("first", v1.TaskState_TASK_RUNNING)
 	d.launch("second", v1.TaskState_TASK_RUNNING)
 	var err error
-	d.agent.onLoop(func() { err = d.agent.loop.checkCapacity() })
+	d.agent.onLoop(func() { err = d.agent.loop.core.FitTasks() })
 	d.must(err)
 	d.stop()
 	wantEqual(t, "tasks", len(d.start().GetTasks()), 2)

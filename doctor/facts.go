@@ -118,6 +118,7 @@ type SharedDisk struct {
 	Name      string `json:"name"`
 	Scheduler string `json:"scheduler"`
 	Mechanism string `json:"mechanism,omitempty"` // "bfq" or "io.cost"; empty if weights have no effect
+	Multipath bool   `json:"multipath,omitempty"` // NVMe multipath, for which there is no mechanism
 	// The weights of a master's unit on this machine and of all tasks together, for that mechanism. 0 if there is no such unit.
 	MasterWeight int `json:"master_weight,omitempty"`
 	TasksWeight  int `json:"tasks_weight,omitempty"`

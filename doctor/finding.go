@@ -82,6 +82,9 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"cgroups.io_weights": {
 		"One task that reads or writes much can slow down all others, and a master on the same disk.",
 		"Set --io_control=auto, and restart the agent. Its log says why it leaves a disk alone; then select the scheduler bfq yourself."},
+	"cgroups.io_multipath": {
+		"One task that reads or writes much can slow down all others, and a master on the same disk.",
+		"If `nvme list-subsys` shows one path for each disk, boot with nvme_core.multipath=N. Otherwise limit busy tasks with blkio_config."},
 	"cgroups.io_master": {
 		"Beside a task that writes much, the master waits for its log, and can lose its leadership.",
 		"Look for an override of IOWeight with `systemctl cat mezzo-master`. Then run `systemctl restart mezzo-master`."},

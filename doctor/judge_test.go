@@ -116,6 +116,7 @@ var cases = []struct {
 	{"cgroups v1", func(w *world) { w.containers().CgroupsError = "v1" }, "failure cgroups.unusable a2"},
 	{"no io controller", func(w *world) { w.containers().IO = &IOWeights{NoController: true} }, "warning cgroups.io_weights a2"},
 	{"a disk without weights", func(w *world) { w.containers().IO.Disks[0].Mechanism = "" }, "warning cgroups.io_weights a2"},
+	{"NVMe multipath", func(w *world) { w.containers().IO.Disks[0] = SharedDisk{Multipath: true} }, "warning cgroups.io_multipath a2"},
 	{"a master without priority", func(w *world) { w.containers().IO.Disks[0].MasterWeight = 100 }, "warning cgroups.io_master a2"},
 	{"no isolation", func(w *world) { w.containers().Unlimited = true }, "warning cgroups.off a2"},
 	{"no PSI", func(w *world) { w.containers().MemoryWeaknesses = []string{"no PSI"} }, "warning memory.unprotected a2"},

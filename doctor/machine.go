@@ -218,6 +218,8 @@ func (j *judge) ioWeights(name string, w IOWeights) {
 	}
 	for _, d := range w.Disks {
 		switch {
+		case d.Multipath:
+			j.add(Warning, "cgroups.io_multipath", name, d.Name, "I/O weights have no effect on %s: the kernel uses NVMe multipath for it", d.Name)
 		case d.Mechanism == "":
 			j.add(Warning, "cgroups.io_weights", name, d.Name, "I/O weights have no effect on %s: its scheduler is %s, and io.cost is off",
 				d.Name, d.Scheduler)

@@ -22,6 +22,10 @@ type Limits struct {
 	Revocable       bool  // the agent may take the resources back, so the container has the lowest priority
 }
 
+// DefaultPids returns the limit on a container's processes and threads, on a machine with that many CPUs. It is enough for everything
+// but a fork bomb. It grows with the machine, because many programs start workers for each CPU that they see, whatever their quota.
+func DefaultPids(cpus int) int64 { return max(4096, 128*int64(cpus)) }
+
 // Add returns the sum of l and o, for example the limits of an executor that gets one more task.
 // Anything plus Unlimited is Unlimited:
 //

@@ -47,6 +47,10 @@ type Config struct {
 
 	MaxCompletedFrameworks        int // how many completed frameworks the agent remembers
 	MaxCompletedTasksPerFramework int // how many completed tasks it remembers for each framework
+
+	// MemDetected says that the memory in Agent comes from the machine, and not from the operator. It can be less than at the last
+	// start, after an upgrade or with more huge pages. The core then keeps as much as its tasks and reservations already have.
+	MemDetected bool
 }
 
 // Core is the state machine of an agent. The shell (package mezzo/agent, which does all I/O) passes

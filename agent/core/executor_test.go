@@ -160,13 +160,13 @@ func TestUnknownEnumsOfExecutor(t *testing.T) {
 // has already given its resources to other tasks.
 func TestRemovedFrameworkFits(t *testing.T) {
 	c, _ := startCustomExecutor(t, resources.MustParse("cpus:2").Proto())
-	total := resources.MustParse("cpus:1")
-	if c.Fits(total) == nil {
+	c.agent = withResources(c.agent, resources.MustParse("cpus:1"))
+	if c.FitTasks() == nil {
 		t.Fatal("2 CPUs fit into 1")
 	}
 	m := &link.ShutdownFramework{FrameworkId: ids.FrameworkID("f").Proto()}
 	c.Step(epoch, Message{&link.FromMaster{Message: &link.FromMaster_ShutdownFramework{ShutdownFramework: m}}})
-	if err := c.Fits(total); err != nil {
+	if err := c.FitTasks(); err != nil {
 		t.Error(err)
 	}
 }
@@ -177,7 +177,8 @@ func TestEndingExecutorFits(t *testing.T) {
 	c, _ := startCustomExecutor(t, resources.MustParse("cpus:2").Proto())
 	m := &link.ShutdownExecutor{FrameworkId: ids.FrameworkID("f").Proto(), ExecutorId: c.Hello().GetExecutors()[0].GetExecutorId()}
 	c.Step(epoch, Message{&link.FromMaster{Message: &link.FromMaster_ShutdownExecutor{ShutdownExecutor: m}}})
-	if err := c.Fits(resources.MustParse("cpus:1")); err != nil {
+	c.agent = withResources(c.agent, resources.MustParse("cpus:1"))
+	if err := c.FitTasks(); err != nil {
 		t.Error(err)
 	}
 }

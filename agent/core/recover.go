@@ -397,15 +397,15 @@ func (c *Core) loseAfterReboot(e *taskEntry) {
 	c.maybeRetire(e)
 }
 
-// Fits returns an error if the recovered tasks and executors need more than the agent's total resources. That
-// can happen when an agent is restarted with smaller --resources. Tasks and executors that have ended or are being killed
-// don't count, because the master may have given their resources to other tasks.
+// FitTasks returns an error if the recovered tasks and executors need more than the agent's total resources. That
+// can happen when an agent is restarted with smaller --resources. Detected memory grows instead; see Config.MemDetected. Tasks and
+// executors that have ended or are being killed don't count, because the master may have given their resources to other tasks.
 //
 // Errors: errs.Conflict; the message lists the tasks and executors.
-func (c *Core) Fits(total resources.Resources) error {
+func (c *Core) FitTasks() error {
 	// Volumes don't count: RestoreReservations has made room for them, and tasks may share one.
 	plain := func(r resources.Resources) resources.Resources {
-		return r.Filter(func(i resources.Resource) bool { return i.PersistenceID() == "" }).NonRevocable().Unallocated().WithoutReservations()
+		return r.Filter(func(i resources.Resource) bool { return i.PersistenceID() == "" }).NonRevocable().Unallocated()
 	}
 	var used resources.Resources
 	var details strings.Builder
@@ -436,13 +436,23 @@ func (c *Core) Fits(total resources.Resources) error {
 		used = used.Add(r)
 		fmt.Fprintf(&details, "\n  task %s of framework %s: %s", e.id(), e.framework.id(), r)
 	}
-	total = plain(total)
+	c.keepMemory(used)
+	used = used.WithoutReservations()
+	total := plain(resourcesOf(c.agent.GetResources())).WithoutReservations()
 	if total.Contains(used) {
 		return nil
 	}
 	return fmt.Errorf("the running tasks and executors need %s, more than the %s this agent has now; "+
 		"start it with enough --resources, end these tasks, and only then reduce --resources:%s\n%w",
 		used, total, details.String(), errs.Conflict)
+}
+
+// keepMemory raises the agent's detected memory until it covers the unreserved memory in promised.
+func (c *Core) keepMemory(promised resources.Resources) {
+	total := resourcesOf(c.agent.GetResources())
+	if missing := promised.Unreserved().Total("mem") - total.Unreserved().Total("mem"); missing > 0 && c.cfg.MemDetected {
+		c.agent = withResources(c.agent, total.Add(resources.MustParse(fmt.Sprint("mem:", missing))))
+	}
 }
 
 // toNanos converts a time to the form used in records: nanoseconds since 1970, or 0 for the zero

@@ -98,10 +98,6 @@ func checkDockerPermitted(p Permit, o *dockerrun.Options, network request.Reques
 	return p.checkCapabilities(field+"--cap-add", o.AddedCapabilities, network)
 }
 
-// defaultPids is the isolators' default limit on a container's processes. A higher limit needs
-// --allow_privileged.
-const defaultPids = 4096
-
 // applyDockerLimits applies options such as --memory, --cpus and --pids-limit to l. They can only
 // lower the task's CPU and memory. To get more, a task must use its resources and limits, which the
 // master accounts for.
@@ -136,10 +132,10 @@ func applyDockerLimits(l *isolator.Limits, o *dockerrun.Options, p Permit) error
 	if l.CPULimitMilli != isolator.Unlimited {
 		l.CPURequestMilli = min(l.CPURequestMilli, l.CPULimitMilli)
 	}
-	if o.Pids > defaultPids || o.Pids < 0 { // negative means unlimited
+	if most := isolator.DefaultPids(p.CPUs); o.Pids > most || o.Pids < 0 { // negative means unlimited
 		if !p.Privileged {
 			return invalid("--pids-limit %d: more than %d processes can bring the machine down, so the agent must run with --allow_privileged",
-				o.Pids, defaultPids)
+				o.Pids, most)
 		}
 	}
 	if o.Pids != 0 {

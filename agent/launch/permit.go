@@ -25,6 +25,8 @@ type Permit struct {
 	CannotRaiseRlimits bool
 	// Devices has the number of the agent's devices by the name of their resource, such as "gpus".
 	Devices map[string]int
+	// CPUs is the number of the machine's CPUs. The limit on processes that needs no privilege depends on it.
+	CPUs int
 	// SharedPaths is the value of --shared_paths.
 	SharedPaths string
 }

@@ -205,7 +205,7 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 			return Plan{}, err
 		}
 	}
-	if err := checkLimitsGranted(t.Grant, p.Spec.Limits, limits); err != nil {
+	if err := checkLimitsGranted(t.Grant, p.Spec.Limits, limits, p.permit.CPUs); err != nil {
 		return Plan{}, err
 	}
 	p.provideLibmesos(t)

@@ -36,12 +36,12 @@ func checkUsers(i *v1.TaskInfo) (users []string) {
 
 // checkLimitsGranted returns an error if the planned limits let a container slow down the whole machine, and
 // g does not allow that. The isolators write limits to cgroups, so the OCI spec does not show them. base are
-// the limits that follow from the container's resources.
+// the limits that follow from the container's resources, and cpus are those of the machine.
 //
 // Errors: errs.Forbidden.
-func checkLimitsGranted(g *grant.Grant, planned, base isolator.Limits) error {
+func checkLimitsGranted(g *grant.Grant, planned, base isolator.Limits, cpus int) error {
 	switch {
-	case planned.PidsLimit != base.PidsLimit && (planned.PidsLimit < 0 || planned.PidsLimit > defaultPids):
+	case planned.PidsLimit != base.PidsLimit && (planned.PidsLimit < 0 || planned.PidsLimit > isolator.DefaultPids(cpus)):
 		return g.CheckHost(grant.Privileged, "it raises its limit on processes")
 	case planned.SwapLimitBytes < 0 || planned.SwapLimitBytes > 0 && planned.SwapLimitBytes > planned.MemLimitBytes:
 		return g.CheckHost(grant.Privileged, "it has more swap than memory")

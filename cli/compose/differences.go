@@ -139,7 +139,7 @@ var differences = []difference{
 	{
 		id: "default-limits", reason: onPurpose,
 		docker: "a container without limits may take all memory, swap and processes",
-		mezzo:  "without limits, a task gets 4096 processes, no swap, and a memory limit that grows with its use",
+		mezzo:  "without limits, a task gets at least 4096 processes, no swap, and a memory limit that grows with its use",
 		advice: "`mem_limit`, `memswap_limit` and `pids_limit`; see [Sizes](../guides/services.md#sizes)",
 		applies: func(s *service) bool {
 			return s.task.Size.MemLimitMB == 0 || s.in.MemSwapLimit == 0 || s.in.PidsLimit == 0

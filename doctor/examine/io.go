@@ -21,7 +21,7 @@ func examineIO(dirs []string) *doctor.IOWeights {
 	for _, d := range disks.Host.Under(dirs...) {
 		m := d.Mechanism()
 		w.Disks = append(w.Disks, doctor.SharedDisk{
-			Name: d.Name, Scheduler: d.Scheduler, Mechanism: string(m),
+			Name: d.Name, Scheduler: d.Scheduler, Mechanism: string(m), Multipath: d.IsMultipath(),
 			MasterWeight: unitWeight("mezzo-master.service", m), TasksWeight: unitWeight("mezzo-tasks.service", m),
 		})
 	}

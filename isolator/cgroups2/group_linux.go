@@ -81,7 +81,7 @@ func (i *Isolator) register(c isolator.Container) (*domain, error) {
 	if err != nil {
 		return nil, err
 	}
-	limits, err := withDefaults(c.Limits)
+	limits, err := withDefaults(c.Limits, i.host)
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,7 @@ func (i *Isolator) PrepareHelpers(ctx context.Context, c isolator.Container, min
 	if err != nil {
 		return err
 	}
-	l, err := withDefaults(c.Limits)
+	l, err := withDefaults(c.Limits, i.host)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (i *Isolator) PrepareHelpers(ctx context.Context, c isolator.Container, min
 		return limitOrMax(max(limit, least))
 	}
 	return apply(d.dir, []Setting{
-		{File: "pids.max", Value: atLeast(withLoggerThreads(l.PidsLimit), defaultPids)},
+		{File: "pids.max", Value: atLeast(withLoggerThreads(l.PidsLimit), isolator.DefaultPids(i.host.CPUs))},
 		{File: memoryMaxFile, Value: atLeast(l.MemLimitBytes, minMemBytes)},
 	}, i.host.PageBytes)
 }

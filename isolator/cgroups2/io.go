@@ -3,9 +3,11 @@ package cgroups2
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"mezzo/isolator"
+	"mezzo/isolator/disks"
 	"mezzo/isolator/internal/kfile"
 )
 
@@ -81,21 +83,17 @@ func capped(d isolator.DiskLimits, bytes, writeCalls int64) isolator.DiskLimits 
 //
 //	8:0 rbytes=1459200 wbytes=314773504 rios=192 wios=353 dbytes=0 dios=0
 //
-// A request to a volume of LVM appears for that volume, and again for the disk below it. So parseIOStat leaves out the
-// devices for which skip reports true.
-func parseIOStat(data []byte, skip func(device []byte) bool, u *isolator.Usage) {
+// A request to a volume of LVM appears for that volume, and again for the disk below it, which counts. A write to a mirror appears for
+// the array and for each of its disks. There the array counts, if the container has used it.
+func parseIOStat(data []byte, layerOf func(device []byte) disks.Layer, u *isolator.Usage) {
 	u.IO.Traffic, u.IO.Calls = isolator.Traffic{Measured: data != nil}, 0
-	counts := false
-	for len(data) > 0 {
-		end := bytes.IndexAny(data, " \n")
-		if end < 0 {
-			end = len(data)
+	members := make([]string, 0, 64) // stays on the stack
+	eachIOCounter(data, func(device, key []byte, n uint64) {
+		if n > 0 && (string(key) == "rios" || string(key) == "wios") {
+			members = append(members, layerOf(device).Members...)
 		}
-		key, value, isCounter := bytes.Cut(data[:end], []byte{'='})
-		data = data[min(end+1, len(data)):]
-		if !isCounter && len(key) > 0 {
-			counts = !skip(key)
-		}
+	})
+	eachIOCounter(data, func(device, key []byte, n uint64) {
 		var sum *uint64
 		switch string(key) {
 		case "rbytes":
@@ -104,10 +102,31 @@ func parseIOStat(data []byte, skip func(device []byte) bool, u *isolator.Usage) 
 			sum = &u.IO.OutBytes
 		case "rios", "wios":
 			sum = &u.IO.Calls
+		default:
+			return
 		}
-		if sum != nil && counts {
-			n, _ := kfile.Uint(value) // the kernel writes a number
+		if !layerOf(device).Forwards && !slices.ContainsFunc(members, func(m string) bool { return m == string(device) }) {
 			*sum += n
+		}
+	})
+}
+
+// eachIOCounter calls f with each counter in io.stat. Linux 6.1 prints no line end after a device without counters.
+func eachIOCounter(data []byte, f func(device, key []byte, n uint64)) {
+	var device []byte
+	for len(data) > 0 {
+		end := bytes.IndexAny(data, " \n")
+		if end < 0 {
+			end = len(data)
+		}
+		key, value, isCounter := bytes.Cut(data[:end], []byte{'='})
+		data = data[min(end+1, len(data)):]
+		switch {
+		case !isCounter && len(key) > 0:
+			device = key
+		case isCounter && !bytes.ContainsRune(key, '.'): // those of io.cost have a dot, and may be fractions
+			n, _ := kfile.Uint(value) // the kernel writes a number
+			f(device, key, n)
 		}
 	}
 }

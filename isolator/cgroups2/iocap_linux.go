@@ -48,7 +48,7 @@ func (i *Isolator) MasterIO(disk string) (io isolator.DiskIO, waited time.Durati
 func readDiskIO(dir, disk string) (isolator.DiskIO, error) {
 	data, err := os.ReadFile(filepath.Join(dir, "io.stat"))
 	var u isolator.Usage
-	parseIOStat(data, func(device []byte) bool { return string(device) != disk }, &u)
+	parseIOStat(data, func(device []byte) disks.Layer { return disks.Layer{Forwards: string(device) != disk} }, &u)
 	return u.IO, err
 }
 

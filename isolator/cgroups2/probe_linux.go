@@ -3,11 +3,11 @@ package cgroups2
 import (
 	"fmt"
 	"os"
-	"runtime"
 
 	"github.com/containerd/cgroups/v3"
 
 	"mezzo/api/errs"
+	"mezzo/isolator/node"
 )
 
 // Probe detects the properties of this machine that cgroup settings depend on. If the machine is not
@@ -20,7 +20,11 @@ func Probe() (Host, error) {
 	if err != nil {
 		return Host{}, fmt.Errorf("probe cgroups: %w", err)
 	}
-	h.CPUs = runtime.NumCPU()
+	machine, err := node.Read(os.DirFS("/proc")) // runtime.NumCPU would count only the CPUs on which the agent may run
+	if err != nil {
+		return Host{}, fmt.Errorf("probe cgroups: %w", err)
+	}
+	h.CPUs = machine.CPUs
 	h.PageBytes = int64(os.Getpagesize())
 	return h, nil
 }

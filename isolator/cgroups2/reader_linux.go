@@ -208,7 +208,7 @@ func (r *reader) readFile(f int, u *isolator.Usage) error {
 			u.Pids -= min(u.Pids, threads)
 		}
 	case ioStat:
-		parseIOStat(data, disks.IsStacked, u)
+		parseIOStat(data, disks.LayerOf, u)
 	case cpuPressure:
 		return parsePressure(data, &u.CPUPressure)
 	case memoryPressure:

@@ -18,12 +18,10 @@ type Setting struct {
 	Optional bool
 }
 
-// Defaults for a container without explicit limits: Mesos's minimum of 0.01 CPU and 32 MiB, and enough
-// processes for everything but a fork bomb.
+// Defaults for a container without explicit limits: Mesos's minimum of 0.01 CPU and 32 MiB.
 const (
 	defaultCPUMilli = 10
 	defaultMemBytes = 32 << 20
-	defaultPids     = 4096
 )
 
 // cpu.max sets a quota of CPU time per period. The kernel accepts periods of 1 ms to 1 s, and quotas
@@ -54,7 +52,7 @@ const (
 //
 // Source: kernel cgroup-v2.rst; verified on Linux 6.1 by the tests with build tag root.
 func Settings(l isolator.Limits, h Host) ([]Setting, error) {
-	l, err := withDefaults(l)
+	l, err := withDefaults(l, h)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +82,7 @@ func Settings(l isolator.Limits, h Host) ([]Setting, error) {
 // Leaf and domain have the same memory limit, and the kernel may enforce either. The leaf therefore sets
 // memory.oom.group too, so that the whole container is killed in both cases.
 func leafSettings(l isolator.Limits, h Host) ([]Setting, error) {
-	l, err := withDefaults(l)
+	l, err := withDefaults(l, h)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +129,7 @@ func protectedBytes(l isolator.Limits) int64 {
 // withDefaults checks limits and fills in the defaults for those that are 0.
 //
 // Errors: errs.Invalid.
-func withDefaults(l isolator.Limits) (isolator.Limits, error) {
+func withDefaults(l isolator.Limits, h Host) (isolator.Limits, error) {
 	for _, v := range []struct {
 		name            string
 		value, from, to int64
@@ -154,7 +152,7 @@ func withDefaults(l isolator.Limits) (isolator.Limits, error) {
 		l.MemLimitBytes = max(defaultMemBytes, l.MemRequestBytes)
 	}
 	if l.PidsLimit == 0 {
-		l.PidsLimit = defaultPids
+		l.PidsLimit = isolator.DefaultPids(h.CPUs)
 	}
 	if l.CPULimitMilli != isolator.Unlimited && l.CPULimitMilli < l.CPURequestMilli {
 		return l, fmt.Errorf("the CPU limit, %d/1000, is below the request, %d/1000: "+

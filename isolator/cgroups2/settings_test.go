@@ -84,7 +84,7 @@ func TestSettings(t *testing.T) {
 		{"whole machine of 256 CPUs", isolator.Limits{
 			CPURequestMilli: 256_000, CPULimitMilli: -1, MemRequestBytes: 64 * mib, MemLimitBytes: 64 * mib,
 		}, Host{CPUs: 256, PageBytes: 4096}, map[string]string{
-			"cpu.weight": "10000", "cpu.max": "max 100000",
+			"cpu.weight": "10000", "cpu.max": "max 100000", "pids.max": "32784",
 		}},
 		{"more CPUs than there are", isolator.Limits{
 			CPURequestMilli: maxCPUMilli, CPULimitMilli: -1, MemRequestBytes: 64 * mib, MemLimitBytes: 64 * mib,

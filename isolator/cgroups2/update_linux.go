@@ -82,7 +82,7 @@ func (i *Isolator) update(ctx context.Context, c isolator.Container) error {
 // changeLimits records the new limits of a container in d, and rewrites the limits of its task
 // group, if it has one. The group's memory limit is lowered only if shrink is set.
 func (i *Isolator) changeLimits(d *domain, l isolator.Limits, shrink bool) error {
-	l, err := withDefaults(l)
+	l, err := withDefaults(l, i.host)
 	if err != nil {
 		return err
 	}

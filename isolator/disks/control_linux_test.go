@@ -193,3 +193,39 @@ func TestNumber(t *testing.T) {
 		t.Errorf("got %v and %v", exists, missing)
 	}
 }
+
+// TestStackedDevices has LVM on a mirror of two partitions, and a disk of a SAN with two paths.
+func TestStackedDevices(t *testing.T) {
+	s := newFakeSystem(t)
+	link := func(target, name string) {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(s.path(name)), 0o755), os.Symlink(s.path("sys/block", target), s.path(name))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	add := func(name, number string, queues int, lower ...string) {
+		s.addDisk(name, "none", queues)
+		s.put("sys/block/"+name+"/dev", number)
+		link(name, "sys/dev/block/"+number)
+		for _, l := range lower {
+			link(l, "sys/block/"+name+"/slaves/"+filepath.Base(l))
+		}
+	}
+	for i, name := range []string{"sda", "sdb", "sdc", "sdd"} {
+		add(name, fmt.Sprint("8:", 16*i), 1)
+		s.put("sys/block/"+name+"/"+name+"1/partition", "1")
+	}
+	add("md0", "9:0", 0, "sda/sda1", "sdb/sdb1")
+	add("dm-0", "253:0", 0, "md0")
+	add("dm-1", "253:1", 1, "sdc", "sdd")
+	for number, want := range map[string]string{
+		"8:0": "{false []} [sda]", "9:0": "{false [8:0 8:16]} [sda sdb]", "253:0": "{true []} [sda sdb]", "253:1": "{false []} [dm-1]",
+	} {
+		var names []string
+		for _, d := range s.below(s.path("sys/dev/block", number)) {
+			names = append(names, d.Name)
+		}
+		if layer, _ := s.layer(number); fmt.Sprint(layer, names) != want {
+			t.Errorf("%s is %v on %v, want %s", number, layer, names, want)
+		}
+	}
+}

@@ -37,6 +37,10 @@ func (d Disk) Mechanism() Mechanism {
 	return None
 }
 
+// IsMultipath reports whether d is an NVMe disk that the kernel reaches through paths of its own, even if there is only one.
+// Neither mechanism can be set for such a disk.
+func (d Disk) IsMultipath() bool { return d.Queues == 0 && strings.HasPrefix(d.Name, "nvme") }
+
 // defaultScheduler returns the scheduler that the kernel gives the disk at boot.
 //
 // Source: elevator_get_default in the kernel's block/elevator.c.
@@ -59,6 +63,8 @@ type change struct {
 // names the file in which the operator selects schedulers, and is empty if there is none.
 func choose(d Disk, earlier change, rule string) (m Mechanism, why string) {
 	switch {
+	case d.IsMultipath():
+		return None, "the kernel uses NVMe multipath for it"
 	case d.Queues == 0:
 		return None, "the kernel can't schedule its requests"
 	case earlier.Mechanism != None && !earlier.Undone && !earlier.Pending:

@@ -67,28 +67,65 @@ func Number(path string) (string, error) {
 		path, errs.Invalid)
 }
 
-// stacked caches the results of IsStacked. The result for a device number never changes, because it depends on the driver.
-var stacked = struct {
-	sync.Mutex
-	byNumber map[string]bool
-}{byNumber: map[string]bool{}}
+// Layer says how a block device passes its requests on to others. The kernel counts such a request for each device that it passes.
+type Layer struct {
+	// Forwards is true for a device whose requests count once for the devices below it, as those of LVM and loop devices do.
+	Forwards bool
+	// Members has the numbers of all devices below a RAID array. A request may count for several of them, but once for the array.
+	Members []string
+}
 
-// IsStacked reports whether the device with a number such as "253:0" passes its requests on to other block devices, as
-// those of LVM and RAID and loop devices do. It allocates only for a new number.
-func IsStacked(number []byte) bool {
-	stacked.Lock()
-	defer stacked.Unlock()
-	is, known := stacked.byNumber[string(number)]
-	if !known {
-		dir, _ := filepath.EvalSymlinks(Host.path("sys/dev/block", string(number)))
-		is = slices.ContainsFunc([]string{"dm-", "md", "loop", "bcache", "drbd"}, func(prefix string) bool {
-			return strings.HasPrefix(filepath.Base(dir), prefix)
-		})
-		if dir != "" {
-			stacked.byNumber[string(number)] = is
+// layers caches the results of LayerOf.
+var layers = struct {
+	sync.Mutex
+	byNumber map[string]Layer
+	seen     map[string]bool
+}{byNumber: map[string]Layer{}, seen: map[string]bool{}}
+
+// LayerOf describes the device with a number such as "253:0". It allocates only after it has met a new number.
+func LayerOf(number []byte) Layer {
+	layers.Lock()
+	defer layers.Unlock()
+	l, known := layers.byNumber[string(number)]
+	if known {
+		return l
+	}
+	if !layers.seen[string(number)] { // it may be the new member of an array
+		layers.seen[string(number)] = true
+		clear(layers.byNumber)
+	}
+	if l, known = Host.layer(string(number)); known {
+		layers.byNumber[string(number)] = l
+	}
+	return l
+}
+
+func (s System) layer(number string) (l Layer, exists bool) {
+	dir, err := filepath.EvalSymlinks(s.path("sys/dev/block", number))
+	name := filepath.Base(dir)
+	if strings.HasPrefix(name, "md") {
+		return Layer{Members: membersOf(dir)}, true
+	}
+	stacks := slices.ContainsFunc([]string{"dm-", "bcache", "drbd"}, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+	return Layer{Forwards: stacks && !hasQueues(dir) || strings.HasPrefix(name, "loop")}, err == nil
+}
+
+// membersOf returns the numbers of all devices below the one with that directory in sysfs.
+func membersOf(dir string) (numbers []string) {
+	lower, _ := os.ReadDir(filepath.Join(dir, "slaves"))
+	for _, e := range lower {
+		if member, err := wholeDisk(filepath.Join(dir, "slaves", e.Name())); err == nil {
+			numbers = append(append(numbers, readText(filepath.Join(member, "dev"))), membersOf(member)...)
 		}
 	}
-	return is
+	return numbers
+}
+
+// hasQueues reports whether the device with that directory in sysfs schedules requests itself. A multipath device of the device mapper
+// does, and its requests pass the schedulers and counters of its paths by.
+func hasQueues(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "mq"))
+	return err == nil
 }
 
 // Under returns the disks that store the directories, sorted by name. It follows partitions, LVM and RAID. A directory
@@ -132,7 +169,7 @@ func (s System) below(link string) (all []Disk) {
 		return nil
 	}
 	lower, _ := os.ReadDir(filepath.Join(dir, "slaves"))
-	if len(lower) == 0 {
+	if len(lower) == 0 || hasQueues(dir) {
 		return []Disk{s.Read(filepath.Base(dir))}
 	}
 	for _, e := range lower {

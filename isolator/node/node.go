@@ -18,6 +18,7 @@ import (
 type Sample struct {
 	CPUs          int // number of online CPUs
 	MemTotalBytes uint64
+	HugePageBytes uint64 // the part of MemTotalBytes that is set aside as huge pages
 	SwapUsedBytes uint64
 
 	// Used has the same fields as a container's usage, with these differences: the working set is the
@@ -80,6 +81,20 @@ func MaxPids(proc fs.FS) (int64, error) {
 		lowest = min(lowest, n)
 	}
 	return int64(lowest), nil
+}
+
+// Watermark returns how much memory the kernel tries to keep free on a machine with totalBytes: the sum of its zones' high watermarks.
+// It follows from two settings, which count as 0 if they can't be read. /proc/zoneinfo would include passing boosts.
+//
+// Source: __setup_per_zone_wmarks in the kernel's mm/page_alloc.c.
+func Watermark(proc fs.FS, totalBytes uint64) uint64 {
+	setting := func(name string) uint64 {
+		data, _ := fs.ReadFile(proc, "sys/vm/"+name)
+		n, _ := kfile.Uint(data)
+		return n
+	}
+	lowest := setting("min_free_kbytes") << 10
+	return lowest + 2*max(lowest/4, totalBytes/10_000*setting("watermark_scale_factor"))
 }
 
 // readPressure reads a file of pressure stall information (PSI) into *to.
@@ -157,7 +172,7 @@ func (s *Sample) parseMeminfo(data []byte) error {
 			return fmt.Errorf("no %s: %w", name, errs.Corrupt)
 		}
 	}
-	s.MemTotalBytes = m["MemTotal"]
+	s.MemTotalBytes, s.HugePageBytes = m["MemTotal"], m["Hugetlb"]
 	s.SwapUsedBytes = subOrZero(m["SwapTotal"], m["SwapFree"])
 	u := &s.Used
 	u.MemCurrentBytes = subOrZero(m["MemTotal"], m["MemFree"])

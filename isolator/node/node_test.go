@@ -33,6 +33,22 @@ func fakeProc(t testing.TB) fstest.MapFS {
 	return m
 }
 
+// TestWhatTasksCannotGet has the settings of a database server with 2 GiB.
+func TestWhatTasksCannotGet(t *testing.T) {
+	proc := fakeProc(t)
+	proc["meminfo"].Data = append(proc["meminfo"].Data, "Hugetlb:  1228800 kB\n"...)
+	if s, err := node.Read(proc); err != nil || s.HugePageBytes != 1200<<20 {
+		t.Errorf("%d bytes of huge pages, %v", s.HugePageBytes, err)
+	}
+	proc["sys/vm/min_free_kbytes"] = &fstest.MapFile{Data: []byte("65536\n")}
+	for factor, wantMiB := range map[string]uint64{"10\n": 96, "500\n": 268} {
+		proc["sys/vm/watermark_scale_factor"] = &fstest.MapFile{Data: []byte(factor)}
+		if got := node.Watermark(proc, 2<<30) >> 20; got != wantMiB {
+			t.Errorf("with the factor %q the kernel keeps %d MiB free, want %d", factor, got, wantMiB)
+		}
+	}
+}
+
 // TestRead checks every field of a sample against the numbers in the captured files.
 func TestRead(t *testing.T) {
 	got, err := node.Read(fakeProc(t))

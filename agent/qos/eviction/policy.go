@@ -145,7 +145,7 @@ func (p *Policy) evictForMemory(s Sample) (decisions []Decision) {
 	for _, t := range s.Tasks {
 		reservedCache += t.held() - t.NeededBytes
 	}
-	headroom := p.caps.headroom()
+	headroom := p.caps.Headroom()
 	spare := p.caps.MemBytes - s.NeededBytes - reservedCache
 	urgent := spare < headroom/4
 	if s.Stalls > stallFraction { // programs outside mezzo may use more than the cap leaves to them
@@ -178,10 +178,10 @@ func (p *Policy) evictForMemory(s Sample) (decisions []Decision) {
 func (p *Policy) reclaim(s Sample) (decisions []Decision) {
 	free := min(p.caps.MemBytes-s.UsedBytes, s.FreeBytes)
 	suffers := func(t Task) bool { return t.Stalls > stallFraction && t.UsedBytes <= t.reserved() }
-	if free >= p.caps.headroom() || !slices.ContainsFunc(s.Tasks, suffers) {
+	if free >= p.caps.Headroom() || !slices.ContainsFunc(s.Tasks, suffers) {
 		return nil
 	}
-	missing := 2*p.caps.headroom() - free
+	missing := 2*p.caps.Headroom() - free
 	borrowedCache := func(t Task) int64 { return t.UsedBytes - t.held() }
 	for _, t := range borrowers(s.Tasks, borrowedCache) {
 		bytes := min(missing, borrowedCache(t))

@@ -89,7 +89,7 @@ func TestPolicy(t *testing.T) {
 // cache, but not if hardly any page cache is left.
 func TestLargeMachine(t *testing.T) {
 	for cache, want := range map[int64]int{30_000: 0, 100: 1} {
-		p := NewPolicy(CapsFor(64512*mib, 65536*mib, 1000))
+		p := NewPolicy(Caps{MemBytes: 64768 * mib, Pids: 750})
 		tasks := []Task{task("db", Service, 64000, 64000-cache, cache), task("web", Service, 512, 600, 0)}
 		p.Add(sampleOf(time.Unix(0, 0), 0.5, tasks...))
 		s := sampleOf(time.Unix(9, 0), 0.5, tasks...)
@@ -141,7 +141,7 @@ func TestInvariants(t *testing.T) {
 				case d.ReclaimBytes > 0:
 				case task.Class != Revocable && task.NeededBytes <= task.ReservedBytes:
 					t.Fatalf("evicted %+v within its reservation", task)
-				case spare >= caps.headroom():
+				case spare >= caps.Headroom():
 					t.Fatalf("evicted %+v although %d bytes are spare", task, spare)
 				default:
 					spare += task.NeededBytes
@@ -149,19 +149,4 @@ func TestInvariants(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestCapsFor(t *testing.T) {
-	for _, tt := range []struct{ offered, total, want int64 }{
-		{64512, 65536, 64768}, // the default: all but 768 MiB
-		{1000, 2000, 1500},    // the default of a small machine
-		{8192, 65536, 8448},   // the operator keeps most of the machine for other programs
-		{65000, 65536, 65000}, // the operator leaves less to the system
-		{99999, 65536, 65280}, // the operator offers more than there is
-	} {
-		if got := CapsFor(tt.offered*mib, tt.total*mib, 1000); got != (Caps{tt.want * mib, 750}) {
-			t.Errorf("%d of %d MiB offered: got %d MiB and %d processes, want %d and 750",
-				tt.offered, tt.total, got.MemBytes/mib, got.Pids, tt.want)
-		}
-	}
 }
