@@ -51,15 +51,15 @@ const reclaimTimeout = 2 * time.Second
 // usageMeter, and package eviction makes the decisions. A nil poolGuard does nothing.
 type poolGuard struct {
 	*inbox.Inbox
-	log        *slog.Logger
-	pool       Pool
-	protect    func(ctx context.Context, offeredBytes int64) error
-	machine    capacity.Machine
-	policy     *eviction.Policy
-	containers map[ids.ContainerID]*runner.Container // those of the runner
-	signal     func(ids.ContainerID, syscall.Signal)
-	volumeOps  *operation.Manager
-	step       func(core.Event)
+	log        *slog.Logger                                        // the agent's log
+	pool       Pool                                                // the cgroup of all containers
+	protect    func(ctx context.Context, offeredBytes int64) error // see Protection.Protect
+	machine    capacity.Machine                                    // the caps follow from it
+	policy     *eviction.Policy                                    // set by limit
+	containers map[ids.ContainerID]*runner.Container               // those of the runner
+	signal     func(ids.ContainerID, syscall.Signal)               // sends a signal at once
+	volumeOps  *operation.Manager                                  // its workers are in the pool too
+	step       func(core.Event)                                    // passes an event to the core
 
 	before     samples // the previous round
 	reclaiming bool    // a worker reclaims
