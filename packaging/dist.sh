@@ -5,6 +5,9 @@
 # For each ARCH there is a static binary, libmesos, a .deb, a .rpm and an SBOM. The commands for macOS and the Python
 # wheel have an SBOM too. The same commit and Go release give the same bytes: all times are that of the commit,
 # and no path or host name gets into a file.
+#
+# With TEST_DEB=FILE, it only packs bin/mezzo into that file, in seconds. That .deb is not compressed, and lacks libmesos,
+# the licenses and the SBOM.
 set -euo pipefail
 shopt -s nullglob
 cd "$(dirname "$0")/.."
@@ -19,7 +22,7 @@ if [ "$(git describe --tags --exact-match --dirty 2>/dev/null)" = "v$release" ];
 
 nfpm_version=v2.47.0
 nfpm=${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/nfpm-$nfpm_version/nfpm
-if [ $# -gt 0 ] && [ ! -x "$nfpm" ]; then
+if [ -n "$*${TEST_DEB:-}" ] && [ ! -x "$nfpm" ]; then
 	echo "building nfpm $nfpm_version" >&2
 	GOBIN=$(dirname "$nfpm") go install -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@$nfpm_version
 fi
@@ -27,8 +30,15 @@ fi
 out=$PWD/dist
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
-rm -rf "$out"
-mkdir -p "$out" "$stage"/{man,completions,doc,share/monitoring}
+mkdir -p "$stage"/{man,completions,doc,share/monitoring}
+
+# pack ARCH FORMAT TARGET makes a package of the stage.
+pack() {
+	# The modes of copied files depend on the umask of the checkout.
+	chmod -R u=rwX,go=rX "$stage"
+	find "$stage" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
+	(cd "$stage" && ARCH=$1 PACKAGE_VERSION=$version "$nfpm" package -f packaging/nfpm.yaml -p "$2" -t "$3" >/dev/null)
+}
 
 # licenses prints the licenses of all code in the binaries and in libmesos.
 licenses() {
@@ -51,13 +61,22 @@ licenses() {
 go run ./packaging/manpages bin/mezzo "$stage/man"
 gzip -9 --no-name "$stage"/man/*.1
 for shell in bash zsh fish; do bin/mezzo completion $shell >"$stage/completions/$shell"; done
-licenses >"$stage/doc/copyright"
 cp -r packaging "$stage"
 for file in packaging/monitoring/*.{yml,json}; do
 	[[ $file == *_test.yml ]] || cp "$file" "$stage/share/monitoring"
 done
 git ls-files -z '*.md' '*.png' '*.svg' | grep -zE '^(docs/|(README|CHANGELOG|SECURITY)\.md$)' | xargs -0 cp --parents -t "$stage/doc"
 
+if [ -n "${TEST_DEB:-}" ]; then
+	cp bin/mezzo "$stage"
+	{ grep -v 'src: libmesos.so' packaging/nfpm.yaml; echo 'deb: {compression: none}'; } >"$stage/packaging/nfpm.yaml"
+	pack "$(go env GOARCH)" deb "$(realpath "$TEST_DEB")"
+	exit
+fi
+
+rm -rf "$out"
+mkdir -p "$out"
+licenses >"$stage/doc/copyright"
 for arch; do
 	echo "building $arch" >&2
 	GOOS=linux GOARCH=$arch go build -trimpath -buildvcs=false -ldflags "$LDFLAGS" -o "$stage/mezzo" ./cmd/mezzo
@@ -70,12 +89,7 @@ for arch; do
 	cp "$stage/mezzo" "$out/mezzo_${version}_$arch"
 	cp "$stage/libmesos.so" "$out/libmesos_${version}_$arch.so"
 	cp "$stage/share/sbom.cdx.json" "$out/mezzo_${version}_$arch.cdx.json"
-	# The modes of copied files depend on the umask of the checkout.
-	chmod -R u=rwX,go=rX "$stage"
-	find "$stage" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
-	for format in deb rpm; do
-		(cd "$stage" && ARCH=$arch PACKAGE_VERSION=$version "$nfpm" package -f packaging/nfpm.yaml -p $format -t "$out" >/dev/null)
-	done
+	for format in deb rpm; do pack "$arch" $format "$out"; done
 done
 
 for arch in $MACOS; do

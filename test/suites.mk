@@ -1,5 +1,5 @@
 # The targets that each run one suite or tool, outside the tiers.
-.PHONY: release-check install-test frameworks framework-tests mixed vagrant-test conformance shop faults leaks soak upgrade bench sim mutate fuzz
+.PHONY: release-check install-test server-test frameworks framework-tests mixed vagrant-test conformance shop faults leaks soak upgrade bench sim mutate fuzz
 
 SUITE := MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test -v -count=1 -timeout 0
 
@@ -13,6 +13,14 @@ install-test: ## follow docs/operation/install.md on three fresh VMs; DEB=FILE u
 	rc=0; MEZZO_E2E_REQUIRED=1 go test ./test/integration/install -v -count=1 -timeout 0 -run 'TestInstall//$(FAULT)' \
 		-deb $(or $(abspath $(DEB)),$$PWD/dist/*_amd64.deb) -steps '$(STEPS)' || rc=$$?; \
 	$(if $(KEEP)$(STEPS),,go run ./test/e2e/vm down;) exit $$rc
+
+server-test: ## test the .deb on NODES (1) VMs that look like servers; RUN=PATTERN, DEB=FILE, CPUS (8), MEMORY (2048); KEEP=1 keeps them for the next run
+	$(if $(DEB),,$(MAKE) --no-print-directory build && TEST_DEB=bin/mezzo.deb packaging/dist.sh)
+	test/e2e/vm/host-deps.sh
+	go run ./test/e2e/vm up -kind $(or $(KIND),server) -n $(or $(NODES),1) -cpus $(or $(CPUS),0) -memory $(or $(MEMORY),0)
+	rc=0; MEZZO_E2E_REQUIRED=1 go test ./test/integration/server -vet=off -v -count=1 -timeout 0 -run '$(value RUN)' \
+		-deb $(abspath $(or $(DEB),bin/mezzo.deb)) || rc=$$?; \
+	$(if $(KEEP),,go run ./test/e2e/vm down;) exit $$rc
 
 frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and compare it with a cluster for each; FLAGS=-h lists options
 	@test/deps.sh native libmesos

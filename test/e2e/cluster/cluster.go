@@ -33,6 +33,9 @@ type Cluster struct {
 	Netns string `json:"netns,omitempty"`
 	// Host is the address of this machine in the nodes' network.
 	Host string `json:"host"`
+	// PublicHost is the address of this machine in the public network of servers, for which it is the gateway and the name
+	// server. It is empty if the nodes have only one card.
+	PublicHost string `json:"public_host,omitempty"`
 	// Factor is how many times slower the nodes are than real hardware; at least 1.
 	Factor float64 `json:"slow"`
 	Nodes  []*Node `json:"nodes"`
@@ -168,6 +171,6 @@ func (c *Cluster) ScaleTimeout(d time.Duration) time.Duration {
 // Close closes the connections to all nodes.
 func (c *Cluster) Close() {
 	for _, n := range c.Nodes {
-		n.close()
+		n.Close()
 	}
 }

@@ -33,6 +33,18 @@ func (c *Cluster) Listen(ctx context.Context, network, addr string) (l net.Liste
 	return l, err
 }
 
+// ListenPacket is like Listen, for UDP.
+func (c *Cluster) ListenPacket(ctx context.Context, network, addr string) (conn net.PacketConn, err error) {
+	if _, err := netip.ParseAddrPort(addr); err != nil {
+		return nil, err
+	}
+	err = inNetns(c.Netns, func() (err error) {
+		conn, err = new(net.ListenConfig).ListenPacket(ctx, network, addr)
+		return err
+	})
+	return conn, err
+}
+
 // Command returns a command that runs on this machine, in the nodes' network namespace.
 func (c *Cluster) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	if c.Netns == "" {

@@ -19,6 +19,8 @@ type Node struct {
 	Name string `json:"name"`
 	// Address is the IP address of the node.
 	Address string `json:"address"`
+	// PublicAddress is the IP address of a server's public card, or empty.
+	PublicAddress string `json:"public_address,omitempty"`
 	// SSH is the address and port of its SSH server.
 	SSH string `json:"ssh"`
 	// User is the SSH user. It must be root, since nothing here uses sudo.
@@ -124,7 +126,8 @@ func (n *Node) connect(ctx context.Context) (*ssh.Client, error) {
 	return ssh.NewClient(c, chans, reqs), nil
 }
 
-func (n *Node) close() {
+// Close closes the connection to the node. The next call opens a new one.
+func (n *Node) Close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.conn != nil {

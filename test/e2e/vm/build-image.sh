@@ -1,70 +1,121 @@
 #!/bin/bash
-# build-image.sh builds the disk image, kernel and initrd of an e2e node and prints the directory
+# build-image.sh [KIND] builds the disk image, kernel and initrd of a node and prints the directory
 # that holds them. It needs root and does not start a virtual machine.
 #
-# The result is cached under ${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/vm (or $MEZZO_VM_CACHE), keyed
-# by the hash of the build scripts. The two most recently used images are kept. The directory is
-# renamed into place last, so an interrupted run leaves no partial image.
+# kinds/KIND.sh (by default kinds/small.sh) describes the image. It may read another kind's file first, and sets:
+#
+#	suite, arch   Debian's release and architecture (amd64)
+#	packages      what to install
+#	install       scripts, with their arguments, that run in the new system while it can still use apt
+#	configure     scripts that run after them; a change of these costs no new installation
+#	files         other files that the scripts need
+#	emulator      the program of Debian 13's QEMU that runs the image, if the host's own is not to
+#
+# Installed trees and images are cached under ${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/vm (or $MEZZO_VM_CACHE), keyed
+# by the hash of their inputs. The two most recently used ones of each kind are kept. A directory is
+# renamed into place last, so an interrupted run leaves no partial result.
 set -euo pipefail
 
-suite=bookworm
+kind=${1:-small}
 disk_size=8G
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${MEZZO_VM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/vm}
-sources=("$here/build-image.sh" "$here/provision.sh" "$here"/guest/*.sh)
-image=$cache/image-$(cat "${sources[@]}" | sha256sum | cut -c1-12)
+cd "$here"
+arch=amd64 emulator=
+# shellcheck source=kinds/small.sh
+. "kinds/$kind.sh"
 
 step() { printf 'image: %3ds %s\n' "$SECONDS" "$*" >&2; }
 
-# finish marks the image as recently used, prunes old images and prints the image's directory.
-finish() {
-	touch "$image"
-	find "$cache" -maxdepth 1 -name 'image-*' -printf '%T@ %p\n' | sort -rn | tail -n +3 | cut -d' ' -f2- |
-		xargs -r -d '\n' rm -rf --
-	echo "$image"
+# key TEXT SCRIPT… prints a hash of the text, and of the scripts with their arguments.
+key() { { echo "$*"; shift; cat /dev/null "${@%% *}"; } | sha256sum | cut -c1-12; }
+
+# use DIRECTORY-HASH marks a cached directory as recently used, and prunes the old ones of its name.
+use() {
+	touch "$1"
+	find "$cache" -maxdepth 1 -name "$(basename "${1%-*}")-*" -printf '%T@ %p\n' | sort -rn | tail -n +3 | cut -d' ' -f2- |
+		xargs -r -d '\n' rm -rf --one-file-system --
 }
 
+system="$suite $arch ${packages[*]}"
+tree=$cache/$kind.tree-$(key "$system" "${install[@]}")
+image=$cache/$kind.image-$(key "$system $emulator" build-image.sh guest/init.sh "${install[@]}" "${configure[@]}" "${files[@]}")
+
 mkdir -p "$cache"
-exec 9>"$cache/lock"
+exec 9>"$cache/$kind.lock"
 flock -n 9 || { step "waiting for another build"; flock 9; }
-[ -d "$image" ] && { finish; exit; }
+[ -d "$image" ] && { use "$image"; echo "$image"; exit; }
 [ "$(id -u)" = 0 ] || { echo "build-image: must be root" >&2; exit 1; }
 
-rm -rf --one-file-system "$cache"/build.*
-work=$(mktemp -d "$cache/build.XXXXXX")
+rm -rf --one-file-system "$cache/$kind".build.*
+work=$(mktemp -d "$cache/$kind.build.XXXXXX")
 trap 'rm -rf --one-file-system "$work"' EXIT
-root=$work/root out=$work/out debs=$cache/debs
-mkdir -p "$out" "$debs"
+root=$work/root out=$work/out
+mkdir -p "$out"
 
 # Use the same Debian mirrors as this machine's apt, if it has any.
 uris() { grep -rhE '^(URIs:|deb )' /etc/apt/sources.list /etc/apt/sources.list.d 2>/dev/null | grep -oE 'https?://[^ ]+' || true; }
 mirror=$(uris | grep -E '/debian/?$' | head -n1 || true)
 security=$(uris | grep -E '/debian-security/?$' | head -n1 || true)
 mirror=${mirror:-http://deb.debian.org/debian} security=${security:-http://deb.debian.org/debian-security}
-printf 'deb %s main\n' "$mirror $suite" "$mirror $suite-updates" "$security $suite-security" >"$work/sources.list"
 
-ssh-keygen -q -t ed25519 -N '' -C mezzo-e2e -f "$out/key"
+# isolated COMMAND… runs a command with mounts of its own, and shows its output only if it fails.
+isolated() { unshare --mount --propagation private "$@" >"$work/log" 2>&1 || { tail -n 20 "$work/log" >&2; exit 1; }; }
 
-step "installing $suite from $mirror"
+# bootstrap TREE SUITE OPTION… makes a tree with mmdebstrap, unless it is cached.
+bootstrap() {
+	local tree=$1 suite=$2
+	shift 2
+	if [ ! -d "$tree" ]; then
+		step "installing ${tree##*/}: $suite from $mirror"
+		printf 'deb %s main\n' "$mirror $suite" "$mirror $suite-updates" "$security $suite-security" >"$work/sources.list"
+		isolated mmdebstrap --mode=root --format=directory \
+			--aptopt='Acquire::Languages "none"' --aptopt='Acquire::Retries "3"' \
+			--dpkgopt='force-unsafe-io' \
+			--dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
+			--dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-include=/usr/share/doc/*/copyright' \
+			"$@" "$suite" "$work/tree" "$work/sources.list"
+		mv -T "$work/tree" "$tree"
+	fi
+	use "$tree"
+}
+
+debs=$cache/debs-$suite
+mkdir -p "$debs"
+hooks=()
+for script in "${install[@]}"; do hooks+=(--customize-hook="chroot \"\$1\" sh /build/$script"); done
 # shellcheck disable=SC2016 # $1 is expanded by mmdebstrap's shell
-unshare --mount --propagation private mmdebstrap --mode=root --variant=minbase --format=directory \
-	--aptopt='Acquire::Languages "none"' --aptopt='Acquire::Retries "3"' \
-	--dpkgopt='force-unsafe-io' \
-	--dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
-	--dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-include=/usr/share/doc/*/copyright' \
+bootstrap "$tree" "$suite" --variant=minbase --architectures="$arch" --include="${packages[*]}" \
 	--skip=essential/unlink,cleanup/apt/cache \
 	--setup-hook='mkdir -p "$1/var/cache/apt/archives"' \
 	--setup-hook="sync-in $debs /var/cache/apt/archives" \
-	--include=systemd,systemd-sysv,kmod,openssh-client \
 	--customize-hook='mkdir "$1/build"' \
-	--customize-hook="copy-in $here/provision.sh $here/guest $out/key.pub /build" \
-	--customize-hook='chroot "$1" sh /build/provision.sh' \
-	--customize-hook='chroot "$1" sh /build/guest/kernel.sh' \
-	--customize-hook='chroot "$1" sh /build/guest/setup.sh /build/key.pub' \
+	--customize-hook="copy-in $here/provision.sh $here/guest /build" \
+	"${hooks[@]}" \
 	--customize-hook='chroot "$1" apt-get -qq autoclean' \
 	--customize-hook="sync-out /var/cache/apt/archives $debs" \
-	--customize-hook='rm -rf "$1/build" "$1"/var/cache/apt/archives/*.deb "$1"/var/lib/apt/lists/*' \
-	"$suite" "$root" "$work/sources.list" >"$work/log" 2>&1 || { tail -n 20 "$work/log" >&2; exit 1; }
+	--customize-hook='rm -rf "$1/build" "$1"/var/cache/apt/archives/*.deb "$1"/var/lib/apt/lists/*'
+
+# Debian 13's QEMU emulates several times faster than Debian 12's. It is only unpacked, and runs with the libraries of its tree.
+if [ -n "$emulator" ]; then
+	qemu=$cache/qemu.tree-trixie libs=usr/lib/$(uname -m)-linux-gnu
+	bootstrap "$qemu" trixie --variant=extract --include=qemu-system-x86,qemu-system-arm
+	{
+		printf '#!/bin/bash\nexec env'
+		printf ' %q' "QEMU_MODULE_DIR=$qemu/$libs/qemu" "$qemu/$libs"/ld-linux-*.so.? --library-path "$qemu/$libs" "$qemu/usr/bin/$emulator" \
+			-L "$qemu/usr/share/seabios" -L "$qemu/usr/share/qemu"
+		printf ' "$@"\n'
+	} | install /dev/stdin "$out/qemu"
+fi
+
+step "configuring $kind"
+ssh-keygen -q -t ed25519 -N '' -C mezzo-e2e -f "$out/key"
+cp -a --reflink=auto "$tree" "$root"
+mkdir "$root/build"
+cp -r guest "$out/key.pub" "$root/build"
+# shellcheck disable=SC2016 # the inner shell expands them
+isolated sh -ec 'mount -t proc proc "$0/proc"; for script; do chroot "$0" sh /build/$script; done' "$root" "${configure[@]}"
+rm -r "$root/build"
 
 kver=$(ls "$root/lib/modules")
 step "initrd for $kver"
@@ -86,7 +137,7 @@ add_module() {
 	esac
 	echo "$1" >>"$initrd/modules/order"
 }
-for m in virtio_pci virtio_blk virtio_net ext4 overlay; do add_module $m; done
+for m in virtio_pci virtio_blk virtio_net crc32c_generic ext4 overlay; do add_module $m; done
 (cd "$initrd" && find . | cpio -o -H newc --quiet) >"$out/initrd"
 cp "$root/boot/vmlinuz-$kver" "$out/vmlinuz"
 
@@ -96,4 +147,5 @@ mke2fs -q -t ext4 -m 0 -N 131072 -J size=16 -E lazy_itable_init=0,nodiscard -d "
 
 mv "$out" "$image"
 step "done: $(du -sh "$image" | cut -f1)"
-finish
+use "$image"
+echo "$image"

@@ -78,7 +78,7 @@ func (w *workspace) throttle(ctx context.Context, mib int) error {
 		if err != nil {
 			return err
 		}
-		limits := object{"device": "disk", "bps": mib << 20, "bps_rd": 0, "bps_wr": 0, "iops": 0, "iops_rd": 0, "iops_wr": 0}
+		limits := object{"device": rootDisk, "bps": mib << 20, "bps_rd": 0, "bps_wr": 0, "iops": 0, "iops_rd": 0, "iops_wr": 0}
 		err = q.do("block_set_io_throttle", limits, nil)
 		q.close()
 		if err != nil {

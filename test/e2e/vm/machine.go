@@ -17,57 +17,44 @@ import (
 // size is the number of CPUs and the amount of memory of a guest.
 type size struct{ CPUs, MemoryMiB int }
 
-// defaultSize is the fastest on a host with two cores: a task can use its share of one
-// CPU while containerd works on the other.
-var defaultSize = size{CPUs: 2, MemoryMiB: 2048}
-
 // machine describes one QEMU process and its files. It is either the guest that is booted to create
-// a template (a snapshot of a booted guest), or a test node that is restored from the template.
+// a template (a snapshot of a booted guest), or a test node that starts from the template.
 type machine struct {
-	name string // unique on this host
-	dir  string // directory with the sockets, pid file, console and, for a node, the disk
-	disk string
-	ram  string // the file that backs the guest's memory
-	tap  string // name of the tap device; QEMU creates it if it doesn't exist
-	// restore is set for a test node. QEMU then waits for a snapshot instead of booting, and leaves
-	// the ram file unchanged.
-	restore bool
-	image   image // provides the kernel and the initrd
-	size    size
-	accel   accel // QEMU's accelerator and the options that go with it
+	name  string // unique on this host
+	dir   string // directory with the sockets, pid file, console and disks
+	ram   string // the file that backs the guest's memory, if its kind resumes from a snapshot
+	node  int    // the number of a test node, from 1; 0 for the template
+	image image  // provides the kind, the kernel and the initrd
+	size  size
+	accel accel // QEMU's accelerator and the options that go with it
 }
 
-// args returns the command line of QEMU. A machine can restore a snapshot only if it has
-// the same devices at the same addresses as the machine that took the snapshot.
+const rootDisk = "disk"
+
+// diskFile returns the path of the named disk of the template or node in dir.
+func diskFile(dir, name string) string { return filepath.Join(dir, name+".qcow2") }
+
+// args returns the command line of QEMU.
 func (m machine) args() []string {
-	// The template writes its RAM to the file (share=on). Nodes map that file copy-on-write.
-	share := "on"
-	var incoming []string
-	if m.restore {
-		share = "off"
-		incoming = []string{"-incoming", "defer"} // wait for the QMP command that loads the state
-	}
-	backend := fmt.Sprintf("memory-backend-file,id=ram,size=%dM,mem-path=%s,share=%s", m.size.MemoryMiB, escape(m.ram), share)
+	k := m.image.kind
 	kernel := strings.Join([]string{
-		"console=ttyS0 quiet reboot=t panic=-1 psi=1 net.ifnames=0 ipv6.disable=1",
-		"mitigations=off nowatchdog systemd.show_status=0", m.accel.Kernel,
+		"console=ttyS0 quiet reboot=t panic=-1 psi=1 mitigations=off nowatchdog systemd.show_status=0", k.kernel(m), m.accel.Kernel,
 	}, " ")
-	return append([]string{
+	args := []string{
 		"-name", m.name,
-		"-machine", "q35,memory-backend=ram,hpet=off,vmport=off,smm=off,usb=off,sata=off,smbus=off",
-		"-accel", m.accel.Name, "-cpu", m.accel.CPU,
-		"-smp", strconv.Itoa(m.size.CPUs), "-m", strconv.Itoa(m.size.MemoryMiB) + "M", "-object", backend,
+		"-accel", m.accel.Name, "-cpu", m.accel.CPU, "-m", strconv.Itoa(m.size.MemoryMiB) + "M",
 		"-nodefaults", "-no-user-config", "-display", "none",
 		"-kernel", m.image.kernel(), "-initrd", m.image.initrd(), "-append", kernel,
 		"-chardev", "file,id=console,path=" + escape(m.path("console")), "-serial", "chardev:console",
 		"-chardev", "socket,id=agent,server=on,wait=off,path=" + escape(m.path("serial")), "-serial", "chardev:agent",
 		"-qmp", "unix:" + escape(m.path("qmp")) + ",server=on,wait=off",
-		"-drive", "if=none,id=disk,format=qcow2,cache=unsafe,file=" + escape(m.disk),
-		"-device", "virtio-blk-pci,drive=disk,addr=3",
-		"-netdev", "tap,id=net,script=no,downscript=no,vhost=off,ifname=" + m.tap,
-		"-device", "virtio-net-pci,netdev=net,mac=52:54:00:77:00:00,romfile=,addr=4",
+		"-device", "virtio-blk-pci,drive=" + rootDisk + ",addr=3",
 		"-device", "virtio-rng-pci,addr=5",
-	}, incoming...)
+	}
+	for _, disk := range k.allDisks() {
+		args = append(args, "-drive", "if=none,format=qcow2,cache=unsafe,id="+disk+",file="+escape(diskFile(m.dir, disk)))
+	}
+	return append(args, k.hardware(m)...)
 }
 
 // escape quotes a path for QEMU's comma-separated options.
@@ -78,9 +65,9 @@ func (m machine) path(name string) string { return filepath.Join(m.dir, name) }
 // launch starts QEMU in the network namespace netns, or in a new one if netns is empty. QEMU keeps
 // running after this program exits.
 func (m machine) launch(netns string) (*exec.Cmd, error) {
-	args := append([]string{"ip", "netns", "exec", netns, qemu}, m.args()...)
+	args := append([]string{"ip", "netns", "exec", netns, m.image.qemu}, m.args()...)
 	if netns == "" {
-		args = append([]string{"unshare", "--net", qemu}, m.args()...)
+		args = append([]string{"unshare", "--net", m.image.qemu}, m.args()...)
 	}
 	log, err := os.Create(m.path("log"))
 	if err != nil {

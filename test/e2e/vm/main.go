@@ -15,12 +15,17 @@
 // A template consists of a RAM file, the saved device state, and a disk overlay. Nodes
 // map the RAM copy-on-write, so that many nodes need little memory. A program on the
 // guest's second serial port gives each node its name, address, clock and randomness.
+//
+// That is the kind of machine "small". The kind "server" has the hardware and the daemons of a
+// server. Its template is only the disks after a first boot, and its nodes boot from them.
+//
 // The nodes share a bridge in a network namespace. Each checkout has its own namespace, so
 // checkouts don't interfere with each other. The only file written inside the checkout is the
 // cluster file, which tells the tests how to reach the nodes (see test/e2e/cluster).
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -37,14 +42,15 @@ const usage = `usage: go run ./test/e2e/vm COMMAND
   build                    build the image if it is not cached, and print its directory
   template                 build the image and the template if they are not cached
   accel                    print kvm if a guest boots with it, or else tcg and the kernel's arguments for emulation
-  up [-n N]                start N nodes, n1 to nN; reuses running nodes if their number and size match
+  up [-n N]                start N nodes, n1 to nN; reuses running nodes if their number, kind and size match
   run NODE [CMD...]        run a command as root on a node, or a shell; passes on its exit status
   push [-to NODE] SRC DST  copy a file to all nodes, or to one
   throttle MIB             limit the disks of all nodes to this many MiB/s; 0 lifts the limit
   status                   list the nodes and their state
   down                     stop the nodes
 
-flags of template and up:
+flags of build, template and up:
+  -kind NAME               small (the default), or server: Debian 13 with two cards, NUMA, RAID and AppArmor
   -cpus N  -memory MiB     size of a node
   -fresh                   (up only) replace running nodes instead of reusing them
 
@@ -80,40 +86,42 @@ func dispatch(ctx context.Context, args []string) error {
 	}
 	flags := flag.NewFlagSet(name, flag.ExitOnError)
 	flags.Usage = func() { fmt.Fprint(os.Stderr, usage) }
-	size := defaultSize
-	addSizeFlags := func() {
-		flags.IntVar(&size.CPUs, "cpus", size.CPUs, "")
-		flags.IntVar(&size.MemoryMiB, "memory", size.MemoryMiB, "")
-	}
+	k := &small
+	var chosen size
+	flags.Func("kind", "", func(name string) (err error) {
+		k, err = findKind(name)
+		return err
+	})
+	flags.IntVar(&chosen.CPUs, "cpus", 0, "")
+	flags.IntVar(&chosen.MemoryMiB, "memory", 0, "")
+	nodeSize := func() size { return size{cmp.Or(chosen.CPUs, k.size.CPUs), cmp.Or(chosen.MemoryMiB, k.size.MemoryMiB)} }
 	switch name {
 	case "build":
 		_ = flags.Parse(args) // exits on error
-		img, err := w.image(ctx)
+		img, err := w.image(ctx, k)
 		if err == nil {
 			fmt.Println(img.dir)
 		}
 		return err
 	case "template":
-		addSizeFlags()
 		_ = flags.Parse(args)
-		t, err := w.template(ctx, size)
+		t, err := w.template(ctx, k, nodeSize())
 		if err == nil {
 			fmt.Println(t.dir)
 		}
 		return err
 	case "accel":
-		t, err := w.template(ctx, size)
+		t, err := w.template(ctx, k, nodeSize())
 		if err == nil {
 			name, _, _ := strings.Cut(t.accel.Name, ",")
 			fmt.Println(name, t.accel.Kernel)
 		}
 		return err
 	case "up":
-		addSizeFlags()
 		n := flags.Int("n", 1, "")
 		fresh := flags.Bool("fresh", false, "")
 		_ = flags.Parse(args)
-		return w.up(ctx, *n, size, *fresh)
+		return w.up(ctx, *n, k, nodeSize(), *fresh)
 	case "run":
 		if len(args) == 0 {
 			return errors.New("run: missing node name")

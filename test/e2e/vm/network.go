@@ -7,25 +7,61 @@ import (
 	"path/filepath"
 )
 
-func tapName(i int) string { return fmt.Sprintf("tap%d", i) }
+// lan is a network with the host and one card of each node. It is in a network namespace of its own, so its addresses can't collide
+// with the host's networks.
+type lan struct {
+	name   string // also of its bridge
+	subnet string // the first three numbers of its IPv4 addresses
+	id     byte   // a part of its MAC addresses
+}
 
-// makeNetwork creates the checkout's network namespace and, inside it, a bridge with one tap device
-// per node. The bridge has the address at which the nodes reach the host.
-func (w *workspace) makeNetwork(ctx context.Context, nodes int) error {
+var (
+	private = lan{name: "private", subnet: "10.77.0", id: 0x77}
+	public  = lan{name: "public", subnet: "203.0.113", id: 0x78}
+)
+
+// The public network also has IPv6.
+const (
+	publicPrefix6 = "2001:db8::"
+	publicHost6   = publicPrefix6 + "1"
+)
+
+func (l lan) host() string            { return l.subnet + ".1" }
+func (l lan) address(node int) string { return fmt.Sprintf("%s.%d", l.subnet, 10+node) }
+func (l lan) mac(node int) string     { return fmt.Sprintf("52:54:00:%02x:00:%02x", l.id, node) }
+func (l lan) tap(node int) string     { return fmt.Sprintf("%s%d", l.name, node) }
+
+// netdev returns the value of QEMU's -netdev option. QEMU creates the tap device if it doesn't exist.
+func (l lan) netdev(node int) string {
+	return fmt.Sprintf("tap,id=%s,script=no,downscript=no,vhost=off,ifname=%s", l.name, l.tap(node))
+}
+
+// create returns the arguments of the ip commands that make the network: a bridge with the host's address, and one tap device
+// per node.
+func (l lan) create(nodes int) [][]string {
+	steps := [][]string{
+		{"link", "add", "name", l.name, "type", "bridge"},
+		{"addr", "add", l.host() + "/24", "dev", l.name},
+		{"link", "set", "dev", l.name, "up"},
+	}
+	for i := 1; i <= nodes; i++ {
+		steps = append(steps,
+			[]string{"tuntap", "add", l.tap(i), "mode", "tap"},
+			[]string{"link", "set", l.tap(i), "master", l.name, "up"})
+	}
+	return steps
+}
+
+// makeNetwork creates the checkout's network namespace and, inside it, the networks of a kind of machine.
+func (w *workspace) makeNetwork(ctx context.Context, k *kind, nodes int) error {
 	ns := w.netns()
 	if err := command(ctx, "ip", "netns", "add", ns); err != nil {
 		return err
 	}
-	steps := [][]string{
-		{"link", "set", "lo", "up"},
-		{"link", "add", "br0", "type", "bridge"},
-		{"addr", "add", subnet + ".1/24", "dev", "br0"},
-		{"link", "set", "br0", "up"},
-	}
-	for i := 1; i <= nodes; i++ {
-		steps = append(steps,
-			[]string{"tuntap", "add", tapName(i), "mode", "tap"},
-			[]string{"link", "set", tapName(i), "master", "br0", "up"})
+	steps := append(private.create(nodes), []string{"link", "set", "lo", "up"})
+	if k.isPublic {
+		steps = append(steps, public.create(nodes)...)
+		steps = append(steps, []string{"addr", "add", publicHost6 + "/64", "dev", public.name, "nodad"})
 	}
 	for _, s := range steps {
 		if err := command(ctx, "ip", append([]string{"-n", ns}, s...)...); err != nil {

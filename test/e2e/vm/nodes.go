@@ -14,13 +14,9 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
-const (
-	subnet   = "10.77.0" // in a private network namespace, so it can't collide with the host's networks
-	maxNodes = 99
-)
+const maxNodes = 99
 
-func nodeName(i int) string    { return fmt.Sprintf("n%d", i) }
-func nodeAddress(i int) string { return fmt.Sprintf("%s.%d", subnet, 10+i) }
+func nodeName(i int) string { return fmt.Sprintf("n%d", i) }
 
 func (w *workspace) netns() string                  { return "mezzo-" + w.id }
 func (w *workspace) nodeDir(node string) string     { return filepath.Join(w.state, node) }
@@ -29,7 +25,7 @@ func (w *workspace) machineName(node string) string { return w.netns() + "-" + n
 // up starts n nodes (test VMs) from the template, a snapshot of a booted guest. It then writes the
 // cluster file, which tells tests how to reach the nodes. If exactly n nodes from that template are
 // already running, they are reused unless fresh is set.
-func (w *workspace) up(ctx context.Context, n int, s size, fresh bool) error {
+func (w *workspace) up(ctx context.Context, n int, k *kind, s size, fresh bool) error {
 	if n < 1 || n > maxNodes {
 		return fmt.Errorf("up: %d nodes, want 1 to %d", n, maxNodes)
 	}
@@ -38,7 +34,7 @@ func (w *workspace) up(ctx context.Context, n int, s size, fresh bool) error {
 		return err
 	}
 	defer unlock()
-	t, err := w.template(ctx, s)
+	t, err := w.template(ctx, k, s)
 	if err != nil {
 		return err
 	}
@@ -63,21 +59,25 @@ func (w *workspace) up(ctx context.Context, n int, s size, fresh bool) error {
 // cluster returns the content of the cluster file for n nodes. Factor says how many times slower they
 // are than real hardware.
 func (w *workspace) cluster(n int, t template) *cluster.Cluster {
-	c := &cluster.Cluster{Netns: w.netns(), Host: subnet + ".1", Factor: t.accel.Slow}
+	c := &cluster.Cluster{Netns: w.netns(), Host: private.host(), Factor: t.accel.Slow}
 	for i := 1; i <= n; i++ {
-		c.Nodes = append(c.Nodes, &cluster.Node{
-			Name: nodeName(i), Address: nodeAddress(i), SSH: nodeAddress(i) + ":22", User: "root", Key: filepath.Join(w.state, "key"),
-		})
+		node := &cluster.Node{
+			Name: nodeName(i), Address: private.address(i), SSH: private.address(i) + ":22", User: "root", Key: filepath.Join(w.state, "key"),
+		}
+		if t.image.kind.isPublic {
+			c.PublicHost, node.PublicAddress = public.host(), public.address(i)
+		}
+		c.Nodes = append(c.Nodes, node)
 	}
 	return c
 }
 
 // isUp reports whether exactly n nodes are running and were restored from t.
 func (w *workspace) isUp(n int, t template) bool {
-	// restoreAll records the template's directory in this file.
-	templateDir, err := os.ReadFile(filepath.Join(w.state, "template"))
+	// restoreAll records the template in this file.
+	id, err := os.ReadFile(filepath.Join(w.state, "template"))
 	nodes := w.nodes()
-	if err != nil || string(templateDir) != t.dir || len(nodes) != n {
+	if err != nil || string(id) != t.id() || len(nodes) != n {
 		return false
 	}
 	for _, node := range nodes {
@@ -109,13 +109,13 @@ func (w *workspace) restoreAll(ctx context.Context, c *cluster.Cluster, t templa
 	if err := os.WriteFile(filepath.Join(w.state, "key"), key, 0o600); err != nil {
 		return err
 	}
-	if err := os.WriteFile(filepath.Join(w.state, "template"), []byte(t.dir), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(w.state, "template"), []byte(t.id()), 0o644); err != nil {
 		return err
 	}
-	if err := w.makeNetwork(ctx, len(c.Nodes)); err != nil {
+	if err := w.makeNetwork(ctx, t.image.kind, len(c.Nodes)); err != nil {
 		return err
 	}
-	w.log("up: restoring %d nodes (%s, %d CPUs, %d MiB)", len(c.Nodes), t.accel.Name, t.size.CPUs, t.size.MemoryMiB)
+	w.log("up: starting %d nodes (%s, %d CPUs, %d MiB)", len(c.Nodes), t.accel.Name, t.size.CPUs, t.size.MemoryMiB)
 	errs := make([]error, len(c.Nodes))
 	var wg sync.WaitGroup
 	for i := range c.Nodes {
@@ -129,22 +129,26 @@ func (w *workspace) restoreAll(ctx context.Context, c *cluster.Cluster, t templa
 func (w *workspace) restore(ctx context.Context, c *cluster.Cluster, i int, t template) error {
 	node := nodeName(i)
 	dir := w.nodeDir(node)
-	m := machine{
-		name: w.machineName(node), dir: dir, disk: filepath.Join(dir, "disk.qcow2"), ram: t.ram(), tap: tapName(i),
-		restore: true, image: t.image, size: t.size, accel: t.accel,
-	}
+	m := machine{name: w.machineName(node), dir: dir, ram: t.ram(), node: i, image: t.image, size: t.size, accel: t.accel}
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
 	}
-	if err := overlay(ctx, m.disk, t.disk(), "qcow2"); err != nil {
-		return err
+	for _, disk := range t.image.kind.allDisks() {
+		if err := overlay(ctx, diskFile(dir, disk), diskFile(t.dir, disk), "qcow2"); err != nil {
+			return err
+		}
 	}
 	proc, err := m.launch(w.netns())
 	if err != nil {
 		return err
 	}
 	go func() { _ = proc.Wait() }() // reap QEMU; its errors are in its log
-	if err := w.resume(ctx, m, c, i, t); ctx.Err() != nil {
+	if t.image.kind.boots {
+		err = m.awaitBoot(ctx)
+	} else {
+		err = w.resume(ctx, m, c, i, t)
+	}
+	if ctx.Err() != nil {
 		return ctx.Err()
 	} else if err != nil {
 		return m.diagnose(err)
@@ -156,6 +160,19 @@ func (w *workspace) restore(ctx context.Context, c *cluster.Cluster, i int, t te
 		}
 		return conn.Close()
 	})
+}
+
+// awaitBoot waits until the guest has started all its units.
+func (m machine) awaitBoot(ctx context.Context) error {
+	s, err := dialSerial(ctx, m)
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	if err := s.ready(m.accel.timeout(bootTimeout)); err != nil {
+		return err
+	}
+	return s.run(awaitBoot, m.accel.timeout(bootTimeout))
 }
 
 // resume loads the template's snapshot into QEMU, unpauses the guest, and gives it the name and address of
@@ -187,8 +204,8 @@ func (w *workspace) resume(ctx context.Context, m machine, c *cluster.Cluster, i
 	seed := make([]byte, 32)
 	rand.Read(seed)
 	now := float64(time.Now().UnixMilli()) / 1000
-	return s.run(fmt.Sprintf("identity %s 52:54:00:77:00:%02x %s/24 %.3f %x && printf '%s' >>/etc/hosts",
-		nodeName(i), i, nodeAddress(i), now, seed, hosts.String()), t.accel.timeout(20*time.Second))
+	return s.run(fmt.Sprintf("identity %s %s %s/24 %.3f %x && printf '%s' >>/etc/hosts",
+		nodeName(i), private.mac(i), private.address(i), now, seed, hosts.String()), t.accel.timeout(20*time.Second))
 }
 
 // down stops this checkout's nodes and deletes their files. It also removes the cluster file, unless

@@ -37,10 +37,18 @@ func (s *serial) ready(timeout time.Duration) error {
 	return err
 }
 
-// run runs a shell command line on the guest. A nonzero exit code is an error.
-func (s *serial) run(line string, timeout time.Duration) error {
+// send starts a shell command line on the guest.
+func (s *serial) send(line string) error {
 	if _, err := io.WriteString(s.conn, line+"\n"); err != nil {
 		return fmt.Errorf("serial: %w", err)
+	}
+	return nil
+}
+
+// run runs a shell command line on the guest. A nonzero exit code is an error.
+func (s *serial) run(line string, timeout time.Duration) error {
+	if err := s.send(line); err != nil {
+		return err
 	}
 	rc, output, err := s.expect("agent-rc ", timeout)
 	if err != nil {

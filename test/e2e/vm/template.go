@@ -17,6 +17,7 @@ import (
 
 // template is a snapshot of a booted guest. Nodes are restored from it, which is much faster than
 // booting each of them. Its directory has three files: the disk, the RAM and the state of the devices.
+// For a kind whose nodes boot, it has only the disks, as the guest left them when it powered off.
 type template struct {
 	dir   string
 	image image
@@ -24,33 +25,22 @@ type template struct {
 	accel accel
 }
 
-func (t template) disk() string  { return filepath.Join(t.dir, "disk.qcow2") }
 func (t template) ram() string   { return filepath.Join(t.dir, "ram") }
 func (t template) state() string { return filepath.Join(t.dir, "state") }
+
+// id is the same for two templates if their nodes are alike.
+func (t template) id() string { return fmt.Sprint(t.dir, t.size) }
 
 // machine returns the machine that is booted to create t, with its files in dir. makeTemplate
 // renames dir to t.dir once the template is complete.
 func (t template) machine(dir string) machine {
-	return machine{
-		name: "mezzo-template", dir: dir, disk: filepath.Join(dir, "disk.qcow2"), ram: filepath.Join(dir, "ram"), tap: "tap0",
-		image: t.image, size: t.size, accel: t.accel,
-	}
+	return machine{name: "mezzo-template", dir: dir, ram: filepath.Join(dir, "ram"), image: t.image, size: t.size, accel: t.accel}
 }
 
-// warmUp lists the commands that run in the guest before it is saved, so that nodes are ready as
-// soon as they are restored. They wait for containerd and sshd and run a first container.
-var warmUp = []string{
-	"until ctr version >/dev/null 2>&1; do sleep 0.2; done",
-	"until systemctl -q is-active ssh; do sleep 0.2; done",
-	"modprobe -a overlay veth bridge",
-	"ctr run --rm --rootfs /var/lib/mezzo-e2e/rootfs warm-up /bin/true >/dev/null",
-	"sync; echo 1 >/proc/sys/vm/compact_memory",
-}
-
-// template returns the template for nodes of size s, creating it and its image if necessary. If that
+// template returns the template for nodes of kind k and size s, creating it and its image if necessary. If that
 // fails with KVM, and the user did not ask for KVM, template retries with software emulation (TCG).
-func (w *workspace) template(ctx context.Context, s size) (template, error) {
-	img, err := w.image(ctx)
+func (w *workspace) template(ctx context.Context, k *kind, s size) (template, error) {
+	img, err := w.image(ctx, k)
 	if err != nil {
 		return template{}, err
 	}
@@ -72,16 +62,20 @@ func (w *workspace) template(ctx context.Context, s size) (template, error) {
 // templateOn returns the template for accelerator a, creating it if it is not cached. The cache key
 // is a hash of QEMU's version, its command line and warmUp.
 func (w *workspace) templateOn(ctx context.Context, img image, s size, a accel) (template, error) {
-	version, err := exec.CommandContext(ctx, qemu, "--version").Output()
+	version, err := exec.CommandContext(ctx, img.qemu, "--version").Output()
 	if err != nil {
-		return template{}, fmt.Errorf("%s: %w", qemu, err)
+		return template{}, fmt.Errorf("%s: %w", img.qemu, err)
 	}
 	t := template{image: img, size: s, accel: a}
 	// "/" is a placeholder, because the real directory is derived from the hash.
-	hash := sha256.Sum256(fmt.Append(version, t.machine("/").args(), warmUp))
+	m := t.machine("/")
+	if img.kind.boots {
+		m.size = img.kind.size // the disks fit all sizes
+	}
+	hash := sha256.Sum256(fmt.Append(version, m.args(), img.kind.warmUp, img.kind.disks))
 	t.dir = filepath.Join(img.dir, fmt.Sprintf("template-%x", hash[:6]))
 
-	unlock, err := w.lock(ctx, filepath.Join(w.cache, "template.lock"))
+	unlock, err := w.lock(ctx, filepath.Join(w.cache, img.kind.name+".template.lock"))
 	if err != nil {
 		return template{}, err
 	}
@@ -97,10 +91,10 @@ func (w *workspace) templateOn(ctx context.Context, img image, s size, a accel) 
 }
 
 // makeTemplate boots and saves a guest in a temporary directory, which it then renames to t.dir. The
-// caller must hold template.lock.
+// caller must hold the lock on the templates of its kind.
 func (w *workspace) makeTemplate(ctx context.Context, t template) error {
 	w.log("template: booting (%s, %d CPUs, %d MiB)", t.accel.Name, t.size.CPUs, t.size.MemoryMiB)
-	work := filepath.Join(w.cache, "template.new")
+	work := filepath.Join(w.cache, t.image.kind.name+".template.new")
 	m := t.machine(work)
 	// Clean up after an earlier run that was interrupted.
 	if err := kill(ctx, work, m.name); err != nil {
@@ -112,8 +106,13 @@ func (w *workspace) makeTemplate(ctx context.Context, t template) error {
 	if err := os.Mkdir(work, 0o755); err != nil {
 		return err
 	}
-	if err := overlay(ctx, m.disk, t.image.disk(), "raw"); err != nil {
+	if err := overlay(ctx, diskFile(work, rootDisk), t.image.disk(), "raw"); err != nil {
 		return err
+	}
+	for disk, size := range t.image.kind.disks {
+		if err := command(ctx, "qemu-img", "create", "-q", "-f", "qcow2", diskFile(work, disk), size); err != nil {
+			return err
+		}
 	}
 	proc, err := m.launch("") // in a new network namespace
 	if err != nil {
@@ -132,25 +131,45 @@ func (w *workspace) makeTemplate(ctx context.Context, t template) error {
 	return os.Rename(work, t.dir)
 }
 
-// bootAndSave waits for m to boot, runs warmUp, saves the device state and shuts QEMU down.
+// bootAndSave waits for m to boot, runs warmUp, saves the guest and waits until QEMU has exited.
 func (w *workspace) bootAndSave(ctx context.Context, m machine) error {
 	s, err := dialSerial(ctx, m)
 	if err != nil {
 		return err
 	}
 	defer s.close()
-	if err := s.ready(m.accel.timeout(time.Minute)); err != nil {
+	if err := s.ready(m.accel.timeout(bootTimeout)); err != nil {
 		return err
 	}
 	w.log("template: booted")
-	for _, line := range warmUp {
-		if err := s.run(line, m.accel.timeout(time.Minute)); err != nil {
+	for _, line := range m.image.kind.warmUp {
+		if err := s.run(line, m.accel.timeout(bootTimeout)); err != nil {
 			return err
 		}
 	}
-	w.log("template: containerd has run a container")
-	// Through QEMU's control protocol (QMP), pause the guest and save its device state by
-	// "migrating" it to a file. The RAM is already in a file of its own.
+	w.log("template: warmed up")
+	if m.image.kind.boots {
+		err = s.send("systemctl poweroff")
+	} else {
+		err = saveState(ctx, m)
+	}
+	if err != nil {
+		return err
+	}
+	return poll(ctx, m.accel.timeout(time.Minute), func() error {
+		if pid(m.dir, m.name) != 0 {
+			return errors.New("QEMU did not exit")
+		}
+		return nil
+	})
+}
+
+// bootTimeout is how long a boot may take on real hardware.
+const bootTimeout = 3 * time.Minute
+
+// saveState pauses the guest through QEMU's control protocol (QMP), saves its device state by "migrating" it to a file, and
+// asks QEMU to exit. The RAM is already in a file of its own.
+func saveState(ctx context.Context, m machine) error {
 	q, err := dialQMP(ctx, m)
 	if err != nil {
 		return err
@@ -163,15 +182,7 @@ func (w *workspace) bootAndSave(ctx context.Context, m machine) error {
 		return err
 	}
 	// A clean exit makes QEMU flush the disk image.
-	if err := q.do("quit", nil, nil); err != nil {
-		return err
-	}
-	return poll(ctx, 20*time.Second, func() error {
-		if pid(m.dir, m.name) != 0 {
-			return errors.New("QEMU did not exit")
-		}
-		return nil
-	})
+	return q.do("quit", nil, nil)
 }
 
 // timeout scales a timeout for real hardware to the accelerator's speed.

@@ -70,13 +70,13 @@ func TestBootSector(t *testing.T) {
 
 // TestRestoredMachineHasTheSameDevices compares the QEMU command line of a template, the guest whose
 // state is saved, with that of a node, which is restored from that state. They must differ in only
-// two ways: the template writes to the RAM file (share=on), and the node waits for the saved state
-// (-incoming).
+// three ways: the template writes to the RAM file (share=on), each has its own tap device, and the
+// node waits for the saved state (-incoming).
 func TestRestoredMachineHasTheSameDevices(t *testing.T) {
 	// The directory contains a comma, which QEMU's options require to be doubled.
-	m := machine{name: "m", dir: "/d,1", disk: "/d,1/disk", ram: "/ram", tap: "tap0", size: defaultSize, accel: tcg}
+	m := machine{name: "m", dir: "/d,1", ram: "/ram", image: image{kind: &small}, size: small.size, accel: tcg}
 	saved := m.args()
-	m.restore = true
+	m.node = 1
 	restored := m.args()
 	if !slices.Contains(saved, "memory-backend-file,id=ram,size=2048M,mem-path=/ram,share=on") {
 		t.Errorf("the template does not share its RAM: %q", saved)
@@ -88,7 +88,9 @@ func TestRestoredMachineHasTheSameDevices(t *testing.T) {
 		t.Errorf("a comma in a path is not escaped: %q", saved)
 	}
 	devices := func(args []string) []string {
-		return slices.DeleteFunc(slices.Clone(args), func(a string) bool { return strings.HasPrefix(a, "memory-backend-file") })
+		return slices.DeleteFunc(slices.Clone(args), func(a string) bool {
+			return strings.HasPrefix(a, "memory-backend-file") || strings.HasPrefix(a, "tap,")
+		})
 	}
 	if got, want := devices(restored), append(devices(saved), "-incoming", "defer"); !slices.Equal(got, want) {
 		t.Errorf("restored\n%q, saved\n%q", got, want)

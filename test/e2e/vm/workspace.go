@@ -83,16 +83,20 @@ func (w *workspace) lock(ctx context.Context, path string) (unlock func(), err e
 }
 
 // image is the directory in which build-image.sh stored the files for booting a guest and logging in to it.
-type image struct{ dir string }
+type image struct {
+	kind *kind
+	dir  string
+	qemu string // the program that runs the guest: the image's own QEMU, or the host's
+}
 
 func (i image) disk() string   { return filepath.Join(i.dir, "disk.raw") }
 func (i image) kernel() string { return filepath.Join(i.dir, "vmlinuz") }
 func (i image) initrd() string { return filepath.Join(i.dir, "initrd") }
 func (i image) key() string    { return filepath.Join(i.dir, "key") }
 
-// image returns the guest image, building it if it is not cached.
-func (w *workspace) image(ctx context.Context) (image, error) {
-	cmd := exec.CommandContext(ctx, filepath.Join(w.root, "test/e2e/vm/build-image.sh"))
+// image returns the image of a kind of machine, building it if it is not cached.
+func (w *workspace) image(ctx context.Context, k *kind) (image, error) {
+	cmd := exec.CommandContext(ctx, filepath.Join(w.root, "test/e2e/vm/build-image.sh"), k.name)
 	cmd.Env = append(os.Environ(), "MEZZO_VM_CACHE="+w.cache)
 	cmd.Stderr = os.Stderr
 	// The whole process group is killed, because the shell would wait for its children.
@@ -103,7 +107,11 @@ func (w *workspace) image(ctx context.Context) (image, error) {
 		return image{}, fmt.Errorf("build image: %w", err)
 	}
 	// The script prints the image's directory.
-	return image{strings.TrimSpace(string(out))}, nil
+	img := image{kind: k, dir: strings.TrimSpace(string(out)), qemu: qemu}
+	if own, err := exec.LookPath(filepath.Join(img.dir, "qemu")); err == nil {
+		img.qemu = own
+	}
+	return img, nil
 }
 
 // command runs a command on the host. If it fails, the error includes its output.

@@ -58,8 +58,8 @@ func (s *site) doctor(t *testing.T) {
 			defer s.awaitFindings(t, all, false)
 			for _, f := range faults[name] {
 				n := s.Nodes[f.machine-1]
-				s.sh(t, n, strings.ReplaceAll(f.cause, "H3", s.Nodes[2].Address))
-				defer s.sh(t, n, f.undo)
+				s.Sh(t, n, strings.ReplaceAll(f.cause, "H3", s.Nodes[2].Address))
+				defer s.Sh(t, n, f.undo)
 			}
 			s.awaitFindings(t, faults[name], true)
 		})
@@ -74,8 +74,8 @@ type finding struct{ ID, Machine, Detail, Consequence, Fix string }
 // awaitFindings waits until `mezzo doctor` reports all of the faults, or none of them.
 func (s *site) awaitFindings(t *testing.T, group []fault, present bool) {
 	t.Helper()
-	s.until(t, fmt.Sprintf("the findings are present: %t", present), func() error {
-		out, code, err := s.try(t.Context(), s.h1, strings.TrimSpace(s.page["doctor"])+" -o json")
+	s.Until(t, fmt.Sprintf("the findings are present: %t", present), func() error {
+		out, code, err := s.Try(t.Context(), s.h1, strings.TrimSpace(s.page["doctor"])+" -o json")
 		if err != nil {
 			return err
 		}

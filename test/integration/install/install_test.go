@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 
 	"mezzo/internal/testenv"
 	"mezzo/test/e2e/cluster"
+	"mezzo/test/e2e/machines"
 )
 
 var (
@@ -30,7 +30,7 @@ func TestInstall(t *testing.T) {
 		t.Skip("needs three VMs and a long time; `make install-test` runs it")
 	}
 	c := cluster.Require(t)
-	s := &site{Cluster: c, page: readPage(t), h1: c.Nodes[0]}
+	s := &site{Set: machines.Set{Cluster: c}, page: readPage(t), h1: c.Nodes[0]}
 	steps := map[string]func(*testing.T){
 		"prepare": s.prepare, "install": s.install, "join": s.join, "masters": s.masters, "up": s.up, "reboot": s.reboot,
 		"restore": s.restore, "doctor": s.doctor, "restart": s.restart, "watchdog": s.watchdog, "remove": s.remove,
@@ -55,7 +55,7 @@ func TestInstall(t *testing.T) {
 func (s *site) logJournals(t *testing.T) {
 	for _, n := range s.Nodes {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		out, _, err := s.try(ctx, n, "for u in master agent; do journalctl -q -n 25 -u mezzo-$u; done")
+		out, _, err := s.Try(ctx, n, "for u in master agent; do journalctl -q -n 25 -u mezzo-$u; done")
 		cancel()
 		t.Logf("journal of %s (error: %v):\n%s", n.Name, err, out)
 	}
@@ -63,46 +63,36 @@ func (s *site) logJournals(t *testing.T) {
 
 // install checks that the package installs, and starts nothing. If it is repeated with another package, it upgrades.
 func (s *site) install(t *testing.T) {
-	isUpgrade := s.everywhere(t, "rm -f mezzo_*.deb; command -v mezzo || true")[0] != ""
+	isUpgrade := s.Everywhere(t, "rm -f mezzo_*.deb; command -v mezzo || true")[0] != ""
 	for _, n := range s.Nodes {
 		if err := n.Push(t.Context(), *debFlag, "/root/"+filepath.Base(*debFlag)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	s.everywhere(t, s.page["install"])
+	s.Everywhere(t, s.page["install"])
 	if !isUpgrade {
-		s.everywhere(t, "if pgrep -a -x mezzo || systemctl is-enabled mezzo-master mezzo-agent; then exit 1; fi")
+		s.Everywhere(t, "if pgrep -a -x mezzo || systemctl is-enabled mezzo-master mezzo-agent; then exit 1; fi")
 	}
-}
-
-// joinLine returns the command in out that joins a machine as an agent or master.
-func joinLine(t *testing.T, out, kind string) string {
-	t.Helper()
-	line := regexp.MustCompile(`sudo mezzo join \S+ --token mezzo-` + kind + `-\S+`).FindString(out)
-	if line == "" {
-		t.Fatalf("no line that joins a machine as %s in:\n%s", kind, out)
-	}
-	return line
 }
 
 // join forms a cluster with one master. It repeats each command, which must restart nothing.
 func (s *site) join(t *testing.T) {
-	joinLine(t, s.page["join"], "agent") // the page's example has the shape of the real line
+	machines.JoinLine(t, s.page["join"], "agent") // the page's example has the shape of the real line
 	const daemons = "systemctl show -P MainPID mezzo-master mezzo-agent"
 	var before []string
 	for range 2 {
-		line := joinLine(t, s.sh(t, s.h1, s.page["init"]), "agent")
+		line := machines.JoinLine(t, s.Sh(t, s.h1, s.page["init"]), "agent")
 		for _, n := range s.Nodes[1:] {
-			s.sh(t, n, line)
+			s.Sh(t, n, line)
 		}
-		now := s.everywhere(t, daemons)
+		now := s.Everywhere(t, daemons)
 		if before != nil && !slices.Equal(before, now) {
 			t.Errorf("repeating the commands restarted daemons: the processes were %q, and are %q", before, now)
 		}
 		before = now
 	}
 	s.awaitAgents(t)
-	status := s.sh(t, s.h1, `cd /proc/$(systemctl show -P MainPID mezzo-master); stat -c %U .; grep -E '^(CapBnd|Seccomp):' status`)
+	status := s.Sh(t, s.h1, `cd /proc/$(systemctl show -P MainPID mezzo-master); stat -c %U .; grep -E '^(CapBnd|Seccomp):' status`)
 	if want := "mezzo CapBnd: 0000000000000000 Seccomp: 2"; strings.Join(strings.Fields(status), " ") != want {
 		t.Errorf("the master's user and privileges are %q, want %q", status, want)
 	}
@@ -115,9 +105,9 @@ func (s *site) awaitAgents(t *testing.T) {
 
 // masters makes all machines masters.
 func (s *site) masters(t *testing.T) {
-	line := joinLine(t, s.sh(t, s.h1, s.page["token"]), "master")
+	line := machines.JoinLine(t, s.Sh(t, s.h1, s.page["token"]), "master")
 	for _, n := range s.Nodes[1:] {
-		s.sh(t, n, line)
+		s.Sh(t, n, line)
 	}
 	s.awaitMasters(t)
 }
@@ -147,8 +137,8 @@ volumes:
 
 // up runs helloFile.
 func (s *site) up(t *testing.T) {
-	write(t, s.h1, "/root/compose.yaml", helloFile)
-	s.sh(t, s.h1, "sudo mezzo up; sudo mezzo services")
+	s.Write(t, s.h1, "/root/compose.yaml", helloFile)
+	s.Sh(t, s.h1, "sudo mezzo up; sudo mezzo services")
 	s.awaitServices(t, func(starts string) bool { return starts != "" })
 }
 
@@ -159,7 +149,7 @@ func (s *site) awaitServices(t *testing.T, wanted func(starts string) bool) (sta
 	for _, n := range s.Nodes {
 		client := n.HTTPClient()
 		client.Timeout = s.ScaleTimeout(5 * time.Second)
-		s.until(t, "port 8080 of "+n.Name+" shows the starts of notes", func() error {
+		s.Until(t, "port 8080 of "+n.Name+" shows the starts of notes", func() error {
 			defer client.CloseIdleConnections()
 			resp, err := client.Get("http://" + net.JoinHostPort(n.Address, "8080"))
 			if err != nil {
@@ -184,7 +174,7 @@ var volumeFile = testenv.Find("/var/lib/mezzo/agent", "-xdev -name starts -exec 
 // starts returns the lines in the volume, read from the disk of its machine.
 func (s *site) starts(t *testing.T) string {
 	t.Helper()
-	lines := strings.Join(s.everywhere(t, volumeFile), "")
+	lines := strings.Join(s.Everywhere(t, volumeFile), "")
 	if lines == "" {
 		t.Fatal("no machine has the volume's file")
 	}
@@ -193,22 +183,8 @@ func (s *site) starts(t *testing.T) string {
 
 // reboot restarts all machines at once. The volume must then have its old lines, and a new one.
 func (s *site) reboot(t *testing.T) {
-	const bootID = "cat /proc/sys/kernel/random/boot_id"
 	before := s.starts(t)
-	boots := s.everywhere(t, bootID)
-	s.everywhere(t, "systemd-run -q --on-active=2s --timer-property=AccuracySec=1s systemctl reboot")
-	for i, n := range s.Nodes {
-		s.until(t, n.Name+" has rebooted", func() error {
-			defer s.Close() // a connection from before the reboot would hang
-			ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(5*time.Second))
-			defer cancel()
-			id, err := s.output(ctx, n, bootID)
-			if err == nil && id == boots[i] {
-				err = fmt.Errorf("the boot ID is still %s", id)
-			}
-			return err
-		})
-	}
+	s.Reboot(t, s.Nodes...)
 	s.awaitMasters(t)
 	s.awaitServices(t, func(starts string) bool { return strings.HasPrefix(starts, before) && starts != before })
 	s.awaitAgents(t)
@@ -223,11 +199,11 @@ func (s *site) keepsTasks(t *testing.T, change func()) {
 		if pgrep -f '^httpd '; then pgrep -f '^\S*containerd --config /var/lib/mezzo'; fi`
 	starts := s.starts(t)
 	s.awaitServices(t, func(now string) bool { return now == starts })
-	before := s.everywhere(t, processes)
+	before := s.Everywhere(t, processes)
 	change()
 	s.awaitAgents(t)
 	s.awaitServices(t, func(now string) bool { return now == starts })
-	if after := s.everywhere(t, processes); !slices.Equal(before, after) {
+	if after := s.Everywhere(t, processes); !slices.Equal(before, after) {
 		t.Errorf("the processes of tasks and containerd were %q, and are now %q", before, after)
 	}
 }
@@ -235,9 +211,9 @@ func (s *site) keepsTasks(t *testing.T, change func()) {
 // restore deletes the files of all masters, and restores them from a backup.
 func (s *site) restore(t *testing.T) {
 	s.keepsTasks(t, func() {
-		s.sh(t, s.h1, "rm -f mezzo.backup\n"+s.page["backup"])
-		s.everywhere(t, s.page["stop-master"]+"rm -r /var/lib/mezzo/master")
-		s.sh(t, s.h1, s.page["restore"])
+		s.Sh(t, s.h1, "rm -f mezzo.backup\n"+s.page["backup"])
+		s.Everywhere(t, s.page["stop-master"]+"rm -r /var/lib/mezzo/master")
+		s.Sh(t, s.h1, s.page["restore"])
 		s.masters(t)
 	})
 }
@@ -252,12 +228,12 @@ func (s *site) restart(t *testing.T) {
 				"systemctl stop mezzo-agent; systemctl start mezzo-agent",
 				"systemctl kill --signal=KILL mezzo-agent; systemctl restart mezzo-agent",
 			} {
-				s.sh(t, n, restart)
+				s.Sh(t, n, restart)
 				s.awaitAgents(t) // if an agent stays away for too long, its tasks are replaced
 			}
-			before := strings.Fields(s.sh(t, n, daemons))
-			s.sh(t, n, "dpkg -i mezzo_*.deb") // runs the scripts of an upgrade
-			after := strings.Fields(s.sh(t, n, daemons))
+			before := strings.Fields(s.Sh(t, n, daemons))
+			s.Sh(t, n, "dpkg -i mezzo_*.deb") // runs the scripts of an upgrade
+			after := strings.Fields(s.Sh(t, n, daemons))
 			if len(after) != 2 || slices.Contains(before, after[0]) || slices.Contains(before, after[1]) {
 				t.Errorf("%s: the daemons were %q before the upgrade and are %q now, want two new ones", n.Name, before, after)
 			}
@@ -270,32 +246,32 @@ func (s *site) restart(t *testing.T) {
 // watchdog freezes a master, which systemd must replace. All other daemons must outlast the watchdog's timeout meanwhile.
 func (s *site) watchdog(t *testing.T) {
 	const restarts = "echo $(systemctl show -P NRestarts mezzo-master),$(systemctl show -P NRestarts mezzo-agent)"
-	want := s.everywhere(t, restarts)
+	want := s.Everywhere(t, restarts)
 	var master, agent int
 	if _, err := fmt.Sscanf(want[0], "%d,%d", &master, &agent); err != nil {
 		t.Fatal(err)
 	}
 	want[0] = fmt.Sprintf("%d,%d", master+1, agent)
-	s.sh(t, s.h1, "systemctl kill --signal=STOP mezzo-master")
+	s.Sh(t, s.h1, "systemctl kill --signal=STOP mezzo-master")
 	s.untilCount(t, restarts, want[0], 1)
 	s.awaitMasters(t)
-	if got := s.everywhere(t, restarts); !slices.Equal(got, want) {
+	if got := s.Everywhere(t, restarts); !slices.Equal(got, want) {
 		t.Errorf("the restarts of each machine's master and agent are %q, want %q", got, want)
 	}
 }
 
 // remove purges the package, which must keep the volume. It then brings the cluster back.
 func (s *site) remove(t *testing.T) {
-	line := joinLine(t, s.sh(t, s.h1, s.page["token"]), "master")
+	line := machines.JoinLine(t, s.Sh(t, s.h1, s.page["token"]), "master")
 	before := s.starts(t)
-	s.everywhere(t, s.page["remove"])
-	s.everywhere(t, "test ! -e /usr/bin/mezzo; test ! -e /etc/mezzo/agent.conf; ! pgrep -f '^/usr/bin/mezzo (master|agent) '")
+	s.Everywhere(t, s.page["remove"])
+	s.Everywhere(t, "test ! -e /usr/bin/mezzo; test ! -e /etc/mezzo/agent.conf; ! pgrep -f '^/usr/bin/mezzo (master|agent) '")
 	if after := s.starts(t); after != before {
 		t.Fatalf("the volume had %q before the purge, and has %q now", before, after)
 	}
-	s.everywhere(t, s.page["install"])
+	s.Everywhere(t, s.page["install"])
 	// No master leads until a majority is back, so the commands must run at the same time.
-	s.everywhere(t, "if [ $(hostname) = h1 ]; then\n"+s.page["init"]+"else\n"+line+"\nfi")
+	s.Everywhere(t, "if [ $(hostname) = h1 ]; then\n"+s.page["init"]+"else\n"+line+"\nfi")
 	s.awaitMasters(t)
 	s.awaitServices(t, func(starts string) bool { return strings.HasPrefix(starts, before) })
 }

@@ -1,34 +1,10 @@
 #!/bin/sh
-# setup.sh KEY.pub: completes our image after provision.sh with SSH access, a short boot, and
-# the serial agent that sets a node's identity. Vagrant boxes don't need it.
+# small.sh completes the small image after provision.sh with a short boot, and the command that
+# sets a node's identity. Vagrant boxes don't need it.
 set -eu
-here=$(dirname "$0")
 
-install -d -m700 /root/.ssh
-install -m600 "$1" /root/.ssh/authorized_keys
-# All nodes of a template share this host key: they are test machines on a private network.
-rm -f /etc/ssh/ssh_host_*
-ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/ssh_host_ed25519_key
-cat >/etc/ssh/sshd_config.d/image.conf <<'EOF'
-UsePAM no
-GSSAPIAuthentication no
-PrintMotd no
-EOF
-
-install -m755 "$here/serial-agent.sh" /usr/local/sbin/serial-agent
-install -m755 "$here/identity.sh" /usr/local/sbin/identity
-cat >/etc/systemd/system/serial-agent.service <<'EOF'
-[Unit]
-Description=commands from the second serial port
-DefaultDependencies=no
-After=containerd.service ssh.service
-[Service]
-ExecStart=/usr/local/sbin/serial-agent
-Restart=always
-[Install]
-WantedBy=multi-user.target
-EOF
-systemctl -q enable serial-agent containerd ssh
+install -m755 "$(dirname "$0")/identity.sh" /usr/local/sbin/identity
+echo 'UsePAM no' >>/etc/ssh/sshd_config.d/image.conf
 
 # The kernel creates the device nodes and the serial agent configures the network. Services for
 # these jobs, for interactive use or for hardware would only slow the boot.
