@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // kind is a kind of machine. kinds/NAME.sh describes its image, and this type its hardware and its start.
@@ -20,6 +21,8 @@ type kind struct {
 	disks map[string]string
 	// warmUp lists the commands that run in the guest before it becomes the template.
 	warmUp []string
+	// bootTimeout is how long a boot may take on real hardware. It is also how long a KVM that can't boot delays the first run.
+	bootTimeout time.Duration
 	// boots is set if nodes boot from the template's disks. Otherwise they resume from its memory.
 	boots bool
 	// isPublic is set if nodes have a second card, on the public network.
@@ -59,6 +62,7 @@ var small = kind{
 		"ctr run --rm --rootfs /var/lib/mezzo-e2e/rootfs warm-up /bin/true >/dev/null",
 		"sync; echo 1 >/proc/sys/vm/compact_memory",
 	},
+	bootTimeout: time.Minute,
 }
 
 const board = "q35,hpet=off,vmport=off,smm=off,usb=off,sata=off,smbus=off"

@@ -72,7 +72,7 @@ func (w *workspace) cluster(n int, t template) *cluster.Cluster {
 	return c
 }
 
-// isUp reports whether exactly n nodes are running and were restored from t.
+// isUp reports whether exactly n nodes are running and were started from t.
 func (w *workspace) isUp(n int, t template) bool {
 	// restoreAll records the template in this file.
 	id, err := os.ReadFile(filepath.Join(w.state, "template"))
@@ -169,10 +169,10 @@ func (m machine) awaitBoot(ctx context.Context) error {
 		return err
 	}
 	defer s.close()
-	if err := s.ready(m.accel.timeout(bootTimeout)); err != nil {
+	if err := s.ready(m.bootTimeout()); err != nil {
 		return err
 	}
-	return s.run(awaitBoot, m.accel.timeout(bootTimeout))
+	return s.run(awaitBoot, m.bootTimeout())
 }
 
 // resume loads the template's snapshot into QEMU, unpauses the guest, and gives it the name and address of

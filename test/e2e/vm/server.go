@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 // server is a machine that looks like a server: see docs/design/095-server-vm.md. QEMU can't save the state of an NVMe disk,
@@ -19,8 +20,9 @@ var server = kind{
 		"create-storage",
 		"journalctl --relinquish-var && rm -r /var/log/journal/* && : >/etc/machine-id",
 	},
-	boots:    true,
-	isPublic: true,
+	bootTimeout: 3 * time.Minute,
+	boots:       true,
+	isPublic:    true,
 }
 
 // awaitBoot waits until systemd has started all units, even if some have failed.

@@ -138,12 +138,12 @@ func (w *workspace) bootAndSave(ctx context.Context, m machine) error {
 		return err
 	}
 	defer s.close()
-	if err := s.ready(m.accel.timeout(bootTimeout)); err != nil {
+	if err := s.ready(m.bootTimeout()); err != nil {
 		return err
 	}
 	w.log("template: booted")
 	for _, line := range m.image.kind.warmUp {
-		if err := s.run(line, m.accel.timeout(bootTimeout)); err != nil {
+		if err := s.run(line, m.bootTimeout()); err != nil {
 			return err
 		}
 	}
@@ -164,8 +164,8 @@ func (w *workspace) bootAndSave(ctx context.Context, m machine) error {
 	})
 }
 
-// bootTimeout is how long a boot may take on real hardware.
-const bootTimeout = 3 * time.Minute
+// bootTimeout is how long the boot of m, or one command of its warm-up, may take.
+func (m machine) bootTimeout() time.Duration { return m.accel.timeout(m.image.kind.bootTimeout) }
 
 // saveState pauses the guest through QEMU's control protocol (QMP), saves its device state by "migrating" it to a file, and
 // asks QEMU to exit. The RAM is already in a file of its own.
