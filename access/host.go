@@ -192,6 +192,10 @@ func dockerOptionFeature(name, value string, isContained func(capability string)
 		if strings.HasPrefix(value, "seccomp") && strings.HasSuffix(value, "unconfined") {
 			return HostPrivileged
 		}
+		kind, profile, _ := strings.Cut(strings.Replace(value, ":", "=", 1), "=")
+		if kind == "apparmor" && profile != "docker-default" && profile != "mezzo-default" {
+			return HostPrivileged
+		}
 	case "privileged", "device", "userns":
 		return HostPrivileged
 	}

@@ -71,6 +71,9 @@ func TestHostUse(t *testing.T) {
 
 		// Options of docker run.
 		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "security-opt" value: "seccomp:unconfined" } }`, "privileged"},
+		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "security-opt" value: "apparmor:unconfined" } }`, "privileged"},
+		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "security-opt" value: "apparmor=runc" } }`, "privileged"},
+		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "security-opt" value: "apparmor=docker-default" } }`, ""},
 		{"joe", ``,
 			`type: DOCKER docker { image: "x" parameters { key: "security-opt" value: "seccomp=strict" } parameters { key: "security-opt" value: "no-new-privileges" } }`,
 			""},

@@ -15,6 +15,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/containerizer/apparmor"
 	"mezzo/containerizer/daemon"
 	"mezzo/containerizer/etcfiles"
 	"mezzo/containerizer/hostids"
@@ -117,7 +118,8 @@ type Deps struct {
 	Images    *images.Store
 	Uploads   *images.Masters // delivers uploaded images and bundles; nil: containers can't have any
 	Isolators *isolator.Set
-	Networks  tasknet.Links // the zero value allows only the host's network
+	AppArmor  *apparmor.Profiles // nil: containers have no AppArmor profile
+	Networks  tasknet.Links      // the zero value allows only the host's network
 	Log       *slog.Logger
 	// Progress is called while the image for a container is fetched, a few times a second at most. It may be
 	// nil.
@@ -138,15 +140,16 @@ type Containerizer struct {
 	cfg       Config // never changes
 	engine    engine
 	isolators *isolator.Set
-	marks     marks           // how far the start of each container got; on disk
-	hidden    []string        // directories that no container may see, both as given and with symlinks resolved
-	hostIDs   *hostids.Table  // IDs of containers' users on the host; nil: no user namespaces
-	etc       *etcfiles.Store // the containers' own files in /etc
-	networks                  // the containers' network namespaces
-	scanCache *scanCache      // what is known about the files of images
-	uploads   *images.Masters // Deps.Uploads
-	bundles   bundleStore     // the unpacked bundles that containers mount
-	seeding   *lanes.Lanes    // lets one launch at a time fill a volume, by its path
+	appArmor  *apparmor.Profiles // Deps.AppArmor
+	marks     marks              // how far the start of each container got; on disk
+	hidden    []string           // directories that no container may see, both as given and with symlinks resolved
+	hostIDs   *hostids.Table     // IDs of containers' users on the host; nil: no user namespaces
+	etc       *etcfiles.Store    // the containers' own files in /etc
+	networks                     // the containers' network namespaces
+	scanCache *scanCache         // what is known about the files of images
+	uploads   *images.Masters    // Deps.Uploads
+	bundles   bundleStore        // the unpacked bundles that containers mount
+	seeding   *lanes.Lanes       // lets one launch at a time fill a volume, by its path
 	log       *slog.Logger
 	progress  func(ids.ContainerID, images.Progress) // never nil
 	writable  func(sandbox, dir string) error        // Deps.NewWritable; never nil
@@ -196,7 +199,7 @@ func newContainerizer(cfg Config, d Deps, e engine) *Containerizer {
 		cfg: cfg, engine: e, isolators: d.Isolators, marks: cfg.marks(), hidden: append([]string{cfg.StateDir}, cfg.Hidden...),
 		log: d.Log.With("component", "containerizer"), progress: d.Progress,
 		etc: etcfiles.New(filepath.Join(cfg.StateDir, etcDir), "/etc"), scanCache: newScanCache(), seeding: lanes.New(1),
-		uploads: d.Uploads, writable: d.NewWritable,
+		uploads: d.Uploads, writable: d.NewWritable, appArmor: d.AppArmor,
 	}
 	c.networks.store = tasknet.New(cfg.networksDir(), d.Networks, c.log)
 	c.bundles = bundleStore{bundles.New(filepath.Join(cfg.StateDir, bundlesDir), d.Uploads, d.AdmitBundle), c.seeding}

@@ -114,7 +114,13 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 	if err != nil {
 		return nil, err
 	}
-	describe := func(o *specs.Spec) (*specs.Process, error) { return s.authorizedProcess(o, rec.pid) }
+	describe := func(o *specs.Spec) (*specs.Process, error) {
+		p, err := s.authorizedProcess(o, rec.pid)
+		if err == nil {
+			c.appArmor.Rejoin(p)
+		}
+		return p, err
+	}
 	p, err := c.engine.exec(ctx, rec, describe, io)
 	if err != nil {
 		release()

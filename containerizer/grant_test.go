@@ -184,6 +184,7 @@ var (
 		"true", "false", "host", "none", "private", "default", "local", "no", "runc", "always", "-1", "0.1", "2", "5000",
 		"8m", "a=b", "a:1.2.3.4", "1.2.3.4", "TERM", "/mnt", "ALL", "chown", "NET_ADMIN", "/dev/null:/dev/other", "$HOST:/mnt", "data:/mnt",
 		"type=bind,source=$HOST,target=/mnt", `"SRC=$HOST",type=BIND,dst=/mnt`, "type=tmpfs,target=/mnt", "seccomp=unconfined",
+		"apparmor=unconfined", "apparmor:docker-default",
 		"seccomp:unconfined", "no-new-privileges", "nproc=5000", "core=0", "kernel.shmmax=1", "net.core.somaxconn=1", "kernel.panic=1",
 		"8080:80", "200", "/dev/sda:200", "/dev/sda:2mb",
 	}, users...)

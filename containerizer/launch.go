@@ -392,6 +392,9 @@ func (c *Containerizer) isolate(ctx context.Context, s *Spec, base *launchBase, 
 	speccheck.Confine(s.Terms.Grant, spec, spec.Process)
 	speccheck.ConfinePriority(s.Terms.Grant, spec.Process)
 	letProgramsStart(spec.Process, base.found.Programs, s.DroppedCapabilities)
+	if err := c.appArmor.Apply(ctx, s.Settings, spec.Process); err != nil {
+		return nil, err
+	}
 	labels, err := c.labels(s, isoContainer, base.img)
 	if err != nil {
 		return nil, err

@@ -172,6 +172,7 @@ func (c *Containerizer) authorize(s *Spec, base *launchBase, ctr createRequest) 
 		Lent: lentFiles(s), Bundles: withSymlinkTargets(base.bundles), Hidden: c.hidden, Rlimits: s.Terms.Rlimits,
 		Network: networkFacts(base.network), UsersPath: ctr.staging.users(), Staged: make(map[string]speccheck.Source, len(ctr.sources)),
 	}
+	f.AppArmor = c.appArmor != nil
 	f.Devices = speccheck.Devices(c.isolators.Lent(s.ID))
 	for i, source := range ctr.sources {
 		f.Staged[ctr.staging.mountPoint(i)] = speccheck.Source{Path: source.Source, ReadOnly: source.ReadOnly}

@@ -105,6 +105,17 @@ type Containers struct {
 	UserNamespacesError string `json:"user_namespaces_error,omitempty"`
 
 	Space Space `json:"space,omitzero"`
+
+	Modules *SecurityModules `json:"security_modules,omitempty"` // nil for an agent of 0.1.0
+}
+
+// SecurityModules describes AppArmor and SELinux on an agent's machine.
+type SecurityModules struct {
+	AppArmor bool  `json:"apparmor,omitempty"`  // the kernel runs it; the next three fields are set only then
+	NoParser bool  `json:"no_parser,omitempty"` // apparmor_parser is not installed
+	Loaded   *bool `json:"loaded,omitempty"`    // the kernel has the tasks' profile; nil unless the agent runs and root has asked
+	Stacked  bool  `json:"stacked,omitempty"`   // tasks keep the profile of the OCI runtime beside their own
+	SELinux  bool  `json:"selinux,omitempty"`   // it is enforcing
 }
 
 // IOWeights describes whether the kernel divides an agent's disks by weight.

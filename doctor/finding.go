@@ -42,8 +42,8 @@ func IDs() []string { return slices.Sorted(maps.Keys(kinds)) }
 
 // areas lists the checks, in the order of a report: causes come before their effects.
 var areas = []string{
-	"config", "daemon", "cgroups", "memory", "containerd", "runtime", "userns", "disk", "fsync", "clock", "cert", "access",
-	"port", "tunnel", "mtu", "network", "agent", "replica", "version", "volume", "repository", "record", "check",
+	"config", "daemon", "cgroups", "memory", "containerd", "runtime", "userns", "apparmor", "selinux", "disk", "fsync", "clock", "cert",
+	"access", "port", "tunnel", "mtu", "network", "agent", "replica", "version", "volume", "repository", "record", "check",
 }
 
 const (
@@ -108,6 +108,15 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"userns.unavailable": {
 		"Root in a container is root on the host. If the agent started with user namespaces or requires them, tasks with an image fail.",
 		"Use Linux 5.19 or later, a work_dir on ext4, xfs or btrfs, and a sysctl user.max_user_namespaces above 0. Then restart the agent."},
+	"apparmor.unused": {
+		"AppArmor does not confine tasks, and the host's profiles apply to their programs at the same paths.",
+		"Install the package apparmor, and restart the agent. If the profile is still missing, the agent's log says why."},
+	"apparmor.stacked": {
+		"The host's profiles apply to the programs of tasks at the same paths, which then get \"Permission denied\".",
+		"Set --oci_runtime=runc, and restart the agent."},
+	"selinux.unlabeled": {
+		"SELinux separates tasks neither from the host nor from each other. Namespaces, capabilities and seccomp still do.",
+		"mezzo can't label tasks. If your site's rules allow that, use `--ignore selinux`."},
 	"disk.full": {
 		"An agent stops launching tasks, and a master can't store its log.", fixSpace},
 	"disk.low": {

@@ -129,6 +129,15 @@ var cases = []struct {
 	{"no user namespaces", func(w *world) { w.containers().UserNamespacesError = "x" }, "warning userns.unavailable a2"},
 	{"required user namespaces", func(w *world) { w.containers().UserNamespacesError, w.containers().UserNamespaces = "x", "required" },
 		"failure userns.unavailable a2"},
+	{"AppArmor", func(w *world) { w.containers().Modules = &SecurityModules{AppArmor: true, Loaded: new(true)} }, ""},
+	{"no parser", func(w *world) { w.containers().Modules = &SecurityModules{AppArmor: true, NoParser: true} }, "warning apparmor.unused a2"},
+	{"a removed profile", func(w *world) { w.containers().Modules = &SecurityModules{AppArmor: true, Loaded: new(false)} },
+		"warning apparmor.unused a2"},
+	{"crun with a profile", func(w *world) {
+		w.containers().Modules = &SecurityModules{AppArmor: true, Loaded: new(true), Stacked: true}
+	},
+		"warning apparmor.stacked a2"},
+	{"SELinux", func(w *world) { w.containers().Modules = &SecurityModules{SELinux: true} }, "warning selinux.unlabeled a2"},
 
 	{"a tenth is free", func(w *world) { w.disk().FreeBytes = 10 << 30 }, ""},
 	{"less is free", func(w *world) { w.disk().FreeBytes = 9 << 30 }, "warning disk.low a2"},

@@ -206,6 +206,28 @@ func (j *judge) containers(name string, c Containers) {
 	case c.UserNamespaces != "":
 		j.saw("userns", "available")
 	}
+	if c.Modules != nil {
+		j.modules(name, *c.Modules)
+	}
+}
+
+func (j *judge) modules(name string, m SecurityModules) {
+	switch {
+	case !m.AppArmor:
+	case m.NoParser:
+		j.add(Warning, "apparmor.unused", name, "", "the kernel runs AppArmor, but apparmor_parser is not installed")
+	case m.Loaded == nil:
+		j.saw("apparmor", "available")
+	case !*m.Loaded:
+		j.add(Warning, "apparmor.unused", name, "", "the profile mezzo-default is not loaded")
+	case m.Stacked:
+		j.add(Warning, "apparmor.stacked", name, "", "crun has an AppArmor profile, and passes it on to tasks")
+	default:
+		j.saw("apparmor", "the tasks' profile is loaded")
+	}
+	if m.SELinux {
+		j.add(Warning, "selinux.unlabeled", name, "", "SELinux is enforcing, but tasks get no label of their own")
+	}
 }
 
 func (j *judge) ioWeights(name string, w IOWeights) {

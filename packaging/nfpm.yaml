@@ -14,6 +14,10 @@ description: |-
   of machines. This package has the master, the agent and the command line.
 umask: 0o022
 depends: [containerd, runc, systemd, ca-certificates]
+overrides:
+  deb:
+    depends: [containerd, runc, systemd, ca-certificates]
+    recommends: [apparmor]
 rpm:
   buildhost: reproducible
 scripts:

@@ -80,6 +80,8 @@ func checkDockerPermitted(p Permit, o *dockerrun.Options, network request.Reques
 			return invalid(field+"--device %s: %s", o.Devices[0].Source, needsPrivileged)
 		case o.Unconfined:
 			return invalid(field+"--security-opt seccomp=unconfined: %s", needsPrivileged)
+		case o.ReplacesAppArmor():
+			return invalid(field+"--security-opt apparmor=%.60s: %s", o.AppArmor, needsPrivileged)
 		case o.HostUsers:
 			return invalid(field+"--userns host: %s", needsPrivileged)
 		}

@@ -124,8 +124,8 @@ func (s *service) privileges() {
 	for _, value := range in.SecurityOpt {
 		kind, _, _ := strings.Cut(strings.Replace(value, ":", "=", 1), "=")
 		switch {
-		case kind == "label" || kind == "apparmor":
-			s.adapt("security_opt", "%s has no effect: agents apply neither SELinux labels nor AppArmor profiles", value)
+		case kind == "label":
+			s.adapt("security_opt", "%s has no effect: agents set no SELinux labels", value)
 		case kind == "no-new-privileges" && strings.HasSuffix(value, "false"):
 			s.adapt("security_opt", "%s has no effect: only privileged tasks can gain privileges", value)
 		default:

@@ -22,6 +22,7 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/cli/setup"
+	"mezzo/containerizer/apparmor"
 	"mezzo/containerizer/daemon"
 	"mezzo/internal/hostchange"
 	"mezzo/internal/liveness"
@@ -51,6 +52,7 @@ func (c *cleanup) steps() []cleanupStep {
 		{"devices", func(context.Context) ([]string, error) { return datapath.RemoveDevices() }},
 		{"nftables", func(context.Context) ([]string, error) { return datapath.RemoveTable() }},
 		{"iptables", datapath.CloseFirewall},
+		{"apparmor", func(context.Context) ([]string, error) { return apparmor.Host.Unload() }},
 		{"files", removeRunFiles},
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
+	"mezzo/containerizer/apparmor"
 	"mezzo/containerizer/daemon"
 	"mezzo/containerizer/logger"
 	"mezzo/containerizer/ociruntime"
@@ -133,6 +134,8 @@ type machine struct {
 	cgroups cgroups2.Config // where the containers' cgroups are created; zero with --isolation=none
 	log     *slog.Logger
 
+	appArmor *apparmor.Profiles // nil if containers have no profile
+
 	networks       []*network.Network // one for each agent
 	sharedNetworks atomic.Value       // networks, for other goroutines
 	devicesTaken   bool               // an agent has the devices
@@ -158,6 +161,9 @@ func (c nodeConfig) open(ctx context.Context, dir string, workDirs []string, log
 		return nil, err
 	} else if err := node.WidenTables("/proc"); err != nil {
 		log.Warn("one task can take all terminals or all contexts for asynchronous I/O of this machine", "err", err)
+	}
+	if m.appArmor, err = apparmor.Host.Load(ctx); err != nil {
+		log.Warn("tasks get no AppArmor profile: install the package apparmor, and restart the agent", "component", "isolator", "err", err)
 	}
 	containerd := daemon.Config{Address: c.containerd, Dir: filepath.Join(dir, "containerd"), AutoRestart: true}
 	containerd.Running = func() (all []string, _ error) {
@@ -236,6 +242,7 @@ func (m *machine) newContainerizer(
 		Hidden: []string{workdir.NamedRoot(workDir)}, Sandboxes: workdir.Sandboxes(workDir), Runtime: m.runtime,
 	}, containerizer.Deps{
 		Daemon: m.daemon, Images: m.images, Isolators: set, Networks: networks, Uploads: uploads, Log: m.log, Progress: progress,
+		AppArmor:    m.appArmor,
 		NewWritable: func(sandbox, dir string) error { return manager().AddDir(sandbox, dir) },
 		AdmitBundle: func(ctx context.Context, owner string, written tenantfs.Use) error {
 			return manager().Check(ctx, disk.Request{Principal: owner, Purpose: space.ForBundle, Written: space.Use(written)})

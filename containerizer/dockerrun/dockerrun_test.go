@@ -98,6 +98,8 @@ func TestParse(t *testing.T) {
 		{"pull=never", "", errs.Unsupported},
 		{"security-opt=no-new-privileges:true", `{`, nil},
 		{"security-opt=no-new-privileges=false", "", errs.Unsupported},
+		{"security-opt=apparmor:unconfined", `"AppArmor":"unconfined"`, nil},
+		{"security-opt=apparmor=docker-default", `"AppArmor":"mezzo-default"`, nil},
 		{"security-opt=seccomp:unconfined", `"Unconfined":true`, nil},
 		{"security-opt=seccomp=strict", `"Seccomp":"strict"`, nil},
 		{"security-opt=seccomp=/x.json", "", errs.Unsupported},

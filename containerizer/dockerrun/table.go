@@ -217,8 +217,9 @@ var table = []Option{
 	{Names: []string{"runtime"}, Text: "only `runc`", parse: oneOf("runc", "io.containerd.runc.v2")},
 	{
 		Names: []string{"security-opt"},
-		Text: "`no-new-privileges`, `apparmor=unconfined` and `label=disable` have no effect; `seccomp=name` selects a profile " +
-			"of the agent's `--seccomp_config_dir`; `seccomp=unconfined` needs the agent's `--allow_privileged`",
+		Text: "`no-new-privileges` and `label=disable` have no effect; `seccomp=name` selects a profile of the agent's " +
+			"`--seccomp_config_dir`; `apparmor=docker-default` selects [the default](../operation/security.md#apparmor-and-selinux); " +
+			"`seccomp=unconfined`, `apparmor=unconfined` and `apparmor=name` need the agent's `--allow_privileged`",
 		parse: parseSecurityOpt,
 	},
 	{

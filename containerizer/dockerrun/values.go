@@ -370,12 +370,21 @@ func parsePull(o *Options, value string) error {
 	return nil
 }
 
-// parseSecurityOpt parses name=value or name:value. Only seccomp changes a setting; the other
+// maxProfileName bounds the name of an AppArmor profile, in bytes.
+const maxProfileName = 255
+
+// parseSecurityOpt parses name=value or name:value. Only seccomp and apparmor change a setting; the other
 // supported values are accepted and ignored.
 func parseSecurityOpt(o *Options, value string) error {
 	name, v, _ := strings.Cut(strings.Replace(value, ":", "=", 1), "=")
 	switch {
-	case name == "no-new-privileges" && (v == "" || v == "true"), name == "apparmor" && v == "unconfined", name == "label" && v == "disable":
+	case name == "no-new-privileges" && (v == "" || v == "true"), name == "label" && v == "disable":
+		return nil
+	case name == "apparmor" && v == "docker-default":
+		o.AppArmor = settings.DefaultAppArmor
+		return nil
+	case name == "apparmor" && v != "" && len(v) <= maxProfileName:
+		o.AppArmor = v
 		return nil
 	case name == "seccomp" && v == "unconfined":
 		o.Unconfined, o.Seccomp = true, ""
@@ -386,7 +395,7 @@ func parseSecurityOpt(o *Options, value string) error {
 		o.Unconfined, o.Seccomp = false, v
 		return nil
 	}
-	return unsupported("%.60q is not supported, only no-new-privileges, apparmor=unconfined, "+
+	return unsupported("%.60q is not supported, only no-new-privileges, apparmor=unconfined, apparmor=name, "+
 		"label=disable, seccomp=unconfined and seccomp=name", value)
 }
 

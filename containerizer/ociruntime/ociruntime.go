@@ -165,6 +165,11 @@ func (r Runtime) IgnoresZeroOOMScore() bool { return r.Name == Crun && r.before(
 // Source: crun's NEWS for 1.7 and 1.14.
 func (r Runtime) RecompilesSeccomp() bool { return r.Name == Crun && r.before(1, 14, 0) }
 
+// StacksAppArmor reports whether r, if it has an AppArmor profile itself, leaves that on a container beside the container's own.
+//
+// Source: crun's issue 1385, fixed in 1.14.
+func (r Runtime) StacksAppArmor() bool { return r.Name == Crun && !r.before(1, 14, 0) }
+
 // Warning describes a known security hole of r; it is empty if there is none. Distributions may have fixed the
 // hole without changing the version.
 //

@@ -34,7 +34,19 @@ type Settings struct {
 
 	Seccomp             string   `json:",omitempty"` // name of the seccomp profile; empty for the machine's default
 	DroppedCapabilities []string `json:",omitempty"` // capabilities taken out of the default set; "ALL": all of them
+
+	// AppArmor is the name of an AppArmor profile, or NoAppArmor. If it is empty, package apparmor chooses.
+	AppArmor string `json:",omitempty"`
 }
+
+// The values of Settings.AppArmor that every machine accepts.
+const (
+	DefaultAppArmor = "mezzo-default"
+	NoAppArmor      = "unconfined"
+)
+
+// ReplacesAppArmor reports whether s asks for another AppArmor profile than the default, or for none. That is a privilege.
+func (s Settings) ReplacesAppArmor() bool { return s.AppArmor != "" && s.AppArmor != DefaultAppArmor }
 
 // Rlimit is a limit of setrlimit(2).
 type Rlimit struct {

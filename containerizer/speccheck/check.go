@@ -32,6 +32,9 @@ type Facts struct {
 	UserNamespaces      bool
 	LowestID, HighestID uint32
 
+	// AppArmor is true if the agent has loaded the default AppArmor profile.
+	AppArmor bool
+
 	// Staged has the files that the agent opened for the container, by the path under which the spec names
 	// them. All count as mounted, because some are mounted inside others and are not in the spec.
 	Staged map[string]Source
@@ -82,7 +85,7 @@ func Container(g *grant.Grant, s *specs.Spec, f Facts) error {
 	// Privileges come before capabilities and mounts, so that a privileged container's error names that feature.
 	for _, check := range []func() error{
 		c.fields, c.files, c.user, c.privileges, c.devices, c.capabilities, c.namespaces, c.idMaps, c.sysctls, c.rlimits, c.mounts,
-		c.priority, c.network,
+		c.priority, c.network, c.appArmor,
 	} {
 		if err := check(); err != nil {
 			return err
@@ -99,7 +102,7 @@ func (c checker) fields() error {
 		onlyFields(*s, "Version", "Process", "Root", "Hostname", "Mounts", "Linux"),
 		onlyFields(*s.Root, "Path", "Readonly"),
 		onlyFields(*s.Process, "Terminal", "ConsoleSize", "User", "Args", "Env", "Cwd", "Capabilities", "Rlimits", "NoNewPrivileges",
-			"OOMScoreAdj"),
+			"OOMScoreAdj", "ApparmorProfile"),
 		onlyFields(s.Process.User, "UID", "GID", "AdditionalGids"),
 		onlyFields(*s.Linux, "UIDMappings", "GIDMappings", "Sysctl", "Resources", "CgroupsPath", "Namespaces", "Devices", "Seccomp",
 			"MaskedPaths", "ReadonlyPaths"),

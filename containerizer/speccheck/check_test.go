@@ -30,7 +30,7 @@ var facts = speccheck.Facts{
 	Staged: map[string]speccheck.Source{"/staged/0": {Path: "/sandbox/dir"}},
 	Own:    []string{"/sandbox"}, Lent: []string{"/lib/libmesos.so"}, Hidden: []string{"/run/containerd"},
 	Bundles: []string{"/bundles/a"},
-	Rlimits: map[string]uint64{"RLIMIT_NPROC": 100},
+	Rlimits: map[string]uint64{"RLIMIT_NPROC": 100}, AppArmor: true,
 }
 
 // ordinary returns the spec of a container that needs no feature.
@@ -43,6 +43,7 @@ func ordinary(t *testing.T) *specs.Spec {
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.Process.ApparmorProfile = "mezzo-default"
 	s.Linux.Namespaces = append(s.Linux.Namespaces, specs.LinuxNamespace{Type: specs.UserNamespace})
 	s.Linux.UIDMappings = []specs.LinuxIDMapping{{HostID: 1 << 19, Size: 1 << 16}}
 	s.Linux.GIDMappings = slices.Clone(s.Linux.UIDMappings)
@@ -112,6 +113,12 @@ func TestContainer(t *testing.T) {
 		{"no capability sets", func(s *specs.Spec) { s.Process.Capabilities = nil }, "privileged"},
 		{"new privileges", func(s *specs.Spec) { s.Process.NoNewPrivileges = false }, "privileged"},
 		{"no seccomp", func(s *specs.Spec) { s.Linux.Seccomp = nil }, "privileged"},
+		{"no AppArmor profile", func(s *specs.Spec) { s.Process.ApparmorProfile = "" }, "privileged"},
+		{"another AppArmor profile", func(s *specs.Spec) { s.Process.ApparmorProfile = "runc" }, "privileged"},
+		{"SYS_ADMIN without an AppArmor profile", func(s *specs.Spec) {
+			s.Process.Capabilities.Permitted, s.Process.ApparmorProfile = []string{"CAP_SYS_ADMIN"}, ""
+		}, "capabilities"},
+		{"SELinux label", func(s *specs.Spec) { s.Process.SelinuxLabel = "a:b:c" }, never},
 		{"unmasked", func(s *specs.Spec) { s.Linux.MaskedPaths = nil }, "privileged"},
 		{"writable proc", func(s *specs.Spec) { s.Linux.ReadonlyPaths = nil }, "privileged"},
 		{"OOM score", func(s *specs.Spec) { s.Process.OOMScoreAdj = new(-1) }, "privileged"},

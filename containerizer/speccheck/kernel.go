@@ -10,6 +10,7 @@ import (
 
 	"mezzo/api/grant"
 	"mezzo/api/lazy"
+	"mezzo/containerizer/settings"
 )
 
 // The files of the kernel that only a privileged container may read (mustMask) or write (mustProtect).
@@ -48,6 +49,21 @@ func (c checker) privileges() error {
 		}
 	}
 	return nil
+}
+
+// appArmor checks that the container has the default profile. Any other profile may allow everything. A container with
+// SYS_ADMIN, which has passed its own check, may have none.
+func (c checker) appArmor() error {
+	p := c.s.Process
+	switch {
+	case p.ApparmorProfile == settings.DefaultAppArmor:
+		return nil
+	case p.ApparmorProfile != "":
+		return c.privileged("it has the AppArmor profile %.100s", p.ApparmorProfile)
+	case !c.f.AppArmor, p.Capabilities != nil && slices.Contains(p.Capabilities.Permitted, "CAP_SYS_ADMIN"):
+		return nil
+	}
+	return c.privileged("it has no AppArmor profile")
 }
 
 // devices checks that the container has only the devices that the runtime gives to all, such as /dev/null.

@@ -31,6 +31,7 @@ func examineContainers(ctx context.Context, s Settings, running bool) (c *doctor
 	} else {
 		c.Runtime, c.RuntimeWarning = runtime.Name+" "+runtime.Version, runtime.Warning()
 	}
+	c.Modules = examineModules(runtime, running)
 	if err := runtime.CheckUserNamespaces(); err != nil && s.UserNamespaces != containerizer.UsersOff {
 		c.UserNamespaces, c.UserNamespacesError = s.UserNamespaces, errs.Text(err)
 	}

@@ -1,0 +1,27 @@
+package examine
+
+import (
+	"os"
+	"os/exec"
+
+	"mezzo/containerizer/apparmor"
+	"mezzo/containerizer/ociruntime"
+	"mezzo/containerizer/settings"
+	"mezzo/doctor"
+)
+
+// examineModules returns the facts about the kernel's security modules. running means that the agent runs.
+func examineModules(runtime ociruntime.Runtime, running bool) *doctor.SecurityModules {
+	enforce, _ := os.ReadFile("/sys/fs/selinux/enforce") // missing without SELinux
+	m := &doctor.SecurityModules{AppArmor: apparmor.Host.Enabled(), SELinux: string(enforce) == "1"}
+	if !m.AppArmor {
+		return m
+	}
+	_, err := exec.LookPath(inSystemPath(apparmor.Parser))
+	m.NoParser = err != nil
+	if running && os.Geteuid() == 0 {
+		m.Loaded = new(apparmor.Host.Has(settings.DefaultAppArmor))
+		m.Stacked = runtime.StacksAppArmor() && apparmor.Host.Has(ociruntime.Crun)
+	}
+	return m
+}
