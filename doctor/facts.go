@@ -90,7 +90,8 @@ type Containers struct {
 	MemoryChecked    bool     `json:"memory_checked,omitempty"`
 	MemoryWeaknesses []string `json:"memory_weaknesses,omitempty"`
 
-	IO *IOWeights `json:"io,omitempty"` // nil unless the agent runs with cgroups
+	IO    *IOWeights `json:"io,omitempty"`    // nil unless the agent runs with cgroups
+	Cards []Card     `json:"cards,omitempty"` // empty unless the agent runs
 
 	Containerd        string `json:"containerd,omitempty"` // its version, or a note if none runs yet
 	ContainerdError   string `json:"containerd_error,omitempty"`
@@ -133,6 +134,14 @@ type SharedDisk struct {
 	// The weights of a master's unit on this machine and of all tasks together, for that mechanism. 0 if there is no such unit.
 	MasterWeight int `json:"master_weight,omitempty"`
 	TasksWeight  int `json:"tasks_weight,omitempty"`
+}
+
+// Card describes whether an agent's tasks share the outgoing bandwidth of a network card.
+type Card struct {
+	Name   string `json:"name"`
+	Rate   string `json:"rate,omitempty"`   // such as "1Gbit"; empty if the card is not shared
+	Why    string `json:"why,omitempty"`    // why it is not
+	Failed bool   `json:"failed,omitempty"` // the agent's --bandwidth demands that it is
 }
 
 // TunnelEnd is an agent's end of the tunnel of the cluster network.

@@ -43,7 +43,7 @@ func IDs() []string { return slices.Sorted(maps.Keys(kinds)) }
 // areas lists the checks, in the order of a report: causes come before their effects.
 var areas = []string{
 	"config", "daemon", "cgroups", "memory", "containerd", "runtime", "userns", "apparmor", "selinux", "disk", "fsync", "clock", "cert",
-	"access", "port", "tunnel", "mtu", "network", "agent", "replica", "version", "volume", "repository", "record", "check",
+	"access", "port", "tunnel", "mtu", "network", "bandwidth", "agent", "replica", "version", "volume", "repository", "record", "check",
 }
 
 const (
@@ -88,6 +88,9 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"cgroups.io_master": {
 		"Beside a task that writes much, the master waits for its log, and can lose its leadership.",
 		"Look for an override of IOWeight with `systemctl cat mezzo-master`. Then run `systemctl restart mezzo-master`."},
+	"bandwidth.failed": {
+		"One task that sends much can slow down all others, and the agent's own connection to the masters.",
+		"Check the names in --bandwidth, restart the agent, and look for the cause in its log. It needs the modules sch_htb and cls_bpf."},
 	"containerd.missing": {
 		"The agent can't start any task.",
 		"Install it: `apt install containerd`, or `dnf install containerd`."},

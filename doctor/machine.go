@@ -179,6 +179,7 @@ func (j *judge) containers(name string, c Containers) {
 	if c.IO != nil {
 		j.ioWeights(name, *c.IO)
 	}
+	j.cards(name, c.Cards)
 	switch {
 	case c.ContainerdMissing:
 		j.add(Failure, "containerd.missing", name, "", "%s", c.ContainerdError)
@@ -250,6 +251,20 @@ func (j *judge) ioWeights(name string, w IOWeights) {
 				d.Name, d.MasterWeight, d.TasksWeight)
 		default:
 			j.saw("cgroups", "I/O weights by %s", d.Mechanism)
+		}
+	}
+}
+
+// cards warns only if a setting has failed. Most virtual machines don't know their speed, and their operators may not know it either.
+func (j *judge) cards(name string, cards []Card) {
+	for _, c := range cards {
+		switch {
+		case c.Failed:
+			j.add(Warning, "bandwidth.failed", name, c.Name, "%s is not shared: %s", c.Name, c.Why)
+		case c.Rate == "":
+			j.saw("bandwidth", "%s is NOT shared: %s", c.Name, c.Why)
+		default:
+			j.saw("bandwidth", "%s is shared at %s", c.Name, c.Rate)
 		}
 	}
 }

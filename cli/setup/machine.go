@@ -171,6 +171,9 @@ func (r *run) plan(ctx context.Context) error {
 		if d == r.agent && !d.flags.Given("io_control") { // other agents must not change the disks of their machine
 			d.values["io_control"] = "auto"
 		}
+		if d == r.agent && !d.flags.Given("bandwidth") { // nor its cards
+			d.values["bandwidth"] = "auto"
+		}
 		switch {
 		case d == r.master && (d.joinedWith != "" || d.machine == nil && r.token != nil):
 			d.values["log_auto_initialize"] = "false" // the cluster has a log, which this master copies

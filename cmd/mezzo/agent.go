@@ -82,6 +82,7 @@ func newAgent(p process, name string) *service {
 			"creates a key.")
 	node.add(s.flags)
 	io.add(s.flags)
+	bandwidthFlag(s.flags, &node.bandwidth)
 	fetcherFlags(s.flags, &cfg.Fetch)
 	s.check = func() error { return checkAgent(cfg, masters, &secure) }
 	s.run = func(ctx context.Context, log *slog.Logger) error {

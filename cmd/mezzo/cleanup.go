@@ -30,6 +30,7 @@ import (
 	"mezzo/isolator/cgroups2"
 	"mezzo/isolator/disks"
 	"mezzo/network/datapath"
+	"mezzo/network/shaper"
 )
 
 // cleanupStep undoes one kind of change to the machine. undo returns a sentence for each thing that it has done, also after an
@@ -48,6 +49,7 @@ func (c *cleanup) steps() []cleanupStep {
 		{"processes", c.stopProcesses},
 		{"mounts", c.unmount},
 		{"disks", c.restoreDisks},
+		{"queues", c.restoreQueues},
 		{"settings", restoreSettings}, // before the table, without which a machine that forwards is an open router
 		{"devices", func(context.Context) ([]string, error) { return datapath.RemoveDevices() }},
 		{"nftables", func(context.Context) ([]string, error) { return datapath.RemoveTable() }},
@@ -269,6 +271,11 @@ func (c *cleanup) unmount(context.Context) ([]string, error) {
 func (c *cleanup) restoreDisks(context.Context) ([]string, error) {
 	restored, err := disks.Host.Restore(diskRecord(c.workDir))
 	return sentences("gave %s the kernel's default scheduler, without io.cost", restored), err
+}
+
+func (c *cleanup) restoreQueues(context.Context) ([]string, error) {
+	cards, err := shaper.Remove(c.workDir)
+	return sentences("gave %s the kernel's default queue", cards), err
 }
 
 func restoreSettings(ctx context.Context) (done []string, err error) {

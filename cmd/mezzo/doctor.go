@@ -51,7 +51,7 @@ func doctorSettings(f *flags.Set, k authority.Kind, workDir, machineDir string) 
 		WorkDir: workDir, Open: open.insecure, IdentityDir: identityDir(workDir, k), SiteFiles: []string{v["cert"], v["ca_cert"]},
 		Unlimited: v["isolation"] == isolationNone, Containerd: v["containerd"], ContainerdDir: filepath.Join(machineDir, "containerd"),
 		UserNamespaces: node.userNamespaces, NoDiskLimits: v["enforce_container_disk_quota"] == "false",
-		TunnelPort: uint16(number("network_tunnel_port")), MTU: number("network_mtu"),
+		TunnelPort: uint16(number("network_tunnel_port")), MTU: number("network_mtu"), Bandwidth: v["bandwidth"],
 	}
 	// A daemon calls this at its start. So the doctor examines the runtime in use, also if crun is installed later.
 	s.Runtime = ociruntime.Choose(context.Background(), v["oci_runtime"])

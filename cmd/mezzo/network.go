@@ -91,5 +91,9 @@ func (m *machine) closeNetworks() (err error) {
 	for _, n := range m.networks {
 		err = errors.Join(err, n.Close())
 	}
+	for _, s := range m.shapers {
+		err = errors.Join(err, s.Close())
+	}
+	m.shapers = nil
 	return err
 }

@@ -33,6 +33,7 @@ import (
 	"mezzo/isolator/node"
 	"mezzo/isolator/security"
 	"mezzo/network"
+	"mezzo/network/shaper"
 )
 
 // Values of --isolation.
@@ -51,6 +52,7 @@ type nodeConfig struct {
 	devices        devices.Selection
 	images         images.Config
 	network        networkConfig
+	bandwidth      shaper.Setting // off in `mezzo local`
 	rotation       logger.Rotation
 	imageGC        string        // value of --image_gc_config
 	imageInterval  time.Duration // its image_disk_watch_interval; 0 if it has none
@@ -138,6 +140,7 @@ type machine struct {
 
 	networks       []*network.Network // one for each agent
 	sharedNetworks atomic.Value       // networks, for other goroutines
+	shapers        []*shaper.Shaper   // one for each agent
 	devicesTaken   bool               // an agent has the devices
 }
 
@@ -160,7 +163,7 @@ func (c nodeConfig) open(ctx context.Context, dir string, workDirs []string, log
 	} else if m.cgroups, err = cgroups2.SetUpRoot(ctx); err != nil {
 		return nil, err
 	} else if err := node.WidenTables("/proc"); err != nil {
-		log.Warn("one task can take all terminals or all contexts for asynchronous I/O of this machine", "err", err)
+		log.Warn("one task can take all socket memory, terminals or contexts for asynchronous I/O of this machine", "err", err)
 	}
 	if m.appArmor, err = apparmor.Host.Load(ctx); err != nil {
 		log.Warn("tasks get no AppArmor profile: install the package apparmor, and restart the agent", "component", "isolator", "err", err)
@@ -227,9 +230,13 @@ func (m *machine) protect(ctx context.Context, offeredBytes int64) error {
 func (m *machine) newContainerizer(
 	workDir string, limits *cgroups2.Isolator, networks tasknet.Links, catalog devices.Catalog, uploads *images.Masters,
 	progress func(ids.ContainerID, images.Progress), manager func() *disk.Manager,
-) (*containerizer.Containerizer, error) {
+) (containers *containerizer.Containerizer, err error) {
+	shares, err := m.newBandwidthIsolator(workDir, func(id ids.ContainerID) *tasknet.Namespace { return containers.Network(id) })
+	if err != nil {
+		return nil, err
+	}
 	// Cleanup runs in reverse, so devices are released only after cgroups2 has seen the last process end.
-	isolators := []isolator.Isolator{newDeviceIsolator(workDir, catalog), security.New(m.cfg.seccomp)}
+	isolators := []isolator.Isolator{newDeviceIsolator(workDir, catalog), security.New(m.cfg.seccomp), shares}
 	if limits != nil {
 		isolators = append(isolators, limits)
 	}

@@ -50,6 +50,7 @@ type Settings struct {
 	UserNamespaces string // --user_namespaces
 	TunnelPort     uint16 // --network_tunnel_port
 	MTU            int    // --network_mtu
+	Bandwidth      string // --bandwidth
 }
 
 // patience is how long containerd, the runtime and the disk may take to answer. An agent waits as long before it
@@ -101,6 +102,9 @@ func gather(ctx context.Context, s Settings, running bool) doctor.Machine {
 		m.Containers, dirs = examineContainers(ctx, s, running)
 		if running && !s.Unlimited { // a disk gets its settings when the agent starts
 			m.Containers.IO = examineIO(append([]string{s.WorkDir}, dirs...))
+		}
+		if running { // and so does a card
+			addCards(&m, s)
 		}
 		m.Tunnel = &doctor.TunnelEnd{Port: s.TunnelPort, Taken: datapath.PortTaken(s.TunnelPort)}
 		if os.Geteuid() != 0 {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"mezzo/internal/hostchange"
 	"mezzo/isolator/internal/kfile"
@@ -91,6 +92,9 @@ func Weaknesses(workDir string) (found []string, ok bool) {
 	}
 	if _, err := os.ReadFile("/proc/pressure/memory"); err != nil {
 		found = append(found, "the kernel does not measure stalls (psi=1)")
+	}
+	if line, _ := os.ReadFile("/proc/cmdline"); strings.Contains(string(line), "nosocket") || strings.Contains(string(line), "nokmem") {
+		found = append(found, "the memory of sockets counts for no task (remove nosocket and nokmem from cgroup.memory=)")
 	}
 	if _, err := os.Stat(filepath.Join(root, "memory.reclaim")); err != nil {
 		found = append(found, "the kernel has no memory.reclaim (Linux 5.19)")

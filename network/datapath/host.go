@@ -31,6 +31,9 @@ const (
 	tunnelDevice = devicePrefix + "vx"
 )
 
+// TunnelDevice is the name of the tunnel. Once it is up, it has a place for traffic filters, in which priority 1 is taken.
+const TunnelDevice = tunnelDevice
+
 // Config describes an agent's part of the network.
 type Config struct {
 	wiring.Layout

@@ -62,12 +62,21 @@ func inCgroup(dir string) (clause, error) {
 	if dir == "" {
 		return nil, nil
 	}
+	id, level, err := FindCgroup(dir)
+	if err != nil {
+		return nil, err
+	}
+	ancestor := encode(&expr.Socket{Key: expr.SocketKeyCgroupv2, Level: level, Register: first})
+	return append(ancestor, compare(expr.CmpOpEq, binary.NativeEndian.AppendUint64(nil, id))...), nil
+}
+
+// FindCgroup returns the ID of a cgroup v2 directory, and its distance from the root.
+func FindCgroup(dir string) (id uint64, level uint32, err error) {
 	info, err := os.Stat(dir)
 	if err != nil {
-		return nil, fmt.Errorf("the cgroup of tasks: %w", err)
+		return 0, 0, fmt.Errorf("the cgroup of tasks: %w", err)
 	}
 	own := info.Sys().(*syscall.Stat_t)
-	level := uint32(0)
 	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		var parent unix.Stat_t
 		if unix.Stat(filepath.Dir(dir), &parent) != nil || parent.Dev != own.Dev {
@@ -75,6 +84,5 @@ func inCgroup(dir string) (clause, error) {
 		}
 		level++
 	}
-	id := binary.NativeEndian.AppendUint64(nil, own.Ino)
-	return append(encode(&expr.Socket{Key: expr.SocketKeyCgroupv2, Level: level, Register: first}), compare(expr.CmpOpEq, id)...), nil
+	return own.Ino, level, nil
 }

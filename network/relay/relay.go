@@ -27,7 +27,7 @@ import (
 type Target struct {
 	Principal string           // the holder's; its share of the Limit counts
 	Backends  []netip.AddrPort // must not be changed
-	Priority  int              // the SO_PRIORITY of connections to them
+	Priority  int              // the SO_PRIORITY of connections to them and to clients
 }
 
 // pauseAfterError keeps a relay from spinning while the agent is out of file descriptors.
@@ -52,6 +52,7 @@ func Listen(ip netip.Addr, port uint16, udp bool, limit *Limit, carrier *Carrier
 			return nil, err
 		}
 		r.socket = conn
+		r.markClient(conn)
 		go r.serveUDP(conn)
 		return r, nil
 	}
@@ -107,6 +108,7 @@ func (r *Relay) forward(client net.Conn, backend netip.AddrPort, release func())
 		release()
 		return
 	}
+	r.markClient(client.(*net.TCPConn))
 	r.carrier.carry(client.(*net.TCPConn), server.(*net.TCPConn), release)
 }
 
@@ -127,14 +129,23 @@ func join(client, server *net.TCPConn) {
 
 // dial connects to a backend with the target's priority.
 func (r *Relay) dial(network string, backend netip.AddrPort) (net.Conn, error) {
-	priority := r.target.Load().Priority
-	d := net.Dialer{Timeout: liveness.ConnectTimeout, Control: func(_, _ string, c syscall.RawConn) (err error) {
-		controlErr := c.Control(func(fd uintptr) {
-			err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PRIORITY, priority)
-		})
-		return errors.Join(err, controlErr)
-	}}
+	d := net.Dialer{Timeout: liveness.ConnectTimeout, Control: func(_, _ string, c syscall.RawConn) error { return r.setPriority(c) }}
 	return d.Dial(network, backend.String())
+}
+
+// markClient gives a socket towards clients the target's priority. Otherwise a task's answers would get the bandwidth of the agent's own
+// traffic.
+func (r *Relay) markClient(c syscall.Conn) {
+	if raw, err := c.SyscallConn(); err == nil {
+		_ = r.setPriority(raw) // if this fails, so does dial
+	}
+}
+
+func (r *Relay) setPriority(c syscall.RawConn) (err error) {
+	controlErr := c.Control(func(fd uintptr) {
+		err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PRIORITY, r.target.Load().Priority)
+	})
+	return errors.Join(err, controlErr)
 }
 
 // pass copies one direction of a connection, with its end.

@@ -3,6 +3,7 @@
 //
 // The probe in the VM (see load) calls each victim, pauses for 100 ms, and calls again. It first does so without a hog, and then beside
 // two hogs of each kind. The VM's disk is limited to the speed of a slow disk, so that it can be the bottleneck.
+// Likewise, downloads and uploads go through a slow link to a namespace that stands for the rest of the network.
 package main
 
 import (
@@ -26,6 +27,19 @@ var composeFile string
 // nodeDir is the benchmark's directory in the VM.
 const nodeDir = "/srv/isolation"
 
+// linkRate is the speed of that link. An emulated CPU could not fill a much faster one.
+const linkRate = "20Mbit"
+
+// makeLink creates the device "wire", and behind it the namespace "outside". The bottleneck is there, as it would be in a switch.
+const makeLink = `ip netns add outside
+	ip link add wire up type veth peer name eth0 netns outside
+	ip addr add 198.51.100.1/24 dev wire
+	ip link set wire gso_max_size 16000
+	ip netns exec outside sh -ec 'ip addr add 198.51.100.2/24 dev eth0; ip link set eth0 up; ip link add slow up type ifb
+		tc qdisc add dev slow root tbf rate ` + linkRate + ` burst 32k latency 20ms
+		tc qdisc add dev eth0 ingress
+		tc filter add dev eth0 ingress u32 match u32 0 0 action mirred egress redirect dev slow'`
+
 // bench holds the settings of a run, and its current VM.
 type bench struct {
 	checkout, dir     string // dir is a scratch directory
@@ -39,7 +53,8 @@ type bench struct {
 func main() {
 	var b bench
 	flag.StringVar(&b.deb, "deb", "", "mezzo's package")
-	flag.StringVar(&b.hogs, "hogs", "cpu,cache,io,logs,forks,memory,space", "kinds of hogs; a frozen hog can't obey, so space must be last")
+	flag.StringVar(&b.hogs, "hogs", "cpu,cache,io,logs,forks,sockets,bandwidth,memory,space",
+		"kinds of hogs; a frozen hog can't obey, so space must be last")
 	flag.StringVar(&b.window, "window", "20s", "time beside each kind of hog")
 	flag.IntVar(&b.diskMiB, "disk", 8, "speed of the VM's disk, in MiB/s")
 	flag.BoolVar(&b.keep, "keep", false, "leave the last VM running")
@@ -87,6 +102,9 @@ func (b *bench) measure(ctx context.Context, start func(context.Context) (system
 	}
 	defer b.Close()
 	if err := b.Push(ctx, filepath.Join(b.dir, "image.tar"), filepath.Join(b.dir, "root/bin/load")); err != nil {
+		return err
+	}
+	if _, err := b.Sh(ctx, makeLink); err != nil {
 		return err
 	}
 	s, err := start(ctx)

@@ -37,7 +37,8 @@ func (b *bench) startMezzo(ctx context.Context) (system, error) {
 		return system{}, err
 	}
 	guest.Progress("installing mezzo, and starting the services")
-	if _, err := b.Sh(ctx, "dpkg -i ./*.deb; mezzo init --address="+b.Node.Address+"; mezzo up -f compose.yaml"); err != nil {
+	setUp := "mezzo init --address=" + b.Node.Address + " --set=agent.bandwidth=wire:" + linkRate // a veth pair has no real speed
+	if _, err := b.Sh(ctx, "dpkg -i ./*.deb; "+setUp+"; mezzo up -f compose.yaml"); err != nil {
 		return system{}, err
 	}
 	version, err := b.Sh(ctx, "mezzo version")

@@ -233,6 +233,15 @@ class DiscoverySuccessor(TypedDict):
     signature: NotRequired[str | None]
 
 
+class DoctorCard(TypedDict):
+    """Card describes whether an agent's tasks share the outgoing bandwidth of a network card."""
+
+    failed: NotRequired[bool]
+    name: str
+    rate: NotRequired[str]
+    why: NotRequired[str]
+
+
 class DoctorCertificate(TypedDict):
     """Certificate is a file with a certificate."""
 
@@ -246,6 +255,7 @@ class DoctorCertificate(TypedDict):
 class DoctorContainers(TypedDict):
     """Containers describes what an agent needs to run containers."""
 
+    cards: NotRequired[list[DoctorCard]]
     cgroups_error: NotRequired[str]
     containerd: NotRequired[str]
     containerd_error: NotRequired[str]
@@ -345,6 +355,7 @@ class DoctorSharedDisk(TypedDict):
 
     master_weight: NotRequired[int]
     mechanism: NotRequired[str]
+    multipath: NotRequired[bool]
     name: str
     scheduler: str
     tasks_weight: NotRequired[int]

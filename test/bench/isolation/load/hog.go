@@ -15,7 +15,7 @@ import (
 )
 
 // workers has the number of processes that one hog starts, by kind.
-var workers = map[string]int{"cpu": 4, "memory": 6, "cache": 1, "io": 16, "logs": 1, "forks": 1, "space": 1}
+var workers = map[string]int{"cpu": 4, "memory": 6, "cache": 1, "io": 16, "logs": 1, "forks": 1, "space": 1, "sockets": 1, "bandwidth": 1}
 
 const scratchDir = "/scratch/hog" // in a volume, because an overlay lets only one direct write through at a time
 
@@ -96,6 +96,10 @@ func work(kind string) error {
 		}
 	case "space":
 		fillDisk(f)
+	case "sockets":
+		err = leaveUnread()
+	case "bandwidth":
+		err = upload()
 	default:
 		err = errors.New("unknown kind " + kind)
 	}

@@ -16,6 +16,7 @@ type counters struct {
 	memoryStalls         float64 // in which no process could run for lack of memory
 	daemon               float64 // CPU time
 	memoryUsed, memoryKB float64
+	sentBytes            float64 // through the slow link
 }
 
 func readCounters(daemonCgroup string) counters {
@@ -27,6 +28,7 @@ func readCounters(daemonCgroup string) counters {
 		diskBusy:     number("/sys/block/vda/stat", "", 9) / 1e3,
 		memoryStalls: number("/proc/pressure/memory", "full", 4) / 1e6,
 		daemon:       number(daemonCgroup+"/cpu.stat", "usage_usec", 1) / 1e6,
+		sentBytes:    float64(received.Load()),
 		memoryUsed:   total - number("/proc/meminfo", "MemFree:", 1), memoryKB: total,
 	}
 }
@@ -44,11 +46,11 @@ func number(path, prefix string, column int) float64 {
 }
 
 // watchMachine returns the cells about the machine, from now until the end: how busy its CPUs are, the peak of its memory, how busy
-// its disk is, the longest time for which it thrashes, and the daemon's share of one CPU. It thrashes in a second of which it loses a
-// tenth to memory.
+// its disk is, the data that the slow link delivers, the peak of TCP's buffers, the longest time for which it thrashes, and the daemon's
+// share of one CPU. It thrashes in a second of which it loses a tenth to memory.
 func watchMachine(end time.Time, daemonCgroup string) string {
 	first := readCounters(daemonCgroup)
-	last, peak := first, 0.0
+	last, peak, socketPages := first, 0.0, 0.0
 	var thrashing, longest time.Duration
 	for time.Now().Before(end) {
 		time.Sleep(time.Second)
@@ -58,9 +60,12 @@ func watchMachine(end time.Time, daemonCgroup string) string {
 		} else {
 			thrashing = 0
 		}
+		socketPages = max(socketPages, number("/proc/net/sockstat", "TCP:", 10))
 		last, peak, longest = c, max(peak, c.memoryUsed/c.memoryKB), max(longest, thrashing)
 	}
 	busy, seconds := last.busy-first.busy, last.at.Sub(first.at).Seconds()
-	return fmt.Sprintf("%.0f %% | %.0f %% | %.0f %% | %.0f s | %.1f %%", 100*busy/(busy+last.idle-first.idle), 100*peak,
-		100*(last.diskBusy-first.diskBusy)/seconds, longest.Seconds(), 100*(last.daemon-first.daemon)/seconds)
+	return fmt.Sprintf("%.0f %% | %.0f %% | %.0f %% | %.1f Mbit/s | %.0f MiB | %.0f s | %.1f %%",
+		100*busy/(busy+last.idle-first.idle), 100*peak,
+		100*(last.diskBusy-first.diskBusy)/seconds, (last.sentBytes-first.sentBytes)*8/1e6/seconds, socketPages*float64(os.Getpagesize())/mib,
+		longest.Seconds(), 100*(last.daemon-first.daemon)/seconds)
 }

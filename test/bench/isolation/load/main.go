@@ -20,9 +20,11 @@ const (
 	serverAddress   = "127.0.0.1:8080"
 	probeAddress    = "127.0.0.1:8081"
 	postgresAddress = "127.0.0.1:5432"
+	downloadAddress = "198.51.100.1:8082" // the server's, on the slow link
+	uploadAddress   = "198.51.100.2:8083" // the probe's, behind that link
 )
 
-const mib = 1 << 20
+const mib, downloadBytes = 1 << 20, 128 << 10
 
 func main() {
 	err := errors.New("want serve, hog, work KIND or probe")
@@ -43,12 +45,19 @@ func main() {
 }
 
 // serve answers each request with the checksum of some part of its cache. The cache makes it the machine's largest process.
+// It also serves downloads.
 func serve() error {
 	const cacheBytes, partBytes = 200 * mib, 64 << 10
 	cache, err := touch(cacheBytes)
 	if err != nil {
 		return err
 	}
+	go func() {
+		err := http.ListenAndServe(downloadAddress, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = w.Write(cache[:downloadBytes]) // the probe counts the failure
+		}))
+		fmt.Fprintln(os.Stderr, "load:", err)
+	}()
 	return http.ListenAndServe(serverAddress, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintln(w, crc32.ChecksumIEEE(cache[time.Now().UnixMicro()%(cacheBytes/partBytes)*partBytes:][:partBytes]))
 	}))

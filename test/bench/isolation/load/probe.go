@@ -49,15 +49,18 @@ func probe(args []string) error {
 	go func() {
 		_ = http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, order.Load()) }))
 	}()
-	victims := []victim{postgres(), requestServer()}
+	if err := acceptUploads(); err != nil {
+		return err
+	}
+	victims := []victim{postgres(), requestServer(), downloads()}
 	if *socket != "" {
 		victims = append(victims, master(*socket))
 	}
-	fmt.Print("| hog | CPU | memory | disk | thrashes | daemon's CPU |")
+	fmt.Print("| hog | CPU | memory | disk | link | sockets | thrashes | daemon's CPU |")
 	for _, v := range victims {
 		fmt.Printf(" %s, p50 / p99 ms | failed |", v.name)
 	}
-	fmt.Printf("\n|%s\n", strings.Repeat("---|", 6+2*len(victims)))
+	fmt.Printf("\n|%s\n", strings.Repeat("---|", 8+2*len(victims)))
 	var alone []timings
 	for kind := range strings.SplitSeq("none,"+*kinds, ",") {
 		if err := awaitCalm(victims); err != nil {
