@@ -3,43 +3,70 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"net/netip"
-	"slices"
+	"path/filepath"
 	"strconv"
+	"time"
 
+	"mezzo/agent/advertise"
 	"mezzo/agent/core"
 	"mezzo/internal/liveness"
 )
 
-// AdvertisedIP returns the IP address that the agent advertises to masters and clients. Unless one is
-// configured, that is the machine's first address at the time of the call.
-func (c *Config) AdvertisedIP() string { return c.advertisedIP(net.ParseIP(c.IP)) }
+// addressInterval is the least time between two checks that the machine still has the agent's address.
+const addressInterval = 5 * time.Second
 
-func (c *Config) advertisedIP(bound net.IP) string {
-	if c.AdvertiseIP != "" {
-		return c.AdvertiseIP
-	}
-	if bound != nil && !bound.IsUnspecified() {
-		return bound.String()
-	}
-	return firstIP()
+var errNewAddress = errors.New("the agent has a new IP address")
+
+// NewAddress returns the address of an agent with these settings. masters lists "host:port", and may be empty.
+func (c *Config) NewAddress(masters []string) *advertise.Address {
+	return advertise.New(advertise.Config{
+		Bound: specificIP(c.IP), Given: specificIP(c.AdvertiseIP), Masters: masters, File: filepath.Join(c.WorkDir, "meta", "address.json"),
+	}, advertise.Host)
 }
 
-// address returns the address that the agent advertises. A configured port takes precedence over the
-// listener's.
-func (c *Config) address(listener net.Addr) (ip string, port int) {
-	bound, _ := listener.(*net.TCPAddr)
-	return c.advertisedIP(bound.IP), cmp.Or(c.AdvertisePort, bound.Port)
+// BoundIP returns the only address on which the agent listens, or the zero value if it listens on all.
+func (c *Config) BoundIP() netip.Addr { return specificIP(c.IP) }
+
+// specificIP returns the zero value for an empty text and for a wildcard.
+func specificIP(text string) netip.Addr {
+	if ip, _ := netip.ParseAddr(text); !ip.IsUnspecified() {
+		return ip.Unmap()
+	}
+	return netip.Addr{}
 }
 
-// followAddress advertises another IP address if the machine has lost the one that the agent detected.
+// followAddress gives the core the current address, for the next Hello.
 func (l *loop) followAddress() {
 	old, port, _ := net.SplitHostPort(l.address)
-	if ip := l.cfg.AdvertisedIP(); ip != old && !slices.Contains(globalIPs(), old) {
-		l.log.Info("the machine has a new IP address", "old", old, "new", ip)
-		l.address = net.JoinHostPort(ip, port)
-		l.step(core.AddressChanged{Address: l.address, IP: ip})
+	ip := l.advertised.IP()
+	if ip == old {
+		return
+	}
+	l.log.Info("the machine has a new IP address", "old", old, "new", ip)
+	l.address = net.JoinHostPort(ip, port)
+	l.step(core.AddressChanged{Address: l.address, IP: ip})
+}
+
+// reconnectIfMoved ends the stream if the address has changed, because masters learn it only from a Hello.
+func (l *loop) reconnectIfMoved() {
+	if old, _, _ := net.SplitHostPort(l.address); l.master.stream != nil && l.advertised.IP() != old {
+		l.master.stream.fail(errNewAddress)
+	}
+}
+
+// addressWatch returns a function for one worker, which returns the configured address that the machine lacks, or the zero value.
+func (l *loop) addressWatch() func() netip.Addr {
+	var checked time.Time
+	address := l.advertised
+	return func() netip.Addr {
+		if time.Since(checked) >= addressInterval {
+			checked = time.Now()
+			address.Check()
+		}
+		return address.Missing()
 	}
 }
 
@@ -62,21 +89,6 @@ func listenForExecutors(ctx context.Context, main *net.TCPAddr, inUse string) (e
 		}
 	}
 	return "", nil, err
-}
-
-// firstIP returns the machine's first global unicast IPv4 address, or 127.0.0.1 if there is none.
-func firstIP() string { return append(globalIPs(), "127.0.0.1")[0] }
-
-// globalIPs returns the machine's global unicast IPv4 addresses.
-func globalIPs() (ips []string) {
-	addrs, _ := net.InterfaceAddrs() // empty after an error
-	for _, a := range addrs {
-		p, err := netip.ParsePrefix(a.String())
-		if ip := p.Addr(); err == nil && ip.Is4() && ip.IsGlobalUnicast() {
-			ips = append(ips, ip.String())
-		}
-	}
-	return ips
 }
 
 func hostPort(ip string, port int) string { return net.JoinHostPort(ip, strconv.Itoa(port)) }

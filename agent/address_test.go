@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-// TestAddressChangesWhileRunning checks that each Hello has the machine's current address.
+// TestAddressChangesWhileRunning checks that the master gets a new address.
 func TestAddressChangesWhileRunning(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, nil)
 	s := m.accept()
 	s.welcome("a1")
-	a.onLoop(func() { a.loop.cfg.AdvertiseIP = "127.0.0.9" }) // in place of a newly detected address
-	s.end()
+	detected := (&Config{AdvertiseIP: "127.0.0.9"}).NewAddress(nil)
+	a.onLoop(func() { a.loop.advertised = detected }) // the agent ends the stream by itself
 	if got := m.accept().hello().GetAddress(); !strings.HasPrefix(got, "127.0.0.9:") {
 		t.Errorf("the Hello has the address %s, want the new one", got)
 	}

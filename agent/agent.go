@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	cryptorand "crypto/rand"
@@ -22,6 +23,7 @@ import (
 	"mezzo/access/channel"
 	"mezzo/access/site"
 	"mezzo/access/store"
+	"mezzo/agent/advertise"
 	"mezzo/agent/capacity"
 	"mezzo/agent/core"
 	"mezzo/agent/fetch"
@@ -112,6 +114,8 @@ type Deps struct {
 	// ListenLocal opens the unix socket on which this machine's administrators use the API without a
 	// login. Its argument is the address of the agent's TCP listener. It may be nil.
 	ListenLocal func(net.Addr) (net.Listener, error)
+	// Address is the result of Config.NewAddress, if the caller needs it too. It may be nil.
+	Address *advertise.Address
 }
 
 // Agent runs the tasks of one machine. It ties together the event loop, the connection to the master
@@ -149,7 +153,7 @@ func New(ctx context.Context, cfg Config, d Deps) (*Agent, error) {
 		return nil, err
 	}
 	h.release = d.Version.GetGitTag()
-	listener, err := liveness.Listen(ctx, net.JoinHostPort(cfg.IP, strconv.Itoa(cfg.Port)))
+	listener, err := liveness.ListenEarly(ctx, net.JoinHostPort(cfg.IP, strconv.Itoa(cfg.Port)))
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open agent's port: %w", err), h.close())
 	}
@@ -223,7 +227,11 @@ func (a *Agent) close() (err error) {
 
 // assemble creates the loop, the linker and the HTTP server, and wires them together.
 func (a *Agent) assemble(ctx context.Context, d Deps) error {
-	ip, port := a.cfg.address(a.listener.Addr())
+	if d.Address == nil {
+		d.Address = a.cfg.NewAddress(nil)
+	}
+	d.Address.Check() // the work_dir exists by now
+	ip, port := d.Address.IP(), cmp.Or(a.cfg.AdvertisePort, a.listener.Addr().(*net.TCPAddr).Port)
 	endpoint := hostPort(ip, port)
 	info, err := a.info(port)
 	if err != nil {
@@ -245,7 +253,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	coreConfig.Token = key.MustSign
 	a.loop = &loop{
 		Inbox: inbox.New(httpapi.AccountOf), cfg: a.cfg, log: a.log, home: a.home,
-		address: endpoint, daemon: d.Containers, inside: newInsideListener(a.waiting),
+		address: endpoint, advertised: d.Address, daemon: d.Containers, inside: newInsideListener(a.waiting),
 		master: &uplink{}, calls: &calls{waiting: make(map[core.CallID]chan<- core.Answer)},
 	}
 	isNew := info.Id == nil // no agent ID is saved in the work_dir
@@ -275,7 +283,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	credentials := masterCredentials(d.Identity)
 	masters := masterlink.NewLookout(d.Detector, masterlink.AskWith(credentials))
 	masters.Standby = masterlink.NewStandbyPool(d.Identity, newRandom())
-	dial := namingDialer(mirrorDialer(dialMaster(credentials, masters.Standby), d.Mirror, d.Log), d.SetMasters)
+	dial := namingDialer(mirrorDialer(dialMaster(credentials, masters.Standby, d.Address.Connected), d.Mirror, d.Log), d.SetMasters)
 	a.linker = &linker{
 		lookout: masters, dial: dial,
 		backoffFactor: a.cfg.RegistrationBackoffFactor, random: newRandom(),

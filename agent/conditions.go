@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -37,13 +38,15 @@ type Images interface {
 // master, and frees disk space.
 type conditions struct {
 	*inbox.Inbox
-	log     *slog.Logger
-	master  *uplink
-	saveErr func() error // returns why the latest commit failed, or nil
-	disk    func() *disk.Status
-	reclaim func() // starts to enforce disk limits and to remove old sandboxes
+	log     *slog.Logger        // the agent's log
+	master  *uplink             // messages to the master
+	saveErr func() error        // returns why the latest commit failed, or nil
+	disk    func() *disk.Status // returns what the disk manager knows
+	address func() netip.Addr   // see loop.addressWatch
+	follow  func()              // see loop.reconnectIfMoved
+	reclaim func()              // starts to enforce disk limits and to remove old sandboxes
 
-	tracker     health.Tracker
+	tracker     health.Tracker                         // turns readings into conditions
 	reclaimed   time.Time                              // when reclaim was last called
 	reported    []*condition.Condition                 // the conditions that the master has
 	forHandlers atomic.Pointer[[]*condition.Condition] // a copy, so that /health need not wait for the loop
@@ -52,7 +55,7 @@ type conditions struct {
 func newConditions(l *loop) *conditions {
 	return &conditions{
 		Inbox: l.Inbox, log: l.log, master: l.master, saveErr: func() error { return l.journal.failure }, reclaim: l.reclaimDisk,
-		disk: l.disk.manager.Status,
+		disk: l.disk.manager.Status, address: l.addressWatch(), follow: l.reconnectIfMoved,
 	}
 }
 
@@ -61,6 +64,7 @@ func newConditions(l *loop) *conditions {
 func (c *conditions) watch(v *health.Reader) {
 	read := func() health.Reading {
 		r := v.Read()
+		r.MissingAddress = c.address()
 		guarded := c.disk()
 		r.FrozenTasks = guarded.Filling
 		if guarded.Short && len(r.Disks) > 0 && r.Disks[0].Dir == v.WorkDir { // reserved space is no room for new tasks
@@ -76,7 +80,10 @@ func (c *conditions) watch(v *health.Reader) {
 	c.Go(func() {
 		for cadence.Wait(c.Context(), readingInterval) == nil {
 			r := read()
-			c.PostResult(func() { c.observe(r) })
+			c.PostResult(func() {
+				c.follow()
+				c.observe(r)
+			})
 		}
 	})
 }

@@ -6,7 +6,6 @@ package agent
 import (
 	"errors"
 	"math"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -108,26 +107,15 @@ func FuzzAttributes(f *testing.F) {
 	})
 }
 
-// TestAddress checks how the advertised address is derived from the flags and the listener.
+// TestAddress checks how the advertised address is derived from the flags.
 func TestAddress(t *testing.T) {
-	bound := &net.TCPAddr{IP: net.IPv4(10, 1, 2, 3), Port: 5051}
-	for _, tc := range []struct {
-		c    Config
-		addr *net.TCPAddr
-		want string
-	}{
-		{Config{}, bound, "10.1.2.3:5051"},
-		{Config{AdvertiseIP: "1.2.3.4"}, bound, "1.2.3.4:5051"},
-		{Config{AdvertisePort: 80}, bound, "10.1.2.3:80"},
-		{Config{}, &net.TCPAddr{IP: net.IPv6loopback, Port: 1}, "[::1]:1"},
-		{Config{}, &net.TCPAddr{IP: net.IPv6unspecified, Port: 1}, firstIP() + ":1"}, // a wildcard becomes an address of this machine
+	for want, c := range map[string]Config{
+		"10.1.2.3": {IP: "10.1.2.3"}, "1.2.3.4": {IP: "10.1.2.3", AdvertiseIP: "1.2.3.4"}, "::1": {IP: "::1"},
+		new(Config).NewAddress(nil).IP(): {IP: "::"}, // a wildcard becomes an address of this machine
 	} {
-		if got := hostPort(tc.c.address(tc.addr)); got != tc.want {
-			t.Errorf("%+v on %v: %s, want %s", tc.c, tc.addr, got, tc.want)
+		if got := c.NewAddress(nil).IP(); got != want {
+			t.Errorf("%+v: %s, want %s", c, got, want)
 		}
-	}
-	if ip := net.ParseIP(firstIP()); ip == nil || ip.To4() == nil {
-		t.Errorf("firstIP() = %q, want an IPv4 address", firstIP())
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
+	"net/netip"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -230,11 +232,19 @@ func masterCredentials(identity func() *authority.Identity) grpc.DialOption {
 }
 
 // dialMaster returns a dialer for real masters. A master serves gRPC and HTTP on the same port, and
-// distinguishes them by the first bytes of a connection.
-func dialMaster(credentials grpc.DialOption, ready *masterlink.StandbyPool) dialer {
+// distinguishes them by the first bytes of a connection. connected gets the master's address, before the dialer returns.
+func dialMaster(credentials grpc.DialOption, ready *masterlink.StandbyPool, connected func(netip.Addr)) dialer {
+	connect := func(ctx context.Context, addr string) (net.Conn, error) {
+		c, err := ready.Dial(ctx, addr)
+		if err == nil {
+			master, _ := netip.ParseAddrPort(c.RemoteAddr().String()) // it is that of TCP
+			connected(master.Addr())
+		}
+		return c, err
+	}
 	// A master sends nothing while the agent is in its queue, so gRPC counts that time as a part of connecting.
 	patient := grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: welcomeTimeout})
-	options := append(link.DialOptions(), credentials, grpc.WithContextDialer(ready.Dial), patient)
+	options := append(link.DialOptions(), credentials, grpc.WithContextDialer(connect), patient)
 	return func(ctx context.Context, addr string) (stream, func(), error) {
 		conn, err := rpc.NewClient(addr, options...)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mezzo/agent/advertise"
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
 	"mezzo/agent/fetch"
@@ -61,9 +62,10 @@ type loop struct {
 	records    *recorder          // records of ended tasks
 	calls      *calls             // calls of the operator API that wait for the core's answer
 
-	address  string     // the advertised address, "ip:port"
-	recovery recovery   // state saved by the previous agent process
-	exit     *core.Exit // nil until the core tells the agent to exit
+	address    string             // "ip:port" in the latest Hello
+	advertised *advertise.Address // has the IP address for the next Hello
+	recovery   recovery           // state saved by the previous agent process
+	exit       *core.Exit         // nil until the core tells the agent to exit
 
 	lastIdle atomic.Pointer[time.Time] // when run last began to wait for an event
 	pulse    liveness.Pulse            // whether run is stuck

@@ -36,6 +36,7 @@ func (j *judge) cluster(c *Cluster) {
 		j.add(Warning, "record.set_aside", "", p.Title, "%s: %s", p.Title, p.Detail)
 	}
 	j.repository(c.Repository)
+	j.addresses(c)
 	j.ports(c)
 	j.tunnels(c)
 	j.encryption(c)
@@ -83,7 +84,7 @@ func (j *judge) ports(c *Cluster) {
 			return slices.ContainsFunc(paths, func(p Path) bool { return slices.Contains(r, p.Reach) })
 		}
 		switch {
-		case d.Addr == "":
+		case d.Addr == "", j.lacksAddress(d): // another finding names the cause
 			continue
 		case d.Error == "":
 			answering[d.Role]++

@@ -40,6 +40,7 @@ type Machine struct {
 	Certificates []Certificate `json:"certificates,omitempty"`
 	Containers   *Containers   `json:"containers,omitempty"` // only for agents
 	Tunnel       *TunnelEnd    `json:"tunnel,omitempty"`     // only for agents
+	Address      *Address      `json:"address,omitempty"`    // nil from release 0.1.0
 	Unchecked    []string      `json:"unchecked,omitempty"`  // what could not be examined, and why
 
 	// A daemon that examines its own machine leaves these out.
@@ -47,6 +48,14 @@ type Machine struct {
 	SetUp       bool   `json:"set_up,omitempty"` // the daemon has a configuration or has run before, so it should run
 	Port        *Port  `json:"port,omitempty"`
 	Paths       []Path `json:"paths,omitempty"` // to the masters that the configuration lists
+}
+
+// Address is the IP address of a daemon.
+type Address struct {
+	IP netip.Addr `json:"ip,omitzero"` // that of its settings, or else the machine's best; zero if the machine has none
+	// Missing means that the machine lacks IP, and that no NAT leads from there to the daemon. Only the doctor's own machine sets it.
+	Missing bool `json:"missing,omitempty"`
+	Bound   bool `json:"bound,omitempty"` // the daemon listens only on IP
 }
 
 // Disk is the file system of a directory that a daemon needs.
@@ -229,6 +238,7 @@ type Daemon struct {
 
 	Absent     string   `json:"absent,omitempty"`     // an agent's state, if it is not connected to the leader
 	Conditions []string `json:"conditions,omitempty"` // the messages of a sick agent
+	NoAddress  bool     `json:"no_address,omitempty"` // one of them is that its machine lacks the address in Addr
 	Error      string   `json:"error,omitempty"`      // why it did not answer the client
 	Accepted   bool     `json:"accepted,omitempty"`   // it accepted the connection, and Error is a timeout
 	Unchecked  string   `json:"unchecked,omitempty"`  // why it answered, but returned no facts

@@ -43,7 +43,8 @@ func IDs() []string { return slices.Sorted(maps.Keys(kinds)) }
 // areas lists the checks, in the order of a report: causes come before their effects.
 var areas = []string{
 	"config", "daemon", "cgroups", "memory", "containerd", "runtime", "userns", "apparmor", "selinux", "disk", "fsync", "clock", "cert",
-	"access", "port", "tunnel", "mtu", "network", "bandwidth", "agent", "replica", "version", "volume", "repository", "record", "check",
+	"access", "address", "port", "tunnel", "mtu", "network", "bandwidth", "agent", "replica", "version", "volume", "repository",
+	"record", "check",
 }
 
 const (
@@ -163,6 +164,14 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"access.open": {
 		"Anyone who can reach the port may be able to run programs as root.",
 		"Close the cluster as docs/operation/closing.md describes. That ends no task."},
+	"address.missing": {
+		"Nobody reaches the daemon at that address. A firewall is not the cause.",
+		"Bring its card up (`ip address`). Or repeat `mezzo init` or `mezzo join` with another --address; an agent also takes " +
+			"--address=auto. Behind NAT, ignore this warning if other machines reach the daemon."},
+	"address.ipv6": {
+		"The cluster network needs IPv4 between the machines. Without it, only tasks on the host's network run: " +
+			"no service names, and no published ports.",
+		"Give the machines IPv4 addresses, which may be private. Or use `network_mode: host` and `mezzo run --network host`."},
 	"port.taken": {
 		"The daemon can't start, or tasks can't use the cluster network.",
 		"Stop the other program (`ss -tulpn` names it), or choose another --port or --network_tunnel_port."},

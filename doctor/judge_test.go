@@ -180,6 +180,18 @@ var cases = []struct {
 	{"a damaged certificate", func(w *world) { w.cert().ReadError = "x" }, "failure cert.invalid a2"},
 	{"an open agent", func(w *world) { w.a2.Machine.Open = true }, "warning access.open a2"},
 
+	{"an agent's card is down", func(w *world) {
+		w.silence(w.a2, NoConnect)
+		w.a2.Conditions, w.a2.NoAddress = []string{"its machine does not have the address"}, true
+	}, "failure agent.sick a2"},
+	{"this machine lacks its address", func(w *world) {
+		w.local.Address = &Address{IP: netip.MustParseAddr("10.9.9.9"), Missing: true, Bound: true}
+		w.Cluster, w.local.Paths[0] = nil, Path{To: "10.9.9.9:5050", Reach: NoConnect}
+	}, "failure address.missing a1"},
+	{"a new machine has only IPv6", func(w *world) {
+		w.Cluster, w.local.Address = nil, &Address{IP: netip.MustParseAddr("fd00::1")}
+	}, "warning address.ipv6 a1"},
+	{"an agent has only IPv6", func(w *world) { w.a2.Addr = "[fd00::2]:5051" }, "warning address.ipv6 a2"},
 	{"a firewall in one direction", func(w *world) { w.cut("m3", w.m2, NoConnect) }, "failure port.blocked m3"},
 	{"a firewall, seen by the command and the agent", func(w *world) {
 		w.cut("a1", w.m2, NoConnect)

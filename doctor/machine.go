@@ -71,6 +71,7 @@ func (j *judge) local(m Machine, c *Cluster) {
 	} else if m.SetUp {
 		j.saw("config", "%s", m.Role)
 	}
+	j.address(m, c)
 	if p := m.Port; p != nil {
 		switch {
 		case p.Listener == Ours:
@@ -90,6 +91,9 @@ func (j *judge) local(m Machine, c *Cluster) {
 		i := -1
 		if c != nil {
 			i = slices.IndexFunc(c.Daemons, func(d Daemon) bool { return d.Addr == p.To })
+		}
+		if j.isMissing(p.To) {
+			continue
 		}
 		if i >= 0 && c.Daemons[i].Error != "" {
 			continue // the rules about the cluster can tell a dead master from a firewall

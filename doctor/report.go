@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"unicode"
@@ -82,6 +83,7 @@ type judge struct {
 	reported map[subject]bool
 	seen     map[string][]string // distinct notes for each Check
 	extremes extremes
+	missing  []netip.Addr // the addresses that the doctor's own machine should have, but lacks
 }
 
 // subject identifies a finding. A machine may be examined several times: for its master, for its agent, and by the

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"encoding/binary"
 	"net"
 	"net/netip"
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/cards"
 )
 
 // advertisedAddr returns the address at which others reach this master. It prefers the configured
@@ -23,7 +25,7 @@ func advertisedAddr(cfg Config, bound net.Addr) netip.AddrPort {
 		port = uint16(cfg.AdvertisePort)
 	}
 	if ip.IsUnspecified() {
-		ip = ownAddress()
+		ip = cmp.Or(cards.Read().Choose().IP, netip.AddrFrom4([4]byte{127, 0, 0, 1}))
 	}
 	return netip.AddrPortFrom(ip, port)
 }
@@ -36,20 +38,6 @@ func (c *Config) Advertised() string {
 		ip = net.IPv4zero
 	}
 	return advertisedAddr(*c, &net.TCPAddr{IP: ip, Port: c.Port}).String()
-}
-
-// ownAddress returns the first IPv4 address of this machine that others can reach, or 127.0.0.1.
-func ownAddress() netip.Addr {
-	addrs, err := net.InterfaceAddrs()
-	if err == nil {
-		for _, a := range addrs {
-			p, err := netip.ParsePrefix(a.String())
-			if err == nil && p.Addr().Is4() && p.Addr().IsGlobalUnicast() {
-				return p.Addr()
-			}
-		}
-	}
-	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 }
 
 // newMasterInfo returns the MasterInfo that identifies this master to frameworks, agents and

@@ -125,7 +125,7 @@ func New(cfg Config, d Deps) (*Master, error) {
 	if err != nil {
 		return nil, fmt.Errorf("configure master: %w", err)
 	}
-	listener, err := liveness.Listen(context.Background(), net.JoinHostPort(cfg.IP, strconv.Itoa(cfg.Port)))
+	listener, err := liveness.ListenEarly(context.Background(), net.JoinHostPort(cfg.IP, strconv.Itoa(cfg.Port)))
 	if err != nil {
 		return nil, fmt.Errorf("open master's port: %w", err)
 	}

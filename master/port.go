@@ -5,11 +5,14 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/netip"
+	"strconv"
 	"sync"
 	"time"
 
 	"mezzo/access/channel"
 	"mezzo/api/preface"
+	"mezzo/internal/cards"
 	"mezzo/internal/clientnet"
 	"mezzo/internal/deadline"
 	"mezzo/internal/lanes"
@@ -58,14 +61,31 @@ func newPort(l net.Listener, log *slog.Logger, a *admitter) *port {
 	return p
 }
 
-// run accepts connections until ctx ends.
+// run accepts connections until ctx ends. A master that listens on one card also listens on loopback, where the commands of its
+// machine look for it.
 func (p *port) run(ctx context.Context) {
-	unregisterClose := context.AfterFunc(ctx, func() { _ = p.listener.Close() })
+	var loopback sync.WaitGroup
+	defer loopback.Wait()
+	if own, _ := netip.ParseAddrPort(p.listener.Addr().String()); own.Addr().IsGlobalUnicast() {
+		if cards.Lacks(own.Addr()) {
+			p.log.Warn("this machine does not have the address in --ip; nobody reaches the master until its card is up", "ip", own.Addr())
+		}
+		if l, err := liveness.Listen(ctx, net.JoinHostPort("127.0.0.1", strconv.Itoa(int(own.Port())))); err == nil {
+			loopback.Go(func() { p.acceptAll(ctx, l) })
+		} else {
+			p.log.Warn("can't listen on loopback, so commands on this machine need --master", "err", err)
+		}
+	}
+	p.acceptAll(ctx, p.listener)
+}
+
+func (p *port) acceptAll(ctx context.Context, l net.Listener) {
+	unregisterClose := context.AfterFunc(ctx, func() { _ = l.Close() })
 	defer unregisterClose()
 	var dispatchers sync.WaitGroup
 	defer dispatchers.Wait()
 	for {
-		c, err := p.listener.Accept()
+		c, err := l.Accept()
 		switch {
 		case err == nil:
 			dispatchers.Go(func() { p.dispatch(ctx, c) })

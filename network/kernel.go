@@ -86,7 +86,7 @@ func (n *Network) start() (err error) {
 	k.host, err = datapath.Open(datapath.Config{
 		Layout: layout(n.place), Owner: n.cfg.Dir, Machine: n.place.Host, TunnelPort: uint16(n.cfg.TunnelPort), MTU: n.cfg.MTU,
 		NoOffload: n.cfg.NoOffload, DNSPorts: dnsPorts, TaskCgroup: n.cfg.TaskCgroup, Unowned: n.cfg.UnownedTable,
-		Changed: n.upkeep.changed, MaxFlows: n.cfg.MaxFlows, Key: key,
+		Changed: n.upkeep.changed, MaxFlows: n.cfg.MaxFlows, Key: key, Listen: n.cfg.Listen,
 	})
 	if err != nil {
 		return err

@@ -47,6 +47,8 @@ type Config struct {
 	MTU int
 	// TunnelPort is a UDP port, the same on all agents. 0 means DefaultTunnelPort.
 	TunnelPort int
+	// Listen keeps the tunnel's port off all cards but the one with this address, unless it is the zero value.
+	Listen netip.Addr
 	// NoOffload makes the kernel compute the checksums of packets in the tunnel, for drivers that get them wrong.
 	NoOffload bool
 	// TaskCgroup is the cgroup v2 directory that contains all tasks, or empty. Without it, a task on the host's

@@ -173,7 +173,7 @@ func (n *Network) keepProbing(ctx context.Context) {
 			}
 		}
 		n.problems.set("tunnel", aboutMachines(append(paths.Faulty(wiring.NoEcho), n.unreachableMachines()...), fmt.Sprintf(
-			"nothing comes back through the tunnel from %%s: if that agent is running, allow UDP port %d between the agents "+
+			"nothing comes back through the tunnel from %%s: if `mezzo agents` shows it as ACTIVE, allow UDP port %d between the agents "+
 				"in all firewalls, and give all agents the same --network_tunnel_port", n.cfg.TunnelPort)))
 		n.problems.set("mtu", aboutMachines(paths.Faulty(wiring.SmallEcho), fmt.Sprintf(
 			"small packets reach %%s through the tunnel, but those of %d bytes get lost: start all agents with a --network_mtu "+

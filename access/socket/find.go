@@ -3,6 +3,7 @@ package socket
 import (
 	"context"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -36,7 +37,7 @@ func Find(ctx context.Context, address string) string {
 		return ""
 	}
 	// Listen names each socket after the TCP address that its server is bound to.
-	for _, ip := range candidateIPs(ctx, host) {
+	for _, ip := range candidateIPs(ctx, host, dirs) {
 		for _, dir := range dirs {
 			if path := filepath.Join(dir, net.JoinHostPort(ip, port)); isUsableSocket(path) {
 				return path
@@ -49,8 +50,8 @@ func Find(ctx context.Context, address string) string {
 // candidateIPs returns the IP addresses that a server reached through the given host name may be
 // bound to: those that the name resolves to, and the wildcard addresses. It returns nil if the name
 // refers to another machine. For localhost it adds all other addresses of this machine, so that
-// commands find the server without --master.
-func candidateIPs(ctx context.Context, host string) []string {
+// commands find the server without --master, and last those that have a socket in dirs: their card may be down.
+func candidateIPs(ctx context.Context, host string, dirs []string) []string {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	ips, err := net.DefaultResolver.LookupIPAddr(ctx, host)
@@ -81,6 +82,14 @@ func candidateIPs(ctx context.Context, host string) []string {
 		for _, a := range interfaceAddrs {
 			if n, ok := a.(*net.IPNet); ok {
 				others = append(others, n.IP.String())
+			}
+		}
+		for _, dir := range dirs {
+			sockets, _ := os.ReadDir(dir) // only its owner may list it
+			for _, s := range sockets {
+				if addr, err := netip.ParseAddrPort(s.Name()); err == nil && addr.Addr().IsGlobalUnicast() {
+					others = append(others, addr.Addr().String())
+				}
 			}
 		}
 	}

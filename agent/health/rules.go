@@ -3,8 +3,10 @@ package health
 
 import (
 	"fmt"
+	"net/netip"
 	"time"
 
+	"mezzo/api/condition"
 	"mezzo/api/readable"
 	"mezzo/internal/diskspace"
 )
@@ -22,6 +24,7 @@ type Reading struct {
 	WriteErr          error         // why the latest write to the work_dir failed; nil if it succeeded
 	FrozenTasks       bool          // the agent has frozen tasks that were filling a disk
 	ContainerdSilence time.Duration // how long containerd has not answered
+	MissingAddress    netip.Addr    // the address in the agent's settings that the machine lacks; otherwise zero
 }
 
 // Disk is the file system of a directory that the agent needs.
@@ -41,6 +44,7 @@ var rules = [...]struct {
 	{DiskFull, diskFull},
 	{DiskFailing, diskFailing},
 	{ContainerdDown, containerdDown},
+	{condition.AddressMissing, addressMissing},
 }
 
 func diskFull(r Reading, sick bool) string {
@@ -88,6 +92,14 @@ const maxSilence = 20 * time.Second
 func containerdDown(r Reading, _ bool) string {
 	if r.ContainerdSilence >= maxSilence {
 		return "containerd does not answer: restart it; tasks survive that"
+	}
+	return ""
+}
+
+func addressMissing(r Reading, _ bool) string {
+	if r.MissingAddress.IsValid() {
+		return fmt.Sprintf("the agent's settings name the address %s, which its machine does not have: bring that card up, "+
+			"or repeat `mezzo join` with another --address, or with --address=auto", r.MissingAddress)
 	}
 	return ""
 }

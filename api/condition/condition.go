@@ -14,6 +14,10 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
+// AddressMissing is the type of the condition of an agent whose machine lacks the address that it advertises. Package agent/health
+// has the other types, which only the agent acts on.
+const AddressMissing = "ADDRESS_MISSING"
+
 // Limits of what one agent reports.
 const (
 	maxConditions   = 8

@@ -10,6 +10,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/api/errs"
+	"mezzo/internal/cards"
 	"mezzo/internal/flags"
 	"mezzo/internal/liveness"
 )
@@ -33,34 +34,152 @@ func configuredIP(set *flags.Set) string {
 	return ""
 }
 
-// planAddress adds advertise_ip to a daemon's drop-in if it needs one. Left alone, a daemon advertises the machine's
-// first address, which may be that of a NAT card or a bridge. A master always gets one, so that it stays the same. An
-// agent on a machine with one address gets none, so that it follows DHCP.
+// AutoAddress is the value of Options.Address with which an agent finds its address by itself again.
+const AutoAddress = "auto"
+
+// planAddress adds a daemon's address to its drop-in, if it needs one. A master always does, so that it stays the same. An agent
+// needs one only if the operator has chosen it: otherwise it advertises the address from which it reaches the masters.
 func (r *run) planAddress(ctx context.Context, d *daemon) error {
-	current := configuredIP(d.flags)
-	if d == r.master && d.machine != nil {
-		if seat, err := netip.ParseAddrPort(d.seat()); err == nil { // and not a host name
-			current = cmp.Or(current, seat.Addr().String())
-		}
-		if r.Address != "" && current != "" && r.Address != current {
-			return fmt.Errorf("other machines know this master as %s: leave --address out. If the machine has moved, "+
-				"set advertise_ip in %s and restart the master: %w", current, d.dropIn, errs.Conflict)
-		}
+	if d == r.master {
+		return r.planMasterAddress(ctx, d)
 	}
-	if d == r.agent && r.Address == "" && (d.stored != nil || current != "" || len(globalIPs()) == 1 && !slices.Contains(r.wanted, r.master)) {
-		return nil
-	}
-	ip := cmp.Or(r.Address, current, configuredIP(r.master.flags), configuredIP(r.agent.flags))
-	if ip == "" {
-		ip = detectIP(ctx, r.masters)
-	}
-	if ip == "" {
-		return fmt.Errorf("this machine has no address that others can reach: name one with --address: %w", errs.Invalid)
-	}
-	if ip != configuredIP(d.flags) {
-		d.values["advertise_ip"] = ip
+	master, isNew := configuredIP(r.master.flags), d.stored == nil && configuredIP(d.flags) == ""
+	switch {
+	case r.Address == AutoAddress:
+		d.unpin()
+	case r.Address != "":
+		r.pin(d, r.Address, true)
+	case isNew && master != "", r.movedFrom != "" && configuredIP(d.flags) == hostOf(r.movedFrom):
+		r.pin(d, master, r.master.flag("ip") == master) // one machine, one address
 	}
 	return nil
+}
+
+func (r *run) planMasterAddress(ctx context.Context, d *daemon) error {
+	current, seat := configuredIP(d.flags), d.seat()
+	if _, err := netip.ParseAddrPort(seat); err == nil { // and not a host name
+		current = cmp.Or(current, hostOf(seat))
+	}
+	ip := cmp.Or(r.Address, current, configuredIP(r.agent.flags), AutoAddress)
+	if ip == AutoAddress {
+		detected := r.detect(ctx)
+		if !detected.IsValid() {
+			return fmt.Errorf("this machine has no address that others can reach: bring a card up, or name one with --address: %w", errs.Invalid)
+		}
+		ip = detected.String()
+	}
+	if d.machine != nil && current != "" && ip != current {
+		if !r.isAlone(ctx) {
+			return fmt.Errorf("other machines know this master as %s: leave --address out. If the machine has moved, "+
+				"change its address in %s, restart the master, and run `mezzo join` with the new one on each agent: %w",
+				current, d.dropIn, errs.Conflict)
+		}
+		r.movedFrom = Advertised(d.flags)
+	}
+	if r.Address != "" || ip != configuredIP(d.flags) {
+		r.pin(d, ip, ip == r.Address)
+	}
+	return nil
+}
+
+// isAlone reports whether this machine is surely the only one of its cluster, so that its master may move. The master must run.
+func (r *run) isAlone(ctx context.Context) bool {
+	a, _, err := r.master.machine.Authority()
+	if err != nil || r.token != nil || len(a.Seats()) > 1 {
+		return false
+	}
+	type agent struct{ Hostname string }
+	var list struct {
+		Registered []agent `json:"slaves"`
+		Recovered  []agent `json:"recovered_slaves"`
+	}
+	var metrics map[string]float64
+	if askAsRoot(ctx, r.master, "/metrics/snapshot", &metrics) != nil || askAsRoot(ctx, r.master, "/slaves", &list) != nil {
+		return false
+	}
+	own := 0
+	if r.agent.machine != nil && slices.Contains(r.wanted, r.agent) {
+		own = 1
+	}
+	agents := slices.Concat(list.Registered, list.Recovered)
+	hasOther := slices.ContainsFunc(agents, func(a agent) bool { return a.Hostname != r.agent.flag("hostname") })
+	return metrics["master/elected"] == 1 && !hasOther && len(agents)+int(metrics["master/slaves_unreachable"]) <= own
+}
+
+// pin makes a daemon advertise an address. If the operator has chosen a private one of this machine, the daemon also listens only
+// there, unless the operator has set the flag ip.
+func (r *run) pin(d *daemon, address string, isChosen bool) {
+	ownsIP := !d.flags.Given("ip") || d.values["ip"] != "" && d.values["ip"] == d.values["advertise_ip"]
+	ip, _ := netip.ParseAddr(address)
+	// A card may be down while the command is repeated.
+	isOwn := r.cards.Find(ip).IP.IsValid() || d.values["ip"] == address
+	d.unpin()
+	if address != d.flag("ip") || ownsIP {
+		d.values["advertise_ip"] = address
+	}
+	if ownsIP && isChosen && isOwn && cards.IsPrivate(ip) {
+		d.values["ip"] = address
+	}
+}
+
+// unpin removes what pin has set.
+func (d *daemon) unpin() {
+	if d.values["ip"] == d.values["advertise_ip"] {
+		delete(d.values, "ip")
+	}
+	delete(d.values, "advertise_ip")
+}
+
+func hostOf(addr string) string {
+	host, _, _ := net.SplitHostPort(addr)
+	return host
+}
+
+// detect returns the address from which this machine reaches the masters, or else its best one. It is zero if there is none.
+func (r *run) detect(ctx context.Context) netip.Addr {
+	var sources []netip.Addr
+	for _, master := range r.masters {
+		ips, _ := liveness.LookupHost(ctx, hostOf(master)) // a master may be gone
+		for _, text := range ips {
+			ip, _ := netip.ParseAddr(text)
+			sources = append(sources, cards.Source(ip))
+		}
+	}
+	return r.cards.Choose(sources...).IP
+}
+
+// Address describes the address that Init or Join has chosen for this machine.
+type Address struct {
+	cards.Address                 // Card is empty if the machine lacks IP; IP is zero if it has no address at all
+	Follows       bool            `json:"follows"`   // the agent finds its address at each connection to a master
+	OnlyHere      bool            `json:"only_here"` // the daemons listen only there and on loopback
+	Others        []cards.Address `json:"others"`    // those that --address could choose instead
+}
+
+// describeAddress sets Result.Address from the planned flags of the first daemon, and warns of what will not work.
+func (r *run) describeAddress(ctx context.Context) {
+	d := r.wanted[0]
+	ip, err := netip.ParseAddr(configuredIP(d.flags))
+	a := Address{Follows: err != nil, OnlyHere: d.flag("ip") == ip.String(), Others: []cards.Address{}}
+	if a.Follows {
+		ip = r.detect(ctx)
+	}
+	a.IP, a.Card = ip, r.cards.Find(ip).Card
+	for _, other := range r.cards.Usable() {
+		if other.IP != ip && (other.IP.Is4() || ip.Is6()) {
+			a.Others = append(a.Others, other)
+		}
+	}
+	r.result.Address = a
+	if ip.IsValid() && cards.Lacks(ip) {
+		fmt.Fprintf(r.Progress, "warning: this machine does not have the address %s. That is right only behind NAT; "+
+			"otherwise choose another with --address\n", ip)
+	}
+	if ip.Is6() && !ip.IsLoopback() {
+		fmt.Fprintf(r.Progress, "warning: %s is an IPv6 address, but the cluster network needs IPv4 between the machines. Without it, "+
+			"services get no addresses and no names, and ports can't be published. Only tasks on the host's network will run here: "+
+			"`network_mode: host`, or `mezzo run --network host`. A private IPv4 address is enough for the rest\n", ip)
+	}
 }
 
 // seat returns the "host:port" that the cluster has recorded for a master. It is "" for an agent, and for a master that has never run.
@@ -78,35 +197,4 @@ func (d *daemon) seat() (addr string) {
 		}
 	}
 	return addr
-}
-
-// anywhere is an address for which only the default route exists (RFC 5737).
-const anywhere = "192.0.2.1:9"
-
-// detectIP returns the address from which this machine reaches the masters, or else that of its default
-// route, or else its first one. It returns "" if the machine has none.
-func detectIP(ctx context.Context, masters []string) string {
-	for _, addr := range slices.Concat(masters, []string{anywhere}) {
-		c, err := liveness.Dial(ctx, "udp", addr) // selects a route, and sends nothing
-		if err != nil {
-			continue
-		}
-		local, ok := c.LocalAddr().(*net.UDPAddr)
-		_ = c.Close()
-		if ok && local.IP.IsGlobalUnicast() {
-			return local.IP.String()
-		}
-	}
-	return append(globalIPs(), "")[0]
-}
-
-// globalIPs returns the machine's global unicast IPv4 addresses.
-func globalIPs() (ips []string) {
-	addrs, _ := net.InterfaceAddrs() // empty after an error
-	for _, a := range addrs {
-		if n, ok := a.(*net.IPNet); ok && n.IP.To4() != nil && n.IP.IsGlobalUnicast() {
-			ips = append(ips, n.IP.String())
-		}
-	}
-	return ips
 }

@@ -12,6 +12,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/api/errs"
+	"mezzo/internal/cards"
 	"mezzo/internal/flags"
 )
 
@@ -33,7 +34,7 @@ type Machine struct {
 
 // Options are the arguments that Init and Join share.
 type Options struct {
-	Address string   // the IP address under which other machines reach this one; "" keeps or detects it
+	Address string   // the IP address under which other machines reach this one, or AutoAddress; "" keeps or detects it
 	Set     []string // further flags, as "agent.NAME=VALUE" or "master.NAME=VALUE"; an empty value removes the flag
 	NoAgent bool     // set up only a master
 	NoStart bool     // only write the files
@@ -49,6 +50,7 @@ type Result struct {
 	Commands []string `json:"commands"`
 	Master   string   `json:"master,omitempty"` // "host:port" of this machine's master; "" if only an agent was set up
 	Voters   []string `json:"voters,omitempty"` // the masters that vote; empty unless this machine's master runs
+	Address  Address  `json:"address,omitzero"`
 	// Encryption is the cluster's routes.Listing.Encryption, or the value that it will have once the daemons run. Only Init sets it.
 	Encryption string `json:"encryption,omitempty"`
 
@@ -65,6 +67,8 @@ type run struct {
 	token         *authority.Token // nil in Init
 	master, agent *daemon          // both are loaded, also if only one is wanted
 	isNewCluster  bool             // Init has found no master here
+	cards         cards.Machine    // this machine's addresses
+	movedFrom     string           // the former "host:port" of this machine's master, if this run changes it
 	wanted        []*daemon        // those to set up, the master first
 }
 
@@ -119,8 +123,11 @@ func (r *run) do(ctx context.Context) error {
 
 // load checks the options, and reads the configuration and the identities.
 func (r *run) load() (err error) {
-	if ip, err := netip.ParseAddr(r.Address); r.Address != "" && (err != nil || ip.IsUnspecified() || ip.Zone() != "") {
+	isAuto := r.Address == "" || r.Address == AutoAddress
+	if ip, err := netip.ParseAddr(r.Address); !isAuto && (err != nil || ip.IsUnspecified() || ip.Zone() != "") {
 		return fmt.Errorf("--address=%s: want the IP address under which other machines reach this one: %w", r.Address, errs.Invalid)
+	} else if !isAuto {
+		r.Address = ip.Unmap().String()
 	}
 	wantsMaster := r.token == nil || r.token.Kind == authority.Master
 	if r.NoAgent && !wantsMaster {
@@ -159,6 +166,7 @@ func (r *run) needsMasters() bool {
 
 // plan completes the drop-ins with the addresses of this machine and of the masters.
 func (r *run) plan(ctx context.Context) error {
+	r.cards = cards.Read()
 	for _, d := range r.wanted {
 		if err := r.planAddress(ctx, d); err != nil {
 			return err
@@ -179,7 +187,7 @@ func (r *run) plan(ctx context.Context) error {
 			d.values["log_auto_initialize"] = "false" // the cluster has a log, which this master copies
 		case d == r.agent && r.token != nil:
 			d.values["master"] = strings.Join(r.masters, ",")
-		case d == r.agent && !d.flags.Given("master"):
+		case d == r.agent && (!d.flags.Given("master") || d.values["master"] == r.movedFrom && r.movedFrom != ""):
 			d.values["master"] = Advertised(r.master.flags)
 		}
 		if err := r.parse(d); err != nil {
@@ -190,6 +198,7 @@ func (r *run) plan(ctx context.Context) error {
 			r.result.MasterDir = d.flag("work_dir")
 		}
 	}
+	r.describeAddress(ctx)
 	return nil
 }
 

@@ -19,6 +19,7 @@ import (
 	"mezzo/access/enroll"
 	"mezzo/access/site"
 	"mezzo/agent"
+	"mezzo/agent/advertise"
 	"mezzo/agent/fetch"
 	"mezzo/agent/health"
 	"mezzo/agent/qos/disk"
@@ -54,10 +55,12 @@ func newAgent(p process, name string) *service {
 		"Address of the master, as host:port. Separate several masters with commas. Or "+
 			"zk://[user:password@]host:port,…/path, to find the leader through ZooKeeper. Required.",
 		func(v string) error { masters = v; return nil }, func() string { return election.Redact(masters) })
-	s.flags.String(&cfg.IP, "ip", "IP address to listen on. Without it, the agent listens on all addresses.")
+	s.flags.String(&cfg.IP, "ip",
+		"IP address to listen on, besides 127.0.0.1. The tunnel then uses only that card. Without it, the agent listens on all addresses.")
 	s.flags.Int(&cfg.Port, "port", "Port to listen on. 0 picks a free port.")
 	s.flags.String(&cfg.AdvertiseIP, "advertise_ip",
-		"IP address to advertise to masters, frameworks and browsers, if it differs from --ip.")
+		"IP address to advertise to masters, frameworks and browsers, if it differs from --ip. Without both, it is the one "+
+			"from which the agent reaches the master.")
 	s.flags.Int(&cfg.AdvertisePort, "advertise_port", "Port to advertise, if it differs from --port.")
 	s.flags.String(&cfg.Hostname, "hostname", "Host name to advertise to masters, frameworks and browsers.")
 	s.flags.Path(&cfg.WorkDir, "work_dir",
@@ -129,7 +132,8 @@ func newAgent(p process, name string) *service {
 		if err := workformat.Mark(cfg.WorkDir); err != nil {
 			return err
 		}
-		joined, err := secure.setUpAgent(ctx, cfg, detector, log)
+		address := cfg.NewAddress(election.Listed(detector))
+		joined, err := secure.setUpAgent(ctx, cfg, address, detector, log)
 		if err != nil {
 			return err
 		}
@@ -142,7 +146,7 @@ func newAgent(p process, name string) *service {
 		guarded := io.apply(m, cfg.WorkDir, log) // first, because the cgroups get BFQ's weight file only when its module is loaded
 		a, err := m.newAgent(ctx, cfg, agentDeps{
 			detector: detector, flags: s.flags.Values(), logLevel: s.logLevel, logFile: s.logFile(),
-			joined: joined, site: secure.site, plain: secure.plain, adminUID: -1,
+			joined: joined, address: address, site: secure.site, plain: secure.plain, adminUID: -1,
 			debug: s.debugAPI(authority.Agent, cfg.WorkDir, cfg.WorkDir), disks: guarded,
 		})
 		if err != nil {
@@ -282,6 +286,7 @@ type agentDeps struct {
 	logLevel *loglevel.Level    // lets operators change the log level while the agent runs
 	logFile  string             // served by the API; empty if there is none
 	joined   *enroll.Machine    // the machine's certificate; nil if the agent does not use TLS
+	address  *advertise.Address // the one that the certificate follows
 	site     *site.Certificates // certificates from the site's own authority; may be nil
 	plain    channel.Networks   // clients that may connect without TLS
 	adminUID int                // may use the admin socket, besides root and the agent's own user; -1 for none
@@ -327,7 +332,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		Log: m.log, LogLevel: d.logLevel, LogFile: d.logFile, Containers: containers, Images: m.images, Containerd: m.daemon,
 		Detector: d.detector, Flags: d.flags, Version: versionInfo(), ListenLocal: adminListener(d.adminUID),
 		Network: cluster, SetMasters: cluster.SetMasters, ClusterRange: cluster.Range, Restrict: cluster.Restrict, Debug: d.debug,
-		ImageUse: m.images.DiskUse, BundleUse: containers.BundleUse,
+		ImageUse: m.images.DiskUse, BundleUse: containers.BundleUse, Address: d.address,
 	}
 	if limits != nil {
 		deps.Pool, deps.Protect = limits, m.protect

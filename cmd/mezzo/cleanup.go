@@ -24,6 +24,7 @@ import (
 	"mezzo/cli/setup"
 	"mezzo/containerizer/apparmor"
 	"mezzo/containerizer/daemon"
+	"mezzo/internal/cards"
 	"mezzo/internal/hostchange"
 	"mezzo/internal/liveness"
 	"mezzo/internal/tenantfs"
@@ -281,7 +282,7 @@ func (c *cleanup) restoreQueues(context.Context) ([]string, error) {
 func restoreSettings(ctx context.Context) (done []string, err error) {
 	// Docker and libvirt find forwarding switched on, and so never notice that they depend on mezzo's change.
 	if _, ours := hostchange.Host.Lookup(datapath.ForwardingFile); ours {
-		if bridges, _ := datapath.GuestBridges(); len(bridges) > 0 {
+		if bridges := cards.Read().GuestBridges(); len(bridges) > 0 {
 			hostchange.Host.Forget(datapath.ForwardingFile)
 			done = append(done, fmt.Sprintf("left forwarding on for the guests of %s; `sysctl net.ipv4.ip_forward=0` switches it off",
 				strings.Join(bridges, ", ")))

@@ -20,6 +20,7 @@ import (
 	"mezzo/api/routes"
 	"mezzo/cli/setup"
 	"mezzo/client/election"
+	"mezzo/internal/cards"
 	"mezzo/internal/dirlock"
 	"mezzo/internal/flags"
 	"mezzo/network/datapath"
@@ -34,7 +35,8 @@ type setupOptions struct {
 
 func (o *setupOptions) add(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&o.Address, "address", "", "the `IP` address under which other machines reach this one (default: detected at the first run)")
+	f.StringVar(&o.Address, "address", "", "the `IP` address under which other machines reach this one, or auto. With a private one,\n"+
+		"the daemons listen only there and on loopback (default: as before, or auto)")
 	f.StringArrayVar(&o.Set, "set", nil, "set a flag of a daemon, as agent.NAME=VALUE or master.NAME=VALUE; an empty value removes it")
 	f.BoolVar(&o.NoAgent, "no-agent", false, "set up a master that runs no tasks")
 	f.BoolVar(&o.NoStart, "no-start", false, "only write the files, and print the commands that start the daemons")
@@ -195,6 +197,9 @@ func (o *setupOptions) run(
 	case err == nil && !result.Changed:
 		fmt.Fprintln(p.stdout, "Nothing was changed.")
 	}
+	if err == nil && o.output != "json" {
+		fmt.Fprint(p.stdout, addressText(result))
+	}
 	if err == nil && o.output != "json" && len(result.Commands) > 0 {
 		fmt.Fprintf(p.stdout, "This command started no daemon. Start or restart each of these as root, now and at every boot:\n  %s\n",
 			strings.Join(result.Commands, "\n  "))
@@ -265,6 +270,39 @@ Let in a colleague, who then logs in on any machine with the secret that this pr
   mezzo login --master=%s ann
 `, line, moreMasters, masters)
 	return err
+}
+
+// addressText returns what `mezzo init` and `mezzo join` print about the address that they have chosen.
+func addressText(r setup.Result) string {
+	a := r.Address
+	if !a.IP.IsValid() {
+		return "This machine has no address yet. Its agent will advertise the one from which it reaches the masters.\n"
+	}
+	text := fmt.Sprintf("Other machines reach this one at %s.", a.Address)
+	if a.Follows {
+		text += " The agent follows if that address changes."
+	}
+	if a.OnlyHere {
+		text += " mezzo's own ports listen only there and on loopback.\n"
+	} else {
+		text += " mezzo's own ports listen on all cards.\n"
+	}
+	if len(a.Others) == 0 {
+		return text
+	}
+	text += "To use another address, repeat this command with one of these flags"
+	if r.Master != "" {
+		text += ", before other machines join"
+	}
+	text += ":\n"
+	for _, other := range a.Others[:min(len(a.Others), 8)] {
+		note := ""
+		if cards.IsPrivate(other.IP) {
+			note = "; private, so mezzo's ports stay off the other cards"
+		}
+		text += fmt.Sprintf("  --address %-15s  # %s%s\n", other.IP, other.Card, note)
+	}
+	return text
 }
 
 // encryptionText returns what `mezzo init` prints about a setup.Result.Encryption.

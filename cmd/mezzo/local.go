@@ -280,12 +280,13 @@ func (l *local) newAgents(ctx context.Context, masterAddr string, machine *machi
 				return nil, err
 			}
 		}
-		joined, err := secure.setUpAgent(ctx, c, detector, machine.log)
+		address := c.NewAddress(nil)
+		joined, err := secure.setUpAgent(ctx, c, address, detector, machine.log)
 		if err != nil {
 			return nil, err
 		}
 		a, err := machine.newAgent(ctx, c, agentDeps{
-			detector: detector, flags: l.set.Values(), logLevel: l.logLevel, logFile: l.logFile, joined: joined,
+			detector: detector, flags: l.set.Values(), logLevel: l.logLevel, logFile: l.logFile, joined: joined, address: address,
 			plain: l.secure.plain, adminUID: l.owner, user: socket.Clients(l.owner),
 			debug: l.service.debugAPI(authority.Agent, c.WorkDir, dir),
 		})

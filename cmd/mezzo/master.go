@@ -193,7 +193,7 @@ func (d *masterDaemon) serve(ctx context.Context, deps master.Deps, ens *ensembl
 
 // masterFlags adds the flags of `mezzo master` that set fields of c.
 func masterFlags(s *flags.Set, c *master.Config) {
-	s.String(&c.IP, "ip", "IP address to listen on. Without it, the master listens on all addresses.")
+	s.String(&c.IP, "ip", "IP address to listen on, besides 127.0.0.1. Without it, the master listens on all addresses.")
 	s.Int(&c.Port, "port", "Port to listen on. 0 picks a free port.")
 	s.String(&c.AdvertiseIP, "advertise_ip",
 		"IP address to advertise to agents, frameworks and browsers, if it differs from --ip.")

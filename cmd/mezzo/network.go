@@ -66,6 +66,7 @@ func (m *machine) newNetworks(cfg agent.Config) (*network.Network, *cni.Networks
 		return nil, nil, err
 	}
 	c.cluster.Dir = filepath.Join(cfg.WorkDir, "network")
+	c.cluster.Listen = cfg.BoundIP()
 	c.cluster.NoOffload = !c.offload
 	c.cluster.TaskCgroup = m.cgroups.Root
 	cluster, err := network.New(c.cluster, network.Deps{Log: m.log.With("component", "network")})

@@ -24,6 +24,7 @@ import (
 	"mezzo/access/enroll"
 	"mezzo/access/site"
 	"mezzo/agent"
+	"mezzo/agent/advertise"
 	"mezzo/api/errs"
 	"mezzo/cli"
 	"mezzo/cli/cluster"
@@ -106,7 +107,7 @@ func (s *secureConfig) open(ctx context.Context, c enroll.Config) (*enroll.Machi
 // its certificate in the background until ctx is canceled. It returns nil if the agent does not use
 // TLS.
 func (s *secureConfig) setUpAgent(
-	ctx context.Context, c agent.Config, masters election.Detector, log *slog.Logger,
+	ctx context.Context, c agent.Config, address *advertise.Address, masters election.Detector, log *slog.Logger,
 ) (*enroll.Machine, error) {
 	cfg := enroll.Config{Dir: identityDir(c.WorkDir, authority.Agent), Names: []string{c.Hostname}, Log: log, Masters: func() []string {
 		if listed := election.Listed(masters); listed != nil {
@@ -121,7 +122,7 @@ func (s *secureConfig) setUpAgent(
 	if ip := cmp.Or(c.AdvertiseIP, c.IP); ip != "" {
 		cfg.Names = append(cfg.Names, ip)
 	}
-	cfg.Address = c.AdvertisedIP
+	cfg.Address = address.IP
 	if s.enabled || s.joinToken != "" {
 		// Create work_dir before the private identity directory inside it, with a mode that lets
 		// tasks of non-root users reach their sandboxes.

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,19 +23,21 @@ import (
 
 	"mezzo/api/discovery"
 	"mezzo/doctor"
+	"mezzo/internal/cards"
 	"mezzo/network/datapath"
 )
 
 // Settings are those of one master or agent, as its flags set them.
 type Settings struct {
-	Role     doctor.Role // the kind of daemon
-	Release  string      // that of this program
-	Hostname string      // empty: the machine's
-	IP       string      // the address to listen on; empty for all
-	Port     int         // 0 if the daemon picks one
-	WorkDir  string      // an absolute path, which need not exist
-	Open     bool        // the daemon admits machines without certificates
-	Masters  []string    // "host:port" of the masters, if the flags list them
+	Role      doctor.Role // the kind of daemon
+	Release   string      // that of this program
+	Hostname  string      // empty: the machine's
+	IP        string      // the address to listen on; empty for all
+	Advertise string      // --advertise_ip
+	Port      int         // 0 if the daemon picks one
+	WorkDir   string      // an absolute path, which need not exist
+	Open      bool        // the daemon admits machines without certificates
+	Masters   []string    // "host:port" of the masters, if the flags list them
 
 	// IdentityDir has the certificate from the cluster's authority, once the machine has joined.
 	IdentityDir string
@@ -69,10 +72,11 @@ func Local(ctx context.Context, s Settings, setUp bool) doctor.Machine {
 		port  *doctor.Port
 	)
 	group.Go(func() { paths = probeAll(ctx, s.Masters, true /* withClock */) })
-	own := ""
+	own, address := "", addressOf(s)
+	lacks := address.IP.IsValid() && cards.Lacks(address.IP)
 	if s.Port != 0 {
 		host := s.IP
-		if host == "" || net.ParseIP(host).IsUnspecified() {
+		if host == "" || net.ParseIP(host).IsUnspecified() || lacks && address.Bound {
 			host = "127.0.0.1"
 		}
 		own = net.JoinHostPort(host, strconv.Itoa(s.Port))
@@ -81,6 +85,9 @@ func Local(ctx context.Context, s Settings, setUp bool) doctor.Machine {
 	m := gather(ctx, s, setUp && port != nil && port.Listener == doctor.Ours)
 	group.Wait()
 	m.SetUp, m.Port = setUp, port
+	if lacks { // a NAT may lead back to this machine
+		m.Address.Missing = address.Bound || listenerAt(ctx, net.JoinHostPort(address.IP.String(), strconv.Itoa(s.Port)), s.Role) != doctor.Ours
+	}
 	m.Paths = slices.DeleteFunc(paths, func(p doctor.Path) bool { return p.To == own })
 	return m
 }
@@ -95,6 +102,7 @@ func gather(ctx context.Context, s Settings, running bool) doctor.Machine {
 		m.Kernel = unix.ByteSliceToString(system.Release[:])
 	}
 	m.Synchronized = synchronized()
+	m.Address = new(addressOf(s))
 	workDisk := make(chan diskResult, 1)
 	go func() { workDisk <- examineWorkDir(s.WorkDir) }() // a broken disk may never answer
 	var dirs []string
@@ -130,6 +138,17 @@ func gather(ctx context.Context, s Settings, running bool) doctor.Machine {
 	addCertificates(&m, s)
 	m.Ended = time.Now()
 	return m
+}
+
+// addressOf returns the address that the machine needs for a daemon.
+func addressOf(s Settings) doctor.Address {
+	if ip, _ := netip.ParseAddr(s.IP); ip.IsValid() && !ip.IsUnspecified() {
+		return doctor.Address{IP: ip, Bound: true}
+	}
+	if ip, err := netip.ParseAddr(s.Advertise); err == nil {
+		return doctor.Address{IP: ip}
+	}
+	return doctor.Address{IP: cards.Read().Choose().IP}
 }
 
 // synchronized reports whether a time service keeps the clock right. It returns nil in a process with a filter of system

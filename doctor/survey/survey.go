@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"mezzo/api/condition"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/reasons"
 	"mezzo/api/reasons/oldpeer"
@@ -189,6 +190,7 @@ func (s *survey) addAgents() {
 		_, t.Addr, _ = strings.Cut(a.GetPid(), "@")
 		for _, c := range a.GetConditions() {
 			t.Conditions = append(t.Conditions, c.GetMessage())
+			t.NoAddress = t.NoAddress || c.GetType() == condition.AddressMissing
 		}
 		// An agent is also inactive while it is sick, or because an operator wants that.
 		if !a.GetActive() && !a.GetDeactivated() && a.GetDrainInfo() == nil && t.Conditions == nil {

@@ -87,6 +87,12 @@ func Listen(ctx context.Context, addr string) (net.Listener, error) {
 	return lc.Listen(ctx, "tcp", addr)
 }
 
+// ListenEarly is like Listen, but also accepts an IP address that the machine does not have yet.
+func ListenEarly(ctx context.Context, addr string) (net.Listener, error) {
+	lc := net.ListenConfig{KeepAliveConfig: keepAlive, Control: func(_, _ string, c syscall.RawConn) error { return c.Control(setFreeBind) }}
+	return lc.Listen(ctx, "tcp", addr)
+}
+
 // LookupHost returns the IP addresses of a host, within ConnectTimeout.
 func LookupHost(ctx context.Context, host string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, ConnectTimeout)

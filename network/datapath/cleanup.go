@@ -18,27 +18,6 @@ import (
 // ForwardingFile is the switch that lets the machine route the packets of tasks.
 const ForwardingFile = "/proc/sys/net/ipv4/ip_forward"
 
-// GuestBridges returns the bridges that have an IPv4 address but no network card, as those of Docker and libvirt. Their guests need
-// forwarding.
-func GuestBridges() (names []string, err error) {
-	links, err := dump(netlink.LinkList)
-	hasCard := map[int]bool{}
-	for _, link := range links {
-		if kind := link.Type(); kind != "veth" && kind != "tuntap" && kind != "dummy" {
-			hasCard[link.Attrs().MasterIndex] = true
-		}
-	}
-	for _, link := range links {
-		if link.Type() != "bridge" || hasCard[link.Attrs().Index] {
-			continue
-		}
-		if addrs, _ := netlink.AddrList(link, netlink.FAMILY_V4); len(addrs) > 0 { // the bridge may be gone by now
-			names = append(names, link.Attrs().Name)
-		}
-	}
-	return names, err
-}
-
 // RemoveDevices deletes the devices of all tasks, the tunnel, and our routes.
 func RemoveDevices() (done []string, err error) {
 	tasks := 0

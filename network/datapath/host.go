@@ -41,6 +41,8 @@ type Config struct {
 	Owner string
 	// Machine is the address at which other agents reach this one.
 	Machine netip.Addr
+	// Listen keeps the tunnel's port off all cards but the one with this address, unless it is the zero value.
+	Listen netip.Addr
 	// TunnelPort is the UDP port of the tunnel, the same on all agents.
 	TunnelPort uint16
 	// Key makes the tunnel WireGuard. If it is nil, the tunnel is VXLAN, which is clear text.
@@ -72,6 +74,7 @@ type Host struct {
 	tunnel    int        // the device's index, once Load has succeeded
 	owned     bool       // other programs can't change the table
 	fenced    bool       // Remove leaves a fence
+	underlay  underlay   // the card below the tunnel
 	egress    egress     // what the table has, or gets with the next Load
 }
 
@@ -114,6 +117,9 @@ func (h *Host) MTU() int { return h.cfg.MTU }
 // Errors: errs.Unsupported, errs.Forbidden, errs.Conflict if the tunnel's port is in use.
 func (h *Host) Load(all wiring.Changes) error {
 	h.watch.damaged.Store(false)
+	if err := h.followCard(); err != nil {
+		return err
+	}
 	// The table would cut off another program's tunnel, so the port is claimed first. Its gate is still closed.
 	if err := h.buildTunnel(); err != nil {
 		return err
@@ -136,9 +142,9 @@ func (h *Host) Apply(c wiring.Changes) error {
 	return h.netfilter.commit(append(removals, elementMessages(unix.NFT_MSG_NEWSETELEM, c.Add)...))
 }
 
-// Damaged reports whether another program has changed our table or tunnel since the last Load.
+// Damaged reports whether another program has changed our table or tunnel since the last Load, or the tunnel's card has come up.
 func (h *Host) Damaged() bool {
-	if h.watch.damaged.Load() && !h.owned {
+	if h.watch.damaged.Load() && !h.owned || h.underlay.hasArrived() {
 		return true
 	}
 	link, err := h.links.LinkByIndex(h.tunnel)

@@ -42,7 +42,7 @@ const flagSYN, flagRST, flagACK = 0x02, 0x04, 0x10
 
 var loopback = netip.PrefixFrom(netip.AddrFrom4([4]byte{127}), 8)
 
-func buildRules(cfg Config, cgroup clause) []message {
+func buildRules(cfg Config, cgroup, otherCards clause) []message {
 	r := &ruleset{
 		Config: cfg, cgroup: cgroup,
 		accept: verdict(expr.VerdictAccept, ""), drop: verdict(expr.VerdictDrop, ""),
@@ -69,7 +69,7 @@ func buildRules(cfg Config, cgroup clause) []message {
 	r.rule("", protocol.is(unix.IPPROTO_TCP), encode(&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}))
 	r.rule("", encode(&expr.Reject{Type: unix.NFT_REJECT_ICMPX_UNREACH, Code: unix.NFT_REJECT_ICMPX_PORT_UNREACH}))
 
-	r.forgeries()
+	r.forgeries(otherCards)
 	r.icmpErrors()
 	r.frontends()
 	r.forwarding()
@@ -81,7 +81,7 @@ func buildRules(cfg Config, cgroup clause) []message {
 }
 
 // forgeries makes source addresses in the cluster's range trustworthy, and keeps the tunnel out of NAT.
-func (r *ruleset) forgeries() {
+func (r *ruleset) forgeries(otherCards clause) {
 	untrack := encode(&expr.Notrack{})
 	// Each fragment is checked by itself, or a task could supply a part of another's datagram.
 	r.hook("addresses", "filter", unix.NF_INET_PRE_ROUTING, beforeJoining)
@@ -104,6 +104,9 @@ func (r *ruleset) forgeries() {
 	r.rule("ping", r.fromTunnel, isPing(), r.isHostAddress(source), destination.is(own...), untrack)
 	r.rule("", r.fromOurs, r.accept)
 	r.rule("", inDevice.named("lo"), r.accept)
+	if otherCards != nil {
+		r.rule("tunnel packet at another card", r.toTunnelPort, otherCards, r.drop)
+	}
 	if r.Key != nil { // WireGuard knows its peers by their keys, and can't choose the address from which it sends
 		r.rule("", r.toTunnelPort, toThisMachine(), untrack, r.accept)
 	}

@@ -51,6 +51,7 @@ func (h *Host) findUnderlay(encrypted bool) error {
 	if err != nil {
 		return err
 	}
+	h.underlay = newUnderlay(h.cfg)
 	device := 0
 	own := slices.IndexFunc(addresses, func(a netlink.Addr) bool { return address(a.IP) == h.cfg.Machine && !a.IP.IsLoopback() })
 	fallback := slices.IndexFunc(routes, func(r netlink.Route) bool { return r.Table == unix.RT_TABLE_MAIN && prefix(r.Dst).Bits() <= 0 })
