@@ -251,6 +251,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	}
 	coreConfig := a.coreConfig(info, d.Version.GetVersion(), endpoint, ip)
 	coreConfig.Token = key.MustSign
+	coreConfig.Permit.CoreCost = coreCost(info)
 	a.loop = &loop{
 		Inbox: inbox.New(httpapi.AccountOf), cfg: a.cfg, log: a.log, home: a.home,
 		address: endpoint, advertised: d.Address, daemon: d.Containers, inside: newInsideListener(a.waiting),
@@ -368,7 +369,7 @@ func (a *Agent) info(port int) (*v1.AgentInfo, error) {
 	if id.AgentID != "" {
 		info.Id = id.AgentID.Proto()
 	}
-	return info, nil
+	return info, offerCores(info, a.cfg.Resources, a.cfg.Cores)
 }
 
 // Addr returns the address that the agent listens on, "ip:port".

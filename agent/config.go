@@ -13,6 +13,7 @@ import (
 	"mezzo/agent/capacity"
 	"mezzo/agent/fetch"
 	"mezzo/api/errs"
+	"mezzo/isolator/cores"
 )
 
 // Config is an agent's configuration. Most fields are named after their flags: WorkDir is --work_dir.
@@ -36,6 +37,8 @@ type Config struct {
 	// Devices has the number of devices that containers can get, by the name of their resource. They are offered
 	// unless Resources names them.
 	Devices map[string]int
+	// Cores has the cores that tasks can get for themselves. They are offered unless Resources names them.
+	Cores cores.Machine
 
 	UsageInterval             time.Duration // time between two samples of usage
 	RegistrationBackoffFactor time.Duration // initial backoff between attempts to register; it doubles

@@ -19,12 +19,14 @@ func addContention(report *link.Usage, f *contention.Finder, pairs []samplePair,
 		return // the machine has no two samples
 	}
 	samples := make([]contention.Sample, len(pairs))
+	used := usedMilli(*before, now.Used)
 	for i := range pairs {
 		p := &pairs[i]
+		used += p.idleCoreMilli()
 		samples[i] = contention.Sample{ID: p.id, Limits: p.c.Limits, Before: &p.before, After: &p.after}
 	}
 	machine := contention.Machine{
-		CPUs: float64(now.CPUs), UsedCPUs: float64(usedMilli(*before, now.Used)) / 1000, MemBytes: float64(now.MemTotalBytes),
+		CPUs: float64(now.CPUs), UsedCPUs: float64(used) / 1000, MemBytes: float64(now.MemTotalBytes),
 	}
 	found := f.Find(samples, machine)
 	for _, u := range report.Containers {

@@ -78,10 +78,10 @@ func fractionOfInterval(before, after isolator.Usage, d time.Duration) float64 {
 
 // cpuWaits returns the fraction of time in which some process of the container waited for a CPU.
 // Time spent throttled by the container's own limit is subtracted, because it does not indicate
-// contention.
+// contention. Neither do waits on exclusive cores.
 func (p samplePair) cpuWaits() float64 {
 	before, after := p.before.CPUPressure, p.after.CPUPressure
-	if before == nil || after == nil {
+	if before == nil || after == nil || p.c.Limits.Cores > 0 {
 		return 0
 	}
 	return fractionOfInterval(p.before, p.after, after.SomeTotal-before.SomeTotal-(p.after.Throttled-p.before.Throttled))
@@ -114,7 +114,8 @@ func (m *usageMeter) estimate(pairs []samplePair, nodeBefore isolator.Usage, lat
 			mem.RevocableUsed += int64(p.after.MemAnonBytes) // The machine's working set lacks most of the page cache.
 			continue
 		}
-		cpus.Tasks = append(cpus.Tasks, revocable.Lender{ID: id, Allocated: l.CPURequestMilli, Used: used})
+		cpus.Used += p.idleCoreMilli()
+		cpus.Tasks = append(cpus.Tasks, revocable.Lender{ID: id, Allocated: l.CPURequestMilli, Used: used + p.idleCoreMilli()})
 		// The kernel protects a task's page cache within its reservation, so a borrower could not have that memory.
 		mem.Tasks = append(mem.Tasks, revocable.Lender{ID: id, Allocated: l.MemRequestBytes, Used: int64(p.after.MemCurrentBytes)})
 	}

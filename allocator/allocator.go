@@ -96,7 +96,7 @@ func New(cfg Config) (*Allocator, error) {
 	}
 	cfg.Filters = cmp.Or(cfg.Filters, ledger.Settings(nil).Pool(ledger.Filters))
 	random := rand.New(rand.NewPCG(cfg.Seed, 0))
-	totals := sorter.NewTotals(cfg.FairSharingExcludedResourceNames...)
+	totals := sorter.NewTotals(append([]string{resources.ExclusiveCores}, cfg.FairSharingExcludedResourceNames...)...)
 	a := &Allocator{
 		cfg:         cfg,
 		rand:        random,

@@ -123,7 +123,9 @@ func (c *Containerizer) checkEarlierLaunch(ctx context.Context, s *Spec) (l Laun
 		return Launched{}, false, fmt.Errorf("the ID belongs to another container, choose a new one: %w", errs.Exists)
 	case rec.state == running:
 		c.noteStarted(s.ID)
-		return Launched{PID: rec.pid, ImageDigest: rec.labels[labelImage], User: rec.labels[labelUser]}, false, nil
+		return Launched{
+			PID: rec.pid, ImageDigest: rec.labels[labelImage], User: rec.labels[labelUser], ExclusiveCPUs: c.isolators.ExclusiveCPUs(s.ID),
+		}, false, nil
 	case m.requested && rec.state != created: // the command began, and has exited or lost its shim
 		return Launched{}, false, ErrEnded
 	}
@@ -262,7 +264,10 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 		return Launched{}, err
 	}
 	c.log.Info("container started", "container_id", s.ID, "image", base.img.Ref, "pid", pid)
-	return Launched{PID: pid, ImageDigest: base.img.Digest.String(), User: base.user, Healthcheck: base.img.Healthcheck}, nil
+	return Launched{
+		PID: pid, ImageDigest: base.img.Digest.String(), User: base.user, Healthcheck: base.img.Healthcheck,
+		ExclusiveCPUs: c.isolators.ExclusiveCPUs(s.ID),
+	}, nil
 }
 
 // shimGroup returns s.ShimGroup, or "" if the container can write to a volume. Such a container should not end with another's shim.

@@ -176,6 +176,8 @@ type Launched struct {
 	User        string // the name of the user that it runs as, or the number if the user has none
 	// Healthcheck is the HEALTHCHECK of its image. It is nil if there is none, or if an earlier Launch started the container.
 	Healthcheck *images.Healthcheck
+	// ExclusiveCPUs lists the CPUs of its exclusive cores; empty if it has none.
+	ExclusiveCPUs string
 }
 
 // Termination is how a container ended.

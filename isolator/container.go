@@ -13,6 +13,7 @@ type Container struct {
 	ID     ids.ContainerID // unique on the agent
 	Limits Limits          // what it is guaranteed and may use
 	// CPUs lists the only CPUs on which the container may run, such as "0-3,8". Empty means all CPUs.
+	// The exclusive cores of other containers are left out in either case.
 	CPUs string `json:",omitempty"`
 	// IO lowers the container's share of the disks, or limits its use of them.
 	IO IOLimits `json:",omitzero"`

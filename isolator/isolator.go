@@ -76,6 +76,10 @@ type (
 	Lender interface {
 		Lent(id ids.ContainerID) Edits
 	}
+	// Pinner gives containers exclusive cores. ExclusiveCPUs returns their CPUs, such as "2-3,10-11", or "".
+	Pinner interface {
+		ExclusiveCPUs(id ids.ContainerID) string
+	}
 )
 
 // Edits are settings of an OCI spec that reach the host. The caller must not modify them.

@@ -20,6 +20,8 @@ type Limits struct {
 	SwapLimitBytes  int64 // in addition to MemLimitBytes; 0 means no swap, not a default
 	PidsLimit       int64 // processes and threads together
 	Revocable       bool  // the agent may take the resources back, so the container has the lowest priority
+	// Cores is the number of physical cores that the container has for itself. CPURequestMilli includes their CPUs. It never changes.
+	Cores int `json:",omitempty"`
 }
 
 // DefaultPids returns the limit on a container's processes and threads, on a machine with that many CPUs. It is enough for everything
@@ -33,7 +35,7 @@ func DefaultPids(cpus int) int64 { return max(4096, 128*int64(cpus)) }
 //	= {CPULimitMilli: 2000, MemLimitBytes: Unlimited}
 //
 // A limit of 0 adds nothing, so a caller that wants defaults counted must fill them in first.
-// Revocable is copied from l, because only the caller knows whether the sum should be revocable.
+// Revocable is copied from l, because only the caller knows whether the sum should be revocable. So is Cores.
 func (l Limits) Add(o Limits) Limits {
 	l.CPURequestMilli = addAmounts(l.CPURequestMilli, o.CPURequestMilli)
 	l.CPULimitMilli = addAmounts(l.CPULimitMilli, o.CPULimitMilli)

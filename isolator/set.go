@@ -32,6 +32,7 @@ type Set struct {
 	recoverers   []named[Recoverer]
 	lenders      []named[Lender]
 	chargers     []named[Charger]
+	pinners      []named[Pinner]
 }
 
 // named pairs an isolator, as the optional interface T, with its name for error messages.
@@ -60,6 +61,7 @@ func NewSet(isolators ...Isolator) (*Set, error) {
 		s.recoverers = appendIfImplements(s.recoverers, i)
 		s.lenders = appendIfImplements(s.lenders, i)
 		s.chargers = appendIfImplements(s.chargers, i)
+		s.pinners = appendIfImplements(s.pinners, i)
 	}
 	if len(s.chargers) > 1 {
 		return nil, fmt.Errorf("isolator %q: only one can be a Charger: %w", s.chargers[1].name, errs.Invalid)
@@ -199,6 +201,14 @@ func (s *Set) Lent(id ids.ContainerID) Edits {
 		return Edits{}
 	}
 	return s.lenders[0].impl.Lent(id)
+}
+
+// ExclusiveCPUs returns the CPUs of a container's exclusive cores, or "".
+func (s *Set) ExclusiveCPUs(id ids.ContainerID) string {
+	if len(s.pinners) == 0 {
+		return ""
+	}
+	return s.pinners[0].impl.ExclusiveCPUs(id)
 }
 
 // Recover lets every isolator adopt the known containers after an agent restart. It returns the

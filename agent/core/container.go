@@ -33,6 +33,8 @@ type container struct {
 	image     imageNotes // what its task's statuses report about its image
 	ports     portWatch  // checks that it listens on the published ports of its task
 
+	exclusiveCPUs string // the CPUs of its exclusive cores, or empty; it is saved only in the task's statuses
+
 	used *labels.Totals // nil until it has exited, and if it was not measured; it is saved only in the task's last status
 
 	// networks has its addresses from the launch on. It is nil on the host's network. It is not saved: after a
@@ -150,6 +152,7 @@ func (e *taskEntry) launched(c *Core, ev Launched) {
 	e.container.pid = ev.PID
 	e.container.user = ev.User
 	e.container.networks = ev.Networks
+	e.container.exclusiveCPUs = ev.ExclusiveCPUs
 	e.container.image = imageNotes{digest: ev.ImageDigest, volumes: ev.Volumes, stale: ev.Stale}
 	c.markUnsaved(e)
 	e.imageCheck = launch.ImageHealthCheck(e.info, ev.Healthcheck)

@@ -313,6 +313,9 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 	e.describeFrozen(s)
 	e.container.ports.describe(s)
 	e.container.image.describe(e.info, s)
+	if cpus := e.container.exclusiveCPUs; cpus != "" {
+		addLabel(s, labels.ExclusiveCPUs, cpus)
+	}
 	// Frameworks look for a task's container in any of its statuses, so include it once there is
 	// one: the task is starting, has had an earlier status, or was sent to its executor. That leaves
 	// out a task that ends with its very first status.

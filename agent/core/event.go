@@ -69,6 +69,8 @@ type (
 		ImageDigest string          // empty without an image
 		Volumes     []labels.Volume // as in VolumesChecked
 		Stale       string          // the value of the label labels.Stale, or ""
+		// ExclusiveCPUs lists the CPUs of its exclusive cores; empty if it has none.
+		ExclusiveCPUs string
 	}
 
 	// Progressed reports the progress of a launch as human-readable text.

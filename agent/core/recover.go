@@ -291,6 +291,7 @@ func (c *Core) recoverTask(saved RecoveredTask, queue []updateRecord) (*taskEntr
 		e.probes.Restore(e.statuses[n-1])
 		e.restoreFrozen(e.statuses[n-1])
 		e.container.image.restore(e.statuses[n-1])
+		e.container.exclusiveCPUs = labels.Value(e.statuses[n-1].GetLabels(), labels.ExclusiveCPUs)
 		e.spareIfWritten()
 		e.container.ports.missing = labels.Value(e.statuses[n-1].GetLabels(), labels.NotListening)
 		e.container.ports.reason = labels.ReasonOf(e.statuses[n-1])

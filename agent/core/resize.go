@@ -54,9 +54,17 @@ func (c *Core) resizeTask(m *link.ResizeTask) {
 	if e == nil {
 		return // It has ended, and the master learns that too.
 	}
+	shrinks := resourcesOf(m.GetResources()).CPUMilli() < resourcesOf(e.info.GetResources()).CPUMilli()
 	e.setSize(c, m.GetResources(), m.GetLimits(), m.GetProofs().OfTask(0))
 	e.resizing.asked = true
 	c.markUnsaved(e)
+	// The master gives the freed CPUs to other tasks, which could not use them while this one has their cores.
+	if err := c.cfg.Permit.CheckCores(m.GetResources()); shrinks && err != nil {
+		c.stepTask(e, task.Kill{Grace: new(time.Duration(0)), End: task.End{
+			State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_UPDATE_FAILED.Enum(),
+			Message: "Killed because a resize took away the CPUs of its exclusive cores: " + errs.Text(err),
+		}})
+	}
 }
 
 // setSize replaces the size in the task's description, and schedules the resize of the task's container.

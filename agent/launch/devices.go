@@ -64,10 +64,13 @@ func (p Permit) refuseDevices(list []*v1.Resource, why string) error {
 	return err
 }
 
-// CheckExecutorTask returns an error if a task of a custom executor asks for devices. The executor's container
-// gets its devices when it starts, and keeps them after the task has ended.
+// CheckExecutorTask returns an error if a task of a custom executor asks for devices or exclusive cores. The executor's
+// container gets its own when it starts, and keeps them after the task has ended.
 //
 // Errors: errs.Unsupported.
 func (p Permit) CheckExecutorTask(i *v1.TaskInfo) error {
+	if err := refuseCores(i.GetResources(), "a task of a custom executor can't have them: move them to executor.resources"); err != nil {
+		return err
+	}
 	return p.refuseDevices(i.GetResources(), "a task of a custom executor can't have devices: move them to executor.resources")
 }

@@ -61,5 +61,12 @@ func Limits(info *v1.TaskInfo) (isolator.Limits, error) {
 			return isolator.Limits{}, invalid("limits: %s is %v, less than what the task's resources guarantee", name, value)
 		}
 	}
+	cores := r.Total(resources.ExclusiveCores) // in thousandths
+	if cores%1000 != 0 {
+		return isolator.Limits{}, invalid("resources: %s must be a whole number, not %v", resources.ExclusiveCores, cores)
+	}
+	if cores > 0 { // They are its limit. A quota could only throttle it by mistake.
+		l.Cores, l.CPULimitMilli = int(cores/1000), isolator.Unlimited
+	}
 	return l, nil
 }

@@ -57,6 +57,9 @@ func NewNested(n Nested) (Plan, error) {
 	if err := n.Permit.refuseDevices(n.Resources, noDevices); err != nil { // the master would not count them
 		return Plan{}, err
 	}
+	if err := refuseCores(n.Resources, "only tasks and executors can have them; a nested container uses those of its parent"); err != nil {
+		return Plan{}, err
+	}
 	command := n.Command
 	if command == nil { // run the image's default command
 		command = &v1.CommandInfo{Shell: proto.Bool(false)}

@@ -7,6 +7,7 @@ import (
 	"mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
+	"mezzo/api/resources"
 	"mezzo/containerizer"
 	"mezzo/containerizer/speccheck"
 )
@@ -27,6 +28,8 @@ type Permit struct {
 	Devices map[string]int
 	// CPUs is the number of the machine's CPUs. The limit on processes that needs no privilege depends on it.
 	CPUs int
+	// CoreCost is the CPUs that a task must have for each exclusive core; 0 if the agent offers none.
+	CoreCost resources.Scalar
 	// SharedPaths is the value of --shared_paths.
 	SharedPaths string
 }

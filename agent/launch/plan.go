@@ -196,6 +196,9 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 	if err := p.addDevices(t); err != nil {
 		return Plan{}, err
 	}
+	if err := p.checkCores(t); err != nil {
+		return Plan{}, err
+	}
 	p.addPrivateTmp()
 	if err := applyCommand(&p.Spec, t); err != nil {
 		return Plan{}, err

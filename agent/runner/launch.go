@@ -81,7 +81,7 @@ func (r *Runner) start(l *launch) error {
 	}
 	l.launched = core.Launched{
 		Container: l.Container, PID: started.PID, User: started.User, Healthcheck: started.Healthcheck, ImageDigest: started.ImageDigest,
-		Networks: r.cfg.Runtime.Network(l.Container).Infos(),
+		Networks: r.cfg.Runtime.Network(l.Container).Infos(), ExclusiveCPUs: started.ExclusiveCPUs,
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (r Resource) Indivisible() bool { return r.indivisible() || r.kind == KindS
 
 // Part returns the size of one part if r is divided into the given number of equal parts. Parts of
 // more than 1 are rounded down to whole numbers, so that tasks fit into them: 10 CPUs in 3 parts are 3
-// CPUs each. Devices and ports are rounded up instead. Indivisible and shared resources are not
+// CPUs each. Devices, exclusive cores and ports are rounded up instead. Indivisible and shared resources are not
 // divided.
 func (r *Resource) Part(parts int) Scalar {
 	size := r.size()
@@ -101,7 +101,7 @@ func (r *Resource) Part(parts int) Scalar {
 	}
 	x := size / Scalar(parts)
 	switch {
-	case r.kind == KindRanges || IsDevice(r.name):
+	case r.kind == KindRanges || IsDevice(r.name) || r.name == ExclusiveCores:
 		return (x + scalarUnit - 1) / scalarUnit * scalarUnit
 	case x > scalarUnit:
 		return x / scalarUnit * scalarUnit

@@ -135,6 +135,8 @@ type Size struct {
 	CPULimit   float64 `json:"cpu_limit,omitempty"`    // 0: none
 	MemLimitMB float64 `json:"mem_limit_mb,omitempty"` // 0: none
 	Automatic  bool    `json:"automatic,omitempty"`    // mezzo chose it
+	// Cores is the number of exclusive cores. CPUs has what they cost; before the task has an agent, on the cheapest one.
+	Cores int `json:"cores,omitempty"`
 }
 
 // Task is one task of a service or job. `mezzo logs` and the v1 API know it by its ID.

@@ -105,6 +105,8 @@ type TaskDetail struct {
 	Labels    []Label `json:"labels"`
 	Version   int     `json:"version,omitempty"` // of its service
 	Run       int     `json:"run,omitempty"`     // the number of a job's run
+	// ExclusiveCPUs lists the CPUs of its exclusive cores, such as "2-3,10-11".
+	ExclusiveCPUs string `json:"exclusive_cpus,omitempty"`
 
 	Events []Event `json:"events"` // its statuses, the newest first
 	// Others are up to 10 other tasks of its principal with the same name, the newest first.

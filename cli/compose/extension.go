@@ -10,6 +10,7 @@ import (
 	"github.com/docker/go-units"
 
 	"mezzo/api/errs"
+	"mezzo/api/resources"
 	"mezzo/api/services/cron"
 	"mezzo/api/services/spec"
 )
@@ -24,6 +25,7 @@ type extension struct {
 	MaxUnavailable int             `json:"max_unavailable"`
 	AtMostOnce     *bool           `json:"at_most_once"`
 	UpdateDeadline spec.Duration   `json:"update_deadline"`
+	Cores          uint16          `json:"cores"`
 	Disk           string          `json:"disk"`
 	PullSecret     string          `json:"pull_secret"`
 	Disposable     bool            `json:"disposable_volumes"`
@@ -52,6 +54,9 @@ func (s *service) extension() {
 	s.task.DisposableVolumes = x.Disposable
 	s.task.Size.Revocable = x.Revocable
 	s.task.Failover = x.Failover
+	if x.Cores > 0 {
+		s.addScalar(resources.ExclusiveCores, int64(x.Cores))
+	}
 	if x.Disk != "" {
 		n, err := units.RAMInBytes(x.Disk)
 		if err != nil {

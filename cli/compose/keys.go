@@ -68,7 +68,8 @@ var serviceRules = []rule{
 		Honoured, "the task gets that number of devices, and the agent chooses which. `all` means one"},
 	{"gpus.capabilities", Adapted, "no effect: the task gets all functions of its GPUs"},
 	{"gpus.options deploy.resources.reservations.devices.options", Adapted, "no effect: the agent's CDI files configure devices"},
-	{"cpuset", Honoured, "other tasks may use these CPUs too. The task fails on an agent that lacks one of them"},
+	{"cpuset", Honoured, "other tasks may use these CPUs too, and [exclusive cores](../guides/cores.md) take precedence. " +
+		"The task fails on an agent that lacks one of them"},
 	{"cpu_count cpu_percent", Adapted, "no effect: it is for Windows; use cpus"},
 	{"cpu_rt_period cpu_rt_runtime", Refused, "there is no real-time scheduling; remove it"},
 	{"mem_swappiness", Adapted, "no effect: the agent's setting applies"},
@@ -145,6 +146,7 @@ var serviceRules = []rule{
 		"`true` gives a writer of [shared storage](../guides/volumes.md#shared-storage) a lease, so that it can leave a silent agent. " +
 			"Losing the masters then stops it"},
 	{"x-mezzo.update_deadline", Honoured, "an update fails after this time without progress. Default: `10m`"},
+	{"x-mezzo.cores", Honoured, "gives each task that many [whole cores](../guides/cores.md) for itself, instead of `cpus`"},
 	{"x-mezzo.disk", Honoured, "reserves and limits the disk space of a task, such as `10g`"},
 	{"x-mezzo.revocable", Honoured, "`true` uses " +
 		"[idle CPUs or memory](../operation/oversubscription.md) of other tasks, which may take them back"},

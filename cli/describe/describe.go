@@ -224,6 +224,7 @@ func describeTask(t *views.TaskDetail) *description {
 		x.addFact("Role", t.Role)
 	}
 	x.addFact("Allocated", output.AmountsText(output.AmountsByName(t.Allocated)))
+	x.addFact("Exclusive CPUs", t.ExclusiveCPUs)
 	x.addFact("Used", usedText(cmp.Or(t.Used, &views.Usage{})))
 	x.addFact("Slowed", cmp.Or(t.Stall, &views.Stall{}).Message)
 	for _, stream := range [][2]string{{"stdout", t.Stdout}, {"stderr", t.Stderr}} {

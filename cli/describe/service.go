@@ -119,6 +119,9 @@ func anonymousText(s *services.Service) string {
 
 func sizeText(s services.Size) string {
 	text := readable.CPUs(s.CPUs) + " CPUs and " + readable.MiB(s.MemMB) + " reserved"
+	if s.Cores > 0 {
+		text = output.Pluralize(s.Cores, "exclusive core") + " and " + readable.MiB(s.MemMB) + " reserved"
+	}
 	var limits []string
 	if s.CPULimit > 0 {
 		limits = append(limits, readable.CPUs(s.CPULimit)+" CPUs")

@@ -11,6 +11,7 @@ import (
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/readable"
+	"mezzo/api/resources"
 	"mezzo/api/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -24,7 +25,8 @@ func AgentsCommand(d cmdutil.Deps) *cobra.Command {
 		Use:   "agents",
 		Short: "List agents and their resources; keep new tasks away from some",
 		Long: `List agents with their state and resources. CPUS, MEM and DISK show what is taken,
-and the total. HELD appears while a gang or a large job holds idle room, and waits for more.
+and the total. CORES appears while a task has exclusive cores, and HELD while a gang or a
+large job holds idle room, and waits for more.
 
 An agent is UNREACHABLE if it has not answered the master for some time (75 s by default).
 Its tasks may still run, and reappear when the agent returns. After another master became
@@ -55,24 +57,33 @@ until the fault is over.`,
 	})
 }
 
+// agentColumns are the columns that `mezzo agents` always has.
+var agentColumns = []string{"HOST", "ADDRESS", "STATE", "CPUS", "MEM", "DISK", "AGE", "AGENT"}
+
 // agentsTable prints agents. It then explains on stderr why agents are not offered, and what their drains wait for.
 func agentsTable(d cmdutil.Deps, op *cmdutil.Operator, agents []views.Agent) error {
 	holds := slices.ContainsFunc(agents, func(a views.Agent) bool { return len(output.AmountsByName(a.Held)) > 0 })
-	columns := func(held string, cells ...string) []string {
+	hasCores := slices.ContainsFunc(agents, func(a views.Agent) bool { return a.Allocated.Other[resources.ExclusiveCores] > 0 })
+	columns := func(cores, held string, cells ...string) []string {
+		if hasCores {
+			cells = slices.Insert(cells, slices.Index(agentColumns, "MEM"), cores)
+		}
 		if holds {
 			return slices.Insert(cells, len(cells)-2, held)
 		}
 		return cells
 	}
-	w := output.NewTable(d.Stdout, columns("HELD", "HOST", "ADDRESS", "STATE", "CPUS", "MEM", "DISK", "AGE", "AGENT")...)
+	w := output.NewTable(d.Stdout, columns("CORES", "HELD", agentColumns...)...)
 	for _, a := range agents {
 		switch {
 		case a.State == views.AgentUnreachable:
-			w.Row(columns("", a.Host, "", "UNREACHABLE for "+readable.Age(d.Now(), a.Since), "", "", "", "", a.ID)...)
+			w.Row(columns("", "", a.Host, "", "UNREACHABLE for "+readable.Age(d.Now(), a.Since), "", "", "", "", a.ID)...)
 		case !a.IsRegistered():
-			w.Row(columns("", a.Host, "", output.AgentState(&a), "", "", "", "", a.ID)...)
+			w.Row(columns("", "", a.Host, "", output.AgentState(&a), "", "", "", "", a.ID)...)
 		default:
-			w.Row(columns(output.AmountsText(output.AmountsByName(a.Held)), a.Host, a.Address, output.AgentState(&a),
+			const name = resources.ExclusiveCores
+			cores := fmt.Sprintf("%v/%v", a.Allocated.Other[name], a.Total.Other[name])
+			w.Row(columns(cores, output.AmountsText(output.AmountsByName(a.Held)), a.Host, a.Address, output.AgentState(&a),
 				readable.CPUs(a.Allocated.CPUs+a.Offered.CPUs)+"/"+readable.CPUs(a.Total.CPUs),
 				readable.Bytes(a.Allocated.MemBytes+a.Offered.MemBytes)+"/"+readable.Bytes(a.Total.MemBytes),
 				readable.Bytes(a.Allocated.DiskBytes+a.Offered.DiskBytes)+"/"+readable.Bytes(a.Total.DiskBytes),

@@ -97,6 +97,7 @@ const runExample = `  mezzo run busybox:1.36 echo hello
   mezzo run -v shop_data:/data:ro busybox:1.36 tar cz /data > data.tar.gz
   mezzo run -d -p 8080:80 --service web nginx:1.27
   mezzo run --network shop_default busybox:1.36 wget -qO- http://web
+  mezzo run --cores 4 upload://solver
   mezzo run --gpus 1 ubuntu:24.04 nvidia-smi
   mezzo run -d --array 100 --parallel 10 --retries 2 upload://render
   mezzo run --gang 4 --gpus 1 upload://train torchrun train.py
@@ -126,6 +127,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 	f.BoolVar(&s.hostFiles, "host-files", false, "run without an image, on the agent's own files")
 	f.StringVar(&s.name, "name", "", "`name` of the task; with --detach, it must not be in use (default: taken from the image or the command)")
 	f.StringVar(&s.cpus, "cpus", "", "`number` of CPUs reserved; also the limit unless --cpu-limit is set (default: automatic)")
+	f.Uint16Var(&s.cores, "cores", 0, "`number` of whole cores for this task alone, with all their threads; instead of --cpus")
 	f.StringVar(&s.mem, "mem", "",
 		"`amount` of memory reserved, in MiB or with a unit (64, 64MiB, 1GiB); also the limit unless --mem-limit is set\n"+
 			"(default: automatic)")

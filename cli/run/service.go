@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"mezzo/api/network/request"
+	"mezzo/api/resources"
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/cli/compose"
@@ -321,16 +322,19 @@ func overlay[T any](base, top []T, key func(T) string) []T {
 }
 
 func (r *serviceRun) mergeSize(size, asked *spec.Size) {
-	if r.flags.Changed("cpus") || r.flags.Changed("cpu-limit") {
+	size.Scalars = maps.Clone(size.Scalars)
+	if r.flags.Changed("cpus") || r.flags.Changed("cpu-limit") || r.flags.Changed("cores") {
 		size.CPUMilli, size.CPULimitMilli = asked.CPUMilli, asked.CPULimitMilli
+		delete(size.Scalars, resources.ExclusiveCores)
 	}
 	if r.flags.Changed("mem") || r.flags.Changed("mem-limit") {
 		size.MemMB, size.MemLimitMB, size.NoMemLimit = asked.MemMB, asked.MemLimitMB, asked.NoMemLimit
 	}
 	size.DiskMB, size.Revocable = cmp.Or(asked.DiskMB, size.DiskMB), size.Revocable || asked.Revocable
-	if len(asked.Scalars) > 0 {
+	if len(size.Scalars) == 0 {
 		size.Scalars = asked.Scalars
 	}
+	maps.Copy(size.Scalars, asked.Scalars)
 }
 
 // mergeNetworks moves the networks of the service's task t to the job. The task gets neither the service's ports nor its names,

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/resources"
 	"mezzo/api/resources/shortage"
 	"mezzo/api/secrets"
 	"mezzo/api/services/spec"
@@ -43,6 +44,7 @@ type taskSpec struct {
 type sizeSpec struct {
 	cpus, mem, disk    string // amounts to reserve, as the user typed them; empty: automatic
 	cpuLimit, memLimit string // the most that the task may use; empty: as much as the user has reserved
+	cores              uint16 // exclusive cores, instead of cpus and cpuLimit
 	revocable          bool   // use CPUs or memory that the agent may take back
 }
 
@@ -111,6 +113,12 @@ func (s *taskSpec) applySize(size *spec.Size) error {
 	size.CPULimitMilli = limit("--cpu-limit", s.cpuLimit, size.CPUMilli, shortage.Rounded("cpus", float64(size.CPUMilli)/1000))
 	size.MemLimitMB = limit("--mem-limit", s.memLimit, size.MemMB, shortage.Rounded("mem", float64(size.MemMB)))
 	size.NoMemLimit, size.Revocable, size.Scalars = s.memLimit == "none", s.revocable, map[string]int64{}
+	if s.cores > 0 {
+		size.Scalars[resources.ExclusiveCores] = int64(s.cores)
+	}
+	if s.cores > 0 && s.cpus+s.cpuLimit != "" {
+		problems = append(problems, errors.New("--cores can't be combined with --cpus or --cpu-limit: the task gets all CPUs of its cores"))
+	}
 	if files := s.devices.files(); s.image == "" && len(files) > 0 {
 		problems = append(problems, fmt.Errorf("--device %s can't be combined with --host-files: it needs an image", files[0]))
 	}

@@ -324,6 +324,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	if err != nil {
 		return nil, err
 	}
+	cfg.Cores = m.offerCores(ctx, cfg.WorkDir, limits)
 	containers, err := m.newContainerizer(cfg.WorkDir, limits, networks, catalog, uploadSource(d), progress, manager)
 	if err != nil {
 		return nil, err

@@ -142,6 +142,7 @@ type machine struct {
 	sharedNetworks atomic.Value       // networks, for other goroutines
 	shapers        []*shaper.Shaper   // one for each agent
 	devicesTaken   bool               // an agent has the devices
+	agents         int                // how many agents use the machine
 }
 
 // open connects to containerd and finds the parent cgroup for containers. If it starts a private
@@ -154,7 +155,7 @@ func (c nodeConfig) open(ctx context.Context, dir string, workDirs []string, log
 	if err := c.seccomp.Validate(); err != nil {
 		return nil, fmt.Errorf("--seccomp_profile_name: %w", err)
 	}
-	m := &machine{cfg: c, log: log}
+	m := &machine{cfg: c, log: log, agents: len(workDirs)}
 	var err error
 	if c.isolation == isolationNone {
 		log.Warn("isolation is none: tasks run WITHOUT limits", "component", "isolator")

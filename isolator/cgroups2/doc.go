@@ -53,6 +53,10 @@
 // The functions Settings and limitation are pure. The rest does I/O synchronously, and no
 // goroutine outlives a call.
 //
+// # Exclusive cores
+//
+// While a container has exclusive cores, each domain and each of mezzo's daemons has a cpuset: see cores_linux.go.
+//
 // # Protection of memory
 //
 // memory.low of a container protects it only as far as the cgroups above it are protected, too.

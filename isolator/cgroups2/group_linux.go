@@ -165,8 +165,14 @@ func (i *Isolator) limitGroup(g *group, shrink bool) error {
 	}
 	i.mu.Lock()
 	limits := g.totalLimits()
+	onShared := limits // The CPUs of exclusive cores must not give the other members weight on the shared ones.
+	for _, m := range g.members {
+		if m.limits.Cores > 0 {
+			onShared.CPURequestMilli = max(0, onShared.CPURequestMilli-m.limits.CPURequestMilli)
+		}
+	}
 	i.mu.Unlock()
-	settings, err := Settings(limits, i.host)
+	settings, err := Settings(onShared, i.host)
 	if err != nil {
 		return err
 	}

@@ -28,6 +28,7 @@ func (i *Isolator) HelperCgroup(id ids.ContainerID) (string, error) {
 // PrepareHelpers creates the container's cgroups with its weights, but with limits that a fetcher can work in: no CPU
 // quota, the default number of processes, and at least minMemBytes of memory. Prepare later writes the real limits.
 func (i *Isolator) PrepareHelpers(ctx context.Context, c isolator.Container, minMemBytes int64) error {
+	c.Limits.Cores = 0 // They would be idle during the download, and the container's devices are not known yet.
 	if err := i.Prepare(ctx, c, &specs.Spec{}); err != nil {
 		return err
 	}

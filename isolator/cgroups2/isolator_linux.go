@@ -60,6 +60,8 @@ type Isolator struct {
 	levels []string // root and its ancestors up to Config.Top; each one's memory.low is the sum of the requests below it
 	pool   domain   // root, for reading its counters
 
+	cpus cpuMap // which container runs on which CPUs
+
 	capBytes   atomic.Int64 // the cap on the memory of all containers; 0 before SetCaps
 	capPending atomic.Bool  // the cap is not written yet
 
@@ -84,6 +86,7 @@ var (
 	_ isolator.Explainer = (*Isolator)(nil)
 	_ isolator.Killer    = (*Isolator)(nil)
 	_ isolator.Recoverer = (*Isolator)(nil)
+	_ isolator.Pinner    = (*Isolator)(nil)
 )
 
 // New returns an Isolator. It creates the root and enables the controllers that containers need. If
@@ -111,6 +114,9 @@ func newInTree(t tree, host Host, cfg Config) (*Isolator, error) {
 		domains:    make(map[ids.ContainerID]*domain),
 		groups:     make(map[ids.ContainerID]*group),
 		orphanDirs: make(map[ids.ContainerID]string),
+		cpus: cpuMap{
+			host: "/", changed: make(chan struct{}, 1), placements: make(map[ids.ContainerID]*placement), released: make(chan struct{}),
+		},
 	}
 	for dir := root; dir != filepath.Dir(top); dir = filepath.Dir(dir) {
 		i.levels = append(i.levels, dir)
@@ -140,7 +146,7 @@ func (i *Isolator) Name() string { return "cgroups2" }
 
 // Prepare creates the container's domain and leaf, writes their limits, and edits the spec so that
 // the runtime uses the leaf. The CPU limit waits for Start.
-func (i *Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spec) error {
+func (i *Isolator) Prepare(ctx context.Context, c isolator.Container, s *specs.Spec) error {
 	settings, err := Settings(c.Limits, i.host)
 	if err != nil {
 		return err
@@ -157,7 +163,7 @@ func (i *Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spe
 	if err := i.makeCgroup(dir, withoutQuota(settings)); err != nil {
 		return err
 	}
-	if err := i.bindToCPUs(dir, c.CPUs); err != nil {
+	if err := i.place(ctx, c, dir, s); err != nil {
 		return err
 	}
 	for _, controller := range requiredControllers {
@@ -274,6 +280,7 @@ func (i *Isolator) Cleanup(ctx context.Context, id ids.ContainerID) error {
 	if err := i.tree.remove(ctx, dir); err != nil {
 		return err
 	}
+	i.unplace(id)
 	// Unregister the container, and shrink or remove its task group's cgroup.
 	if err := i.leave(ctx, id); err != nil {
 		return err

@@ -22,6 +22,7 @@ func (i *Isolator) Recover(_ context.Context, known []isolator.Container) ([]ids
 	if err != nil {
 		return nil, err
 	}
+	i.recoverCPUs(known)
 	entries, err := os.ReadDir(i.root)
 	if err != nil {
 		return nil, err

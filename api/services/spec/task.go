@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"mezzo/api/labels"
+	"mezzo/api/resources"
 )
 
 // Task is everything that a replica is launched with. It becomes a DOCKER container, unless HostFiles is set.
@@ -111,7 +112,8 @@ type Size struct {
 	MemMB         int64 `json:"mem_mb,omitempty"`          // reserved, in MiB
 	MemLimitMB    int64 `json:"mem_limit_mb,omitempty"`    // at least MemMB, if set
 	DiskMB        int64 `json:"disk_mb,omitempty"`         // in MiB; 0 means that the task has no limit of its own
-	// Scalars are whole amounts of other resources of agents, such as "gpus".
+	// Scalars are whole amounts of other resources of agents, such as "gpus". "exclusive_cores" are whole physical cores for
+	// the task alone, and replace CPUMilli and CPULimitMilli.
 	Scalars map[string]int64 `json:"scalars,omitempty"`
 	// NoMemLimit lets the task use any amount of memory. MemLimitMB is 0 then.
 	NoMemLimit bool `json:"no_mem_limit,omitempty"`
@@ -119,6 +121,9 @@ type Size struct {
 	// task to take them back.
 	Revocable bool `json:"revocable,omitempty"`
 }
+
+// Cores returns the number of exclusive cores.
+func (s *Size) Cores() int64 { return s.Scalars[resources.ExclusiveCores] }
 
 // Health is a health check. At most one of Disabled, Command, HTTP and TCPPort is set. If none is, the other
 // fields have no defaults, and those that are set override the image's HEALTHCHECK.

@@ -14,7 +14,10 @@ import (
 	"mezzo/api/shares"
 )
 
-const maxPathBytes = 1024
+const (
+	maxPathBytes = 1024
+	maxCores     = 4096
+)
 
 // ownOptions lists the options of docker run for which Task has a field. As options they would hide
 // volumes and networks from the scheduler.
@@ -39,6 +42,8 @@ func (c *checker) checkTask(t *Task, volumes map[string]bool) {
 	c.checkLabels("task.labels", t.Labels)
 	c.checkEnv(t)
 	c.checkSize(&t.Size)
+	namesCPUs := slices.ContainsFunc(t.Options, func(o Option) bool { return o.Key == "cpuset-cpus" })
+	c.require(t.Size.Cores() == 0 || !namesCPUs, "size", "cores can't be combined with a cpuset: the agent chooses them")
 	if t.Health != nil {
 		c.checkHealth(t.Health)
 	}
@@ -92,6 +97,11 @@ func (c *checker) checkSize(s *Size) {
 	c.require(s.CPULimitMilli == 0 || s.CPUMilli <= s.CPULimitMilli, "size", "more CPUs are reserved than the limit allows; raise the limit")
 	c.require(s.MemLimitMB == 0 || s.MemMB <= s.MemLimitMB, "size", "more memory is reserved than the limit allows; raise the limit")
 	c.require(!s.NoMemLimit || s.MemLimitMB == 0, "size", "set only one of mem_limit_mb and no_mem_limit")
+	if s.Cores() > 0 {
+		c.require(s.Cores() <= maxCores, "size", "a task can have at most %d cores", maxCores)
+		c.require(s.CPUMilli+s.CPULimitMilli == 0, "size", "cores can't be combined with cpus: the task gets all CPUs of its cores")
+		c.require(!s.Revocable, "size", "a task with cores can't be revocable")
+	}
 	c.count("size", len(s.Scalars), 16)
 	for _, name := range slices.Sorted(maps.Keys(s.Scalars)) {
 		other := isName(name, "-_./", 128) && !slices.Contains([]string{"cpus", "mem", "disk", "ports"}, name)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mezzo/api/pods"
+	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/pods/object"
@@ -191,12 +192,23 @@ func (b *builder) setSize(r *object.Resources) {
 			size.DiskMB = max(request, limit)
 		case "nvidia.com/gpu", "amd.com/gpu":
 			if n, _ := amounts(1, 1); n > 0 {
-				size.Scalars = map[string]int64{"gpus": size.Scalars["gpus"] + n}
+				addScalar(size, resources.GPUs, n)
+			}
+		case "mezzo/cores":
+			if n, _ := amounts(1, 1); n > 0 {
+				addScalar(size, resources.ExclusiveCores, n)
 			}
 		default:
-			b.Require(false, field, "mezzo supports cpu, memory, ephemeral-storage, nvidia.com/gpu and amd.com/gpu")
+			b.Require(false, field, "mezzo supports cpu, memory, ephemeral-storage, nvidia.com/gpu, amd.com/gpu and mezzo/cores")
 		}
 	}
+}
+
+func addScalar(size *spec.Size, name string, n int64) {
+	if size.Scalars == nil {
+		size.Scalars = map[string]int64{}
+	}
+	size.Scalars[name] += n
 }
 
 func placement(s *object.PodSpec) (p spec.Placement) {

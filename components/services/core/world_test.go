@@ -101,6 +101,7 @@ type machine struct {
 	jobDeadline    time.Duration // of its drain
 	noNetwork      bool
 	shared         string        // its --shared_paths
+	coreCost       float64       // the CPUs for each of its exclusive cores
 	verdict        state.Verdict // if not present, it is lost, but the master still lists it and its tasks
 	kills          []*process    // wait for its return
 	awaited        bool          // it is lost, but the master still waits for it, and answers nothing about its tasks
@@ -213,6 +214,9 @@ func (m *machine) attributes() (all []*v1.Attribute) {
 	if m.shared != "" {
 		all = append(all, &v1.Attribute{Name: new(shares.Attribute), Text: &v1.Value_Text{Value: &m.shared}})
 	}
+	if m.coreCost > 0 {
+		all = append(all, &v1.Attribute{Name: new(resources.CoreCostAttribute), Scalar: &v1.Value_Scalar{Value: &m.coreCost}})
+	}
 	return all
 }
 
@@ -307,7 +311,7 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 
 func (w *world) launch(l effect.Launch, m *machine) {
 	p := &process{Launch: l, agent: m, needs: state.Plain(l.Resources), state: v1.TaskState_TASK_STAGING}
-	if l.Spec.Task.Size.Revocable {
+	if l.Spec.Task.Size.Revocable || l.Spec.Task.Size.Cores() > 0 {
 		w.logf("launch %s with %v", p.name(), p.needs)
 	} else {
 		w.logf("launch %s", p.name())

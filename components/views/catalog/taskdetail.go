@@ -71,6 +71,9 @@ func (r *explainer) showDetails(t *task, record *history.Record) api.TaskDetail 
 		Image:  cmp.Or(info.GetContainer().GetDocker().GetImage(), info.GetContainer().GetMesos().GetImage().GetDocker().GetName()),
 		Labels: showLabels(info.GetLabels()), Events: []api.Event{}, Others: []api.Task{}, May: r.vis.mayWithTask(t),
 	}
+	if n := len(t.src.Statuses); n > 0 {
+		d.ExclusiveCPUs = readable.Cut(labels.Value(t.src.Statuses[n-1].GetLabels(), labels.ExclusiveCPUs), maxMessage)
+	}
 	if d.Project != "" {
 		d.Version, _ = strconv.Atoi(t.label("mezzo.version")) // 0 without the label
 		d.Run, _ = strconv.Atoi(t.label("mezzo.run"))

@@ -702,6 +702,8 @@ export interface TaskDetail extends Task {
   version?: number;
   /** the number of a job's run */
   run?: number;
+  /** ExclusiveCPUs lists the CPUs of its exclusive cores, such as "2-3,10-11". */
+  exclusive_cpus?: string;
   /** its statuses, the newest first */
   events: Event[];
   /** Others are up to 10 other tasks of its principal with the same name, the newest first. */

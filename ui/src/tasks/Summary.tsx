@@ -81,6 +81,7 @@ function Details({ task }: { task: TaskDetail }) {
         ["Version", task.version || undefined],
         ["Run", task.run || undefined],
         ["CPUs", cpus(allocated.cpus) + (task.cpu_limit ? `, at most ${cpus(task.cpu_limit)}` : "")],
+        ["Exclusive CPUs", mono(task.exclusive_cpus)],
         ["Memory", bytes(allocated.mem_bytes) + (task.mem_limit_bytes ? `, at most ${bytes(task.mem_limit_bytes)}` : "")],
         ["Peak memory", !!task.used?.peak_mem_bytes && bytes(task.used.peak_mem_bytes)],
         ["Disk", !!allocated.disk_bytes && bytes(allocated.disk_bytes)],

@@ -117,6 +117,7 @@ services:
       snapshot_hook: {before: prepare, after: [resume, now], timeout: 5m}
   everywhere:
     image: everywhere
+    x-mezzo: {cores: 2}
     deploy:
       mode: global
       rollback_config: *update

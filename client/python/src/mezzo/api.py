@@ -233,6 +233,14 @@ class DiscoverySuccessor(TypedDict):
     signature: NotRequired[str | None]
 
 
+class DoctorAddress(TypedDict):
+    """Address is the IP address of a daemon."""
+
+    bound: NotRequired[bool]
+    ip: NotRequired[str]
+    missing: NotRequired[bool]
+
+
 class DoctorCard(TypedDict):
     """Card describes whether an agent's tasks share the outgoing bandwidth of a network card."""
 
@@ -267,6 +275,7 @@ class DoctorContainers(TypedDict):
     runtime_error: NotRequired[str]
     runtime_missing: NotRequired[bool]
     runtime_warning: NotRequired[str]
+    security_modules: NotRequired[DoctorSecurityModules]
     space: NotRequired[DoctorSpace]
     unlimited: NotRequired[bool]
     user_namespaces: NotRequired[str]
@@ -301,6 +310,7 @@ class DoctorMachine(TypedDict):
     """Machine describes a machine, with the settings of one daemon. It is the JSON of /debug/facts. Durations are in nanoseconds. Fields
     whose names end in Error are empty if all is well."""
 
+    address: NotRequired[DoctorAddress]
     began: str
     certificates: NotRequired[list[DoctorCertificate]]
     config_error: NotRequired[str]
@@ -348,6 +358,16 @@ DoctorReach: TypeAlias = 'Literal["reached", "no_connection", "no_answer", "smal
 
 
 DoctorRole: TypeAlias = 'Literal["master", "agent"]'
+
+
+class DoctorSecurityModules(TypedDict):
+    """SecurityModules describes AppArmor and SELinux on an agent's machine."""
+
+    apparmor: NotRequired[bool]
+    loaded: NotRequired[bool]
+    no_parser: NotRequired[bool]
+    selinux: NotRequired[bool]
+    stacked: NotRequired[bool]
 
 
 class DoctorSharedDisk(TypedDict):
@@ -1228,6 +1248,7 @@ class ServicesSize(TypedDict):
     """Size has the resources of one task."""
 
     automatic: NotRequired[bool]
+    cores: NotRequired[int]
     cpu_limit: NotRequired[float]
     cpus: float
     mem_limit_mb: NotRequired[float]
@@ -2493,6 +2514,7 @@ class ViewsTaskDetail(TypedDict):
     cpu_limit: NotRequired[float]
     ended: NotRequired[str]
     events: list[ViewsEvent]
+    exclusive_cpus: NotRequired[str]
     executor: NotRequired[str]
     exit_code: NotRequired[int]
     framework: str

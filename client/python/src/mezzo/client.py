@@ -179,9 +179,13 @@ class Job:
 
 
 def task(
-    image: str, command: Sequence[str] = (), *, cpus: float = 0, mem_mb: int = 0, gpus: int = 0, env: Mapping[str, str] | None = None
+    image: str, command: Sequence[str] = (), *, cpus: float = 0, mem_mb: int = 0, gpus: int = 0, cores: int = 0,
+    env: Mapping[str, str] | None = None,
 ) -> api.SpecTask:
-    """Returns the description of a task. As in `mezzo run`, cpus and mem_mb set the reservation and the limit."""
+    """Returns the description of a task. As in `mezzo run`, cpus and mem_mb set the reservation and the limit.
+
+    cores gives the task that many whole cores for itself, instead of cpus.
+    """
     size: api.SpecSize = {}
     if cpus:
         size["cpu_milli"] = size["cpu_limit_milli"] = round(cpus * 1000)
@@ -189,6 +193,8 @@ def task(
         size["mem_mb"] = size["mem_limit_mb"] = mem_mb
     if gpus:
         size["scalars"] = {"gpus": gpus}
+    if cores:
+        size.setdefault("scalars", {})["exclusive_cores"] = cores
     variables: list[api.SpecVariable] = [{"name": name, "value": value} for name, value in sorted((env or {}).items())]
     return {"image": {"name": image}, "command": list(command), "size": size, "env": variables}
 

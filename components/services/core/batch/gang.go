@@ -145,8 +145,9 @@ func (g ranks) launch(size sizing.Size) {
 	var places []*state.Node
 	for _, n := range first.Store.Cluster.Offered {
 		free, most := n.Free, cmp.Or(g.Gang.PerAgent, len(g.all))
-		for i := 0; i < most && free.Contains(needs) && placement.Eligible(first.Current, n); i++ {
-			free, places = free.Minus(needs), append(places, n)
+		charge := n.Charge(needs)
+		for i := 0; i < most && free.Contains(charge) && placement.Eligible(first.Current, n); i++ {
+			free, places = free.Minus(charge), append(places, n)
 		}
 	}
 	if len(places) < len(g.all) {

@@ -128,6 +128,9 @@ func (q *Queue) RequestGangs() {
 	unsearched := false // the agents of an earlier gang are not known yet, and no new request may overtake that gang
 	for _, o := range q.gangsInTurn() {
 		r, find := q.requestFor(o)
+		if o.Current.Spec.Task.Size.Cores() > 0 {
+			find = q.chargeCores(o.Current, &r, find)
+		}
 		if find != nil {
 			var known bool
 			r.Agents, known = g.feasible.agents(o, g.passed[o] /* volatile */, find)
@@ -174,6 +177,21 @@ func (q *Queue) requestFor(o *job) (r effect.GangRequest, find func() []string) 
 		find = func() []string { return q.placer.SuitableAgents(o.slot(), maxAgentsOfGang) }
 	}
 	return effect.GangRequest{Count: 1, Needs: v.Needs(o.slot().Want.Size)}, find
+}
+
+// chargeCores adds to a request what its exclusive cores cost. It returns find, without the agents that charge more.
+func (q *Queue) chargeCores(v *state.Version, r *effect.GangRequest, find func() []string) func() []string {
+	cost, excludes := q.placer.GangCoreCost(v, r.Needs, r.Count, r.PerAgent)
+	r.Needs = state.WithCoreCost(r.Needs, max(cost, sizing.CoreMilli))
+	if !excludes {
+		return find
+	}
+	if find == nil {
+		find = func() []string { return q.placer.EligibleAgents(v, maxAgentsOfGang) }
+	}
+	return func() []string {
+		return slices.DeleteFunc(find(), func(id string) bool { return q.store.Cluster.Nodes[id].CoreCost() > cost })
+	}
 }
 
 // gangsInTurn returns rank 0 of the first gangs that wait, and the first jobs that were passed, in the order of the queue. It leaves out

@@ -117,7 +117,7 @@ func (r *reservation) keepFor(o *job) {
 	needs := sl.Want.Version.Needs(sl.Want.Size)
 	var kept []*state.Node
 	for _, n := range q.store.Cluster.Offered {
-		if len(n.Free) > 0 && n.Free.Add(r.heldOn(n)).Contains(needs) && !q.placer.Check(sl, sl.Want, n).Rejects() {
+		if len(n.Free) > 0 && n.Free.Add(r.heldOn(n)).Contains(n.Charge(needs)) && !q.placer.Check(sl, sl.Want, n).Rejects() {
 			kept = append(kept, n)
 		}
 	}

@@ -112,7 +112,8 @@ func (p *Placer) Waiting(sl state.Slot) api.WaitingTask {
 		sl.Want, sl.Since = s.Fill(s.Current), p.store.Now
 	}
 	v := sl.Want.Version
-	w := api.WaitingTask{Image: v.Spec.Task.Image.Name, Revocable: v.Spec.Task.Size.Revocable, Want: AmountsOf(v.Needs(sl.Want.Size))}
+	needs := p.store.Cluster.LeastCharge(v.Needs(sl.Want.Size))
+	w := api.WaitingTask{Image: v.Spec.Task.Image.Name, Revocable: v.Spec.Task.Size.Revocable, Want: AmountsOf(needs)}
 	if s.Blocked() != "" || p.store.Budget.Spent() {
 		w.Why = cmp.Or(s.Blocked(), unexplained)
 		return w
@@ -128,7 +129,8 @@ func (p *Placer) Waiting(sl state.Slot) api.WaitingTask {
 		}
 	}
 	followsData := anchor != nil || len(r.members) > 1
-	if followsData || Selective(v) || r.mindsNeighbours() {
+	costsDiffer := v.Spec.Task.Size.Cores() > 0 && len(p.store.Cluster.CoreCosts) > 1
+	if followsData || costsDiffer || Selective(v) || r.mindsNeighbours() {
 		w.Why = readable.Cut(p.Explain(&sl).Text, state.MaxLongMessageBytes)
 	}
 	return w

@@ -324,15 +324,24 @@ func (r *request) checkSize(n *state.Node) Reason {
 	if r.needs.Get(state.RevocableCPUs) > 0 && n.Total.Get(state.RevocableCPUs)+n.Total.Get(state.RevocableMem) == 0 {
 		return noRoom("lends nothing: no reservation is idle, or it runs without --resource_estimator=slack")
 	}
-	if short := r.needs.Minus(n.Total); len(short) > 0 {
-		return noRoom("too small for " + state.AmountText(short[0].Name, r.needs.Get(short[0].Name)))
+	needs := n.Charge(r.needs)
+	if short := needs.Minus(n.Total); len(short) > 0 {
+		return noRoom("too small for " + state.AmountText(scarcest(short), needs.Get(scarcest(short))))
 	}
 	return Reason{}
 }
 
-func (r *request) checkQuota(*state.Node) Reason {
+// scarcest returns the name of the resource that best explains a lack. Missing cores also explain the CPUs that they cost.
+func scarcest(short resources.Quantities) string {
+	if short.Get(resources.ExclusiveCores) > 0 {
+		return resources.ExclusiveCores
+	}
+	return short[0].Name
+}
+
+func (r *request) checkQuota(n *state.Node) Reason {
 	k := &r.store().Cluster
-	if name := k.OverQuota(r.needs); name != "" {
+	if name := k.OverQuota(n.Charge(r.needs)); name != "" {
 		return noRoom("the team's quota of " + state.AmountText(name, k.Quota.Limit[name]) + " is used up")
 	}
 	return Reason{}
@@ -340,13 +349,14 @@ func (r *request) checkQuota(*state.Node) Reason {
 
 // checkFree judges by the team's own tasks, and by the agent's offers since the slot began to wait.
 func (r *request) checkFree(n *state.Node) Reason {
-	short := r.needs.Minus(n.Total.Minus(n.Used))
+	needs := n.Charge(r.needs)
+	short := needs.Minus(n.Total.Minus(n.Used))
 	if offered := !n.OfferedAt.Before(r.slot.Since); offered && len(short) == 0 {
-		short = r.needs.Minus(n.Free)
+		short = needs.Minus(n.Free)
 	}
 	switch {
 	case len(short) > 0:
-		return noRoom("too little free " + short[0].Name)
+		return noRoom("too little free " + scarcest(short))
 	case r.store().Now.Sub(state.Latest(r.slot.Since, n.OfferedAt)) >= state.UnplacedTime:
 		return noRoom("full, reserved for others, or over quota")
 	}

@@ -17,6 +17,9 @@ import (
 // Launch starts a task in a slot, with the offers of an agent. The caller may complete the result until the next launch.
 func (p *Placer) Launch(sl *state.Slot, v *state.Version, size sizing.Size, n *state.Node) *effect.Launch {
 	s := sl.Service
+	if cores := v.Spec.Task.Size.Cores(); cores > 0 {
+		size.CPUMilli = cores * int64(n.CoreCost())
+	}
 	r := state.TaskRecord{ID: sl.NewTaskID(""), Host: n.Host, Size: size, Kept: strings.Join(sl.Kept(v), " ")}
 	r.Lease = p.volumes.LeaseFor(sl, v)
 	s.Controller.PrepareTask(&r)

@@ -122,7 +122,7 @@ func (x *search) placeTask(sl *state.Slot) {
 		x.hopeless = w
 	case n == nil:
 	case w.Kind == state.WantRoom:
-		n.Take(w.Version.Needs(sl.Want.Size)) // so that the next slot does not count on the same room
+		n.Take(n.Charge(w.Version.Needs(sl.Want.Size))) // so that the next slot does not count on the same room
 		x.store.ReviveOffers()
 		sl.Edit().Busy = true
 		sl.ClearWant()
@@ -187,7 +187,7 @@ func (r *request) fits(n *state.Node) bool {
 	if r.Kind == state.WantRoom && r.Old.Node == n {
 		free = free.Add(r.Old.Needs)
 	}
-	return free.Contains(r.needs) && r.passes(n, suitability)
+	return free.Contains(n.Charge(r.needs)) && r.passes(n, suitability)
 }
 
 // demand returns the resources that an offer must have for the slot. The first task of services that share volumes
@@ -255,7 +255,7 @@ func (r *request) worthWaitingFor(n *state.Node, replicas int) bool {
 	if limit := r.Version.Spec.Placement.MaxPerAgent; limit > 0 && replicas >= limit {
 		return false
 	}
-	return len(n.Launches) == 0 && n.Total.Contains(n.Used.Add(r.needs)) && r.passes(n, availability|suitability)
+	return len(n.Launches) == 0 && n.Total.Contains(n.Used.Add(n.Charge(r.needs))) && r.passes(n, availability|suitability)
 }
 
 // Candidates returns all agents in the order of their IDs, with the replicas of a service that stay on them. The result is valid
@@ -285,7 +285,7 @@ func (p *Placer) Candidates(s *state.Service, needs resources.Quantities) []Cand
 		if n.Scheduled(now) || n.HasGPUs && noGPUs {
 			c.Rank[0]++
 		}
-		if !n.Offers(needs) {
+		if !n.Offers(n.Charge(needs)) {
 			c.Rank[1] = 1
 		}
 		c.Rank[2] = len(n.Tasks)

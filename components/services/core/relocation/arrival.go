@@ -117,17 +117,18 @@ func (m *Mover) Prove(t *transfer.Transfer) (to volumes.Place, why string) {
 	}
 	waited := m.store.Now.Sub(a.asked)
 	for i, n := range targets {
-		offersRoom := !n.OfferedAt.Before(a.asked) && n.Free.Contains(needs.Add(g.promised(n, t)))
+		offersRoom := !n.OfferedAt.Before(a.asked) && n.Free.Contains(n.Charge(needs.Add(g.promised(n, t))))
 		if offersRoom && (i == 0 || waited >= placement.PatienceTime) {
 			a.proven = m.store.Now
 			return choose(n)
 		}
 	}
 	switch open := slices.IndexFunc(targets, func(n *state.Node) bool { return !n.Closed }); {
-	case open >= 0 && m.store.Cluster.OverQuota(needs) != "": // No offer can show the room that the stopped tasks will free.
+	case open >= 0 && m.store.Cluster.OverQuota(targets[open].Charge(needs)) != "":
+		// No offer can show the room that the stopped tasks will free.
 		return choose(targets[open])
 	case waited >= proofTime:
-		return to, fmt.Sprintf("no offer of %s has had %v free; other teams use or reserve the room", targets[0].Host, needs)
+		return to, fmt.Sprintf("no offer of %s has had %v free; other teams use or reserve the room", targets[0].Host, targets[0].Charge(needs))
 	}
 	return to, ""
 }

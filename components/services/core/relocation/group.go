@@ -272,7 +272,7 @@ func (g *group) whyNotOn(n *state.Node, t *transfer.Transfer, needs resources.Qu
 			return sl.Service.Name + " " + why.AboutService()
 		}
 	}
-	if short := needs.Minus(n.Total.Minus(n.Used).Minus(g.promised(n, t))); len(short) > 0 {
+	if short := n.Charge(needs).Minus(n.Total.Minus(n.Used).Minus(n.Charge(g.promised(n, t)))); len(short) > 0 {
 		return "too little free " + short[0].Name
 	}
 	return ""

@@ -61,7 +61,7 @@ func (p *pass) hasWaitedForRoom(sl *state.Slot, w state.Want) bool {
 // fitsInPlace reports whether the end of the old task alone makes room for the new one.
 func (p *pass) fitsInPlace(sl *state.Slot, w state.Want) bool {
 	n, least := w.Old.Node, w.Version.Needs(sl.LeastSize(w.Version, w.Size))
-	return n.State == state.Active && !p.placer.Check(sl, w, n).Rejects() && w.Old.Needs.Contains(least)
+	return n.State == state.Active && !p.placer.Check(sl, w, n).Rejects() && w.Old.Needs.Contains(n.Charge(least))
 }
 
 // stopsFirst reports whether a task must have ended before its slot starts a task of a version.

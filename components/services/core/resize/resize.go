@@ -40,7 +40,9 @@ const (
 // reservation does not grow here, so the task needs no room for it, and an automatic limit does not fall.
 func sizeIn(t *state.Task, v *state.Version, next sizing.Size) sizing.Size {
 	asked := &v.Spec.Task.Size
-	if asked.CPUMilli == 0 {
+	if asked.Cores() > 0 { // It keeps the CPUs that they cost on its agent.
+		next.CPUMilli = t.Size.CPUMilli
+	} else if asked.CPUMilli == 0 {
 		next.CPUMilli = min(next.CPUMilli, t.Size.CPUMilli)
 	}
 	if asked.MemMB == 0 {

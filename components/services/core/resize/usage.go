@@ -71,6 +71,9 @@ func followUsage(t *state.Task, next sizing.Size) {
 		return
 	}
 	to := t.Size
+	if asked.Cores() > 0 {
+		next.CPUMilli = to.CPUMilli
+	}
 	if asked.MemLimitMB == 0 && to.MemLimitMB != 0 && next.MemLimitMB > to.MemLimitMB {
 		to.MemLimitMB = next.MemLimitMB // This needs no room, so it does not wait for the reservation.
 	} else if s.Profile.WarmedUp() && s.Current.Spec.Job == nil {

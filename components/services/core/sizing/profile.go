@@ -150,6 +150,9 @@ func (p *Profile) Recommend() (s Size, trusted bool) {
 	return s, trusted || peak.GrownMB > 0
 }
 
+// CoreMilli is what Choose reserves for each exclusive core. The task's agent may charge more.
+const CoreMilli = 1000
+
 // Choose returns the size of the next task of a service. It keeps every value that the service names.
 func (p *Profile) Choose(service *spec.Service, b Bounds) Size {
 	asked := &service.Task.Size
@@ -161,6 +164,9 @@ func (p *Profile) Choose(service *spec.Service, b Bounds) Size {
 	}
 	s := Size{CPULimitMilli: asked.CPULimitMilli}
 	s.CPUMilli = cmp.Or(asked.CPUMilli, atMost(measured.CPUMilli, asked.CPULimitMilli))
+	if cores := asked.Cores(); cores > 0 {
+		s.CPUMilli = cores * CoreMilli
+	}
 	if b.MemMB > 0 {
 		measured.MemMB = min(measured.MemMB, max(b.MemMB, minMemMB))
 	}

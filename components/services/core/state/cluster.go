@@ -27,10 +27,12 @@ type Cluster struct {
 	awaiting, wasAwaiting bool
 	// Largest has, for each resource, the most that one agent has.
 	Largest resources.Quantities
-	Offered []*Node // the nodes that have offers
-	Silent  []*Node // the nodes whose field silence is set
-	Unheard []*Node // the nodes that were away in the last list of agents, with a verdict other than Present; sorted by ID
-	Quota   event.Quota
+	// CoreCosts has the different results of CoreCost for the listed agents that have exclusive cores, the lowest first.
+	CoreCosts []resources.Scalar
+	Offered   []*Node // the nodes that have offers
+	Silent    []*Node // the nodes whose field silence is set
+	Unheard   []*Node // the nodes that were away in the last list of agents, with a verdict other than Present; sorted by ID
+	Quota     event.Quota
 	// Growing has the tasks whose resize waits for an offer of their agent.
 	Growing map[*Task]bool
 	// Strays has the live tasks that the records lack, by the IDs of agent and task. No set is empty.
@@ -165,7 +167,7 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 	k := &st.Cluster
 	var changed []*Node
 	listed := make(map[*Node]bool, len(k.Nodes))
-	k.Largest = nil
+	k.Largest, k.CoreCosts = nil, nil
 	for _, a := range list.GetAgents() {
 		info := a.GetAgentInfo()
 		n := k.EnsureNode(info.GetId().GetValue(), info.GetHostname())
@@ -189,6 +191,7 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		if n.describe(facts, info.GetPort(), state, a.GetUnavailability()) || !sameDisk || !sameDeadline {
 			changed = append(changed, n)
 		}
+		k.noteCoreCost(n)
 	}
 	absent := map[string]bool{}
 	for _, info := range list.GetRecoveredAgents() {

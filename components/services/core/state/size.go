@@ -30,7 +30,7 @@ func (s *Service) Size(v *Version) sizing.Size {
 // LeastSize returns size, with its automatic parts lowered to what the slot's last task had.
 func (sl *Slot) LeastSize(v *Version, size sizing.Size) sizing.Size {
 	asked := &v.Spec.Task.Size
-	if asked.CPUMilli == 0 {
+	if asked.CPUMilli+asked.Cores() == 0 {
 		size.CPUMilli = min(size.CPUMilli, cmp.Or(sl.Reserved.CPUMilli, sizing.DefaultCPUMilli))
 	}
 	if asked.MemMB == 0 {
@@ -64,7 +64,7 @@ func ShowSize(size sizing.Size, asked *spec.Size) api.Size {
 	return api.Size{
 		CPUs: float64(size.CPUMilli) / 1000, MemMB: float64(size.MemMB),
 		CPULimit: float64(size.CPULimitMilli) / 1000, MemLimitMB: float64(size.MemLimitMB),
-		Automatic: asked.CPUMilli == 0 || asked.MemMB == 0,
+		Automatic: asked.CPUMilli+asked.Cores() == 0 || asked.MemMB == 0, Cores: int(asked.Cores()),
 	}
 }
 

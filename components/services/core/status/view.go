@@ -58,6 +58,9 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 		Rollout: &api.Rollout{Version: r.Version, Outcome: r.Outcome(), Message: r.Message, Started: r.Started, Ended: r.Ended},
 	}
 	out.Digest = v.Digest
+	if out.Size.Cores > 0 {
+		out.Size.CPUs = s.Store.Cluster.LeastCharge(v.Needs(s.Size(v))).Get("cpus").Float()
+	}
 	if out.Message == "" && (r.IsPaused() || out.State == api.Failed) {
 		out.Message = r.Message
 	}
