@@ -99,8 +99,9 @@ func (h holder) run(ctx context.Context) error {
 	}
 	// Delegate lets mezzo manage the cgroups below the unit. KillMode and OOMPolicy keep systemd
 	// from killing all containers when the unit is stopped or one of them is OOM-killed.
+	// The type exec waits until the process has joined its cgroup for the last time, so that vacate's move lasts.
 	_, err = commandOutput(ctx, "systemd-run", "--quiet", "--collect", "--unit="+h.unit, "--slice="+h.slice,
-		"--description=mezzo containers",
+		"--description=mezzo containers", "--service-type=exec",
 		"-p", "Delegate=yes", "-p", "KillMode=process", "-p", "OOMPolicy=continue", "-p", "TasksMax=infinity",
 		"sleep", "infinity")
 	return err
