@@ -3,12 +3,16 @@ package examine
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 
 	"mezzo/containerizer/apparmor"
 	"mezzo/containerizer/ociruntime"
 	"mezzo/containerizer/settings"
 	"mezzo/doctor"
 )
+
+// profiledCrun is the path to which AppArmor's own profile "crun" attaches. A crun at another path has no profile.
+const profiledCrun = "/usr/bin/crun"
 
 // examineModules returns the facts about the kernel's security modules. running means that the agent runs.
 func examineModules(runtime ociruntime.Runtime, running bool) *doctor.SecurityModules {
@@ -21,7 +25,8 @@ func examineModules(runtime ociruntime.Runtime, running bool) *doctor.SecurityMo
 	m.NoParser = err != nil
 	if running && os.Geteuid() == 0 {
 		m.Loaded = new(apparmor.Host.Has(settings.DefaultAppArmor))
-		m.Stacked = runtime.StacksAppArmor() && apparmor.Host.Has(ociruntime.Crun)
+		program, _ := filepath.EvalSymlinks(runtime.Path) // the runtime's own finding reports a missing one
+		m.Stacked = runtime.StacksAppArmor() && program == profiledCrun && apparmor.Host.Has(ociruntime.Crun)
 	}
 	return m
 }
