@@ -220,7 +220,7 @@ func TestTunnelProblems(t *testing.T) {
 		t.Errorf("got %s, want %s of the host's 1500", got, mtu)
 	}
 	h2.sh(`nft 'add table ip wall; add chain ip wall c { type filter hook input priority 0; }; add rule ip wall c udp dport 4789 drop'`)
-	h1.awaitProblem("from 192.0.2.2: if that agent is running, allow UDP port 4789")
+	h1.awaitProblem("from 192.0.2.2: if `mezzo agents` shows it as ACTIVE, allow UDP port 4789")
 	h2.sh("nft delete table ip wall")
 	h1.awaitNoProblem()
 
