@@ -99,11 +99,14 @@ func (j *judge) ports(c *Cluster) {
 			j.add(Failure, "daemon.down", d.Name, string(d.Role), "the %s at %s does not answer: %s", d.Role, d.Addr, d.Error)
 			continue
 		default:
-			j.add(Failure, "port.blocked", d.Name, d.Addr, "the leader lists the agent as connected, but no machine reaches it at %s: %s",
-				d.Addr, d.Error)
+			j.add(Failure, "port.blocked", d.Name, d.Addr, "the leader lists the agent as connected, but no machine reaches it at %s: %s%s",
+				d.Addr, d.Error, closedNoteFor(c, d))
 			continue
 		}
 		for _, p := range paths {
+			if p.Reach == NoConnect {
+				p.Error += closedNoteFor(c, d)
+			}
 			j.path(p, target, true)
 		}
 	}
@@ -143,7 +146,8 @@ func (j *judge) tunnels(c *Cluster) {
 	for _, t := range c.Tunnels {
 		switch {
 		case t.Largest == 0:
-			j.add(Failure, "tunnel.blocked", t.From, t.To, "no packet arrives at UDP port %d of %s (%v)", t.Port, t.To, t.Address)
+			j.add(Failure, "tunnel.blocked", t.From, t.To, "no packet arrives at UDP port %d of %s (%v)%s", t.Port, t.To, t.Address,
+				closedNote(c.Firewalls, t.To, "udp", t.Port))
 		case t.Largest < t.Needed:
 			j.add(Failure, "mtu.tunnel", t.From, t.To, "the tunnel sends packets of %d bytes, but the largest that reached %s had %d",
 				t.Needed, t.To, t.Largest)

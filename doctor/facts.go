@@ -38,10 +38,11 @@ type Machine struct {
 	Synchronized *bool         `json:"synchronized,omitempty"` // the kernel knows of a time service; nil if it can't be asked
 	Disks        []Disk        `json:"disks,omitempty"`
 	Certificates []Certificate `json:"certificates,omitempty"`
-	Containers   *Containers   `json:"containers,omitempty"` // only for agents
-	Tunnel       *TunnelEnd    `json:"tunnel,omitempty"`     // only for agents
-	Address      *Address      `json:"address,omitempty"`    // nil from release 0.1.0
-	Unchecked    []string      `json:"unchecked,omitempty"`  // what could not be examined, and why
+	Containers   *Containers   `json:"containers,omitempty"`   // only for agents
+	Tunnel       *TunnelEnd    `json:"tunnel,omitempty"`       // only for agents
+	Address      *Address      `json:"address,omitempty"`      // nil from release 0.1.0
+	TaskNetwork  *TaskNetwork  `json:"task_network,omitempty"` // only from a running agent
+	Unchecked    []string      `json:"unchecked,omitempty"`    // what could not be examined, and why
 
 	// A daemon that examines its own machine leaves these out.
 	ConfigError string `json:"config_error,omitempty"`
@@ -159,6 +160,22 @@ type TunnelEnd struct {
 	Taken bool   `json:"taken,omitempty"` // another program uses Port
 }
 
+// TaskNetwork describes the cluster network as a task on one agent sees it.
+type TaskNetwork struct {
+	Paths []TaskPath `json:"paths,omitempty"` // empty until the agent has built the network
+	// InheritedForwarding is true if the machine forwards for everyone, and release 0.1.0 may be the reason.
+	InheritedForwarding bool `json:"inherited_forwarding,omitempty"`
+}
+
+// TaskPath is the result of a probe from inside a task's network.
+type TaskPath struct {
+	Destination string `json:"destination"` // "names", "task", "machine" or "outside"
+	To          string `json:"to"`          // "host:port"
+	Error       string `json:"error,omitempty"`
+	DroppedBy   string `json:"dropped_by,omitempty"` // the rule of nftables that has stopped the packets, as the kernel reports it
+	Firewall    string `json:"firewall,omitempty"`   // the program that has written that rule, if it is known
+}
+
 // Port is what listens at the address of a daemon.
 type Port struct {
 	Addr     string   `json:"addr"`
@@ -224,6 +241,8 @@ type Cluster struct {
 	Unchecked []string               `json:"unchecked,omitempty"`
 	// PassedFirewalls has a sentence for each published port that is open although an agent's firewall closes it.
 	PassedFirewalls []string `json:"passed_firewalls,omitempty"`
+	// Firewalls has the ports that the firewalls of connected agents close to strangers.
+	Firewalls []routes.ListedFirewall `json:"firewalls,omitempty"`
 	// Repository says where snapshots go. It is nil if the leader has not answered.
 	Repository *repository.Status `json:"repository,omitempty"`
 	// Encryption is that of routes.Listing, or empty if the leader has not answered.

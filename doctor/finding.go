@@ -51,6 +51,9 @@ const (
 	fixClock = "Run a time service on every machine (`apt install chrony` or `systemd-timesyncd`), and check it with `timedatectl`."
 	fixSpace = "Delete files, or enlarge the disk. On an agent, a shorter --gc_delay removes old sandboxes sooner."
 
+	fixOpenPort = "With ufw: `ufw allow from NETWORK to any port PORT proto PROTOCOL`. With firewalld: `firewall-cmd " +
+		"--add-port=PORT/PROTOCOL`, with and without --permanent."
+
 	// In the findings about one volume, VOLUME and TEAM are replaced by their names.
 	fixSnapshot    = "Then run `mezzo volumes snapshot VOLUME --team TEAM`."
 	fixVolumeError = "Remove the cause that the message names; docs/guides/snapshots.md lists the usual ones. " + fixSnapshot
@@ -177,10 +180,10 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Stop the other program (`ss -tulpn` names it), or choose another --port or --network_tunnel_port."},
 	"port.blocked": {
 		"Between masters, a failover may fail. To a master, an agent can't follow the leader. To an agent, logs and exec fail.",
-		"Allow this TCP port in all firewalls on the way, and check the routes and the daemon's --advertise_ip."},
+		"Allow this TCP port in all firewalls on the way, and check the routes and the daemon's --advertise_ip. " + fixOpenPort},
 	"tunnel.blocked": {
 		"Tasks on these agents can't reach each other through the cluster network.",
-		"Allow this UDP port between all agents, in both directions, in all firewalls and security groups."},
+		"Allow this UDP port between all agents, in both directions, in all firewalls and security groups. " + fixOpenPort},
 	"tunnel.ports": {
 		"Tasks on agents with different ports can't reach each other.",
 		"Give all agents the same --network_tunnel_port, and restart them."},
@@ -197,6 +200,14 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"network.firewall": {
 		"Anyone who can reach that machine can connect to the port. Its rules for incoming connections don't apply to forwarded ones.",
 		routes.FirewallFix},
+	"network.blocked": {
+		"Tasks in mezzo networks on this agent can't make such connections.",
+		"Let that firewall accept forwarding from and to the devices mz*, and input from them; mezzo's own rules keep tenants apart. " +
+			"`nft -a list ruleset` shows the rule, and docs/guides/network.md has the commands."},
+	"network.forwarding": {
+		"Unless its firewall objects, a stranger on one of its networks can reach the others through it.",
+		"Unless Docker, libvirt or a VPN needs it, run `sysctl net.ipv4.ip_forward=0` there; tasks keep their network. " +
+			"The next reboot also ends this warning."},
 	"network.problem": {
 		"Some tasks can't be reached through the cluster network.",
 		"Do what the agent's message says. `mezzo network problems` shows whether it has helped."},

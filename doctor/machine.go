@@ -58,6 +58,9 @@ func (j *judge) machine(name string, m Machine) {
 		j.containers(name, *m.Containers)
 		j.space(name, m.Containers.Space)
 	}
+	if m.TaskNetwork != nil {
+		j.taskNetwork(name, *m.TaskNetwork)
+	}
 	if m.Tunnel != nil && m.Tunnel.Taken {
 		j.add(Failure, "port.taken", name, "tunnel", "another program uses UDP port %d, which the cluster network needs", m.Tunnel.Port)
 	}

@@ -33,7 +33,7 @@ const routesField, partsField = 160, 4
 // encodeUpdate encodes a link.FromMaster with u. It does not copy the parts, which many agents share.
 func encodeUpdate(u *routes.Update) (mem.BufferSlice, error) {
 	rest, err := proto.Marshal(&routes.Update{
-		Number: u.GetNumber(), Plan: u.GetPlan(), Self: u.GetSelf(), More: u.GetMore(), Confirmed: u.GetConfirmed(),
+		Number: u.GetNumber(), Plan: u.GetPlan(), Self: u.GetSelf(), More: u.GetMore(), Confirmed: u.GetConfirmed(), Used: u.GetUsed(),
 	})
 	out := append(make(mem.BufferSlice, 0, 2+2*len(u.GetParts())), nil, mem.SliceBuffer(rest))
 	for _, part := range u.GetParts() {

@@ -16,6 +16,7 @@ func TestCodecSharesParts(t *testing.T) {
 	large := bytes.Repeat([]byte("x"), 100_000)
 	u := &routes.Update{
 		Number: 7, Plan: &routes.Plan{}, Self: &routes.Peer{Host: []byte{10, 0, 0, 1}}, Parts: [][]byte{{1}, {}, large}, More: true, Confirmed: 3,
+		Used: []*routes.Prefix{{Address: 10 << 24, Bits: 24}},
 	}
 	set := 0
 	u.ProtoReflect().Range(func(protoreflect.FieldDescriptor, protoreflect.Value) bool { set++; return true })

@@ -65,6 +65,8 @@ type Deps struct {
 	Components []Component     // run during each term in which this master leads
 	// Gateway creates what serves logins, sessions, the relay and GET_HISTORY; nil: the master has none of them.
 	Gateway func(httpapi.GatewayDeps) httpapi.Gateway
+	// SiteNetworks returns the networks around this machine, which the cluster network avoids. It may be nil.
+	SiteNetworks func() ([]netip.Prefix, error)
 	// Metrics returns further series for /metrics. It may be nil.
 	Metrics func(context.Context) []prom.Series
 }

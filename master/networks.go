@@ -1,17 +1,11 @@
 package master
 
-import (
-	"net"
-	"net/netip"
-)
+import "net/netip"
 
-// networks returns the networks of this machine's devices, and the addresses of those masters that are not known by name.
+// networks returns the networks that this machine's site visibly uses, and the addresses of those masters that are not known by name.
 func (m *Master) networks() (all []netip.Prefix) {
-	addresses, _ := net.InterfaceAddrs() // agents check the range against their own routes anyway
-	for _, a := range addresses {
-		if p, err := netip.ParsePrefix(a.String()); err == nil {
-			all = append(all, p)
-		}
+	if m.deps.SiteNetworks != nil {
+		all, _ = m.deps.SiteNetworks() // agents check the range against their own routes anyway
 	}
 	if m.contender == nil {
 		return all

@@ -40,7 +40,7 @@ func (n *Network) restrict(k *kernel) {
 	e := datapath.Egress{APIs: n.apis()}
 	for tenant, tasks := range byTenant {
 		rules := reach.Rules{Open: true}
-		if n.limits.Rules != nil {
+		if n.limits.Rules != nil && tenant != trialTenant {
 			role, principal := request.SplitTenant(tenant)
 			rules = n.limits.Rules(role, principal)
 		}

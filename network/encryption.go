@@ -63,7 +63,7 @@ func (n *Network) PublicKey(renew bool) routes.Key {
 func (n *Network) closeClearTunnel() {
 	var err error
 	if n.kernel == nil && n.inherited && n.place.Encrypted {
-		err = datapath.CloseClearTunnel(n.place.Range)
+		err = datapath.CloseClearTunnel()
 	}
 	if err != nil {
 		err = fmt.Errorf("the cluster encrypts, but this agent still sends clear text: run `ip link delete mzvx` there: %w", err)

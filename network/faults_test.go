@@ -22,7 +22,7 @@ var starts = flag.Int("starts", 40, "the number of tasks that TestKilledAgentLea
 func (h *host) state() string {
 	return h.sh(`ip -o -4 addr; ip -br link | cut -c-16; ip route; ip route show table local proto 109
 		ip neigh show nud permanent; bridge fdb | grep dst || true
-		nft list ruleset | sed '/set called/,/^\t}/d' | tr -s ',\t{}' '\n' | sed 's/^ *//; s/ *$//' | sort`)
+		nft list ruleset | sed '/set \(called\|used\)/,/^\t}/d' | tr -s ',\t{}' '\n' | sed 's/^ *//; s/ *$//' | sort`)
 }
 
 func differences(a, b string) (lines []string) {
@@ -245,9 +245,9 @@ func TestRefusedStarts(t *testing.T) {
 			t.Errorf("the failed start left %v", d)
 		}
 	}
-	h.sh("ip route add 10.42.200.0/24 via 192.0.2.99 table 52")
-	refuses(h, "overlaps the route to 10.42.200.0/24 on this agent: remove the route, or end all tasks")
-	h.sh("ip route flush table 52; ip route add 0.0.0.0/1 via 192.0.2.99")
+	h.sh("ip route add 10.42.9.0/24 via 192.0.2.99 table 52")
+	refuses(h, "overlaps the route to 10.42.9.0/24 on this agent: change that, or end all tasks")
+	h.sh("ip route flush table 52; ip route add 0.0.0.0/1 via 192.0.2.99; ip route add 10.42.200.0/24 via 192.0.2.99") // in no used block
 
 	h.sh("ip link add theirs up type vxlan id 1 dstport 4789")
 	testenv.Until(t, "the fence makes way for the other tunnel", func() bool { return h.sh("nft list ruleset") == "" })
@@ -265,9 +265,9 @@ func TestRefusedStarts(t *testing.T) {
 	h.task("first", "ann", "a")
 
 	// A route that appears later is only a problem.
-	h.sh("ip route add 10.42.200.0/24 via 192.0.2.99")
-	h.awaitProblem("overlaps the route to 10.42.200.0/24")
-	h.sh("ip route delete 10.42.200.0/24")
+	h.sh("ip route add 10.42.9.0/24 via 192.0.2.99")
+	h.awaitProblem("overlaps the route to 10.42.9.0/24")
+	h.sh("ip route delete 10.42.9.0/24")
 	h.awaitNoProblem()
 
 	second := &host{node: h.node, lab: l, cfg: Config{Dir: t.TempDir()}, place: h.place, records: map[string]Attachment{}}

@@ -84,14 +84,14 @@ func (n *Network) start() (err error) {
 		key = n.key.get(false)
 	}
 	k.host, err = datapath.Open(datapath.Config{
-		Layout: layout(n.place), Owner: n.cfg.Dir, Machine: n.place.Host, TunnelPort: uint16(n.cfg.TunnelPort), MTU: n.cfg.MTU,
+		Layout: layout(n.place), Owner: n.cfg.Dir, RunDir: n.cfg.RunDir, Machine: n.place.Host, TunnelPort: uint16(n.cfg.TunnelPort),
 		NoOffload: n.cfg.NoOffload, DNSPorts: dnsPorts, TaskCgroup: n.cfg.TaskCgroup, Unowned: n.cfg.UnownedTable,
-		Changed: n.upkeep.changed, MaxFlows: n.cfg.MaxFlows, Key: key, Listen: n.cfg.Listen,
+		Changed: n.upkeep.changed, MaxFlows: n.cfg.MaxFlows, MTU: n.cfg.MTU, Key: key, Listen: n.cfg.Listen,
 	})
 	if err != nil {
 		return err
 	}
-	overlap := k.host.CheckRange()
+	overlap := datapath.CheckUsed(n.plan.Layout())
 	if overlap != nil && !n.inherited { // running tasks keep their network
 		return overlap
 	}
@@ -136,7 +136,7 @@ func (n *Network) discardIfUnused() error {
 		return nil
 	}
 	n.inherited = false
-	return datapath.Discard(uint16(n.cfg.TunnelPort))
+	return datapath.Discard(n.cfg.RunDir, uint16(n.cfg.TunnelPort))
 }
 
 // checkOwner fails if another agent uses this machine's network, or has left running tasks in it.

@@ -105,6 +105,7 @@ type lab struct {
 	outsider *node
 	hosts    []*host
 	// What the masters know.
+	used     routes.Blocks
 	members  map[netip.Addr]view.Member
 	services map[netip.Addr]view.Frontend
 	ports    map[view.PortID]view.Port
@@ -153,6 +154,7 @@ func newLab(t *testing.T, agents int, adjust ...func(*host)) *lab {
 	testenv.NeedProgram(t, "ip", "nft", "nsenter")
 	t.Parallel()
 	l := &lab{T: t, members: map[netip.Addr]view.Member{}, services: map[netip.Addr]view.Frontend{}, ports: map[view.PortID]view.Port{}}
+	l.used = routes.Blocks{netip.MustParsePrefix("10.42.0.0/20"), netip.MustParsePrefix("10.43.0.0/22")}
 	l.bridge = l.node("switch")
 	l.bridge.sh("ip link add br0 up type bridge; sysctl -qew net.bridge.bridge-nf-call-iptables=0")
 	l.outsider = l.machine("outsider", 99)
@@ -223,7 +225,7 @@ func (h *host) launch() {
 
 func (h *host) wholeView() view.Change {
 	l := h.lab
-	all := view.Change{All: true, Config: h.place, Members: slices.Collect(maps.Values(l.members)),
+	all := view.Change{All: true, Config: h.place, Used: l.used, Members: slices.Collect(maps.Values(l.members)),
 		Frontends: slices.Collect(maps.Values(l.services)), Ports: slices.Collect(maps.Values(l.ports))}
 	for _, peer := range l.hosts {
 		all.Peers = append(all.Peers, peer.peer())

@@ -26,6 +26,7 @@ import (
 	"mezzo/network/datapath"
 	"mezzo/network/dns/standby"
 	"mezzo/network/relay"
+	"mezzo/network/sitenet"
 	"mezzo/network/view"
 	"mezzo/network/wiring"
 )
@@ -43,6 +44,8 @@ const (
 type Config struct {
 	// Dir is for the network's own files. It is created when needed.
 	Dir string
+	// RunDir is for facts about the machine that must end with a reboot. All agents of a machine have the same. Empty means Dir.
+	RunDir string
 	// MTU is that of tasks, in bytes. 0 means that of the device with the agent's address, less datapath.Overhead.
 	MTU int
 	// TunnelPort is a UDP port, the same on all agents. 0 means DefaultTunnelPort.
@@ -77,6 +80,7 @@ type Network struct {
 	key       keyFile      // has its own lock
 	upkeep    upkeep       // the background work
 	addresses atomic.Value // a copy of place.Range
+	trying    sync.Mutex   // is held during Try, and taken before mu
 
 	mu        sync.Mutex             // guards the rest, and orders the changes of the kernel
 	place     view.Config            // the latest that had a subnet
@@ -108,6 +112,7 @@ func New(cfg Config, d Deps) (*Network, error) {
 		return nil, err
 	}
 	cfg.Dir = dir
+	cfg.RunDir = cmp.Or(cfg.RunDir, dir)
 	cfg.TunnelPort = cmp.Or(cfg.TunnelPort, DefaultTunnelPort)
 	cfg.Period = cmp.Or(cfg.Period, defaultPeriod)
 	n := &Network{
@@ -147,6 +152,9 @@ func (n *Network) Apply(c view.Change) error {
 	}
 	if n.plan == nil {
 		return err
+	}
+	if c.Used != nil {
+		n.plan.SetUsed(c.Used)
 	}
 	for _, subnet := range c.RemovedPeers {
 		n.plan.SetPeer(subnet, wiring.Peer{})
@@ -252,13 +260,9 @@ func (n *Network) Range() netip.Prefix {
 	return r
 }
 
-// MachineNetworks returns the networks that the cluster's range should avoid on this machine. It returns nothing once the
-// agent has a subnet.
+// MachineNetworks returns the networks that the cluster's range and its new subnets should avoid on this machine.
 func (n *Network) MachineNetworks() []netip.Prefix {
-	if n.Range().IsValid() {
-		return nil
-	}
-	networks, err := datapath.MachineNetworks()
+	networks, err := sitenet.Networks()
 	if err != nil {
 		n.log.Debug("can't list the machine's routes", "err", err)
 	}

@@ -153,5 +153,8 @@ func (n *Network) keepRenewing(ctx context.Context) {
 func (n *Network) startedPlace() (place wiring.Layout, started bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return layout(n.place), n.kernel != nil
+	if n.kernel == nil {
+		return place, false
+	}
+	return n.plan.Layout(), true
 }

@@ -16,7 +16,7 @@ import (
 
 // upkeep runs a Network's background work. Most of it begins once the agent has a subnet.
 type upkeep struct {
-	changed  chan struct{} // has a value after another program has changed nftables
+	changed  chan struct{} // has a value after another program has changed nftables or forwarding
 	stale    chan struct{} // has a value if UDP flows may lead to the wrong place
 	doubts   chan struct{} // has a value if TCP connections may have lost their far end
 	newPeers chan struct{} // has a value if WireGuard may have peers to greet
@@ -110,11 +110,11 @@ func (n *Network) repair(checkRange bool) (gateway netip.Addr, started bool) {
 		return gateway, false
 	}
 	if !n.kernel.reload && n.kernel.host.Damaged() {
-		n.log.Warn("another program has changed the cluster network's table or tunnel; building it again")
+		n.log.Warn("another program has changed the cluster network's table or tunnel, or IP forwarding; building the network again")
 		n.kernel.reload = true
 	}
 	if checkRange || n.problems.has("range") {
-		n.problems.set("range", n.kernel.host.CheckRange())
+		n.problems.set("range", datapath.CheckUsed(n.plan.Layout()))
 	}
 	n.ports.bindAll(n.plan, nil)
 	n.restrict(n.kernel)

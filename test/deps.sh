@@ -32,6 +32,7 @@ packages() {
 		echo mmdebstrap # for images made from Debian's packages
 		# Shows the settings of the cluster network's devices.
 		echo ethtool
+		echo dbus-daemon dbus-system-bus-common python3-dbus python3-gi gir1.2-glib-2.0 # for an unpacked firewalld
 		# The browser for the tests of the web page.
 		echo chromium-headless-shell fonts-dejavu-core
 		# Any Node.js with npm will do, so install Debian's only if npm is missing.
@@ -64,7 +65,11 @@ for group; do
 		dpkg-query -W -f='${Status}' "$p" 2>/dev/null | grep -q 'ok installed' || missing="$missing $p"
 	done
 done
-[ -n "$missing" ] || exit 0
+unpack() { case " $* " in *" native "*) "$(dirname "$0")/integration/site/neighbours.sh" ;; esac }
+if [ -z "$missing" ]; then
+	unpack "$@"
+	exit
+fi
 
 sudo=""
 [ "$(id -u)" = 0 ] || sudo=sudo
@@ -77,3 +82,4 @@ $apt update -qq
 # interfere with mezzo.
 # shellcheck disable=SC2086
 $apt install -y -qq --no-install-recommends $missing >/dev/null
+unpack "$@"

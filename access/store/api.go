@@ -29,8 +29,8 @@ import (
 type API struct {
 	store *Store // nil if the master runs without certificates
 	guard *guard.Guard
-	// clusterRange returns the range of the cluster network, or the zero value if it is unknown.
-	clusterRange func(context.Context) netip.Prefix
+	// clusterRange returns the addresses that the cluster network uses, or nil if they are unknown.
+	clusterRange func(context.Context) []netip.Prefix
 
 	mu      sync.Mutex                         // guards changes
 	changes *recent.Map[string, *rate.Limiter] // limits how often each principal changes its own secret, or logs out
@@ -38,7 +38,7 @@ type API struct {
 
 // NewAPI returns the API of a master. k is nil if the master runs without certificates; only WhoAmI
 // and Test work then.
-func NewAPI(st *Store, g *guard.Guard, clusterRange func(context.Context) netip.Prefix) *API {
+func NewAPI(st *Store, g *guard.Guard, clusterRange func(context.Context) []netip.Prefix) *API {
 	const principals = 10_000
 	return &API{store: st, guard: g, clusterRange: clusterRange, changes: recent.NewMap[string, *rate.Limiter](principals)}
 }

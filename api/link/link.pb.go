@@ -834,8 +834,8 @@ type Hello struct {
 	AccessVersion uint64 `protobuf:"varint,100,opt,name=access_version,json=accessVersion,proto3" json:"access_version,omitempty"`
 	// Unset if the agent has never been in the cluster network.
 	Routes *routes.Resume `protobuf:"bytes,160,opt,name=routes,proto3" json:"routes,omitempty"`
-	// The IPv4 networks that the machine has routes to, which the cluster network's range should avoid. Empty once
-	// the agent has a subnet.
+	// The IPv4 networks that the machine's site visibly uses, which the cluster network's range and its new subnets
+	// should avoid.
 	MachineNetworks []*routes.Prefix `protobuf:"bytes,161,rep,name=machine_networks,json=machineNetworks,proto3" json:"machine_networks,omitempty"`
 	// Unset if the agent can't have the cluster network at all.
 	Tunnel        *routes.Tunnel `protobuf:"bytes,162,opt,name=tunnel,proto3" json:"tunnel,omitempty"`

@@ -1242,7 +1242,10 @@ type Update struct {
 	// True if the next Update continues this one. The agent applies them together.
 	More bool `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`
 	// All agents that need them have applied the Reports up to this number, or are silent.
-	Confirmed     uint64 `protobuf:"varint,6,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	Confirmed uint64 `protobuf:"varint,6,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	// The parts of the plan's range that have a subnet or a service, which are all that agents route. It comes with plan. If it is
+	// empty, as from release 0.1.0, agents route the whole range.
+	Used          []*Prefix `protobuf:"bytes,7,rep,name=used,proto3" json:"used,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1317,6 +1320,13 @@ func (x *Update) GetConfirmed() uint64 {
 		return x.Confirmed
 	}
 	return 0
+}
+
+func (x *Update) GetUsed() []*Prefix {
+	if x != nil {
+		return x.Used
+	}
+	return nil
 }
 
 // Local is the state of an endpoint on its agent.
@@ -1874,14 +1884,15 @@ const file_routes_routes_proto_rawDesc = "" +
 	"\x05peers\x18\x06 \x03(\v2\x15.mezzo.routes.v1.PeerR\x05peers\x12+\n" +
 	"\x11removed_endpoints\x18\a \x03(\x06R\x10removedEndpoints\x12)\n" +
 	"\x10removed_services\x18\b \x03(\aR\x0fremovedServices\x12#\n" +
-	"\rremoved_peers\x18\t \x03(\aR\fremovedPeers\"\xbe\x01\n" +
+	"\rremoved_peers\x18\t \x03(\aR\fremovedPeers\"\xeb\x01\n" +
 	"\x06Update\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\x04plan\x18\x02 \x01(\v2\x15.mezzo.routes.v1.PlanR\x04plan\x12)\n" +
 	"\x04self\x18\x03 \x01(\v2\x15.mezzo.routes.v1.PeerR\x04self\x12\x14\n" +
 	"\x05parts\x18\x04 \x03(\fR\x05parts\x12\x12\n" +
 	"\x04more\x18\x05 \x01(\bR\x04more\x12\x1c\n" +
-	"\tconfirmed\x18\x06 \x01(\x04R\tconfirmed\"e\n" +
+	"\tconfirmed\x18\x06 \x01(\x04R\tconfirmed\x12+\n" +
+	"\x04used\x18\a \x03(\v2\x17.mezzo.routes.v1.PrefixR\x04used\"e\n" +
 	"\x05Local\x12,\n" +
 	"\x05owner\x18\x01 \x01(\v2\x16.mezzo.routes.v1.OwnerR\x05owner\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\aR\aaddress\x12\x14\n" +
@@ -1979,22 +1990,23 @@ var file_routes_routes_proto_depIdxs = []int32{
 	4,  // 16: mezzo.routes.v1.Part.peers:type_name -> mezzo.routes.v1.Peer
 	3,  // 17: mezzo.routes.v1.Update.plan:type_name -> mezzo.routes.v1.Plan
 	4,  // 18: mezzo.routes.v1.Update.self:type_name -> mezzo.routes.v1.Peer
-	8,  // 19: mezzo.routes.v1.Local.owner:type_name -> mezzo.routes.v1.Owner
-	17, // 20: mezzo.routes.v1.Report.locals:type_name -> mezzo.routes.v1.Local
-	19, // 21: mezzo.routes.v1.Report.problems:type_name -> mezzo.routes.v1.Problems
-	21, // 22: mezzo.routes.v1.Problems.problems:type_name -> mezzo.routes.v1.Problem
-	20, // 23: mezzo.routes.v1.Problems.closed:type_name -> mezzo.routes.v1.PortRange
-	17, // 24: mezzo.routes.v1.Resume.locals:type_name -> mezzo.routes.v1.Local
-	14, // 25: mezzo.routes.v1.Resume.versions:type_name -> mezzo.routes.v1.Version
-	2,  // 26: mezzo.routes.v1.Resume.subnet:type_name -> mezzo.routes.v1.Prefix
-	12, // 27: mezzo.routes.v1.Resume.services:type_name -> mezzo.routes.v1.Service
-	16, // 28: mezzo.routes.v1.Saved.view:type_name -> mezzo.routes.v1.Update
-	17, // 29: mezzo.routes.v1.Saved.locals:type_name -> mezzo.routes.v1.Local
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	2,  // 19: mezzo.routes.v1.Update.used:type_name -> mezzo.routes.v1.Prefix
+	8,  // 20: mezzo.routes.v1.Local.owner:type_name -> mezzo.routes.v1.Owner
+	17, // 21: mezzo.routes.v1.Report.locals:type_name -> mezzo.routes.v1.Local
+	19, // 22: mezzo.routes.v1.Report.problems:type_name -> mezzo.routes.v1.Problems
+	21, // 23: mezzo.routes.v1.Problems.problems:type_name -> mezzo.routes.v1.Problem
+	20, // 24: mezzo.routes.v1.Problems.closed:type_name -> mezzo.routes.v1.PortRange
+	17, // 25: mezzo.routes.v1.Resume.locals:type_name -> mezzo.routes.v1.Local
+	14, // 26: mezzo.routes.v1.Resume.versions:type_name -> mezzo.routes.v1.Version
+	2,  // 27: mezzo.routes.v1.Resume.subnet:type_name -> mezzo.routes.v1.Prefix
+	12, // 28: mezzo.routes.v1.Resume.services:type_name -> mezzo.routes.v1.Service
+	16, // 29: mezzo.routes.v1.Saved.view:type_name -> mezzo.routes.v1.Update
+	17, // 30: mezzo.routes.v1.Saved.locals:type_name -> mezzo.routes.v1.Local
+	31, // [31:31] is the sub-list for method output_type
+	31, // [31:31] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_routes_routes_proto_init() }

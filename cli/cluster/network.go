@@ -142,13 +142,17 @@ func printNetworkSubnets(d cmdutil.Deps, l routes.Listing) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
+	routed := ""
+	if len(l.Used) > 0 {
+		routed = fmt.Sprintf("Agents route only %s, and leave the rest of the range to your site.\n", strings.Trim(fmt.Sprint(l.Used), "[]"))
+	}
 	traffic := "clear text"
 	if l.Encryption == routes.Encryption_ON.Word() {
 		traffic = "encrypted"
 	}
 	_, err := fmt.Fprintf(d.Stdout, "\n%d of %d subnets in %v are in use. Services have their addresses in %v.\n"+
-		"Traffic between agents is %s.\n",
-		len(l.Subnets), l.MaxSubnets, l.Range, l.ServiceRange, traffic)
+		"%sTraffic between agents is %s.\n",
+		len(l.Subnets), l.MaxSubnets, l.Range, l.ServiceRange, routed, traffic)
 	return err
 }
 

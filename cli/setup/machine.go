@@ -24,6 +24,8 @@ type Machine struct {
 	HasWireGuard func() bool // reports whether the kernel has it
 	Units        Units       // nil if systemd does not run
 
+	// FirstRange returns the range of the cluster network that a new master on this machine prefers. It may be nil.
+	FirstRange func() netip.Prefix
 	// NewFlags returns the flags of a daemon, and a function that checks them once they are parsed.
 	NewFlags func(authority.Kind) (set *flags.Set, check func() error)
 	// IdentityDir returns the directory in which a daemon keeps its certificate.
@@ -53,6 +55,10 @@ type Result struct {
 	Address  Address  `json:"address,omitzero"`
 	// Encryption is the cluster's routes.Listing.Encryption, or the value that it will have once the daemons run. Only Init sets it.
 	Encryption string `json:"encryption,omitempty"`
+	// Range is that of the cluster network, or the one that it is likely to get once the daemons run. Only Init sets it.
+	Range netip.Prefix `json:"network_range,omitzero"`
+	// Ports are those at which other machines must reach this one, such as "5051/tcp".
+	Ports []string `json:"ports"`
 
 	MasterDir string `json:"-"` // the work_dir of this machine's master
 }
@@ -81,6 +87,7 @@ func (m *Machine) Init(ctx context.Context, o Options) (Result, error) {
 	err := r.do(ctx)
 	if err == nil {
 		r.result.Encryption = r.encryption(ctx)
+		r.result.Range = r.networkRange(ctx)
 	}
 	return r.result, err
 }
@@ -113,6 +120,7 @@ func (r *run) do(ctx context.Context) error {
 	if err := r.plan(ctx); err != nil {
 		return err
 	}
+	r.result.Ports = r.ports()
 	for _, d := range r.wanted {
 		if err := r.apply(ctx, d); err != nil {
 			return err

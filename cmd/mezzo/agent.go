@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -27,6 +26,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/client/election"
 	"mezzo/containerizer/tasknet"
+	"mezzo/doctor/debugapi"
 	"mezzo/images"
 	"mezzo/internal/flags"
 	"mezzo/internal/loglevel"
@@ -290,7 +290,7 @@ type agentDeps struct {
 	site     *site.Certificates // certificates from the site's own authority; may be nil
 	plain    channel.Networks   // clients that may connect without TLS
 	adminUID int                // may use the admin socket, besides root and the agent's own user; -1 for none
-	debug    http.Handler       // serves /debug
+	debug    *debugapi.Server   // serves /debug
 	disks    []disks.Disk       // as in agent.Deps
 	// user returns the name of the local user behind a connection if that user needs no login; see
 	// channel.Config. Only `mezzo local` sets it.
@@ -314,6 +314,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	if err != nil {
 		return nil, err
 	}
+	d.debug.TryNetworkWith(cluster.Try)
 	catalog, err := m.takeDevices()
 	if err != nil {
 		return nil, err

@@ -24,7 +24,6 @@ import (
 	"mezzo/cli/setup"
 	"mezzo/containerizer/apparmor"
 	"mezzo/containerizer/daemon"
-	"mezzo/internal/cards"
 	"mezzo/internal/hostchange"
 	"mezzo/internal/liveness"
 	"mezzo/internal/tenantfs"
@@ -51,10 +50,13 @@ func (c *cleanup) steps() []cleanupStep {
 		{"mounts", c.unmount},
 		{"disks", c.restoreDisks},
 		{"queues", c.restoreQueues},
-		{"settings", restoreSettings}, // before the table, without which a machine that forwards is an open router
+		{"settings", restoreSettings},
+		// Before the table, without which a machine that forwards is an open router.
+		{"forwarding", func(context.Context) ([]string, error) { return datapath.RestoreForwarding(datapath.RunDir) }},
 		{"devices", func(context.Context) ([]string, error) { return datapath.RemoveDevices() }},
 		{"nftables", func(context.Context) ([]string, error) { return datapath.RemoveTable() }},
 		{"iptables", datapath.CloseFirewall},
+		{"firewalld", datapath.CloseFirewalld},
 		{"apparmor", func(context.Context) ([]string, error) { return apparmor.Host.Unload() }},
 		{"files", removeRunFiles},
 	}
@@ -280,14 +282,6 @@ func (c *cleanup) restoreQueues(context.Context) ([]string, error) {
 }
 
 func restoreSettings(ctx context.Context) (done []string, err error) {
-	// Docker and libvirt find forwarding switched on, and so never notice that they depend on mezzo's change.
-	if _, ours := hostchange.Host.Lookup(datapath.ForwardingFile); ours {
-		if bridges := cards.Read().GuestBridges(); len(bridges) > 0 {
-			hostchange.Host.Forget(datapath.ForwardingFile)
-			done = append(done, fmt.Sprintf("left forwarding on for the guests of %s; `sysctl net.ipv4.ip_forward=0` switches it off",
-				strings.Join(bridges, ", ")))
-		}
-	}
 	restored, err := hostchange.Host.Restore()
 	reload := false
 	for _, c := range restored {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -26,7 +25,7 @@ import (
 
 // debugAPI returns the handler of /debug for a master or an agent of this process. machineDir is the directory that
 // nodeConfig.open gets, which differs from workDir only in `mezzo local`.
-func (s *service) debugAPI(k authority.Kind, workDir, machineDir string) http.Handler {
+func (s *service) debugAPI(k authority.Kind, workDir, machineDir string) *debugapi.Server {
 	return debugapi.New(doctorSettings(s.flags, k, workDir, machineDir), &s.tail)
 }
 

@@ -199,6 +199,7 @@ func (o *setupOptions) run(
 	}
 	if err == nil && o.output != "json" {
 		fmt.Fprint(p.stdout, addressText(result))
+		fmt.Fprint(p.stdout, firewallText(datapath.FirewallProgram(ctx), result.Ports))
 	}
 	if err == nil && o.output != "json" && len(result.Commands) > 0 {
 		fmt.Fprintf(p.stdout, "This command started no daemon. Start or restart each of these as root, now and at every boot:\n  %s\n",
@@ -211,7 +212,7 @@ func newSetupMachine(p process) *setup.Machine {
 	program, _ := os.Executable() // without it, the commands say "mezzo"
 	return &setup.Machine{
 		ConfigDir: setup.ConfigDir, Program: program, Progress: p.stderr, Units: setup.Systemd(), IdentityDir: identityDir,
-		HasWireGuard: datapath.HasWireGuard,
+		HasWireGuard: datapath.HasWireGuard, FirstRange: firstRange,
 		NewFlags: func(k authority.Kind) (*flags.Set, func() error) {
 			s := newDaemon(p, k)
 			return s.flags, s.check
@@ -253,7 +254,7 @@ func printFirstSteps(p process, r setup.Result) error {
 	if len(r.Commands) == 0 {
 		fmt.Fprintf(p.stdout, "The cluster runs, and this machine is its master at %s.\n", r.Master)
 	}
-	fmt.Fprint(p.stdout, encryptionText(r.Encryption))
+	fmt.Fprint(p.stdout, rangeText(r.Range), encryptionText(r.Encryption))
 	moreMasters := ""
 	if len(r.Voters) < 3 {
 		moreMasters = "A cluster needs three masters to survive the loss of one. This prints the command that adds one:\n" +

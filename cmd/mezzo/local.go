@@ -26,6 +26,7 @@ import (
 	"mezzo/internal/loglevel"
 	"mezzo/internal/workformat"
 	"mezzo/master"
+	"mezzo/network/sitenet"
 	"mezzo/replog"
 	"mezzo/ui"
 	"mezzo/ui/serve"
@@ -149,7 +150,7 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	}
 	deps := master.Deps{
 		Log: log, LogLevel: l.logLevel, LogFile: l.logFile, Flags: l.set.Values(),
-		Version: versionInfo(), ListenLocal: adminListener(l.owner), Page: serve.New(ui.Files()),
+		Version: versionInfo(), ListenLocal: adminListener(l.owner), Page: serve.New(ui.Files()), SiteNetworks: sitenet.Networks,
 	}
 	identity, err := l.secure.setUpMaster(ctx, &l.master, "", nil, &deps) // no other masters to join
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"mezzo/master"
 	"mezzo/master/ensemble"
 	"mezzo/master/routing"
+	"mezzo/network/sitenet"
 	"mezzo/ui"
 	"mezzo/ui/serve"
 )
@@ -147,6 +148,7 @@ func (d *masterDaemon) newDeps(log *slog.Logger) (master.Deps, error) {
 		ListenLocal:              adminListener(-1), // -1: only root and the daemon's user
 		AllowUncertifiedMachines: d.open.insecure,
 		Page:                     serve.New(ui.Files()),
+		SiteNetworks:             sitenet.Networks,
 	}, nil
 }
 

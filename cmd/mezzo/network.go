@@ -13,6 +13,7 @@ import (
 	"mezzo/internal/flags"
 	"mezzo/network"
 	"mezzo/network/cni"
+	"mezzo/network/datapath"
 )
 
 // networkConfig contains an agent's settings for the networks of tasks.
@@ -67,6 +68,7 @@ func (m *machine) newNetworks(cfg agent.Config) (*network.Network, *cni.Networks
 	}
 	c.cluster.Dir = filepath.Join(cfg.WorkDir, "network")
 	c.cluster.Listen = cfg.BoundIP()
+	c.cluster.RunDir = datapath.RunDir
 	c.cluster.NoOffload = !c.offload
 	c.cluster.TaskCgroup = m.cgroups.Root
 	cluster, err := network.New(c.cluster, network.Deps{Log: m.log.With("component", "network")})

@@ -3,6 +3,7 @@
 package debugapi
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"mezzo/doctor"
 	"mezzo/doctor/examine"
 	"mezzo/internal/httpserve"
+	"mezzo/network"
 )
 
 // maxRequests is the number of requests that a Server handles at the same time.
@@ -47,6 +49,11 @@ func New(settings examine.Settings, tail *Tail) *Server {
 		s.routes["tunnel"] = route{http.MethodPost, s.tunnel}
 	}
 	return s
+}
+
+// TryNetworkWith sets examine.Settings.TryNetwork. Call it before the first request.
+func (s *Server) TryNetworkWith(try func(context.Context) (network.Trial, error)) {
+	s.settings.TryNetwork = try
 }
 
 // ServeHTTP implements http.Handler.

@@ -24,6 +24,7 @@ import (
 	"mezzo/api/discovery"
 	"mezzo/doctor"
 	"mezzo/internal/cards"
+	"mezzo/network"
 	"mezzo/network/datapath"
 )
 
@@ -54,6 +55,8 @@ type Settings struct {
 	TunnelPort     uint16 // --network_tunnel_port
 	MTU            int    // --network_mtu
 	Bandwidth      string // --bandwidth
+	// TryNetwork tries the cluster network from inside. Only a running agent has it.
+	TryNetwork func(context.Context) (network.Trial, error)
 }
 
 // patience is how long containerd, the runtime and the disk may take to answer. An agent waits as long before it
@@ -61,7 +64,25 @@ type Settings struct {
 const patience = 20 * time.Second
 
 // Running returns the facts for a daemon that examines its own machine. It takes about a second, and at most patience.
-func Running(ctx context.Context, s Settings) doctor.Machine { return gather(ctx, s, true) }
+func Running(ctx context.Context, s Settings) doctor.Machine {
+	var (
+		group sync.WaitGroup
+		tasks *doctor.TaskNetwork
+		err   error
+	)
+	if s.TryNetwork != nil {
+		limited, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		group.Go(func() { tasks, err = tryNetwork(limited, s.TryNetwork) })
+	}
+	m := gather(ctx, s, true)
+	group.Wait()
+	m.TaskNetwork = tasks
+	if err != nil {
+		m.Unchecked = append(m.Unchecked, "what tasks reach: "+err.Error())
+	}
+	return m
+}
 
 // Local returns the facts for a daemon that may or may not run on this machine. They include what has the daemon's
 // port, and whether this machine reaches the masters. setUp means that the daemon has run with these settings.

@@ -283,6 +283,7 @@ func (s *survey) network(ctx context.Context) []routes.ListedSubnet {
 	}
 	s.facts.Problems = l.Problems
 	s.facts.PassedFirewalls = l.FirewallWarnings()
+	s.facts.Firewalls = l.Firewalls
 	s.facts.Encryption = l.Encryption
 	return l.Subnets
 }

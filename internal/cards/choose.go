@@ -85,16 +85,6 @@ func (m Machine) Usable() []Address {
 	return slices.DeleteFunc(slices.Clone(m.Addresses), func(a Address) bool { return a.ForGuests || a.Transient })
 }
 
-// GuestBridges returns the names of the bridges for guests that have an IPv4 address.
-func (m Machine) GuestBridges() (names []string) {
-	for _, a := range m.Addresses {
-		if a.ForGuests && a.IP.Is4() && !slices.Contains(names, a.Card) {
-			names = append(names, a.Card)
-		}
-	}
-	return names
-}
-
 // IsPrivate reports whether the internet does not route ip: RFC 1918, RFC 4193, and RFC 6598, which VPNs such as Tailscale use.
 func IsPrivate(ip netip.Addr) bool {
 	return ip.IsPrivate() || netip.MustParsePrefix("100.64.0.0/10").Contains(ip)

@@ -17,9 +17,9 @@ import (
 	"mezzo/master/routing"
 )
 
-// clusterRange returns the range of the cluster network, or the zero value if the loop can't tell it.
-func (s *stateReader) clusterRange(ctx context.Context) (p netip.Prefix) {
-	_ = s.loop().Inspect(guard.Account(ctx), func(c *core.Core) { p = c.Network().Range() })
+// clusterRange returns the addresses that the cluster network uses, or nil if the loop can't tell them.
+func (s *stateReader) clusterRange(ctx context.Context) (p []netip.Prefix) {
+	_ = s.loop().Inspect(guard.Account(ctx), func(c *core.Core) { p = c.Network().Used() })
 	return p
 }
 

@@ -3,6 +3,9 @@ package routing
 import (
 	"net/netip"
 	"slices"
+	"time"
+
+	"mezzo/master/registry"
 )
 
 // candidates returns the ranges from which a cluster without --network_range gets the first that no machine uses.
@@ -16,6 +19,11 @@ func candidates() []netip.Prefix {
 		netip.MustParsePrefix("172.24.0.0/13"), // Docker begins at 172.17
 		netip.MustParsePrefix("198.18.0.0/15"), // RFC 2544
 	}
+}
+
+// FirstChoice returns the range that a new cluster takes, as long as its machines use only these networks.
+func FirstChoice(networks []netip.Prefix) netip.Prefix {
+	return New(time.Time{}, Config{Avoid: networks}, registry.Network{}).Range()
 }
 
 // avoid takes the candidates that overlap these networks out of the choice, and moves the plan to the first that is left.
@@ -41,12 +49,17 @@ func (t *Table) chooseFor(a Agent) {
 		t.moveTo(all[i])
 		return
 	}
+	t.avoid(a.networks())
+}
+
+// networks returns the networks that the agent's machine uses, with its own address.
+func (a Agent) networks() []netip.Prefix {
 	ip, _ := netip.ParseAddr(a.IP)
 	networks := []netip.Prefix{netip.PrefixFrom(ip, ip.BitLen())}
 	for _, p := range a.Networks {
 		networks = append(networks, p.Net())
 	}
-	t.avoid(networks)
+	return networks
 }
 
 // moveTo changes the range of a table that has handed out no address.
@@ -54,5 +67,7 @@ func (t *Table) moveTo(r netip.Prefix) {
 	if r != t.Range() {
 		t.plan = newPlan(r, t.Encryption())
 		t.services.plan = t.plan
+		t.firstFree = 0
+		t.restoreUsed()
 	}
 }

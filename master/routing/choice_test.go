@@ -1,6 +1,7 @@
 package routing_test
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -60,7 +61,7 @@ func TestChosenRangeStays(t *testing.T) {
 			t.Fatalf("%s, the range is %s", when, got)
 		}
 	}
-	a.networks = nil // an agent with a subnet reports none
+	a.networks = nil // under release 0.1.0, an agent with a subnet reports none
 	w.setNetworks(late, "10.200.0.0/16")
 	expect("after an agent with an overlapping route has joined")
 	w.failOver()
@@ -73,4 +74,49 @@ func TestChosenRangeStays(t *testing.T) {
 	w.connect(a)
 	w.pass(40, time.Second)
 	expect("after the registry was lost")
+}
+
+func TestAgentsRouteOnlyUsedBlocks(t *testing.T) {
+	w := newWorld(t, 3, "")
+	first, second, late := w.agents[0], w.agents[1], w.agents[2]
+	expect := func(want string) {
+		t.Helper()
+		w.pass(5, time.Second)
+		if got := fmt.Sprint(first.view.TakeAll().Used); got != want {
+			t.Errorf("the first agent routes %s, want %s", got, want)
+		}
+	}
+	w.run(first, "ann", "web", "service=web")
+	expect("[10.64.0.0/24 10.65.0.0/24]")
+	w.run(second, "bob", "other", "") // the agents share no network
+	expect("[10.64.0.0/24 10.65.0.0/23]")
+
+	w.setNetworks(late, "10.65.0.0/16 10.66.0.0/15")
+	w.run(late, "bob", "third", "")
+	expect("[10.64.0.0/24 10.65.0.0/23 10.68.0.0/24]")
+	w.failOver()
+	w.reconnect()
+	expect("[10.64.0.0/24 10.65.0.0/23 10.68.0.0/24]")
+}
+
+// TestUsedBlocksChangeRarely counts the changes, because each is a message to all agents.
+func TestUsedBlocksChangeRarely(t *testing.T) {
+	const agents = 40
+	w := newWorld(t, agents, "")
+	seen := map[string]bool{}
+	for i, a := range w.agents {
+		w.run(a, fmt.Sprint("user", i), "task", "")
+		seen[fmt.Sprint(w.list().Used)] = true
+	}
+	if used := w.list().Used; len(seen) > agents/2 || fmt.Sprint(used) != "[10.64.0.0/24 10.65.0.0/19 10.65.32.0/21]" {
+		t.Errorf("after %d changes, the cluster uses %v", len(seen), used)
+	}
+}
+
+func TestSiteInAllOfTheRange(t *testing.T) {
+	w := newWorld(t, 1, "10.64.0.0/16")
+	w.setNetworks(w.agents[0], "10.64.200.0/24")
+	if web := w.run(w.agents[0], "ann", "web", ""); !netip.MustParsePrefix("10.64.4.0/24").Contains(web.Address) {
+		t.Errorf("the task has %v, want an address of the first subnet", web.Address)
+	}
 }

@@ -104,7 +104,7 @@ func (t *Table) Launch(now time.Time, c Claim) {
 		}
 		t.takePorts(now, c.node, r)
 		if r.GetService() != "" {
-			t.services.ensure(now, serviceOf(r), 0)
+			t.use(t.services.ensure(now, serviceOf(r), 0))
 		}
 		r.Peer = c.node.lease.GetPeer()
 		t.addEndpoint(now, c.node, r)

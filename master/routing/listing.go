@@ -15,6 +15,7 @@ import (
 type Contents struct {
 	endpoints []*routes.Endpoint // unsorted
 	plan      plan
+	used      routes.Blocks
 	leases    []*routes.Lease                 // sorted by subnet
 	hostnames map[string]string               // of the registered agents among them, by ID
 	services  []*routes.Service               // unsorted
@@ -26,7 +27,7 @@ type Contents struct {
 
 // Contents returns the current records.
 func (t *Table) Contents() Contents {
-	c := Contents{plan: t.plan, hostnames: map[string]string{}, problems: map[string][]*routes.Problem{}}
+	c := Contents{plan: t.plan, used: t.used, hostnames: map[string]string{}, problems: map[string][]*routes.Problem{}}
 	for _, index := range sorted.Keys(t.leased) {
 		n := t.leased[index]
 		c.leases = append(c.leases, n.lease)
@@ -50,6 +51,9 @@ func (t *Table) Contents() Contents {
 // Range returns the addresses of the cluster network.
 func (c Contents) Range() netip.Prefix { return c.plan.record.GetRange().Net() }
 
+// Used returns the parts of the range that agents route.
+func (c Contents) Used() routes.Blocks { return c.used }
+
 // Viewer decides what a caller may see. All callers see the subnets, and the problems of whole machines.
 type Viewer struct {
 	Task func(*routes.Endpoint) bool // whether it may see an endpoint, with its ports and its service
@@ -59,7 +63,7 @@ type Viewer struct {
 // List returns what v may see of c.
 func (c Contents) List(v Viewer) routes.Listing {
 	l := routes.Listing{
-		Range: c.Range(), ServiceRange: c.plan.record.GetServices().Net(), MaxSubnets: c.plan.subnets,
+		Range: c.Range(), Used: c.used, ServiceRange: c.plan.record.GetServices().Net(), MaxSubnets: c.plan.subnets,
 		Encryption: c.plan.record.GetEncryption().Word(),
 		Subnets:    []routes.ListedSubnet{}, Addresses: []routes.ListedAddress{},
 	}

@@ -59,7 +59,7 @@ type Agent struct {
 	Port     uint16           // the port of its API
 	Resume   *routes.Resume   // from its Hello; may be nil
 	Tunnel   *routes.Tunnel   // from its Hello; may be nil
-	Networks []*routes.Prefix // those that its machine has routes to
+	Networks []*routes.Prefix // those that its site visibly uses
 
 	// IsLive reports whether the master counts a task or an executor as running on the agent.
 	IsLive func(*routes.Owner) bool
@@ -86,6 +86,7 @@ func (t *Table) Connect(now time.Time, a Agent) {
 	n.problems, n.closed = nil, nil
 	t.ports.reserved = nil
 	t.chooseFor(a)
+	t.noteSite(a.networks())
 	// An agent that is in the network gets a subnet even if it can't encrypt, so that it learns to stop its clear text.
 	if n.lease == nil && n.host.Is4() && (a.Resume != nil || t.ports.isAnyEverywhere() && t.keys.whyUnfit(n) == nil) {
 		t.adoptSubnet(now, n, a.Resume.GetSubnet())
@@ -148,22 +149,29 @@ func (k *keyring) whyUnfit(n *node) error {
 }
 
 // freeSubnet returns the index of the lowest free subnet. After a restore it returns the highest, because agents that
-// joined after the backup have the lowest.
+// joined after the backup have the lowest. A subnet near the site's addresses is the last resort.
 func (t *Table) freeSubnet() (int, error) {
-	for i := t.plan.subnets - 1; t.cfg.Restored && i >= 0; i-- {
-		if t.leased[i] == nil {
+	isFree := func(i int) bool { return t.leased[i] == nil }
+	isFit := func(i int) bool { return isFree(i) && !t.isOnSite(t.plan.subnet(i).Net()) }
+	for t.firstFree < t.plan.subnets && !isFit(t.firstFree) {
+		t.firstFree++
+	}
+	lowest, accepts := t.firstFree, isFit
+	if lowest == t.plan.subnets {
+		lowest, accepts = 0, isFree
+	}
+	for step := 0; lowest+step < t.plan.subnets && len(t.leased) < t.plan.subnets; step++ {
+		i := lowest + step
+		if t.cfg.Restored {
+			i = t.plan.subnets - 1 - step
+		}
+		if accepts(i) {
 			return i, nil
 		}
 	}
-	for t.leased[t.firstFree] != nil {
-		t.firstFree++
-	}
-	if t.firstFree >= t.plan.subnets {
-		return 0, fmt.Errorf("all %d subnets of the cluster network %v are in use: mark agents that will not return as gone "+
-			"(`mezzo network subnets` lists them), or end all tasks in the network and restart the masters with a larger --network_range: %w",
-			t.plan.subnets, t.Range(), errs.Exhausted)
-	}
-	return t.firstFree, nil
+	return 0, fmt.Errorf("all %d subnets of the cluster network %v are in use: mark agents that will not return as gone "+
+		"(`mezzo network subnets` lists them), or end all tasks in the network and restart the masters with a larger --network_range: %w",
+		t.plan.subnets, t.Range(), errs.Exhausted)
 }
 
 // ensureLease gives a connected agent a subnet if it has none.
@@ -196,6 +204,7 @@ func (t *Table) lease(now time.Time, n *node, index int) {
 		t.save(registry.Plan(t.plan.record))
 	}
 	peer := &routes.Peer{Subnet: t.plan.subnet(index), Host: n.host.AsSlice(), Key: t.keys.keyFor(n).Bytes()}
+	t.useSubnet(peer.GetSubnet().Net())
 	t.addLease(now, n, index, &routes.Lease{AgentId: string(n.id), Peer: peer})
 	t.save(registry.Lease(n.id, n.lease))
 	t.openStream(n, nil)
@@ -260,7 +269,7 @@ func (t *Table) openStream(n *node, versions []*routes.Version) {
 }
 
 func (t *Table) greet(n *node) {
-	t.feed.Greet(n.subscriber, &routes.Update{Plan: t.plan.record, Self: n.lease.GetPeer()})
+	t.feed.Greet(n.subscriber, &routes.Update{Plan: t.plan.record, Self: n.lease.GetPeer(), Used: t.used.Prefixes()})
 }
 
 // Disconnect records that an agent's stream has ended.

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	subnetBits = 24 // the prefix length of an agent's subnet
+	subnetBits = routes.BlockBits // the prefix length of an agent's subnet
 	subnetSize = 1 << (32 - subnetBits)
 	// serviceShare is the part of the range that is for services, as a difference of prefix lengths: 1/64.
 	serviceShare = 6

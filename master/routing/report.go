@@ -120,7 +120,7 @@ func (t *Table) adopt(now time.Time, a Agent, o *routes.Owner, addresses map[ser
 	}
 	for _, r := range c.records {
 		if address, ok := addresses[serviceOf(r)]; ok {
-			t.services.ensure(now, serviceOf(r), address)
+			t.use(t.services.ensure(now, serviceOf(r), address))
 		}
 	}
 	t.Launch(now, c)

@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"maps"
+	"math/bits"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -294,20 +296,22 @@ func (ss *services) addedBulk(records []*routes.Endpoint, added map[serviceName]
 }
 
 // ensure creates a service that has passed check, unless it exists. It gets the address wanted if that is free. Otherwise
-// the address depends on the name, so that a service that returns after a long time is likely to have its old one.
-func (ss *services) ensure(now time.Time, name serviceName, wanted uint32) {
-	if ss.byName[name] != nil {
-		return
+// the address depends on the name, so that a service that returns after a long time is likely to have its old one. It comes
+// from the first blocks, of which at most half is in use. ensure returns the block of the service's address.
+func (ss *services) ensure(now time.Time, name serviceName, wanted uint32) netip.Prefix {
+	if s := ss.byName[name]; s != nil {
+		return routes.BlockOf(routes.Addr(s.record.GetAddress()))
 	}
 	if principal := principalOf(name.tenant); ss.room(principal) <= 0 {
 		ss.remove(ss.spare(now, principal, 1)[0])
 	}
-	address := wanted
+	address, window := wanted, min(max(subnetSize, 2<<bits.Len(uint(len(ss.byName)))), ss.plan.services)
 	sum := sha256.Sum256([]byte(name.name + " " + name.tenant))
 	for i := uint64(binary.BigEndian.Uint32(sum[:])); !ss.plan.isService(address) || ss.addresses[address]; i++ {
-		address = ss.plan.base + uint32(i%uint64(ss.plan.services))
+		address = ss.plan.base + uint32(i%uint64(window))
 	}
 	ss.add(&routes.Service{Tenant: []byte(name.tenant), Name: name.name, Address: address}) // its first endpoint saves it
+	return routes.BlockOf(routes.Addr(address))
 }
 
 // expire removes the services that have had no tasks for too long.

@@ -41,9 +41,14 @@ type Table struct {
 
 	// choice has the ranges that the first subnet may still come from, the best first. It is nil if the range is given.
 	choice []netip.Prefix
+	// used covers the gateway, and all subnets and services. Within a term, it only grows once hasPlan is true.
+	used routes.Blocks
+	// site has the first siteBits bits of the addresses in the range that machines have reported in this term.
+	site map[uint32]bool
 
 	nodes map[ids.AgentID]*node // the agents that have a subnet, or have registered with this master
-	// leased has the nodes with a subnet, by the subnet's index. All indexes below firstFree are in use.
+	// leased has the nodes with a subnet, by the subnet's index. All indexes below firstFree are in use, by an agent or
+	// by the site.
 	leased    map[int]*node
 	firstFree int
 	keys      keyring // the keys in their leases
@@ -74,7 +79,7 @@ func New(now time.Time, cfg Config, stored registry.Network) *Table {
 	t := &Table{
 		cfg: cfg, feed: feed.New(), nodes: map[ids.AgentID]*node{}, leased: map[int]*node{}, endpoints: map[uint64]*endpoint{},
 		ports: newPorts(cfg.Accounts), start: now, nextSweep: now.Add(sweepInterval), hadPlan: stored.Plan.GetRange() != nil,
-		keys: keyring{holders: map[routes.Key]*node{}},
+		keys: keyring{holders: map[routes.Key]*node{}}, site: map[uint32]bool{},
 	}
 	r := stored.Plan.GetRange().Net()
 	if CheckRange(r) != nil || cfg.Range.IsValid() && len(stored.Endpoints) == 0 {
@@ -83,11 +88,13 @@ func New(now time.Time, cfg Config, stored registry.Network) *Table {
 	t.plan, t.hasPlan = newPlan(r, stored.Plan.GetEncryption()), t.hadPlan
 	t.services = newServices(t.plan, t.feed, t.save, cfg.Accounts)
 	t.restore(now, stored)
+	t.restoreUsed()
 	t.setEncryption(now, cmp.Or(cfg.Encryption, t.Encryption()))
 	if !cfg.Range.IsValid() && !t.hasPlan && len(t.leased)+len(t.services.byName) == 0 {
 		t.choice = candidates()
 		t.avoid(cfg.Avoid)
 	}
+	t.noteSite(cfg.Avoid)
 	return t
 }
 

@@ -17,8 +17,16 @@ func (t *Table) Verify(isLive func(ids.AgentID, *routes.Owner) bool) error {
 		if i, ok := t.plan.indexOf(n.lease.GetPeer().GetSubnet()); !ok || i != index || t.nodes[n.id] != n {
 			problems = append(problems, fmt.Errorf("agent %s does not have subnet %d", n.id, index))
 		}
+		if !t.used.Contains(n.lease.GetPeer().GetSubnet().Net().Addr()) {
+			problems = append(problems, fmt.Errorf("agents don't route the subnet of agent %s", n.id))
+		}
 		if key := routes.KeyOf(n.lease.GetPeer().GetKey()); key.IsValid() && t.keys.holders[key] != n {
 			problems = append(problems, fmt.Errorf("agent %s has the key of another", n.id))
+		}
+	}
+	for address := range t.services.addresses {
+		if !t.used.Contains(routes.Addr(address)) {
+			problems = append(problems, fmt.Errorf("agents don't route the service address %v", routes.Addr(address)))
 		}
 	}
 	if len(t.services.addresses) != len(t.services.byName) {

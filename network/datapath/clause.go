@@ -10,6 +10,7 @@ import (
 	"github.com/google/nftables/userdata"
 	"golang.org/x/sys/unix"
 
+	"mezzo/api/routes"
 	"mezzo/network/wiring"
 )
 
@@ -89,10 +90,14 @@ func random(limit uint32) field {
 	}, describe(exprNumgen, native(unix.NFT_NG_RANDOM), native(limit), native(0))}
 }
 
+// metaInDeviceKind is NFT_META_IIFKIND, which the library lacks.
+const metaInDeviceKind = 26
+
 var (
 	family        = meta(expr.MetaKeyNFPROTO, 1, 0)
 	inDevice      = meta(expr.MetaKeyIIFNAME, unix.IFNAMSIZ, typeDevice)
 	outDevice     = meta(expr.MetaKeyOIFNAME, unix.IFNAMSIZ, typeDevice)
+	inDeviceKind  = meta(metaInDeviceKind, unix.IFNAMSIZ, 0)
 	protocol      = meta(expr.MetaKeyL4PROTO, 1, typeProtocol)
 	priority      = meta(expr.MetaKeyPRIORITY, 4, typeClass)
 	user          = meta(expr.MetaKeySKUID, 4, 0)
@@ -155,6 +160,15 @@ func (f field) within(p netip.Prefix) clause {
 
 func (f field) outside(p netip.Prefix) clause {
 	return f.masked(net.CIDRMask(p.Bits(), 32), expr.CmpOpNeq, p.Addr().AsSlice())
+}
+
+// isUsed matches if an address belongs to the cluster network. isUnused is the opposite.
+func (f field) isUsed() clause   { return f.block().in(wiring.UsedBlocks) }
+func (f field) isUnused() clause { return f.block().notIn(wiring.UsedBlocks) }
+
+// block is the first address of an address's block.
+func (f field) block() key {
+	return key{{size: f.size, load: func(uint32) clause { return f.and(net.CIDRMask(routes.BlockBits, 32)) }}}
 }
 
 func (f field) hasAny(bits uint32) clause { return f.masked(native(bits), expr.CmpOpNeq, native(0)) }

@@ -15,9 +15,6 @@ import (
 // This file removes the network from a machine on which no agent runs, for `mezzo cleanup`. Each function returns a sentence
 // for each thing that it has done.
 
-// ForwardingFile is the switch that lets the machine route the packets of tasks.
-const ForwardingFile = "/proc/sys/net/ipv4/ip_forward"
-
 // RemoveDevices deletes the devices of all tasks, the tunnel, and our routes.
 func RemoveDevices() (done []string, err error) {
 	tasks := 0

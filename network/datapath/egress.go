@@ -110,7 +110,7 @@ func (r *ruleset) restrictions() {
 	r.rule("", goTo("refuse"))
 
 	begin("task_to_outside", unix.NF_INET_FORWARD)
-	r.rule("", destination.within(r.Range), r.accept)
+	r.rule("", destination.isUsed(), r.accept)
 	r.rule("a port that other software forwards", flowStatus.hasAny(statusDNAT), dispatch(machineMap))
 	r.rule("", dispatch(outsideMap))
 	r.rule("", goTo("refuse"))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -20,33 +21,66 @@ import (
 	"mezzo/network/wiring"
 )
 
-// firewallTimeout bounds all runs of iptables together. They wait for a lock that other programs hold.
+// firewallTimeout bounds all runs of iptables and firewall-cmd together. They wait for a lock that other programs hold.
 const firewallTimeout = 20 * time.Second
 
-// OpenFirewall lets our devices through iptables chains whose policy is DROP, as Docker and ufw set it. A packet
-// must pass all tables, so an accept in ours would not help, and these accepts don't weaken ours. They come
-// last in their chains, so the operator's own rules still apply.
+// acceptOurs ends each of our rules in iptables.
+const acceptOurs = " -m comment --comment mezzo -j ACCEPT"
+
+// OpenFirewall lets our devices through firewalld, and through iptables chains that drop or reject by default, as those of Docker
+// and ufw do. A packet must pass all tables, so an accept in ours would not help, and these accepts don't weaken ours. It opens no
+// port of the machine to other machines.
 //
-// It runs the iptables programs, if there are any: only they can write rules that they can read again. It may run
+// It runs the firewalls' own programs, if there are any: only they can write rules that they can read again. It may run
 // concurrently with anything else.
-func OpenFirewall(ctx context.Context, gateway netip.Addr) error {
+func OpenFirewall(ctx context.Context, gateway netip.Addr) (all error) {
 	ctx, cancel := context.WithTimeout(ctx, firewallTimeout)
 	defer cancel()
-	const accept = " -m comment --comment mezzo -j ACCEPT"
 	wanted := map[string][]string{
-		"FORWARD": {"-i " + devicePrefix + "+" + accept, "-o " + devicePrefix + "+" + accept},
+		"FORWARD": {"-i " + devicePrefix + "+", "-o " + devicePrefix + "+"},
 		"INPUT": {
-			fmt.Sprintf("-d %s/32 -i %s+%s", gateway, wiring.TaskDevicePrefix, accept), // the name server
-			"-i " + tunnelDevice + " -p icmp" + accept,                                 // probes
+			fmt.Sprintf("-d %s/32 -i %s+", gateway, wiring.TaskDevicePrefix), // the name server
+			"-i " + tunnelDevice + " -p icmp",                                // probes
 		},
+		"OUTPUT": {"-o " + devicePrefix + "+"}, // probes, and the relay of published ports
 	}
-	var all error
-	for _, program := range iptablesPrograms() {
-		for chain, rules := range wanted {
-			all = errors.Join(all, openChain(ctx, program, chain, rules))
+	listings := listIPTables(ctx)
+	all = openFirewalld(ctx, listings)
+	for _, l := range listings {
+		for _, chain := range slices.Sorted(maps.Keys(wanted)) {
+			all = errors.Join(all, l.open(ctx, chain, wanted[chain]))
 		}
 	}
 	return all
+}
+
+// listing is the output of `iptables -S`.
+type listing struct{ program, text string }
+
+// listIPTables returns the rules of each kind of iptables. A table that iptables can't list is not its own, but one of nft.
+func listIPTables(ctx context.Context) (all []listing) {
+	for _, program := range iptablesPrograms() {
+		if out, err := exec.CommandContext(ctx, program, "-w", "-S").Output(); err == nil {
+			all = append(all, listing{program, string(out)})
+		}
+	}
+	return all
+}
+
+// open adds a rule that accepts the packets of each of some conditions, if the chain would otherwise drop them.
+func (l listing) open(ctx context.Context, chain string, conditions []string) error {
+	position, before := firewall.Opening(l.text, chain)
+	for _, condition := range conditions {
+		if position == 0 || slices.Contains(before, "-A "+chain+" "+condition+acceptOurs) {
+			continue
+		}
+		rule := fmt.Sprintf("-I %s %d %s%s", chain, position, condition, acceptOurs)
+		if err := runProgram(ctx, l.program, strings.Fields("-w "+rule)...); err != nil {
+			return fmt.Errorf("the firewall drops the packets of tasks: run `%s %s` on this agent (%w)", l.program, rule, err)
+		}
+		position++
+	}
+	return nil
 }
 
 // ClosedPorts returns the ports that the machine's firewall closes to strangers, as far as the programs iptables and nft
@@ -55,13 +89,9 @@ func ClosedPorts(ctx context.Context) (closed []*routes.PortRange, all error) {
 	ctx, cancel := context.WithTimeout(ctx, firewallTimeout)
 	defer cancel()
 	f, skip := firewall.New(outerDevice()), []firewall.Table{{Family: "inet", Name: tableName}}
-	for _, program := range iptablesPrograms() {
-		listing, err := exec.CommandContext(ctx, program, "-w", "-S").Output()
-		if err != nil { // the table may be one of nft
-			continue
-		}
-		f.AddIPTables(string(listing))
-		if strings.HasSuffix(program, "-nft") && strings.Contains(string(listing), "-P INPUT") { // nft can't show its conditions
+	for _, l := range listIPTables(ctx) {
+		f.AddIPTables(l.text)
+		if strings.HasSuffix(l.program, "-nft") && strings.Contains(l.text, "-P INPUT") { // nft can't show its conditions
 			skip = append(skip, firewall.Table{Family: "ip", Name: "filter"})
 		}
 	}
@@ -71,6 +101,18 @@ func ClosedPorts(ctx context.Context) (closed []*routes.PortRange, all error) {
 		}, skip...)
 	}
 	return f.Closed(), cmp.Or(ctx.Err(), all)
+}
+
+// FirewallProgram returns "firewalld" or "ufw" if that manages the machine's firewall, and otherwise "".
+func FirewallProgram(ctx context.Context) string {
+	listings := listIPTables(ctx)
+	if runs, _ := firewalldState(listings); runs {
+		return "firewalld"
+	}
+	if slices.ContainsFunc(listings, func(l listing) bool { return strings.Contains(l.text, "\n-A ufw-before-input ") }) {
+		return "ufw"
+	}
+	return ""
 }
 
 // outerDevice returns the name of the device with the default route, or "" if there is none.
@@ -111,22 +153,4 @@ func iptablesPrograms() (found []string) {
 		add("iptables-legacy", "iptables")
 	}
 	return found
-}
-
-func openChain(ctx context.Context, program, chain string, rules []string) error {
-	listing, err := exec.CommandContext(ctx, program, "-w", "-S", chain).Output()
-	present := strings.Split(string(listing), "\n")
-	if err != nil || !slices.Contains(present, "-P "+chain+" DROP") {
-		return nil // a chain that iptables can't list is not its own
-	}
-	for _, rule := range rules {
-		rule = "-A " + chain + " " + rule
-		if slices.Contains(present, rule) {
-			continue
-		}
-		if out, err := exec.CommandContext(ctx, program, strings.Fields("-w "+rule)...).CombinedOutput(); err != nil {
-			return fmt.Errorf("the firewall drops the packets of tasks: run `%s %s` on this agent (%w: %.200s)", program, rule, err, out)
-		}
-	}
-	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/cilium/ebpf"
@@ -21,14 +22,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
-	"mezzo/internal/hostchange"
+	"mezzo/api/routes"
+	"mezzo/network/sitenet"
 	"mezzo/network/wiring"
 )
 
 // The names of our devices begin with devicePrefix. Both kinds of tunnel have the same name, so no machine can have both.
 const (
 	devicePrefix = "mz"
-	tunnelDevice = devicePrefix + "vx"
+	tunnelDevice = sitenet.TunnelDevice
 )
 
 // TunnelDevice is the name of the tunnel. Once it is up, it has a place for traffic filters, in which priority 1 is taken.
@@ -39,6 +41,8 @@ type Config struct {
 	wiring.Layout
 	// Owner is a text that names the agent. Owner returns it to other agents on the machine.
 	Owner string
+	// RunDir is for facts about the machine that must end with a reboot.
+	RunDir string
 	// Machine is the address at which other agents reach this one.
 	Machine netip.Addr
 	// Listen keeps the tunnel's port off all cards but the one with this address, unless it is the zero value.
@@ -59,23 +63,26 @@ type Config struct {
 	MaxFlows int
 	// Unowned leaves the table open to other programs, as it always is before Linux 6.9.
 	Unowned bool
-	// Changed gets a value, if it has room, when another program has changed any nftables rules.
+	// Changed gets a value, if it has room, when another program has changed any nftables rules, or what the machine forwards.
 	Changed chan<- struct{}
 }
 
 // Host is the network of this machine. It is not safe for concurrent use.
 type Host struct {
-	cfg       Config // MTU is not 0
-	links     *netlink.Handle
-	netfilter *netfilterSocket
-	gate      *ebpf.Program
-	watch     *watch
-	wireGuard *wireGuard // nil without cfg.Key
-	tunnel    int        // the device's index, once Load has succeeded
-	owned     bool       // other programs can't change the table
-	fenced    bool       // Remove leaves a fence
-	underlay  underlay   // the card below the tunnel
-	egress    egress     // what the table has, or gets with the next Load
+	cfg        Config // MTU is not 0
+	links      *netlink.Handle
+	netfilter  *netfilterSocket
+	gate       *ebpf.Program
+	watch      *watch        // of nftables
+	settings   *watch        // of forwarding
+	forwarding forwarding    // what the table guards
+	wireGuard  *wireGuard    // nil without cfg.Key
+	tunnel     int           // the device's index, once Load has succeeded
+	used       routes.Blocks // those that have routes
+	owned      bool          // other programs can't change the table
+	fenced     bool          // Remove leaves a fence
+	egress     egress        // what the table has, or gets with the next Load
+	underlay   underlay      // the card below the tunnel
 }
 
 // Open prepares to build the network. It changes nothing on the machine.
@@ -94,8 +101,11 @@ func Open(cfg Config) (_ *Host, err error) {
 	if h.netfilter, err = openNetfilter(0); err != nil {
 		return nil, explain(err, "open nftables", "nfnetlink")
 	}
-	if h.watch, err = startWatch(h.netfilter.portID, cfg.Changed); err != nil {
+	if h.watch, err = watchTables(h.netfilter.portID, cfg.Changed); err != nil {
 		return nil, explain(err, "watch nftables", "nfnetlink")
+	}
+	if h.settings, err = watchForwarding(cfg.Changed); err != nil {
+		return nil, err
 	}
 	if h.gate, err = loadGate(); err != nil {
 		return nil, err
@@ -115,10 +125,14 @@ func (h *Host) MTU() int { return h.cfg.MTU }
 // has exactly the given elements and peers.
 //
 // Errors: errs.Unsupported, errs.Forbidden, errs.Conflict if the tunnel's port is in use.
-func (h *Host) Load(all wiring.Changes) error {
+func (h *Host) Load(all wiring.Changes) (err error) {
 	h.watch.damaged.Store(false)
+	h.settings.damaged.Store(false)
 	if err := h.followCard(); err != nil {
 		return err
+	}
+	if h.forwarding, err = recordForwarding(h.cfg.RunDir, hasOldTunnel()); err != nil {
+		return fmt.Errorf("record what the machine forwards: %w", err)
 	}
 	// The table would cut off another program's tunnel, so the port is claimed first. Its gate is still closed.
 	if err := h.buildTunnel(); err != nil {
@@ -127,14 +141,19 @@ func (h *Host) Load(all wiring.Changes) error {
 	if err := h.replaceTable(all.Add); err != nil {
 		return err
 	}
-	if err := errors.Join(h.claimAddresses(), h.reroute(), h.replacePeers(all.Peers)); err != nil {
+	if err := errors.Join(h.claimAddresses(), h.routeUsed(all.Used), h.reroute(), h.replacePeers(all.Peers)); err != nil {
 		return err
 	}
-	return hostchange.Host.Track(func() error { return switchOn("ipv4/ip_forward") }, ForwardingFile)
+	return h.forwarding.switchOn()
 }
 
 // Apply makes changes. After an error, the caller must call Load.
 func (h *Host) Apply(c wiring.Changes) error {
+	if !slices.Equal(c.Used, h.used) {
+		if err := h.routeUsed(c.Used); err != nil {
+			return err
+		}
+	}
 	if err := h.changePeers(c.Peers); err != nil { // first, so that a new backend can be reached
 		return err
 	}
@@ -142,13 +161,14 @@ func (h *Host) Apply(c wiring.Changes) error {
 	return h.netfilter.commit(append(removals, elementMessages(unix.NFT_MSG_NEWSETELEM, c.Add)...))
 }
 
-// Damaged reports whether another program has changed our table or tunnel since the last Load, or the tunnel's card has come up.
+// Damaged reports whether another program has changed our table, our tunnel or what the machine forwards since the last Load, or
+// the tunnel's card has come up.
 func (h *Host) Damaged() bool {
-	if h.watch.damaged.Load() && !h.owned || h.underlay.hasArrived() {
+	if h.watch.damaged.Load() && !h.owned || h.settings.damaged.Load() || h.underlay.hasArrived() {
 		return true
 	}
 	link, err := h.links.LinkByIndex(h.tunnel)
-	return err != nil || link.Attrs().Flags&net.FlagUp == 0 || sysctlValue("ipv4/ip_forward") == "0"
+	return err != nil || link.Attrs().Flags&net.FlagUp == 0
 }
 
 // Close leaves the network running.
@@ -160,8 +180,10 @@ func (h *Host) Close() error {
 	if h.wireGuard != nil {
 		all = append(all, h.wireGuard.client.Close())
 	}
-	if h.watch != nil {
-		all = append(all, h.watch.close())
+	for _, w := range []*watch{h.watch, h.settings} {
+		if w != nil {
+			all = append(all, w.close())
+		}
 	}
 	if h.netfilter != nil {
 		all = append(all, h.netfilter.close())
@@ -170,8 +192,10 @@ func (h *Host) Close() error {
 }
 
 // Remove deletes the tunnel and the routes, and leaves a Fence in place of the table. The caller has detached all tasks.
-// Forwarding stays on, because other software may rely on it by now.
 func (h *Host) Remove() error {
+	if _, err := RestoreForwarding(h.cfg.RunDir); err != nil { // the table must go on guarding
+		return err
+	}
 	table := removeTable()
 	if h.fenced {
 		table = append(table, fence(h.cfg.TunnelPort)...)
@@ -180,8 +204,8 @@ func (h *Host) Remove() error {
 }
 
 // Discard is Remove for the network of an earlier process. Other agents may still know the machine, so it leaves a Fence.
-func Discard(tunnelPort uint16) error {
-	h, err := Open(Config{TunnelPort: tunnelPort})
+func Discard(runDir string, tunnelPort uint16) error {
+	h, err := Open(Config{RunDir: runDir, TunnelPort: tunnelPort})
 	if err != nil {
 		return err
 	}

@@ -1,21 +1,25 @@
 package datapath
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
+	"mezzo/api/routes"
+	"mezzo/network/sitenet"
 	"mezzo/network/wiring"
 )
 
-// routeProtocol marks our routes: `ip route show proto 109`. /etc/iproute2/rt_protos does not assign the number.
-const routeProtocol = 109
+// routeProtocol marks our routes.
+const routeProtocol = sitenet.RouteProtocol
 
 func ipNet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), 32)}
@@ -54,17 +58,31 @@ func (h *Host) routes() ([]netlink.Route, error) {
 	})
 }
 
-// sink returns the route that drops the packets for the cluster's range while the tunnel is missing or down. They would
+// The metrics of the two routes for each used prefix. The routes to peers and tasks have 0.
+const tunnelMetric, sinkMetric = 500, 1000
+
+// sink returns the route that drops the packets for used blocks while the tunnel is missing or down. They would
 // otherwise leave by the default route, in clear text. It belongs to no device, so it outlives the tunnel.
-func sink(addresses netip.Prefix) *netlink.Route {
-	const metric = 1000 // the tunnel's route has 0
-	return &netlink.Route{Dst: ipNet(addresses), Type: unix.RTN_BLACKHOLE, Priority: metric, Protocol: routeProtocol}
+func sink(blocks netip.Prefix) *netlink.Route {
+	return &netlink.Route{Dst: ipNet(blocks), Type: unix.RTN_BLACKHOLE, Priority: sinkMetric, Protocol: routeProtocol}
 }
 
-// addSink adds the sink, and removes that of any earlier range.
-func (h *Host) addSink() error {
-	return errors.Join(h.links.RouteReplace(sink(h.cfg.Range)),
-		h.removeRoutes(func(r netlink.Route) bool { return r.Type == unix.RTN_BLACKHOLE && prefix(r.Dst) != h.cfg.Range }))
+// routeUsed leads the used blocks to the tunnel, and then removes the routes of other blocks, such as those for the whole range
+// that release 0.1.0 has left.
+func (h *Host) routeUsed(used routes.Blocks) error {
+	own := wiring.HostAddress(h.cfg.Subnet).AsSlice()
+	for _, blocks := range used {
+		tunnel := &netlink.Route{Dst: ipNet(blocks), LinkIndex: h.tunnel, Src: own, Priority: tunnelMetric, Protocol: routeProtocol}
+		if err := errors.Join(h.links.RouteReplace(sink(blocks)), h.links.RouteReplace(tunnel)); err != nil {
+			return fmt.Errorf("the route to %s: %w", blocks, err)
+		}
+	}
+	h.used = used
+	return h.removeRoutes(func(r netlink.Route) bool {
+		leadsToTunnel := r.Type == unix.RTN_UNICAST && r.LinkIndex == h.tunnel && r.Gw == nil // that of a peer has a gateway
+		isWanted := r.Priority != 0 && slices.Contains(used, prefix(r.Dst))
+		return (leadsToTunnel || r.Type == unix.RTN_BLACKHOLE) && !isWanted
+	})
 }
 
 // removeRoutes deletes those of our routes that match.
@@ -72,7 +90,7 @@ func (h *Host) removeRoutes(matches func(netlink.Route) bool) error {
 	all, err := h.routes()
 	for _, r := range all {
 		if r.Protocol == routeProtocol && matches(r) {
-			route := &netlink.Route{Dst: r.Dst, Protocol: routeProtocol, Scope: r.Scope, Type: r.Type}
+			route := &netlink.Route{Dst: r.Dst, Protocol: routeProtocol, Scope: r.Scope, Type: r.Type, Priority: r.Priority}
 			err = errors.Join(err, ignoreMissing(h.links.RouteDel(route)))
 		}
 	}
@@ -86,46 +104,19 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// CheckRange returns errs.Conflict if the machine already uses addresses of the cluster's range.
-func (h *Host) CheckRange() error {
-	all, err := h.routes()
-	if err != nil {
-		return err
-	}
-	tunnel := -1
-	if link, err := h.links.LinkByName(tunnelDevice); err == nil {
-		tunnel = link.Attrs().Index
-	}
-	for _, r := range all {
-		if r.Protocol != routeProtocol && r.LinkIndex != tunnel && h.cfg.Collides(prefix(r.Dst)) {
-			return fmt.Errorf("the cluster network's range %s overlaps the route to %s on this agent: "+
-				"remove the route, or end all tasks in mezzo networks and restart the masters with a --network_range "+
-				"that your site does not use: %w", h.cfg.Range, r.Dst, errs.Conflict)
+// CheckUsed returns errs.Conflict if the machine depends on an address in the blocks that the cluster uses. A master of release
+// 0.1.0 lists the whole range. Only routes count then, as in that release, so that an upgrade takes no agent out of the network.
+func CheckUsed(l wiring.Layout) (conflict error) {
+	used, isWhole := l.Used, slices.Contains(l.Used, l.Range)
+	err := sitenet.EachUse(func(u sitenet.Use) bool {
+		if i := slices.IndexFunc(used, u.Network.Overlaps); i >= 0 && (!isWhole || u.Kind == sitenet.Route) {
+			conflict = fmt.Errorf("the cluster network uses %s, which overlaps %s %s on this agent: "+
+				"change that, or end all tasks in mezzo networks and restart the masters with a --network_range "+
+				"that your site does not use: %w", used[i], u.Kind, strings.TrimSuffix(u.Network.String(), "/32"), errs.Conflict)
 		}
-	}
-	return nil
-}
-
-// MachineNetworks returns the IPv4 networks that the machine has routes to, except those of the cluster network. It widens
-// each to at least a /16, and stops at 1,024.
-func MachineNetworks() (networks []netip.Prefix, err error) {
-	const most, narrowest = 1024, 16
-	tunnel := -1
-	if link, err := netlink.LinkByName(tunnelDevice); err == nil {
-		tunnel = link.Attrs().Index
-	}
-	add := func(r netlink.Route) bool {
-		if p := prefix(r.Dst); r.Protocol != routeProtocol && r.LinkIndex != tunnel && wiring.IsSpecific(p) {
-			if p = netip.PrefixFrom(p.Addr(), min(p.Bits(), narrowest)).Masked(); !slices.Contains(networks, p) {
-				networks = append(networks, p)
-			}
-		}
-		return len(networks) < most
-	}
-	return dump(func() ([]netip.Prefix, error) {
-		err := netlink.RouteListFilteredIter(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE, add)
-		return networks, err
+		return conflict == nil
 	})
+	return cmp.Or(conflict, err)
 }
 
 // MachineAddresses returns the IPv4 addresses of the machine's devices. None of them is in the cluster network.

@@ -42,7 +42,7 @@ const flagSYN, flagRST, flagACK = 0x02, 0x04, 0x10
 
 var loopback = netip.PrefixFrom(netip.AddrFrom4([4]byte{127}), 8)
 
-func buildRules(cfg Config, cgroup, otherCards clause) []message {
+func buildRules(cfg Config, cgroup, otherCards clause, f forwarding) []message {
 	r := &ruleset{
 		Config: cfg, cgroup: cgroup,
 		accept: verdict(expr.VerdictAccept, ""), drop: verdict(expr.VerdictDrop, ""),
@@ -50,7 +50,7 @@ func buildRules(cfg Config, cgroup, otherCards clause) []message {
 		fromTask: inDevice.begins(wiring.TaskDevicePrefix), fromTunnel: inDevice.named(tunnelDevice),
 		toTunnelPort: toUDPPort(cfg.TunnelPort),
 		known:        flowState.hasAny(expr.CtStateBitESTABLISHED | expr.CtStateBitRELATED),
-		published:    slices.Concat(flowStatus.hasAny(statusDNAT), called.outside(cfg.Range)),
+		published:    slices.Concat(flowStatus.hasAny(statusDNAT), called.isUnused()),
 		// A segment from the middle of a connection whose flow the kernel does not have.
 		forgotten: slices.Concat(protocol.is(unix.IPPROTO_TCP), tcpFlags.masked([]byte{flagSYN}, expr.CmpOpEq, []byte{0}),
 			flowState.hasAny(expr.CtStateBitNEW)),
@@ -62,6 +62,7 @@ func buildRules(cfg Config, cgroup, otherCards clause) []message {
 	r.set(wiring.Exposed, key{destination, protocol, port}, nil)
 	r.set(wiring.Reserved, key{destination}, nil)
 	r.set(wiring.ReservedFor, key{source, destination}, nil)
+	r.set(wiring.UsedBlocks, key{source}, nil)
 	r.set(wiring.Agents, key{source}, nil)
 	r.set(calledSet, key{destination}, nil, number(unix.NFTA_SET_FLAGS, unix.NFT_SET_TIMEOUT|unix.NFT_SET_EVAL))
 
@@ -73,6 +74,7 @@ func buildRules(cfg Config, cgroup, otherCards clause) []message {
 	r.icmpErrors()
 	r.frontends()
 	r.forwarding()
+	r.noRouter(f)
 	r.host()
 	r.shares()
 	r.restrictions()
@@ -80,22 +82,22 @@ func buildRules(cfg Config, cgroup, otherCards clause) []message {
 	return slices.Concat(r.sets, r.chains, r.rules)
 }
 
-// forgeries makes source addresses in the cluster's range trustworthy, and keeps the tunnel out of NAT.
+// forgeries makes source addresses in the cluster network trustworthy, and keeps the tunnel out of NAT.
 func (r *ruleset) forgeries(otherCards clause) {
 	untrack := encode(&expr.Notrack{})
 	// Each fragment is checked by itself, or a task could supply a part of another's datagram.
 	r.hook("addresses", "filter", unix.NF_INET_PRE_ROUTING, beforeJoining)
 	r.anyFamilyRule("only IPv4", r.fromOurs, family.isNot(unix.NFPROTO_IPV4), r.drop)
 	r.rule("false source", r.fromTask, key{inDevice, source}.notIn(wiring.Sources), r.drop)
-	r.rule("false source in the tunnel", r.fromTunnel, source.outside(r.Range), r.drop)
+	r.rule("false source in the tunnel", r.fromTunnel, source.isUnused(), r.drop)
 	for _, p := range []wiring.Protocol{wiring.UDP, wiring.TCP} {
 		r.rule("Docker's name server", r.fromTask, toNameServer(dockerResolver, p), r.accept)
 	}
 	r.rule("other software may set route_localnet", r.fromOurs, destination.within(loopback), r.drop)
 	r.rule("", r.fromOurs, r.accept)
 	r.rule("", inDevice.named("lo"), r.accept)
-	r.rule("from outside", source.within(r.Range), r.drop)
-	r.rule("from outside", destination.within(r.Range), r.drop)
+	r.rule("from outside", source.isUsed(), r.drop)
+	r.rule("from outside", destination.isUsed(), r.drop)
 
 	r.hook("guard", "filter", unix.NF_INET_PRE_ROUTING, beforeTracking)
 	r.rule("tunnel packet from a task", r.fromOurs, r.toTunnelPort, r.drop)
@@ -122,7 +124,7 @@ func (r *ruleset) forgeries(otherCards clause) {
 		r.rule("", protocol.is(unix.IPPROTO_UDP), sourcePort.is(portBytes(r.TunnelPort)...), untrack, r.accept)
 	}
 	r.rule("tunnel packet from a process", r.toTunnelPort, r.drop)
-	r.rule("ping", isPing(), source.is(own...), destination.within(r.Range), r.isHostAddress(destination), untrack)
+	r.rule("ping", isPing(), source.is(own...), destination.isUsed(), r.isHostAddress(destination), untrack)
 	r.rule("prompt", protocol.is(unix.IPPROTO_TCP), priority.is(native(approved)...), setPriority(constant(first, native(0))), untrack)
 }
 
@@ -193,7 +195,7 @@ func (r *ruleset) frontends() {
 	}
 	r.rule("no backend is ready", key{destination}.in(wiring.Reserved), key{source, destination}.notIn(wiring.ReservedFor), r.accept)
 	r.rule("", isFrontend(wiring.Services), goTo(string(wiring.Services)))
-	r.rule("", destination.within(r.Range), r.accept)
+	r.rule("", destination.isUsed(), r.accept)
 	r.rule("the agent relays these", destination.within(loopback), r.accept)
 	r.rule("", isFrontend(wiring.Addressed), toThisMachine(), goTo(string(wiring.Addressed)))
 	r.rule("", isFrontend(wiring.Ports), toThisMachine(), goTo(string(wiring.Ports)))
@@ -240,7 +242,7 @@ func (r *ruleset) backends(kind wiring.Kind) {
 }
 
 // refuseEndedTasks adds a rule that resets TCP connections to the addresses of this agent's subnet that no task has.
-// Their route leads to the tunnel, like that of the whole range. With a route that rejects them, an open connection
+// Their route leads to the tunnel, like that of all used blocks. With a route that rejects them, an open connection
 // would only get ICMP errors, which it ignores.
 func (r *ruleset) refuseEndedTasks() {
 	r.rule("no such task", protocol.is(unix.IPPROTO_TCP), destination.within(r.Subnet), key{destination, destination}.notIn(wiring.Hairpin),
@@ -260,7 +262,7 @@ func (r *ruleset) forwarding() {
 	r.rule("", r.known, r.accept)
 	r.rule("would reset its connection", r.fromOurs, invalid, r.drop)
 	r.rule("would reset its connection", r.toOurs, invalid, r.drop)
-	r.rule("no backend", destination.within(r.Services), goTo("refuse"))
+	r.rule("no backend", destination.within(r.Services), destination.isUsed(), goTo("refuse"))
 	r.rule("", r.toOurs, r.published, r.accept)
 	r.rule("", outDevice.begins(wiring.TaskDevicePrefix), goTo("to_task"))
 	r.rule("", r.fromTunnel, r.drop)
@@ -299,7 +301,7 @@ func (r *ruleset) host() {
 	r.rule("", r.known, r.accept)
 	r.rule("probes", r.fromTunnel, protocol.is(unix.IPPROTO_ICMP), r.accept)
 	r.rule("", r.fromTunnel, r.drop)
-	r.rule("", destination.within(r.Range), r.accept)
+	r.rule("", destination.isUsed(), r.accept)
 	r.rule("", destination.within(loopback), r.accept)
 	r.rule("no backend", isFrontend(wiring.Addressed), goTo("refuse"))
 	r.rule("no backend", isFrontend(wiring.Ports), goTo("refuse"))
@@ -309,7 +311,7 @@ func (r *ruleset) host() {
 	// connection. That reset fits no flow either. The segment itself passes, because other software may expect such packets.
 	r.rule("answer to a stray segment", protocol.is(unix.IPPROTO_TCP), tcpFlags.masked([]byte{flagRST}, expr.CmpOpEq, []byte{flagRST}),
 		flowState.hasAny(expr.CtStateBitINVALID), destination.outside(loopback), r.drop)
-	r.rule("", destination.outside(r.Range), r.accept)
+	r.rule("", destination.isUnused(), r.accept)
 	r.refuseEndedTasks()
 	r.rule("", r.known, r.accept)
 	r.rule("", r.published, r.accept)
@@ -331,12 +333,13 @@ func (r *ruleset) leaving() {
 	r.rule("", outDevice.named(tunnelDevice), r.published, sendFrom(wiring.EntryAddress(r.Subnet)))
 	r.rule("relay", outDevice.named(tunnelDevice), priority.is(native(wiring.RelayPriority)...), sendFrom(wiring.EntryAddress(r.Subnet)))
 	r.rule("root", outDevice.named(tunnelDevice), source.outside(r.Subnet), sendFrom(wiring.HostAddress(r.Subnet)))
-	r.rule("", source.within(r.Subnet), destination.outside(r.Range), encode(&expr.Masq{FullyRandom: true}))
+	r.rule("", source.within(r.Subnet), destination.isUnused(), encode(&expr.Masq{FullyRandom: true}))
 
 	r.hook("approve", "filter", unix.NF_INET_POST_ROUTING, sourceNAT+1)
 	r.rule("the agent pings these", outDevice.named(tunnelDevice), flowDirection.is(original), r.noteCalled(unix.NFT_DYNSET_OP_ADD))
+	r.rule("the route came before the block", outDevice.named(tunnelDevice), destination.isUnused(), r.drop)
 	r.rule("", r.toOurs, setPriority(constant(first, native(approved))), r.accept)
-	r.rule("another route leads past the tunnel", destination.within(r.Range), outDevice.isNot([]byte("lo\x00")...), r.drop)
+	r.rule("another route leads past the tunnel", destination.isUsed(), outDevice.isNot([]byte("lo\x00")...), r.drop)
 }
 
 // set adds a set, or a map if value is not nil.

@@ -35,7 +35,7 @@ func (h *Host) replaceTable(elements []wiring.Element) error {
 	if err != nil {
 		return err
 	}
-	content := append(buildRules(h.cfg, cgroup, h.underlay.otherCards), elementMessages(unix.NFT_MSG_NEWSETELEM, elements)...)
+	content := append(buildRules(h.cfg, cgroup, h.underlay.otherCards, h.forwarding), elementMessages(unix.NFT_MSG_NEWSETELEM, elements)...)
 	content = append(content, h.egress.since(egress{})...)
 	create := func(flags uint32) []message {
 		return append(removeTable(), newMessage(unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE, "table", number(unix.NFTA_TABLE_FLAGS, flags)))

@@ -79,7 +79,7 @@ func (h *Host) buildTunnel() error {
 		return err
 	}
 	h.tunnel = link.Attrs().Index
-	err = errors.Join(h.links.LinkSetAlias(link, h.cfg.Owner), h.links.LinkSetMTU(link, h.cfg.MTU), h.addSink())
+	err = errors.Join(h.links.LinkSetAlias(link, h.cfg.Owner), h.links.LinkSetMTU(link, h.cfg.MTU))
 	if h.wireGuard == nil {
 		err = errors.Join(err, setOffload(!h.cfg.NoOffload))
 	}
@@ -97,7 +97,7 @@ func (h *Host) buildTunnel() error {
 	return err
 }
 
-// claimAddresses gives the machine its two addresses in the cluster network, and routes the cluster's range to the tunnel.
+// claimAddresses gives the machine its two addresses in the cluster network.
 //
 // They are local routes, and not addresses of a device. MPI, NCCL and other programs on the host's network use any device
 // that has an address, but our rules refuse their connections through the tunnel.
@@ -115,8 +115,17 @@ func (h *Host) claimAddresses() error {
 		err = errors.Join(err, h.links.RouteReplace(&netlink.Route{Dst: single(a), LinkIndex: h.tunnel, Src: a.AsSlice(),
 			Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST, Protocol: routeProtocol}))
 	}
-	return errors.Join(err,
-		h.links.RouteReplace(&netlink.Route{Dst: ipNet(h.cfg.Range), LinkIndex: h.tunnel, Src: own.AsSlice(), Protocol: routeProtocol}))
+	return err
+}
+
+// hasOldTunnel reports whether release 0.1.0 has built the tunnel; see claimAddresses.
+func hasOldTunnel() bool {
+	link, err := netlink.LinkByName(tunnelDevice)
+	if err != nil {
+		return false
+	}
+	addresses, _ := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(link, netlink.FAMILY_V4) })
+	return len(addresses) > 0
 }
 
 func (h *Host) portInUse() error {
@@ -157,7 +166,7 @@ func (h *Host) tunnelDevice(own netip.Addr) (netlink.Link, error) {
 // replaceDevice deletes the old tunnel, unless that is nil, and creates the next.
 func (h *Host) replaceDevice(old, next netlink.Link) error {
 	if old != nil {
-		if err := errors.Join(h.addSink(), deleteDevice(tunnelDevice)); err != nil {
+		if err := deleteTunnel(); err != nil {
 			return err
 		}
 	}
@@ -165,6 +174,21 @@ func (h *Host) replaceDevice(old, next netlink.Link) error {
 		return err
 	}
 	return h.links.LinkSetAlias(next, h.cfg.Owner) // at once, so that the owner removes it after a later error
+}
+
+// deleteTunnel deletes the tunnel's device, after it has made sure that what leads there has a sink.
+func deleteTunnel() error {
+	link, err := netlink.LinkByName(tunnelDevice)
+	if err != nil {
+		return deleteDevice(tunnelDevice)
+	}
+	all, err := dump(func() ([]netlink.Route, error) { return netlink.RouteList(link, netlink.FAMILY_V4) })
+	for _, r := range all {
+		if r.Gw == nil { // that of a peer has a gateway
+			err = errors.Join(err, netlink.RouteReplace(sink(prefix(r.Dst))))
+		}
+	}
+	return errors.Join(err, deleteDevice(tunnelDevice))
 }
 
 // setOffload does what `ethtool -K mzvx tx on` or `off` does.

@@ -199,13 +199,13 @@ func (h *Host) TakeNewPeers(n int) (subnets []netip.Prefix) {
 
 // CloseClearTunnel deletes the tunnel if it is VXLAN, for a machine that can't build the encrypted one. Packets for the
 // cluster's range are dropped from then on.
-func CloseClearTunnel(addresses netip.Prefix) error {
+func CloseClearTunnel() error {
 	link, err := netlink.LinkByName(tunnelDevice)
 	if errors.As(err, new(netlink.LinkNotFoundError)) {
 		return nil
 	}
 	if _, clear := link.(*netlink.Vxlan); clear {
-		err = errors.Join(netlink.RouteReplace(sink(addresses)), deleteDevice(tunnelDevice))
+		err = deleteTunnel()
 	}
 	return err
 }

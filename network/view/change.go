@@ -76,6 +76,8 @@ type Change struct {
 	All bool
 	// Config is always set to the current one. If it differs from that of the previous Change, All is true.
 	Config Config
+	// Used has the parts of the range that the machine must route. It is nil if they have not changed, and All is false.
+	Used routes.Blocks
 	// Snapshot is the state after the change. It is never nil.
 	Snapshot *Snapshot
 	// Networks lists the networks whose endpoints or services have changed, or that were removed.
@@ -96,6 +98,6 @@ type Change struct {
 
 // IsEmpty reports whether c changes nothing.
 func (c *Change) IsEmpty() bool {
-	return !c.All && len(c.Networks)+len(c.Peers)+len(c.Members)+len(c.Frontends)+len(c.Ports)+
+	return !c.All && len(c.Used)+len(c.Networks)+len(c.Peers)+len(c.Members)+len(c.Frontends)+len(c.Ports)+
 		len(c.RemovedPeers)+len(c.RemovedMembers)+len(c.RemovedFrontends)+len(c.RemovedPorts) == 0
 }

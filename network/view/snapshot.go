@@ -12,6 +12,7 @@ import (
 // Snapshot is the state of a View at one moment. It never changes, so any goroutine may read it. The zero value is empty.
 type Snapshot struct {
 	Config   Config
+	Used     routes.Blocks                // the parts of Config.Range that the cluster uses
 	networks *btree.Map[string, *Network] // by NetworkID.key
 	members  *btree.Map[uint32, Member]   // by address
 }

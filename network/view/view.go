@@ -22,11 +22,12 @@ const SubnetPatience = 15 * time.Minute
 
 // View is what one agent knows of the cluster network. Create it with New. It is not safe for concurrent use.
 type View struct {
-	config  Config
-	topics  map[topicID]*topic
-	pending []*routes.Part // the parts of Updates that the next one continues
-	local   map[Owner]Local
-	derived derived
+	config      Config
+	used, taken routes.Blocks // the used parts of the range, now and at the last Take
+	topics      map[topicID]*topic
+	pending     []*routes.Part // the parts of Updates that the next one continues
+	local       map[Owner]Local
+	derived     derived
 
 	// networks has the published state of each topic that is a network, except for those in stale.
 	networks btree.Map[string, *Network]
@@ -89,6 +90,7 @@ func (v *View) Apply(u *routes.Update) error {
 			// Masters that have lost their records must not end the encryption. Only an operator can.
 			Encrypted: plan.GetEncryption() == routes.Encryption_ON || v.config.Encrypted && plan.GetEncryption() != routes.Encryption_OFF,
 		})
+		v.used = usedOf(u)
 	}
 	if u.GetMore() {
 		return nil
@@ -98,6 +100,17 @@ func (v *View) Apply(u *routes.Update) error {
 	}
 	v.pending = nil
 	return nil
+}
+
+// usedOf returns the used parts of the range from an Update that has a plan.
+func usedOf(u *routes.Update) (used routes.Blocks) {
+	for _, p := range u.GetUsed() {
+		used = append(used, p.Net())
+	}
+	if used == nil { // a master of release 0.1.0
+		return routes.Blocks{u.GetPlan().GetRange().Net()}
+	}
+	return used
 }
 
 // configure sets the Config. The subnet decides which endpoints are the agent's own, so all are looked at again.
@@ -230,6 +243,10 @@ func (v *View) IsBackend(o Owner) bool {
 // Take returns what has changed since the previous call. Its cost depends on the size of the change, not of the view.
 func (v *View) Take() Change {
 	c := v.derived.take(v.config)
+	if c.All || !slices.Equal(v.used, v.taken) {
+		c.Used = v.used
+		v.taken = v.used
+	}
 	if c.All {
 		markAll(v.stale, v.topics)
 	}
@@ -246,7 +263,7 @@ func (v *View) Take() Change {
 	}
 	v.stale = map[topicID]bool{}
 	slices.SortFunc(c.Networks, func(a, b NetworkID) int { return cmp.Compare(a.key(), b.key()) })
-	c.Snapshot = &Snapshot{Config: v.config, networks: v.networks.Copy(), members: v.derived.members.Copy()}
+	c.Snapshot = &Snapshot{Config: v.config, Used: v.used, networks: v.networks.Copy(), members: v.derived.members.Copy()}
 	return c
 }
 
@@ -289,6 +306,7 @@ func (v *View) Export() (*routes.Update, error) {
 	u := &routes.Update{
 		Plan: &routes.Plan{Range: routes.NewPrefix(v.config.Range), Services: routes.NewPrefix(v.config.Services)},
 		Self: &routes.Peer{Subnet: routes.NewPrefix(v.config.Subnet), Host: v.config.Host.AsSlice()},
+		Used: v.used.Prefixes(),
 	}
 	if v.config.Encrypted {
 		u.Plan.Encryption = routes.Encryption_ON

@@ -100,7 +100,7 @@ func (c *FlowCounts) Add(f Flow) {
 	task, visitors := f.Client, false
 	if !isLocal(f.Client) {
 		from := netip.PrefixFrom(f.Client, subnet.Bits()).Masked()
-		task, visitors = f.Server.Addr(), !c.layout.Range.Contains(f.Client) || f.Client == EntryAddress(from)
+		task, visitors = f.Server.Addr(), !c.layout.Used.Contains(f.Client) || f.Client == EntryAddress(from)
 	}
 	switch account, known := c.accounts[task]; {
 	case account != "":

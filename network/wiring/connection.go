@@ -139,7 +139,7 @@ func (p *Plan) judgeEnd(far netip.Addr, wanted bool, phase Phase) verdict {
 
 // inSubnets reports whether an address belongs to some agent's subnet.
 func (p *Plan) inSubnets(a netip.Addr) bool {
-	return p.layout.Range.Contains(a) && !p.layout.Services.Contains(a)
+	return p.layout.Used.Contains(a) && !p.layout.Services.Contains(a)
 }
 
 func (p *Plan) subnetOf(a netip.Addr) netip.Prefix {

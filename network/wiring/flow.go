@@ -61,7 +61,7 @@ func (s Stale) Has(f Flow, machine []netip.Addr) bool {
 	if backends, ok := s.backends[Frontend{Addr: called}]; ok {
 		return !slices.Contains(backends, netip.AddrPortFrom(f.Server.Addr(), 0))
 	}
-	if called.IsLoopback() || s.layout.Range.Contains(called) || !slices.Contains(machine, called) {
+	if called.IsLoopback() || s.layout.Used.Contains(called) || !slices.Contains(machine, called) {
 		return false
 	}
 	backends, ok := s.backends[Frontend{called, UDP, f.Called.Port()}]

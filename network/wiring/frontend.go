@@ -106,6 +106,9 @@ func (p *Plan) SetFrontend(f Frontend, backends []netip.AddrPort) {
 	if len(lost) > 0 || f.Kind() != Services && (!known || len(old) == 0 && len(slots) > 0) {
 		p.markStale(f)
 	}
+	if f.Kind() == Services {
+		p.use(f.Addr)
+	}
 	p.offered[f] = backends
 	p.frontends[f] = slots
 	p.elements.put(f.Kind().All(), f.Element().Key, "")

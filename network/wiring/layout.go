@@ -3,6 +3,8 @@ package wiring
 import (
 	"encoding/binary"
 	"net/netip"
+
+	"mezzo/api/routes"
 )
 
 // Layout is how the cluster's IPv4 addresses are divided. All agents' subnets have the same size.
@@ -11,6 +13,8 @@ type Layout struct {
 	Services netip.Prefix // the service addresses, and Gateway
 	Gateway  netip.Addr   // the router and name server of tasks; every agent has this address
 	Subnet   netip.Prefix // this agent's
+	// Used has the parts of Range that belong to the cluster. The rest is the site's, like any address outside Range. A Plan sets it.
+	Used routes.Blocks
 }
 
 // HostAddress returns the first address of an agent's subnet. Its machine sends from there to tasks on other agents.
@@ -33,12 +37,3 @@ func nth(subnet netip.Prefix, n int) netip.Addr {
 }
 
 func number(a netip.Addr) uint32 { return binary.BigEndian.Uint32(a.AsSlice()) }
-
-// Collides reports whether the cluster's range would hide a part of a host's route.
-func (l Layout) Collides(route netip.Prefix) bool {
-	return IsSpecific(route) && route.Overlaps(l.Range)
-}
-
-// IsSpecific reports whether a route shows that its addresses are in use. Default routes don't, nor do the halves and
-// quarters with which VPNs replace them.
-func IsSpecific(route netip.Prefix) bool { return route.Bits() >= 8 }

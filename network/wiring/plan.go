@@ -9,7 +9,7 @@ import (
 
 // Plan is what one agent's kernel should hold. All addresses are IPv4.
 type Plan struct {
-	layout   Layout   // fixed
+	layout   Layout   // fixed, except for Used
 	elements elements // follow from the fields below
 	accounts          // share the table of flows
 
@@ -37,14 +37,17 @@ type Peer struct {
 	Key     routes.Key // in an encrypted cluster, a peer without one can't be reached
 }
 
-// New returns an empty plan.
+// New returns an empty plan. It takes layout.Used as SetUsed does.
 func New(layout Layout) *Plan {
-	return &Plan{
+	p := &Plan{
 		layout: layout, elements: elements{wanted: map[elementKey]string{}},
 		classes: map[string]map[string]*class{}, tasks: map[netip.Addr]*class{}, frontends: map[Frontend][]netip.AddrPort{},
 		peers: map[netip.Prefix]Peer{}, machines: map[netip.Addr]int{}, exposed: map[netip.Addr][]string{},
 		offered: map[Frontend][]netip.AddrPort{}, callers: map[Frontend][]netip.Addr{}, doubts: map[netip.Prefix]int{},
 	}
+	p.layout.Used = nil
+	p.SetUsed(layout.Used)
+	return p
 }
 
 // Changes are steps for the kernel, in no particular order within a field.
@@ -53,11 +56,13 @@ type Changes struct {
 	Remove, Add []Element
 	// Peers maps subnets to their agents. The zero value removes a subnet.
 	Peers map[netip.Prefix]Peer
+	// Used has all blocks that the machine must route, whether or not they have changed.
+	Used routes.Blocks
 }
 
 // Changes returns what has changed since the last call of Changes or All.
 func (p *Plan) Changes() Changes {
-	c := Changes{Peers: p.changedPeers}
+	c := Changes{Peers: p.changedPeers, Used: p.layout.Used}
 	c.Remove, c.Add = p.elements.changes()
 	p.changedPeers = nil
 	return c
@@ -66,7 +71,7 @@ func (p *Plan) Changes() Changes {
 // All returns the changes that fill an empty kernel.
 func (p *Plan) All() Changes {
 	p.Changes()
-	c := Changes{Peers: maps.Clone(p.peers)}
+	c := Changes{Peers: maps.Clone(p.peers), Used: p.layout.Used}
 	for k, value := range p.elements.wanted {
 		c.Add = append(c.Add, Element{k.set, k.key, value})
 	}
@@ -74,9 +79,9 @@ func (p *Plan) All() Changes {
 }
 
 // SetPeer routes another agent's subnet to its machine. The zero value removes the subnet, and so does any
-// address that can't be another machine's. One in the cluster's range would lead the tunnel into itself.
+// address that can't be another machine's. One in the cluster network would lead the tunnel into itself.
 func (p *Plan) SetPeer(subnet netip.Prefix, peer Peer) {
-	if m := peer.Machine; !m.Is4() || !m.IsGlobalUnicast() && !m.IsLinkLocalUnicast() || p.layout.Range.Contains(m) {
+	if m := peer.Machine; !m.Is4() || !m.IsGlobalUnicast() && !m.IsLinkLocalUnicast() || p.layout.Used.Contains(m) {
 		peer = Peer{}
 	}
 	if p.peers[subnet] == peer || subnet.Overlaps(p.layout.Subnet) {
@@ -93,6 +98,7 @@ func (p *Plan) SetPeer(subnet netip.Prefix, peer Peer) {
 		}
 	}
 	if machine.IsValid() {
+		p.use(subnet.Addr())
 		p.peers[subnet] = peer
 		p.machines[machine]++
 		p.elements.put(Agents, addressField(machine), "")

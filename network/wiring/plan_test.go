@@ -141,8 +141,10 @@ func TestPlanFollowsTheModel(t *testing.T) {
 		for _, subnet := range subnets {
 			p.SetPeer(subnet, Peer{})
 		}
+		p.SetUsed(nil)
 		k.apply(t, p.Changes())
-		if len(k)+len(p.classes) > 0 {
+		const ownBlocks = 2 // the agent's subnet, and that of the gateway
+		if len(k)+len(p.classes) > ownBlocks {
 			t.Fatalf("left: %q, %v", k, p.classes)
 		}
 	})

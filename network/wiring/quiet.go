@@ -31,5 +31,5 @@ func (l Layout) Renew(c Connection, left time.Duration, t Timeouts) (prompt Prom
 		return Prompt{From: c.Caller, To: c.Server}, true
 	}
 	// This agent only passes it on. A closed server would answer with a reset, for which some systems discard unread data.
-	return toClient, c.Phase == Open && l.Range.Contains(c.Server.Addr()) && c.Server.Addr() != l.Gateway
+	return toClient, c.Phase == Open && l.Used.Contains(c.Server.Addr()) && c.Server.Addr() != l.Gateway
 }

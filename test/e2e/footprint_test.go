@@ -54,7 +54,6 @@ func TestFootprint(t *testing.T) {
 		case old == value:
 		case kind == "sysctl" && !existed: // it came with a device or a kernel module
 		case kind == "route" && !existed && (strings.Contains(value, "dev mz") || strings.Contains(value, "proto 109")): // mezzo's own mark
-		case kind == "sysctl" && strings.HasSuffix(short, "/forwarding"): // the kernel copies ip_forward to each device
 		case kind == "unit":
 			unit, property, _ := strings.Cut(short, ":")
 			if !slices.Contains(documented, unit) || !slices.Contains(documented, property) {

@@ -66,12 +66,14 @@ func Parse(text string) (Target, error) {
 	return Target{}, fmt.Errorf("%.100q %s: %w", text, why, errs.Invalid)
 }
 
-// CheckOutside returns errs.Invalid if one of the objects of a rule lies within the cluster's range, where no rule has an effect.
-func CheckOutside(cluster netip.Prefix, objects []string) error {
+// CheckOutside returns errs.Invalid if one of the objects of a rule lies within the addresses that the cluster network uses,
+// where no rule has an effect.
+func CheckOutside(used []netip.Prefix, objects []string) error {
 	for _, object := range objects {
-		if t, _ := parse(object); cluster.Overlaps(t.Range) && t.Range.Bits() >= cluster.Bits() {
+		t, _ := parse(object)
+		if i := slices.IndexFunc(used, t.Range.Overlaps); i >= 0 && t.Range.Bits() >= used[i].Bits() {
 			return fmt.Errorf("%s lies in the cluster network %s, where these rules have no effect: "+
-				"tasks reach each other if they share a network: %w", t, cluster, errs.Invalid)
+				"tasks reach each other if they share a network: %w", t, used[i], errs.Invalid)
 		}
 	}
 	return nil

@@ -254,7 +254,7 @@ func (z *Zone) authority(name string) string {
 			return domain
 		}
 	}
-	if addr, ok := parseReverse(name); ok && z.snapshot.Config.Range.Contains(addr) {
+	if addr, ok := parseReverse(name); ok && z.snapshot.Used.Contains(addr) {
 		return reverseDomain
 	}
 	return ""

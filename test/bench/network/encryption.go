@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/routes"
 	"mezzo/network"
 	"mezzo/network/datapath"
 	"mezzo/network/nettest"
@@ -90,7 +91,7 @@ func manyPeers(dir string, encrypted bool) string {
 	}
 	// A published port makes the agent start its network, and leave it running.
 	port := view.PortID{Number: 8080}
-	whole := view.Change{Peers: all[changes:], Ports: []view.Port{{PortID: port}}}
+	whole := view.Change{Used: routes.Cover(subnets, routes.BlockBits), Peers: all[changes:], Ports: []view.Port{{PortID: port}}}
 	timed := func(times int, f func(i int)) time.Duration {
 		began := time.Now()
 		for i := range times {
@@ -137,12 +138,17 @@ func farTask(n *network.Network, peer *nettest.Space, client netip.Addr, key *da
 	if key != nil {
 		own.Key, other.Key = n.PublicKey(false), key.Public()
 	}
+	layout.Used = routes.Blocks{place.Range}
 	plan := wiring.New(layout)
+	runDir := must(os.MkdirTemp("", "bench"))
+	defer os.RemoveAll(runDir)
 	plan.SetPeer(place.Subnet, own)
 	plan.SetRemote(client, &member)
 	plan.SetLocal(address, &member)
 	check(peer.Do(func() error {
-		host := must(datapath.Open(datapath.Config{Layout: layout, Machine: machine, TunnelPort: network.DefaultTunnelPort, Key: key}))
+		host := must(datapath.Open(datapath.Config{
+			Layout: layout, RunDir: runDir, Machine: machine, TunnelPort: network.DefaultTunnelPort, Key: key,
+		}))
 		check(host.Load(plan.All()))
 		check(host.Attach(far.Path(), address))
 		return host.Close()

@@ -58,7 +58,7 @@ func (c *oneAgent) machineIsClosed(ann netns.Shell) {
 
 	admin := c.Client.Shell()
 	admin.Fails("mezzo acl allow ann reach_addresses host:9002", "write team:ann")
-	admin.Fails("mezzo acl deny team:ann reach_addresses 10.64.1.0/24", "lies in the cluster network")
+	admin.Fails("mezzo acl deny team:ann reach_addresses 10.64.0.128/25", "lies in the cluster network")
 	admin.Succeeds("mezzo acl allow team:ann reach_addresses host:9002; mezzo acl test team:ann reach_addresses host:9002", "allowed by")
 	reaches := func() bool {
 		_, ok := ann.Run(get + page)

@@ -326,6 +326,7 @@ class DoctorMachine(TypedDict):
     role: DoctorRole
     set_up: NotRequired[bool]
     synchronized: NotRequired[bool]
+    task_network: NotRequired[DoctorTaskNetwork]
     tunnel: NotRequired[DoctorTunnelEnd]
     unchecked: NotRequired[list[str]]
 
@@ -389,6 +390,23 @@ class DoctorSpace(TypedDict):
     quotas: NotRequired[bool]
     unenforced: NotRequired[bool]
     weak: NotRequired[str]
+
+
+class DoctorTaskNetwork(TypedDict):
+    """TaskNetwork describes the cluster network as a task on one agent sees it."""
+
+    inherited_forwarding: NotRequired[bool]
+    paths: NotRequired[list[DoctorTaskPath]]
+
+
+class DoctorTaskPath(TypedDict):
+    """TaskPath is the result of a probe from inside a task's network."""
+
+    destination: Literal["names", "task", "machine", "outside"]
+    dropped_by: NotRequired[str]
+    error: NotRequired[str]
+    firewall: NotRequired[str]
+    to: str
 
 
 class DoctorTrialResult(TypedDict):
@@ -728,6 +746,7 @@ class RoutesListing(TypedDict):
     service_range: str
     services: NotRequired[list[RoutesListedService] | None]
     subnets: NotRequired[list[RoutesListedSubnet] | None]
+    used: NotRequired[list[str] | None]
 
 
 RoutesReservedPorts = TypedDict("RoutesReservedPorts", {

@@ -1,0 +1,93 @@
+package datapath
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// firewalld rejects what it forwards between devices that are in no zone. Our devices join its zone "trusted", which leaves
+// their packets to our own table. A zone of our own would need a reload, which ends the runtime rules of other programs.
+//
+// The setting is also saved, so it survives a reload and a restart of firewalld, even while the agent is down.
+
+const firewalldTable = "firewalld"
+
+// inZone returns the arguments of firewall-cmd that "add" our devices to the zone, or "remove" them.
+func inZone(verb string) []string {
+	return []string{"--zone=trusted", "--" + verb + "-interface=" + devicePrefix + "+"}
+}
+
+// firewalldState reports whether firewalld has rules in this network namespace, and whether they name our devices. That costs
+// far less than a run of firewall-cmd. listings are those of iptables, which older versions use.
+func firewalldState(listings []listing) (runs, knowsDevices bool) {
+	for _, l := range listings {
+		if strings.Contains(l.text, "\n-N FWD_") || strings.Contains(l.text, "\n-N FWDI_") {
+			return true, strings.Contains(l.text, "-i "+devicePrefix+"+ -g ")
+		}
+	}
+	s, err := openNetfilter(0)
+	if err != nil {
+		return false, false
+	}
+	defer s.close() // it has changed nothing
+	rules, _ := s.list(message{kind: unix.NFT_MSG_GETRULE, flags: unix.NLM_F_DUMP, body: text(unix.NFTA_RULE_TABLE, firewalldTable)})
+	ours := attribute(unix.NFTA_DATA_VALUE, []byte(devicePrefix))
+	return len(rules) > 0, slices.ContainsFunc(rules, func(rule []byte) bool { return bytes.Contains(rule, ours) })
+}
+
+// openFirewalld puts our devices into a zone, unless they are in one. So an operator can choose another.
+func openFirewalld(ctx context.Context, listings []listing) error {
+	if runs, knowsDevices := firewalldState(listings); !runs || knowsDevices {
+		return nil
+	}
+	err := runProgram(ctx, "firewall-cmd", inZone("add")...)
+	if err == nil {
+		err = runProgram(ctx, "firewall-cmd", append(inZone("add"), "--permanent")...)
+	} else if runs, knowsDevices := firewalldState(listIPTables(ctx)); !runs || knowsDevices { // it was reloading or stopping
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("firewalld rejects the packets of tasks: run `firewall-cmd %s` on this agent, with and without --permanent (%w)",
+			strings.Join(inZone("add"), " "), err)
+	}
+	return nil
+}
+
+// CloseFirewalld takes our devices out of the zone, whether or not firewalld runs. It returns a sentence for each change.
+func CloseFirewalld(ctx context.Context) (done []string, all error) {
+	commands := [][]string{{"firewall-offline-cmd"}}
+	if runs, _ := firewalldState(listIPTables(ctx)); runs {
+		commands = [][]string{{"firewall-cmd"}, {"firewall-cmd", "--permanent"}}
+	}
+	for _, c := range commands {
+		if runProgram(ctx, c[0], slices.Concat(c[1:], inZone("query"))...) != nil { // they are not in it, or there is no firewalld
+			continue
+		}
+		c = append(c, inZone("remove")...)
+		if err := runProgram(ctx, c[0], c[1:]...); err != nil {
+			all = errors.Join(all, fmt.Errorf("%s: %w", strings.Join(c, " "), err))
+		} else {
+			done = append(done, "ran "+strings.Join(c, " "))
+		}
+	}
+	return done, all
+}
+
+// runProgram runs a program of the machine. Its error has the beginning of the output.
+func runProgram(ctx context.Context, name string, arguments ...string) error {
+	path := findProgram(name)
+	if path == "" {
+		return fmt.Errorf("%s: %w", name, exec.ErrNotFound)
+	}
+	if out, err := exec.CommandContext(ctx, path, arguments...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %.200s", err, bytes.TrimSpace(out))
+	}
+	return nil
+}
