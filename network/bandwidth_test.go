@@ -100,7 +100,9 @@ func (h *host) charges(what string, class uint32, send func()) {
 	testenv.Until(h.t, fmt.Sprintf("class %x is charged for %s", class, what), func() bool {
 		before := h.sentBy(class)
 		send()
-		return h.sentBy(class) >= before+payload
+		sent := h.sentBy(class) - before
+		h.t.Logf("class %x has sent %d bytes for %s", class, sent, what)
+		return sent >= payload
 	})
 }
 
@@ -140,9 +142,11 @@ func testWhoIsCharged(t *testing.T, adjust ...func(*host)) {
 	h.charges("the host", hostClass, h.echoes(l.outsider, 0))
 	h.charges("root in the tunnel", hostClass, h.echoes(far, 0))
 	h.charges("the backend of another agent", passingClass, l.outsider.echoes(h.String()+":8081", 0))
-	h.sh("ip addr add fd00::1/64 dev eth0 nodad")
-	l.outsider.sh("ip addr add fd00::99/64 dev eth0 nodad")
-	h.charges("the relay", passingClass, l.outsider.echoes("[fd00::1]:8080", 0))
+	if !h.place.Encrypted { // the VM that has WireGuard lacks IPv6
+		h.sh("ip addr add fd00::1/64 dev eth0 nodad")
+		l.outsider.sh("ip addr add fd00::99/64 dev eth0 nodad")
+		h.charges("the relay", passingClass, l.outsider.echoes("[fd00::1]:8080", 0))
+	}
 
 	s.stop()
 	h.kill()
@@ -221,26 +225,26 @@ func (n *node) uploads(to *node, streams int, start <-chan struct{}) *atomic.Int
 	return arrived
 }
 
-func TestSharesOfALink(t *testing.T) { testShares(t) }
+func TestSharesOfALink(t *testing.T) { testShares(t, 16*shaper.Mbit) }
 func TestEncryptedSharesOfALink(t *testing.T) {
 	needWireGuard(t)
-	testShares(t, encrypting)
+	testShares(t, shaper.Mbit, encrypting) // the link must be the bottleneck, also if the CPU is emulated
 }
 
 // testShares has one connection compete with 16, which would leave it 6 % of the link.
-func testShares(t *testing.T, adjust ...func(*host)) {
+func testShares(t *testing.T, rate shaper.Rate, adjust ...func(*host)) {
 	l := newLab(t, 2, adjust...)
 	h := l.hosts[0]
 	db, hog, far := h.task("db", "ann", "a"), h.task("hog", "ann", "a"), l.hosts[1].task("far", "ann", "a")
 	testenv.Until(t, "the tunnel works", func() bool { return strings.HasPrefix(db.get("tcp", far), "far sees") })
-	s := h.shape("eth0:16Mbit", "", map[string]*shaper.Task{"db": reserving(300, db), "hog": reserving(100, hog)})
-	s.await(shaper.Status{Card: "eth0", Rate: 16 * shaper.Mbit})
+	s := h.shape("eth0:"+rate.String(), "", map[string]*shaper.Task{"db": reserving(300, db), "hog": reserving(100, hog)})
+	s.await(shaper.Status{Card: "eth0", Rate: rate})
 	start := make(chan struct{})
 	ofDB, ofHog := db.uploads(far, 1, start), hog.uploads(far, 16, start)
 	close(start)
 	awaitShare := func(percent int64) {
 		t.Helper()
-		const window = 2 << 20
+		const window = 1 << 20
 		db0, hog0 := ofDB.Load(), ofHog.Load()
 		testenv.Until(t, fmt.Sprintf("db gets %d %% of the link", percent), func() bool {
 			db, hog := ofDB.Load()-db0, ofHog.Load()-hog0
@@ -257,7 +261,7 @@ func testShares(t *testing.T, adjust ...func(*host)) {
 	s.Set("db", reserving(100, db))
 	awaitShare(50)
 	s.stop()
-	h.shape("eth0:16Mbit", "", map[string]*shaper.Task{"db": reserving(100, db), "hog": reserving(300, hog)})
+	h.shape("eth0:"+rate.String(), "", map[string]*shaper.Task{"db": reserving(100, db), "hog": reserving(300, hog)})
 	awaitShare(25)
 }
 

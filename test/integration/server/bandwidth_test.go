@@ -13,7 +13,7 @@ import (
 // the other in the cluster's.
 func TestBandwidth(t *testing.T) {
 	s := setUp(t)
-	s.await(t, s.n1, "mezzo doctor | grep 'eno1 is shared at 1Gbit, eno2 is shared at 1Gbit'") // the speeds that the cards report
+	s.await(t, s.n1, "mezzo doctor | grep 'eno1 is shared at 1Gbit' | grep 'eno2 is shared at 1Gbit'") // as the cards report
 	const dropIn = "/etc/mezzo/agent.conf.d/90-bandwidth.conf"
 	s.undo(t, s.n1, "rm "+dropIn+"; systemctl restart mezzo-agent")
 	s.Sh(t, s.n1, "echo bandwidth=eno1:8Mbit >"+dropIn+"; systemctl restart mezzo-agent") // an emulated CPU can fill that
