@@ -28,7 +28,7 @@ var composeFile string
 const nodeDir = "/srv/isolation"
 
 // linkRate is the speed of that link. An emulated CPU could not fill a much faster one.
-const linkRate = "20Mbit"
+const linkRate = "5Mbit"
 
 // makeLink creates the device "wire", and behind it the namespace "outside". The bottleneck is there, as it would be in a switch.
 const makeLink = `ip netns add outside
