@@ -47,6 +47,7 @@ func (c *cleanup) steps() []cleanupStep {
 		{"tasks", c.stopTasks},
 		{"cgroups", c.removeCgroups},
 		{"processes", c.stopProcesses},
+		{"cpusets", releaseDaemons},
 		{"mounts", c.unmount},
 		{"disks", c.restoreDisks},
 		{"queues", c.restoreQueues},

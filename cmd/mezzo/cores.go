@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 
 	"mezzo/containerizer/daemon"
@@ -26,4 +27,19 @@ func (m *machine) offerCores(ctx context.Context, workDir string, limits *cgroup
 	}
 	go limits.GuardCores(ctx, log)
 	return found
+}
+
+// releaseDaemons is the step of `mezzo cleanup` that lets the daemons, such as the system's containerd, use all their CPUs again.
+func releaseDaemons(ctx context.Context) (done []string, err error) {
+	agents, _ := filepath.Glob(filepath.Join(coresDir, "*")) // the pattern is valid
+	for _, dir := range agents {
+		if records, _ := filepath.Glob(filepath.Join(dir, "*")); len(records) > 0 {
+			err = errors.Join(err, cgroups2.ReleaseDaemons(ctx, dir))
+			done = []string{"gave the daemons the CPUs of exclusive cores back"}
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return done, nil
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/hostchange"
 	"mezzo/isolator/cores"
 )
 
@@ -37,8 +38,7 @@ func newDaemons(t tree, root string, cfg CoresConfig) *daemons {
 	d := &daemons{tree: t, stateDir: cfg.StateDir, root: root}
 	if _, err := os.Stat("/run/systemd/system"); err == nil {
 		d.setProperty = func(ctx context.Context, unit, cpus string) error {
-			_, err := commandOutput(ctx, "systemctl", "set-property", "--runtime", "--", unit, "AllowedCPUs="+cpus)
-			return err
+			return hostchange.Host.SetProperties(ctx, unit, "AllowedCPUs="+cpus)
 		}
 	}
 	self, _ := os.ReadFile("/proc/self/cgroup") // Without it, the agent counts as a process of the top cgroup.
