@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
+	"mezzo/internal/hostchange"
 	"mezzo/network/wiring"
 )
 
@@ -90,7 +91,8 @@ func (h *Host) buildTunnel() error {
 		return err
 	}
 	withoutIPv6(tunnelDevice)
-	err = h.links.LinkSetUp(link)
+	// When a WireGuard device comes up, the kernel changes this setting of the whole machine.
+	err = hostchange.Host.Track(func() error { return h.links.LinkSetUp(link) }, "/proc/sys/net/ipv4/conf/all/send_redirects")
 	if errors.Is(err, unix.EADDRINUSE) {
 		return h.portInUse()
 	}
