@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/routes"
 	"mezzo/internal/testenv"
+	"mezzo/network/datapath"
 	"mezzo/network/view"
 )
 
@@ -129,6 +130,28 @@ func TestMachineIsNoRouter(t *testing.T) {
 	h.must("Close", 0)
 	if got := h.sh("grep -l 1 /proc/sys/net/ipv[46]/conf/*/forwarding || true"); got != "" {
 		t.Errorf("the agent has left forwarding on:\n%s", got)
+	}
+}
+
+// TestHardeningKeepsTheGuard sets what hardening guides put into /etc/sysctl.d. The cards still forward then, but only for our sake.
+func TestHardeningKeepsTheGuard(t *testing.T) {
+	const harden = "sysctl -qw net.ipv4.conf.all.forwarding=0 net.ipv4.conf.default.forwarding=0"
+	l := newLab(t, 1, withoutForwarding)
+	h := l.hosts[0]
+	store, task := h.privateNetwork(1), h.task("task", "ann", "a")
+	h.sh(harden)
+	testenv.Until(t, "new devices forward again", h.devicesForward)
+	task.expect(store, "store1 sees 172.16.1.1")
+	l.outsider.cannotReach(store, store)
+
+	h.kill()
+	h.sh(harden)
+	check(t, h.Do(func() error { // as `mezzo cleanup` does before it removes the table
+		_, err := datapath.RestoreForwarding(h.cfg.Dir)
+		return err
+	}))
+	if got := h.sh("grep -l 1 /proc/sys/net/ipv4/conf/*/forwarding || true"); got != "" {
+		t.Errorf("forwarding is still on:\n%s", got)
 	}
 }
 

@@ -82,25 +82,27 @@ func readForwarding(runDir string) (f forwarding) {
 	return f
 }
 
-// isInForce reports whether the devices forward because of us. A change of ip_forward and back resets them all, and ends that.
-func (f forwarding) isInForce() bool { return f.Guarded && !isRouter() && forwards(newDevices) }
+// forwardsWithoutUs reports whether a device would forward without the cluster network, while ip_forward is 0. Once there is a record,
+// a setting that is on may be our own work, so only one that is off tells something new.
+func (f forwarding) forwardsWithoutUs(device string) bool {
+	return forwards(device) && (!f.Guarded || f.Default != slices.Contains(f.Except, device))
+}
 
 // recordForwarding returns what the table must guard, and saves that before any device is changed. afterOldRelease is true
 // while the machine has the network of release 0.1.0.
 func recordForwarding(runDir string, afterOldRelease bool) (f forwarding, err error) {
 	old := readForwarding(runDir)
 	switch {
-	case old.isInForce():
-		return old, nil
 	case isRouter() && (old.Inherited || afterOldRelease):
 		f.Inherited = true
 	case isRouter():
 		return f, ignoreMissing(os.Remove(recordPath(runDir)))
 	default:
-		f = forwarding{Guarded: true, Default: forwards(newDevices)}
+		f = forwarding{Guarded: true, Default: old.forwardsWithoutUs(newDevices)}
 		f.Except, err = ipv4Devices()
+		f.Except = slices.Compact(slices.Sorted(slices.Values(append(f.Except, old.Except...)))) // a device may come back
 		f.Except = slices.DeleteFunc(f.Except, func(name string) bool {
-			return forwards(name) == f.Default || strings.HasPrefix(name, devicePrefix)
+			return old.forwardsWithoutUs(name) == f.Default || strings.HasPrefix(name, devicePrefix)
 		})
 	}
 	text, _ := json.Marshal(f) // it has only plain fields
@@ -115,7 +117,7 @@ func (f forwarding) switchOn() error {
 	if !f.Guarded {
 		return nil
 	}
-	if err := setForwarding(newDevices, "1"); err != nil { // first, so that the record is in force, and no new device is missed
+	if err := setForwarding(newDevices, "1"); err != nil { // first, so that no new device is missed
 		return err
 	}
 	devices, err := ipv4Devices()
@@ -137,15 +139,18 @@ func setForwarding(device, value string) error {
 // forwarding on since. Call it before the table is removed. It returns a sentence for what it has done.
 func RestoreForwarding(runDir string) (done []string, err error) {
 	f := readForwarding(runDir)
-	if f.isInForce() {
-		devices, err := ipv4Devices()
-		for _, name := range devices {
-			if forwarded := f.Default != slices.Contains(f.Except, name); !forwarded {
-				err = errors.Join(err, setForwarding(name, "0"))
+	if f.Guarded && !isRouter() {
+		switchOff := func(device string) error {
+			if !forwards(device) || f.forwardsWithoutUs(device) {
+				return nil
 			}
+			return setForwarding(device, "0")
 		}
-		if err == nil && !f.Default { // last, so that the record stays in force until all is done
-			err = setForwarding(newDevices, "0")
+		failure := switchOff(newDevices) // first, so that no new device is missed
+		devices, err := ipv4Devices()
+		err = errors.Join(failure, err)
+		for _, name := range devices {
+			err = errors.Join(err, switchOff(name))
 		}
 		if err != nil {
 			return nil, err
