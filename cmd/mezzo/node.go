@@ -129,11 +129,11 @@ func (c *nodeConfig) setUserNamespaces(v string) error {
 // containerd, the image store and the parent cgroup. Only `mezzo local` can have more than one
 // agent.
 type machine struct {
-	cfg     nodeConfig
-	daemon  *daemon.Daemon
-	runtime ociruntime.Runtime
-	images  *images.Store
-	cgroups cgroups2.Config // where the containers' cgroups are created; zero with --isolation=none
+	cfg     nodeConfig         // the settings of its agents
+	daemon  *daemon.Daemon     // the connection to containerd
+	runtime ociruntime.Runtime // the program that starts containers
+	images  *images.Store      // shared by its agents
+	cgroups cgroups2.Config    // where the containers' cgroups are created; zero with --isolation=none
 	log     *slog.Logger
 
 	appArmor *apparmor.Profiles // nil if containers have no profile

@@ -28,6 +28,8 @@ func Opening(listing, chain string) (position int, before []string) {
 
 // isEndOfUFW reports whether a rule leads to where ufw logs a packet as blocked, and then may reject it. A disabled ufw leaves such
 // rules behind, with the policy ACCEPT.
+//
+//mezzo:readstext iptables lists its rules only as text
 func isEndOfUFW(lines []string, rule, chain string) bool {
 	return strings.HasPrefix(rule, "-j ufw-after-logging-") && slices.Contains(lines, "-P "+chain+" DROP")
 }
