@@ -26,6 +26,7 @@ var ownNetworking = []string{
 	"test/...", "internal/testenv", "client/mesoshttp/clienttest", "images/imagetest/...", // only tests use them
 	"access/socket", "containerizer/daemon", // they find and call unix sockets on this machine
 	"network/nettest", // tests dial on a thread that has entered a namespace
+	"network",         // its trial must dial and listen on the thread that has entered a namespace
 	"network/relay",   // it sets an option on its sockets before they connect
 	"agent/probe",     // it must dial on the thread that has entered the task's network namespace
 }
