@@ -255,7 +255,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	a.loop = &loop{
 		Inbox: inbox.New(httpapi.AccountOf), cfg: a.cfg, log: a.log, home: a.home,
 		address: endpoint, advertised: d.Address, daemon: d.Containers, inside: newInsideListener(a.waiting),
-		master: &uplink{}, calls: &calls{waiting: make(map[core.CallID]chan<- core.Answer)},
+		master: &uplink{}, calls: &calls{waiting: make(map[core.CallID]chan<- core.Answer)}, shutdown: make(chan struct{}, 1),
 	}
 	isNew := info.Id == nil // no agent ID is saved in the work_dir
 	if a.loop.journal, a.loop.recovery, err = openJournal(a.cfg, a.home.release, isNew, a.log); err != nil {
@@ -265,6 +265,10 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		// A newer release's checkpoint opens only with --recover=cleanup. The agent then just kills
 		// the tasks and exits, so unreadable records must not stop it.
 		a.loop.cfg.Strict = false
+	}
+	if a.cfg.Recover == RecoverShutdown {
+		a.loop.cfg.Strict = false // One damaged record must not cost all other tasks their stop.
+		a.PrepareShutdown()
 	}
 	if err := a.openExecutorPort(ctx, d); err != nil {
 		return err
@@ -430,6 +434,15 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	a.loop.usage.io.stop()
 	a.server.Close(context.WithoutCancel(ctx))
 	return err
+}
+
+// PrepareShutdown has the agent stop its tasks in order, because the machine shuts down. It does not wait: Run returns nil when they
+// have ended. Any goroutine may call it, also repeatedly.
+func (a *Agent) PrepareShutdown() {
+	select {
+	case a.loop.shutdown <- struct{}{}:
+	default:
+	}
 }
 
 // Ping waits until Run has recovered the tasks, and the agent's loop answers. A sick agent answers too, unless its loop is stuck.

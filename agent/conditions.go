@@ -15,6 +15,7 @@ import (
 	"mezzo/agent/qos/disk"
 	"mezzo/api/condition"
 	"mezzo/api/link"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/cadence"
 )
 
@@ -47,6 +48,7 @@ type conditions struct {
 	reclaim func()              // starts to enforce disk limits and to remove old sandboxes
 
 	tracker     health.Tracker                         // turns readings into conditions
+	shutdown    *condition.Condition                   // nil until the machine shuts down
 	reclaimed   time.Time                              // when reclaim was last called
 	reported    []*condition.Condition                 // the conditions that the master has
 	forHandlers atomic.Pointer[[]*condition.Condition] // a copy, so that /health need not wait for the loop
@@ -105,12 +107,30 @@ func (c *conditions) observe(r health.Reading) {
 		return
 	}
 	all := c.tracker.Conditions()
-	c.forHandlers.Store(&all)
 	if len(all) > 0 {
 		c.log.Error("the agent is sick and takes no new tasks", "conditions", condition.Types(all), "err", condition.Messages(all))
 	} else {
 		c.log.Info("the agent is healthy again")
 	}
+	c.publish()
+}
+
+// announceShutdown adds the condition that the machine shuts down. It lasts as long as the process.
+func (c *conditions) announceShutdown() {
+	c.shutdown = &condition.Condition{
+		Type: new(condition.ShuttingDown), Message: new("the machine shuts down, and the agent stops its tasks"),
+		Since: &v1.TimeInfo{Nanoseconds: new(time.Now().UnixNano())},
+	}
+	c.publish()
+}
+
+// publish passes changed conditions on to the handlers and the master.
+func (c *conditions) publish() {
+	all := c.tracker.Conditions()
+	if c.shutdown != nil {
+		all = append(all, c.shutdown)
+	}
+	c.forHandlers.Store(&all)
 	c.report()
 }
 

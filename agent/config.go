@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"mezzo/access/guard"
@@ -42,7 +43,8 @@ type Config struct {
 
 	UsageInterval             time.Duration // time between two samples of usage
 	RegistrationBackoffFactor time.Duration // initial backoff between attempts to register; it doubles
-	ExecutorShutdownGrace     time.Duration // maximum grace period of tasks that are killed at shutdown
+	ExecutorShutdownGrace     time.Duration // maximum grace period of tasks that end with their framework or the agent
+	ShutdownTimeout           time.Duration // how long all tasks together may take to stop when the machine shuts down
 	GCDelay                   time.Duration // how long a sandbox is kept after its task ends; shrinks as the disk fills
 	GCDiskHeadroom            float64       // fraction of the disk that sandboxes should leave free
 	DiskWatchInterval         time.Duration // time between two removals of old sandboxes
@@ -77,7 +79,7 @@ type Config struct {
 
 	Fetch fetch.Config // CacheDir defaults to WorkDir/fetch; Log is set by the agent
 
-	Recover string // RecoverReconnect, RecoverCleanup or RecoverMoved
+	Recover string // one of the constants below
 	Strict  bool   // refuse to start if part of the checkpoint is corrupt, instead of skipping that part
 
 	// DestroyOnExit kills all tasks when the agent exits. Otherwise they keep running, and the next agent
@@ -89,6 +91,7 @@ type Config struct {
 const (
 	RecoverReconnect = "reconnect" // take over the tasks of the previous agent process
 	RecoverCleanup   = "cleanup"   // kill those tasks, then exit
+	RecoverShutdown  = "shutdown"  // take them over, and do as Agent.PrepareShutdown
 	RecoverMoved     = "moved"     // the program calls ClaimWorkDir instead of running the agent
 )
 
@@ -97,6 +100,9 @@ const (
 	EstimatorSlack = "slack"    // offers allocated but idle CPUs and memory as revocable resources
 	QoSPressure    = "pressure" // throttles or evicts revocable tasks that slow down other tasks
 )
+
+// maxShutdownTimeout leaves time for the rest of a shutdown, which systemd cuts short after 30 minutes.
+const maxShutdownTimeout = 25 * time.Minute
 
 // DefaultPort is the default of --port.
 const DefaultPort = 5051
@@ -120,6 +126,7 @@ func (c *Config) SetDefaults() {
 	setDefault(&c.UsageInterval, time.Second)
 	setDefault(&c.RegistrationBackoffFactor, time.Second)
 	setDefault(&c.ExecutorShutdownGrace, 5*time.Second)
+	setDefault(&c.ShutdownTimeout, 10*time.Minute)
 	setDefault(&c.GCDelay, 7*24*time.Hour)
 	setDefault(&c.DiskWatchInterval, time.Minute)
 	setDefault(&c.OversubscribedResourcesInterval, 15*time.Second)
@@ -154,8 +161,10 @@ func (c *Config) Validate() error {
 	check(c.AdvertisePort >= 0 && c.AdvertisePort <= math.MaxUint16, "advertise_port %d must be between 0 and 65535", c.AdvertisePort)
 	check(c.Hostname != "", "hostname is empty and the machine has none")
 	check(filepath.IsAbs(c.WorkDir), "work_dir %q is not an absolute path", c.WorkDir)
-	check(c.Recover == RecoverReconnect || c.Recover == RecoverCleanup || c.Recover == RecoverMoved,
-		"recover %q must be %s, %s or %s", c.Recover, RecoverReconnect, RecoverCleanup, RecoverMoved)
+	check(slices.Contains([]string{RecoverReconnect, RecoverCleanup, RecoverShutdown, RecoverMoved}, c.Recover),
+		"recover %q must be %s, %s, %s or %s", c.Recover, RecoverReconnect, RecoverCleanup, RecoverShutdown, RecoverMoved)
+	check(c.ShutdownTimeout > 0 && c.ShutdownTimeout <= maxShutdownTimeout,
+		"shutdown_timeout %v must be positive, and at most %v", c.ShutdownTimeout, maxShutdownTimeout)
 	check(c.UsageInterval > 0, "usage_interval %v must be positive", c.UsageInterval)
 	check(c.RegistrationBackoffFactor > 0, "registration_backoff_factor %v must be positive", c.RegistrationBackoffFactor)
 	check(c.ExecutorShutdownGrace > 0, "executor_shutdown_grace_period %v must be positive", c.ExecutorShutdownGrace)

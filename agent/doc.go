@@ -14,6 +14,7 @@
 //	qos         protects tasks from their neighbours: disk space, memory, I/O and lent CPUs
 //	tally       adds up what each team reserves and uses, by day
 //	masterlink  follows the leading master, and ends tasks whose lease has run out
+//	shutdown    lets systemd wait until the tasks have stopped, before the machine shuts down
 //	httpapi     answers operators and executors, from an immutable snapshot of the state
 //	sandbox, fetch, probe, traffic         a task's directory, downloads, checks and endpoints
 //	workdir, checkpoint, history, health   the agent's own paths, saved state, ended tasks and faults

@@ -26,7 +26,7 @@ import (
 // retryPause is the delay before a retry after a transient failure.
 const retryPause = time.Second
 
-// exitTimeout is how long an agent with DestroyOnExit waits for its containers to exit at shutdown.
+// exitTimeout is how long an agent waits for the containers that it has killed before its own exit.
 const exitTimeout = time.Minute
 
 // loop is the agent's event loop. It passes each event to the core, saves the resulting state
@@ -67,6 +67,8 @@ type loop struct {
 	recovery   recovery           // state saved by the previous agent process
 	exit       *core.Exit         // nil until the core tells the agent to exit
 
+	shutdown chan struct{} // has a value once the machine shuts down, until run takes it
+
 	lastIdle atomic.Pointer[time.Time] // when run last began to wait for an event
 	pulse    liveness.Pulse            // whether run is stuck
 }
@@ -80,8 +82,8 @@ func (l *loop) run(ctx context.Context) error {
 	sample := cadence.After(l.cfg.UsageInterval)
 	collect := time.NewTicker(l.cfg.DiskWatchInterval)
 	defer collect.Stop()
-	var exitDeadline <-chan time.Time
-	stop := ctx.Done()
+	var exitDeadline, shutdownDeadline <-chan time.Time
+	stop, shutdown := ctx.Done(), l.shutdown
 	l.resume() // queue the effects of the recovery
 	// Flush before every wait. It is flush that sets l.exit, when it performs a core.Exit.
 	for l.flush(); l.exit == nil; l.flush() {
@@ -124,6 +126,14 @@ func (l *loop) run(ctx context.Context) error {
 			stop = nil // a closed channel would fire on every iteration
 			exitDeadline = time.After(exitTimeout)
 			l.step(core.Stop{Why: "The agent shuts down"})
+		case <-shutdown:
+			shutdown = nil
+			shutdownDeadline = time.After(l.cfg.ShutdownTimeout + exitTimeout)
+			l.conditions.announceShutdown()
+			l.step(core.MachineShutdown{Limit: l.cfg.ShutdownTimeout})
+		case <-shutdownDeadline: // This is no error, because another process would only wait as long again.
+			l.log.Error("some containers have not ended even after SIGKILL; the shutdown goes on without them")
+			return nil
 		case <-exitDeadline:
 			return fmt.Errorf("stop containers: timed out after %v: %w", exitTimeout, errs.Unavailable)
 		}

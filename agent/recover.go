@@ -72,7 +72,7 @@ func (l *loop) recover(ctx context.Context) error {
 		}
 		l.log.Error("part of the agent's saved state can't be read", "err", p)
 	}
-	if err := l.checkCapacity(ctx, detected); err != nil {
+	if err := l.checkCapacity(ctx, detected); err != nil && l.cfg.Recover != RecoverShutdown {
 		return err
 	}
 	if err := l.runner.RemoveOrphans(ctx, orphans); err != nil {

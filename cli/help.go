@@ -28,7 +28,7 @@ var allCommands = []section{
 	{"Logins:", "login logout whoami context user team acl"},
 	{"Cluster:", "agents drain recover maintenance quota usage limits doctor backup repository token authority replog state profile"},
 	{"Mesos frameworks:", "frameworks explain roles weights"},
-	{"This machine:", "init join config cleanup"},
+	{"This machine:", "init join config prepare-shutdown cleanup"},
 	{"Daemons:", "local master agent"},
 }
 

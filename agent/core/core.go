@@ -99,6 +99,7 @@ type stopping struct {
 	exit     Exit      // the effect to emit at the end
 	deadline time.Time // when to stop waiting for the last acknowledgements; zero while a container exists
 	exited   bool      // exit was emitted
+	shutdown *shutdown // nil unless the machine shuts down
 }
 
 // New creates a Core without any tasks. After an agent restart, call RestoreReservations and Recover
@@ -169,6 +170,8 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		c.nested.HungUp(ev.Call)
 	case Stop:
 		c.stop(Exit{Why: ev.Why})
+	case MachineShutdown:
+		c.beginShutdown(ev.Limit)
 	case Probed:
 		c.handleProbeResult(ev)
 	case Evict:
@@ -186,6 +189,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		c.setFrozen(ev)
 	case Tick: // timers are checked below, after every event
 	}
+	c.advanceShutdown()
 	c.fireTimers()
 	c.sendDueUpdates()
 	c.maybeExit()
@@ -200,6 +204,7 @@ func (c *Core) NextWake() (time.Time, bool) {
 	var next earliest
 	if s := c.stopping; s != nil {
 		next.consider(s.deadline, !s.exited && !s.deadline.IsZero())
+		next.consider(s.shutdown.nextWake())
 	}
 	if c.timers.Len() > 0 {
 		next.consider(c.timers.Next(), true)
@@ -363,11 +368,15 @@ func (c *Core) maybeExit() {
 	if c.nested.HasInside("") {
 		return
 	}
-	if s.deadline.IsZero() {
-		s.deadline = c.now.Add(acknowledgeTimeout)
-	}
 	// No acknowledgement can arrive without a stream, or after the master has removed this agent.
-	if awaitingAck && c.attached && !s.exit.Removed && c.now.Before(s.deadline) {
+	patience, mayArrive := acknowledgeTimeout, c.attached && !s.exit.Removed
+	if s.shutdown != nil {
+		patience, mayArrive = shutdownReportTimeout, true
+	}
+	if s.deadline.IsZero() {
+		s.deadline = c.now.Add(patience)
+	}
+	if awaitingAck && mayArrive && c.now.Before(s.deadline) {
 		return
 	}
 	s.exited = true

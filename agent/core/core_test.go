@@ -17,6 +17,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/reasons"
 )
 
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -166,6 +167,15 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 		if d.HasArg("killing") { // the framework wants TASK_KILLING updates
 			ev.Framework.Capabilities = []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_TASK_KILLING_STATE.Enum()}}
 		}
+		if d.HasArg("aware") {
+			ev.Framework.Capabilities = []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_PARTITION_AWARE.Enum()}}
+		}
+		if project := arg("project"); project != "" { // the task's service is named after it; needs=A+B lists its dependencies
+			ev.Task.Name = new(project + "/" + arg("t"))
+			ev.Task.Labels = &v1.Labels{Labels: []*v1.Label{
+				{Key: new(labels.Project), Value: &project}, {Key: new(labels.DependsOn), Value: new(strings.ReplaceAll(arg("needs"), "+", ","))},
+			}}
+		}
 		if input != "" {
 			ev.Task.Command.Uris = []*v1.CommandInfo_URI{{Value: &input}}
 		}
@@ -188,6 +198,8 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 		return ev
 	case "stop":
 		return Stop{Why: input}
+	case "machine-shutdown":
+		return MachineShutdown{Limit: durationArg(t, d, "limit")}
 	case "tick":
 		return Tick{}
 	case "kill":
@@ -331,6 +343,9 @@ func formatStatus(s *v1.TaskStatus) string {
 	}
 	if code, ok := labels.ExitCodeOf(s.GetLabels()); ok {
 		out += fmt.Sprintf(" exit %d", code)
+	}
+	if code := labels.ReasonOf(s); code == reasons.MachineShutdown {
+		out += " " + string(code)
 	}
 	if c := s.GetContainerStatus(); c != nil {
 		out += fmt.Sprintf(" in %s pid %d", shortID(ids.ContainerID(c.GetContainerId().GetValue())), c.GetExecutorPid())

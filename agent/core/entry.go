@@ -145,7 +145,7 @@ func (c *Core) taskConfig(f *framework, i *v1.TaskInfo, l isolator.Limits) task.
 		PullOnly:      isPullOnly(i),
 	}
 	if l.Revocable {
-		cfg.PreemptedState = f.preemptedState()
+		cfg.PreemptedState = f.goneState()
 	}
 	return cfg
 }

@@ -140,6 +140,10 @@ type (
 
 	// Stop shuts the agent down. The core kills all tasks, and emits Exit once they are gone.
 	Stop struct{ Why string }
+
+	// MachineShutdown is like Stop, but the tasks stop in order, and each gets its own grace period. Those that still run
+	// after Limit get SIGKILL.
+	MachineShutdown struct{ Limit time.Duration }
 )
 
 func (Attached) isEvent() {}
@@ -162,6 +166,7 @@ func (Resized) isEvent()            {}
 func (Frozen) isEvent()             {}
 func (Tick) isEvent()               {}
 func (Stop) isEvent()               {}
+func (MachineShutdown) isEvent()    {}
 
 // Owner identifies the owner of a container, and carries the container's limits.
 type Owner struct {

@@ -27,7 +27,7 @@ func (c *Core) evict(ev Evict) {
 	}
 	c.counters.countEviction(ev.End)
 	if isPreempted(ev.End.Reason) {
-		ev.End.State = e.framework.preemptedState()
+		ev.End.State = e.framework.goneState()
 	}
 	noGrace := time.Duration(0)
 	c.stepTask(e, task.Kill{Grace: &noGrace, End: ev.End})
@@ -37,10 +37,10 @@ func isPreempted(r *v1.TaskStatus_Reason) bool {
 	return r != nil && *r == v1.TaskStatus_REASON_CONTAINER_PREEMPTED
 }
 
-// preemptedState returns the state that this framework's tasks get when they are evicted in favor of others.
+// goneState returns the state that this framework's tasks get when they are evicted in favor of others, or end with their machine.
 //
 // Source: mesos slave/slave.cpp, qosCorrections.
-func (f *framework) preemptedState() v1.TaskState {
+func (f *framework) goneState() v1.TaskState {
 	if f.hasCapability(v1.FrameworkInfo_Capability_PARTITION_AWARE) {
 		return v1.TaskState_TASK_GONE
 	}

@@ -277,10 +277,14 @@ func (x *executor) launchFailed(c *Core, ev LaunchFailed) {
 	c.stepExecutor(x, task.ExecutorLaunchFailed, 0)
 	c.counters.LaunchErrors++
 	state, reason := task.LaunchFailure(errors.Is(ev.Err, errs.Forbidden))
-	c.loseTasks(x, task.End{
+	end := task.End{
 		State: state, Reason: reason.Enum(),
 		Message: fmt.Sprintf("Launch of executor %q, %s, failed: %s", x.id(), launch.Describe(asTask(x.info)), ev.why()),
-	})
+	}
+	if task.IsShutdown(x.life.End.Reason) { // the agent has aborted the launch
+		end = shutdownEnd(c.droppedState(x.framework))
+	}
+	c.loseTasks(x, end)
 	x.container.exists = false
 	c.maybeRetireExecutor(x)
 }
@@ -298,8 +302,8 @@ func (x *executor) exited(c *Core, exit task.Exited) {
 	}
 	c.trace(Info, "executor ended", x.attrs(Attr{"message", end.Message})...)
 	state := v1.TaskState_TASK_FAILED
-	if isPreempted(end.Reason) {
-		state = x.framework.preemptedState()
+	if isPreempted(end.Reason) || task.IsShutdown(end.Reason) {
+		state = x.framework.goneState()
 	}
 	c.loseTasks(x, task.End{State: state, Reason: end.Reason, Message: end.Message})
 }

@@ -196,6 +196,7 @@ func (c *Core) applyUpdate(x *executor, e *taskEntry, p *pending, s *v1.TaskStat
 			full.ContainerStatus = c.containerStatus(e)
 		}
 		e.life.ExplainKill(full)
+		x.explainShutdown(full)
 		c.stepTask(e, task.Reported{State: s.GetState()})
 		e.secrets = nil // the executor has received the task, so it won't be resent
 		c.recordStatus(e, full, id, task.Update{State: s.GetState(), Reason: full.Reason, Message: full.GetMessage()})

@@ -64,7 +64,7 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 	for _, e := range tasks {
 		switch {
 		case c.stopping != nil: // the agent is shutting down
-			c.stepTask(e, task.Kill{End: task.End{Message: c.stopping.exit.Why}})
+			c.stepTask(e, c.lateLaunchKill(f))
 		case errors.Is(groupErr, errs.Forbidden):
 			c.stepTask(e, task.Refuse{Why: errs.Text(groupErr), Reason: v1.TaskStatus_REASON_TASK_GROUP_UNAUTHORIZED})
 		case groupErr != nil:

@@ -95,7 +95,7 @@ func (c *Core) runTask(m *link.RunTask) {
 	}
 	switch {
 	case c.stopping != nil:
-		c.stepTask(e, task.Kill{End: task.End{Message: c.stopping.exit.Why}})
+		c.stepTask(e, c.lateLaunchKill(f))
 	case errors.Is(planErr, errs.Forbidden):
 		c.stepTask(e, task.Refuse{Why: errs.Text(planErr), Reason: v1.TaskStatus_REASON_TASK_UNAUTHORIZED})
 	case planErr != nil:

@@ -201,13 +201,7 @@ func (c *Core) resumeExecutor(x *executor, found, rebooted bool) {
 		return
 	case rebooted:
 		c.stepExecutor(x, task.ExecutorLost, 0)
-		end := task.End{
-			State: v1.TaskState_TASK_LOST, Reason: v1.TaskStatus_REASON_AGENT_RESTARTED.Enum(), Message: "The machine was rebooted",
-		}
-		if x.framework.hasCapability(v1.FrameworkInfo_Capability_PARTITION_AWARE) {
-			end.State = v1.TaskState_TASK_GONE
-		}
-		c.loseTasks(x, end)
+		c.loseTasks(x, x.framework.rebootEnd())
 		return
 	case found:
 		c.emit(Adopt{x.container.id, x.owner()})
@@ -386,16 +380,15 @@ func (c *Core) loseAfterReboot(e *taskEntry) {
 	case task.Done:
 		e.container.exists = false
 	default:
-		state := v1.TaskState_TASK_LOST
-		if e.framework.hasCapability(v1.FrameworkInfo_Capability_PARTITION_AWARE) {
-			state = v1.TaskState_TASK_GONE
-		}
-		c.stepTask(e, task.Lost{End: task.End{
-			State: state, Reason: v1.TaskStatus_REASON_AGENT_RESTARTED.Enum(), Message: "The machine was rebooted",
-		}})
+		c.stepTask(e, task.Lost{End: e.framework.rebootEnd()})
 	}
 	c.markUnsaved(e)
 	c.maybeRetire(e)
+}
+
+// rebootEnd returns the end of a task that the agent had not stopped when its machine went down.
+func (f *framework) rebootEnd() task.End {
+	return task.End{State: f.goneState(), Reason: v1.TaskStatus_REASON_AGENT_RESTARTED.Enum(), Message: "The machine was rebooted"}
 }
 
 // FitTasks returns an error if the recovered tasks and executors need more than the agent's total resources. That

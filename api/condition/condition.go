@@ -18,6 +18,9 @@ import (
 // has the other types, which only the agent acts on.
 const AddressMissing = "ADDRESS_MISSING"
 
+// ShuttingDown is the type of the condition of an agent that stops its tasks, because its machine shuts down.
+const ShuttingDown = "SHUTTING_DOWN"
+
 // Limits of what one agent reports.
 const (
 	maxConditions   = 8

@@ -72,6 +72,13 @@ func Value(l *v1.Labels, key string) string {
 // Project is a label of the tasks of a service or job. Their name is "PROJECT/SERVICE".
 const Project = "mezzo.project"
 
+// DependsOn is a label of a task with the label Project. Its value has the names of the services of that project that the task needs,
+// also through others, with commas between them. At a shutdown of the machine, their tasks there stop after this one.
+const DependsOn = "mezzo.depends_on"
+
+// MaxDependsOn limits the names in the label DependsOn. An agent ignores further ones.
+const MaxDependsOn = 64
+
 // OneOff is a label of the task of a one-off job, such as one of `mezzo run`. The task's ID begins with that of the job.
 const OneOff = "mezzo.one_off"
 

@@ -151,6 +151,7 @@ type Agent struct {
 	Suspect       bool `protobuf:"varint,12,opt,name=suspect,proto3" json:"suspect,omitempty"`
 	Lost          bool `protobuf:"varint,13,opt,name=lost,proto3" json:"lost,omitempty"`
 	Restarting    bool `protobuf:"varint,14,opt,name=restarting,proto3" json:"restarting,omitempty"`
+	ShutDown      bool `protobuf:"varint,15,opt,name=shut_down,json=shutDown,proto3" json:"shut_down,omitempty"` // its last report was that its machine shuts down
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -286,6 +287,13 @@ func (x *Agent) GetLost() bool {
 func (x *Agent) GetRestarting() bool {
 	if x != nil {
 		return x.Restarting
+	}
+	return false
+}
+
+func (x *Agent) GetShutDown() bool {
+	if x != nil {
+		return x.ShutDown
 	}
 	return false
 }
@@ -804,7 +812,7 @@ var File_registry_registry_proto protoreflect.FileDescriptor
 
 const file_registry_registry_proto_rawDesc = "" +
 	"\n" +
-	"\x17registry/registry.proto\x12\x11mezzo.registry.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\"\xad\x04\n" +
+	"\x17registry/registry.proto\x12\x11mezzo.registry.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\"\xca\x04\n" +
 	"\x05Agent\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x124\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1e.mezzo.registry.v1.Agent.StateR\x05state\x12\x14\n" +
@@ -826,7 +834,8 @@ const file_registry_registry_proto_rawDesc = "" +
 	"\x04lost\x18\r \x01(\bR\x04lost\x12\x1e\n" +
 	"\n" +
 	"restarting\x18\x0e \x01(\bR\n" +
-	"restarting\":\n" +
+	"restarting\x12\x1b\n" +
+	"\tshut_down\x18\x0f \x01(\bR\bshutDown\":\n" +
 	"\x05State\x12\b\n" +
 	"\x04NONE\x10\x00\x12\f\n" +
 	"\bADMITTED\x10\x01\x12\x0f\n" +

@@ -41,7 +41,7 @@ var serviceRules = []rule{
 		"healthcheck.start_period healthcheck.start_interval", Honoured,
 		"the default is the image's check. Only healthy tasks get traffic, and an unhealthy task is replaced"},
 	{"depends_on depends_on.* depends_on.*.condition depends_on.*.required depends_on.*.restart", Honoured,
-		"orders starts and updates, not recovery. A service whose completion another waits for is a job"},
+		"orders starts, updates and stops, not recovery. A service whose completion another waits for is a job"},
 	{"restart deploy.restart_policy deploy.restart_policy.condition deploy.restart_policy.delay " +
 		"deploy.restart_policy.max_attempts deploy.restart_policy.window", Honoured,
 		"the default is `on-failure`, or `always` with `deploy.mode` or `deploy.replicas`"},

@@ -33,7 +33,7 @@ Its tasks may still run, and reappear when the agent returns. After another mast
 the leader, agents are RECONNECTING until they have reregistered.
 
 A sick agent shows what is wrong, such as DISK_FULL or CONTAINERD_DOWN. It gets no new tasks
-until the fault is over.`,
+until the fault is over. SHUTTING_DOWN means that it stops its tasks for a reboot or a poweroff.`,
 		Example: `  mezzo agents
   mezzo agents deactivate host1
   mezzo agents rm host3`,

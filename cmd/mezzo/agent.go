@@ -22,6 +22,7 @@ import (
 	"mezzo/agent/fetch"
 	"mezzo/agent/health"
 	"mezzo/agent/qos/disk"
+	"mezzo/agent/shutdown"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/client/election"
@@ -67,11 +68,14 @@ func newAgent(p process, name string) *service {
 		"Directory for sandboxes, and for the state that outlives the agent's process.")
 	s.flags.String(&cfg.Recover, "recover",
 		"What to do with tasks that an earlier agent process left running: reconnect lets them continue, "+
-			"cleanup kills them and then ends the agent. moved declares that --work_dir was moved here from another "+
+			"cleanup kills them and then ends the agent. shutdown stops them as `mezzo prepare-shutdown` does. "+
+			"moved declares that --work_dir was moved here from another "+
 			"machine, whose tasks have stopped, and then ends the agent.")
 	s.flags.Bool(&cfg.Strict, "strict",
 		"Refuse to start if part of the agent's saved state is damaged. With --no-strict, the agent starts "+
 			"without that part.")
+	s.flags.Duration(&cfg.ShutdownTimeout, "shutdown_timeout",
+		"How long all tasks together may take to stop when the machine shuts down, at most 25mins. It shortens longer grace periods.")
 	commonAgentFlags(s.flags, &cfg)
 	guardFlags(s.flags, &cfg.Guard)
 	s.flags.Path(&cfg.Guard.Credentials, "http_credentials",
@@ -124,6 +128,11 @@ func newAgent(p process, name string) *service {
 		if err := agent.CheckWorkDir(cfg.WorkDir); err != nil {
 			return err
 		}
+		if cfg.Recover == agent.RecoverShutdown {
+			if running, err := agent.RunningContainers(cfg.WorkDir); errors.Is(err, errs.Conflict) || err == nil && len(running) == 0 {
+				return err
+			}
+		}
 		_, err = os.Stat(identityDir(cfg.WorkDir, authority.Agent))
 		if hasJoined := err == nil; secure.enabled && !hasJoined && !secure.canJoin(authority.Agent) {
 			return fmt.Errorf("this machine has not joined the cluster: add the --join=… that `sudo mezzo token agent` prints on a master. "+
@@ -152,8 +161,14 @@ func newAgent(p process, name string) *service {
 		if err != nil {
 			return errors.Join(err, m.stopIfUnused(ctx))
 		}
+		requests, err := shutdown.Listen(shutdownDir, cfg.WorkDir, a.PrepareShutdown)
+		if err != nil {
+			log.Warn("a shutdown of the machine will not stop the tasks in order", "err", err)
+		}
 		go s.systemd.Run(ctx, log, a.Ping)
-		return errors.Join(a.Run(ctx), m.stopIfUnused(ctx))
+		err = a.Run(ctx)
+		defer requests.Close(err == nil && ctx.Err() == nil) // After a signal, the tasks still run.
+		return errors.Join(err, m.stopIfUnused(ctx))
 	}
 	return s
 }

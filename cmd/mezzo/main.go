@@ -86,7 +86,7 @@ func rootCommand(p process) *cobra.Command {
 	d = program.WithLogins(d, socket.Find)
 	return program.Root(d, versionText(),
 		doctorCommand(p, d), cluster.BackupCommand(d, restoreBackup), logCommand(p, d), stateCommand(p, d),
-		tokenCommand(p, d), initCommand(p), joinCommand(p), configCommand(p, d), cleanupCommand(p),
+		tokenCommand(p, d), initCommand(p), joinCommand(p), configCommand(p, d), prepareShutdownCommand(p), cleanupCommand(p),
 		newMaster(p, "mezzo master").command("master", "Run a master"),
 		newAgent(p, "mezzo agent").command("agent", "Run an agent"),
 		newLocal(p, "mezzo local").command("local", "Start a cluster on this machine, to try mezzo"),

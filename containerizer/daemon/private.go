@@ -208,7 +208,7 @@ func start(binary string, p paths) (*process, error) {
 	defer logFile.Close()
 
 	// containerd and its shims must outlive the agent's unit. Shims and loggers ignore SIGTERM, and the short timeout keeps
-	// them from holding up a shutdown of the machine. The kernel never reclaims MemoryMin, whatever the tasks do.
+	// them from holding up a shutdown after the tasks' end. The kernel never reclaims MemoryMin, whatever the tasks do.
 	scope := reexec.Scope("containerd", "TasksMax=infinity", "TimeoutStopSec=10s", "MemoryMin=128M")
 	args := append(scope, path, "--config", p.config)
 	cmd := exec.Command(args[0], args[1:]...)

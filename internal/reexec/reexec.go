@@ -186,12 +186,18 @@ func MoveToCgroup(dir string, pid int) error {
 // Scope returns the beginning of a command line that runs a program in a systemd scope of its own, or nil if the machine does not run
 // systemd. When systemd stops a unit, it kills all processes in that unit's cgroup. systemd-run becomes the program, which so
 // keeps the process ID and the descriptors.
+//
+// At a shutdown, the scope stops after the tasks and before the file systems. Scope also returns nil once a shutdown has begun,
+// because systemd then starts no unit.
 func Scope(description string, properties ...string) []string {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		return nil
 	}
+	if state, _ := exec.Command("systemctl", "is-system-running").Output(); string(state) == "stopping\n" { // most states are errors
+		return nil
+	}
 	line := []string{"systemd-run", "--scope", "--quiet", "--collect", "--slice=mezzo.slice", "--description=mezzo's " + description}
-	for _, p := range properties {
+	for _, p := range append([]string{"Before=mezzo-shutdown.service", "After=local-fs.target"}, properties...) {
 		line = append(line, "-p", p)
 	}
 	return append(line, "--")

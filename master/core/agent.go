@@ -168,7 +168,7 @@ func (c *Core) agentMessage(ev AgentMessage) {
 	case *link.FromAgent_Oversubscribed:
 		c.updateRevocable(a, m.Oversubscribed)
 	case *link.FromAgent_Conditions:
-		c.setConditions(a, m.Conditions.GetConditions())
+		c.conditionsReported(a, m.Conditions.GetConditions())
 	case *link.FromAgent_Disk:
 		a.Disk = checkedDisk(m.Disk)
 	case *link.FromAgent_Routes:

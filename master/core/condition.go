@@ -1,12 +1,23 @@
 package core
 
 import (
+	"slices"
+
 	"mezzo/allocator"
 	"mezzo/api/condition"
 )
 
+// conditionsReported handles an agent's report of its conditions. That its machine shuts down is saved, because it explains the
+// silence that follows.
+func (c *Core) conditionsReported(a *agent, reported []*condition.Condition) {
+	c.setConditions(a, reported)
+	c.roster.SetShutDown(a.ID, slices.ContainsFunc(a.Conditions, func(x *condition.Condition) bool {
+		return x.GetType() == condition.ShuttingDown
+	}))
+}
+
 // setConditions replaces the conditions of an agent, which is not offered while it has any. The
-// master neither interprets nor saves them: the agent repeats them in each Hello.
+// master does not save them: the agent repeats them in each Hello.
 func (c *Core) setConditions(a *agent, reported []*condition.Condition) {
 	before := condition.Types(a.Conditions)
 	a.Conditions = condition.Bound(reported)

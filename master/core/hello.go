@@ -211,7 +211,7 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	moved := !isNew && !h.isFrom(a)
 	before := c.roster.Get(a.ID)
 	c.connectAgent(a, conn, h)
-	c.setConditions(a, h.GetConditions())
+	c.conditionsReported(a, h.GetConditions())
 	a.Disk = checkedDisk(h.GetDisk())
 	c.moveInSchedule(a, maintenance.NewHost(before.Info.GetHostname(), before.IP))
 	c.applySchedule(a)  // the maintenance schedule

@@ -17,6 +17,8 @@ type SuspectAgent struct {
 	ID    ids.AgentID
 	Lost  bool      // its machine has probably failed
 	Since time.Time // when this leader noticed the silence; each silence has another value
+	// ShutDown is as in roster.Agent.
+	ShutDown bool
 }
 
 // restorePresence begins to await the agents that the roster has recovered.
@@ -93,7 +95,7 @@ func (c *Core) traceVerdict(ch presence.Change, a roster.Agent) {
 func (c *Core) suspects() (all []SuspectAgent) {
 	for _, id := range c.roster.Suspects() {
 		a := c.roster.Get(id)
-		all = append(all, SuspectAgent{id, a.Judgement.Verdict == presence.Lost, cmp.Or(a.SilentSince, c.start.at)})
+		all = append(all, SuspectAgent{id, a.Judgement.Verdict == presence.Lost, cmp.Or(a.SilentSince, c.start.at), a.ShutDown})
 	}
 	return all
 }

@@ -18,9 +18,15 @@ func init() {
 		s := w.core.Snapshot().Sort()
 		for _, a := range s.Suspects {
 			fmt.Fprintf(w.out, "%s is suspect, silent since %d\n", a.ID, a.Since.Unix())
+			if a.ShutDown {
+				fmt.Fprintf(w.out, "%s was shut down\n", a.ID)
+			}
 		}
 		for _, a := range s.Unreachable {
 			fmt.Fprintf(w.out, "%s is unreachable, silent since %d\n", a.Info.GetId().GetValue(), a.SilentSince.Unix())
+			if a.ShutDown {
+				fmt.Fprintf(w.out, "%s was shut down\n", a.Info.GetId().GetValue())
+			}
 		}
 	}
 	commands["announce"] = func(w *world, d *datadriven.TestData) {

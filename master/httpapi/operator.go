@@ -285,8 +285,16 @@ func showAgent(a *core.Agent) *master.Response_GetAgents_Agent {
 func showUnreachable(a *roster.Agent) *master.Response_GetAgents_UnreachableAgent {
 	return &master.Response_GetAgents_UnreachableAgent{
 		AgentId: a.Info.Id, Hostname: a.Info.Hostname, Port: a.Info.Port, UnreachableTime: core.TimeInfo(a.Since),
-		Deactivated: &a.Deactivated, DrainInfo: a.Drain, SilentSince: core.TimeInfo(a.SilentSince),
+		Deactivated: &a.Deactivated, DrainInfo: a.Drain, SilentSince: core.TimeInfo(a.SilentSince), ShutDown: trueOrNil(a.ShutDown),
 	}
+}
+
+// trueOrNil returns the value of an optional field that is left out if it is false.
+func trueOrNil(b bool) *bool {
+	if !b {
+		return nil
+	}
+	return &b
 }
 
 func showFrameworks(s *core.Snapshot) *master.Response_GetFrameworks {

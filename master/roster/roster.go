@@ -56,6 +56,8 @@ type Agent struct {
 	DrainStarted time.Time
 	// Judgement is what the leader concludes from its silence. It is zero unless the agent is recovered or registered.
 	Judgement presence.Judgement
+	// ShutDown is set if the agent's last report was that its machine shuts down.
+	ShutDown bool
 	// SilentSince is when this leader found the agent suspect or unreachable. It is zero for an agent that has been heard
 	// since, and for one that was silent already when the term began. It is not saved.
 	SilentSince time.Time
@@ -147,6 +149,13 @@ func (r *Roster) Judge(id ids.AgentID, j presence.Judgement) {
 	if r.IsAdmitted(id) {
 		r.change(id).Judgement = j
 		r.indexSuspect(id, r.agents[id])
+	}
+}
+
+// SetShutDown sets the field ShutDown of an agent, if it is recovered or registered.
+func (r *Roster) SetShutDown(id ids.AgentID, shutDown bool) {
+	if r.IsAdmitted(id) && r.agents[id].ShutDown != shutDown {
+		r.change(id).ShutDown = shutDown
 	}
 }
 

@@ -20,5 +20,6 @@ if [ "$1" = purge ]; then
 	rmdir /etc/mezzo/master.conf.d /etc/mezzo/agent.conf.d /etc/mezzo 2>/dev/null || true # they may have the operator's files
 fi
 
+rm -rf /run/systemd/system/mezzo-shutdown.service.d # see postinstall.sh
 [ ! -d /run/systemd/system ] || systemctl daemon-reload
 [ ! -d /var/lib/mezzo ] || echo "mezzo: volumes and the cluster's state stay in /var/lib/mezzo." >&2

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/core"
+	"mezzo/api/condition"
 	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -32,6 +33,9 @@ type agent struct {
 	committing bool          // the loop waits for the disk
 	inbox      []func()      // what has arrived meanwhile
 	stopping   bool          // the loop has ended, and the process waits for the master to save its announcement
+
+	conditions []*condition.Condition // empty until its machine shuts down
+	powerOff   func()                 // ends that shutdown
 }
 
 func startAgent(m *machine) {
@@ -180,7 +184,10 @@ func (a *agent) perform(effect core.Effect) {
 	case core.Ended:
 		a.host.disk.history[e.Task.Info.GetTaskId().GetValue()] = true
 	case core.Exit:
-		a.w.fail(Broken, "the agent on %s exits: %s", a.host.name, e.Why)
+		if a.powerOff == nil {
+			a.w.fail(Broken, "the agent on %s exits: %s", a.host.name, e.Why)
+		}
+		a.after(time.Millisecond, a.powerOff)
 	default:
 		a.w.fail(Broken, "the simulation lacks the agent's effect %T", e)
 	}
@@ -196,6 +203,7 @@ func (a *agent) hello() *link.Hello {
 	h := a.core.Hello()
 	h.Routes, h.Features, h.Generation = a.routes.resume(), features.Link.Handshake(""), 1
 	h.Beats, h.UptimeMillis = true, a.host.uptime().Milliseconds()
+	h.Conditions = a.conditions
 	h.Disk, a.reported = a.host.describeDisk(), a.host.disk.revision
 	if change := a.w.options.Hello; change != nil {
 		change(h)
@@ -208,6 +216,7 @@ func (a *agent) attached(at *attempt, w *link.Welcome) {
 	a.post(func() {
 		a.uplink = at
 		a.reportDisk()
+		a.reportConditions()
 		a.routes.attached()
 		a.step(core.Attached{Welcome: w})
 	})
@@ -233,6 +242,22 @@ func (a *agent) stop(exit func()) {
 		}
 		a.stopping = true
 	})
+}
+
+// shutDown stops all tasks, and then calls powerOff.
+func (a *agent) shutDown(powerOff func()) {
+	a.post(func() {
+		a.conditions = []*condition.Condition{{Type: new(condition.ShuttingDown)}}
+		a.powerOff = powerOff
+		a.reportConditions()
+		a.step(core.MachineShutdown{Limit: 20 * time.Second})
+	})
+}
+
+func (a *agent) reportConditions() {
+	if a.conditions != nil {
+		a.send(&link.FromAgent{Message: &link.FromAgent_Conditions{Conditions: &link.Conditions{Conditions: a.conditions}}})
+	}
 }
 
 func (a *agent) detached() {

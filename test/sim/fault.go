@@ -64,6 +64,21 @@ func powerOff(w *world, a arguments) {
 	onHosts(func(f *faults) *int { return &f.off })(w, a)
 }
 
+// shutDown has agents stop their tasks. Each machine is then off for the duration. If its agent dies first, it stays on.
+func shutDown(w *world, a arguments) {
+	d := a.duration(1)
+	for _, m := range a.hosts(0) {
+		if m.agent != nil && !m.agent.frozen {
+			w.user.drains++
+			w.gangs.excused = true
+			m.agent.shutDown(func() {
+				m.losePower()
+				w.strike(d, &m.faults.off)
+			})
+		}
+	}
+}
+
 // restartAgent stops an agent as systemd does, and starts it again after the duration.
 func restartAgent(w *world, a arguments) {
 	d := a.duration(1)

@@ -38,7 +38,7 @@ type gangs struct {
 	submitted []gang
 	attempts  map[string][]*launched // by the value of labels.Gang: the ranks that have started
 	whole     map[string]int         // by the ID of the gang: in how many attempts all ranks have started
-	excused   bool                   // there has been a drain or a loan, so a restart may have cost no retry
+	excused   bool                   // there has been a drain, a shutdown or a loan, so a restart may have cost no retry
 	lent      bool                   // a role has lent its guarantee
 	gaps      map[string]bool        // the IDs of the gap offers
 	fillers   map[string]bool        // by the ID of a task: whether its last launch has used a gap offer

@@ -74,6 +74,7 @@ var operations = []operation{
 	{"new-id HOST DURATION", 0, renewAgent},
 	{"power-off HOST DURATION", 8, powerOff},
 	{"power-off all DURATION", 1, powerOff},
+	{"shut-down HOST DURATION", 4, shutDown},
 	{"kill-agent HOST DURATION", 6, onHosts(func(f *faults) *int { return &f.agentDown })},
 	{"kill-master HOST DURATION", 6, onHosts(func(f *faults) *int { return &f.masterDown })},
 	{"restart-agent HOST DURATION", 4, restartAgent},

@@ -121,7 +121,9 @@ func checkTerms(w *world, t *launched) {
 		case otherJob == job && o != t:
 			w.fail(RanTwice, "%s starts, but %s still runs on %s", t.id, o.id, other.host.name)
 		case otherJob == after || strings.HasPrefix(otherJob, after+"."):
-			w.fail(OutOfTurn, "%s starts, but its prerequisite %s still runs on %s", t.id, o.id, other.host.name)
+			if w.user.retried[o.service] == 0 || o.placed < t.placed { // A user's retry does not recall a launch.
+				w.fail(OutOfTurn, "%s starts, but its prerequisite %s still runs on %s", t.id, o.id, other.host.name)
+			}
 		case o.service == t.service:
 			elements++
 		}

@@ -32,7 +32,7 @@ type user struct {
 	services map[string]*promise // by name
 	oneOffs  []string            // IDs
 	onHold   []string            // the IDs of the tasks that must not start now
-	drains   int                 // how many have begun
+	drains   int                 // how many drains and shutdowns have begun
 	draining *drainage           // nil unless a step has drained a machine, which is not active again yet
 
 	retried map[string]int // how often it may have retried each one-off job, array or gang

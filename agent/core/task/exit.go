@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reasons"
 	"mezzo/isolator"
 )
 
@@ -58,7 +59,15 @@ func (t *Task) killedUpdate() Update {
 	if u.Reason != nil && *u.Reason == v1.TaskStatus_REASON_CONTAINER_LIMITATION { // the agent has evicted it
 		u.Source = byAgent
 	}
+	if IsShutdown(u.Reason) {
+		u.Source, u.Code = byAgent, reasons.MachineShutdown
+	}
 	return u
+}
+
+// IsShutdown reports whether r, the reason of a kill, is a shutdown of the machine.
+func IsShutdown(r *v1.TaskStatus_Reason) bool {
+	return r != nil && *r == v1.TaskStatus_REASON_AGENT_RESTARTED
 }
 
 // ExplainKill adds the reason and message of a kill that was passed to a custom executor to that

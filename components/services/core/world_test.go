@@ -97,6 +97,7 @@ type machine struct {
 	id, host, zone string
 	total, foreign resources.Quantities // foreign is used by other frameworks
 	lost, draining bool
+	shutDown       bool // it has reported a shutdown of its machine, and has not returned
 	drainStart     time.Time
 	jobDeadline    time.Duration // of its drain
 	noNetwork      bool
@@ -237,12 +238,16 @@ func (w *world) agentList() *master.Response_GetAgents {
 	for _, m := range w.agents {
 		id := &v1.AgentID{Value: proto.String(m.id)}
 		if m.verdict != state.Present {
-			list.SuspectAgents = append(list.SuspectAgents, &master.Response_GetAgents_SuspectAgent{AgentId: id, Lost: new(m.verdict == state.Missing)})
+			list.SuspectAgents = append(list.SuspectAgents, &master.Response_GetAgents_SuspectAgent{
+				AgentId: id, Lost: new(m.verdict == state.Missing), ShutDown: &m.shutDown,
+			})
 		} else if m.awaited {
 			list.RecoveredAgents = append(list.RecoveredAgents, &v1.AgentInfo{Id: id, Hostname: &m.host})
 			continue
 		} else if m.lost {
-			list.UnreachableAgents = append(list.UnreachableAgents, &master.Response_GetAgents_UnreachableAgent{AgentId: id, Hostname: &m.host})
+			list.UnreachableAgents = append(list.UnreachableAgents, &master.Response_GetAgents_UnreachableAgent{
+				AgentId: id, Hostname: &m.host, ShutDown: &m.shutDown,
+			})
 			continue
 		}
 		a := &master.Response_GetAgents_Agent{

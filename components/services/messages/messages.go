@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -74,6 +75,9 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 		}
 		if l.DrainNotice > 0 {
 			launch.Labels[labels.DrainNotice] = l.DrainNotice.String()
+		}
+		if len(l.DependsOn) > 0 {
+			launch.Labels[labels.DependsOn] = strings.Join(l.DependsOn, ",")
 		}
 		if l.Refill != nil {
 			text, _ := json.Marshal(l.Refill) // strings can't fail

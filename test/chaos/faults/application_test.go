@@ -22,6 +22,7 @@ var applicationFaults = []struct {
 	{"one_way_partition", oneWayPartition},
 	{"agent_is_away", agentIsAway},
 	{"power_loss_in_update", powerLossInUpdate},
+	{"machines_shut_down_in_turn", machinesShutDownInTurn},
 }
 
 // TestApplication runs each story on the usual small cluster: three machines, each a master and an agent, closed, with
@@ -58,6 +59,23 @@ func databaseReboots(s *shop) {
 	s.awaitServed(off, rest, byPort, byName)
 	s.report("the database's machine reboots", off, rest, "it had power at %.1f s; waiting clients were reset at %.1f s",
 		on.Sub(off).Seconds(), reset.Seconds())
+}
+
+// machinesShutDownInTurn reboots each machine in an orderly way. The others must serve each request for web meanwhile.
+func machinesShutDownInTurn(s *shop) {
+	for _, h := range s.Agents {
+		rest, began := s.others(h), time.Now()
+		h.ShutDown()
+		s.awaitThreeReplicas(time.Now(), rest)
+		on := s.powerOn(h)
+		s.awaitServed(on, s.Agents, byPort, byName, commits)
+		s.report(h.Name+" reboots", began, rest, "it had power again at %.1f s", on.Sub(began).Seconds())
+		for _, e := range slices.Concat(s.seen(byPort, began, rest...), s.seen(byName, began, rest...)) {
+			if e.Failed {
+				s.t.Errorf("a request by %s on %s has failed while %s rebooted: %s", e.Kind, e.on, h, e.Detail)
+			}
+		}
+	}
 }
 
 // machineLosesPower keeps a machine without the database off until the cluster has made up for it, and then turns it on.

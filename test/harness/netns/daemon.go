@@ -70,6 +70,19 @@ func (h *Host) Thaw() {
 	h.Daemon.Signal(syscall.SIGCONT)
 }
 
+// ShutDown does what systemd does at a shutdown: it runs `mezzo prepare-shutdown` for the agent of the last Start, stops the
+// master of StartMaster, writes the caches to the disk, and turns the host off.
+func (h *Host) ShutDown() {
+	h.net.Logf("FAULT %s shuts down", h)
+	h.Run(slices.Concat([]string{h.Binary, "prepare-shutdown", "--"}, h.args[1:], []string{"--ip=" + h.IP, "--work_dir=" + h.WorkDir()})...)
+	if h.Master != nil {
+		h.Master.Signal(syscall.SIGTERM)
+		h.Master.Wait()
+	}
+	h.Run("sync", "--file-system", h.Disk)
+	h.PowerOff()
+}
+
 // WorkDir returns the daemon's --work_dir, as the host sees it.
 func (h *Host) WorkDir() string { return filepath.Join(h.Disk, "work") }
 

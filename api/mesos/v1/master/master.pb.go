@@ -4336,6 +4336,7 @@ type Response_GetAgents_UnreachableAgent struct {
 	DrainInfo       *v1.DrainInfo `protobuf:"bytes,6,opt,name=drain_info,json=drainInfo" json:"drain_info,omitempty"`
 	// As in SuspectAgent.
 	SilentSince   *v1.TimeInfo `protobuf:"bytes,7,opt,name=silent_since,json=silentSince" json:"silent_since,omitempty"`
+	ShutDown      *bool        `protobuf:"varint,8,opt,name=shut_down,json=shutDown" json:"shut_down,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4419,6 +4420,13 @@ func (x *Response_GetAgents_UnreachableAgent) GetSilentSince() *v1.TimeInfo {
 	return nil
 }
 
+func (x *Response_GetAgents_UnreachableAgent) GetShutDown() bool {
+	if x != nil && x.ShutDown != nil {
+		return *x.ShutDown
+	}
+	return false
+}
+
 // SuspectAgent is one of agents or recovered_agents that has been silent for some seconds.
 // It is not offered, and the states of its tasks are only the last known ones.
 type Response_GetAgents_SuspectAgent struct {
@@ -4428,7 +4436,9 @@ type Response_GetAgents_SuspectAgent struct {
 	Lost *bool `protobuf:"varint,2,opt,name=lost" json:"lost,omitempty"`
 	// When this leader noticed the silence. If two answers have the same value, no master has heard from the
 	// agent between them, or renewed the lease of one of its tasks.
-	SilentSince   *v1.TimeInfo `protobuf:"bytes,3,opt,name=silent_since,json=silentSince" json:"silent_since,omitempty"`
+	SilentSince *v1.TimeInfo `protobuf:"bytes,3,opt,name=silent_since,json=silentSince" json:"silent_since,omitempty"`
+	// True if its last report was that its machine shuts down. It has stopped its tasks then, and its disks are intact.
+	ShutDown      *bool `protobuf:"varint,4,opt,name=shut_down,json=shutDown" json:"shut_down,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4482,6 +4492,13 @@ func (x *Response_GetAgents_SuspectAgent) GetSilentSince() *v1.TimeInfo {
 		return x.SilentSince
 	}
 	return nil
+}
+
+func (x *Response_GetAgents_SuspectAgent) GetShutDown() bool {
+	if x != nil && x.ShutDown != nil {
+		return *x.ShutDown
+	}
+	return false
 }
 
 // ResourceProvider is a resource provider of the agent.
@@ -5905,7 +5922,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rGET_AUTHORITY\x10\xf2\a\x12\x15\n" +
 	"\x10ROTATE_AUTHORITY\x10\xf3\a\x12\x13\n" +
 	"\x0eREVOKE_MACHINE\x10\xf4\a\x12\x16\n" +
-	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xbcJ\n" +
+	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xf6J\n" +
 	"\bResponse\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.master.Response.TypeR\x04type\x12B\n" +
 	"\n" +
@@ -5967,7 +5984,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rget_executors\x18\x02 \x01(\v2&.mesos.v1.master.Response.GetExecutorsR\fgetExecutors\x12N\n" +
 	"\x0eget_frameworks\x18\x03 \x01(\v2'.mesos.v1.master.Response.GetFrameworksR\rgetFrameworks\x12B\n" +
 	"\n" +
-	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xa1\x0f\n" +
+	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xdb\x0f\n" +
 	"\tGetAgents\x12A\n" +
 	"\x06agents\x18\x01 \x03(\v2).mesos.v1.master.Response.GetAgents.AgentR\x06agents\x12>\n" +
 	"\x10recovered_agents\x18\x02 \x03(\v2\x13.mesos.v1.AgentInfoR\x0frecoveredAgents\x12d\n" +
@@ -5999,7 +6016,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\x10volumes_revision\x18\xfd\a \x01(\x04R\x0fvolumesRevision\x1a\xa5\x01\n" +
 	"\x10ResourceProvider\x12T\n" +
 	"\x16resource_provider_info\x18\x01 \x02(\v2\x1e.mesos.v1.ResourceProviderInfoR\x14resourceProviderInfo\x12;\n" +
-	"\x0ftotal_resources\x18\x02 \x03(\v2\x12.mesos.v1.ResourceR\x0etotalResources\x1a\xbc\x02\n" +
+	"\x0ftotal_resources\x18\x02 \x03(\v2\x12.mesos.v1.ResourceR\x0etotalResources\x1a\xd9\x02\n" +
 	"\x10UnreachableAgent\x12,\n" +
 	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x12\x1a\n" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x12\n" +
@@ -6008,11 +6025,13 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\vdeactivated\x18\x05 \x01(\bR\vdeactivated\x122\n" +
 	"\n" +
 	"drain_info\x18\x06 \x01(\v2\x13.mesos.v1.DrainInfoR\tdrainInfo\x125\n" +
-	"\fsilent_since\x18\a \x01(\v2\x12.mesos.v1.TimeInfoR\vsilentSince\x1a\x87\x01\n" +
+	"\fsilent_since\x18\a \x01(\v2\x12.mesos.v1.TimeInfoR\vsilentSince\x12\x1b\n" +
+	"\tshut_down\x18\b \x01(\bR\bshutDown\x1a\xa4\x01\n" +
 	"\fSuspectAgent\x12,\n" +
 	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x12\x12\n" +
 	"\x04lost\x18\x02 \x01(\bR\x04lost\x125\n" +
-	"\fsilent_since\x18\x03 \x01(\v2\x12.mesos.v1.TimeInfoR\vsilentSince\x1a\xab\b\n" +
+	"\fsilent_since\x18\x03 \x01(\v2\x12.mesos.v1.TimeInfoR\vsilentSince\x12\x1b\n" +
+	"\tshut_down\x18\x04 \x01(\bR\bshutDown\x1a\xab\b\n" +
 	"\rGetFrameworks\x12Q\n" +
 	"\n" +
 	"frameworks\x18\x01 \x03(\v21.mesos.v1.master.Response.GetFrameworks.FrameworkR\n" +

@@ -513,7 +513,7 @@ class OpenidClient(TypedDict):
     scopes: NotRequired[list[str] | None]
 
 
-ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "command_not_found", "command_not_executable", "no_cluster_network", "not_listening", "listens_elsewhere", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "filled_once", "no_room", "agent_silent", "on_hold"]'
+ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "command_not_found", "command_not_executable", "no_cluster_network", "machine_shutdown", "not_listening", "listens_elsewhere", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "filled_once", "no_room", "agent_silent", "on_hold"]'
 
 
 class Refusal(TypedDict):

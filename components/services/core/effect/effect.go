@@ -114,6 +114,8 @@ type Launch struct {
 	Writer string
 	// ProjectNames are the short names that its project has in its networks. It is empty if all those are the project's own.
 	ProjectNames []string
+	// DependsOn is the list for the label labels.DependsOn.
+	DependsOn []string
 	// Refill is the list for the label labels.Refill. It is nil if the task gets no such label.
 	Refill []string
 	// DrainNotice is the value for the label labels.DrainNotice. It is 0 unless the core moves the task off a draining agent.

@@ -1,7 +1,9 @@
 package lifecycle
 
 import (
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reasons"
 	"mezzo/components/services/core/resize"
 	"mezzo/components/services/core/restart"
 	"mezzo/components/services/core/state"
@@ -28,6 +30,8 @@ func CauseOf(t *state.Task, status *v1.TaskStatus) restart.Cause {
 		return restart.Refused
 	case reason == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED && t.Running.IsZero():
 		return restart.LaunchFailed
+	case labels.ReasonOf(status) == reasons.MachineShutdown:
+		return started(restart.Drained, restart.DrainedEarly)
 	case lostItsAgent(status):
 		return restart.Vanished
 	case reason == v1.TaskStatus_REASON_CONTAINER_PREEMPTED:

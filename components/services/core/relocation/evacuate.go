@@ -19,7 +19,7 @@ import (
 // The core starts two kinds of transfers by itself:
 //
 //	the agent is drained, or its maintenance is near   its volumes move
-//	the agent is lost, and its volumes have opted in   they are recovered, once each writer's lease has ended
+//	the agent is lost, and its volumes have opted in   they are recovered, once each writer's lease has ended, but not after a shutdown
 //
 // A task with a volume asks the master for a long notice of a drain. So the core must stop the task if the volume can't move.
 // turns.go says when tasks may stop.
@@ -197,6 +197,9 @@ func (g *group) planEviction(v *state.Volume) *transfer.Transfer {
 func (g *group) planFailover(v *state.Volume, lost time.Time) *transfer.Transfer {
 	t := g.planRecovery(v, false /* empty */)
 	manual := "; run `mezzo recover " + v.Host + "` once the machine is off"
+	if n := g.store.Cluster.Nodes[v.Agent]; n != nil && n.ShutDown { // Its disk has newer data than any snapshot.
+		forbid(t, "%s was shut down, and its volumes wait for it; run `mezzo recover %[1]s` if it will not return", v.Host)
+	}
 	for _, member := range g.on(v.Place()) {
 		if !g.volumes.FailsOver(member.Name) {
 			forbid(t, "volume %s must be beside it, and has no failover%s", member.Name, manual)

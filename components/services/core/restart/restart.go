@@ -25,13 +25,13 @@ const (
 	Refused                   // the master or the shell refused the launch
 	LaunchFailed              // its agent could not start it, as without an image
 	Dropped                   // its launch never reached an agent
-	Drained                   // its agent was drained
+	Drained                   // its agent was drained, or has stopped it for a shutdown of the machine
 	DrainedEarly
 	Evicted // the cluster took back its resources
 	EvictedEarly
 	Gone // its agent does not have it
 	GoneEarly
-	Vanished // its agent was rebooted or removed, or its lease ran out; it may have run unseen
+	Vanished // its machine has crashed or was removed, or its lease ran out; it may have run unseen
 	Unknown  // nobody knows how it ended, or whether it has
 )
 

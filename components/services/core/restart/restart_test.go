@@ -19,9 +19,9 @@ func TestDocs(t *testing.T) {
 	rows := [len(table)]string{
 		Succeeded: "exits with 0", Failed: "fails, or becomes unhealthy", OutOfMemory: "runs out of memory", Killed: "is killed by a user",
 		Refused: "is refused by the master", LaunchFailed: "can't be started by its agent", Dropped: "never reaches its agent",
-		Drained: "is ended by a drain", Evicted: "is evicted", Gone: "is missing on its agent",
+		Drained: "is ended by a drain or a shutdown", Evicted: "is evicted", Gone: "is missing on its agent",
 		DrainedEarly: "… before its start", EvictedEarly: "… before its start", GoneEarly: "… before its start",
-		Vanished: "ends with a reboot, a removed machine or its lease", Unknown: "has an unknown end",
+		Vanished: "ends with a power loss, a removed machine or its lease", Unknown: "has an unknown end",
 	}
 	cells := map[Action]string{
 		Complete: "**done**", GiveUp: "**fails**", Retry: "retry", Requeue: "free retry", Replace: "replace", Relaunch: "launch again",

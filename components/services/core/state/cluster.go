@@ -202,7 +202,9 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 	}
 	verdicts := verdictsOf(list)
 	st.noteAwaited(list, verdicts)
+	shutDown := shutDownOf(list)
 	for _, n := range k.Sorted() {
+		n.ShutDown = shutDown[n.ID]
 		if n.judge(st.Now, verdicts[n.ID]) {
 			changed = append(changed, n)
 		}

@@ -59,6 +59,24 @@ func (s *Service) DependsOn(other *Service) bool {
 	return slices.ContainsFunc(s.Current.Spec.DependsOn, func(d spec.Dependency) bool { return d.Service == other.Name })
 }
 
+// AllDependencies returns the names of the services that the current version needs, also through others. The nearest come first.
+func (s *Service) AllDependencies(limit int) (names []string) {
+	add := func(from *Service) {
+		for _, d := range from.Current.Spec.DependsOn {
+			if len(names) < limit && !slices.Contains(names, d.Service) {
+				names = append(names, d.Service)
+			}
+		}
+	}
+	add(s)
+	for i := 0; i < len(names) && len(names) < limit; i++ {
+		if other := s.Parent.Services[names[i]]; other.Exists() {
+			add(other)
+		}
+	}
+	return names
+}
+
 // SetWaiting records whether the service waits for its dependencies.
 func (s *Service) SetWaiting(waits bool) {
 	if waits {

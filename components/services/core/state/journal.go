@@ -69,7 +69,7 @@ const maxLaunchBytes = 16 << 20
 // AddLaunch counts the launch of a task of a version.
 func (j *Journal) AddLaunch(v *Version, l *effect.Launch) {
 	j.launchBytes += len(v.SpecJSON)
-	for _, name := range l.ProjectNames {
+	for _, name := range slices.Concat(l.ProjectNames, l.DependsOn) {
 		j.launchBytes += len(name)
 	}
 }

@@ -35,8 +35,10 @@ const (
 // presence is what the core knows of an agent's silences.
 type presence struct {
 	Verdict Verdict
-	back    time.Time // when it last stopped being missing, or when the core first heard of it
-	losses  int       // in a row: each came before it had been back for twice its steadyTime
+	// ShutDown is set while it is silent after an orderly shutdown of its machine.
+	ShutDown bool
+	back     time.Time // when it last stopped being missing, or when the core first heard of it
+	losses   int       // in a row: each came before it had been back for twice its steadyTime
 }
 
 // verdictsOf returns the verdicts other than present, by agent ID.
@@ -49,6 +51,18 @@ func verdictsOf(list *master.Response_GetAgents) map[string]Verdict {
 	}
 	for _, a := range list.GetUnreachableAgents() {
 		all[a.GetAgentId().GetValue()] = Unreachable
+	}
+	return all
+}
+
+// shutDownOf returns the IDs of the agents that are silent after a shutdown.
+func shutDownOf(list *master.Response_GetAgents) map[string]bool {
+	all := map[string]bool{}
+	for _, a := range list.GetSuspectAgents() {
+		all[a.GetAgentId().GetValue()] = a.GetShutDown()
+	}
+	for _, a := range list.GetUnreachableAgents() {
+		all[a.GetAgentId().GetValue()] = a.GetShutDown()
 	}
 	return all
 }

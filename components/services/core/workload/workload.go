@@ -7,7 +7,9 @@ package workload
 import (
 	"slices"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reasons"
 	api "mezzo/api/services"
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/lifecycle"
@@ -109,6 +111,7 @@ func (c *Controller) PrepareLaunch(t *state.Task, l *effect.Launch) {
 		t.Slot.Edit().Turn = s.Rollout.ID
 	}
 	l.Replicas = c.kind.Replicas(t.Version)
+	l.DependsOn = s.AllDependencies(labels.MaxDependsOn)
 	l.ProjectNames = s.Parent.NamesFor(&l.Spec.Task)
 }
 
@@ -121,6 +124,9 @@ func (c *Controller) TaskUpdated(t *state.Task, update *v1.TaskStatus) {
 	case lifecycle.UnknownToMaster(update) && t.Binding():
 		lifecycle.Orphan(t)
 	default:
+		if labels.ReasonOf(update) == reasons.MachineShutdown && t.Slot.Run == 0 && t.Movable(t.Version) {
+			t.Slot.Edit().Left = t.Agent // The replicas spread again after the boot.
+		}
 		lifecycle.End(t, update.GetState(), update.GetMessage(), lifecycle.CauseOf(t, update))
 	}
 }
