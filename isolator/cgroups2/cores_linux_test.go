@@ -145,7 +145,7 @@ func TestCoresInFakeTree(t *testing.T) {
 		r.end("a")
 		r.want(map[string]string{"b": "2-3", "plain": "0-1,4-7", "named": "0-1,4-7", agentUnit: "0-1,4-7", masterUnit: "1,4"})
 		r.end("b")
-		r.want(map[string]string{"plain": "0-7", "named": "2", agentUnit: "", masterUnit: "1-4"})
+		r.want(map[string]string{"plain": "0-7", "named": "2", agentUnit: "0-7", masterUnit: "1-4"})
 		if left, _ := os.ReadDir(r.host + "/records"); len(left) > 0 {
 			t.Errorf("the records %v are left", left)
 		}

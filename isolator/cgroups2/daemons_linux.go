@@ -120,21 +120,18 @@ func (d *daemons) narrow(ctx context.Context, dir string, m cores.Machine, taken
 	return d.set(ctx, dir, want)
 }
 
-// restore gives the cgroup dir its own cpuset back, and removes its record. all has the CPUs for a cgroup that had no cpuset.
+// restore gives the cgroup dir its own cpuset back, and removes its record. A cgroup that had none gets the CPUs all,
+// because the kernel refuses to empty the cpuset of a cgroup with processes.
 func (d *daemons) restore(ctx context.Context, dir string, all cores.Set) error {
 	own, err := cores.ReadSet(d.recordOf(dir))
 	if err != nil {
 		return err
 	}
-	// Most kernels refuse to empty the cpuset of a cgroup with processes, so it gets all CPUs first.
 	if len(own) > 0 {
 		all = own
 	}
 	if err := d.set(ctx, dir, all); err != nil {
 		return err
-	}
-	if len(own) == 0 {
-		_ = d.set(ctx, dir, nil)
 	}
 	return os.Remove(d.recordOf(dir))
 }
@@ -144,7 +141,7 @@ func (d *daemons) set(ctx context.Context, dir string, cpus cores.Set) (err erro
 	if d.setProperty != nil {
 		err = d.setProperty(ctx, filepath.Base(dir), cpus.String())
 	} else if err = d.tree.enable(filepath.Dir(dir), "cpuset"); err == nil {
-		err = write(dir, cpusFile, cpus.String()+"\n")
+		err = write(dir, cpusFile, cpus.String())
 	}
 	if got, _ := cores.ReadSet(filepath.Join(dir, cpusFile)); err == nil && !slices.Equal(got, cpus) {
 		err = fmt.Errorf("the value read back is %q", got)

@@ -15,8 +15,8 @@ func TestExclusiveCore(t *testing.T) {
 		t.Skip("it needs two cores with one thread each")
 	}
 	neighbour := s.startTask(t, "beside-a-core", []string{"--cpus=0.5", "--mem=32", "--kill-grace=1ms"}, "sleep", "3600")
-	// Both commands print the CPUs of the neighbour's processes, and of the agent.
-	pids := strings.Fields(s.sh(t, "cat "+s.cgroup(t, neighbour)+"/ctr/cgroup.procs; pgrep -f '[m]ezzo local .*--work_dir="+s.work+" '"))
+	agent := "^" + installDir + "/mezzo local .*--work_dir=" + s.work + " "
+	pids := strings.Fields(s.sh(t, "cat "+s.cgroup(t, neighbour)+"/ctr/cgroup.procs; pgrep -f '"+agent+"'"))
 	others := "for pid in " + strings.Join(pids, " ") + "; do grep Cpus_allowed_list /proc/$pid/status; done | cut -f2 | sort -u"
 
 	holder := s.startTask(t, "has-a-core", []string{"--cores=1", "--mem=32", "--kill-grace=1ms"},

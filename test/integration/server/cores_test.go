@@ -1,12 +1,14 @@
 package server
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
 
-// cpusOfAll prints the CPUs that the threads of each daemon, and of each task that is named in its arguments, may use.
-const cpusOfAll = `cpus() { for pid; do cat /proc/$pid/task/*/status; done 2>/dev/null | sed -n 's/^Cpus_allowed_list:\t//p' | sort -u | xargs; }
+// cpusOfAll prints the CPUs that the threads of each daemon, and of each task that sleeps, may use.
+const cpusOfAll = `cpus() { for pid; do cat /proc/$pid/task/*/status; done 2>/dev/null |
+	sed -n 's/^Cpus_allowed_list:\t//p' | sort -u | xargs; }
 echo daemons $(cpus $(cat /sys/fs/cgroup/mezzo.slice/*/cgroup.procs) $(pidof containerd))
 for n in 701 702 703 704 705; do pid=$(pgrep -xf "sleep $n") && echo $n $(cpus $pid); done; true`
 
@@ -19,9 +21,15 @@ func TestExclusiveCores(t *testing.T) {
 	}
 	want := func(when, want string) {
 		t.Helper()
-		if got := strings.ReplaceAll(s.Sh(t, s.n1, cpusOfAll), "\n", "; "); got != want {
-			t.Fatalf("%s: got %q, want %q", when, got, want)
-		}
+		s.Until(t, when, func() error { // A sidecar that has just started is moved a moment later.
+			out, err := s.Output(t.Context(), s.n1, cpusOfAll)
+			if got := strings.ReplaceAll(out, "\n", "; "); err == nil && got != want {
+				units, _ := s.Output(t.Context(), s.n1, "grep . /sys/fs/cgroup/*.slice/*/cpuset.cpus")
+				err = fmt.Errorf("got %q, want %q; the units have:\n%s", got, want, units)
+				t.Log(err)
+			}
+			return err
+		})
 	}
 	sleeps := func(n string) { s.await(t, s.n1, "pgrep -xf 'sleep "+n+"'") }
 	s.up(t, "neighbours", `services:
