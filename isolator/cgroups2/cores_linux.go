@@ -187,21 +187,30 @@ func (i *Isolator) takeCores(id ids.ContainerID, r cores.Request) (released <-ch
 	return nil, i.writeAllCPUs()
 }
 
-// unplace forgets a container whose domain is removed, and gives its cores back to all others.
-func (i *Isolator) unplace(id ids.ContainerID) {
+// unplace forgets a container whose domain is removed, and gives its cores back to all others. It does not leave the daemons to
+// GuardCores, because the process may be about to exit.
+func (i *Isolator) unplace(ctx context.Context, id ids.ContainerID) {
+	if i.releaseCores(id) {
+		_ = i.confineDaemons(ctx) // GuardCores tries again, and logs the error
+		i.cpus.wakeGuard()
+	}
+}
+
+// releaseCores removes the placement of a container. It reports whether that had exclusive cores, which other containers then get.
+func (i *Isolator) releaseCores(id ids.ContainerID) bool {
 	m := &i.cpus
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p := m.placements[id]
 	delete(m.placements, id)
 	if p == nil || len(p.exclusive) == 0 {
-		return
+		return false
 	}
 	m.taken = m.taken.Minus(p.exclusive)
 	close(m.released)
 	m.released = make(chan struct{})
 	_ = i.writeAllCPUs() // GuardCores tries again, and logs the error
-	m.wakeGuard()
+	return true
 }
 
 // recoverCPUs reads the placements of the known containers from their cgroups. The runtime creates a container only after Prepare has

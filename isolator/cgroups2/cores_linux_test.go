@@ -152,6 +152,18 @@ func TestCoresInFakeTree(t *testing.T) {
 	})
 }
 
+// At Ctrl-C, `mezzo local` ends its tasks after GuardCores has returned. Its unit is the user's whole session.
+func TestCoresAreReleasedAtExit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newCoresRig(t)
+		r.start(withCores("a", 3, ""))
+		r.want(map[string]string{agentUnit: "0-1"})
+		r.stop()
+		r.end("a")
+		r.want(map[string]string{agentUnit: ""})
+	})
+}
+
 // The master offers cores again while their container is still stopping.
 func TestCoresWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -280,7 +280,7 @@ func (i *Isolator) Cleanup(ctx context.Context, id ids.ContainerID) error {
 	if err := i.tree.remove(ctx, dir); err != nil {
 		return err
 	}
-	i.unplace(id)
+	i.unplace(ctx, id)
 	// Unregister the container, and shrink or remove its task group's cgroup.
 	if err := i.leave(ctx, id); err != nil {
 		return err
