@@ -160,7 +160,7 @@ func TestCoresAreReleasedAtExit(t *testing.T) {
 		r.want(map[string]string{agentUnit: "0-1"})
 		r.stop()
 		r.end("a")
-		r.want(map[string]string{agentUnit: ""})
+		r.want(map[string]string{agentUnit: "0-7"})
 	})
 }
 
