@@ -41,7 +41,7 @@ type cleanupStep struct {
 }
 
 // steps lists everything that mezzo changes on a machine, in the order in which it is undone. A step runs also if an earlier one
-// has failed. A setting that was changed through package hostchange needs no step of its own.
+// has failed, except as in cleanupNeeds. A setting that was changed through package hostchange needs no step of its own.
 func (c *cleanup) steps() []cleanupStep {
 	return []cleanupStep{
 		{"tasks", c.stopTasks},
@@ -52,7 +52,6 @@ func (c *cleanup) steps() []cleanupStep {
 		{"disks", c.restoreDisks},
 		{"queues", c.restoreQueues},
 		{"settings", restoreSettings},
-		// Before the table, without which a machine that forwards is an open router.
 		{"forwarding", func(context.Context) ([]string, error) { return datapath.RestoreForwarding(datapath.RunDir) }},
 		{"devices", func(context.Context) ([]string, error) { return datapath.RemoveDevices() }},
 		{"nftables", func(context.Context) ([]string, error) { return datapath.RemoveTable() }},
@@ -61,6 +60,13 @@ func (c *cleanup) steps() []cleanupStep {
 		{"apparmor", func(context.Context) ([]string, error) { return apparmor.Host.Unload() }},
 		{"files", removeRunFiles},
 	}
+}
+
+// cleanupNeeds has the earlier steps that must have succeeded before a step may run.
+var cleanupNeeds = map[string][]string{
+	"nftables": {"forwarding", "devices"}, // without the table, the machine would be an open router with an open tunnel
+	"apparmor": {"cgroups"},               // the remaining tasks would be unconfined
+	"files":    {"cpusets", "forwarding"}, // a second attempt needs their records
 }
 
 // cleanup is one run of `mezzo cleanup`.
@@ -101,7 +107,7 @@ func cleanupCommand(p process) *cobra.Command {
 		if err := cmp.Or(checkOutput(output), c.load(command.Context(), p)); err != nil {
 			return err
 		}
-		return c.run(command.Context(), p, output == "json")
+		return c.run(command.Context(), p, c.steps(), output == "json")
 	}
 	return command
 }
@@ -151,14 +157,12 @@ func daemonRuns(ctx context.Context) bool {
 	return false
 }
 
-func (c *cleanup) run(ctx context.Context, p process, asJSON bool) error {
+func (c *cleanup) run(ctx context.Context, p process, steps []cleanupStep, asJSON bool) error {
 	var results []cleanupResult
 	var failed []string
 	changed := false
-	for _, step := range c.steps() {
-		stepCtx, cancel := context.WithTimeout(ctx, c.grace+2*time.Minute)
-		done, err := step.undo(stepCtx)
-		cancel()
+	for _, step := range steps {
+		done, err := c.runStep(ctx, step, failed)
 		r := cleanupResult{Step: step.name, Done: append([]string{}, done...)}
 		if err != nil {
 			r.Error = errorText(err)
@@ -184,6 +188,18 @@ func (c *cleanup) run(ctx context.Context, p process, asJSON bool) error {
 		fmt.Fprintln(p.stdout, "Nothing was changed.")
 	}
 	return err
+}
+
+// runStep runs a step, unless it needs one of those that have failed.
+func (c *cleanup) runStep(ctx context.Context, step cleanupStep, failed []string) (done []string, err error) {
+	for _, name := range cleanupNeeds[step.name] {
+		if slices.Contains(failed, name) {
+			return nil, fmt.Errorf("the step %s must succeed first", name)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.grace+2*time.Minute)
+	defer cancel()
+	return step.undo(ctx)
 }
 
 // stopTasks lets an agent stop the tasks, because only an agent knows their signals and can record their ends.
