@@ -48,6 +48,7 @@ type conditions struct {
 	reclaim func()              // starts to enforce disk limits and to remove old sandboxes
 
 	tracker     health.Tracker                         // turns readings into conditions
+	latest      health.Reading                         // without the result of saveErr
 	shutdown    *condition.Condition                   // nil until the machine shuts down
 	reclaimed   time.Time                              // when reclaim was last called
 	reported    []*condition.Condition                 // the conditions that the master has
@@ -101,6 +102,7 @@ func (c *conditions) observe(r health.Reading) {
 		c.reclaimed = now
 		c.reclaim()
 	}
+	c.latest = r
 	r.WriteErr = cmp.Or(c.saveErr(), r.WriteErr)
 	changed := c.tracker.Observe(now, r)
 	if !changed {
@@ -113,6 +115,15 @@ func (c *conditions) observe(r health.Reading) {
 		c.log.Info("the agent is healthy again")
 	}
 	c.publish()
+}
+
+// refusal returns why the agent launches nothing, or nil. A commit may have succeeded since the latest reading, and has then released
+// the launches that waited for it.
+func (c *conditions) refusal() error {
+	if c.tracker.Refusal() != nil {
+		c.observe(c.latest)
+	}
+	return c.tracker.Refusal()
 }
 
 // announceShutdown adds the condition that the machine shuts down. It lasts as long as the process.

@@ -49,7 +49,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules)
 	l.executors = newExecutors(l)
 	l.checks = newChecks(l, d)
 	l.runner = runner.New(runner.Config{
-		Inbox: l.Inbox, Log: l.log, WorkDir: l.cfg.WorkDir, Runtime: d.Containers, Step: l.step, Refusal: l.conditions.tracker.Refusal,
+		Inbox: l.Inbox, Log: l.log, WorkDir: l.cfg.WorkDir, Runtime: d.Containers, Step: l.step, Refusal: l.conditions.refusal,
 		OnExit: func(id ids.ContainerID, c *runner.Container, end containerizer.Termination) {
 			l.tally.exit(id, end)
 			l.usage.reportFinal(id, c, end.Usage)

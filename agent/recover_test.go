@@ -334,11 +334,7 @@ func TestFullDiskDelaysLaunch(t *testing.T) {
 	failCommits := func(n int) { a.onLoop(func() { a.loop.journal.disk = &fullDisk{recordStore: disk, n: n} }) }
 	failCommits(1 << 30) // in effect, all of them
 	s.run("t2", "sleep")
-	testenv.Until(t, "a failed commit", func() bool {
-		var failing bool
-		a.onLoop(func() { failing = a.loop.journal.failure != nil })
-		return failing
-	})
+	testenv.Until(t, "the condition after a failed commit", func() bool { return len(a.loop.conditions.current()) > 0 })
 	if n := a.containers.count(); n != 1 {
 		t.Errorf("got %d containers, want 1: the second task is not saved yet", n)
 	}
