@@ -321,10 +321,12 @@ func (c *Core) attach(w *link.Welcome) {
 }
 
 // stop begins the agent's shutdown by killing all tasks and executors. Once they are gone,
-// maybeExit emits the given effect.
+// maybeExit emits the given effect. A removal replaces a shutdown of the machine, because the tasks may now start elsewhere.
 func (c *Core) stop(exit Exit) {
-	if c.stopping != nil {
-		return
+	if s := c.stopping; s != nil {
+		if replaces := exit.Removed && s.shutdown != nil && !s.exited; !replaces {
+			return
+		}
 	}
 	c.stopping = &stopping{exit: exit}
 	for _, e := range c.live {

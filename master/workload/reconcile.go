@@ -11,6 +11,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/readable"
+	"mezzo/api/reasons"
 	"mezzo/master/roster"
 )
 
@@ -77,6 +78,9 @@ func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason,
 	}
 	if used, measured := labels.UsedOf(last.GetLabels()); measured {
 		labels.AddUsed(s, used)
+	}
+	if labels.Value(last.GetLabels(), labels.Reason) == string(reasons.MachineShutdown) { // A job then loses no retry.
+		labels.AddReason(s, reasons.MachineShutdown)
 	}
 	if text := last.GetMessage(); text != "" { // One call can ask for thousands of copies.
 		limit := bounds.Line.Bytes

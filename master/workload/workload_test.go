@@ -14,6 +14,7 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/reasons"
 	"mezzo/api/resources"
 	"mezzo/internal/testenv"
 	"mezzo/master/roster"
@@ -143,6 +144,21 @@ func TestReconcile(t *testing.T) {
 		if got != c.want {
 			t.Errorf("agent in state %v, mayReport=%t: %q, want %q", c.agent, c.mayReport, got, c.want)
 		}
+	}
+}
+
+// TestReconcileAfterShutdown checks that an answer which overtakes the agent's update costs a job no retry.
+func TestReconcileAfterShutdown(t *testing.T) {
+	tracker := workload.New(workload.Config{})
+	f := tracker.AddFramework(framework("f"))
+	tracker.AddAgent("a", &workload.Agent{})
+	tracker.Add(task("f", "a", "t"))
+	gone := status(v1.TaskState_TASK_GONE, "1")
+	gone.Labels = labels.WithExitCode(143)
+	labels.AddReason(gone, reasons.MachineShutdown)
+	tracker.Update(f.Task("t"), gone, gone)
+	if s := f.Reconcile(now, nil, nil)[0]; labels.ReasonOf(s) != reasons.MachineShutdown {
+		t.Errorf("got %v, want the reason code of the agent's update", s)
 	}
 }
 

@@ -6,7 +6,9 @@ systemd-sysusers mezzo.conf
 [ -d /run/systemd/system ] || exit 0
 
 # Release 0.1.0 has started containerd and the sidecars in scopes that a shutdown would stop before the tasks.
-scopes=$(cd /sys/fs/cgroup/mezzo.slice 2>/dev/null && ls -d -- *.scope 2>/dev/null | xargs) || true
+slice=/sys/fs/cgroup/mezzo.slice
+[ -d $slice ] || slice=/sys/fs/cgroup/systemd/mezzo.slice # cgroups v1
+scopes=$(cd $slice 2>/dev/null && ls -d -- *.scope 2>/dev/null | xargs) || true
 if [ -n "$scopes" ]; then
 	mkdir -p /run/systemd/system/mezzo-shutdown.service.d
 	printf '[Unit]\nAfter=%s\n' "$scopes" >/run/systemd/system/mezzo-shutdown.service.d/scopes.conf
