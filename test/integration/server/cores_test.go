@@ -7,9 +7,10 @@ import (
 )
 
 // cpusOfAll prints the CPUs that the threads of each daemon, and of each task that sleeps, may use.
+// The package has a private containerd, which is in the slice too.
 const cpusOfAll = `cpus() { for pid; do cat /proc/$pid/task/*/status; done 2>/dev/null |
 	sed -n 's/^Cpus_allowed_list:\t//p' | sort -u | xargs; }
-echo daemons $(cpus $(cat /sys/fs/cgroup/mezzo.slice/*/cgroup.procs) $(pidof containerd))
+echo daemons $(cpus $(cat /sys/fs/cgroup/mezzo.slice/*/cgroup.procs))
 for n in 701 702 703 704 705; do pid=$(pgrep -xf "sleep $n") && echo $n $(cpus $pid); done; true`
 
 // TestExclusiveCores checks which CPUs tasks and daemons may use. The machine's cores are 0-1 and 2-3 on one NUMA node, and 4-5 and 6-7
@@ -26,7 +27,6 @@ func TestExclusiveCores(t *testing.T) {
 			if got := strings.ReplaceAll(out, "\n", "; "); err == nil && got != want {
 				units, _ := s.Output(t.Context(), s.n1, "grep . /sys/fs/cgroup/*.slice/*/cpuset.cpus")
 				err = fmt.Errorf("got %q, want %q; the units have:\n%s", got, want, units)
-				t.Log(err)
 			}
 			return err
 		})
