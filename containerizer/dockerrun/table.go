@@ -195,7 +195,8 @@ var table = []Option{
 	{Names: []string{"pid"}, Text: "each task has its own process namespace"},
 	{
 		Names: []string{"pids-limit"},
-		Text: "limits the number of processes and threads; more than 4096, and -1 for unlimited, need the agent's " +
+		Text: "limits the number of processes and threads; more than 4096 (or 128 for each CPU of a larger machine), " +
+			"and -1 for unlimited, need the agent's " +
 			"`--allow_privileged`",
 		parse: parsePidsLimit,
 	},
