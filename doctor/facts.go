@@ -127,6 +127,8 @@ type SecurityModules struct {
 	Loaded   *bool `json:"loaded,omitempty"`    // the kernel has the tasks' profile; nil unless the agent runs and root has asked
 	Stacked  bool  `json:"stacked,omitempty"`   // tasks keep the profile of the OCI runtime beside their own
 	SELinux  bool  `json:"selinux,omitempty"`   // it is enforcing
+	// Confined has the paths of containerd and the runtime, if SELinux keeps them from the agent's files.
+	Confined []string `json:"confined,omitempty"`
 }
 
 // IOWeights describes whether the kernel divides an agent's disks by weight.

@@ -121,6 +121,9 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"apparmor.stacked": {
 		"The host's profiles apply to the programs of tasks at the same paths, which then get \"Permission denied\".",
 		"Set --oci_runtime=runc, and restart the agent."},
+	"selinux.confined": {
+		"The agent's containerd does not start, or no task does.",
+		"Run `chcon -t bin_t` on the program, and restart the agent. That lifts its confinement, also for Docker; an upgrade undoes it."},
 	"selinux.unlabeled": {
 		"SELinux separates tasks neither from the host nor from each other. Namespaces, capabilities and seccomp still do.",
 		"mezzo can't label tasks. If your site's rules allow that, use `--ignore selinux`."},

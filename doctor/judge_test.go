@@ -140,6 +140,8 @@ var cases = []struct {
 	},
 		"warning apparmor.stacked a2"},
 	{"SELinux", func(w *world) { w.containers().Modules = &SecurityModules{SELinux: true} }, "warning selinux.unlabeled a2"},
+	{"a confined runc", func(w *world) { w.containers().Modules = &SecurityModules{Confined: []string{"runc"}} },
+		"failure selinux.confined a2"},
 
 	{"a tenth is free", func(w *world) { w.disk().FreeBytes = 10 << 30 }, ""},
 	{"less is free", func(w *world) { w.disk().FreeBytes = 9 << 30 }, "warning disk.low a2"},

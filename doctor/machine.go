@@ -233,6 +233,9 @@ func (j *judge) modules(name string, m SecurityModules) {
 	default:
 		j.saw("apparmor", "the tasks' profile is loaded")
 	}
+	for _, path := range m.Confined {
+		j.add(Failure, "selinux.confined", name, path, "SELinux runs %s in a domain that may not read the agent's files", path)
+	}
 	if m.SELinux {
 		j.add(Warning, "selinux.unlabeled", name, "", "SELinux is enforcing, but tasks get no label of their own")
 	}

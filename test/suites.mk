@@ -1,5 +1,5 @@
 # The targets that each run one suite or tool, outside the tiers.
-.PHONY: release-check install-test server-test frameworks framework-tests mixed vagrant-test conformance shop faults leaks soak upgrade bench sim mutate fuzz
+.PHONY: release-check install-test server-test platform-test frameworks framework-tests mixed vagrant-test conformance shop faults leaks soak upgrade bench sim mutate fuzz
 
 SUITE := MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test -v -count=1 -timeout 0
 
@@ -21,6 +21,13 @@ server-test: ## test the .deb on NODES (1) VMs that look like servers; RUN=PATTE
 	rc=0; MEZZO_E2E_REQUIRED=1 go test ./test/integration/server -vet=off -v -count=1 -timeout 0 -run '$(value RUN)' \
 		-deb $(abspath $(or $(DEB),bin/mezzo.deb)) || rc=$$?; \
 	$(if $(KEEP),,go run ./test/e2e/vm down;) exit $$rc
+
+platform-test: ## run tasks with limits on an emulated arm64 VM, and on one with SELinux; KINDS=arm64 or selinux selects one, KEEP=1 keeps it
+	test/e2e/vm/host-deps.sh
+	rc=0; for kind in $(or $(KINDS),arm64 selinux); do \
+		GOARCH=$${kind/selinux/amd64} go build -ldflags '$(LDFLAGS)' -o bin/mezzo-$$kind ./cmd/mezzo && go run ./test/e2e/vm up -kind $$kind && \
+		MEZZO_E2E_REQUIRED=1 go test ./test/integration/platform -vet=off -v -count=1 -timeout 0 -kind $$kind -bin $(CURDIR)/bin/mezzo-$$kind || rc=$$?; \
+	done; $(if $(KEEP),,go run ./test/e2e/vm down;) exit $$rc
 
 frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and compare it with a cluster for each; FLAGS=-h lists options
 	@test/deps.sh native libmesos

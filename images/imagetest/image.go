@@ -21,7 +21,8 @@ import (
 
 // Options describe an image. The zero value runs a shell as root.
 type Options struct {
-	Busybox     string // path of a static busybox; empty: busybox in PATH
+	Busybox     string   // path of a static busybox; empty: busybox in PATH
+	Commands    []string // its commands in /bin; empty: all that it lists, for which it must run on this machine
 	Entrypoint  []string
 	Cmd         []string // defaults to /bin/sh if Entrypoint is empty too
 	Env         []string
@@ -38,7 +39,7 @@ type Options struct {
 // Build returns an image with busybox's commands in /bin, and the users root, app (1000) and
 // nobody (65534).
 func Build(o Options) (v1.Image, error) {
-	base, err := baseLayer(o.Busybox)
+	base, err := baseLayer(o.Busybox, o.Commands)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +93,7 @@ const (
 )
 
 // baseLayer returns the layer with busybox and the accounts.
-func baseLayer(busybox string) (v1.Layer, error) {
+func baseLayer(busybox string, commands []string) (v1.Layer, error) {
 	if busybox == "" {
 		var err error
 		if busybox, err = exec.LookPath("busybox"); err != nil {
@@ -103,9 +104,12 @@ func baseLayer(busybox string) (v1.Layer, error) {
 	if err != nil {
 		return nil, err
 	}
-	list, err := exec.Command(busybox, "--list").Output()
-	if err != nil {
-		return nil, fmt.Errorf("list the applets of %s: %w", busybox, err)
+	if len(commands) == 0 {
+		list, err := exec.Command(busybox, "--list").Output()
+		if err != nil {
+			return nil, fmt.Errorf("list the applets of %s: %w", busybox, err)
+		}
+		commands = strings.Fields(string(list))
 	}
 	return buildLayer(func(w *tar.Writer) error {
 		lw := layerWriter{w: w}
@@ -119,7 +123,7 @@ func baseLayer(busybox string) (v1.Layer, error) {
 		lw.dir("sys", 0o555, 0)
 		lw.dir("tmp", 0o1777, 0)
 		lw.file("bin/busybox", 0o755, binary)
-		for applet := range strings.FieldsSeq(string(list)) {
+		for _, applet := range commands {
 			if applet != "busybox" {
 				lw.symlink("bin/"+applet, "busybox")
 			}

@@ -11,6 +11,9 @@
 #	files         other files that the scripts need
 #	emulator      the program of Debian 13's QEMU that runs the image, if the host's own is not to
 #
+# This machine can't run the programs of another architecture. Such packages are only unpacked, and the guest runs the
+# scripts of `configure` at its first boot.
+#
 # Installed trees and images are cached under ${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/vm (or $MEZZO_VM_CACHE), keyed
 # by the hash of their inputs. The two most recently used ones of each kind are kept. A directory is
 # renamed into place last, so an interrupted run leaves no partial result.
@@ -80,6 +83,9 @@ bootstrap() {
 	use "$tree"
 }
 
+is_foreign() { [ "$arch" != amd64 ]; }
+if is_foreign; then bootstrap "$tree" "$suite" --variant=extract --architectures="$arch" --include="${packages[*]}"; fi
+
 debs=$cache/debs-$suite
 mkdir -p "$debs"
 hooks=()
@@ -113,11 +119,26 @@ ssh-keygen -q -t ed25519 -N '' -C mezzo-e2e -f "$out/key"
 cp -a --reflink=auto "$tree" "$root"
 mkdir "$root/build"
 cp -r guest "$out/key.pub" "$root/build"
-# shellcheck disable=SC2016 # the inner shell expands them
-isolated sh -ec 'mount -t proc proc "$0/proc"; for script; do chroot "$0" sh /build/$script; done' "$root" "${configure[@]}"
-rm -r "$root/build"
-
 kver=$(ls "$root/lib/modules")
+if is_foreign; then
+	rm "$root/sbin/init"
+	install /dev/stdin "$root/sbin/init" <<-EOF
+		#!/bin/sh -e
+		export PATH=/usr/sbin:/usr/bin
+		mount -t proc proc /proc
+		for script in ${configure[*]}; do sh /build/\$script; done
+		ln -sf ../lib/systemd/systemd /sbin/init
+		exec /sbin/init
+	EOF
+	depmod -b "$root" "$kver"
+	module_info() { modinfo -b "$root" -k "$kver" "$@" | sed "s|^$root||"; }
+else
+	# shellcheck disable=SC2016 # the inner shell expands them
+	isolated sh -ec 'mount -t proc proc "$0/proc"; for script; do chroot "$0" sh /build/$script; done' "$root" "${configure[@]}"
+	rm -r "$root/build"
+	module_info() { chroot "$root" modinfo -k "$kver" "$@"; }
+fi
+
 step "initrd for $kver"
 initrd=$work/initrd
 mkdir -p "$initrd"/{bin,dev,root,modules}
@@ -128,9 +149,9 @@ install -m755 "$here/guest/init.sh" "$initrd/init"
 add_module() {
 	local file dep
 	grep -qsx "$1" "$initrd/modules/order" && return 0
-	file=$(chroot "$root" modinfo -k "$kver" -n "$1")
+	file=$(module_info -n "$1")
 	[ "$file" = "(builtin)" ] && return 0
-	for dep in $(chroot "$root" modinfo -k "$kver" -F depends "$1" | tr ',' ' '); do add_module "$dep"; done
+	for dep in $(module_info -F depends "$1" | tr ',' ' '); do add_module "$dep"; done
 	case $file in
 	*.xz) xz -dc "$root$file" >"$initrd/modules/$1.ko" ;;
 	*) cp "$root$file" "$initrd/modules/$1.ko" ;;

@@ -4,7 +4,7 @@
 set -eu
 
 miss=
-for p in mmdebstrap qemu-system-x86 qemu-utils openssh-client iproute2 e2fsprogs cpio xz-utils util-linux crun; do
+for p in mmdebstrap qemu-system-x86 qemu-utils openssh-client iproute2 e2fsprogs cpio xz-utils util-linux kmod crun; do
 	dpkg-query -W -f='${Status}' "$p" 2>/dev/null | grep -q ' installed$' || miss="$miss $p"
 done
 [ -n "$miss" ] || exit 0

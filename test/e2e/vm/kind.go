@@ -27,9 +27,11 @@ type kind struct {
 	boots bool
 	// isPublic is set if nodes have a second card, on the public network.
 	isPublic bool
+	// emulated, if not nil, is the only way to run the kind, which has another architecture than the host.
+	emulated *accel
 }
 
-var kinds = []*kind{&small, &server}
+var kinds = []*kind{&small, &server, &selinux, &arm64}
 
 func findKind(name string) (*kind, error) {
 	var names []string
@@ -52,7 +54,7 @@ var small = kind{
 	name: "small",
 	// This is the fastest on a host with two cores: a task can use its share of one CPU while containerd works on the other.
 	size:     size{CPUs: 2, MemoryMiB: 2048},
-	hardware: smallHardware,
+	hardware: smallHardware(board),
 	kernel:   func(machine) string { return "net.ifnames=0 ipv6.disable=1" },
 	// These commands wait for containerd and sshd and run a first container, so that nodes are ready as soon as they are restored.
 	warmUp: []string{
@@ -69,17 +71,19 @@ const board = "q35,hpet=off,vmport=off,smm=off,usb=off,sata=off,smbus=off"
 
 // smallHardware keeps the memory in a file. A machine can restore a snapshot only if it has the same devices at the same
 // addresses as the machine that took the snapshot.
-func smallHardware(m machine) []string {
-	// The template writes its RAM to the file (share=on). Nodes map that file copy-on-write.
-	share := "on"
-	var incoming []string
-	if m.node > 0 {
-		share = "off"
-		incoming = []string{"-incoming", "defer"} // wait for the QMP command that loads the state
+func smallHardware(board string) func(machine) []string {
+	return func(m machine) []string {
+		// The template writes its RAM to the file (share=on). Nodes map that file copy-on-write.
+		share := "on"
+		var incoming []string
+		if m.node > 0 {
+			share = "off"
+			incoming = []string{"-incoming", "defer"} // wait for the QMP command that loads the state
+		}
+		return append([]string{
+			"-machine", board + ",memory-backend=ram", "-smp", strconv.Itoa(m.size.CPUs),
+			"-object", fmt.Sprintf("memory-backend-file,id=ram,size=%dM,mem-path=%s,share=%s", m.size.MemoryMiB, escape(m.ram), share),
+			"-netdev", private.netdev(m.node), "-device", "virtio-net-pci,netdev=private,romfile=,addr=4,mac=" + private.mac(0),
+		}, incoming...)
 	}
-	return append([]string{
-		"-machine", board + ",memory-backend=ram", "-smp", strconv.Itoa(m.size.CPUs),
-		"-object", fmt.Sprintf("memory-backend-file,id=ram,size=%dM,mem-path=%s,share=%s", m.size.MemoryMiB, escape(m.ram), share),
-		"-netdev", private.netdev(m.node), "-device", "virtio-net-pci,netdev=private,romfile=,addr=4,mac=" + private.mac(0),
-	}, incoming...)
 }

@@ -50,7 +50,8 @@ const usage = `usage: go run ./test/e2e/vm COMMAND
   down                     stop the nodes
 
 flags of build, template and up:
-  -kind NAME               small (the default), or server: Debian 13 with two cards, NUMA, RAID and AppArmor
+  -kind NAME               small (the default), or server: Debian 13 with two cards, NUMA, RAID and AppArmor;
+                           selinux and arm64 are variants of small
   -cpus N  -memory MiB     size of a node
   -fresh                   (up only) replace running nodes instead of reusing them
 

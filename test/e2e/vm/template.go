@@ -44,6 +44,9 @@ func (w *workspace) template(ctx context.Context, k *kind, s size) (template, er
 	if err != nil {
 		return template{}, err
 	}
+	if k.emulated != nil {
+		return w.templateOn(ctx, img, s, *k.emulated)
+	}
 	a, err := w.findAccel(ctx)
 	if err != nil {
 		return template{}, err
