@@ -121,7 +121,7 @@ func checkTerms(w *world, t *launched) {
 		case otherJob == job && o != t:
 			w.fail(RanTwice, "%s starts, but %s still runs on %s", t.id, o.id, other.host.name)
 		case otherJob == after || strings.HasPrefix(otherJob, after+"."):
-			if w.user.retried[o.service] == 0 || o.placed < t.placed { // A user's retry does not recall a launch.
+			if w.user.retried[o.service] == 0 { // A user's retry does not hold back a job that the first end has released.
 				w.fail(OutOfTurn, "%s starts, but its prerequisite %s still runs on %s", t.id, o.id, other.host.name)
 			}
 		case o.service == t.service:
