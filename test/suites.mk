@@ -1,5 +1,5 @@
 # The targets that each run one suite or tool, outside the tiers.
-.PHONY: release-check install-test server-test platform-test frameworks framework-tests mixed vagrant-test conformance shop faults leaks soak upgrade bench sim mutate fuzz
+.PHONY: release-check install-test server-test reboot-test platform-test frameworks framework-tests mixed vagrant-test conformance shop faults leaks soak upgrade bench sim mutate fuzz
 
 SUITE := MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test -v -count=1 -timeout 0
 
@@ -21,6 +21,9 @@ server-test: ## test the .deb on NODES (1) VMs that look like servers; RUN=PATTE
 	rc=0; MEZZO_E2E_REQUIRED=1 go test ./test/integration/server -vet=off -v -count=1 -timeout 0 -run '$(value RUN)' \
 		-deb $(abspath $(or $(DEB),bin/mezzo.deb)) || rc=$$?; \
 	$(if $(KEEP),,go run ./test/e2e/vm down;) exit $$rc
+
+reboot-test: ## reboot three such VMs in turn, under PostgreSQL and nginx
+	$(MAKE) --no-print-directory server-test NODES=3 CPUS=2 RUN=TestRebootInTurn
 
 platform-test: ## run tasks with limits on an emulated arm64 VM, and on one with SELinux; KINDS=arm64 or selinux selects one, KEEP=1 keeps it
 	test/e2e/vm/host-deps.sh

@@ -64,14 +64,14 @@ func TestBandwidth(t *testing.T) {
 			return nil
 		})
 	}
-	s.up(t, "shares", compose(0.3, 0.1))
-	awaitShare(75)
-	s.Write(t, s.n1, "/root/resized.yaml", "name: shares\n"+compose(0.3, 0.3))
-	s.Sh(t, s.n1, "mezzo up -d -f /root/resized.yaml")
+	s.up(t, "shares", compose(0.3, 0.3))
 	awaitShare(50)
+	s.Write(t, s.n1, "/root/resized.yaml", "name: shares\n"+compose(0.3, 0.1))
+	s.Sh(t, s.n1, "mezzo up -d -f /root/resized.yaml")
+	awaitShare(75)
 	filter := s.Sh(t, s.n1, "tc filter show dev eno1; systemctl restart mezzo-agent")
 	s.await(t, s.n1, `test "$(tc filter show dev eno1 | xargs)" != "`+strings.Join(strings.Fields(filter), " ")+`"`)
-	awaitShare(50)
+	awaitShare(75)
 }
 
 func countBytes(c net.Conn, sum *atomic.Int64) {
