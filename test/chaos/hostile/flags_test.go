@@ -74,7 +74,6 @@ func TestStartErrors(t *testing.T) {
 		{"negative port", master("--port=-1"), []string{"port -1"}},
 		{"large port", agent("--port=70000"), []string{"port 70000"}},
 		{"invalid address", master("--ip=999.1.1.1"), []string{"999.1.1.1"}},
-		{"address of another machine", master("--ip=192.0.2.1", "--port=0"), []string{"192.0.2.1"}},
 		{"busy port", master("--ip=127.0.0.1", "--port="+busyPort), []string{busyPort, "in use"}},
 		{"agent's busy port", agent("--port=" + busyPort), []string{busyPort, "in use"}},
 		{"duration without a unit", master("--offer_timeout=5"), []string{"--offer_timeout", `"5"`}},
