@@ -78,3 +78,20 @@ func TestEgress(t *testing.T) {
 	h.kill()
 	bob.cannotReach(h.node, h.address)
 }
+
+// TestEgressDuringReload has the moment of a reload in which the old rules still run, but their map is empty.
+func TestEgressDuringReload(t *testing.T) {
+	l := newLab(t, 1, unowned)
+	h := l.hosts[0]
+	l.outsider.serve(80)
+	open := must(h.task("ann", "r ann", "mezzo").dial("tcp", l.outsider))
+	defer open.Close()
+	ask(open, testenv.Timeout)
+	h.kill()
+	h.sh("nft flush map inet mezzo reach_outside")
+	must(open.Write([]byte("x")))
+	h.start()
+	if got := ask(open, testenv.Timeout); got != "x" {
+		t.Errorf("after the reload the connection gives %q, want the echo", got)
+	}
+}

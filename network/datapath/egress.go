@@ -98,6 +98,13 @@ func (r *ruleset) restrictions() {
 		r.rule("", protocol.is(unix.IPPROTO_ICMP), flowState.hasAny(expr.CtStateBitRELATED), r.accept)
 		r.rule("mezzo's own APIs", protocol.is(unix.IPPROTO_TCP), key{destination, port}.in(apiSet), r.accept)
 	}
+	// While Load replaces the table, the kernel can run the old rules for a moment with their maps already empty. A sender repeats a
+	// dropped packet, but a refusal would end its connection.
+	end := func(name wiring.Set) {
+		r.rule("", dispatch(name))
+		r.rule("the table is being replaced", flowState.hasAny(expr.CtStateBitESTABLISHED), r.drop)
+		r.rule("", goTo("refuse"))
+	}
 
 	begin("task_to_machine", unix.NF_INET_LOCAL_IN)
 	gateway := destination.is(r.Gateway.AsSlice()...)
@@ -106,14 +113,12 @@ func (r *ruleset) restrictions() {
 	}
 	r.rule("the agent relays a published port", gateway, isFrontend(wiring.Ports), r.accept)
 	r.rule("", isPing(), r.accept)
-	r.rule("", dispatch(machineMap))
-	r.rule("", goTo("refuse"))
+	end(machineMap)
 
 	begin("task_to_outside", unix.NF_INET_FORWARD)
 	r.rule("", destination.isUsed(), r.accept)
 	r.rule("a port that other software forwards", flowStatus.hasAny(statusDNAT), dispatch(machineMap))
-	r.rule("", dispatch(outsideMap))
-	r.rule("", goTo("refuse"))
+	end(outsideMap)
 }
 
 // reachChain adds a chain with the IPv4 rules of a list. The last of them matches every packet.
