@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -55,7 +56,7 @@ func TestAddresses(t *testing.T) {
 		h1.addCards(n, "203.0.113")
 		h2.addCards(n, "198.51.100")
 		h2.Sh("ip link del docker0; sysctl -w net.ipv4.ip_forward=0") // a new namespace inherits the value of the real machine
-		before := h2.hostState()
+		before, mounts := h2.hostState(), h2.mounts()
 
 		out := h1.says("mezzo init", 0, "Other machines reach this one at 203.0.113.2 (pub0).")
 		n.Expect("the output of init", out, `^  --address `+h1.IP+` +# eth0; private`)
@@ -95,14 +96,22 @@ func TestAddresses(t *testing.T) {
 		if after := h2.hostState(); after != before {
 			t.Errorf("before mezzo, h2 had\n%s\nand now it has\n%s", before, after)
 		}
+		if left := slices.DeleteFunc(h2.mounts(), func(m string) bool { return slices.Contains(mounts, m) }); len(left) > 0 {
+			t.Errorf("h2 still has the mounts %q", left)
+		}
 		h2.says("mezzo cleanup", 0, "Nothing was changed.")
 	})
 }
 
-// hostState returns what mezzo may change on a machine without cgroups, apart from its files in /etc and /var.
+// hostState returns what mezzo may change on a machine without cgroups, apart from mounts and its files in /etc and /var.
 func (m machine) hostState() string {
 	return m.Sh(`ip -br link | cut -d' ' -f1; ip route show table all proto 109; nft list tables; ls -d /run/mezzo* 2>/dev/null || true
-		grep -r . /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv4/conf/*/forwarding; cut -d' ' -f5 /proc/self/mountinfo`)
+		grep -r . /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv4/conf/*/forwarding`)
+}
+
+// mounts returns the IDs and paths of a machine's mounts. It has inherited some from other tests, which may end at any time.
+func (m machine) mounts() []string {
+	return strings.Split(m.Sh("cut -d' ' -f1,5 /proc/self/mountinfo"), "\n")
 }
 
 // checkPublicCard checks that a stranger reaches none of mezzo's own ports, and that the machine's commands still do.
