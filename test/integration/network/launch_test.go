@@ -236,7 +236,8 @@ func (c *oneAgent) localCluster() {
 	c.Until("mezzo local is up", func() bool { return local.Ended() || strings.Contains(local.Output(), "mezzo is up") })
 	laptop.Run(bin, "run", "-d", "--wait=1h", "-p", "8080:80", c.busybox, "sh", "-c", "echo local >index.html; exec httpd -f")
 	c.awaitPage(laptop, "http://127.0.0.1:8080/", "local")
-	c.Expect("the laptop's subnets", laptop.Run(bin, "network", "subnets"), `subnets in 10\.192\.0\.0/10`)
+	// The laptop has the name servers of the real machine, which may rule out a further range.
+	c.Expect("the laptop's subnets", laptop.Run(bin, "network", "subnets"), `subnets in (10\.192|10\.128|100\.64)\.0\.0/10`)
 	local.Signal(syscall.SIGTERM)
 	if code := local.Wait(); code != 0 {
 		c.t.Errorf("mezzo local ends with %d:\n%s", code, local.Output())
