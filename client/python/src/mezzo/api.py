@@ -365,6 +365,7 @@ class DoctorSecurityModules(TypedDict):
     """SecurityModules describes AppArmor and SELinux on an agent's machine."""
 
     apparmor: NotRequired[bool]
+    confined: NotRequired[list[str]]
     loaded: NotRequired[bool]
     no_parser: NotRequired[bool]
     selinux: NotRequired[bool]
