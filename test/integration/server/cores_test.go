@@ -55,7 +55,7 @@ func TestExclusiveCores(t *testing.T) {
 	s.await(t, s.n1, "mezzo describe waiter | grep 'no agent has .* free'")
 	s.Sh(t, s.n1, "mezzo down -p cores")
 	sleeps("705")
-	want("after the service", "daemons 0-1,6-7; 701 0-1,6-7; 702 0-1,6-7; 704 2-3; 705 4-5")
+	want("after the service", "daemons 0-1,4-5; 701 0-1,4-5; 702 4; 704 2-3; 705 6-7") // the agent spares the CPU that 702 names
 
 	s.Sh(t, s.n1, "mezzo kill solver waiter")
 	s.await(t, s.n1, "test -z \"$(find /run/mezzo/cores -type f)\"")
