@@ -53,10 +53,14 @@ func Due(tasks []Task, elapsed, limit time.Duration) (due []int) {
 			due = append(due, i)
 		}
 	}
-	if len(waiting) == len(tasks) { // Tasks from different versions of a file can form a cycle.
-		return waiting
+	if len(waiting) < len(tasks) {
+		return due
 	}
-	return due
+	// All wait. What a file declares then goes before what an undeclared service may need.
+	if first := slices.DeleteFunc(slices.Clone(waiting), func(i int) bool { return needed[tasks[i].Service] }); len(first) > 0 {
+		return first
+	}
+	return waiting // Tasks from different versions of a file can form a cycle.
 }
 
 // hasOther reports whether a set has a name that a list lacks.
