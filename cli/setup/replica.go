@@ -36,6 +36,9 @@ func (p *replicaProgress) missing(all []Replica) string {
 	leader, learns := all[leads], all[own].Role == "learns"
 	p.goal = cmp.Or(p.goal, leader.End)
 	p.voters = leader.Voters
+	if leads == own && len(p.voters) == 1 { // Just after a move, the log still has its old address.
+		p.voters = []string{p.addr}
+	}
 	// The leader fills a free vote at once, and otherwise adds two masters together.
 	isVoteFree := len(leader.Voters)%2 == 0 && len(leader.Learners) > 0
 	switch {

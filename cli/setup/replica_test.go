@@ -36,3 +36,12 @@ func TestReplicaProgress(t *testing.T) {
 		}
 	}
 }
+
+// TestLoneMasterHasMoved has a master whose log still names its old address.
+func TestLoneMasterHasMoved(t *testing.T) {
+	p := replicaProgress{addr: "new:5050"}
+	missing := p.missing([]Replica{{Addr: p.addr, Role: "leads", Voters: []string{"old:5050"}}})
+	if missing != "" || len(p.voters) != 1 || p.voters[0] != p.addr {
+		t.Errorf("it lacks %q, and the voters are %q; want only its new address", missing, p.voters)
+	}
+}
