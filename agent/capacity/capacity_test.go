@@ -35,6 +35,7 @@ func TestMachines(t *testing.T) {
 		{"64 CPUs, 512 GiB", server(64, 512<<10), 3930, 518324, 520348, 8192},
 		{"the same with 400 GiB of huge pages", withHugePages, 2330, 111918, 112355, 8192},
 		{"128 GiB, of which the kernel keeps 6 free", withReserve, 7296, 123292, 123773, 4096},
+		{"192 CPUs, 128 GiB", server(192, 128<<10), 2120, 128448, 128949, 24576},
 		{"256 CPUs, 2 TiB", server(256, 2<<20), 13988, 2075026, 2083131, 32768},
 	} {
 		p, err := PlanFor("", tc.m)
@@ -62,8 +63,9 @@ func TestPromisesFit(t *testing.T) {
 		}
 		caps := m.Caps(p.Offer.MemBytes())
 		offered, outside := p.Offer.MemBytes(), usable*mib-caps.MemBytes
+		apartFromCPUs := (usable - 4*int64(m.CPUs)) * mib // the kernel needs 4 MiB for each
 		switch {
-		case offered < usable*mib/100*45 || usable >= 128<<10 && offered < usable*mib/100*98:
+		case offered < usable*mib/100*45 || usable >= 128<<10 && offered < apartFromCPUs/100*98:
 			t.Fatalf("the agent offers only %d MiB", offered/mib)
 		case caps.MemBytes-offered < 2*caps.Headroom():
 			t.Fatalf("borrowers are evicted as soon as all is reserved: cap %d MiB, offer %d", caps.MemBytes/mib, offered/mib)
