@@ -1,5 +1,5 @@
 # The targets that each run one suite or tool, outside the tiers.
-.PHONY: release-check install-test server-test reboot-test platform-test frameworks framework-tests mixed vagrant-test conformance shop faults leaks soak upgrade bench sim mutate fuzz
+.PHONY: release-check install-test server-test reboot-test platform-test frameworks framework-tests mixed vagrant-test conformance shop faults leaks soak upgrade bench sim properties mutate fuzz
 
 SUITE := MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test -v -count=1 -timeout 0
 
@@ -93,6 +93,10 @@ FUZZTIME ?= 20s
 sim: ## simulate 10,000 histories of the replicated log, and FAULTS (1000000) faults of whole clusters; or SEEDS of each, from seed FIRST (1)
 	go test ./replog/paxos -run TestSim -timeout 0 -seeds $(or $(SEEDS),10000) -first $(or $(FIRST),1)
 	go test ./test/sim -v -count=1 -run TestRandomStories -timeout 0 $(if $(SEEDS),-seeds $(SEEDS),-faults $(or $(FAULTS),1000000)) -first $(or $(FIRST),1)
+
+properties: ## check the properties with CHECKS (2000) new random inputs each; `make test` always uses the same 100
+	RAPID_CHECKS=$(or $(CHECKS),2000) go test -vet=off -short -count=1 -timeout 0 \
+		$$(go list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | awk '/pgregory.net.rapid/ {print $$1}')
 
 mutate: ## list the small changes of PKG that no test notices; TESTS, RUN, SKIP, FILES, OPS, N, SEED, RETRY, OUT, JOBS
 	@go build -o bin/mutate ./test/tools/mutate

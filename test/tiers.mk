@@ -14,6 +14,9 @@ timed = rc=0; $(MAKE) --no-print-directory -k -j8 $(1) || rc=$$?; $(VM_DOWN); ec
 	echo "make $@: $$((SECONDS / 60)) min $$((SECONDS % 60)) s; all phases used $$(awk '{n += $$7} END {print n}' bin/phases.txt) s of CPU"; exit $$rc
 PHASE = @test/phase.sh $(@:phase-%=%) $(SHELL) $(.SHELLFLAGS)
 
+# A commit that passes once must pass again, so properties get the same inputs in each run. `make properties` tries new ones.
+phase-%: export RAPID_SEED ?= 1
+
 # go test runs no vet, because lint does.
 TESTENV := MEZZO_BIN=$(CURDIR)/bin/mezzo MEZZO_TEST_REQUIRED=1 MEZZO_E2E_REQUIRED=1
 # Agents read this variable too, and don't start if its file is missing. So only targets that build the file set it.
