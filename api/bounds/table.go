@@ -226,7 +226,7 @@ var servicesRows = []row{
 	{text(Word), `TransferRequest.Team TransferRequest.Kind TransferRequest.ID TransferCancel.Team`},
 	{text(Name), `TransferRequest.Volume TransferRequest.Agent TransferRequest.Snapshot TransferRequest.As TransferCancel.ID`},
 	{texts(5000, Line), `TransferRequest.Confirmed`},
-	{text(Word), `Origin.Host Origin.RootCommit`},
+	{text(Word), `Origin.Host Origin.RootCommit Source.Commit`},
 	{text(Name), `Origin.Dir Origin.Path Origin.Remote`},
 	{texts(1000, Word), `Submission.Keep Submission.Only`},
 }

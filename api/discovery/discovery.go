@@ -38,8 +38,10 @@ const (
 	DataClaims = 2
 	// JobDeadlines is the revision from which a drain can let jobs finish.
 	JobDeadlines = 3
+	// Releases is the revision from which a master numbers the releases of projects, and rolls them back whole.
+	Releases = 4
 	// APIRevision is the revision of this release.
-	APIRevision = JobDeadlines
+	APIRevision = Releases
 )
 
 // Cluster is what one master knows about its cluster.

@@ -2,7 +2,8 @@
 // package client sends it, and docs/reference/services-api.md describes it for other languages.
 //
 // A team has projects, such as one Compose file each, and a project has
-// services, jobs and volumes. Each change of a service's description is a new version.
+// services, jobs and volumes. Each change of a service's description is a new version, and each submission that
+// changes something is a new release of its project.
 //
 // Times are RFC 3339. Clients must ignore fields and states that they don't know.
 //
@@ -16,6 +17,7 @@ const (
 	SubmitPath        = "/services/submit"         // POST Submission: Plan
 	CommandPath       = "/services/command"        // POST Command: Plan
 	VersionsPath      = "/services/versions"       // GET ?Scope with project and service: Versions
+	ReleasesPath      = "/services/releases"       // GET ?Scope: Releases
 	RunsPath          = "/services/runs"           // GET ?Scope: Runs
 	VolumesPath       = "/services/volumes"        // GET ?Scope: Volumes
 	DrainPath         = "/services/drain"          // GET ?agent=ID for each agent, optionally with grace=30s: DrainPlan; changes nothing

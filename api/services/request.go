@@ -27,6 +27,8 @@ type Submission struct {
 	ID string `json:"id,omitempty"`
 	// Origin is added to Volumes.Origins of the project, unless it is nil.
 	Origin *Origin `json:"origin,omitempty"`
+	// Source is stored with the release, if the submission makes one.
+	Source Source `json:"source,omitzero"`
 	// Prune removes the project's services that Project lacks. Otherwise they stay as they are.
 	Prune bool `json:"prune,omitempty"`
 	// Keep names services that stay as they are although Project lacks them, such as those in inactive profiles.
@@ -50,7 +52,7 @@ const (
 	Restart      Verb = "restart"       // replaces the tasks in turns, as an update does
 	Retry        Verb = "retry"         // ends the back-off of failed tasks
 	Rebalance    Verb = "rebalance"     // moves replicas until they are spread evenly
-	Rollback     Verb = "rollback"      // returns to an earlier version
+	Rollback     Verb = "rollback"      // returns a service to an earlier version, or a project to an earlier release
 	Stop         Verb = "stop"          // stops the tasks, and keeps all else
 	Start        Verb = "start"         // starts stopped services, and those that they depend on
 	Down         Verb = "down"          // stops and removes services; their volumes stay
@@ -68,6 +70,7 @@ type Command struct {
 	Verb     Verb   `json:"verb"`
 	Replicas *int   `json:"replicas,omitempty"` // for Scale
 	Version  uint64 `json:"version,omitempty"`  // for Rollback of one service; 0: the version before the current one
+	Release  uint64 `json:"release,omitempty"`  // for Rollback of a project; 0: the last release before the current one that has worked
 	Volume   string `json:"volume,omitempty"`   // for the verbs of volumes: Volume.Name; for RemoveVolume also OldCopy.Name
 	Agent    string `json:"agent,omitempty"`    // for UseVolume: the ID of a registered agent; for an old copy: optionally that of its agent
 	// Force lets RemoveVolume and UseVolume give up a volume although its agent can't be reached. The data stays on that agent.
@@ -96,6 +99,10 @@ type Plan struct {
 	Changes  []Change `json:"changes"`            // sorted by service
 	Warnings []string `json:"warnings,omitempty"` // about things that will not work as the user may expect
 	Notes    []string `json:"notes,omitempty"`    // what else the user should know about the changes
+	// Release is the number of the release that the request makes, or to which it returns; 0 if it does neither.
+	// Replaces is then the release that the project had before, if it had one.
+	Release  uint64   `json:"release,omitempty"`
+	Replaces *Release `json:"replaces,omitempty"`
 	// Questions has the changes of data that need consent, also those that the request has answered. Only a plan or a dry run
 	// succeeds with open ones.
 	Questions []DataQuestion `json:"questions,omitempty"`

@@ -25,6 +25,9 @@ type Project struct {
 	// Blocked is the reason why no task is launched for this team, such as the pause after a restore.
 	Blocked  string    `json:"blocked,omitempty"`
 	Services []Service `json:"services"` // with the jobs, sorted by name
+	// Release is the current release. FailedRelease is the newest one if that has failed, until a user rolls the project back.
+	Release       *Release `json:"release,omitempty"`
+	FailedRelease *Release `json:"failed_release,omitempty"`
 }
 
 // State summarizes a service or job.
@@ -107,14 +110,14 @@ type AnonymousVolume struct {
 	Host   string `json:"host"`
 }
 
-// Outcome is the result of a Rollout or Run.
+// Outcome is the result of a Rollout, a Run or a Release.
 type Outcome string
 
 // The outcomes.
 const (
 	InProgress Outcome = "in_progress"
 	Succeeded  Outcome = "succeeded"
-	RolledBack Outcome = "rolled_back" // only for a Rollout
+	RolledBack Outcome = "rolled_back" // only for a Rollout or a Release
 	GaveUp     Outcome = "failed"
 	Skipped    Outcome = "skipped" // only for a Run
 )
@@ -168,6 +171,11 @@ type Version struct {
 	Created time.Time `json:"created"`
 	User    string    `json:"user"` // the login that has submitted it, or has restarted the service
 	Current bool      `json:"current,omitempty"`
+	// Release is the number of the release that has brought it, and Source is that release's. They are not set if no kept one has.
+	Release uint64 `json:"release,omitempty"`
+	Source  Source `json:"source,omitzero"`
+	// Failed is set if that release has failed, and no other has worked with this version.
+	Failed bool `json:"failed,omitempty"`
 	// RolledBack is when a user last returned to this version, and RolledBackBy is that user's login.
 	RolledBack   time.Time    `json:"rolled_back,omitzero"`
 	RolledBackBy string       `json:"rolled_back_by,omitempty"`

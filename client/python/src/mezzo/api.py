@@ -819,6 +819,7 @@ class ServicesCommand(TypedDict):
     force: NotRequired[bool]
     if_revision: NotRequired[int]
     project: NotRequired[str]
+    release: NotRequired[int]
     replicas: NotRequired[int]
     service: NotRequired[str]
     team: NotRequired[str]
@@ -1106,7 +1107,7 @@ class ServicesOrigin(TypedDict):
     root_commit: NotRequired[str]
 
 
-ServicesOutcome: TypeAlias = 'Literal["in_progress", "succeeded", "rolled_back", "failed", "skipped"]'
+ServicesOutcome: TypeAlias = 'Literal["superseded", "in_progress", "succeeded", "rolled_back", "failed", "skipped"]'
 
 
 class ServicesPlan(TypedDict):
@@ -1116,6 +1117,8 @@ class ServicesPlan(TypedDict):
     notes: NotRequired[list[str]]
     project: str
     questions: NotRequired[list[ServicesDataQuestion]]
+    release: NotRequired[int]
+    replaces: NotRequired[ServicesRelease]
     revision: int
     snapshots: NotRequired[list[ServicesDifference]]
     team: str
@@ -1136,8 +1139,10 @@ class ServicesProject(TypedDict):
     """Project is the state of one project."""
 
     blocked: NotRequired[str]
+    failed_release: NotRequired[ServicesRelease]
     framework_id: NotRequired[str]
     name: str
+    release: NotRequired[ServicesRelease]
     revision: int
     services: NotRequired[list[ServicesService] | None]
     team: str
@@ -1180,6 +1185,45 @@ class ServicesQueue(TypedDict):
     jobs: NotRequired[list[ServicesOneOff] | None]
     omitted: NotRequired[int]
     whole: NotRequired[ServicesOneOff]
+
+
+class ServicesRelease(TypedDict):
+    """Release is the state of a whole project after one submission that has changed it."""
+
+    changed: NotRequired[list[str]]
+    created: str
+    current: NotRequired[bool]
+    failure: NotRequired[ServicesReleaseFailure]
+    more_changed: NotRequired[int]
+    number: int
+    outcome: ServicesOutcome
+    project: NotRequired[str]
+    rolled_back: NotRequired[str]
+    rolled_back_by: NotRequired[str]
+    service: NotRequired[str]
+    source: NotRequired[ServicesSource]
+    team: NotRequired[str]
+    user: str
+
+
+class ServicesReleaseFailure(TypedDict):
+    """ReleaseFailure says why a release has failed, and what has become of the project."""
+
+    cause: str
+    next: NotRequired[str]
+    running: NotRequired[str]
+    service: str
+    stays: NotRequired[str]
+    task: NotRequired[str]
+    time: str
+    went_back_to: NotRequired[int]
+
+
+class ServicesReleases(TypedDict):
+    """Releases has the kept releases of the selected projects, the newest first for each project."""
+
+    releases: NotRequired[list[ServicesRelease] | None]
+    unknown_teams: NotRequired[list[str]]
 
 
 class ServicesRetried(TypedDict):
@@ -1337,6 +1381,13 @@ ServicesSnapshotState: TypeAlias = 'Literal["good", "unverified", "damaged", "de
 ServicesSnapshotVerb: TypeAlias = 'Literal["protect", "unprotect", "reset", "snapshot", "verify", "remove", "scan"]'
 
 
+class ServicesSource(TypedDict):
+    """Source says which commit a submission was made from. The client reports it, and the masters only store it."""
+
+    commit: NotRequired[str]
+    dirty: NotRequired[bool]
+
+
 class ServicesStaleMount(TypedDict):
     """StaleMount is a mount of a local directory whose edits did not arrive in its volume."""
 
@@ -1367,6 +1418,7 @@ class ServicesSubmission(TypedDict):
     origin: NotRequired[ServicesOrigin]
     project: SpecProject
     prune: NotRequired[bool]
+    source: NotRequired[ServicesSource]
     team: NotRequired[str]
 
 
@@ -1489,9 +1541,12 @@ class ServicesVersion(TypedDict):
     created: str
     current: NotRequired[bool]
     differences: NotRequired[list[ServicesDifference]]
+    failed: NotRequired[bool]
     number: int
+    release: NotRequired[int]
     rolled_back: NotRequired[str]
     rolled_back_by: NotRequired[str]
+    source: NotRequired[ServicesSource]
     spec: SpecService
     user: str
 
@@ -3063,6 +3118,11 @@ class Operations:
         """Get the targets for Prometheus's http_sd."""
         request = Request("GET", "/services/prometheus", query={"team": team, "project": project, "service": service})
         return cast('list[ExportTargets]', self.transport.json(request))
+
+    def list_releases(self, *, team: str | None = None, project: str | None = None, service: str | None = None) -> ServicesReleases:
+        """List the releases of projects."""
+        request = Request("GET", "/services/releases", query={"team": team, "project": project, "service": service})
+        return cast('ServicesReleases', self.transport.json(request))
 
     def list_runs(self, *, team: str | None = None, project: str | None = None, service: str | None = None) -> ServicesRuns:
         """List the runs of jobs."""
