@@ -40,8 +40,10 @@ const (
 	JobDeadlines = 3
 	// Releases is the revision from which a master numbers the releases of projects, and rolls them back whole.
 	Releases = 4
+	// RegistryLogins is the revision from which services and jobs pull their images with their team's login for the registry.
+	RegistryLogins = 5
 	// APIRevision is the revision of this release.
-	APIRevision = Releases
+	APIRevision = RegistryLogins
 )
 
 // Cluster is what one master knows about its cluster.

@@ -40,6 +40,10 @@ const UpdateRecords = "update-records"
 // DiskReports is the message link.Disk, which an agent sends only to a master that understands it.
 const DiskReports = "disk-reports"
 
+// HealthVerdicts means that the master's scheduler replaces the unhealthy tasks that have the label labels.ReportUnhealthy. Under
+// any other leader, the agent kills them itself.
+const HealthVerdicts = "health-verdicts"
+
 // VolumeAliases is in use while a volume of the tenant has a further name. Release 0.1.0 would start its services empty.
 const VolumeAliases = "volume-aliases"
 
@@ -56,7 +60,7 @@ var (
 	// Replicas is the protocol between replicas of the log.
 	Replicas = newFormat()
 	// Link is the protocol between an agent and the master.
-	Link = newFormat(Feature{Name: DiskReports})
+	Link = newFormat(Feature{Name: DiskReports}, Feature{Name: HealthVerdicts})
 )
 
 // Understands reports whether the peer that sent s knows a feature. If it does not, it

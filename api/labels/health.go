@@ -17,6 +17,20 @@ const Forever = 100 * 365 * 24 * time.Hour
 // kills the task for them.
 const KeepUnhealthy = "mezzo.keep_unhealthy"
 
+// ReportUnhealthy is a label of a service's task with a health check. Its value is "true". Once the check has passed, the agent
+// only reports failures, with the label HealthLost, and the scheduler decides on the kill. An agent of 0.1.0 ignores the label.
+const ReportUnhealthy = "mezzo.report_unhealthy"
+
+// HealthLost is a status label for tasks with the label ReportUnhealthy. It means that the check has passed before, and fails now.
+// Its value is RetriesLeft or RetriesUsed.
+const HealthLost = "mezzo.health_lost"
+
+// The values of HealthLost.
+const (
+	RetriesLeft = "retries_left"
+	RetriesUsed = "retries_used"
+)
+
 // HealthStarting is a status label for the tasks of services and jobs. Its value is "true". It means that the task's health check has
 // neither passed nor used up its retries. The status may still say that the task is not healthy, as in Mesos.
 const HealthStarting = "mezzo.health_starting"

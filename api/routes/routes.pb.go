@@ -717,6 +717,8 @@ type Endpoint struct {
 	Address uint32 `protobuf:"fixed32,12,opt,name=address,proto3" json:"address,omitempty"`
 	// True while the task runs, is healthy and is not being killed.
 	Ready bool `protobuf:"varint,13,opt,name=ready,proto3" json:"ready,omitempty"`
+	// True while the task runs and fails a health check that it has passed before. It gets traffic if no endpoint is ready.
+	Fallback bool `protobuf:"varint,23,opt,name=fallback,proto3" json:"fallback,omitempty"`
 	// True while the master does not hear from the agent.
 	Suspect bool `protobuf:"varint,14,opt,name=suspect,proto3" json:"suspect,omitempty"`
 	// True once the master counts the task as ended. Its container may still be stopping.
@@ -876,6 +878,13 @@ func (x *Endpoint) GetAddress() uint32 {
 func (x *Endpoint) GetReady() bool {
 	if x != nil {
 		return x.Ready
+	}
+	return false
+}
+
+func (x *Endpoint) GetFallback() bool {
+	if x != nil {
+		return x.Fallback
 	}
 	return false
 }
@@ -1334,8 +1343,10 @@ type Local struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Owner *Owner                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
 	// 0 if the container has left the network.
-	Address       uint32 `protobuf:"fixed32,2,opt,name=address,proto3" json:"address,omitempty"`
-	Ready         bool   `protobuf:"varint,3,opt,name=ready,proto3" json:"ready,omitempty"`
+	Address uint32 `protobuf:"fixed32,2,opt,name=address,proto3" json:"address,omitempty"`
+	Ready   bool   `protobuf:"varint,3,opt,name=ready,proto3" json:"ready,omitempty"`
+	// As in Endpoint.
+	Fallback      bool `protobuf:"varint,4,opt,name=fallback,proto3" json:"fallback,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1387,6 +1398,13 @@ func (x *Local) GetAddress() uint32 {
 func (x *Local) GetReady() bool {
 	if x != nil {
 		return x.Ready
+	}
+	return false
+}
+
+func (x *Local) GetFallback() bool {
+	if x != nil {
+		return x.Fallback
 	}
 	return false
 }
@@ -1828,7 +1846,7 @@ const file_routes_routes_proto_rawDesc = "" +
 	"\tNamedPort\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x1a\n" +
-	"\bprotocol\x18\x03 \x01(\tR\bprotocol\"\xfc\x05\n" +
+	"\bprotocol\x18\x03 \x01(\tR\bprotocol\"\x98\x06\n" +
 	"\bEndpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x19\n" +
 	"\bagent_id\x18\x02 \x01(\tR\aagentId\x12,\n" +
@@ -1849,7 +1867,8 @@ const file_routes_routes_proto_rawDesc = "" +
 	"\n" +
 	"host_ports\x18\xb4\x01 \x03(\rR\thostPorts\x12\x18\n" +
 	"\aaddress\x18\f \x01(\aR\aaddress\x12\x14\n" +
-	"\x05ready\x18\r \x01(\bR\x05ready\x12\x18\n" +
+	"\x05ready\x18\r \x01(\bR\x05ready\x12\x1a\n" +
+	"\bfallback\x18\x17 \x01(\bR\bfallback\x12\x18\n" +
 	"\asuspect\x18\x0e \x01(\bR\asuspect\x12\x14\n" +
 	"\x05ended\x18\x0f \x01(\bR\x05ended\x12)\n" +
 	"\x04peer\x18\x10 \x01(\v2\x15.mezzo.routes.v1.PeerR\x04peer\x12\x1f\n" +
@@ -1892,11 +1911,12 @@ const file_routes_routes_proto_rawDesc = "" +
 	"\x05parts\x18\x04 \x03(\fR\x05parts\x12\x12\n" +
 	"\x04more\x18\x05 \x01(\bR\x04more\x12\x1c\n" +
 	"\tconfirmed\x18\x06 \x01(\x04R\tconfirmed\x12+\n" +
-	"\x04used\x18\a \x03(\v2\x17.mezzo.routes.v1.PrefixR\x04used\"e\n" +
+	"\x04used\x18\a \x03(\v2\x17.mezzo.routes.v1.PrefixR\x04used\"\x81\x01\n" +
 	"\x05Local\x12,\n" +
 	"\x05owner\x18\x01 \x01(\v2\x16.mezzo.routes.v1.OwnerR\x05owner\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\aR\aaddress\x12\x14\n" +
-	"\x05ready\x18\x03 \x01(\bR\x05ready\"\xa1\x01\n" +
+	"\x05ready\x18\x03 \x01(\bR\x05ready\x12\x1a\n" +
+	"\bfallback\x18\x04 \x01(\bR\bfallback\"\xa1\x01\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x06locals\x18\x02 \x03(\v2\x16.mezzo.routes.v1.LocalR\x06locals\x12\x18\n" +
