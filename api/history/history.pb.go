@@ -30,8 +30,8 @@ const (
 type Record struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Ids, name, state, statuses with their times, scalar resources, limits, user.
-	// The environment, labels, data, volumes and discovery are left out: they may
-	// hold secrets.
+	// The environment, data, volumes and discovery are left out: they may hold
+	// secrets. Of the labels, only those that name a service's replica are kept.
 	Task          *v1.Task `protobuf:"bytes,1,opt,name=task" json:"task,omitempty"`
 	ContainerId   *string  `protobuf:"bytes,2,opt,name=container_id,json=containerId" json:"container_id,omitempty"`
 	FrameworkName *string  `protobuf:"bytes,3,opt,name=framework_name,json=frameworkName" json:"framework_name,omitempty"`
@@ -191,7 +191,11 @@ type Output struct {
 	// The last bytes of the stream.
 	Tail []byte `protobuf:"bytes,1,opt,name=tail" json:"tail,omitempty"`
 	// True if the task wrote more than tail contains.
-	Cut           *bool `protobuf:"varint,2,opt,name=cut" json:"cut,omitempty"`
+	Cut *bool `protobuf:"varint,2,opt,name=cut" json:"cut,omitempty"`
+	// For each of the last lines of tail, its place among the last lines of both
+	// streams. It is set only if the task wrote to both, and did not finish.
+	// Agents of 0.1.0 never set it.
+	Ranks         []uint32 `protobuf:"varint,3,rep,packed,name=ranks" json:"ranks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -238,6 +242,13 @@ func (x *Output) GetCut() bool {
 		return *x.Cut
 	}
 	return false
+}
+
+func (x *Output) GetRanks() []uint32 {
+	if x != nil {
+		return x.Ranks
+	}
+	return nil
 }
 
 // Query selects records. Each field that is set narrows it.
@@ -341,10 +352,11 @@ const file_history_history_proto_rawDesc = "" +
 	"\fsandbox_user\x18x \x01(\tR\vsandboxUser\x120\n" +
 	"\x06stdout\x18\t \x01(\v2\x18.mezzo.history.v1.OutputR\x06stdout\x120\n" +
 	"\x06stderr\x18\n" +
-	" \x01(\v2\x18.mezzo.history.v1.OutputR\x06stderr\".\n" +
+	" \x01(\v2\x18.mezzo.history.v1.OutputR\x06stderr\"H\n" +
 	"\x06Output\x12\x12\n" +
 	"\x04tail\x18\x01 \x01(\fR\x04tail\x12\x10\n" +
-	"\x03cut\x18\x02 \x01(\bR\x03cut\"\xad\x01\n" +
+	"\x03cut\x18\x02 \x01(\bR\x03cut\x12\x18\n" +
+	"\x05ranks\x18\x03 \x03(\rB\x02\x10\x01R\x05ranks\"\xad\x01\n" +
 	"\x05Query\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x128\n" +
 	"\fframework_id\x18\x02 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12(\n" +

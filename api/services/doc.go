@@ -19,6 +19,7 @@ const (
 	VersionsPath      = "/services/versions"       // GET ?Scope with project and service: Versions
 	ReleasesPath      = "/services/releases"       // GET ?Scope: Releases
 	RunsPath          = "/services/runs"           // GET ?Scope: Runs
+	FailuresPath      = "/services/failures"       // GET ?Scope: Failures
 	VolumesPath       = "/services/volumes"        // GET ?Scope: Volumes
 	DrainPath         = "/services/drain"          // GET ?agent=ID for each agent, optionally with grace=30s: DrainPlan; changes nothing
 	DrainProgressPath = "/services/drain/progress" // GET ?agent=ID, once for each agent: DrainProgress

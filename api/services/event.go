@@ -3,7 +3,8 @@ package services
 import "time"
 
 // Event reports one change. The leader keeps the latest events in memory. The masters also store the
-// latest ones of the kinds ChangeEvent, RolloutEvent and TransferEvent, so these survive a failover.
+// latest ones of the kinds ChangeEvent, RolloutEvent, TransferEvent and MachineEvent, and each service's last failures, so these
+// survive a failover. No event has output of a task; see Failure.
 type Event struct {
 	// ID is opaque. Pass the last one as ?after= to resume the stream.
 	ID   string    `json:"id"`
@@ -14,7 +15,12 @@ type Event struct {
 	Task    string `json:"task,omitempty"` // the ID of the task, if the event is about one; a one-off job has no Project
 	Version uint64 `json:"version,omitempty"`
 	Message string `json:"message,omitempty"` // a sentence for people
-	// Services has the project's services that mount the volumes of an event about volumes. It is not set if they are many.
+	// Failure is set if the task has failed. It counts the failures of the service, from 1. Slot and Host are then set too.
+	Failure uint64 `json:"failure,omitempty"`
+	Slot    int    `json:"slot,omitempty"` // the number of the replica
+	Host    string `json:"host,omitempty"` // also set in a MachineEvent
+	// Services has the project's services that mount the volumes of an event about volumes, or that had tasks on the machine of a
+	// MachineEvent. It is not set if they are many.
 	Services []string `json:"services,omitzero"`
 	// Severity is not set in a heartbeat or a gap.
 	Severity Severity `json:"severity,omitempty"`
@@ -55,9 +61,10 @@ const (
 	BlockedEvent  EventKind = "blocked" // the team can no longer, or can again, launch tasks
 	// TransferEvent means that a move or a restore began or ended, or that an agent has set a copy of a volume aside.
 	TransferEvent EventKind = "transfer"
+	MachineEvent  EventKind = "machine" // a machine with tasks of the project is lost, or answers again
 
 	// Gap means that events are missing, because another master leads or the client was away for too
-	// long. The client should read the Status again.
+	// long. The client should read the Status again. A gap among earlier events has a Message, which says what is missing.
 	Gap EventKind = "gap"
 	// Heartbeat shows that a quiet stream is alive. The first line of a stream is a Heartbeat or a Gap.
 	Heartbeat EventKind = "heartbeat"

@@ -30,6 +30,8 @@ type Agent struct {
 	Since       time.Time   `json:"since,omitzero"` // when it registered, or became unreachable
 	Version     string      `json:"version,omitempty"`
 	Zone        string      `json:"zone,omitempty"`
+	// Lost is true if it is unreachable, or has been silent for so long that its machine has probably failed.
+	Lost bool `json:"lost,omitempty"`
 	// LastAddress is set instead of Address while the agent is unreachable: the "ip:port" that it last had.
 	LastAddress string `json:"last_address,omitempty"`
 

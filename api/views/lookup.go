@@ -24,8 +24,10 @@ type Lookup struct {
 
 	Guess string `json:"guess,omitempty"` // as in List
 	// Reconnecting counts the agents that have yet to report their tasks to a new leader. The task may be one of those.
-	Reconnecting int    `json:"reconnecting,omitempty"`
-	Incomplete   string `json:"incomplete,omitempty"` // as in List
+	Reconnecting int `json:"reconnecting,omitempty"`
+	// Lost has the hosts of up to 100 of those agents whose machines have probably failed. Nobody should wait for them.
+	Lost       []string `json:"lost,omitempty"`
+	Incomplete string   `json:"incomplete,omitempty"` // as in List
 }
 
 // FullID returns the ref that matches only the task id of a framework.

@@ -28,6 +28,8 @@ export interface Agent {
   since?: string;
   version?: string;
   zone?: string;
+  /** Lost is true if it is unreachable, or has been silent for so long that its machine has probably failed. */
+  lost?: boolean;
   /** LastAddress is set instead of Address while the agent is unreachable: the "ip:port" that it last had. */
   last_address?: string;
   /** without revocable resources */
@@ -531,6 +533,8 @@ export interface Lookup {
   guess?: string;
   /** Reconnecting counts the agents that have yet to report their tasks to a new leader. The task may be one of those. */
   reconnecting?: number;
+  /** Lost has the hosts of up to 100 of those agents whose machines have probably failed. Nobody should wait for them. */
+  lost?: string[];
   /** as in List */
   incomplete?: string;
 }

@@ -444,6 +444,13 @@ class ExportTargets(TypedDict):
     targets: NotRequired[list[str] | None]
 
 
+class HistoryLine(TypedDict):
+    """Line is one line of a task's output."""
+
+    stream: Literal["stdout", "stderr"]
+    text: str
+
+
 class LabelsFileAccess(TypedDict):
     """FileAccess has the owner and the mode of a file in a container. Each field is nil to keep the default."""
 
@@ -514,7 +521,7 @@ class OpenidClient(TypedDict):
     scopes: NotRequired[list[str] | None]
 
 
-ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "command_not_found", "command_not_executable", "no_cluster_network", "machine_shutdown", "not_listening", "listens_elsewhere", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "filled_once", "no_room", "agent_silent", "on_hold"]'
+ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "agent_lost", "command_not_found", "command_not_executable", "no_cluster_network", "machine_shutdown", "not_listening", "listens_elsewhere", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "filled_once", "no_room", "agent_silent", "on_hold"]'
 
 
 class Refusal(TypedDict):
@@ -936,8 +943,11 @@ class ServicesDrainedVolume(TypedDict):
 
 class ServicesEvent(TypedDict):
     """Event reports one change. The leader keeps the latest events in memory. The masters also store the latest ones of the kinds
-    ChangeEvent, RolloutEvent and TransferEvent, so these survive a failover."""
+    ChangeEvent, RolloutEvent, TransferEvent and MachineEvent, and each service's last failures, so these survive a failover. No event has
+    output of a task; see Failure."""
 
+    failure: NotRequired[int]
+    host: NotRequired[str]
     id: str
     kind: ServicesEventKind
     message: NotRequired[str]
@@ -945,6 +955,7 @@ class ServicesEvent(TypedDict):
     service: NotRequired[str]
     services: NotRequired[list[str]]
     severity: NotRequired[ServicesSeverity]
+    slot: NotRequired[int]
     task: NotRequired[str]
     team: NotRequired[str]
     time: str
@@ -952,13 +963,44 @@ class ServicesEvent(TypedDict):
     version: NotRequired[int]
 
 
-ServicesEventKind: TypeAlias = 'Literal["change", "service", "rollout", "task", "run", "volume", "snapshot", "blocked", "transfer", "gap", "heartbeat"]'
+ServicesEventKind: TypeAlias = 'Literal["change", "service", "rollout", "task", "run", "volume", "snapshot", "blocked", "transfer", "machine", "gap", "heartbeat"]'
 
 
 class ServicesEvents(TypedDict):
     """Events is the answer to GET /services/events?last=N."""
 
     events: NotRequired[list[ServicesEvent] | None]
+
+
+class ServicesFailure(TypedDict):
+    """Failure is a task of a service or job that has failed. The masters store the last ones of each service, so they outlast the task's
+    machine, the leader and the service."""
+
+    agent_id: NotRequired[str]
+    failure: NotRequired[int]
+    framework_id: NotRequired[str]
+    host: NotRequired[str]
+    id: str
+    kind: ServicesEventKind
+    message: NotRequired[str]
+    no_output: NotRequired[ServicesNoOutput]
+    output: NotRequired[list[HistoryLine]]
+    project: NotRequired[str]
+    service: NotRequired[str]
+    services: NotRequired[list[str]]
+    severity: NotRequired[ServicesSeverity]
+    slot: NotRequired[int]
+    task: NotRequired[str]
+    team: NotRequired[str]
+    time: str
+    user: NotRequired[str]
+    version: NotRequired[int]
+
+
+class ServicesFailures(TypedDict):
+    """Failures is the answer to GET /services/failures."""
+
+    failures: NotRequired[list[ServicesFailure] | None]
 
 
 class ServicesJobHistory(TypedDict):
@@ -980,6 +1022,9 @@ class ServicesJobUsage(TypedDict):
     run_seconds: NotRequired[float]
     tasks: NotRequired[int]
     wait_seconds: float
+
+
+ServicesNoOutput: TypeAlias = 'Literal["empty", "missing", "forbidden"]'
 
 
 class ServicesOldCopy(TypedDict):
@@ -1998,6 +2043,7 @@ class ViewsAgent(TypedDict):
     id: str
     job_deadline: NotRequired[str]
     last_address: NotRequired[str]
+    lost: NotRequired[bool]
     offered: ViewsAmounts
     since: NotRequired[str]
     state: ViewsAgentState
@@ -2025,6 +2071,7 @@ class ViewsAgentDetail(TypedDict):
     id: str
     job_deadline: NotRequired[str]
     last_address: NotRequired[str]
+    lost: NotRequired[bool]
     maintenance: NotRequired[str]
     may: list[ViewsPermission]
     offered: ViewsAmounts
@@ -2279,6 +2326,7 @@ class ViewsLookup(TypedDict):
     contested: NotRequired[bool]
     guess: NotRequired[str]
     incomplete: NotRequired[str]
+    lost: NotRequired[list[str]]
     matches: list[ViewsTask]
     own: NotRequired[bool]
     own_namesake: NotRequired[bool]
@@ -3063,6 +3111,11 @@ class Operations:
         """Follow the events of services, or list the latest ones."""
         request = Request("GET", "/services/events", query={"team": team, "project": project, "service": service, "after": after, "last": last, "kind": kind})
         return cast('ServicesEvents', self.transport.json(request))
+
+    def list_failures(self, *, team: str | None = None, project: str | None = None, service: str | None = None) -> ServicesFailures:
+        """List the last failures of services, with their output."""
+        request = Request("GET", "/services/failures", query={"team": team, "project": project, "service": service})
+        return cast('ServicesFailures', self.transport.json(request))
 
     def export_metrics(self, *, team: str | None = None, project: str | None = None, service: str | None = None) -> bytes:
         """Get the state of services as metrics for Prometheus."""
