@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"runtime"
 	"strconv"
 	"time"
 
@@ -309,7 +310,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 
 func (a *Agent) coreConfig(info *v1.AgentInfo, version, endpoint, ip string) core.Config {
 	return core.Config{
-		Agent: info, Version: version, Address: endpoint, IP: ip,
+		Agent: info, Version: version, Platform: "linux/" + runtime.GOARCH, Address: endpoint, IP: ip,
 		NewID: func() [16]byte { return uuid.New() },
 
 		ShutdownGrace:                 a.cfg.ExecutorShutdownGrace,

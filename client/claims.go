@@ -3,9 +3,11 @@ package client
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"mezzo/api/discovery"
 	"mezzo/api/services"
+	"mezzo/api/services/spec"
 	"mezzo/client/internal/revision"
 )
 
@@ -37,14 +39,23 @@ func (s *Services) checkChoice(ctx context.Context, choice services.DataChoice) 
 
 // forLeader returns a copy of sub that the leader understands.
 func (s *Services) forLeader(ctx context.Context, sub services.Submission) (*services.Submission, error) {
-	if err := s.checkChoice(ctx, sub.Data); err != nil || sub.Origin == nil || !sub.Origin.Instance {
+	isInstance := sub.Origin != nil && sub.Origin.Instance
+	hasSources := slices.ContainsFunc(sub.Project.Services, func(s spec.Service) bool { return s.Sources != "" })
+	if err := s.checkChoice(ctx, sub.Data); err != nil || !isInstance && !hasSources && len(sub.ExternalNetworks) == 0 {
 		return &sub, err
 	}
 	cluster, _, err := s.c.Cluster(ctx)
-	if cluster.APIRevision < discovery.DataClaims {
+	if isInstance && cluster.APIRevision < discovery.DataClaims {
 		origin := *sub.Origin
 		origin.Instance = false
 		sub.Origin = &origin
+	}
+	if cluster.APIRevision < discovery.ProjectInputs {
+		sub.ExternalNetworks = nil
+		sub.Project.Services = slices.Clone(sub.Project.Services)
+		for i := range sub.Project.Services {
+			sub.Project.Services[i].Sources = ""
+		}
 	}
 	return &sub, err
 }

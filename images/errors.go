@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"runtime"
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/remotes/docker"
@@ -64,7 +65,8 @@ func explain(err error) (sentence string, class error) {
 	case errors.Is(err, docker.ErrInvalidAuthorization), errors.Is(err, auth.ErrNoToken):
 		return deniedSentence, errs.Invalid
 	case strings.Contains(text, "no match for platform"):
-		return "the image is not available for this machine's OS and architecture", errs.Invalid
+		return "the image is not available for this machine's OS and architecture; choose another tag, or build it with `platform: linux/" +
+			runtime.GOARCH + "`", errs.Invalid
 	case errdefs.IsNotFound(err):
 		return missingSentence, errs.NotFound
 	case errdefs.IsUnavailable(err):

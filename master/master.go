@@ -219,6 +219,11 @@ func (m *Master) Snapshot() (*core.Snapshot, error) {
 	return v.Snapshot(), nil
 }
 
+// Secret returns the value of a stored secret, for Deps.Routes and Deps.Components. They must check the caller's permission.
+//
+// Errors: those of httpapi.Server.Secret.
+func (m *Master) Secret(principal, name string) ([]byte, error) { return m.api.Secret(principal, name) }
+
 // Ping waits until the loop of the current term answers. In a follower it returns immediately.
 //
 // Errors: ctx.Err().

@@ -22,11 +22,12 @@ import (
 
 // Config holds the agent's settings and the functions that a Core depends on.
 type Config struct {
-	Agent   *v1.AgentInfo   // the description that the agent registers with; includes its ID once it has one
-	Version string          // the agent's version, sent in each Hello
-	Address string          // address of the agent's HTTP API, "ip:port"
-	IP      string          // address reported for tasks, which use the host's network
-	NewID   func() [16]byte // returns a unique ID for a container or a status update
+	Agent    *v1.AgentInfo   // the description that the agent registers with; includes its ID once it has one
+	Version  string          // the agent's version, sent in each Hello
+	Platform string          // that of the images that it runs, such as "linux/amd64"; sent in each Hello
+	Address  string          // address of the agent's HTTP API, "ip:port"
+	IP       string          // address reported for tasks, which use the host's network
+	NewID    func() [16]byte // returns a unique ID for a container or a status update
 	// ExecutorEndpoint is the address of the same API for custom executors. It outlasts changes of Address.
 	ExecutorEndpoint string
 	// Token signs the token of a container, which gives access to its part of the agent's API. It is nil
@@ -218,7 +219,7 @@ func (c *Core) NextWake() (time.Time, bool) {
 // Hello returns the first message on a stream to a master. The message lists what the master must count on this agent, and is
 // shortened if it would be too large for the master.
 func (c *Core) Hello() *link.Hello {
-	h := &link.Hello{Agent: c.agent, Version: c.cfg.Version, Address: c.cfg.Address, Capabilities: capabilities()}
+	h := &link.Hello{Agent: c.agent, Version: c.cfg.Version, Platform: c.cfg.Platform, Address: c.cfg.Address, Capabilities: capabilities()}
 	for _, f := range c.frameworks {
 		h.Frameworks = append(h.Frameworks, f.info)
 		if f.removed { // The agent will not report the end of its tasks and executors, so no master may learn of them.

@@ -205,6 +205,9 @@ var specRows = []row{
 	{texts(32, Word), `Placement.Spread Network.Aliases Task.CNI OneOff.Networks OneOff.Aliases`},
 	{texts(128, Address), `Task.URIs`},
 	{texts(1000, Long), `Task.Entrypoint Task.Command Health.Command`},
+	{text(Word), `Service.Sources SecretPart.Variable`},
+	{text(Long), `SecretPart.Text`},
+	{list(256), `Secret.Parts`},
 	{text(Word), `SnapshotPolicy.Keep`},
 	{texts(64, Long), `SnapshotHook.Before SnapshotHook.After`},
 	{keyed(16, Word), `Size.Scalars`},
@@ -228,7 +231,7 @@ var servicesRows = []row{
 	{texts(5000, Line), `TransferRequest.Confirmed`},
 	{text(Word), `Origin.Host Origin.RootCommit Source.Commit`},
 	{text(Name), `Origin.Dir Origin.Path Origin.Remote`},
-	{texts(1000, Word), `Submission.Keep Submission.Only`},
+	{texts(1000, Word), `Submission.Keep Submission.Only Submission.ExternalNetworks`},
 }
 
 var accountsRows = []row{
@@ -267,6 +270,7 @@ const maxReported = 200_000
 // helloRows has the fields of an agent's Hello. Tenants must not be able to reach these bounds, because the master refuses the agent.
 var helloRows = []row{
 	{text(Name), `link.v1.Hello.version link.v1.Hello.address link.v1.Disk.id features.v1.Set.release routes.v1.Tunnel.key`},
+	{text(Word), `link.v1.Hello.platform`},
 	{list(4096), `link.v1.Hello.capabilities link.v1.Hello.machine_networks`},
 	{texts(1000, Word), `features.v1.Set.required features.v1.Set.optional features.v1.Set.understood`},
 	{texts(2*maxReported, Name), `link.v1.Hello.proofs`},

@@ -42,8 +42,10 @@ const (
 	Releases = 4
 	// RegistryLogins is the revision from which services and jobs pull their images with their team's login for the registry.
 	RegistryLogins = 5
+	// ProjectInputs is the revision from which a submission may name variables, the sources of builds, and external networks.
+	ProjectInputs = 6
 	// APIRevision is the revision of this release.
-	APIRevision = RegistryLogins
+	APIRevision = ProjectInputs
 )
 
 // Cluster is what one master knows about its cluster.

@@ -36,6 +36,8 @@ type Submission struct {
 	// Only, unless it is empty, names the services of Project to apply. They don't wait for their dependencies, and the
 	// other services of Project stay as they are.
 	Only []string `json:"only,omitempty"`
+	// ExternalNetworks names the networks that the project expects to share. The plan warns of one that no other project joins.
+	ExternalNetworks []string `json:"external_networks,omitempty"`
 	// Data answers Plan.Questions.
 	Data DataChoice `json:"data,omitzero"`
 	// IfRevision, unless nil, refuses the submission with status 409 if the project's revision is another one.
@@ -103,6 +105,8 @@ type Plan struct {
 	// Replaces is then the release that the project had before, if it had one.
 	Release  uint64   `json:"release,omitempty"`
 	Replaces *Release `json:"replaces,omitempty"`
+	// Details has general facts about the changes that need no decision. `mezzo up --verbose` prints them.
+	Details []string `json:"details,omitempty"`
 	// Questions has the changes of data that need consent, also those that the request has answered. Only a plan or a dry run
 	// succeeds with open ones.
 	Questions []DataQuestion `json:"questions,omitempty"`
@@ -140,6 +144,14 @@ type Difference struct {
 	Old   string `json:"old,omitempty"`
 	New   string `json:"new,omitempty"`
 }
+
+// What a Difference has in place of the value of a secret.
+const (
+	SecretValue   = "(secret)"
+	SecretChanged = "(secret, changed)" // as New, if Old is a secret too
+	// SecretUnsure replaces SecretChanged if the values were not compared. At least one secret of the service differs then.
+	SecretUnsure = "(secret, may have changed)"
+)
 
 // Refusal is the body of an answer with a status of 400 or more. Below 500, nothing has changed.
 type Refusal = refusal.Refusal

@@ -15,6 +15,7 @@ import (
 	"mezzo/api/intake"
 	"mezzo/api/refusal"
 	api "mezzo/api/services"
+	"mezzo/api/services/spec"
 	"mezzo/components/services/core/placement"
 	"mezzo/internal/httpserve"
 )
@@ -215,6 +216,13 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 		return nil, fmt.Errorf("the project has no name: %w", errs.Invalid)
 	}
 	if err := t.cfg.checkTeam(scope.Team); err != nil {
+		return nil, err
+	}
+	var tasks []*spec.Task
+	for i := range s.Project.Services {
+		tasks = append(tasks, &s.Project.Services[i].Task)
+	}
+	if err := t.joinVariables(guard.Caller(r.Context()), scope.Team, tasks...); err != nil {
 		return nil, err
 	}
 	s.Project.SetDefaults()

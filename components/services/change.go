@@ -121,7 +121,8 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	if err := found.err(); err != nil {
 		return api.Plan{}, err
 	}
-	warnings := t.warnings(&s.Project, changed, values)
+	warnings := append(t.warnings(&s.Project, changed, values), t.lonelyNetworks(s, changed)...)
+	exact := t.compareSecrets(plan, &s.Project, values)
 	if !dryRun {
 		if err := t.storeSecrets(ctx, values); err != nil {
 			return api.Plan{}, err
@@ -132,6 +133,11 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 		t.recordPlan(c, "", plan)
 		t.recordPolicies(c, plan)
 		t.resume()
+	}
+	for i, change := range plan.Changes {
+		if differences, compared := exact[change.Service]; compared {
+			plan.Changes[i].Differences = differences
+		}
 	}
 	plan.Warnings = append(plan.Warnings, warnings...)
 	return t.complete(plan), nil

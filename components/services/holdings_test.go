@@ -23,6 +23,7 @@ import (
 // idleMaster is a master without tasks.
 type idleMaster struct{ Master }
 
+func (idleMaster) Secret(_, _ string) ([]byte, error)                       { return nil, nil }
 func (idleMaster) Judged() <-chan struct{}                                  { return nil }
 func (idleMaster) Tasks(func(*v1.FrameworkInfo) bool, func(*v1.Task)) error { return nil }
 

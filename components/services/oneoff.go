@@ -39,6 +39,9 @@ func (t *term) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) (an
 		return nil, err
 	}
 	c := guard.Caller(r.Context())
+	if err := t.joinVariables(c, scope.Team, &s.Job.Task); err != nil {
+		return nil, err
+	}
 	var found problems
 	volumes := s.Job.Task.Volumes()
 	found.add("", t.checkPersistent(r.Context(), c, scope.Team, volumes))

@@ -86,6 +86,8 @@ type Master interface {
 	Guard() *guard.Guard
 	Ledger() *ledger.Ledger
 	Tasks(wanted func(*v1.FrameworkInfo) bool, visit func(*v1.Task)) error // the live tasks of some frameworks
+	// Secret returns the value of a stored secret. It checks no permission.
+	Secret(principal, name string) ([]byte, error)
 	// Judged receives a value after agents have become suspect or lost, or have come back.
 	Judged() <-chan struct{}
 }

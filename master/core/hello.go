@@ -270,6 +270,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	c.setAddress(a, h.address)
 	a.Info, a.Version, a.IP = info, h.GetVersion(), h.ip
 	a.Release = h.GetFeatures().GetRelease()
+	a.Platform = h.GetPlatform()
 	a.url = agentURL(&a.Agent)
 	a.Capabilities, a.Total = h.GetCapabilities(), h.total
 	c.logQuarantined(quarantinedReservations(a.ID, a.Total))

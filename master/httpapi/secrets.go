@@ -350,3 +350,10 @@ func (h *secretStore) listSecrets(account string, caller access.Caller) (*master
 	}
 	return &master.Response{Type: master.Response_GET_SECRETS.Enum(), GetSecrets: out}, nil
 }
+
+// Secret returns the value of a stored secret, for a component. It checks no permission.
+//
+// Errors: errs.NotFound; errs.Unsupported without --tls; errs.Unavailable; errs.Exhausted.
+func (s *Server) Secret(principal, name string) ([]byte, error) {
+	return s.operator.secrets.secret(principal, vault.ID{Principal: principal, Name: name})
+}

@@ -16,6 +16,15 @@ type Secret struct {
 	Key string `json:"key,omitempty"`
 	// Value counts if Name is empty. It may be empty itself.
 	Value []byte `json:"value,omitempty"`
+	// Parts replaces Value in a request. The leader joins the parts to the value, so the client need not know a project's variables.
+	Parts []SecretPart `json:"parts,omitempty"`
+}
+
+// SecretPart is a piece of a secret's value: Text, followed by the value of Variable unless that is empty.
+type SecretPart struct {
+	Text string `json:"text,omitempty"`
+	// Variable is the name of a secret of the team that holds a variable of a project: "var.PROJECT.NAME".
+	Variable string `json:"variable,omitempty"`
 }
 
 // SealedPrefix returns how the names of the secrets that Seal makes for a project begin.

@@ -36,6 +36,9 @@ type Service struct {
 	DependsOn []Dependency `json:"depends_on,omitempty"`
 	// Labels describe the service, to Traefik and Prometheus for example. Changing them replaces no task.
 	Labels map[string]string `json:"labels,omitempty"`
+	// Sources is a digest of the inputs from which a client has built Task.Image, or empty. A client that has the same inputs
+	// needs no build. Changing it replaces no task.
+	Sources string `json:"sources,omitempty"`
 	// Snapshots protects the service's anonymous volumes, and those of its other volumes that have no Volume.Snapshots.
 	Snapshots *SnapshotPolicy `json:"snapshots,omitempty"`
 	// SnapshotHook prepares its tasks for a snapshot. Changing it replaces no task.

@@ -171,6 +171,7 @@ func (c *checker) checkService(s *Service, services map[string]*Service) {
 	c.between("max_unavailable", s.MaxUnavailable, 1, MaxReplicas)
 	c.require(!s.Global || s.Replicas == 0, "replicas", "a global service has one replica on each agent; remove replicas")
 	c.checkLabels("labels", s.Labels)
+	c.require(s.Sources == "" || isDigest(s.Sources), "sources", "%.80q is not a sha256 digest", s.Sources)
 	c.checkPlacement(&s.Placement)
 	oneOf(c, "restart.condition", s.Restart.Condition, Always, OnFailure, Never)
 	c.between("restart.max_attempts", s.Restart.MaxAttempts, 0, 1_000_000)

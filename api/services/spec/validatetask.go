@@ -85,6 +85,7 @@ func (c *checker) checkEnv(t *Task) {
 
 func (c *checker) checkSecret(field, what string, s *Secret) {
 	c.require(s.Name == "" || len(s.Value) == 0, field, "%.70s has both the name of a secret and a value", what)
+	c.require(s.Name == "" || len(s.Parts) == 0, field, "%.70s has both the name of a secret and parts", what)
 	c.require(s.Name != "" || s.Key == "", field, "%.70s has a key, but not the name of a secret", what)
 	c.require(len(s.Name) <= 256 && len(s.Key) <= 256, field, "the name or key of the secret for %.70s is too long", what)
 	c.require(len(s.Value) <= secrets.MaxValueBytes, field, "%.70s has %d bytes; the limit is %d", what, len(s.Value), secrets.MaxValueBytes)

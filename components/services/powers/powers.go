@@ -13,6 +13,7 @@ package powers
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -22,6 +23,7 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/secrets"
+	"mezzo/api/services/spec"
 	"mezzo/api/teams"
 	"mezzo/api/uploads"
 	"mezzo/containerizer/dockerrun"
@@ -149,6 +151,16 @@ func NewIndex(holders []Holder) *Index {
 // Named returns the holders with a name.
 func (x *Index) Named(name string) []*Holder { return x.byName[name] }
 
+// OfProject returns the holders that are versions of a project's services.
+func (x *Index) OfProject(project string) (all []*Holder) {
+	for _, name := range slices.Sorted(maps.Keys(x.byName)) {
+		if strings.HasPrefix(name, project+"/") {
+			all = append(all, x.byName[name]...)
+		}
+	}
+	return all
+}
+
 // Using returns the holders that run or read an input.
 func (x *Index) Using(kind access.InputKind, name string) (all []*Holder) {
 	if kind != access.VolumeInput {
@@ -246,7 +258,11 @@ func (x *Index) CheckInputs(p *access.Policy, c access.Caller, kind access.Input
 	r := x.Review(p, c)
 	for _, name := range names {
 		what := strings.TrimSpace(fmt.Sprintf("changing the %s %.200s", kind, name))
-		if err := r.Holders(what, x.Using(kind, name)...); err != nil {
+		holders := x.Using(kind, name)
+		if project, _, isVariable := spec.ParseVariableSecret(name); isVariable && kind == access.SecretInput {
+			holders = slices.Concat(holders, x.OfProject(project)) // the next submission may give it to any of them
+		}
+		if err := r.Holders(what, holders...); err != nil {
 			return err
 		}
 	}

@@ -81,7 +81,7 @@ func (a *agent) show(vis *Visibility) api.Agent {
 		Zone:  readable.Cut(a.src.Info.GetDomain().GetFaultDomain().GetZone().GetName(), maxName),
 		Total: rounded(total), Allocated: rounded(allocated), Used: a.used.show(), Tasks: a.liveTasks(vis),
 		Offered: rounded(amountsOf(a.src.Offered.Filter(func(r resources.Resource) bool { return vis.seesReserved(r.ReservedTo()) }))),
-		Held:    rounded(amountsOf(a.src.Held.Resources())),
+		Held:    rounded(amountsOf(a.src.Held.Resources())), Platform: readable.Cut(a.src.Platform, maxName),
 	}
 	if ip, err := netip.ParseAddr(a.src.IP); err == nil && a.state == api.AgentUnreachable {
 		out.LastAddress = netip.AddrPortFrom(ip, uint16(a.src.Info.GetPort())).String()

@@ -30,6 +30,8 @@ export interface Agent {
   zone?: string;
   /** Lost is true if it is unreachable, or has been silent for so long that its machine has probably failed. */
   lost?: boolean;
+  /** Platform is that of the images that it runs, such as "linux/amd64". It is empty if the agent has not reported one. */
+  platform?: string;
   /** LastAddress is set instead of Address while the agent is unreachable: the "ip:port" that it last had. */
   last_address?: string;
   /** without revocable resources */

@@ -1159,6 +1159,7 @@ class ServicesPlan(TypedDict):
     """Plan lists what a request would change, or has changed."""
 
     changes: NotRequired[list[ServicesChange] | None]
+    details: NotRequired[list[str]]
     notes: NotRequired[list[str]]
     project: str
     questions: NotRequired[list[ServicesDataQuestion]]
@@ -1456,6 +1457,7 @@ class ServicesSubmission(TypedDict):
     """Submission is the desired state of one project."""
 
     data: NotRequired[ServicesDataChoice]
+    external_networks: NotRequired[list[str]]
     id: NotRequired[str]
     if_revision: NotRequired[int]
     keep: NotRequired[list[str]]
@@ -1841,6 +1843,7 @@ class SpecSecret(TypedDict):
 
     key: NotRequired[str]
     name: NotRequired[str]
+    parts: NotRequired[list[SpecSecretPart]]
     value: NotRequired[str]
 
 
@@ -1850,6 +1853,13 @@ class SpecSecretFile(TypedDict):
     access: NotRequired[LabelsFileAccess]
     secret: SpecSecret
     target: str
+
+
+class SpecSecretPart(TypedDict):
+    """SecretPart is a piece of a secret's value: Text, followed by the value of Variable unless that is empty."""
+
+    text: NotRequired[str]
+    variable: NotRequired[str]
 
 
 SpecService = TypedDict("SpecService", {
@@ -1867,6 +1877,7 @@ SpecService = TypedDict("SpecService", {
     "rollback": "NotRequired[SpecUpdate]",
     "snapshot_hook": "NotRequired[SpecSnapshotHook]",
     "snapshots": "NotRequired[SpecSnapshotPolicy]",
+    "sources": "NotRequired[str]",
     "task": "SpecTask",
     "update": "NotRequired[SpecUpdate]"
 })
@@ -2045,6 +2056,7 @@ class ViewsAgent(TypedDict):
     last_address: NotRequired[str]
     lost: NotRequired[bool]
     offered: ViewsAmounts
+    platform: NotRequired[str]
     since: NotRequired[str]
     state: ViewsAgentState
     tasks: int
@@ -2075,6 +2087,7 @@ class ViewsAgentDetail(TypedDict):
     maintenance: NotRequired[str]
     may: list[ViewsPermission]
     offered: ViewsAmounts
+    platform: NotRequired[str]
     region: NotRequired[str]
     reservations: list[ViewsReservation]
     since: NotRequired[str]

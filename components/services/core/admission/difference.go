@@ -28,7 +28,7 @@ func Differences(old, next *spec.Service) (all []api.Difference) {
 		if a[name] != b[name] {
 			d := api.Difference{Field: name, Old: a[name].String(), New: b[name].String()}
 			if a[name].secret && b[name].secret {
-				d.New = "(secret, may have changed)" // The variables of a service share one secret.
+				d.New = api.SecretUnsure // The variables of a service share one secret.
 			}
 			all = append(all, d)
 		}
@@ -49,7 +49,7 @@ type field struct {
 
 func (f field) String() string {
 	if f.secret {
-		return "(secret)"
+		return api.SecretValue
 	}
 	return readable.Cut(f.text, 300)
 }
