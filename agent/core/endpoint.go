@@ -14,7 +14,7 @@ type Endpoint struct {
 	ID        string          // of the task or the executor
 	Executor  bool            // it is an executor
 	Container ids.ContainerID // the container that it runs in
-	Ready     bool            // it is a task that runs, is healthy, and is neither frozen nor being killed
+	Ready     bool            // it is a task that runs, is healthy, awaits no port, and is neither frozen nor being killed
 }
 
 // Endpoints returns the endpoints of c.
@@ -42,7 +42,7 @@ func (c *Core) Endpoints() iter.Seq[Endpoint] {
 // isReady reports whether the task may get traffic.
 func (e *taskEntry) isReady() bool {
 	switch state := e.life.State(); {
-	case len(e.statuses) == 0 || e.container.frozenWhy != "":
+	case len(e.statuses) == 0 || e.container.frozenWhy != "" || e.container.ports.awaited != "":
 		return false
 	case state == task.Delivered:
 		// An executor is registering again after each restart of the agent.

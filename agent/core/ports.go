@@ -21,6 +21,10 @@ const (
 	closedPortWait = 5 * time.Second
 )
 
+// firstAwaitedWait replaces firstPortWait for a task that gets no traffic until it listens. Each further wait is a tenth longer, so
+// the checks delay its start by about a tenth.
+const firstAwaitedWait = 100 * time.Millisecond
+
 // CheckPorts is the effect that asks whether a container listens on the targets of its published ports. The shell answers
 // with PortsChecked.
 type CheckPorts struct {
@@ -33,7 +37,8 @@ type PortsChecked struct {
 	Container ids.ContainerID
 	Missing   string       // the value for labels.NotListening; empty if the container listens on all ports
 	Reason    reasons.Code // the code for Missing
-	Unknown   bool         // the check has failed, and Missing has no meaning
+	Served    []int        // the targets of the TCP ports on which it listens
+	Unknown   bool         // the check has failed, and the other results have no meaning
 }
 
 func (CheckPorts) isEffect()  {}
@@ -46,6 +51,9 @@ type portWatch struct {
 	due     time.Time     // of the next check; zero while one is under way
 	missing string        // the last result, as in PortsChecked
 	reason  reasons.Code  // the code for missing
+
+	served  labels.PortList // the value for labels.Listening; it never loses a port
+	awaited labels.PortList // the ports of labels.AwaitPorts on which the task has not listened yet
 }
 
 // newPortWatch watches only the tasks of the built-in scheduler's services. Other frameworks don't expect these updates.
@@ -54,13 +62,33 @@ func newPortWatch(info *v1.TaskInfo) portWatch {
 		return portWatch{}
 	}
 	r, _ := request.OfTask(info, nil) // an invalid task has no ports
-	return portWatch{ports: r.Ports}
+	w := portWatch{ports: r.Ports}
+	if asked := labels.PortList(labels.Value(info.GetLabels(), labels.AwaitPorts)).Ports(); len(asked) > 0 {
+		w.awaited = labels.ListPorts(slices.DeleteFunc(asked, func(target int) bool {
+			return !slices.ContainsFunc(r.Ports, func(p request.Port) bool { return !p.UDP && int(p.Target) == target })
+		}))
+	}
+	return w
+}
+
+// restore takes the results from the task's newest status, after a restart of the agent.
+func (w *portWatch) restore(newest *v1.TaskStatus) {
+	l := newest.GetLabels()
+	w.missing, w.reason = labels.Value(l, labels.NotListening), labels.ReasonOf(newest)
+	w.served = labels.PortList(labels.Value(l, labels.Listening))
+	if newest.GetState() == v1.TaskState_TASK_RUNNING { // A task that an agent of 0.1.0 has started keeps its traffic.
+		w.awaited = labels.PortList(labels.Value(l, labels.AwaitPorts))
+	}
 }
 
 // schedule sets the time of the next check.
 func (w *portWatch) schedule(now time.Time) {
-	w.wait = min(max(w.wait*5/4, firstPortWait), maxPortWait)
-	if w.missing != "" {
+	if w.awaited != "" {
+		w.wait = max(w.wait*11/10, firstAwaitedWait)
+	} else {
+		w.wait = min(max(w.wait*5/4, firstPortWait), maxPortWait)
+	}
+	if w.missing != "" || w.awaited != "" {
 		w.wait = min(w.wait, closedPortWait)
 	}
 	w.due = now.Add(w.wait)
@@ -84,25 +112,47 @@ func (c *Core) portsChecked(ev PortsChecked) {
 	if e == nil || e.life.State() != task.Running {
 		return
 	}
+	changed := !ev.Unknown && e.container.ports.record(ev)
 	e.container.ports.schedule(c.now)
 	e.touch(c)
-	if ev.Unknown || ev.Missing == e.container.ports.missing {
-		return
+	if changed {
+		e.stream.Supersede(v1.TaskState_TASK_RUNNING)
+		c.stepTask(e, task.StatusChanged{})
 	}
-	e.container.ports.missing, e.container.ports.reason = ev.Missing, ev.Reason
-	e.stream.Supersede(v1.TaskState_TASK_RUNNING)
-	c.stepTask(e, task.StatusChanged{})
+}
+
+// record takes the result of a check, and reports whether the task's status changes.
+func (w *portWatch) record(ev PortsChecked) bool {
+	served := labels.ListPorts(slices.Concat(w.served.Ports(), ev.Served))
+	awaited := labels.ListPorts(slices.DeleteFunc(w.awaited.Ports(), func(port int) bool { return slices.Contains(ev.Served, port) }))
+	if served == w.served && awaited == w.awaited {
+		// The first status has said that the task awaits its ports. To repeat that would cost each start a further update.
+		justStarted := awaited != "" && ev.Reason == reasons.NotListening && w.missing == ""
+		if ev.Missing == w.missing || justStarted {
+			return false
+		}
+	}
+	w.missing, w.reason, w.served, w.awaited = ev.Missing, ev.Reason, served, awaited
+	return true
 }
 
 // describe adds the last result to a status of a running task.
 func (w *portWatch) describe(s *v1.TaskStatus) {
-	if w.missing == "" || s.GetState() != v1.TaskState_TASK_RUNNING {
+	if s.GetState() != v1.TaskState_TASK_RUNNING {
 		return
 	}
-	label := &v1.Label{Key: new(labels.NotListening), Value: new(w.missing)}
-	s.Labels = &v1.Labels{Labels: append(slices.Clip(s.GetLabels().GetLabels()), label)}
+	if w.served != "" {
+		addLabel(s, labels.Listening, string(w.served))
+	}
+	if w.awaited != "" {
+		addLabel(s, labels.AwaitPorts, string(w.awaited))
+	}
+	if w.missing == "" {
+		return
+	}
+	addLabel(s, labels.NotListening, w.missing)
 	labels.AddReason(s, w.reason)
 	if s.GetMessage() == "" {
-		s.Message = label.Value
+		s.Message = new(w.missing)
 	}
 }

@@ -14,6 +14,25 @@ import (
 	"mezzo/api/reasons"
 )
 
+// runPublishing starts a task of a project that publishes its port 80.
+func runPublishing(c *Core, project string, more ...*v1.Label) *taskEntry {
+	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a").Proto()}})
+	c.Step(epoch, runTask(&link.RunTask{
+		Framework: &v1.FrameworkInfo{Id: ids.FrameworkID("f").Proto(), User: new("u")},
+		Task: &v1.TaskInfo{
+			TaskId: ids.TaskID("t").Proto(), AgentId: ids.AgentID("a").Proto(), Command: &v1.CommandInfo{Value: new("x")},
+			Container: &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), NetworkInfos: []*v1.NetworkInfo{{Name: new("mezzo")}}},
+			Labels: &v1.Labels{Labels: append([]*v1.Label{
+				{Key: new(labels.Project), Value: &project}, {Key: new(request.LabelPublishLocal), Value: new("8080:80")},
+			}, more...)},
+		},
+	}))
+	e := c.live[0]
+	c.Step(epoch, Launched{Container: e.container.id})
+	c.Step(epoch, Detached{}) // so that no update is due again
+	return e
+}
+
 // TestPortChecks checks which tasks have their ports checked, and that only a new result causes a status update.
 func TestPortChecks(t *testing.T) {
 	for project, want := range map[string][]string{
@@ -21,20 +40,7 @@ func TestPortChecks(t *testing.T) {
 		"":     nil,
 	} {
 		c, now := newTestCore(), epoch
-		c.Step(now, Attached{&link.Welcome{AgentId: ids.AgentID("a").Proto()}})
-		c.Step(now, runTask(&link.RunTask{
-			Framework: &v1.FrameworkInfo{Id: ids.FrameworkID("f").Proto(), User: new("u")},
-			Task: &v1.TaskInfo{
-				TaskId: ids.TaskID("t").Proto(), AgentId: ids.AgentID("a").Proto(), Command: &v1.CommandInfo{Value: new("x")},
-				Container: &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), NetworkInfos: []*v1.NetworkInfo{{Name: new("mezzo")}}},
-				Labels: &v1.Labels{Labels: []*v1.Label{
-					{Key: new(labels.Project), Value: &project}, {Key: new(request.LabelPublishLocal), Value: new("8080:80")},
-				}},
-			},
-		}))
-		e := c.live[0]
-		c.Step(now, Launched{Container: e.container.id})
-		c.Step(now, Detached{}) // so that no update is due again
+		e := runPublishing(c, project)
 		var got []string
 		updates := 0
 		for _, result := range []PortsChecked{{Missing: "closed"}, {Missing: "closed"}, {Unknown: true}, {}} {
@@ -62,5 +68,37 @@ func TestPortChecks(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("project %q: got %q, want %q", project, got, want)
 		}
+	}
+}
+
+// TestAwaitedPorts checks that a task gets no traffic until it has listened on the ports of labels.AwaitPorts that it publishes.
+func TestAwaitedPorts(t *testing.T) {
+	c, now := newTestCore(), epoch
+	e := runPublishing(c, "shop", &v1.Label{Key: new(labels.AwaitPorts), Value: new("80,81")})
+	var got []string
+	closed := PortsChecked{Missing: "closed", Reason: reasons.NotListening}
+	for _, result := range []PortsChecked{closed, {Unknown: true}, {Served: []int{80}}, closed} {
+		now, _ = c.NextWake()
+		c.Step(now, Tick{})
+		result.Container = e.container.id
+		c.Step(now, result)
+		last := e.statuses[len(e.statuses)-1]
+		got = append(got, fmt.Sprintf("%v: ready %t, awaits %q, listening %q, closed %q", now.Sub(epoch), e.isReady(),
+			labels.Value(last.GetLabels(), labels.AwaitPorts), labels.Value(last.GetLabels(), labels.Listening),
+			labels.Value(last.GetLabels(), labels.NotListening)))
+		restarted := newPortWatch(e.info)
+		restarted.restore(last)
+		if w := &e.container.ports; restarted.awaited != w.awaited || restarted.served != w.served {
+			t.Errorf("the next agent would have %+v instead of %+v", restarted, w)
+		}
+	}
+	want := []string{
+		`100ms: ready false, awaits "80", listening "", closed ""`,
+		`210ms: ready false, awaits "80", listening "", closed ""`,
+		`331ms: ready true, awaits "", listening "80", closed ""`,
+		`3.331s: ready true, awaits "", listening "80", closed "closed"`,
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

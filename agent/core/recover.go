@@ -287,8 +287,7 @@ func (c *Core) recoverTask(saved RecoveredTask, queue []updateRecord) (*taskEntr
 		e.container.image.restore(e.statuses[n-1])
 		e.container.exclusiveCPUs = labels.Value(e.statuses[n-1].GetLabels(), labels.ExclusiveCPUs)
 		e.spareIfWritten()
-		e.container.ports.missing = labels.Value(e.statuses[n-1].GetLabels(), labels.NotListening)
-		e.container.ports.reason = labels.ReasonOf(e.statuses[n-1])
+		e.container.ports.restore(e.statuses[n-1])
 	}
 	if (e.life.State() == task.Done) != e.hasTerminalStatus() {
 		return nil, fmt.Errorf("its state is %s, which contradicts its status updates: %w", e.life.State(), errs.Corrupt)

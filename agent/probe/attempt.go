@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -9,14 +10,18 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
+	"mezzo/api/reasons"
 	"mezzo/internal/setns"
 )
 
@@ -52,7 +57,7 @@ type Target struct {
 func RunHealthCheck(ctx context.Context, t Target, h *v1.HealthCheck) Outcome {
 	switch h.GetType() {
 	case v1.HealthCheck_COMMAND:
-		return checkCommand(ctx, t, h.GetCommand())
+		return checkHealthCommand(ctx, t, h.GetCommand())
 	case v1.HealthCheck_TCP:
 		return checkTCP(ctx, t, h.GetTcp().GetProtocol(), h.GetTcp().GetPort())
 	case v1.HealthCheck_HTTP:
@@ -94,7 +99,9 @@ func checkCommand(ctx context.Context, t Target, c *v1.CommandInfo) Outcome {
 	code, output, err := t.Run(ctx, c)
 	switch {
 	case err != nil:
-		return failure(ctx, err)
+		o := failure(ctx, err)
+		o.Reason = reasons.Of(err)
+		return o
 	case code != 0:
 		why := fmt.Sprintf("its command exited with status %d", code)
 		if output != "" {
@@ -103,6 +110,28 @@ func checkCommand(ctx context.Context, t Target, c *v1.CommandInfo) Outcome {
 		return Outcome{Done: true, Code: code, Why: why}
 	}
 	return Outcome{Done: true, OK: true}
+}
+
+// exitCodeReasons has the exit codes with which a shell says that it can't run a program.
+var exitCodeReasons = map[int]reasons.Code{126: reasons.CommandNotExecutable, 127: reasons.CommandNotFound}
+
+// orExitOne matches the end of the usual check, "curl -f URL || exit 1".
+var orExitOne = regexp.MustCompile(`\|\| *exit +1\s*$`)
+
+// checkHealthCommand is like checkCommand, and sets Outcome.Reason. A script that ends in "|| exit 1" would hide the shell's exit
+// code, so it runs with "|| exit". That fails in the same cases.
+func checkHealthCommand(ctx context.Context, t Target, c *v1.CommandInfo) Outcome {
+	switch args := c.GetArguments(); {
+	case c.GetShell() && orExitOne.MatchString(c.GetValue()):
+		c = proto.CloneOf(c)
+		c.Value = new(orExitOne.ReplaceAllString(c.GetValue(), "|| exit"))
+	case len(args) == 3 && args[0] == "/bin/sh" && args[1] == "-c" && orExitOne.MatchString(args[2]):
+		c = proto.CloneOf(c)
+		c.Arguments[2] = orExitOne.ReplaceAllString(args[2], "|| exit")
+	}
+	o := checkCommand(ctx, t, c)
+	o.Reason = cmp.Or(o.Reason, exitCodeReasons[o.Code])
+	return o
 }
 
 // checkTCP connects to a port on the task's loopback address. The outcome is OK if the connection

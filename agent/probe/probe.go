@@ -5,6 +5,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reasons"
 )
 
 // Config contains the timing and thresholds of a task's health check or general check.
@@ -43,6 +44,8 @@ type Outcome struct {
 	Why  string // human-readable reason for a failure
 	// Skipped means that the attempt says nothing about the task: the agent could not start it, or the task was frozen.
 	Skipped bool
+	// Reason is set if the container can't run the program of a health check.
+	Reason reasons.Code
 }
 
 // Attempt asks the caller to run a check once. The caller must then pass the outcome and Number to
@@ -152,6 +155,12 @@ func (h *Health) Result(now time.Time, number uint64, ok bool) Verdict {
 	h.failures++
 	spared := h.keep || !h.passed && now.Sub(h.started) < h.patience
 	return Verdict{Report: true, Kill: h.failures >= h.cfg.MaxFailures && !spared}
+}
+
+// inStartPeriod reports whether the task may still be preparing itself. The grace period of a service's task is its start_period
+// and one interval.
+func (h *Health) inStartPeriod(now time.Time) bool {
+	return now.Sub(h.started) < h.cfg.Grace-h.cfg.Interval
 }
 
 // Failures returns the number of consecutive failures, excluding those ignored in the grace period.

@@ -10,6 +10,7 @@ import (
 
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reasons"
 )
 
 // Kind is one of a task's two checks.
@@ -31,6 +32,11 @@ type Probes struct {
 	status  *v1.CheckStatusInfo // latest result of the general check
 	// starting is set while statuses get the label labels.HealthStarting.
 	starting bool
+	// ofProject is set for a task of a service or a job. Only its statuses get the label labels.CheckReason.
+	ofProject bool
+	// reason is the value for that label, or "". why is the message that goes with it.
+	reason reasons.Code
+	why    string
 }
 
 // ForTask returns the checks of a task. Call Start or Resume once the task is running.
@@ -61,7 +67,8 @@ func (p *Probes) SpareFirstStart() {
 func (p *Probes) SetPatience(l *v1.Labels) {
 	p.health.patience, _ = time.ParseDuration(labels.Value(l, labels.StartPatience)) // 0 after an error
 	p.health.keep = labels.Value(l, labels.KeepUnhealthy) == "true"
-	p.starting = labels.Value(l, labels.Project) != "" || labels.Value(l, labels.OneOff) != ""
+	p.ofProject = labels.Value(l, labels.Project) != ""
+	p.starting = p.ofProject || labels.Value(l, labels.OneOff) != ""
 }
 
 // BeginUnhealthy makes the task's statuses say that it is unhealthy until its health check passes. That shows a
@@ -73,6 +80,7 @@ func (p *Probes) BeginUnhealthy() { p.healthy = proto.Bool(false) }
 func (p *Probes) Restore(newest *v1.TaskStatus) {
 	p.healthy = newest.Healthy
 	p.starting = p.starting && (newest.Healthy == nil || labels.IsStarting(newest))
+	p.reason, p.why = reasons.Code(labels.Value(newest.GetLabels(), labels.CheckReason)), newest.GetMessage()
 	if newest.GetCheckStatus() != nil {
 		p.status = newest.GetCheckStatus()
 	}
@@ -87,9 +95,27 @@ func (p *Probes) Describe(s *v1.TaskStatus) {
 	}
 	live := []v1.TaskState{v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING}
 	if p.starting && slices.Contains(live, s.GetState()) {
-		label := &v1.Label{Key: new(labels.HealthStarting), Value: new("true")}
-		s.Labels = &v1.Labels{Labels: append(slices.Clip(s.GetLabels().GetLabels()), label)}
+		addLabel(s, labels.HealthStarting, "true")
 	}
+	if p.reason != "" && s.GetState() == v1.TaskState_TASK_RUNNING {
+		addLabel(s, labels.CheckReason, string(p.reason))
+		s.Message = new(p.why)
+	}
+}
+
+func addLabel(s *v1.TaskStatus, key, value string) {
+	s.Labels = &v1.Labels{Labels: append(slices.Clip(s.GetLabels().GetLabels()), &v1.Label{Key: &key, Value: &value})}
+}
+
+// noteReason records whether the container can run the program of the health check, and reports whether that is news. A program
+// that is missing in the start period may still be installed.
+func (p *Probes) noteReason(now time.Time, o Outcome) bool {
+	if !p.ofProject || p.health.passed || p.health.inStartPeriod(now) {
+		o.Reason = ""
+	}
+	changed := o.Reason != p.reason
+	p.reason, p.why = o.Reason, o.Why
+	return changed
 }
 
 // Start starts the checks of a task that has just started.
@@ -156,8 +182,14 @@ func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *Upd
 	case o.Skipped && kind == GeneralCheck && p.check != nil:
 		p.check.complete(now, number)
 	case kind == HealthCheck && p.health != nil:
+		current := p.health.inFlight && number == p.health.number
 		v := p.health.Result(now, number, o.OK)
-		if !v.Report {
+		news := current && p.noteReason(now, o)
+		switch {
+		case v.Report:
+		case news:
+			return &Update{Reason: v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED, Message: o.Why}
+		default:
 			return nil
 		}
 		p.healthy = proto.Bool(v.Healthy)

@@ -35,12 +35,18 @@ const (
 // neither passed nor used up its retries. The status may still say that the task is not healthy, as in Mesos.
 const HealthStarting = "mezzo.health_starting"
 
+// CheckReason is a label of the statuses of a service's task whose health check has never passed, because the container can't run the
+// check's program. Its value is reasons.CommandNotFound or reasons.CommandNotExecutable.
+const CheckReason = "mezzo.check_reason"
+
 // IsStarting reports whether a status, which may be nil, has the label HealthStarting.
 func IsStarting(s *v1.TaskStatus) bool { return Value(s.GetLabels(), HealthStarting) != "" }
 
-// ShownHealth returns the health to show to users: s.Healthy, or nil if s is nil or has the label HealthStarting.
+// ShownHealth returns the health to show to users: s.Healthy, or nil if s is nil or has the label HealthStarting. A task that
+// passes its check, but has a closed port, is not shown as healthy either.
 func ShownHealth(s *v1.TaskStatus) *bool {
-	if s == nil || IsStarting(s) {
+	hasClosedPort := Value(s.GetLabels(), NotListening) != "" || Value(s.GetLabels(), AwaitPorts) != ""
+	if s == nil || IsStarting(s) || s.GetHealthy() && hasClosedPort {
 		return nil
 	}
 	return s.Healthy

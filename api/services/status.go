@@ -41,7 +41,7 @@ const (
 	Updating    State = "updating"     // a new version replaces the old one
 	RollingBack State = "rolling_back" // the old version replaces a bad one
 	Healthy     State = "healthy"      // all replicas are ready, in the current version
-	Degraded    State = "degraded"     // some replicas have failed or are lost, or nobody can confirm that they run
+	Degraded    State = "degraded"     // some replicas have failed, are lost or have a closed port, or nobody can confirm that they run
 	Scheduled   State = "scheduled"    // a job waits for its next time
 	Completed   State = "completed"    // its tasks have ended successfully, and are not started again
 	Failing     State = "failing"      // a replica is in a crash loop: its tasks keep ending soon after their start
@@ -90,6 +90,13 @@ type Service struct {
 	StaleMounts []StaleMount `json:"stale_mounts,omitempty"`
 	// LastOutcome is that of a job's latest run that has succeeded or failed.
 	LastOutcome Outcome `json:"last_outcome,omitempty"`
+}
+
+// OnlyClosedPort reports whether all replicas are ready, and only a closed port keeps the service from being healthy. No earlier
+// version has served that port, so no rollout waits for it.
+func (s *Service) OnlyClosedPort() bool {
+	closed := s.Reason == reasons.NotListening || s.Reason == reasons.ListensElsewhere
+	return closed && s.Rollout != nil && s.Rollout.Outcome != InProgress
 }
 
 // IsJob reports whether s is a job, with or without a schedule.
@@ -174,8 +181,10 @@ type Version struct {
 	// Release is the number of the release that has brought it, and Source is that release's. They are not set if no kept one has.
 	Release uint64 `json:"release,omitempty"`
 	Source  Source `json:"source,omitzero"`
-	// Failed is set if that release has failed, and no other has worked with this version.
+	// Failed is set if the version has a Failure, or if that release has failed, and no other has worked with this version.
 	Failed bool `json:"failed,omitempty"`
+	// Failure says why the version itself has failed, in its rollout or in the ten minutes after it. It is empty after a recovery.
+	Failure string `json:"failure,omitempty"`
 	// RolledBack is when a user last returned to this version, and RolledBackBy is that user's login.
 	RolledBack   time.Time    `json:"rolled_back,omitzero"`
 	RolledBackBy string       `json:"rolled_back_by,omitempty"`

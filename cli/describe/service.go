@@ -199,6 +199,9 @@ func (x *describer) versionTable(versions []services.Version) string {
 		if v.Current {
 			number += " (current)"
 		}
+		if v.Failed {
+			number += " (failed)"
+		}
 		by := v.User
 		if v.RolledBackBy != "" {
 			by += fmt.Sprintf("; %s rolled back to it %s", v.RolledBackBy, readable.Ago(x.d.Now(), v.RolledBack))

@@ -288,7 +288,7 @@ func judgeChange(c services.Change, s *services.Service) (verdict, string) {
 		return failed, text
 	case ours && !s.NextRun.IsZero(): // the command does not wait for a scheduled run
 		return succeeded, text
-	case s.State == services.Healthy || s.State == services.Scheduled || s.State == services.Completed:
+	case s.State == services.Healthy || s.State == services.Scheduled || s.State == services.Completed || s.OnlyClosedPort():
 		return succeeded, text
 	}
 	return pending, text

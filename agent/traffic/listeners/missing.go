@@ -24,7 +24,7 @@ func Missing(ports []request.Port, sockets []Socket) (string, reasons.Code) {
 		}
 		isOnPort := func(s Socket) bool { return s.UDP == p.UDP && s.Addr.Port() == p.Target }
 		switch {
-		case slices.ContainsFunc(sockets, func(s Socket) bool { return isOnPort(s) && !s.Addr.Addr().IsLoopback() }):
+		case slices.ContainsFunc(sockets, func(s Socket) bool { return s.serves(p) }):
 		case slices.ContainsFunc(sockets, isOnPort):
 			local = append(local, name)
 		default:
@@ -56,4 +56,18 @@ func join(names []string) string {
 		return strings.Join(names[:maxNamed], ", ") + " and more"
 	}
 	return strings.Join(names, ", ")
+}
+
+// Served returns the targets of the TCP ports that a socket serves.
+func Served(ports []request.Port, sockets []Socket) (targets []int) {
+	for _, p := range ports {
+		if !p.UDP && slices.ContainsFunc(sockets, func(s Socket) bool { return s.serves(p) }) {
+			targets = append(targets, int(p.Target))
+		}
+	}
+	return targets
+}
+
+func (s Socket) serves(p request.Port) bool {
+	return s.UDP == p.UDP && s.Addr.Port() == p.Target && !s.Addr.Addr().IsLoopback()
 }

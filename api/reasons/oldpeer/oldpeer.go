@@ -52,6 +52,20 @@ func ClosedPort(text string) reasons.Code {
 	return reasons.NotListening
 }
 
+var closedPorts = regexp.MustCompile(`^(?:nothing listens on )?port ((?:\d+(?:/udp)?(?:, )?)+)`)
+
+// ClosedPorts returns the TCP ports that the value of the label mezzo.not_listening names as closed.
+func ClosedPorts(text string) (ports []int) {
+	if match := closedPorts.FindStringSubmatch(text); match != nil {
+		for name := range strings.SplitSeq(match[1], ", ") {
+			if port, err := strconv.Atoi(name); err == nil {
+				ports = append(ports, port)
+			}
+		}
+	}
+	return ports
+}
+
 var retrySuffix = regexp.MustCompile(`; (next attempt in \S+|the next one is starting|the next one runs, .*)$`)
 
 // Service returns the Reason and the Detail for the Message of a service.

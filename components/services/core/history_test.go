@@ -71,6 +71,7 @@ func TestHistories(t *testing.T) {
 				w.play(strings.Fields(line))
 				w.pass(0)
 				w.checkIndexes()
+				w.checkHealthy()
 				w.checkNothingIsLeft()
 			}
 			w.checkAllIsSaved()

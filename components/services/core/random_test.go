@@ -27,6 +27,7 @@ var (
 // volumes, constraints and offers at each launch. This test adds:
 //
 //   - The core never kills the only ready task of a replica of "web", which always has room to start first.
+//   - No service is called healthy together with a fault.
 //   - A completion of a job succeeds at most once, unless its agent was lost or its framework torn down.
 //   - When the faults end, a good file brings every service to rest, with exactly its tasks. Only a volume whose
 //     first task may have run unseen needs a command.
@@ -42,12 +43,12 @@ func pick[T any](r *rand.Rand, options ...T) T { return options[r.IntN(len(optio
 
 func randomFile(r *rand.Rand) string {
 	image := func() string {
-		return " image=" + pick(r, "ok:1", "ok:1", "ok:1", "ok:2", "ok:3", "crash", "late", "absent", "sick", "hog") +
+		return " image=" + pick(r, "ok:1", "ok:1", "ok:1", "ok:2", "ok:3", "crash", "late", "absent", "sick", "hog", "lazy", "deaf", "bare") +
 			pick(r, "", "", " mem=128", " mem=512", " mem=3000")
 	}
 	return "up data=leave " + pick(r, "", "prune ") + strings.Join([]string{
-		"web replicas=3 check" + image() + pick(r, "", " parallel=2", " delay=10s", " ratio=40", " failure=pause", " after=db:healthy"),
-		"db volume=data" + image() + pick(r, "", " check", " failure=pause", " restart=none", " replicas=0"),
+		"web replicas=3 check port=80" + image() + pick(r, "", " parallel=2", " delay=10s", " ratio=40", " failure=pause", " after=db:healthy"),
+		"db volume=data port=81" + image() + pick(r, "", " check", " failure=pause", " restart=none", " replicas=0"),
 		fmt.Sprint("any replicas=", r.IntN(5), image(), pick(r, "", " max=1", " on=a|b", " order=stop-first", " cpus=3",
 			" failure=continue", " once"),
 			pick(r, "", " image=exit restart=on-failure", " after=once:completed", " follows=db", " autoscale=1:3")),
@@ -69,6 +70,10 @@ func playRandom(t *testing.T, r *rand.Rand) {
 	do := func(line string) {
 		w.print("> %s", line)
 		w.play(strings.Fields(line))
+	}
+	pass := func(d string) {
+		do("pass " + d)
+		w.checkHealthy()
 	}
 	// Agent z is never faulty, and always has room.
 	do("agents a b c")
@@ -126,7 +131,7 @@ func playRandom(t *testing.T, r *rand.Rand) {
 		case n == 20:
 			do(resizedFile(r))
 		}
-		do("pass " + pick(r, "0s", "0s", "1s", "1s", "2s", "1s", "3s", "7s", "7s", "7s", "40s", "40s", "11m"))
+		pass(pick(r, "0s", "0s", "1s", "1s", "2s", "1s", "3s", "7s", "7s", "7s", "40s", "40s", "11m"))
 	}
 	for completion, n := range w.finished {
 		if n > 1 && !lost && strings.HasPrefix(completion, "once") {

@@ -39,6 +39,8 @@ import (
 //	hog     needs 6000 MiB          huge    takes an hour to pull
 //	slow    passes its check after 40 s  glacial passes it after 15 min
 //	fussy   exits with 1 after 2 s with less than 200 MiB
+//	lazy    listens after 20 s           deaf    listens only on loopback
+//	mute    never listens                bare    lacks the program of its check
 //	vol     has a VOLUME; see anonymous_test.go
 //	tag     is in the registry, and runs as the image that was pushed there; see image_test.go
 type world struct {
@@ -124,6 +126,7 @@ type process struct {
 	state           v1.TaskState
 	healthy, killed bool
 	resized, hangs  bool
+	notes           agentNotes
 	written         bool   // its VOLUME has data
 	mounted         bool   // it has started with a VOLUME that it keeps
 	digest          string // of the image "tag", once its agent has that
@@ -134,7 +137,10 @@ type process struct {
 	mayRepeat       bool           // its service has allowed a second copy since its launch, so the core may have forgotten it
 }
 
-func (p *process) ready() bool { return p.state == v1.TaskState_TASK_RUNNING && p.healthy && !p.killed }
+func (p *process) ready() bool {
+	return p.state == v1.TaskState_TASK_RUNNING && p.healthy && !p.killed && !p.awaitsPorts()
+}
+
 func (p *process) name() string {
 	if p.OneOff {
 		return p.Task + " on " + p.agent.host
@@ -279,6 +285,7 @@ func (p *process) status() *v1.TaskStatus {
 	p.describeImage(s)
 	p.describeVolume(s)
 	p.describeFiles(s)
+	p.describeNotes(s)
 	return s
 }
 
@@ -394,7 +401,8 @@ func (w *world) start(p *process) {
 	w.scribble(p)
 	p.healthy = p.Spec.Task.Health == nil
 	w.updates = append(w.updates, update{p.agent, p.status()})
-	if !p.healthy && image != "sick" {
+	w.watchStart(p, image)
+	if !p.healthy && image != "sick" && image != "bare" {
 		w.after(cmp.Or(map[string]time.Duration{"slow": 40 * time.Second, "glacial": 15 * time.Minute}[image], time.Second), func() {
 			if slices.Contains(w.tasks, p) && !p.orphan {
 				p.healthy = true

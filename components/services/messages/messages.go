@@ -79,6 +79,9 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 		if len(l.DependsOn) > 0 {
 			launch.Labels[labels.DependsOn] = strings.Join(l.DependsOn, ",")
 		}
+		if l.AwaitPorts != "" {
+			launch.Labels[labels.AwaitPorts] = string(l.AwaitPorts)
+		}
 		if l.Refill != nil {
 			text, _ := json.Marshal(l.Refill) // strings can't fail
 			launch.Labels[labels.Refill] = string(text)

@@ -111,7 +111,7 @@ func (all findings) addServices(vis *Visibility, list []Service, groups map[grou
 	for i := range list {
 		x := &list[i]
 		title := serviceProblems[x.State]
-		if title == "" && x.NotListening && x.State == "healthy" {
+		if x.NotListening && (x.Reason == reasons.NotListening || x.Reason == reasons.ListensElsewhere) {
 			title = "does not listen on a published port"
 		}
 		aside := x.Reason == reasons.SetAside

@@ -39,7 +39,7 @@ func TestSolvedProblems(t *testing.T) {
 		},
 		"has got more memory": {reason: forMemory, service: &Service{State: "healthy", Well: true}, changed: true},
 		"has a wrong port": {
-			service: &Service{State: "healthy", Well: true, NotListening: true}, want: "service shop/web does not listen on a published port",
+			service: &Service{State: "degraded", Reason: "not_listening", NotListening: true}, want: "service shop/web does not listen on a published port",
 		},
 	} {
 		c := newCluster(1)

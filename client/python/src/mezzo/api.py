@@ -1589,6 +1589,7 @@ class ServicesVersion(TypedDict):
     current: NotRequired[bool]
     differences: NotRequired[list[ServicesDifference]]
     failed: NotRequired[bool]
+    failure: NotRequired[str]
     number: int
     release: NotRequired[int]
     rolled_back: NotRequired[str]

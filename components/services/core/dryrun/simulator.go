@@ -184,6 +184,7 @@ func (s *simulator) start(id string) {
 	if t := s.Store.Tasks[id]; t != nil && !t.Stopping {
 		status := s.status(id, v1.TaskState_TASK_RUNNING)
 		status.Healthy = new(!s.sick[t.Slot])
+		t.Edit().Unopened = ""
 		lifecycle.Handle(s.Store, status)
 	}
 }

@@ -122,6 +122,8 @@ type Launch struct {
 	DrainNotice time.Duration
 	// Patience is the value for the label labels.StartPatience.
 	Patience time.Duration
+	// AwaitPorts is the value for the label labels.AwaitPorts, or "".
+	AwaitPorts labels.PortList
 	// Lease is the value for the label labels.Lease, or 0.
 	Lease time.Duration
 	// Pull is set if the task must only get the image onto the agent. It must run nothing, and end with an exit code.

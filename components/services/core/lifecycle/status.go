@@ -11,6 +11,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
 	"mezzo/api/reasons"
+	"mezzo/api/reasons/oldpeer"
 	api "mezzo/api/services"
 	"mezzo/components/services/core/edits"
 	"mezzo/components/services/core/resize"
@@ -67,6 +68,7 @@ func Live(t *state.Task, status *v1.TaskStatus) {
 	Confirm(t)
 	t.Update(func(r *state.TaskRecord) {
 		copyStatus(r, status)
+		notePorts(t, r, status)
 		if r.State == v1.TaskState_TASK_RUNNING && r.Running.IsZero() {
 			r.Running = t.Store().Now
 			volume.TaskRuns(t)
@@ -106,14 +108,43 @@ func copyStatus(r *state.TaskRecord, status *v1.TaskStatus) {
 	}
 	if state.FromAgent(status) {
 		r.Frozen = labels.Value(status.GetLabels(), labels.Frozen) != ""
-		r.NotListening = readable.Cut(labels.Value(status.GetLabels(), labels.NotListening), state.MaxMessageBytes)
-		r.PortReason = portReason(status)
 	}
 	for _, network := range status.GetContainerStatus().GetNetworkInfos() {
 		if addresses := network.GetIpAddresses(); len(addresses) > 0 {
 			r.Address = readable.Cut(addresses[0].GetIpAddress(), 64)
 			break
 		}
+	}
+}
+
+// notePorts copies what the task's agent says about its published ports into r, which is its record.
+func notePorts(t *state.Task, r *state.TaskRecord, status *v1.TaskStatus) {
+	if !state.RunsOnAgent(status) {
+		if t.Launched.Before(t.Store().Config.Restored) { // The update that ended its wait may be newer than the backup.
+			r.Unopened = ""
+		}
+		return
+	}
+	l, now := status.GetLabels(), t.Store().Now
+	ports := func(key string) labels.PortList {
+		return labels.ListPorts(labels.PortList(labels.Value(l, key)).Ports())
+	}
+	wasClosed, before := r.NotListening != "", r.Listening
+	r.NotListening = readable.Cut(labels.Value(l, labels.NotListening), state.MaxMessageBytes)
+	r.PortReason = portReason(status)
+	r.Listening, r.Unopened = ports(labels.Listening), ports(labels.AwaitPorts)
+	if r.Unopened == "" && r.Listening == "" && !r.Proven { // An agent of 0.1.0 awaits nothing, and reports closed ports after 3 s.
+		r.Unopened = r.Awaits.Common(labels.ListPorts(oldpeer.ClosedPorts(r.NotListening)))
+	}
+	if r.PortReason != reasons.ListensElsewhere {
+		r.Misbound = time.Time{}
+	} else if r.Misbound.IsZero() {
+		r.Misbound = now
+	}
+	// A task that awaits no port is ready before it listens, but its successors will need as long.
+	s, took := t.Service(), now.Sub(r.Running)
+	if opened := wasClosed && before == "" && r.Listening != ""; opened && took > s.SlowestStart && took < t.Spec().Update.Deadline.D() {
+		s.Edit().SlowestStart = took
 	}
 }
 
@@ -126,7 +157,7 @@ func portReason(status *v1.TaskStatus) reasons.Code {
 }
 
 func fitForTraffic(t *state.Task) bool {
-	answers := !t.Unhealthy && !t.Frozen
+	answers := !t.Unhealthy && !t.Frozen && t.Unopened == ""
 	hasEnded := t.Over || t.IsFenced()
 	return t.State == v1.TaskState_TASK_RUNNING && answers && !hasEnded
 }
@@ -144,10 +175,17 @@ func noteProgress(t *state.Task, status *v1.TaskStatus) {
 
 // noteCheck records the first failure and the first success of the task's health check. Call it after t has taken the status.
 func noteCheck(t *state.Task, status *v1.TaskStatus) {
+	code := reasons.Code(labels.Value(status.GetLabels(), labels.CheckReason))
+	missing := code == reasons.CommandNotFound || code == reasons.CommandNotExecutable
+	if state.FromAgent(status) && missing != t.CheckMissing {
+		t.CheckMissing = missing
+		t.Service().MarkDirty()
+	}
 	if t.Passed {
 		return
 	}
-	if t.Unhealthy && t.CheckFailure == "" && status.GetReason() == v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED {
+	firstFailure := t.Unhealthy && t.CheckFailure == "" && status.GetReason() == v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED
+	if firstFailure || missing {
 		t.CheckFailure = readable.Cut(status.GetMessage(), state.MaxMessageBytes/2)
 	}
 	if t.Ready.IsZero() {

@@ -11,6 +11,7 @@ import (
 	"mezzo/components/services/core/rollout"
 	"mezzo/components/services/core/sizing"
 	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/status"
 	"mezzo/components/services/core/volume"
 )
 
@@ -41,6 +42,10 @@ func reconcileSlots(s *state.Service, placer *placement.Placer) bool {
 		}
 	}
 	s.Counts = counts
+	noteServed(s, s.Current)
+	if s.CanRollBack() {
+		noteServed(s, s.Stable())
+	}
 	if s.Blocked() == "" && p.informed() {
 		p.giveTurns()
 		p.beginMoves()
@@ -66,8 +71,10 @@ func (p *pass) beginMoves() {
 }
 
 // changes reports whether the slot may change to the current version. In a rollout that is held, only the slots that
-// have had their turn do.
-func (p *pass) changes(sl *state.Slot) bool { return !p.Rollout.Held() || sl.Turn == p.Rollout.ID }
+// have had their turn do. All have had it if the version has failed after its rollout.
+func (p *pass) changes(sl *state.Slot) bool {
+	return !p.Rollout.Held() || sl.Turn == p.Rollout.ID || p.Rollout.Phase == state.Paused && p.Current.Trial.Lost
+}
 
 // versionFor returns the version of the slot's next task, or nil if it must not start one.
 func (p *pass) versionFor(sl *state.Slot) *state.Version {
@@ -166,6 +173,8 @@ func (p *pass) keep(sl *state.Slot, current, old *state.Task, v *state.Version) 
 		rollout.TaskProven(p.Service, current)
 		volume.ConfirmHost(current)
 	}
+	noteDefect(current)
+	status.AwaitClosedPort(current)
 	endProbation(sl, current)
 	good := current.Proven && current.ConfirmedReady()
 	if old != nil && (good || p.forbidsOverlap(old, current)) {

@@ -5,6 +5,7 @@ import (
 
 	api "mezzo/api/services"
 	"mezzo/components/services/core/restart"
+	"mezzo/components/services/core/rollout"
 	"mezzo/components/services/core/state"
 )
 
@@ -35,6 +36,7 @@ func applyRestartPolicy(t *state.Task, end restart.End) {
 	}
 	if d.Crash {
 		beginProbation(sl, t)
+		rollout.TaskCrashed(t, end)
 	}
 	if d.FailsVersion && t.Version.IsCurrent() {
 		r.FailedIn = sl.Service.Rollout.ID

@@ -15,7 +15,7 @@ import (
 const startFailures = 5
 
 // Judge ends the rollout of a service that is not a job, if its Counts show that it has succeeded or failed. A rollout that has
-// failed can still succeed.
+// failed can still succeed, and one that has succeeded can still fail in the trial of its version.
 func Judge(s *state.Service, reporter *status.Reporter) {
 	r, n := &s.Rollout, &s.Counts
 	switch {
@@ -34,6 +34,7 @@ func Judge(s *state.Service, reporter *status.Reporter) {
 	default:
 		failUpdate(s, fmt.Sprintf("no progress for %s; %s", r.Policy.Deadline, reporter.Explain(s)))
 	}
+	judgeTrial(s)
 }
 
 // MustStop reports whether so many replicas have failed that the update must give no more turns.
@@ -49,6 +50,8 @@ func tooManyFailed(s *state.Service) bool {
 func complete(s *state.Service) bool {
 	n := &s.Counts
 	switch {
+	case mayStillCrash(s):
+		return false
 	case n.Slots == 0:
 		return !s.Current.Spec.Global
 	case n.Proven == 0:
@@ -67,7 +70,8 @@ func hopeless(s *state.Service) bool {
 	if s.Rollout.Replaces && n.Outdated+n.InFlight > 0 {
 		return false
 	}
-	return n.GaveUp > 0 || slices.ContainsFunc(s.Slots, func(sl *state.Slot) bool { return !sl.Retired && sl.Failures >= startFailures })
+	keepsFailing := func(sl *state.Slot) bool { return !sl.Retired && sl.Failures >= startFailures }
+	return n.GaveUp > 0 || slices.ContainsFunc(s.Slots, keepsFailing) || status.Defective(s) != nil
 }
 
 // overdue reports whether the rollout has made no progress in time. Neither its delay nor a start period counts.
@@ -97,6 +101,7 @@ func lacksOnlyRoom(n *state.ReplicaCounts) bool {
 
 // failUpdate applies Update.OnFailure.
 func failUpdate(s *state.Service, why string) {
+	markFailed(s, why)
 	switch r := &s.Rollout; {
 	case r.Phase == state.RollingBack:
 		finish(s, state.RollbackPaused, r.Message+"; the rollback failed too: "+why)

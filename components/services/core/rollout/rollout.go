@@ -42,6 +42,9 @@ func begin(s *state.Service, v *state.Version, policy spec.Update, trigger state
 		Started: now, Progress: now, Replaces: replaces(s, v),
 	}
 	s.SetCurrent(v)
+	if trigger == state.Revert || trigger == state.Deploy && v.Trial.Lost { // A user has chosen it, and knows how it did.
+		v.Edit().Trial = state.Trial{}
+	}
 	if trigger != state.Scale {
 		s.Report(api.RolloutEvent, "rollout of version %d begins", v.Number)
 	}
@@ -121,8 +124,13 @@ func markStable(s *state.Service) {
 	if s.Current.IsPlaceholder() {
 		return
 	}
+	beginTrial(s)
 	s.Edit().StableNumber = s.CurrentNumber
-	s.Current.Edit().Good = true
+	v := s.Current.Edit()
+	v.Good, v.Failure = true, ""
+	if v.Trial.Lost { // It has recovered.
+		v.Trial = state.Trial{}
+	}
 }
 
 // Succeed makes the current version the stable one, and ends the rollout or its rollback.
@@ -145,7 +153,10 @@ var afterFailure = map[state.Phase]state.Phase{
 }
 
 // Fail ends a rollout that is in progress. The service keeps its current version.
-func Fail(s *state.Service, why string) { finish(s, afterFailure[s.Rollout.Phase], why) }
+func Fail(s *state.Service, why string) {
+	markFailed(s, why)
+	finish(s, afterFailure[s.Rollout.Phase], why)
+}
 
 // rollBack turns a failed rollout into a return to the stable version.
 func rollBack(s *state.Service, why string) {

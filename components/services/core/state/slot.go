@@ -36,6 +36,8 @@ type SlotRecord struct {
 	// Probation is how long a task must be ready before the replica is healthy again; 0 unless it has crashed. See package replicas.
 	Probation time.Duration `json:"probation,omitempty"`
 	Crashes   int           `json:"crashes,omitempty"` // since the probation began, or since a user has asked for a retry
+	// Strikes counts its crashes in the trial of a version.
+	Strikes Strikes `json:"strikes,omitzero"`
 
 	// Ran has the end of each command that no rollback may repeat, by Version.command. It is InProgress if the core has
 	// stopped the task. See oneshot.go.
@@ -46,6 +48,14 @@ type SlotRecord struct {
 	Turn     uint64 `json:"turn,omitempty"`
 	FailedIn uint64 `json:"failed_in,omitempty"`
 	Busy     bool   `json:"busy,omitempty"`
+}
+
+// Strikes counts the crashes of one replica in a Trial.
+type Strikes struct {
+	Trial  uint64    `json:"trial"` // its ID
+	Count  int       `json:"count"`
+	First  time.Time `json:"first"`            // when the first of them happened
+	Looped bool      `json:"looped,omitempty"` // they amount to a crash loop
 }
 
 // Slot is the place of one replica, or of one completion of a job.

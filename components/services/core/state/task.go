@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
 	"mezzo/api/reasons"
@@ -40,6 +41,15 @@ type TaskRecord struct {
 	// NotListening is the value of the label labels.NotListening in its agent's latest status, and PortReason is its code.
 	NotListening string       `json:"not_listening,omitempty"`
 	PortReason   reasons.Code `json:"port_reason,omitempty"`
+	// Misbound is since when PortReason has been reasons.ListensElsewhere; zero if it is not.
+	Misbound time.Time `json:"misbound,omitzero"`
+	// Listening is the value of the label labels.Listening.
+	Listening labels.PortList `json:"listening,omitempty"`
+	// Awaits has the ports on which it was launched to listen before it is ready. Unopened has those that it still lacks.
+	Awaits   labels.PortList `json:"awaits,omitempty"`
+	Unopened labels.PortList `json:"unopened,omitempty"`
+	// Defect says why the task will not become ready, although it runs. It completes "task on HOST". See package replicas.
+	Defect string `json:"defect,omitempty"`
 	// Stale is the value of the label labels.Stale, unless that lists no mount. See package edits.
 	Stale string `json:"stale,omitempty"`
 	// Kept has the names of its anonymous volumes that have data, with spaces between them. Unwritten is set if it has others.
@@ -48,7 +58,7 @@ type TaskRecord struct {
 
 	Launched time.Time `json:"launched"`
 	Running  time.Time `json:"running,omitzero"` // when it was first seen running
-	Ready    time.Time `json:"ready,omitzero"`   // since when it runs and is healthy; zero if it is not
+	Ready    time.Time `json:"ready,omitzero"`   // since when it runs, is healthy and lacks no port; or zero
 	Ended    time.Time `json:"ended,omitzero"`   // when it ended, or was lost
 	// Orphaned is when the master last answered that it does not know the task, which may still write; see lifecycle.Orphan.
 	Orphaned time.Time `json:"orphaned,omitzero"`
@@ -80,6 +90,7 @@ type Task struct {
 	Over         bool   `json:"-"` // the master has announced its end, but the update that says how it ended is still to come
 	Progress     string `json:"-"` // how far its agent has got with the start, such as "Pulling the image: 2 of 6 MiB"
 	CheckFailure string `json:"-"` // why its health check first failed, if that was before Passed
+	CheckMissing bool   `json:"-"` // its agent has said that it can't run the program of its health check; CheckFailure has the details
 
 	// Package resize sets this field.
 	Resize *Resize `json:"-"` // nil unless it should have another size

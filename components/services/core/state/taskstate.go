@@ -125,7 +125,7 @@ func (t *Task) KeepsData() bool { return t.Kept != "" || t.Version.KeepsData() }
 // Initializing returns a task of the current version that may be halfway through setting up its data, or nil.
 func (s *Service) Initializing() *Task {
 	for _, t := range s.LiveTasks() {
-		if t.Starting() && t.Version.IsCurrent() && t.KeepsData() {
+		if t.Starting() && t.Defect == "" && t.Version.IsCurrent() && t.KeepsData() {
 			return t
 		}
 	}

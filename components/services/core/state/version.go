@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/api/labels"
 	"mezzo/api/services/cron"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/constraint"
@@ -32,11 +33,33 @@ type VersionRecord struct {
 	Family   string          `json:"family,omitempty"`
 	SpecJSON json.RawMessage `json:"spec"`
 	Good     bool            `json:"good,omitempty"` // it has been the stable version
+	// Failure says why it has failed, in a rollout or in its Trial. It is empty if it has become the stable version since.
+	Failure string `json:"failure,omitempty"`
+	Trial   Trial  `json:"trial,omitzero"`
+	// Served has the targets of its published TCP ports on which all its ready tasks have listened, when it last had any.
+	Served labels.PortList `json:"served,omitempty"`
 	// Digest is that of the image, if the spec names a tag. It is empty until it is known; see image.go.
 	Digest string `json:"digest,omitempty"`
 	// StandsFor is set for a placeholder, which is never launched: the hash of the version that a backup lacks. See package adoption.
 	StandsFor string `json:"stands_for,omitempty"`
 }
+
+// Trial is the time after its rollout in which a version still fails if it crashes in a loop. See package rollout.
+type Trial struct {
+	ID       uint64    `json:"id"`                 // that of the rollout after which it began
+	Began    time.Time `json:"began"`              // zero if the version has no trial
+	Fallback uint64    `json:"fallback,omitempty"` // the number of the stable version before it, or 0
+	// Lost is set if the version has failed in it, and no user has tried it again. It then counts as failed until each of its
+	// tasks has been ready for Steady.
+	Lost   bool          `json:"lost,omitempty"`
+	Steady time.Duration `json:"steady,omitempty"`
+}
+
+// TrialTime is how long a Trial lasts.
+const TrialTime = 10 * time.Minute
+
+// Running reports whether the trial has neither ended nor been lost.
+func (t Trial) Running(now time.Time) bool { return !t.Lost && now.Before(t.Began.Add(TrialTime)) }
 
 // Version is one description of a service.
 type Version struct {
@@ -189,7 +212,7 @@ func (s *Service) AddVersion(by Author, data []byte, digest string, patterns spe
 	}
 	for _, other := range []*Version{s.Stable(), s.Current, s.RunningPlaceholder(v.Hash)} {
 		if other != nil && other.Hash == v.Hash && other.mayHave(digest) && (other.IsPlaceholder() || !other.Spec.LacksEditsOf(v.Spec)) {
-			v.Template, v.Family = other.Template, cmp.Or(other.Family, v.Family)
+			v.Template, v.Family, v.Served = other.Template, cmp.Or(other.Family, v.Family), other.Served
 		}
 	}
 	return v
@@ -240,9 +263,11 @@ func (s *Service) TrimVersions() {
 	if s.OneOff != nil { // It has no rollback.
 		extra = len(s.Versions) - 1
 	}
+	stable := s.Stable()
 	s.Versions = slices.DeleteFunc(s.Versions, func(v *Version) bool {
 		running := slices.ContainsFunc(s.Runs, func(r *Run) bool { return r.Active() && r.Version == v.Number })
-		if extra <= 0 || v.InUse() || running {
+		isFallback := stable != nil && stable.Trial.Running(s.Store.Now) && stable.Trial.Fallback == v.Number
+		if extra <= 0 || v.InUse() || running || isFallback {
 			return false
 		}
 		extra--

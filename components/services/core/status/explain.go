@@ -198,6 +198,10 @@ func (f *findings) explainUnreadyTask(s *state.Service) Message {
 		return say("task on %s may still write, and gets its grace period to stop", t.Host)
 	case t.Frozen:
 		return say("task on %s is frozen, because it was filling the disk: make room, or set x-mezzo.disk", t.Host)
+	case t.Defect != "":
+		return say("task on %s %s", t.Host, t.Defect)
+	case t.Runs() && t.Unopened != "" && !t.Unhealthy:
+		return Message{Text: unopenedText(t)}
 	case t.Runs() && !t.Proven:
 		return Message{Text: checkText(t)}
 	case t.Runs():
@@ -226,11 +230,24 @@ func (f *findings) explainRest(s *state.Service, placer *placement.Placer) Messa
 	case s.Rollout.IsPaused(): // The message of the rollout says more.
 		return Message{}
 	}
-	return Message{Text: closedPortText(s)}
+	return explainClosedPort(s)
 }
 
-// LastFailure describes the task that ended last.
+// Defective returns a task of the current version that runs, but will not become ready, or nil.
+func Defective(s *state.Service) *state.Task {
+	for _, t := range s.LiveTasks() {
+		if t.Defect != "" && t.Version.IsCurrent() {
+			return t
+		}
+	}
+	return nil
+}
+
+// LastFailure describes a task that has a defect, or else the one that ended last.
 func LastFailure(s *state.Service) string {
+	if t := Defective(s); t != nil {
+		return "task on " + t.Host + " " + t.Defect
+	}
 	var last *state.TaskRecord
 	for _, sl := range s.Slots {
 		failed := sl.Last != nil && sl.Failures > 0
@@ -264,6 +281,14 @@ func checkText(t *state.Task) string {
 	return text
 }
 
+// unopenedText explains why a task that has no failing check is not ready.
+func unopenedText(t *state.Task) string {
+	if t.PortReason == reasons.ListensElsewhere {
+		return "task on " + t.Host + " gets no traffic yet: " + t.NotListening
+	}
+	return "task on " + t.Host + " does not listen on port " + strings.ReplaceAll(string(t.Unopened), ",", ", ") + " yet"
+}
+
 // startText describes a task that does not run yet, with the progress of its pull.
 func startText(t *state.Task) string {
 	if t.Progress == "" {
@@ -281,16 +306,24 @@ func hasClosedPort(t *state.Task) bool {
 	return t.NotListening != "" && (t.PortReason == reasons.ListensElsewhere || t.Store().Now.Sub(t.Running) >= listenTime)
 }
 
-// closedPortText describes a ready task that does not listen on a published port. It is empty if there is none.
-func closedPortText(s *state.Service) (text string) {
+// AwaitClosedPort has the service reconciled when a slow start no longer explains a closed port of the task.
+func AwaitClosedPort(t *state.Task) {
+	if t.NotListening != "" {
+		t.Service().RequeueAt(t.Running.Add(listenTime))
+	}
+}
+
+// explainClosedPort describes a ready task that does not listen on a published port. The result is empty if there is none.
+func explainClosedPort(s *state.Service) (m Message) {
 	for _, sl := range s.Slots {
 		if t := sl.Staying(); t != nil && t.Serving() && t.NotListening != "" {
-			text = fmt.Sprintf("task on %s refuses connections to a published port: %s", t.Host, t.NotListening)
+			m = say("task on %s refuses connections to a published port: %s", t.Host, t.NotListening)
+			m.Reason = t.PortReason
 			if hasClosedPort(t) {
-				return text
+				return m
 			}
-			text += "; it may still be starting"
+			m.Text += "; it may still be starting"
 		}
 	}
-	return text
+	return m
 }

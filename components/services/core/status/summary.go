@@ -48,13 +48,35 @@ func summarizeReplicas(s *state.Service) api.State {
 	case !r.InProgress() && slices.ContainsFunc(s.Slots, onProbation):
 		return api.Degraded
 	case !r.InProgress() && complete:
-		return api.Healthy
+		return summarizeComplete(s)
 	case idle(s):
 		return api.Waiting
 	case r.InProgress():
 		return api.Starting
 	}
 	return api.Degraded
+}
+
+// summarizeComplete returns the state of a service all of whose replicas are ready. It is healthy only if no fault is known.
+func summarizeComplete(s *state.Service) api.State {
+	if s.Rollout.IsPaused() || s.Current.Trial.Lost {
+		return api.Degraded
+	}
+	word := api.Healthy
+	for _, sl := range s.Slots {
+		t := sl.Staying()
+		switch {
+		case sl.Retired:
+		case failing(sl, s.Store.Now):
+			return api.Degraded
+		case t == nil:
+		case t.Unknown(), t.Frozen, hasClosedPort(t), t.Runs() && t.Unhealthy && (t.Proven || t.CheckFailure != ""):
+			return api.Degraded
+		case t.NotListening != "":
+			word = api.Starting
+		}
+	}
+	return word
 }
 
 func summarizeJob(j *state.Service) api.State {

@@ -61,7 +61,7 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 	if out.Size.Cores > 0 {
 		out.Size.CPUs = s.Store.Cluster.LeastCharge(v.Needs(s.Size(v))).Get("cpus").Float()
 	}
-	if out.Message == "" && (r.IsPaused() || out.State == api.Failed) {
+	if out.Message == "" && (r.IsPaused() || out.State == api.Failed || v.Trial.Lost) {
 		out.Message = r.Message
 	}
 	if out.Message == "" {
@@ -182,7 +182,7 @@ func (rep *Reporter) Versions(project, service string) (all []api.Version) {
 		for _, v := range slices.Backward(s.Versions) {
 			all = append(all, api.Version{
 				Number: v.Number, Created: v.Created, User: v.User, Current: v == s.Current, Spec: *v.Spec,
-				RolledBack: v.RolledBack, RolledBackBy: v.RolledBackBy,
+				Failed: v.Failure != "", Failure: v.Failure, RolledBack: v.RolledBack, RolledBackBy: v.RolledBackBy,
 			})
 		}
 	}

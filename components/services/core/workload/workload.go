@@ -110,6 +110,11 @@ func (c *Controller) PrepareLaunch(t *state.Task, l *effect.Launch) {
 	if t.Version == s.Current && s.Rollout.Released() {
 		t.Slot.Edit().Turn = s.Rollout.ID
 	}
+	if t.Slot.Run == 0 {
+		l.AwaitPorts = t.Version.PortsToAwait()
+		r := t.Edit()
+		r.Awaits, r.Unopened = l.AwaitPorts, l.AwaitPorts
+	}
 	l.Replicas = c.kind.Replicas(t.Version)
 	l.DependsOn = s.AllDependencies(labels.MaxDependsOn)
 	l.ProjectNames = s.Parent.NamesFor(&l.Spec.Task)

@@ -1,0 +1,58 @@
+package labels
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Listening is a label of the statuses of a service's running task. Its value is a PortList of the targets of its published TCP
+// ports on which it has listened at some time. An agent of 0.1.0 never sets it.
+const Listening = "mezzo.listening"
+
+// AwaitPorts is a label of a service's task. Its value is a PortList of targets of its published TCP ports. The task gets no traffic
+// until it has listened on all of them. Until then, its statuses have the same label with those that are left. An agent of 0.1.0
+// ignores the label.
+const AwaitPorts = "mezzo.await_ports"
+
+// MaxPorts limits a PortList.
+const MaxPorts = 64
+
+// PortList is a set of ports as a text, such as "80,443".
+type PortList string
+
+// ListPorts returns the list of the lowest MaxPorts ports.
+func ListPorts(ports []int) PortList {
+	ports = slices.Compact(slices.Sorted(slices.Values(ports)))
+	var names []string
+	for _, port := range ports[:min(len(ports), MaxPorts)] {
+		names = append(names, strconv.Itoa(port))
+	}
+	return PortList(strings.Join(names, ","))
+}
+
+// Ports returns the first MaxPorts ports of the list. It ends at an element that is no port.
+func (l PortList) Ports() (ports []int) {
+	for name := range strings.SplitSeq(string(l), ",") {
+		port, err := strconv.ParseUint(name, 10, 16)
+		if err != nil || len(ports) == MaxPorts {
+			break
+		}
+		ports = append(ports, int(port))
+	}
+	return ports
+}
+
+// Without returns the ports of l that other lacks.
+func (l PortList) Without(other PortList) PortList {
+	drop := other.Ports()
+	return ListPorts(slices.DeleteFunc(l.Ports(), func(port int) bool { return slices.Contains(drop, port) }))
+}
+
+// Common returns the ports that both lists have.
+func (l PortList) Common(other PortList) PortList {
+	if l == other {
+		return l
+	}
+	return l.Without(l.Without(other))
+}

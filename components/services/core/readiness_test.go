@@ -1,0 +1,99 @@
+package core
+
+import (
+	"regexp"
+	"slices"
+	"time"
+
+	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reasons"
+	api "mezzo/api/services"
+)
+
+// One verb serves the stories about readiness and trials:
+//
+//	failed_versions SERVICE    shows those that are marked as failed
+func init() {
+	addVerbs(map[string]verb{"failed_versions": func(w *world, args []string) {
+		var numbers []uint64
+		for _, v := range w.core.Versions("p", args[0]) {
+			if v.Failed {
+				numbers = append(numbers, v.Number)
+			}
+		}
+		w.print("failed versions: %v", numbers)
+	}})
+}
+
+// agentNotes is what an agent has found out about the ports and the check of a task. Every published port has the target 80.
+type agentNotes struct {
+	listens      bool
+	closed       string // the label labels.NotListening
+	checkMissing bool
+}
+
+func (p *process) awaitsPorts() bool {
+	return p.AwaitPorts != "" && !p.notes.listens && !p.agent.legacy
+}
+
+// watchStart sends the notes on a task that has just started, as its image demands.
+func (w *world) watchStart(p *process, image string) {
+	note := func(after time.Duration, change func()) {
+		w.after(after, func() {
+			if slices.Contains(w.tasks, p) && !p.orphan {
+				change()
+				w.updates = append(w.updates, update{p.agent, p.status()})
+			}
+		})
+	}
+	if image == "bare" && p.Spec.Task.Health != nil {
+		note(0, func() { p.notes.checkMissing = true })
+	}
+	if len(p.Spec.Task.Ports) == 0 || p.OneOff {
+		return
+	}
+	listen := func() { p.notes.listens, p.notes.closed = true, "" }
+	switch image {
+	case "deaf":
+		note(3*time.Second, func() { p.notes.closed = "port 80 is open only at a loopback address" })
+	case "mute", "lazy":
+		note(3*time.Second, func() { p.notes.closed = "nothing listens on port 80" })
+	default:
+		note(0, listen)
+	}
+	if image == "lazy" {
+		note(20*time.Second, listen)
+	}
+}
+
+func (p *process) describeNotes(s *v1.TaskStatus) {
+	add := func(applies bool, key, value string) {
+		if applies && p.state == v1.TaskState_TASK_RUNNING {
+			s.Labels = &v1.Labels{Labels: append(s.GetLabels().GetLabels(), &v1.Label{Key: &key, Value: &value})}
+		}
+	}
+	add(p.notes.listens && !p.agent.legacy, labels.Listening, "80")
+	add(p.awaitsPorts(), labels.AwaitPorts, string(p.AwaitPorts))
+	add(p.notes.closed != "", labels.NotListening, p.notes.closed)
+	add(p.notes.checkMissing, labels.CheckReason, string(reasons.CommandNotFound))
+	if p.notes.checkMissing {
+		s.Message = new("no curl")
+	}
+}
+
+// faultWords matches what a message says about a replica or a rollout that is not well.
+var faultWords = regexp.MustCompile(`task on \S+ (failed|was |refuses|can't|is not|is frozen|may still|has stopped|gets no)|` +
+	`health check yet \(|is unknown|for good|can't be placed|next attempt|crashed|no progress|is paused`)
+
+// checkHealthy fails if a service is called healthy together with a fault.
+func (w *world) checkHealthy() {
+	for _, p := range w.core.Projects(w.now, "", "") {
+		for _, s := range p.Services {
+			hasFault := s.Failing+s.NotListening > 0 || s.Reason != "" && s.Reason != reasons.SetAside
+			if s.State == api.Healthy && (hasFault || faultWords.MatchString(s.Message)) {
+				w.fatalf("%s is healthy, with %d failing replicas and the message %q", s.Name, s.Failing, s.Message)
+			}
+		}
+	}
+}

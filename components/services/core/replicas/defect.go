@@ -1,0 +1,69 @@
+package replicas
+
+import (
+	"time"
+
+	"mezzo/api/labels"
+	"mezzo/components/services/core/state"
+)
+
+// misboundTime is the least time for which a task may listen only on other ports or addresses than those that it awaits. A program
+// may open a port for metrics first, or prepare itself on the loopback address.
+const misboundTime = time.Minute
+
+// noteDefect records whether a task that runs will not become ready. That fails its slot in the rollout, without a wait for the
+// deadline. The task keeps running, and may still recover.
+func noteDefect(t *state.Task) {
+	s, defect := t.Service(), ""
+	switch {
+	case t.Serving():
+	case t.CheckMissing:
+		defect = "can't run its health check: " + t.CheckFailure + "; add the program to the image, or change the check"
+	case isDeaf(t):
+		defect = "refuses connections to a port that it must serve: " + t.NotListening
+	case t.Unhealthy || !t.Confirmed: // The master's answers to a new leader lack the agent's labels.
+		defect = t.Defect
+	}
+	t.Update(func(r *state.TaskRecord) { r.Defect = defect })
+	counts := defect != "" && t.Version.IsCurrent() && s.Rollout.InProgress() && s.Rollout.Released()
+	if counts && t.Slot.FailedIn != s.Rollout.ID {
+		t.Slot.Edit().FailedIn = s.Rollout.ID
+	}
+}
+
+// isDeaf reports whether a task has started, and has listened in the wrong place for too long. While its check fails, the check decides.
+func isDeaf(t *state.Task) bool {
+	if t.Unopened == "" || t.Misbound.IsZero() || t.Unhealthy {
+		return false
+	}
+	s, own := t.Service(), t.Spec()
+	end := t.Misbound.Add(max(misboundTime, own.Update.Deadline.D()/10))
+	end = state.Latest(end, t.Running.Add(2*s.SlowestStart))
+	if h := own.Task.Health; h != nil {
+		end = state.Latest(end, t.Running.Add(h.StartPeriod.D()))
+	}
+	return t.Confirmed && t.InContact() && s.DueOrRequeue(end)
+}
+
+// noteServed records the ports on which all ready tasks of a version have listened. A port that only some open, such as that of an
+// elected leader, must not keep the others from being ready. v may be nil.
+func noteServed(s *state.Service, v *state.Version) {
+	if v == nil || len(v.Spec.Task.Ports) == 0 {
+		return
+	}
+	var served labels.PortList
+	known := false
+	for _, t := range s.LiveTasks() {
+		checked := t.Listening != "" || t.NotListening != ""
+		switch {
+		case !checked || !t.Serving() || t.Version.Template != v.Template:
+		case known:
+			served = served.Common(t.Listening)
+		default:
+			served, known = t.Listening, true
+		}
+	}
+	if known && served != v.Served {
+		v.Edit().Served = served
+	}
+}

@@ -1,0 +1,34 @@
+package state
+
+import (
+	"slices"
+
+	"mezzo/api/labels"
+)
+
+// PortsToAwait returns the targets on which a new task of the version must listen before it is ready. A version that has worked is
+// measured against itself, so that a rollback never waits for a port that only the failed version has opened. Any other must serve
+// what the stable version has served, as far as it still publishes the same port or the same target.
+func (v *Version) PortsToAwait() labels.PortList {
+	model := v.service.Stable()
+	if v.Good || model == nil {
+		model = v
+	}
+	served := model.Served.Ports()
+	if len(served) == 0 {
+		return ""
+	}
+	published := map[int]bool{}
+	for _, p := range model.Spec.Task.Ports {
+		if !p.UDP && slices.Contains(served, p.Target) {
+			published[p.Published] = true
+		}
+	}
+	var targets []int
+	for _, p := range v.Spec.Task.Ports {
+		if !p.UDP && (published[p.Published] || slices.Contains(served, p.Target)) {
+			targets = append(targets, p.Target)
+		}
+	}
+	return labels.ListPorts(targets)
+}
