@@ -110,7 +110,7 @@ func (n *Network) start() (err error) {
 	n.kernel = k
 	n.problems.set("fence", nil)
 	n.problems.set("start", nil)
-	n.problems.set("firewall", datapath.OpenFirewall(context.Background(), n.place.Gateway))
+	n.problems.set("firewall", n.firewall.Open(context.Background(), n.place.Gateway))
 	n.upkeep.start(n)
 	n.log.Info("the cluster network is up", "subnet", n.place.Subnet, "mtu", k.host.MTU(), "encrypted", n.place.Encrypted,
 		"tasks", len(n.endpoints))

@@ -73,14 +73,15 @@ type Deps struct {
 
 // Network is the cluster network on one agent. Its methods are safe for concurrent use.
 type Network struct {
-	cfg       Config       // with defaults
-	log       *slog.Logger // never nil
-	problems  *problems    // has its own lock
-	names     *names       // has its own lock, because queries must not wait for the kernel
-	key       keyFile      // has its own lock
-	upkeep    upkeep       // the background work
-	addresses atomic.Value // a copy of place.Range
-	trying    sync.Mutex   // is held during Try, and taken before mu
+	cfg       Config            // with defaults
+	log       *slog.Logger      // never nil
+	problems  *problems         // has its own lock
+	names     *names            // has its own lock, because queries must not wait for the kernel
+	key       keyFile           // has its own lock
+	upkeep    upkeep            // the background work
+	firewall  datapath.Firewall // needs no lock
+	addresses atomic.Value      // a copy of place.Range
+	trying    sync.Mutex        // is held during Try, and taken before mu
 
 	mu        sync.Mutex             // guards the rest, and orders the changes of the kernel
 	place     view.Config            // the latest that had a subnet

@@ -95,7 +95,7 @@ func (n *Network) keepRepaired(ctx context.Context) {
 			gateway, started := n.repair(untilCheck <= 0)
 			if started && untilCheck <= 0 {
 				untilCheck = roundsPerCheck
-				n.problems.set("firewall", datapath.OpenFirewall(ctx, gateway))
+				n.problems.set("firewall", n.firewall.Open(ctx, gateway))
 			}
 		}
 	}

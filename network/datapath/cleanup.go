@@ -57,7 +57,7 @@ func RemoveTable() (done []string, err error) {
 	return []string{"deleted the nftables table inet " + tableName}, nil
 }
 
-// CloseFirewall deletes the iptables rules that OpenFirewall has added. They carry the comment "mezzo".
+// CloseFirewall deletes the iptables rules that Firewall.Open has added. They carry the comment "mezzo".
 //
 //mezzo:readstext iptables lists its rules only as text
 func CloseFirewall(ctx context.Context) (done []string, all error) {

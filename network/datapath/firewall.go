@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -27,13 +28,18 @@ const firewallTimeout = 20 * time.Second
 // acceptOurs ends each of our rules in iptables.
 const acceptOurs = " -m comment --comment mezzo -j ACCEPT"
 
-// OpenFirewall lets our devices through firewalld, and through iptables chains that drop or reject by default, as those of Docker
+// Firewall is the machine's firewall, whichever program manages it. The zero value is ready for use.
+type Firewall struct {
+	unsaved atomic.Bool // our devices were added to firewalld's zone, but not yet to its permanent settings
+}
+
+// Open lets our devices through firewalld, and through iptables chains that drop or reject by default, as those of Docker
 // and ufw do. A packet must pass all tables, so an accept in ours would not help, and these accepts don't weaken ours. It opens no
 // port of the machine to other machines.
 //
 // It runs the firewalls' own programs, if there are any: only they can write rules that they can read again. It may run
 // concurrently with anything else.
-func OpenFirewall(ctx context.Context, gateway netip.Addr) (all error) {
+func (f *Firewall) Open(ctx context.Context, gateway netip.Addr) (all error) {
 	ctx, cancel := context.WithTimeout(ctx, firewallTimeout)
 	defer cancel()
 	wanted := map[string][]string{
@@ -45,7 +51,7 @@ func OpenFirewall(ctx context.Context, gateway netip.Addr) (all error) {
 		"OUTPUT": {"-o " + devicePrefix + "+"}, // probes, and the relay of published ports
 	}
 	listings := listIPTables(ctx)
-	all = openFirewalld(ctx, listings)
+	all = f.openFirewalld(ctx, listings)
 	for _, l := range listings {
 		for _, chain := range slices.Sorted(maps.Keys(wanted)) {
 			all = errors.Join(all, l.open(ctx, chain, wanted[chain]))

@@ -42,22 +42,36 @@ func firewalldState(listings []listing) (runs, knowsDevices bool) {
 	return len(rules) > 0, slices.ContainsFunc(rules, func(rule []byte) bool { return bytes.Contains(rule, ours) })
 }
 
+// zoneConflict is the exit code of firewall-cmd if a device is in another zone already.
+const zoneConflict = 18
+
 // openFirewalld puts our devices into a zone, unless they are in one. So an operator can choose another.
-func openFirewalld(ctx context.Context, listings []listing) error {
-	if runs, knowsDevices := firewalldState(listings); !runs || knowsDevices {
+func (f *Firewall) openFirewalld(ctx context.Context, listings []listing) error {
+	runs, knowsDevices := firewalldState(listings)
+	if !runs {
 		return nil
 	}
-	err := runProgram(ctx, "firewall-cmd", inZone("add")...)
-	if err == nil {
-		err = runProgram(ctx, "firewall-cmd", append(inZone("add"), "--permanent")...)
-	} else if runs, knowsDevices := firewalldState(listIPTables(ctx)); !runs || knowsDevices { // it was reloading or stopping
+	if !knowsDevices {
+		f.unsaved.Store(true) // a command that is killed may still take effect
+		if err := runProgram(ctx, "firewall-cmd", inZone("add")...); err != nil {
+			if runs, knowsDevices := firewalldState(listIPTables(ctx)); !runs || knowsDevices { // it was reloading or stopping
+				return nil
+			}
+			return fmt.Errorf("firewalld rejects the packets of tasks: run `firewall-cmd %s` on this agent, with and without --permanent (%w)",
+				strings.Join(inZone("add"), " "), err)
+		}
+	}
+	if !f.unsaved.Load() {
 		return nil
 	}
-	if err != nil {
-		return fmt.Errorf("firewalld rejects the packets of tasks: run `firewall-cmd %s` on this agent, with and without --permanent (%w)",
-			strings.Join(inZone("add"), " "), err)
+	save := append(inZone("add"), "--permanent")
+	err := runProgram(ctx, "firewall-cmd", save...)
+	if exit := (*exec.ExitError)(nil); err == nil || errors.As(err, &exit) && exit.ExitCode() == zoneConflict {
+		f.unsaved.Store(false)
+		return nil
 	}
-	return nil
+	return fmt.Errorf("after its next reload, firewalld will reject the packets of tasks: run `firewall-cmd %s` on this agent (%w)",
+		strings.Join(save, " "), err)
 }
 
 // CloseFirewalld takes our devices out of the zone, whether or not firewalld runs. It returns a sentence for each change.
