@@ -94,16 +94,21 @@ func (s *neighbours) doctor() string {
 	return p.Output()
 }
 
-// checkPorts starts the tasks, and opens the ports between the machines with the commands that the doctor names.
-func (s *neighbours) checkPorts() {
-	s.firewalld.Sh("firewall-cmd --add-port=5051/tcp; firewall-cmd --permanent --add-port=5051/tcp")
-	s.ufw.Sh("ufw allow from 192.168.77.0/24 to any port 5051 proto tcp")
+// startTasks starts a task on each agent.
+func (s *neighbours) startTasks() {
 	project := "name: site\nservices:\n"
 	for _, h := range s.Agents {
 		project += fmt.Sprintf("  on-%s: {image: %q, command: nc -ll -p 80 -e hostname,\n"+
 			"    deploy: {placement: {constraints: [node.hostname == %[1]s]}}}\n", h.Name, s.image)
 	}
 	s.Mezzo("up", "-f", s.Write("compose.yaml", project))
+}
+
+// checkPorts starts the tasks, and opens the ports between the machines with the commands that the doctor names.
+func (s *neighbours) checkPorts() {
+	s.firewalld.Sh("firewall-cmd --add-port=5051/tcp; firewall-cmd --permanent --add-port=5051/tcp")
+	s.ufw.Sh("ufw allow from 192.168.77.0/24 to any port 5051 proto tcp")
+	s.startTasks()
 	s.Until("the doctor names the firewalls", func() bool {
 		report := s.doctor()
 		return strings.Contains(report, "the firewall of a1 closes 4789/udp") && strings.Contains(report, "the firewall of a2 closes 4789/udp")
@@ -148,23 +153,32 @@ func (s *neighbours) checkDocker() {
 		return strings.Contains(engine.Output(), "API listen on")
 	})
 	s.Expect("Docker closes the machine, as it does without mezzo", h.Sh("iptables -S FORWARD"), "-P FORWARD DROP")
-	h.Sh(`ip netns add guest; ip link add guest up master docker0 type veth peer eth0 netns guest
-		ip -n guest addr add 172.17.0.99/16 dev eth0; ip -n guest link set eth0 up; ip -n guest route add default via 172.17.0.1`)
-	s.Until("Docker's guest reaches the outside", s.guestWorks)
+	addGuest(h, "docker0", "172.17.0")
+	s.Until("Docker's guest reaches the outside", func() bool { return guestWorks(s.ufw) })
 	s.checkTasks("beside Docker")
 }
 
-func (s *neighbours) guestWorks() bool {
-	p := s.ufw.Spawn("nsenter", "--net=/run/netns/guest", "timeout", "5", "busybox", "nc", "10.100.0.2", "53")
+// addGuest connects a network namespace to a bridge, whose address is the first one of a /24.
+func addGuest(h *netns.Host, bridge, subnet string) {
+	h.Sh(fmt.Sprintf(`ip netns add guest; ip link add guest up master %s type veth peer eth0 netns guest
+		ip -n guest addr add %s.99/24 dev eth0; ip -n guest link set eth0 up; ip -n guest route add default via %[2]s.1`, bridge, subnet))
+}
+
+func guestWorks(h *netns.Host) bool {
+	p := h.Spawn("nsenter", "--net=/run/netns/guest", "timeout", "5", "busybox", "nc", "10.100.0.2", "53")
 	return p.Wait() == 0 && strings.Contains(p.Output(), "outside")
+}
+
+func (s *neighbours) removeMezzo(h *netns.Host) {
+	h.Kill()
+	h.Sh(fmt.Sprintf(`pkill -KILL -f '^nc -ll'; printf 'work_dir=%s\nisolation=none\ncontainerd=private\n' >/run/agent.conf`, h.WorkDir()))
+	h.Sh(fmt.Sprintf("rm -r %s/meta; %s cleanup --config=/run/agent.conf --stop-tasks", h.WorkDir(), s.Binary))
 }
 
 // checkCleanup removes mezzo from both machines.
 func (s *neighbours) checkCleanup() {
 	for _, h := range s.Agents {
-		h.Kill()
-		h.Sh(fmt.Sprintf(`pkill -KILL -f '^nc -ll'; printf 'work_dir=%s\nisolation=none\ncontainerd=private\n' >/run/agent.conf`, h.WorkDir()))
-		h.Sh(fmt.Sprintf("rm -r %s/meta; %s cleanup --config=/run/agent.conf --stop-tasks", h.WorkDir(), s.Binary))
+		s.removeMezzo(h)
 		if left := h.Sh("{ nft list ruleset; iptables -S; cat /etc/firewalld/zones/*.xml; } 2>&1 | grep mz || true"); left != "" {
 			s.t.Errorf("%s still has:\n%s", h, left)
 		}
@@ -172,5 +186,5 @@ func (s *neighbours) checkCleanup() {
 	if on := s.firewalld.Sh("grep -l 1 /proc/sys/net/ipv4/conf/*/forwarding || true"); on != "" {
 		s.t.Errorf("forwarding is still on:\n%s", on)
 	}
-	s.Until("Docker's guest still reaches the outside", s.guestWorks)
+	s.Until("Docker's guest still reaches the outside", func() bool { return guestWorks(s.ufw) })
 }
