@@ -224,6 +224,14 @@ func (m *Master) Snapshot() (*core.Snapshot, error) {
 // Errors: those of httpapi.Server.Secret.
 func (m *Master) Secret(principal, name string) ([]byte, error) { return m.api.Secret(principal, name) }
 
+// ClusterAddresses returns the addresses that the cluster network uses.
+//
+// Errors: errs.Unavailable.
+func (m *Master) ClusterAddresses() (used []netip.Prefix, err error) {
+	err = m.loop().Inspect("", func(c *core.Core) { used = c.Network().Used() })
+	return used, err
+}
+
 // Ping waits until the loop of the current term answers. In a follower it returns immediately.
 //
 // Errors: ctx.Err().

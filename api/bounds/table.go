@@ -59,6 +59,7 @@ var table = index(map[string][]row{
 	"accounts.":           accountsRows,
 	"web.":                webRows,
 	"repository.":         repositoryRows,
+	"webhooks.":           webhooksRows,
 	"enroll.":             enrollRows,
 	"authority.":          authorityRows,
 	"doctor.":             {{list(64), "TrialStep.SendTo"}},
@@ -246,6 +247,11 @@ var repositoryRows = []row{
 	{text(Word), `Setting.Region Change.Import Change.Kept KeyRequest.Team`},
 	{text(Name), `Setting.URL Setting.Endpoint Setting.AccessKey Setting.SecretKey Change.Forget`},
 	{text(Address), `Setting.CA`},
+}
+
+var webhooksRows = []row{
+	{text(Word), `Addition.Team Addition.Name Addition.Format Selection.Team Selection.Name`},
+	{text(Line), `Addition.Address`},
 }
 
 var webRows = []row{

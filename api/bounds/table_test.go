@@ -27,6 +27,7 @@ import (
 	"mezzo/api/repository"
 	"mezzo/api/services"
 	"mezzo/api/web"
+	"mezzo/api/webhooks"
 	"mezzo/doctor"
 )
 
@@ -39,7 +40,7 @@ var (
 		services.OneOffChange{},
 		services.Submission{}, services.Command{}, services.OneOffSubmission{}, services.OneOffKill{}, accounts.UserChange{},
 		accounts.TeamChange{}, accounts.PasswordChange{}, accounts.RuleChange{}, accounts.Question{}, web.Login{},
-		repository.Change{}, repository.KeyRequest{},
+		repository.Change{}, repository.KeyRequest{}, webhooks.Addition{}, webhooks.Selection{},
 		enroll.CertRequest{}, enroll.TrustRequest{}, doctor.TrialStep{},
 	}
 )

@@ -64,6 +64,8 @@ type ReleaseFailure struct {
 	Service string    `json:"service"`        // the first one that has failed
 	Cause   string    `json:"cause"`          // how it has failed
 	Task    string    `json:"task,omitempty"` // the ID of its last task that has ended, if there is one
+	// Brief is like Cause, but quotes nothing that a task has printed.
+	Brief string `json:"brief,omitempty"`
 	// WentBackTo is the release to which the project has returned by itself. If it is 0, Stays says why it has not.
 	WentBackTo uint64 `json:"went_back_to,omitempty"`
 	Stays      string `json:"stays,omitempty"`

@@ -42,6 +42,7 @@ const (
 	RollingBack State = "rolling_back" // the old version replaces a bad one
 	Healthy     State = "healthy"      // all replicas are ready, in the current version
 	Degraded    State = "degraded"     // some replicas have failed, are lost or have a closed port, or nobody can confirm that they run
+	IsDown      State = "down"         // it has been ready, should run, and has no ready replica: see Service.Outage
 	Scheduled   State = "scheduled"    // a job waits for its next time
 	Completed   State = "completed"    // its tasks have ended successfully, and are not started again
 	Failing     State = "failing"      // a replica is in a crash loop: its tasks keep ending soon after their start
@@ -90,6 +91,24 @@ type Service struct {
 	StaleMounts []StaleMount `json:"stale_mounts,omitempty"`
 	// LastOutcome is that of a job's latest run that has succeeded or failed.
 	LastOutcome Outcome `json:"last_outcome,omitempty"`
+	// Outage is set in the state "down".
+	Outage *Outage `json:"outage,omitempty"`
+	// FailedRun is the latest of a job's kept runs that has failed. A service has one in the state "failed".
+	FailedRun *FailedRun `json:"failed_run,omitempty"`
+}
+
+// Outage says why a service is down. Unlike Service.Message, it quotes nothing that a task has printed.
+type Outage struct {
+	Since time.Time `json:"since"` // when the last ready replica was lost
+	Cause string    `json:"cause"` // such as "its machine h1 does not answer"
+	Next  string    `json:"next"`  // what to do, with a command
+}
+
+// FailedRun says why a job or a service has failed. Like an Outage, it quotes nothing that a task has printed.
+type FailedRun struct {
+	Number uint64    `json:"number"` // of the run; for a service it differs after each new start
+	Time   time.Time `json:"time"`
+	Cause  string    `json:"cause"` // such as "its task on h1 exited with code 1"
 }
 
 // OnlyClosedPort reports whether all replicas are ready, and only a closed port keeps the service from being healthy. No earlier

@@ -80,3 +80,11 @@ type RetriedJob struct {
 	Indexes []int  `json:"indexes,omitempty"` // of an array's elements
 	Why     string `json:"why,omitempty"`     // it is left
 }
+
+// FailedJobs describes the one-off jobs, arrays and gangs of a team that have failed since some point. It leaves out those that a
+// client has watched or managed, and those that a user has killed.
+type FailedJobs struct {
+	Count  int
+	Latest OneOff // zero if Count is 0
+	Serial uint64 // of Latest; each later failure has a higher one
+}

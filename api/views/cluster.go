@@ -75,6 +75,7 @@ type ProblemKind string
 
 // The kinds of problems, the most urgent first.
 const (
+	ServiceDown    ProblemKind = "down"        // a service has been ready, should run, and has no ready replica
 	MasterProblem  ProblemKind = "master"      // a master is unreachable or lags
 	AgentAway      ProblemKind = "agent_away"  // an agent is unreachable or disconnected
 	SickAgent      ProblemKind = "agent_sick"  // an agent has conditions
@@ -100,6 +101,7 @@ type Problem struct {
 	Critical bool         `json:"critical"`
 	Title    string       `json:"title"`            // such as "web was killed for memory"
 	Detail   string       `json:"detail,omitempty"` // why
+	Next     string       `json:"next,omitempty"`   // what to do, unless Detail says it
 	Since    time.Time    `json:"since,omitzero"`   // when it began, or last happened
 	Count    int          `json:"count"`            // how many tasks of this name have it; 1 for other objects
 	Target   Ref          `json:"target"`           // the object whose page explains it; of several tasks, the newest

@@ -172,7 +172,7 @@ func (r *rollout) judge(ctx context.Context) (done bool, err error) {
 			failures = append(failures, c.Service)
 		case v == pending:
 			waiting = append(waiting, c.Service)
-			active = active || s.State != services.Waiting && s.State != services.Degraded
+			active = active || s.State != services.Waiting && s.State != services.Degraded && !isDownAndIdle(s)
 			rolling = rolling || s.Rollout != nil && s.Rollout.Outcome == services.InProgress
 		}
 	}
@@ -284,7 +284,7 @@ func judgeChange(c services.Change, s *services.Service) (verdict, string) {
 		return failed, fmt.Sprintf("version %d failed: %s", s.Rollout.Version, output.OneLine(cmp.Or(s.Rollout.Message, steadyMessage(s))))
 	case ours && s.Rollout.Version > c.Version:
 		return failed, fmt.Sprintf("another request has replaced version %d with %d", c.Version, s.Rollout.Version)
-	case s.State == services.Failed || s.State == services.Failing && s.Ready < s.Desired:
+	case s.State == services.Failed || isCrashing(s) && s.Ready < s.Desired:
 		return failed, text
 	case ours && !s.NextRun.IsZero(): // the command does not wait for a scheduled run
 		return succeeded, text

@@ -36,10 +36,8 @@ func (r *rollout) adopt(c services.Change, s *services.Service) services.Change 
 // waited is the time since the submission.
 func judgeUnchanged(s *services.Service, idle bool, waited time.Duration) verdict {
 	rolling := s.Rollout != nil && s.Rollout.Outcome == services.InProgress
-	crashing := s.State == services.Failing && s.Failing >= s.Desired
-	starting := slices.ContainsFunc(s.Tasks, func(t services.Task) bool {
-		return t.State == "TASK_STAGING" || t.State == "TASK_STARTING" || t.State == "TASK_RUNNING"
-	})
+	crashing := isCrashing(s) && s.Failing >= s.Desired
+	starting := hasLiveTask(s)
 	needsNoReplica := s.IsJob() || s.Desired == 0 || s.State == services.Completed
 	switch {
 	case !s.NextRun.IsZero():
@@ -56,6 +54,20 @@ func judgeUnchanged(s *services.Service, idle bool, waited time.Duration) verdic
 		return pending
 	}
 	return failed
+}
+
+// isCrashing reports whether replicas of a service keep failing, or have given up. The state "down" hides that.
+func isCrashing(s *services.Service) bool {
+	return s.State == services.Failing || s.State == services.IsDown && s.Failing > 0
+}
+
+// isDownAndIdle reports whether a service is down, and no task of it is on its way to being ready.
+func isDownAndIdle(s *services.Service) bool { return s.State == services.IsDown && !hasLiveTask(s) }
+
+func hasLiveTask(s *services.Service) bool {
+	return slices.ContainsFunc(s.Tasks, func(t services.Task) bool {
+		return t.State == "TASK_STAGING" || t.State == "TASK_STARTING" || t.State == "TASK_RUNNING"
+	})
 }
 
 // notReadyError is the error for the unchanged services of a project that have no ready replica, or only short-lived ones.

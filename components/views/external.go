@@ -157,8 +157,13 @@ func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 			Message: "Its scheduler is busy or has failed, so the lists lack its services and volumes.",
 		})
 	}
-	for _, p := range status.Projects {
-		for _, s := range p.Services {
+	return append(all, servicesOf(status.Projects)...), bytes
+}
+
+// servicesOf converts the services and jobs of projects.
+func servicesOf(projects []services.Project) (all []catalog.Service) {
+	for _, p := range projects {
+		for i, s := range p.Services {
 			ref := api.Ref{Kind: api.KindService, ID: s.Name, Name: p.Name + "/" + s.Name, Team: p.Team, Project: p.Name}
 			if s.IsJob() {
 				ref.Kind = api.KindJob
@@ -168,11 +173,15 @@ func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 				Ref: ref, Framework: p.FrameworkID, State: string(s.State), Message: message, Restarts: s.Restarts,
 				Reason: s.Reason, Detail: readable.Cut(s.Detail, maxMessageBytes),
 				NotListening: s.NotListening > 0, Changed: cmp.Or(s.Rollout, &services.Rollout{}).Started,
-				Well: s.State == services.Healthy || s.State == services.Completed || s.LastOutcome == services.Succeeded,
+				Well:      s.State == services.Healthy || s.OnlyClosedPort() || s.State == services.Completed || s.LastOutcome == services.Succeeded,
+				ShouldRun: s.Desired > 0, Serves: s.Ready > 0, Outage: s.Outage, FailedRun: s.FailedRun,
 			})
+			if r := p.FailedRelease; i == 0 && r != nil && r.Failure != nil {
+				all[len(all)-1].FailedRelease = r
+			}
 		}
 	}
-	return all, bytes
+	return all
 }
 
 // fetchVolumes returns nil if the services do not answer.

@@ -24,6 +24,9 @@ func (c *Core) Versions(project, service string) []api.Version {
 // Runs returns the kept runs of jobs, the newest first for each job.
 func (c *Core) Runs(project, service string) []api.Run { return c.status.Runs(project, service) }
 
+// FailedJobs returns the one-off jobs that have failed after the one with a serial number.
+func (c *Core) FailedJobs(after uint64) api.FailedJobs { return c.queue.Summaries.FailedAfter(after) }
+
 // Quarantined returns the names of the services whose spec exceeds a bound, each with its reason.
 func (c *Core) Quarantined() [][2]string { return c.status.Quarantined() }
 

@@ -31,6 +31,9 @@ func flag(set bool) int64 {
 }
 
 var gauges = []gauge{
+	{"service_down", "1 if it has been ready, should run, and has no ready replica", false, func(m *measured) int64 {
+		return flag(m.State == api.IsDown)
+	}},
 	{"service_replicas_desired", "replicas that should run", false, func(m *measured) int64 { return int64(m.Desired) }},
 	{"service_replicas_ready", "tasks that run and are healthy", false, func(m *measured) int64 { return int64(m.Ready) }},
 	{"service_replicas_up_to_date", "ready tasks with the current version", false, func(m *measured) int64 { return int64(m.UpToDate) }},

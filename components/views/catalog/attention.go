@@ -13,11 +13,12 @@ import (
 	"mezzo/api/resources/shortage"
 	"mezzo/api/teams"
 	api "mezzo/api/views"
+	"mezzo/api/webhooks"
 )
 
 var problemKinds = []api.ProblemKind{
-	api.MasterProblem, api.AgentAway, api.SickAgent, api.CrashLoop, api.MemoryKill, api.ServiceProblem, api.VolumeProblem,
-	api.WaitingWork, api.SlowAgent, api.StalledTask, api.UnhealthyTask, api.ThrottledTask, api.FailedTask,
+	api.ServiceDown, api.MasterProblem, api.AgentAway, api.SickAgent, api.CrashLoop, api.MemoryKill, api.ServiceProblem,
+	api.VolumeProblem, api.WaitingWork, api.SlowAgent, api.StalledTask, api.UnhealthyTask, api.ThrottledTask, api.FailedTask,
 }
 
 const (
@@ -115,7 +116,11 @@ func (all findings) addServices(vis *Visibility, list []Service, groups map[grou
 			title = "does not listen on a published port"
 		}
 		aside := x.Reason == reasons.SetAside
-		if title == "" && !aside || !vis.seesServicesOf(x.Team) {
+		hasAlert := x.Outage != nil || x.FailedRun != nil || x.FailedRelease != nil
+		if title == "" && !aside && !hasAlert || !vis.seesServicesOf(x.Team) {
+			continue
+		}
+		if covered := all.addAlerts(x); !aside && (covered || title == "") {
 			continue
 		}
 		if aside {
@@ -140,6 +145,29 @@ func (all findings) addServices(vis *Visibility, list []Service, groups map[grou
 		})
 	}
 	vis.Work += len(list)
+}
+
+// addAlerts adds the bad judgements of a service that webhooks report too. It reports whether they cover its state.
+func (all findings) addAlerts(x *Service) (covered bool) {
+	id := x.Name + "\x00" + x.Team
+	if x.FailedRelease != nil {
+		f := x.FailedRelease.Failure
+		all.add(api.ServiceProblem, secondsOf(f.Time), id+"\x00release", func() api.Problem {
+			target := api.Ref{Kind: api.KindService, ID: f.Service, Name: x.Project + "/" + f.Service, Team: x.Team, Project: x.Project}
+			p := problemOf(x.judgeRelease(), target, f.Service+": "+f.Cause)
+			p.Critical = f.WentBackTo == 0
+			return p
+		})
+	}
+	switch {
+	case x.Outage != nil:
+		all.add(api.ServiceDown, secondsOf(x.Outage.Since), id, func() api.Problem { return problemOf(x.judgeOutage(), x.Ref, "") })
+		return true
+	case x.FailedRun != nil && x.judgeRun().Verdict == webhooks.Bad:
+		all.add(api.ServiceProblem, secondsOf(x.FailedRun.Time), id, func() api.Problem { return problemOf(x.judgeRun(), x.Ref, x.Message) })
+		return x.State == "failed"
+	}
+	return false
 }
 
 func (all findings) addAgents(c *Catalog, vis *Visibility) {

@@ -8,6 +8,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/reasons"
+	"mezzo/api/services"
 	"mezzo/api/teams"
 	api "mezzo/api/views"
 )
@@ -32,6 +33,11 @@ type Service struct {
 	NotListening bool      // a ready task does not listen on a published port
 	Well         bool      // it is healthy or has completed, or its last run has succeeded
 	Changed      time.Time // when its latest rollout began
+
+	ShouldRun, Serves bool                // it has desired replicas; and ready ones
+	Outage            *services.Outage    // as in the API for services
+	FailedRun         *services.FailedRun // likewise
+	FailedRelease     *services.Release   // of its project, with a Failure; only one of a project's services has it
 }
 
 // ServiceUsage returns the sums over the live tasks of each service and job.

@@ -39,7 +39,8 @@ func TestSolvedProblems(t *testing.T) {
 		},
 		"has got more memory": {reason: forMemory, service: &Service{State: "healthy", Well: true}, changed: true},
 		"has a wrong port": {
-			service: &Service{State: "degraded", Reason: "not_listening", NotListening: true}, want: "service shop/web does not listen on a published port",
+			service: &Service{State: "degraded", Reason: "not_listening", NotListening: true, Well: true},
+			want:    "service shop/web does not listen on a published port",
 		},
 	} {
 		c := newCluster(1)

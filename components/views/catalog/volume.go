@@ -9,6 +9,7 @@ import (
 	"mezzo/api/resources"
 	"mezzo/api/teams"
 	api "mezzo/api/views"
+	"mezzo/api/webhooks"
 )
 
 // volume is a persistent volume on agent, or a project's volume if agent is nil.
@@ -107,9 +108,9 @@ func (all findings) addVolumes(vis *Visibility, list []api.Volume) {
 			continue
 		}
 		target := api.Ref{Kind: api.KindVolume, ID: v.ID, Name: v.Name, Team: v.Team}
-		if v.Failing() {
+		if a := judgeSnapshots(v); a.Verdict == webhooks.Bad {
 			all.add(api.VolumeProblem, 0, v.ID, func() api.Problem {
-				return api.Problem{Title: "The snapshots of " + v.Name + " are " + v.Protection.Words(), Detail: v.Advice, Target: target}
+				return api.Problem{Title: a.Title, Detail: v.Advice, Target: target}
 			})
 		}
 		for _, old := range v.OldCopies {

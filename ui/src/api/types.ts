@@ -204,6 +204,7 @@ export interface Master {
 
 /** ProblemKind is the kind of a Problem. */
 export type ProblemKind =
+  | "down"
   | "master"
   | "agent_away"
   | "agent_sick"
@@ -228,6 +229,8 @@ export interface Problem {
   title: string;
   /** why */
   detail?: string;
+  /** what to do, unless Detail says it */
+  next?: string;
   /** when it began, or last happened */
   since?: string;
   /** how many tasks of this name have it; 1 for other objects */

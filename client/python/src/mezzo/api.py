@@ -972,6 +972,14 @@ class ServicesEvents(TypedDict):
     events: NotRequired[list[ServicesEvent] | None]
 
 
+class ServicesFailedRun(TypedDict):
+    """FailedRun says why a job or a service has failed. Like an Outage, it quotes nothing that a task has printed."""
+
+    cause: str
+    number: int
+    time: str
+
+
 class ServicesFailure(TypedDict):
     """Failure is a task of a service or job that has failed. The masters store the last ones of each service, so they outlast the task's
     machine, the leader and the service."""
@@ -1152,6 +1160,14 @@ class ServicesOrigin(TypedDict):
     root_commit: NotRequired[str]
 
 
+class ServicesOutage(TypedDict):
+    """Outage says why a service is down. Unlike Service.Message, it quotes nothing that a task has printed."""
+
+    cause: str
+    next: str
+    since: str
+
+
 ServicesOutcome: TypeAlias = 'Literal["superseded", "in_progress", "succeeded", "rolled_back", "failed", "skipped"]'
 
 
@@ -1255,6 +1271,7 @@ class ServicesRelease(TypedDict):
 class ServicesReleaseFailure(TypedDict):
     """ReleaseFailure says why a release has failed, and what has become of the project."""
 
+    brief: NotRequired[str]
     cause: str
     next: NotRequired[str]
     running: NotRequired[str]
@@ -1328,6 +1345,7 @@ class ServicesService(TypedDict):
     desired: int
     detail: NotRequired[str]
     digest: NotRequired[str]
+    failed_run: NotRequired[ServicesFailedRun]
     failing: NotRequired[int]
     image: str
     last_outcome: NotRequired[ServicesOutcome]
@@ -1336,6 +1354,7 @@ class ServicesService(TypedDict):
     name: str
     next_run: NotRequired[str]
     not_listening: NotRequired[int]
+    outage: NotRequired[ServicesOutage]
     ports: NotRequired[list[str]]
     ready: int
     reason: NotRequired[ReasonsCode]
@@ -1442,7 +1461,7 @@ class ServicesStaleMount(TypedDict):
     target: str
 
 
-ServicesState: TypeAlias = 'Literal["waiting", "starting", "running", "updating", "rolling_back", "healthy", "degraded", "scheduled", "completed", "failing", "failed", "stopping", "stopped", "removing"]'
+ServicesState: TypeAlias = 'Literal["waiting", "starting", "running", "updating", "rolling_back", "healthy", "degraded", "down", "scheduled", "completed", "failing", "failed", "stopping", "stopped", "removing"]'
 
 
 class ServicesStatus(TypedDict):
@@ -2434,13 +2453,14 @@ class ViewsProblem(TypedDict):
     critical: bool
     detail: NotRequired[str]
     kind: ViewsProblemKind
+    next: NotRequired[str]
     reason: NotRequired[ReasonsCode]
     since: NotRequired[str]
     target: ViewsRef
     title: str
 
 
-ViewsProblemKind: TypeAlias = 'Literal["master", "agent_away", "agent_sick", "crash_loop", "memory_kill", "service", "volume", "waiting", "agent_slow", "stalled", "unhealthy", "throttled", "failed"]'
+ViewsProblemKind: TypeAlias = 'Literal["down", "master", "agent_away", "agent_sick", "crash_loop", "memory_kill", "service", "volume", "waiting", "agent_slow", "stalled", "unhealthy", "throttled", "failed"]'
 
 
 class ViewsQuota(TypedDict):

@@ -55,18 +55,34 @@ func (o *job) summarize(ended api.OneOff, ends queue.Ends) {
 	if !ended.Succeeded() {
 		s.Recipe = o.recipe()
 	}
+	if !ended.Succeeded() && !o.hasClient() && !o.killedByUser() {
+		s.Serial = o.queue.Summaries.NextSerial()
+	}
 	if s.Recipe != nil || o.array() != nil {
 		s.Ends = ends
 	}
 	o.queue.Summaries.Add(s)
 }
 
+// hasClient reports whether a client watches the job or replaces it.
+func (o *job) hasClient() bool {
+	g := o.gang()
+	return o.OneOff.Attached || o.OneOff.Entry.Managed || g != nil && g.Attached
+}
+
+// killedByUser reports whether a user has killed the job, or its whole array.
+func (o *job) killedByUser() bool {
+	if a := o.array(); a != nil {
+		return a.Killed
+	}
+	return o.OneOff.KilledBy == state.ByUser
+}
+
 // recipe returns how to make the job, or other elements of its array, again. It returns nil if the job depends on a client, or if
 // a restore has found only its task.
 func (o *job) recipe() *summary.Recipe {
 	r, v, g := o.OneOff, o.Current, o.gang()
-	hasClient := r.Attached || r.Entry.Managed || g != nil && g.Attached
-	if hasClient || v.User == "" {
+	if o.hasClient() || v.User == "" {
 		return nil
 	}
 	recipe := &summary.Recipe{

@@ -63,6 +63,7 @@ func (c *controller) Advance() {
 
 func (c *controller) Interrupt(why string) {
 	for _, r := range c.job.ActiveRuns() {
+		r.Edit().Interrupted = true
 		endRun(c.job, r, api.GaveUp, "the job was "+why)
 	}
 	retireEnded(c.job) // An earlier Flush may have had no room for all.

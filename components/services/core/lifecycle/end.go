@@ -95,6 +95,7 @@ func Refuse(store *state.Store, id, why string) {
 func End(t *state.Task, last v1.TaskState, message string, cause restart.Cause) {
 	t.Forget()
 	t.SetEnd(last, message)
+	t.SetEnding(cause)
 	volume.TaskEnded(t, cause)
 	if cause == restart.Succeeded {
 		volume.ConfirmHost(t)

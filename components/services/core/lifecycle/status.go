@@ -37,6 +37,8 @@ func Handle(store *state.Store, status *v1.TaskStatus) {
 		edits.Note(t, status)
 		if live {
 			resize.NoteSize(t, status)
+		} else if code, ok := labels.ExitCodeOf(status.GetLabels()); ok {
+			t.ExitCode = &code
 		}
 		t.Service().Controller.TaskUpdated(t, status)
 	}

@@ -55,6 +55,7 @@ func (u *Pull) End(last v1.TaskState, message string, cause restart.Cause, diges
 	t := u.Task
 	u.Task = nil
 	t.SetEnd(last, message)
+	t.SetEnding(cause)
 	delete(t.Store().Pulls, t.ID)
 	t.Store().ReviveOffers()
 	u.Ended(t, cause, digest)

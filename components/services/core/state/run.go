@@ -36,6 +36,8 @@ type RunRecord struct {
 	Succeeded int       `json:"succeeded,omitempty"`
 	Failed    int       `json:"failed,omitempty"`
 	Attempts  []Attempt `json:"attempts,omitempty"` // the latest tasks that ended
+	// Interrupted is set if it has failed only because a user has stopped or removed its job.
+	Interrupted bool `json:"interrupted,omitempty"`
 	// After a restore, StandsFor is the number that the lost masters gave an adopted run, and Unseen is set if the backup lacks
 	// the end of a task.
 	StandsFor uint64 `json:"stands_for,omitempty"`

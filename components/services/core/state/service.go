@@ -34,6 +34,8 @@ type ServiceRecord struct {
 	Profile   sizing.Profile `json:"profile,omitzero"`
 	// SlowestStart is the longest time that one of its tasks has run before it was first ready.
 	SlowestStart time.Duration `json:"slowest_start,omitempty"`
+	// Gap is set while a service that has been ready has no ready replica.
+	Gap Gap `json:"gap,omitzero"`
 	// StoppedAt is when a user has stopped the service; zero unless it is stopped. See package workload.
 	StoppedAt time.Time `json:"stopped_at,omitzero"`
 	// Frozen says why the service neither stops nor launches a task until it is submitted again; see Freeze.

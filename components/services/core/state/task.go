@@ -38,6 +38,8 @@ type TaskRecord struct {
 	State         v1.TaskState `json:"state"`
 	Message       string       `json:"message,omitempty"`
 	Address       string       `json:"address,omitempty"`
+	// Ending completes "its task" for one that has ended. Unlike Message, it quotes no program. It may be empty.
+	Ending string `json:"ending,omitempty"`
 	// NotListening is the value of the label labels.NotListening in its agent's latest status, and PortReason is its code.
 	NotListening string       `json:"not_listening,omitempty"`
 	PortReason   reasons.Code `json:"port_reason,omitempty"`
@@ -88,6 +90,7 @@ type Task struct {
 	WasUnknown   bool   `json:"-"` // the result of Unknown when its service was last reconciled
 	Drained      bool   `json:"-"` // the master has announced that it will kill the task
 	Over         bool   `json:"-"` // the master has announced its end, but the update that says how it ended is still to come
+	ExitCode     *int   `json:"-"` // of its last status; nil unless its command has ended
 	Progress     string `json:"-"` // how far its agent has got with the start, such as "Pulling the image: 2 of 6 MiB"
 	CheckFailure string `json:"-"` // why its health check first failed, if that was before Passed
 	CheckMissing bool   `json:"-"` // its agent has said that it can't run the program of its health check; CheckFailure has the details

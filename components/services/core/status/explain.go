@@ -248,13 +248,7 @@ func LastFailure(s *state.Service) string {
 	if t := Defective(s); t != nil {
 		return "task on " + t.Host + " " + t.Defect
 	}
-	var last *state.TaskRecord
-	for _, sl := range s.Slots {
-		failed := sl.Last != nil && sl.Failures > 0
-		if failed && (last == nil || sl.Last.Ended.After(last.Ended)) {
-			last = sl.Last
-		}
-	}
+	last := lastEnded(s, func(sl *state.Slot) bool { return sl.Failures > 0 })
 	if last == nil {
 		return "a task has failed"
 	}

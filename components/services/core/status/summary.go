@@ -22,6 +22,8 @@ func Summarize(s *state.Service) api.State {
 	case s.Stopped():
 		word, _ := describeStopped(s)
 		return word
+	case s.Gap.Down:
+		return api.IsDown
 	case !s.Rollout.Released():
 		return api.Waiting
 	case s.Current.Spec.Job != nil:
@@ -43,7 +45,7 @@ func summarizeReplicas(s *state.Service) api.State {
 		return api.Completed
 	case n.Slots > 0 && n.Completed+n.GaveUp == n.Slots && n.Serving == 0:
 		return api.Failed
-	case slices.ContainsFunc(s.Slots, inCrashLoop):
+	case slices.ContainsFunc(s.Slots, InCrashLoop):
 		return api.Failing
 	case !r.InProgress() && slices.ContainsFunc(s.Slots, onProbation):
 		return api.Degraded
@@ -134,9 +136,9 @@ func failing(sl *state.Slot, now time.Time) bool {
 
 func onProbation(sl *state.Slot) bool { return sl.Probation > 0 && sl.Done == "" && !sl.Retired }
 
-// inCrashLoop reports whether the replica has crashed again during its probation, or waits out the back-off after
+// InCrashLoop reports whether the replica has crashed again during its probation, or waits out the back-off after
 // a task that crashed at its start.
-func inCrashLoop(sl *state.Slot) bool {
+func InCrashLoop(sl *state.Slot) bool {
 	crashedAtStart := failing(sl, sl.Service.Store.Now) && !sl.Last.Proven
 	return onProbation(sl) && (sl.Crashes > 1 || crashedAtStart)
 }

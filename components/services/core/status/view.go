@@ -61,7 +61,8 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 	if out.Size.Cores > 0 {
 		out.Size.CPUs = s.Store.Cluster.LeastCharge(v.Needs(s.Size(v))).Get("cpus").Float()
 	}
-	if out.Message == "" && (r.IsPaused() || out.State == api.Failed || v.Trial.Lost) {
+	hasFailed := out.State == api.Failed || out.State == api.IsDown
+	if out.Message == "" && (r.IsPaused() || hasFailed || v.Trial.Lost) {
 		out.Message = r.Message
 	}
 	if out.Message == "" {
@@ -93,11 +94,12 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 	out.Ports = ShowPorts(v.Spec.Task.Ports)
 	out.StaleMounts = edits.Show(s)
 	out.LastOutcome = lastOutcome(s)
+	out.Outage, out.FailedRun = rep.showOutage(s), showFailedRun(s)
 	for _, sl := range s.Slots {
 		if sl.Last != nil && !sl.Retired {
 			out.Tasks = append(out.Tasks, showRecord(sl.Last, sl.Number, sl.Restarts))
 		}
-		fails := !sl.Retired && failing(sl, rep.store.Now) || inCrashLoop(sl)
+		fails := !sl.Retired && failing(sl, rep.store.Now) || InCrashLoop(sl)
 		if fails && !s.Stopped() {
 			out.Failing++
 		}

@@ -37,6 +37,8 @@ type Summary struct {
 	Shown  api.OneOff `json:"shown"`
 	Ends   queue.Ends `json:"ends,omitempty"`   // of its elements, or of a single job that has a Recipe
 	Recipe *Recipe    `json:"recipe,omitempty"` // nil unless it can be retried
+	// Serial is set for a failure that nobody has seen or asked for. It orders these within the team; see NextSerial.
+	Serial uint64 `json:"serial,omitempty"`
 
 	bytes, footprint int64 // its estimated memory, and the part of that which state.RecordBytes does not cover
 }
@@ -79,6 +81,7 @@ type Store struct {
 	byID      map[string]*Summary // those of all lists
 	maxBytes  int64               // of each list
 	footprint int64               // the sum of theirs
+	serial    uint64              // the highest Serial that it has had
 	gaps      gaps
 }
 
@@ -161,6 +164,7 @@ func (st *Store) insert(s *Summary) {
 	l.bytes += s.bytes
 	st.footprint += s.footprint
 	st.byID[s.Shown.ID] = s
+	st.serial = max(st.serial, s.Serial)
 }
 
 func (st *Store) overflows(l *list) bool { return len(l.all) > maxSummaries || l.bytes > st.maxBytes }
@@ -301,6 +305,28 @@ func (st *Store) History(f api.HistoryFilter) api.JobHistory {
 		h.Forgotten = st.gaps.Forgotten
 	}
 	return h
+}
+
+// NextSerial returns the Serial for a new summary. It rises also if the clock goes back, and after all summaries have expired.
+func (st *Store) NextSerial() uint64 {
+	return max(st.serial+1, uint64(max(st.store.Now.UnixMicro(), 0)))
+}
+
+// FailedAfter returns the summaries whose Serial is higher than serial.
+func (st *Store) FailedAfter(serial uint64) (found api.FailedJobs) {
+	if st.serial <= serial {
+		return found
+	}
+	for s := range st.All() {
+		if s.Serial <= serial {
+			continue
+		}
+		found.Count++
+		if s.Serial > found.Serial {
+			found.Latest, found.Serial = s.Shown, s.Serial
+		}
+	}
+	return found
 }
 
 // Footprint estimates the bytes of memory that state.RecordBytes does not cover.

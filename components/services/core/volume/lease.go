@@ -45,11 +45,19 @@ func (m *Manager) MissingLease(s *state.Service) string {
 
 // DescribeLease completes a sentence about a task on a silent agent.
 func DescribeLease(t *state.Task) string {
+	if next := NextStep(t); next != "" {
+		return "; " + next
+	}
+	return ""
+}
+
+// NextStep says what brings back a task with data whose agent is silent. It is empty for other tasks.
+func NextStep(t *state.Task) string {
 	switch _, ok := t.LeaseEnd(); {
 	case ok:
-		return "; it is replaced when its lease has run out"
+		return "it is replaced when its lease has run out"
 	case t.Version.Spec.Task.WritesToShare() || MovesWithData(t):
-		return fmt.Sprintf("; if that machine is off, run `mezzo recover %s`", t.Host)
+		return fmt.Sprintf("if that machine is off, run `mezzo recover %s`", t.Host)
 	}
 	return ""
 }

@@ -67,6 +67,7 @@ func (c *Controller) Reconcile() {
 		sweep(s)
 		c.kind.Advance()
 	}
+	noteGap(s)
 	s.NoteWants()
 	s.ExpirePatience()
 	if s.Removed && len(s.Slots) == 0 {
@@ -86,6 +87,7 @@ func sweep(s *state.Service) {
 
 var severities = map[api.State]api.Severity{
 	api.Healthy: api.SeveritySuccess, api.Degraded: api.SeverityWarning, api.Failing: api.SeverityError, api.Failed: api.SeverityError,
+	api.IsDown: api.SeverityError,
 }
 
 // publish tells the workload's dependents and its users how far it is.

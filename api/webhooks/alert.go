@@ -1,0 +1,43 @@
+package webhooks
+
+import "time"
+
+// Topic is what an Alert is about.
+type Topic string
+
+// The topics. Outages and snapshots are conditions, which begin and end. The others are failures, which happen once.
+const (
+	Outage    Topic = "outage"    // a service is down
+	Release   Topic = "release"   // a release has failed
+	Job       Topic = "job"       // a job has failed
+	Snapshots Topic = "snapshots" // a volume lacks the snapshots that it should have
+)
+
+// IsCondition reports whether the alerts of a topic last, and have an end.
+func (t Topic) IsCondition() bool { return t == Outage || t == Snapshots }
+
+// Verdict says whether the subject of an Alert needs attention.
+type Verdict int
+
+// The verdicts.
+const (
+	Bad     Verdict = iota
+	Good            // the condition does not hold, or a later success has solved the failure
+	Unknown         // nobody can tell at the moment
+)
+
+// Alert is the judgement of one subject. Package components/views/catalog makes it, and package components/webhooks reports its
+// changes. No text in it may quote a task's output or a status message, because the texts leave the cluster.
+type Alert struct {
+	Topic   Topic
+	Subject string // unique within the team and the topic, such as "shop/db"
+	Verdict Verdict
+	// Number tells the failures of one subject apart, as the number of a run does. It is 0 for a condition.
+	Number uint64
+	Since  time.Time // when the condition began, or when the failure happened; may be zero
+
+	Title, Cause, Next string // what has happened, why, and what to do; Cause and Next are clauses
+}
+
+// OneOffs is the Subject of the one Alert about all of a team's one-off jobs. No service has that name.
+const OneOffs = "*"

@@ -1,0 +1,67 @@
+// Package webhooks has the API with which a team gets messages about its outages and failures. docs/guides/notifications.md is
+// the guide, and docs/design/108-notifications.md gives the reasons.
+//
+//mezzo:pure package
+package webhooks
+
+import "time"
+
+// The paths of the API.
+const (
+	Path       = "/webhooks"        // GET returns a List; POST takes an Addition
+	TestPath   = "/webhooks/test"   // POST takes a Selection
+	RemovePath = "/webhooks/remove" // likewise
+)
+
+// MaxPerTeam is how many webhooks a team may have.
+const MaxPerTeam = 5
+
+// Format says what a webhook receives.
+type Format string
+
+// The formats.
+const (
+	Slack     Format = "slack"     // a POST of JSON with the field "text"; Mattermost takes that too
+	Ntfy      Format = "ntfy"      // a POST of plain text, with the headers of ntfy
+	Heartbeat Format = "heartbeat" // no messages, but a GET each minute while a master leads
+)
+
+// Addition gives a team a webhook. The leader sends a test, and stores the webhook only if the receiver accepts that.
+type Addition struct {
+	Team string `json:"team,omitempty"` // empty: the caller's default team
+	// Name has up to 40 lower-case letters, digits and "-". The default is "chat", or "heartbeat" for that format.
+	Name    string `json:"name,omitempty"`
+	Address string `json:"address"` // an HTTP or HTTPS URL; no call returns it
+	// Format is by default "ntfy" if the address's host has that word, and otherwise "slack".
+	Format Format `json:"format,omitempty"`
+}
+
+// Selection names one webhook.
+type Selection struct {
+	Team string `json:"team,omitempty"` // empty: the caller's default team
+	Name string `json:"name"`
+}
+
+// List has the webhooks of one team.
+type List struct {
+	Webhooks []Webhook `json:"webhooks"`
+}
+
+// Webhook describes a webhook, without its address.
+type Webhook struct {
+	Team    string    `json:"team"`
+	Name    string    `json:"name"`
+	Format  Format    `json:"format"`
+	User    string    `json:"user"` // the login that has added it
+	Created time.Time `json:"created"`
+	Last    Delivery  `json:"last"`
+	Pending int       `json:"pending,omitempty"` // the notices that its receiver has not accepted yet
+	// Warning is set in the answer to a test if a later delivery may fail.
+	Warning string `json:"warning,omitempty"`
+}
+
+// Delivery is the result of one attempt to reach a receiver.
+type Delivery struct {
+	Time  time.Time `json:"time"`
+	Error string    `json:"error,omitempty"` // empty after a success; it quotes neither the address nor the answer
+}

@@ -1,0 +1,25 @@
+package core
+
+import "mezzo/components/services/core/status"
+
+// The verb "outages" shows what a webhook would learn: outages, failed rollouts, and failed jobs.
+func init() {
+	addVerbs(map[string]verb{"outages": func(w *world, _ []string) {
+		for _, p := range w.core.Projects(w.now, "", "") {
+			for _, s := range p.Services {
+				if o := s.Outage; o != nil {
+					w.print("%s is down for %v: %s; %s", s.Name, w.now.Sub(o.Since), o.Cause, o.Next)
+				}
+				if own := w.core.store.Service(p.Name, s.Name); !own.Rollout.Failed.IsZero() {
+					w.print("the rollout of %s has failed: %s", s.Name, status.RolloutCause(own))
+				}
+				if f := s.FailedRun; f != nil {
+					w.print("%s has failed in run %d: %s", s.Name, f.Number, f.Cause)
+				}
+			}
+		}
+		if f := w.core.FailedJobs(0); f.Count > 0 {
+			w.print("%d one-off jobs have failed, last %s, and %d after it", f.Count, f.Latest.ID, w.core.FailedJobs(f.Serial).Count)
+		}
+	}})
+}

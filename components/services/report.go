@@ -1,0 +1,30 @@
+package services
+
+import (
+	"context"
+
+	api "mezzo/api/services"
+)
+
+// Report is the state of one team at one moment.
+type Report struct {
+	Projects []api.Project
+	Volumes  []api.Volume // without their sizes
+	Failed   api.FailedJobs
+}
+
+// Report returns the state of a team, with the one-off jobs that have failed after the one with a serial number. It asks no agent,
+// and waits for no other team.
+//
+// Errors: errs.Unavailable.
+func (s *Scheduler) Report(ctx context.Context, team string, failedAfter uint64) (r Report, err error) {
+	current := s.current.Load()
+	if current == nil {
+		return r, errNotLeading
+	}
+	err = current.each(ctx, func(name string) bool { return name == team }, func(one *tenant) error {
+		r = Report{one.projectsOf(api.Scope{}), one.volumesOf(api.Scope{}), one.core.FailedJobs(failedAfter)}
+		return nil
+	})
+	return r, err
+}

@@ -1,0 +1,132 @@
+package catalog
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"mezzo/api/services"
+	api "mezzo/api/views"
+	"mezzo/api/webhooks"
+)
+
+// This file has the judgements that both the page and webhooks report. Each is a webhooks.Alert, whose texts quote no task. The
+// page shows the bad ones (attention.go), and may add the full message.
+
+// Alerts returns the judgements of one team's services and volumes, and of its one-off jobs that have failed.
+func Alerts(o ExternalState, failed services.FailedJobs) (all []webhooks.Alert) {
+	for i := range o.Services {
+		x := &o.Services[i]
+		if x.Kind == api.KindService {
+			all = append(all, x.judgeOutage())
+		}
+		if x.FailedRun != nil {
+			all = append(all, x.judgeRun())
+		}
+		if x.FailedRelease != nil {
+			all = append(all, x.judgeRelease())
+		}
+	}
+	for i := range o.Volumes {
+		all = append(all, judgeSnapshots(&o.Volumes[i]))
+	}
+	if failed.Count > 0 {
+		all = append(all, judgeOneOffs(failed))
+	}
+	return all
+}
+
+// problemOf returns the page's entry for an alert. detail replaces the cause, unless it is empty.
+func problemOf(a webhooks.Alert, target api.Ref, detail string) api.Problem {
+	return api.Problem{Title: a.Title, Detail: cmp.Or(detail, a.Cause), Next: a.Next, Since: a.Since, Critical: true, Target: target}
+}
+
+func (x *Service) judgeOutage() webhooks.Alert {
+	a := webhooks.Alert{Topic: webhooks.Outage, Subject: x.Name, Verdict: webhooks.Good}
+	switch state := services.State(x.State); {
+	case x.Outage != nil:
+		a.Verdict, a.Title = webhooks.Bad, x.Name+" is down"
+		a.Since, a.Cause, a.Next = x.Outage.Since, x.Outage.Cause, x.Outage.Next
+	case !x.ShouldRun || state == services.Completed:
+		a.Title = x.Name + " is no longer meant to run"
+	case !x.Serves || state == services.Failing: // A replica in a crash loop is ready only between its crashes.
+		a.Verdict = webhooks.Unknown
+	default:
+		a.Title = x.Name + " is up again"
+	}
+	return a
+}
+
+// judgeRun judges the FailedRun. A later run that has succeeded solves it.
+func (x *Service) judgeRun() webhooks.Alert {
+	f := x.FailedRun
+	a := webhooks.Alert{
+		Topic: webhooks.Job, Subject: x.Name, Number: f.Number, Since: f.Time,
+		Title: x.Name + " has failed", Cause: f.Cause, Next: "run `mezzo logs " + x.Name + "`",
+	}
+	if x.Kind == api.KindJob {
+		a.Title = fmt.Sprintf("Run %d of %s has failed", f.Number, x.Name)
+	}
+	if x.Well {
+		a.Verdict = webhooks.Good
+	}
+	return a
+}
+
+func (x *Service) judgeRelease() webhooks.Alert {
+	r, f := x.FailedRelease, x.FailedRelease.Failure
+	a := webhooks.Alert{
+		Topic: webhooks.Release, Subject: x.Project, Number: r.Number, Since: f.Time,
+		Title: fmt.Sprintf("Release %d of %s by %s has failed", r.Number, x.Project, r.User),
+		Cause: f.Service + ": " + cmp.Or(f.Brief, "it has not become ready"), Next: cmp.Or(f.Next, "run `mezzo describe "+x.Project+"`"),
+	}
+	if f.WentBackTo != 0 {
+		a.Title += fmt.Sprintf(", and the project has gone back to release %d", f.WentBackTo)
+	} else {
+		a.Title += ", and was not rolled back"
+	}
+	return a
+}
+
+func judgeSnapshots(v *api.Volume) webhooks.Alert {
+	a := webhooks.Alert{Topic: webhooks.Snapshots, Subject: v.Name, Verdict: webhooks.Good}
+	switch {
+	case v.Failing():
+		a.Verdict, a.Title = webhooks.Bad, "The snapshots of "+v.Name+" are "+v.Protection.Words()
+		a.Cause, a.Next = "it has no good snapshot", "run `mezzo volumes`"
+		if !v.Snapshot.IsZero() {
+			a.Cause = "its last good snapshot is from " + v.Snapshot.UTC().Format(time.DateTime) + " UTC"
+		}
+		if v.State == api.VolumeLost {
+			a.Cause += ", and its machine " + v.Host + " is lost"
+		}
+	case v.Protection == api.VolumeProtected:
+		a.Title = v.Name + " has a good snapshot again"
+	case v.Protection == api.VolumeUnprotected:
+		a.Title = v.Name + " no longer gets snapshots"
+	default:
+		a.Verdict = webhooks.Unknown
+	}
+	return a
+}
+
+// judgeOneOffs describes the failures that the page's history of the queue shows. They are past, so the verdict is never bad.
+func judgeOneOffs(failed services.FailedJobs) webhooks.Alert {
+	job := &failed.Latest
+	a := webhooks.Alert{
+		Topic: webhooks.Job, Subject: webhooks.OneOffs, Verdict: webhooks.Good, Number: failed.Serial, Since: job.Ended,
+		Title: "Job " + cmp.Or(job.Name, job.ID) + " has failed", Next: "run `mezzo queue history --failed`",
+	}
+	if failed.Count > 1 {
+		a.Title = fmt.Sprintf("%d jobs have failed, last %s", failed.Count, cmp.Or(job.Name, job.ID))
+	}
+	switch {
+	case job.Array.Count > 0 && !job.Gang:
+		a.Cause = fmt.Sprintf("%d of its %d elements did not succeed", len(job.Array.Failed), job.Array.Count)
+	case job.ExitCode != nil:
+		a.Cause = fmt.Sprintf("it exited with code %d", *job.ExitCode)
+	default:
+		a.Cause = "it has ended as " + job.State
+	}
+	return a
+}
