@@ -179,7 +179,11 @@ func (a *agent) perform(effect core.Effect) {
 	case core.Probe:
 		check(a, e)
 	case core.CheckPorts: // every program listens on its ports
-		a.after(time.Millisecond, func() { a.tell(core.PortsChecked{Container: e.Container}) })
+		result := core.PortsChecked{Container: e.Container}
+		for _, p := range e.Ports {
+			result.Served = append(result.Served, int(p.Target))
+		}
+		a.after(time.Millisecond, func() { a.tell(result) })
 	case core.Volumes: // persistent volumes have no data here
 	case core.Ended:
 		a.host.disk.history[e.Task.Info.GetTaskId().GetValue()] = true

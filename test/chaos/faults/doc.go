@@ -10,6 +10,7 @@
 //
 // TestFaults has separate hosts for masters and agents, and two frameworks. TestApplication has three machines that
 // are each a master and an agent, under a Compose application, and reports what the application's users see.
+// TestBadReleases has the same machines, and deploys releases that must not end a site. `make test-long` runs it.
 //
 // The tests print how long each recovery took. They don't fail because of these times, which
 // depend on the machine.

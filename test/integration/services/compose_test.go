@@ -27,7 +27,7 @@ services:
     healthcheck: {test: wget -qO- http://127.0.0.1/rows, start_period: 1m, start_interval: 200ms}
   app:
     <<: *common
-    command: [sh, -c, 'echo app one; exec sleep 100000']
+    command: [sh, -c, 'httpd; echo app one; exec sleep 100000']
     environment: [PASSWORD, "MODE=${MODE:-old}"]
     working_dir: /etc
     ports: ["8080:80"]

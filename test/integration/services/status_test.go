@@ -47,7 +47,7 @@ func TestStatusTellsTheTruth(t *testing.T) {
 		broken.Succeeds("mezzo up --plan", "nowhere fits no agent")
 		broken.Succeeds("mezzo up -d && mezzo jobs run -d stuck")
 		until(list, `app/crash +failing +\d/1 +1 +\S+ +- +[3-9] `)
-		until(list, `app/web +healthy .*nothing listens on port 80, only on 8000`)
+		until(list, `app/web +degraded .*nothing listens on port 80, only on 8000`)
 		until(list, `app/stuck +running`)
 		n.Expect("ps", c.Mezzo("ps"), `^app.nowhere.1 +WAITING .* fails the constraint`)
 		n.Expect("metrics", get("/services/metrics"), `service_state\{.*"crash",state="failing".* 1`, `service_restarts\{.*"crash".* [1-9]`,

@@ -13,7 +13,7 @@ const dayFile = `name: day
 services:
   web:
     image: upload://busybox
-    command: sh -c 'echo ready; exec sleep 9999'
+    command: sh -c 'httpd; echo ready; exec sleep 9999'
     init: true
     ports: ["8080:80"]
     volumes: ["data:/data"]
