@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
 	"mezzo/api/services/spec"
@@ -78,7 +79,7 @@ func mayStillCrash(s *state.Service) bool {
 
 // dependencyIsDown reports whether a service that s needs, also through others, has no ready replica.
 func dependencyIsDown(s *state.Service) bool {
-	return slices.ContainsFunc(s.AllDependencies(state.MaxServices), func(name string) bool {
+	return slices.ContainsFunc(s.AllDependencies(labels.MaxDependsOn), func(name string) bool {
 		other := s.Parent.Services[name]
 		if !other.Exists() || other.Current.Spec.Job != nil || other.DependencyStatus.Completed {
 			return false
