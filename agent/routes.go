@@ -140,14 +140,10 @@ func (r *router) restore() {
 	// The kernel still sends traffic to these. The first sync corrects them.
 	var endpoints []traffic.Endpoint
 	for _, l := range saved.GetLocals() {
-		endpoints = append(endpoints, traffic.Endpoint{Owner: view.OwnerOf(l.GetOwner()), Local: localOf(l)})
+		endpoints = append(endpoints, traffic.Endpoint{Owner: view.OwnerOf(l.GetOwner()), Local: view.LocalOf(l)})
 	}
 	r.report(r.tracker.Sync(time.Now(), endpoints))
 	r.applied(time.Now(), r.apply(r.view.TakeAll()))
-}
-
-func localOf(l *routes.Local) view.Local {
-	return view.Local{Address: routes.Addr(l.GetAddress()), Ready: l.GetReady()}
 }
 
 // sync runs after each event of the loop. It returns the held effects that are due.
@@ -171,9 +167,8 @@ func (r *router) syncEndpoints(now time.Time) {
 	for e := range r.core.Endpoints() {
 		if address := r.addressOf(e.Container); address.IsValid() {
 			o := view.Owner{Framework: string(e.Framework), ID: e.ID, Executor: e.Executor}
-			endpoints = append(endpoints, traffic.Endpoint{
-				Owner: o, Container: e.Container, Local: view.Local{Address: address, Ready: e.Ready}, Backend: r.view.IsBackend(o),
-			})
+			local := view.Local{Address: address, Ready: e.Ready, Fallback: e.Fallback}
+			endpoints = append(endpoints, traffic.Endpoint{Owner: o, Container: e.Container, Local: local, Backend: r.view.IsBackend(o)})
 		}
 	}
 	r.report(r.tracker.Sync(now, endpoints))
@@ -185,7 +180,7 @@ func (r *router) report(report *routes.Report) {
 		return
 	}
 	for _, l := range report.GetLocals() {
-		r.view.SetLocal(view.OwnerOf(l.GetOwner()), localOf(l))
+		r.view.SetLocal(view.OwnerOf(l.GetOwner()), view.LocalOf(l))
 		r.updates.changed, r.updates.unsaved = true, true
 	}
 	if r.sinceAll != nil {

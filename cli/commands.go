@@ -11,6 +11,7 @@ import (
 	"mezzo/cli/logs"
 	"mezzo/cli/machine"
 	"mezzo/cli/project"
+	"mezzo/cli/registry"
 	"mezzo/cli/role"
 	"mezzo/cli/run"
 	"mezzo/cli/secret"
@@ -33,6 +34,7 @@ func Commands(d Deps) []*cobra.Command {
 		project.UpCommand(d), project.ServicesCommand(d), project.ScaleCommand(d), project.RestartCommand(d),
 		project.RollbackCommand(d), project.DownCommand(d), project.JobsCommand(d), project.StopCommand(d),
 		project.StartCommand(d), project.PullCommand(d),
+		registry.Command(d),
 		role.Command(d), role.QuotaCommand(d), role.WeightsCommand(d), role.UsageCommand(d),
 		run.Command(d), run.QueueCommand(d), run.MPIRunCommand(d),
 		secret.Command(d),

@@ -31,7 +31,7 @@
 //	cluster    authority, backup, doctor, limits, network, profile, repository, ui
 //	auth       login, logout, context, user, team, whoami, acl, kubeconfig
 //
-// The packages describe, image, logs and secret each have the command of that name. What they share is below internal:
+// The packages describe, image, logs, registry and secret each have the command of that name. What they share is below internal:
 // cmdutil builds a command and its client, resolve finds the object that a user means, and output formats it.
 //
 // The commands make these calls:

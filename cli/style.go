@@ -27,13 +27,15 @@ var listers = map[string]string{
 }
 
 // uncountable are the nouns that have only one form.
-var uncountable = []string{"ps", "authority", "maintenance", "state"}
+var uncountable = []string{"ps", "authority", "maintenance", "state", "registry"}
 
 // aliases maps a command, with its parents, to other names: mostly those that other tools use for it.
 var aliases = map[string][]string{
 	"ps":                  {"tasks", "task"},
 	"top":                 {"stats"},
 	"agents":              {"nodes", "node"},
+	"registry":            {"registries"},
+	"registry rm":         {"logout"},
 	"describe":            {"inspect"},
 	"frameworks teardown": {"rm"},
 	"maintenance clear":   {"rm"},

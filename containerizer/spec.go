@@ -29,8 +29,8 @@ type Spec struct {
 	AlwaysPull bool // ask the registry even if the image is on this machine
 	// ImageLogin holds the images.Credentials for the registry. It is secret.
 	ImageLogin []byte
-	// Principal is the principal of the container's framework; see images.Requester.
-	Principal string
+	// Principal is the principal of the container's framework, and Framework is its ID; see images.Requester.
+	Principal, Framework string
 	// Reach has the rules of the container's tenant; see images.Requester.
 	Reach reach.Rules
 

@@ -16,7 +16,7 @@
 //	busybox                      docker.io/library/busybox:latest
 //	registry:5000/a/b:1          as written
 //	a/b@sha256:…                 by digest
-//	a/b:1@sha256:…               by digest too; this machine's a/b:1 will do if it has that digest
+//	a/b:1@sha256:…               by digest too; any tag of a/b on this machine will do if it has that digest
 //	upload://web:1               an image that the Requester has uploaded to the masters
 //	file:///path/image.tar       an OCI or docker archive on the agent's disk
 //	file:///path/image.tar#name  one of several images in it

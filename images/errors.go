@@ -63,7 +63,7 @@ func explain(err error) (sentence string, class error) {
 	case errors.As(err, &status):
 		return explainStatus(status.StatusCode)
 	case errors.Is(err, docker.ErrInvalidAuthorization), errors.Is(err, auth.ErrNoToken):
-		return deniedSentence, errs.Invalid
+		return deniedSentence, errDenied
 	case strings.Contains(text, "no match for platform"):
 		return "the image is not available for this machine's OS and architecture; choose another tag, or build it with `platform: linux/" +
 			runtime.GOARCH + "`", errs.Invalid
@@ -83,14 +83,17 @@ const (
 	missingSentence     = "there is no such image"
 	unreachableSentence = "the registry cannot be reached"
 	overloadedSentence  = "the registry is overloaded or has an internal problem"
-	deniedSentence      = "the registry refuses these credentials, or the image does not exist"
+	deniedSentence      = "the registry denies access, or the image does not exist"
 )
+
+// errDenied is the class errs.Invalid for deniedSentence.
+var errDenied = fmt.Errorf("%w", errs.Invalid)
 
 // explainStatus is like explain, for the HTTP status of a registry's response.
 func explainStatus(code int) (sentence string, class error) {
 	switch {
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
-		return deniedSentence, errs.Invalid
+		return deniedSentence, errDenied
 	case code == http.StatusNotFound:
 		return missingSentence, errs.NotFound
 	case code == http.StatusTooManyRequests, code >= 500:

@@ -50,25 +50,23 @@ func healthcheckOf(config []byte) *Healthcheck {
 	return image.Config.Healthcheck
 }
 
-// findLocal returns an image that containerd already stores, and unpacks it if needed. public is false
-// for a private image that the principal has pulled.
+// findLocal returns an image that containerd already stores, and unpacks it if needed.
 //
 // Errors: errs.NotFound if the image, or a part of it, is not on this machine, or if it is private to
-// other principals.
-func (s *Store) findLocal(ctx context.Context, ref Ref, principal string) (_ Image, public bool, _ error) {
+// other tenants.
+func (s *Store) findLocal(ctx context.Context, ref Ref, who Requester) (Image, error) {
 	rec, err := s.client.ImageService().Get(ctx, ref.name)
 	if err != nil {
-		return Image{}, false, classify(err)
+		return Image{}, classify(err)
 	}
-	public, pulled, err := s.readers(ctx, ref, rec, principal)
+	allowed, err := s.mayRead(ctx, ref, rec, who)
 	if err != nil {
-		return Image{}, false, classify(err)
+		return Image{}, classify(err)
 	}
-	if !public && !pulled {
-		return Image{}, false, errs.NotFound
+	if !allowed {
+		return Image{}, errs.NotFound
 	}
-	img, err := s.ensureUnpacked(ctx, rec)
-	return img, public, err
+	return s.ensureUnpacked(ctx, rec)
 }
 
 // ensureUnpacked returns the Image for containerd's image record rec, and unpacks its stored layers if

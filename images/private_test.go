@@ -3,6 +3,7 @@ package images_test
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -160,11 +161,49 @@ func TestPrivateImage(t *testing.T) {
 
 	t.Run("the login has changed", func(t *testing.T) {
 		reg.Misbehave(imagetest.Fault{User: "web", Password: "new"})
-		if ensure(byTag, ann) == nil {
-			t.Error("ann got the image with a login that the registry refuses")
+		for _, who := range []images.Requester{ann, {Principal: "ann"}} {
+			if err := errors.Join(ensure(byTag, who), ensure(byDigest, who)); err != nil {
+				t.Errorf("ann has pulled it: %v", err)
+			}
+		}
+		always := func(name string) error {
+			_, err := newStore(t, daemon.Client(), images.Config{}).Ensure(t.Context(), name, images.Always, ann, nil)
+			return err
+		}
+		if err := always(byDigest); err != nil {
+			t.Errorf("a digest can't move: %v", err)
+		}
+		elsewhere := images.Requester{Principal: "bob", Credentials: []byte(`{"auths": {"other.example": {"auth": "YTpi"}}}`)}
+		for want, errs := range map[string][]error{
+			"refuses the login": {always(byTag), ensure(byDigest, loginOf("bob", reg, "secret"))},
+			"the task has none": {ensure(byDigest, bob), ensure(byDigest, elsewhere)},
+		} {
+			for _, err := range errs {
+				if text := fmt.Sprint(err); !strings.Contains(text, want) || !strings.Contains(text, "`mezzo registry login "+reg.Host+"`") {
+					t.Errorf("got %v, want %q and the command", err, want)
+				}
+			}
 		}
 		if err := ensure(byTag, loginOf("carl", reg, "new")); err != nil || reg.MaxRequestsPerBlob() != 1 {
 			t.Errorf("carl: %v, after %d downloads of a blob; want 1", err, reg.MaxRequestsPerBlob())
+		}
+	})
+
+	t.Run("frameworks without a principal", func(t *testing.T) {
+		img, home := withLayer(base), imagetest.NewRegistry(t)
+		tag, pinned := home.Push(t, "app:1", img), home.Host+"/app@"+value(img.Digest()).String()
+		home.Misbehave(imagetest.Fault{User: "web", Password: "secret"})
+		unknown := loginOf("", home, "secret")
+		first := images.Requester{Framework: "f1", Credentials: unknown.Credentials}
+		if err := errors.Join(ensure(tag, first), ensure(tag, unknown)); err != nil {
+			t.Fatal(err)
+		}
+		home.Misbehave(imagetest.Fault{User: "web", Password: "new"})
+		if err := ensure(pinned, first); err != nil {
+			t.Error(err)
+		}
+		if ensure(pinned, images.Requester{Framework: "f2"}) == nil || ensure(pinned, images.Requester{}) == nil {
+			t.Error("another framework got the image")
 		}
 	})
 

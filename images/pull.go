@@ -3,6 +3,7 @@ package images
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,7 +31,6 @@ type pullJob struct {
 	ref     Ref
 	creds   Credentials
 	masters docker.RegistryHosts // where an uploaded image is; nil for others
-	once    bool                 // don't retry if a server fails, because the caller has a copy to fall back on
 }
 
 // private reports whether other tenants might be unable to pull the image.
@@ -45,6 +45,7 @@ type pull struct {
 	done, total atomic.Int64             // bytes of blobs; total is 0 until the layers are known
 	waiting     atomic.Pointer[Progress] // why there is no attempt; nil during one
 	latest      atomic.Pointer[attempt]  // nil before the first
+	loggedIn    atomic.Bool              // a server has asked for a login, and has got one
 
 	retrying sync.Mutex // guards the fields below; held from the failure of an attempt until the next has begun
 	retries  *transfer.Retries
@@ -81,9 +82,10 @@ func (s *Store) pull(ctx context.Context, job pullJob, report func(Progress)) (i
 }
 
 // pullOnce gets the metadata of an image, then its layers, and then gives it its name.
-func (s *Store) pullOnce(ctx context.Context, job pullJob, report func(Progress)) (Image, error) {
+func (s *Store) pullOnce(ctx context.Context, job pullJob, report func(Progress)) (_ Image, err error) {
 	p := &pull{pullJob: job, store: s, ctx: ctx, retries: transfer.NewRetries(s.cfg.Backoff)}
 	defer repeat(ctx, p.reporter(report))()
+	defer func() { err = p.explainDenial(classify(err)) }()
 	requests := &traffic{fence: newFence(ctx, s.clusterRange), upload: job.masters != nil, stall: s.cfg.StallTimeout}
 	if err := p.begin(ctx, requests); err != nil {
 		return Image{}, err
@@ -114,6 +116,20 @@ func (s *Store) pullOnce(ctx context.Context, job pullJob, report func(Progress)
 	return img, err
 }
 
+// explainDenial adds to the error of a registry that denies access whether it has got a login, and how to give it one.
+func (p *pull) explainDenial(err error) error {
+	if !errors.Is(err, errDenied) || p.masters != nil {
+		return err
+	}
+	const refused = "the registry refuses the login, or has no such image; check the name, or store a new login"
+	const missing = "the registry needs a login and the task has none, or it has no such image; check the name, or store one"
+	text := missing
+	if p.loggedIn.Load() {
+		text = refused
+	}
+	return fmt.Errorf("%s with `mezzo registry login %s`: %w", text, registryOf(p.ref), errs.Invalid)
+}
+
 // resolve asks the registry for the index or manifest that the reference names.
 func (p *pull) resolve(ctx context.Context) (ocispec.Descriptor, error) {
 	for {
@@ -132,7 +148,7 @@ func (p *pull) resolve(ctx context.Context) (ocispec.Descriptor, error) {
 func (p *pull) begin(ctx context.Context, requests *traffic) (err error) {
 	hosts := p.masters
 	if hosts == nil {
-		if hosts, err = p.store.registryHosts(p.ctx, p.creds); err != nil {
+		if hosts, err = p.store.registryHosts(p.ctx, p.creds, &p.loggedIn); err != nil {
 			return err
 		}
 	}
@@ -183,7 +199,7 @@ func (p *pull) replace(ctx context.Context, a *attempt, err error) error {
 		p.retries.Reset()
 	}
 	wait, again := p.retries.Next(failure.Failure)
-	if !again || p.once {
+	if !again {
 		return failure.explained()
 	}
 	p.store.log.Warn("image pull failed; retrying", "image", p.ref.name, "wait", wait, "err", failure.explained())

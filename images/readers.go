@@ -16,11 +16,11 @@ import (
 // Requester is the tenant that asks for an image.
 //
 // Other tenants must not gain access to an image just because it is on this machine. An image that was
-// pulled with Credentials is therefore private: each later request for it goes to the registry, which checks
-// that requester's Credentials. If the registry is unavailable, the principals that have pulled the
-// image still get it.
+// pulled with Credentials is therefore private. The tenants that have pulled it get it again without the registry, for
+// as long as this machine has it. Any other request goes to the registry, which checks that requester's Credentials.
 type Requester struct {
 	Principal   string
+	Framework   string // its ID. Without a Principal, the framework is the tenant of the private images that it pulls.
 	Credentials Credentials
 	Masters     *Masters    // delivers the principal's uploads; nil: there are none
 	Reach       reach.Rules // decide which servers a pull may connect to
@@ -35,9 +35,16 @@ const labelRestricted = "mezzo/restricted"
 // publicReader returns the label of images that anyone can pull from the repository of ref.
 func publicReader(ref Ref) string { return hashedLabel("mezzo/public-at.", ref.repository()) }
 
-// privateReader returns the label of images that a principal has pulled from the repository of ref.
-func privateReader(ref Ref, principal string) string {
-	return hashedLabel("mezzo/reader.", ref.repository()+" "+principal)
+// privateReader returns the label of images that a tenant has pulled from the repository of ref. It is empty if nothing identifies
+// the tenant. The masters give an upload without a principal to all who have none.
+func privateReader(ref Ref, who Requester) string {
+	switch {
+	case who.Principal != "" || ref.isUpload():
+		return hashedLabel("mezzo/reader.", ref.repository()+" "+who.Principal)
+	case who.Framework != "":
+		return hashedLabel("mezzo/framework-reader.", ref.repository()+" "+who.Framework)
+	}
+	return ""
 }
 
 // hashedLabel returns a label of fixed length for a name that a tenant has chosen.
@@ -45,18 +52,18 @@ func hashedLabel(prefix, name string) string {
 	return fmt.Sprintf("%s%x", prefix, sha256.Sum256([]byte(name)))
 }
 
-// readers reports whether anyone may use a stored image, and whether the principal has pulled it.
-func (s *Store) readers(ctx context.Context, ref Ref, rec ctdimages.Image, principal string) (public, pulled bool, err error) {
+// mayRead reports whether a stored image is public, or the requester has pulled it.
+func (s *Store) mayRead(ctx context.Context, ref Ref, rec ctdimages.Image, who Requester) (bool, error) {
 	if rec.Labels[labelRestricted] == "" {
-		return true, false, nil
+		return true, nil
 	}
 	target, err := s.client.ContentStore().Info(ctx, rec.Target.Digest)
-	return target.Labels[publicReader(ref)] != "", target.Labels[privateReader(ref, principal)] != "", err
+	return target.Labels[publicReader(ref)] != "" || target.Labels[privateReader(ref, who)] != "", err
 }
 
 // addReader records that a requester's pull of an image has passed its proof.
 func (s *Store) addReader(ctx context.Context, ref Ref, img Image, who Requester) error {
-	label := privateReader(ref, who.Principal)
+	label := privateReader(ref, who)
 	if len(who.Credentials) == 0 && !ref.isUpload() {
 		label = publicReader(ref)
 	}

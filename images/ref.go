@@ -35,6 +35,14 @@ func (r Ref) repository() string {
 	return name
 }
 
+// digest returns the digest in the name of a registry's image, or "".
+func (r Ref) digest() string {
+	if _, digest, _ := strings.Cut(r.name, "@"); r.archive == "" {
+		return digest
+	}
+	return ""
+}
+
 // ParseRef parses a reference as users write it: a Docker reference such as "busybox:1.36", "upload://web:1", or
 // "file:///path/image.tar" with an optional "#name" that selects one image of the archive.
 //

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"sync/atomic"
 
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 	hostsconfig "github.com/containerd/containerd/v2/core/remotes/docker/config"
@@ -14,17 +15,26 @@ import (
 	"github.com/docker/cli/cli/config/types"
 
 	"mezzo/api/errs"
+	"mezzo/api/registrylogin"
 )
 
 // registryHosts returns the function from which containerd's resolver gets a registry's endpoints
 // and credentials. The configuration files are reread for each pull, so changing them needs no
-// restart.
-func (s *Store) registryHosts(ctx context.Context, creds Credentials) (docker.RegistryHosts, error) {
+// restart. It sets loggedIn when it hands out a login.
+func (s *Store) registryHosts(ctx context.Context, creds Credentials, loggedIn *atomic.Bool) (docker.RegistryHosts, error) {
 	lookup, err := s.credentials(ctx, creds)
 	if err != nil {
 		return nil, err
 	}
-	opts := hostsconfig.HostOptions{Credentials: lookup, UpdateClient: boundHeaders}
+	opts := hostsconfig.HostOptions{UpdateClient: boundHeaders}
+	if lookup != nil {
+		opts.Credentials = func(host string) (user, secret string, err error) {
+			if user, secret, err = lookup(host); secret != "" {
+				loggedIn.Store(true)
+			}
+			return user, secret, err
+		}
+	}
 	if s.cfg.HostsDir != "" {
 		opts.HostDir = hostsconfig.HostDirFromRoot(s.cfg.HostsDir)
 	}
@@ -52,7 +62,7 @@ func (s *Store) credentials(ctx context.Context, creds Credentials) (func(host s
 	}
 	return func(host string) (string, string, error) {
 		if host == dockerHubHost {
-			host = dockerHubKey
+			host = registrylogin.DockerHubKey
 		}
 		auth, err := lookup(host)
 		switch {
@@ -68,9 +78,6 @@ func (s *Store) credentials(ctx context.Context, creds Credentials) (func(host s
 
 // dockerHubHost is the server of the registry docker.io.
 const dockerHubHost = "registry-1.docker.io"
-
-// dockerHubKey is the key of Docker Hub's credentials in config.json.
-const dockerHubKey = "https://index.docker.io/v1/"
 
 // dockerConfig loads the agent's Docker configuration, and returns a function that finds a
 // registry's credentials in it. The function is nil if Config.DockerConfig is not set.

@@ -173,7 +173,7 @@ type Policy int
 // Policies.
 const (
 	IfAbsent Policy = iota // ask the registry only if the image is not on this machine
-	Always                 // ask the registry each time: a tag may have moved
+	Always                 // ask the registry each time for a tag, which may have moved
 )
 
 // Ensure returns the image that name refers to, and fetches it first if needed. It calls report
@@ -196,7 +196,7 @@ func (s *Store) Ensure(ctx context.Context, name string, p Policy, who Requester
 	}
 	ctx = withReach(s.context(ctx), who.Reach)
 	s.uses.beginEnsure(ctx, ref.name)
-	s.useTag(ctx, name, ref)
+	s.useTag(ctx, ref)
 	img, err := s.withRoom(ctx, func() (Image, error) {
 		return s.ensure(s.guard.withPayer(ctx, who.Principal), ref, p, who, report)
 	})
@@ -217,29 +217,22 @@ func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, who Requester, re
 	case strings.HasPrefix(ref.name, uploadHost):
 		return Image{}, fmt.Errorf("name an uploaded image as upload://NAME: %w", errs.Invalid)
 	}
-	var earlier Image // the private image that this principal has pulled before, if any
-	if p == IfAbsent {
-		img, public, err := s.findLocal(ctx, ref, who.Principal)
-		if err == nil && public || err != nil && !errors.Is(err, errs.NotFound) {
+	if p == IfAbsent || ref.digest() != "" {
+		if img, err := s.findLocal(ctx, ref, who); !errors.Is(err, errs.NotFound) {
 			return img, err
 		}
-		earlier = img
 	}
-	job := pullJob{ref: ref, creds: who.Credentials, once: earlier.Ref != ""}
-	id := fmt.Sprintf("%s %t %s", ref.name, job.once, job.creds) // callers with different credentials must not share a fetch
+	job := pullJob{ref: ref, creds: who.Credentials}
+	id := fmt.Sprintf("%s %s", ref.name, job.creds) // callers with different credentials must not share a fetch
 	keepEarlier := s.watchTag(ctx, ref)
 	img, err := s.flights.do(ctx, s.guard.flightID(ctx, id), report, func(ctx context.Context, report func(Progress)) (Image, error) {
 		return s.pull(ctx, job, report)
 	})
-	switch {
-	case err == nil:
-		keepEarlier(img)
-		return img, s.addReader(ctx, ref, img, who)
-	case job.once && errors.Is(err, errs.Unavailable):
-		s.log.Warn("can't ask the registry; using the private image that the principal pulled before", "image", ref.name, "err", err)
-		return earlier, nil
+	if err != nil {
+		return Image{}, err
 	}
-	return Image{}, err
+	keepEarlier(img)
+	return img, s.addReader(ctx, ref, img, who)
 }
 
 // ensureArchive imports an archive. The policy does not matter, because importArchive checks whether the

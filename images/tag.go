@@ -6,25 +6,26 @@ package images
 
 import (
 	"context"
-	"strings"
+	"fmt"
 
 	ctdimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
 )
 
-// useTag makes an image that this machine has under a tag known by its digest too, if name is "NAME[:TAG]@DIGEST" and
-// the digests agree. ref is the parsed name.
-func (s *Store) useTag(ctx context.Context, name string, ref Ref) {
-	before, digest, hasDigest := strings.Cut(name, "@")
-	if !hasDigest || ref.isUpload() || ref.archive != "" {
+// useTag makes an image that this machine has under a tag of its repository known by its digest too, if ref has that digest.
+func (s *Store) useTag(ctx context.Context, ref Ref) {
+	if ref.digest() == "" || ref.isUpload() {
 		return
 	}
-	tag, err := ParseRef(before)
-	if _, known := s.findRecord(ctx, ref); known || err != nil {
+	if _, known := s.findRecord(ctx, ref); known {
 		return
 	}
-	if rec, known := s.findRecord(ctx, tag); known && rec.Target.Digest.String() == digest {
-		s.nameByDigest(ctx, tag, rec)
+	all, _ := s.client.ImageService().List(ctx, fmt.Sprintf("target.digest==%q", ref.digest())) // After an error, the pull decides.
+	for _, rec := range all {
+		if tag := (Ref{name: rec.Name}); tag.repository() == ref.repository() {
+			s.nameByDigest(ctx, tag, rec)
+			return
+		}
 	}
 }
 

@@ -33,7 +33,7 @@ func resolveUpload(ctx context.Context, ref Ref, who Requester) (Ref, error) {
 // ensureUpload returns an uploaded image. ref comes from resolveUpload. It needs no master if the principal has
 // pulled the image before.
 func (s *Store) ensureUpload(ctx context.Context, ref Ref, who Requester, report func(Progress)) (Image, error) {
-	if img, _, err := s.findLocal(ctx, ref, who.Principal); !errors.Is(err, errs.NotFound) {
+	if img, err := s.findLocal(ctx, ref, who); !errors.Is(err, errs.NotFound) {
 		return img, err
 	}
 	return s.flights.do(ctx, s.guard.flightID(ctx, ref.name), report, func(ctx context.Context, report func(Progress)) (Image, error) {

@@ -12,6 +12,7 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
 	"mezzo/api/bounds"
+	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/ledger"
 	"mezzo/api/link"
@@ -62,8 +63,10 @@ type Core struct {
 	agent    *v1.AgentInfo  // the agent's description, with operations applied to its resources; replaced, never changed
 	master   *v1.MasterInfo // the last master that welcomed the agent; nil before the first
 	attached bool           // there is a stream to the master. While false, nothing is sent.
-	stopping *stopping      // nil until the agent begins to shut down
-	rebooted bool           // true only during a Recover that follows a reboot
+	// killsUnhealthy is set if the last leader lacks features.HealthVerdicts.
+	killsUnhealthy bool
+	stopping       *stopping // nil until the agent begins to shut down
+	rebooted       bool      // true only during a Recover that follows a reboot
 
 	// Every framework is in exactly one of these lists.
 	frameworks []*framework // frameworks with live tasks or executors, in order of arrival
@@ -310,6 +313,7 @@ func (c *Core) attach(w *link.Welcome) {
 	c.agent = proto.CloneOf(c.agent)
 	c.agent.Id = w.GetAgentId()
 	c.master, c.attached = w.GetMaster(), true
+	c.killsUnhealthy = !w.GetFeatures().Understands(features.HealthVerdicts)
 	for _, e := range c.live {
 		e.stream.Rewind()
 		e.touch(c)

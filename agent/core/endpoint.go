@@ -15,6 +15,7 @@ type Endpoint struct {
 	Executor  bool            // it is an executor
 	Container ids.ContainerID // the container that it runs in
 	Ready     bool            // it is a task that runs, is healthy, awaits no port, and is neither frozen nor being killed
+	Fallback  bool            // it would be ready, but fails a check that it has passed before
 }
 
 // Endpoints returns the endpoints of c.
@@ -25,7 +26,11 @@ func (c *Core) Endpoints() iter.Seq[Endpoint] {
 			if x := e.executor; x != nil && !x.runsTaskGroups && e.life.State() != task.Done {
 				in = &x.container
 			}
-			if in.exists && !yield(Endpoint{Framework: ids.FrameworkID(e.framework.id()), ID: e.id(), Container: in.id, Ready: e.isReady()}) {
+			own := Endpoint{Framework: ids.FrameworkID(e.framework.id()), ID: e.id(), Container: in.id}
+			if e.isUp() {
+				own.Ready, own.Fallback = e.isHealthy(), e.probes.Loss() != ""
+			}
+			if in.exists && !yield(own) {
 				return
 			}
 		}
@@ -39,8 +44,8 @@ func (c *Core) Endpoints() iter.Seq[Endpoint] {
 	}
 }
 
-// isReady reports whether the task may get traffic.
-func (e *taskEntry) isReady() bool {
+// isUp reports whether only its health check can keep the task from getting traffic.
+func (e *taskEntry) isUp() bool {
 	switch state := e.life.State(); {
 	case len(e.statuses) == 0 || e.container.frozenWhy != "" || e.container.ports.awaited != "":
 		return false
@@ -52,6 +57,11 @@ func (e *taskEntry) isReady() bool {
 	case state != task.Running:
 		return false
 	}
+	return e.statuses[len(e.statuses)-1].GetState() == v1.TaskState_TASK_RUNNING
+}
+
+// isHealthy reports whether a task that is up passes its health check, or has none.
+func (e *taskEntry) isHealthy() bool {
 	last := e.statuses[len(e.statuses)-1]
-	return last.GetState() == v1.TaskState_TASK_RUNNING && (last.GetHealthy() || last.Healthy == nil && e.info.GetHealthCheck() == nil)
+	return last.GetHealthy() || last.Healthy == nil && e.info.GetHealthCheck() == nil
 }

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"mezzo/agent/launch"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 )
@@ -124,6 +126,9 @@ func (c *Core) killTask(m *link.KillTask) {
 		return
 	}
 	k := task.Kill{End: task.End{Reason: (*v1.TaskStatus_Reason)(m.Reason), Message: m.GetMessage()}}
+	if m.Reason == nil && e.probes.Loss() == labels.RetriesUsed {
+		k.End = e.unhealthyEnd(cmp.Or(m.GetMessage(), "Killed") + ", after")
+	}
 	if g := m.GetKillPolicy().GetGracePeriod(); g != nil {
 		grace := time.Duration(max(0, g.GetNanoseconds()))
 		k.Grace = &grace

@@ -83,7 +83,7 @@ func TestAwaitedPorts(t *testing.T) {
 		result.Container = e.container.id
 		c.Step(now, result)
 		last := e.statuses[len(e.statuses)-1]
-		got = append(got, fmt.Sprintf("%v: ready %t, awaits %q, listening %q, closed %q", now.Sub(epoch), e.isReady(),
+		got = append(got, fmt.Sprintf("%v: ready %t, awaits %q, listening %q, closed %q", now.Sub(epoch), e.isUp(),
 			labels.Value(last.GetLabels(), labels.AwaitPorts), labels.Value(last.GetLabels(), labels.Listening),
 			labels.Value(last.GetLabels(), labels.NotListening)))
 		restarted := newPortWatch(e.info)

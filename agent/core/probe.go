@@ -4,6 +4,7 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
 	"mezzo/agent/probe"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 )
 
@@ -55,10 +56,17 @@ func (c *Core) handleProbeResult(ev Probed) {
 	case update == nil: // nothing to report
 	case update.Kill:
 		c.stepTask(e, task.Kill{End: task.End{Reason: update.Reason.Enum(), Message: update.Message}})
+	case c.killsUnhealthy && e.probes.Loss() == labels.RetriesUsed:
+		c.stepTask(e, task.Kill{End: e.unhealthyEnd("Killed because")})
 	default:
 		// The framework needs only the newest result, so drop a TASK_RUNNING that is still waiting
 		// unsent at the end of the queue.
 		e.stream.Supersede(v1.TaskState_TASK_RUNNING)
 		c.stepTask(e, task.StatusChanged{Reason: update.Reason, Message: update.Message})
 	}
+}
+
+// unhealthyEnd returns the end of a task that is killed after its health check has used up its retries. lead begins the message.
+func (e *taskEntry) unhealthyEnd(lead string) task.End {
+	return task.End{Reason: v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED.Enum(), Message: lead + " " + e.probes.Failures()}
 }

@@ -162,6 +162,7 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 		CheckUsers: checkUsers(t.Info),
 	}, NamedDir: t.NamedVolumesDir, groupSandbox: t.GroupSandbox, permit: t.Permit, secrets: t.Secrets}
 	p.Principal = t.Framework.GetPrincipal()
+	p.Spec.Framework = t.Framework.GetId().GetValue()
 	p.Role = roleOf(t)
 	p.SecretsLost = t.Secrets == nil && len(secrets.All(t.Info)) > 0
 	p.Volumes = slices.Concat(t.Volumes, t.GroupVolumes)

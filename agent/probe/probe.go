@@ -102,6 +102,7 @@ type Health struct {
 	passed   bool          // an attempt has succeeded
 	patience time.Duration // no failure kills the task for this time after started, unless passed is set
 	keep     bool          // no failure ever kills the task
+	deferred bool          // once passed is set, the framework decides on the kill
 }
 
 // NewHealth returns a health check that is idle until Start or Resume is called.
@@ -119,7 +120,7 @@ func (h *Health) Resume(now time.Time, reported *bool) {
 	h.started, h.healthKnown = now, reported != nil
 	h.passed = h.passed || reported != nil && *reported
 	if reported != nil && !*reported {
-		h.failures = 1 // so that the next success counts as a change, and is reported
+		h.failures = max(h.failures, 1) // so that the next success counts as a change, and is reported
 	}
 	h.start(now.Add(h.cfg.Interval))
 }
@@ -153,7 +154,7 @@ func (h *Health) Result(now time.Time, number uint64, ok bool) Verdict {
 	}
 	h.healthKnown = true
 	h.failures++
-	spared := h.keep || !h.passed && now.Sub(h.started) < h.patience
+	spared := h.keep || h.passed && h.deferred || !h.passed && now.Sub(h.started) < h.patience
 	return Verdict{Report: true, Kill: h.failures >= h.cfg.MaxFailures && !spared}
 }
 

@@ -2,7 +2,6 @@
 package probe
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -34,7 +33,7 @@ type Probes struct {
 	starting bool
 	// ofProject is set for a task of a service or a job. Only its statuses get the label labels.CheckReason.
 	ofProject bool
-	// reason is the value for that label, or "". why is the message that goes with it.
+	// reason is the value for that label, or "". why is the message of the last attempt.
 	reason reasons.Code
 	why    string
 }
@@ -62,11 +61,12 @@ func (p *Probes) SpareFirstStart() {
 	}
 }
 
-// SetPatience applies the labels labels.StartPatience and labels.KeepUnhealthy of a task, which must have a health check.
+// SetPatience applies the labels labels.StartPatience, KeepUnhealthy and ReportUnhealthy of a task, which must have a health check.
 // If the task belongs to a service or job, its first statuses also get the label labels.HealthStarting.
 func (p *Probes) SetPatience(l *v1.Labels) {
 	p.health.patience, _ = time.ParseDuration(labels.Value(l, labels.StartPatience)) // 0 after an error
 	p.health.keep = labels.Value(l, labels.KeepUnhealthy) == "true"
+	p.health.deferred = labels.Value(l, labels.ReportUnhealthy) == "true"
 	p.ofProject = labels.Value(l, labels.Project) != ""
 	p.starting = p.ofProject || labels.Value(l, labels.OneOff) != ""
 }
@@ -81,6 +81,7 @@ func (p *Probes) Restore(newest *v1.TaskStatus) {
 	p.healthy = newest.Healthy
 	p.starting = p.starting && (newest.Healthy == nil || labels.IsStarting(newest))
 	p.reason, p.why = reasons.Code(labels.Value(newest.GetLabels(), labels.CheckReason)), newest.GetMessage()
+	p.restoreLoss(newest)
 	if newest.GetCheckStatus() != nil {
 		p.status = newest.GetCheckStatus()
 	}
@@ -93,6 +94,7 @@ func (p *Probes) Describe(s *v1.TaskStatus) {
 	if s.GetState() != v1.TaskState_TASK_STARTING {
 		s.CheckStatus = p.status
 	}
+	p.describeLoss(s)
 	live := []v1.TaskState{v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING}
 	if p.starting && slices.Contains(live, s.GetState()) {
 		addLabel(s, labels.HealthStarting, "true")
@@ -196,7 +198,7 @@ func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *Upd
 		p.starting = p.starting && !v.Healthy && p.health.failures < p.health.cfg.MaxFailures
 		update := &Update{Reason: v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED, Message: o.Why, Kill: v.Kill}
 		if v.Kill {
-			update.Message = fmt.Sprintf("Killed because its health check failed %d times in a row: %s", p.health.Failures(), o.Why)
+			update.Message = "Killed because " + p.Failures()
 		}
 		if v.Kill && !p.health.passed && p.health.patience > 0 {
 			update.Message += "; it has never passed, so set start_period if the task needs longer to start"

@@ -189,3 +189,41 @@ func TestStarting(t *testing.T) {
 		}
 	}
 }
+
+// TestLoss checks what an agent does with a task whose kill it leaves to the scheduler.
+func TestLoss(t *testing.T) {
+	for results, want := range map[string]string{ // as in TestPatience; K is a kill, l and u are the values of labels.HealthLost
+		"+---+-": ".luu.l", "+--r-+": ".luuu.", "+-r-": ".llu", "--": ".K",
+	} {
+		create := func() Probes {
+			p := ForTask(&v1.TaskInfo{HealthCheck: &v1.HealthCheck{
+				DelaySeconds: new(0.0), IntervalSeconds: new(1.0), GracePeriodSeconds: new(0.0), ConsecutiveFailures: new(uint32(2)),
+			}})
+			p.SetPatience(&v1.Labels{Labels: []*v1.Label{{Key: new(labels.ReportUnhealthy), Value: new("true")}}})
+			return p
+		}
+		p, got, newest := create(), "", &v1.TaskStatus{}
+		p.Start(epoch)
+		for i, result := range results {
+			now, killed := epoch.Add(time.Duration(i)*time.Second), false
+			if result == 'r' {
+				p = create()
+				p.Restore(newest)
+				p.Resume(now)
+			}
+			p.Due(now, func(k Kind, a Attempt) {
+				killed = p.Result(now, k, a.Number, Outcome{Done: true, OK: result == '+'}).Kill
+			})
+			newest = &v1.TaskStatus{State: v1.TaskState_TASK_RUNNING.Enum()}
+			p.Describe(newest)
+			if killed {
+				got += "K"
+			} else {
+				got += map[string]string{"": ".", labels.RetriesLeft: "l", labels.RetriesUsed: "u"}[labels.Value(newest.GetLabels(), labels.HealthLost)]
+			}
+		}
+		if got != want {
+			t.Errorf("%s: got %s, want %s", results, got, want)
+		}
+	}
+}

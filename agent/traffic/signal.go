@@ -42,7 +42,7 @@ func (t *Tracker[T]) due(h held[T]) time.Time {
 	for _, e := range t.entries {
 		switch {
 		case !h.target.includes(e) || !e.Backend:
-		case e.Ready || e.servesUntil.After(latest): // the next Sync will withdraw it
+		case e.Serves() || e.servesUntil.After(latest): // the next Sync will withdraw it
 			return latest
 		case e.servesUntil.After(due):
 			due = e.servesUntil

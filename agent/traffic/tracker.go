@@ -84,12 +84,14 @@ func (t *Tracker[T]) Sync(now time.Time, endpoints []Endpoint) *routes.Report {
 			e.cooldownEnd = now.Add(cooldown)
 		}
 		e.coolingDown = current.Ready && now.Before(e.cooldownEnd)
-		current.Ready = current.Ready && !e.coolingDown
+		if e.coolingDown {
+			current.Ready, current.Fallback = false, e.Fallback
+		}
 		if e.Local != current.Local {
 			changed = append(changed, local(current))
 		}
 		current.Backend = current.Backend || e.Backend
-		if e.Ready && !current.Ready && current.Backend {
+		if e.Serves() && !current.Serves() && current.Backend {
 			e.withdrawal = t.number + 1
 			e.servesUntil = now.Add(Patience + Drain)
 		}
@@ -118,7 +120,7 @@ func (t *Tracker[T]) removeMissing() (removed []*routes.Local) {
 }
 
 func local(e Endpoint) *routes.Local {
-	return &routes.Local{Owner: e.Owner.Proto(), Address: routes.Number(e.Address), Ready: e.Ready}
+	return &routes.Local{Owner: e.Owner.Proto(), Address: routes.Number(e.Address), Ready: e.Ready, Fallback: e.Fallback}
 }
 
 func (t *Tracker[T]) sorted() []*entry {

@@ -135,3 +135,25 @@ func TestFlappingTaskMakesFewReports(t *testing.T) {
 		t.Errorf("%d reports in 10 s, and ready is %t at the end", n, ready)
 	}
 }
+
+// TestFallback checks that a task gets traffic without a gap when its check passes again, and that its kill waits for the withdrawal.
+func TestFallback(t *testing.T) {
+	a := newAgent(true, "web")
+	set := func(ready, fallback bool) {
+		a.endpoints[0].Ready, a.endpoints[0].Fallback = ready, fallback
+		a.sync()
+	}
+	set(false, true)
+	set(true, false)
+	if l := a.All()[0]; !l.GetReady() && !l.GetFallback() {
+		t.Error("the task gets no traffic during its cooldown")
+	}
+	set(false, true)
+	a.Confirm(a.now, a.Number())
+	a.now = a.now.Add(time.Minute)
+	held := a.Hold(a.now, traffic.Target{Container: "c"}, "TERM")
+	set(false, false)
+	if !held || len(a.log) > 0 {
+		t.Errorf("the signal does not wait: %q", a.log)
+	}
+}

@@ -41,7 +41,7 @@ var differences = []difference{
 	{
 		id: "unhealthy-tasks", reason: ofCluster,
 		docker: "an unhealthy container keeps running, and keeps its traffic",
-		mezzo:  "a task that turns unhealthy is replaced; its project reaches it only while no replica is healthy",
+		mezzo:  "a task that turns unhealthy loses its traffic and is replaced, unless all replicas fail together or a dependency is down",
 		advice: "this also holds for the image's check; `healthcheck: {disable: true}` switches that off. " +
 			"A [slow first start](../guides/services.md#a-slow-first-start) may finish",
 		applies: func(s *service) bool { return !s.out.OneShot() && (s.task.Health == nil || !s.task.Health.Disabled) },

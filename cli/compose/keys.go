@@ -39,9 +39,9 @@ var serviceRules = []rule{
 	{"extends profiles", Honoured, "resolved on your machine"},
 	{"healthcheck healthcheck.test healthcheck.disable healthcheck.interval healthcheck.timeout healthcheck.retries " +
 		"healthcheck.start_period healthcheck.start_interval", Honoured,
-		"the default is the image's check. Only healthy tasks get traffic, and an unhealthy task is replaced"},
+		"the default is the image's check. An unhealthy task loses its traffic and is replaced, unless all fail together"},
 	{"depends_on depends_on.* depends_on.*.condition depends_on.*.required depends_on.*.restart", Honoured,
-		"orders starts, updates and stops, not recovery. A service whose completion another waits for is a job"},
+		"orders starts, updates, stops and the return after a reboot. A service whose completion another waits for is a job"},
 	{"restart deploy.restart_policy deploy.restart_policy.condition deploy.restart_policy.delay " +
 		"deploy.restart_policy.max_attempts deploy.restart_policy.window", Honoured,
 		"the default is `on-failure`, or `always` with `deploy.mode` or `deploy.replicas`"},
@@ -150,7 +150,7 @@ var serviceRules = []rule{
 	{"x-mezzo.disk", Honoured, "reserves and limits the disk space of a task, such as `10g`"},
 	{"x-mezzo.revocable", Honoured, "`true` uses " +
 		"[idle CPUs or memory](../operation/oversubscription.md) of other tasks, which may take them back"},
-	{"x-mezzo.pull_secret", Honoured, "the [secret](../guides/secrets.md#pull-a-private-image) with the login for the image's registry"},
+	{"x-mezzo.pull_secret", Honoured, "the [secret](../guides/secrets.md#pull-a-private-image) with a login for the image's registry, instead of the team's"},
 }
 
 func updateKeys(parent string) string {

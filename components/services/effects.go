@@ -76,9 +76,14 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *effect.Effects
 		calls.start(func() error { return client.Accept(ctx, nil, batch, nil) })
 	}
 	refused := make([][]event.Refused, len(e.Accept))
+	logins := map[string]bool{}
 	for i, a := range e.Accept {
 		var infos []*v1.TaskInfo
 		infos, refused[i] = messages.Tasks(a, t.secretForTask)
+		if err := t.addLogins(infos, logins); err != nil {
+			calls.wait()
+			return err
+		}
 		grants := map[string]*grant.Grant{}
 		for _, l := range a.Launches {
 			grants[l.Task] = l.Grant

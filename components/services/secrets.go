@@ -9,6 +9,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/registrylogin"
 	"mezzo/api/secrets"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/effect"
@@ -40,6 +41,31 @@ func (t *tenant) secretForTask(s spec.Secret) *v1.Secret {
 		}
 	}
 	return taskinfo.Reference(s)
+}
+
+// addLogins gives each task that names no login for its image the team's login for that registry, if there is one. known has the
+// results of earlier look-ups, by the name of the secret.
+//
+// Errors: errs.Unavailable; errs.Exhausted.
+func (t *tenant) addLogins(tasks []*v1.TaskInfo, known map[string]bool) error {
+	for _, task := range tasks {
+		registry := registrylogin.OfImage(task.GetContainer().GetDocker().GetImage())
+		if registry == "" || task.GetContainer().GetMesos() != nil || !t.term.deps.HasVault {
+			continue
+		}
+		name := registrylogin.SecretName(registry)
+		if _, asked := known[name]; !asked {
+			_, err := t.term.master.Secret(t.principal(), name)
+			if errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Exhausted) {
+				return err
+			}
+			known[name] = !errors.Is(err, errs.NotFound) // The launch reports a secret that can't be read.
+		}
+		if known[name] {
+			taskinfo.SetLogin(task, taskinfo.Reference(spec.Secret{Name: name}))
+		}
+	}
+	return nil
 }
 
 // vaultNames returns the names of the team's secrets in the vault.

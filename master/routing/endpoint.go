@@ -67,11 +67,13 @@ func (t *Table) removeEndpoint(now time.Time, e *endpoint) {
 
 // state is the part of an endpoint's record that changes with its task.
 type state struct {
-	address      uint32
-	ready, ended bool
+	address                uint32
+	ready, fallback, ended bool
 }
 
-func stateOf(r *routes.Endpoint) state { return state{r.GetAddress(), r.GetReady(), r.GetEnded()} }
+func stateOf(r *routes.Endpoint) state {
+	return state{r.GetAddress(), r.GetReady(), r.GetFallback(), r.GetEnded()}
+}
 
 // update gives e a new state, and the current state of its agent. An ended endpoint without an address is removed.
 func (t *Table) update(now time.Time, e *endpoint, s state) {
@@ -80,8 +82,10 @@ func (t *Table) update(now time.Time, e *endpoint, s state) {
 		return
 	}
 	n, r := e.node, e.record
-	s.ready = s.ready && !s.ended && s.address != 0 && !r.GetOwner().GetExecutor()
-	suspect := s.ready && n.silent
+	if s.ended || s.address == 0 || r.GetOwner().GetExecutor() {
+		s.ready, s.fallback = false, false
+	}
+	suspect := (s.ready || s.fallback) && n.silent
 	if s == stateOf(r) && suspect == r.GetSuspect() && isSameEnd(r.GetPeer(), n.lease.GetPeer()) {
 		if (e.item != nil) != (s.address != 0 && !n.hidden) {
 			t.setRecord(now, e, r)
@@ -89,7 +93,7 @@ func (t *Table) update(now time.Time, e *endpoint, s state) {
 		return
 	}
 	r = proto.CloneOf(r)
-	r.Address, r.Ready, r.Ended = s.address, s.ready, s.ended
+	r.Address, r.Ready, r.Fallback, r.Ended = s.address, s.ready, s.fallback, s.ended
 	r.Suspect, r.Peer = suspect, n.lease.GetPeer()
 	t.setRecord(now, e, r)
 	t.save(registry.Endpoint(r.GetId(), r))

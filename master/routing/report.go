@@ -60,7 +60,7 @@ func (t *Table) apply(now time.Time, n *node, number uint64, locals map[uint64]*
 			continue
 		}
 		l := locals[e.record.GetId()]
-		s := state{address: l.GetAddress(), ready: l.GetReady(), ended: e.record.GetEnded()}
+		s := state{address: l.GetAddress(), ready: l.GetReady(), fallback: l.GetFallback(), ended: e.record.GetEnded()}
 		if s.address != 0 && !n.mayUse(s.address, e.record) {
 			refused++
 			s.address = 0

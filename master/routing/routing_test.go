@@ -104,6 +104,28 @@ func TestConfirmationWaitsForAllAgentsButNotForever(t *testing.T) {
 	}
 }
 
+func TestFallbacksServeWhileNothingIsReady(t *testing.T) {
+	w := newWorld(t, 3, smallRange)
+	web1, web2 := w.run(w.agents[0], "ann", "web1", "service=web"), w.run(w.agents[1], "ann", "web2", "service=web")
+	w.run(w.agents[2], "ann", "client", "")
+	expect := func(backends ...*task) {
+		t.Helper()
+		w.settle()
+		for _, a := range w.agents {
+			w.expectBackends(a, "web", backends...)
+		}
+	}
+	web1.Fallback = true
+	w.setReady(web1, false)
+	expect(web2)
+	web2.Fallback = true
+	w.setReady(web2, false)
+	expect(web1, web2)
+	web1.Fallback = false // it is being killed
+	w.setReady(web1, false)
+	expect(web2)
+}
+
 func TestSilentAgentIsTheLastResort(t *testing.T) {
 	w := newWorld(t, 3, smallRange)
 	silent, client := w.agents[0], w.agents[2]

@@ -227,7 +227,7 @@ func (w *world) run(a *agent, principal, id, words string) *task {
 }
 
 func (k *task) local() *routes.Local {
-	return &routes.Local{Owner: k.owner().Proto(), Address: routes.Number(k.Address), Ready: k.Ready}
+	return &routes.Local{Owner: k.owner().Proto(), Address: routes.Number(k.Address), Ready: k.Ready, Fallback: k.Fallback}
 }
 
 // setReady gives a task an address if it has none, and reports its state. The agent must have its subnet.

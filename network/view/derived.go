@@ -23,8 +23,29 @@ type entryID struct {
 
 // entry is an endpoint with the state that counts on this agent.
 type entry struct {
-	record              *routes.Endpoint
-	own, ready, suspect bool
+	record                        *routes.Endpoint
+	own, ready, fallback, suspect bool
+}
+
+// noTraffic is the class of an entry that gets no traffic.
+const noTraffic = 6
+
+// class returns the rank of an entry for traffic; lower is better. Ready entries come before fallbacks. Among each, the agent's own
+// come first if they are preferred, then those on agents that answer, then the suspect ones.
+func (e entry) class(preferOwn bool) int {
+	place := 1
+	if e.own && preferOwn {
+		place = 0
+	} else if e.suspect {
+		place = 2
+	}
+	switch {
+	case e.ready:
+		return place
+	case e.fallback:
+		return 3 + place
+	}
+	return noTraffic
 }
 
 // portEntry is an entry that has a published port, with the port's target in the task.
@@ -374,26 +395,17 @@ func (d *derived) backends(service serviceID) (all []*routes.Endpoint) {
 	return all
 }
 
-// best returns the best class of ready entries in a set, unsorted: the agent's own if they are preferred,
-// then those on agents that answer, then the suspect ones.
-func best[K comparable](set map[K]bool, preferOwn bool, entryOf func(K) entry) []K {
-	var own, sound, suspect []K
+// best returns the entries of a set that have the best class, unsorted.
+func best[K comparable](set map[K]bool, preferOwn bool, entryOf func(K) entry) (found []K) {
+	lowest := noTraffic
 	for k := range set {
-		switch e := entryOf(k); {
-		case !e.ready:
-		case e.own && preferOwn:
-			own = append(own, k)
-		case e.suspect:
-			suspect = append(suspect, k)
-		default:
-			sound = append(sound, k)
+		class := entryOf(k).class(preferOwn)
+		if class < lowest {
+			lowest, found = class, found[:0]
+		}
+		if class == lowest && class != noTraffic {
+			found = append(found, k)
 		}
 	}
-	if len(own) > 0 {
-		return own
-	}
-	if len(sound) > 0 {
-		return sound
-	}
-	return suspect
+	return found
 }

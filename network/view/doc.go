@@ -14,7 +14,10 @@
 // leaves a machine that lost power within seconds, but still reaches the only database while its agent is
 // being upgraded.
 //
-// While a service has no ready endpoint, the tasks of its own project reach those that are not ready. The members of a quorum
+// While no endpoint is ready, the fallbacks are the backends: the tasks that have passed their health check before, and fail it now.
+// A site whose database is down then still serves the pages that need none.
+//
+// While a service has no backend, the tasks of its own project reach those that are not ready. The members of a quorum
 // are healthy only once they have met.
 //
 // For the agent's own endpoints, SetLocal overrides the master, so that they come and go while masters are down.

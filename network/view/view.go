@@ -36,9 +36,18 @@ type View struct {
 
 // Local is the state of one of the agent's own endpoints.
 type Local struct {
-	Address netip.Addr
-	Ready   bool
+	Address  netip.Addr
+	Ready    bool
+	Fallback bool // as in routes.Endpoint
 }
+
+// LocalOf returns the state in a message.
+func LocalOf(l *routes.Local) Local {
+	return Local{Address: routes.Addr(l.GetAddress()), Ready: l.GetReady(), Fallback: l.GetFallback()}
+}
+
+// Serves reports whether the endpoint may get traffic.
+func (l Local) Serves() bool { return l.Ready || l.Fallback }
 
 type topicID struct {
 	kind routes.Topic_Kind
@@ -178,10 +187,11 @@ func (v *View) setEndpoint(t *topic, id uint64, r *routes.Endpoint) {
 		return
 	}
 	t.endpoints[id] = r
-	e := entry{record: r, ready: r.GetReady() && !r.GetEnded(), suspect: r.GetSuspect()}
+	e := entry{record: r, ready: r.GetReady() && !r.GetEnded(), fallback: r.GetFallback() && !r.GetEnded(), suspect: r.GetSuspect()}
 	if e.own = v.config.Subnet.Contains(routes.Addr(r.GetAddress())); e.own {
 		local := v.local[OwnerOf(r.GetOwner())]
-		e.ready = local.Ready && !r.GetEnded() && routes.Number(local.Address) == r.GetAddress()
+		serves := local.Serves() && !r.GetEnded() && routes.Number(local.Address) == r.GetAddress()
+		e.ready, e.fallback = serves && local.Ready, serves && local.Fallback
 		e.suspect = false
 	}
 	v.derived.addEndpoint(entryID{t, id}, e)

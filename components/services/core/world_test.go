@@ -127,6 +127,7 @@ type process struct {
 	healthy, killed bool
 	resized, hangs  bool
 	notes           agentNotes
+	sick            bool   // see the verb "sicken"
 	written         bool   // its VOLUME has data
 	mounted         bool   // it has started with a VOLUME that it keeps
 	digest          string // of the image "tag", once its agent has that
@@ -300,6 +301,9 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 	w.dropTask(p)
 	s := statusOf(p.Task, p.agent.id, state)
 	s.Reason, s.Message = &reason, &message
+	if p.sick {
+		s.Healthy = new(false)
+	}
 	if !p.orphan {
 		w.updates = append(w.updates, update{p.agent, s})
 	}

@@ -95,6 +95,9 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 			launch.Labels[labels.KeepUnhealthy] = "true"
 		default:
 			launch.Labels[labels.StartPatience] = l.Patience.String()
+			if l.Spec.Job == nil {
+				launch.Labels[labels.ReportUnhealthy] = "true"
+			}
 		}
 		build := taskinfo.Build
 		if l.Pull {

@@ -119,12 +119,16 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 		info.Container.TtyInfo = &v1.TTYInfo{WindowSize: &v1.TTYInfo_WindowSize{Rows: new(uint32(size.Rows)), Columns: new(uint32(size.Columns))}}
 	}
 	if name := t.Image.PullSecret; name != "" {
-		info.Container.Mesos = &v1.ContainerInfo_MesosInfo{Image: &v1.Image{
-			Type: v1.Image_DOCKER.Enum(), Docker: &v1.Image_Docker{Name: &image, Config: l.Secret(spec.Secret{Name: name})},
-		}}
+		SetLogin(info, l.Secret(spec.Secret{Name: name}))
 	}
 	problems = append(problems, l.applyNetwork(info), cmp.Or(bounds.CheckTask(info), bounds.CheckFields(info)))
 	return info, errors.Join(problems...)
+}
+
+// SetLogin gives a task the login for the registry of its image.
+func SetLogin(info *v1.TaskInfo, login *v1.Secret) {
+	image := &v1.Image_Docker{Name: new(info.GetContainer().GetDocker().GetImage()), Config: login}
+	info.Container.Mesos = &v1.ContainerInfo_MesosInfo{Image: &v1.Image{Type: v1.Image_DOCKER.Enum(), Docker: image}}
 }
 
 // timeLimit returns how long the agent lets the task run; 0 means no limit. The scheduler ends the run of a project's job at

@@ -121,7 +121,7 @@ func load(dir int) (k knowledge, err error) {
 		return k, err
 	}
 	for _, l := range saved.GetLocals() {
-		v.SetLocal(view.OwnerOf(l.GetOwner()), view.Local{Address: routes.Addr(l.GetAddress()), Ready: l.GetReady()})
+		v.SetLocal(view.OwnerOf(l.GetOwner()), view.LocalOf(l))
 	}
 	err = v.Apply(saved.GetView())
 	k.view = v.TakeAll()

@@ -135,6 +135,21 @@ func TestSecrets(t *testing.T) {
 		t.Errorf("mezzo exec printed %s, want the hash of the secret", out)
 	}
 
+	// The team's login for the registry needs no flag, and an image that the team has pulled needs no login.
+	registry.Misbehave(imagetest.Fault{})
+	otherImage := registry.Push(t, "web/other:1", image)
+	registry.Misbehave(imagetest.Fault{User: "web", Password: fileSecret})
+	if out, err := root.Output(t, "run", otherImage, "true"); !strings.Contains(fmt.Sprint(out, err), "mezzo registry login "+registry.Host) {
+		t.Errorf("without a login: %v, %s", err, out)
+	}
+	mezzo(fileSecret+"\n", "registry", "login", registry.Host, "--username=web", "--password-stdin")
+	mezzo("", "run", otherImage, "true")
+	if out := mezzo("", "registry", "ls"); !strings.Contains(out, registry.Host) {
+		t.Errorf("mezzo registry ls: %s", out)
+	}
+	mezzo("", "registry", "rm", registry.Host)
+	mezzo("", "run", otherImage, "true")
+
 	// Search command output, HTTP endpoints and logs for leaks.
 	outputs := map[string]string{"describe": mezzo("", "describe", "site"), "ps": mezzo("", "ps", "-o=json")}
 	for _, path := range []string{"/state", "/tasks", "/frameworks"} {

@@ -15,6 +15,7 @@ package replicas
 
 import (
 	"mezzo/components/services/core/placement"
+	"mezzo/components/services/core/recovery"
 	"mezzo/components/services/core/restart"
 	"mezzo/components/services/core/rollout"
 	"mezzo/components/services/core/state"
@@ -29,6 +30,7 @@ type controller struct {
 }
 
 func (c *controller) Advance() {
+	recovery.Judge(c.service)
 	if finished := reconcileSlots(c.service, c.placer); finished {
 		rollout.Judge(c.service, c.reporter)
 		spreadAgain(c.service, c.placer)
@@ -39,6 +41,7 @@ func (c *controller) Interrupt(string) {}
 
 func (c *controller) Describe(d *state.DependencyStatus) {
 	s := c.service
+	d.Presence = s.Presence(nil)
 	switch n := &s.Counts; {
 	case s.Stopped():
 		*d = state.DependencyStatus{}
@@ -53,6 +56,9 @@ func (c *controller) Describe(d *state.DependencyStatus) {
 }
 
 func (c *controller) TaskEnded(t *state.Task, end restart.End) {
+	if end.Cause == restart.Vanished || end.Cause == restart.Gone {
+		recovery.Interrupt(t.Slot, t.Agent)
+	}
 	if !t.Stopping {
 		applyRestartPolicy(t, end)
 	}

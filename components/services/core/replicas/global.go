@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"mezzo/components/services/core/placement"
+	"mezzo/components/services/core/recovery"
 	"mezzo/components/services/core/state"
 	"mezzo/components/services/core/status"
 	"mezzo/components/services/core/volume"
@@ -51,7 +52,10 @@ func (c *global) FitSlots() {
 			if numbers == nil {
 				numbers = newSlotNumbers(s, machines)
 			}
-			s.AddSlot(numbers.next(n), n.ID)
+			sl := s.AddSlot(numbers.next(n), n.ID)
+			if !s.Rollout.InProgress() { // A reboot may have ended the agent's earlier slot.
+				recovery.Interrupt(sl, "")
+			}
 		}
 	}
 	for _, sl := range s.Slots {

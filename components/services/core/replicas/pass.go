@@ -7,6 +7,7 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/edits"
 	"mezzo/components/services/core/placement"
+	"mezzo/components/services/core/recovery"
 	"mezzo/components/services/core/resize"
 	"mezzo/components/services/core/rollout"
 	"mezzo/components/services/core/sizing"
@@ -18,7 +19,8 @@ import (
 // pass is the state of one walk over the slots of a service.
 type pass struct {
 	*state.Service
-	placer *placement.Placer
+	placer   *placement.Placer
+	recovery recovery.Survey
 
 	sizes    map[*state.Version]sizing.Size // of the next task
 	staying  map[*state.Node]int            // the tasks that stay on each agent; only counted with MaxPerAgent
@@ -31,6 +33,7 @@ type pass struct {
 // reconcileSlots reconciles all slots of a service, and counts them. It reports whether it got through.
 func reconcileSlots(s *state.Service, placer *placement.Placer) bool {
 	p := pass{Service: s, placer: placer, sizes: map[*state.Version]sizing.Size{}, staying: map[*state.Node]int{}, down: volume.MembersDown(s)}
+	p.recovery.Service = s
 	var counts state.ReplicaCounts
 	for _, sl := range s.Slots {
 		if s.Postponed() {
@@ -160,6 +163,8 @@ func (p *pass) fill(sl *state.Slot, v *state.Version) state.Want {
 	switch {
 	case slices.ContainsFunc(sl.Tasks, mustEndFirst) || !p.DueOrRequeue(sl.NotBefore) || !edits.MakeWay(sl, v):
 		return state.Want{}
+	case p.recovery.Delays(sl):
+		return state.Want{}
 	case sl.Busy:
 		return p.wantFor(state.WantResume, v, nil, false /* move */)
 	}
@@ -175,6 +180,7 @@ func (p *pass) keep(sl *state.Slot, current, old *state.Task, v *state.Version) 
 	}
 	noteDefect(current)
 	status.AwaitClosedPort(current)
+	recovery.Resume(current)
 	endProbation(sl, current)
 	good := current.Proven && current.ConfirmedReady()
 	if old != nil && (good || p.forbidsOverlap(old, current)) {

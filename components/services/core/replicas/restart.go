@@ -16,6 +16,10 @@ var outcomes = map[restart.Action]api.Outcome{restart.Complete: api.Succeeded, r
 func applyRestartPolicy(t *state.Task, end restart.End) {
 	sl, own := t.Slot, t.Spec()
 	failures, terms := restart.Count(own.Restart, sl.Failures, t.Lifetime())
+	if end.Cause == restart.Succeeded && t.Lifetime() >= restart.CleanRun {
+		end.Cause = restart.Worked
+		failures = 0
+	}
 	d := restart.PolicyOf(own).Decide(end, terms)
 	if d.Final {
 		t.Remember(outcomes[d.Action])
@@ -29,7 +33,10 @@ func applyRestartPolicy(t *state.Task, end restart.End) {
 	}
 	r := sl.Edit()
 	r.Failures = failures
-	sl.BackOff(failures, own.Restart.Delay.D())
+	sl.BackOff(max(failures, 1), own.Restart.Delay.D())
+	if end.Cause == restart.Worked { // No task of a worker may live long enough to end a probation.
+		r.Probation = 0
+	}
 	r.Done = cmp.Or(outcomes[d.Action], r.Done)
 	if r.Done == "" {
 		r.Restarts++

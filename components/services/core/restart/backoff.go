@@ -13,6 +13,8 @@ const (
 	maxBackoff = 5 * time.Minute
 	// GoodRun is how long a task must run so that earlier failures no longer count.
 	GoodRun = time.Minute
+	// CleanRun is how long a task must run so that an exit with 0 is no crash. Docker resets its back-off after the same time.
+	CleanRun = 10 * time.Second
 )
 
 // Backoff returns how long to wait after some failures in a row. The wait begins with first, and doubles up to five minutes.

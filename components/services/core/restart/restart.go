@@ -19,6 +19,7 @@ type Cause int
 // The values of Cause. A task has ended "early" if its program has certainly not started.
 const (
 	Succeeded    Cause = iota // it exited with 0
+	Worked                    // likewise, after CleanRun; only the controllers of services tell that apart
 	Failed                    // it exited with another code, or became unhealthy
 	OutOfMemory               // the kernel killed it
 	Killed                    // by a user or by the scheduler
@@ -85,6 +86,7 @@ const (
 // table has the action for each cause. Its columns are Always, OnFailure, Never, Job, OneOff and Gang.
 var table = [...][policies]Action{
 	Succeeded:    {Retry, Complete, Complete, Complete, Complete, Complete},
+	Worked:       {Requeue, Complete, Complete, Complete, Complete, Complete},
 	Failed:       {Retry, Retry, GiveUp, Retry, Retry, Retry},
 	OutOfMemory:  {retryLarger, retryLarger, GiveUp, Retry, Retry, Retry},
 	Killed:       {Retry, Retry, GiveUp, Retry, GiveUp, GiveUp},

@@ -17,7 +17,8 @@ func TestDocs(t *testing.T) {
 		Always: "`always`", OnFailure: "`on-failure`", Never: "`\"no\"`", Job: "job of a project", OneOff: "`mezzo run`", Gang: "gang",
 	}
 	rows := [len(table)]string{
-		Succeeded: "exits with 0", Failed: "fails, or becomes unhealthy", OutOfMemory: "runs out of memory", Killed: "is killed by a user",
+		Succeeded: "exits with 0", Worked: "… after ten seconds or more",
+		Failed: "fails, or becomes unhealthy", OutOfMemory: "runs out of memory", Killed: "is killed by a user",
 		Refused: "is refused by the master", LaunchFailed: "can't be started by its agent", Dropped: "never reaches its agent",
 		Drained: "is ended by a drain or a shutdown", Evicted: "is evicted", Gone: "is missing on its agent",
 		DrainedEarly: "… before its start", EvictedEarly: "… before its start", GoneEarly: "… before its start",

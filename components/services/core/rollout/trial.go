@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/recovery"
 	"mezzo/components/services/core/restart"
 	"mezzo/components/services/core/state"
 	"mezzo/components/services/core/status"
@@ -51,7 +51,7 @@ func TaskCrashed(t *state.Task, end restart.End) {
 	case v.Trial.Lost:
 		v.Edit().Trial.Steady = max(v.Trial.Steady, steadyAfter(t.Lifetime()))
 	case !v.Trial.Running(now):
-	case dependencyIsDown(s):
+	case recovery.DownDependency(s) != "":
 		sl.Edit().Strikes = state.Strikes{}
 	case t.State == v1.TaskState_TASK_KILLED && !othersServe(sl): // It has failed its check, and so may anything that they all need.
 	default:
@@ -74,18 +74,6 @@ func mayStillCrash(s *state.Service) bool {
 	trial := s.Current.Trial
 	return trial.Lost && slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool {
 		return t.Serving() && !s.DueOrRequeue(t.Ready.Add(trial.Steady))
-	})
-}
-
-// dependencyIsDown reports whether a service that s needs, also through others, has no ready replica.
-func dependencyIsDown(s *state.Service) bool {
-	return slices.ContainsFunc(s.AllDependencies(labels.MaxDependsOn), func(name string) bool {
-		other := s.Parent.Services[name]
-		if !other.Exists() || other.Current.Spec.Job != nil || other.DependencyStatus.Completed {
-			return false
-		}
-		hasEnded := other.Counts.Slots == other.Counts.Completed && !other.Stopped()
-		return !hasEnded && !slices.ContainsFunc(other.Slots, (*state.Slot).Available)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services/spec"
 )
 
@@ -13,6 +14,48 @@ type DependencyStatus struct {
 	Working                     bool      // its rollout is in progress
 	Failed                      time.Time // when its rollout failed; zero if it has not
 	Down                        bool      // it has failed for good
+	Presence                    Presence  // a change wakes the replicas that wait after a reboot
+}
+
+// Presence says how far the furthest task of a service is.
+type Presence int
+
+// The values of Presence.
+const (
+	NoTask       Presence = iota // that this leader can confirm
+	TaskLaunched                 // one is about to run
+	TaskRuns
+	TaskReady
+)
+
+// Presence returns how far the task is. One that this leader has not heard of may have ended in a power loss.
+func (t *Task) Presence() Presence {
+	switch {
+	case !t.Stays() || !t.InContact() || t.Unheard():
+		return NoTask
+	case t.Over || t.State == v1.TaskState_TASK_KILLING:
+		return NoTask
+	case t.Serving():
+		return TaskReady
+	case t.Runs():
+		return TaskRuns
+	}
+	return TaskLaunched
+}
+
+// Presence returns how far the furthest of the service's tasks is that counts returns true for. If counts is nil, all count.
+func (s *Service) Presence(counts func(*Task) bool) (furthest Presence) {
+	for _, sl := range s.Slots {
+		for _, t := range sl.Tasks {
+			if counts == nil || counts(t) {
+				furthest = max(furthest, t.Presence())
+			}
+		}
+		if furthest == TaskReady {
+			break
+		}
+	}
+	return furthest
 }
 
 // meets reports whether a service with this status is as far as a dependent needs it.

@@ -106,6 +106,9 @@ func (p *presence) judge(now time.Time, v Verdict) bool {
 	return v != before
 }
 
+// Back returns when the agent last stopped being missing, or when the core first heard of it.
+func (p *presence) Back() time.Time { return p.back }
+
 // SteadyAt returns the time from which replicas may move back to the agent.
 func (p *presence) SteadyAt() time.Time {
 	return p.back.Add(steadyTime << min(max(p.losses-1, 0), maxDoublings))

@@ -24,6 +24,8 @@ type SlotRecord struct {
 	Last    *TaskRecord `json:"last,omitempty"`  // a copy of the last task that ended, unless the core stopped it
 	// Left is the ID of the agent on which the slot has lost a task, until the replicas have spread again.
 	Left string `json:"left,omitempty"`
+	// Interruption is set from the loss of a task with its machine until the slot's next task runs, if the service has dependencies.
+	Interruption Interruption `json:"interruption,omitzero"`
 	// Reserved is the size of its latest task.
 	Reserved sizing.Size `json:"reserved,omitzero"`
 
@@ -56,6 +58,12 @@ type Strikes struct {
 	Count  int       `json:"count"`
 	First  time.Time `json:"first"`            // when the first of them happened
 	Looped bool      `json:"looped,omitempty"` // they amount to a crash loop
+}
+
+// Interruption says where and when a slot has lost its task. See package recovery.
+type Interruption struct {
+	Agent string    `json:"agent"`
+	At    time.Time `json:"at"`
 }
 
 // Slot is the place of one replica, or of one completion of a job.

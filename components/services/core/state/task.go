@@ -74,6 +74,11 @@ type TaskRecord struct {
 	Proven    bool `json:"proven,omitempty"`    // it has been ready for Update.Monitor
 	ByTag     bool `json:"by_tag,omitempty"`    // it was launched with a tag, and has not reported the digest yet
 	Stopping  bool `json:"stopping,omitempty"`  // the core has killed it
+
+	// A check that has passed before has used up its retries. Package recovery has then kept the task, or has killed it. Unlike with
+	// Stopping, its end counts as a failure. A success of the check clears both fields.
+	Spared    bool `json:"spared,omitempty"`
+	Condemned bool `json:"condemned,omitempty"`
 }
 
 // Task is a task that has not ended, as far as the core knows. Its record is a part of that of its slot.
@@ -94,6 +99,11 @@ type Task struct {
 	Progress     string `json:"-"` // how far its agent has got with the start, such as "Pulling the image: 2 of 6 MiB"
 	CheckFailure string `json:"-"` // why its health check first failed, if that was before Passed
 	CheckMissing bool   `json:"-"` // its agent has said that it can't run the program of its health check; CheckFailure has the details
+
+	// Package recovery sets these fields.
+	Unjudged  bool   `json:"-"` // its agent has reported a failure without a retry left, and no decision has followed yet
+	Warned    bool   `json:"-"` // it is Spared, but there was no reason for that at its last failure
+	LastCheck string `json:"-"` // why its health check has last failed
 
 	// Package resize sets this field.
 	Resize *Resize `json:"-"` // nil unless it should have another size

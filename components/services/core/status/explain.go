@@ -82,6 +82,12 @@ func ExplainSlots(s *state.Service, placer *placement.Placer) Message {
 	case store.Subscribed.IsZero():
 		return Message{Text: "the leading master is getting ready to start the team's tasks"}
 	}
+	if text, check, _ := explainRecovery(s); text != "" {
+		if check != "" {
+			text += " (" + check + ")"
+		}
+		return Message{Text: join(text, f.explainMissingTask(s, placer).Text)}
+	}
 	if m := cmp.Or(f.explainMissingTask(s, placer), f.explainUnreadyTask(s)); m.Text != "" {
 		return m
 	}
@@ -119,6 +125,7 @@ func explainHalt(s *state.Service) (text string, halted bool) {
 type findings struct {
 	slots, complete                  int
 	unplaced, failing                []*state.Slot
+	pausing                          *state.Slot
 	pulling                          *state.Pull
 	unready, lost, unknown, tooLarge *state.Task
 }
@@ -142,6 +149,8 @@ func examine(s *state.Service) (f findings) {
 			f.unplaced = append(f.unplaced, sl)
 		case failing(sl, s.Store.Now):
 			f.failing = append(f.failing, sl)
+		case t == nil && pauses(sl):
+			f.pausing = sl
 		case t == nil && len(sl.Tasks) > 0 && sl.Tasks[0].Lost():
 			f.lost = sl.Tasks[0]
 		case t != nil && t.Unknown():
@@ -161,7 +170,7 @@ func (f *findings) explainMissingTask(s *state.Service, placer *placement.Placer
 	case len(f.failing) > 0 && f.failing[0].Done != "":
 		return say("%s stopped for good; %s; `mezzo restart` starts it again", state.ReplicasText(len(f.failing)), LastFailure(s))
 	case len(f.failing) > 0:
-		return retrying(s, "next attempt in "+f.failing[0].NotBefore.Sub(s.Store.Now).Round(time.Second).String())
+		return retrying(s, "next attempt in "+timeUntil(s, f.failing[0].NotBefore))
 	case len(f.unplaced) > 0:
 		return Message{Text: unplacedText(f.unplaced, placer.Explain(f.unplaced[0]))}
 	case f.pulling != nil:
@@ -225,6 +234,8 @@ func (f *findings) explainRest(s *state.Service, placer *placement.Placer) Messa
 		return Message{Text: "no agent can run it: " + placer.Explain(&state.Slot{Service: s, Want: s.Fill(s.Current)}).Text}
 	case f.incomplete() && s.Rollout.InProgress() && !isJob:
 		return say("version %d runs in %d of %s", s.CurrentNumber, f.complete, state.ReplicasText(f.slots))
+	case f.pausing != nil:
+		return say("task on %s has exited with 0; the next one starts in %s", f.pausing.Last.Host, timeUntil(s, f.pausing.NotBefore))
 	case f.tooLarge != nil:
 		return Message{Text: "task on " + f.tooLarge.Host + " " + f.tooLarge.WhyTooLarge()}
 	case s.Rollout.IsPaused(): // The message of the rollout says more.

@@ -27,6 +27,7 @@ func (rep *Reporter) explainOutage(s *state.Service) (cause, next string) {
 	f := examine(s)
 	silent := cmp.Or(f.unknown, f.lost)
 	_, transfers := rep.mover.Explain(s)
+	recovers, _, blamed := explainRecovery(s)
 	switch {
 	case transfers:
 		return "its volume is being moved or restored", "run `mezzo volumes`"
@@ -34,6 +35,10 @@ func (rep *Reporter) explainOutage(s *state.Service) (cause, next string) {
 		return "no task can be launched", ""
 	case silent != nil && volume.NextStep(silent) != "":
 		return "its machine " + silent.Host + " does not answer", volume.NextStep(silent)
+	case blamed != "":
+		return recovers, "run `mezzo describe " + s.Project + "/" + blamed + "`"
+	case recovers != "":
+		return recovers, ""
 	case len(f.unplaced) > 0:
 		return unplacedText(f.unplaced, rep.placer.Explain(f.unplaced[0])), ""
 	case silent != nil:

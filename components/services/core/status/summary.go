@@ -110,7 +110,9 @@ func summarizeActiveJob(j *state.Service) api.State {
 
 // idle reports whether the service has no task that is starting or running, and not because they keep failing.
 func idle(s *state.Service) bool {
-	return !slices.ContainsFunc(s.Slots, func(sl *state.Slot) bool { return sl.Staying() != nil || sl.NotBefore.After(s.Store.Now) })
+	return !slices.ContainsFunc(s.Slots, func(sl *state.Slot) bool {
+		return sl.Staying() != nil || sl.NotBefore.After(s.Store.Now) && !pauses(sl)
+	})
 }
 
 // describeStopped returns the state of a stopped service, and its message.
@@ -130,8 +132,14 @@ func describeStopped(s *state.Service) (api.State, string) {
 
 // failing reports whether the slot's last task has ended, and the slot waits out its back-off or has given up.
 func failing(sl *state.Slot, now time.Time) bool {
-	backsOff := sl.Done == "" && sl.NotBefore.After(now)
+	backsOff := sl.Done == "" && sl.NotBefore.After(now) && !pauses(sl)
 	return sl.Last != nil && (sl.Done == api.GaveUp || backsOff)
+}
+
+// pauses reports whether the slot's last task has done its work, and the next one only waits for the delay in its restart policy.
+func pauses(sl *state.Slot) bool {
+	worked := sl.Last != nil && sl.Last.State == v1.TaskState_TASK_FINISHED && sl.Failures == 0
+	return worked && sl.Done == "" && sl.NotBefore.After(sl.Service.Store.Now)
 }
 
 func onProbation(sl *state.Slot) bool { return sl.Probation > 0 && sl.Done == "" && !sl.Retired }

@@ -13,6 +13,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/lifecycle"
+	"mezzo/components/services/core/recovery"
 	"mezzo/components/services/core/resize"
 	"mezzo/components/services/core/restart"
 	"mezzo/components/services/core/rollout"
@@ -126,6 +127,7 @@ func (c *Controller) TaskUpdated(t *state.Task, update *v1.TaskStatus) {
 	switch {
 	case state.IsLive(update.GetState()):
 		lifecycle.Live(t, update)
+		recovery.NoteCheck(t, update)
 	case state.IsLost(update.GetState()):
 		lifecycle.Lose(t, update)
 	case lifecycle.UnknownToMaster(update) && t.Binding():
@@ -133,6 +135,9 @@ func (c *Controller) TaskUpdated(t *state.Task, update *v1.TaskStatus) {
 	default:
 		if labels.ReasonOf(update) == reasons.MachineShutdown && t.Slot.Run == 0 && t.Movable(t.Version) {
 			t.Slot.Edit().Left = t.Agent // The replicas spread again after the boot.
+		}
+		if labels.ReasonOf(update) == reasons.MachineShutdown {
+			recovery.Interrupt(t.Slot, t.Agent)
 		}
 		lifecycle.End(t, update.GetState(), update.GetMessage(), lifecycle.CauseOf(t, update))
 	}
