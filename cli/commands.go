@@ -37,7 +37,7 @@ func Commands(d Deps) []*cobra.Command {
 		registry.Command(d),
 		role.Command(d), role.QuotaCommand(d), role.WeightsCommand(d), role.UsageCommand(d),
 		run.Command(d), run.QueueCommand(d), run.MPIRunCommand(d),
-		secret.Command(d),
+		secret.Command(d), secret.VariablesCommand(d),
 		task.PsCommand(d), task.TopCommand(d), task.AttachCommand(d), task.ExecCommand(d),
 		task.CpCommand(d), task.PortForwardCommand(d), task.KillCommand(d),
 		volume.RecoverCommand(d), volume.Command(d),

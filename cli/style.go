@@ -32,6 +32,7 @@ var uncountable = []string{"ps", "authority", "maintenance", "state", "registry"
 // aliases maps a command, with its parents, to other names: mostly those that other tools use for it.
 var aliases = map[string][]string{
 	"ps":                  {"tasks", "task"},
+	"variables":           {"env"},
 	"top":                 {"stats"},
 	"agents":              {"nodes", "node"},
 	"registry":            {"registries"},

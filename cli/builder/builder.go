@@ -1,7 +1,6 @@
 // Package builder builds an image with the user's own docker, podman or buildah, for package push to upload.
 //
-// The builder's cache decides whether a build has changed. If every step is cached, the image has the same
-// digest as before, so a service that uses it is not updated.
+// Two builders never make the same bytes from the same sources, so Build.Sources identifies a build by its inputs.
 package builder
 
 import (

@@ -8,6 +8,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"mezzo/api/uploads"
 	"mezzo/cli/builder"
 	"mezzo/internal/sorted"
 )
@@ -18,6 +19,8 @@ type Build struct {
 	Image   string // the name by which the file's services refer to it
 	// Pullable means that the file names an image too, which agents can pull if the user has no builder.
 	Pullable bool
+	// PullFirst means that pull_policy prefers that image to a build.
+	PullFirst bool
 	builder.Build
 }
 
@@ -33,7 +36,7 @@ func (s *service) build() {
 		if s.in.Image == "" {
 			s.refuse("build", "%s does not exist; correct build.context or build.dockerfile", missing)
 		} else {
-			s.adapt("build", "%s does not exist, so agents pull %s", missing, s.in.Image)
+			s.warn("build", "%s does not exist, so agents pull %s", missing, s.in.Image)
 		}
 		return
 	}
@@ -77,8 +80,15 @@ func (s *service) build() {
 	for _, name := range sorted.Keys(in.Ulimits) {
 		b.Ulimits = append(b.Ulimits, ulimit(name, in.Ulimits[name]))
 	}
-	s.adapt("build", "your docker, podman or buildah builds the image, and it is uploaded to the masters")
-	s.result.Builds = append(s.result.Builds, Build{Service: s.out.Name, Image: s.task.Image.Name, Pullable: s.in.Image != "", Build: b})
+	out := Build{Service: s.out.Name, Image: s.task.Image.Name, Pullable: s.in.Image != "", Build: b}
+	out.PullFirst = out.Pullable && !uploads.IsImage(out.Image) && s.in.PullPolicy != types.PullPolicyBuild &&
+		s.in.PullPolicy != types.PullPolicyNever
+	if out.PullFirst {
+		s.adapt("build", "if agents can't pull the image, your docker, podman or buildah builds it, and it is uploaded to the masters")
+	} else {
+		s.adapt("build", "your docker, podman or buildah builds the image, and it is uploaded to the masters")
+	}
+	s.result.Builds = append(s.result.Builds, out)
 }
 
 // buildContext makes the context of a build absolute, unless it is a URL.

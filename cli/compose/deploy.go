@@ -139,7 +139,7 @@ func (s *service) placement() {
 		field, known := agentField(name)
 		switch {
 		case name == "node.role":
-			s.adapt(key, "%s has no effect: agents have no roles. Choose agents by an attribute, node.labels.NAME", text)
+			s.warn(key, "%s has no effect: agents have no roles. Choose agents by an attribute, node.labels.NAME", text)
 		case name == "node.platform.os" && strings.EqualFold(value, "linux") == (operator == spec.Equal): // all agents satisfy it
 		case !ok || !known:
 			s.refuse(key, "%.80q can't be tested; compare node.hostname, node.id or node.labels.ATTRIBUTE with == or !=", text)

@@ -102,14 +102,10 @@ var differences = []difference{
 	},
 	{
 		id: "permissions", reason: ofCluster,
-		docker: "anyone who may use Docker is root of the machine",
-		mezzo:  "the agent's paths, network, devices and privileges need the permission use_host",
-		advice: "`mezzo up --check` names each; see [security.md](../operation/security.md)",
-		applies: func(s *service) bool {
-			return slices.ContainsFunc(s.result.Notes, func(n Note) bool {
-				return n.Service == s.out.Name && n.needsHost
-			})
-		},
+		docker:  "anyone who may use Docker is root of the machine",
+		mezzo:   "the agent's paths, network, devices and privileges need the permission use_host",
+		advice:  "`mezzo up --check` names each; see [security.md](../operation/security.md)",
+		applies: func(s *service) bool { return s.result.NeedsHost(s.out.Name) },
 	},
 	{
 		id: "anonymous-volumes", reason: onPurpose,

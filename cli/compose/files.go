@@ -116,10 +116,12 @@ func (s *service) secrets() {
 
 // addVariableFile adds a secret file whose content comes from variables.
 func (s *service) addVariableFile(key string, file spec.SecretFile, def types.FileObjectConfig) {
+	s.vars.wanted = true
 	if _, set := s.vars.values[def.Environment]; !set && def.Content == "" {
-		s.translator.refuse(key+".environment", "the variable %s is not set; set it in .env or in your environment", def.Environment)
+		s.vars.lacking = true
+		s.translator.refuse(key+".environment", "the variable %s is not set; %s", def.Environment, s.vars.advice())
 	}
-	s.addSecretFile(file, spec.Secret{Value: []byte(def.Content)})
+	s.addSecretFile(file, s.secret("secret_files."+file.Target, def.Content))
 }
 
 func (s *service) addSecretFile(file spec.SecretFile, secret spec.Secret) {

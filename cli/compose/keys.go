@@ -25,7 +25,7 @@ var serviceRules = []rule{
 	{"build build.context build.dockerfile build.dockerfile_inline build.target build.args build.labels build.network build.pull " +
 		"build.no_cache build.cache_from build.cache_to build.tags build.shm_size build.ulimits build.extra_hosts build.ssh " +
 		"build.additional_contexts build.platforms build.secrets build.secrets.source build.secrets.target",
-		Honoured, "your builder builds the image for one platform, and it is uploaded. Without a builder, agents pull `image`"},
+		Honoured, "your builder builds the image for the agents' platform, and it is uploaded. See [Builds](../guides/uploads.md#builds)"},
 	{"build.provenance build.sbom", Adapted, "no effect: only the image itself is uploaded"},
 	{"build.secrets.uid build.secrets.gid build.secrets.mode", Adapted, "no effect: set it in the Dockerfile's RUN --mount"},
 	{"build.entitlements build.privileged build.isolation build.no_cache_filter", Refused,
@@ -179,7 +179,7 @@ var fileRules = []rule{
 	{"networks networks.* networks.*.name networks.*.external networks.*.driver", Honoured,
 		"the drivers `bridge` and `overlay` mean the cluster's network. Your projects share networks that have the same name"},
 	{"networks.*.attachable", Honoured, "changes nothing: any task of yours can join any network of yours"},
-	{"networks.*.internal", Adapted, "other networks are kept out, but tasks can still connect to addresses outside the cluster"},
+	{"networks.*.internal", Adapted, notInternal},
 	{"networks.*.ipam networks.*.driver_opts", Adapted, "no effect: the cluster chooses addresses and settings"},
 	{"networks.*.enable_ipv4 networks.*.enable_ipv6", Adapted, "no effect: the cluster's network has only IPv4"},
 
@@ -195,3 +195,6 @@ var fileRules = []rule{
 	{"secrets.*.driver secrets.*.driver_opts", Refused, "there are no plugins for secrets; use `mezzo secret put` and `external: true`"},
 	{"networks.*.labels volumes.*.labels configs.*.labels secrets.*.labels", Adapted, noLabels},
 }
+
+// notInternal is the only text of the table that is a warning, because the user relies on the key for safety.
+const notInternal = "other networks are kept out, but tasks can still connect to addresses outside the cluster"

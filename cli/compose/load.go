@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/types"
@@ -45,19 +46,39 @@ type Options struct {
 	Environ []string
 	// Strict refuses each variable that is not set or is empty, unless the file gives it a default.
 	Strict bool
+	// Stored returns the variables that the cluster holds for a project, with the size of each value. They take precedence over
+	// Environ and over all env files; see stored.go. Without Stored, Load needs no cluster.
+	Stored func(project string) (map[string]int, error)
 }
 
-// Load reads and translates a project. It reports all problems of the files as notes. It only reads files,
+// Load reads and translates a project. It reports all problems of the files as notes. It only reads files and calls o.Stored,
 // and sends nothing anywhere.
 //
-// Errors: errs.NotFound if there is no file; others if a file that o names can't be read.
+// Errors: errs.NotFound if there is no file; others if a file that o names can't be read; those of o.Stored.
 func Load(ctx context.Context, o Options) (*Result, error) {
 	vars := newVariables(o.Environ)
-	vars.strict = o.Strict
 	files, err := o.readFiles(vars.values["COMPOSE_FILE"])
 	if err != nil {
 		return nil, err
 	}
+	r, err := o.translate(ctx, files, vars)
+	if err != nil || o.Stored == nil || !vars.mayNeedStored(r) {
+		return r, err
+	}
+	// The first pass has found the project's name, even if a variable is missing.
+	project := vars.values["COMPOSE_PROJECT_NAME"]
+	stored, err := o.Stored(project)
+	if err != nil || len(stored) == 0 {
+		return r, err
+	}
+	vars = newVariables(o.Environ)
+	vars.useStored(project, stored)
+	return o.translate(ctx, files, vars)
+}
+
+// translate is one pass of Load.
+func (o *Options) translate(ctx context.Context, files []types.ConfigFile, vars *variables) (*Result, error) {
+	vars.strict = o.Strict
 	r := &Result{Place: Place{Dir: filepath.Dir(files[0].Filename), Named: true, Instance: o.Name != ""}}
 	for _, f := range files {
 		r.Files = append(r.Files, relativeTo(o.Dir, f.Filename))
@@ -68,14 +89,22 @@ func Load(ctx context.Context, o Options) (*Result, error) {
 		return r, nil
 	}
 	dir := filepath.Dir(files[0].Filename)
-	if err := vars.readEnvFiles(o, dir); err != nil {
+	if err := vars.readEnvFiles(*o, dir); err != nil {
 		return nil, err
+	}
+	for _, name := range vars.envFiles {
+		r.EnvFiles = append(r.EnvFiles, relativeTo(o.Dir, name))
 	}
 	r.Place.Named, r.Place.Instance = o.names(vars, files), o.namesApart(vars)
 	t := &translator{reporter: reporter{result: r}, dir: dir, vars: vars, named: o.Services}
-	if err := t.load(ctx, o, files); err != nil {
+	t.uses = sync.OnceValue(func() []use { return t.findUses(ctx, *o, files) })
+	if t.refuseVisibleStored() {
+		return r, nil
+	}
+	if err := t.load(ctx, *o, files); err != nil {
 		t.refuseFile(err, files)
 	}
+	t.reportStored()
 	vars.report(t.reporter)
 	return r, nil
 }

@@ -40,6 +40,7 @@ func showField(s *spec.Service, path string) string {
 //
 //	file name=PATH                         writes the input to a file
 //	load [env=(A=b,…)] [show=(FIELD,…)]    loads the input, and prints its notes and the fields of each service
+//	     [stored=(A=b,…)]                  with these variables in the cluster
 //
 // The expected meanings are those of the Compose specification, and of docs/guides/services.md where they differ.
 func TestStories(t *testing.T) {
@@ -63,6 +64,14 @@ func TestStories(t *testing.T) {
 			}
 			write("compose.yaml", d.Input)
 			o := Options{Dir: dir, Environ: append(args["env"], "PWD="+dir), Profiles: args["profile"]}
+			o.Stored = func(string) (map[string]int, error) {
+				sizes := map[string]int{}
+				for _, pair := range args["stored"] {
+					name, value, _ := strings.Cut(pair, "=")
+					sizes[name] = len(value)
+				}
+				return sizes, nil
+			}
 			r, err := Load(t.Context(), o)
 			if err != nil {
 				return err.Error()

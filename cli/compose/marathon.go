@@ -281,7 +281,7 @@ func (a *app) volumes() {
 			if volume := (spec.Volume{Name: m.Source}); !slices.Contains(a.result.Project.Volumes, volume) {
 				a.result.Project.Volumes = append(a.result.Project.Volumes, volume)
 			}
-			a.adapt(key, "%s becomes the new, empty volume %s, without a size of its own", m.Target, m.Source)
+			a.warn(key, "%s becomes the new, empty volume %s, without a size of its own", m.Target, m.Source)
 			if a.out.Replicas > 1 {
 				a.refuse("instances", "all instances would share one volume; write one app for each")
 			}

@@ -59,7 +59,7 @@ func (a *app) network() (targets []int) {
 		ports = []marathonPort{{}} // Marathon's default
 	}
 	if len(ports) > 0 && len(mappings) == 0 {
-		a.adapt("portDefinitions", "the task has its own address, not the host's; it must listen on $PORT0 and so on, which every agent forwards")
+		a.warn("portDefinitions", "the task has its own address, not the host's; it must listen on $PORT0 and so on, which every agent forwards")
 	}
 	for i, p := range ports {
 		target := cmp.Or(p.ContainerPort, p.Port, firstFreePort+i)

@@ -210,10 +210,10 @@ func (s *service) mountDirectory(m spec.Mount, name, root string) {
 		s.adapt("volumes", "%s becomes the volume %s, which keeps the service on one agent", origin, m.Source)
 	case m.ReadOnly:
 		m.Bundle = seed.digest
-		s.adapt("volumes", "%s becomes the volume %s, because another mount writes there; edits arrive until a task changes it", origin, m.Source)
+		s.warn("volumes", "%s becomes the volume %s, because another mount writes there; edits arrive until a task changes it", origin, m.Source)
 	default:
 		m.Bundle = seed.digest
-		s.adapt("volumes", "%s becomes the volume %s; edits arrive until a task changes it", origin, m.Source)
+		s.warn("volumes", "%s becomes the volume %s; edits arrive until a task changes it", origin, m.Source)
 	}
 	s.task.Mounts = append(s.task.Mounts, m)
 }

@@ -72,7 +72,8 @@ func (s *service) network(key string, use *types.ServiceNetworkConfig) {
 		s.translator.refuse("networks."+key+".driver", "the cluster has no %s networks; remove the driver, or use `network_mode: host`", n.Driver)
 	}
 	if n.External {
-		s.translator.adapt("networks."+key+".external", "your projects that name the network %s share it; it needn't be created", n.Name)
+		s.translator.adapt("networks."+key+".external", "your projects that name the network %s share it", n.Name)
+		s.result.ExternalNetworks = append(s.result.ExternalNetworks, n.Name)
 	}
 	s.join(cmp.Or(n.Name, s.project.Name+"_"+key), use.Aliases) // the name may be a variable that is not set
 	if ip := use.Ipv4Address; ip != "" && s.mentions(ip) {
@@ -143,11 +144,11 @@ func (s *service) bindAddress(p *spec.Port, address string) {
 		if ip.Is4() {
 			p.HostIP = address
 		}
-		s.adapt("ports", "%s:%d is the loopback address of the agent that runs the task, not of this machine", p.HostIP, p.Published)
+		s.adapt("ports", "%s is the loopback address of the agent that runs the task; `mezzo port-forward` reaches it", p.HostIP)
 	case err == nil && ip.Is4():
 		p.Local = true
 		p.HostIP = address
-		s.adapt("ports", "%s:%d works only on the agent with that address; add a placement constraint for it", address, p.Published)
+		s.warn("ports", "%s:%d works only on the agent with that address; add a placement constraint for it", address, p.Published)
 	default:
 		s.refuse("ports", "%.50q is not an IPv4 address; remove it to publish the port on every agent", address)
 	}

@@ -157,6 +157,14 @@ func (s *service) size() {
 	size.CPUMilli = milli(reservations.NanoCPUs)
 	size.MemLimitMB = mebibytes(agree(s, "mem_limit", "deploy.resources.limits.memory", in.MemLimit, limits.MemoryBytes))
 	size.MemMB = mebibytes(agree(s, "mem_reservation", "deploy.resources.reservations.memory", in.MemReservation, reservations.MemoryBytes))
+	for key, n := range map[string]types.UnitBytes{
+		"mem_limit": in.MemLimit, "deploy.resources.limits.memory": limits.MemoryBytes,
+		"mem_reservation": in.MemReservation, "deploy.resources.reservations.memory": reservations.MemoryBytes,
+	} {
+		if 0 < n && n < 1<<20 {
+			s.refuse(key, "no task can run in %d bytes; add a unit, as in 512m or 2g", int64(n))
+		}
+	}
 	s.option("pids_limit", "pids-limit", number(agree(s, "pids_limit", "deploy.resources.limits.pids", in.PidsLimit, limits.Pids)))
 	s.option("cpuset", "cpuset-cpus", in.CPUSet)
 	s.option("cpu_shares", "cpu-shares", number(in.CPUShares))
@@ -199,7 +207,7 @@ func (s *service) requestDevices(key string, requests []types.DeviceRequest) {
 			s.addScalar(gpus, int64(r.Count))
 		default:
 			s.addScalar(gpus, 1)
-			s.adapt(key, "the task gets one GPU, not all; set count for more")
+			s.warn(key, "the task gets one GPU, not all; set count for more")
 		}
 	}
 }

@@ -34,19 +34,10 @@ func ServiceNames(ctx context.Context, o Options) (names []string) {
 	if t == nil {
 		return nil
 	}
-	literal := func(l *loader.Options) { l.SkipInterpolation = true }
-	alone := func(l *loader.Options) { l.SkipInterpolation, l.SkipInclude, l.SkipExtends = true, true, true }
-	for _, attempt := range []func(*loader.Options){func(*loader.Options) {}, literal, alone} {
-		if callLoader(func() error {
-			model, err := loader.LoadModelWithContext(ctx, details, t.configure(o), loader.WithSkipValidation, attempt)
-			for _, key := range []string{"services", "jobs"} {
-				section, _ := model[key].(map[string]any)
-				names = append(names, sorted.Keys(section)...)
-			}
-			return err
-		}) == nil {
-			break
-		}
+	model := t.firstModel(ctx, o, details, func(*loader.Options) {}, keepVariables, keepVariablesAlone)
+	for _, key := range []string{"services", "jobs"} {
+		section, _ := model[key].(map[string]any)
+		names = append(names, sorted.Keys(section)...)
 	}
 	return names
 }

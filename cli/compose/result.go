@@ -15,7 +15,10 @@ type Result struct {
 	// Project has its defaults set. It is valid unless a note is Refused. Images of Builds have no digest yet.
 	Project spec.Project `json:"-"`
 	Files   []string     `json:"files"`
-	Place   Place        `json:"-"`
+	// EnvFiles are those that the variables come from. Stored names the variables that the cluster holds, sorted.
+	EnvFiles []string `json:"env_files,omitempty"`
+	Stored   []string `json:"-"`
+	Place    Place    `json:"-"`
 	// Notes is sorted by service and key, and has no duplicates.
 	Notes []Note `json:"notes"`
 	// Builds is sorted by service.
@@ -28,9 +31,12 @@ type Result struct {
 	Inactive []string `json:"inactive,omitempty"`
 	// Declared has the name of each top-level volume of the files, and whether it is external, also if no active service mounts it.
 	Declared []spec.Volume `json:"-"`
+	// ExternalNetworks names the networks that services join, and that the files mark as external.
+	ExternalNetworks []string `json:"-"`
 
-	hidden []string        // values of variables that look like passwords
-	common map[string]bool // those of them that the files or a path also contain
+	fromCluster [][2]string     // service and field; see FromCluster
+	hidden      []string        // values of variables that look like passwords
+	common      map[string]bool // those of them that the files or a path also contain
 }
 
 // Unseeded is a mounted directory whose files can't be uploaded, such as the large or private one of a database.
@@ -59,8 +65,18 @@ type Note struct {
 	// Message says how the key is adapted, or how to fix it. For an honoured key it is empty, or names a
 	// permission that the key needs.
 	Message string `json:"message,omitempty"`
+	// Warning marks an adapted key about which the user should decide. `mezzo up` prints only these, unless it is verbose.
+	Warning bool `json:"warning,omitempty"`
 
 	needsHost bool // the key needs the permission use_host
+}
+
+// IsAboutVariable reports whether the note is about a variable, and not about a key of the file.
+func (n Note) IsAboutVariable() bool { return strings.HasPrefix(n.Key, "${") }
+
+// NeedsHost reports whether a service has a key that needs the permission use_host.
+func (r *Result) NeedsHost(service string) bool {
+	return slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Service == service && n.needsHost })
 }
 
 // Count returns the number of notes with the outcome.
@@ -105,6 +121,12 @@ func (r reporter) add(o Outcome, key, message string) {
 
 func (r reporter) adapt(key, format string, args ...any) {
 	r.add(Adapted, key, fmt.Sprintf(format, args...))
+}
+
+// warn is adapt for a note with Warning.
+func (r reporter) warn(key, format string, args ...any) {
+	r.adapt(key, format, args...)
+	r.result.Notes[len(r.result.Notes)-1].Warning = true
 }
 
 func (r reporter) refuse(key, format string, args ...any) {

@@ -36,6 +36,10 @@ func (t *translator) refuseFile(err error, files []types.ConfigFile) {
 		t.refuse("file", "%s line %d: %s", relativeTo(t.dir, m[1]), line, problem)
 		return
 	}
+	if m := requiredPattern().FindStringSubmatch(text); m != nil {
+		t.refuse("${"+m[1]+"}", "not set, but the file requires it%s; %s", m[2], t.vars.advice())
+		return
+	}
 	if m := castPattern().FindStringSubmatch(text); m != nil {
 		t.refuseAt(strings.Split(m[1], "."), explainValue(m[2]))
 		return
@@ -54,6 +58,7 @@ var (
 	castPattern   = lazy.Regexp(`error while interpolating (.*?): failed to cast to expected type: (.*)`)
 	decodePattern = lazy.Regexp(`(?m)^'(\w+\[\S*)' (.*)$`) // such as 'services[web].volumes[0].tmpfs.size' …
 
+	requiredPattern = lazy.Regexp(`error while interpolating .*?required variable (\w+) is missing a value(.*)`)
 	pathPartPattern = lazy.Regexp(`[^.\[\]]+`)
 	linePattern     = lazy.Regexp(`line (\d+)(?:, column \d+)?: `)
 )

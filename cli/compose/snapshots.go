@@ -111,7 +111,7 @@ func (t *translator) volumePolicy(key string, extensions map[string]any) *spec.S
 func (s *service) snapshots() {
 	s.out.Snapshots = s.policy(extensionKey+"."+snapshotsKey, extensionValue(s.in.Extensions, snapshotsKey))
 	if p := s.out.Snapshots; p != nil && !p.Off && s.task.HostPaths() {
-		s.adapt(extensionKey+"."+snapshotsKey, "only volumes get snapshots, and paths of the agent don't; keep the data in a volume")
+		s.warn(extensionKey+"."+snapshotsKey, "only volumes get snapshots, and paths of the agent don't; keep the data in a volume")
 	}
 	const key = extensionKey + "." + hookKey
 	value := extensionValue(s.in.Extensions, hookKey)

@@ -124,7 +124,7 @@ func (s *service) fill(key, what, text string) (result string, perTask bool) {
 func (s *service) variable(name, value string, secret bool) spec.Variable {
 	value, perTask := s.fill("environment", name, value)
 	if secret && !perTask {
-		return spec.Variable{Name: name, Secret: &spec.Secret{Value: []byte(value)}}
+		return spec.Variable{Name: name, Secret: new(s.secret("env."+name, value, name+"="+value))}
 	}
 	// The scheduler fills in the placeholders, and it can't read secrets.
 	has := func(password string) bool { return strings.Contains(value, password) }
@@ -133,7 +133,7 @@ func (s *service) variable(name, value string, secret bool) spec.Variable {
 		return spec.Variable{Name: name}
 	}
 	if secret {
-		s.adapt("environment", "%s has a template, so it is no secret: anyone who may see the service sees its value", name)
+		s.warn("environment", "%s has a template, so it is no secret: anyone who may see the service sees its value", name)
 	}
 	return spec.Variable{Name: name, Value: value, Template: perTask}
 }

@@ -23,6 +23,8 @@ type translator struct {
 	vars      *variables
 	project   *types.Project
 	passwords map[string]string // see variables.passwords
+	// uses returns where the files use variables. It reads the files again at the first call.
+	uses func() []use
 	// active has the services and jobs that the profiles select, with the services that they require.
 	active map[string]*service
 	// roots has the absolute paths of the local directories that become volumes. None is below another.
@@ -90,6 +92,8 @@ func (t *translator) translate() {
 		p.Services = append(p.Services, s.out)
 	}
 	p.Volumes = slices.Collect(maps.Values(t.volumes))
+	slices.Sort(t.result.ExternalNetworks)
+	t.result.ExternalNetworks = slices.Compact(t.result.ExternalNetworks)
 	switch {
 	case len(names) > 0:
 		t.result.validate()

@@ -29,13 +29,22 @@ type variables struct {
 	missing map[string]bool   // the variables without a default that are unset or empty, including those in env files
 	known   map[string]bool   // all variables that were substituted, with or without a value
 	strict  bool              // see Options.Strict
+
+	envFiles []string // the absolute paths of the files that values comes from
+	wanted   bool     // the files may take a value from outside
+	lacking  bool     // a variable or an env file that they name is missing, even if they have a default
+
+	project    string          // the owner of stored
+	stored     types.Mapping   // the variables of the cluster, each with its placeholder, or empty; values has them too
+	shadowed   []string        // those of them that the user's environment has too
+	onlyStored map[string]bool // the tainted strings whose variables are all stored ones
 }
 
 func newVariables(environ []string) *variables {
 	return &variables{
 		values:  types.NewMapping(environ),
 		literal: map[string]bool{}, tainted: map[string]bool{}, used: map[string]string{}, unset: map[string]bool{},
-		missing: map[string]bool{}, known: map[string]bool{},
+		missing: map[string]bool{}, known: map[string]bool{}, onlyStored: map[string]bool{},
 	}
 }
 
@@ -48,6 +57,7 @@ func (v *variables) readEnvFiles(o Options, dir string) error {
 	if name := filepath.Join(dir, ".env"); len(names) == 0 && exists(name) {
 		names = []string{name}
 	}
+	v.envFiles = names
 	fromFiles := types.Mapping{}
 	for _, name := range names {
 		if err := v.parseEnvFile(name, "", fromFiles, v.values.Resolve); err != nil {
@@ -64,6 +74,11 @@ func (v *variables) parseEnvFile(name, format string, into types.Mapping, lookup
 	if err != nil {
 		return err
 	}
+	return v.parseEnv(name, data, format, into, lookup)
+}
+
+// parseEnv is parseEnvFile for the content of a file.
+func (v *variables) parseEnv(name string, data []byte, format string, into types.Mapping, lookup func(string) (string, bool)) error {
 	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
 	if format != "raw" {
 		trial := into.Clone()
@@ -95,13 +110,16 @@ func (v *variables) parseEnvFile(name, format string, into types.Mapping, lookup
 
 // substitute replaces the variables in one string of a file.
 func (v *variables) substitute(text string, lookup template.Mapping) (string, error) {
-	tainted, empty := false, false
+	tainted, local, empty := false, false, false
 	result, err := template.Substitute(text, func(name string) (string, bool) {
 		value, ok := lookup(name)
 		if value != "" {
 			v.used[name] = value
 			tainted = tainted || name != "COMPOSE_PROJECT_NAME"
+			local = local || name != "COMPOSE_PROJECT_NAME" && !isPlaceholder(value)
 		}
+		v.wanted = true
+		v.lacking = v.lacking || value == ""
 		v.known[name] = true
 		empty = empty || value == ""
 		return value, ok
@@ -114,6 +132,7 @@ func (v *variables) substitute(text string, lookup template.Mapping) (string, er
 	}
 	if tainted {
 		v.tainted[result] = true
+		v.onlyStored[result] = !local
 	} else {
 		v.literal[result] = true
 	}
@@ -154,7 +173,9 @@ func (v *variables) isSecret(name, value string) bool {
 // out, because they occur by chance.
 func (v *variables) passwords() map[string]string {
 	found := maps.Clone(v.used)
-	maps.DeleteFunc(found, func(name, value string) bool { return len(value) < 4 || !suggestsPassword(name) })
+	maps.DeleteFunc(found, func(name, value string) bool {
+		return len(value) < 4 || !suggestsPassword(name) || isPlaceholder(value)
+	})
 	return found
 }
 
@@ -163,13 +184,22 @@ func suggestsPassword(name string) bool {
 	return slices.ContainsFunc([]string{"PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL"}, has)
 }
 
+// advice says how to give a variable a value.
+func (v *variables) advice() string {
+	const elsewhere = "in your environment, or with `mezzo variables set`"
+	if len(v.envFiles) == 0 {
+		return "there is no file .env. Set it there, " + elsewhere
+	}
+	return "set it in " + filepath.Base(v.envFiles[len(v.envFiles)-1]) + ", " + elsewhere
+}
+
 func (v *variables) report(r reporter) {
 	for _, name := range sorted.Keys(v.missing) {
 		switch key := "${" + name + "}"; {
 		case v.strict:
-			r.refuse(key, "not set, or empty; set it in .env or in your environment, or write ${%s:-} if it may be empty", name)
+			r.refuse(key, "not set, or empty; %s. Write ${%s:-} if it may be empty", v.advice(), name)
 		case v.unset[name]:
-			r.adapt(key, "not set, so it is empty; set it in .env or in your environment")
+			r.warn(key, "not set, so it is empty; %s", v.advice())
 		}
 	}
 	r.result.hidden = slices.SortedFunc(maps.Values(v.passwords()), func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) })
@@ -187,6 +217,7 @@ func (v *variables) report(r reporter) {
 
 // environment translates env_file and environment.
 func (s *service) environment() {
+	s.vars.wanted = s.vars.wanted || len(s.in.Environment)+len(s.in.EnvFiles) > 0
 	explicit := s.in.Environment.Resolve(s.vars.values.Resolve)
 	lookup := func(name string) (string, bool) {
 		if value, ok := s.vars.values[name]; ok || explicit[name] == nil {
@@ -197,12 +228,23 @@ func (s *service) environment() {
 	fromFiles := types.Mapping{}
 	for _, f := range s.in.EnvFiles {
 		name := s.localPath(f.Path)
+		// The stored variables stand for the project's own env file, so a service that reads that file gets them all.
+		isStored := len(s.vars.stored) > 0 && (name == filepath.Join(s.dir, ".env") || slices.Contains(s.vars.envFiles, name))
+		if isStored {
+			maps.Copy(fromFiles, s.vars.stored)
+		}
 		if !exists(name) {
-			if f.Required {
+			s.vars.lacking = true
+			if bool(f.Required) && !isStored {
 				s.refuse("env_file", "%s does not exist; create it, or add `required: false`", f.Path)
 			}
 		} else if err := s.vars.parseEnvFile(name, f.Format, fromFiles, lookup); err != nil {
 			s.refuse("env_file", "%s", errs.Text(err))
+		}
+	}
+	for name, value := range s.vars.stored {
+		if _, inFile := fromFiles[name]; inFile {
+			fromFiles[name] = value
 		}
 	}
 	add := func(name, value string, secret bool) {
@@ -233,11 +275,18 @@ func (s *service) environment() {
 	}
 }
 
-// warnOfPasswords notes each password in texts, which belong to a key whose values can't be secrets.
+// warnOfPasswords notes each password in texts, which belong to a key whose values can't be secrets. The key must get the password
+// from a variable: a simple one such as "taiga" is often the name of the user or the database too.
 func (s *service) warnOfPasswords(key string, texts ...string) {
+	top, _, _ := strings.Cut(key, ".")
 	for name, value := range s.passwords {
-		if slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, value) }) {
-			s.adapt(key, "anyone who may see the service sees the value of %s here; only environment and secrets hide it", name)
+		brings := func(u use) bool {
+			inKey := u.service == s.out.Name && (u.key == top || u.key == "annotations" && top == "labels")
+			other := s.vars.values[u.variable]
+			return inKey && (u.variable == name || hasLogin(other) && strings.Contains(other, ":"+value+"@"))
+		}
+		if slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, value) }) && slices.ContainsFunc(s.uses(), brings) {
+			s.warn(key, "anyone who may see the service sees the value of %s here; only environment and secrets hide it", name)
 		}
 	}
 }

@@ -140,7 +140,7 @@ variable ` + builder.Variable + ` names.`,
 	f := cmd.Flags()
 	f.StringVarP(&build.Dockerfile, "file", "f", "", "the Dockerfile's `path`, relative to DIRECTORY")
 	f.StringVar(&build.Target, "target", "", "the `stage` to build")
-	f.StringVar(&build.Platform, "platform", "", "the agents' `platform`, such as linux/amd64, if it is not that of this machine")
+	f.StringVar(&build.Platform, "platform", "", "the `platform` to build for, such as linux/amd64 (default: that of most agents)")
 	f.StringToStringVar(&build.Args, "build-arg", nil, "a build argument, as `NAME=VALUE`; repeatable")
 	f.BoolVar(&build.NoCache, "no-cache", false, "run every step again")
 	f.BoolVar(&build.Pull, "pull", false, "look for newer base images")
@@ -155,6 +155,13 @@ variable ` + builder.Variable + ` names.`,
 		}
 		if _, err := c.Leader(ctx); err != nil { // fail before a long build
 			return err
+		}
+		if build.Platform == "" {
+			all, err := op.AgentPlatforms(ctx)
+			if err != nil {
+				return err
+			}
+			build.Platform = cmp.Or(all...)
 		}
 		build.Context = args[0]
 		img, err := b.Run(ctx, build, d.Stderr)

@@ -47,6 +47,7 @@ func change(
 	if err := checkOriginOf(ctx, d, op, args, commands); err != nil {
 		return err
 	}
+	defer warnOfEditedVariables(ctx, d, op, commands)
 	var plans []*services.Plan // one for each run of commands on the same project
 	for _, command := range commands {
 		plan, err := send(ctx, d, op, command)
@@ -158,7 +159,8 @@ func RestartCommand(d cmdutil.Deps) *cobra.Command {
 		Use:   "restart [SERVICE|PROJECT]...",
 		Short: "Replace the tasks of a service, in turns",
 		Long: "Replace the tasks of a service in turns, as an update does. The new tasks get the current\nvalues of stored secrets. " +
-			"They run the same image, unless the file has `pull_policy: always`.",
+			"They run the same image, unless the file has `pull_policy: always`.\n\n" +
+			"A restart applies no edit of a file, and no change of `mezzo variables`. Use `mezzo up` for that.",
 		Example: `  mezzo restart web
   mezzo restart shop             # all services of the project
   mezzo restart                  # all those of the Compose file in this directory`,

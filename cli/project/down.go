@@ -181,7 +181,7 @@ func comesFromHere(ctx context.Context, load compose.Options, origins []services
 
 // loadFile sets x.file. It fails if a file that may be the project's has problems.
 func (x *deletion) loadFile(ctx context.Context, load compose.Options) error {
-	file, err := compose.Load(ctx, load)
+	file, err := x.op.LoadProject(ctx, load)
 	if err == nil && file.Count(compose.Refused) == 0 {
 		if file.Project.Name == x.project {
 			x.file = file

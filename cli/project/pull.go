@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +16,6 @@ import (
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/uploads"
-	"mezzo/cli/builder"
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -51,7 +51,7 @@ func PullCommand(d cmdutil.Deps) *cobra.Command {
 		if load, err = d.ComposeOptions(load); err != nil {
 			return err
 		}
-		file, err := compose.Load(ctx, load)
+		file, err := op.LoadProject(ctx, load)
 		if err == nil && len(args) > 0 && file.Count(compose.Refused) == 0 {
 			err = file.Select(args, true /* withDependencies */)
 		}
@@ -61,14 +61,18 @@ func PullCommand(d cmdutil.Deps) *cobra.Command {
 			return err
 		}
 		if file.Count(compose.Refused) > 0 {
-			return cmdutil.ReportCheck(d, file, false, o.JSON())
+			return cmdutil.ReportCheck(d, file, cmdutil.RefusedKeys, o.JSON())
 		}
 		if err := checkOriginFor(ctx, op, load, false /* deletes */); err != nil {
 			return err
 		}
+		built, err := builtServices(ctx, op, file)
+		if err != nil {
+			return err
+		}
 		p := puller{op: op, project: file.Project.Name, quiet: quiet}
 		all, err := p.pullAll(ctx, file.Project.Services, func(s *spec.Service) bool {
-			return (len(args) == 0 || slices.Contains(args, s.Name)) && !isBuilt(d, file, s)
+			return (len(args) == 0 || slices.Contains(args, s.Name)) && !slices.Contains(built, s.Name)
 		})
 		if ignoreFailures && ctx.Err() == nil && err != nil {
 			op.Progress("%v", err)
@@ -84,12 +88,21 @@ func PullCommand(d cmdutil.Deps) *cobra.Command {
 	})
 }
 
-// isBuilt reports whether `mezzo up` would build the image of a service.
-func isBuilt(d cmdutil.Deps, file *compose.Result, s *spec.Service) bool {
-	_, noBuilder := builder.Find(d.Env)
-	return slices.ContainsFunc(file.Builds, func(b compose.Build) bool {
-		return b.Image == s.Task.Image.Name && (!b.Pullable || noBuilder == nil)
-	})
+// builtServices returns the names of the services whose images `mezzo up` builds.
+func builtServices(ctx context.Context, op *cmdutil.Operator, file *compose.Result) (names []string, err error) {
+	for _, b := range file.Builds {
+		users := usersOf(file, b)
+		running, err := runningSpec(ctx, op, file.Project.Name, users)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range users {
+			if !b.PullFirst || running.Task.Image.Digest != "" {
+				names = append(names, s.Name)
+			}
+		}
+	}
+	return names, nil
 }
 
 // pulledImage is the result of a pull.
@@ -242,10 +255,11 @@ func pullFailure(job *services.OneOff) error {
 // The values of `mezzo up --pull`. The default leaves the choice to each service's pull_policy.
 const (
 	pullAlways = "always"
+	pullNever  = "never"
 	PullPolicy = "policy"
 )
 
-var pullModes = []string{pullAlways, PullPolicy, "missing", "never"}
+var pullModes = []string{pullAlways, PullPolicy, "missing", pullNever}
 
 // takePullMode checks the value of --pull, and returns the services in args. Docker Compose writes `--pull always`,
 // in which the value looks like the name of a service here.
@@ -261,22 +275,33 @@ func (u *upper) takePullMode(args []string) ([]string, error) {
 	return args, nil
 }
 
-// resolve looks up the tags that must be looked up again, so that the plan has their digests: those of uploaded images,
-// and those that --pull or pull_policy selects. The cluster knows the others.
-func (u *upper) resolve(ctx context.Context) error {
-	all := u.file.Project.Services
+// mustPull reports whether the command asks the registry for a service's image even if the project has one.
+func (u *upper) mustPull(s *spec.Service) bool {
+	return u.pull == pullAlways || u.pull == PullPolicy && s.Task.Image.AlwaysPull
+}
+
+// puller returns a puller whose digests the project keeps, unless the command only plans.
+func (u *upper) puller() puller {
 	p := puller{op: u.op, quiet: u.json}
 	if !u.planOnly {
 		p.project = u.file.Project.Name
 	}
-	pulled, err := p.pullAll(ctx, all, func(s *spec.Service) bool {
+	return p
+}
+
+// resolve looks up the tags that must be looked up again, so that the plan has their digests: those of uploaded images,
+// and those that --pull or pull_policy selects. The cluster knows the others.
+func (u *upper) resolve(ctx context.Context) error {
+	all := u.file.Project.Services
+	pulled, err := u.puller().pullAll(ctx, all, func(s *spec.Service) bool {
 		applied := len(u.only) == 0 || slices.Contains(u.only, s.Name)
-		return applied && (u.pull == pullAlways || u.pull == PullPolicy && s.Task.Image.AlwaysPull)
+		return applied && u.mustPull(s) && u.pulled[s.Task.Image.Name] == ""
 	})
 	if err != nil {
 		return fmt.Errorf("%w\nNo service has changed. `mezzo up --pull=missing` keeps the images that the project has", err)
 	}
 	digests := map[string]string{}
+	maps.Copy(digests, u.pulled)
 	for _, img := range pulled {
 		digests[img.Image] = img.Digest
 	}

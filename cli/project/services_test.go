@@ -27,8 +27,10 @@ func TestUpCheck(t *testing.T) {
 Adapted:
   a, b  container_name: it is a further DNS name of the service; tasks have IDs of their own
 
-Differs from Docker Compose (see docs/reference/compose.md):
-  a, b  `, "", ""},
+--verbose also lists how a cluster differs from Docker Compose in general.
+
+compose.yaml: project shop`, "", ""},
+		{good, "--check --verbose", "\nDiffers from Docker Compose (see docs/reference/compose.md):\n  a, b  ", "", ""},
 		{good, "--check", "\n\ncompose.yaml: project shop, 2 services, nothing refused.\n", "", ""},
 		{good, "--check -o json", `"admitted": true`, "", ""},
 		{good + "  c: {image: c, pid: host, uts: host}", "--check -o json", `"admitted": false`, "", "2 problems to fix"},

@@ -1,28 +1,23 @@
 package project
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
-	"mezzo/api/errs"
 	"mezzo/api/services"
-	"mezzo/api/services/spec"
-	"mezzo/api/uploads"
-	"mezzo/cli/builder"
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
 	"mezzo/cli/origin"
 	"mezzo/client"
-	"mezzo/client/push"
 )
 
 const upLong = `Run the services of a Compose file on the cluster, and keep them running. Run it again after
@@ -33,7 +28,14 @@ and their addresses. The exit code is 0 if that worked, and each of the others h
 replica. Ctrl-C only stops the waiting.
 
 Without -f it reads compose.yaml or docker-compose.yml, and their override file. It reads
-Marathon's JSON for an app too. Variables and files are resolved on this machine.
+Marathon's JSON for an app too. Variables come from the cluster (see ` + "`mezzo variables`" + `), then
+from your environment, and then from .env.
+
+It builds an image only if its sources differ from those of the running version. A service with
+both image and build gets the published image if there is one, unless its pull_policy is build.
+
+In a terminal, it asks before it changes a secret. Without one it goes on; but with --strict it
+fails, unless the new value comes from the cluster's variables. --yes agrees to the change.
 
 If a service would start without its data, if data would be left behind, or if a volume would get
 a second writer, it says so and asks. Without a terminal it fails, and names the flag that answers.
@@ -43,7 +45,8 @@ With SERVICE it runs only these services and those that they depend on. The othe
 const upExample = `  mezzo up
   mezzo up --check               # no cluster needed: what is honoured, adapted and refused
   mezzo up web                   # only web, and what it depends on
-  mezzo up --pull                # with the newest image of each tag
+  mezzo up --pull                # with the newest image of each tag, also as the base of a build
+  mezzo up --build               # build although the sources are the same
   mezzo up --no-deps web         # only web
   mezzo up --plan                # what would change
   mezzo up --keep-data           # after you have renamed a volume, a service or the project
@@ -64,15 +67,19 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 	cmdutil.AddProjectFlags(f, &load)
 	noDeps := f.Bool("no-deps", false, "with SERVICE: leave the services that it depends on as they are, and don't wait for them")
 	f.BoolVar(&check, "check", false, "only check the file; this needs no cluster")
-	f.BoolVar(&u.planOnly, "plan", false, "only show what would change; this builds images, but uploads nothing")
+	f.BoolVar(&u.planOnly, "plan", false, "only show what would change; this may build images, but uploads nothing")
 	f.BoolVar(&u.exitCode, "exit-code", false, "with --plan: exit with 2 if something would change, or if the plan has a question")
-	f.BoolVar(&load.Strict, "strict", false, "fail if a variable without a default is not set, or is empty")
+	f.BoolVar(&load.Strict, "strict", false, "fail if a variable without a default is not set or is empty, or if a secret would change")
+	f.BoolVarP(&u.secrets.agreedToAll, "yes", "y", false, "change secrets without asking")
+	f.BoolVarP(&u.verbose, "verbose", "v", false, "also print the adapted keys, and how a cluster differs from Docker Compose")
+	f.BoolVar(&u.rebuild, "build", false, "build each image that has build, even if its sources are the same or it can be pulled")
 	f.BoolVar(&u.prune, "prune", false, "remove the project's services that the file lacks; their volumes stay")
 	f.BoolVar(&u.noBuild, "no-build", false, "pull the image of services that have both image and build")
 	AddDataFlags(f, &u.consent.flags)
-	cmdutil.AcceptFlags(cmd, "build", "wait") // it does both by default
+	cmdutil.AcceptFlags(cmd, "wait") // it does that by default
 	u.wait = addWaitFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("check", "plan")
+	cmd.MarkFlagsMutuallyExclusive("build", "no-build")
 	var o cmdutil.Options
 	o.AddFlags(cmd, d)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
@@ -87,6 +94,18 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 		}
 		load.Services = args
 		return cmdutil.Interruptibly(cmd.Context(), d, func(ctx context.Context) (err error) {
+			connect := sync.OnceValue(func() (err error) { // a broken file needs no cluster
+				u.op, err = cmdutil.NewOperator(o.ClusterFlags, d)
+				return err
+			})
+			if !check {
+				load.Stored = func(project string) (map[string]int, error) {
+					if err := connect(); err != nil {
+						return nil, err
+					}
+					return u.op.VariableSizes(ctx, project)
+				}
+			}
 			if u.file, err = compose.Load(ctx, load); err != nil {
 				return err
 			}
@@ -101,14 +120,18 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 					return err
 				}
 			}
-			if check || u.file.Count(compose.Refused) > 0 {
-				return cmdutil.ReportCheck(d, u.file, check, o.JSON())
+			switch {
+			case check && u.verbose:
+				return cmdutil.ReportCheck(d, u.file, cmdutil.AllNotes, o.JSON())
+			case check:
+				return cmdutil.ReportCheck(d, u.file, cmdutil.AllKeys, o.JSON())
+			case u.file.Count(compose.Refused) > 0:
+				return cmdutil.ReportCheck(d, u.file, cmdutil.RefusedKeys, o.JSON())
 			}
-			cmdutil.PrintNotes(d.Stderr, u.file, compose.Adapted)
-			if u.op, err = cmdutil.NewOperator(o.ClusterFlags, d); err != nil {
+			if err := connect(); err != nil {
 				return err
 			}
-			u.json = o.JSON()
+			u.json, u.secrets.strict = o.JSON(), load.Strict
 			return u.run(ctx)
 		})
 	}
@@ -121,23 +144,19 @@ type upper struct {
 	op                             *cmdutil.Operator // the client
 	wait                           *waitFlags        // nil unless run is called
 	planOnly, prune, noBuild, json bool              // the flags
-	exitCode                       bool              // the flag
+	exitCode, verbose, rebuild     bool              // the flags; the last is --build
 	pull                           string            // the value of --pull
 	only                           []string          // see services.Submission.Only
 	terse                          bool              // print no plan that changes nothing
 	consent                        consent           // the answers to the plan's questions
+	secrets                        secretConsent     // whether the plan may change secrets
 
-	file   *compose.Result // what to submit
-	origin services.Origin // of file; checkVolumes sets it
-	images []builtImage    // not uploaded yet
+	file   *compose.Result   // what to submit
+	origin services.Origin   // of file; checkVolumes sets it
+	images []builtImage      // not uploaded yet
+	pulled map[string]string // the digests that build has got from registries, by the name of the image
 
 	shownPlan, shownQuestions string // the texts of the last plan
-}
-
-// builtImage is an image on this machine, with the name to upload it under.
-type builtImage struct {
-	*push.Image
-	name uploads.Image
 }
 
 // checkVolumes fails if the project is another application's, or if a directory must be imported first.
@@ -161,16 +180,13 @@ func (u *upper) checkVolumes(ctx context.Context) error {
 	return checkImported(u.file, ofTeam.Volumes)
 }
 
-func (u *upper) closeImages() {
-	for _, img := range u.images {
-		_ = img.Close() // it only removes temporary files
-	}
-}
-
 // apply does all but wait for the services.
 func (u *upper) apply(ctx context.Context) (*services.Plan, error) {
 	// This comes before a long build, so that a missing login or team fails early.
 	if err := u.checkVolumes(ctx); err != nil {
+		return nil, err
+	}
+	if err := u.showInputs(ctx); err != nil {
 		return nil, err
 	}
 	defer u.closeImages()
@@ -213,7 +229,7 @@ const codeChanges = 2
 // request changes the project in between, it plans again.
 func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 	s := &services.Submission{Project: u.file.Project, Prune: u.prune}
-	s.Keep, s.Only = u.file.Inactive, u.only
+	s.Keep, s.Only, s.ExternalNetworks = u.file.Inactive, u.only, u.file.ExternalNetworks
 	s.Origin = &u.origin
 	const maxConflicts = 4
 	conflicts, uploaded := 0, false
@@ -233,6 +249,9 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 			return nil, err
 		} else if answered {
 			continue
+		}
+		if err := u.secrets.ask(ctx, u.d, u.file, plan); err != nil {
+			return nil, err
 		}
 		if !uploaded {
 			if err := u.upload(ctx); err != nil {
@@ -258,27 +277,6 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 	}
 }
 
-// show prints the changes and the questions of a plan, each unless the last plan had the same.
-func (u *upper) show(plan *services.Plan) {
-	if u.shownPlan == "" && !u.terse {
-		cmdutil.PrintDifferences(u.d.Stderr, u.file, plan)
-	}
-	var changes, questions strings.Builder
-	printPlan(&changes, plan)
-	u.consent.print(&questions, plan.Questions)
-	if changes.String() != u.shownPlan && !u.json && (!u.terse || !isIdle(plan)) {
-		fmt.Fprint(u.d.Stdout, changes.String())
-	}
-	out := u.d.Stdout
-	if u.json || u.terse {
-		out = u.d.Stderr
-	}
-	if questions.String() != u.shownQuestions {
-		fmt.Fprint(out, questions.String())
-	}
-	u.shownPlan, u.shownQuestions = changes.String(), questions.String()
-}
-
 // checkImported fails if the file mounts a directory that can't be uploaded, and its volume does not exist yet.
 func checkImported(file *compose.Result, existing []services.Volume) (err error) {
 	for _, w := range file.Unseeded {
@@ -289,46 +287,6 @@ func checkImported(file *compose.Result, existing []services.Volume) (err error)
 		}
 	}
 	return err
-}
-
-// build builds the images of the file, and puts their digests into the project.
-func (u *upper) build(ctx context.Context) error {
-	for _, b := range u.file.Builds {
-		program, err := builder.Find(u.d.Env)
-		switch {
-		case b.Pullable && u.noBuild:
-			continue
-		case b.Pullable && errors.Is(err, errs.NotFound):
-			u.op.Progress("%s: found no docker, podman or buildah, so agents pull %s", b.Service, b.Image)
-			continue
-		case u.noBuild:
-			return fmt.Errorf("%s has no image to pull; add one, or leave out --no-build", b.Service)
-		case err != nil:
-			return fmt.Errorf("build %s: %w", b.Service, err)
-		}
-		u.op.Progress("%s: building with %s", b.Service, program.Path)
-		built, err := program.Run(ctx, b.Build, u.d.Stderr)
-		if err != nil {
-			return fmt.Errorf("build %s: %w", b.Service, err)
-		}
-		name := uploads.Image{Name: imageNamePart(u.file.Project.Name) + "/" + imageNamePart(b.Service)}
-		u.images = append(u.images, builtImage{built, name})
-		// Services without a build of their own may name the same image, which no registry has.
-		for i := range u.file.Project.Services {
-			s := &u.file.Project.Services[i]
-			builds := slices.ContainsFunc(u.file.Builds, func(other compose.Build) bool { return other.Service == s.Name })
-			if s.Name == b.Service || !builds && s.Task.Image.Name == b.Image {
-				s.Task.Image = spec.Image{Name: name.Name, Digest: built.Ref.Digest.String()}
-			}
-		}
-	}
-	return nil
-}
-
-// imageNamePart turns the name of a project or service into a valid part of an image's name.
-func imageNamePart(name string) string {
-	words := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return strings.ContainsRune("-_.", r) })
-	return cmp.Or(strings.Join(words, "-"), "image")
 }
 
 // upload sends the files and images that the masters lack.

@@ -93,7 +93,7 @@ func checkOriginFor(ctx context.Context, op *cmdutil.Operator, load compose.Opti
 	}
 	verdict, there := origin.Judge(origin.Of(ctx, place.Dir), list.Origins)
 	if verdict == origin.Unsure && !deletes {
-		if file, err := compose.Load(ctx, load); err == nil && file.Count(compose.Refused) == 0 { // these commands need no valid file
+		if file, err := op.LoadProject(ctx, load); err == nil && file.Count(compose.Refused) == 0 { // these commands need no valid file
 			if verdict, err = judgeServices(ctx, op, file); err != nil {
 				return err
 			}

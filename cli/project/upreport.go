@@ -17,11 +17,17 @@ import (
 func annotatePlan(plan *services.Plan, file *compose.Result) {
 	for _, c := range plan.Changes {
 		for i, d := range c.Differences {
+			if d.Old == services.SecretValue && (d.New == services.SecretChanged || d.New == services.SecretUnsure) {
+				continue // A password such as "secret" must not mask these words.
+			}
 			masked := &c.Differences[i]
 			masked.New = cmdutil.MaskNote(file, d.Field, d.New)
-			masked.Old = cmdutil.MaskNote(file, d.Field, d.Old)
-			if masked.New != d.New && d.Old != "" {
+			switch {
+			case d.Old == services.SecretValue:
+			case masked.New != d.New && d.Old != "":
 				masked.Old = "***" // it may have an earlier password, which the file does not know
+			default:
+				masked.Old = cmdutil.MaskNote(file, d.Field, d.Old)
 			}
 			if s := file.Project.Service(c.Service); s != nil {
 				for _, m := range s.Task.Mounts {
@@ -56,7 +62,7 @@ func printPlan(w io.Writer, plan *services.Plan) {
 		rows = append(rows, [2]string{signs[c.Action] + " " + output.OneLine(c.Service), action})
 		var secrets []string // the server knows only that at least one of them differs
 		for _, d := range c.Differences {
-			if strings.HasPrefix(d.Old, "(secret") && strings.HasPrefix(d.New, "(secret") {
+			if d.Old == services.SecretValue && d.New == services.SecretUnsure {
 				secrets = append(secrets, output.OneLine(d.Field))
 			} else {
 				rows = append(rows, [2]string{"", "  " + differenceText(d)})
@@ -99,7 +105,10 @@ func differenceText(d services.Difference) string {
 	if name, isBundle := strings.CutSuffix(d.Field, ".bundle"); isBundle && d.Old != "" && d.New != "" {
 		return output.OneLine(name + ": the files have changed")
 	}
-	if d.Old == d.New || strings.HasPrefix(d.Old, "sha256:") && d.New != "" {
+	if d.New == services.SecretChanged {
+		return output.OneLine(d.Field + ": the secret has another value")
+	}
+	if d.Old == d.New || d.Field == "sources" || strings.HasPrefix(d.Old, "sha256:") && d.New != "" {
 		return output.OneLine(d.Field + ": changed")
 	}
 	return output.OneLine(d.Field + ": " + cmp.Or(d.Old, "(none)") + " -> " + cmp.Or(d.New, "(none)"))

@@ -168,7 +168,8 @@ func Command(d cmdutil.Deps) *cobra.Command {
 	f.BoolVarP(&s.quiet, "quiet", "q", false, "print only the task's output, and problems")
 	s.serviceFlags.add(f)
 	s.queue.add(f)
-	cmdutil.AcceptFlags(cmd, "build", "remove-orphans") // it always builds the image of a service
+	cmd.Flags().Bool("build", false, "build the image of SERVICE, even if its sources are the same or it can be pulled")
+	cmdutil.AcceptFlags(cmd, "remove-orphans")
 	f.SetNormalizeFunc(cmdutil.TerminalFlagNames)
 	cmdutil.AddMoreHelp(cmd, runMore, "uri", "revocable")
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {

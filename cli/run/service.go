@@ -202,13 +202,13 @@ func (r *serviceRun) fromFile(
 ) (*spec.Service, *services.Plan, error) {
 	load := *r.load
 	load.Services = []string{r.name}
-	file, err := compose.Load(ctx, load)
+	file, err := op.LoadProject(ctx, load)
 	if err != nil {
 		return nil, nil, err
 	}
 	if file.Count(compose.Refused) > 0 {
 		d.Stdout = d.Stderr
-		return nil, nil, cmdutil.ReportCheck(d, file, false /* check */, false /* asJSON */)
+		return nil, nil, cmdutil.ReportCheck(d, file, cmdutil.RefusedKeys, false /* asJSON */)
 	}
 	r.project = file.Project.Name
 	for i, m := range job.Task.Mounts { // -v data:/data means the file's volume data
@@ -221,7 +221,8 @@ func (r *serviceRun) fromFile(
 	if r.flags.Changed("pull") {
 		pull = r.flags.Lookup("pull").Value.String()
 	}
-	s, err := project.PrepareService(ctx, d, op, file, r.name, pull)
+	rebuild, _ := r.flags.GetBool("build") // the flag exists
+	s, err := project.PrepareService(ctx, d, op, file, r.name, pull, rebuild)
 	if err != nil {
 		return nil, nil, err
 	}

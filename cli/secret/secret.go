@@ -1,9 +1,10 @@
-// Package secret has `mezzo secret`.
+// Package secret has `mezzo secret` and `mezzo variables`.
 package secret
 
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -69,6 +70,8 @@ newline. It can't be an argument, because all users of a machine can see those. 
 	})
 }
 
+var errEmpty = errors.New("the value is empty: write it to stdin, or use --file")
+
 // readSecret returns a value from a file, the terminal or stdin.
 func readSecret(d cmdutil.Deps, file string) ([]byte, error) {
 	if file == "" && d.Keyboard != nil {
@@ -89,7 +92,7 @@ func readSecret(d cmdutil.Deps, file string) ([]byte, error) {
 		err = secrets.CheckValue(value)
 	}
 	if err == nil && len(value) == 0 {
-		err = fmt.Errorf("the value is empty: write it to stdin, or use --file")
+		err = errEmpty
 	}
 	return value, err
 }

@@ -93,12 +93,12 @@ func findCopies(
 	if err != nil {
 		return "", nil, err
 	}
-	file, err := compose.Load(ctx, load)
+	file, err := op.LoadProject(ctx, load)
 	if err != nil {
 		return "", nil, err
 	}
 	if file.Count(compose.Refused) > 0 {
-		return "", nil, cmdutil.ReportCheck(d, file, false /* full */, false /* asJSON */)
+		return "", nil, cmdutil.ReportCheck(d, file, cmdutil.RefusedKeys, false /* asJSON */)
 	}
 	program, err := builder.Find(d.Env)
 	if err != nil {

@@ -8,13 +8,22 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/api/services"
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/output"
 )
 
-// ReportCheck prints the outcome of a file's keys, and fails if one is refused. Unless full, it prints only those.
-func ReportCheck(d Deps, r *compose.Result, full, asJSON bool) error {
+// Detail is how much ReportCheck prints as text.
+type Detail int
+
+// The details.
+const (
+	RefusedKeys Detail = iota
+	AllKeys
+	AllNotes // also the general differences from Docker Compose
+)
+
+// ReportCheck prints the outcome of a file's keys, and fails if one is refused.
+func ReportCheck(d Deps, r *compose.Result, detail Detail, asJSON bool) error {
 	refused := r.Count(compose.Refused)
 	switch {
 	case asJSON:
@@ -32,10 +41,15 @@ func ReportCheck(d Deps, r *compose.Result, full, asJSON bool) error {
 		if err != nil {
 			return err
 		}
-	case full:
-		for _, outcome := range []compose.Outcome{compose.Honoured, compose.Adapted, compose.Differs, compose.Refused} {
-			PrintNotes(d.Stdout, r, outcome)
+	case detail != RefusedKeys:
+		PrintNotes(d.Stdout, r, compose.Honoured)
+		PrintNotes(d.Stdout, r, compose.Adapted)
+		if detail == AllNotes {
+			PrintNotes(d.Stdout, r, compose.Differs)
+		} else if r.Count(compose.Differs) > 0 {
+			fmt.Fprint(d.Stdout, "--verbose also lists how a cluster differs from Docker Compose in general.\n\n")
 		}
+		PrintNotes(d.Stdout, r, compose.Refused)
 		if len(r.Inactive) > 0 {
 			fmt.Fprintf(d.Stdout, "Not in an active profile, and not checked: %s\n\n", output.OneLine(strings.Join(r.Inactive, ", ")))
 		}
@@ -101,15 +115,23 @@ func PrintNotes(w io.Writer, r *compose.Result, outcome compose.Outcome) {
 	fmt.Fprintf(w, "%s:\n%s\n", heading, output.Indented(rows))
 }
 
-// PrintDifferences prints how the services that the plan creates differ from Docker Compose.
-func PrintDifferences(w io.Writer, file *compose.Result, plan *services.Plan) {
-	changed := *file
-	changed.Notes = slices.DeleteFunc(slices.Clone(file.Notes), func(n compose.Note) bool {
-		return !slices.ContainsFunc(plan.Changes, func(c services.Change) bool {
-			return c.Service == n.Service && c.Action == services.Create
-		})
-	})
-	PrintNotes(w, &changed, compose.Differs)
+// PrintWarnings prints the notes with Warning that wanted selects. A note that several services share takes one line.
+func PrintWarnings(w io.Writer, r *compose.Result, wanted func(compose.Note) bool) {
+	var texts []string
+	who := map[string][]string{}
+	for _, n := range r.Notes {
+		if !n.Warning || !wanted(n) {
+			continue
+		}
+		text := n.Key + ": " + MaskNote(r, n.Key, n.Message)
+		if who[text] == nil {
+			texts = append(texts, text)
+		}
+		who[text] = append(who[text], n.Service)
+	}
+	for _, text := range texts {
+		fmt.Fprintf(w, "Warning: %s\n", output.OneLine(strings.TrimPrefix(output.Abridged(who[text], 4)+": "+text, ": ")))
+	}
 }
 
 // MaskNote returns a text about a key of the file, or about a field of a service, without the file's passwords.

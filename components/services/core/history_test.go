@@ -258,7 +258,8 @@ func (w *world) play(line []string) {
 			sub.Project.Services = append(sub.Project.Services, parseService(text))
 		}
 		if verb == "notes" {
-			w.print("%q", must(w.up(sub)).Notes)
+			plan := must(w.up(sub))
+			w.print("%q", slices.Concat(plan.Details, plan.Notes))
 		} else {
 			w.printPlan(w.up(sub))
 		}

@@ -62,6 +62,18 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+// TestVariables checks that a variable needs the powers of its whole project, because the next submission may give it to any service.
+func TestVariables(t *testing.T) {
+	runner := &v1.TaskInfo{Name: new("shop/runner"), Container: container(t, "runner", "privileged: true")}
+	x := NewIndex([]Holder{NewHolder("shop", runner, grant.Everything())})
+	for secret, refused := range map[string]bool{"var.shop.LD_PRELOAD": true, "var.sho.LD_PRELOAD": false, "shop.LD_PRELOAD": false} {
+		err := x.CheckInputs(access.NewPolicy(nil), access.Caller{Principal: "ci", Level: access.Member}, access.SecretInput, secret)
+		if errors.Is(err, errs.Forbidden) != refused {
+			t.Errorf("a member changes the secret %s: %v", secret, err)
+		}
+	}
+}
+
 // TestCostOfManyInputs checks all volumes of a chain, as `mezzo volumes protect --all` does.
 func TestCostOfManyInputs(t *testing.T) {
 	const n = 300

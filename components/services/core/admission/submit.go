@@ -336,6 +336,7 @@ func noteRunTwice(p *proposal.Proposal, specs []spec.Service) {
 		names = append(names[:most-1], fmt.Sprintf("%d more", len(names)-most+1))
 	}
 	if len(names) > 0 {
-		p.Note("if a machine falls silent, %s may briefly run twice; x-mezzo.at_most_once forbids that", strings.Join(names, ", "))
+		p.Plan.Details = append(p.Plan.Details,
+			"if a machine falls silent, "+strings.Join(names, ", ")+" may briefly run twice; x-mezzo.at_most_once forbids that")
 	}
 }

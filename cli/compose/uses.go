@@ -1,0 +1,93 @@
+package compose
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"mezzo/api/lazy"
+	"mezzo/internal/sorted"
+)
+
+// use is a place where the files name a variable. compose-go does not say for which key it substitutes one.
+type use struct {
+	variable string
+	service  string // empty outside of services and jobs
+	key      string // a key at the top of the service, such as "command", or else a path such as "volumes.data.name"
+	hidden   bool   // the value becomes a secret there
+}
+
+// findUses returns the uses in the merged files, for all profiles. It lacks those in included files whose paths have variables.
+func (t *translator) findUses(ctx context.Context, o Options, files []types.ConfigFile) (uses []use) {
+	details := types.ConfigDetails{WorkingDir: t.dir, ConfigFiles: files, Environment: t.vars.values.Clone()}
+	model := t.firstModel(ctx, o, details, keepVariables, keepVariablesAlone)
+	add := func(service, key string, value any, hidden bool) {
+		for _, name := range variablesIn(value) {
+			uses = append(uses, use{name, service, key, hidden})
+		}
+	}
+	for _, section := range []string{"services", "jobs", "networks", "volumes", "configs", "secrets"} {
+		definitions, _ := model[section].(map[string]any)
+		for _, name := range sorted.Keys(definitions) {
+			definition, _ := definitions[name].(map[string]any)
+			for _, key := range sorted.Keys(definition) {
+				switch {
+				case strings.HasPrefix(key, "x-") && key != extensionKey:
+				case section == "services" || section == "jobs":
+					add(name, key, definition[key], key == "environment")
+				default:
+					add("", section+"."+name+"."+key, definition[key], key == "content")
+				}
+			}
+		}
+	}
+	return uses
+}
+
+// Settings of compose-go that leave ${NAME} as it is. The second also works if the path of an included file has a variable.
+func keepVariables(l *loader.Options) { l.SkipInterpolation = true }
+func keepVariablesAlone(l *loader.Options) {
+	l.SkipInterpolation, l.SkipInclude, l.SkipExtends = true, true, true
+}
+
+// firstModel returns the merged files, unvalidated, with the first of some settings that can load them. It returns nil if none can.
+func (t *translator) firstModel(ctx context.Context, o Options, d types.ConfigDetails, attempts ...func(*loader.Options)) map[string]any {
+	for _, attempt := range attempts {
+		var model map[string]any
+		if callLoader(func() (err error) {
+			model, err = loader.LoadModelWithContext(ctx, d, t.configure(o), loader.WithSkipValidation, attempt)
+			return err
+		}) == nil {
+			return model
+		}
+	}
+	return nil
+}
+
+// referencePattern also matches $$, so that the name behind it does not count.
+var referencePattern = lazy.Regexp(`\$\$|\$\{?([A-Za-z_]\w*)`)
+
+// variablesIn returns the variables that a value of a model names, sorted and without duplicates.
+func variablesIn(value any) (names []string) {
+	switch v := value.(type) {
+	case string:
+		for _, m := range referencePattern().FindAllStringSubmatch(v, -1) {
+			if m[1] != "" {
+				names = append(names, m[1])
+			}
+		}
+	case []any:
+		for _, item := range v {
+			names = append(names, variablesIn(item)...)
+		}
+	case map[string]any:
+		for _, item := range v {
+			names = append(names, variablesIn(item)...)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

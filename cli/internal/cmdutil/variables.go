@@ -1,0 +1,50 @@
+package cmdutil
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"mezzo/api/errs"
+	"mezzo/api/mesos/v1/master"
+	"mezzo/api/services/spec"
+	"mezzo/cli/compose"
+)
+
+// Variables returns the secrets that hold the variables of a project of the command's team, by the names of the variables.
+func (o *Operator) Variables(ctx context.Context, project string) (map[string]*master.Response_GetSecrets_Secret, error) {
+	owner, err := o.Owner(ctx)
+	if err != nil {
+		return nil, SuspectServer(err)
+	}
+	resp, err := o.Get(ctx, master.Call_GET_SECRETS)
+	if err != nil {
+		return nil, fmt.Errorf("list the variables of project %s: %w", project, err)
+	}
+	found := map[string]*master.Response_GetSecrets_Secret{}
+	for _, s := range resp.GetGetSecrets().GetSecrets() {
+		if of, name, ok := spec.ParseVariableSecret(s.GetName()); ok && of == project && s.GetPrincipal() == owner {
+			found[name] = s
+		}
+	}
+	return found, nil
+}
+
+// VariableSizes implements compose.Options.Stored. A user who may not list secrets gets no variables.
+func (o *Operator) VariableSizes(ctx context.Context, project string) (map[string]int, error) {
+	all, err := o.Variables(ctx, project)
+	if errors.Is(err, errs.Forbidden) {
+		return nil, nil
+	}
+	sizes := map[string]int{}
+	for name, s := range all {
+		sizes[name] = int(s.GetBytes())
+	}
+	return sizes, err
+}
+
+// LoadProject is compose.Load with the variables that the cluster holds for the project.
+func (o *Operator) LoadProject(ctx context.Context, load compose.Options) (*compose.Result, error) {
+	load.Stored = func(project string) (map[string]int, error) { return o.VariableSizes(ctx, project) }
+	return compose.Load(ctx, load)
+}

@@ -1,0 +1,204 @@
+package project
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"mezzo/api/errs"
+	"mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/api/uploads"
+	"mezzo/cli/builder"
+	"mezzo/cli/compose"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+	"mezzo/client/push"
+)
+
+// A service with the key build gets the first of these images:
+//
+//  1. the published one, if the file names one and pull_policy allows it;
+//  2. the one that it runs, if that was built from the same sources;
+//  3. a new build.
+
+// builtImage is an image on this machine, with the name to upload it under.
+type builtImage struct {
+	*push.Image
+	name uploads.Image
+}
+
+func (u *upper) closeImages() {
+	for _, img := range u.images {
+		_ = img.Close() // it only removes temporary files
+	}
+}
+
+// build finds or builds the images of the file's builds, and puts their digests into the project.
+func (u *upper) build(ctx context.Context) error {
+	u.pulled = map[string]string{}
+	platforms := sync.OnceValues(func() ([]string, error) { return u.op.AgentPlatforms(ctx) })
+	for _, b := range u.file.Builds {
+		users := usersOf(u.file, b)
+		if len(users) == 0 {
+			continue
+		}
+		running, err := runningSpec(ctx, u.op, u.file.Project.Name, users)
+		if err != nil {
+			return err
+		}
+		if u.usesPublished(ctx, b, users[0], running) {
+			continue
+		}
+		all, err := platforms()
+		if err != nil {
+			return err
+		}
+		if err := u.buildFor(ctx, b, all, users, running); err != nil {
+			return fmt.Errorf("build %s: %w", b.Service, err)
+		}
+	}
+	return nil
+}
+
+// usersOf returns the services that get the image of a build: its own, and those without a build that name the same image.
+func usersOf(file *compose.Result, b compose.Build) (users []*spec.Service) {
+	for i := range file.Project.Services {
+		s := &file.Project.Services[i]
+		builds := slices.ContainsFunc(file.Builds, func(other compose.Build) bool { return other.Service == s.Name })
+		if s.Name == b.Service {
+			users = slices.Insert(users, 0, s)
+		} else if !builds && s.Task.Image.Name == b.Image {
+			users = append(users, s)
+		}
+	}
+	return users
+}
+
+// runningSpec returns the current version of the first of some services that is up. It returns an empty spec if none is.
+func runningSpec(ctx context.Context, op *cmdutil.Operator, project string, all []*spec.Service) (*spec.Service, error) {
+	for _, s := range all {
+		list, err := op.Services().Versions(ctx, services.Scope{Project: project, Service: s.Name})
+		if errors.Is(err, errs.NotFound) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(list.Versions, func(v services.Version) bool { return v.Current }); i >= 0 {
+			return &list.Versions[i].Spec, nil
+		}
+	}
+	return &spec.Service{}, nil
+}
+
+// usesPublished reports whether agents pull the image that the file names beside a build. s is one of its services. As in Docker
+// Compose, a failed pull leads to a build, and a service that runs a built image asks the registry only if it must always do so.
+func (u *upper) usesPublished(ctx context.Context, b compose.Build, s, running *spec.Service) bool {
+	isBuilt := running.Task.Image.Digest != ""
+	switch {
+	case b.Pullable && u.noBuild:
+		return true
+	case !b.PullFirst || u.rebuild || u.pull == pullNever:
+		return false
+	case isBuilt && !u.mustPull(s):
+		return false
+	}
+	_, noBuilder := builder.Find(u.d.Env)
+	isPublished := !isBuilt && running.Task.Image.Name == b.Image // a failure of the registry must not replace it by a build
+	if !isPublished && noBuilder == nil && s.Task.Image.HasTag() {
+		pulled, err := u.puller().pullAll(ctx, []spec.Service{*s}, func(*spec.Service) bool { return true })
+		if err != nil {
+			u.op.Progress("%s; using its sources", output.OneLine(err.Error()))
+			return false
+		}
+		u.pulled[b.Image] = pulled[0].Digest
+	}
+	u.op.Progress("%s: using the published image %s; --build builds it from its sources", b.Service, output.OneLine(b.Image))
+	return true
+}
+
+// buildFor gives some services the image of a build. platforms are those of the agents.
+func (u *upper) buildFor(ctx context.Context, b compose.Build, platforms []string, users []*spec.Service, running *spec.Service) error {
+	chosen := b.Platform != ""
+	b.Platform = cmp.Or(b.Platform, cmp.Or(platforms...))
+	b.Pull = b.Pull || u.pull == pullAlways
+	sources, _ := b.Sources(ctx) // without them, only the builder's cache can tell that nothing has changed
+	use := func(image spec.Image) {
+		for _, s := range users {
+			s.Task.Image, s.Sources = image, sources
+		}
+	}
+	forced := u.rebuild || u.pull == pullAlways && !u.noBuild
+	if !forced && sources != "" && sources == running.Sources && !u.gainsPowers(ctx, users, running.Task.Image) {
+		use(running.Task.Image)
+		return nil
+	}
+	program, err := builder.Find(u.d.Env)
+	switch {
+	case u.noBuild:
+		return errors.New("it has no image to pull; add one, or leave out --no-build")
+	case err != nil && b.PullFirst:
+		return fmt.Errorf("%w; --no-build pulls %s", err, b.Image)
+	case err != nil:
+		return err
+	}
+	if warning := platformWarning(b.Platform, chosen, platforms); warning != "" {
+		u.op.Progress("warning: %s: %s", b.Service, output.OneLine(warning))
+	}
+	u.op.Progress("%s: building%s with %s", b.Service, output.OrEmpty(b.Platform != "", " for "+b.Platform), program.Path)
+	built, err := program.Run(ctx, b.Build, u.d.Stderr)
+	if err != nil {
+		return err
+	}
+	if after, _ := b.Sources(ctx); after != sources {
+		sources = "" // a file has changed during the build
+	}
+	name := uploads.Image{Name: imageNamePart(u.file.Project.Name) + "/" + imageNamePart(b.Service)}
+	u.images = append(u.images, builtImage{built, name})
+	use(spec.Image{Name: name.Name, Digest: built.Ref.Digest.String()})
+	return nil
+}
+
+// gainsPowers reports whether a running image might get powers over the host that it does not have yet. Only its submitter vouches
+// for its sources, and that user may have lacked those powers.
+func (u *upper) gainsPowers(ctx context.Context, users []*spec.Service, image spec.Image) bool {
+	hostMounts := func(t *spec.Task) []spec.Mount {
+		return slices.DeleteFunc(slices.Clone(t.Mounts), func(m spec.Mount) bool { return m.Kind != spec.HostMount })
+	}
+	return slices.ContainsFunc(users, func(s *spec.Service) bool {
+		if !u.file.NeedsHost(s.Name) {
+			return false
+		}
+		running, err := runningSpec(ctx, u.op, u.file.Project.Name, []*spec.Service{s})
+		if err != nil {
+			return true
+		}
+		was, is := &running.Task, &s.Task
+		sameOptions := was.NetworkMode == is.NetworkMode && slices.Equal(was.Options, is.Options)
+		return was.Image != image || !sameOptions || !slices.Equal(hostMounts(was), hostMounts(is))
+	})
+}
+
+// platformWarning says why some agents can't run an image that is built for a platform, or returns "". chosen is set if the file
+// names that platform.
+func platformWarning(platform string, chosen bool, ofAgents []string) string {
+	fits := func(ofAgent string) bool { return strings.HasPrefix(platform+"/", ofAgent+"/") } // it may name a variant too
+	switch {
+	case len(ofAgents) > 0 && !slices.ContainsFunc(ofAgents, fits):
+		return fmt.Sprintf("`platform: %s` fits no agent; remove it to build for %s", platform, ofAgents[0])
+	case len(ofAgents) > 1 && !chosen:
+		return fmt.Sprintf("agents with %s can't run this image; choose `platform:`, and add a placement constraint",
+			output.Abridged(ofAgents[1:], 3))
+	}
+	return ""
+}
+
+// imageNamePart turns the name of a project or service into a valid part of an image's name.
+func imageNamePart(name string) string {
+	words := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return strings.ContainsRune("-_.", r) })
+	return cmp.Or(strings.Join(words, "-"), "image")
+}

@@ -1,0 +1,75 @@
+package project
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"mezzo/api/services"
+	"mezzo/cli/compose"
+	"mezzo/cli/internal/cmdutil"
+)
+
+// keyboard only shows that there is a terminal.
+type keyboard struct{ cmdutil.Keyboard }
+
+func TestSecretConsent(t *testing.T) {
+	file, err := compose.Load(t.Context(), compose.Options{
+		Dir: t.TempDir(), Name: "shop", Files: []string{"-"}, Environ: []string{"L=laptop"},
+		Stdin:  strings.NewReader(`services: {db: {image: db, environment: ["STORED=a:${S}", "LOCAL=${L}", "BOTH=${S}:${L}"]}}`),
+		Stored: func(string) (map[string]int, error) { return map[string]int{"S": 1}, nil },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	changed := func(name string) services.Difference {
+		return services.Difference{Field: "env." + name, Old: services.SecretValue, New: services.SecretChanged}
+	}
+	for name, c := range map[string]struct {
+		difference services.Difference
+		consent    secretConsent
+		typed      string // empty: there is no terminal
+		refused    bool
+	}{
+		"yes":                    {changed("LOCAL"), secretConsent{strict: true}, "yes\n", false},
+		"no":                     {changed("STORED"), secretConsent{}, "no\n", true},
+		"--yes":                  {changed("LOCAL"), secretConsent{agreedToAll: true, strict: true}, "no\n", false},
+		"a new secret":           {services.Difference{Field: "env.LOCAL", New: services.SecretValue}, secretConsent{}, "no\n", false},
+		"a lost secret":          {services.Difference{Field: "env.GONE", Old: services.SecretValue}, secretConsent{}, "no\n", true},
+		"a script":               {changed("LOCAL"), secretConsent{}, "", false},
+		"--strict":               {changed("LOCAL"), secretConsent{strict: true}, "", true},
+		"--strict, partly local": {changed("BOTH"), secretConsent{strict: true}, "", true},
+		"--strict, stored":       {changed("STORED"), secretConsent{strict: true}, "", false},
+		"--strict, a default": {
+			services.Difference{Field: "env.A", Old: services.SecretValue, New: "dev"}, secretConsent{strict: true}, "", true,
+		},
+	} {
+		d := cmdutil.Deps{Stdin: strings.NewReader(c.typed), Stderr: io.Discard}
+		if c.typed != "" {
+			d.Keyboard = keyboard{}
+		}
+		plan := &services.Plan{Changes: []services.Change{{Service: "db", Differences: []services.Difference{c.difference}}}}
+		err := c.consent.ask(t.Context(), d, file, plan)
+		if err == nil { // a second plan must not ask again
+			err = c.consent.ask(t.Context(), d, file, plan)
+		}
+		if (err != nil) != c.refused {
+			t.Errorf("%s: got %v, want a refusal: %t", name, err, c.refused)
+		}
+	}
+}
+
+func TestPlatformWarning(t *testing.T) {
+	both := []string{"linux/amd64", "linux/arm64"}
+	for want, got := range map[string]string{
+		"fits no agent; remove it to build for linux/amd64": platformWarning("linux/arm64", true, both[:1]),
+		"agents with linux/arm64 can't run this image":      platformWarning("linux/amd64", false, both),
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	if got := platformWarning("linux/arm64/v8", true, both) + platformWarning("linux/arm64", true, nil); got != "" {
+		t.Errorf("got %q for a platform that fits, or for unknown agents", got)
+	}
+}

@@ -1,0 +1,89 @@
+package project
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"mezzo/api/services"
+	"mezzo/cli/compose"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+)
+
+// This file decides what `mezzo up` prints before it changes anything. People skip an output that is the same every time, and with it
+// the real warnings. So it prints what needs a decision, and --verbose prints the rest.
+
+// report returns where the texts for the user go. With -o json, and within `mezzo run`, the standard output has another use.
+func (u *upper) report() io.Writer {
+	if u.json || u.terse {
+		return u.d.Stderr
+	}
+	return u.d.Stdout
+}
+
+// showInputs names the cluster and the files, and warns of variables. It comes before a long build.
+func (u *upper) showInputs(ctx context.Context) error {
+	if u.terse {
+		return nil
+	}
+	cluster, _, err := cmdutil.DescribeCluster(ctx, u.op)
+	if err != nil {
+		return err
+	}
+	inputs := slices.Concat(u.file.Files, u.file.EnvFiles)
+	if n := len(u.file.Stored); n > 0 {
+		inputs = append(inputs, output.Counted(n, "stored variable"))
+	}
+	fmt.Fprintf(u.report(), "Using %s, with %s\n", cluster, output.OneLine(strings.Join(inputs, ", ")))
+	if u.verbose {
+		cmdutil.PrintNotes(u.d.Stderr, u.file, compose.Adapted)
+		cmdutil.PrintNotes(u.d.Stderr, u.file, compose.Differs)
+	} else {
+		cmdutil.PrintWarnings(u.d.Stderr, u.file, compose.Note.IsAboutVariable)
+	}
+	return nil
+}
+
+// show prints the changes and the questions of a plan, each unless the last plan had the same.
+func (u *upper) show(plan *services.Plan) {
+	var changes, questions strings.Builder
+	printPlan(&changes, plan)
+	u.consent.print(&questions, plan.Questions)
+	if changes.String() != u.shownPlan && !u.json && (!u.terse || !isIdle(plan)) {
+		fmt.Fprint(u.d.Stdout, changes.String())
+	}
+	if u.shownPlan == "" && !u.terse {
+		u.showNotes(plan)
+	}
+	if questions.String() != u.shownQuestions {
+		fmt.Fprint(u.report(), questions.String())
+	}
+	u.shownPlan, u.shownQuestions = changes.String(), questions.String()
+}
+
+// showNotes prints the warnings about the services that get new tasks. For a new service, one line leads to the other notes.
+func (u *upper) showNotes(plan *services.Plan) {
+	if u.verbose {
+		for _, text := range plan.Details {
+			fmt.Fprintf(u.report(), "Note: %s\n", output.OneLine(text))
+		}
+		return
+	}
+	actions, creates := map[string]services.Action{}, false
+	for _, c := range plan.Changes {
+		actions[c.Service] = c.Action
+		creates = creates || c.Action == services.Create
+	}
+	cmdutil.PrintWarnings(u.d.Stderr, u.file, func(n compose.Note) bool {
+		if n.Service == "" {
+			return creates && !n.IsAboutVariable()
+		}
+		return actions[n.Service] == services.Create || actions[n.Service] == services.Update
+	})
+	if creates {
+		u.op.Progress("`mezzo up --plan --verbose` lists what differs from Docker Compose")
+	}
+}
