@@ -226,9 +226,11 @@ func (w *week) addColleague() {
 		w.t.Errorf("ann is shown the fingerprint %q, which her admin has not seen", fingerprint)
 	}
 	shop := w.ann.in("shop")
-	shop.run("cp -r ../../h1/shop/. .")
-	shop.says("mv .env ..; trap 'mv ../.env .' EXIT; mezzo up", 1, "DB_PASSWORD") // she has forgotten the file
+	w.password = shop.run("cp -r ../../h1/shop/. .; . ./.env; rm .env; printf %s $DB_PASSWORD")
+	shop.says("mezzo up", 1, "DB_PASSWORD") // the cluster does not hold it yet
+	w.do(w.h1.in("shop"), "variables", "stored DB_PASSWORD")
 	w.do(shop, "plan", "no changes")
+	shop.run("echo DB_PASSWORD=development >.env")
 	database := w.processes("^postgres$")
 	shop.run("sed -i s/Hello/Welcome/ web.pl")
 	w.greeting = "Welcome"
@@ -245,7 +247,7 @@ func (w *week) job(change, block string, code int, want string) {
 	w.t.Helper()
 	const page = "4-pipeline.md "
 	m := w.runner
-	m.env += fmt.Sprintf("export HOME=$(mktemp -d -p ~) DEPLOY_TOKEN=%s DB_PASSWORD=%s; cp ../laptop/shop/* ~; cd; ", w.token, w.password)
+	m.env += fmt.Sprintf("export HOME=$(mktemp -d -p ~) DEPLOY_TOKEN=%s; cp ../laptop/shop/* ~; cd; ", w.token)
 	out := m.says(change+"\n"+w.block(page+"login")+w.block(page+block), code, want)
 	if strings.Contains(out, w.password) || strings.Contains(out, w.token) {
 		w.t.Errorf("the job's output has a secret:\n%s", out)
@@ -255,12 +257,13 @@ func (w *week) job(change, block string, code int, want string) {
 func (w *week) addPipeline() {
 	shop := w.ann.in("shop")
 	w.token = strings.Fields(w.do(w.h1.in("shop"), "add"))[0]
-	w.password = shop.run("cp ../../h1/shop/authority.crt .; . ./.env; printf %s $DB_PASSWORD")
+	shop.run("cp ../../h1/shop/authority.crt .")
 	w.runner = w.addMachine("runner")
 	w.job("", "plan", 0, "no changes")
-	const optional = "sed -i 's/:?}/}/' compose.yaml; " // so that only --strict can refuse
-	w.job(optional+"unset DB_PASSWORD", "plan", 1, "${DB_PASSWORD}")
-	w.job(optional+"DB_PASSWORD=", "deploy", 1, "${DB_PASSWORD}")
+	const other = "sed -i 's/DB_PASSWORD:?/OTHER/' compose.yaml; " // so that only --strict can refuse
+	w.job(other, "plan", 1, "${OTHER}")
+	w.job(other+"export OTHER=", "deploy", 1, "${OTHER}")
+	w.job(other+"export OTHER=wrong", "deploy", 1, "--strict changes no secret")
 	w.job("sed -i 's/snapshots: 1h/snapshots: 2h/' compose.yaml", "plan", 2, "snapshots of shop_data")
 	w.job("echo 'die \"a bug\";' >web.pl", "deploy", 1, "a bug")
 	w.visit(shop, plainVisit)

@@ -142,7 +142,8 @@ func (u *terminal) look() {
 func (u *terminal) change() {
 	follower := u.start("exec mezzo logs -f web")
 	u.Until("the follower has started", func() bool { return strings.Contains(follower.Output(), "mood good") })
-	u.expect("MOOD=better mezzo up", 0, `3 unchanged`, `~ web +update to version 2`, `secret value has changed, among env.MOOD`, "!better")
+	u.expect("MOOD=better mezzo up", 0, `3 unchanged`, `~ web +update to version 2`, `env.MOOD: the secret has another`,
+		"!better|PASSWORD")
 	u.Until("the follower shows the new replicas", func() bool { return strings.Count(follower.Output(), "mood better") == 2 })
 	u.expect("MOOD=bad mezzo up", 1, "version 3 failed, and was rolled back", `(?s)last output of web\.\d:\s+mood bad`, `web +healthy +2/2 +2`)
 	u.expect("mezzo rollback web", 0, `web +healthy +2/2 +1`)

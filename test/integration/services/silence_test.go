@@ -47,7 +47,7 @@ func TestSilentAgents(t *testing.T) {
 			})
 		}
 		count := func(h *netns.Host, seconds string) int { return strings.Count(h.Processes("^sleep "+seconds), "sleep") }
-		up := []string{"up", "-f", c.Write("compose.yaml", fmt.Sprintf(silenceFile, c.Busybox()))}
+		up := []string{"up", "--verbose", "-f", c.Write("compose.yaml", fmt.Sprintf(silenceFile, c.Busybox()))}
 		c.Expect("the plan", c.Mezzo(up...), `web may briefly run twice; x-mezzo.at_most_once forbids that`)
 		c.Mezzo("services", "rebalance", "shop") // On a slow machine, replicas may not wait for the best offer.
 		c.Until("each agent has two tasks", func() bool {

@@ -1,0 +1,110 @@
+package services
+
+import (
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"mezzo/images/imagetest"
+	"mezzo/test/harness/native"
+	"mezzo/test/harness/netns"
+)
+
+// productionFile is the Compose file of TestProduction. The registry has only the tag "published".
+const productionFile = `
+x-common: &common
+  command: [sleep, "100000"]
+  stop_grace_period: 0s
+  deploy: {update_config: {monitor: 1ms}}
+services:
+  db:
+    <<: *common
+    image: 127.0.0.1:5000/db:${TAG:-published}
+    build: app
+    environment: {URL: "db://shop:${PASSWORD:?}@db", MOOD: "${MOOD:-}"}
+  web:
+    <<: *common
+    image: 127.0.0.1:5000/web:unpublished
+    build: app
+`
+
+// fakeBuilder stands in for docker. It prints its arguments, and each build yields the image $ARCHIVE.
+const fakeBuilder = `#!/bin/sh
+case $1 in
+build) echo "docker $*"; echo id >"${2#--iidfile=}" ;;
+save) cp ARCHIVE "${2#--output=}" ;;
+esac
+`
+
+// TestProduction deploys one project from two directories, as docs/guides/variables.md and "Builds" in uploads.md describe.
+func TestProduction(t *testing.T) {
+	t.Parallel()
+	netns.Run(t, func(n *netns.Network) {
+		u := &terminal{Cluster: netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1}), t: t, dir: filepath.Join(n.Dir, "shop")}
+		registry, listener := imagetest.NewRegistry(t), u.Agents[0].Listen("127.0.0.1:5000")
+		go func() {
+			_ = http.Serve(listener, httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: registry.Host})) // until the test ends
+		}()
+		image, err := imagetest.Build(imagetest.Options{})
+		bin, _ := filepath.Abs(native.Binary(t))
+		builder := strings.Replace(fakeBuilder, "ARCHIVE", strings.TrimPrefix(busybox(t, n), "file://"), 1)
+		for _, err := range []error{
+			err,
+			os.MkdirAll(filepath.Join(u.dir, "app"), 0o755),
+			os.Symlink(bin, filepath.Join(u.dir, "mezzo")),
+			os.WriteFile(filepath.Join(u.dir, "docker"), []byte(builder), 0o755),
+			os.WriteFile(filepath.Join(u.dir, "app/Dockerfile"), []byte("FROM scratch\n"), 0o644),
+			os.WriteFile(filepath.Join(u.dir, "compose.yaml"), []byte(productionFile), 0o644),
+			os.WriteFile(filepath.Join(u.dir, "compose.override.yaml"), []byte("name: shop\n"), 0o644),
+			os.WriteFile(filepath.Join(u.dir, ".env"), []byte("PASSWORD=hunter2\nMOOD=good\nTAG=published\n"), 0o644),
+		} {
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		registry.Push(t, "db:published", image)
+		u.expect("mezzo up", 0, `Using the cluster .*, with compose.yaml, compose.override.yaml, \.env\n`, "!Differs|Adapted|run twice",
+			"db: using the published image", "!db: building", "web: building", "--platform=linux/"+runtime.GOARCH)
+		u.expect("mkdir -p ../ann/shop; cp -r app compose*.yaml ../ann/shop", 0)
+		u.changeSecrets()
+		u.storeVariables()
+		u.buildAgain()
+	})
+}
+
+// ann begins a command line in a colleague's clone.
+const ann = "cd ../ann/shop; "
+
+func (u *terminal) changeSecrets() {
+	u.expect(ann+"mezzo up", 1, "PASSWORD.* there is no file .env")
+	u.expect(ann+"printf 'PASSWORD=laptop\\nMOOD=good\\n' >.env; mezzo up --strict", 1, "--strict changes no secret .*env.URL of db",
+		"!env.MOOD", "!laptop")
+	u.expect(ann+"echo no | script -qec 'mezzo up' /dev/null", 1, `Change 1 secret: env.URL of db\?`, "nothing has changed")
+	u.expect("mezzo up --plan --exit-code", 0)
+}
+
+func (u *terminal) storeVariables() {
+	u.expect("mezzo variables import .env", 0, "stored MOOD, PASSWORD for project shop", "left out: TAG .* image of db")
+	u.expect(ann+"mezzo up --strict", 0, "2 stored variables", "no changes", "!building")
+	u.expect(ann+"rm .env; echo swordfish | mezzo variables set PASSWORD; mezzo variables", 0, "shop +PASSWORD", "!swordfish")
+	u.expect(ann+"mezzo restart db", 0, "a restart keeps the old env.URL of db; `mezzo up`")
+	u.expect("mezzo exec db sh -c 'echo $URL'", 0, "^db://shop:hunter2@db\n$")
+	u.expect(ann+"mezzo up --strict -o json && mezzo describe -o json db", 0, "secret, changed", "!swordfish|c3dvcmRmaXNo")
+	u.expect("mezzo exec db sh -c 'echo $URL'", 0, "^db://shop:swordfish@db\n$")
+	u.expect(ann+"mezzo run -q db sh -c 'echo $URL'", 0, "db://shop:swordfish@db\n")
+	u.expect("mezzo rollback db && mezzo exec db sh -c 'echo $URL'", 0, "db://shop:hunter2@db\n")
+	u.expect("mezzo variables rm PASSWORD MOOD && mezzo up --plan --exit-code", 0, "!stored")
+}
+
+func (u *terminal) buildAgain() {
+	u.expect("mezzo up --plan --build", 0, "db: building", "web: building")
+	u.expect("mezzo up --plan --pull web", 0, "docker build .* --pull ")
+	u.expect("echo >>app/Dockerfile; mezzo up --plan", 0, "web: building", `~ web +adjust\s+sources: changed`) // the image is the same
+	u.expect("echo 'networks: {default: {name: shop_defualt, external: true}}' >>compose.override.yaml; mezzo up --plan", 0,
+		"no other project of team default is in the external network shop_defualt; did you mean shop_default")
+}
