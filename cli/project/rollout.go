@@ -216,12 +216,16 @@ func steadyMessage(s *services.Service) string {
 // A line that it has seen before is no progress, so the wait for a service that keeps crashing ends.
 func (r *rollout) show(service, text string, failure bool) {
 	line := strings.TrimPrefix(service+": "+text, ": ")
-	if r.shown[service] == line || failure && r.seen[line] {
+	key := line
+	if s := r.service(service); failure && s != nil && s.Detail != "" {
+		key = service + ": " + s.Detail // The state before it goes from "starting" to "failing".
+	}
+	if r.shown[service] == line || failure && r.seen[key] {
 		return
 	}
 	r.shown[service] = line
-	if !r.seen[line] {
-		r.seen[line] = true
+	if !r.seen[key] {
+		r.seen[key] = true
 		r.changed = time.Now()
 	}
 	r.op.Progress("%s", line)

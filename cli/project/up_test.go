@@ -73,3 +73,14 @@ func TestPlatformWarning(t *testing.T) {
 		t.Errorf("got %q for a platform that fits, or for unknown agents", got)
 	}
 }
+
+func TestFailureIsPrintedOnceInAllStates(t *testing.T) {
+	lines := 0
+	r := newRollout(cmdutil.Deps{}, &cmdutil.Operator{Progress: func(string, ...any) { lines++ }}, nil)
+	r.project = &services.Project{Services: []services.Service{{Name: "web", Detail: "no such image"}}}
+	r.show("web", "starting: no such image", true /* failure */)
+	r.show("web", "failing: no such image", true /* failure */)
+	if lines != 1 {
+		t.Errorf("got %d lines, want 1", lines)
+	}
+}

@@ -34,6 +34,9 @@ func (u *upper) showInputs(ctx context.Context) error {
 		return err
 	}
 	inputs := slices.Concat(u.file.Files, u.file.EnvFiles)
+	if i := slices.Index(inputs, "-"); i >= 0 {
+		inputs[i] = "standard input"
+	}
 	if n := len(u.file.Stored); n > 0 {
 		inputs = append(inputs, output.Counted(n, "stored variable"))
 	}

@@ -20,6 +20,7 @@ const productionFile = `
 x-common: &common
   command: [sleep, "100000"]
   stop_grace_period: 0s
+  healthcheck: {disable: true}
   deploy: {update_config: {monitor: 1ms}}
 services:
   db:
