@@ -33,7 +33,7 @@ func Commands(d Deps) []*cobra.Command {
 		machine.AgentsCommand(d), machine.MaintenanceCommand(d), machine.DrainCommand(d),
 		project.UpCommand(d), project.ServicesCommand(d), project.ScaleCommand(d), project.RestartCommand(d),
 		project.RollbackCommand(d), project.DownCommand(d), project.JobsCommand(d), project.StopCommand(d),
-		project.StartCommand(d), project.PullCommand(d),
+		project.StartCommand(d), project.PullCommand(d), project.ReleasesCommand(d),
 		registry.Command(d),
 		role.Command(d), role.QuotaCommand(d), role.WeightsCommand(d), role.UsageCommand(d),
 		run.Command(d), run.QueueCommand(d), run.MPIRunCommand(d),

@@ -21,7 +21,7 @@
 //
 // This package has the root command, with the help and the style of all commands. Each noun has a package:
 //
-//	project    up, down, stop, start, pull, services, jobs, scale, restart, rollback
+//	project    up, down, stop, start, pull, services, jobs, scale, restart, releases, rollback
 //	run        run, mpirun, queue
 //	task       ps, top, exec, attach, cp, port-forward, kill
 //	volume     volumes, recover

@@ -41,7 +41,8 @@ func (s *Services) checkChoice(ctx context.Context, choice services.DataChoice) 
 func (s *Services) forLeader(ctx context.Context, sub services.Submission) (*services.Submission, error) {
 	isInstance := sub.Origin != nil && sub.Origin.Instance
 	hasSources := slices.ContainsFunc(sub.Project.Services, func(s spec.Service) bool { return s.Sources != "" })
-	if err := s.checkChoice(ctx, sub.Data); err != nil || !isInstance && !hasSources && len(sub.ExternalNetworks) == 0 {
+	hasNews := isInstance || hasSources || len(sub.ExternalNetworks) > 0 || sub.Source != (services.Source{})
+	if err := s.checkChoice(ctx, sub.Data); err != nil || !hasNews {
 		return &sub, err
 	}
 	cluster, _, err := s.c.Cluster(ctx)
@@ -57,5 +58,16 @@ func (s *Services) forLeader(ctx context.Context, sub services.Submission) (*ser
 			sub.Project.Services[i].Sources = ""
 		}
 	}
+	if cluster.APIRevision < discovery.Releases {
+		sub.Source = services.Source{}
+	}
 	return &sub, err
+}
+
+// requireReleases returns errs.Unsupported if the leader is below discovery.Releases.
+func (s *Services) requireReleases(ctx context.Context) error {
+	return s.c.WithLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
+		return revision.Require(ctx, s.c.http, addr, discovery.Releases,
+			"keeps no releases of projects; roll back each service with `mezzo rollback SERVICE`, or upgrade the masters")
+	})
 }

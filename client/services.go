@@ -64,6 +64,11 @@ func (s *Services) Do(ctx context.Context, command services.Command) (*services.
 	if err := s.checkChoice(ctx, command.Data); err != nil {
 		return nil, err
 	}
+	if command.Verb == services.Rollback && command.Service == "" {
+		if err := s.requireReleases(ctx); err != nil {
+			return nil, err
+		}
+	}
 	repeatable := command.Verb == services.Scale || command.Verb == services.Retry || command.Verb == services.Rebalance
 	return fetch[services.Plan](ctx, s.c, Request{Path: services.CommandPath, JSON: command, Repeatable: repeatable})
 }
@@ -89,6 +94,14 @@ func (s *Services) StatusWith(ctx context.Context, scope services.Scope, slot, m
 // Versions returns the kept versions of one service.
 func (s *Services) Versions(ctx context.Context, scope services.Scope) (*services.Versions, error) {
 	return fetch[services.Versions](ctx, s.c, Request{Path: services.VersionsPath, Query: query(scope)})
+}
+
+// Releases returns the kept releases of the selected projects.
+func (s *Services) Releases(ctx context.Context, scope services.Scope) (*services.Releases, error) {
+	if err := s.requireReleases(ctx); err != nil {
+		return nil, err
+	}
+	return complete(fetch[services.Releases](ctx, s.c, Request{Path: services.ReleasesPath, Query: query(scope)}))
 }
 
 // Changes returns the latest n events that record a change of the selected services, with its author.

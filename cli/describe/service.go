@@ -193,7 +193,7 @@ func (x *describer) replicaTable(s *services.Service) string {
 
 func (x *describer) versionTable(versions []services.Version) string {
 	var b bytes.Buffer
-	t := output.NewTable(&b, "VERSION", "AGE", "BY", "IMAGE")
+	t := output.NewTable(&b, "VERSION", "AGE", "BY", "IMAGE", "RELEASE")
 	for _, v := range versions {
 		number, image := strconv.FormatUint(v.Number, 10), v.Spec.Task.Image
 		if v.Current {
@@ -202,12 +202,16 @@ func (x *describer) versionTable(versions []services.Version) string {
 		if v.Failed {
 			number += " (failed)"
 		}
+		release := ""
+		if v.Release != 0 {
+			release = strings.TrimSuffix(fmt.Sprintf("%d, commit %s", v.Release, v.Source.Short()), ", commit ")
+		}
 		by := v.User
 		if v.RolledBackBy != "" {
 			by += fmt.Sprintf("; %s rolled back to it %s", v.RolledBackBy, readable.Ago(x.d.Now(), v.RolledBack))
 		}
 		t.Row(number, readable.Age(x.d.Now(), v.Created), by,
-			output.ShortImage(strings.TrimSuffix(image.Name+"@"+image.Digest+image.Resolved, "@")))
+			output.ShortImage(strings.TrimSuffix(image.Name+"@"+image.Digest+image.Resolved, "@")), release)
 	}
 	_ = t.Flush() // a buffer accepts all writes
 	return b.String()

@@ -1,4 +1,4 @@
-// Package origin decides whether two directories with the same name hold the same application.
+// Package origin decides whether two directories with the same name hold the same application, and whether a clone is stale.
 //
 // Compose names a project after its directory. That name is unique enough on one machine, but a team shares a cluster.
 // See docs/design/065-work-in-progress.md.
@@ -8,7 +8,6 @@ import (
 	"context"
 	"net/url"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
@@ -30,10 +29,8 @@ func Of(ctx context.Context, dir string) services.Origin {
 	host, _ := os.Hostname() // empty after an error
 	o := services.Origin{Host: host, Dir: readable.Cut(dir, maxBytes)}
 	git := func(args ...string) string {
-		cmd := exec.CommandContext(ctx, "git", args...)
-		cmd.Dir = dir
-		out, _ := cmd.Output() // empty after an error
-		return strings.TrimSpace(string(out))
+		out, _ := gitIn(ctx, dir, args...) // empty after an error
+		return out
 	}
 	shallow, prefix, _ := strings.Cut(git("rev-parse", "--is-shallow-repository", "--show-prefix"), "\n")
 	if shallow == "" {

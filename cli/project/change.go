@@ -67,6 +67,9 @@ func change(
 		}
 	}
 	for _, plan := range plans {
+		if plan.Replaces != nil {
+			op.Progress("returning %s from release %d to release %d", plan.Project, plan.Replaces.Number, plan.Release)
+		}
 		if !o.JSON() {
 			printPlan(d.Stdout, plan)
 		}
@@ -185,28 +188,4 @@ func rebalanceCommand(d cmdutil.Deps) *cobra.Command {
 			"So do services with data that drains have brought together.",
 		Example: "  mezzo services rebalance web",
 	}, forEach(services.Rebalance))
-}
-
-// RollbackCommand returns `mezzo rollback`.
-func RollbackCommand(d cmdutil.Deps) *cobra.Command {
-	var version uint64
-	cmd := &cobra.Command{
-		Use:   "rollback SERVICE",
-		Short: "Return a service to an earlier version",
-		Long: `Return a service to an earlier version, with its image, variables and uploaded files. Data in
-volumes stays as it is. Ten versions are kept; ` + "`mezzo describe SERVICE` lists them.",
-		Example: `  mezzo rollback web
-  mezzo rollback web --to 3`,
-		Args: cmdutil.ArgCount(resolve.MissingService, 1, 1),
-	}
-	cmd.Flags().Uint64Var(&version, "to", 0, "the `version` to return to (default: the one before the current one)")
-	var data services.DataChoice
-	AddDataFlags(cmd.Flags(), &data)
-	return changeCommand(d, cmd, func(c *resolve.Catalog, args []string) ([]services.Command, error) {
-		s, err := c.FindService(args[0])
-		if err != nil {
-			return nil, err
-		}
-		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Version: version, Data: data}}, nil
-	})
 }

@@ -109,7 +109,7 @@ func (r *rollout) await(ctx context.Context, timeout time.Duration) error {
 				r.project = &status.Projects[0]
 			}
 			if done, err := r.judge(ctx); done {
-				return err
+				return r.withRelease(err)
 			}
 		case ctx.Err() != nil || !client.IsTransient(err) || time.Since(r.changed) > spec.DefaultDeadline.D():
 			return fmt.Errorf("the change is saved, but its progress is unknown: %w", err)
@@ -149,6 +149,9 @@ func (r *rollout) awaitData(ctx context.Context, timeout time.Duration) error {
 
 // judge prints what has changed, and reports whether the waiting is over. The error names the failed services.
 func (r *rollout) judge(ctx context.Context) (done bool, err error) {
+	if failed := r.failedRelease(); failed != nil && failed.Failure.WentBackTo != 0 {
+		return r.judgeReturn(ctx, failed)
+	}
 	var failures, waiting, notReady []string
 	active, rolling, idle := false, false, isIdle(r.plan)
 	for _, c := range r.plan.Changes {
@@ -313,10 +316,17 @@ func (r *rollout) printLastOutput(ctx context.Context, s *services.Service) {
 	}
 	last := slices.MaxFunc(ended, func(a, b services.Task) int { return a.Ended.Compare(b.Ended) })
 	text, err := logs.LastOutput(ctx, r.d, r.op, views.FullID(r.project.FrameworkID, last.ID), 10)
-	if err != nil || text == "" {
+	if err == nil {
+		r.printOutput(resolve.ReplicaName(s.Name, last), text)
+	}
+}
+
+// printOutput prints the last lines of a task's output, unless there are none.
+func (r *rollout) printOutput(name, text string) {
+	if text == "" {
 		return
 	}
-	r.op.Progress("the last output of %s:", resolve.ReplicaName(s.Name, last))
+	r.op.Progress("the last output of %s:", name)
 	for line := range strings.Lines(text) {
 		fmt.Fprintf(r.d.Stderr, "  %s\n", output.Printable(line))
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 const upLong = `Run the services of a Compose file on the cluster, and keep them running. Run it again after
-a change: it updates the services that differ, and rolls back an update that fails.
+a change: it updates the services that differ, and takes them all back if one fails.
 
 It prints the plan, then the progress until the services that it has changed are healthy,
 and their addresses. The exit code is 0 if that worked, and each of the others has a ready
@@ -230,7 +230,7 @@ const codeChanges = 2
 func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 	s := &services.Submission{Project: u.file.Project, Prune: u.prune}
 	s.Keep, s.Only, s.ExternalNetworks = u.file.Inactive, u.only, u.file.ExternalNetworks
-	s.Origin = &u.origin
+	s.Origin, s.Source = &u.origin, origin.SourceOf(ctx, u.file.Place.Dir)
 	const maxConflicts = 4
 	conflicts, uploaded := 0, false
 	for {
@@ -240,6 +240,7 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 			return nil, explainRefusal(err)
 		}
 		annotatePlan(plan, u.file)
+		u.warnIfStale(ctx, plan, s.Source)
 		u.show(plan)
 		if u.planOnly {
 			return plan, nil
@@ -273,6 +274,7 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 			return nil, explainRefusal(err)
 		}
 		annotatePlan(done, u.file)
+		u.warnIfStale(ctx, done, s.Source)
 		return done, nil
 	}
 }

@@ -61,6 +61,8 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodGet, (*term).serveOneOffWatch}, true
 	case api.VersionsPath:
 		return endpoint{http.MethodGet, (*term).serveVersions}, true
+	case api.ReleasesPath:
+		return endpoint{http.MethodGet, (*term).serveReleases}, true
 	case api.RunsPath:
 		return endpoint{http.MethodGet, (*term).serveRuns}, true
 	case api.VolumesPath:

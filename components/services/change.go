@@ -291,12 +291,16 @@ func (t *tenant) warnings(p *spec.Project, changed []*spec.Service, values map[s
 // Errors: *problems, and nothing has changed; errs.Forbidden; errs.Unavailable.
 func (t *tenant) command(ctx context.Context, c access.Caller, command api.Command) (api.Plan, error) {
 	var found problems
-	rewrites, launched := t.core.CommandRewrites(command), t.launchedBy(command)
+	rewrites := t.core.CommandRewrites(command)
+	launched := t.launchedBy(command, rewrites)
 	t.reviewRewrites(c, command.Project, rewrites, &found)
 	if len(launched) > 0 && slices.Contains([]api.Verb{api.Restart, api.Scale, api.Rollback, api.RunNow}, command.Verb) {
 		found.add("", t.checkSpace())
 	}
 	t.review(ctx, t.self(), command.Project, launched, nil, &found) // the versions have their grants already
+	if command.Verb == api.Rollback {
+		t.reviewPorts(ctx, c, command.Project, launched, &found)
+	}
 	if err := found.err(); err != nil {
 		return api.Plan{}, err
 	}
@@ -331,7 +335,15 @@ func (t *tenant) planCommand(command api.Command) (api.Plan, error) {
 }
 
 // launchedBy returns the descriptions from which a command could launch tasks.
-func (t *tenant) launchedBy(command api.Command) (all []*spec.Service) {
+func (t *tenant) launchedBy(command api.Command, rewrites []proposal.Rewrite) (all []*spec.Service) {
+	if command.Verb == api.Rollback {
+		for _, r := range rewrites {
+			if r.Earlier != nil {
+				all = append(all, r.Earlier.Spec)
+			}
+		}
+		return all
+	}
 	if slices.Contains([]api.Verb{api.Down, api.Stop, api.RemoveVolume, api.PurgeVolume}, command.Verb) {
 		return nil
 	}
@@ -340,15 +352,8 @@ func (t *tenant) launchedBy(command api.Command) (all []*spec.Service) {
 			if command.Verb == api.Scale && command.Replicas != nil && *command.Replicas <= s.Desired {
 				continue
 			}
-			versions := t.core.Versions(p.Name, s.Name)
-			i := slices.IndexFunc(versions, func(v api.Version) bool { return v.Current })
-			if command.Verb == api.Rollback {
-				i = slices.IndexFunc(versions, func(v api.Version) bool {
-					return v.Number == command.Version || command.Version == 0 && v.Number < s.Version
-				})
-			}
-			if i >= 0 { // otherwise the core refuses the command
-				all = append(all, &versions[i].Spec)
+			if current := t.core.Spec(p.Name, s.Name); current != nil { // otherwise it is being removed
+				all = append(all, current)
 			}
 		}
 	}

@@ -72,14 +72,14 @@ func describeChange(verb api.Verb, c api.Change) string {
 	switch d := c.Differences; {
 	case c.Action == api.Remove:
 		return "removed"
+	case verb == api.Rollback:
+		return fmt.Sprintf("rolled back to version %d", c.Version)
 	case c.Action == api.StopTasks:
 		return "stopped"
 	case c.Action == api.StartTasks:
 		return "started"
 	case c.Action == api.Create:
 		return fmt.Sprintf("created as version %d", c.Version)
-	case verb == api.Rollback:
-		return fmt.Sprintf("rolled back to version %d", c.Version)
 	case c.Action == api.Adjust && len(d) == 1 && d[0].Field == "replicas":
 		return fmt.Sprintf("scaled from %s to %s", d[0].Old, d[0].New)
 	case c.Action == api.Resize:

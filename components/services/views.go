@@ -121,6 +121,17 @@ func compareVersions(versions []api.Version, against string) error {
 	return nil
 }
 
+func (t *term) serveReleases(_ http.ResponseWriter, r *http.Request) (any, error) {
+	releases, missing, err := view(t, r, func(one *tenant, scope api.Scope) []api.Release {
+		all := one.core.Releases(scope.Project)
+		for i := range all {
+			all[i].Team = one.team
+		}
+		return all
+	})
+	return api.Releases{Releases: releases, Unknown: missing}, err
+}
+
 func (t *term) serveRuns(_ http.ResponseWriter, r *http.Request) (any, error) {
 	runs, missing, err := view(t, r, (*tenant).runsOf)
 	return api.Runs{Runs: runs, Unknown: missing}, err

@@ -160,9 +160,26 @@ func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 	return append(all, servicesOf(status.Projects)...), bytes
 }
 
+// returnWindow is how long a release that has gone back by itself needs attention.
+const returnWindow = 24 * time.Hour
+
+// blamedService returns the index of the service that stands for a project's failed release, or -1 if none needs attention. It is
+// the first one if the way back has removed the service that has failed.
+func blamedService(p *services.Project, now time.Time) int {
+	if p.FailedRelease == nil || p.FailedRelease.Failure == nil {
+		return -1
+	}
+	f := p.FailedRelease.Failure
+	if f.WentBackTo != 0 && now.Sub(f.Time) > returnWindow {
+		return -1
+	}
+	return max(0, slices.IndexFunc(p.Services, func(s services.Service) bool { return s.Name == f.Service }))
+}
+
 // servicesOf converts the services and jobs of projects.
 func servicesOf(projects []services.Project) (all []catalog.Service) {
 	for _, p := range projects {
+		blamed := blamedService(&p, time.Now())
 		for i, s := range p.Services {
 			ref := api.Ref{Kind: api.KindService, ID: s.Name, Name: p.Name + "/" + s.Name, Team: p.Team, Project: p.Name}
 			if s.IsJob() {
@@ -176,8 +193,8 @@ func servicesOf(projects []services.Project) (all []catalog.Service) {
 				Well:      s.State == services.Healthy || s.OnlyClosedPort() || s.State == services.Completed || s.LastOutcome == services.Succeeded,
 				ShouldRun: s.Desired > 0, Serves: s.Ready > 0, Outage: s.Outage, FailedRun: s.FailedRun,
 			})
-			if r := p.FailedRelease; i == 0 && r != nil && r.Failure != nil {
-				all[len(all)-1].FailedRelease = r
+			if i == blamed {
+				all[len(all)-1].FailedRelease = p.FailedRelease
 			}
 		}
 	}

@@ -49,8 +49,8 @@ func parseRequest(text string) (*request, error) {
 	}
 	r := &request{text: path + "?" + values.Encode(), endpoint: endpointAt(path)}
 	if slices.Contains([]string{
-		services.Path, services.VersionsPath, services.RunsPath, services.VolumesPath, services.SnapshotsPath, services.OneOffQueuePath,
-		services.OneOffHistoryPath,
+		services.Path, services.VersionsPath, services.ReleasesPath, services.RunsPath, services.VolumesPath, services.SnapshotsPath,
+		services.OneOffQueuePath, services.OneOffHistoryPath,
 	}, path) {
 		return r, nil
 	}

@@ -31,9 +31,10 @@ const (
 	portsHint = "`mezzo services` shows the addresses of published ports; `mezzo port-forward TASK PORT` reaches any other port"
 	pauseHint = "`mezzo stop` stops services and keeps their data, and `mezzo start` starts them again; " +
 		"a frozen task would fail its health check"
-	shellHint   = "`mezzo exec -it TASK sh` opens a shell in a task"
-	mastersHint = "`mezzo replog status` lists the masters"
-	teamHint    = "projects belong to teams: `mezzo user --help` shows how to join one"
+	shellHint    = "`mezzo exec -it TASK sh` opens a shell in a task"
+	mastersHint  = "`mezzo replog status` lists the masters"
+	rollbackHint = "`mezzo rollback PROJECT` returns to the last release that has worked"
+	teamHint     = "projects belong to teams: `mezzo user --help` shows how to join one"
 )
 
 // CommandHints maps commands that exist only in other tools, with their parents, to advice on what to use instead.
@@ -50,7 +51,9 @@ var CommandHints = map[string]string{
 	"create": upHint, "apply": upHint, "deploy": upHint, "rollout": upHint, "update": upHint,
 	"compose": upHint, "stack": upHint, "services create": upHint, "services update": upHint,
 	"plan": "`mezzo up --plan` shows what a Compose file would change", "diff": "`mezzo up --plan` shows what a Compose file would change",
-	"pause": pauseHint, "unpause": pauseHint,
+	"rollout undo": rollbackHint, "undo": rollbackHint, "revert": rollbackHint,
+	"rollout history": "`mezzo releases` lists the releases of a project",
+	"pause":           pauseHint, "unpause": pauseHint,
 	"wait":   "`mezzo up` waits for jobs, and `mezzo logs -f TASK` until a task has ended",
 	"watch":  "`mezzo up` rolls out the files and images that have changed; `mezzo ps --watch` follows the tasks",
 	"cordon": cordonHint, "uncordon": cordonHint, "taint": cordonHint,
@@ -73,6 +76,9 @@ func UnknownCommand(root *cobra.Command, args []string) error {
 		if c := Subcommand(root, args[1]); c != nil && !c.DisableFlagParsing { // never advise starting a daemon
 			return fmt.Errorf("there is no command %q; did you mean `mezzo %s`?", args[0], c.Name())
 		}
+	}
+	if text := CommandHints[strings.Join(args[:min(len(args), 2)], " ")]; text != "" {
+		return fmt.Errorf("there is no command %q: %s", args[0], text)
 	}
 	if text := CommandHints[args[0]]; text != "" {
 		return fmt.Errorf("there is no command %q: %s", args[0], text)

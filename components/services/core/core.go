@@ -12,6 +12,7 @@ import (
 	"mezzo/components/services/core/jobs"
 	"mezzo/components/services/core/lifecycle"
 	"mezzo/components/services/core/placement"
+	"mezzo/components/services/core/release"
 	"mezzo/components/services/core/relocation"
 	"mezzo/components/services/core/replicas"
 	"mezzo/components/services/core/resize"
@@ -23,13 +24,14 @@ import (
 
 // Core is the scheduler of one tenant. It is not safe for concurrent use.
 type Core struct {
-	store   *state.Store
-	volumes *volume.Manager
-	placer  *placement.Placer
-	mover   *relocation.Mover
-	status  *status.Reporter
-	planner *admission.Planner
-	queue   *batch.Queue
+	store    *state.Store
+	volumes  *volume.Manager
+	placer   *placement.Placer
+	mover    *relocation.Mover
+	status   *status.Reporter
+	planner  *admission.Planner
+	releases *release.Keeper
+	queue    *batch.Queue
 }
 
 // New returns a Core with the state of records, which are the results of all Effects.Save so far, by key.
@@ -46,13 +48,16 @@ func New(cfg state.Config, records map[string][]byte) (c *Core, err error) {
 		return nil, err
 	}
 	c.status = status.New(c.store, c.volumes, c.placer, c.mover)
-	c.planner = admission.New(c.store, c.volumes, c.placer, c.mover, c.status)
 	if c.queue, err = batch.NewQueue(c.store, c.placer, claims.Planner{Volumes: c.volumes, Mover: c.mover}, records); err != nil {
 		return nil, err
 	}
 	if err := c.store.Load(records); err != nil {
 		return nil, err
 	}
+	if c.releases, err = release.NewKeeper(c.store, records); err != nil {
+		return nil, err
+	}
+	c.planner = admission.New(c.store, c.volumes, c.placer, c.mover, c.status, c.releases)
 	if c.store.Paused() {
 		rollout.ForbidRollbacks(c.store)
 	}
@@ -141,7 +146,10 @@ func (c *Core) Flush(now time.Time) effect.Effects {
 	}
 	c.queue.Summaries.Expire()
 	effects := c.store.TakeEffects()
-	c.store.CompactIfDue(c.queue.Compact)
+	c.store.CompactIfDue(func(x *state.Compaction) {
+		c.queue.Compact(x)
+		c.releases.Compact(x)
+	})
 	return effects
 }
 
@@ -150,7 +158,7 @@ func (c *Core) Flush(now time.Time) effect.Effects {
 func (c *Core) schedule() {
 	c.store.MarkDue()
 	c.mover.Advance(true)
-	c.store.ReconcileDirty(reconcile)
+	c.reconcileDirty()
 
 	if len(c.store.Cluster.Offered) > 0 {
 		resize.UseOffers(&c.store.Cluster)
@@ -161,7 +169,7 @@ func (c *Core) schedule() {
 	c.queue.UseMarkedOffers(c.mover.UseOffers)
 
 	c.store.WakeAt(c.mover.Advance(true))
-	c.store.ReconcileDirty(reconcile)
+	c.reconcileDirty()
 	c.queue.RequestGangs()
 	c.store.AskForOffers(c.mover.WantsOffers())
 	c.queue.ExpireResults()
@@ -170,11 +178,20 @@ func (c *Core) schedule() {
 	}
 }
 
+// reconcileDirty reconciles the dirty services, and judges their releases. A failed release goes back before any further launch.
+func (c *Core) reconcileDirty() {
+	for again := true; again; again = c.store.HasDirty() {
+		c.store.ReconcileDirty(c.reconcile)
+		c.releases.Judge(c.planner.GoBack)
+	}
+}
+
 // reconcile brings a workload one step closer to its desired state.
-func reconcile(s *state.Service) {
+func (c *Core) reconcile(s *state.Service) {
 	lifecycle.Reconcile(s)
 	resize.Reconcile(s)
 	s.Controller.Reconcile()
+	c.releases.Watch(s)
 }
 
 // Empty reports whether the core has no service and no recent one-off job, so that it needs no subscription. It may still have volumes

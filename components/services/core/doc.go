@@ -11,6 +11,7 @@
 //	batch                   controllers of one-off jobs and gangs, and their queue
 //	summary                 what remains of one-off jobs for a week
 //	admission               turns a file or a command into a plan
+//	release                 the numbered releases of a project, and when a failed one goes back
 //	claims                  finds what a request would do to data, and asks
 //	replicas, jobs          controllers of replicated and global services; of a project's jobs
 //	workload                what those share: dependencies, stop, start, removal

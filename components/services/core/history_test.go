@@ -73,6 +73,7 @@ func TestHistories(t *testing.T) {
 				w.checkIndexes()
 				w.checkHealthy()
 				w.checkNothingIsLeft()
+				w.checkReleases()
 			}
 			w.checkAllIsSaved()
 			out := strings.Join(w.log, "\n")

@@ -105,6 +105,9 @@ func (w *world) checkAllIsSaved() {
 		w.fatalf("%v", err)
 	}
 	has, loads := lasting(w.core.store), lasting(next.store)
+	if !w.core.store.Paused() {
+		has["releases"], loads["releases"] = storedReleases(w.core), storedReleases(next)
+	}
 	for _, name := range slices.Concat(sorted.Keys(has), sorted.Keys(loads)) {
 		if has[name] != loads[name] {
 			w.fatalf("%s is\n%s\nbut the next leader would load\n%s", name, has[name], loads[name])

@@ -63,6 +63,7 @@ func TestForgottenVersionsAreFreed(t *testing.T) {
 				must(w.up(submission("p", fmt.Sprint("s cpus=", 99+i))))
 				w.pass(time.Second)
 				rollout.Succeed(w.core.store.Service("p", "s"))
+				w.flush(nil, nil) // The release succeeds too, and so the first one is no longer needed.
 			}
 			if s := w.core.store.Service("p", "s"); s.Version(v.Number) != nil || s.Slots[0].Last.VersionNumber != v.Number {
 				t.Fatal("the service still has the version, or its slot has had another task")

@@ -132,6 +132,7 @@ func playRandom(t *testing.T, r *rand.Rand) {
 			do(resizedFile(r))
 		}
 		pass(pick(r, "0s", "0s", "1s", "1s", "2s", "1s", "3s", "7s", "7s", "7s", "40s", "40s", "11m"))
+		w.checkReleases()
 	}
 	for completion, n := range w.finished {
 		if n > 1 && !lost && strings.HasPrefix(completion, "once") {
@@ -172,7 +173,7 @@ func playRandom(t *testing.T, r *rand.Rand) {
 		do("pass " + pick(r, "0s", "0s", "1s", "7s", "40s"))
 	}
 	w.crash = nil
-	do("up web replicas=3 check mem=400 , db volume=data mem=400 , any replicas=2 max=1 cpus=1 , mon global")
+	do("up prune data=leave web replicas=3 check mem=400 , db volume=data mem=400 , any replicas=2 max=1 cpus=1 , mon global")
 	do("pass 30m")
 	checkAtRest(w, map[string]int{"web": 3, "db": 1, "any": 2, "mon": 4})
 

@@ -104,7 +104,7 @@ func (w *world) requestFile(verb string, args []string) {
 	if name := options["external"]; name != "" {
 		sub.Project.Volumes = []spec.Volume{{Name: name, External: true}}
 	}
-	sub.Data = parseChoice(options["data"])
+	sub.Data, sub.Source = parseChoice(options["data"]), sourceOf(options["commit"])
 	if dir, instance, _ := strings.Cut(options["dir"], ":"); dir != "" {
 		sub.Origin = &api.Origin{Host: "desk", Dir: dir, Instance: instance != ""}
 	}
@@ -122,6 +122,7 @@ func (w *world) requestCommand(verb string, args []string) {
 	cmd := api.Command{
 		Scope: api.Scope{Project: cmp.Or(options["project"], "p"), Service: strings.Join(words[1:], "")}, Verb: api.Verb(words[0]),
 		Version: must(strconv.ParseUint(cmp.Or(options["version"], "0"), 10, 64)),
+		Release: must(strconv.ParseUint(cmp.Or(options["release"], "0"), 10, 64)),
 		Volume:  options["volume"], Force: options["force"] != "", DryRun: verb == "try", Data: parseChoice(options["data"]),
 	}
 	if n, ok := options["replicas"]; ok {

@@ -13,12 +13,21 @@ import (
 
 // Projects returns the state of services and jobs, with their tasks.
 func (c *Core) Projects(now time.Time, project, service string) []api.Project {
-	return c.status.Projects(now, project, service)
+	all := c.status.Projects(now, project, service)
+	for i := range all {
+		c.releases.Describe(&all[i])
+	}
+	return all
 }
+
+// Releases returns the kept releases, the newest first for each project.
+func (c *Core) Releases(project string) []api.Release { return c.releases.List(project) }
 
 // Versions returns the kept versions of one service, the newest first, or nil if there is no such service.
 func (c *Core) Versions(project, service string) []api.Version {
-	return c.status.Versions(project, service)
+	all := c.status.Versions(project, service)
+	c.releases.DescribeVersions(project, service, all)
+	return all
 }
 
 // Runs returns the kept runs of jobs, the newest first for each job.
@@ -52,7 +61,7 @@ func (c *Core) VersionSpecs() (all []*spec.Service) {
 			all = append(all, v.Spec)
 		}
 	})
-	return all
+	return append(all, c.releases.Specs()...)
 }
 
 // RetrySpecs returns the specs of the jobs that can be retried.
@@ -64,11 +73,11 @@ func (c *Core) RetrySpecs() (all []*spec.Service) {
 }
 
 // InUse returns the versions that have tasks, or that can get some without a request.
-func (c *Core) InUse() []state.Granted { return c.store.InUse() }
+func (c *Core) InUse() []state.Granted { return append(c.store.InUse(), c.releases.InUse()...) }
 
 // Footprint estimates the bytes of memory that state.RecordBytes does not cover.
 func (c *Core) Footprint() int64 {
-	return c.store.Footprint() + c.volumes.Snapshots.Footprint() + c.queue.Summaries.Footprint()
+	return c.store.Footprint() + c.volumes.Snapshots.Footprint() + c.queue.Summaries.Footprint() + c.releases.Footprint()
 }
 
 // MayWait reports whether Waiting or SilentTasks may return anything.

@@ -70,6 +70,7 @@ type world struct {
 	crash    func() bool
 	events   []api.Event       // those about snapshots and transfers
 	onStop   func(*state.Task) // called when the core has decided to stop a task
+	onStart  func(*process)    // called when the program of a task starts
 	fewest   map[string]int    // ready tasks of each service, since the last report
 	created  map[string]int    // how often each volume was made
 	finished map[string]int    // successful tasks, by job and run
@@ -403,6 +404,9 @@ func (w *world) start(p *process) {
 	w.refill(p)
 	p.state = v1.TaskState_TASK_RUNNING
 	w.scribble(p)
+	if w.onStart != nil {
+		w.onStart(p)
+	}
 	p.healthy = p.Spec.Task.Health == nil
 	w.updates = append(w.updates, update{p.agent, p.status()})
 	w.watchStart(p, image)
@@ -570,7 +574,7 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 	w.performSnapshots(&fx)
 	for _, ev := range fx.Events {
 		routine := ev.Kind == api.TaskEvent || strings.HasPrefix(ev.Message, "is ") || strings.HasSuffix(ev.Message, " begins")
-		if !routine && !slices.Contains(w.traced, "events") {
+		if !routine && !w.hidesReleaseEvent(ev) && !slices.Contains(w.traced, "events") {
 			w.logf("%s: %s", cmp.Or(ev.Service, "tenant"), ev.Message)
 		}
 	}

@@ -153,8 +153,7 @@ func (all findings) addAlerts(x *Service) (covered bool) {
 	if x.FailedRelease != nil {
 		f := x.FailedRelease.Failure
 		all.add(api.ServiceProblem, secondsOf(f.Time), id+"\x00release", func() api.Problem {
-			target := api.Ref{Kind: api.KindService, ID: f.Service, Name: x.Project + "/" + f.Service, Team: x.Team, Project: x.Project}
-			p := problemOf(x.judgeRelease(), target, f.Service+": "+f.Cause)
+			p := problemOf(x.judgeRelease(), x.Ref, f.Service+": "+f.Cause)
 			p.Critical = f.WentBackTo == 0
 			return p
 		})

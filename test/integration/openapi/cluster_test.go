@@ -146,7 +146,7 @@ func (c *checker) useServices(cluster *native.Cluster) views.Task {
 	c.expect(http.StatusOK, "POST /services/snapshots/command", `{"verb": "protect", "volumes": ["shop_data"], "policy": {"every": "2h"}}`)
 	c.expect(http.StatusNotFound, "POST /services/snapshots/command", `{"verb": "snapshot", "volumes": ["none"]}`)
 	c.succeed("GET /services/snapshots?volume=shop_data")
-	c.succeed("GET /services/versions?project=shop&service=huge", "GET /services/events?last=100")
+	c.succeed("GET /services/versions?project=shop&service=huge", "GET /services/releases", "GET /services/events?last=100")
 	c.expect(http.StatusBadRequest, "POST /services/submit", `{"project": {"name": "shop", "services": [{"name": "?"}, {"name": "!"}]}}`)
 	c.expect(http.StatusRequestEntityTooLarge, "POST /services/plan", `{"keep": [`+strings.Repeat(`"",`, 100_000)+`""]}`)
 	c.expect(http.StatusNotFound, "POST /services/command", `{"project": "none", "verb": "down"}`)

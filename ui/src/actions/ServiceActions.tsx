@@ -2,7 +2,7 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { messageOf, post } from "../api/http";
 import { useLive } from "../api/live";
-import { type Change, type Command, isJob, type Plan } from "../api/services";
+import { type Change, type Command, isJob, type Plan, type Project } from "../api/services";
 import type { Caller } from "../api/types";
 import { Notice } from "../components";
 import { amounts, plural } from "../lib/format";
@@ -52,7 +52,7 @@ export function ServiceActions({ subject }: { subject: Subject }) {
         <Action label="Scale">{(close) => <ScaleDialog subject={subject} me={me} onClose={close} />}</Action>
       )}
       {!job && simple("Restart", "restart", ["restart"], restart)}
-      {versions.some((version) => version.number < service.version) && <RollbackAction subject={subject} />}
+      {versions.some((version) => version.number < service.version && !version.failed) && <RollbackAction subject={subject} />}
     </>
   );
 }
@@ -74,6 +74,30 @@ export function RollbackAction({ subject, version }: { subject: Subject; version
           onClose={close}
         >
           <p>It returns to the image, variables and uploaded files of an earlier version. Data in volumes stays as it is.</p>
+        </Planned>
+      )}
+    </Action>
+  );
+}
+
+/** ReleaseRollbackAction returns a whole project to a release. */
+export function ReleaseRollbackAction({ project, release }: { project: Project; release: number }) {
+  const me = useLive<Caller>("views/me", { team: project.team }).data;
+  if (!me?.may.includes("manage_services")) return null;
+  return (
+    <Action label={`Roll back to ${release}`}>
+      {(close) => (
+        <Planned
+          subject={{ project, scope: { team: project.team, project: project.name } }}
+          me={me}
+          label="Roll back"
+          command={{ verb: "rollback", release }}
+          words={["rollback"]}
+          name={`${project.name}/`}
+          flags={{ to: release }}
+          onClose={close}
+        >
+          <p>All services return to release {release}. No job runs again, no volume is deleted, and data stays as it is.</p>
         </Planned>
       )}
     </Action>
@@ -111,7 +135,8 @@ function ScaleDialog({ subject, me, onClose }: { subject: Subject; me: Caller; o
 }
 
 interface PlannedProps {
-  subject: Subject;
+  /** A service, or a whole project. */
+  subject: { project: Project; scope: { team: string; project: string; service?: string } };
   me: Caller;
   label: string;
   /** It is undefined while the user's input is invalid. */
@@ -137,7 +162,13 @@ function Planned({ subject, me, label, command, words, name, flags, onClose, chi
   const team = me.teams.length === 1 && me.team === subject.scope.team ? undefined : subject.scope.team;
   const line = commandLine(words, [name], { ...flags, team });
   return (
-    <Confirm title={`${label}: ${fullName(subject)}`} verb={label} command={line} run={run} onClose={onClose}>
+    <Confirm
+      title={`${label}: ${[subject.scope.project, subject.scope.service].filter(Boolean).join("/")}`}
+      verb={label}
+      command={line}
+      run={run}
+      onClose={onClose}
+    >
       {children}
       {error !== undefined && <Notice title="The master would refuse this">{messageOf(error)}</Notice>}
       {data?.questions?.map(({ text }) => (
@@ -157,7 +188,7 @@ function Planned({ subject, me, label, command, words, name, flags, onClose, chi
 
 function PlannedChange({ change, returns }: { change: Change; returns: boolean }) {
   const version = returns ? `returns to version ${change.version}` : change.action === "update" && `gets version ${change.version}`;
-  const notes = [version, ...(change.notes ?? [])].filter(Boolean);
+  const notes = [change.action === "remove" ? "is removed" : version, ...(change.notes ?? [])].filter(Boolean);
   return (
     <>
       {notes.length > 0 && (

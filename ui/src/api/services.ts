@@ -12,6 +12,25 @@ export interface Project {
   framework_id?: string;
   blocked?: string;
   services: Service[];
+  failed_release?: Release;
+}
+
+export interface Source {
+  commit?: string;
+  dirty?: boolean;
+}
+
+export interface Release {
+  number: number;
+  created: string;
+  user: string;
+  source?: Source;
+  current?: boolean;
+  outcome: Outcome | "superseded";
+  changed?: string[];
+  more_changed?: number;
+  rolled_back_by?: string;
+  failure?: { service: string; cause: string; stays?: string; running?: string; next?: string };
 }
 
 export interface Service {
@@ -79,6 +98,9 @@ export interface Version {
   rolled_back?: string;
   rolled_back_by?: string;
   current?: boolean;
+  release?: number;
+  source?: Source;
+  failed?: boolean;
   spec: Spec;
   differences?: Difference[];
 }
@@ -140,6 +162,7 @@ export interface Command {
   verb: "scale" | "restart" | "retry" | "rollback" | "run";
   replicas?: number;
   version?: number;
+  release?: number;
 }
 
 export interface Plan {

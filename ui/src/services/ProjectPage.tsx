@@ -8,6 +8,7 @@ import { useResult } from "../lib/result";
 import { href, to } from "../lib/router";
 import { briefColumns } from "../volumes/Volumes";
 import { Addresses } from "./Addresses";
+import { FailedRelease, Releases } from "./Releases";
 import { readyText, ServiceName, ServiceStatus, toneOfService, urgency } from "./ServiceStatus";
 import { keyOf, Stalls, Usage, useUsageColumns } from "./Usage";
 
@@ -66,6 +67,7 @@ function Parts({ scope, project }: { scope: Scope; project: Project }) {
           {project.blocked}
         </Notice>
       )}
+      <FailedRelease project={project} />
       <Stalls scope={scope} />
       <Table
         label="services and jobs"
@@ -75,6 +77,7 @@ function Parts({ scope, project }: { scope: Scope; project: Project }) {
         rowHref={(service) => (isJob(service) ? to.job : to.service)(project.team, project.name, service.name)}
       />
       <Usage scope={scope} />
+      <Releases project={project} />
       <Grid>
         <Volumes scope={scope} />
         <Changes scope={scope} project={project} />

@@ -5,6 +5,7 @@ import { Age, Loaded, Section, Status, Timeline } from "../components";
 import { useParam } from "../lib/router";
 import { visible } from "../logs/ansi";
 import { Differences } from "./Differences";
+import { commitText } from "./Releases";
 import type { Subject } from "./subject";
 
 /** Versions lists the kept versions, each with its differences from the one before it, or from one that the user chooses. */
@@ -50,16 +51,20 @@ function VersionCard({ subject, version, base }: { subject: Subject; version: Ve
       <div class="toolbar">
         <h2>Version {version.number}</h2>
         {version.current && <Status state="active" label="current" />}
-        {failed && <Status state={rollout.outcome} />}
+        {failed ? <Status state={rollout.outcome} /> : version.failed && <Status state="failed" />}
         <span class="muted">
           <Age at={version.created} ago /> by {version.user}
+          {version.release && `, in release ${version.release}`}
+          {version.source?.commit && `, commit ${commitText(version.source)}`}
           {version.rolled_back && (
             <>
               ; rolled back to <Age at={version.rolled_back} ago /> by {version.rolled_back_by}
             </>
           )}
         </span>
-        <span class="end">{!version.current && <RollbackAction subject={subject} version={version.number} />}</span>
+        <span class="end">
+          {!version.current && !failed && !version.failed && <RollbackAction subject={subject} version={version.number} />}
+        </span>
       </div>
       {version.differences && <Differences differences={version.differences} />}
       {!version.differences && base !== version.number && (

@@ -9,7 +9,6 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
-	"mezzo/components/services/core/claims"
 	"mezzo/components/services/core/jobs"
 	"mezzo/components/services/core/proposal"
 	"mezzo/components/services/core/replicas"
@@ -75,7 +74,7 @@ func (pl *Planner) ProposeCommand(cmd api.Command) *proposal.Proposal {
 	case cmd.Verb == api.Restart:
 		pl.proposeRestart(p, all, selected, cmd.Service != "")
 	case cmd.Verb == api.Rollback:
-		pl.proposeRollback(p, selected, cmd.Version)
+		pl.proposeRollback(p, cmd)
 	case cmd.Verb == api.Retry:
 		for _, s := range slices.DeleteFunc(selected, (*state.Service).Stopped) {
 			p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.CurrentNumber, Notes: []string{"tries again now"}}, func() {
@@ -94,6 +93,9 @@ func (pl *Planner) ProposeCommand(cmd api.Command) *proposal.Proposal {
 	case cmd.Verb == api.Down:
 		for _, s := range selected {
 			remove(p, s)
+		}
+		if len(selected) == len(all) {
+			p.Do(func() { pl.releases.Forget(cmd.Project) })
 		}
 	default:
 		p.Refuse(errs.Invalid, "", "the verb %.40q is unknown", cmd.Verb)
@@ -236,70 +238,6 @@ func hasCompleted(s *state.Service) bool {
 		return s.Current.Spec.OneShot() && s.HasActiveSlot() && !slices.ContainsFunc(s.Slots, unfinished)
 	}
 	return s.Current.Spec.OneShot() && status.Summarize(s) == api.Completed
-}
-
-// proposeRollback returns a service to an earlier version. For a whole project, it undoes the latest change.
-func (pl *Planner) proposeRollback(p *proposal.Proposal, selected []*state.Service, number uint64) {
-	var latest uint64
-	growth, newVolumes := 0, 0 // growth is the increase in the tenant's allowances
-	for _, s := range selected {
-		latest = max(latest, s.Current.Revision)
-	}
-	targets, request := map[*state.Service]*state.Version{}, claims.Request{}
-	for _, s := range selected {
-		v := s.Previous()
-		if number != 0 {
-			v = s.Version(number)
-		}
-		canReturn := v != nil && !v.IsPlaceholder() && state.ModeOf(v.Spec) == state.ModeOf(s.Current.Spec)
-		if s.Current.Revision == latest && canReturn {
-			targets[s], request.Next = v, append(request.Next, v.Spec)
-		}
-	}
-	difference := pl.claims.Compare(p, request)
-	for _, s := range selected {
-		v := targets[s]
-		if v == nil {
-			continue
-		}
-		change := api.Change{Service: s.Name, Action: api.Update, Version: v.Number, Differences: Differences(s.Current.Spec, v.Spec)}
-		if v.IsCurrent() {
-			change.Action = api.Adjust
-		} else if v.Family == s.Current.Family && v.Spec.Job == nil {
-			change.Action, change.Notes = api.Resize, []string{resizeNote}
-		}
-		if s.HasRun(v, true /* asked */) {
-			change.Notes = []string{"does not run again"}
-		}
-		if v.Excess != nil {
-			p.Refuse(errs.Invalid, s.Name, "version %d exceeds a bound: %s", v.Number, errs.Text(v.Excess))
-			continue
-		}
-		CheckService(p, v.Spec, s)
-		growth += s.AllowanceWith(v.Spec, v.Spec.Replicas) - s.Allowance()
-		newVolumes += volume.NewOwnVolumes(p, s, v.Spec, s.ReplicasWith(v))
-		earlier := &state.Granted{Project: s.Project, Spec: v.Spec, Grant: v.Grant()}
-		p.Rewrites = append(p.Rewrites, proposal.Rewrite{Service: s.Name, Earlier: earlier})
-		p.Add(change, func() {
-			r := v.Edit()
-			r.RolledBack, r.RolledBackBy = s.Store.Now, p.Author.Name
-			rollout.Revert(s, v)
-			if v.Spec.Job != nil {
-				s.Edit().Job.Template = v.Template
-				rollout.Succeed(s)
-			}
-		})
-	}
-	difference.Finish()
-	p.CheckNewVolumes(newVolumes)
-	if growth > 0 {
-		p.CheckLimit("replicas", selected[0].Store.Allowances()+growth, state.MaxReplicas)
-	}
-	if len(p.Plan.Changes) == 0 && number != 0 {
-		p.Refuse(errs.NotFound, selected[0].Name, "version %d is not kept; `mezzo describe` lists the versions", number)
-	} else if len(p.Plan.Changes) == 0 {
-		p.Refuse(errs.Conflict, "", "there is no earlier version that has worked")
-	}
 }
 
 // proposeRebalance spreads the replicas of a service. moves are those of its replicas with data.

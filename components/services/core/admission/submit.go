@@ -17,6 +17,7 @@ import (
 	"mezzo/components/services/core/claims"
 	"mezzo/components/services/core/placement"
 	"mezzo/components/services/core/proposal"
+	"mezzo/components/services/core/release"
 	"mezzo/components/services/core/relocation"
 	"mezzo/components/services/core/rollout"
 	"mezzo/components/services/core/state"
@@ -27,19 +28,21 @@ import (
 
 // Planner makes the proposals for one team.
 type Planner struct {
-	store   *state.Store
-	volumes *volume.Manager
-	placer  *placement.Placer
-	mover   *relocation.Mover
-	status  *status.Reporter
-	claims  claims.Planner
+	store    *state.Store
+	volumes  *volume.Manager
+	placer   *placement.Placer
+	mover    *relocation.Mover
+	status   *status.Reporter
+	claims   claims.Planner
+	releases *release.Keeper
 }
 
 // New returns the Planner of a team.
 func New(
 	store *state.Store, volumes *volume.Manager, placer *placement.Placer, mover *relocation.Mover, reporter *status.Reporter,
+	releases *release.Keeper,
 ) *Planner {
-	return &Planner{store, volumes, placer, mover, reporter, claims.Planner{Volumes: volumes, Mover: mover}}
+	return &Planner{store, volumes, placer, mover, reporter, claims.Planner{Volumes: volumes, Mover: mover}, releases}
 }
 
 // Submit makes a project the desired state. The project must have passed SetDefaults, Validate and Seal. The core
@@ -66,6 +69,15 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 	}
 	if p.Submission = sub.ID; sub.ID != "" && !spec.IsID(sub.ID) {
 		p.Refuse(errs.Invalid, "", "id: %.130q can't be used; choose up to %d random letters, digits, ., - and _", sub.ID, spec.MaxIDBytes)
+		return p
+	}
+	if number := pl.releases.FailedWith(name, sub.ID); number != 0 { // A repetition must not bring back what its failure has removed.
+		p.Plan.Release = number
+		for i := range sub.Project.Services {
+			if s := pl.store.Service(name, sub.Project.Services[i].Name); s.Exists() {
+				addRepetition(p, s)
+			}
+		}
 		return p
 	}
 	named := map[string]bool{}
@@ -123,6 +135,7 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 	noteStarts(p)
 	skipDependencies(p, sub.Only)
 	volume.DescribeAnonymous(p, specs)
+	pl.releases.Propose(p, sub.Source)
 	return p
 }
 
@@ -163,7 +176,7 @@ func proposeService(p *proposal.Proposal, next *spec.Service, data []byte, repla
 		change.Version = s.LastVersion + 1
 	}
 	if s.Exists() && p.Submission != "" && p.Submission == s.Rollout.Submission {
-		p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Rollout.Version, Notes: []string{"was submitted already"}}, nil)
+		addRepetition(p, s)
 		return
 	}
 	same := s.Has(data) && s.Current.Digest == next.Task.Image.Resolved
@@ -245,6 +258,11 @@ func proposeService(p *proposal.Proposal, next *spec.Service, data []byte, repla
 		r.Replicas, r.Rollout.Submission = replicas, p.Submission
 		workload.Retry(s)
 	})
+}
+
+// addRepetition adds the change of a service whose submission has arrived twice.
+func addRepetition(p *proposal.Proposal, s *state.Service) {
+	p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Rollout.Version, Notes: []string{"was submitted already"}}, nil)
 }
 
 // editsNote says in a plan how the edits of a writable directory arrive.

@@ -25,6 +25,9 @@ type Request struct {
 	Next []*spec.Service // the services that get a spec
 	// File is nil for a command, which leaves all other services in the file.
 	File *api.Submission
+	// WholeRelease is set for the rollback of a project, whose services have been in one file. Removed has those that it takes down.
+	WholeRelease bool
+	Removed      map[string]bool
 }
 
 // Change is the difference that one request makes.
@@ -96,7 +99,7 @@ func (c *Change) stays(s *state.Service) bool {
 	if s.Project != c.project() || s.OneOff != nil {
 		return true
 	}
-	return c.specs[s.Name] == nil && (c.inFile(s.Name) || !c.File.Prune)
+	return c.specs[s.Name] == nil && !c.Removed[s.Name] && (c.inFile(s.Name) || !c.File.Prune)
 }
 
 // isUnchanged reports whether a service exists, and keeps its task, its number of replicas and its constraints.
@@ -151,7 +154,7 @@ func (c *Change) dropsMount(row state.Claim) bool {
 func (c *Change) keptClaims() (all []*state.Claims) {
 	if project := c.Store.Projects[c.project()]; project != nil {
 		for _, s := range project.Sorted() {
-			if !s.Removed && c.specs[s.Name] == nil && c.inFile(s.Name) && len(s.Volumes) > 0 {
+			if !s.Removed && c.stays(s) && c.inFile(s.Name) && len(s.Volumes) > 0 {
 				all = append(all, s.Claims())
 			}
 		}

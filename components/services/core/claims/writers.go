@@ -53,7 +53,7 @@ func (c *Change) compareWritersOf(name string, next []string) {
 				continue
 			}
 			all = append(all, s.Title())
-			namedTogether := c.File != nil && s.Project == c.project() && c.inFile(s.Name)
+			namedTogether := (c.File != nil || c.WholeRelease) && s.Project == c.project() && c.inFile(s.Name)
 			if !namedTogether && !slices.Contains(s.Companions, next[0]) {
 				strangers = append(strangers, s)
 			}

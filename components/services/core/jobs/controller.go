@@ -48,7 +48,7 @@ func (c *controller) FitSlots() {
 // Advance ends the job's rollout with the result of its run.
 func (c *controller) Advance() {
 	j := c.job
-	switch last := j.LastRun(); {
+	switch last := j.DecisiveRun(); {
 	case j.Rollout.Phase != state.Progressing, j.Held() && !j.Current.IsPlaceholder():
 	case j.Current.Schedule != nil || last == nil || last.Outcome == api.Succeeded:
 		rollout.Succeed(j)
@@ -71,7 +71,11 @@ func (c *controller) Interrupt(why string) {
 
 func (c *controller) Describe(d *state.DependencyStatus) {
 	j := c.job
-	if last := j.LastRun(); last != nil && j.Rollout.Released() && j.Job.Template == j.Current.Template {
+	switch last := j.DecisiveRun(); {
+	case !j.Rollout.Released() || j.Job.Template != j.Current.Template:
+	case last == nil:
+		d.Completed = j.Job.Settled && len(j.ActiveRuns()) == 0
+	default:
 		d.Completed = last.Outcome == api.Succeeded
 		d.Down = last.GaveUp()
 		d.Started = last.Active() && j.Counts.Running > 0

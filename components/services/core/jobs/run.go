@@ -34,6 +34,20 @@ func StartRun(j *state.Service, scheduled time.Time) {
 	j.MarkDirty()
 }
 
+// Settle lets a job that has returned to an earlier version count as if that had just run. A run of another version goes on only
+// if it has begun, because a migration that is stopped halfway does more harm than one that completes.
+func Settle(j *state.Service) {
+	for _, r := range j.ActiveRuns() {
+		hasTask := slices.ContainsFunc(j.Slots, func(sl *state.Slot) bool { return sl.Run == r.Number && len(sl.Tasks) > 0 })
+		if r.Version != j.CurrentNumber && !hasTask && r.Succeeded == 0 {
+			r.Edit().Interrupted = true
+			endRun(j, r, api.GaveUp, "the job was rolled back")
+		}
+	}
+	record := &j.Edit().Job
+	record.Template, record.Settled = j.Current.Template, j.Current.Good && j.Current.Schedule == nil
+}
+
 var severities = map[api.Outcome]api.Severity{api.Succeeded: api.SeveritySuccess, api.GaveUp: api.SeverityError}
 
 func endRun(j *state.Service, r *state.Run, outcome api.Outcome, message string) {

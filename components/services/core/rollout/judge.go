@@ -28,7 +28,7 @@ func Judge(s *state.Service, reporter *status.Reporter) {
 	case hopeless(s):
 		Fail(s, status.LastFailure(s))
 	case !overdue(s):
-	case lacksOnlyRoom(n) && !r.WentBack(): // The version works, and the old one would not fit either.
+	case LacksOnlyRoom(s) && !r.WentBack(): // The version works, and the old one would not fit either.
 		markStable(s)
 		Fail(s, reporter.Explain(s))
 	default:
@@ -95,7 +95,9 @@ func endOfStartPeriod(s *state.Service) (end time.Time) {
 	return end
 }
 
-func lacksOnlyRoom(n *state.ReplicaCounts) bool {
+// LacksOnlyRoom reports whether the current version works, and its other replicas wait for room.
+func LacksOnlyRoom(s *state.Service) bool {
+	n := &s.Counts
 	return n.Proven > 0 && n.Proven+n.Unplaced == n.Slots
 }
 
@@ -113,6 +115,9 @@ func failUpdate(s *state.Service, why string) {
 		Fail(s, fmt.Sprintf("%s; there is no rollback, because version %d must not run twice", why, s.StableNumber))
 	case s.Initializing() != nil:
 		finish(s, state.Paused, why+"; the update is paused, because a rollback could leave incomplete data: wait, or run `mezzo rollback`")
+	case s.Store.Releases.WhyNoReturn(s, s.Stable()) != "":
+		finish(s, state.Paused, fmt.Sprintf("%s; the update is paused, because %s: run `mezzo rollback`, or `mezzo up` to go on",
+			why, s.Store.Releases.WhyNoReturn(s, s.Stable())))
 	default:
 		rollBack(s, why)
 	}

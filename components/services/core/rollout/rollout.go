@@ -5,6 +5,7 @@
 package rollout
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -20,10 +21,26 @@ func Begin(s *state.Service, v *state.Version, policy spec.Update) { begin(s, v,
 // BeginScaling starts a rollout that only changes the number of replicas.
 func BeginScaling(s *state.Service) { begin(s, s.Current, s.Current.Spec.Update, state.Scale) }
 
-// Revert starts a user's return to an earlier version. It waits for no dependency.
+// Revert starts the return to an earlier version, also after StartOver. It waits for no dependency.
 func Revert(s *state.Service, v *state.Version) {
-	begin(s, v, s.Current.Spec.Rollback, state.Revert)
+	begin(s, v, cmp.Or(s.Current, v).Spec.Rollback, state.Revert)
 	Release(s)
+}
+
+// Undo is like Revert, for a service whose release has failed. The version that it leaves no longer counts as one that has worked.
+func Undo(s *state.Service, v *state.Version) {
+	if s.Current != nil {
+		s.Current.Edit().Good = false
+	}
+	s.Edit().StableNumber = v.Number
+	trial := v.Trial // No user has chosen the version, so it can still fail.
+	Revert(s, v)
+	v.Edit().Trial = trial
+}
+
+// MayFail reports whether the current version of a service can still fail, in its rollout or in its trial.
+func MayFail(s *state.Service) bool {
+	return s.Rollout.InProgress() || s.Current.Trial.Running(s.Store.Now)
 }
 
 func begin(s *state.Service, v *state.Version, policy spec.Update, trigger state.Trigger) {

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"bytes"
+
 	"mezzo/api/pattern"
 	"mezzo/api/services/spec"
 )
@@ -42,6 +44,11 @@ func RecordBytes(key string, value []byte) int {
 // limit on a tenant's memory also bounds the time to load it.
 func VersionBytes(specBytes int, p spec.Patterns) int64 {
 	return int64(decodedFactor*specBytes + pattern.SizeBytes*p.Cost.Size + p.Cost.Work)
+}
+
+// SpecBytes is like VersionBytes, and also counts the elements of the spec's lists.
+func SpecBytes(specJSON []byte, p spec.Patterns) int64 {
+	return VersionBytes(len(specJSON), p) + elementBytes*int64(bytes.Count(specJSON, []byte(",")))
 }
 
 // volumeUses returns the most pairs of a replica and a volume that the core lists for a service, with any of its kept versions. One

@@ -16,6 +16,7 @@ import (
 //
 //	project/PROJECT
 //	origin/PROJECT                  see Origins
+//	release/…, shelf/…              see package release
 //	service/PROJECT/SERVICE
 //	version/PROJECT/SERVICE/NUMBER
 //	slot/PROJECT/SERVICE/ID         with its tasks; a slot that never had one is not stored
@@ -108,6 +109,8 @@ func sizeOf(value any) int {
 		return bytes
 	case *queue.Array:
 		return recordBytes + elementRecordBytes*v.Shown.Array.Count + endRecordBytes*len(v.Ends) + PrerequisiteBytes*len(v.Unmet)
+	case interface{ StoredBytes() int }:
+		return recordBytes + v.StoredBytes()
 	case json.RawMessage:
 		return max(recordBytes, len(v))
 	}

@@ -18,6 +18,8 @@ import (
 type Project struct {
 	Name     string `json:"name"`
 	Revision uint64 `json:"revision"`
+	// Release is the number of the current release. It is 0 if the project has none, or a master of 0.1.0 has changed it since.
+	Release uint64 `json:"release,omitempty"`
 
 	Services map[string]*Service `json:"-"`
 	Waiting  map[*Service]bool   `json:"-"` // those that wait for their dependencies

@@ -12,6 +12,8 @@ type JobRecord struct {
 	LastRun uint64 `json:"last_run,omitempty"`
 	// Template is that of the latest run. A job without a schedule runs when the current version has another one.
 	Template string `json:"template,omitempty"`
+	// Settled is set from a rollback to a version that has succeeded until the next run. The runs before it no longer count.
+	Settled bool `json:"settled,omitempty"`
 	// Scheduled is the latest time of the schedule that has been handled. It never goes back, even if the clock does.
 	Scheduled time.Time `json:"scheduled,omitzero"`
 }
@@ -70,6 +72,14 @@ func (s *Service) LastRun() *Run {
 	return s.Runs[len(s.Runs)-1]
 }
 
+// DecisiveRun returns the run whose result is the state of a job: the newest, or nil if a rollback has settled the job since.
+func (s *Service) DecisiveRun() *Run {
+	if s.Job.Settled {
+		return nil
+	}
+	return s.LastRun()
+}
+
 // ActiveRuns returns the runs that have no result yet, the oldest first.
 func (s *Service) ActiveRuns() []*Run {
 	return slices.DeleteFunc(slices.Clone(s.Runs), func(r *Run) bool { return !r.Active() })
@@ -78,6 +88,7 @@ func (s *Service) ActiveRuns() []*Run {
 // AddRun adds an active run of the current version. scheduled is zero unless the schedule has asked for it.
 func (s *Service) AddRun(scheduled time.Time) *Run {
 	s.Edit().Job.LastRun++
+	s.Job.Settled = false
 	r := &Run{service: s, RunRecord: RunRecord{Number: s.Job.LastRun, Version: s.CurrentNumber, Scheduled: scheduled, Started: s.Store.Now}}
 	r.Edit().Outcome = api.InProgress
 	s.Runs = append(s.Runs, r)

@@ -348,7 +348,8 @@ func (s *Service) StartOver() {
 	r := s.Edit()
 	r.Removed, r.StoppedAt = false, time.Time{}
 	r.StableNumber = 0
-	r.Job.Template, r.Unclaimed = "", false
+	r.Job.Template, r.Job.Settled = "", false
+	r.Unclaimed = false
 	s.Current = nil
 }
 
@@ -374,5 +375,6 @@ func (s *Service) Delete() {
 		st.Journal.Put("project/"+s.Project, nil)
 		st.DropOrigins(s.Project)
 	}
+	st.Releases.ServiceDeleted(s)
 	s.Report(api.ServiceEvent, "is removed")
 }

@@ -70,6 +70,7 @@ type Store struct {
 	VolumeMayLeave Signal // a volume may have to leave its agent now
 	// VolumeEmpty is called with each new volume, and again if its first task has not started. It is never nil.
 	VolumeEmpty func(*Volume)
+	Releases    Releases // never nil
 
 	aliases       map[string]*Volume            // by alias
 	unusedAliases map[string]string             // the own names, by the aliases of removed volumes
@@ -119,6 +120,7 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 			Nodes: map[string]*Node{}, Growing: map[*Task]bool{}, Strays: map[string]map[string]bool{}, Abandoned: map[string]string{},
 		},
 		VolumeEmpty:   func(*Volume) {},
+		Releases:      noReleases{},
 		aliases:       map[string]*Volume{},
 		unusedAliases: map[string]string{},
 		renumbered:    map[*Slot]bool{},

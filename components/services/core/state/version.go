@@ -94,6 +94,9 @@ func (v *Version) Edit() *VersionRecord {
 	return &v.VersionRecord
 }
 
+// Service returns the service that has the version.
+func (v *Version) Service() *Service { return v.service }
+
 // Draft returns a version of no service, with which package placement can judge a spec before it is submitted.
 func Draft(s *spec.Service) *Version {
 	return &Version{Spec: s, Constraints: constraint.Of(&s.Placement)}
@@ -111,7 +114,7 @@ func (v *Version) prepare(s *Service) (err error) {
 	if v.Patterns.ByText == nil {
 		v.Patterns = v.Spec.Placement.Patterns()
 	}
-	v.bytes = VersionBytes(len(v.SpecJSON), v.Patterns) + elementBytes*int64(bytes.Count(v.SpecJSON, []byte(",")))
+	v.bytes = SpecBytes(v.SpecJSON, v.Patterns)
 	v.Constraints = constraint.Compile(v.Spec.Placement.Constraints, v.Patterns)
 	v.Volumes = v.Spec.Task.Volumes()
 	v.Own = OwnVolumes(v.Spec)
@@ -267,7 +270,8 @@ func (s *Service) TrimVersions() {
 	s.Versions = slices.DeleteFunc(s.Versions, func(v *Version) bool {
 		running := slices.ContainsFunc(s.Runs, func(r *Run) bool { return r.Active() && r.Version == v.Number })
 		isFallback := stable != nil && stable.Trial.Running(s.Store.Now) && stable.Trial.Fallback == v.Number
-		if extra <= 0 || v.InUse() || running || isFallback {
+		mayReturn := isFallback || extra > 0 && s.Store.Releases.Needs(v)
+		if extra <= 0 || v.InUse() || running || mayReturn {
 			return false
 		}
 		extra--

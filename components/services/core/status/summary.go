@@ -87,7 +87,7 @@ func summarizeJob(j *state.Service) api.State {
 		return summarizeActiveJob(j)
 	case j.Current.Schedule != nil:
 		return api.Scheduled
-	case j.LastRun().GaveUp():
+	case j.DecisiveRun().GaveUp():
 		return api.Failed
 	}
 	return api.Completed

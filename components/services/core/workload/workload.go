@@ -110,6 +110,7 @@ func (c *Controller) PrepareTask(*state.TaskRecord) {}
 func (c *Controller) PrepareLaunch(t *state.Task, l *effect.Launch) {
 	s := c.service
 	t.StartScouting()
+	s.Store.Releases.TaskLaunched(t)
 	if t.Version == s.Current && s.Rollout.Released() {
 		t.Slot.Edit().Turn = s.Rollout.ID
 	}
@@ -145,7 +146,10 @@ func (c *Controller) TaskUpdated(t *state.Task, update *v1.TaskStatus) {
 
 func (c *Controller) TaskResized(*state.Task) {}
 
-func (c *Controller) TaskEnded(t *state.Task, end restart.End, _ string) { c.kind.TaskEnded(t, end) }
+func (c *Controller) TaskEnded(t *state.Task, end restart.End, _ string) {
+	c.service.Store.Releases.TaskEnded(t, end.Cause)
+	c.kind.TaskEnded(t, end)
+}
 
 // Autoscale implements resize.Autoscaler. It does nothing unless the kind is one too.
 func (c *Controller) Autoscale(loads []float64) {
@@ -161,7 +165,9 @@ func HasFailed(s *state.Service) bool {
 }
 
 // onlyRunFailed reports whether the last run of a job has failed, and no schedule will start another.
-func onlyRunFailed(s *state.Service) bool { return s.Current.Schedule == nil && s.LastRun().GaveUp() }
+func onlyRunFailed(s *state.Service) bool {
+	return s.Current.Schedule == nil && s.DecisiveRun().GaveUp()
+}
 
 // Retry ends the back-off of all slots, and runs a failed job without a schedule again.
 func Retry(s *state.Service) {

@@ -48,6 +48,29 @@ test("a service shows its update as it goes, the difference, and the logs of bot
   await mezzo("bob", "down", "-d", project);
 });
 
+test("a project lists its releases, and offers to go back only to one that has worked", async ({ page }) => {
+  const project = unique("releases");
+  const file = (word: string, script = "exec sleep 9999") => ({ api: { command: ["sh", "-c", script], environment: { WORD: word } } });
+  await up(project, file("one"));
+  await logIn(page, "bob");
+  await open(page, "Services", project);
+  await link(page, project).click();
+  const main = page.getByRole("main");
+  await expect(main).toContainText("succeeded");
+  await up(project, file("two", "exit 1"));
+  await expect(main).toContainText("Release 2 has failed because of api");
+  await up(project, file("three"));
+  await expect(main).toContainText("3 (current)");
+  await expect(main).toContainText("failed, went back");
+  await expect(button(page, "Roll back to 2")).toHaveCount(0);
+  await button(page, "Roll back to 1").click();
+  const dialog = page.getByRole("dialog");
+  await expect(dialog).toContainText("api returns to version 1");
+  await button(dialog, "Roll back").click();
+  await expect(main).toContainText("1 (current)");
+  await mezzo("bob", "down", "-d", project);
+});
+
 test("a project shows its address, authors and charts, and a service merges its logs by time", async ({ page }) => {
   const project = unique("site");
   const script = "for n in 1 2 3 4; do echo out $$n; sleep 0.1; echo err $$n >&2; sleep 0.1; done; exec httpd -f -p 8000";

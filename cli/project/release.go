@@ -1,0 +1,183 @@
+package project
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/readable"
+	"mezzo/api/services"
+	"mezzo/api/views"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
+	"mezzo/cli/logs"
+	"mezzo/cli/origin"
+)
+
+// ReleasesCommand returns `mezzo releases`.
+func ReleasesCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "releases [PROJECT]",
+		Short: "List the releases of a project, with their authors and commits",
+		Long: "List the releases of a project: one for each `mezzo up` that has changed it. Ten are kept.\n" +
+			"Without PROJECT, it is that of the Compose file in this directory, or else all of the team.",
+		Example: `  mezzo releases
+  mezzo releases shop -o json`,
+		Args:              cmdutil.ArgCount("", 0, 1),
+		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.ServiceNames),
+	}
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		scope := services.Scope{Project: strings.TrimSuffix(strings.Join(args, ""), "/")}
+		if scope.Project == "" {
+			scope.Project = resolve.LocalProject(ctx, d)
+		}
+		list, err := op.Services().Releases(ctx, scope)
+		switch {
+		case cmdutil.WarnIfIncomplete(op, err) != nil:
+			return err
+		case err == nil && len(list.Releases) == 0 && len(args) > 0:
+			return fmt.Errorf("project %s is not up; `mezzo services` lists those that are", scope.Project)
+		case o.JSON():
+			return op.PrintAny(list)
+		case len(list.Releases) == 0:
+			op.Progress("no releases; `mezzo up` makes one from a Compose file")
+			return nil
+		}
+		return printReleases(d, list.Releases)
+	})
+}
+
+func printReleases(d cmdutil.Deps, all []services.Release) error {
+	t := output.NewTable(d.Stdout, "PROJECT", "RELEASE", "STATE", "AGE", "BY", "COMMIT", "CHANGED")
+	for _, r := range all {
+		number, by, changed := strconv.FormatUint(r.Number, 10), r.User, output.Abridged(r.Changed, 5)
+		if r.Current {
+			number += " (current)"
+		}
+		if r.RolledBackBy != "" {
+			by += fmt.Sprintf("; %s rolled back to it %s", r.RolledBackBy, readable.Ago(d.Now(), r.RolledBack))
+		}
+		if r.MoreChanged > 0 {
+			changed = output.Counted(len(r.Changed)+r.MoreChanged, "service")
+		}
+		state := output.StateText(r.Outcome)
+		if r.Outcome == services.RolledBack {
+			state = "failed, went back"
+		}
+		t.Row(r.Project, number, state, readable.Age(d.Now(), r.Created), by, r.Source.Short(), changed)
+	}
+	err := t.Flush()
+	for _, r := range all {
+		if f := r.Failure; f != nil && f.Next != "" {
+			fmt.Fprintf(d.Stdout, "\n%s\nCause: %s\n", failureText(&r), output.OneLine(f.Cause))
+		}
+	}
+	return err
+}
+
+// failureText says what has become of a failed release, and what a person can do.
+func failureText(r *services.Release) string {
+	f := r.Failure
+	text := fmt.Sprintf("release %d of %s has failed because of %s", r.Number, r.Project, f.Service)
+	lines := []string{text + "; " + f.Running, "Next: " + f.Next}
+	if f.WentBackTo == 0 {
+		lines = []string{text + ". It does not go back by itself: " + f.Stays, "Now: " + f.Running, "Next: " + f.Next}
+	}
+	for i := range lines {
+		lines[i] = output.OneLine(lines[i])
+	}
+	return strings.Join(lines, "\n")
+}
+
+// RollbackCommand returns `mezzo rollback`.
+func RollbackCommand(d cmdutil.Deps) *cobra.Command {
+	var number uint64
+	cmd := &cobra.Command{
+		Use:   "rollback [PROJECT|SERVICE]",
+		Short: "Return a project, or one service, to an earlier release",
+		Long: `Return a project to its last release that has worked: all services get their images, variables and
+uploaded files back. Services that were added since are removed, and removed ones return. No job
+runs again, no volume is deleted, and data stays as it is. ` + "`mezzo releases` lists the releases." + `
+
+With SERVICE, only that service returns to an earlier version; ` + "`mezzo describe SERVICE` lists them.",
+		Example: `  mezzo rollback                 # the project of the Compose file in this directory
+  mezzo rollback shop
+  mezzo rollback shop --to 12    # to release 12
+  mezzo rollback shop/web --to 3 # only web, to its version 3`,
+		Args: cmdutil.ArgCount("", 0, 1),
+	}
+	cmd.Flags().Uint64Var(&number, "to", 0, "the `number` of the release, or of the service's version (default: the last that has worked)")
+	var data services.DataChoice
+	AddDataFlags(cmd.Flags(), &data)
+	return changeCommand(d, cmd, func(c *resolve.Catalog, args []string) ([]services.Command, error) {
+		ref := strings.Join(args, "")
+		s, err := c.FindWhole(ref)
+		if err != nil {
+			return nil, err
+		}
+		if s.Service == nil {
+			return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: number, Data: data}}, nil
+		}
+		if s.Project.Name != ref && slices.ContainsFunc(c.Projects, func(p services.Project) bool { return p.Name == ref }) {
+			return nil, fmt.Errorf("%s is both a project and a service; write %[1]s/ for the project, or %s", ref, s)
+		}
+		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Version: number, Data: data}}, nil
+	})
+}
+
+// warnIfStale adds a warning to the plan of a release if this checkout may lack the commit that runs.
+func (u *upper) warnIfStale(ctx context.Context, plan *services.Plan, here services.Source) {
+	if text := origin.Staleness(ctx, u.file.Place.Dir, here, plan.Replaces); text != "" {
+		plan.Warnings = append(plan.Warnings, text)
+	}
+}
+
+// failedRelease returns the release that the plan has made if that has failed, or nil.
+func (r *rollout) failedRelease() *services.Release {
+	if r.project == nil || r.project.FailedRelease == nil || r.project.FailedRelease.Number != r.plan.Release {
+		return nil
+	}
+	return r.project.FailedRelease
+}
+
+// judgeReturn replaces judge for a release that goes back by itself. It waits until the earlier one runs again.
+func (r *rollout) judgeReturn(ctx context.Context, failed *services.Release) (done bool, err error) {
+	f := failed.Failure
+	r.show("", fmt.Sprintf("%s has failed; going back to release %d", f.Service, f.WentBackTo), true /* failure */)
+	returns := func(s services.Service) bool {
+		rolls := s.Rollout != nil && s.Rollout.Outcome == services.InProgress && s.State != services.Stopped && s.State != services.Stopping
+		return rolls || s.State == services.Removing
+	}
+	if slices.ContainsFunc(r.project.Services, returns) && r.project.Blocked == "" {
+		return false, nil
+	}
+	name, what := f.Service, "failed"
+	if s := r.service(f.Service); s != nil {
+		if s.Rollout != nil && s.Rollout.Outcome == services.RolledBack {
+			what = fmt.Sprintf("version %d failed, and was rolled back", s.Rollout.Version)
+		}
+		if i := slices.IndexFunc(s.Tasks, func(t services.Task) bool { return t.ID == f.Task }); i >= 0 {
+			name = resolve.ReplicaName(s.Name, s.Tasks[i])
+		}
+	}
+	r.show(f.Service, what+": "+output.OneLine(f.Cause), true /* failure */)
+	if f.Task != "" {
+		text, _ := logs.LastOutput(ctx, r.d, r.op, views.FullID(r.project.FrameworkID, f.Task), 10) // the output is only a hint
+		r.printOutput(name, text)
+	}
+	return true, errors.New(failureText(failed))
+}
+
+// withRelease adds what has become of the plan's release to the error of a failed service.
+func (r *rollout) withRelease(err error) error {
+	if failed := r.failedRelease(); err != nil && failed != nil && failed.Failure.WentBackTo == 0 {
+		return fmt.Errorf("%w\n%s", err, failureText(failed))
+	}
+	return err
+}

@@ -1,0 +1,165 @@
+package release
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/restart"
+	"mezzo/components/services/core/state"
+)
+
+// riskOf returns what the tasks of a service's new version do that a return would not undo. before is nil if it had no version.
+// It may then be another service under a new name: writers has the earlier images of the changed services with volumes.
+func riskOf(s *state.Service, before *Kept, writers map[string]bool) risk {
+	next := s.Current
+	if next.Spec.OneShot() && next.Schedule == nil {
+		return migration
+	}
+	if image := imageOf(next.Spec); before != nil && imageOf(before.Spec) == image || before == nil && writers[image] {
+		return ""
+	}
+	// Nobody knows what a path or a share holds. Only an earlier version of the service could have left data there.
+	outside := func(m spec.Mount) bool { return state.WritesToPath(m) || state.WritesToShare(m) }
+	hasData := func(v *state.Volume) bool { return s.WritesTo(v) && (v.HasData() || v.Exists) }
+	if slices.ContainsFunc(s.Volumes, hasData) || before != nil && slices.ContainsFunc(next.Spec.Task.Mounts, outside) {
+		return newImage
+	}
+	return ""
+}
+
+// imageOf identifies the image of a service: by its digest, or by its name while no digest is known.
+func imageOf(s *spec.Service) string {
+	return cmp.Or(s.Task.Image.Digest, s.Task.Image.Resolved, s.Task.Image.Name)
+}
+
+// riskTakenBy returns the change whose risk a task of a version takes, and its release. Both are nil if there is none.
+func (h *history) riskTakenBy(s *state.Service, v *state.Version) (*change, *record) {
+	for _, r := range h.line() {
+		if c := r.change(s.Name); c != nil && c.Risk != "" && h.versionIn(r, s.Name).matches(v) {
+			return c, r
+		}
+	}
+	return nil, nil
+}
+
+// TaskLaunched implements state.Releases, as do the next methods.
+func (k *Keeper) TaskLaunched(t *state.Task) {
+	h := k.projects[t.Service().Project]
+	if h == nil {
+		return
+	}
+	switch c, r := h.riskTakenBy(t.Service(), t.Version); {
+	case c == nil:
+	case !c.Started:
+		c.Started, c.Task = true, t.ID
+		h.save(r)
+	case c.Task != "":
+		c.Task = ""
+		h.save(r)
+	}
+}
+
+// TaskEnded takes the risk back if the only task that had it has certainly not started, as when its image is missing.
+func (k *Keeper) TaskEnded(t *state.Task, cause restart.Cause) {
+	h := k.projects[t.Service().Project]
+	if h == nil || !slices.Contains([]restart.Cause{restart.Refused, restart.LaunchFailed, restart.Dropped}, cause) {
+		return
+	}
+	if c, r := h.riskTakenBy(t.Service(), t.Version); c != nil && c.Task == t.ID && t.Running.IsZero() {
+		c.Started, c.Task = false, ""
+		h.save(r)
+	}
+}
+
+// WhyNoReturn looks at the releases since the one in which the service had that version.
+func (k *Keeper) WhyNoReturn(s *state.Service, to *state.Version) string {
+	h := k.projects[s.Project]
+	if h == nil || Keep(to).matches(s.Current) {
+		return ""
+	}
+	// An update that has replaced no replica yet is only abandoned. The earlier version has never stopped running.
+	live := s.LiveTasks()
+	unmoved := slices.ContainsFunc(live, func(t *state.Task) bool { return t.Version.Template == to.Template }) &&
+		!slices.ContainsFunc(live, func(t *state.Task) bool { return t.Proven && t.Version.IsCurrent() })
+	for _, r := range h.line() {
+		if h.versionIn(r, s.Name).matches(to) {
+			break
+		}
+		c := r.change(s.Name)
+		if c != nil && c.Started {
+			return c.describe()
+		}
+		if why := r.whyIrreversible(); why != "" && !unmoved {
+			return why
+		}
+		// A user may have given the service a version that the base lacks. It then ran after all that the base has done.
+		base := h.find(r.Base)
+		if c != nil && h.version(s.Name, c.Before).matches(to) && (base == nil || base.Outcome == api.Succeeded) {
+			break
+		}
+	}
+	return ""
+}
+
+// whyIrreversible returns what a return to the release's base would not undo, or "".
+func (r *record) whyIrreversible() string {
+	if i := slices.IndexFunc(r.Changes, func(c change) bool { return c.Started }); i >= 0 {
+		return r.Changes[i].describe()
+	}
+	if r.Unsure {
+		return "the masters no longer know whether a migration has started"
+	}
+	return ""
+}
+
+func (c *change) describe() string {
+	if c.Risk == migration {
+		return fmt.Sprintf("%s has started, and may have migrated data", c.Service)
+	}
+	return fmt.Sprintf("a new image has started on the data of %s", c.Service)
+}
+
+// catchUp records the risks that the loaded releases may lack: a master of 0.1.0 launches tasks without recording them, and a
+// backup lacks all that has happened since.
+func (h *history) catchUp() {
+	if r := h.current(); h.store.Paused() && r.Created.Before(h.store.Config.Restored) && !r.Unsure {
+		r.Unsure = true
+		h.save(r)
+	}
+	for _, s := range h.project().Sorted() {
+		var ran []uint64
+		for _, t := range s.AllTasks() {
+			ran = append(ran, t.VersionNumber)
+		}
+		for _, t := range endedTasks(s) {
+			if !t.Running.IsZero() {
+				ran = append(ran, t.VersionNumber)
+			}
+		}
+		slices.Sort(ran)
+		for _, number := range slices.Compact(ran) {
+			if c, r := h.riskTakenBy(s, s.Version(number)); c != nil && !c.Started && number >= r.member(s.Name).Version {
+				c.Started = true
+				h.save(r)
+			}
+		}
+	}
+}
+
+// endedTasks returns the ended tasks that a service remembers.
+func endedTasks(s *state.Service) (all []*state.TaskRecord) {
+	for _, sl := range s.Slots {
+		if sl.Last != nil {
+			all = append(all, sl.Last)
+		}
+	}
+	if r := s.LastRun(); r != nil {
+		for i := range r.Attempts {
+			all = append(all, &r.Attempts[i].TaskRecord)
+		}
+	}
+	return all
+}

@@ -1,0 +1,64 @@
+import { ReleaseRollbackAction } from "../actions/ServiceActions";
+import { useLive } from "../api/live";
+import type { Project, Release, Source } from "../api/services";
+import { Age, type Column, Notice, Section, Status, Table } from "../components";
+import { none } from "../lib/format";
+
+/** commitText returns a text such as "1b8004f+changes", as the commands print it. */
+export const commitText = (source?: Source) => source?.commit && `${source.commit.slice(0, 7)}${source.dirty ? "+changes" : ""}`;
+
+/** FailedRelease says why the newest release has failed, what runs now, and what to do. */
+export function FailedRelease({ project }: { project: Project }) {
+  const release = project.failed_release;
+  const failure = release?.failure;
+  if (!release || !failure) return null;
+  return (
+    <Notice tone={release.current ? "bad" : "warn"} title={`Release ${release.number} has failed because of ${failure.service}`}>
+      <p>{failure.cause}</p>
+      {failure.stays && <p>It does not go back by itself: {failure.stays}.</p>}
+      <p>Now: {failure.running}.</p>
+      <p>Next: {failure.next}.</p>
+    </Notice>
+  );
+}
+
+/** Releases lists the kept releases of a project. It offers to go back only to those that have worked. */
+export function Releases({ project }: { project: Project }) {
+  const rows = useLive<{ releases: Release[] }>("services/releases", { team: project.team, project: project.name }).data?.releases;
+  if (!rows?.length) return null;
+  const columns: Column<Release>[] = [
+    { title: "Release", cell: (release) => `${release.number}${release.current ? " (current)" : ""}` },
+    {
+      title: "State",
+      cell: ({ outcome }) => (outcome === "rolled_back" ? <Status state="failed" label="failed, went back" /> : <Status state={outcome} />),
+    },
+    {
+      title: "By",
+      cell: (release) => (
+        <>
+          {release.user}
+          <span class="row-note">
+            <Age at={release.created} ago />
+            {release.rolled_back_by && `; ${release.rolled_back_by} rolled back to it`}
+          </span>
+        </>
+      ),
+    },
+    { title: "Commit", wide: true, cell: ({ source }) => commitText(source) || none },
+    {
+      title: "Changed",
+      wide: true,
+      cell: ({ changed, more_changed }) => (changed ? `${changed.join(", ")}${more_changed ? ` and ${more_changed} more` : ""}` : none),
+    },
+    {
+      title: "Action",
+      cell: ({ number, outcome, current }) =>
+        outcome === "succeeded" && !current && <ReleaseRollbackAction project={project} release={number} />,
+    },
+  ];
+  return (
+    <Section title="Releases">
+      <Table label="releases" rows={rows} columns={columns} rowKey={(release) => String(release.number)} />
+    </Section>
+  );
+}
