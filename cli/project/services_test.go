@@ -217,3 +217,13 @@ func TestRebalanceThatFindsNoRoomFails(t *testing.T) {
 		}
 	}
 }
+
+// TestClosedPortEndsTheWait checks that a command does not wait for a port that the rollout has not waited for.
+func TestClosedPortEndsTheWait(t *testing.T) {
+	for reason, want := range map[reasons.Code]verdict{reasons.ListensElsewhere: succeeded, reasons.Retrying: pending} {
+		s := &services.Service{State: services.Degraded, Reason: reason, Rollout: &services.Rollout{Version: 2, Outcome: services.Succeeded}}
+		if got, text := judgeChange(services.Change{Action: services.Update, Version: 2}, s); got != want {
+			t.Errorf("%s: got verdict %d (%s), want %d", reason, got, text, want)
+		}
+	}
+}

@@ -22,6 +22,7 @@ func TestSentences(t *testing.T) {
 		{LaunchFailure("join: the agent has no cluster network: no VXLAN"), "no_cluster_network"},
 		{LaunchFailure("no such image"), ""},
 		{ClosedPort("nothing listens on port 80"), "not_listening"},
+		{fmt.Sprint(ClosedPorts("nothing listens on port 443, 53/udp, 80, only on 8000")), "[443 80]"},
 		{ClosedPort("nothing listens on port 80, only on 8000"), "listens_elsewhere"},
 		{service("a task has failed; next attempt in 2s"), "retrying|a task has failed"},
 		{service("a task has failed; the next one is starting"), "retrying|a task has failed"},

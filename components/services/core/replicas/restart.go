@@ -16,7 +16,7 @@ var outcomes = map[restart.Action]api.Outcome{restart.Complete: api.Succeeded, r
 func applyRestartPolicy(t *state.Task, end restart.End) {
 	sl, own := t.Slot, t.Spec()
 	failures, terms := restart.Count(own.Restart, sl.Failures, t.Lifetime())
-	if end.Cause == restart.Succeeded && t.Lifetime() >= restart.CleanRun {
+	if end.Cause == restart.Succeeded && t.Lifetime() >= restart.CleanRun && t.Unopened == "" { // A server that never listened is no worker.
 		end.Cause = restart.Worked
 		failures = 0
 	}
