@@ -48,7 +48,7 @@ read. When it expires, agents still start the images that they have pulled for t
 		Args: cmdutil.ArgCount("REGISTRY, such as ghcr.io or docker.io", 1, 1),
 	}
 	var from source
-	cmd.Flags().StringVarP(&from.user, "username", "u", "", "log in as this `user`, and ask for the password")
+	cmd.Flags().StringVar(&from.user, "username", "", "log in as this `user`, and ask for the password")
 	cmd.Flags().BoolVar(&from.stdin, "password-stdin", false, "read the password of --username from stdin")
 	cmd.Flags().StringVar(&from.file, "authfile", "", "take the login from this config.json or auth.json `file`; - is stdin")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
