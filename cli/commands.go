@@ -17,6 +17,7 @@ import (
 	"mezzo/cli/secret"
 	"mezzo/cli/task"
 	"mezzo/cli/volume"
+	"mezzo/cli/webhook"
 )
 
 // Commands returns the commands that need only d. A program adds those that need more, such as cluster.BackupCommand.
@@ -41,5 +42,6 @@ func Commands(d Deps) []*cobra.Command {
 		task.PsCommand(d), task.TopCommand(d), task.AttachCommand(d), task.ExecCommand(d),
 		task.CpCommand(d), task.PortForwardCommand(d), task.KillCommand(d),
 		volume.RecoverCommand(d), volume.Command(d),
+		webhook.Command(d),
 	}
 }

@@ -44,7 +44,7 @@ func TestAllPathsAreDescribed(t *testing.T) {
 	for name := range s.viewParameters() {
 		served = append(served, "/views/"+name)
 	}
-	for _, dir := range []string{"api/services", "api/backup", "api/repository"} {
+	for _, dir := range []string{"api/services", "api/backup", "api/repository", "api/webhooks"} {
 		for _, c := range s.read(dir).Constants {
 			if strings.HasSuffix(c.Name, "Path") && strings.HasPrefix(c.Value, "/") {
 				served = append(served, c.Value)

@@ -37,7 +37,7 @@ func (x *describer) service(ctx context.Context, sel resolve.Selection) error {
 	case sel.Service == nil && x.json:
 		return x.op.PrintAny(sel.Project)
 	case sel.Service == nil:
-		return output.PrintServices(x.d.Stdout, []services.Project{*sel.Project}, false /* owners */)
+		return output.PrintServices(x.d.Stdout, []services.Project{*sel.Project}, false /* owners */, x.d.HasColour())
 	case sel.Slot >= 0:
 		list := sel.Replicas(false /* previous */)
 		if len(list) == 0 {
@@ -68,6 +68,10 @@ func (x *describer) service(ctx context.Context, sel resolve.Selection) error {
 	out.addFact("Team", sel.Project.Team)
 	out.addFact("Mode", s.Mode)
 	out.addFact("State", strings.TrimSuffix(output.StateText(s.State)+": "+s.Message, ": "))
+	if o := s.Outage; o != nil {
+		out.addFact("Down since", output.OptionalTime(o.Since)+": "+o.Cause)
+		out.addFact("Next step", o.Next)
+	}
 	out.addFact("Blocked", sel.Project.Blocked)
 	if !s.IsJob() {
 		out.addFact("Replicas", fmt.Sprintf("%d of %d ready, %d in version %d", s.Ready, s.Desired, s.UpToDate, s.Version))

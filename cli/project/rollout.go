@@ -60,7 +60,7 @@ func (w *waitFlags) finish(ctx context.Context, d cmdutil.Deps, op *cmdutil.Oper
 				r.project.Services[i].Message = "" // it is on the screen already
 			}
 		}
-		return errors.Join(output.PrintServices(d.Stdout, []services.Project{*r.project}, false /* owners */), err)
+		return errors.Join(output.PrintServices(d.Stdout, []services.Project{*r.project}, false /* owners */, d.HasColour()), err)
 	}
 	return err
 }

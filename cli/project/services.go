@@ -55,7 +55,7 @@ func ServicesCommand(d cmdutil.Deps) *cobra.Command {
 			}
 		}
 		severalTeams := status.Projects[0].Team != status.Projects[len(status.Projects)-1].Team
-		return output.PrintServices(d.Stdout, status.Projects, everyone || severalTeams)
+		return output.PrintServices(d.Stdout, status.Projects, everyone || severalTeams, d.HasColour())
 	})
 }
 

@@ -182,7 +182,7 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	if deps.Registrar != nil {
 		go deps.Registrar.Follow(ctx, ens.Machines())
 	}
-	l.services.start(l.master.Roles, &l.uploads, identity.machine, ens, &deps)
+	l.services.start(&l.master, &l.uploads, identity.machine, ens, &deps)
 	return errors.Join(l.runCluster(ctx, deps, dir), ens.Close())
 }
 

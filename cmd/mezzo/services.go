@@ -12,6 +12,7 @@ import (
 	"mezzo/components/machines"
 	"mezzo/components/pods"
 	"mezzo/components/services"
+	"mezzo/components/webhooks"
 	"mezzo/internal/flags"
 	"mezzo/master"
 	"mezzo/master/ensemble"
@@ -25,6 +26,7 @@ type servicesFeature struct {
 	pods      *pods.Server        // likewise
 	machines  *machines.Server    // likewise
 	usage     *dailyusage.Server  // likewise
+	webhooks  *webhooks.Server    // likewise
 }
 
 // add sets the defaults of f and registers its flags.
@@ -36,10 +38,10 @@ func (f *servicesFeature) add(s *flags.Set) {
 		"Time without the masters after which a service with failover stops, from 10s to 1h. A failover waits a little longer.")
 }
 
-// start creates the scheduler, and adds its routes and its component to d, with those for backups, repositories, pods, machines
-// and daily usage. u must have been started. m is nil if the master has no certificate.
-func (f *servicesFeature) start(roles []string, u *uploadsFeature, m *enroll.Machine, ens *ensemble.Ensemble, d *master.Deps) {
-	f.cfg.Roles = roles
+// start creates the scheduler, and adds its routes and its component to d, with those for backups, repositories, pods, machines,
+// daily usage and webhooks. u must have been started. m is nil if the master has no certificate.
+func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll.Machine, ens *ensemble.Ensemble, d *master.Deps) {
+	f.cfg.Roles = cfg.Roles
 	repositories := addRepositories(u, addBackup(u, f, ens, d), ens, d)
 	deps := services.Deps{
 		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "services/", Release: d.Version.GetGitTag(), HasVault: d.SealKey != nil,
@@ -61,6 +63,7 @@ func (f *servicesFeature) start(roles []string, u *uploadsFeature, m *enroll.Mac
 	f.pods = addPods(ens, s, d)
 	f.machines = addMachines(d)
 	f.usage = addDailyUsage(ens, deps.AgentTLS, d)
+	f.webhooks = addWebhooks(cfg.Cluster, s, ens, d)
 }
 
 // attach connects the components to their master, which must not be running yet.
@@ -69,4 +72,5 @@ func (f *servicesFeature) attach(m *master.Master) {
 	f.pods.Attach(m)
 	f.machines.Master = m
 	f.usage.Attach(m)
+	f.webhooks.Attach(m)
 }

@@ -22,7 +22,11 @@ func (s *Scheduler) Report(ctx context.Context, team string, failedAfter uint64)
 	if current == nil {
 		return r, errNotLeading
 	}
-	err = current.each(ctx, func(name string) bool { return name == team }, func(one *tenant) error {
+	isTeam := func(name string) bool { return name == team }
+	if current.unreadable != nil && len(current.list(isTeam)) == 0 { // The unreadable tenant may be this team.
+		return r, current.unreadable
+	}
+	err = current.each(ctx, isTeam, func(one *tenant) error {
 		r = Report{one.projectsOf(api.Scope{}), one.volumesOf(api.Scope{}), one.core.FailedJobs(failedAfter)}
 		return nil
 	})

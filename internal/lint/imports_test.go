@@ -67,6 +67,8 @@ var importRules = []importRule{
 		"a machine is removed through the public API alone, with the caller's permissions"},
 	{"components/dailyusage", []string{"access", "access/guard", "master/core", "replog/state"},
 		"the sums of usage come from the agents, and need only the master's snapshots"},
+	{"components/webhooks", []string{"access", "access/authority", "access/guard", "replog/state"},
+		"webhooks get only alerts, so they can't send what a task has printed"},
 	{"components/uploads", []string{"access/...", "replog/state"},
 		"the store of uploads runs beside the master, and knows neither it nor containerd"},
 	{"components/backup", []string{"access/...", "components/uploads", "master/registry", "replog/..."},

@@ -18,6 +18,7 @@ var ownRequests = []string{
 	"images",              // it speaks to masters as containerd's resolver does
 	"internal/tasktool",   // it carries TCP connections over the input and output of a process
 	"components/services", // it passes a request on to the leader, and the answer back, unchanged
+	"components/webhooks", // it calls receivers outside the cluster, and must keep their addresses out of errors
 }
 
 // TestOneRequestFunction checks that commands make their requests through package client, and that package client and all

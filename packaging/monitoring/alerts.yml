@@ -106,6 +106,13 @@ groups:
           description: "Totals are still complete, but omitted services raise no alerts. `mezzo frameworks` shows which principal has many."
   - name: mezzo-services
     rules:
+      - alert: MezzoServiceDown
+        # The masters have waited already. The range keeps the alert firing through a failover and a crash loop.
+        expr: max by (team, project, service) (max_over_time(mezzo_service_down[1m])) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.project }}/{{ $labels.service }} of team {{ $labels.team }} is down."
+          description: "`mezzo describe PROJECT/SERVICE` shows the cause and the next step."
       - alert: MezzoServiceDegraded
         expr: |
           max by (team, project, service) (

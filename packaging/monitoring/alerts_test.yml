@@ -254,6 +254,20 @@ tests:
               description: "`mezzo describe PROJECT/SERVICE` shows why."
   - interval: 1m
     input_series:
+      - series: 'mezzo_service_down{team="eng",project="shop",service="db"}'
+        values: 0 0 1 1 0 0 0
+    alert_rule_test:
+      - {alertname: MezzoServiceDown, eval_time: 1m, exp_alerts: []}
+      - alertname: MezzoServiceDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {team: "eng", project: "shop", service: "db", severity: "critical"}
+            exp_annotations:
+              summary: "shop/db of team eng is down."
+              description: "`mezzo describe PROJECT/SERVICE` shows the cause and the next step."
+      - {alertname: MezzoServiceDown, eval_time: 6m, exp_alerts: []}
+  - interval: 1m
+    input_series:
       - series: 'mezzo_service_state{team="eng",project="shop",service="web",state="failing"}'
         values: 1x60
       - series: 'mezzo_service_state{team="eng",project="shop",service="db",state="healthy"}'

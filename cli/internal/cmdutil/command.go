@@ -37,6 +37,11 @@ type Deps struct {
 	LeaderTimeout  time.Duration       // how long to wait for masters to elect a leader; 0 means the default
 }
 
+// HasColour reports whether Stdout may get colours.
+func (d Deps) HasColour() bool {
+	return d.Terminal != nil && d.Env("NO_COLOR") == "" && d.Env("TERM") != "dumb"
+}
+
 // Terminal is a screen for a command that refreshes its output.
 type Terminal interface {
 	Size() (columns, rows int)

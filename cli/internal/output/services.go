@@ -1,6 +1,7 @@
 package output
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net"
@@ -12,10 +13,11 @@ import (
 )
 
 // PrintServices prints the table of `mezzo services`. It has the columns for restarts and messages only if there are any.
-func PrintServices(out io.Writer, projects []services.Project, owners bool) error {
+// Services that are down come first, and are red if colour is set.
+func PrintServices(out io.Writer, projects []services.Project, owners, colour bool) error {
 	header := []string{"TEAM", "SERVICE", "STATE", "READY", "VERSION", "IMAGE", "ADDRESS", "RESTARTS", "MESSAGE"}
 	hidden := map[string]bool{"TEAM": !owners, "RESTARTS": true, "MESSAGE": true}
-	var rows [][]string
+	var down, others [][]string
 	for _, p := range projects {
 		for i := range p.Services {
 			s := &p.Services[i]
@@ -24,15 +26,19 @@ func PrintServices(out io.Writer, projects []services.Project, owners bool) erro
 				ready = ""
 			}
 			hidden["RESTARTS"] = hidden["RESTARTS"] && s.Restarts == 0
-			hidden["MESSAGE"] = hidden["MESSAGE"] && s.Message == ""
-			rows = append(rows, []string{
+			hidden["MESSAGE"] = hidden["MESSAGE"] && messageOf(s) == ""
+			rows := &others
+			if s.State == services.IsDown {
+				rows = &down
+			}
+			*rows = append(*rows, []string{
 				p.Team, p.Name + "/" + s.Name, StateText(s.State), ready, strconv.FormatUint(s.Version, 10),
-				ShortImage(s.Image), Abridged(Addresses(s), 3), strconv.Itoa(s.Restarts), s.Message,
+				ShortImage(s.Image), Abridged(Addresses(s), 3), strconv.Itoa(s.Restarts), messageOf(s),
 			})
 		}
 	}
 	t := &Table{Out: out}
-	for _, row := range slices.Concat([][]string{header}, rows) {
+	for n, row := range slices.Concat([][]string{header}, down, others) {
 		var cells []string
 		for i, cell := range row {
 			if !hidden[header[i]] {
@@ -40,8 +46,20 @@ func PrintServices(out io.Writer, projects []services.Project, owners bool) erro
 			}
 		}
 		t.Row(cells...)
+		if colour && n > 0 && n <= len(down) {
+			t.MakeRed()
+		}
 	}
 	return t.Flush()
+}
+
+// messageOf returns the message of a service. For one that is down it has a cause and a command.
+func messageOf(s *services.Service) string {
+	o := s.Outage
+	if o == nil || strings.Contains(s.Message, o.Next) {
+		return s.Message
+	}
+	return cmp.Or(s.Message, o.Cause) + "; " + o.Next
 }
 
 // ShortImage cuts the digest in the name of an image to 12 digits.

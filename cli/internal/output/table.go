@@ -15,6 +15,7 @@ import (
 type Table struct {
 	Out    io.Writer
 	rows   [][]string
+	red    []int // the indexes of the red rows
 	Widths []int // the least width of each column; Flush raises them
 }
 
@@ -36,6 +37,9 @@ func (t *Table) Row(cells ...string) {
 	t.rows = append(t.rows, cells)
 }
 
+// MakeRed colours the last row. Out must be a terminal.
+func (t *Table) MakeRed() { t.red = append(t.red, len(t.rows)-1) }
+
 // Flush writes the buffered rows.
 func (t *Table) Flush() error {
 	widths := t.Widths
@@ -48,12 +52,19 @@ func (t *Table) Flush() error {
 	}
 	t.Widths = widths
 	var b bytes.Buffer
-	for _, cells := range t.rows {
+	for n, cells := range t.rows {
+		_, isRed := slices.BinarySearch(t.red, n)
+		if isRed {
+			b.WriteString("\x1b[31m")
+		}
 		for i, c := range cells {
 			b.WriteString(c)
 			if i < len(cells)-1 {
 				b.WriteString(strings.Repeat(" ", widths[i]-Columns(c)+2))
 			}
+		}
+		if isRed {
+			b.WriteString("\x1b[0m")
 		}
 		b.WriteByte('\n')
 	}

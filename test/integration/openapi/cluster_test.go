@@ -268,5 +268,8 @@ func (c *checker) useCluster(cluster *native.Cluster) {
 	c.expect(http.StatusOK, "POST /repository/key", `{}`)
 	c.expect(http.StatusOK, "POST /repository", `{"unset": true}`)
 	c.expect(http.StatusBadRequest, "POST /repository", `{}`)
-	c.succeed("GET /repository")
+	c.succeed("GET /repository", "GET /webhooks")
+	c.expect(http.StatusBadRequest, "POST /webhooks", `{"address": "http://127.0.0.1:1/"}`)
+	c.expect(http.StatusNotFound, "POST /webhooks/test", `{"name": "chat"}`)
+	c.expect(http.StatusNotFound, "POST /webhooks/remove", `{"name": "chat"}`)
 }

@@ -41,7 +41,7 @@ func TestVolumeThroughMaintenance(t *testing.T) {
 		})
 		c.Mezzo("maintenance", "start", home.Name)
 		ann.await(store, "waits for its volume", func(_ api.Project, s api.Service) bool {
-			return s.State == api.Waiting && strings.Contains(s.Message, "volume shop_data is on "+home.Name+", which is away")
+			return s.State == api.IsDown && strings.Contains(s.Message, "volume shop_data is on "+home.Name+", which is away")
 		})
 		c.Until("the agent has shut down", func() bool { return home.Processes("mezzo agent") == "" })
 		home.Kill()

@@ -53,6 +53,7 @@ export interface Service {
   recommended?: Size;
   next_run?: string;
   last_outcome?: Outcome;
+  outage?: { since: string; cause: string; next: string };
   tasks?: Replica[];
 }
 

@@ -48,9 +48,10 @@ function steady(problems: Problem[]): Problem[] {
   );
 }
 
-/** sample returns a few problems, of as many kinds as possible: twenty sick agents must not hide a crash loop. */
+/** sample returns a few problems, of as many kinds as possible: twenty sick agents must not hide a crash loop. Outages go first. */
 function sample(problems: Problem[]): Problem[] {
-  const rank = (problem: Problem) => problems.indexOf(problem) - problems.findIndex((p) => p.kind === problem.kind);
+  const place = (problem: Problem) => problems.indexOf(problem) - problems.findIndex((p) => p.kind === problem.kind);
+  const rank = (problem: Problem) => (problem.kind === "down" ? -1 : place(problem));
   const chosen = problems.toSorted((a, b) => rank(a) - rank(b)).slice(0, few);
   return problems.filter((problem) => chosen.includes(problem));
 }
@@ -67,7 +68,10 @@ function Row({ problem }: { problem: Problem }) {
           {problem.count > 1 && problem.kind !== "crash_loop" && <span class="muted"> ×{count(problem.count)}</span>}
         </span>
       </span>
-      <span class="muted why">{problem.detail && <Prose text={capital(problem.detail)} />}</span>
+      <span class={`muted why${problem.next ? " whole" : ""}`}>
+        {problem.detail && <Prose text={capital(problem.detail)} />}
+        {problem.next && <Prose text={`. Next: ${problem.next}.`} />}
+      </span>
       <span class="more">
         {cause && <a href={linkTo(cause)}>{cause.name}</a>}
         {target.may_read_files && logged.includes(problem.kind) && (

@@ -9,7 +9,7 @@ import { href, to } from "../lib/router";
 import { briefColumns } from "../volumes/Volumes";
 import { Addresses } from "./Addresses";
 import { FailedRelease, Releases } from "./Releases";
-import { readyText, ServiceName, ServiceStatus, toneOfService, urgency } from "./ServiceStatus";
+import { maxOutageNotices, OutageNotice, readyText, ServiceName, ServiceStatus, toneOfService, urgency } from "./ServiceStatus";
 import { keyOf, Stalls, Usage, useUsageColumns } from "./Usage";
 
 type Scope = { team: string; project: string };
@@ -67,6 +67,9 @@ function Parts({ scope, project }: { scope: Scope; project: Project }) {
           {project.blocked}
         </Notice>
       )}
+      {services.slice(0, maxOutageNotices).map((service) => (
+        <OutageNotice key={service.name} name={service.name} service={service} />
+      ))}
       <FailedRelease project={project} />
       <Stalls scope={scope} />
       <Table

@@ -1,6 +1,6 @@
 import type { Service } from "../api/services";
-import { Status, type Tone, toneOf } from "../components";
-import { count } from "../lib/format";
+import { Age, Notice, Prose, Status, type Tone, toneOf } from "../components";
+import { capital, count } from "../lib/format";
 
 /** troubleOf names what is wrong with a service whose state looks good. */
 function troubleOf({ state, not_listening, last_outcome }: Service): string | undefined {
@@ -10,8 +10,21 @@ function troubleOf({ state, not_listening, last_outcome }: Service): string | un
 
 export const toneOfService = (service: Service): Tone => (troubleOf(service) ? "warn" : toneOf(service.state));
 
-/** urgency sorts the services in trouble first. */
-export const urgency = (service: Service) => ["bad", "warn"].indexOf(toneOfService(service)) >>> 0;
+/** urgency sorts the services that are down first, and then the others in trouble. */
+export const urgency = (service: Service) => (service.state === "down" ? -1 : ["bad", "warn"].indexOf(toneOfService(service)) >>> 0);
+
+/** OutageNotice shows why a service is down, and the next step. Unlike a note in a table, it is never cut off. */
+export function OutageNotice({ name, service: { outage } }: { name: string; service: Service }) {
+  if (!outage) return null;
+  return (
+    <Notice tone="bad" title={`${name} is down`}>
+      <Prose text={`${capital(outage.cause)}. Next: ${outage.next}.`} /> It went down <Age at={outage.since} ago />.
+    </Notice>
+  );
+}
+
+/** The outages that a list explains above its table. */
+export const maxOutageNotices = 3;
 
 export function ServiceStatus({ service }: { service: Service }) {
   return <Status state={service.state} tone={toneOfService(service)} label={troubleOf(service)} />;

@@ -5,7 +5,7 @@ import { href, type SectionProps, to } from "../lib/router";
 import { useTeam } from "../lib/team";
 import { ProjectPage } from "./ProjectPage";
 import { ServicePage } from "./ServicePage";
-import { readyText, ServiceName, ServiceStatus, urgency } from "./ServiceStatus";
+import { maxOutageNotices, OutageNotice, readyText, ServiceName, ServiceStatus, urgency } from "./ServiceStatus";
 import { keyOf, useUsageColumns } from "./Usage";
 import "./services.css";
 
@@ -94,14 +94,18 @@ function Rows({ jobs, columns }: { jobs: boolean; columns: Column<Row>[] }) {
         const rows = projects.flatMap((project) =>
           project.services.filter((s) => isJob(s) === jobs).map((service) => ({ project, service })),
         );
+        rows.sort((a, b) => urgency(a.service) - urgency(b.service));
         return (
           <>
+            {rows.slice(0, maxOutageNotices).map((row) => (
+              <OutageNotice key={rowKey(row)} name={`${row.project.name}/${row.service.name}`} service={row.service} />
+            ))}
             {unknown_teams && (
               <Notice title="This list is incomplete">The schedulers of these teams don't answer: {unknown_teams.join(", ")}.</Notice>
             )}
             <LocalTable
               label={jobs ? "jobs" : "services"}
-              rows={rows.sort((a, b) => urgency(a.service) - urgency(b.service))}
+              rows={rows}
               columns={[
                 { title: "Name", cell: name },
                 { title: "State", cell: ({ service }) => <ServiceStatus service={service} /> },

@@ -8,7 +8,7 @@ import { Events } from "./Events";
 import { Replicas } from "./Replicas";
 import { isRolling, Rollout } from "./Rollout";
 import { Runs } from "./Runs";
-import { toneOfService } from "./ServiceStatus";
+import { OutageNotice, toneOfService } from "./ServiceStatus";
 import { Sizing } from "./Sizing";
 import { policyText, type Subject } from "./subject";
 import { Stalls, Usage } from "./Usage";
@@ -53,6 +53,7 @@ function Why({ subject: { project, service, readable } }: { subject: Subject }) 
   const undone = rollout?.outcome === "rolled_back" || state === "rolling_back";
   return (
     <>
+      <OutageNotice name={service.name} service={service} />
       {project.blocked && project.blocked !== message && (
         <Notice tone="bad" title="No task can be launched">
           {project.blocked}

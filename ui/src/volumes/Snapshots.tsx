@@ -20,7 +20,9 @@ const protectionOf = (v: Volume): [Tone, string] =>
 /** Protection shows whether a volume would survive its machine, and the age of its last good snapshot. */
 export function Protection({ volume }: { volume: Volume }) {
   if (volume.copy) return <>{none}</>;
-  const [tone, label] = protectionOf(volume);
+  // The snapshot of a lost volume is no good news: its newer data is out of reach.
+  const lost = volume.state === "lost" && volume.protection === "protected";
+  const [tone, label]: [Tone, string] = lost ? ["bad", "machine lost; snapshot"] : protectionOf(volume);
   return (
     <>
       <Status state={volume.protection} tone={tone} label={label} />

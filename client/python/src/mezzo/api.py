@@ -2956,6 +2956,51 @@ class WebTicket(TypedDict):
     ticket: str
 
 
+class WebhooksAddition(TypedDict):
+    """Addition gives a team a webhook. The leader sends a test, and stores the webhook only if the receiver accepts that."""
+
+    address: str
+    format: NotRequired[WebhooksFormat]
+    name: NotRequired[str]
+    team: NotRequired[str]
+
+
+class WebhooksDelivery(TypedDict):
+    """Delivery is the result of one attempt to reach a receiver."""
+
+    error: NotRequired[str]
+    time: str
+
+
+WebhooksFormat: TypeAlias = 'Literal["slack", "ntfy", "heartbeat"]'
+
+
+class WebhooksList(TypedDict):
+    """List has the webhooks of one team."""
+
+    webhooks: NotRequired[list[WebhooksWebhook] | None]
+
+
+class WebhooksSelection(TypedDict):
+    """Selection names one webhook."""
+
+    name: str
+    team: NotRequired[str]
+
+
+class WebhooksWebhook(TypedDict):
+    """Webhook describes a webhook, without its address."""
+
+    created: str
+    format: WebhooksFormat
+    last: WebhooksDelivery
+    name: str
+    pending: NotRequired[int]
+    team: str
+    user: str
+    warning: NotRequired[str]
+
+
 class Operations:
     """Has a method for each operation, named after its operationId."""
 
@@ -3430,6 +3475,26 @@ class Operations:
         """Follow the answers to several requests."""
         request = Request("GET", "/views/watch", query={"get": get, "have": have})
         return self.transport.lines(request)
+
+    def list_webhooks(self, *, team: str | None = None) -> WebhooksList:
+        """List a team's webhooks, without their addresses."""
+        request = Request("GET", "/webhooks", query={"team": team})
+        return cast('WebhooksList', self.transport.json(request))
+
+    def add_webhook(self, body: WebhooksAddition) -> WebhooksWebhook:
+        """Give a team a webhook, if its test succeeds."""
+        request = Request("POST", "/webhooks", body=body)
+        return cast('WebhooksWebhook', self.transport.json(request))
+
+    def remove_webhook(self, body: WebhooksSelection) -> WebhooksList:
+        """Remove a webhook."""
+        request = Request("POST", "/webhooks/remove", body=body)
+        return cast('WebhooksList', self.transport.json(request))
+
+    def test_webhook(self, body: WebhooksSelection) -> WebhooksList:
+        """Send a test to a webhook."""
+        request = Request("POST", "/webhooks/test", body=body)
+        return cast('WebhooksList', self.transport.json(request))
 
     def whoami(self) -> AccountsIdentity:
         """Get the caller's login and teams."""

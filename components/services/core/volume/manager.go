@@ -153,7 +153,7 @@ func (m *Manager) List(project string) (all []api.Volume) {
 		m.showTransfer(v, &out)
 		if v.Agent != "" {
 			if n := m.store.Cluster.Home(v); n != nil {
-				out.AgentID = n.ID
+				out.AgentID, out.Lost = n.ID, n.Verdict >= state.Missing
 			} else {
 				out.Lost = m.store.Cluster.Known
 			}

@@ -140,3 +140,21 @@ test("an admin chooses a team, and the lists show only its things", async ({ pag
   await page.getByLabel("Team", { exact: true }).selectOption("ann");
   await expect(row(page, "web").first()).toBeVisible();
 });
+
+test("a service that is down comes first, with its cause and the next step", async ({ page }) => {
+  const project = unique("outage");
+  await up(project, {
+    api: { command: "sleep 9999" },
+    db: { command: "sleep 9999", deploy: { restart_policy: { condition: "any", delay: "5m" } } },
+  });
+  await logIn(page, "bob");
+  await open(page, "Services", `${project}/db`);
+  await expect(page.getByRole("main").locator(".status.tone-ok", { hasText: "healthy" }).first()).toBeVisible();
+  await mezzo("bob", "kill", `${project}/db`);
+  await expect(page.getByRole("main").locator(".status.tone-bad", { hasText: "down" }).first()).toBeVisible();
+  const next = `Next: run mezzo logs --previous ${project}/db`;
+  await expect(page.getByRole("main")).toContainText(next);
+  await section(page, "Overview");
+  await expect(page.locator(".problems li").first()).toContainText(next);
+  await mezzo("bob", "down", "-d", project);
+});

@@ -1,0 +1,29 @@
+package main
+
+import (
+	"context"
+
+	"mezzo/access"
+	api "mezzo/api/webhooks"
+	"mezzo/components/services"
+	"mezzo/components/views"
+	"mezzo/components/webhooks"
+	"mezzo/master"
+	"mezzo/master/ensemble"
+	"mezzo/master/httpapi"
+)
+
+// addWebhooks adds the route and the component for webhooks to d. The result must be attached to the master before that runs.
+func addWebhooks(cluster string, scheduler *services.Scheduler, ens *ensemble.Ensemble, d *master.Deps) *webhooks.Server {
+	s := webhooks.New(webhooks.Deps{
+		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "webhooks/", SealKey: d.SealKey, Cluster: cluster,
+		Alerts: func(ctx context.Context, team string, oneOffs uint64) ([]api.Alert, error) {
+			r, err := scheduler.Report(ctx, team, oneOffs)
+			return views.Alerts(r.Projects, r.Volumes, r.Failed), err
+		},
+	})
+	// The handler checks view_services and manage_services for the team of the request.
+	d.Routes = append(d.Routes, httpapi.Route{Path: api.Path, Access: access.Path{Area: access.Read}, Handler: s})
+	d.Components = append(d.Components, master.Component{Name: "webhooks", Run: s.Run})
+	return s
+}

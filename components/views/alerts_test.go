@@ -1,0 +1,50 @@
+package views
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"mezzo/api/services"
+)
+
+// TestAlerts checks the verdicts, and that none quotes a message that can have the output of a task.
+func TestAlerts(t *testing.T) {
+	const output = "PASSWORD=1"
+	outage := &services.Outage{Cause: "its machine h1 does not answer", Next: "recover"}
+	run := &services.FailedRun{Number: 4, Cause: "it exited"}
+	project := services.Project{
+		Name: "shop",
+		FailedRelease: &services.Release{
+			Number: 3, User: "ann", Failure: &services.ReleaseFailure{Service: "web", Cause: output, Brief: "it exited", WentBackTo: 2, Next: "fix"},
+		},
+		Services: []services.Service{
+			{Name: "db", State: services.IsDown, Desired: 1, Message: output, Detail: output, Outage: outage},
+			{Name: "web", State: services.Degraded, Desired: 2, Ready: 1},
+			{Name: "loop", State: services.Failing, Desired: 1, Ready: 1},
+			{Name: "old", State: services.Stopped},
+			{Name: "backup", Mode: "job", State: services.Scheduled, LastOutcome: services.GaveUp, Message: output, FailedRun: run},
+			{Name: "mail", Mode: "job", State: services.Scheduled, LastOutcome: services.Succeeded, FailedRun: run},
+		},
+	}
+	volume := services.Volume{Name: "data", Protection: services.Protection{State: services.Overdue, Message: output, Error: output}}
+	array := services.OneOff{Name: "frames", Message: output, Array: services.ArrayStatus{Count: 1000, Failed: make([]int, 1000)}}
+	var got []string
+	for _, a := range Alerts([]services.Project{project}, []services.Volume{volume}, services.FailedJobs{Count: 10, Latest: array}) {
+		got = append(got, fmt.Sprintf("%s|%s|%s|%s", []string{"bad", "good", "unknown"}[a.Verdict], a.Title, a.Cause, a.Next))
+	}
+	want := []string{
+		"bad|shop/db is down|its machine h1 does not answer|recover",
+		"bad|Release 3 of shop by ann has failed, and the project has gone back to release 2|web: it exited|fix",
+		"good|shop/web is up again||",
+		"unknown|||",
+		"good|shop/old is no longer meant to run||",
+		"bad|Run 4 of shop/backup has failed|it exited|run `mezzo logs shop/backup`",
+		"good|Run 4 of shop/mail has failed|it exited|run `mezzo logs shop/mail`",
+		"bad|The snapshots of data are overdue|it has no good snapshot|run `mezzo volumes`",
+		"good|10 jobs have failed, last frames|1000 of its 1000 elements did not succeed|run `mezzo queue history --failed`",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got\n%q\nwant\n%q", got, want)
+	}
+}
