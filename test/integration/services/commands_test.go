@@ -95,7 +95,7 @@ func TestCommands(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		u.expect("mezzo up --plan", 0, `\+ web +create`, `becomes the volume shop_dir.data`)
+		u.expect("mezzo up --plan --verbose", 0, `\+ web +create`, `becomes the volume shop_dir.data`)
 		u.expect("mezzo services", 0, "no services")
 		u.expect("mezzo up", 0, `migrate: completed`, `shop/web +healthy +2/2 +1 .* a1:8080->80`, `shop/report +scheduled`, "!hunter2")
 		u.expect("mezzo up", 0, "no changes")
