@@ -139,8 +139,8 @@ func (s *Store) read(ctx context.Context, rec ctdimages.Image) (Image, error) {
 	}
 	// containerd checks the platform only when it picks an image from a multi-platform index.
 	if p := config.Platform; p.OS != "" && p.Architecture != "" && !s.platform.Match(platforms.Normalize(p)) {
-		return Image{}, fmt.Errorf("the image was built for %.100s, but this machine is %s; build it with `platform: %[2]s` in the Compose file, "+
-			"or with --platform: %[3]w", platforms.Format(p), platforms.DefaultString(), errs.Invalid)
+		return Image{}, fmt.Errorf("the image was built for %.100s, but this machine is %s; build it with `platform: %[2]s` "+
+			"in the Compose file, or with --platform: %[3]w", platforms.Format(p), platforms.DefaultString(), errs.Invalid)
 	}
 	defaults := config.Config // a copy, so that the history does not stay in memory
 	defaults.Labels = nil
