@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bytes"
 	"errors"
 	"log/slog"
 	"path/filepath"
@@ -12,10 +13,12 @@ import (
 	"mezzo/agent/history"
 	"mezzo/agent/inbox"
 	"mezzo/agent/launch"
+	"mezzo/agent/sandbox/tasklog"
 	"mezzo/api/errs"
 	pb "mezzo/api/history"
 	"mezzo/api/ids"
 	"mezzo/api/link"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/usage"
 	"mezzo/internal/pause"
 	"mezzo/internal/tenantfs/files"
@@ -84,6 +87,9 @@ func (r *recorder) record(e core.Ended) {
 	r.Go(func() {
 		ended.Stdout = lastOutput(sandbox, "stdout")
 		ended.Stderr = lastOutput(sandbox, "stderr")
+		if ended.Stdout != nil && ended.Stderr != nil && ended.Task.GetState() != v1.TaskState_TASK_FINISHED {
+			ended.Stdout.Ranks, ended.Stderr.Ranks = lastRanks(sandbox)
+		}
 		err := r.archive.Add(history.Record(ended))
 		// The archive keeps a record that it failed to write, so a retry only needs to flush.
 		for try := 1; err != nil && try < recordTries && pause.For(r.Context(), retryPause) == nil; try++ {
@@ -114,6 +120,37 @@ func lastOutput(sandbox, name string) *pb.Output {
 		return nil
 	}
 	return out
+}
+
+// lastRanks returns the values of Output.Ranks for a task that has ended, or nothing if its output is unreadable.
+func lastRanks(sandbox string) (stdout, stderr []uint32) {
+	const maxBytes = 2 * history.TailBytes
+	o := tasklog.Options{Streams: []string{"stdout", "stderr"}, Lines: pb.RankedLines, Bytes: maxBytes}
+	log, err := tasklog.Open(files.Place{Root: sandbox}, o)
+	if err != nil {
+		return nil, nil
+	}
+	defer log.Close()
+	ranks, midLine := map[string][]uint32{}, map[string]bool{}
+	for rank, read := uint32(0), 0; read <= maxBytes; {
+		p, err := log.Next(false /* wholeRunes */)
+		if err != nil {
+			break
+		}
+		if len(p.Data) == 0 {
+			last := func(all []uint32) []uint32 { return all[max(0, len(all)-pb.RankedLines):] }
+			return last(ranks["stdout"]), last(ranks["stderr"])
+		}
+		read += len(p.Data)
+		for line := range bytes.Lines(p.Data) {
+			if !midLine[p.Stream] {
+				ranks[p.Stream] = append(ranks[p.Stream], rank)
+				rank++
+			}
+			midLine[p.Stream] = line[len(line)-1] != '\n'
+		}
+	}
+	return nil, nil
 }
 
 // readTail returns the last maxBytes of a file in a sandbox. Cut is set if the file is longer.

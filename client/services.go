@@ -112,6 +112,13 @@ func (s *Services) Changes(ctx context.Context, scope services.Scope, n int) (*s
 	return fetch[services.Events](ctx, s.c, Request{Path: services.EventsPath, Query: q})
 }
 
+// Failures returns the last failures of the selected services, with their output if the caller may read it.
+//
+// Errors: errs.NotFound if the leader is of release 0.1.0, among others.
+func (s *Services) Failures(ctx context.Context, scope services.Scope) (*services.Failures, error) {
+	return fetch[services.Failures](ctx, s.c, Request{Path: services.FailuresPath, Query: query(scope)})
+}
+
 // Runs returns the kept runs of the selected jobs.
 func (s *Services) Runs(ctx context.Context, scope services.Scope) (*services.Runs, error) {
 	return complete(fetch[services.Runs](ctx, s.c, Request{Path: services.RunsPath, Query: query(scope)}))

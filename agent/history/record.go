@@ -44,8 +44,8 @@ type Ended struct {
 	Stderr    *pb.Output
 }
 
-// Record builds the history record of an ended task. It omits the environment, labels, data, volumes
-// and discovery info, which may contain secrets, and truncates other fields so that the record fits
+// Record builds the history record of an ended task. It omits the environment, data, volumes, discovery
+// info and most labels, which may contain secrets, and truncates other fields so that the record fits
 // in MaxRecordBytes.
 func Record(e Ended) *pb.Record {
 	statuses := e.Task.GetStatuses()
@@ -85,6 +85,9 @@ func EntryOf(r *pb.Record, bytes int) Entry {
 	}
 }
 
+// keptLabels name the service, the replica and the job of a task.
+var keptLabels = []string{labels.Project, "mezzo.slot", "mezzo.version", labels.Run, labels.OneOff}
+
 // trimTask returns a bounded copy of t with only the fields that help to explain how the task ended.
 func trimTask(t *v1.Task) *v1.Task {
 	s := &v1.Task{
@@ -95,6 +98,12 @@ func trimTask(t *v1.Task) *v1.Task {
 		AgentId:     t.AgentId,
 		State:       t.State,
 		Resources:   scalars(t.GetResources()),
+	}
+	for _, key := range keptLabels {
+		if value := labels.Value(t.GetLabels(), key); value != "" {
+			s.Labels = cmp.Or(s.Labels, &v1.Labels{})
+			s.Labels.Labels = append(s.Labels.Labels, &v1.Label{Key: &key, Value: truncate(value)})
+		}
 	}
 	if t.User != nil {
 		s.User = truncate(t.GetUser())

@@ -65,6 +65,8 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodGet, (*term).serveReleases}, true
 	case api.RunsPath:
 		return endpoint{http.MethodGet, (*term).serveRuns}, true
+	case api.FailuresPath:
+		return endpoint{http.MethodGet, (*term).serveFailures}, true
 	case api.VolumesPath:
 		return endpoint{http.MethodGet, (*term).serveVolumes}, true
 	case api.DrainPath:

@@ -76,7 +76,7 @@ func (l *eventLog) publish(team string, events []api.Event) {
 
 // spare keeps an event that leaves the ring. The caller holds l.mu.
 func (l *eventLog) spare(e api.Event) {
-	if e.Team != "" && !isStored(e) {
+	if e.Team != "" && !isStored(e) && e.Kind != api.MachineEvent {
 		all := append(l.spared[e.Team], e)
 		l.spared[e.Team] = all[max(0, len(all)-maxEventsOfKind):]
 	}

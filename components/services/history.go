@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,11 +16,13 @@ import (
 	"mezzo/api/reasons/oldpeer"
 	api "mezzo/api/services"
 	"mezzo/components/services/core/effect"
+	"mezzo/components/services/incidents"
 	"mezzo/internal/sorted"
 )
 
 // The log keeps the events of rollouts, and of changes with their authors. They outlast the project, so that they
-// also record its removal. The events of tasks would double the log's writes, and stay in the leader's memory.
+// also record its removal. The events of tasks would double the log's writes, and stay in the leader's memory, except for
+// the failures that package incidents chooses.
 //
 // An event's key is NUMBER/KIND/PROJECT, where NUMBER grows and has a fixed width, and PROJECT is a hash of the name.
 
@@ -29,11 +32,8 @@ const (
 	maxEventsOfTeam = 4000
 )
 
-// storedEvent is the value of an event's record.
-type storedEvent struct {
-	Epoch string `json:"epoch"` // that of the eventLog that has published it
-	api.Event
-}
+// storedEvent is the value of an event's record. Its Epoch is that of the eventLog that has published it.
+type storedEvent = incidents.Record
 
 // record notes what c has done. The next flush saves and publishes it. service is empty for the whole project.
 func (t *tenant) record(c access.Caller, project, service string, version uint64, message string) {
@@ -114,7 +114,7 @@ func hashOf(name string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// isStored reports whether the log keeps events of this kind.
+// isStored reports whether the log keeps events of this kind, apart from incidents.
 func isStored(e api.Event) bool {
 	return e.Kind == api.ChangeEvent || e.Kind == api.RolloutEvent || e.Kind == api.TransferEvent
 }
@@ -125,7 +125,7 @@ func (t *tenant) eventRecords(events []api.Event) (changes []effect.Record) {
 	if len(events) == 0 {
 		return nil
 	}
-	keys, added := sorted.Keys(t.records.below(t.records.event)), map[string]api.Event{}
+	keys, added := slices.DeleteFunc(sorted.Keys(t.records.below(t.records.event)), incidents.IsKey), map[string]api.Event{}
 	var number uint64
 	if len(keys) > 0 {
 		text, _, _ := strings.Cut(keys[len(keys)-1], "/")
@@ -147,34 +147,67 @@ func (t *tenant) eventRecords(events []api.Event) (changes []effect.Record) {
 		case counts[group] > maxEventsOfKind || total > maxEventsOfTeam:
 			changes = append(changes, effect.Record{Key: t.records.event + key})
 		case isNew:
-			changes = append(changes, effect.Record{Key: t.records.event + key, Value: encode(storedEvent{t.term.events.epoch, ofTeam(t.team, e)})})
+			value := encode(storedEvent{Epoch: t.term.events.epoch, Event: ofTeam(t.team, e)})
+			changes = append(changes, effect.Record{Key: t.records.event + key, Value: value})
 		}
 	}
 	return changes
 }
 
-// earlierEvents returns the wanted events of a scope that have left the ring or were never in it, the oldest first.
-func (t *term) earlierEvents(scope api.Scope, wanted func(api.Event) bool) (all []api.Event) {
-	prefix := t.deps.Prefix + eventPrefix
+// storedEvents returns the stored events of a scope's team and project whose variables have a name that is wanted.
+func (t *term) storedEvents(scope api.Scope, wanted func(name string) bool) iter.Seq[storedEvent] {
+	prefix, project := t.deps.Prefix+eventPrefix, hashOf(scope.Project)
 	if scope.Team != api.AllTeams {
 		prefix += hashOf(scope.Team) + "/"
 	}
-	variables, project := t.deps.Ensemble.State().All(prefix), hashOf(scope.Project)
-	forgotten := t.events.forgottenUntil()
-	all = slices.DeleteFunc(t.events.sparedOf(scope.Team), func(e api.Event) bool { return !wanted(e) })
-	for _, v := range variables {
-		var e storedEvent
-		if scope.Project != "" && !strings.HasSuffix(v.Name(), project) || json.Unmarshal(v.Value(), &e) != nil {
-			continue
-		}
-		if (e.Epoch != t.events.epoch || !e.Time.After(forgotten)) && wanted(e.Event) {
+	return func(yield func(storedEvent) bool) {
+		for _, v := range t.deps.Ensemble.State().All(prefix) {
+			var e storedEvent
+			if scope.Project != "" && !strings.HasSuffix(v.Name(), project) || !wanted(v.Name()) || json.Unmarshal(v.Value(), &e) != nil {
+				continue
+			}
 			e.ID = strings.TrimPrefix(v.Name(), t.deps.Prefix)
 			if e.Severity == "" {
 				e.Severity = api.Severity(oldpeer.Severity(e.Message))
 			}
-			all = append(all, e.Event)
+			if !yield(e) {
+				return
+			}
 		}
 	}
+}
+
+// earlierEvents returns the wanted events of a scope that have left the ring or were never in it, the oldest first. kind is the only
+// kind that is wanted, or empty. Only in the latter case does the result show its gaps.
+func (t *term) earlierEvents(scope api.Scope, kind string, wanted func(api.Event) bool) (all []api.Event) {
+	const kept = "of the time before, only the latest changes, rollouts, failures and lost machines are kept"
+	forgotten, spared := t.events.forgottenUntil(), t.events.sparedOf(scope.Team)
+	var gaps []api.Event
+	if len(spared) >= maxEventsOfKind && scope.Team != api.AllTeams {
+		gaps = append(gaps, api.Event{ID: "gap/spared", Time: spared[0].Time, Kind: api.Gap, Message: "there were too many events; " + kept})
+	}
+	all = slices.DeleteFunc(spared, func(e api.Event) bool { return !wanted(e) })
+	failures := map[string]bool{} // the IDs of the tasks whose failures are spared, and may be stored too
+	for _, e := range all {
+		failures[e.Task] = failures[e.Task] || e.Failure != 0
+	}
+	hasOlder := false
+	for e := range t.storedEvents(scope, func(name string) bool { return kind != string(api.ChangeEvent) || !incidents.IsKey(name) }) {
+		isOlder, isSpared := e.Epoch != t.events.epoch, e.Failure != 0 && failures[e.Task]
+		if (isOlder || !e.Time.After(forgotten)) && !isSpared && wanted(e.Event) {
+			all = append(all, e.Event)
+			hasOlder = hasOlder || isOlder
+		}
+	}
+	if hasOlder {
+		gaps = append(gaps, api.Event{ID: "gap/term", Time: t.began, Kind: api.Gap, Message: "the leader has changed or restarted; " + kept})
+	}
+	if kind == "" {
+		all = append(all, gaps...)
+	}
 	slices.SortFunc(all, func(a, b api.Event) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
+	if kind == "" {
+		return incidents.WithGaps(all)
+	}
 	return all
 }

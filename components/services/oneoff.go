@@ -15,7 +15,6 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/history"
 	"mezzo/api/intake"
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -393,15 +392,10 @@ func (t *tenant) dropWatchers() {
 // verify asks the agent of a task for its record in the background, and then informs the core. Without an answer it does
 // nothing, and the core asks again.
 func (t *tenant) verify(ctx context.Context, ref effect.TaskRef) {
-	f, query := t.framework, &history.Query{Task: &ref.Task, FrameworkId: t.frameworkInfo().GetId()}
-	t.term.running.Go(func() {
-		call := &master.Call_GetHistory{Query: query, AgentIds: []*v1.AgentID{agentID(ref.Agent)}}
-		resp, err := t.term.call(ctx, t.self(), &master.Call{Type: master.Call_GET_HISTORY.Enum(), GetHistory: call})
-		if h := resp.GetGetHistory(); err == nil && h.GetUnheardCount() == 0 {
-			select {
-			case f.inbox <- func() { t.handle(event.Verified{Task: ref.Task, Unseen: len(h.GetRecords()) == 0}) }:
-			case <-f.done:
-			}
+	query := &history.Query{Task: &ref.Task, FrameworkId: t.frameworkInfo().GetId()}
+	t.askHistory(ctx, t.framework, ref.Agent, query, func(h *master.Response_GetHistory) {
+		if h != nil {
+			t.handle(event.Verified{Task: ref.Task, Unseen: len(h.GetRecords()) == 0})
 		}
 	})
 }

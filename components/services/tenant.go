@@ -27,6 +27,7 @@ import (
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/event"
 	"mezzo/components/services/core/state"
+	"mezzo/components/services/incidents"
 	"mezzo/components/services/operations"
 	"mezzo/components/services/powers"
 	"mezzo/internal/liveness"
@@ -74,6 +75,9 @@ type memory struct {
 	charged    int64            // the bytes of memory that the team's account pays for
 	measured   time.Time        // when charged was set
 	behind     time.Time        // when it began a rest, if it has had unread input ever since; see isStale
+
+	incidents     *incidents.Book // the stored failures and lost machines
+	agentsChanged bool            // the core has got a list of agents since the last flush
 
 	recorded []api.Event                     // what users have done since the last flush
 	holders  map[*spec.Service]powers.Holder // the versions that the last index had, to spare describing them again
@@ -225,6 +229,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 func (t *tenant) load() (err error) {
 	t.memory = memory{records: loadRecords(t.term, t.team), sweepIsDue: true, watchers: map[string][]*watcher{}}
 	t.operations = newRunner(t.term, t.team)
+	t.incidents = incidents.Open(t.term.events.epoch, t.records.below(t.records.event), hashOf)
 	t.header = header{Team: t.team, Salt: []byte(rand.Text())}
 	if t.records.exists() {
 		if t.header, err = decodeHeader(t.records.saved[t.records.header].Value()); err != nil {
@@ -314,6 +319,9 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 func (t *tenant) handle(e event.Event) {
 	start := time.Now()
 	t.core.Handle(start, e)
+	if _, ok := e.(event.Agents); ok {
+		t.agentsChanged = true
+	}
 	t.term.budget.spend(t.principal(), start)
 	t.dirty = true
 }
@@ -325,6 +333,7 @@ func (t *tenant) flush(ctx context.Context) error {
 	for t.dirty { // perform may report refused launches to the core
 		t.dirty = false
 		start := time.Now()
+		machines := t.noteMachines(start)
 		effects := t.core.Flush(start)
 		if start.Sub(t.measured) >= measureInterval {
 			t.measure()
@@ -340,15 +349,19 @@ func (t *tenant) flush(ctx context.Context) error {
 		for i, r := range effects.Save {
 			changes[i] = effect.Record{Key: t.records.core + r.Key, Value: r.Value}
 		}
+		stored := t.noteFailures(start, &effects)
 		events := causesFirst(t.recorded, effects.Events)
 		t.recorded = nil
 		t.noteFeatures()
-		if err := t.commit(ctx, append(changes, t.eventRecords(events)...)); err != nil {
+		if err := t.commit(ctx, slices.Concat(changes, t.eventRecords(events), stored)); err != nil {
 			return err
 		}
-		t.wake = effects.Wake
+		if t.framework != nil {
+			t.fetchOutput(ctx, t.framework)
+		}
+		t.wake = t.incidents.Wake(effects.Wake, t.framework != nil)
 		t.sweepIsDue = t.sweepIsDue || len(changes) > 0
-		t.term.events.publish(t.team, events)
+		t.term.events.publish(t.team, append(machines, events...))
 		t.mayWait.Store(t.core.MayWait())
 		t.notifyWatchers(effects.OneOffs)
 		t.operations.Perform(&effects)

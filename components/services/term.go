@@ -19,6 +19,7 @@ import (
 type term struct {
 	*Scheduler
 	ctx         context.Context // ends with the term
+	began       time.Time
 	store       state.Store
 	events      *eventLog
 	observer    *observer
@@ -36,7 +37,7 @@ type term struct {
 
 // startTerm starts the tenants that the log has.
 func startTerm(ctx context.Context, s *Scheduler, store state.Store) *term {
-	t := &term{Scheduler: s, ctx: ctx, store: store, events: newEventLog(), tenants: map[string]*tenant{}}
+	t := &term{Scheduler: s, ctx: ctx, began: time.Now(), store: store, events: newEventLog(), tenants: map[string]*tenant{}}
 	t.observer = newObserver(t)
 	t.inventories = newInventories(ctx, t.fetchInventory, t.inventoryFetched)
 	if s.deps.Restored != nil {

@@ -236,7 +236,7 @@ func (t *term) serveEvents(w http.ResponseWriter, r *http.Request) (any, error) 
 		}
 		events := t.events.latest(n, wanted)
 		if len(events) < n {
-			earlier := t.earlierEvents(scope, wanted)
+			earlier := t.earlierEvents(scope, kind, wanted)
 			slices.Reverse(earlier)
 			events = append(events, earlier[:min(len(earlier), n-len(events))]...)
 		}
@@ -263,7 +263,7 @@ func (t *term) serveEvents(w http.ResponseWriter, r *http.Request) (any, error) 
 			out = append(out, api.Event{ID: after, Time: time.Now(), Kind: api.Heartbeat})
 		}
 		if isStart {
-			for _, e := range t.earlierEvents(scope, wanted) {
+			for _, e := range t.earlierEvents(scope, kind, wanted) {
 				e.ID = after
 				out = append(out, e)
 			}

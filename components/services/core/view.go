@@ -152,3 +152,6 @@ func (c *Core) Transfers(project string) []api.Transfer { return c.mover.List(pr
 func (c *Core) FindOldCopy(name, on string) (old api.OldCopy, agent string, found bool) {
 	return c.mover.FindOldCopy(name, on)
 }
+
+// Nodes returns the agents, sorted. The caller must not change them.
+func (c *Core) Nodes() []*state.Node { return c.store.Cluster.Sorted() }

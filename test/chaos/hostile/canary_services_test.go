@@ -68,7 +68,7 @@ func (p *prober) useServices(victim known) {
 		for _, query := range []string{"?team=" + team, "?" + named.Encode()} {
 			for _, path := range []string{
 				api.Path, api.VersionsPath, api.RunsPath, api.VolumesPath, api.TraefikPath, api.PrometheusPath, api.MetricsPath,
-				api.TransfersPath, api.ReleasesPath,
+				api.TransfersPath, api.ReleasesPath, api.FailuresPath,
 				api.SnapshotsPath, api.OneOffHistoryPath,
 			} {
 				p.send(path, http.MethodGet, p.cluster.Master, path+query, http.Header{}, nil)

@@ -135,7 +135,7 @@ func (c *checker) useServices(cluster *native.Cluster) views.Task {
 	task := c.awaitTask("service=web&state=running")
 	c.succeed("GET /views/task?id=" + c.awaitTask("service=once&state=ended").ID)
 	c.expect(http.StatusOK, "POST /services/command", `{"project": "shop", "service": "huge", "verb": "scale", "replicas": 2}`)
-	for _, path := range []string{"", "/runs", "/volumes", "/events", "/traefik", "/prometheus", "/metrics"} {
+	for _, path := range []string{"", "/runs", "/failures", "/volumes", "/events", "/traefik", "/prometheus", "/metrics"} {
 		c.succeed("GET /services" + path + "?project=shop")
 	}
 	c.succeed("GET /services/drain?grace=30s&agent=" + task.Agent)

@@ -49,9 +49,19 @@ type Effects struct {
 	Cancel     []string
 
 	Events []api.Event // without ID and Team
+	// Failures marks those of Events that report the failure of a task.
+	Failures []Failure
 	// OneOffs has each new state of a one-off job, in order, without Team and FrameworkID.
 	OneOffs []api.OneOff
 	Wake    time.Time // when to call Flush again if nothing happens before; zero: never
+}
+
+// Failure is the end of a task that nobody has asked for.
+type Failure struct {
+	Event int // its index in Effects.Events
+	Slot  int // the number of the replica
+	Host  string
+	Agent string // the ID of the agent that may have output of the task, or empty
 }
 
 // RefuseFor is how long the master should not repeat a declined offer. The core sets Revive when it wants one sooner.

@@ -4,6 +4,7 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/reasons"
+	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/resize"
 	"mezzo/components/services/core/restart"
 	"mezzo/components/services/core/state"
@@ -101,6 +102,7 @@ func End(t *state.Task, last v1.TaskState, message string, cause restart.Cause) 
 		volume.ConfirmHost(t)
 	}
 	t.ReportEnd()
+	noteFailure(t, cause)
 	if worthShowing(t) {
 		t.Slot.Edit().Last = new(t.TaskRecord)
 	}
@@ -109,6 +111,23 @@ func End(t *state.Task, last v1.TaskState, message string, cause restart.Cause) 
 		end.Grows = resize.OutOfMemory(t.Service(), t)
 	}
 	t.Service().Controller.TaskEnded(t, end, message)
+}
+
+// noteFailure marks the event of ReportEnd as a failure if it is one. One-off jobs have no events.
+func noteFailure(t *state.Task, cause restart.Cause) {
+	if t.Stopping || t.Service().OneOff != nil {
+		return
+	}
+	effects := &t.Store().Effects
+	f := effect.Failure{Event: len(effects.Events) - 1, Slot: t.Slot.Number, Host: t.Host}
+	switch cause {
+	case restart.Failed, restart.OutOfMemory, restart.Gone, restart.Vanished:
+		f.Agent = t.Agent
+	case restart.Refused, restart.LaunchFailed:
+	default:
+		return
+	}
+	effects.Failures = append(effects.Failures, f)
 }
 
 // worthShowing reports whether users should still see a task that has ended. One that the core has stopped must not hide a failure.
