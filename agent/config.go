@@ -70,6 +70,7 @@ type Config struct {
 
 	HistoryMaxAge   time.Duration // how long the record of an ended task is kept
 	HistoryMaxBytes int64         // size limit for all records together
+	LogSocket       string        // the Unix socket of a collector that gets the output of all tasks; empty if there is none
 
 	MaxCompletedFrameworks        int // how many completed frameworks the agent remembers
 	MaxCompletedTasksPerFramework int // how many completed tasks it remembers for each framework

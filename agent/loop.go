@@ -13,6 +13,7 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/agent/fetch"
 	"mezzo/agent/inbox"
+	"mezzo/agent/logforward"
 	"mezzo/agent/runner"
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
@@ -45,22 +46,23 @@ type loop struct {
 	fetcher *fetch.Fetcher  // downloads the URIs of tasks
 	inside  *insideListener // has a socket for each custom executor with a network of its own
 
-	master     *uplink            // messages to the master
-	runner     *runner.Runner     // launches, watches and removes containers
-	leases     *leases            // renews the leases of tasks
-	routes     *router            // the cluster network
-	executors  *executors         // event streams of custom executors
-	checks     *checks            // runs health checks and other checks
-	usage      *usageMeter        // resource usage and oversubscription
-	tally      *usageTally        // sums of usage by day and team
-	disk       *diskWatch         // disk space of containers
-	sandboxes  *collector         // removal of old sandboxes
-	volumes    *volume.Store      // all volumes
-	diskReport *diskReport        // tells the master which disk has them
-	volumeOps  *operation.Manager // snapshots, restores and moves of named volumes; it has locks of its own
-	conditions *conditions        // whether the agent is sick
-	records    *recorder          // records of ended tasks
-	calls      *calls             // calls of the operator API that wait for the core's answer
+	master     *uplink               // messages to the master
+	runner     *runner.Runner        // launches, watches and removes containers
+	logs       *logforward.Forwarder // nil without Config.LogSocket
+	leases     *leases               // renews the leases of tasks
+	routes     *router               // the cluster network
+	executors  *executors            // event streams of custom executors
+	checks     *checks               // runs health checks and other checks
+	usage      *usageMeter           // resource usage and oversubscription
+	tally      *usageTally           // sums of usage by day and team
+	disk       *diskWatch            // disk space of containers
+	sandboxes  *collector            // removal of old sandboxes
+	volumes    *volume.Store         // all volumes
+	diskReport *diskReport           // tells the master which disk has them
+	volumeOps  *operation.Manager    // snapshots, restores and moves of named volumes; it has locks of its own
+	conditions *conditions           // whether the agent is sick
+	records    *recorder             // records of ended tasks
+	calls      *calls                // calls of the operator API that wait for the core's answer
 
 	address    string             // "ip:port" in the latest Hello
 	advertised *advertise.Address // has the IP address for the next Hello

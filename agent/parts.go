@@ -8,6 +8,7 @@ import (
 
 	"mezzo/agent/fetch"
 	"mezzo/agent/health"
+	"mezzo/agent/logforward"
 	"mezzo/agent/runner"
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
@@ -48,13 +49,18 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules)
 	l.sandboxes = newCollector(l, d)
 	l.executors = newExecutors(l)
 	l.checks = newChecks(l, d)
+	if l.cfg.LogSocket != "" {
+		l.logs = logforward.Open(logforward.Config{
+			Socket: l.cfg.LogSocket, State: filepath.Join(l.cfg.WorkDir, "meta", "logforward.json"), Hostname: l.cfg.Hostname, Log: l.log,
+		})
+	}
 	l.runner = runner.New(runner.Config{
 		Inbox: l.Inbox, Log: l.log, WorkDir: l.cfg.WorkDir, Runtime: d.Containers, Step: l.step, Refusal: l.conditions.refusal,
 		OnExit: func(id ids.ContainerID, c *runner.Container, end containerizer.Termination) {
 			l.tally.exit(id, end)
 			l.usage.reportFinal(id, c, end.Usage)
 		},
-		Leases: l.leases.Table, Volumes: l.volumes, Mounters: l.mounters, Disk: l.disk, Fetcher: l.fetcher,
+		Leases: l.leases.Table, Volumes: l.volumes, Mounters: l.mounters, Disk: l.disk, Fetcher: l.fetcher, Logs: l.logs,
 		Network: runner.Network{
 			Reach: rules, ClusterRange: d.ClusterRange, Announce: l.routes.announce, Serve: l.inside.open, StopServing: l.inside.close,
 		},
@@ -70,6 +76,9 @@ func (l *loop) startWorkers(vitals *health.Reader, images Images) {
 	l.Go(func() { l.volumeOps.Run(l.Context()) })
 	l.conditions.watch(vitals)
 	l.usage.pool.watch(l.usage.sample)
+	if l.logs != nil {
+		l.Go(func() { l.logs.Run(l.Context()) })
+	}
 	if images != nil {
 		l.Go(func() {
 			collectImages(l.Context(), images, cmp.Or(l.cfg.ImageWatchInterval, l.cfg.DiskWatchInterval), l.log)

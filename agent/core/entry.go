@@ -221,6 +221,9 @@ func (c *Core) launchTask(e *taskEntry) {
 // container, so an executor here is that of a task group.
 func (e *taskEntry) owner() Owner {
 	o := Owner{Framework: ids.FrameworkID(e.framework.id()), Task: ids.TaskID(e.id()), Limits: e.limits, Service: isService(e.info)}
+	o.Principal, o.Sandbox = e.framework.info.GetPrincipal(), e.sandbox()
+	o.Project, o.ServiceName = labels.ServiceOf(e.info.GetName(), e.info.GetLabels())
+	o.Slot = labels.Value(e.info.GetLabels(), "mezzo.slot")
 	if e.executor != nil {
 		o.Group = e.executor.container.id
 	}

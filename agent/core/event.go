@@ -177,6 +177,11 @@ type Owner struct {
 	Nested    bool            // an API caller owns the container (nested or standalone); the fields above are empty
 	Limits    isolator.Limits
 	Service   bool // the task is meant to run for ever, so the agent evicts jobs before it
+
+	Principal string      // of the framework
+	Sandbox   workdir.Run // has the container's output
+	// These name the replica of a service or job, as the task's name and labels claim.
+	Project, ServiceName, Slot string
 }
 
 // Effect is an output of Core.Step: something that the shell (package mezzo/agent) must do. Effects

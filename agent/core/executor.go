@@ -165,7 +165,10 @@ func (c *Core) launchExecutor(x *executor) {
 }
 
 func (x *executor) owner() Owner {
-	return Owner{Framework: ids.FrameworkID(x.framework.id()), Executor: ids.ExecutorID(x.id()), Limits: x.totalLimits()}
+	return Owner{
+		Framework: ids.FrameworkID(x.framework.id()), Executor: ids.ExecutorID(x.id()), Limits: x.totalLimits(),
+		Principal: x.framework.info.GetPrincipal(), Sandbox: x.sandbox(),
+	}
 }
 
 // shutdownExecutor ends an executor because the master asks for it.

@@ -39,7 +39,7 @@ type (
 // newHooks returns the hooks in the order in which they prepare.
 func (r *Runner) newHooks() []hook {
 	c := r.cfg
-	return []hook{
+	hooks := []hook{
 		leaseHook{c.Leases, r.ctx}, // first, so that the lease is renewed while the launch waits
 		grantHook{},
 		predecessorHook{c.Volumes.Persistent, r.tracks}, // before the slot, because it may wait for minutes
@@ -50,6 +50,10 @@ func (r *Runner) newHooks() []hook {
 		fetchHook{c.Fetcher, c.WorkDir, c.Runtime, c.Network, c.Log},
 		networkHook{c.Network, c.Runtime, c.Log},
 	}
+	if c.Logs != nil {
+		hooks = append(hooks, logsHook{c.Logs, c.WorkDir})
+	}
+	return hooks
 }
 
 // only returns the hooks that implement H.

@@ -14,6 +14,7 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/agent/fetch"
 	"mezzo/agent/inbox"
+	"mezzo/agent/logforward"
 	"mezzo/agent/masterlink/lease"
 	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
@@ -67,6 +68,7 @@ type Config struct {
 	Disk    Disk
 	Fetcher *fetch.Fetcher
 	Network Network
+	Logs    *logforward.Forwarder // nil unless the agent has a collector
 	// Mounters returns the containers that have a named volume, except those for which Container.MayHaveVolumes is false.
 	Mounters func(ctx context.Context, o workdir.Owner, name string) ([]volume.Mounter, error)
 }

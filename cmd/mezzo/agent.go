@@ -229,6 +229,9 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 	s.Bytes(&c.HistoryMaxBytes, "history_max_size",
 		"Disk space for the records of ended tasks. When it is used up, the oldest records of the role with "+
 			"the most records are removed.")
+	s.Path(&c.LogSocket, "log_socket",
+		"Unix socket of a log collector, which gets the output of all tasks as syslog messages, labelled by team and service. "+
+			"See docs/operation/logs.md. Empty: none.")
 	s.Bool(&c.AllowPrivileged, "allow_privileged",
 		"Allow privileged containers, devices, and capabilities such as SYS_ADMIN. Anyone who can launch a "+
 			"task is then root on this machine.")
