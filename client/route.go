@@ -5,7 +5,9 @@ import (
 	"errors"
 	"net/http"
 	"sync/atomic"
+	"time"
 
+	"mezzo/api/reasons"
 	"mezzo/api/web"
 	"mezzo/client/login"
 	"mezzo/internal/httpcall"
@@ -17,6 +19,8 @@ import (
 type agentRoute struct {
 	client *Client
 	agent  string // its ID
+	// headStart is how long the direct way may take before the relay is tried too.
+	headStart time.Duration
 
 	way    atomic.Int32           // the first way that has worked
 	leader atomic.Pointer[string] // the master that relayed last; nil if that failed
@@ -27,11 +31,21 @@ const (
 	wayUnknown int32 = iota
 	wayDirect
 	wayRelayed
+	wayLost // the leader has given the machine up; never stored, because it may return
 )
 
+// silentHeadStart is the head start of the direct way to an agent that the leader does not hear.
+const silentHeadStart = 500 * time.Millisecond
+
 // Agent returns the agent with this ID, whose address is addr, "host:port".
-func (c *Client) Agent(id, addr string) *Agent {
-	route := &agentRoute{client: c, agent: id}
+func (c *Client) Agent(id, addr string) *Agent { return c.agent(id, addr, liveness.Suspect) }
+
+// SilentAgent is like Agent for an agent that the leader does not hear. If its machine is lost, calls fail at once, with the reason
+// reasons.AgentLost, unless it answers this client promptly.
+func (c *Client) SilentAgent(id, addr string) *Agent { return c.agent(id, addr, silentHeadStart) }
+
+func (c *Client) agent(id, addr string, headStart time.Duration) *Agent {
+	route := &agentRoute{client: c, agent: id, headStart: headStart}
 	if c.cfg.AlwaysRelay {
 		route.way.Store(wayRelayed)
 	}
@@ -41,7 +55,11 @@ func (c *Client) Agent(id, addr string) *Agent {
 // RoundTrip implements http.RoundTripper.
 func (t *agentRoute) RoundTrip(r *http.Request) (*http.Response, error) {
 	if t.way.Load() == wayUnknown {
-		t.way.CompareAndSwap(wayUnknown, t.choose(r.Context(), r.URL.Host))
+		way := t.choose(r.Context(), r.URL.Host)
+		if way == wayLost {
+			return t.relay(r) // for the leader's refusal
+		}
+		t.way.CompareAndSwap(wayUnknown, way)
 	}
 	if t.way.Load() == wayRelayed {
 		return t.relay(r)
@@ -59,9 +77,9 @@ func (t *agentRoute) CloseIdleConnections() {
 	t.client.http.CloseIdleConnections()
 }
 
-// choose returns the way on which the agent answers first, or wayUnknown if the relay fails before that. The direct way has
-// a head start, but neither has a short deadline: an overloaded agent is slow on both. choose runs before a request,
-// whose body can be sent only once.
+// choose returns the way on which the agent answers first, or wayLost or wayUnknown if the relay fails before that.
+// The direct way has a head start, but neither has a short deadline: an overloaded agent is slow on both. choose runs before a
+// request, whose body can be sent only once.
 func (t *agentRoute) choose(ctx context.Context, addr string) int32 {
 	ctx, cancel := WithTimeout(ctx)
 	defer cancel()
@@ -73,7 +91,7 @@ func (t *agentRoute) choose(ctx context.Context, addr string) int32 {
 		return header
 	}
 	chosen := make(chan int32, 2)
-	headStart, endHeadStart := context.WithTimeout(ctx, liveness.Suspect)
+	headStart, endHeadStart := context.WithTimeout(ctx, t.headStart)
 	defer endHeadStart()
 	go func() {
 		if probe(t.send) != nil {
@@ -88,9 +106,12 @@ func (t *agentRoute) choose(ctx context.Context, addr string) int32 {
 	case <-headStart.Done():
 	}
 	go func() {
-		if probe(t.relay).Get(web.RelayedHeader) != "" {
+		switch header := probe(t.relay); {
+		case header.Get(web.RelayedHeader) != "":
 			chosen <- wayRelayed
-		} else {
+		case header.Get(reasons.Header) == string(reasons.AgentLost):
+			chosen <- wayLost
+		default:
 			chosen <- wayUnknown
 		}
 	}()

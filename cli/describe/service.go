@@ -55,13 +55,20 @@ func (x *describer) service(ctx context.Context, sel resolve.Selection) error {
 	if err != nil {
 		return err
 	}
+	const maxFailures = 5
+	failures, err := resolve.Failures(ctx, x.op, sel.Scope())
+	if err != nil {
+		return err
+	}
+	failures = failures[:min(len(failures), maxFailures)]
 	if x.json {
 		return x.op.PrintAny(struct {
 			*services.Service
 			*services.Versions
-			Team    string           `json:"team"`
-			Changes []services.Event `json:"changes"`
-		}{s, versions, sel.Project.Team, changes.Events})
+			Team     string             `json:"team"`
+			Changes  []services.Event   `json:"changes"`
+			Failures []services.Failure `json:"failures,omitempty"`
+		}{s, versions, sel.Project.Team, changes.Events, failures})
 	}
 	var out description
 	out.addFact("Service", sel.String())
@@ -104,6 +111,12 @@ func (x *describer) service(ctx context.Context, sel resolve.Selection) error {
 	out.texts = append(out.texts, [2]string{"Versions", x.versionTable(versions.Versions)})
 	if len(changes.Events) > 0 {
 		out.texts = append(out.texts, [2]string{"Changes", changeTable(changes.Events)})
+	}
+	if len(failures) > 0 {
+		out.texts = append(out.texts, [2]string{"Last failures", failureTable(failures)})
+		if text := output.FailureOutput(&failures[0]); text != "" {
+			out.texts = append(out.texts, [2]string{"Last output of the latest failure", text})
+		}
 	}
 	return out.print(x.d)
 }
@@ -226,6 +239,17 @@ func changeTable(changes []services.Event) string {
 	t := output.NewTable(&b, "TIME", "BY", "CHANGE")
 	for _, e := range changes {
 		t.Row(output.TimestampText(e.Time), e.User, e.Message)
+	}
+	_ = t.Flush() // a buffer accepts all writes
+	return b.String()
+}
+
+func failureTable(failures []services.Failure) string {
+	var b bytes.Buffer
+	t := output.NewTable(&b, "TIME", "REPLICA", "VERSION", "MESSAGE")
+	for _, f := range failures {
+		replica := resolve.ReplicaName(f.Service, services.Task{Slot: f.Slot})
+		t.Row(output.TimestampText(f.Time), replica, strconv.FormatUint(f.Version, 10), f.Message)
 	}
 	_ = t.Flush() // a buffer accepts all writes
 	return b.String()

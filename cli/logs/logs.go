@@ -29,7 +29,8 @@ which its agent got them. With -o json, both go to stdout, as one object per lin
 with the fields stream and line.
 
 You can read the output of an ended task until its agent needs the disk space. After
-that, the last 4 KiB of each stream remain for some days.
+that, the last 4 KiB of each stream remain for some days. The masters keep the last lines
+of a service's latest failures, and this prints those if the machine is lost.
 
 TASK is an ID, the beginning of an ID, or a name. If several tasks have the name, this
 prints the running one, or else the newest. --previous and --since add only tasks of the
@@ -186,7 +187,7 @@ func (l *logPrinter) endedWithName(ctx context.Context, principal, name string, 
 // withoutOtherElements removes the tasks of other jobs from all if t belongs to an array or a gang, whose elements share one name.
 func withoutOtherElements(all []views.Task, t *views.Task) []views.Task {
 	element, _ := services.JobOf(t.ID)
-	// An agent's record lacks OneOff, so the ID must decide. That of a replica ends with 12 hex digits, which exceed MaxIndex.
+	// A record of release 0.1.0 lacks OneOff, so the ID must decide. That of a replica ends with 12 hex digits, which exceed MaxIndex.
 	if _, index, ok := services.SplitElementID(element); !t.BuiltIn || !ok || index > services.MaxIndex {
 		return all
 	}
@@ -251,7 +252,7 @@ func (l *logPrinter) print(ctx context.Context, t *resolve.KnownTask, follow boo
 		return fmt.Errorf("task %s has no output, because the cluster refused it: %s", t.ID, output.OneLine(t.Message))
 	}
 	// err records why the sandbox could not be read. It is returned if there is no record either.
-	err := fmt.Errorf("task %s: its agent %s is not registered", t.ID, t.Agent)
+	err := t.AwayError()
 	if t.IsOnRegisteredAgent() {
 		log := l.logOf(t)
 		switch err = l.read(ctx, log, t, follow); {
@@ -270,11 +271,11 @@ func (l *logPrinter) print(ctx context.Context, t *resolve.KnownTask, follow boo
 	}
 	// Only ended tasks have a history record.
 	if !t.HasEnded() || ctx.Err() != nil {
-		return err
+		return unreadError{err}
 	}
 	t, recordErr := resolve.WithRecord(ctx, l.op, t)
 	if recordErr != nil || !t.Recorded {
-		return errors.Join(err, recordErr)
+		return unreadError{errors.Join(err, recordErr)}
 	}
 	if err := neverStarted(t); err != nil && t.Stdout+t.Stderr == "" {
 		return err

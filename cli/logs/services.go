@@ -29,17 +29,37 @@ const maxLogReplicas = 30
 
 // replicasSince returns the tasks of the selected services that have run since a time, the oldest first.
 func (l *logPrinter) replicasSince(ctx context.Context, s resolve.Selection, begin time.Time) (list []resolve.Replica, err error) {
+	failures, err := l.storedFailures(ctx, s, begin)
+	if err != nil {
+		return nil, err
+	}
 	for _, service := range s.All() {
+		var past []resolve.Replica
 		ended, err := l.endedWithName(ctx, teams.Principal(s.Project.Team), s.Project.Name+"/"+service.Name, begin, client.Everything)
 		if err != nil {
 			return nil, err
 		}
 		for _, x := range ended {
-			t := services.Task{ID: x.ID, Slot: x.Slot}
+			t := services.Task{ID: x.ID, Slot: x.Slot, AgentID: x.Agent, Host: x.Host, Ended: x.Ended}
+			t.State = "TASK_" + strings.ToUpper(string(x.State))
+			r := s.ReplicaOf(service.Name, t)
+			if x.Project == "" { // a record of release 0.1.0 lacks the replica's number
+				r.Label = service.Name
+			}
 			if x.Framework == s.Project.FrameworkID && (s.Slot < 0 || s.Slot == t.Slot) && x.State != views.TaskError {
-				list = append(list, resolve.Replica{Label: resolve.ReplicaName(service.Name, t), FullID: s.FullID(t), Task: t})
+				past = append(past, r)
 			}
 		}
+		for _, f := range failures { // those that no agent has reported
+			if f.Scope.Service == service.Name && !slices.ContainsFunc(past, func(r resolve.Replica) bool { return r.ID == f.ID }) {
+				later := slices.IndexFunc(past, func(r resolve.Replica) bool { return r.Ended.After(f.Ended) })
+				if later < 0 {
+					later = len(past)
+				}
+				past = slices.Insert(past, later, f)
+			}
+		}
+		list = append(list, past...)
 		list = append(list, s.ReplicasOf(service.Name, s.Tasks(service, false /* ended */))...)
 	}
 	return list, nil
@@ -79,6 +99,12 @@ func (l *logPrinter) printServices(
 			return err
 		}
 		found := s.Replicas(previous)
+		if previous && len(found) == 0 { // the replica that failed is gone
+			if found, err = l.storedFailures(ctx, s, time.Time{}); err != nil {
+				return err
+			}
+			found = found[:min(len(found), 1)]
+		}
 		if !since.IsZero() {
 			if found, err = l.replicasSince(ctx, s, since); err != nil {
 				return err
@@ -111,8 +137,9 @@ func (l *logPrinter) printServices(
 }
 
 // printReplicas prints the output of one task after the other. If there are several, each line has a label.
-func (l *logPrinter) printReplicas(ctx context.Context, list []resolve.Replica, asJSON bool) (err error) {
+func (l *logPrinter) printReplicas(ctx context.Context, list []resolve.Replica, asJSON bool) error {
 	var mu sync.Mutex
+	var results []error
 	width := 0
 	for _, r := range list {
 		width = max(width, len(r.Label))
@@ -120,14 +147,18 @@ func (l *logPrinter) printReplicas(ctx context.Context, list []resolve.Replica, 
 	for _, r := range list {
 		if len(list) > 1 || asJSON || l.timestamps {
 			l.noLabels = l.noLabels || len(list) == 1
-			err = errors.Join(err, l.printLabelled(ctx, r, width, &mu, asJSON, false /* follow */))
+			results = append(results, l.printLabelled(ctx, r, width, &mu, asJSON, false /* follow */))
 			continue
 		}
 		l.stdout = l.d.Stdout
 		l.stderr = l.d.Stderr
-		err = l.printByID(ctx, r.FullID, false /* follow */)
+		err := l.printReplica(ctx, r, false /* follow */)
+		if errors.As(err, new(leftOutError)) {
+			err = fmt.Errorf("%s: %w", r.Label, err)
+		}
+		return err
 	}
-	return err
+	return l.reportLeftOut(results)
 }
 
 // mergedOutput is what the followers of one command share.
@@ -248,7 +279,7 @@ func (l *logPrinter) printLabelled(ctx context.Context, r resolve.Replica, width
 	stdout, stderr := writer("stdout", l.d.Stdout), writer("stderr", l.d.Stderr)
 	l.stdout = stdout
 	l.stderr = stderr
-	if err := errors.Join(l.printByID(ctx, r.FullID, follow), stdout.Flush(), stderr.Flush()); err != nil {
+	if err := errors.Join(l.printReplica(ctx, r, follow), stdout.Flush(), stderr.Flush()); err != nil {
 		return fmt.Errorf("%s: %w", r.Label, err)
 	}
 	return nil

@@ -1,10 +1,7 @@
 package project
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -13,7 +10,6 @@ import (
 	"mezzo/api/services"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
-	"mezzo/cli/internal/resolve"
 )
 
 // ServicesCommand returns `mezzo services`.
@@ -70,91 +66,4 @@ func otherTeamsHint(ctx context.Context, op *cmdutil.Operator, project string) s
 		names = append(names, "team "+p.Team)
 	}
 	return "; `mezzo services --all` lists those of " + output.DistinctText(names)
-}
-
-func eventsCommand(d cmdutil.Deps) *cobra.Command {
-	var follow bool
-	cmd := &cobra.Command{
-		Use:   "events [PROJECT|SERVICE]",
-		Short: "Print what has happened to your services",
-		Long: `Print the events of your team's services and runs, with the author of each change. Changes and rollouts
-survive a restart of the masters. Only the leader's memory has the events of tasks.
-
-` + resolve.ServiceNaming,
-		Example: `  mezzo services events shop
-  mezzo services events -f -o json`,
-		Args:              cmdutil.ArgCount("", 0, 1),
-		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.ServiceNames),
-	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "go on printing new events")
-	scope := &services.Scope{}
-	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		c, err := resolve.LoadCatalog(ctx, d, op, *scope)
-		if err != nil {
-			return err
-		}
-		if len(args) > 0 {
-			if *scope, err = eventScope(ctx, op, c, args[0]); err != nil {
-				return err
-			}
-		}
-		return readEvents(ctx, op, *scope, follow, func(e services.Event) (err error) {
-			if o.JSON() {
-				return json.NewEncoder(d.Stdout).Encode(e)
-			}
-			_, err = fmt.Fprintf(d.Stdout, "%s  %s\n", output.TimestampText(e.Time), output.OneLine(eventText(e)))
-			return err
-		})
-	})
-}
-
-// eventScope returns the project or service that ref names. It may be down, if it has events.
-func eventScope(ctx context.Context, op *cmdutil.Operator, c *resolve.Catalog, ref string) (services.Scope, error) {
-	s, err := c.FindWhole(ref)
-	if err == nil {
-		return s.Scope(), nil
-	}
-	var scope services.Scope
-	scope.Project, scope.Service, _ = strings.Cut(ref, "/")
-	if changes, _ := op.Services().Changes(ctx, scope, 1); errors.Is(err, resolve.ErrUnknown) && changes != nil && len(changes.Events) > 0 {
-		return scope, nil
-	}
-	return scope, err
-}
-
-// eventText returns the subject and the message of an event, and its user.
-func eventText(e services.Event) string {
-	subject := cmp.Or(strings.TrimSuffix(e.Project+"/"+e.Service, "/"), e.Task)
-	text := strings.TrimPrefix(subject+": "+e.Message, ": ")
-	if e.User != "" {
-		text += " by " + e.User
-	}
-	return text
-}
-
-// readEvents calls handle for each event that the leader remembers and, with follow, for each later one.
-func readEvents(ctx context.Context, op *cmdutil.Operator, scope services.Scope, follow bool, handle func(services.Event) error) error {
-	caughtUp := errors.New("caught up")
-	lines := 0
-	var start services.Event // the first line, which only opens the stream
-	err := op.Services().Events(ctx, scope, "", func(e services.Event) error {
-		lines++
-		switch {
-		case lines == 1:
-			start = e
-			return nil
-		case !follow && (e.Kind == services.Heartbeat || e.Time.After(start.Time)):
-			return caughtUp
-		case e.Kind == services.Gap:
-			op.Progress("some events are missing, because another master leads")
-			return nil
-		case e.Kind == services.Heartbeat:
-			return nil
-		}
-		return handle(e)
-	})
-	if errors.Is(err, caughtUp) {
-		return nil
-	}
-	return err
 }

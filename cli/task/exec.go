@@ -162,7 +162,7 @@ func runningTask(
 		doing := strings.TrimSuffix("still starting: "+output.OneLine(t.Message), ": ")
 		return nil, nil, nil, fmt.Errorf("task %s is %s; try again when `mezzo ps` shows it as RUNNING", t.ID, doing)
 	case !t.IsOnRegisteredAgent() || t.AgentView.Address == "":
-		return nil, nil, nil, fmt.Errorf("task %s: its agent %s is not registered", t.ID, t.Agent)
+		return nil, nil, nil, t.AwayError()
 	case t.Container == "":
 		return nil, nil, nil, fmt.Errorf("task %s has no container yet: it is %s", t.ID, output.StateWord(t.State))
 	}

@@ -53,11 +53,6 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 	if isDebug(path) {
 		actions, known = []access.Action{access.Diagnose}, true
 	}
-	if !known {
-		httpserve.SetReason(w, reasons.UnknownPath)
-		httpserve.Refuse(w, http.StatusNotFound, "no page at %.200s; docs/reference/web-api.md lists the paths that masters relay", r.URL.Path)
-		return
-	}
 	var agent core.AgentLocation
 	account := guard.Account(r.Context())
 	if err := h.loop().Inspect(account, func(c *core.Core) { agent = c.LocateAgent(ids.AgentID(id)) }); err != nil {
@@ -65,6 +60,15 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	switch {
+	case agent.Lost: // for any path, because clients ask here before they wait for an agent
+		w.Header().Set("Retry-After", "5")
+		httpserve.SetReason(w, reasons.AgentLost)
+		httpserve.Refuse(w, http.StatusServiceUnavailable, "machine %s does not answer; `mezzo agents` shows when it is back", agent.Hostname)
+		return
+	case !known:
+		httpserve.SetReason(w, reasons.UnknownPath)
+		httpserve.Refuse(w, http.StatusNotFound, "no page at %.200s; docs/reference/web-api.md lists the paths that masters relay", r.URL.Path)
+		return
 	case agent.Hostname == "":
 		httpserve.Refuse(w, http.StatusNotFound, "there is no agent %.100q", id)
 		return

@@ -87,10 +87,11 @@ func (o *Operator) Advise(err error) error {
 // AgentClient returns the client of an agent.
 func (o *Operator) AgentClient(a *views.Agent) *client.Agent {
 	to := o.Client.Agent(a.ID, a.Address)
-	to.Warn = o.Progress
 	if a.State == views.AgentSuspect || a.State == views.AgentDisconnected {
+		to = o.Client.SilentAgent(a.ID, a.Address)
 		to.HTTP.Transport = toSilentAgent{to.HTTP.Transport, a.Host}
 	}
+	to.Warn = o.Progress
 	return to
 }
 

@@ -18,7 +18,7 @@ import (
 const RegisteredStates = "active,deactivated,draining,drained,sick,suspect,disconnected"
 
 // FindAgent returns the registered agent that ref identifies by ID, host name or ID prefix. If a new leader still expects
-// that agent, it waits for it as a command does for an election.
+// that agent, it waits for it as a command does for an election, unless its machine is lost.
 //
 // Errors: ErrUnknown, among others.
 func FindAgent(ctx context.Context, op *cmdutil.Operator, ref string) (*views.Agent, error) {
@@ -37,6 +37,14 @@ func FindAgent(ctx context.Context, op *cmdutil.Operator, ref string) (*views.Ag
 				"agent %q: is unreachable; `mezzo agents` shows since when, and `mezzo agents rm` removes a machine that is lost for good", ref)}
 		case time.Since(start) > op.LeaderTimeout:
 			return nil, fmt.Errorf("agent %q has not reregistered with the new leader; check that it runs", ref)
+		}
+		awaited, err := MatchRef[views.Agent](ctx, op, "agents", ref, string(views.AgentReconnecting))
+		if err != nil {
+			return nil, err
+		}
+		if len(awaited.Items) > 0 && !slices.ContainsFunc(awaited.Items, func(a views.Agent) bool { return !a.Lost }) {
+			return nil, &unknownError{fmt.Sprintf(
+				"agent %q: does not answer; `mezzo agents` shows when it is back, and `mezzo agents rm` removes a machine that is lost for good", ref)}
 		}
 		notice.Remind("waiting for agent %s to reregister with the new leader", ref)
 		if err := pause.For(ctx, retry.Next()); err != nil {

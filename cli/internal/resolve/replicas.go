@@ -8,6 +8,7 @@ import (
 	"mezzo/api/mesos/v1"
 	"mezzo/api/services"
 	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
 )
 
 // Replica is a task of a service.
@@ -15,16 +16,35 @@ type Replica struct {
 	Label  string // such as "web.2"
 	FullID string
 	services.Task
+	Scope services.Scope // names its service
+	// Failure is set if only the masters still know the task.
+	Failure *services.Failure
 }
 
-// ReplicasOf returns the tasks that can have output.
+// isLost reports whether the agent of a task is out of reach.
+func isLost(t services.Task) bool {
+	return t.State == v1.TaskState_TASK_UNKNOWN.String() || t.State == v1.TaskState_TASK_UNREACHABLE.String()
+}
+
+// ReplicasOf returns the tasks that can have output. Those on silent agents come last.
 func (s Selection) ReplicasOf(service string, tasks []services.Task) (list []Replica) {
+	var lost []Replica
 	for _, t := range tasks {
-		if t.State == v1.TaskState_TASK_RUNNING.String() || t.State == v1.TaskState_TASK_KILLING.String() || t.WasReady || HasEnded(t) {
-			list = append(list, Replica{ReplicaName(service, t), s.FullID(t), t})
+		switch r := s.ReplicaOf(service, t); {
+		case isLost(t):
+			lost = append(lost, r)
+		case t.State == v1.TaskState_TASK_RUNNING.String() || t.State == v1.TaskState_TASK_KILLING.String() || HasEnded(t):
+			list = append(list, r)
 		}
 	}
-	return list
+	return append(list, lost...)
+}
+
+// ReplicaOf returns a task of one of the selected services as a Replica.
+func (s Selection) ReplicaOf(service string, t services.Task) Replica {
+	scope := s.Scope()
+	scope.Service = service
+	return Replica{Label: ReplicaName(service, t), FullID: s.FullID(t), Task: t, Scope: scope}
 }
 
 // Replicas returns the running tasks of each selected service, or its ended ones if it has none or previous is set.
@@ -78,6 +98,10 @@ func (s Selection) RunningTask() (string, error) {
 	}
 	if len(list) == 0 {
 		return "", fmt.Errorf("%s has no such running replica; `mezzo describe %s` shows its replicas", s, s)
+	}
+	if list[0].State == v1.TaskState_TASK_UNREACHABLE.String() {
+		return "", fmt.Errorf("the machine %s of %s does not answer; `mezzo agents` shows when it is back",
+			output.OneLine(list[0].Host), list[0].Label)
 	}
 	return list[max(0, slices.IndexFunc(list, func(r Replica) bool { return r.Ready }))].FullID, nil
 }

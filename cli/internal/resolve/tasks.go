@@ -40,6 +40,14 @@ func (t *KnownTask) IsOnRegisteredAgent() bool {
 	return t.AgentView != nil && t.AgentView.IsRegistered()
 }
 
+// AwayError returns the error for a task whose agent is not registered.
+func (t *KnownTask) AwayError() error {
+	if t.AgentView != nil && t.AgentView.Lost {
+		return fmt.Errorf("task %s: its machine %s does not answer; `mezzo agents` shows when it is back", t.ID, output.OneLine(t.AgentView.Host))
+	}
+	return fmt.Errorf("task %s: its agent %s is not registered", t.ID, t.Agent)
+}
+
 // WaitsFor says what must happen before the task can end.
 func (t *KnownTask) WaitsFor() string { return TaskWaitsFor(&t.Task, t.AgentView) }
 
@@ -93,6 +101,9 @@ func TaskOf(l *views.Lookup, ref string, includeEnded bool) (*KnownTask, error) 
 		return nil, &WaitingError{Task: &t.Task, recovered: l.Reconnecting}
 	case t != nil && (includeEnded || !t.HasEnded()):
 		return &KnownTask{*t, l.Agent}, nil
+	case len(l.Lost) > 0 && len(l.Lost) == l.Reconnecting && t == nil:
+		return nil, &unknownError{fmt.Sprintf("task %q: not found, but it may be on a machine that does not answer: %s; see `mezzo agents`",
+			ref, output.OneLine(output.Abridged(l.Lost, 3)))}
 	case l.Reconnecting > 0 && (t == nil || t.Name == ref): // a running task may have the same name
 		return nil, &unknownError{fmt.Sprintf("task %q: not found so far, but %s", ref, mayStillReport(l.Reconnecting))}
 	case t != nil:
@@ -162,7 +173,7 @@ func FindTask(ctx context.Context, op *cmdutil.Operator, ref string, includeEnde
 }
 
 // awaitTask is like TaskOf. A new leader knows a task's state only once its agent has reregistered, so awaitTask waits for
-// the agent, just as a command waits for an election.
+// the agent, just as a command waits for an election. It does not wait for a lost machine.
 func awaitTask(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref string, includeEnded bool) (*KnownTask, error) {
 	start := time.Now()
 	retry := liveness.NewRetry(backoff.Cluster)
@@ -171,10 +182,10 @@ func awaitTask(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref s
 		t, err := TaskOf(l, ref, includeEnded)
 		missing := errors.Is(err, ErrUnknown) || errors.As(err, new(*WaitingError)) ||
 			err == nil && t.State == views.TaskUnknown && t.AgentView != nil && t.AgentView.State == views.AgentReconnecting
-		if !missing || l.Reconnecting == 0 || time.Since(start) > op.LeaderTimeout {
+		if !missing || l.Reconnecting == len(l.Lost) || time.Since(start) > op.LeaderTimeout {
 			return t, err
 		}
-		notice.Remind("waiting: %s", shortage.NotReregistered(l.Reconnecting))
+		notice.Remind("waiting: %s", shortage.NotReregistered(l.Reconnecting-len(l.Lost)))
 		if err := pause.For(ctx, retry.Next()); err != nil {
 			return nil, err
 		}

@@ -27,6 +27,7 @@ type agent struct {
 	text  string         // host, in lower case
 	round uint64         // the Catalog.round of the Update that saw it last
 	heard bool           // it has been registered with this leader
+	lost  bool           // as in api.Agent
 
 	// parts splits its resources by the role that they are reserved for. The first has the unreserved ones.
 	parts   []api.Reservation
@@ -70,9 +71,13 @@ func stateOfAgent(a *core.Agent) api.AgentState {
 	return api.AgentActive
 }
 
+// maxLostHosts limits api.Lookup.Lost.
+const maxLostHosts = 100
+
 func (c *Catalog) updateAgents(s *core.Snapshot) {
 	clear(c.agents)
 	c.agents, c.troubledAgents, c.unheard = c.agents[:0], nil, nil
+	c.lostHosts = nil
 	c.agentStates, c.capacity = map[string]int{}, map[string]api.Amounts{}
 	for i := range s.Agents {
 		c.updateAgent(&s.Agents[i], stateOfAgent(&s.Agents[i]))
@@ -100,6 +105,14 @@ func (c *Catalog) updateAgents(s *core.Snapshot) {
 			}
 		}
 	}
+	for _, silent := range s.Suspects {
+		if a := c.agentByID[silent.ID]; a != nil && silent.Lost {
+			a.lost = true
+			if a.state == api.AgentReconnecting && len(c.lostHosts) < maxLostHosts {
+				c.lostHosts = append(c.lostHosts, a.host)
+			}
+		}
+	}
 	if len(c.agentByID) > len(c.agents) {
 		maps.DeleteFunc(c.agentByID, func(_ ids.AgentID, a *agent) bool {
 			if a.round == c.round {
@@ -118,6 +131,7 @@ func (c *Catalog) updateAgent(src *core.Agent, state api.AgentState) {
 		a = &agent{}
 		c.agentByID[src.ID] = a
 	}
+	a.lost = state == api.AgentUnreachable
 	a.heard = a.heard || state != api.AgentReconnecting && state != api.AgentUnreachable
 	if a.state == "" || a.src.Info != src.Info {
 		host := readable.Cut(cmp.Or(src.Info.GetHostname(), string(src.ID)), maxName)

@@ -76,7 +76,7 @@ func (c *Catalog) Agents(vis *Visibility, q *Query) (api.List[api.Agent], error)
 func (a *agent) show(vis *Visibility) api.Agent {
 	total, allocated := a.amounts(vis)
 	out := api.Agent{
-		ID: string(a.src.ID), Host: a.host, Address: a.src.Address, State: a.state, Deactivated: a.src.Deactivated,
+		ID: string(a.src.ID), Host: a.host, Address: a.src.Address, State: a.state, Deactivated: a.src.Deactivated, Lost: a.lost,
 		Since: shown(a.src.Registered), Version: readable.Cut(strings.TrimPrefix(a.src.Release, "mezzo "), maxName),
 		Zone:  readable.Cut(a.src.Info.GetDomain().GetFaultDomain().GetZone().GetName(), maxName),
 		Total: rounded(total), Allocated: rounded(allocated), Used: a.used.show(), Tasks: a.liveTasks(vis),

@@ -21,6 +21,7 @@ type Catalog struct {
 	agentByID      map[ids.AgentID]*agent // the same rows
 	agentStates    map[string]int         // how many agents have each state
 	troubledAgents []*agent               // those that need attention
+	lostHosts      []string               // as in api.Lookup.Lost; never changed in place
 	unheard        []string               // the hosts of the unreachable agents that this leader has never heard from
 	layout         layout                 // the order of the map
 

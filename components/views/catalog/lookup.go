@@ -39,7 +39,7 @@ func (c *Catalog) LookUpArchived(vis *Visibility, q *Query, records []*history.R
 }
 
 func (c *Catalog) lookUp(vis *Visibility, q *Query, rows iter.Seq[*task], recordOf func(*task) *history.Record) api.Lookup {
-	out := api.Lookup{Matches: []api.Task{}, Reconnecting: c.agentStates[string(api.AgentReconnecting)]}
+	out := api.Lookup{Matches: []api.Task{}, Reconnecting: c.agentStates[string(api.AgentReconnecting)], Lost: c.lostHosts}
 	wantsActive, explainer := slices.Contains(q.States, groupActive), newExplainer(c, vis)
 	all, best := matchTasks(q.Ref, rows)
 	if len(all) == 0 {

@@ -1,0 +1,44 @@
+package client
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mezzo/api/reasons"
+	"mezzo/api/web"
+	"mezzo/internal/httpcall"
+)
+
+// TestLostAgent checks that a call ends as soon as the leader calls the machine lost, and that the same client works when it is back.
+func TestLostAgent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isBack atomic.Bool
+		send := func(r *http.Request) (*http.Response, error) {
+			resp := &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(strings.NewReader("")), Request: r}
+			if strings.HasPrefix(r.URL.Path, web.RelayPath) {
+				resp.StatusCode = http.StatusServiceUnavailable
+				resp.Header.Set(reasons.Header, string(reasons.AgentLost))
+			} else if r.URL.Path == "/api/v1" { // the search for the leader
+				resp.StatusCode = http.StatusMethodNotAllowed
+			} else if r.URL.Host == "a1:5051" && !isBack.Load() {
+				<-r.Context().Done()
+				return nil, r.Context().Err()
+			}
+			return resp, nil
+		}
+		a := New(Config{HTTP: httpcall.Direct(httpcall.Transport(send)), Masters: Addresses{"m1:5050"}}).SilentAgent("id", "a1:5051")
+		began := time.Now()
+		if _, _, err := a.Read(t.Context(), Request{Path: "/state"}); ReasonOf(err) != reasons.AgentLost || time.Since(began) > time.Second {
+			t.Errorf("after %v on the fake clock: %v", time.Since(began), err)
+		}
+		isBack.Store(true)
+		if _, _, err := a.Read(t.Context(), Request{Path: "/state"}); err != nil {
+			t.Error(err)
+		}
+	})
+}
