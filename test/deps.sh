@@ -65,7 +65,13 @@ for group; do
 		dpkg-query -W -f='${Status}' "$p" 2>/dev/null | grep -q 'ok installed' || missing="$missing $p"
 	done
 done
-unpack() { case " $* " in *" native "*) "$(dirname "$0")/integration/site/neighbours.sh" ;; esac }
+unpack() {
+	case " $* " in *" native "*)
+		"$(dirname "$0")/integration/site/neighbours.sh"
+		"$(dirname "$0")/integration/evidence/rsyslog.sh"
+		;;
+	esac
+}
 if [ -z "$missing" ]; then
 	unpack "$@"
 	exit

@@ -109,6 +109,9 @@ test("a service says why it waits or fails, and an admin's command names the tea
   await expect(page.getByRole("main").locator(".status.tone-bad", { hasText: "failing" }).first()).toBeVisible();
   await link(page, "See what the failed task printed").click();
   await expect(page.getByRole("log")).toContainText("no database");
+  await open(page, "Services", `${project}/crash`);
+  await tab(page, "Logs");
+  await expect(section(page, "Last failures")).toContainText(/crash\.1.*status 3.*no database/s);
 
   await open(page, "Services", `${project}/huge`);
   await expect(page.getByRole("main")).toContainText("can't be placed");
