@@ -159,6 +159,14 @@ export interface ServiceEvent {
   severity?: string;
 }
 
+export interface Failure extends ServiceEvent {
+  slot?: number;
+  host?: string;
+  framework_id?: string;
+  output?: { stream: "stdout" | "stderr"; text: string }[];
+  no_output?: "empty" | "missing" | "forbidden";
+}
+
 export interface Command {
   verb: "scale" | "restart" | "retry" | "rollback" | "run";
   replicas?: number;

@@ -42,7 +42,19 @@ export function Replicas({ subject: { scope, project, service, readable } }: { s
     { title: "Agent", wide: true, cell: (task) => task.agent_id && <a href={to.agent(task.agent_id)}>{task.host}</a> },
     { title: "CPUs used / allocated", kind: "usage", wide: true, cell: bar("cpus") },
     { title: "Memory used / allocated", kind: "usage", wide: true, cell: bar("mem_bytes") },
-    { title: "Restarts", kind: "number", wide: true, cell: (task) => task.restarts ?? 0 },
+    {
+      title: "Restarts",
+      kind: "number",
+      wide: true,
+      cell: (task) =>
+        task.restarts && readable ? (
+          <a href={to.service(project.team, project.name, service.name, "logs")} title="The last failures, with their output">
+            {task.restarts}
+          </a>
+        ) : (
+          (task.restarts ?? 0)
+        ),
+    },
     { title: "Age", kind: "number", cell: (task) => <Age at={task.started} /> },
     {
       title: "Output",

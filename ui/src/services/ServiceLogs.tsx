@@ -5,6 +5,7 @@ import { count, unix } from "../lib/format";
 import { useParam } from "../lib/router";
 import { LogView } from "../logs/LogView";
 import { hasEnded, hasFailed, isStarting } from "../tasks/state";
+import { Failures } from "./Failures";
 import type { Subject } from "./subject";
 
 /** The tasks whose output one page follows at once. */
@@ -26,12 +27,15 @@ function ReplicaLogs({ subject }: { subject: Subject }) {
   const slots = [...new Set(tasks.map((task) => String(task.slot)))];
   const options = slots.map((value): Option => [value, `${subject.service.name}.${value}`]);
   return (
-    <Merged
-      key={slot}
-      subject={subject}
-      tasks={current.filter((task) => !slot || String(task.slot) === slot)}
-      picker={{ label: "Replica", value: slot, onChange: setSlot, options: [["", "All replicas"], ...options] }}
-    />
+    <>
+      <Merged
+        key={slot}
+        subject={subject}
+        tasks={current.filter((task) => !slot || String(task.slot) === slot)}
+        picker={{ label: "Replica", value: slot, onChange: setSlot, options: [["", "All replicas"], ...options] }}
+      />
+      <Failures subject={subject} slot={slot} />
+    </>
   );
 }
 
@@ -42,12 +46,15 @@ function RunLogs({ subject }: { subject: Subject }) {
   const run = number ? runs.find((r) => String(r.number) === number) : runs[0];
   const options = runs.map((r): Option => [String(r.number), `Run ${r.number}`]);
   return (
-    <Merged
-      key={run?.number}
-      subject={subject}
-      tasks={run?.tasks ?? []}
-      picker={{ label: "Run", value: number, onChange: setNumber, options: [["", "Latest run"], ...options] }}
-    />
+    <>
+      <Merged
+        key={run?.number}
+        subject={subject}
+        tasks={run?.tasks ?? []}
+        picker={{ label: "Run", value: number, onChange: setNumber, options: [["", "Latest run"], ...options] }}
+      />
+      <Failures subject={subject} slot="" />
+    </>
   );
 }
 
@@ -65,6 +72,7 @@ function Merged({ subject: { project, service }, tasks, picker }: { subject: Sub
   if (!placed.length && !picker.value)
     return <Empty title="No task has started">{service.message ?? "The output appears here once one does."}</Empty>;
   const failedFirst = (a: Replica, b: Replica) => Number(hasFailed(b.state)) - Number(hasFailed(a.state));
+  const lost = placed.filter((task) => task.state === "TASK_UNKNOWN" || task.state === "TASK_UNREACHABLE");
   const sources = placed
     .toSorted(failedFirst)
     .slice(0, maxSources)
@@ -81,6 +89,16 @@ function Merged({ subject: { project, service }, tasks, picker }: { subject: Sub
       {placed.length > maxSources && (
         <Notice tone="idle">
           This is the output of {maxSources} of {count(placed.length)} tasks. <code>mezzo logs</code> prints that of all.
+        </Notice>
+      )}
+      {lost.length > 0 && (
+        <Notice title="A machine does not answer">
+          New output is missing from{" "}
+          {lost
+            .slice(0, maxSources)
+            .map((task) => `${service.name}.${task.slot} on ${task.host}`)
+            .join(", ")}
+          .
         </Notice>
       )}
       <LogView merged sources={sources} name={`${project.name}-${service.name}`}>

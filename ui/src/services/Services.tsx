@@ -35,7 +35,19 @@ function ServiceList() {
       jobs={false}
       columns={[
         { title: "Ready", kind: "number", cell: ({ service }) => readyText(service) },
-        { title: "Restarts", kind: "number", wide: true, cell: ({ service }) => service.restarts ?? 0 },
+        {
+          title: "Restarts",
+          kind: "number",
+          wide: true,
+          cell: ({ project, service }) =>
+            service.restarts ? (
+              <a href={to.service(project.team, project.name, service.name, "logs")} title="The last failures, with their output">
+                {service.restarts}
+              </a>
+            ) : (
+              0
+            ),
+        },
         ...usage,
         { title: "Ports", wide: true, cell: ({ service }) => <span class="mono">{service.ports?.join(", ")}</span> },
       ]}
