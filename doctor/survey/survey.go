@@ -166,7 +166,9 @@ func (s *survey) sampleAgain(ctx context.Context, sampled time.Time) {
 // addMasters adds the members of the log. The caller's list may be incomplete or outdated, so it is only the fallback.
 func (s *survey) addMasters() {
 	for _, r := range s.facts.Earlier {
-		s.targets = append(s.targets, s.master(r.Addr))
+		t := s.master(r.Addr)
+		t.silent = r.Role == "unreachable"
+		s.targets = append(s.targets, t)
 	}
 	if len(s.targets) == 1 {
 		s.targets[0].via = s.Leader // such as the end of an SSH tunnel

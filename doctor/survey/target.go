@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mezzo/api/reasons"
 	"mezzo/api/web"
 	"mezzo/client"
 	"mezzo/doctor"
@@ -22,9 +23,10 @@ import (
 // Target is a master or an agent, and the way to ask it.
 type Target struct {
 	doctor.Daemon
-	HTTP *http.Client // adds the caller's login
-	via  string       // the address to call, if it is not Addr
-	id   string       // an agent's ID
+	HTTP   *http.Client // adds the caller's login
+	via    string       // the address to call, if it is not Addr
+	id     string       // an agent's ID
+	silent bool         // it is a master that the leader can't reach
 }
 
 // Limits on answers, which a hostile agent may send.
@@ -76,8 +78,18 @@ func (t *Target) examine(ctx context.Context) {
 		GotConn:     func(httptrace.GotConnInfo) { connected.Store(true) },
 		ConnectDone: func(_, _ string, err error) { connected.CompareAndSwap(false, err == nil) }, // before any TLS handshake
 	})
+	traced, giveUp := context.WithCancelCause(traced)
+	defer giveUp(nil)
+	if t.silent { // its machine is probably off
+		defer time.AfterFunc(liveness.Suspect, func() {
+			if !connected.Load() {
+				giveUp(fmt.Errorf("%w within %v", errNoAnswer, liveness.Suspect))
+			}
+		}).Stop()
+	}
 	_, header, err := t.send(traced, "/health", nil, maxJSONBytes, healthTimeout)
-	if status, answered := errors.AsType[*client.Error](err); err != nil && (!answered || status.Status == http.StatusBadGateway) {
+	status, answered := errors.AsType[*client.Error](err)
+	if err != nil && (!answered || status.Status == http.StatusBadGateway || status.Reason == reasons.AgentLost) {
 		t.Error, t.Accepted = err.Error(), connected.Load() && errors.Is(err, errNoAnswer)
 		return
 	}
