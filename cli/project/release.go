@@ -75,7 +75,7 @@ func printReleases(d cmdutil.Deps, all []services.Release) error {
 	err := t.Flush()
 	for _, r := range all {
 		if f := r.Failure; f != nil && f.Next != "" {
-			fmt.Fprintf(d.Stdout, "\n%s\nCause: %s\n", failureText(&r), output.OneLine(f.Cause))
+			fmt.Fprintf(d.Stdout, "\n%s: %s\n%s\n", output.OneLine(f.Service), output.OneLine(f.Cause), failureText(&r))
 		}
 	}
 	return err

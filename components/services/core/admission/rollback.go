@@ -122,7 +122,8 @@ func returnService(p *proposal.Proposal, way *release.Return, k *release.Kept) {
 		p.Refuse(errs.Invalid, name, "version %d exceeds a bound: %s", v.Number, errs.Text(v.Excess))
 	}
 	CheckService(p, k.Spec, s)
-	p.Rewrites = append(p.Rewrites, proposal.Rewrite{Service: name, Earlier: &state.Granted{Project: way.Project, Spec: k.Spec, Grant: k.Grant()}})
+	earlier := &state.Granted{Project: way.Project, Spec: k.Spec, Grant: k.Grant()}
+	p.Rewrites = append(p.Rewrites, proposal.Rewrite{Service: name, Earlier: earlier})
 
 	change := api.Change{Service: name, Action: api.Create, Version: 1}
 	if v != nil {
