@@ -39,7 +39,7 @@ func (j pullJob) private() bool { return len(j.creds) > 0 || j.ref.isUpload() }
 // pull is a pullJob under way, and the layerSource of its image. It is safe for concurrent use.
 type pull struct {
 	pullJob
-	store *Store
+	store *Store          // gets the image
 	ctx   context.Context // ends with the pull
 
 	done, total atomic.Int64             // bytes of blobs; total is 0 until the layers are known
@@ -122,7 +122,7 @@ func (p *pull) explainDenial(err error) error {
 		return err
 	}
 	const refused = "the registry refuses the login, or has no such image; check the name, or store a new login"
-	const missing = "the registry needs a login and the task has none, or it has no such image; check the name, or store one"
+	const missing = "the registry denies access without a login, or has no such image; check the name, or store a login"
 	text := missing
 	if p.loggedIn.Load() {
 		text = refused

@@ -150,7 +150,8 @@ var serviceRules = []rule{
 	{"x-mezzo.disk", Honoured, "reserves and limits the disk space of a task, such as `10g`"},
 	{"x-mezzo.revocable", Honoured, "`true` uses " +
 		"[idle CPUs or memory](../operation/oversubscription.md) of other tasks, which may take them back"},
-	{"x-mezzo.pull_secret", Honoured, "the [secret](../guides/secrets.md#pull-a-private-image) with a login for the image's registry, instead of the team's"},
+	{"x-mezzo.pull_secret", Honoured,
+		"the [secret](../guides/secrets.md#pull-a-private-image) with a login for the image's registry, instead of the team's"},
 }
 
 func updateKeys(parent string) string {

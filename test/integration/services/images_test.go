@@ -62,7 +62,7 @@ func TestImages(t *testing.T) {
 		user.Succeeds(read, "two,one,ab.")
 
 		registry.Misbehave(imagetest.Fault{Status: http.StatusForbidden})
-		user.Fails("mezzo up --pull", "can't pull 127.0.0.1:5000/db:1: the registry refuses", "No service has changed")
+		user.Fails("mezzo up --pull", "can't pull 127.0.0.1:5000/db:1: the registry denies access", "No service has changed")
 		user.Succeeds("mezzo down && mezzo up", "gets its earlier data")
 		user.Succeeds(read, "two,one,ab.")
 
