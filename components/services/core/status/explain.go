@@ -215,7 +215,7 @@ func (f *findings) explainUnreadyTask(s *state.Service) Message {
 		return Message{Text: checkText(t)}
 	case t.Runs():
 		return say("task on %s is not healthy", t.Host)
-	case t.Slot.Failures > 0 && t.Progress == "":
+	case t.Slot.Failures > 0 && t.Progress == "" && (!t.Slot.Available() || onProbation(t.Slot)): // A move is no retry.
 		return retrying(s, "the next one is starting")
 	}
 	return Message{Text: startText(f.unready)}

@@ -71,8 +71,10 @@ func summarizeComplete(s *state.Service) api.State {
 		case sl.Retired:
 		case failing(sl, s.Store.Now):
 			return api.Degraded
+		case t == nil && len(sl.Tasks) > 0 && sl.Tasks[0].Lost():
+			return api.Degraded
 		case t == nil:
-		case t.Unknown(), t.Frozen, hasClosedPort(t), t.Runs() && t.Unhealthy && (t.Proven || t.CheckFailure != ""):
+		case t.Unknown(), t.IsOrphan(), t.Frozen, hasClosedPort(t), t.Runs() && t.Unhealthy && (t.Proven || t.CheckFailure != ""):
 			return api.Degraded
 		case t.NotListening != "":
 			word = api.Starting
