@@ -2,9 +2,9 @@ import type { Service } from "../api/services";
 import { Age, Notice, Prose, Status, type Tone, toneOf } from "../components";
 import { capital, count } from "../lib/format";
 
-/** troubleOf names what is wrong with a service whose state looks good. */
-function troubleOf({ state, not_listening, last_outcome }: Service): string | undefined {
-  if (state === "healthy" && not_listening) return "not listening";
+/** troubleOf names what is wrong with a service whose state does not say it. */
+function troubleOf({ state, not_listening, ready, desired, last_outcome }: Service): string | undefined {
+  if (state === "degraded" && not_listening && ready >= desired) return "not listening";
   return state === "scheduled" && last_outcome === "failed" ? "last run failed" : undefined;
 }
 
