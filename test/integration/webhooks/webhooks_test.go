@@ -63,7 +63,7 @@ func (r *receiver) await(text string) {
 	r.n.Until("the receiver has "+text, func() bool { return strings.Contains(r.all(), text) })
 }
 
-// TestFailures follows one team's webhook through failed jobs, a receiver that is down, and a crash of the master.
+// TestFailures follows one team's webhook through failed jobs, a receiver that is down, a crash of the master and a bad release.
 func TestFailures(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1})
@@ -89,6 +89,14 @@ func TestFailures(t *testing.T) {
 		c.Masters[0].Start()
 		chat.await("Job frames has failed")
 		n.Expect("the messages", chat.all(), `3 of its 3 elements did not succeed`)
+
+		file := n.Write("app/compose.yaml", fmt.Sprintf(`
+services:
+  web: {image: %q, command: [sh, -c, "echo PRIVATE; exit 4"], restart: "no"}
+`, n.Busybox()))
+		shop.Fails("mezzo up -f " + file)
+		chat.await("Release 1 of app by shop has failed")
+		n.Expect("the messages", chat.all(), `Release 1 .*: web: its task on a1 exited with code 4\. Next: `)
 
 		stored := c.Masters[0].Sh("grep -rl " + token + " " + c.Masters[0].WorkDir() + " || true")
 		said += shop.Succeeds("mezzo webhooks ls -o json") + c.Masters[0].Log()
