@@ -60,7 +60,8 @@ as Healthchecks then alerts you when the whole cluster is dead.`,
 		if err != nil {
 			return err
 		}
-		added, err := op.Client.AddWebhook(ctx, webhooks.Addition{Name: *name, Address: strings.TrimSpace(address), Format: webhooks.Format(*format)})
+		addition := webhooks.Addition{Name: *name, Address: strings.TrimSpace(address), Format: webhooks.Format(*format)}
+		added, err := op.Client.AddWebhook(ctx, addition)
 		if err != nil {
 			return err
 		}
