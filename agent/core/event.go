@@ -170,7 +170,7 @@ func (MachineShutdown) isEvent()    {}
 
 // Owner identifies the owner of a container, and carries the container's limits.
 type Owner struct {
-	Framework ids.FrameworkID
+	Framework ids.FrameworkID // the ID of its framework
 	Task      ids.TaskID      // empty for an executor's container
 	Executor  ids.ExecutorID  // empty for a task's container
 	Group     ids.ContainerID // container of the task's group; empty if it is in none

@@ -23,6 +23,7 @@ import (
 	"mezzo/agent/sandbox/tasklog"
 	"mezzo/api/ids"
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 	"mezzo/internal/tenantfs/files"
 )
@@ -154,7 +155,7 @@ func (f *Forwarder) Run(ctx context.Context) {
 		}
 	})
 	for warned := false; ctx.Err() == nil; {
-		conn, err := (&net.Dialer{}).DialContext(ctx, "unix", f.cfg.Socket)
+		conn, err := liveness.Dial(ctx, "unix", f.cfg.Socket)
 		if err == nil {
 			warned = false
 			err = f.serve(ctx, conn)

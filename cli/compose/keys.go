@@ -116,7 +116,7 @@ var serviceRules = []rule{
 	{"use_api_socket", Refused, "agents have no Docker daemon; remove it"},
 	{"credential_spec", Refused, "it is for Windows; remove it"},
 	{"provider models", Refused, "it needs a plugin of Docker Compose; run the program as an ordinary service"},
-	{"logging", Adapted, "no effect: agents keep and rotate the output, and `mezzo logs` reads it; an operator can ship it (docs/operation/logs.md)"},
+	{"logging", Adapted, "no effect: agents keep and rotate the output, and `mezzo logs` reads it"},
 	{"attach", Adapted, "no effect: `mezzo up` prints no output of tasks; use `mezzo logs`"},
 	{"develop", Adapted, "no effect: run `mezzo up` again after a change"},
 
