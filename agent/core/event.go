@@ -175,8 +175,8 @@ type Owner struct {
 	Executor  ids.ExecutorID  // empty for a task's container
 	Group     ids.ContainerID // container of the task's group; empty if it is in none
 	Nested    bool            // an API caller owns the container (nested or standalone); the fields above are empty
-	Limits    isolator.Limits
-	Service   bool // the task is meant to run for ever, so the agent evicts jobs before it
+	Limits    isolator.Limits // of the container
+	Service   bool            // the task is meant to run for ever, so the agent evicts jobs before it
 
 	Principal string      // of the framework
 	Sandbox   workdir.Run // has the container's output
