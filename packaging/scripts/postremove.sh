@@ -21,5 +21,9 @@ if [ "$1" = purge ]; then
 fi
 
 rm -rf /run/systemd/system/mezzo-shutdown.service.d # see postinstall.sh
-[ ! -d /run/systemd/system ] || systemctl daemon-reload
+if [ -d /run/systemd/system ]; then
+	systemctl daemon-reload
+	# Without its file, this unit has no command, so its stop ends no task. It would otherwise stay active until a reboot.
+	systemctl stop mezzo-shutdown.service 2>/dev/null || true # fails if it is not active
+fi
 [ ! -d /var/lib/mezzo ] || echo "mezzo: volumes and the cluster's state stay in /var/lib/mezzo." >&2
