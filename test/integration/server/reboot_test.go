@@ -48,6 +48,7 @@ volumes:
 func (s *site) checkLastShutdown(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	log := s.Sh(t, n, "journalctl -q -b -1 -o cat _PID=1 | sed -n '/^Stopping mezzo-shutdown/,$p' | grep -iE 'mezzo|fail|timed out|killing'")
+	log = strings.ReplaceAll(log, "Mount disappeared even though umount process failed", "") // LVM's blkdeactivate was quicker
 	if bad := regexp.MustCompile(`(?im)^.*(failed unmounting|mezzo.*(failed|timed out|killing)).*$`).FindString(log); bad != "" {
 		t.Errorf("the last shutdown of %s has logged: %s", n.Name, bad)
 	}
