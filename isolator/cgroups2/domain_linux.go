@@ -19,6 +19,8 @@ type domain struct {
 	dir        string
 	diskLimits []isolator.DiskLimits // the container's own; a task group has none
 
+	limitMu sync.Mutex // held while a running container's memory.max is written
+
 	ioMu     sync.Mutex // held while CapIO writes
 	ioLifted bool       // the container is ending, and gets no more caps; guarded by ioMu
 

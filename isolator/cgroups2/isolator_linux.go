@@ -219,13 +219,23 @@ func (i *Isolator) useLeaf(s *specs.Spec, leaf string) {
 	})
 }
 
-// Usage reads the counters of a container or of a task group.
-func (i *Isolator) Usage(_ context.Context, id ids.ContainerID, u *isolator.Usage) error {
+// Usage reads the counters of a container or of a task group. If the kernel has let a container exceed its memory limit, Usage
+// has it enforce the limit.
+func (i *Isolator) Usage(ctx context.Context, id ids.ContainerID, u *isolator.Usage) error {
 	d, err := i.findContainerOrGroup(id)
 	if err != nil {
 		return err
 	}
-	return d.usage(u)
+	if err := d.usage(u); err != nil {
+		return err
+	}
+	i.mu.Lock()
+	limit := d.limits.MemLimitBytes
+	i.mu.Unlock()
+	if limit > 0 && u.MemCurrentBytes > uint64(limit)+overshootBytes {
+		d.enforceMemoryLimit(ctx)
+	}
+	return nil
 }
 
 // CPUTime reads only the CPU time of a container or of a task group.

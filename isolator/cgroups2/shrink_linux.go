@@ -50,6 +50,27 @@ func shrink(ctx context.Context, dir string, s Setting, pageBytes int64) (err er
 	return apply(dir, []Setting{s}, pageBytes)
 }
 
+// overshootBytes is how far a container may be above its memory limit before enforceMemoryLimit acts. The kernel charges in
+// batches, and lets a few small allocations pass.
+const overshootBytes = 4 << 20
+
+// enforceMemoryLimit writes the present memory.max again. The kernel then reclaims what exceeds it, or else kills the container.
+//
+// The kernel charges arriving packets even beyond the limit, because it can't wait at that moment (linux mm/memcontrol.c,
+// try_charge_memcg). It makes up for that at the container's next allocation, which a hostile one never makes.
+func (d *domain) enforceMemoryLimit(ctx context.Context) {
+	if !d.limitMu.TryLock() { // a new limit is being written
+		return
+	}
+	defer d.limitMu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond) // the samples of other containers wait
+	defer cancel()
+	path := filepath.Join(d.dir, memoryMaxFile)
+	if limit, err := os.ReadFile(path); err == nil {
+		_ = writeInterruptible(ctx, path, string(limit)) // the next sample tries again
+	}
+}
+
 // checkReclaimable returns an error if reclaim can't possibly bring the usage down to target. That
 // is the case if the cgroup may not swap and its anonymous and shared memory exceed target.
 //

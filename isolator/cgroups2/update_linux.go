@@ -71,7 +71,10 @@ func (i *Isolator) update(ctx context.Context, c isolator.Container) error {
 	if err := i.changeLimits(d, c.Limits, false /* shrink */); err != nil {
 		return err
 	}
-	if err := i.writeLimits(ctx, d.dir, settings, forLeaf); err != nil {
+	d.limitMu.Lock()
+	err = i.writeLimits(ctx, d.dir, settings, forLeaf)
+	d.limitMu.Unlock()
+	if err != nil {
 		return errors.Join(err, i.changeLimits(d, before, true /* shrink */))
 	}
 	// The container's limits are in force, so the group's memory limit may now be lowered too. The

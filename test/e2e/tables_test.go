@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	v1 "mezzo/api/mesos/v1"
 )
 
 // TestKernelTables lets a task take all that it can of the kernel's tables. The image has no program for that, so the machine's
@@ -31,5 +33,21 @@ func TestKernelTables(t *testing.T) {
 		if !strings.Contains(out, "status 137") && !strings.Contains(out, fmt.Sprint("status ", int(unix.ENOMEM))) {
 			t.Errorf("a task that takes contexts for asynchronous I/O ends with %s, want the lack of memory", out)
 		}
+	}
+}
+
+// TestUnreadDatagrams sends 90 MiB to the UDP sockets of a task with 32 MiB, which then neither reads nor allocates. The machine's
+// perl opens the sockets in the task's cgroup.
+func TestUnreadDatagrams(t *testing.T) {
+	s := setup(t)
+	s.startTask(t, "datagrams", []string{"--cpus=0.5", "--mem=32", "--mem-limit=32", "--network=host"}, "sleep", "3603")
+	const receive = `use Socket; $| = 1; for (1..500) { socket($s[$_], AF_INET, SOCK_DGRAM, 0) or die;
+		bind($s[$_], pack_sockaddr_in(20000 + $_, inet_aton("127.7.7.7"))) or die } print "bound\n"; sleep 3603`
+	const send = `use Socket; <STDIN> or die; socket(S, AF_INET, SOCK_DGRAM, 0) or die;
+		for $n (1..500) { send(S, "x" x 60000, 0, pack_sockaddr_in(20000 + $n, inet_aton("127.7.7.7"))) for 1..3 }`
+	s.sh(t, fmt.Sprintf(`procs="%s$(sed -n s/^0:://p /proc/$(pgrep -nfx 'sleep 3603')/cgroup)/cgroup.procs"
+		{ sh -c 'echo $$ >"$1" && exec perl -e "$0"' '%s' "$procs" </dev/null 2>/dev/null & } | perl -e '%s'`, cgroupRoot, receive, send))
+	if status := s.finalStatus(t, "datagrams"); status.GetReason() != v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY {
+		t.Errorf("the task has ended with %v, want its memory limit", status)
 	}
 }
