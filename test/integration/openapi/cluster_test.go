@@ -10,6 +10,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -270,6 +271,12 @@ func (c *checker) useCluster(cluster *native.Cluster) {
 	c.expect(http.StatusBadRequest, "POST /repository", `{}`)
 	c.succeed("GET /repository", "GET /webhooks")
 	c.expect(http.StatusBadRequest, "POST /webhooks", `{"address": "http://127.0.0.1:1/"}`)
-	c.expect(http.StatusNotFound, "POST /webhooks/test", `{"name": "chat"}`)
+	chat := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer chat.Close()
+	port := chat.URL[strings.LastIndex(chat.URL, ":"):]
+	native.NewUser(c.t, cluster.Master).Must(c.t, "acl", "allow", "team:default", "reach_addresses", "host"+port)
+	c.expect(http.StatusOK, "POST /webhooks", fmt.Sprintf(`{"address": %q}`, chat.URL))
+	c.expect(http.StatusOK, "POST /webhooks/test", `{"name": "chat"}`)
+	c.expect(http.StatusOK, "POST /webhooks/remove", `{"name": "chat"}`)
 	c.expect(http.StatusNotFound, "POST /webhooks/remove", `{"name": "chat"}`)
 }
