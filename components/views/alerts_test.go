@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"mezzo/api/services"
 )
@@ -16,12 +17,16 @@ func TestAlerts(t *testing.T) {
 	project := services.Project{
 		Name: "shop",
 		FailedRelease: &services.Release{
-			Number: 3, User: "ann", Failure: &services.ReleaseFailure{Service: "web", Cause: output, Brief: "it exited", WentBackTo: 2, Next: "fix"},
+			Number: 3, User: "ann",
+			Failure: &services.ReleaseFailure{
+				Time: time.Now(), Service: "web", Cause: output, Brief: "it exited", WentBackTo: 2, Next: "fix",
+			},
 		},
 		Services: []services.Service{
 			{Name: "db", State: services.IsDown, Desired: 1, Message: output, Detail: output, Outage: outage},
 			{Name: "web", State: services.Degraded, Desired: 2, Ready: 1},
-			{Name: "loop", State: services.Failing, Desired: 1, Ready: 1},
+			{Name: "loop", State: services.Failing, Desired: 1, Ready: 1, Failing: 1},
+			{Name: "limps", State: services.Failing, Desired: 3, Ready: 2, Failing: 1},
 			{Name: "old", State: services.Stopped},
 			{Name: "backup", Mode: "job", State: services.Scheduled, LastOutcome: services.GaveUp, Message: output, FailedRun: run},
 			{Name: "mail", Mode: "job", State: services.Scheduled, LastOutcome: services.Succeeded, FailedRun: run},
@@ -35,9 +40,10 @@ func TestAlerts(t *testing.T) {
 	}
 	want := []string{
 		"bad|shop/db is down|its machine h1 does not answer|recover",
-		"bad|Release 3 of shop by ann has failed, and the project has gone back to release 2|web: it exited|fix",
 		"good|shop/web is up again||",
+		"bad|Release 3 of shop by ann has failed, and the project has gone back to release 2|web: it exited|fix",
 		"unknown|||",
+		"good|shop/limps is up again||",
 		"good|shop/old is no longer meant to run||",
 		"bad|Run 4 of shop/backup has failed|it exited|run `mezzo logs shop/backup`",
 		"good|Run 4 of shop/mail has failed|it exited|run `mezzo logs shop/mail`",

@@ -186,12 +186,13 @@ func servicesOf(projects []services.Project) (all []catalog.Service) {
 				ref.Kind = api.KindJob
 			}
 			message := readable.Cut(cmp.Or(s.Message, p.Blocked), maxMessageBytes)
+			allLoop := s.State == services.Failing && s.Failing >= s.Desired // Such replicas are ready only between their crashes.
 			all = append(all, catalog.Service{
 				Ref: ref, Framework: p.FrameworkID, State: string(s.State), Message: message, Restarts: s.Restarts,
 				Reason: s.Reason, Detail: readable.Cut(s.Detail, maxMessageBytes),
 				NotListening: s.NotListening > 0, Changed: cmp.Or(s.Rollout, &services.Rollout{}).Started,
 				Well:      s.State == services.Healthy || s.OnlyClosedPort() || s.State == services.Completed || s.LastOutcome == services.Succeeded,
-				ShouldRun: s.Desired > 0, Serves: s.Ready > 0, Outage: s.Outage, FailedRun: s.FailedRun,
+				ShouldRun: s.Desired > 0, Serves: s.Ready > 0 && !allLoop, Outage: s.Outage, FailedRun: s.FailedRun,
 			})
 			if i == blamed {
 				all[len(all)-1].FailedRelease = p.FailedRelease

@@ -2,7 +2,7 @@ package core
 
 import "mezzo/components/services/core/status"
 
-// The verb "outages" shows what a webhook would learn: outages, failed rollouts, and failed jobs.
+// The verb "outages" shows what a webhook would learn: outages, failed rollouts, lost volumes, and failed jobs.
 func init() {
 	addVerbs(map[string]verb{"outages": func(w *world, _ []string) {
 		for _, p := range w.core.Projects(w.now, "", "") {
@@ -16,6 +16,11 @@ func init() {
 				if f := s.FailedRun; f != nil {
 					w.print("%s has failed in run %d: %s", s.Name, f.Number, f.Cause)
 				}
+			}
+		}
+		for _, v := range w.core.Volumes("") {
+			if v.Lost {
+				w.print("volume %s is lost", v.Name)
 			}
 		}
 		if f := w.core.FailedJobs(0); f.Count > 0 {

@@ -43,13 +43,13 @@ func problemOf(a webhooks.Alert, target api.Ref, detail string) api.Problem {
 
 func (x *Service) judgeOutage() webhooks.Alert {
 	a := webhooks.Alert{Topic: webhooks.Outage, Subject: x.Name, Verdict: webhooks.Good}
-	switch state := services.State(x.State); {
+	switch {
 	case x.Outage != nil:
 		a.Verdict, a.Title = webhooks.Bad, x.Name+" is down"
 		a.Since, a.Cause, a.Next = x.Outage.Since, x.Outage.Cause, x.Outage.Next
-	case !x.ShouldRun || state == services.Completed:
+	case !x.ShouldRun || services.State(x.State) == services.Completed:
 		a.Title = x.Name + " is no longer meant to run"
-	case !x.Serves || state == services.Failing: // A replica in a crash loop is ready only between its crashes.
+	case !x.Serves:
 		a.Verdict = webhooks.Unknown
 	default:
 		a.Title = x.Name + " is up again"

@@ -34,7 +34,7 @@ type Service struct {
 	Well         bool      // it is healthy or has completed, or its last run has succeeded
 	Changed      time.Time // when its latest rollout began
 
-	ShouldRun, Serves bool                // it has desired replicas; and ready ones
+	ShouldRun, Serves bool                // it has desired replicas; and ready ones, and not all are in a crash loop
 	Outage            *services.Outage    // as in the API for services
 	FailedRun         *services.FailedRun // likewise
 	FailedRelease     *services.Release   // of its project, with a Failure; only one of a project's services has it

@@ -51,6 +51,8 @@ func (rep *Reporter) explainOutage(s *state.Service) (cause, next string) {
 		return "its task on " + f.unready.Host + " is starting", ""
 	case !s.Rollout.Released():
 		return "it waits for a service that it depends on", ""
+	case s.Current.Spec.Global && !s.HasActiveSlot():
+		return "each agent that suits it is drained or gone", "run `mezzo agents`"
 	}
 	return "it has no task", ""
 }
