@@ -32,6 +32,11 @@ const (
 	pollInterval  = 250 * time.Millisecond
 	retryInterval = time.Second
 	saveInterval  = 2 * time.Second
+	// A container without new output rests between its turns, each time a little longer. One that has spoiled its files rests
+	// longest, because it can make each attempt to open them dear.
+	restStep    = 50 * time.Millisecond
+	maxRest     = 2 * time.Second
+	spoiledRest = 30 * time.Second
 	// turnBytes is about how much the Forwarder sends for one principal before the others have had their turns.
 	turnBytes = 256 << 10
 	// These limit the containers whose output waits. Further ones are left out.
@@ -59,13 +64,15 @@ type place struct {
 	Rest   [2][]byte `json:"rest,omitzero"` // of stdout and stderr: the beginning of a line, which is before Cursor and not sent yet
 }
 
-// source is a Source with its progress. Only Run changes Place and log, and it holds Forwarder.mu to change Place.
+// source is a Source with its progress. Only Run changes Place and the unexported fields, and it holds Forwarder.mu to change Place.
 type source struct {
 	Source
 	Place place `json:"place"`
 	Ended bool  `json:"ended,omitempty"` // the container writes no more
 
-	log *tasklog.Log // nil unless it is open
+	log  *tasklog.Log  // nil unless it is open
+	last time.Time     // of its last turn
+	rest time.Duration // until its next turn, unless it ends
 }
 
 func (s *source) close() {
@@ -230,7 +237,19 @@ func (f *Forwarder) turn(w *writer, id ids.ContainerID, s *source) (more bool, e
 	f.mu.Lock()
 	ended := s.Ended // before the read, so that the last turn sees all output
 	f.mu.Unlock()
+	if !ended && w.now.Sub(s.last) < s.rest {
+		return false, nil
+	}
 	more, readErr := s.read(w)
+	s.last = w.now
+	switch {
+	case readErr != nil:
+		s.rest = spoiledRest
+	case w.Cursor == s.Place.Cursor:
+		s.rest = min(s.rest+restStep, maxRest)
+	default:
+		s.rest = 0
+	}
 	done := ended && !more
 	if done {
 		w.finish()
@@ -256,9 +275,12 @@ func (f *Forwarder) turn(w *writer, id ids.ContainerID, s *source) (more bool, e
 	return more, nil
 }
 
-// read passes new output to w, and reports whether there may be more. It fails if the task has spoiled its files.
+// read passes new output to w, and reports whether there may be more. It fails if the task has spoiled its files, or they are gone.
 func (s *source) read(w *writer) (more bool, _ error) {
 	if s.log == nil {
+		if _, err := os.Stat(s.Sandbox); err != nil { // tasklog would take it for a sandbox without output
+			return false, err
+		}
 		o := tasklog.Options{Streams: streams[:], Lines: tasklog.All, Bytes: tasklog.All, Cursor: s.Place.Cursor}
 		log, err := tasklog.Open(files.Place{Root: s.Sandbox}, o)
 		if err != nil {

@@ -87,3 +87,77 @@ func TestRestart(t *testing.T) {
 		t.Errorf("it still has %v", left)
 	}
 }
+
+// rig gives turns to one container, whose sandbox is dir.
+type rig struct {
+	*Forwarder
+	t   *testing.T
+	dir string
+	now time.Time
+}
+
+func newRig(t *testing.T) *rig {
+	r := &rig{Forwarder: Open(Config{State: filepath.Join(t.TempDir(), "state")}), t: t, dir: t.TempDir(), now: time.Now()}
+	r.Add("c", Source{Sandbox: r.dir})
+	t.Cleanup(r.sources["c"].close)
+	return r
+}
+
+func (r *rig) write(name, text string) {
+	must(r.t, os.WriteFile(filepath.Join(r.dir, name), []byte(text), 0o600))
+}
+
+// after returns the messages of a turn that follows a pause.
+func (r *rig) after(d time.Duration) string {
+	var got strings.Builder
+	r.now = r.now.Add(d)
+	s := r.sources["c"]
+	_, err := r.turn(newWriter(bufio.NewWriter(&got), "h", s.Labels, s.Place, r.now), "c", s)
+	must(r.t, err)
+	return got.String()
+}
+
+// TestGaps checks that a message stands for output that is deleted while the Forwarder waits for its collector.
+func TestGaps(t *testing.T) {
+	r := newRig(t)
+	r.write("stdout", "one\n")
+	r.after(0)
+	must(t, os.Rename(filepath.Join(r.dir, "stdout"), filepath.Join(r.dir, "stdout.1")))
+	r.write("stdout", "two\n")
+	if got := r.after(time.Minute); strings.Contains(got, "gap=") || !strings.Contains(got, "] two") {
+		t.Errorf("after one rotation: %q", got)
+	}
+	must(t, os.Remove(filepath.Join(r.dir, "stdout")))
+	must(t, os.Remove(filepath.Join(r.dir, "stdout.1")))
+	r.write("stdout", "nine\n")
+	if got := r.after(time.Minute); strings.Count(got, "gap=") != 1 || !strings.HasSuffix(got, "] nine\n") {
+		t.Errorf("after many rotations: %q", got)
+	}
+
+	r = newRig(t)
+	r.End("c")
+	must(t, os.Remove(r.dir))
+	if got := r.after(0); !strings.Contains(got, "gap=") {
+		t.Errorf("after the removal of the sandbox: %q", got)
+	}
+}
+
+// TestRest checks that files are not read in each turn while they are quiet or spoiled, and that the end of a task does not wait.
+func TestRest(t *testing.T) {
+	quiet, spoiled := newRig(t), newRig(t)
+	must(t, os.Mkdir(filepath.Join(spoiled.dir, "stderr"), 0o700))
+	spoiled.after(0)
+	must(t, os.Remove(filepath.Join(spoiled.dir, "stderr")))
+	for range 100 {
+		quiet.after(time.Minute)
+	}
+	quiet.write("stdout", "late\n")
+	spoiled.write("stdout", "late\n")
+	if got := quiet.after(pollInterval) + spoiled.after(pollInterval); got != "" {
+		t.Errorf("the next turns have read %q", got)
+	}
+	spoiled.End("c")
+	if got := quiet.after(2*time.Second) + spoiled.after(0); strings.Count(got, "] late") != 2 {
+		t.Errorf("later turns have read %q", got)
+	}
+}

@@ -80,9 +80,9 @@ func newWriter(out *bufio.Writer, host string, l Labels, from place, now time.Ti
 func (w *writer) add(p tasklog.Piece) {
 	stream := slices.Index(streams[:], p.Stream)
 	w.at = w.now
-	if p.Skipped {
+	if p.Skipped || p.Overtaken {
 		w.finish()
-		w.gap(stream, "it was rotated away before it was sent")
+		w.gap(stream, "rotation was faster than the collector")
 	}
 	number := 0
 	for line := range bytes.Lines(p.Data) {
@@ -105,7 +105,7 @@ func (w *writer) add(p tasklog.Piece) {
 
 // gap writes a message that stands for missing output.
 func (w *writer) gap(stream int, why string) {
-	w.message(stream, ` gap="true"`, []byte("mezzo: some output is missing here, because "+why))
+	w.message(stream, ` gap="true"`, []byte("mezzo: output may be missing here, because "+why))
 }
 
 // finish writes the lines that lack their newline.

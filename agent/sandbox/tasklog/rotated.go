@@ -34,6 +34,8 @@ type file struct {
 	id    string // see files.Identity
 	inode uint64
 	size  int64 // when it was last measured
+
+	overtaken bool // see Piece.Overtaken; set until a piece has reported it
 }
 
 func open(p files.Place) (file, error) {
@@ -119,7 +121,11 @@ func (r *rotated) addNewer() error {
 	if len(r.files) > 0 {
 		id = r.files[len(r.files)-1].id
 	}
-	_, err := r.addUntil(id)
+	known := len(r.files)
+	found, err := r.addUntil(id)
+	if !found && known > 0 && len(r.files) > known {
+		r.files[known].overtaken = true
+	}
 	return err
 }
 

@@ -215,6 +215,9 @@ func (s *stream) read(lastRank int64, wholeRunes bool) (Piece, error) {
 		length = runeBoundary(data[:n], length, len(s.output.files) == 1)
 	}
 	p := Piece{Stream: s.name, Data: data[:length]}
+	if f := &s.output.files[0]; length > 0 {
+		p.Overtaken, f.overtaken = f.overtaken, false
+	}
 	s.offset += int64(length)
 	if s.budget > 0 {
 		s.budget += marksPerByte * int64(length)

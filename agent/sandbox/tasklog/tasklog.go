@@ -60,6 +60,8 @@ type Piece struct {
 	Data    []byte
 	Times   []web.LogTime // of the lines in Data
 	Skipped bool          // output before Data is missing
+	// Overtaken means that rotation has deleted the file before that of Data while the Log had it open. It may have deleted later ones too.
+	Overtaken bool
 }
 
 // Open returns the Log of the sandbox at top. The files need not exist yet.
