@@ -71,8 +71,15 @@ func (f *framework) runCommand(container string, command *v1.CommandInfo, onRunn
 		onRunning(s)
 	}
 	s := f.client.AwaitFirst(f.t, id, untilEnd)
+	if cameTooLate(s) {
+		return f.runCommand(container, command, onRunning)
+	}
 	return s, f.output(id)
 }
+
+// cameTooLate reports whether the master had rescinded the offer of a launch. A framework holds its offers while a task runs, and
+// the master may take them back at any moment, so each launch must be ready to try again.
+func cameTooLate(s *v1.TaskStatus) bool { return s.GetReason() == v1.TaskStatus_REASON_INVALID_OFFERS }
 
 // output returns the stdout file from the task's sandbox, or "" if the file does not exist.
 func (f *framework) output(task string) string {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -88,6 +89,9 @@ func (f *framework) perform(t *testing.T, text string, until v1.TaskState) []*v1
 	var statuses []*v1.TaskStatus
 	for _, task := range tasks {
 		statuses = append(statuses, f.client.AwaitFirst(t, task.GetName(), until))
+	}
+	if slices.ContainsFunc(statuses, cameTooLate) {
+		return f.perform(t, text, until)
 	}
 	return statuses
 }

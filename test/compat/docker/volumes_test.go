@@ -94,7 +94,11 @@ func (f *framework) withVolume(t *testing.T, id, createAt, launch string, until 
 		x.FrameworkId = f.client.FrameworkID()
 	}
 	f.client.Perform(t, []*v1.Offer{o}, ops...)
-	return f.client.AwaitFirst(t, taskID, until)
+	s := f.client.AwaitFirst(t, taskID, until)
+	if cameTooLate(s) {
+		return f.withVolume(t, id, createAt, launch, until)
+	}
+	return s
 }
 
 // volumeCase is a series of launches that use one new persistent volume.
