@@ -30,7 +30,9 @@ import (
 // Errors: errs.Unsupported if a context is not on this machine; those of reading the files.
 func (b Build) Sources(ctx context.Context) (string, error) {
 	dockerfile := cmp.Or(b.Dockerfile, "Dockerfile")
-	if !filepath.IsAbs(dockerfile) {
+	if b.Inline != "" {
+		dockerfile = "" // it has no ignore file of its own
+	} else if !filepath.IsAbs(dockerfile) {
 		dockerfile = filepath.Join(b.Context, dockerfile)
 	}
 	files, err := contextDigest(ctx, b.Context, dockerfile)

@@ -57,6 +57,10 @@ func TestSources(t *testing.T) {
 			t.Errorf("with an empty %s, a builder sees a.log, but the digest misses it", file)
 		}
 	}
+	inline, ignoreAll := Build{Inline: "FROM a"}, "echo '*' >Dockerfile.dockerignore"
+	if sources(ignoreAll, inline) == sources(ignoreAll+"; echo 2 >src/main", inline) {
+		t.Error("the ignore file of another Dockerfile hides an edit from an inline one")
+	}
 	if _, err := (Build{Context: "https://example.org/a.git"}).Sources(t.Context()); !errors.Is(err, errs.Unsupported) {
 		t.Errorf("a remote context: got %v, want errs.Unsupported", err)
 	}

@@ -162,7 +162,13 @@ func ReadEnvFile(ctx context.Context, o Options, name string) (*EnvFile, error) 
 		return nil, err
 	}
 	vars, values := newVariables(o.Environ), types.Mapping{}
-	if err := vars.parseEnv(name, data, "", values, vars.values.Resolve); err != nil {
+	lookup := func(key string) (string, bool) { // A forgotten export must not replace a password within another value of the file.
+		if value, inFile := values[key]; inFile {
+			return value, true
+		}
+		return vars.values.Resolve(key)
+	}
+	if err := vars.parseEnv(name, data, "", values, lookup); err != nil {
 		return nil, err
 	}
 	f := &EnvFile{Values: values, Visible: map[string]string{}}

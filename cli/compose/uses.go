@@ -7,6 +7,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v4"
 
 	"mezzo/api/lazy"
 	"mezzo/internal/sorted"
@@ -28,6 +29,12 @@ func (t *translator) findUses(ctx context.Context, o Options, files []types.Conf
 		for _, name := range variablesIn(value) {
 			uses = append(uses, use{name, service, key, hidden})
 		}
+	}
+	for _, f := range files { // These keys choose the project and its files, and the model lacks them.
+		var top struct{ Name, Include any }
+		_ = yaml.Unmarshal(f.Content, &top) // Load reports the error
+		add("", "name", top.Name, false)
+		add("", "include", top.Include, false)
 	}
 	for _, section := range []string{"services", "jobs", "networks", "volumes", "configs", "secrets"} {
 		definitions, _ := model[section].(map[string]any)

@@ -239,6 +239,7 @@ func (s *service) environment() {
 				s.refuse("env_file", "%s does not exist; create it, or add `required: false`", f.Path)
 			}
 		} else if err := s.vars.parseEnvFile(name, f.Format, fromFiles, lookup); err != nil {
+			s.vars.lacking = true // it may require a variable
 			s.refuse("env_file", "%s", errs.Text(err))
 		}
 	}

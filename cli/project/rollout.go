@@ -165,7 +165,7 @@ func (r *rollout) judge(ctx context.Context) (done bool, err error) {
 		if unchanged {
 			v = judgeUnchanged(s, idle, time.Since(r.began))
 		}
-		if !unchanged || v != succeeded || r.shown[c.Service] != "" {
+		if (!unchanged || v != succeeded || r.shown[c.Service] != "") && !r.soonHealthy(s, v) {
 			r.show(c.Service, text, s != nil && s.Reason == reasons.Retrying)
 		}
 		switch {
@@ -196,6 +196,14 @@ func (r *rollout) judge(ctx context.Context) (done bool, err error) {
 		return true, notReadyError(r.plan.Project, notReady)
 	}
 	return len(waiting) == 0, nil
+}
+
+// soonHealthy reports whether a new service only waits for the end of update_config.monitor. That gets a line only if it takes long.
+func (r *rollout) soonHealthy(s *services.Service, v verdict) bool {
+	if v != pending || s == nil || s.State != services.Starting {
+		return false
+	}
+	return s.Ready >= s.Desired && s.Message == "" && time.Since(r.changed) < 15*time.Second
 }
 
 func (r *rollout) service(name string) *services.Service {

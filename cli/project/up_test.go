@@ -4,6 +4,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"mezzo/api/services"
 	"mezzo/cli/compose"
@@ -71,6 +72,19 @@ func TestPlatformWarning(t *testing.T) {
 	}
 	if got := platformWarning("linux/arm64/v8", true, both) + platformWarning("linux/arm64", true, nil); got != "" {
 		t.Errorf("got %q for a platform that fits, or for unknown agents", got)
+	}
+}
+
+func TestShortTrialIsNotPrinted(t *testing.T) {
+	lines := 0
+	plan := &services.Plan{Changes: []services.Change{{Service: "web", Action: services.Create}}}
+	r := newRollout(cmdutil.Deps{}, &cmdutil.Operator{Progress: func(string, ...any) { lines++ }}, plan)
+	r.project = &services.Project{Services: []services.Service{{Name: "web", State: services.Starting, Desired: 2, Ready: 2}}}
+	for want, quiet := range []time.Duration{-time.Hour, time.Minute} {
+		r.changed = time.Now().Add(-quiet)
+		if done, _ := r.judge(t.Context()); done || lines != want {
+			t.Errorf("after %v: done is %t, with %d lines; want false, with %d", quiet, done, lines, want)
+		}
 	}
 }
 

@@ -67,7 +67,7 @@ func (u *upper) show(plan *services.Plan) {
 	u.shownPlan, u.shownQuestions = changes.String(), questions.String()
 }
 
-// showNotes prints the warnings about the services that get new tasks. For a new service, one line leads to the other notes.
+// showNotes prints the warnings about the services that get new tasks. For a new service, one line leads to the other adapted keys.
 func (u *upper) showNotes(plan *services.Plan) {
 	if u.verbose {
 		for _, text := range plan.Details {
@@ -86,7 +86,7 @@ func (u *upper) showNotes(plan *services.Plan) {
 		}
 		return actions[n.Service] == services.Create || actions[n.Service] == services.Update
 	})
-	if creates {
+	if creates && slices.ContainsFunc(u.file.Notes, func(n compose.Note) bool { return n.Outcome == compose.Adapted && !n.Warning }) {
 		u.op.Progress("`mezzo up --plan --verbose` lists what differs from Docker Compose")
 	}
 }

@@ -40,8 +40,8 @@ func loginCommand(d cmdutil.Deps) *cobra.Command {
 The command takes the login that ` + "`docker login` or `podman login`" + ` has stored on this machine, also in a
 credential helper. With --username, it reads a password or token from the terminal or from stdin instead.
 
-All members of the team can then run the images that the login can pull, so prefer a token that may only
-read. When it expires, agents still start the images that they have pulled for the team.`,
+Any member of the team can give the login to a task and so read it, so prefer a token that may only
+pull. When it expires, agents still start the images that they have pulled for the team.`,
 		Example: `  docker login ghcr.io && mezzo registry login ghcr.io
   echo "$TOKEN" | mezzo registry login ghcr.io --username deploy --password-stdin
   mezzo registry login docker.io --authfile - < config.json`,
