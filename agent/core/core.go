@@ -313,12 +313,18 @@ func (c *Core) attach(w *link.Welcome) {
 	c.agent = proto.CloneOf(c.agent)
 	c.agent.Id = w.GetAgentId()
 	c.master, c.attached = w.GetMaster(), true
+	hadOldLeader := c.killsUnhealthy
 	c.killsUnhealthy = !w.GetFeatures().Understands(features.HealthVerdicts)
+	upgraded := hadOldLeader && !c.killsUnhealthy
 	for _, e := range c.live {
 		e.stream.Rewind()
 		e.touch(c)
-		if e.life.State() == task.Running && e.hasOtherIP(c.cfg.IP) { // frameworks route traffic by the IP in the newest status
+		switch {
+		case e.life.State() != task.Running:
+		case e.hasOtherIP(c.cfg.IP): // frameworks route traffic by the IP in the newest status
 			c.stepTask(e, task.StatusChanged{Reason: v1.TaskStatus_REASON_AGENT_REREGISTERED, Message: "The agent has a new IP address"})
+		case upgraded && e.container.ports.served != "": // A leader of 0.1.0 has not stored the ports that the next update must serve.
+			c.stepTask(e, task.StatusChanged{})
 		}
 	}
 	c.operations.Rewind()

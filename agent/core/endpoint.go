@@ -15,7 +15,7 @@ type Endpoint struct {
 	Executor  bool            // it is an executor
 	Container ids.ContainerID // the container that it runs in
 	Ready     bool            // it is a task that runs, is healthy, awaits no port, and is neither frozen nor being killed
-	Fallback  bool            // it would be ready, but fails a check that it has passed before
+	Fallback  bool            // it would be ready, but fails a check that it has passed before, or lacks only some of its ports
 }
 
 // Endpoints returns the endpoints of c.
@@ -27,8 +27,12 @@ func (c *Core) Endpoints() iter.Seq[Endpoint] {
 				in = &x.container
 			}
 			own := Endpoint{Framework: ids.FrameworkID(e.framework.id()), ID: e.id(), Container: in.id}
-			if e.isUp() {
+			switch ports := &e.container.ports; {
+			case !e.isUp():
+			case ports.awaited == "":
 				own.Ready, own.Fallback = e.isHealthy(), e.probes.Loss() != ""
+			case ports.served != "": // It may open the other ports only for a client.
+				own.Fallback = e.isHealthy()
 			}
 			if in.exists && !yield(own) {
 				return
@@ -44,10 +48,10 @@ func (c *Core) Endpoints() iter.Seq[Endpoint] {
 	}
 }
 
-// isUp reports whether only its health check can keep the task from getting traffic.
+// isUp reports whether only its health check and its ports can keep the task from getting traffic.
 func (e *taskEntry) isUp() bool {
 	switch state := e.life.State(); {
-	case len(e.statuses) == 0 || e.container.frozenWhy != "" || e.container.ports.awaited != "":
+	case len(e.statuses) == 0 || e.container.frozenWhy != "":
 		return false
 	case state == task.Delivered:
 		// An executor is registering again after each restart of the agent.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -52,7 +53,7 @@ type portWatch struct {
 	missing string        // the last result, as in PortsChecked
 	reason  reasons.Code  // the code for missing
 
-	served  labels.PortList // the value for labels.Listening; it never loses a port
+	served  labels.PortList // the value for labels.Listening
 	awaited labels.PortList // the ports of labels.AwaitPorts on which the task has not listened yet
 }
 
@@ -123,7 +124,8 @@ func (c *Core) portsChecked(ev PortsChecked) {
 
 // record takes the result of a check, and reports whether the task's status changes.
 func (w *portWatch) record(ev PortsChecked) bool {
-	served := labels.ListPorts(slices.Concat(w.served.Ports(), ev.Served))
+	// A server that has closed all its ports is broken or restarts. One that has closed only some may open them only at times.
+	served := cmp.Or(labels.ListPorts(ev.Served), w.served)
 	awaited := labels.ListPorts(slices.DeleteFunc(w.awaited.Ports(), func(port int) bool { return slices.Contains(ev.Served, port) }))
 	if served == w.served && awaited == w.awaited {
 		// The first status has said that the task awaits its ports. To repeat that would cost each start a further update.

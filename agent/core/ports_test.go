@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/api/link"
@@ -83,7 +84,7 @@ func TestAwaitedPorts(t *testing.T) {
 		result.Container = e.container.id
 		c.Step(now, result)
 		last := e.statuses[len(e.statuses)-1]
-		got = append(got, fmt.Sprintf("%v: ready %t, awaits %q, listening %q, closed %q", now.Sub(epoch), e.isUp(),
+		got = append(got, fmt.Sprintf("%v: ready %t, awaits %q, listening %q, closed %q", now.Sub(epoch), endpointOf(c).Ready,
 			labels.Value(last.GetLabels(), labels.AwaitPorts), labels.Value(last.GetLabels(), labels.Listening),
 			labels.Value(last.GetLabels(), labels.NotListening)))
 		restarted := newPortWatch(e.info)
@@ -100,5 +101,43 @@ func TestAwaitedPorts(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func endpointOf(c *Core) Endpoint { return slices.Collect(c.Endpoints())[0] }
+
+// TestPortOfAMoment checks that a port that a server opens only at times, as for its setup, can't keep it from all traffic.
+func TestPortOfAMoment(t *testing.T) {
+	c := newTestCore()
+	e := runPublishing(c, "shop")
+	w := &e.container.ports
+	for _, served := range [][]int{{80, 3000}, {80}} {
+		c.Step(epoch, PortsChecked{Container: e.container.id, Served: served})
+	}
+	if w.served != "80" {
+		t.Errorf("the task claims the ports %s, although it has closed one", w.served)
+	}
+	w.awaited = "3000"
+	if got := endpointOf(c); got.Ready || !got.Fallback {
+		t.Errorf("a task that serves only some of its ports is %+v, want a fallback", got)
+	}
+	w.served = ""
+	if got := endpointOf(c); got.Ready || got.Fallback {
+		t.Errorf("a task that serves no port is %+v", got)
+	}
+}
+
+// TestPortsAfterUpgrade checks that the first leader that can store a task's ports hears of them, and only that one.
+func TestPortsAfterUpgrade(t *testing.T) {
+	c := newTestCore()
+	e := runPublishing(c, "shop") // under a leader of 0.1.0
+	c.Step(epoch, PortsChecked{Container: e.container.id, Served: []int{80}})
+	for _, want := range []bool{true, false} {
+		before := e.statuses[len(e.statuses)-1]
+		c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a").Proto(), Features: features.Link.Handshake("test")}})
+		c.Step(epoch, Detached{})
+		if after := e.statuses[len(e.statuses)-1]; (after != before) != want || labels.Value(after.GetLabels(), labels.Listening) != "80" {
+			t.Errorf("want a new status: %t; the last one is %v", want, after)
+		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // Listening is a label of the statuses of a service's running task. Its value is a PortList of the targets of its published TCP
-// ports on which it has listened at some time. An agent of 0.1.0 never sets it.
+// ports on which it listened when it last had any. An agent of 0.1.0 never sets it.
 const Listening = "mezzo.listening"
 
 // AwaitPorts is a label of a service's task. Its value is a PortList of targets of its published TCP ports. The task gets no traffic
