@@ -11,9 +11,10 @@ import (
 	api "mezzo/api/services"
 )
 
-// One verb serves the stories about readiness and trials:
+// Two verbs serve the stories about readiness and trials:
 //
 //	failed_versions SERVICE    shows those that are marked as failed
+//	listen TASK                it opens its port
 func init() {
 	addVerbs(map[string]verb{"failed_versions": func(w *world, args []string) {
 		var numbers []uint64
@@ -23,6 +24,10 @@ func init() {
 			}
 		}
 		w.print("failed versions: %v", numbers)
+	}, "listen": func(w *world, args []string) {
+		p := w.task(args[0])
+		p.notes.listens, p.notes.closed = true, ""
+		w.updates = append(w.updates, update{p.agent, p.status()})
 	}})
 }
 
@@ -90,7 +95,7 @@ var faultWords = regexp.MustCompile(`task on \S+ (failed|was |refuses|can't|is n
 func (w *world) checkHealthy() {
 	for _, p := range w.core.Projects(w.now, "", "") {
 		for _, s := range p.Services {
-			hasFault := s.Failing+s.NotListening > 0 || s.Reason != "" && s.Reason != reasons.SetAside
+			hasFault := s.Failing+s.NotListening > 0 || s.Reason != ""
 			if s.State == api.Healthy && (hasFault || faultWords.MatchString(s.Message)) {
 				w.fatalf("%s is healthy, with %d failing replicas and the message %q", s.Name, s.Failing, s.Message)
 			}

@@ -116,8 +116,10 @@ func isChanging(sl *state.Slot) bool {
 	switch {
 	case sl.Retired || sl.Done != "":
 		return false
+	case t != nil && t.Unknown():
+		return !t.Binding() && sl.Agent == "" // It soon gets a task on another machine.
 	case t != nil:
-		return !t.Unknown() && (t.Condemned || !t.Passed || t.Unheard())
+		return t.Condemned || !t.Passed || t.Unheard()
 	}
 	hasNoRoom := sl.Wants() && sl.Service.Store.Now.Sub(sl.Since) >= state.UnplacedTime
 	return !hasNoRoom && !slices.ContainsFunc(sl.Tasks, (*state.Task).Binding)

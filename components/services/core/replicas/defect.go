@@ -52,18 +52,22 @@ func noteServed(s *state.Service, v *state.Version) {
 		return
 	}
 	var served labels.PortList
-	known := false
+	tasks := 0
 	for _, t := range s.LiveTasks() {
 		checked := t.Listening != "" || t.NotListening != ""
 		switch {
 		case !checked || !t.Serving() || t.Version.Template != v.Template:
-		case known:
-			served = served.Common(t.Listening)
+		case tasks > 0:
+			served, tasks = served.Common(t.Listening), tasks+1
 		default:
-			served, known = t.Listening, true
+			served, tasks = t.Listening, 1
 		}
 	}
-	if known && served != v.Served {
-		v.Edit().Served = served
+	if tasks == 1 && v.Compared { // The task that is left may be the leader.
+		served = served.Common(v.Served)
+	}
+	if compared := v.Compared || tasks > 1; tasks > 0 && (served != v.Served || compared != v.Compared) {
+		r := v.Edit()
+		r.Served, r.Compared = served, compared
 	}
 }

@@ -107,7 +107,7 @@ func (p *pass) classify(sl *state.Slot) (current, old *state.Task) {
 		switch {
 		case current == nil && !outdated:
 			current, extra = t, nil
-		case outdated && !t.Serving():
+		case outdated && !t.Serving() && (!t.Spared || p.stopsFirst(t, p.Current)): // A spared task may serve as a fallback.
 		case old == nil || t.Serving():
 			old, extra = t, old
 		}
@@ -140,7 +140,7 @@ func (p *pass) reconcileSlot(sl *state.Slot) state.Want {
 	case old == nil:
 		return p.fill(sl, v)
 	case old.Node.Verdict >= state.Missing:
-	case sl.Turn == p.Rollout.ID || sl.Busy:
+	case sl.Turn == p.Rollout.ID || sl.Busy || old.Spared: // A replica that is not ready waits for no turn.
 		return p.replace(sl, old, v)
 	default:
 		p.queue = append(p.queue, sl)

@@ -38,6 +38,8 @@ type VersionRecord struct {
 	Trial   Trial  `json:"trial,omitzero"`
 	// Served has the targets of its published TCP ports on which all its ready tasks have listened, when it last had any.
 	Served labels.PortList `json:"served,omitempty"`
+	// Compared is set once it has had several such tasks. From then on, a single task adds no port to Served.
+	Compared bool `json:"compared,omitempty"`
 	// Digest is that of the image, if the spec names a tag. It is empty until it is known; see image.go.
 	Digest string `json:"digest,omitempty"`
 	// StandsFor is set for a placeholder, which is never launched: the hash of the version that a backup lacks. See package adoption.
@@ -215,7 +217,8 @@ func (s *Service) AddVersion(by Author, data []byte, digest string, patterns spe
 	}
 	for _, other := range []*Version{s.Stable(), s.Current, s.RunningPlaceholder(v.Hash)} {
 		if other != nil && other.Hash == v.Hash && other.mayHave(digest) && (other.IsPlaceholder() || !other.Spec.LacksEditsOf(v.Spec)) {
-			v.Template, v.Family, v.Served = other.Template, cmp.Or(other.Family, v.Family), other.Served
+			v.Template, v.Family = other.Template, cmp.Or(other.Family, v.Family)
+			v.Served, v.Compared = other.Served, other.Compared
 		}
 	}
 	return v

@@ -61,7 +61,7 @@ func summarizeReplicas(s *state.Service) api.State {
 
 // summarizeComplete returns the state of a service all of whose replicas are ready. It is healthy only if no fault is known.
 func summarizeComplete(s *state.Service) api.State {
-	if s.Rollout.IsPaused() || s.Current.Trial.Lost {
+	if s.Rollout.IsPaused() || s.Current.Trial.Lost || s.IsQuarantined() {
 		return api.Degraded
 	}
 	word := api.Healthy
