@@ -92,3 +92,54 @@ func TestRequestsOfFullTeam(t *testing.T) {
 		t.Errorf("a run: got %v", err)
 	}
 }
+
+// TestRollbackNeedsPowers checks the rollback of a project, which can replace, remove or bring back a service with powers.
+func TestRollbackNeedsPowers(t *testing.T) {
+	quiet := slog.New(slog.DiscardHandler)
+	rules := `{"use_host": [{"principals": {"values": ["ann"]}, "features": {"type": "NONE"}},
+		{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`
+	g, err := guard.New(guard.Config{Rules: rules}, guard.Deps{Log: quiet, Audit: quiet})
+	if err != nil {
+		t.Fatal(err)
+	}
+	job := func(name, image string, mounts ...spec.Mount) spec.Service { // It succeeds without a task.
+		task := spec.Task{Image: spec.Image{Name: image}, NetworkMode: spec.NoNetwork, Mounts: mounts}
+		return spec.Service{Name: name, Job: &spec.Job{Schedule: "@yearly"}, Task: task}
+	}
+	other, plain := job("other", "x"), job("s", "y")
+	mighty := job("s", "x", spec.Mount{Kind: spec.HostMount, Source: "/etc", Target: "/host"})
+	for name, c := range map[string]struct {
+		earlier, now []spec.Service
+		want         error
+	}{
+		"it has no powers": {[]spec.Service{other}, []spec.Service{other, plain}, nil},
+		"it stays":         {[]spec.Service{mighty}, []spec.Service{other, mighty}, nil},
+		"it regains them":  {[]spec.Service{mighty}, []spec.Service{plain}, errs.Forbidden},
+		"it is replaced":   {[]spec.Service{plain}, []spec.Service{mighty}, errs.Forbidden},
+		"it is removed":    {[]spec.Service{other}, []spec.Service{other, mighty}, errs.Forbidden},
+		"it comes back":    {[]spec.Service{other, mighty}, []spec.Service{other}, errs.Forbidden},
+	} {
+		one, _ := tenantsWith(nil)
+		one.term.guard = g
+		bob, now := access.Caller{Principal: "bob"}, time.Now()
+		one.core.Handle(now, event.Subscribed{})
+		for _, services := range [][]spec.Service{c.earlier, c.now} {
+			sub := api.Submission{Project: spec.Project{Name: "p"}, Prune: true}
+			for _, s := range services {
+				sub.Project.Services = append(sub.Project.Services, *s.Clone())
+			}
+			sub.Project.SetDefaults()
+			if _, err := one.core.Submit(now, sub, one.author(bob)); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			one.core.Flush(now)
+		}
+		back := api.Command{Scope: api.Scope{Project: "p"}, Verb: api.Rollback, DryRun: true}
+		if _, err := one.command(t.Context(), bob, back); err != nil {
+			t.Errorf("%s, with the powers: %v", name, err)
+		}
+		if _, err := one.command(t.Context(), access.Caller{Principal: "ann"}, back); !errors.Is(err, c.want) {
+			t.Errorf("%s, without the powers: got %v, want %v", name, err, c.want)
+		}
+	}
+}

@@ -70,13 +70,18 @@ func (r *record) isOpenFor(s *state.Service) bool {
 // hasLeft reports whether a service has another version than the release gives it. A restart may only have pulled a newer image.
 func (h *history) hasLeft(r *record, s *state.Service) bool {
 	v := h.versionIn(r, s.Name)
-	pulledAgain := v != nil && v.Spec.Task.Image.AlwaysPull && s.Has(v.SpecJSON) && s.CurrentNumber > v.Number
-	return !v.matches(s.Current) && !pulledAgain
+	return !v.matches(s.Current) && !v.wasPulledAgain(s)
 }
 
-// wasReverted reports whether a user has taken a service out of a release, with a rollback of that service.
+// wasPulledAgain reports whether a restart of this version has asked the registry for its image. k may be nil.
+func (k *Kept) wasPulledAgain(s *state.Service) bool {
+	return k != nil && k.Spec.Task.Image.AlwaysPull && s.Has(k.SpecJSON) && s.CurrentNumber > k.Number
+}
+
+// wasReverted reports whether a user has taken a service out of a release, with a rollback of that service. A scale
+// or a restart may have followed.
 func (h *history) wasReverted(r *record, s *state.Service) bool {
-	return s.Rollout.Trigger == state.Revert && h.hasLeft(r, s)
+	return !s.Rollout.WentBack() && h.hasLeft(r, s)
 }
 
 // Watch has the next call of Judge look at a service that has just been reconciled.
@@ -85,6 +90,7 @@ func (k *Keeper) Watch(s *state.Service) {
 	if h == nil {
 		return
 	}
+	h.noteRisks(s)
 	r := h.current()
 	m := r.member(s.Name)
 	// A restart, a retry or a start of a service takes over from the rollout that an open release waits for.
@@ -173,7 +179,7 @@ func (h *history) fail(s *state.Service, goBack func(*Return) error) {
 		f.Cause, f.Stays = "a user has rolled it back before the release had succeeded", "that user has chosen only one service"
 		f.Brief = f.Cause
 	}
-	f.Stays = cmp.Or(f.Stays, h.whyStay(undone, base))
+	f.Stays = cmp.Or(f.Stays, h.whyStay(s.Name, undone, base))
 	if f.Stays == "" {
 		way, err := h.undo(undone, base, fmt.Sprintf("release %d has failed because of %s", current.Number, s.Name))
 		if err == nil {
@@ -209,7 +215,7 @@ func lastTask(s *state.Service) (id string) {
 }
 
 // whyStay returns why only a person may undo some releases, or "".
-func (h *history) whyStay(undone []*record, base *record) string {
+func (h *history) whyStay(service string, undone []*record, base *record) string {
 	if base == nil {
 		return "there is no earlier release that has worked"
 	}
@@ -217,6 +223,9 @@ func (h *history) whyStay(undone []*record, base *record) string {
 		if why := r.whyIrreversible(); why != "" {
 			return why
 		}
+	}
+	if r := laterWork(undone, service); r != nil {
+		return fmt.Sprintf("that would also undo release %d by %s, which has worked", r.Number, r.User)
 	}
 	current := h.current()
 	for i := range current.Members {
@@ -233,4 +242,18 @@ func (h *history) whyStay(undone []*record, base *record) string {
 		return fmt.Sprintf("release %d has failed too", base.Number)
 	}
 	return ""
+}
+
+// laterWork returns a release that has succeeded after the one that has broken a service, and is by another user, or nil.
+func laterWork(undone []*record, service string) *record {
+	var culprit *record
+	for _, r := range slices.Backward(undone) {
+		switch {
+		case culprit == nil && r.change(service) != nil:
+			culprit = r
+		case culprit != nil && r.Outcome == api.Succeeded && r.User != culprit.User:
+			return r
+		}
+	}
+	return nil
 }

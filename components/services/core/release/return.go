@@ -56,6 +56,9 @@ func (r *Return) Finish(user string) {
 	}
 	h.save(r.to)
 	h.store.SetRelease(h.project(), r.to.Number)
+	for _, s := range h.project().Sorted() { // The releases that it has left no longer take their risks.
+		h.noteRisks(s)
+	}
 	h.trim()
 }
 
@@ -153,6 +156,8 @@ func (h *history) undo(undone []*record, base *record, why string) (*Return, err
 			way.Removed = append(way.Removed, s)
 		case before == nil:
 			return nil, fmt.Errorf("%s has no earlier version that has worked", name)
+		case s.Exists() && h.whyPulled(s, before) != "":
+			return nil, errors.New(h.whyPulled(s, before))
 		default:
 			way.Versions = append(way.Versions, before)
 		}

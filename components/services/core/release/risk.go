@@ -15,6 +15,9 @@ import (
 // It may then be another service under a new name: writers has the earlier images of the changed services with volumes.
 func riskOf(s *state.Service, before *Kept, writers map[string]bool) risk {
 	next := s.Current
+	if before != nil && before.Version == next { // It is only started, or tried again.
+		return ""
+	}
 	if next.Spec.OneShot() && next.Schedule == nil {
 		return migration
 	}
@@ -80,6 +83,9 @@ func (k *Keeper) WhyNoReturn(s *state.Service, to *state.Version) string {
 	if h == nil || Keep(to).matches(s.Current) {
 		return ""
 	}
+	if why := h.whyPulled(s, Keep(to)); why != "" {
+		return why
+	}
 	// An update that has replaced no replica yet is only abandoned. The earlier version has never stopped running.
 	live := s.LiveTasks()
 	unmoved := slices.ContainsFunc(live, func(t *state.Task) bool { return t.Version.Template == to.Template }) &&
@@ -100,6 +106,18 @@ func (k *Keeper) WhyNoReturn(s *state.Service, to *state.Version) string {
 		if c != nil && h.version(s.Name, c.Before).matches(to) && (base == nil || base.Outcome == api.Succeeded) {
 			break
 		}
+	}
+	return ""
+}
+
+// whyPulled returns what a return to a version would not undo if a restart has pulled another image. No release has that change.
+func (h *history) whyPulled(s *state.Service, to *Kept) string {
+	named := h.versionIn(h.current(), s.Name)
+	if !named.wasPulledAgain(s) || named.matches(s.Current) || !slices.Contains(versionsRun(s), s.CurrentNumber) {
+		return ""
+	}
+	if c := (change{Service: s.Name, Risk: riskOf(s, to, nil)}); c.Risk != "" {
+		return c.describe()
 	}
 	return ""
 }
@@ -130,23 +148,39 @@ func (h *history) catchUp() {
 		h.save(r)
 	}
 	for _, s := range h.project().Sorted() {
-		var ran []uint64
-		for _, t := range s.AllTasks() {
-			ran = append(ran, t.VersionNumber)
-		}
-		for _, t := range endedTasks(s) {
-			if !t.Running.IsZero() {
-				ran = append(ran, t.VersionNumber)
-			}
-		}
-		slices.Sort(ran)
-		for _, number := range slices.Compact(ran) {
-			if c, r := h.riskTakenBy(s, s.Version(number)); c != nil && !c.Started && number >= r.member(s.Name).Version {
-				c.Started = true
-				h.save(r)
-			}
+		h.noteRisks(s)
+	}
+}
+
+// noteRisks records the risks that the tasks of a service have taken. A task can get a version without a launch, as in a resize.
+func (h *history) noteRisks(s *state.Service) {
+	isOpen := func(r *record) bool {
+		c := r.change(s.Name)
+		return c != nil && c.Risk != "" && !c.Started
+	}
+	if !slices.ContainsFunc(h.releases, isOpen) {
+		return
+	}
+	for _, number := range versionsRun(s) {
+		if c, r := h.riskTakenBy(s, s.Version(number)); c != nil && !c.Started && number >= r.member(s.Name).Version {
+			c.Started = true
+			h.save(r)
 		}
 	}
+}
+
+// versionsRun returns the numbers of the versions whose tasks may run, or are remembered to have run.
+func versionsRun(s *state.Service) (numbers []uint64) {
+	for _, t := range s.AllTasks() {
+		numbers = append(numbers, t.VersionNumber)
+	}
+	for _, t := range endedTasks(s) {
+		if !t.Running.IsZero() {
+			numbers = append(numbers, t.VersionNumber)
+		}
+	}
+	slices.Sort(numbers)
+	return slices.Compact(numbers)
 }
 
 // endedTasks returns the ended tasks that a service remembers.

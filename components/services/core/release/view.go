@@ -139,7 +139,7 @@ func (h *history) describeMixture(r *record) string {
 	undone, _ := h.span(r.Failure.Service, h.hasLostTrial(r, h.store.Service(h.name, r.Failure.Service)))
 	var ours, earlier, both, removed []string
 	for _, name := range sorted.Keys(changesOf(undone)) {
-		s, v := h.store.Service(h.name, name), h.versionIn(r, name)
+		s := h.store.Service(h.name, name)
 		if !s.Exists() {
 			removed = append(removed, name)
 			continue
@@ -147,7 +147,7 @@ func (h *history) describeMixture(r *record) string {
 		if s.Current.Spec.Job != nil {
 			continue
 		}
-		hasOurs := v.matches(s.Current) && s.Rollout.Released()
+		hasOurs := !h.hasLeft(r, s) && s.Rollout.Released()
 		hasEarlier := slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool { return !hasOurs || !t.Version.IsCurrent() })
 		if s.Counts.Serving == 0 && s.Counts.Completed < s.Counts.Slots {
 			name += " (not ready)"

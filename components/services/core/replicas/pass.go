@@ -28,12 +28,14 @@ type pass struct {
 	moves    []*state.Task                  // must stop before they can move
 	roomless *bool                          // whether no agent may take a further task; nil until it is needed
 	down     int                            // the result of volume.MembersDown, and the replicas that this walk takes down
+	noReturn bool                           // the rollout is held, and only a person may return to the stable version
 }
 
 // reconcileSlots reconciles all slots of a service, and counts them. It reports whether it got through.
 func reconcileSlots(s *state.Service, placer *placement.Placer) bool {
 	p := pass{Service: s, placer: placer, sizes: map[*state.Version]sizing.Size{}, staying: map[*state.Node]int{}, down: volume.MembersDown(s)}
 	p.recovery.Service = s
+	p.noReturn = s.Rollout.Held() && rollout.IsPastReturn(s)
 	var counts state.ReplicaCounts
 	for _, sl := range s.Slots {
 		if s.Postponed() {
@@ -84,6 +86,9 @@ func (p *pass) versionFor(sl *state.Slot) *state.Version {
 	if p.changes(sl) {
 		return p.Current
 	}
+	if p.noReturn && sl.IsAhead() {
+		return nil
+	}
 	return p.Stable()
 }
 
@@ -120,6 +125,9 @@ func (p *pass) classify(sl *state.Slot) (current, old *state.Task) {
 
 // reconcileSlot stops the tasks that a slot no longer needs, and returns what it needs an offer for.
 func (p *pass) reconcileSlot(sl *state.Slot) state.Want {
+	if sl.Launched > p.CurrentNumber {
+		sl.Edit().Launched = 0
+	}
 	v := p.versionFor(sl)
 	if v != nil && v.Template != sl.Template {
 		sl.FollowTemplate(v.Template, p.earlierEnd(sl, v))

@@ -109,11 +109,16 @@ func AwaitDependencies(s *state.Service) {
 
 // failWait ends a rollout that has changed no task yet.
 func failWait(s *state.Service, why string) {
-	if s.Rollout.Replaces && s.CanRollBack() && s.Current.Spec.Job == nil {
+	if s.Rollout.Replaces && s.CanRollBack() && s.Current.Spec.Job == nil && !IsPastReturn(s) {
 		rollBack(s, why)
 	} else {
 		Fail(s, why)
 	}
+}
+
+// IsPastReturn reports whether an update has taken a replica beyond the stable version, and only a person may bring it back.
+func IsPastReturn(s *state.Service) bool {
+	return s.CanRollBack() && slices.ContainsFunc(s.Slots, (*state.Slot).IsAhead) && s.Store.Releases.WhyNoReturn(s, s.Stable()) != ""
 }
 
 // Release ends the rollout's wait for its dependencies.

@@ -50,6 +50,8 @@ type SlotRecord struct {
 	Turn     uint64 `json:"turn,omitempty"`
 	FailedIn uint64 `json:"failed_in,omitempty"`
 	Busy     bool   `json:"busy,omitempty"`
+	// Launched is the number of the version of its last launch, or 0 if the service has returned from that version.
+	Launched uint64 `json:"launched,omitempty"`
 }
 
 // Strikes counts the crashes of one replica in a Trial.
@@ -211,3 +213,6 @@ func (sl *Slot) Twin() *Task {
 	}
 	return nil
 }
+
+// IsAhead reports whether the last launch of an active slot had a later version than the stable one.
+func (sl *Slot) IsAhead() bool { return !sl.Retired && sl.Launched > sl.Service.StableNumber }
