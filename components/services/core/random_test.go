@@ -157,6 +157,15 @@ func playRandom(t *testing.T, r *rand.Rand) {
 		"any replicas=2 max=1 mem=400 , mon global"
 	do(good)
 	do("pass 30m")
+	if db := w.core.store.Service("p", "db"); !db.Exists() || db.Counts.Unplaced > 0 { // The old tasks of web may fill its agent.
+		onStop := w.onStop
+		w.onStop = nil
+		do("down web")
+		do("pass 1m")
+		w.onStop = onStop
+		do(good)
+		do("pass 30m")
+	}
 	if isInDoubt(w, "data") { // The user does what the agent's error says.
 		do("down db")
 		do("pass 1m")
