@@ -23,7 +23,7 @@ import (
 // That is "" if the noun itself lists.
 var listers = map[string]string{
 	"services": "", "jobs": "", "ps": "", "volumes": "", "agents": "", "frameworks": "", "roles": "", "authority": "",
-	"network": "services", "maintenance": "status", "queue": "",
+	"network": "services", "maintenance": "status", "queue": "", "releases": "",
 }
 
 // uncountable are the nouns that have only one form.

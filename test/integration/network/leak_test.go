@@ -25,9 +25,9 @@ var (
 const waveSize = 6
 
 // footprintScript prints what a task's network leaves on its host: devices, routes, neighbours, rules with
-// their elements, listening ports, and pinned namespaces.
+// their elements, listening ports, and pinned namespaces. Those in /run/netns belong to other tests, and come and go.
 const footprintScript = `ip -o link | cut -d: -f2; ip route; ip neigh show nud permanent; nft -s list ruleset
-	ss -Hltn | awk '{print $4}' | sort; grep nsfs /proc/mounts || true`
+	ss -Hltn | awk '{print $4}' | sort; grep nsfs /proc/mounts | grep -v ' /run/netns/' || true`
 
 // TestNoLeaks starts short tasks, and kills their agent at random moments of their launch and removal. Afterwards the
 // host and the master's lists must look as they did before.
