@@ -299,6 +299,8 @@ func judgeChange(c services.Change, s *services.Service) (verdict, string) {
 		return failed, fmt.Sprintf("version %d failed: %s", s.Rollout.Version, output.OneLine(cmp.Or(s.Rollout.Message, steadyMessage(s))))
 	case ours && s.Rollout.Version > c.Version:
 		return failed, fmt.Sprintf("another request has replaced version %d with %d", c.Version, s.Rollout.Version)
+	case c.Action == services.Update && s.Rollout != nil && s.Rollout.Version == s.Version && s.Version < c.Version:
+		return failed, fmt.Sprintf("a rollback has replaced version %d with %d", c.Version, s.Version)
 	case s.State == services.Failed || isCrashing(s) && s.Ready < s.Desired:
 		return failed, text
 	case ours && !s.NextRun.IsZero(): // the command does not wait for a scheduled run

@@ -111,12 +111,13 @@ func TestJudgeChange(t *testing.T) {
 		"updated":                           {services.Update, services.Healthy, 2, services.Succeeded, succeeded},
 		"healthy in the old version":        {services.Update, services.Healthy, 2, services.RolledBack, failed},
 		"replaced by a concurrent update":   {services.Update, services.Healthy, 3, services.Succeeded, failed},
+		"undone by a concurrent rollback":   {services.Update, services.Healthy, 1, services.Succeeded, failed},
 		"no room for the new replicas":      {services.Adjust, services.Waiting, 2, services.GaveUp, failed},
 		"an earlier update was rolled back": {services.Adjust, services.Healthy, 3, services.RolledBack, succeeded},
 		"updated, but not healthy yet":      {services.Update, services.Degraded, 2, services.Succeeded, pending},
 		"its tasks are stopping":            {services.Remove, services.Removing, 2, services.Succeeded, pending},
 	} {
-		s := &services.Service{State: row.state, Rollout: &services.Rollout{Version: row.version, Outcome: row.outcome}}
+		s := &services.Service{State: row.state, Version: row.version, Rollout: &services.Rollout{Version: row.version, Outcome: row.outcome}}
 		if got, text := judgeChange(services.Change{Action: row.action, Version: 2}, s); got != row.want {
 			t.Errorf("%s: got verdict %d (%s), want %d", name, got, text, row.want)
 		}
