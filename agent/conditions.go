@@ -49,7 +49,7 @@ type conditions struct {
 
 	tracker     health.Tracker                         // turns readings into conditions
 	latest      health.Reading                         // without the result of saveErr
-	shutdown    *condition.Condition                   // nil until the machine shuts down
+	stop        *condition.Condition                   // nil until announceStop
 	reclaimed   time.Time                              // when reclaim was last called
 	reported    []*condition.Condition                 // the conditions that the master has
 	forHandlers atomic.Pointer[[]*condition.Condition] // a copy, so that /health need not wait for the loop
@@ -126,20 +126,20 @@ func (c *conditions) refusal() error {
 	return c.tracker.Refusal()
 }
 
-// announceShutdown adds the condition that the machine shuts down. It lasts as long as the process.
-func (c *conditions) announceShutdown() {
-	c.shutdown = &condition.Condition{
-		Type: new(condition.ShuttingDown), Message: new("the machine shuts down, and the agent stops its tasks"),
-		Since: &v1.TimeInfo{Nanoseconds: new(time.Now().UnixNano())},
-	}
+// cleaningUp is the type of the condition of an agent with --recover=cleanup, which would kill each new task.
+const cleaningUp = "CLEANING_UP"
+
+// announceStop adds a condition that says why the agent stops its tasks. It lasts as long as the process.
+func (c *conditions) announceStop(kind, message string) {
+	c.stop = &condition.Condition{Type: &kind, Message: &message, Since: &v1.TimeInfo{Nanoseconds: new(time.Now().UnixNano())}}
 	c.publish()
 }
 
 // publish passes changed conditions on to the handlers and the master.
 func (c *conditions) publish() {
 	all := c.tracker.Conditions()
-	if c.shutdown != nil {
-		all = append(all, c.shutdown)
+	if c.stop != nil {
+		all = append(all, c.stop)
 	}
 	c.forHandlers.Store(&all)
 	c.report()

@@ -18,6 +18,7 @@ import (
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
 	"mezzo/api/checkpoint"
+	"mezzo/api/condition"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/internal/cadence"
@@ -131,7 +132,7 @@ func (l *loop) run(ctx context.Context) error {
 		case <-shutdown:
 			shutdown = nil
 			shutdownDeadline = time.After(l.cfg.ShutdownTimeout + exitTimeout)
-			l.conditions.announceShutdown()
+			l.conditions.announceStop(condition.ShuttingDown, "the machine shuts down, and the agent stops its tasks")
 			l.step(core.MachineShutdown{Limit: l.cfg.ShutdownTimeout})
 		case <-shutdownDeadline: // This is no error, because another process would only wait as long again.
 			l.log.Error("some containers have not ended even after SIGKILL; the shutdown goes on without them")

@@ -247,6 +247,7 @@ func (l *loop) resume() {
 	l.volumes.Persistent.AwaitOrphans()
 	l.records.recordMissed(l.core.View())
 	if l.cfg.Recover == RecoverCleanup {
+		l.conditions.announceStop(cleaningUp, "the agent stops its tasks, and then exits")
 		l.step(core.Stop{Why: "The agent was started with --recover=cleanup"})
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"mezzo/agent/inbox"
 	"mezzo/agent/masterlink/lease"
 	records "mezzo/api/checkpoint"
+	"mezzo/api/condition"
 	"mezzo/api/errs"
 	"mezzo/api/history"
 	"mezzo/api/ids"
@@ -242,6 +243,18 @@ func TestCleanup(t *testing.T) {
 		t.Errorf("%d containers are left", n)
 	}
 	prev.wantRunning(0)
+}
+
+// TestCleanupGetsNoTasks checks that the master does not offer an agent that would kill each new task.
+func TestCleanupGetsNoTasks(t *testing.T) {
+	prev := newStoppedAgent(t)
+	startAgentOn(t, prev.master.addr, prev.containers, func(c *Config) {
+		prev.config(c)
+		c.Recover, c.ExecutorShutdownGrace = RecoverCleanup, time.Hour // the stubborn task keeps the agent running
+	})
+	if got := condition.Types(prev.master.accept().welcome("a1").GetConditions()); got != cleaningUp {
+		t.Errorf("the Hello has the conditions %q, want %s", got, cleaningUp)
+	}
 }
 
 // TestRestartWithTooFewResources checks that an agent refuses to restart with fewer resources than its tasks use,
