@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -104,6 +105,7 @@ func RollbackCommand(d cmdutil.Deps) *cobra.Command {
 		Long: `Return a project to its last release that has worked: all services get their images, variables and
 uploaded files back. Services that were added since are removed, and removed ones return. No job
 runs again, no volume is deleted, and data stays as it is. ` + "`mezzo releases` lists the releases." + `
+If a failed release has gone back by itself, it changes nothing unless you add --to.
 
 With SERVICE, only that service returns to an earlier version; ` + "`mezzo describe SERVICE` lists them.",
 		Example: `  mezzo rollback                 # the project of the Compose file in this directory
@@ -179,5 +181,30 @@ func (r *rollout) withRelease(err error) error {
 	if failed := r.failedRelease(); err != nil && failed != nil && failed.Failure.WentBackTo == 0 {
 		return fmt.Errorf("%w\n%s", err, failureText(failed))
 	}
+	if err != nil && !r.crashing.IsZero() && r.failedRelease() == nil {
+		return fmt.Errorf("%w\nrelease %d can still fail, and go back by itself; `mezzo releases %s` shows it",
+			err, r.plan.Release, r.plan.Project)
+	}
 	return err
+}
+
+// crashLoopWait limits the wait for a crash loop to fail a release. Some crashes never do, such as those without a dependency.
+const crashLoopWait = 2 * time.Minute
+
+// awaitsCrashLoop reports whether a service crashes after its rollout has succeeded, and the masters are likely to fail the plan's
+// release for that soon. s may be nil.
+func (r *rollout) awaitsCrashLoop(c services.Change, s *services.Service) bool {
+	if s == nil || r.plan.Replaces == nil || c.Action != services.Create && c.Action != services.Update {
+		return false
+	}
+	current := r.project.Release
+	mayFail := current != nil && current.Number == r.plan.Release && current.Failure == nil && current.RolledBack.IsZero()
+	rolledOut := s.Rollout != nil && s.Rollout.Version == c.Version && s.Rollout.Outcome == services.Succeeded
+	if !mayFail || !rolledOut || !isCrashing(s) {
+		return false
+	}
+	if r.crashing.IsZero() {
+		r.crashing = time.Now()
+	}
+	return time.Since(r.crashing) < crashLoopWait
 }

@@ -77,6 +77,8 @@ type rollout struct {
 	changed time.Time         // when the last line was added to seen
 	moving  map[string]bool   // the IDs of the tasks that a rebalance has wanted to move
 	adopted map[string]uint64 // the versions of the rollouts that an earlier command has begun, by service; see adopt
+
+	crashing time.Time // when a service of the release was first seen to crash after its rollout; see awaitsCrashLoop
 }
 
 func newRollout(d cmdutil.Deps, op *cmdutil.Operator, plan *services.Plan) *rollout {
@@ -160,6 +162,9 @@ func (r *rollout) judge(ctx context.Context) (done bool, err error) {
 		v, text := judgeChange(c, s)
 		if c.Action == services.Adjust && s != nil {
 			v, text = r.judgeMoves(s, v, text)
+		}
+		if v == failed && r.awaitsCrashLoop(c, s) {
+			v = pending
 		}
 		unchanged := c.Action == services.Unchanged && s != nil
 		if unchanged {

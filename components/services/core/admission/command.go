@@ -69,6 +69,7 @@ func (pl *Planner) ProposeCommand(cmd api.Command) *proposal.Proposal {
 		proposeStart(p, all, selected)
 	case cmd.Verb == api.Scale:
 		pl.proposeScale(p, selected[0], cmd.Replicas)
+		pl.releases.ForgetScale(p, selected[0])
 	case cmd.Verb == api.RunNow:
 		pl.proposeRun(p, selected[0])
 	case cmd.Verb == api.Restart:

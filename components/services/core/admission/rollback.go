@@ -12,6 +12,7 @@ import (
 	"mezzo/components/services/core/state"
 	"mezzo/components/services/core/volume"
 	"mezzo/components/services/core/workload"
+	"mezzo/internal/sorted"
 )
 
 // GoBack returns a project from a failed release. It asks no question about data: it refuses instead.
@@ -20,8 +21,27 @@ import (
 func (pl *Planner) GoBack(way *release.Return) error {
 	p := proposal.New(pl.store, way.Project)
 	pl.proposeReturn(p, way)
-	_, err := p.Apply()
-	return err
+	if _, err := p.Apply(); err != nil {
+		return err
+	}
+	for _, name := range sorted.Keys(way.Scales) {
+		pl.restoreScale(pl.store.Service(way.Project, name), way.Scales[name])
+	}
+	return nil
+}
+
+// restoreScale repeats a user's scale that a failed release has reset, unless that needs a person. s may be nil.
+func (pl *Planner) restoreScale(s *state.Service, replicas int) {
+	if !s.Exists() || s.Stopped() || s.Frozen != "" || s.Replicas == replicas {
+		return
+	}
+	p := proposal.New(pl.store, s.Project)
+	p.Do(func() { rollout.ExtendReturn(s) })
+	pl.proposeScale(p, s, &replicas)
+	if _, err := p.Apply(); err != nil {
+		s.ReportAs(api.SeverityError, api.RolloutEvent, "does not get its %s back by itself; `mezzo scale %s=%d` shows why",
+			state.ReplicasText(replicas), s.Title(), replicas)
+	}
 }
 
 // proposeRollback returns a project to an earlier release, or one of its services to an earlier version.

@@ -124,11 +124,20 @@ func (k *Keeper) Forget(project string) {
 	}
 }
 
-// Needs implements state.Releases, as does the next method.
+// Needs implements state.Releases, as do the next two methods.
 func (k *Keeper) Needs(v *state.Version) bool {
 	s := v.Service()
 	h := k.projects[s.Project]
 	return h != nil && h.needs(s.Name, idOf(&v.VersionRecord))
+}
+
+func (k *Keeper) Covers(s *state.Service) bool {
+	h := k.projects[s.Project]
+	if h == nil {
+		return false
+	}
+	m := h.current().member(s.Name)
+	return m != nil && m.Rollout != 0 && (m.Rollout == s.Rollout.ID || h.hasLostTrial(h.current(), s))
 }
 
 func (k *Keeper) ServiceDeleted(s *state.Service) {
@@ -166,7 +175,7 @@ func (k *Keeper) Propose(p *proposal.Proposal, source api.Source) {
 		s := k.store.Service(p.Plan.Project, c.Service)
 		repeated := s.Exists() && p.Submission != "" && s.Rollout.Submission == p.Submission
 		if c.Action != api.Unchanged && !repeated {
-			r.Changes = append(r.Changes, change{Service: c.Service, Added: !s.Exists(), Before: lastGood(s)})
+			r.Changes = append(r.Changes, change{Service: c.Service, Added: !s.Exists(), Before: lastGood(s), Scaled: scaleOf(s)})
 		}
 	}
 	if len(r.Changes) == 0 {
@@ -194,6 +203,30 @@ func lastGood(s *state.Service) versionID {
 		return idOf(&s.Stable().VersionRecord)
 	}
 	return versionID{}
+}
+
+// scaleOf returns change.Scaled for a service, which may be nil.
+func scaleOf(s *state.Service) *int {
+	if !s.Exists() || s.Current.IsPlaceholder() || s.Current.Spec.Autoscale != nil || s.Replicas == s.Current.Spec.Replicas {
+		return nil
+	}
+	return new(s.Replicas)
+}
+
+// ForgetScale adds a step to a user's scale, so that no failed release brings an earlier one back.
+func (k *Keeper) ForgetScale(p *proposal.Proposal, s *state.Service) {
+	h := k.projects[s.Project]
+	if h == nil {
+		return
+	}
+	for _, r := range h.releases {
+		if c := r.change(s.Name); c != nil && c.Scaled != nil {
+			p.Do(func() {
+				c.Scaled = nil
+				h.save(r)
+			})
+		}
+	}
 }
 
 // begin completes a release whose changes have just been made, and makes it the current one.

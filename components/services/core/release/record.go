@@ -66,7 +66,9 @@ type change struct {
 	Added   bool   `json:"added,omitempty"`
 	// Before is the last version that had worked. It is zero if the service is added, or had none.
 	Before versionID `json:"before,omitzero"`
-	Risk   risk      `json:"risk,omitempty"`
+	// Scaled is the number of replicas that a user's scale had given it. It is nil without one, and after a later one.
+	Scaled *int `json:"scaled,omitempty"`
+	Risk   risk `json:"risk,omitempty"`
 	// Started is set once a task that has the Risk may have run. Task is its ID, for as long as it is the only one.
 	Started bool   `json:"started,omitempty"`
 	Task    string `json:"task,omitempty"`

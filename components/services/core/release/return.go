@@ -20,6 +20,8 @@ type Return struct {
 	Removed  []*state.Service // the services that the earlier release lacks, sorted
 	// Why is empty if a user has asked for the return. Otherwise it names the failure.
 	Why string
+	// Scales has the replicas that users had given to services before the failed releases reset them, by service.
+	Scales map[string]int
 
 	history *history // nil for the rollback of one service
 	to      *record
@@ -73,6 +75,12 @@ func (k *Keeper) ProposeReturn(p *proposal.Proposal, number uint64) *Return {
 		to = h.find(number)
 	}
 	switch {
+	case number == 0 && h != nil && h.hasGoneBack(): // The user wants what has happened already.
+		if to != nil {
+			list = fmt.Sprintf("to go further back, add `--to %d`", to.Number)
+		}
+		p.Refuse(errs.Conflict, "", "nothing has changed, because release %d has failed and gone back by itself: %s; %s",
+			h.newest().Number, h.describeReturn(), list)
 	case to == nil && number == 0:
 		p.Refuse(errs.Conflict, "", "there is no earlier release that has worked; %s", list)
 	case to == nil:
@@ -106,6 +114,11 @@ func (k *Keeper) ProposeReturn(p *proposal.Proposal, number uint64) *Return {
 	return way
 }
 
+// hasGoneBack reports whether the newest release has gone back by itself to one that works, and no user has chosen a release since.
+func (h *history) hasGoneBack() bool {
+	return h.newest().Outcome == api.RolledBack && !h.newest().Answered && !h.current().hasFailed()
+}
+
 // warnOfData names what has changed data since a release.
 func (h *history) warnOfData(p *proposal.Proposal, since *record) {
 	const most = 5
@@ -133,12 +146,25 @@ func changesOf(releases []*record) map[string]*change {
 	return all
 }
 
+// scalesBefore returns Return.Scales for some releases.
+func scalesBefore(releases []*record) map[string]int {
+	all := map[string]int{}
+	for _, r := range releases {
+		for _, c := range r.Changes {
+			if c.Scaled != nil {
+				all[c.Service] = *c.Scaled
+			}
+		}
+	}
+	return all
+}
+
 // undo returns the way that takes back the changes of some releases. Unlike a user's rollback, it keeps what users have done to
 // single services before or since.
 //
 // Errors: why a person must decide.
 func (h *history) undo(undone []*record, base *record, why string) (*Return, error) {
-	way := &Return{Project: h.name, Why: why, history: h, to: base}
+	way := &Return{Project: h.name, Why: why, history: h, to: base, Scales: scalesBefore(undone)}
 	changes, current, wentBack := changesOf(undone), h.current(), false
 	for _, name := range sorted.Keys(changes) {
 		c, s := changes[name], h.store.Service(h.name, name)

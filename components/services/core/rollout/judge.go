@@ -104,20 +104,24 @@ func LacksOnlyRoom(s *state.Service) bool {
 // failUpdate applies Update.OnFailure.
 func failUpdate(s *state.Service, why string) {
 	markFailed(s, why)
+	command := "`mezzo rollback " + s.Title() + "`"
+	if s.Store.Releases.Covers(s) {
+		command = "`mezzo rollback`"
+	}
 	switch r := &s.Rollout; {
 	case r.Phase == state.RollingBack:
 		finish(s, state.RollbackPaused, r.Message+"; the rollback failed too: "+why)
 	case !r.Replaces || r.Policy.OnFailure == spec.Continue:
 		Fail(s, why)
 	case r.Policy.OnFailure != spec.Rollback || !s.CanRollBack():
-		finish(s, state.Paused, why+"; the update is paused: run `mezzo rollback`, or `mezzo up` to go on")
+		finish(s, state.Paused, why+"; the update is paused: run "+command+", or `mezzo up` to go on")
 	case s.Current.Spec.OneShot() && s.HasRun(s.Stable(), false /* asked */): // It stays failed, as a job does.
 		Fail(s, fmt.Sprintf("%s; there is no rollback, because version %d must not run twice", why, s.StableNumber))
 	case s.Initializing() != nil:
-		finish(s, state.Paused, why+"; the update is paused, because a rollback could leave incomplete data: wait, or run `mezzo rollback`")
+		finish(s, state.Paused, why+"; the update is paused, because a rollback could leave incomplete data: wait, or run "+command)
 	case s.Store.Releases.WhyNoReturn(s, s.Stable()) != "":
-		finish(s, state.Paused, fmt.Sprintf("%s; the update is paused, because %s: run `mezzo rollback`, or `mezzo up` to go on",
-			why, s.Store.Releases.WhyNoReturn(s, s.Stable())))
+		finish(s, state.Paused, fmt.Sprintf("%s; the update is paused, because %s: run %s, or `mezzo up` to go on",
+			why, s.Store.Releases.WhyNoReturn(s, s.Stable()), command))
 	default:
 		rollBack(s, why)
 	}

@@ -38,6 +38,15 @@ func Undo(s *state.Service, v *state.Version) {
 	v.Edit().Trial = trial
 }
 
+// ExtendReturn opens a finished return to the stable version again, so that it waits for further replicas. A new rollout for them
+// would hide the failure.
+func ExtendReturn(s *state.Service) {
+	if s.Rollout.Phase == state.RolledBack {
+		r := &s.Edit().Rollout
+		r.Phase, r.Progress, r.Ended = state.RollingBack, s.Store.Now, time.Time{}
+	}
+}
+
 // MayFail reports whether the current version of a service can still fail, in its rollout or in its trial.
 func MayFail(s *state.Service) bool {
 	return s.Rollout.InProgress() || s.Current.Trial.Running(s.Store.Now)

@@ -9,6 +9,8 @@ import (
 type Releases interface {
 	// Needs reports whether a kept release names a version, so that it must not be forgotten.
 	Needs(v *Version) bool
+	// Covers reports whether the failure of a service's rollout is that of its project's release.
+	Covers(s *Service) bool
 	// ServiceDeleted is called after a service has left its project, which may have gone with it.
 	ServiceDeleted(s *Service)
 	// TaskLaunched is called in the Flush that saves a new task of a project, and TaskEnded when that task has ended.
@@ -22,6 +24,7 @@ type Releases interface {
 type noReleases struct{}
 
 func (noReleases) Needs(*Version) bool                   { return false }
+func (noReleases) Covers(*Service) bool                  { return false }
 func (noReleases) ServiceDeleted(*Service)               {}
 func (noReleases) TaskLaunched(*Task)                    {}
 func (noReleases) TaskEnded(*Task, restart.Cause)        {}
