@@ -81,7 +81,7 @@ test("a project shows its address, authors and charts, and a service merges its 
   await link(page, project).click();
   await expect(heading(page)).toHaveText(project);
   await expect(link(page, /^a\d:\d+$/)).toHaveAttribute("href", /^http:\/\/a\d:[1-9]\d+\/$/);
-  await expect(row(page, "www")).toContainText("1 by bob");
+  await expect(row(page, "www").filter({ hasText: "busybox" })).toContainText("1 by bob");
   await expect(page.getByRole("figure")).toHaveCount(2);
   await accessible(page);
 
@@ -111,7 +111,7 @@ test("a service says why it waits or fails, and an admin's command names the tea
   await expect(page.getByRole("log")).toContainText("no database");
   await open(page, "Services", `${project}/crash`);
   await tab(page, "Logs");
-  await expect(section(page, "Last failures")).toContainText(/crash\.1.*status 3.*no database/s);
+  await expect(page.locator("section").filter({ hasText: "Last failures" })).toContainText(/crash\.1.*status 3.*no database/s);
 
   await open(page, "Services", `${project}/huge`);
   await expect(page.getByRole("main")).toContainText("can't be placed");
