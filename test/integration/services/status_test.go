@@ -18,7 +18,7 @@ const mistakesFile = `name: app
 x-common: &common {image: "upload://busybox", stop_grace_period: 1ms}
 services:
   web: {<<: *common, command: "httpd -f -p ${LISTEN}", ports: ["8080:80"], deploy: {update_config: {monitor: 200ms}}}
-  crash: {<<: *common, command: "sh -c '${CRASH}'", deploy: {update_config: {monitor: 3s}}}
+  crash: {<<: *common, command: "sh -c '${CRASH}'", deploy: {update_config: {monitor: "${MONITOR:-1m}"}}}
   stuck: {<<: *common, command: "sleep 9999", x-mezzo: {schedule: "@yearly"}}
   nowhere: {<<: *common, deploy: {placement: {constraints: ["node.hostname == h9"]}}}
 `
@@ -61,7 +61,7 @@ func TestStatusTellsTheTruth(t *testing.T) {
 		finishPull()
 
 		// This waits neither for the run of stuck nor for the rollout of nowhere, which would take ten minutes.
-		mended := broken.With("LISTEN=80").With("CRASH=sleep 9999")
+		mended := broken.With("LISTEN=80").With("CRASH=sleep 9999").With("MONITOR=3s")
 		n.Expect("up", mended.Succeeds("mezzo up --timeout=2m"), `app/crash +healthy`, `app/web +healthy`, `app/stuck +running`)
 		mended.Succeeds("mezzo down app/nowhere")
 		until(func() string { return get("/views/attention?current=true") }, `^\{"problems":\[(\{"kind":"(agent_slow|stalled)"[^\]]*)?\]`)
