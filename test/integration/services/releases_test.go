@@ -55,9 +55,10 @@ func TestReleases(t *testing.T) {
 	c.ci.Fails(t, "release 2 of shop has failed because of worker; release 1 runs again", up("two", "web:"+idle, "worker:exit 1")...)
 	sees("web", "one")
 	sees("old", "one") // Its secret and its file have outlived it.
-	if out, _, err := c.ci.Run(t, "services", "shop"); err != nil || strings.Contains(out, "worker") {
-		t.Errorf("got %q, %v; want no worker", out, err)
-	}
+	testenv.Until(t, "the worker is gone", func() bool { // It is listed until its last task has ended.
+		out, _, err := c.ci.Run(t, "services", "shop")
+		return err == nil && !strings.Contains(out, "worker")
+	})
 
 	c.ci.Must(t, up("three", "web:"+idle)...)
 	c.ci.Fails(t, "release 2 has failed", "rollback", "shop", "--to=2")
