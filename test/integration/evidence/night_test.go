@@ -10,13 +10,18 @@ import (
 	"mezzo/test/harness/netns"
 )
 
-// shop has a database that crashes whenever the file /crash appears, and a service on each machine.
+// shop has a database that begins to crash when the file /crash appears and exits after /end, and a service on each machine.
 const shop = `
 name: shop
 services:
   db:
     image: %[1]s
-    entrypoint: [sh, -c, 'until [ -s /crash ]; do sleep 0.2; done; echo trace$$(cat /crash) >&2; sleep 1; echo bye$$(cat /crash); exit 3']
+    entrypoint:
+      - sh
+      - -c
+      - |
+        until [ -s /crash ]; do sleep 0.2; done; echo trace$$(cat /crash) >&2
+        until [ -s /end ]; do sleep 0.2; done; sleep 1; echo bye$$(cat /crash); exit 3
     stop_grace_period: 0s
     volumes: ["data:/data"]
     deploy: {placement: {constraints: ["node.hostname == %[2]s"]}, update_config: {monitor: 200ms, failure_action: continue}}
@@ -40,6 +45,14 @@ func awaiter(c *netns.Cluster, user netns.Shell) func(what, line, text string) {
 	}
 }
 
+// crashDatabase lets the database crash exactly once. Its last line waits until the log has the one before, which fixes their order.
+func crashDatabase(await func(what, line, text string), number int) {
+	await("the database runs", fmt.Sprintf("mezzo exec db sh -c 'echo %d >/crash; echo told' </dev/null", number), "told")
+	await("the log has the trace", "mezzo logs db", fmt.Sprintf("trace%d", number))
+	const end = "mezzo exec db sh -c '[ -s /crash ] && echo >/end' </dev/null; " // It does nothing to the next task.
+	await("the masters have the output", end+"mezzo services events shop", fmt.Sprintf("| bye%d", number))
+}
+
 // TestCrash checks that a crash outlasts the master's process and its project, and who sees its output.
 func TestCrash(t *testing.T) {
 	t.Parallel()
@@ -49,8 +62,7 @@ func TestCrash(t *testing.T) {
 		viewer, await := c.AddUser(c.Client, "viewer", "--access=viewer", "--team=ann"), awaiter(c, ann)
 		c.Mezzo("acl", "allow", "ann", "use_host", "archives")
 		ann.Succeeds("mezzo up -f " + c.Write("compose.yaml", fmt.Sprintf(shop, n.Busybox(), "a1", 1)))
-		await("the database runs", "mezzo exec db sh -c 'echo 1 >/crash; echo told' </dev/null", "told")
-		await("the masters have the output", "mezzo services events shop", "| bye1")
+		crashDatabase(await, 1)
 		for _, line := range []string{"services events shop", "services events shop -o json", "describe shop/db", "services -o json"} {
 			if out := viewer.Succeeds("mezzo "+line, "status 3"); strings.Contains(out, "trace1") || strings.Contains(out, "bye1") {
 				t.Errorf("a viewer sees output in `mezzo %s`:\n%s", line, out)
@@ -85,8 +97,7 @@ func TestNight(t *testing.T) {
 		up(2)
 		ann.Succeeds("mezzo rollback shop/web")
 		for i := 1; i <= 3; i++ {
-			await("the database runs", fmt.Sprintf("mezzo exec db sh -c 'echo %d >/crash; echo told' </dev/null", i), "told")
-			await("the masters have the output", "mezzo services events shop", fmt.Sprintf("| bye%d", i))
+			crashDatabase(await, i)
 		}
 		await("the database runs again", "mezzo describe db", "READY")
 		dead.PowerOff()
