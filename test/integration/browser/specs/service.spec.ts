@@ -102,7 +102,10 @@ test("a service says why it waits or fails, and an admin's command names the tea
   const project = unique("sad");
   await up(project, {
     huge: { command: "sleep 9999", deploy: { resources: { reservations: { cpus: "100" } } } },
-    crash: { command: ["sh", "-c", "echo no database >&2; exit 3"], deploy: { restart_policy: { condition: "any", delay: "5m" } } },
+    crash: {
+      command: ["sh", "-c", "echo no database >&2; exit 3"],
+      deploy: { restart_policy: { condition: "any", delay: "5m" }, update_config: { monitor: "1m" } },
+    },
   });
   await logIn(page, "test");
   await open(page, "Services", `${project}/crash`);
