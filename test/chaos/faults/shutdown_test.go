@@ -91,7 +91,7 @@ func TestShutdown(t *testing.T) {
 		leaving.Boot()
 		c.Expect("the database's notes", notes(), "^"+life+`\s*$`)
 		leaving.Start()
-		c.Until("all is back", func() bool { return strings.Count(c.Mezzo("services"), "healthy") == 3 })
+		c.Until("all is back", func() bool { return strings.Count(c.Mezzo("services"), "  healthy  ") == 3 })
 		c.Mezzo("exec", "shop/app", "sh", "-c", "until wget -qO- http://db/ 2>&1 | grep -q 404; do sleep 0.2; done")
 
 		master.Kill()
