@@ -80,7 +80,7 @@ var serviceRules = []rule{
 	{"cgroup_parent", Adapted, "no effect: the agent chooses the cgroup"},
 
 	{"ports ports.target ports.published ports.protocol ports.host_ip ports.mode", Honoured,
-		"every agent forwards the port. With `host_ip` or `mode: host`, only the agents that run a task do"},
+		"every agent forwards the port. With `mode: host`, or a `host_ip` other than 0.0.0.0 and `::`, only the agents that run a task do"},
 	{"ports.name ports.app_protocol", Adapted, "no effect: it only documents the port"},
 	{"expose", Honoured, "changes nothing: services of one network reach all ports of each other"},
 	{"networks networks.* networks.*.aliases network_mode", Honoured, "`network_mode` can be `host`, `none` or `bridge`"},
