@@ -54,7 +54,7 @@ func TestReleases(t *testing.T) {
 	c.ci.Must(t, up("one", "web:"+idle, "old:"+idle)...)
 	c.ci.Fails(t, "release 2 of shop has failed because of worker; release 1 runs again", up("two", "web:"+idle, "worker:exit 1")...)
 	sees("web", "one")
-	sees("old", "one") // Its secret and its file have outlived it.
+	sees("old", "one")                                   // Its secret and its file have outlived it.
 	testenv.Until(t, "the worker is gone", func() bool { // It is listed until its last task has ended.
 		out, _, err := c.ci.Run(t, "services", "shop")
 		return err == nil && !strings.Contains(out, "worker")
