@@ -40,13 +40,13 @@ func TestPortChecks(t *testing.T) {
 		"shop": {`3s: "closed" in update 1`, `6.75s: "closed" in update 1`, `11.4375s: "closed" in update 1`, `16.4375s: "" in update 2`},
 		"":     nil,
 	} {
-		c, now := newTestCore(), epoch
+		c := newTestCore()
 		e := runPublishing(c, project)
 		var got []string
 		updates := 0
 		for _, result := range []PortsChecked{{Missing: "closed"}, {Missing: "closed"}, {Unknown: true}, {}} {
-			var due bool
-			if now, due = c.NextWake(); !due {
+			now, due := c.NextWake()
+			if !due {
 				break
 			}
 			if !slices.ContainsFunc(c.Step(now, Tick{}), func(e Effect) bool { _, ok := e.(CheckPorts); return ok }) {
@@ -74,12 +74,12 @@ func TestPortChecks(t *testing.T) {
 
 // TestAwaitedPorts checks that a task gets no traffic until it has listened on the ports of labels.AwaitPorts that it publishes.
 func TestAwaitedPorts(t *testing.T) {
-	c, now := newTestCore(), epoch
+	c := newTestCore()
 	e := runPublishing(c, "shop", &v1.Label{Key: new(labels.AwaitPorts), Value: new("80,81")})
 	var got []string
 	closed := PortsChecked{Missing: "closed", Reason: reasons.NotListening}
 	for _, result := range []PortsChecked{closed, {Unknown: true}, {Served: []int{80}}, closed} {
-		now, _ = c.NextWake()
+		now, _ := c.NextWake()
 		c.Step(now, Tick{})
 		result.Container = e.container.id
 		c.Step(now, result)

@@ -9,6 +9,8 @@ import (
 // FailureOutput returns the last lines of a failed task, or a line that says why there are none. It is empty if the task wrote nothing.
 func FailureOutput(f *services.Failure) string {
 	switch f.NoOutput {
+	case services.OutputEmpty:
+		return ""
 	case services.OutputForbidden:
 		return "(you may not read its output)\n"
 	case services.OutputMissing:

@@ -106,6 +106,6 @@ func (u *terminal) buildAgain() {
 	u.expect("mezzo up --plan --build", 0, "db: building", "web: building")
 	u.expect("mezzo up --plan --pull web", 0, "docker build .* --pull ")
 	u.expect("echo >>app/Dockerfile; mezzo up --plan", 0, "web: building", `~ web +adjust\s+sources: changed`) // the image is the same
-	u.expect("echo 'networks: {default: {name: shop_defualt, external: true}}' >>compose.override.yaml; mezzo up --plan", 0,
-		"no other project of team default is in the external network shop_defualt; did you mean shop_default")
+	u.expect("echo 'networks: {default: {name: shop_defauld, external: true}}' >>compose.override.yaml; mezzo up --plan", 0,
+		"no other project of team default is in the external network shop_defauld; did you mean shop_default")
 }
