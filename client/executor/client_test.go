@@ -305,7 +305,10 @@ func TestLostAgent(t *testing.T) {
 				addr = a.Addr()
 			}
 			c := newClient(t, addr, func(cfg *executor.Config) {
-				cfg.Checkpoint, cfg.RecoveryTimeout = tc.checkpoint, 60*time.Millisecond
+				cfg.Checkpoint, cfg.RecoveryTimeout = tc.checkpoint, time.Hour // it also limits the first subscription
+				if tc.checkpoint {
+					cfg.RecoveryTimeout = 60 * time.Millisecond
+				}
 			})
 			shutDown := false
 			err := start(t, c, executor.Handler{
@@ -330,8 +333,13 @@ func TestLostAgent(t *testing.T) {
 // TestLostWhileRecovering checks that an agent that answers 503 for too long counts as lost.
 func TestLostWhileRecovering(t *testing.T) {
 	a := newFakeAgent(t, func(s *subscription) { http.Error(s.W, "recovering", http.StatusServiceUnavailable) })
-	c := newClient(t, a.Addr(), func(cfg *executor.Config) { cfg.RecoveryTimeout = 30 * time.Millisecond })
-	err := start(t, c, executor.Handler{})()
+	var err error
+	for timeout := time.Millisecond; timeout < 20*time.Second; timeout *= 2 { // until there is time for a first answer
+		c := newClient(t, a.Addr(), func(cfg *executor.Config) { cfg.RecoveryTimeout = timeout })
+		if err = start(t, c, executor.Handler{})(); err == nil || !strings.Contains(err.Error(), "no answer") {
+			break
+		}
+	}
 	var lost *executor.LostError
 	if !errors.As(err, &lost) || !strings.Contains(err.Error(), "503 Service Unavailable: recovering") {
 		t.Errorf("Run = %v", err)
