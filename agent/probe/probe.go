@@ -154,8 +154,18 @@ func (h *Health) Result(now time.Time, number uint64, ok bool) Verdict {
 	}
 	h.healthKnown = true
 	h.failures++
-	spared := h.keep || h.passed && h.deferred || !h.passed && now.Sub(h.started) < h.patience
-	return Verdict{Report: true, Kill: h.failures >= h.cfg.MaxFailures && !spared}
+	return Verdict{Report: true, Kill: h.failures >= h.cfg.MaxFailures && !h.spared(now)}
+}
+
+// spared reports whether the agent lets the task run although its check keeps failing.
+func (h *Health) spared(now time.Time) bool {
+	switch {
+	case h.keep:
+		return true
+	case h.passed:
+		return h.deferred
+	}
+	return now.Sub(h.started) < h.patience
 }
 
 // inStartPeriod reports whether the task may still be preparing itself. The grace period of a service's task is its start_period

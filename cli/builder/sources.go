@@ -81,8 +81,9 @@ func contextDigest(ctx context.Context, dir, dockerfile string) (string, error) 
 		name, _ := filepath.Rel(dir, path) // both are absolute
 		isGit := entry.Name() == ".git"
 		ignored := isGit || rules.ignore(name)
+		mayHoldExceptions := !isGit && err == nil && rules.haveExceptions()
 		switch {
-		case ignored && entry.IsDir() && (isGit || err != nil || !rules.haveExceptions()):
+		case ignored && entry.IsDir() && !mayHoldExceptions:
 			return filepath.SkipDir
 		case err != nil || ignored || entry.IsDir():
 			return err

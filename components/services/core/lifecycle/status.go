@@ -143,9 +143,15 @@ func notePorts(t *state.Task, r *state.TaskRecord, status *v1.TaskStatus) {
 	} else if r.Misbound.IsZero() {
 		r.Misbound = now
 	}
-	// A task that awaits no port is ready before it listens, but its successors will need as long.
-	s, took := t.Service(), now.Sub(r.Running)
-	if opened := wasClosed && before == "" && r.Listening != ""; opened && took > s.SlowestStart && took < t.Spec().Update.Deadline.D() {
+	if wasClosed && before == "" && r.Listening != "" {
+		recordStartTime(t, now.Sub(r.Running))
+	}
+}
+
+// recordStartTime records how long a task took to open its first port. One that awaits no port is ready before it listens, but its
+// successors will need as long.
+func recordStartTime(t *state.Task, took time.Duration) {
+	if s := t.Service(); took > s.SlowestStart && took < t.Spec().Update.Deadline.D() {
 		s.Edit().SlowestStart = took
 	}
 }
