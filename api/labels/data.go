@@ -24,6 +24,8 @@ type DataClaim struct {
 	Name string `json:"name"` // as the agent knows it
 	// Data is what the volume must have. The agent refuses the launch if it has any other data, or none. Without an ID, any data will do.
 	Data volumes.Identity `json:"data,omitzero"`
+	// Alias is set if the file mounts the volume under a further name. The agent stores it with the data.
+	Alias volumes.Alias `json:"alias,omitzero"`
 	// Create orders the agent to create the volume with that identity first, unless it has done so. It never replaces other data.
 	Create bool `json:"create,omitempty"`
 	// Writers is set if the task writes to the volume. It has the writers whose tasks may do so at the same time, with the task's own

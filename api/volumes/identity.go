@@ -3,6 +3,8 @@ package volumes
 import (
 	"regexp"
 	"time"
+
+	"mezzo/api/lazy"
 )
 
 // Identity says which data a copy of a volume has. An agent stores it beside the files. docs/design/085-data.md gives the reasons.
@@ -27,6 +29,23 @@ var idPattern = regexp.MustCompile(`^[0-9A-Za-z]*$`)
 // Valid reports whether an identity from outside is well-formed.
 func (i Identity) Valid() bool { return ValidID(i.ID) && i.Generation >= 0 }
 
+// Alias is the further name under which the latest file mounts a volume. An agent stores it beside the files, because masters from
+// a backup and those of a new cluster may not know it.
+type Alias struct {
+	Name   string `json:"name"`
+	Target string `json:"target,omitempty"` // the mount point, if Name is that of an anonymous volume
+}
+
+// Valid reports whether an alias from outside is empty or well-formed.
+func (a Alias) Valid() bool {
+	validTarget := a.Target == "" || a.Target[0] == '/' && len(a.Target) <= maxTargetBytes
+	return a == Alias{} || aliasPattern().MatchString(a.Name) && validTarget
+}
+
+const maxTargetBytes = 100
+
+var aliasPattern = lazy.Regexp(`^\w[\w.-]{0,199}$`)
+
 // InventoryPath is the agent's path for its Inventory. Only the masters may GET it.
 const InventoryPath = "/volumes/inventory"
 
@@ -43,6 +62,8 @@ type Copy struct {
 	Team string   `json:"team"`
 	Name string   `json:"name"` // of a volume, or a result of AsideName
 	Data Identity `json:"data"`
+	// Alias is the latest one that a launch or an Install has named, if any.
+	Alias Alias `json:"alias,omitzero"`
 	// Snapshot is the ID of the snapshot that an Install has made it from, if any.
 	Snapshot string `json:"snapshot,omitempty"`
 	// Bytes and Written are as in Aside, at some earlier time. They are zero if the agent has not measured the copy.

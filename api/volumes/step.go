@@ -116,6 +116,8 @@ type Install struct {
 	ID string `json:"id,omitempty"`
 	// Aside, in place of Snapshot, is the Aside.Name of a former copy of the volume. The step returns to that copy.
 	Aside string `json:"aside,omitempty"`
+	// Alias is stored with the new copy. An agent of release 0.1.0 ignores it.
+	Alias Alias `json:"alias,omitzero"`
 }
 
 // Retire sets the agent's copy of a volume aside if its generation is lower than this one, so that no task can mount
