@@ -14,6 +14,10 @@ const KeepVolumes = "mezzo.keep_volumes"
 // because they have data. Their names lack the prefix, and have spaces between them.
 const KeptVolumes = "mezzo.kept_volumes"
 
+// ImageVolumes is a label of a task with KeepVolumes. Its value lists, as KeptVolumes does, the anonymous volumes with data that only
+// a VOLUME of an earlier image has declared. The agent refuses an image that lacks one of them, because its program would start empty.
+const ImageVolumes = "mezzo.image_volumes"
+
 // KeepUnwritten is a label of a task with KeepVolumes. With any value, its anonymous volumes count as written from its start.
 const KeepUnwritten = "mezzo.keep_unwritten"
 
