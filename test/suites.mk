@@ -74,11 +74,14 @@ leaks: build ## start STARTS (500) tasks in the cluster network while their agen
 	$(SUITE) ./test/integration/network -run TestNoLeaks \
 		-starts $(or $(STARTS),500) -kill-seed $(or $(FIRST),1)
 
-soak: build ## run mixed load with random faults for DURATION (1h), and check that memory, descriptors and disk stay flat; RATE (40), SEED (1)
-	@test/deps.sh native
+soak: build ## play a month of three teams with an upgrade and faults, then look for leaks, in DURATION (1h); SEEDS (1) runs from SEED (1); ONLY=a,b names actions and faults; RATE (40)
+	@test/deps.sh native long
 	cp --remove-destination bin/mezzo bin/mezzo-soak
-	MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo-soak go test ./test/chaos/soak -v -count=1 -timeout 0 -run TestSoak \
-		-duration $(or $(DURATION),1h) -rate $(or $(RATE),40) -seed $(or $(SEED),1) -samples $(CURDIR)/bin/soak.tsv | tee bin/soak.log
+	release=$$(test/last-release.sh); first=$(or $(SEED),1); for seed in $$(seq $$first $$((first + $(or $(SEEDS),1) - 1))); do \
+		MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo-soak go test ./test/chaos/soak -v -count=1 -timeout 0 -run TestSoak \
+			-release "$$release" -only '$(ONLY)' -duration $(or $(DURATION),$(if $(ONLY),1s,1h)) -rate $(or $(RATE),40) -seed $$seed \
+			-samples $(CURDIR)/bin/soak-$$seed.tsv | tee bin/soak-$$seed.log; \
+	done
 
 upgrade: build ## upgrade a busy cluster from the latest release, one machine at a time, and roll it back
 	@test/deps.sh native

@@ -1,13 +1,8 @@
 package faults
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/http"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/images/imagetest"
 	"mezzo/internal/testenv"
 	"mezzo/test/harness/netns"
+	"mezzo/test/harness/workloads"
 )
 
 // TestEtcd runs the file of docs/guides/replicas.md with Debian's etcd, on three machines that are each a master and an agent.
@@ -28,7 +23,7 @@ func TestEtcd(t *testing.T) {
 	testenv.NeedProgram(t, "etcdctl")
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
-		e := &etcd{t: t, image: etcdImage(t, n.Dir), Cluster: netns.StartCluster(n, netns.Options{Combined: true})}
+		e := &etcd{t: t, image: "file://" + workloads.EtcdImage(t, n), Cluster: netns.StartCluster(n, netns.Options{Combined: true})}
 		e.succeeds(e.up("v1"))
 		homes := e.members(e.Agents)
 		repeat(t, 50*time.Millisecond, e.put)
@@ -81,7 +76,7 @@ func TestEtcdInDrains(t *testing.T) {
 	testenv.NeedProgram(t, "etcdctl")
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
-		e := &etcd{t: t, image: etcdImage(t, n.Dir), Cluster: netns.StartCluster(n, netns.Options{Combined: true})}
+		e := &etcd{t: t, image: "file://" + workloads.EtcdImage(t, n), Cluster: netns.StartCluster(n, netns.Options{Combined: true})}
 		e.succeeds(e.up("v1"))
 		repeat(t, 50*time.Millisecond, e.put)
 		e.keepsKeys("the first start")
@@ -162,22 +157,11 @@ type etcd struct {
 	longestPause time.Duration // between two of them
 }
 
-func etcdImage(t *testing.T, dir string) string {
-	image, err := imagetest.WithPrograms(filepath.Join(dir, "etcd"), "/usr/bin/etcd", "/usr/bin/etcdctl")
-	check(t, err)
-	archive := filepath.Join(dir, "etcd-image.tar")
-	check(t, imagetest.WriteFile(archive, imagetest.Named{Image: image}))
-	return "file://" + archive
-}
-
 // up starts `mezzo up` for a version. A second file names the image, and publishes the port.
 func (e *etcd) up(version string) *netns.Process {
-	page, err := os.ReadFile("../../../docs/guides/replicas.md")
-	check(e.t, err)
-	file := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(page)[1]
 	override := fmt.Sprintf(`services: {etcd: {image: %q, ports: ["2379:2379"], environment: {VERSION: %s},
   deploy: {placement: {max_replicas_per_node: %d}}}}`, e.image, version, max(e.perMachine, 1))
-	return e.SpawnMezzo("up", "-f", e.Write("store/compose.yaml", string(file)), "-f", e.Write("store/test.yaml", override))
+	return e.SpawnMezzo("up", "-f", e.Write("store/compose.yaml", workloads.EtcdFile(e.t)), "-f", e.Write("store/test.yaml", override))
 }
 
 func (e *etcd) succeeds(up *netns.Process) {
@@ -225,35 +209,16 @@ func (e *etcd) etcdLeader() (leader *netns.Host) {
 	return leader
 }
 
-// call sends a request to etcd's JSON gateway, through the published port of a machine.
-func (e *etcd) call(ctx context.Context, h *netns.Host, method string, request, response any) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	body, err := json.Marshal(request)
-	if err != nil {
-		return err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+h.IP+":2379/v3/kv/"+method, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", method, resp.Status)
-	}
-	return json.NewDecoder(resp.Body).Decode(response)
-}
+// etcdPatience is how long the client waits for an answer.
+const etcdPatience = 3 * time.Second
 
 // put writes a new key, through each machine in turn.
 func (e *etcd) put(ctx context.Context) {
 	e.attempts++
 	key := fmt.Sprint("key", e.attempts)
-	if e.call(ctx, e.Agents[e.attempts%len(e.Agents)], "put", map[string][]byte{"key": []byte(key)}, &struct{}{}) == nil {
+	ctx, cancel := context.WithTimeout(ctx, etcdPatience)
+	defer cancel()
+	if workloads.PutKey(ctx, e.Agents[e.attempts%len(e.Agents)].IP, key) == nil {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		e.acknowledged = append(e.acknowledged, key)
@@ -276,17 +241,18 @@ func (e *etcd) keepsKeys(event string) {
 	earlier := len(e.acknowledgedKeys())
 	e.Until("etcd acknowledges writes after "+event, func() bool { return len(e.acknowledgedKeys()) >= earlier+10 })
 	want := e.acknowledgedKeys()
-	var got struct{ Kvs []struct{ Key []byte } }
-	all := map[string][]byte{"key": []byte("key"), "range_end": []byte("kez")}
+	var got []string
 	e.Until("etcd lists its keys", func() bool {
-		return slices.ContainsFunc(e.Agents, func(h *netns.Host) bool { return e.call(e.t.Context(), h, "range", all, &got) == nil })
+		return slices.ContainsFunc(e.Agents, func(h *netns.Host) bool {
+			ctx, cancel := context.WithTimeout(e.t.Context(), etcdPatience)
+			defer cancel()
+			var err error
+			got, err = workloads.Keys(ctx, h.IP)
+			return err == nil
+		})
 	})
-	has := map[string]bool{}
-	for _, kv := range got.Kvs {
-		has[string(kv.Key)] = true
-	}
 	for _, key := range want {
-		if !has[key] {
+		if !slices.Contains(got, key) {
 			e.t.Fatalf("%s is lost after %s", key, event)
 		}
 	}

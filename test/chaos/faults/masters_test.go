@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"time"
 
@@ -30,15 +29,9 @@ func (w *workload) awaitReplicas() {
 		p := m.Spawn("env", "MEZZO_IDENTITY="+m.WorkDir()+"/identity", native.Binary(w.t), "replog", "status", "--master="+w.MasterList)
 		code := p.Wait()
 		status = p.Output()
-		return code == 0 && len(wellReplica.FindAllString(status, -1)) == 3 && threeVoters.MatchString(status)
+		return code == 0 && netns.ThreeVoters(status)
 	})
 }
-
-// Lines of `mezzo replog status`.
-var (
-	wellReplica = regexp.MustCompile(`(?m) (leads|follows) .* -$`)
-	threeVoters = regexp.MustCompile(`any 2 of \S+, \S+, \S+ form a quorum`)
-)
 
 func leaderIsKilled(w *workload) {
 	m := w.Leader()

@@ -2,7 +2,6 @@ package faults
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,11 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/images/imagetest/apps"
 	"mezzo/test/harness/netns"
+	"mezzo/test/harness/workloads"
 )
 
 // TestPostgres runs a stock-style PostgreSQL on a persistent volume, launched as Marathon does it. A
@@ -121,16 +119,7 @@ func (db *database) taskInfo() *v1.TaskInfo {
 func (db *database) try(ctx context.Context, sql string) (values []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	conn, err := pgconn.Connect(ctx, fmt.Sprintf("postgres://postgres:%s@%s:5432/postgres?sslmode=disable", db.Secret, db.host.Name))
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close(ctx)
-	result := conn.ExecParams(ctx, sql, nil, nil, nil, nil).Read()
-	for _, row := range result.Rows {
-		values = append(values, string(row[0]))
-	}
-	return values, result.Err
+	return workloads.SQL(ctx, db.host.Name, db.Secret, sql)
 }
 
 // query is like try, but repeats the statement until the server answers.

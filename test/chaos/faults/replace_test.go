@@ -53,7 +53,7 @@ func replaceMaster(t *testing.T, c *netns.Cluster, old *netns.Host, name string)
 	admin.Succeeds(hosts.Replace(steps[2]))
 	c.Until("the new master votes", func() bool {
 		out := admin.Succeeds(steps[3])
-		return threeVoters.MatchString(out) && len(wellReplica.FindAllString(out, -1)) == 3 && !strings.Contains(out, old.IP+":")
+		return netns.ThreeVoters(out) && !strings.Contains(out, old.IP+":")
 	})
 	if out := admin.Succeeds("mezzo authority"); !regexp.MustCompile(regexp.QuoteMeta(old.IP) + `:5050 +master +REVOKED`).MatchString(out) {
 		t.Errorf("%s is not revoked:\n%s", old, out)
@@ -75,7 +75,7 @@ func TestReplaceMasters(t *testing.T) {
 		// The replica on m1 is listed once, although it is asked under another address.
 		asMaster := func(m *netns.Host) string { return "export MEZZO_IDENTITY=" + m.WorkDir() + "/identity; " }
 		n.Until("the three masters are well", func() bool {
-			return len(wellReplica.FindAllString(admin.Succeeds("mezzo replog status"), -1)) == 3
+			return netns.ThreeVoters(admin.Succeeds("mezzo replog status"))
 		})
 		status := asMaster(first[0]) + "mezzo replog status --master=m1:5050"
 		if out := first[0].Shell().Succeeds(status); strings.Count(out, ":5050  ") != 3 {

@@ -4,16 +4,14 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"mezzo/images/imagetest"
 	"mezzo/test/harness/netns"
+	"mezzo/test/harness/workloads"
 )
 
 // shop is the application of testdata/compose.yaml on three machines, each a master and an agent, with its users.
@@ -30,7 +28,7 @@ const databaseServer = "^postgres -c "
 
 // startShop returns once all users are served.
 func startShop(t *testing.T, n *netns.Network, postgres string) *shop {
-	s := &shop{t: t, images: fmt.Sprintf("POSTGRES=%s\nAPP=%s\n", postgres, buildApp(t, n.Dir))}
+	s := &shop{t: t, images: fmt.Sprintf("POSTGRES=%s\nAPP=%s\n", postgres, "file://"+workloads.GoImage(t, n, "./testdata/app"))}
 	s.Cluster = netns.StartCluster(n, netns.Options{Combined: true})
 	s.users = startUsers(t, s.Agents)
 	t.Cleanup(func() {
@@ -43,20 +41,6 @@ func startShop(t *testing.T, n *netns.Network, postgres string) *shop {
 	s.db = s.Agents[slices.IndexFunc(s.Agents, func(h *netns.Host) bool { return h.Processes(databaseServer) != "" })]
 	s.Logf("the shop is up; %s leads, and %s has the database", s.Leader(), s.db)
 	return s
-}
-
-// buildApp returns the reference of an image with testdata/app.
-func buildApp(t *testing.T, dir string) string {
-	root, archive := filepath.Join(dir, "app"), filepath.Join(dir, "shop.tar")
-	build := exec.Command("go", "build", "-ldflags=-s", "-o", filepath.Join(root, "app"), "./testdata/app")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	image, err := imagetest.WithPrograms(root)
-	check(t, err)
-	check(t, imagetest.WriteFile(archive, imagetest.Named{Image: image}))
-	return "file://" + archive
 }
 
 // up starts `mezzo up` for a version of web.
@@ -101,9 +85,7 @@ func (s *shop) others(h *netns.Host) []*netns.Host { return netns.Without(s.Agen
 // powerOn boots a machine and starts its daemons. It returns the time at which it began.
 func (s *shop) powerOn(h *netns.Host) time.Time {
 	began := time.Now()
-	h.Boot()
-	h.StartMaster()
-	h.Start()
+	h.PowerOn()
 	return began
 }
 

@@ -1,25 +1,49 @@
-// Package soak looks for leaks. It keeps a closed cluster busy for a long time, injects random faults,
-// and checks that memory, goroutines, descriptors and disk stay flat. `make soak` runs it.
+// Package soak plays a month in the life of a cluster in half an hour, and then looks for leaks. Design note 110 has the reasons.
 //
-// A run is a series of rounds. In each round, random operations overlap with at most one fault. The
-// cluster then recovers, the test checks its tasks and data, and measures every host while it is calm.
+//	make soak                           an hour; DURATION=3h makes each part longer
+//	make soak SEEDS=3                   three seeds in a row, from SEED
+//	make soak ONLY=restore,power        only these actions and faults, each once
+//	make soak ONLY=leaks DURATION=2h    only the search for leaks, which takes half of DURATION
+//
+// # The month
+//
+// Three closed machines are each a master and an agent. They begin on the last release, and are upgraded one after the other. Three teams
+// use them with their own logins:
+//
+//	shop   a web application, and PostgreSQL with snapshots
+//	infra  etcd with three members, and arrays
+//	lab    Spark, and gangs
+//
+// Users ask for pages, and write rows and keys, through the published ports of all machines (users_test.go). In each round, somebody acts
+// (actions_test.go), up to two faults overlap with that (faults_test.go), and an array and a gang run (batch_test.go). The seed deals
+// the actions and faults (plan_test.go). The month goes on until each kind has happened, however long that takes.
+//
+// After a round the cluster must recover by itself. Then the judges in promises.go compare what the users have seen with the docs. The
+// first breach ends the run, which prints the seed, the history, and what the users saw. The seed repeats the steps, but not the timing.
+//
+// To add an action, write a method of month and list it in actions. It calls month.allow for each outage that the docs allow.
+//
+// # Leaks
+//
+// The teams then take their applications down, because their data would grow like a leak. The same machines get rounds of short
+// operations (load_test.go), with at most one fault. The cluster then recovers, the test checks its tasks and data, and measures every
+// machine while it is calm. Memory, goroutines, descriptors and disk must stay flat.
 //
 // The agents have no cgroups, so only the limit on disk stops a hog. The soak shows that hogs leave nothing behind, and
 // test/e2e shows that they don't harm their neighbours.
 //
-// A restart would hide a leak, so the faults differ from host to host:
+// A restart would hide a leak, so the faults differ from machine to machine:
 //
-//	m1, m2, a1  are frozen and cut off, but their processes live throughout
-//	a2          its daemon and its containerd are killed too; its tasks must survive
-//	m3, a3      they also lose power; a3 has the volume
+//	the first   is frozen and cut off, but its processes live throughout
+//	the second  its agent and its containerd are killed too; its master and its tasks must survive
+//	the third   also loses its master and its power; it has the volume
 //
-// A new term of leadership would hide a leak too, because the leader then loads its state again. So a
-// run has two phases, which are judged apart. In the first, faults hit the leader, which shows what
-// each term leaves behind. In the second, one term lasts throughout. In both, m1 leads whenever the
-// test measures, because a leader needs more than a follower.
+// A new term of leadership would hide a leak too, because the leader then loads its state again. So there are two phases, which are judged
+// apart. In the first, faults hit the leader, which shows what each term leaves behind. In the second, one term lasts throughout. In both,
+// the first machine leads whenever the test measures, because a leader needs more than a follower.
 //
 // Caches with limits, such as ended tasks and their sandboxes, would take days to fill. The test lowers
 // these limits with flags, so that the caches are full within minutes. No flag shortens the hour for which the
-// leader remembers an ended `mezzo run`. At the default rate, that adds about 200 small records between two levels,
-// which is within the tolerance of the heap. At ten times that rate, it can look like a leak.
+// leader remembers an ended `mezzo run`. At the default rate, that adds about 100 small records between two levels,
+// which is within the tolerance of the heap. At twenty times that rate, it can look like a leak.
 package soak

@@ -130,14 +130,19 @@ func (s *soak) watch(n int) (err error) {
 
 // get sends a GET with the test's login, and passes the body of a successful answer to read.
 func (s *soak) get(timeout time.Duration, url string, read func(io.Reader) error) error {
-	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
+	return get(s.t.Context(), s.http, timeout, url, read)
+}
+
+// get is like soak.get, for any login.
+func get(ctx context.Context, login *http.Client, timeout time.Duration, url string, read func(io.Reader) error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
 	}
 	req.Close = true // an idle connection would count as a descriptor of the daemon
-	resp, err := s.http.Do(req)
+	resp, err := login.Do(req)
 	if err != nil {
 		return err
 	}

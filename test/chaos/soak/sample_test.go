@@ -16,7 +16,7 @@ import (
 	"mezzo/test/harness/netns"
 )
 
-// The tolerances hold for the rise between two levels that are half a phase apart: 15 minutes by default.
+// The tolerances hold for the rise between two levels that are half a phase apart: 7.5 minutes by default.
 var (
 	memory      = measure{"memory, MiB", tolerance{6, 0.15}} // anonymous and resident
 	heap        = measure{"live heap, MiB", tolerance{1.5, 0.1}}
@@ -28,14 +28,14 @@ var (
 	disk        = measure{"disk, MiB", tolerance{amount: 2}}
 	inodes      = measure{"files", tolerance{amount: 60}}
 
-	// The other processes of an agent's host come and go with its replicas, whose number varies.
+	// The other processes of a host come and go with its replicas, whose number varies.
 	otherMemory      = measure{"memory of other processes, MiB", tolerance{10, 0.3}}
 	otherDescriptors = measure{"descriptors of other processes", tolerance{40, 0.3}}
 )
 
 // sample measures all hosts, and adds the readings to a phase and to the file of samples.
 func (s *soak) sample(p *phase) {
-	for _, h := range slices.Concat(s.Masters, s.Agents) {
+	for _, h := range s.Agents {
 		for _, r := range slices.Concat(s.readProcesses(h), s.readHost(h)) {
 			r.value = math.Round(r.value*100) / 100
 			p.add(r)
@@ -66,7 +66,7 @@ func (s *soak) saveHeap(path string) {
 	}
 }
 
-// readProcesses measures a host's daemon and its containerd. It adds up the others: shims, loggers and tasks.
+// readProcesses measures a host's master, agent and containerd. It adds up the others: shims, loggers and tasks.
 func (s *soak) readProcesses(h *netns.Host) (readings []reading) {
 	dirs, err := filepath.Glob(h.Path("/proc/[0-9]*"))
 	check(s.t, err)
@@ -85,7 +85,7 @@ func (s *soak) readProcesses(h *netns.Host) (readings []reading) {
 		argv := strings.Split(string(commandLine), "\x00")
 		switch {
 		case slices.Contains(argv, "--ip="+h.IP):
-			metrics := s.metrics(h)
+			metrics := s.metrics(h, argv[1])
 			add(argv[1], memory, kib/1024)
 			add(argv[1], heap, s.metric(metrics, "go_gc_heap_live_bytes")/(1<<20))
 			add(argv[1], goroutines, s.metric(metrics, "go_goroutines"))
@@ -98,14 +98,13 @@ func (s *soak) readProcesses(h *netns.Host) (readings []reading) {
 			restDescriptors += float64(len(open))
 		}
 	}
-	if !slices.ContainsFunc(readings, func(r reading) bool { return r.measure == goroutines }) {
-		s.t.Fatalf("%s runs no daemon", h)
+	for _, daemon := range []string{"master", "agent"} {
+		if !slices.ContainsFunc(readings, func(r reading) bool { return r.process == daemon }) {
+			s.t.Fatalf("%s runs no %s", h, daemon)
+		}
 	}
-	if s.isAgent(h) {
-		readings = append(readings, reading{h.Name, "", 0, processes, count},
-			reading{h.Name, "", 0, otherMemory, restMemory}, reading{h.Name, "", 0, otherDescriptors, restDescriptors})
-	}
-	return readings
+	return append(readings, reading{h.Name, "", 0, processes, count},
+		reading{h.Name, "", 0, otherMemory, restMemory}, reading{h.Name, "", 0, otherDescriptors, restDescriptors})
 }
 
 // readHost measures what outlives the processes of a host.
@@ -116,9 +115,6 @@ func (s *soak) readHost(h *netns.Host) []reading {
 		{h.Name, "", 0, disk, float64(fs.Blocks-fs.Bfree) * float64(fs.Bsize) / (1 << 20)},
 		{h.Name, "", 0, inodes, float64(fs.Files - fs.Ffree)},
 	}
-	if !s.isAgent(h) {
-		return readings
-	}
 	countLines := func(path, word string) float64 {
 		text, err := os.ReadFile(h.Path(path))
 		check(s.t, err)
@@ -128,10 +124,10 @@ func (s *soak) readHost(h *netns.Host) []reading {
 		reading{h.Name, "", 0, devices, countLines("/proc/1/net/dev", ":")})
 }
 
-// metrics returns the text of a daemon's /metrics.
-func (s *soak) metrics(h *netns.Host) (text string) {
+// metrics returns the text of the /metrics of a "master" or an "agent".
+func (s *soak) metrics(h *netns.Host, daemon string) (text string) {
 	port := ":5050"
-	if s.isAgent(h) {
+	if daemon == "agent" {
 		port = ":5051"
 	}
 	s.Until(h.Name+" serves its metrics", func() bool {

@@ -12,6 +12,7 @@ import (
 	"mezzo/internal/testenv"
 	"mezzo/test/harness/native"
 	"mezzo/test/harness/netns"
+	"mezzo/test/harness/workloads"
 )
 
 // buildahStorage makes buildah keep its images on a host's disk, which is the argument.
@@ -63,9 +64,9 @@ func TestAirflow(t *testing.T) {
 	withSite(t, netns.Options{Masters: 1, Agents: 2}, []apps.App{apps.Airflow}, func(s *site) {
 		m, w := &team{Shell: s.AddTeam(s.AddHost("laptop", diskMiB), "etl"), site: s}, work{tasks: 2}
 		s.teams = append(s.teams, m)
-		release := s.gate.hold(m.Name, stepTask)
+		release := s.gate.Hold(m.Name, workloads.StepTask)
 		m.start("%s", m.runDAG("failures", m.startAirflowExample(w)))
-		m.awaitStep(stepTask, w.tasks)
+		m.awaitStep(workloads.StepTask, w.tasks)
 		if running, early := m.tasks("active", "-square"), m.tasks("active,ended", "-total-"); len(running) != w.tasks || len(early) != 0 {
 			t.Errorf("want a task for each square and none for their total, got %v and %v", running, early)
 		}

@@ -16,6 +16,7 @@ import (
 	"mezzo/images/imagetest/apps"
 	"mezzo/internal/testenv"
 	"mezzo/test/harness/netns"
+	"mezzo/test/harness/workloads"
 )
 
 var arrayFlags = flag.String("array-flags", "", "further flags of `mezzo run` for the array of TestMixedWork, such as --timeout=3m")
@@ -101,16 +102,16 @@ func TestMixedWork(t *testing.T) {
 		x.prepare()
 
 		// The run begins when Spark's driver is ready, because its start takes minutes on a busy machine.
-		s.gate.slow(x.etl.Name, sparkTaskTime)
-		letSparkBegin, letSparkEnd := s.gate.hold(x.etl.Name, stepBegin), s.gate.hold(x.etl.Name, stepEnd)
+		s.gate.Slow(x.etl.Name, sparkTaskTime)
+		letSparkBegin, letSparkEnd := s.gate.Hold(x.etl.Name, workloads.StepBegin), s.gate.Hold(x.etl.Name, workloads.StepEnd)
 		x.etl.startSparkCluster(s.Masters[0].IP+":5050", mixedSpark)
-		x.etl.awaitStep(stepBegin, 1)
+		x.etl.awaitStep(workloads.StepBegin, 1)
 		x.startMeter()
 		letSparkBegin()
 		x.web.start("mezzo run -d --name squares --array %d --cpus 1 --mem 32 %s %s sh -c '%s' %s && mezzo queue wait squares",
 			elements, *arrayFlags, x.web.image, elementScript, x.web.gateURL())
 		x.runUntil("Spark computes, and it is time for the drain", func() bool {
-			return time.Since(x.meter.began) >= drainAfter && len(s.gate.seen(x.etl.Name)) > 0
+			return time.Since(x.meter.began) >= drainAfter && len(s.gate.Seen(x.etl.Name, workloads.StepTask)) > 0
 		})
 		x.drainAndReturn()
 		letSparkEnd()
@@ -174,10 +175,10 @@ func (x *mix) submit(j parallelJob) *netns.Process {
 		return x.ml.Spawn(fmt.Sprintf("chmod 755 %s && mkdir -m777 %[1]s.met && "+
 			"mezzo mpirun -n %d --ppn %d --user nobody --address %s %[1]s", x.Write(j.name(), script), j.ranks, j.perMachine, x.Client.IP))
 	}
-	x.gate.gather(j.name(), j.ranks)
-	x.gate.slow(j.name(), parallelTime)
+	x.gate.Gather(j.name(), j.ranks)
+	x.gate.Slow(j.name(), parallelTime)
 	return x.ml.Spawn(fmt.Sprintf("mezzo run -d --wait=0s --name %s --gang %d --cpus %d --mem 32 %s sh -c '%s' %s/%[1]s && "+
-		"mezzo queue wait %[1]s && mezzo logs %[1]s", j.name(), j.ranks, j.cpus, x.ml.image, rankScript, x.gate.url))
+		"mezzo queue wait %[1]s && mezzo logs %[1]s", j.name(), j.ranks, j.cpus, x.ml.image, rankScript, x.gate.URL))
 }
 
 // drainAndReturn drains a machine without Spark's driver, and with an executor if there is one. The jobs there may finish. The executors
@@ -211,7 +212,7 @@ func (x *mix) drainAndReturn() {
 // checkOnce checks that each of some tasks has come to its place at the gate exactly once, and has printed its line once.
 func (x *mix) checkOnce(place string, tasks int, output string, line func(i int) string) {
 	x.t.Helper()
-	seen := x.gate.seen(place)
+	seen := x.gate.Seen(place, workloads.StepTask)
 	for i := range tasks {
 		if len(seen) != tasks || !slices.Contains(seen, strconv.Itoa(i)) || strings.Count(output, line(i)) != 1 {
 			x.t.Errorf("%s: want %d tasks, and one line %q; the gate has seen %v:\n%s", place, tasks, line(i), seen, output)

@@ -7,6 +7,7 @@ import (
 	"mezzo/images/imagetest/apps"
 	"mezzo/internal/testenv"
 	"mezzo/test/harness/native"
+	"mezzo/test/harness/workloads"
 )
 
 // work is what a program has to do, and with which resources.
@@ -30,7 +31,7 @@ var programs = map[apps.App]func(*team, work){
 const driverCPUs = 0.1
 
 // gateURL returns the team's URL at the gate.
-func (m *team) gateURL() string { return m.site.gate.url + "/" + m.Name }
+func (m *team) gateURL() string { return m.site.gate.URL + "/" + m.Name }
 
 // arguments returns the first arguments of a program in testdata.
 func (m *team) arguments(w work) string { return fmt.Sprint(m.gateURL(), " ", w.tasks) }
@@ -44,36 +45,16 @@ func (m *team) example(page, block string, changes ...string) string {
 	return testenv.Example(m.site.t, "../../../docs/frameworks/"+page+".md", block, changes...)
 }
 
-// smallJVM makes a JVM start with less CPU time.
-const smallJVM = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
-
 // writeSparkConf writes the page's spark.conf.
 func (m *team) writeSparkConf() {
-	m.site.Write("spark.conf", m.example("spark", "spark.conf", "etl", m.Name, "apache/spark:4.3.0", m.image))
-}
-
-// sparkFlags returns the flags of spark-submit that adapt spark.conf to some work.
-func sparkFlags(w work) string {
-	settings := []string{
-		fmt.Sprint("dynamicAllocation.maxExecutors=", w.workers),
-		"dynamicAllocation.executorIdleTimeout=5s",
-		"dynamicAllocation.shuffleTracking.timeout=5s",
-		fmt.Sprint("executor.cores=", w.cpus),
-		"executor.memory=512m",
-		// The rest is for a busy machine.
-		"driver.extraJavaOptions=" + smallJVM,
-		"executor.extraJavaOptions=" + smallJVM,
-		"network.timeout=600s",
-		"ui.enabled=false",
-	}
-	return "--conf 'spark." + strings.Join(settings, "' --conf 'spark.") + "'"
+	m.site.Write("spark.conf", workloads.SparkConf(m.site.t, m.Name, m.image))
 }
 
 // startSparkClient runs Spark's driver in client mode, in a job.
 func (m *team) startSparkClient(w work) {
 	m.writeSparkConf()
 	m.start("set -e\n%s", m.example("spark", "client", "apache/spark:4.3.0", m.image,
-		"/jobs/words.py", sparkFlags(w)+" /jobs/on_spark.py "+m.arguments(w)))
+		"/jobs/words.py", workloads.SparkFlags(w.workers, w.cpus)+" /jobs/on_spark.py "+m.arguments(w)))
 }
 
 // airflowPod is the template of Airflow's pods. Its arguments are the image, the CPUs, the team's URL at the gate, and the tasks.

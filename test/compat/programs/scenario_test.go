@@ -130,7 +130,7 @@ func (s *site) measure(plan record.Plan, teams []*team) *record.Result {
 			sample.CPUs[j.Name] = float64(int(roles[j.Name].Allocated.CPUs)) // without the driver
 			switch {
 			case m.command == nil && now.Seconds() >= float64(j.Arrival):
-				s.gate.slow(m.Name, time.Duration(j.Seconds)*time.Second)
+				s.gate.Slow(m.Name, time.Duration(j.Seconds)*time.Second)
 				programs[apps.App(j.Name)](m, w)
 				s.Logf("%s is submitted", j.Name)
 			case m.command != nil && m.command.Ended() && r.Done[j.Name] == 0:

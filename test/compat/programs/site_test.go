@@ -18,6 +18,7 @@ import (
 	"mezzo/images/imagetest/apps"
 	"mezzo/internal/testenv"
 	"mezzo/test/harness/netns"
+	"mezzo/test/harness/workloads"
 )
 
 // patience limits a wait for a program. Several of them may unpack their images and start at once on two busy CPUs.
@@ -30,7 +31,7 @@ const diskMiB = 16 << 10
 type site struct {
 	*netns.Cluster
 	t     *testing.T
-	gate  *gate
+	gate  *workloads.Gate
 	admin *client.Client
 	teams []*team
 }
@@ -51,7 +52,7 @@ func withSite(t *testing.T, o netns.Options, needed []apps.App, body func(*site)
 	netns.Run(t, func(n *netns.Network) {
 		n.UseRealDisks("ext4") // the images would take too much memory
 		o.DiskMiB = diskMiB
-		s := &site{Cluster: netns.StartCluster(n, o), t: t, gate: startGate(t, n)}
+		s := &site{Cluster: netns.StartCluster(n, o), t: t, gate: workloads.StartGate(t, n, "testdata")}
 		s.admin = client.New(client.Config{
 			Masters: client.Addresses(strings.Split(s.MasterList, ",")), Announced: true, LeaderTimeout: testenv.Timeout,
 			HTTP: mesoshttp.NewHTTP(s.TLS, &v1.Credential{Principal: new(netns.Principal), Secret: &s.Secret}),
@@ -155,7 +156,7 @@ func (m *team) start(format string, args ...any) { m.command = m.Spawn(fmt.Sprin
 func (m *team) awaitStep(name string, requests int) {
 	m.site.t.Helper()
 	m.site.until(fmt.Sprintf("%s has %d at the step %s", m.Name, requests, name), func() bool {
-		return m.site.gate.waiting(m.Name, name) == requests
+		return m.site.gate.Waiting(m.Name, name) == requests
 	})
 }
 

@@ -1,7 +1,6 @@
 package programs
 
 import (
-	"fmt"
 	"regexp"
 	"syscall"
 	"testing"
@@ -9,6 +8,7 @@ import (
 	"mezzo/images/imagetest/apps"
 	"mezzo/internal/testenv"
 	"mezzo/test/harness/netns"
+	"mezzo/test/harness/workloads"
 )
 
 var sparkWork = work{tasks: 10, workers: 2, cpus: 1}
@@ -25,7 +25,7 @@ func TestSparkClientMode(t *testing.T) {
 		m.checkResult(m.command.Output(), sparkWork)
 		m.checkNoLine(m.command.Output(), refusedCall)
 
-		m.start("set -e; %s\n%s", m.sparkVariables(), m.example("spark", "cluster", "pip install pyspark==4.3.0", "", "h1", "m1"))
+		m.start("set -e; %s\n%s", workloads.SparkVariables(m.site.t), m.example("spark", "cluster", "pip install pyspark==4.3.0", "", "h1", "m1"))
 		m.awaitEnd()
 		pod := regexp.MustCompile(`pod name: (\S+)`).FindStringSubmatch(m.command.Output())
 		if pod == nil {
@@ -33,12 +33,6 @@ func TestSparkClientMode(t *testing.T) {
 		}
 		m.checkNoLine(m.Succeeds("mezzo logs "+pod[1], "Pi is roughly 3.1"), refusedCall)
 	})
-}
-
-// sparkVariables returns a command after which spark-submit works on the member's machine.
-func (m *team) sparkVariables() string {
-	home := apps.Packages(m.site.t, apps.Spark4) + "/pyspark"
-	return fmt.Sprintf("export SPARK_HOME=%s PATH=%[1]s/bin:$PATH SPARK_LOCAL_IP=127.0.0.1 SPARK_SUBMIT_OPTS='%s'", home, smallJVM)
 }
 
 // TestSparkClusterMode submits from the member's own machine. The leader dies while the executors run.
@@ -62,7 +56,7 @@ func (m *team) startSparkCluster(master string, w work) {
 	m.start("set -e; mezzo kubeconfig --server=%s >$HOME/kubeconfig; %s; "+
 		"KUBECONFIG=$HOME/kubeconfig spark-submit --master k8s://https://%[1]s/kubernetes --deploy-mode cluster "+
 		"--properties-file spark.conf --name squares %[3]s %s/files/on_spark.py %s",
-		master, m.sparkVariables(), sparkFlags(w), m.site.gate.url, m.arguments(w))
+		master, workloads.SparkVariables(m.site.t), workloads.SparkFlags(w.workers, w.cpus), m.site.gate.URL, m.arguments(w))
 }
 
 // checkSparkCluster checks that the driver of startSparkCluster has run once, and has printed the right result.
@@ -81,7 +75,7 @@ func (m *team) checkSparkCluster(w work) {
 // called when all executors have one.
 func (m *team) growsAndShrinks(start, whileBusy func()) {
 	s := m.site
-	begin, compute, end := s.gate.hold(m.Name, stepBegin), s.gate.hold(m.Name, stepTask), s.gate.hold(m.Name, stepEnd)
+	begin, compute, end := s.gate.Hold(m.Name, workloads.StepBegin), s.gate.Hold(m.Name, workloads.StepTask), s.gate.Hold(m.Name, workloads.StepEnd)
 	expectExecutors := func(want int) {
 		s.t.Helper()
 		if got := m.tasks("active", "-exec-"); len(got) != want {
@@ -89,14 +83,14 @@ func (m *team) growsAndShrinks(start, whileBusy func()) {
 		}
 	}
 	start()
-	m.awaitStep(stepBegin, 1)
+	m.awaitStep(workloads.StepBegin, 1)
 	expectExecutors(0)
 	begin()
-	m.awaitStep(stepTask, sparkWork.workers)
+	m.awaitStep(workloads.StepTask, sparkWork.workers)
 	expectExecutors(sparkWork.workers)
 	whileBusy()
 	compute()
-	m.awaitStep(stepEnd, 1)
+	m.awaitStep(workloads.StepEnd, 1)
 	s.until("the idle executors are gone", func() bool { return len(m.tasks("active", "-exec-")) == 0 })
 	end()
 	m.awaitEnd()

@@ -10,6 +10,7 @@ import (
 	"mezzo/images/imagetest/apps"
 	"mezzo/internal/testenv"
 	"mezzo/test/harness/netns"
+	"mezzo/test/harness/workloads"
 )
 
 // TestSideBySide runs five programs, each in a team of its own. While tasks of all of them run, the API behind the web page
@@ -35,11 +36,11 @@ func TestSideBySide(t *testing.T) {
 		var releases []func()
 		for _, app := range all {
 			m := s.addTeam(string(app), apps.Image(t, app))
-			releases = append(releases, s.gate.hold(m.Name, stepTask))
+			releases = append(releases, s.gate.Hold(m.Name, workloads.StepTask))
 			programs[app](m, cases[app].work)
 		}
 		for i, app := range all {
-			s.teams[i].awaitStep(stepTask, cases[app].running)
+			s.teams[i].awaitStep(workloads.StepTask, cases[app].running)
 		}
 
 		isShareOf := func(app string, share float64) bool {

@@ -95,6 +95,34 @@ func (c *Cluster) startMasters(o Options, logins string) {
 	}
 }
 
+// Replace boots a new machine in the place of a lost one, in a cluster with Options.Combined, and starts its master and its agent.
+func (c *Cluster) Replace(lost *Host, name string, diskMiB int) *Host {
+	fresh := c.AddHost(name, diskMiB)
+	c.Masters[slices.Index(c.Masters, lost)] = fresh
+	c.Agents[slices.Index(c.Agents, lost)] = fresh
+	swap := strings.NewReplacer(lost.IP+":5050", fresh.IP+":5050")
+	c.MasterList = swap.Replace(c.MasterList)
+	c.MasterArgs, c.AgentArgs = slices.Clone(c.MasterArgs), slices.Clone(c.AgentArgs) // the other hosts keep their flags
+	for _, args := range [][]string{c.MasterArgs, c.AgentArgs} {
+		for i := range args {
+			args[i] = swap.Replace(args[i])
+		}
+	}
+	fresh.StartMaster(c.MasterArgs...)
+	fresh.Start(c.AgentArgs...)
+	return fresh
+}
+
+var (
+	wellReplica = regexp.MustCompile(`(?m) (leads|follows) .* -$`)
+	threeVoters = regexp.MustCompile(`any 2 of \S+, \S+, \S+ form a quorum`)
+)
+
+// ThreeVoters reports whether the output of `mezzo replog status` shows three masters that are well, and vote.
+func ThreeVoters(status string) bool {
+	return len(wellReplica.FindAllString(status, -1)) == 3 && threeVoters.MatchString(status)
+}
+
 // joinFlag returns the --join flag for a new "master" or "agent".
 func (c *Cluster) joinFlag(kind string) (flag string) {
 	c.Until("the first master has a join token", func() bool {

@@ -43,20 +43,37 @@ func (h *Host) startDaemon(name, workDir string, args []string) *Process {
 	return p
 }
 
+// PowerOn boots a host that has a master beside its agent, and starts both.
+func (h *Host) PowerOn() {
+	h.Boot()
+	h.StartMaster()
+	h.Start()
+}
+
 // Kill ends the daemon with SIGKILL. The kernel closes its connections, and its tasks keep running.
-func (h *Host) Kill() {
-	h.net.Logf("FAULT the daemon of %s is killed", h)
-	h.Daemon.Signal(syscall.SIGKILL)
-	h.Daemon.Wait()
+func (h *Host) Kill() { h.kill("daemon", h.Daemon) }
+
+// KillMaster is like Kill, for the master of StartMaster.
+func (h *Host) KillMaster() { h.kill("master", h.Master) }
+
+func (h *Host) kill(name string, p *Process) {
+	h.net.Logf("FAULT the %s of %s is killed", name, h)
+	p.Signal(syscall.SIGKILL)
+	p.Wait()
 }
 
 // Freeze stops the daemon until Thaw. The kernel still accepts connections and acknowledges data for it.
-func (h *Host) Freeze() {
-	h.net.Logf("FAULT the daemon of %s freezes", h)
-	h.Daemon.Signal(syscall.SIGSTOP)
+func (h *Host) Freeze() { h.freeze("daemon", h.Daemon) }
+
+// FreezeMaster is like Freeze, for the master of StartMaster.
+func (h *Host) FreezeMaster() { h.freeze("master", h.Master) }
+
+func (h *Host) freeze(name string, p *Process) {
+	h.net.Logf("FAULT the %s of %s freezes", name, h)
+	p.Signal(syscall.SIGSTOP)
 	// On a busy machine, the other threads go on until the one that got the signal has run.
 	testenv.Until(h.net.t, "all threads of the daemon have stopped", func() bool {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", h.Daemon.cmd.Process.Pid))
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", p.cmd.Process.Pid))
 		return !slices.ContainsFunc(threads, func(path string) bool {
 			status, _ := os.ReadFile(path) // a thread that has ended has none
 			return strings.Contains(string(status), "State:\tR") || strings.Contains(string(status), "State:\tS")
@@ -68,6 +85,12 @@ func (h *Host) Freeze() {
 func (h *Host) Thaw() {
 	h.net.Logf("HEAL  the daemon of %s continues", h)
 	h.Daemon.Signal(syscall.SIGCONT)
+}
+
+// ThawMaster lets a frozen master continue.
+func (h *Host) ThawMaster() {
+	h.net.Logf("HEAL  the master of %s continues", h)
+	h.Master.Signal(syscall.SIGCONT)
 }
 
 // ShutDown does what systemd does at a shutdown: it runs `mezzo prepare-shutdown` for the agent of the last Start, stops the

@@ -1,83 +1,33 @@
 package webhooks
 
 import (
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"regexp"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"mezzo/internal/testenv"
 	"mezzo/test/harness/netns"
+	"mezzo/test/harness/workloads"
 )
-
-// token is the secret part of each address.
-const token = "T0KEN"
-
-// receiver is a chat server on a host of its own. Like Slack, it accepts only JSON with a text.
-type receiver struct {
-	n       *netns.Network
-	address string
-	isDown  atomic.Bool
-
-	mu   sync.Mutex
-	text string // of all messages
-}
-
-func startReceiver(n *netns.Network) *receiver {
-	host := n.AddHost("chat", 64)
-	r := &receiver{n: n, address: "http://" + host.IP + ":8065/hooks/" + token}
-	server := &http.Server{Handler: r, ReadHeaderTimeout: time.Minute}
-	l := host.Listen(":8065")
-	go func() { _ = server.Serve(l) }() // until the test ends
-	return r
-}
-
-func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
-	var message struct{ Text string }
-	switch {
-	case r.isDown.Load():
-		http.Error(w, "the answer", http.StatusBadGateway)
-	case json.NewDecoder(request.Body).Decode(&message) != nil || message.Text == "":
-		http.Error(w, "no_text", http.StatusBadRequest)
-	default:
-		r.n.Logf("the receiver has: %s", message.Text)
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.text += message.Text + "\n"
-	}
-}
-
-func (r *receiver) all() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.text
-}
-
-func (r *receiver) await(text string) {
-	r.n.Until("the receiver has "+text, func() bool { return strings.Contains(r.all(), text) })
-}
 
 // TestFailures follows one team's webhook through failed jobs, a receiver that is down, a crash of the master and a bad release.
 func TestFailures(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1})
-		chat := startReceiver(n)
+		chat := workloads.StartChat(n)
 		shop, other := c.AddTeam(n.Client, "shop"), c.AddTeam(n.Client, "other")
 		c.Mezzo("acl", "allow", "shop", "use_host", "archives")
-		said := shop.Fails("mezzo webhooks add http://"+c.Masters[0].IP+":5050/"+token, "master's machine", "mezzo acl allow team:shop")
-		said += shop.Succeeds("echo "+chat.address+" | mezzo webhooks add", "has the webhook chat")
-		said += shop.Fails("mezzo webhooks add "+chat.address+"2", "has a webhook chat")
-		n.Expect("the test", chat.all(), `team shop\nThis is a test`)
+		said := shop.Fails("mezzo webhooks add http://"+c.Masters[0].IP+":5050/"+workloads.ChatToken, "master's machine", "mezzo acl allow team:shop")
+		said += shop.Succeeds("echo "+chat.Address+" | mezzo webhooks add", "has the webhook chat")
+		said += shop.Fails("mezzo webhooks add "+chat.Address+"2", "has a webhook chat")
+		n.Expect("the test", chat.All(), `team shop\nThis is a test`)
 		other.Fails("mezzo webhooks ls --team shop", "no team named shop")
 		other.Fails("mezzo webhooks rm chat", "no webhook of that name")
 
-		chat.isDown.Store(true)
+		chat.IsDown.Store(true)
 		shop.Succeeds("mezzo run -d --name frames --array 3 " + n.Busybox() + " sh -c 'echo PRIVATE; exit 3'")
 		n.Until("the list has the failure", func() bool {
 			list := shop.Succeeds("mezzo webhooks")
@@ -85,27 +35,27 @@ func TestFailures(t *testing.T) {
 			return strings.Contains(list, "failed: the receiver answers with status 502")
 		})
 		c.Masters[0].Kill()
-		chat.isDown.Store(false)
+		chat.IsDown.Store(false)
 		c.Masters[0].Start()
-		chat.await("Job frames has failed")
-		n.Expect("the messages", chat.all(), `3 of its 3 elements did not succeed`)
+		chat.Await("Job frames has failed")
+		n.Expect("the messages", chat.All(), `3 of its 3 elements did not succeed`)
 
 		file := n.Write("app/compose.yaml", fmt.Sprintf(`
 services:
   web: {image: %q, command: [sh, -c, "echo PRIVATE; exit 4"], restart: "no"}
 `, n.Busybox()))
 		shop.Fails("mezzo up -f " + file)
-		chat.await("Release 1 of app by shop has failed")
-		n.Expect("the messages", chat.all(), `Release 1 .*: web: its task on a1 exited with code 4\. Next: `)
+		chat.Await("Release 1 of app by shop has failed")
+		n.Expect("the messages", chat.All(), `Release 1 .*: web: its task on a1 exited with code 4\. Next: `)
 
-		stored := c.Masters[0].Sh("grep -rl " + token + " " + c.Masters[0].WorkDir() + " || true")
+		stored := c.Masters[0].Sh("grep -rl " + workloads.ChatToken + " " + c.Masters[0].WorkDir() + " || true")
 		said += shop.Succeeds("mezzo webhooks ls -o json") + c.Masters[0].Log()
-		if strings.Contains(said, token) || strings.Contains(said, "the answer\n") || stored != "" || strings.Contains(chat.all(), "PRIVATE") {
+		if strings.Contains(said, workloads.ChatToken) || strings.Contains(said, "the answer\n") || stored != "" || strings.Contains(chat.All(), "PRIVATE") {
 			t.Errorf("a secret is in the files %q, in a message, or in:\n%s", stored, said)
 		}
 		shop.Succeeds("mezzo webhooks test chat && mezzo webhooks rm chat && mezzo webhooks", "no webhooks")
 
-		other.Succeeds("mezzo webhooks add " + chat.address)
+		other.Succeeds("mezzo webhooks add " + chat.Address)
 		c.Mezzo("user", "rm", "other")
 		c.Mezzo("team", "rm", "other")
 		c.Mezzo("team", "add", "other", "--reuse")
@@ -118,7 +68,7 @@ func TestLeaderDiesWithDatabase(t *testing.T) {
 	testenv.Long(t)
 	netns.Run(t, func(n *netns.Network) {
 		c := netns.StartCluster(n, netns.Options{Combined: true})
-		chat := startReceiver(n)
+		chat := workloads.StartChat(n)
 		shop := c.AddTeam(n.Client, "shop")
 		c.Mezzo("acl", "allow", "shop", "use_host", "archives")
 		leader := c.Leader()
@@ -133,7 +83,7 @@ services:
 volumes: {data: {}}
 `, n.Busybox(), leader.Name))
 		shop.Succeeds("mezzo up -f " + file)
-		shop.Succeeds("mezzo webhooks add " + chat.address)
+		shop.Succeeds("mezzo webhooks add " + chat.Address)
 		for c.Leader() != leader { // On a busy machine, the lead may have moved.
 			other := c.Leader()
 			other.Master.Signal(syscall.SIGKILL)
@@ -144,9 +94,9 @@ volumes: {data: {}}
 
 		leader.PowerOff()
 		died := time.Now()
-		chat.await("shop/db is down")
+		chat.Await("shop/db is down")
 		t.Logf("the receiver had the message %.0f s after the death", time.Since(died).Seconds())
-		n.Expect("the message", chat.all(), "shop/db is down .*: .*"+leader.Name)
+		n.Expect("the message", chat.All(), "shop/db is down .*: .*"+leader.Name)
 		first := regexp.MustCompile(`(?m)^SERVICE .*\nshop/db +down +0/1 .*` + leader.Name + ".*`mezzo ")
 		n.Until("the list begins with the outage", func() bool {
 			list, _ := shop.Run("mezzo services")
@@ -157,6 +107,6 @@ volumes: {data: {}}
 		leader.Boot()
 		leader.StartMaster()
 		leader.Start()
-		chat.await("shop/db is up again")
+		chat.Await("shop/db is up again")
 	})
 }

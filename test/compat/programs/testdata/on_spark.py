@@ -11,5 +11,6 @@ with SparkContext() as spark:
     squares = spark.parallelize(range(1, tasks + 1), tasks).map(lambda i: int(urlopen(f"{gate}/task/{i}").read()) ** 2)
     # The shuffle makes the executors fetch data from each other.
     sums = squares.keyBy(lambda square: square % 2).reduceByKey(lambda a, b: a + b, 2)
-    print("RESULT", sums.values().sum(), flush=True)
-    urlopen(f"{gate}/end/0")
+    result = sums.values().sum()
+    print("RESULT", result, flush=True)
+    urlopen(f"{gate}/end/{result}")

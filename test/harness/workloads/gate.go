@@ -1,9 +1,10 @@
-package programs
+package workloads
 
 import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -15,14 +16,15 @@ import (
 
 // The steps of a program's work, in their order.
 const (
-	stepBegin = "begin" // the driver runs, and has no work yet; only Spark reports it
-	stepTask  = "task"  // a task runs
-	stepEnd   = "end"   // the driver has printed the result; only Spark reports it
+	StepBegin = "begin" // the driver runs, and has no work yet
+	StepTask  = "task"  // a task runs
+	StepEnd   = "end"   // the driver has printed the result, which is N
 )
 
-// gate is an HTTP server. GET /TEAM/STEP/N reports a step, and returns N. GET /files/NAME returns a file of testdata.
-type gate struct {
-	url string
+// Gate is an HTTP server that no fault cuts off. GET /TEAM/STEP/N reports a step, and returns N.
+// GET /files/NAME returns a file.
+type Gate struct {
+	URL string
 
 	mu    sync.Mutex
 	steps map[string]*step // by "TEAM/STEP"
@@ -37,25 +39,26 @@ type step struct {
 	seen    []string      // the N of each request so far
 }
 
-func startGate(t *testing.T, n *netns.Network) *gate {
-	g := &gate{steps: map[string]*step{}}
+// StartGate starts a gate that serves the files of a directory, until the test ends.
+func StartGate(t *testing.T, n *netns.Network, files string) *Gate {
+	g := &Gate{steps: map[string]*step{}}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{team}/{step}/{n}", g.pass)
 	mux.HandleFunc("GET /files/{name}", func(w http.ResponseWriter, r *http.Request) {
-		http.ServeFile(w, r, "testdata/"+r.PathValue("name"))
+		http.ServeFile(w, r, filepath.Join(files, r.PathValue("name")))
 	})
-	server := &httptest.Server{Listener: n.Client.Listen(n.Client.IP + ":0"), Config: &http.Server{Handler: mux}}
+	server := &httptest.Server{Listener: n.Client.Listen(netns.ObserverIP + ":0"), Config: &http.Server{Handler: mux}}
 	server.Start()
 	t.Cleanup(func() {
 		server.CloseClientConnections()
 		server.Close()
 	})
-	g.url = server.URL
+	g.URL = server.URL
 	return g
 }
 
 // change calls f with a step, under the lock.
-func (g *gate) change(team, name string, f func(*step)) {
+func (g *Gate) change(team, name string, f func(*step)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	key := team + "/" + name
@@ -65,7 +68,7 @@ func (g *gate) change(team, name string, f func(*step)) {
 	f(g.steps[key])
 }
 
-func (g *gate) pass(w http.ResponseWriter, r *http.Request) {
+func (g *Gate) pass(w http.ResponseWriter, r *http.Request) {
 	team, name := r.PathValue("team"), r.PathValue("step")
 	var rules step
 	g.change(team, name, func(s *step) {
@@ -87,31 +90,31 @@ func (g *gate) pass(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// hold makes the requests of a step wait until the returned function is called.
-func (g *gate) hold(team, name string) (release func()) {
+// Hold makes the requests of a step wait until the returned function is called.
+func (g *Gate) Hold(team, name string) (release func()) {
 	open := make(chan struct{})
 	g.change(team, name, func(s *step) { s.open = open })
 	return func() { close(open) }
 }
 
-// gather makes the tasks of a team wait until this many have come.
-func (g *gate) gather(team string, tasks int) {
-	g.change(team, stepTask, func(s *step) { s.open, s.quorum = make(chan struct{}), tasks })
+// Gather makes the tasks of a team wait until this many have come.
+func (g *Gate) Gather(team string, tasks int) {
+	g.change(team, StepTask, func(s *step) { s.open, s.quorum = make(chan struct{}), tasks })
 }
 
-// seen returns the number that each task of a team has reported.
-func (g *gate) seen(team string) (numbers []string) {
-	g.change(team, stepTask, func(s *step) { numbers = slices.Clone(s.seen) })
+// Seen returns the N of each request for a step so far.
+func (g *Gate) Seen(team, name string) (numbers []string) {
+	g.change(team, name, func(s *step) { numbers = slices.Clone(s.seen) })
 	return numbers
 }
 
-// slow makes each task of a team take some time.
-func (g *gate) slow(team string, delay time.Duration) {
-	g.change(team, stepTask, func(s *step) { s.delay = delay })
+// Slow makes each task of a team take some time.
+func (g *Gate) Slow(team string, delay time.Duration) {
+	g.change(team, StepTask, func(s *step) { s.delay = delay })
 }
 
-// waiting returns how many requests of a step have no answer yet.
-func (g *gate) waiting(team, name string) (n int) {
+// Waiting returns how many requests of a step have no answer yet.
+func (g *Gate) Waiting(team, name string) (n int) {
 	g.change(team, name, func(s *step) { n = s.waiting })
 	return n
 }
