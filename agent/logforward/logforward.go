@@ -197,6 +197,9 @@ func (f *Forwarder) save() {
 	text, _ := json.Marshal(all) // it has nothing that JSON can't encode
 	if err := atomicfile.Write(f.cfg.State, text, 0o600); err != nil {
 		f.cfg.Log.Debug("can't save how far logs were forwarded", "err", err) // the agent reports a bad disk
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.changed = true
 	}
 }
 
@@ -210,26 +213,39 @@ func (f *Forwarder) serve(ctx context.Context, conn net.Conn) error {
 		}
 	}()
 	out := bufio.NewWriterSize(conn, 64<<10)
-	for ctx.Err() == nil {
-		busy, sent := false, map[string]int{}
-		for id, s := range f.list() { // in random order, so that each of a principal's containers gets turns
-			if sent[s.Labels.Principal] >= turnBytes {
-				busy = true
-				continue
-			}
-			w := newWriter(out, f.cfg.Hostname, s.Labels, s.Place, time.Now())
-			more, err := f.turn(w, id, s)
-			if err != nil {
-				return err
-			}
-			sent[s.Labels.Principal] += w.bytes
-			busy = busy || more
+	for sent := map[string]int{}; ctx.Err() == nil; {
+		busy, err := f.round(out, sent)
+		if err != nil {
+			return err
 		}
 		if !busy {
 			_ = pause.For(ctx, pollInterval)
 		}
 	}
 	return nil
+}
+
+// round gives each principal its turns, and reports whether some may have more output. sent has the bytes by which principals have
+// exceeded earlier rounds: one piece of output makes megabytes of messages if its lines are empty. Such a principal skips rounds.
+func (f *Forwarder) round(out *bufio.Writer, sent map[string]int) (busy bool, _ error) {
+	for id, s := range f.list() { // in random order, so that each of a principal's containers gets turns
+		if sent[s.Labels.Principal] >= turnBytes {
+			busy = true
+			continue
+		}
+		w := newWriter(out, f.cfg.Hostname, s.Labels, s.Place, time.Now())
+		more, err := f.turn(w, id, s)
+		if err != nil {
+			return false, err
+		}
+		sent[s.Labels.Principal] += w.bytes
+		busy = busy || more
+	}
+	for principal := range sent {
+		sent[principal] -= turnBytes
+	}
+	maps.DeleteFunc(sent, func(_ string, bytes int) bool { return bytes <= 0 })
+	return busy, nil
 }
 
 // turn sends some output of a container, and reports whether it may have more.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mezzo/agent/sandbox/tasklog"
+	"mezzo/api/ids"
 	"mezzo/internal/testenv"
 )
 
@@ -28,10 +29,10 @@ func TestNoForgery(t *testing.T) {
 	evil := `x" team="other"] ` + "\n" + strings.Repeat("y", 999)
 	labels := Labels{Team: "own", Principal: evil, Project: evil, Service: evil, Replica: evil, Framework: evil, Task: evil}
 	w := newWriter(bufio.NewWriter(&got), evil, labels, place{}, time.Now())
-	w.add(tasklog.Piece{Stream: "stdout", Skipped: true, Data: []byte(strings.Repeat("\x00\r\xff", 9999) + "\n<14>1 forged\n")})
+	w.add(tasklog.Piece{Stream: "stdout", Skipped: true, Data: []byte(strings.Repeat("\x00\r\xff\u009b", 9999) + "\n<14>1 forged\n")})
 	must(t, w.out.Flush())
 	for line := range strings.Lines(got.String()) {
-		hasControl := strings.ContainsAny(line, "\x00\r")
+		hasControl := strings.ContainsAny(line, "\x00\r\u009b")
 		if len(line) > 8000 || hasControl || strings.Count(line, `team="`) != 1 || !strings.Contains(line, `[mezzo@32473 team="own" `) {
 			t.Fatalf("a message of %d bytes: %.3000q", len(line), line)
 		}
@@ -159,5 +160,45 @@ func TestRest(t *testing.T) {
 	spoiled.End("c")
 	if got := quiet.after(2*time.Second) + spoiled.after(0); strings.Count(got, "] late") != 2 {
 		t.Errorf("later turns have read %q", got)
+	}
+}
+
+// TestEmptyLines checks that a principal gets no larger share of the collector by printing only newlines.
+func TestEmptyLines(t *testing.T) {
+	f := Open(Config{State: filepath.Join(t.TempDir(), "state")})
+	for name, line := range map[string]string{"flood": "\n", "plain": strings.Repeat("x", 999) + "\n"} {
+		dir := t.TempDir()
+		must(t, os.WriteFile(filepath.Join(dir, "stdout"), []byte(strings.Repeat(line, 12<<20/len(line))), 0o600))
+		f.Add(ids.ContainerID(name), Source{Sandbox: dir, Labels: Labels{Principal: name}})
+		t.Cleanup(f.sources[ids.ContainerID(name)].close)
+	}
+	sent, flood, all := map[string]int{}, 0, 0
+	for range 30 {
+		var got strings.Builder
+		_, err := f.round(bufio.NewWriter(&got), sent)
+		must(t, err)
+		all += got.Len()
+		for line := range strings.Lines(got.String()) {
+			if strings.Contains(line, `"flood"`) {
+				flood += len(line)
+			}
+		}
+	}
+	if flood > all*3/4 {
+		t.Errorf("the flood has got %d of %d bytes", flood, all)
+	}
+}
+
+// TestFailedSave checks that the places are saved once the disk works again, although nothing has changed since.
+func TestFailedSave(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "missing")
+	cfg := Config{State: filepath.Join(dir, "state"), Log: slog.New(slog.DiscardHandler)}
+	f := Open(cfg)
+	f.Add("c", Source{})
+	f.save()
+	must(t, os.Mkdir(dir, 0o700))
+	f.save()
+	if len(Open(cfg).list()) == 0 {
+		t.Error("the container is not saved")
 	}
 }

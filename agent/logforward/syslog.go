@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"mezzo/agent/sandbox/tasklog"
@@ -126,7 +127,7 @@ func (w *writer) line(stream int, line []byte) {
 			w.message(stream, "", text)
 			text = text[:0]
 		}
-		if r < ' ' || r == 0x7f {
+		if unicode.IsControl(r) { // also those from U+0080 on, which some terminals obey
 			text = fmt.Appendf(text, "#%03o", r)
 		} else {
 			text = utf8.AppendRune(text, r)
@@ -151,5 +152,6 @@ func (w *writer) message(stream int, more string, text []byte) {
 	}
 	_, _ = fmt.Fprintf(w.out, "<%d>1 %s %s stream=%q%s] %s\n",
 		priorities[stream], w.at.UTC().Format("2006-01-02T15:04:05.000Z"), w.header, streams[stream], more, text)
-	w.bytes += len(w.header) + len(text) // also after an error, so that the turn ends
+	const frameBytes = 48                             // the priority, the time and the stream
+	w.bytes += frameBytes + len(w.header) + len(text) // also after an error, so that the turn ends
 }
