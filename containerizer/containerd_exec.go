@@ -278,7 +278,10 @@ func (p *containerdProcess) signal(ctx context.Context, sig syscall.Signal) erro
 		sig = syscall.SIGCONT
 	default:
 		awaitInit(ctx, p.pid)
-		sig = throughInit(sig)
+		var err error
+		if sig, err = throughInit(sig); err != nil {
+			return err
+		}
 	}
 	if p.exited.Load() {
 		return nil

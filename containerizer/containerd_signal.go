@@ -30,7 +30,9 @@ func (e *containerdEngine) kill(ctx context.Context, id ids.ContainerID, number 
 	}
 	if rec.labels[labelInit] == initFirst && rec.state == running && sig != syscall.SIGKILL {
 		awaitInit(ctx, rec.pid)
-		sig = throughInit(sig)
+		if sig, err = throughInit(sig); err != nil {
+			return err
+		}
 	}
 	_, err = e.client.TaskService().Kill(ctx, &tasks.KillRequest{ContainerID: string(id), Signal: uint32(sig)})
 	err = classify(errgrpc.ToNative(err))

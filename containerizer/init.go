@@ -186,9 +186,15 @@ func awaitInit(ctx context.Context, pid uint32) {
 }
 
 // throughInit returns the signal that makes an init send sig to its command.
-func throughInit(sig syscall.Signal) syscall.Signal {
-	if sig == syscall.SIGSTOP {
-		return tinyinit.Suspend
+//
+// Errors: errs.Invalid.
+func throughInit(sig syscall.Signal) (syscall.Signal, error) {
+	switch sig {
+	case syscall.SIGSTOP:
+		return tinyinit.Suspend, nil
+	case tinyinit.Suspend:
+		return 0, invalid("mezzo's init can't pass on SIGRTMAX; use another signal")
+	default:
+		return sig, nil
 	}
-	return sig
 }

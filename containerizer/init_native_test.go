@@ -2,6 +2,7 @@ package containerizer_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/containerizer"
 	"mezzo/internal/testenv"
 )
@@ -133,6 +135,9 @@ func TestSuspend(t *testing.T) {
 	s := b.spec(t, "echo $$; exec sleep 1000")
 	proc := b.launchUntilCleanup(t, s)
 	testenv.Until(t, "the command runs", func() bool { return output(t, s, "stdout") != "" })
+	if err := b.Signal(t.Context(), s.ID, syscall.Signal(64)); !errors.Is(err, errs.Invalid) {
+		t.Errorf("SIGRTMAX, which the init takes for SIGSTOP: got %v, want a refusal", err)
+	}
 	for _, sig := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGCONT} {
 		if err := b.Signal(t.Context(), s.ID, sig); err != nil {
 			t.Fatal(err)
