@@ -60,6 +60,8 @@ func defaultFormat(u *url.URL) api.Format {
 // newRequest returns the request that brings a message to a receiver.
 func newRequest(ctx context.Context, address, sender string, s *core.Send) (*http.Request, error) {
 	method, header, body := http.MethodPost, http.Header{"User-Agent": {"mezzo"}}, []byte(nil)
+	// A `mezzo local` on this machine may trust the user of this process, but not in a request with this header; see guard.User.
+	header.Set("Via", "1.1 mezzo")
 	switch s.Format {
 	case api.Heartbeat:
 		method = http.MethodGet

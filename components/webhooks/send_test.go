@@ -2,6 +2,7 @@ package webhooks
 
 import (
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -10,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"mezzo/access/channel"
+	"mezzo/access/guard"
 	"mezzo/api/network/reach"
 	api "mezzo/api/webhooks"
 	"mezzo/components/webhooks/core"
@@ -96,6 +99,28 @@ func TestSend(t *testing.T) {
 		leaks := strings.Contains(result, "secret") || strings.Contains(result, port)
 		if got.Load() != row.want || (result == "") != (row.result == "") || !strings.Contains(result, row.result) || leaks {
 			t.Errorf("%s: the receiver has %q, and the result is %q; want %q and %q", row.address, got.Load(), result, row.want, row.result)
+		}
+	}
+}
+
+// TestSendIsNoLocalUser aims a webhook at an API on the leader's machine, as a team with a rule for that machine can. A
+// `mezzo local` there trusts root and its own user, so it must not take the request for one of the user of the leader's process.
+func TestSendIsNoLocalUser(t *testing.T) {
+	users := make(chan string, 1)
+	master := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { users <- guard.User(r) }))
+	trusting := channel.Config{User: func(net.Conn) string { return "mezzo" }}
+	master.Listener = channel.NewListener(master.Listener, trusting, slog.New(slog.DiscardHandler))
+	master.Config.ConnContext = channel.ConnContext
+	master.Start()
+	defer master.Close()
+	_, port, _ := net.SplitHostPort(master.Listener.Addr().String())
+	f := fence{rules: reach.Rules{List: []reach.Rule{allow(t, "host:"+port)}}}
+	for _, format := range []api.Format{api.Slack, api.Ntfy, api.Heartbeat} {
+		if failure := f.send(t.Context(), master.URL+"/teardown?frameworkId=f", "mezzo", &core.Send{Format: format}); failure != "" {
+			t.Fatal(failure)
+		}
+		if user := <-users; user != "" {
+			t.Errorf("%s: the master takes the webhook for its trusted user %s", format, user)
 		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/webhooks"
 	"mezzo/components/webhooks/core"
@@ -37,6 +38,7 @@ type Ensemble interface {
 // Master is the master beside which a Server runs.
 type Master interface {
 	Guard() *guard.Guard
+	Ledger() *ledger.Ledger
 	ClusterAddresses() ([]netip.Prefix, error)
 }
 
@@ -94,11 +96,19 @@ func (s *Server) Run(ctx context.Context, _ *v1.MasterInfo) error {
 			s.deps.Log.Error("the webhooks of a team can't be read; it must add them again", "team", one.name)
 			one.core = core.Team{}
 		}
+		one.chargeMemory(len(v.Value()))
 		one.watch()
 	}
 	s.current.Store(t)
 	<-ctx.Done()
 	s.current.Store(nil)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, one := range t.teams {
+		one.mu.Lock()
+		one.chargeMemory(0)
+		one.mu.Unlock()
+	}
 	return nil
 }
 

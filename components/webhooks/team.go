@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"mezzo/api/ledger"
 	"mezzo/api/teams"
 	"mezzo/components/webhooks/core"
 	"mezzo/internal/pause"
@@ -38,6 +39,7 @@ type team struct {
 	watching bool // the goroutine of watch runs
 	written  int  // the bytes that were stored since the last round
 	releases int  // how often the team was removed
+	charged  int  // the bytes of the record whose memory the team's account pays for
 }
 
 // change applies f to the core, and stores the record if that has changed. If that fails, the next change stores it.
@@ -64,18 +66,31 @@ func (t *team) save() error {
 	if err != nil {
 		return err
 	}
-	ok := true
+	ok, value := true, []byte(nil)
 	if len(t.core.Hooks) > 0 {
-		value, _ := json.Marshal(&t.core) // it has nothing that can't be encoded
+		value, _ = json.Marshal(&t.core) // it has nothing that can't be encoded
 		t.written += len(value)
+		t.term.master.Ledger().Meter(ledger.LogWrites).Spend(time.Now(), teams.Principal(t.name), int64(len(value)))
 		_, ok, err = store.Store(ctx, v.Mutate(value))
 	} else if v.Version() != 0 {
 		ok, err = store.Expunge(ctx, v)
 	}
+	t.chargeMemory(len(value))
 	if err == nil && !ok {
 		return errNotLeading // only a later leader writes to it
 	}
 	return err
+}
+
+// chargeMemory replaces what the team's account pays for its record. A team that is over its limits still gets its messages; its
+// services wait instead. After the term it pays nothing.
+func (t *team) chargeMemory(recordBytes int) {
+	const copies = 3 // in the log's variables, in the core, and while it is stored
+	if t.term.ctx.Err() != nil {
+		recordBytes = 0
+	}
+	t.term.master.Ledger().Shared(ledger.ServiceMemory).Add(teams.Principal(t.name), int64(copies*(recordBytes-t.charged)))
+	t.charged = recordBytes
 }
 
 // watch starts the team's goroutine, unless that runs. It ends with the term, or with the team's last webhook.
