@@ -43,13 +43,16 @@ func (n *namespace) bind(pod *object.Object) (map[string]object.Binding, error) 
 	return claims, p.Err(pod.Key())
 }
 
-// checkAuthor refuses a config map for a pod with claims if a driver has written it, unless that driver has created the pod too.
+// checkAuthor refuses a config map for a pod with claims if a driver may have written it, unless that driver has created the pod too.
 // The content of a config map may be code, which would run with storage that the driver does not mount.
 func checkAuthor(configMap, pod *history.Revision) error {
 	author := configMap.Launch
+	isTrusted, why := author.ByMember, "a leader of 0.1.0 has saved it without its author"
+	if author.ByDriver {
+		isTrusted, why = author.Driver != "" && author.Driver == pod.Launch.Driver, "another pod's token has written it"
+	}
 	var p object.Problems
-	p.Require(len(pod.Launch.Claims) == 0 || !author.ByDriver || author.Driver != "" && author.Driver == pod.Launch.Driver, "spec",
-		"a pod with a claim can't read the config map %s, because another pod's token has written it; delete it, and create it again",
-		configMap.Object.Metadata.Name)
+	p.Require(len(pod.Launch.Claims) == 0 || isTrusted, "spec",
+		"a pod with a claim can't read the config map %s, because %s; delete it, and create it again", configMap.Object.Metadata.Name, why)
 	return p.Err(pod.Object.Key())
 }

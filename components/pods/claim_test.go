@@ -180,3 +180,15 @@ func TestEventsAndStatus(t *testing.T) {
 		s.must(405, "", request, "{}")
 	}
 }
+
+// TestConfigMapOfEarlierLeader checks that a config map without an author does not count as a member's. A driver may have written it.
+func TestConfigMapOfEarlierLeader(t *testing.T) {
+	s := openShopWithClaims(t)
+	s.must(201, "", "POST configmaps", `{"metadata": {"name": "conf"}}`)
+	s.must(201, "", "POST pods?dryRun=All", podText("p", "a"))
+	old := s.get(object.Key{Kind: object.ConfigMap, Name: "conf"}).Edit()
+	old.Launch = history.Launch{}
+	s.put(old)
+	s.must(422, "", "POST pods?dryRun=All", podText("p", "a"))
+	s.must(201, "", "POST pods?dryRun=All", podText("p", ""))
+}

@@ -186,6 +186,9 @@ func (q *request) admit(next *history.Revision) (err error) {
 			return err
 		}
 		return q.review(q.r.Context(), next, q.driver)
+	case object.ConfigMap:
+		next.Launch.ByMember = q.driver == nil
+		return nil
 	case object.VolumeClaim:
 		o.Status.Phase = object.Bound
 		return cmp.Or(q.driver.checkChange(next), q.checkClaim(o))

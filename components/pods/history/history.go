@@ -36,7 +36,7 @@ type Revision struct {
 	At      time.Time      `json:"at"`
 	Deleted bool           `json:"deleted,omitempty"` // Object is the last state of an object that is gone
 	Object  *object.Object `json:"object"`
-	Launch  Launch         `json:"launch,omitzero"` // of a pod; a config map has only ByDriver and Driver
+	Launch  Launch         `json:"launch,omitzero"` // of a pod; a config map has only ByMember, ByDriver and Driver
 
 	Text []byte `json:"-"` // the JSON of Object
 }
@@ -47,6 +47,8 @@ type Launch struct {
 	// ByDriver is set if the creator has used a driver's token. Such a pod gets no token, which could outlive that driver.
 	// For a config map, it is set if a driver's token has ever written the data.
 	ByDriver bool `json:"by_driver,omitempty"`
+	// ByMember is set for a config map that no driver's token has created. A leader of 0.1.0 sets neither field, and drops this one.
+	ByMember bool `json:"by_member,omitempty"`
 	// Driver is the UID of that driver. It is empty if several drivers have written the config map, and in records of release 0.1.0.
 	Driver string `json:"driver,omitempty"`
 	// DriverJob is the ID of the job of that driver, for a pod.
