@@ -1,7 +1,9 @@
 package access
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"mezzo/api/grant"
 	"mezzo/api/ids"
@@ -12,7 +14,7 @@ import (
 	"mezzo/api/teams"
 )
 
-// A caller that runs a command in a container, or types into it, gets whatever access to the host that
+// A caller that runs a command in a container, types into it or signals it, gets whatever access to the host that
 // container has. So it needs UseHost for that access, unless the container is its own. Otherwise an
 // operator would become root on an agent with `mezzo exec` in an admin's task. A team's container is no member's own:
 // to enter it, a caller needs all of its Powers.
@@ -66,6 +68,7 @@ func (p *Policy) Entry(c Caller, call *agent.Call, node Node) *Entry {
 	case agent.Call_ATTACH_CONTAINER_INPUT:
 		id = call.GetAttachContainerInput().GetContainerId()
 	default:
+		id = signalled(call)
 	}
 	if id == nil || c.Container != nil { // a container's token works only in its own container
 		return nil
@@ -89,6 +92,28 @@ func (p *Policy) Entry(c Caller, call *agent.Call, node Node) *Entry {
 	}
 	e.Outermost = outermost.Container
 	return e
+}
+
+// endingSignals has the names and numbers of the signals that only end a program, and 0 for a call that names none.
+var endingSignals = []string{"0", "INT", "2", "KILL", "9", "TERM", "15"}
+
+// signalled returns the container that a call sends a signal to, unless that signal only ends it. Any other signal can be a command:
+// SIGUSR1 makes Node.js open its debugger to all who share its network.
+func signalled(call *agent.Call) (id *v1.ContainerID) {
+	var name string
+	switch call.GetType() {
+	case agent.Call_SIGNAL_TASK:
+		id, name = call.GetSignalTask().GetContainerId(), call.GetSignalTask().GetSignal()
+	case agent.Call_KILL_CONTAINER:
+		id, name = call.GetKillContainer().GetContainerId(), fmt.Sprint(call.GetKillContainer().GetSignal())
+	case agent.Call_KILL_NESTED_CONTAINER:
+		id, name = call.GetKillNestedContainer().GetContainerId(), fmt.Sprint(call.GetKillNestedContainer().GetSignal())
+	default:
+	}
+	if slices.Contains(endingSignals, strings.TrimPrefix(strings.ToUpper(name), "SIG")) {
+		return nil
+	}
+	return id
 }
 
 // Refusal returns why the caller may not enter, given the HostFeatures of a container within e.Outermost,
