@@ -60,6 +60,10 @@ type Holdings interface {
 	//
 	// Errors: errs.Conflict if the team owns something; errs.Unavailable.
 	Release(ctx context.Context, c access.Caller, team string) error
+	// Forget removes the events and the ended jobs of a team that was removed.
+	//
+	// Errors: errs.Unavailable.
+	Forget(ctx context.Context, team string) error
 }
 
 // Attach gives a master's guard its Holdings. Call it before the master runs.
@@ -110,7 +114,7 @@ func (g *Guard) CheckUnused(ctx context.Context, c access.Caller, team string, k
 	return g.holdings.CheckUnused(ctx, c, team, kind, names...)
 }
 
-// OnRelease adds a function that removes a team's other data after Holdings.Release succeeds. Call it before the master runs.
+// OnRelease adds a function that removes a team's other data after Holdings.Release or Forget succeeds. Call it before the master runs.
 func (g *Guard) OnRelease(remove func(team string) error) { g.onRelease = append(g.onRelease, remove) }
 
 // Release implements Holdings.
@@ -118,9 +122,41 @@ func (g *Guard) Release(ctx context.Context, c access.Caller, team string) error
 	if g.holdings == nil {
 		return nil
 	}
-	err := g.holdings.Release(ctx, c, team)
+	if err := g.holdings.Release(ctx, c, team); err != nil {
+		return err
+	}
+	return g.removeOtherData(team)
+}
+
+// Forget implements Holdings.
+func (g *Guard) Forget(ctx context.Context, team string) error {
+	if g.holdings == nil {
+		return nil
+	}
+	if err := g.holdings.Forget(ctx, team); err != nil {
+		return err
+	}
+	return g.removeOtherData(team)
+}
+
+func (g *Guard) removeOtherData(team string) (err error) {
 	for i := 0; err == nil && i < len(g.onRelease); i++ {
 		err = g.onRelease[i](team)
 	}
 	return err
+}
+
+// HasLeft reports whether a login that has once managed the services of a team may no longer do so. It returns false for a name
+// without an account, such as root on a master.
+func (g *Guard) HasLeft(login, team string) bool {
+	if g.deps.Cluster == nil {
+		return false
+	}
+	a, known := g.deps.Cluster.View().Accounts[login]
+	if !known {
+		return false
+	}
+	isRemoved := a.Level == "" && len(a.Teams) == 0 // rules outlast a login
+	c := access.Caller{Principal: login, Level: cmp.Or(a.Level, g.cfg.Level)}
+	return a.Locked || isRemoved || !g.Policy().Allows(c, access.OnTeam(access.ManageServices, team))
 }

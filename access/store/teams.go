@@ -52,6 +52,7 @@ func (a *API) ChangeTeam(w http.ResponseWriter, r *http.Request) {
 		change = directory.All(directory.AddTeam(c.Name), directory.Join(c.Name, members...))
 		if c.Reuse {
 			what += " --reuse"
+			err = a.forgetRemoved(r.Context(), c.Name)
 		} else {
 			change = directory.All(directory.CheckNewTeam(c.Name), change)
 		}
@@ -71,6 +72,15 @@ func (a *API) ChangeTeam(w http.ResponseWriter, r *http.Request) {
 		err = a.change(r, change, what)
 	}
 	respond(w, accounts.Team{Name: c.Name, Members: a.store.state().Members(c.Name)}, err)
+}
+
+// forgetRemoved removes the webhooks, events and ended jobs of a removed team before its name is used again. The removal leaves
+// them if a master of 0.1.0 has performed it, or if a member has added them in its last moment.
+func (a *API) forgetRemoved(ctx context.Context, team string) error {
+	if !slices.Contains(a.store.state().RemovedTeams, team) {
+		return nil
+	}
+	return a.guard.Forget(ctx, team)
 }
 
 // firstTeams returns the teams that a new login joins. named is nil if the request leaves that to the cluster.

@@ -197,6 +197,8 @@ type Version struct {
 	Created time.Time `json:"created"`
 	User    string    `json:"user"` // the login that has submitted it, or has restarted the service
 	Current bool      `json:"current,omitempty"`
+	// FewerUsers is set if a rule keeps its tasks from running as some user that the caller's tasks may run as.
+	FewerUsers bool `json:"fewer_users,omitempty"`
 	// Release is the number of the release that has brought it, and Source is that release's. They are not set if no kept one has.
 	Release uint64 `json:"release,omitempty"`
 	Source  Source `json:"source,omitzero"`

@@ -47,18 +47,18 @@ func (u *upper) build(ctx context.Context) error {
 		if len(users) == 0 {
 			continue
 		}
-		running, err := runningSpec(ctx, u.op, u.file.Project.Name, users)
+		running, err := runningVersion(ctx, u.op, u.file.Project.Name, users)
 		if err != nil {
 			return err
 		}
-		if u.usesPublished(ctx, b, users[0], running) {
+		if u.usesPublished(ctx, b, users[0], &running.Spec) {
 			continue
 		}
 		all, err := platforms()
 		if err != nil {
 			return err
 		}
-		if err := u.buildFor(ctx, b, all, users, running); err != nil {
+		if err := u.buildFor(ctx, b, all, users, &running.Spec); err != nil {
 			return fmt.Errorf("build %s: %w", b.Service, err)
 		}
 	}
@@ -79,8 +79,8 @@ func usersOf(file *compose.Result, b compose.Build) (users []*spec.Service) {
 	return users
 }
 
-// runningSpec returns the current version of the first of some services that is up. It returns an empty spec if none is.
-func runningSpec(ctx context.Context, op *cmdutil.Operator, project string, all []*spec.Service) (*spec.Service, error) {
+// runningVersion returns the current version of the first of some services that is up. It returns an empty one if none is.
+func runningVersion(ctx context.Context, op *cmdutil.Operator, project string, all []*spec.Service) (*services.Version, error) {
 	for _, s := range all {
 		list, err := op.Services().Versions(ctx, services.Scope{Project: project, Service: s.Name})
 		if errors.Is(err, errs.NotFound) {
@@ -89,10 +89,10 @@ func runningSpec(ctx context.Context, op *cmdutil.Operator, project string, all 
 			return nil, err
 		}
 		if i := slices.IndexFunc(list.Versions, func(v services.Version) bool { return v.Current }); i >= 0 {
-			return &list.Versions[i].Spec, nil
+			return &list.Versions[i], nil
 		}
 	}
-	return &spec.Service{}, nil
+	return &services.Version{}, nil
 }
 
 // usesPublished reports whether agents pull the image that the file names beside a build. s is one of its services. As in Docker
@@ -166,21 +166,42 @@ func (u *upper) buildFor(ctx context.Context, b compose.Build, platforms []strin
 // gainsPowers reports whether a running image might get powers over the host that it does not have yet. Only its submitter vouches
 // for its sources, and that user may have lacked those powers.
 func (u *upper) gainsPowers(ctx context.Context, users []*spec.Service, image spec.Image) bool {
-	hostMounts := func(t *spec.Task) []spec.Mount {
-		return slices.DeleteFunc(slices.Clone(t.Mounts), func(m spec.Mount) bool { return m.Kind != spec.HostMount })
-	}
 	return slices.ContainsFunc(users, func(s *spec.Service) bool {
-		if !u.file.NeedsHost(s.Name) {
-			return false
-		}
-		running, err := runningSpec(ctx, u.op, u.file.Project.Name, []*spec.Service{s})
+		running, err := runningVersion(ctx, u.op, u.file.Project.Name, []*spec.Service{s})
 		if err != nil {
 			return true
 		}
-		was, is := &running.Task, &s.Task
-		sameOptions := was.NetworkMode == is.NetworkMode && slices.Equal(was.Options, is.Options)
-		return was.Image != image || !sameOptions || !slices.Equal(hostMounts(was), hostMounts(is))
+		if running.Spec.Task.Image != image { // That version says nothing about what the image has been allowed.
+			running = &services.Version{}
+		}
+		return exceeds(running, &s.Task, u.file.NeedsHost(s.Name)) || u.added != nil && exceeds(running, u.added, true /* needsHost */)
 	})
+}
+
+// plainOptions are options that need no permission, whatever their value.
+var plainOptions = []string{"workdir", "hostname", "stop-signal", "wrapper"}
+
+// exceeds reports whether a task may need a permission that the submitter of a version has not needed. Unless needsHost is set, the
+// user is the only option that counts.
+func exceeds(v *services.Version, t *spec.Task, needsHost bool) bool {
+	was := &v.Spec.Task
+	isNewOption := func(o spec.Option) bool {
+		return (o.Key == "user" || needsHost && !slices.Contains(plainOptions, o.Key)) && !slices.Contains(was.Options, o)
+	}
+	isNewMount := func(m spec.Mount) bool { // A volume counts, because a service with powers may read it.
+		return m.Source != "" && !slices.ContainsFunc(was.Mounts, func(old spec.Mount) bool {
+			same := old.Kind == m.Kind && old.Source == m.Source && old.Subpath == m.Subpath
+			return same && (m.ReadOnly || !old.ReadOnly)
+		})
+	}
+	isNewLowPort := func(p spec.Port) bool {
+		const firstHighPort = 1024
+		isSame := func(old spec.Port) bool { return old.Published == p.Published }
+		return p.Published > 0 && p.Published < firstHighPort && !slices.ContainsFunc(was.Ports, isSame)
+	}
+	usesHost := t.NetworkMode == spec.HostNetwork && was.NetworkMode != spec.HostNetwork || len(t.CNI)+len(t.URIs) > 0
+	hasMore := slices.ContainsFunc(t.Options, isNewOption) || slices.ContainsFunc(t.Mounts, isNewMount)
+	return v.FewerUsers || hasMore || usesHost || slices.ContainsFunc(t.Ports, isNewLowPort) // The image may name its own user.
 }
 
 // platformWarning says why some agents can't run an image that is built for a platform, or returns "". chosen is set if the file

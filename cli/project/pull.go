@@ -92,12 +92,12 @@ func PullCommand(d cmdutil.Deps) *cobra.Command {
 func builtServices(ctx context.Context, op *cmdutil.Operator, file *compose.Result) (names []string, err error) {
 	for _, b := range file.Builds {
 		users := usersOf(file, b)
-		running, err := runningSpec(ctx, op, file.Project.Name, users)
+		running, err := runningVersion(ctx, op, file.Project.Name, users)
 		if err != nil {
 			return nil, err
 		}
 		for _, s := range users {
-			if !b.PullFirst || running.Task.Image.Digest != "" {
+			if !b.PullFirst || running.Spec.Task.Image.Digest != "" {
 				names = append(names, s.Name)
 			}
 		}

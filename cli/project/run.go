@@ -16,12 +16,13 @@ import (
 	"mezzo/internal/pause"
 )
 
-// PrepareService returns one service of a file for `mezzo run`, with its image and its files uploaded. pull and rebuild are the values
-// of --pull and --build.
+// PrepareService returns one service of a file for `mezzo run`, with its image and its files uploaded. added has what the flags add to
+// its task. pull and rebuild are the values of --pull and --build.
 func PrepareService(
-	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, file *compose.Result, name, pull string, rebuild bool,
+	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, file *compose.Result, name string,
+	added *spec.Task, pull string, rebuild bool,
 ) (*spec.Service, error) {
-	u := upper{d: d, op: op, file: file.Clone(), only: []string{name}, pull: pull, rebuild: rebuild}
+	u := upper{d: d, op: op, file: file.Clone(), only: []string{name}, added: added, pull: pull, rebuild: rebuild}
 	if err := u.file.Select(u.only, false /* withDependencies */); err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/services"
+	"mezzo/api/services/spec"
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -153,6 +154,7 @@ type upper struct {
 
 	file   *compose.Result   // what to submit
 	origin services.Origin   // of file; checkVolumes sets it
+	added  *spec.Task        // what the flags of `mezzo run` add to the service; nil for `mezzo up`
 	images []builtImage      // not uploaded yet
 	pulled map[string]string // the digests that build has got from registries, by the name of the image
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/api/services"
+	"mezzo/api/services/spec"
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/cmdutil"
 )
@@ -96,5 +97,35 @@ func TestFailureIsPrintedOnceInAllStates(t *testing.T) {
 	r.show("web", "failing: no such image", true /* failure */)
 	if lines != 1 {
 		t.Errorf("got %d lines, want 1", lines)
+	}
+}
+
+// A member can submit any image with the digest of the honest sources. So `mezzo up` builds again before that image gets more powers.
+func TestImageOfOthersGainsNoPowers(t *testing.T) {
+	mount := func(kind spec.MountKind, source string, readOnly bool) spec.Task {
+		return spec.Task{Mounts: []spec.Mount{{Kind: kind, Source: source, Target: "/v", ReadOnly: readOnly}}}
+	}
+	option := func(key, value string) spec.Task { return spec.Task{Options: []spec.Option{{Key: key, Value: value}}} }
+	port := func(n int) spec.Task { return spec.Task{Ports: []spec.Port{{Published: n, Target: 80}}} }
+	for name, c := range map[string]struct {
+		was, is                     spec.Task
+		fewerUsers, needsHost, want bool
+	}{
+		"the user root":         {is: option("user", "root"), want: true},
+		"the image's own user":  {fewerUsers: true, want: true},
+		"shared storage":        {is: mount(spec.ShareMount, "nfs:h:/a", false), want: true},
+		"writes to a volume":    {was: mount(spec.VolumeMount, "jobs", true), is: mount(spec.VolumeMount, "jobs", false), want: true},
+		"a low port":            {was: port(8080), is: port(80), want: true},
+		"privileged":            {is: option("privileged", "true"), needsHost: true, want: true},
+		"the host's network":    {is: spec.Task{NetworkMode: spec.HostNetwork}, want: true},
+		"a high port":           {was: port(80), is: port(8080)},
+		"the same path":         {was: mount(spec.HostMount, "/a", false), is: mount(spec.HostMount, "/a", true), needsHost: true},
+		"an option of any task": {is: option("shm-size", "1g")},
+		"another directory":     {is: option("workdir", "/app"), needsHost: true},
+	} {
+		running := &services.Version{Spec: spec.Service{Task: c.was}, FewerUsers: c.fewerUsers}
+		if got := exceeds(running, &c.is, c.needsHost); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
 	}
 }

@@ -222,7 +222,11 @@ func (r *serviceRun) fromFile(
 		pull = r.flags.Lookup("pull").Value.String()
 	}
 	rebuild, _ := r.flags.GetBool("build") // the flag exists
-	s, err := project.PrepareService(ctx, d, op, file, r.name, pull, rebuild)
+	added := job.Task
+	if r.flags.Changed("network") {
+		added.CNI = job.Networks // Only the leader knows which of them are CNI networks.
+	}
+	s, err := project.PrepareService(ctx, d, op, file, r.name, &added, pull, rebuild)
 	if err != nil {
 		return nil, nil, err
 	}

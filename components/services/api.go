@@ -229,6 +229,9 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 	if err := t.joinVariables(guard.Caller(r.Context()), scope.Team, tasks...); err != nil {
 		return nil, err
 	}
+	if err := t.checkSeesVariables(r.Context(), guard.Caller(r.Context()), scope); err != nil {
+		return nil, err
+	}
 	s.Project.SetDefaults()
 	invalid := s.Project.Validate()
 	t.refreshInventories(r.Context())

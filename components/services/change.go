@@ -121,6 +121,7 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	if err := found.err(); err != nil {
 		return api.Plan{}, err
 	}
+	t.settleExposed(!dryRun)
 	warnings := append(t.warnings(&s.Project, changed, values), t.lonelyNetworks(s, changed)...)
 	exact := t.compareSecrets(plan, &s.Project, values)
 	if !dryRun {
@@ -304,6 +305,7 @@ func (t *tenant) command(ctx context.Context, c access.Caller, command api.Comma
 	if err := found.err(); err != nil {
 		return api.Plan{}, err
 	}
+	t.settleExposed(!command.DryRun)
 	if command.DryRun {
 		return t.planCommand(command)
 	}

@@ -119,20 +119,32 @@ func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) e
 				"and --team %[1]s: %[3]w", team, strings.Join(owned, ", "), errs.Conflict)
 		}
 		controller.Forget()
-		for more := true; more; {
-			more = one.core.OneOffs().ForgetResults()
-			one.dirty = true
-			if err := one.flush(t.ctx); err != nil {
-				return err
-			}
-		}
-		var events []effect.Record
-		for key := range one.records.below(one.records.event) {
-			events = append(events, effect.Record{Key: one.records.event + key})
-		}
-		t.events.forget(team)
-		return one.records.commit(ctx, events)
+		return one.forgetPast(ctx)
 	})
+}
+
+// Forget implements guard.Holdings.
+func (s *Scheduler) Forget(ctx context.Context, team string) error {
+	return s.check(ctx, team, func(one *tenant) error { return one.forgetPast(ctx) })
+}
+
+// forgetPast removes the team's events, and the results and summaries of its jobs.
+//
+// Errors: those of flush.
+func (t *tenant) forgetPast(ctx context.Context) error {
+	for more := true; more; {
+		more = t.core.OneOffs().ForgetResults()
+		t.dirty = true
+		if err := t.flush(t.term.ctx); err != nil {
+			return err
+		}
+	}
+	var events []effect.Record
+	for key := range t.records.below(t.records.event) {
+		events = append(events, effect.Record{Key: t.records.event + key})
+	}
+	t.term.events.forget(t.team)
+	return t.records.commit(ctx, events)
 }
 
 // holdings describes what a team owns outside its tenant. It asks the agents as c.

@@ -88,6 +88,7 @@ func (t *tenant) submitOneOff(
 		}
 		return err
 	}
+	t.settleExposed(!s.DryRun)
 	if s.DryRun {
 		return nil
 	}

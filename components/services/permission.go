@@ -16,6 +16,7 @@ import (
 	"mezzo/components/services/core/state"
 	"mezzo/components/services/powers"
 	"mezzo/components/services/taskinfo"
+	"mezzo/internal/sorted"
 )
 
 // principal returns the principal that owns the team's framework, secrets, uploads and volumes.
@@ -91,18 +92,44 @@ func (t *tenant) powerHolder(v state.Granted) powers.Holder {
 	return h
 }
 
-// powerIndex returns the versions that are in use, and others.
+// powerIndex returns the versions that are in use, the jobs that can be retried, and others. The request's checks note in
+// t.exposed which of those jobs it exposes.
 func (t *tenant) powerIndex(others ...powers.Holder) *powers.Index {
 	known := map[*spec.Service]powers.Holder{}
 	for _, v := range t.core.InUse() {
 		known[v.Spec] = t.powerHolder(v)
 		others = append(others, known[v.Spec])
 	}
+	for s := range t.core.OneOffs().Summaries.Retryable() {
+		if r := s.Recipe; r.ExposedBy == "" {
+			h := t.powerHolder(state.Granted{Spec: r.Spec, Grant: r.Version.Grant()})
+			known[r.Spec] = h
+			h.Ended = s.Shown.ID
+			others = append(others, h)
+		}
+	}
 	t.holders = known
 	for _, names := range t.core.Aliases() {
 		others = append(others, powers.Link(names))
 	}
-	return powers.NewIndex(others)
+	index := powers.NewIndex(others)
+	if t.exposed == nil {
+		t.exposed = map[string]string{}
+	}
+	index.Exposed = t.exposed
+	return index
+}
+
+// settleExposed ends the checks of a change. If the change takes place, the jobs that it exposes can no longer be retried. That is
+// saved before the request's answer, and so before a change that takes place elsewhere, such as that of a secret.
+func (t *tenant) settleExposed(takesPlace bool) {
+	if takesPlace {
+		for _, id := range sorted.Keys(t.exposed) {
+			t.core.OneOffs().Summaries.Expose(id, t.exposed[id])
+			t.dirty = true
+		}
+	}
+	clear(t.exposed)
 }
 
 // reviewRewrites adds a problem for each service that c may not replace or remove. A removal needs the service's powers too,

@@ -44,6 +44,7 @@ func (t *tenant) retry(ctx context.Context, c access.Caller, request api.OneOffR
 	if err != nil {
 		return api.Retried{}, err
 	}
+	retrier.HasLeft = func(login string) bool { return t.term.guard.HasLeft(login, t.team) }
 	for retrier.Continue(time.Now()) {
 		t.resume()
 		if err := t.flush(ctx); err != nil {
@@ -70,6 +71,7 @@ func (t *tenant) retryChecker(ctx context.Context, c access.Caller) func(state.G
 		if !v.Grant.Covers(t.author(c).Grant) { // Otherwise the review of c's powers is enough.
 			found.add("", t.checkSubmittersVolumes(v))
 		}
+		t.settleExposed(found.err() == nil) // before the retry looks at the next job
 		return found.err()
 	}
 }

@@ -81,6 +81,7 @@ type memory struct {
 
 	recorded []api.Event                     // what users have done since the last flush
 	holders  map[*spec.Service]powers.Holder // the versions that the last index had, to spare describing them again
+	exposed  map[string]string               // see powers.Index.Exposed; empty between requests
 	watchers map[string][]*watcher           // by the ID of a one-off job
 }
 
@@ -192,7 +193,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 		}
 		if r != nil { // a request sees nothing that is not saved
 			start := time.Now()
-			result := r.run(t)
+			result := t.runRequest(r.run)
 			t.term.budget.spendOnRequest(r.account, start)
 			if errors.Is(result, errNotSaved) {
 				return result
@@ -223,6 +224,13 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 			return err
 		}
 	}
+}
+
+// runRequest calls the function of a request.
+func (t *tenant) runRequest(run func(*tenant) error) error {
+	err := run(t)
+	t.settleExposed(err == nil)
+	return err
 }
 
 // load builds the tenant's memory from the log.

@@ -2,12 +2,14 @@ package services
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	"mezzo/access"
 	"mezzo/api/errs"
+	"mezzo/api/mesos/v1/master"
 	"mezzo/api/secrets"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -37,6 +39,29 @@ func (t *term) joinVariables(c access.Caller, team string, tasks ...*spec.Task) 
 		known[secret] = value
 		return value, err
 	})
+}
+
+// checkSeesVariables refuses a submission of c if a rule hides a variable of the project from c. Its client has then taken the value
+// from its own machine.
+//
+// Errors: errs.Forbidden; errs.Unavailable.
+func (t *term) checkSeesVariables(ctx context.Context, c access.Caller, scope api.Scope) error {
+	policy, principal := t.guard.Policy(), teams.Principal(scope.Team)
+	if !t.deps.HasVault || policy.AllowsAllObjects(c, access.ViewSecrets) {
+		return nil
+	}
+	resp, err := t.call(ctx, access.Caller{Principal: principal}, &master.Call{Type: master.Call_GET_SECRETS.Enum()})
+	if err != nil {
+		return fmt.Errorf("list the variables: %s: %w", errs.Text(err), errs.Unavailable)
+	}
+	for _, s := range resp.GetGetSecrets().GetSecrets() {
+		project, _, _ := spec.ParseVariableSecret(s.GetName())
+		if project == scope.Project && !policy.Allows(c, access.Need{Action: access.ViewSecrets, Object: access.Secret(principal, s.GetName())}) {
+			return fmt.Errorf("project %s has stored variables that %s may not list, and values from that user's machine would replace them; "+
+				"ask an admin for the permission view_secrets: %w", project, c, errs.Forbidden)
+		}
+	}
+	return nil
 }
 
 // maxComparedBytes limits the stored values that one plan decrypts and parses. Its further differences stay api.SecretUnsure.

@@ -13,6 +13,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/api/intake"
 	api "mezzo/api/services"
 	"mezzo/components/services/core/admission"
@@ -81,7 +82,7 @@ func (t *term) serveVersions(_ http.ResponseWriter, r *http.Request) (any, error
 		return nil, fmt.Errorf("name one service, with ?project=…&service=…: %w", errs.Invalid)
 	}
 	owners, missing, err := view(t, r, func(one *tenant, scope api.Scope) []api.Versions {
-		if versions := one.core.Versions(scope.Project, scope.Service); len(versions) > 0 {
+		if versions := one.versionsFor(guard.Caller(r.Context()), scope); len(versions) > 0 {
 			return []api.Versions{{Versions: versions}}
 		}
 		return nil
@@ -98,6 +99,15 @@ func (t *term) serveVersions(_ http.ResponseWriter, r *http.Request) (any, error
 	}
 	answer := owners[0]
 	return answer, compareVersions(answer.Versions, r.URL.Query().Get("against"))
+}
+
+// versionsFor returns the kept versions of a service, as c sees them.
+func (t *tenant) versionsFor(c access.Caller, scope api.Scope) []api.Version {
+	all, own := t.core.Versions(scope.Project, scope.Service), &grant.Grant{Users: t.author(c).Grant.GetUsers()}
+	for i := range all {
+		all[i].FewerUsers = !t.core.GrantOf(scope, all[i].Number).Covers(own)
+	}
+	return all
 }
 
 // compareVersions sets the Differences of versions, which has the newest first. against is the number of the version

@@ -30,7 +30,8 @@ func (o *Operator) Variables(ctx context.Context, project string) (map[string]*m
 	return found, nil
 }
 
-// VariableSizes implements compose.Options.Stored. A user who may not list secrets gets no variables.
+// VariableSizes implements compose.Options.Stored. A user who may not list secrets gets no variables, and the leader
+// refuses that user's submission if the project has some.
 func (o *Operator) VariableSizes(ctx context.Context, project string) (map[string]int, error) {
 	all, err := o.Variables(ctx, project)
 	if errors.Is(err, errs.Forbidden) {

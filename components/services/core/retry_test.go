@@ -166,3 +166,57 @@ func TestPrerequisitesOfElementsFitIntoLog(t *testing.T) {
 		t.Errorf("the retry of one element: %v", err)
 	}
 }
+
+// A member can leave a dropped job behind, for a later retry of its prerequisite by another user.
+func TestRetryLeavesJobsOfFormerMembers(t *testing.T) {
+	w := newWorld(t, time.Unix(1e9, 0))
+	q, ann := w.core.OneOffs(), state.Author{Name: "ann"}
+	submit := func(id, user string, after ...api.Prerequisite) {
+		sub := &api.OneOffSubmission{ID: id, Terms: api.Terms{After: after}}
+		sub.Job = spec.OneOff{Name: id, Task: spec.Task{Image: spec.Image{Name: "ok:1"}}}
+		q.Submit(w.now, sub, must(q.Plan(sub)), state.Author{Name: user}, nil)
+	}
+	submit("first", "ann")
+	submit("planted", "mal", api.Prerequisite{ID: "first"})
+	submit("honest", "bob", api.Prerequisite{ID: "first"})
+	q.Kill(w.now, "first", nil)
+	w.wake = w.now
+	w.pass(time.Second)
+	retry := func(id string) string {
+		r := must(q.Retry(w.now, api.OneOffRetry{ID: id}, ann, func(state.Granted) error { return nil }))
+		r.HasLeft = func(login string) bool { return login == "mal" }
+		r.Continue(w.now)
+		return fmt.Sprint(must(r.Result()).Jobs)
+	}
+	if got := retry("first"); strings.Contains(got, "planted") || !strings.Contains(got, "honest") {
+		t.Fatalf("the retry of the prerequisite starts %s", got)
+	}
+	if got := retry("planted"); !strings.Contains(got, "planted") {
+		t.Errorf("the retry of the job itself starts %s", got)
+	}
+}
+
+// A leader of 0.1.0 drops the mark of a pod's job. The job must still run only once.
+func TestPodOfEarlierLeaderRunsOnce(t *testing.T) {
+	w := newWorld(t, time.Unix(1e9, 0))
+	sub := &api.OneOffSubmission{ID: "pod", Terms: api.Terms{Managed: true}}
+	sub.Job = spec.OneOff{Name: "pod", Task: spec.Task{Image: spec.Image{Name: "ok:1"}}}
+	w.core.OneOffs().Submit(w.now, sub, must(w.core.OneOffs().Plan(sub)), state.Author{Name: "ann"}, nil)
+	w.flush(nil, nil)
+	for key, record := range w.records {
+		w.records[key] = []byte(strings.ReplaceAll(string(record), `"managed"`, `"unknown"`))
+	}
+	w.failover(0)
+	q := w.core.OneOffs()
+	if _, err := q.PlanChange(&api.OneOffChange{ID: "pod", Retries: new(1)}, "ann"); err == nil {
+		t.Error("the job gets retries")
+	}
+	q.Kill(w.now, "pod", nil)
+	r, err := q.Retry(w.now, api.OneOffRetry{ID: "pod", Force: true}, state.Author{Name: "ann"}, func(state.Granted) error { return nil })
+	if err == nil {
+		_, err = r.Result()
+	}
+	if err == nil {
+		t.Error("the job is retried")
+	}
+}

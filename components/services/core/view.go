@@ -3,6 +3,7 @@ package core
 import (
 	"time"
 
+	"mezzo/api/grant"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/state"
@@ -28,6 +29,11 @@ func (c *Core) Versions(project, service string) []api.Version {
 	all := c.status.Versions(project, service)
 	c.releases.DescribeVersions(project, service, all)
 	return all
+}
+
+// GrantOf returns the grant of one of the Versions of a service.
+func (c *Core) GrantOf(scope api.Scope, version uint64) *grant.Grant {
+	return c.store.Service(scope.Project, scope.Service).Version(version).Grant()
 }
 
 // Runs returns the kept runs of jobs, the newest first for each job.

@@ -7,6 +7,9 @@
 //
 // Moving the tag needs the powers of both services.
 //
+// A job that has ended is no obstacle, although a retry could start it again. But a change that would have needed its powers
+// exposes it, and the scheduler then no longer retries it.
+//
 //mezzo:pure package
 package powers
 
@@ -35,6 +38,8 @@ type Holder struct {
 	access.Powers
 	inputs []access.Input // their Team is empty
 	writes []string       // the volumes among inputs that it can change
+	// Ended is the ID of a one-off job that only a retry can start again. It is empty for all other holders.
+	Ended string
 }
 
 // NewHolder describes a task of a team, which has the grant g.
@@ -126,14 +131,18 @@ func Written(c *v1.ContainerInfo, exists func(volume string) bool) (names []stri
 type Index struct {
 	byInput map[access.Input][]*Holder // the keys have no Team
 	byName  map[string][]*Holder
+	// Exposed has the ended jobs that the checks have found exposed, by ID. Each value names the change.
+	Exposed map[string]string
 }
 
 // NewIndex returns the index of holders, which it keeps.
 func NewIndex(holders []Holder) *Index {
-	x := &Index{byInput: map[access.Input][]*Holder{}, byName: map[string][]*Holder{}}
+	x := &Index{byInput: map[access.Input][]*Holder{}, byName: map[string][]*Holder{}, Exposed: map[string]string{}}
 	for i := range holders {
 		h := &holders[i]
-		x.byName[h.Name] = append(x.byName[h.Name], h)
+		if h.Ended == "" {
+			x.byName[h.Name] = append(x.byName[h.Name], h)
+		}
 		for _, in := range h.inputs {
 			names := []string{in.Name}
 			if in.Kind == access.VolumeInput {
@@ -185,6 +194,10 @@ type Review struct {
 	caller  access.Caller
 	seen    map[*Holder]bool
 	visited map[string]bool // the keys of volumes
+
+	// retries follows the volumes of ended jobs too, and has followsEnded set. All that it has seen is harmless. It may be nil.
+	retries      *Review
+	followsEnded bool
 }
 
 // Review begins the check of a request of c.
@@ -215,7 +228,9 @@ func (r *Review) reach(controlled []*Holder, volumes []string) (all []*Holder) {
 	add(controlled)
 	visit(volumes)
 	for i := 0; i < len(all); i++ { // add appends to all
-		visit(all[i].writes)
+		if all[i].Ended == "" || r.followsEnded {
+			visit(all[i].writes)
+		}
 	}
 	return all
 }
@@ -230,9 +245,34 @@ func (r *Review) Holders(what string, controlled ...*Holder) error {
 func (r *Review) Volume(what, name string) error { return r.check(what, r.reach(nil, []string{name})) }
 
 func (r *Review) check(what string, reached []*Holder) error {
+	h := r.firstExceeding(fmt.Sprintf("%s by %s", what, r.caller), reached, func(h *Holder) bool {
+		_, lacks := r.policy.Lacks(r.caller, h.Powers)
+		return lacks
+	})
+	if h == nil {
+		return nil
+	}
+	d, _ := r.policy.Lacks(r.caller, h.Powers)
+	return fmt.Errorf("%s (%.200s has that power, and %s would affect it)%s: %w", d, h.Name, what, d.Fix(), errs.Forbidden)
+}
+
+// firstExceeding returns the first of the reached holders that has not ended and has too many powers, or nil. An ended job is exposed
+// if it has too many, or if it would reach such a holder after a retry.
+func (r *Review) firstExceeding(what string, reached []*Holder, exceeds func(*Holder) bool) *Holder {
 	for _, h := range reached {
-		if d, lacks := r.policy.Lacks(r.caller, h.Powers); lacks {
-			return fmt.Errorf("%s (%.200s has that power, and %s would affect it)%s: %w", d, h.Name, what, d.Fix(), errs.Forbidden)
+		if h.Ended == "" {
+			if exceeds(h) {
+				return h
+			}
+			continue
+		}
+		if r.retries == nil {
+			r.retries = r.index.Review(nil, access.Caller{})
+			r.retries.followsEnded = true
+		}
+		if slices.ContainsFunc(r.retries.reach([]*Holder{h}, nil), exceeds) {
+			r.index.Exposed[h.Ended] = what
+			r.retries = nil
 		}
 	}
 	return nil
@@ -245,12 +285,10 @@ func (x *Index) Exceeding(g *grant.Grant, volumes []string) *Holder {
 		return nil
 	}
 	exceeds := func(n access.Need) bool { return n.Action != access.UseHost || !g.Allows(n.Object.Value) }
-	for _, h := range x.Review(nil, access.Caller{}).reach(nil, volumes) {
-		if slices.ContainsFunc(h.Needs, exceeds) || !g.Covers(&grant.Grant{Users: h.Grant.GetUsers()}) {
-			return h
-		}
-	}
-	return nil
+	r := x.Review(nil, access.Caller{})
+	return r.firstExceeding("the retry of a job with fewer powers that writes to a volume", r.reach(nil, volumes), func(h *Holder) bool {
+		return slices.ContainsFunc(h.Needs, exceeds) || !g.Covers(&grant.Grant{Users: h.Grant.GetUsers()})
+	})
 }
 
 // CheckInputs is like Review.Holders for the holders that use some inputs.

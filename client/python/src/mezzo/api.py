@@ -1609,6 +1609,7 @@ class ServicesVersion(TypedDict):
     differences: NotRequired[list[ServicesDifference]]
     failed: NotRequired[bool]
     failure: NotRequired[str]
+    fewer_users: NotRequired[bool]
     number: int
     release: NotRequired[int]
     rolled_back: NotRequired[str]

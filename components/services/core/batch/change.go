@@ -80,6 +80,8 @@ func (c *Change) checkTerms(p *proposal.Proposal, all []*job) {
 		p.Refuse(errs.Invalid, "", "%s only pulls an image; it can't be held or changed", req.ID)
 	case r.Entry.Managed && req.Retries != nil:
 		p.Refuse(errs.Invalid, "", "retries: %s is a pod, or has another owner that replaces it; it never runs twice", req.ID)
+	case r.Entry.RunsOnce() && req.Retries != nil:
+		p.Refuse(errs.Invalid, "", "retries: a leader of 0.1.0 has saved %s, so it may be a pod; submit it again", req.ID)
 	case r.Attached && req.Retries != nil:
 		p.Refuse(errs.Invalid, "", "retries: a client follows the task of %s; submit the job again with --detach", req.ID)
 	}

@@ -34,6 +34,10 @@ const maxRetried = api.MaxRestarts - api.MaxRetries
 
 // Retrier is a retry that is under way. Only Flush may change the core between the calls of its methods.
 type Retrier struct {
+	// HasLeft reports whether a login has left the team. Its dropped jobs then stay dropped, because the user who asks has not named
+	// them. The caller may set it before Continue.
+	HasLeft func(login string) bool
+
 	queue   *Queue
 	request api.OneOffRetry
 	by      state.Author
@@ -98,7 +102,7 @@ func (r *Retrier) Continue(now time.Time) (more bool) {
 		}
 		delete(r.left, id) // Another of its prerequisites may wait again by now.
 		if len(run.indexes) > 0 {
-			if err := r.revive(run); err != nil {
+			if err := r.reviveDependent(run); err != nil {
 				r.left[id] = api.RetriedJob{ID: id, Why: readable.Cut(errs.Text(err), state.MaxMessageBytes)}
 			}
 		}
@@ -233,12 +237,25 @@ func (run *rerun) describe(indexes []int, why string) api.RetriedJob {
 	return api.RetriedJob{ID: run.whole.ID, Indexes: indexes, Why: why}
 }
 
+// reviveDependent is revive for a job that the request does not name.
+func (r *Retrier) reviveDependent(run rerun) error {
+	if user := run.whole.User; user != r.by.Name && r.HasLeft != nil && r.HasLeft(user) {
+		return fmt.Errorf("its submitter %s has left the team; if you trust it, run `mezzo queue retry %s`: %w",
+			user, run.whole.ID, errs.Forbidden)
+	}
+	return r.revive(run)
+}
+
 // revive checks a rerun like a submission, and makes its jobs. Without Force it leaves out those that may have succeeded.
 func (r *Retrier) revive(run rerun) error {
 	const doubt = "may have succeeded unseen, as after the loss of its agent, a restore or an upgrade; check that, and add --force"
 	id := run.whole.ID
 	if run.recipe == nil {
 		return errNoRecipe(id)
+	}
+	if change := run.recipe.ExposedBy; change != "" {
+		return fmt.Errorf("%s has or reaches powers over the host, which have not protected it since its end (%s); "+
+			"check its secrets, image and volumes, and submit it again: %w", id, change, errs.Conflict)
 	}
 	var certain, doubtful []int
 	for _, i := range run.indexes {

@@ -82,13 +82,14 @@ func (o *job) killedByUser() bool {
 // a restore has found only its task.
 func (o *job) recipe() *summary.Recipe {
 	r, v, g := o.OneOff, o.Current, o.gang()
-	if o.hasClient() || v.User == "" {
+	if o.hasClient() || r.Entry.RunsOnce() || v.User == "" {
 		return nil
 	}
 	recipe := &summary.Recipe{
 		Version: state.VersionRecord{User: v.User, Granted: v.Granted, SpecJSON: v.SpecJSON}, Spec: v.Spec, Profile: o.Profile,
 		Entry: queue.Entry{
 			Retries: r.Entry.Retries, Preemptible: r.Entry.Preemptible, OnHoldBy: r.Entry.OnHoldBy, UniqueName: r.Entry.UniqueName,
+			Unmanaged: r.Entry.Array == "",
 		},
 		Project: r.Project, Service: r.Service, Shares: r.Shares, AnyNetwork: r.AnyNetwork,
 	}

@@ -30,7 +30,9 @@ type Entry struct {
 	// a user's retry.
 	Preemptible bool `json:"preemptible,omitempty"`
 	Preemptions int  `json:"preemptions,omitempty"`
-	Managed     bool `json:"managed,omitempty"`
+	// Managed is that of the submission, and Unmanaged its opposite for a single job. A leader of 0.1.0 drops both; see RunsOnce.
+	Managed   bool `json:"managed,omitempty"`
+	Unmanaged bool `json:"unmanaged,omitempty"`
 	// UniqueName is that of the submission. A user's retry needs it.
 	UniqueName bool `json:"unique_name,omitempty"`
 }
@@ -38,6 +40,7 @@ type Entry struct {
 // NewEntry returns the entry of a job that is submitted now. For an array element, the caller must set Array and Index.
 func NewEntry(now time.Time, t api.Terms) Entry {
 	e := Entry{After: slices.Clone(t.After), Retries: t.Retries, Preemptible: t.Preemptible, Managed: t.Managed}
+	e.Unmanaged = !t.Managed && t.Count() == 0
 	if job, retried := api.JobOf(t.Driver); spec.IsID(job) {
 		e.Driver = api.TaskOf(job, retried)
 	}
@@ -46,6 +49,9 @@ func NewEntry(now time.Time, t api.Terms) Entry {
 	}
 	return e
 }
+
+// RunsOnce reports whether the job must get no retry, because it is managed, or may be a pod's job that a leader of 0.1.0 has saved.
+func (e *Entry) RunsOnce() bool { return e.Managed || !e.Unmanaged && e.Array == "" && e.Retries == 0 }
 
 // Check returns the problems of a submission's terms, apart from its prerequisites.
 func Check(sub *api.OneOffSubmission) (problems []string) {

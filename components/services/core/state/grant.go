@@ -58,7 +58,7 @@ type Granted struct {
 func (st *Store) InUse() (all []Granted) {
 	st.EachServiceAndOneOff(func(s *Service) {
 		for _, v := range s.Versions {
-			if v.Tasks > 0 || !s.Removed && v.InUse() {
+			if v.Tasks > 0 || !s.Removed && (v.InUse() || v.hasActiveRun()) {
 				all = append(all, Granted{s.Project, v.Spec, v.Grant()})
 			}
 		}

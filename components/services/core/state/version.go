@@ -171,6 +171,11 @@ func (v *Version) InUse() bool {
 	return v.Tasks > 0 || v == v.service.Current || v.Number == v.service.StableNumber
 }
 
+// hasActiveRun reports whether a run of a job can still give the version tasks.
+func (v *Version) hasActiveRun() bool {
+	return slices.ContainsFunc(v.service.Runs, func(r *Run) bool { return r.Active() && r.Version == v.Number })
+}
+
 // command identifies the versions whose tasks run the same command. A resize changes the version of a running task.
 func (v *Version) command() string { return cmp.Or(v.Family, v.Template) }
 
@@ -271,10 +276,9 @@ func (s *Service) TrimVersions() {
 	}
 	stable := s.Stable()
 	s.Versions = slices.DeleteFunc(s.Versions, func(v *Version) bool {
-		running := slices.ContainsFunc(s.Runs, func(r *Run) bool { return r.Active() && r.Version == v.Number })
 		isFallback := stable != nil && stable.Trial.Running(s.Store.Now) && stable.Trial.Fallback == v.Number
 		mayReturn := isFallback || extra > 0 && s.Store.Releases.Needs(v)
-		if extra <= 0 || v.InUse() || running || mayReturn {
+		if extra <= 0 || v.InUse() || v.hasActiveRun() || mayReturn {
 			return false
 		}
 		extra--

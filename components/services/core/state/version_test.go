@@ -25,13 +25,16 @@ func TestWhichVersionsAreKept(t *testing.T) {
 		numbers = append(numbers, v.Number)
 	}
 	x.expect("versions", numbers, "[1 2 4 8 9 10 11 12 13 14]")
-	s.LastRun().Edit().Outcome = api.Succeeded
 	inUse := func() (images []string) {
 		for _, g := range x.InUse() {
 			images = append(images, g.Spec.Task.Image.Name)
 		}
 		return images
 	}
+	if n := len(inUse()); n != 4 { // Otherwise a member could change the secrets of a run that waits for its retry.
+		t.Errorf("%d versions are in use while an earlier one has a run without a task, want 4", n)
+	}
+	s.LastRun().Edit().Outcome = api.Succeeded
 	x.expect("in use", inUse(), "[stable task current]")
 	s.MarkRemoved()
 	x.expect("in use after down", inUse(), "[task]")

@@ -32,7 +32,7 @@ const (
 // maxMessageBytes limits the message of a summary.
 const maxMessageBytes = 200
 
-// Summary is what remains of a job, an array or a gang. It is stored as JSON, and never changed.
+// Summary is what remains of a job, an array or a gang. It is stored as JSON. Only Store.Expose changes it.
 type Summary struct {
 	Shown  api.OneOff `json:"shown"`
 	Ends   queue.Ends `json:"ends,omitempty"`   // of its elements, or of a single job that has a Recipe
@@ -54,6 +54,8 @@ type Recipe struct {
 	AnyNetwork bool                `json:"any_network,omitempty"`
 	Parallel   int                 `json:"parallel,omitempty"`
 	PerAgent   int                 `json:"per_agent,omitempty"`
+	// ExposedBy names a change since the job's end that its powers would have forbidden while it ran. It then can't be retried.
+	ExposedBy string `json:"exposed_by,omitempty"`
 
 	Spec *spec.Service `json:"-"` // decoded from Version; must not be changed
 }
@@ -156,6 +158,23 @@ func (st *Store) Add(s *Summary) {
 		freed += l.all[0].bytes
 		st.pushOut(l)
 	}
+}
+
+// Expose sets Recipe.ExposedBy of the summary with an ID, if that has a Recipe.
+func (st *Store) Expose(id, change string) {
+	s := st.byID[id]
+	if s == nil || s.Recipe == nil {
+		return
+	}
+	l := st.listOf(s)
+	l.bytes -= s.bytes
+	st.footprint -= s.footprint
+	s.Recipe.ExposedBy = readable.Cut(change, maxMessageBytes)
+	record := state.Encode(s)
+	s.measure(record)
+	l.bytes += s.bytes
+	st.footprint += s.footprint
+	st.store.Journal.Put(keyOf(id), json.RawMessage(record))
 }
 
 func (st *Store) insert(s *Summary) {
