@@ -43,7 +43,7 @@ var differences = []difference{
 		docker: "an unhealthy container keeps running, and keeps its traffic",
 		mezzo:  "a task that turns unhealthy loses its traffic and is replaced, unless all replicas fail together or a dependency is down",
 		advice: "this also holds for the image's check; `healthcheck: {disable: true}` switches that off. " +
-			"A [slow first start](../guides/services.md#a-slow-first-start) may finish",
+			"A [slow first start](services.md#a-slow-first-start) may finish",
 		applies: func(s *service) bool { return !s.out.OneShot() && (s.task.Health == nil || !s.task.Health.Disabled) },
 	},
 	{
@@ -91,7 +91,7 @@ var differences = []difference{
 		id: "surroundings", reason: ofCluster,
 		docker: "a container gets only the variables and names that you ask for",
 		mezzo:  "a task also gets the cluster's variables, such as MEZZO_REPLICA, its search domain, and the agent's /etc/hosts",
-		advice: "with `tty`, an exec gets TERM too; see [Inside a task](../guides/network.md#inside-a-task)",
+		advice: "with `tty`, an exec gets TERM too; see [Inside a task](network.md#inside-a-task)",
 	},
 	{
 		id: "commands", reason: ofCluster,
@@ -136,7 +136,7 @@ var differences = []difference{
 		id: "default-limits", reason: onPurpose,
 		docker: "a container without limits may take all memory, swap and processes",
 		mezzo:  "without limits, a task gets at least 4096 processes, no swap, and a memory limit that grows with its use",
-		advice: "`mem_limit`, `memswap_limit` and `pids_limit`; see [Sizes](../guides/services.md#sizes)",
+		advice: "`mem_limit`, `memswap_limit` and `pids_limit`; see [Sizes](services.md#sizes)",
 		applies: func(s *service) bool {
 			return s.task.Size.MemLimitMB == 0 || s.in.MemSwapLimit == 0 || s.in.PidsLimit == 0
 		},

@@ -92,23 +92,44 @@ func TestStories(t *testing.T) {
 	})
 }
 
-// TestExamplesInDocs checks the Compose files that the pages show.
+var (
+	// examplePattern matches a Compose file in a page, fenced or indented. A part of a file, which begins with another key, is left out.
+	examplePattern = regexp.MustCompile("(?s)```yaml\n((?:name|services):.*?)```|\n\n( {4,}(?:name|services):[^\n]*\n(?: {4}[^\n]*\n)+)")
+	mountedPattern = regexp.MustCompile(`"(\./[^:"]+):`)
+	usedPattern    = regexp.MustCompile(`\$\{(\w+)(?::\?)?\}`)
+)
+
+// TestExamplesInDocs checks that each Compose file that a page shows loads, and that nothing in it is refused.
 func TestExamplesInDocs(t *testing.T) {
-	for _, page := range []string{"README.md", "docs/guides/services.md"} {
-		text, _ := os.ReadFile("../../" + page)
-		examples := regexp.MustCompile("(?s)```yaml\n((?:name|services):.*?)```").FindAllSubmatch(text, -1)
-		if len(examples) == 0 {
-			t.Errorf("found no example in %s", page)
-		}
-		for _, m := range examples {
-			r, err := Load(t.Context(), Options{Dir: t.TempDir(), Files: []string{"-"}, Stdin: bytes.NewReader(m[1])})
-			if err != nil {
-				t.Fatal(err)
+	pages := []string{"../../README.md"}
+	for _, pattern := range []string{"*.md", "*/*.md", "*/*/*.md"} {
+		found, _ := filepath.Glob("../../docs/" + pattern)
+		pages = append(pages, found...)
+	}
+	examples := 0
+	for _, page := range pages {
+		text, _ := os.ReadFile(page)
+		for _, m := range examplePattern.FindAllStringSubmatch(string(text), -1) {
+			examples++
+			file := m[1] + m[2]
+			o := Options{Dir: t.TempDir(), Files: []string{"-"}, Stdin: strings.NewReader(file)}
+			for _, variable := range usedPattern.FindAllStringSubmatch(file, -1) {
+				o.Environ = append(o.Environ, variable[1]+"=value")
 			}
-			if r.Count(Refused) > 0 {
-				t.Errorf("%s:\n%s\n%s", page, m[1], showNotes(r, Refused))
+			for _, mounted := range mountedPattern.FindAllStringSubmatch(file, -1) {
+				if err := os.WriteFile(filepath.Join(o.Dir, mounted[1]), nil, 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if r, err := Load(t.Context(), o); err != nil {
+				t.Errorf("%s:\n%s\n%v", page, file, err)
+			} else if r.Count(Refused) > 0 {
+				t.Errorf("%s:\n%s\n%s", page, file, showNotes(r, Refused))
 			}
 		}
+	}
+	if examples < 20 {
+		t.Errorf("found only %d examples: has their form changed?", examples)
 	}
 }
 

@@ -16,7 +16,7 @@ type measured struct {
 	ended, succeeded api.Run
 }
 
-// gauge is a metric that each service has, or each job. docs/guides/services.md lists them.
+// gauge is a metric that each service has, or each job. docs/reference/services.md lists them.
 type gauge struct {
 	name, help string
 	onlyJobs   bool

@@ -9,7 +9,7 @@ import (
 )
 
 // VolumeMetrics returns the state of volumes as series for Prometheus. It leaves out those that no agent has yet.
-// docs/guides/services.md lists the series.
+// docs/reference/services.md lists the series.
 func VolumeMetrics(volumes []api.Volume) (series []prom.Series) {
 	for i := range volumes {
 		v, p := &volumes[i], &volumes[i].Protection

@@ -44,7 +44,7 @@ func words(m proto.Message) string {
 	return strings.Join(strings.Fields(prototext.MarshalOptions{AllowPartial: true}.Format(m)), " ")
 }
 
-// TestBuild checks the fields of the v1 API that docs/reference/docker.md, docs/guides/network.md and docs/guides/uploads.md describe.
+// TestBuild checks the fields of the v1 API that docs/reference/docker.md, docs/reference/network.md and docs/guides/uploads.md describe.
 func TestBuild(t *testing.T) {
 	for _, c := range []struct {
 		name, task string

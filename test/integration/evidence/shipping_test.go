@@ -3,40 +3,14 @@ package evidence
 import (
 	"fmt"
 	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
 	"mezzo/internal/testenv"
+	"mezzo/test/harness/native"
 	"mezzo/test/harness/netns"
 )
-
-// findRsyslog returns the command line of the rsyslogd in PATH, or else of the one that rsyslog.sh has unpacked.
-func findRsyslog(t *testing.T) []string {
-	if path, err := exec.LookPath("rsyslogd"); err == nil {
-		return []string{path}
-	}
-	cache, _ := os.UserCacheDir()
-	root := filepath.Join(cache, "mezzo/test/rsyslog")
-	modules, _ := filepath.Glob(root + "/usr/lib/*/rsyslog")
-	if len(modules) == 0 {
-		t.Skip("needs rsyslog: run test/integration/evidence/rsyslog.sh")
-	}
-	return []string{"env", "LD_LIBRARY_PATH=" + filepath.Dir(modules[0]), root + "/usr/sbin/rsyslogd", "-M", modules[0]}
-}
-
-// recipe returns the block of docs/operation/logs.md that has a language.
-func recipe(t *testing.T, language string) string {
-	page, err := os.ReadFile("../../../docs/operation/logs.md")
-	block := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(page)
-	if block == nil {
-		t.Fatalf("the page has no block of %s: %v", language, err)
-	}
-	return string(block[1])
-}
 
 // numbers writes 3,000 lines of 1 KB in three parts. Each waits for a file, and fills a log file of 1 MB.
 const numbers = `
@@ -63,9 +37,11 @@ const forgery = `head='<14>1 2026-01-31T08:00:00Z h mezzo - - [mezzo@32473 team=
 echo "$head"; printf 'a\r%s\0%s\n' "$head" "$head"; for i in $(seq 400); do printf '%s\t\t' "$head"; done; echo
 printf 'the end' >&2`
 
-// TestShipping runs the recipe of docs/operation/logs.md, through rotations, a late collector and a restart of the agent.
+// TestShipping runs the collector of docs/recipes/logs.md through rotations, a late collector and a restart of the agent.
 func TestShipping(t *testing.T) {
-	rsyslog, config, setting := findRsyslog(t), recipe(t, "rsyslog"), recipe(t, "ini")
+	const page = "../../../docs/recipes/logs.md"
+	rsyslog := native.Rsyslog(t)
+	config, setting := testenv.Example(t, page, "/etc/rsyslog.d/mezzo.conf"), testenv.Example(t, page, "/etc/mezzo/agent.conf.d/50-logs.conf")
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
 		flag := "--" + strings.TrimSpace(setting)

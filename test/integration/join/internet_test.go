@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -28,22 +29,26 @@ import (
 	"github.com/miekg/dns"
 
 	"mezzo/images/imagetest"
+	"mezzo/internal/testenv"
 	"mezzo/test/harness/netns"
 )
 
+const slack = "hooks.slack.com"
+
 // publicNames are the servers that internet stands in for.
 var publicNames = []string{
-	"registry-1.docker.io", "index.docker.io", "acme-v02.api.letsencrypt.org", "acme-staging-v02.api.letsencrypt.org",
+	"registry-1.docker.io", "index.docker.io", "acme-v02.api.letsencrypt.org", "acme-staging-v02.api.letsencrypt.org", slack,
 }
 
-// internet stands in for DNS, Docker Hub and Let's Encrypt under their real names, so that the guides need no change.
+// internet stands in for DNS, Docker Hub, Slack and Let's Encrypt under their real names, so that the guides need no change.
 type internet struct {
 	t       *testing.T
 	n       *netns.Network
-	trusted string       // in PEM: the certificate of publicNames, and the root of the certificates that Pebble issues
-	hub     http.Handler // the registry
-	records sync.Map     // the addresses of each name, as []string
-	orders  atomic.Int32 // the number of certificates that were ordered
+	trusted string         // in PEM: the certificate of publicNames, and the root of the certificates that Pebble issues
+	hub     http.Handler   // the registry
+	records sync.Map       // the addresses of each name, as []string
+	orders  atomic.Int32   // the number of certificates that were ordered
+	chat    testenv.Output // the texts that Slack has received
 }
 
 func must(t *testing.T, err error) {
@@ -67,15 +72,28 @@ func startInternet(t *testing.T, n *netns.Network) *internet {
 	must(t, err)
 	front := &httptest.Server{Listener: l, Config: &http.Server{ReadHeaderTimeout: time.Minute}}
 	front.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.Host, ".docker.io") {
+		switch {
+		case strings.HasSuffix(r.Host, ".docker.io"):
 			i.hub.ServeHTTP(w, r)
-		} else {
+		case r.Host == slack:
+			i.postMessage(w, r)
+		default:
 			acme.ServeHTTP(w, r)
 		}
 	})
 	front.Start()
 	t.Cleanup(func() { l.Close() })
 	return i
+}
+
+// postMessage is an incoming webhook of Slack, which accepts only JSON with a text.
+func (i *internet) postMessage(w http.ResponseWriter, r *http.Request) {
+	var message struct{ Text string }
+	if err := json.NewDecoder(r.Body).Decode(&message); err != nil || message.Text == "" {
+		http.Error(w, "no_text", http.StatusBadRequest)
+		return
+	}
+	fmt.Fprintln(&i.chat, message.Text)
 }
 
 // selfSigned returns a certificate for publicNames and 127.0.0.1, and its key, in PEM.

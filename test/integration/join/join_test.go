@@ -1,5 +1,5 @@
-// Package join tests `mezzo init` and `mezzo join` on several hosts, and follows the guides of the first week. Scripts stand in
-// for systemd and apt; test/integration/install runs the packaged units.
+// Package join tests `mezzo init` and `mezzo join` on several hosts, and follows the guides of the first week and the recipes.
+// Scripts stand in for systemd and apt; test/integration/install runs the packaged units.
 package join
 
 import (
@@ -31,13 +31,19 @@ func newMachine(t *testing.T, n *netns.Network, name string) machine {
 	n.Client.Sh(fmt.Sprintf("mkdir -p %s; ln -sf '%s' %[1]s/mezzo; ln -sf '%[3]s'/* %[1]s", bin, native.Binary(t), testdata))
 	m := machine{Host: n.AddHost(name, 4096), t: t}
 	m.env = fmt.Sprintf("export INSTALLED=%s/bin PATH=%[1]s/bin:%s:$PATH LOGS=%s; ", m.Disk, bin, n.Dir)
-	m.Sh("cd " + m.Disk + `; mkdir etc etc.work lib; mkdir -p /run/systemd/system
-		mount -t overlay -o lowerdir=/etc,upperdir=$PWD/etc,workdir=$PWD/etc.work etc /etc
-		mount --bind lib /var/lib
-		cp /run/machine-id /etc/machine-id
+	m.mount()
+	m.Sh(`cp /run/machine-id /etc/machine-id
 		rm -rf /etc/mezzo; mkdir /etc/mezzo
 		printf 'isolation=none\ncontainerd="private" # as in the package\n' >/etc/mezzo/agent.conf`)
 	return m
+}
+
+// mount gives a host that has just booted its own /etc, /var/lib and /var/log.
+func (m machine) mount() {
+	m.Sh("cd " + m.Disk + `; mkdir -p etc etc.work lib log /run/systemd/system
+		mount -t overlay -o lowerdir=/etc,upperdir=$PWD/etc,workdir=$PWD/etc.work etc /etc
+		mount --bind lib /var/lib
+		mount --bind log /var/log`)
 }
 
 // run runs a script, which must succeed, and returns its stdout.

@@ -66,7 +66,7 @@ func (c *cluster) scrape(user string, h *netns.Host, path string) string {
 // testLint checks each page with promtool, once it has the series of a service. The docs must list what Mesos lacks.
 func testLint(t *testing.T, c *cluster) {
 	follower := func() *netns.Host { return netns.Without(c.Masters, c.Leader())[0] }
-	page := read(t, "../../../docs/operation/monitoring.md") + read(t, "../../../docs/guides/services.md")
+	page := read(t, "../../../docs/operation/monitoring.md") + read(t, "../../../docs/reference/services.md")
 	for _, tc := range []struct {
 		host          func() *netns.Host // the leader may change on a loaded machine
 		path, pattern string
