@@ -205,12 +205,14 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 	shutDown := shutDownOf(list)
 	for _, n := range k.Sorted() {
 		n.ShutDown = shutDown[n.ID]
-		if n.judge(st.Now, verdicts[n.ID]) {
-			changed = append(changed, n)
-		}
 		state := Unlisted
 		if absent[n.ID] {
 			state = Away
+		}
+		// The removal of a silent agent is no sign of life. Its tasks stay unknown until the master has answered for them.
+		isRemoved := !listed[n] && !absent[n.ID] && len(n.offers) == 0 && n.hasUnansweredTask()
+		if !isRemoved && n.judge(st.Now, verdicts[n.ID]) {
+			changed = append(changed, n)
 		}
 		if listed[n] || len(n.offers) > 0 {
 			continue
@@ -285,7 +287,18 @@ func (st *Store) NodesChanged(nodes []*Node) {
 func (t *Task) masterKnowsMore() bool {
 	returned := t.Unreachable() && t.Node.State != Away
 	judged := t.Node.Verdict == Unreachable && !t.Confirmed
-	return returned || judged || t.IsOrphan()
+	removed := t.Node.State == Unlisted // A leader reports no end for the tasks of an agent that it has never heard from.
+	return returned || judged || removed || t.IsOrphan()
+}
+
+// hasUnansweredTask reports whether the agent has a task that the master has called neither unreachable nor unknown.
+func (n *Node) hasUnansweredTask() bool {
+	for t := range n.Tasks {
+		if !t.Unreachable() && !t.IsOrphan() {
+			return true
+		}
+	}
+	return false
 }
 
 // noteDrain records whether a list of agents has a drain of the agent. If the drain was cancelled, its notices no longer count.

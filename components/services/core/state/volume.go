@@ -264,7 +264,8 @@ func (k *Cluster) Find(p volumes.Place) *Node {
 		return own
 	}
 	for _, n := range k.Sorted() { // The master may list an earlier ID of the disk for a while.
-		if n.Registered() && p.Is(n.Place()) && (own == nil || n.TakesTasks()) {
+		isKnown := n.Listed || p.Disk == "" // An offer does not name the disk, so it may be that of a new machine at the same address.
+		if isKnown && n.Registered() && p.Is(n.Place()) && (own == nil || n.TakesTasks()) {
 			return n
 		}
 	}
