@@ -23,6 +23,7 @@ type agent struct {
 	core   *core.Core // makes all decisions
 	routes *router    // its part of the cluster network
 	uplink *attempt   // nil while it is detached
+	old    bool       // it imitates release 0.1.0; see upgrade.go
 	wake   alarm
 	steps  map[string]*step // on volumes, by ID
 
@@ -42,8 +43,11 @@ func startAgent(m *machine) {
 	scalar := func(name string, amount float64) *v1.Resource {
 		return &v1.Resource{Name: &name, Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: &amount}}
 	}
-	a := &agent{process: newProcess(m.w.clock), w: m.w, host: m, steps: map[string]*step{}}
+	a := &agent{process: newProcess(m.w.clock), w: m.w, host: m, steps: map[string]*step{}, old: m.faults.old > 0}
 	m.agent = a
+	if !a.old {
+		m.identifyCopies()
+	}
 	has := []*v1.Resource{scalar("cpus", machineCPUs), scalar("mem", 64<<10), scalar("disk", 1<<20)}
 	if m.w.story.hasReuser() {
 		has = append(has, resources.MustParse("ports:[31000-31007]").Proto()...)
@@ -178,12 +182,8 @@ func (a *agent) perform(effect core.Effect) {
 		resize(a, e)
 	case core.Probe:
 		check(a, e)
-	case core.CheckPorts: // every program listens on its ports
-		result := core.PortsChecked{Container: e.Container}
-		for _, p := range e.Ports {
-			result.Served = append(result.Served, int(p.Target))
-		}
-		a.after(time.Millisecond, func() { a.tell(result) })
+	case core.CheckPorts:
+		checkPorts(a, e)
 	case core.Volumes: // persistent volumes have no data here
 	case core.Ended:
 		a.host.disk.history[e.Task.Info.GetTaskId().GetValue()] = true
@@ -209,6 +209,9 @@ func (a *agent) hello() *link.Hello {
 	h.Beats, h.UptimeMillis = true, a.host.uptime().Milliseconds()
 	h.Conditions = a.conditions
 	h.Disk, a.reported = a.host.describeDisk(), a.host.disk.revision
+	if a.old {
+		h.Disk, h.Features = nil, nil
+	}
 	if change := a.w.options.Hello; change != nil {
 		change(h)
 	}

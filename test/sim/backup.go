@@ -30,7 +30,7 @@ func (l *replicatedLog) paused() bool { return l.registry[registry.RestoreName] 
 
 // backUp copies the committed state of the masters, unless a restore would have to amend a drain.
 func backUp(w *world, _ arguments) {
-	if b, l := &w.backups, w.log; w.user.draining == nil && !l.paused() {
+	if b, l := &w.backups, w.log; !w.user.isBusy() {
 		b.taken, b.registry, b.services, b.framework = w.elapsed, maps.Clone(l.registry), maps.Clone(l.services[mainTeam]), l.frameworks[mainTeam]
 	}
 }
@@ -38,15 +38,11 @@ func backUp(w *world, _ arguments) {
 // restoreMasters loses all masters, and restores them from the last backup, unless the user waits for them.
 func restoreMasters(w *world, _ arguments) {
 	b, l := &w.backups, w.log
-	if b.taken == 0 || w.user.draining != nil || len(w.user.requests) > 0 {
+	if b.taken == 0 || w.user.draining != nil || w.user.replacing != nil || len(w.user.requests) > 0 {
 		return
 	}
-	var counters []*int
-	for _, m := range w.machines {
-		counters = append(counters, &m.faults.masterDown)
-	}
-	w.strike(3*time.Second, counters...)
-	l.pending, l.registry, l.services[mainTeam], l.frameworks[mainTeam] = nil, maps.Clone(b.registry), maps.Clone(b.services), b.framework
+	w.stopMasters(3 * time.Second)
+	l.registry, l.services[mainTeam], l.frameworks[mainTeam] = maps.Clone(b.registry), maps.Clone(b.services), b.framework
 	l.registry[registry.RestoreName] = []byte("{}")
 	b.restores++
 	b.restored, b.led = w.now, l.led()

@@ -40,6 +40,10 @@ const (
 	Discarded     Kind = "the latest snapshot is one that the user has discarded"
 	NoCopy        Kind = "no complete copy of a volume"
 	FalseReady    Kind = "false ready"
+	FalseHealthy  Kind = "false healthy"
+	FalseMessage  Kind = "a webhook has got a false message"
+	OldCode       Kind = "an earlier release has come back by itself to changed data"
+	Unmigrated    Kind = "a release has started before its migration"
 	FalseRoute    Kind = "traffic to a dead task"
 	SentToSuspect Kind = "a task was sent to a suspect agent"
 	SlowRepair    Kind = "slow repair"
@@ -116,6 +120,11 @@ func (t *launched) label(key string) string {
 	return ""
 }
 
+// image returns the name of the task's image, without its digest.
+func (t *launched) image() string {
+	return strings.TrimSuffix(t.info.GetContainer().GetDocker().GetImage(), "@"+imageDigest)
+}
+
 // number returns a label as a number; 0 if the task lacks it.
 func (t *launched) number(key string) int {
 	n, _ := strconv.Atoi(t.label(key))
@@ -175,7 +184,7 @@ func (c *checks) placed(t *term, m *machine, info *v1.TaskInfo) {
 		task = &launched{id: id, service: strings.TrimPrefix(info.GetName(), project+"/"), info: info, placed: w.elapsed}
 		c.tasks[id] = task
 	}
-	if task.label(labelEvery) == "" && !failsOnPurpose(task) {
+	if task.label(labelEvery) == "" && !failsOnPurpose(w, task) {
 		c.placings++
 	}
 	if t != w.log.leader {
@@ -199,6 +208,7 @@ func (c *checks) started(started *container) {
 	}
 	t.container, t.began = started, w.elapsed
 	w.ledger.started(started)
+	w.site.started(t)
 	checkTerms(w, t)
 	for _, other := range w.running() {
 		o := other.task
@@ -234,6 +244,9 @@ func (c *checks) whyNotReady(id string) string {
 	if t == nil || t.container == nil {
 		return "it has never started"
 	}
+	if c.w.site.buildOf(t).is(sick) {
+		return "it has never passed its health check"
+	}
 	// An agent that returns from a silence counts as present before it has reported all that happened meanwhile.
 	k := c.contacts[t.container.host.index]
 	excused := now-k.since <= bound && (t.reportedTo != c.w.log.leader || now-t.reported <= reactionTime)
@@ -253,7 +266,13 @@ func (c *checks) checkReady() {
 		return
 	}
 	for _, p := range t.tenant.status() {
+		if p.Name == siteProject {
+			c.w.site.observe(p)
+		}
 		for _, s := range p.Services {
+			if s.State == api.Healthy {
+				c.checkHealthy(s)
+			}
 			for _, task := range s.Tasks {
 				if !task.Ready {
 					continue
@@ -263,6 +282,27 @@ func (c *checks) checkReady() {
 				}
 			}
 		}
+	}
+}
+
+// checkHealthy checks that a service has all its replicas ready, with the image that it shows, and that they listen.
+func (c *checks) checkHealthy(s api.Service) {
+	w, ready := c.w, 0
+	for _, shown := range s.Tasks {
+		t := c.tasks[shown.ID]
+		if !shown.Ready || t == nil || t.container == nil { // checkReady judges that
+			continue
+		}
+		if t.image() == s.Image {
+			ready++
+		}
+		isKnown := w.elapsed-t.began > w.options.Bounds.Ready && c.inTouch(t.container.host, w.options.Bounds.Ready)
+		if isKnown && w.site.buildOf(t).is(deaf) {
+			w.fail(FalseHealthy, "%s is healthy, but %s has never listened on its port", s.Name, t.id)
+		}
+	}
+	if ready < s.Desired {
+		w.fail(FalseHealthy, "%s is healthy, but only %d of %d replicas are ready with %s", s.Name, ready, s.Desired, s.Image)
 	}
 }
 

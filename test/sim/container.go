@@ -16,6 +16,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reasons"
 	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
 	"mezzo/components/services/taskinfo"
@@ -69,6 +70,9 @@ func launch(a *agent, e core.Launch) {
 	}
 	a.host.containers = append(a.host.containers, c)
 	c.beginLease(e)
+	if a.old {
+		e.Plan.Claims = nil
+	}
 	l := launcher{c, a, e}
 	gone := func() bool {
 		return !slices.ContainsFunc(e.After, func(p core.Predecessor) bool { return a.host.container(p.Container) != nil })
@@ -135,6 +139,11 @@ func (l launcher) pull() {
 		return
 	}
 	l.agent.after(l.host.chance.between(20*time.Millisecond, 2*time.Second), func() {
+		if l.host.w.site.buildOf(l.task).is(missing) {
+			l.remove()
+			l.agent.tell(core.LaunchFailed{Container: l.id, Err: errors.New("the registry has no such image")})
+			return
+		}
 		if l.task.label(taskinfo.LabelPullOnly) != "" {
 			l.fail(errors.New("no such command"), new(127))
 			return
@@ -171,7 +180,9 @@ func (l launcher) createVolumes() {
 	for _, name := range l.mounted {
 		if _, exists := l.host.disk.volumes[name]; !exists {
 			data := l.effect.Plan.Claims[name].Data
-			data.ID = cmp.Or(data.ID, l.host.newDataID())
+			if !l.agent.old {
+				data.ID = cmp.Or(data.ID, l.host.newDataID())
+			}
 			l.host.disk.volumes[name] = directory{data: data}
 			l.host.volumesChanged()
 		}
@@ -256,6 +267,7 @@ func (c *container) exit(code int) {
 	c.stop()
 	c.exitCode = code
 	c.task.succeeded = code == 0
+	c.host.w.site.exited(c.task)
 	endDriver(c)
 	c.host.w.notice("exit", c.host)
 	if c.watcher != nil {
@@ -307,11 +319,24 @@ func resize(a *agent, e core.Resize) {
 	}
 }
 
-// check runs a health check, which passes while the program runs.
+// checkPorts reports the ports of a program, which listens on all of them unless it is deaf.
+func checkPorts(a *agent, e core.CheckPorts) {
+	result := core.PortsChecked{Container: e.Container}
+	if c := a.host.container(e.Container); c != nil && a.w.site.buildOf(c.task).is(deaf) {
+		result.Missing, result.Reason = "nothing listens on port 80", reasons.NotListening
+	} else {
+		for _, p := range e.Ports {
+			result.Served = append(result.Served, int(p.Target))
+		}
+	}
+	a.after(time.Millisecond, func() { a.tell(result) })
+}
+
+// check runs a health check, which passes while the program runs, unless that is sick.
 func check(a *agent, e core.Probe) {
 	a.after(5*time.Millisecond, func() {
 		c := a.host.container(e.Container)
-		outcome := probe.Outcome{Done: true, OK: c != nil && c.running}
+		outcome := probe.Outcome{Done: true, OK: c != nil && c.running && !a.w.site.buildOf(c.task).is(sick)}
 		a.tell(core.Probed{Container: e.Container, Kind: e.Kind, Number: e.Attempt.Number, Outcome: outcome})
 	})
 }

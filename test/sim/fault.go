@@ -52,6 +52,16 @@ func onHosts(counter func(*faults) *int) func(*world, arguments) {
 	}
 }
 
+// stopMasters kills all masters for a time. The entries that they have not committed are lost.
+func (w *world) stopMasters(d time.Duration) {
+	var counters []*int
+	for _, m := range w.machines {
+		counters = append(counters, &m.faults.masterDown)
+	}
+	w.strike(d, counters...)
+	w.log.pending = nil
+}
+
 // powerOff stops machines without a packet to their peers. They boot again after the duration.
 func powerOff(w *world, a arguments) {
 	hosts := a.hosts(0)
@@ -68,7 +78,7 @@ func powerOff(w *world, a arguments) {
 func shutDown(w *world, a arguments) {
 	d := a.duration(1)
 	for _, m := range a.hosts(0) {
-		if m.agent != nil && !m.agent.frozen {
+		if m.agent != nil && !m.agent.frozen && !m.agent.old {
 			w.user.drains++
 			w.gangs.excused = true
 			m.agent.shutDown(func() {

@@ -185,16 +185,8 @@ func (f *file) prepare(c *core.Core, a arguments) *submission {
 			p.Volumes = append(p.Volumes, v)
 		}
 	}
-	p.SetDefaults()
-	if problems := p.Validate(); len(problems) > 0 {
-		a.invalid(fmt.Errorf("%v", problems))
-	}
-	p.Seal([]byte("salt"))
-	f.w.user.submissions++
-	sub.Submission = api.Submission{
-		ID: fmt.Sprint("up", f.w.user.submissions), Project: p, Origin: &api.Origin{Host: "laptop", Dir: "/shop"},
-		Prune: slices.Contains(options, "prune"), Data: choiceOf(options),
-	}
+	sub.Submission = f.w.user.seal(p, a)
+	sub.Origin, sub.Prune, sub.Data = &api.Origin{Host: "laptop", Dir: "/shop"}, slices.Contains(options, "prune"), choiceOf(options)
 	return sub
 }
 
@@ -297,7 +289,9 @@ func removeVolume(w *world, a arguments) {
 		if m := w.machine(all[i].Host); m != nil {
 			removed = m.disk.volumes[name].lineage()
 		}
-		if removed != nil {
+		if removed == nil {
+			w.ledger.giveUpLost(name)
+		} else {
 			removed.givenUp, removed.restored = true, nil
 		}
 		return nil
@@ -335,7 +329,7 @@ func (f *file) whyWaiting(t *tenant) string {
 func (f *file) awaitsUser(s api.Service) bool {
 	text := fmt.Sprint(s)
 	has := func(words string) bool { return strings.Contains(text, words) }
-	return has("`mezzo ") || has("constraint") || has("move or remove") || has("exited with status 1") ||
+	return has("`mezzo ") || has("constraint") || has("move the others") || has("exited with status 1") ||
 		has("may still write") && f.hasOrphans()
 }
 
@@ -347,5 +341,7 @@ func (f *file) hasOrphans() bool {
 	})
 }
 
-// failsOnPurpose reports whether a task has the image whose program fails.
-func failsOnPurpose(t *launched) bool { return t.number(labelLayout) > 0 && t.label(labelExit) != "" }
+// failsOnPurpose reports whether a task has an image whose program fails.
+func failsOnPurpose(w *world, t *launched) bool {
+	return t.number(labelLayout) > 0 && t.label(labelExit) != "" || w.site.buildOf(t).isBad()
+}

@@ -11,10 +11,11 @@ import (
 // generator invents a story.
 type generator struct {
 	random
-	story   Story
-	weights []int         // of the operations; many are 0, so that stories differ more than their steps do
-	pace    time.Duration // the longest usual wait
-	there   bool          // the last step was an await
+	story     Story
+	weights   []int         // of the operations; many are 0, so that stories differ more than their steps do
+	pace      time.Duration // the longest usual wait
+	upgradeAt int           // the number of steps from which the masters are upgraded; 0 if they are not, or have been
+	there     bool          // the last step was an await
 }
 
 // contestEvery says which seeds give a story about teams that compete. Such a story costs more than twice as much as others.
@@ -23,6 +24,9 @@ const contestEvery = 10
 // editsEvery says which seeds give a story about edits of a file: 3, 8, 13 and so on.
 const editsEvery = 5
 
+// releasesEvery says which seeds give a story about the releases of a project: 1, 11, 21 and so on.
+const releasesEvery = 10
+
 // Generate returns the story of a seed.
 func Generate(seed uint64) Story {
 	g := &generator{random: newRandom(seed, "story"), story: Story{Seed: seed}}
@@ -30,6 +34,13 @@ func Generate(seed uint64) Story {
 	g.pace = pick(g.random, 3*time.Second, 10*time.Second, 10*time.Second, 40*time.Second)
 	if seed%contestEvery == 0 {
 		g.addContest()
+		return g.story
+	}
+	if g.oneIn(4) {
+		g.addOldRelease()
+	}
+	if seed%releasesEvery == 1 {
+		g.addReleases()
 		return g.story
 	}
 	if seed%editsEvery == editsEvery-2 {
@@ -41,6 +52,9 @@ func Generate(seed uint64) Story {
 	}
 	if seed%contestEvery == contestEvery/2 {
 		g.add("reuse-ids")
+	}
+	if g.oneIn(4) {
+		g.add("webhook")
 	}
 	g.add("up SERVICE")
 	g.add("up SERVICE")
@@ -123,7 +137,75 @@ func (g *generator) addContest() {
 	}
 }
 
-// editSteps has the kinds of steps for addEdits. Semicolons separate the steps of one kind.
+// addOldRelease makes the story begin with release 0.1.0. Each agent is upgraded at its own time, and so are the masters.
+func (g *generator) addOldRelease() {
+	for i := range g.story.Machines {
+		g.add(fmt.Sprintf("old-agent h%d OUTAGE", i+1))
+	}
+	g.add("wait 2s")
+	g.upgradeAt = len(g.story.Steps) + 2 + g.IntN(20)
+}
+
+// addSteps adds random steps of some kinds, with a pause after each. It always uses the first kind, and only some of the others.
+// Semicolons separate the steps of one kind.
+func (g *generator) addSteps(count int, all []string, pauses ...string) {
+	kinds := []string{all[0]}
+	for _, kind := range all {
+		kinds = append(kinds, slices.Repeat([]string{kind}, pick(g.random, 0, 0, 1, 2))...)
+	}
+	for range count {
+		for usage := range strings.SplitSeq(pick(g.random, kinds...), ";") {
+			g.add(usage)
+		}
+		g.add(pick(g.random, pauses...))
+	}
+}
+
+// releaseSteps has the kinds of steps for addReleases.
+var releaseSteps = []string{
+	"deploy BUILD STYLE", "deploy BUILD BUILD STYLE", "deploy front=good worker=good STYLE", "deploy front=good worker=FLAW STYLE",
+	"deploy migrate=good front=good BUILD STYLE", "deploy", "deploy worker=none",
+	"site-rollback all", "site-rollback all NUMBER", "site-rollback PART", "site-scale SCALED NUMBER", "site-restart PART",
+	"snapshot site_data; wait 8s; restore site_data", "move site_data", "drain HOST OUTAGE", "shut-down HOST DURATION",
+	"replace HOST OUTAGE", "crash site/PART", "stop-receiver OUTAGE",
+	"power-off HOST OUTAGE", "power-off all DURATION", "kill-master leader DURATION", "await commit; kill-master leader DURATION",
+	"kill-agent HOST DURATION", "isolate HOST DURATION", "freeze-master leader DURATION",
+}
+
+// addReleases adds the steps of a user who deploys good and bad releases. Most stories end with a release whose result is certain.
+func (g *generator) addReleases() {
+	g.add("webhook")
+	g.add("deploy front=good worker=good" + pick(g.random, "", " store=good") + pick(g.random, "", " migrate=good"))
+	g.add(pick(g.random, "wait 20s", "wait 20s", "wait MOMENT"))
+	g.addSteps(g.IntN(16), releaseSteps, "await EVENT", "wait MOMENT", "wait MOMENT", "wait 25s", "wait 25s", "wait 80s")
+	if !g.oneIn(3) {
+		g.add("deploy front=good worker=good")
+		g.add("wait 40s")
+		g.add(pick(g.random, "deploy front=good worker=FLAW STYLE", "deploy BUILD BUILD STYLE", "deploy migrate=good front=good worker=FLAW"))
+		g.addSteps(g.IntN(4), releaseSteps[slices.Index(releaseSteps, "power-off HOST OUTAGE"):], "await EVENT", "wait MOMENT")
+	}
+}
+
+// fillRelease is like fill for the words of addReleases.
+func (g *generator) fillRelease(word string) string {
+	switch word {
+	case "PART":
+		return pick(g.random, frontName, workerName, storeName)
+	case "SCALED":
+		return pick(g.random, frontName, workerName)
+	case "FLAW":
+		return pick(g.random, crashes, late, late, sick, missing)
+	case "BUILD":
+		flaw := g.fill("FLAW")
+		return pick(g.random, "front=good", "worker=good", "store=good", "migrate=good", "front=deaf", "front="+flaw, "worker="+flaw,
+			"store="+flaw, "migrate="+pick(g.random, crashes, missing))
+	case "STYLE":
+		return pick(g.random, "", "", "", "check", "check", "stop-first", "pause")
+	}
+	panic("no value for " + word)
+}
+
+// editSteps has the kinds of steps for addEdits.
 var editSteps = []string{
 	"edit DATABASE EDIT ANSWERS", "edit DATABASE EDIT ANSWERS", "edit DATABASE EDIT ANSWERS", "edit DATABASE EDIT EDIT ANSWERS",
 	"edit DATABASE service=NUMBER image=NUMBER ANSWERS", "edit DATABASE ANSWERS",
@@ -133,25 +215,17 @@ var editSteps = []string{
 	"undelete SEAT", "purge SEAT",
 	"snapshot SEAT", "restore SEAT", "move SEAT", "return SEAT", "recover HOST OUTAGE",
 	"snapshot a.1; wait 8s; snapshot a.1; wait 8s; restore a.1 first; wait 20s",
-	"drain HOST OUTAGE", "new-id HOST DURATION",
+	"drain HOST OUTAGE", "new-id HOST DURATION", "shut-down HOST DURATION",
+	"replace HOST OUTAGE", "snapshot a.1; snapshot a.2; wait 8s; replace HOST OUTAGE",
 	"back-up", "back-up; edit DATABASE EDIT ANSWERS; wait MOMENT; restore-masters", "restore-masters",
 	"power-off HOST DURATION", "power-off all DURATION", "kill-master leader DURATION", "kill-agent HOST DURATION", "isolate HOST DURATION",
 }
 
 // addEdits adds the steps of a user who edits a file with one or two databases, and answers the plans' questions at random.
 func (g *generator) addEdits() {
-	kinds := []string{editSteps[0]}
-	for _, kind := range editSteps {
-		kinds = append(kinds, slices.Repeat([]string{kind}, pick(g.random, 0, 0, 1, 2))...)
-	}
 	g.add("edit a SHAPE")
 	g.add("wait MOMENT")
-	for range 8 + g.IntN(20) {
-		for usage := range strings.SplitSeq(pick(g.random, kinds...), ";") {
-			g.add(usage)
-		}
-		g.add(pick(g.random, "await EVENT", "wait MOMENT", "wait MOMENT", "wait 15s"))
-	}
+	g.addSteps(8+g.IntN(20), editSteps, "await EVENT", "wait MOMENT", "wait MOMENT", "wait 15s")
 }
 
 // fillEdit is like fill for the words of addEdits.
@@ -173,7 +247,7 @@ func (g *generator) fillEdit(word string) string {
 			"image=NUMBER", "image=bad", "kind="+pick(g.random, namedKind, ownKind, anonymousKind), "target="+pick(g.random, "/data", "/var/db"),
 			"replicas="+pick(g.random, "1", "2", "3"), "host="+pick(g.random, "h1", "h2", "h3", "any", "any")), g.fill)
 	}
-	panic("no value for " + word)
+	return g.fillRelease(word)
 }
 
 // choose returns the usage of a random operation.
@@ -191,6 +265,10 @@ func (g *generator) add(usage string) {
 	step := Step(strings.Fields(placeholder.ReplaceAllStringFunc(usage, g.fill)))
 	g.story.Steps = append(g.story.Steps, step)
 	g.there = step[0] == "await"
+	if g.upgradeAt > 0 && len(g.story.Steps) >= g.upgradeAt && step[0] == "wait" {
+		g.upgradeAt = 0
+		g.add("upgrade-masters")
+	}
 }
 
 // fill returns a random value for a word in capitals of an operation's usage.

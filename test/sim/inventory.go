@@ -20,12 +20,12 @@ func (m *machine) volumesChanged() {
 }
 
 func (m *machine) describeDisk() *link.Disk {
-	return &link.Disk{Id: "disk" + m.name, VolumesRevision: m.disk.revision}
+	return &link.Disk{Id: m.diskID(), VolumesRevision: m.disk.revision}
 }
 
 // reportDisk sends the revision of the inventory, unless the master has it.
 func (a *agent) reportDisk() {
-	if a.uplink != nil && a.reported != a.host.disk.revision {
+	if a.uplink != nil && !a.old && a.reported != a.host.disk.revision {
 		a.reported = a.host.disk.revision
 		a.send(&link.FromAgent{Message: &link.FromAgent_Disk{Disk: a.host.describeDisk()}})
 	}
@@ -53,6 +53,9 @@ func (t *tenant) fetchInventories(agents *operator.Response_GetAgents, wait bool
 		at := placeOf(a)
 		m := t.w.machine(at.Host)
 		if t.team != mainTeam || a.GetVolumesRevision() <= t.revisions[at.Agent] || !t.asker.reaches(m) {
+			continue
+		}
+		if m.agent.old || !m.isAt(at) {
 			continue
 		}
 		revision, answer := m.disk.revision, event.Inventory{Agent: at, Copies: m.disk.inventory()}

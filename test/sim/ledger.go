@@ -58,6 +58,7 @@ type lineage struct {
 
 	givenUp  bool          // the user has removed or replaced it, so no task needs to find it
 	removed  time.Duration // when a leader acknowledged its removal; 0 if none has, or if it is back
+	lost     *row          // its last row, if that was on a disk that is destroyed
 	moved    bool          // the user has asked for a transfer, after which it need not be on its machine
 	aliased  time.Duration // when the user last agreed to keep it under another name; 0 if never
 	restored *row          // the row that it was last restored to, once a task has written after it; nil after any later request
@@ -316,6 +317,9 @@ func (l *ledger) planned(transfers []api.Transfer, chosenByUser bool) {
 			for _, one := range l.named(v.Name) {
 				one.moved = true
 			}
+			if t.Kind == api.Recover && t.Phase != api.Impossible && v.Snapshot == "" {
+				l.giveUpLost(v.Name)
+			}
 			s := l.snapshots[v.Snapshot]
 			if s == nil || s.last == nil {
 				continue
@@ -330,6 +334,24 @@ func (l *ledger) planned(transfers []api.Transfer, chosenByUser bool) {
 	}
 }
 
+// destroyed notes that a machine is about to lose its disk.
+func (l *ledger) destroyed(m *machine) {
+	for _, dir := range m.disk.volumes {
+		if one := dir.lineage(); one != nil && dir.last == one.last {
+			one.lost = one.last
+		}
+	}
+}
+
+// giveUpLost notes that the user has agreed to do without the lost data of a volume.
+func (l *ledger) giveUpLost(volume string) {
+	for _, one := range l.lineages {
+		if one.volume == volume && one.lost == one.last {
+			one.givenUp = true
+		}
+	}
+}
+
 // checkCopies checks that the agent which the leader names for a volume has all its rows, or the data that a user has asked for.
 func (l *ledger) checkCopies() {
 	t := l.w.leader()
@@ -337,7 +359,7 @@ func (l *ledger) checkCopies() {
 		return
 	}
 	for _, v := range t.tenant.core.Volumes("") {
-		if m, want := l.w.machine(v.Host), l.byName[v.Name]; m != nil && want != nil && !want.givenUp {
+		if m, want := l.w.machine(v.Host), l.byName[v.Name]; m != nil && want != nil && !want.givenUp && want.lost != want.last {
 			if found := m.disk.volumes[v.Name]; found.last != want.last && !found.older {
 				l.w.fail(NoCopy, "%s is on %s, which has %v and not %v", v.Name, m.name, found.content, want.last)
 			}

@@ -18,6 +18,7 @@ type machine struct {
 	chance random
 	faults faults
 	boots  int           // how often it has lost power
+	disks  int           // how often it has been replaced
 	booted time.Duration // when it last did, since the beginning of the story
 
 	master     *process // nil unless it runs
@@ -33,6 +34,7 @@ type faults struct {
 	off                       int
 	masterDown, agentDown     int
 	masterFrozen, agentFrozen int
+	old                       int   // its agent is one of release 0.1.0
 	cut                       []int // by the index of the machine that its packets don't reach
 }
 
@@ -52,7 +54,7 @@ func (m *machine) follow() {
 		m.kill(m.master)
 		m.master = nil
 	}
-	if m.agent != nil && f.off+f.agentDown > 0 {
+	if m.agent != nil && (f.off+f.agentDown > 0 || m.agent.old != (f.old > 0)) {
 		m.agent.interruptCommit()
 		m.kill(m.agent.process)
 		m.agent = nil

@@ -83,6 +83,7 @@ func startTerm(m *machine, number int) *term {
 	for _, team := range sorted.Keys(w.log.services) {
 		t.tenantOf(team)
 	}
+	startNotifier(t)
 	t.subscribeRival()
 	t.subscribeReuser()
 	w.notice("election", m)

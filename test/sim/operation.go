@@ -69,7 +69,18 @@ var operations = []operation{
 	{"purge SEAT", 0, purgeVolume},
 	{"back-up", 0, backUp},
 
+	// What users do with the releases of the site; see addReleases.
+	{"deploy BUILD", 0, deploy},
+	{"site-rollback PART", 0, commandSite(api.Rollback)},
+	{"site-scale PART NUMBER", 0, commandSite(api.Scale)},
+	{"site-restart PART", 0, commandSite(api.Restart)},
+	{"webhook", 0, addWebhook},
+
 	// Faults.
+	{"stop-receiver DURATION", 0, stopReceiver},
+	{"replace HOST OUTAGE", 1, replaceMachine},
+	{"old-agent HOST OUTAGE", 0, onHosts(func(f *faults) *int { return &f.old })},
+	{"upgrade-masters", 0, upgradeMasters},
 	{"restore-masters", 0, restoreMasters},
 	{"new-id HOST DURATION", 0, renewAgent},
 	{"power-off HOST DURATION", 8, powerOff},

@@ -37,7 +37,10 @@ func (d *drainage) checkTurn(t *tenant, e api.Event) {
 	if unchanged && before.volume != now.volume && !hasSuccessor(w, before) {
 		w.fail(TwoMembers, "%s stops, and no task has followed %s", task.id, before.task.id)
 	}
-	d.turn = turn{now, w.user.services[task.service]}
+	d.turn = turn{}
+	if p := w.user.services[task.service]; p != nil && p.spec != nil && len(p.spec.Task.Mounts) > 0 { // Otherwise none will follow.
+		d.turn = turn{now, p}
+	}
 }
 
 // hasSuccessor reports whether a later program has started with the volume of a container.

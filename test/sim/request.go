@@ -26,6 +26,8 @@ const (
 	labelEvery    = "every"        // its job has a schedule
 	labelLayout   = "layout"       // the index in ledger.layouts of a database of the user's file
 
+	labelBuild = "build" // the index in site.builds of a task of the site
+
 	labelPreemptible = "preemptible" // as in its job
 	labelTeam        = "team"        // the team of its one-off job, if that is not mainTeam
 )
@@ -114,17 +116,23 @@ func submit(w *world, s *spec.Service, a arguments) {
 		}
 		p.Volumes = append(p.Volumes, v)
 	}
+	sub := w.user.seal(p, a)
+	sub.Data.Leave = true
+	w.user.change(s.Name, "", sub.Project.Services[0].Clone(), func(c *core.Core) error {
+		_, err := c.Submit(w.now, sub, author)
+		return err
+	})
+}
+
+// seal returns the submission of a project, as a client makes it.
+func (u *user) seal(p spec.Project, a arguments) api.Submission {
 	p.SetDefaults()
 	if problems := p.Validate(); len(problems) > 0 {
 		a.invalid(fmt.Errorf("%v", problems))
 	}
 	p.Seal([]byte("salt"))
-	w.user.submissions++
-	id := fmt.Sprint("up", w.user.submissions)
-	w.user.change(s.Name, "", p.Services[0].Clone(), func(c *core.Core) error {
-		_, err := c.Submit(w.now, api.Submission{ID: id, Project: p, Data: api.DataChoice{Leave: true}}, author)
-		return err
-	})
+	u.submissions++
+	return api.Submission{ID: fmt.Sprint("up", u.submissions), Project: p}
 }
 
 // command gives a command for a service that exists. after is as for user.change.
@@ -174,7 +182,7 @@ type drainage struct {
 // drain drains a machine for a time, unless another drain is under way. A third argument lets jobs finish for so long.
 func drain(w *world, a arguments) {
 	hosts := a.hosts(0)
-	if w.user.draining != nil || len(hosts) != 1 || hosts[0].disk.agentID == nil || w.log.paused() {
+	if w.user.isBusy() || len(hosts) != 1 || hosts[0].disk.agentID == nil {
 		return
 	}
 	d := &drainage{w: w, host: hosts[0], operator: newProcess(w.clock), began: w.elapsed}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	api "mezzo/api/services"
@@ -59,6 +58,8 @@ func (w *world) whyRestless(healed time.Duration) string {
 		return "a request has no answer"
 	case u.draining != nil:
 		return u.draining.host.name + " can't be reactivated"
+	case u.replacing != nil:
+		return "the volumes of " + u.replacing.host.name + " can't be recovered"
 	}
 	active := 0
 	for _, a := range t.core.Snapshot().Sort().Agents {
@@ -70,6 +71,9 @@ func (w *world) whyRestless(healed time.Duration) string {
 		return fmt.Sprintf("%d agents are active", active)
 	}
 	if why := cmp.Or(w.whyMiscounted(t), w.whyRunning(t), w.whyTransferring(t.tenant), w.file.whyWaiting(t.tenant)); why != "" {
+		return why
+	}
+	if why := cmp.Or(w.site.whyUnsettled(t.tenant, healed), w.receiver.whyWaiting(t.tenant)); why != "" {
 		return why
 	}
 	shown, running := map[string]api.Service{}, w.runningByService()
@@ -163,7 +167,7 @@ func (w *world) whyUnsettled(p *promise, shown api.Service, running []*container
 	var backends []netip.Addr
 	for _, c := range running {
 		backends = append(backends, c.address)
-		image := strings.TrimSuffix(c.task.info.GetContainer().GetDocker().GetImage(), "@"+imageDigest)
+		image := c.task.image()
 		if !mayFail && (image != want.Task.Image.Name || c.memBytes != want.Task.Size.MemLimitMB<<20) {
 			return fmt.Sprintf("%s has %s and %d MiB; the update has %s: %s", c.task.id, image, c.memBytes>>20, shown.Rollout.Outcome,
 				shown.Rollout.Message)

@@ -30,9 +30,7 @@ type reuser struct {
 }
 
 // hasReuser reports whether a step starts the reuser. Only then do the agents have ports.
-func (s Story) hasReuser() bool {
-	return slices.ContainsFunc(s.Steps, func(step Step) bool { return step[0] == "reuse-ids" })
-}
+func (s Story) hasReuser() bool { return s.has("reuse-ids") }
 
 // startReuser starts the reuser, which acts until the faults end, and afterwards only acknowledges updates.
 func startReuser(w *world, _ arguments) {

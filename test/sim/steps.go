@@ -50,7 +50,7 @@ func (k *asker) ask(work effect.Operation, heard time.Duration) {
 		return
 	}
 	var report volumes.Report
-	if k.reaches(m) {
+	if k.reaches(m) && m.isAt(work.Agent) {
 		heard, report = k.w.elapsed, orderStep(m.agent, work).report
 	} else if k.w.elapsed-heard > stepPatience {
 		report = failure(volumes.Unreachable)
@@ -99,6 +99,13 @@ func orderStep(a *agent, work effect.Operation) *step {
 	}
 	s := &step{Step: work.Step, id: work.ID, agent: a, disk: &a.host.disk.store}
 	a.steps[work.ID] = s
+	if a.old {
+		var known bool
+		if s.Step, known = oldStep(s.Step); !known {
+			s.report = failure(volumes.Other)
+			return s
+		}
+	}
 	if s.Take != nil {
 		for _, r := range s.Take.Volumes {
 			s.read = append(s.read, s.disk.volumes[r.Volume])
@@ -127,13 +134,16 @@ func (s *step) end() {
 	name, f := "a step", volumes.Unreachable
 	silent := func(r volumes.Repository) bool {
 		peer := w.machine(r.Store.Host)
-		return !m.talksTo(peer) || peer.agent == nil || peer.agent.frozen
+		return !m.talksTo(peer) || peer.agent == nil || peer.agent.frozen || !peer.isAt(r.Store.Place())
 	}
 	if !slices.ContainsFunc(s.Repositories(), silent) {
 		name, f = s.apply()
 	}
 	if f != "" {
 		s.report = failure(f)
+	}
+	if s.agent.old {
+		oldReport(&s.report)
 	}
 	w.logf("agent %s: %s has ended %s", m.name, name, f)
 	w.ledger.checkCopies()
@@ -238,6 +248,9 @@ func (s *step) take() volumes.Failure {
 		one := &snapshot{content: s.read[i].content, live: s.Take.Consistency == volumes.Live}
 		one.Snapshot = volumes.Snapshot{Point: s.Take.Point, Time: w.now, Data: s.read[i].data}
 		one.ID = fmt.Sprintf("%012x", len(w.ledger.snapshots)+1)
+		if s.agent.old {
+			one.Data = volumes.Identity{}
+		}
 		if len(s.Take.Descents) > 0 {
 			one.Descent = s.Take.Descents[i]
 		}
@@ -278,6 +291,9 @@ func (s *step) install() volumes.Failure {
 	}
 	next.data = volumes.Identity{ID: cmp.Or(what.ID, next.data.ID, m.newDataID()), Generation: what.Generation}
 	next.snapshot = what.Snapshot
+	if s.agent.old {
+		next.data.ID, next.snapshot = "", ""
+	}
 	d.setAside(name, what.Generation)
 	delete(d.aside, what.Aside)
 	d.volumes[name], d.seen[name] = next, what.Generation

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -26,6 +27,11 @@ func (s Story) String() string {
 		text += step.String() + "\n"
 	}
 	return text
+}
+
+// has reports whether the story has a step with one of some operations.
+func (s Story) has(operations ...string) bool {
+	return slices.ContainsFunc(s.Steps, func(step Step) bool { return slices.Contains(operations, step[0]) })
 }
 
 // Parse reads the text of a story. Play reports invalid steps.

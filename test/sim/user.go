@@ -35,6 +35,9 @@ type user struct {
 	drains   int                 // how many drains and shutdowns have begun
 	draining *drainage           // nil unless a step has drained a machine, which is not active again yet
 
+	replacing *replacement // nil unless a step has replaced a machine, whose agent is not removed yet
+	requested int          // how many requests there have been
+
 	retried map[string]int // how often it may have retried each one-off job, array or gang
 }
 
@@ -72,8 +75,15 @@ func (u *user) oneOff(t *term, id string) (api.OneOff, bool) {
 	return t.tenantOf(u.teamOf(id)).core.OneOffs().Get(id)
 }
 
+// isBusy reports whether the operator has yet to finish a drain, the replacement of a machine, or a restore of the masters.
+func (u *user) isBusy() bool { return u.draining != nil || u.replacing != nil || u.w.log.paused() }
+
+// changes returns a number that grows with each request, drain and shutdown. It is never 0.
+func (u *user) changes() int { return 1 + u.requested + u.drains }
+
 func (u *user) add(r *request) {
 	u.requests = append(u.requests, r)
+	u.requested++
 	u.ask()
 }
 

@@ -62,6 +62,8 @@ type world struct {
 	contest  *contest       // checks the gangs of teams that compete
 	ledger   *ledger        // knows what was written to the volumes
 	file     *file          // the Compose file that the user edits
+	site     *site          // the project whose releases are good or bad
+	receiver *receiver      // of the webhook; nil without one
 	backups  backups        // of the masters
 
 	undo    []func() // end the faults; each may be called twice
@@ -93,7 +95,7 @@ func Play(story Story, options Options) (result Result) {
 	w.there = w.machines[0]
 	w.log, w.user, w.checks = newLog(w), newUser(w), newChecks(w)
 	w.ledger, w.gangs, w.contest = newLedger(w), newGangs(w), newContest(w)
-	w.file = newFile(w)
+	w.file, w.site = newFile(w), newSite(w)
 	w.followFaults()
 	w.pass(5 * time.Second) // the agents register
 	for _, step := range story.Steps {
@@ -158,6 +160,9 @@ func (w *world) leader() *term {
 	}
 	return nil
 }
+
+// isCalm reports whether the story has had no fault and no drain.
+func (w *world) isCalm() bool { return w.result.Faults+w.user.drains == 0 }
 
 // fail ends the story with a violation.
 func (w *world) fail(kind Kind, format string, args ...any) {

@@ -1,0 +1,93 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/api/ids"
+	api "mezzo/api/services"
+	"mezzo/api/volumes"
+	"mezzo/components/services/core"
+	mastercore "mezzo/master/core"
+)
+
+// replaceInterval is the time between two commands of the operator who replaces a machine.
+const replaceInterval = 8 * time.Second
+
+// replacement is an operator who recovers the volumes of a machine that is lost with its disk, and then removes its agent.
+type replacement struct {
+	w        *world
+	host     *machine
+	agent    string   // the ID of the lost agent
+	operator *process // dead once all is done
+	empty    bool     // `mezzo recover` has advised --empty
+}
+
+// diskID returns the ID of the disk that m has now.
+func (m *machine) diskID() string { return fmt.Sprint(m.name, "disk", m.disks) }
+
+// isAt reports whether the masters would take the agent of m for that of a place on its host.
+func (m *machine) isAt(p volumes.Place) bool {
+	return p.Disk == "" || p.Disk == m.diskID() || m.faults.old > 0
+}
+
+// knowsDisk reports whether the masters can tell the disk of m from a new one. After 0.1.0, they must first have learned its ID.
+func (w *world) knowsDisk(m *machine) bool {
+	if !w.story.has("old-agent", "upgrade-masters") {
+		return true
+	}
+	t := w.leader()
+	lacksID := func(v api.Volume) bool { return v.Host == m.name && v.Data.ID == "" }
+	return t != nil && !t.tenant.busy && m.faults.old == 0 && w.checks.inTouch(m, 10*time.Second) &&
+		!slices.ContainsFunc(t.tenant.core.Volumes(""), lacksID)
+}
+
+// replaceMachine loses a machine for good. After the duration, a new one with an empty disk has its name and its address.
+func replaceMachine(w *world, a arguments) {
+	hosts := a.hosts(0)
+	if len(hosts) != 1 || w.user.isBusy() || hosts[0].disk.agentID == nil || !w.knowsDisk(hosts[0]) {
+		return
+	}
+	m := hosts[0]
+	for _, t := range w.checks.tasks { // docs/known-issues.md: the replica of a global service starts empty on a new disk
+		if w.ledger.layouts[t.number(labelLayout)].global {
+			return
+		}
+	}
+	powerOff(w, a)
+	r := &replacement{w: w, host: m, agent: m.disk.agentID.GetValue(), operator: newProcess(w.clock)}
+	w.ledger.destroyed(m)
+	m.disk = newDisk()
+	m.disks++
+	w.user.replacing, w.gangs.excused = r, true
+	r.operator.every(replaceInterval, func() {
+		if len(w.user.requests) == 0 {
+			w.user.try("recover "+m.name, r.recover)
+		}
+	})
+}
+
+// recover runs `mezzo recover`, and follows its advice.
+func (r *replacement) recover(c *core.Core) error {
+	w := r.w
+	req := api.TransferRequest{Kind: api.Recover, Agent: r.agent, Off: true, Empty: r.empty}
+	plan, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
+	w.ledger.planned(plan.Transfers, false /* chosenByUser */)
+	for _, t := range plan.Transfers {
+		w.logf("user: the recovery of %s is %s: %s", t.Volumes[0].Name, t.Phase, t.Message)
+		if strings.Contains(t.Message, "no service needs the data") {
+			removeVolume(w, arguments{w, Step{"remove", t.Volumes[0].Name, "force"}})
+		}
+	}
+	r.empty = r.empty || strings.Contains(fmt.Sprint(plan, err), "--empty")
+	if !slices.ContainsFunc(c.Volumes(""), func(v api.Volume) bool { return v.AgentID == r.agent }) {
+		w.leader().step(mastercore.MarkAgentGone{Agent: ids.AgentID(r.agent)}, func(error) {
+			if !r.operator.dead {
+				r.operator.dead, w.user.replacing = true, nil
+			}
+		})
+	}
+	return err
+}
