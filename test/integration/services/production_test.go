@@ -104,8 +104,8 @@ func (u *terminal) storeVariables() {
 
 func (u *terminal) buildAgain() {
 	u.expect("mezzo up --plan --build", 0, "db: building", "web: building")
-	u.expect("mezzo run --no-deps -w / web true", 0, "!building")
-	u.expect("mezzo run --no-deps --user=root web true", 0, "web: building") // another member may have built the running image
+	u.expect("mezzo run --no-deps -w / web true", 0, "!docker build")
+	u.expect("mezzo run --no-deps --user=root web true", 0, "docker build") // another member may have built the running image
 	u.expect("mezzo up --plan --pull web", 0, "docker build .* --pull ")
 	u.expect("echo >>app/Dockerfile; mezzo up --plan", 0, "web: building", `~ web +adjust\s+sources: changed`) // the image is the same
 	u.expect("echo 'networks: {default: {name: shop_defauld, external: true}}' >>compose.override.yaml; mezzo up --plan", 0,
