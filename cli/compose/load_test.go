@@ -95,7 +95,7 @@ func TestStories(t *testing.T) {
 var (
 	// examplePattern matches a Compose file in a page, fenced or indented. A part of a file, which begins with another key, is left out.
 	examplePattern = regexp.MustCompile("(?s)```yaml\n((?:name|services):.*?)```|\n\n( {4,}(?:name|services):[^\n]*\n(?: {4}[^\n]*\n)+)")
-	mountedPattern = regexp.MustCompile(`"(\./[^:"]+):`)
+	mountedPattern = regexp.MustCompile(`"\./[^:"]+:`)
 	usedPattern    = regexp.MustCompile(`\$\{(\w+)(?::\?)?\}`)
 )
 
@@ -110,14 +110,17 @@ func TestExamplesInDocs(t *testing.T) {
 	for _, page := range pages {
 		text, _ := os.ReadFile(page)
 		for _, m := range examplePattern.FindAllStringSubmatch(string(text), -1) {
-			examples++
 			file := m[1] + m[2]
+			if strings.Contains(file, "…") { // it leaves lines out
+				continue
+			}
+			examples++
 			o := Options{Dir: t.TempDir(), Files: []string{"-"}, Stdin: strings.NewReader(file)}
 			for _, variable := range usedPattern.FindAllStringSubmatch(file, -1) {
 				o.Environ = append(o.Environ, variable[1]+"=value")
 			}
-			for _, mounted := range mountedPattern.FindAllStringSubmatch(file, -1) {
-				if err := os.WriteFile(filepath.Join(o.Dir, mounted[1]), nil, 0o644); err != nil {
+			for _, name := range append(mountedPattern.FindAllString(file, -1), "Dockerfile") {
+				if err := os.WriteFile(filepath.Join(o.Dir, strings.Trim(name, `":`)), nil, 0o644); err != nil {
 					t.Fatal(err)
 				}
 			}

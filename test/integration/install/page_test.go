@@ -39,7 +39,7 @@ func TestPageHasTheBlocks(t *testing.T) {
 		}
 	}
 	for name := range page {
-		if !used[name] {
+		if !used[name] && !strings.HasSuffix(name, ".out") { // TestFirstWeek checks the output
 			t.Errorf("no step uses the block %q", name)
 		}
 	}

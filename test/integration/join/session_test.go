@@ -44,7 +44,7 @@ func (s step) missing(output string) string {
 				words[i] = strings.ReplaceAll(regexp.QuoteMeta(word), "…", ".*")
 			}
 		}
-		if !regexp.MustCompile(`(?m)^[ \t]*` + strings.Join(words, `[ \t]+`) + `[ \t]*$`).MatchString(output) {
+		if !regexp.MustCompile(`(?m)^[ \t]*` + strings.Join(words, `[ \t]+`) + `[ \t\r]*$`).MatchString(output) {
 			return line
 		}
 	}

@@ -108,13 +108,25 @@ func (w *week) do(m machine, name string, patterns ...string) string {
 	w.t.Helper()
 	out := m.says(w.block(name), 0, "")
 	w.n.Expect("the output of "+name, out, patterns...)
+	return w.shows(name, out)
+}
+
+// shows checks the output of a block against the block NAME.out of today's guide, if there is one. It returns the output.
+func (w *week) shows(name, out string) string {
+	w.t.Helper()
+	if _, ok := testenv.Blocks(w.t, guides+w.page)[name+".out"]; ok {
+		if line := parseSession(w.block(name + ".out"))[0].missing(out); line != "" {
+			w.t.Errorf("%s shows a line that the block %s has not printed:\n%s", w.page, name, line)
+		}
+	}
 	return out
 }
 
 // answer runs a block in a terminal, into which the user types some lines. The block must succeed.
 func (w *week) answer(m machine, name string, lines ...string) string {
 	w.t.Helper()
-	return m.says(fmt.Sprintf("printf '%%s\\n' %s | script -qec '%s' /dev/null", strings.Join(lines, " "), w.block(name)), 0, "")
+	script := fmt.Sprintf("printf '%%s\\n' %s | script -qec '%s' /dev/null", strings.Join(lines, " "), w.block(name))
+	return w.shows(name, m.says(script, 0, ""))
 }
 
 // await repeats a script until it succeeds, and each pattern matches its output the given number of times.
@@ -169,9 +181,9 @@ func (w *week) setUp() {
 		}
 	}
 	join("init")
-	w.await(w.h1, w.block("agents"), map[string]int{`\bACTIVE`: 3})
+	w.shows("agents", w.await(w.h1, w.block("agents"), map[string]int{`\bACTIVE`: 3}))
 	join("token")
-	w.await(w.h1, w.block("masters"), map[string]int{" leads ": 1, " follows ": 2})
+	w.shows("masters", w.await(w.h1, w.block("masters"), map[string]int{" leads ": 1, " follows ": 2}))
 	// These machines enforce no limits, which the doctor must find.
 	w.h1.says(strings.TrimSpace(w.block("doctor"))+" || true", 0, "isolation")
 	w.do(w.h1, "backup")
@@ -243,7 +255,7 @@ func (w *week) addColleague() {
 
 // job runs a block of the pipeline in a new home, with a copy of ann's files and without her .env. change is a script that
 // runs before the block.
-func (w *week) job(change, block string, code int, want string) {
+func (w *week) job(change, block string, code int, want string) string {
 	w.t.Helper()
 	const page = "4-pipeline.md "
 	m := w.runner
@@ -252,6 +264,7 @@ func (w *week) job(change, block string, code int, want string) {
 	if strings.Contains(out, w.password) || strings.Contains(out, w.token) {
 		w.t.Errorf("the job's output has a secret:\n%s", out)
 	}
+	return out
 }
 
 func (w *week) addPipeline() {
@@ -269,9 +282,9 @@ func (w *week) addPipeline() {
 	w.visit(shop, plainVisit)
 
 	shop.run("sed -i s/Welcome/Hi/ web.pl")
-	w.job("", "plan", 2, "~ web")
+	w.shows("plan", w.job("", "plan", 2, "~ web"))
 	w.visit(shop, plainVisit)
-	w.job("", "deploy", 0, "")
+	w.shows("deploy", w.job("", "deploy", 0, ""))
 	w.greeting = "Hi"
 	w.visit(shop, plainVisit)
 	w.job("", "plan", 0, "no changes")
