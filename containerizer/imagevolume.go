@@ -23,6 +23,8 @@ import (
 
 // VolumeManager keeps the anonymous volumes of a container beyond its end. A launch that is retried calls it again.
 type VolumeManager interface {
+	// CheckImage can refuse an image. It gets the mount points of its VOLUMEs, also of those that the task's own mounts cover.
+	CheckImage(targets []string) error
 	// Prepare returns the source for the volume at a mount point. The launch creates the source if it is missing.
 	Prepare(ctx context.Context, target string) (source string, err error)
 	// Starting is called when the volumes have their first files and mount points, before the command starts.
@@ -60,14 +62,16 @@ func (c *Config) imageVolumesDir(id ids.ContainerID) string {
 func withImageVolumes(s *Spec, config *ocispec.ImageConfig, root rootfs, dir string) (*Spec, error) {
 	image, hasImage := root.(snapshot)
 	if !hasImage || len(config.Volumes) == 0 {
-		return s, nil
+		return s, checkImageVolumes(s, nil)
 	}
 	if len(config.Volumes) > maxImageVolumes {
 		return nil, invalid("image %s has %d VOLUMEs, more than the %d allowed", s.Image, len(config.Volumes), maxImageVolumes)
 	}
 	extended := *s
 	extended.Mounts = slices.Clone(s.Mounts)
+	var targets []string
 	err := image.examine(func(mounted string) error {
+		targets = uncoveredVolumes(&Spec{}, slices.Collect(maps.Keys(config.Volumes)), mounted)
 		for i, target := range uncoveredVolumes(s, slices.Collect(maps.Keys(config.Volumes)), mounted) {
 			m := Mount{Source: filepath.Join(dir, strconv.Itoa(i)), Target: target, CreateSource: true, CopyFromImage: true, Anonymous: true}
 			extended.Mounts = append(extended.Mounts, m)
@@ -77,7 +81,14 @@ func withImageVolumes(s *Spec, config *ocispec.ImageConfig, root rootfs, dir str
 	if err != nil {
 		return nil, fmt.Errorf("prepare the image's volumes: %w", err)
 	}
-	return &extended, nil
+	return &extended, checkImageVolumes(s, targets)
+}
+
+func checkImageVolumes(s *Spec, targets []string) error {
+	if s.VolumeManager == nil {
+		return nil
+	}
+	return s.VolumeManager.CheckImage(targets)
 }
 
 // uncoveredVolumes returns the real paths of the volumes that need a mount. image is where the image is

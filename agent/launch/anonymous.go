@@ -29,10 +29,24 @@ func (p *Plan) keepVolumes(t Task) error {
 	for rest := range strings.FieldsSeq(labels.Value(t.Info.GetLabels(), labels.KeptVolumes)) {
 		p.ExistingVolumes = append(p.ExistingVolumes, prefix+rest)
 	}
+	for rest := range strings.FieldsSeq(labels.Value(t.Info.GetLabels(), labels.ImageVolumes)) {
+		p.ImageVolumes = append(p.ImageVolumes, prefix+rest)
+	}
 	for i, m := range p.Spec.Mounts {
 		p.Spec.Mounts[i].Anonymous = slices.ContainsFunc(p.docker.Volumes, func(v dockerrun.Volume) bool {
 			return v.Name == "" && v.HostPath == "" && !v.ReadOnly && path.Clean(v.Target) == m.Target
 		})
+	}
+	return nil
+}
+
+// CheckImageVolumes returns an errs.Invalid if the mount points of an image's VOLUMEs lack one of p.ImageVolumes.
+func (p *Plan) CheckImageVolumes(targets []string) error {
+	for _, name := range p.ImageVolumes {
+		if !slices.ContainsFunc(targets, func(target string) bool { return spec.AnonymousName(p.AnonymousPrefix, target) == name }) {
+			return invalid("the image lacks the VOLUME that has the replica's data, so its program would start EMPTY. To mount the data "+
+				"there anyway, add that path to `volumes`; `mezzo describe volume %.130s` shows it", name)
+		}
 	}
 	return nil
 }

@@ -99,7 +99,8 @@ type Plan struct {
 	Refill []string
 	// AnonymousPrefix is set if the task keeps its anonymous volumes; see labels.KeepVolumes. ExistingVolumes has those with data too.
 	AnonymousPrefix string
-	KeepUnwritten   bool // see labels.KeepUnwritten
+	KeepUnwritten   bool     // see labels.KeepUnwritten
+	ImageVolumes    []string // the full names in labels.ImageVolumes
 
 	// Principal is the principal of the container's framework; empty if there is none.
 	Principal string

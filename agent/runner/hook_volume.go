@@ -104,6 +104,10 @@ type anonymousVolumes struct {
 	manager  *anonymous.Manager
 }
 
+func (v anonymousVolumes) CheckImage(targets []string) error {
+	return v.launch.Plan.CheckImageVolumes(targets)
+}
+
 func (v anonymousVolumes) Prepare(ctx context.Context, target string) (source string, err error) {
 	err = v.launch.slot.whileWaiting(ctx, func() (err error) {
 		source, err = v.attached.AddAnonymous(ctx, target)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"mezzo/access"
 	"mezzo/api/errs"
@@ -13,6 +12,7 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/api/teams"
 	"mezzo/api/uploads"
+	"mezzo/components/services/core/state"
 )
 
 // CheckUnused implements guard.Holdings. After such a removal, a service would look healthy until a replica has to be replaced.
@@ -25,12 +25,9 @@ func (s *Scheduler) CheckUnused(ctx context.Context, c access.Caller, team strin
 	isRemoved := func(name string) bool { return slices.Contains(names, name) }
 	var users []string
 	err := t.each(ctx, func(other string) bool { return other == team }, func(one *tenant) error {
-		for _, p := range one.core.Projects(time.Now(), "", "") {
-			for _, service := range p.Services {
-				current := one.core.Spec(p.Name, service.Name)
-				if current != nil && slices.ContainsFunc(neededInputs(&current.Task, team, kind), isRemoved) {
-					users = append(users, p.Name+"/"+service.Name)
-				}
+		for _, v := range one.core.InUse() {
+			if slices.ContainsFunc(neededInputs(&v.Spec.Task, team, kind), isRemoved) {
+				users = append(users, describeUser(v, one.core.Spec(v.Project, v.Spec.Name)))
 			}
 		}
 		return nil
@@ -38,11 +35,24 @@ func (s *Scheduler) CheckUnused(ctx context.Context, c access.Caller, team strin
 	if err != nil || len(users) == 0 {
 		return err
 	}
+	slices.Sort(users)
+	users = slices.Compact(users)
 	if !s.guard.Policy().Allows(c, access.OnTeam(access.ViewServices, team)) {
 		users = []string{"services that you may not see"}
 	}
-	return fmt.Errorf("%.500s could start no new tasks without it; change or remove each of these services first, or add --force: %w",
+	return fmt.Errorf("%.500s could start no new tasks without it; change or remove each of these first, wait, or add --force: %w",
 		strings.Join(users, ", "), errs.Exists)
+}
+
+// describeUser names a version that is in use. current is the spec that its service has now, or nil.
+func describeUser(v state.Granted, current *spec.Service) string {
+	switch {
+	case v.Project == "":
+		return "a job of `mezzo queue`"
+	case v.Spec != current:
+		return "a version of " + v.Project + "/" + v.Spec.Name + " that still runs or can come back by itself"
+	}
+	return v.Project + "/" + v.Spec.Name
 }
 
 // neededInputs returns the names of the team's secrets, or of its tags, that a task needs. An image with a digest needs no tag.

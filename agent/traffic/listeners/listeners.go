@@ -22,6 +22,8 @@ import (
 type Socket struct {
 	Addr netip.AddrPort
 	UDP  bool
+	// OnlyIPv6 is set if it accepts no IPv4, although it listens on [::]. It is known only for TCP.
+	OnlyIPv6 bool
 }
 
 // maxSockets limits the rows that are read of one table, because a task can open any number of sockets.
@@ -51,6 +53,7 @@ func Read(path string, withUDP bool) (all []Socket, err error) {
 			}
 			all = append(all, sockets...)
 		}
+		markOnlyIPv6(all)
 		return nil
 	})
 	return all, err
@@ -83,7 +86,7 @@ func parse(table io.Reader, udp bool) (all []Socket, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("address %q: %w", fields[1], err)
 		}
-		all = append(all, Socket{addr, udp})
+		all = append(all, Socket{Addr: addr, UDP: udp})
 	}
 	return all, lines.Err()
 }

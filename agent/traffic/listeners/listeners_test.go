@@ -27,7 +27,7 @@ func TestMissing(t *testing.T) {
 		var sockets []Socket
 		for text := range strings.FieldsSeq(open) {
 			addr, udp := strings.CutPrefix(text, "u")
-			sockets = append(sockets, Socket{netip.MustParseAddrPort(addr), udp})
+			sockets = append(sockets, Socket{Addr: netip.MustParseAddrPort(addr), UDP: udp})
 		}
 		if got, code := Missing(ports, sockets); got != want || code != oldpeer.ClosedPort(want) {
 			t.Errorf("with %q: got %q with the code %q, want %q", open, got, code, want)
@@ -47,9 +47,35 @@ func TestParseKernelTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer table.Close()
-	want := Socket{netip.MustParseAddrPort(conn.LocalAddr().String()), true}
+	want := Socket{Addr: netip.MustParseAddrPort(conn.LocalAddr().String()), UDP: true}
 	if got, err := parse(table, true); err != nil || !slices.Contains(got, want) {
 		t.Errorf("got %v, %v; want a list with %v", got, err, want)
+	}
+}
+
+// TestOnlyIPv6 looks at real sockets. Go sets IPV6_V6ONLY for "tcp6", as nginx does.
+func TestOnlyIPv6(t *testing.T) {
+	for _, network := range []string{"tcp", "tcp6"} {
+		l, err := net.Listen(network, "[::]:0")
+		if err != nil {
+			t.Skip("the machine has no IPv6:", err)
+		}
+		defer l.Close()
+		table, err := os.Open("/proc/net/tcp6")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer table.Close()
+		sockets, err := parse(table, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		markOnlyIPv6(sockets)
+		ports := []request.Port{{Target: netip.MustParseAddrPort(l.Addr().String()).Port()}}
+		text, _ := Missing(ports, sockets)
+		if closed := network == "tcp6"; strings.Contains(text, "only for IPv6") != closed || (Served(ports, sockets) == nil) != closed {
+			t.Errorf("%s: got %q, and the served ports %v", network, text, Served(ports, sockets))
+		}
 	}
 }
 

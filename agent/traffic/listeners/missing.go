@@ -14,9 +14,9 @@ import (
 const maxNamed = 4
 
 // Missing describes the targets of ports that no socket serves, such as "nothing listens on port 80, only on 8000". It
-// returns "" if all are served. A socket at a loopback address serves no published port.
+// returns "" if all are served. A socket at a loopback address serves no published port, and neither does one without IPv4.
 func Missing(ports []request.Port, sockets []Socket) (string, reasons.Code) {
-	var closed, local, others []string
+	var closed, local, ipv6, others []string
 	for _, p := range ports {
 		name := strconv.Itoa(int(p.Target))
 		if p.UDP {
@@ -25,6 +25,8 @@ func Missing(ports []request.Port, sockets []Socket) (string, reasons.Code) {
 		isOnPort := func(s Socket) bool { return s.UDP == p.UDP && s.Addr.Port() == p.Target }
 		switch {
 		case slices.ContainsFunc(sockets, func(s Socket) bool { return s.serves(p) }):
+		case slices.ContainsFunc(sockets, func(s Socket) bool { return isOnPort(s) && !s.Addr.Addr().IsLoopback() }):
+			ipv6 = append(ipv6, name)
 		case slices.ContainsFunc(sockets, isOnPort):
 			local = append(local, name)
 		default:
@@ -40,6 +42,8 @@ func Missing(ports []request.Port, sockets []Socket) (string, reasons.Code) {
 	switch {
 	case len(local) > 0:
 		return "port " + join(local) + " is open only at a loopback address; make the program listen at 0.0.0.0", reasons.ListensElsewhere
+	case len(ipv6) > 0:
+		return "port " + join(ipv6) + " is open only for IPv6; make the program listen at 0.0.0.0", reasons.ListensElsewhere
 	case len(closed) > 0 && len(others) > 0:
 		return "nothing listens on port " + join(closed) + ", only on " + join(others), reasons.ListensElsewhere
 	case len(closed) > 0:
@@ -69,5 +73,7 @@ func Served(ports []request.Port, sockets []Socket) (targets []int) {
 }
 
 func (s Socket) serves(p request.Port) bool {
-	return s.UDP == p.UDP && s.Addr.Port() == p.Target && !s.Addr.Addr().IsLoopback()
+	addr := s.Addr.Addr()
+	hasIPv4 := addr.Is4() || addr.IsUnspecified() && !s.OnlyIPv6
+	return s.UDP == p.UDP && s.Addr.Port() == p.Target && hasIPv4 && !addr.IsLoopback()
 }

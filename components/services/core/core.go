@@ -161,6 +161,7 @@ func (c *Core) schedule() {
 	c.reconcileDirty()
 
 	if len(c.store.Cluster.Offered) > 0 {
+		c.placer.KeepRoom()
 		resize.UseOffers(&c.store.Cluster)
 		c.mover.UseOffers()
 		c.placer.UseOffers(c.queue.UseOffers)

@@ -90,6 +90,9 @@ func (w *world) checkIndexes() {
 	for s := range st.Wanting {
 		expect(exists(s), "wait for offers", s.Name)
 	}
+	for s := range st.Keeping {
+		expect(exists(s), "room", s.Name)
+	}
 	for t := range st.Cluster.Growing {
 		expect(tasks[t.ID] == t && t.Resize != nil && !t.Stopping, "resize", t.ID)
 	}

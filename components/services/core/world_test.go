@@ -386,6 +386,10 @@ func (w *world) start(p *process) {
 		w.after(takes, func() { w.end(p, v1.TaskState_TASK_FINISHED, 0, pulled) })
 		return
 	}
+	if image != "vol" && slices.ContainsFunc(p.Volumes, func(v effect.Volume) bool { return v.InImage != "" }) {
+		w.end(p, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, "the image lacks a VOLUME")
+		return
+	}
 	for _, name := range p.namedVolumes() {
 		if !w.admit(p, name) {
 			return

@@ -117,11 +117,17 @@ func (l *Launch) labelAnonymous(add func(key, value string)) {
 	if l.Service.SnapshotHook != nil { // It may be the only writer, and it runs only for volumes that have data.
 		add(labels.KeepUnwritten, "true")
 	}
-	var kept []string
+	var kept, inImage []string
 	for _, v := range l.Volumes {
 		if rest, ok := strings.CutPrefix(v.Name, prefix); ok && v.Existing {
 			kept = append(kept, rest)
 		}
+		if rest, ok := strings.CutPrefix(v.InImage, prefix); ok {
+			inImage = append(inImage, rest)
+		}
+	}
+	if len(inImage) > 0 {
+		add(labels.ImageVolumes, strings.Join(inImage, " "))
 	}
 	if len(kept) > 0 {
 		add(labels.KeptVolumes, strings.Join(kept, " "))

@@ -35,10 +35,10 @@ func TestImages(t *testing.T) {
 		go func() {
 			_ = http.Serve(listener, httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: registry.Host})) // until the test ends
 		}()
-		push := func(version string) {
+		push := func(version, store string) {
 			image, err := imagetest.Build(imagetest.Options{
 				Cmd: []string{"sleep", "9999"}, Files: map[string]string{"store/version": version, "unused/version": version},
-				Volumes: map[string]struct{}{"/store": {}, "/unused": {}},
+				Volumes: map[string]struct{}{store: {}, "/unused": {}},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -49,17 +49,22 @@ func TestImages(t *testing.T) {
 		const read = "mezzo exec db -- sh -c 'cat /unused/version /store/version /store/row /anonymous/row 2>/dev/null; echo .'"
 		n.Write("compose.yaml", imagesFile)
 
-		push("one,")
+		push("one,", "/store")
 		if out := user.Succeeds("mezzo up && mezzo restart db", "it may write to an anonymous volume"); strings.Contains(out, "stays on") {
 			t.Errorf("a volume without data pins its replica:\n%s", out)
 		}
-		push("two,")
+		push("two,", "/store")
 		user.Succeeds("mezzo exec db -- sh -c 'printf a >/store/row; printf b >/anonymous/row'")
 		user.Succeeds("mezzo restart db && mezzo up", "no changes", "db.1 stays on a1")
 		user.Succeeds(read, "one,one,ab.")
 		user.Succeeds("mezzo pull", "`mezzo up` rolls it out")
 		user.Succeeds("mezzo up", "it keeps its data in /anonymous, /store")
 		user.Succeeds(read, "two,one,ab.")
+
+		push("three,", "/elsewhere")
+		user.Fails("mezzo up --pull", "the image lacks the VOLUME that has the replica's data")
+		push("two,", "/store")
+		user.Succeeds("mezzo up --pull")
 
 		registry.Misbehave(imagetest.Fault{Status: http.StatusForbidden})
 		user.Fails("mezzo up --pull", "can't pull 127.0.0.1:5000/db:1: the registry denies access", "No service has changed")

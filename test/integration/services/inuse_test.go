@@ -2,6 +2,8 @@ package services
 
 import (
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -39,7 +41,21 @@ func TestRemovalInUse(t *testing.T) {
 			t.Fatalf("%s: got %v, want 409 with %q", r.Path, err, inUse)
 		}
 	}
+	job := c.ci.Must(t, "run", "-dq", "--hold", "--network=none", "upload://alias", "true")
+	c.ci.Fails(t, "a job of `mezzo queue` could start no new tasks", "image", "rm", "alias")
+	c.ci.Must(t, "queue", "kill", job)
 	c.ci.Must(t, "image", "rm", "alias")
+	c.ci.Typing("x").Must(t, "secret", "put", "former")
+	withFormer := filepath.Join(t.TempDir(), "former.yaml")
+	const override = "services: {app: {secrets: [former]}}\nsecrets: {former: {external: true}}\n"
+	if err := os.WriteFile(withFormer, []byte(override), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	c.ci.Must(t, "up", c.file("blog", "app: secrets: [key]"), "--file="+withFormer)
+	c.ci.Must(t, "up", c.file("blog", "app: secrets: [key]"))
+	c.ci.Fails(t, "a version of blog/app that still runs or can come back by itself", "secret", "rm", "former")
+	c.ci.Must(t, "down", "blog")
+	c.ci.Must(t, "secret", "rm", "former")
 	c.root.Must(t, "acl", "deny", "ci", "view_services")
 	for noun, name := range map[string]string{"secret": "key", "image": "box"} {
 		c.root.Fails(t, inUse, noun, "rm", name, "--login=team:default")

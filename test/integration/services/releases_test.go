@@ -27,7 +27,7 @@ func TestReleases(t *testing.T) {
 		for _, s := range services {
 			name, command, _ := strings.Cut(s, ":")
 			text += fmt.Sprintf("  %s: {image: 'upload://box', entrypoint: [sh, -c], command: [%q], network_mode: none, stop_grace_period: 1s,\n"+
-				"    secrets: [%[1]s], volumes: ['./%[1]s:/word:ro']}\n", name, command)
+				"    restart: always, secrets: [%[1]s], volumes: ['./%[1]s:/word:ro']}\n", name, command)
 		}
 		text += "secrets:\n"
 		for _, s := range services {

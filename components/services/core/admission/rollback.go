@@ -1,6 +1,9 @@
 package admission
 
 import (
+	"slices"
+	"strings"
+
 	"mezzo/api/errs"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -73,12 +76,15 @@ func (pl *Planner) proposeRollback(p *proposal.Proposal, cmd api.Command) {
 
 // proposeReturn plans the changes of a return. The earlier versions get the checks of a file.
 func (pl *Planner) proposeReturn(p *proposal.Proposal, way *release.Return) {
-	request := claims.Request{WholeRelease: p.Plan.Release != 0 || way.Why != "", Removed: map[string]bool{}}
+	request := claims.Request{WholeRelease: p.Plan.Release != 0 || way.Why != "", Removed: map[string]bool{}, Returns: map[string]int{}}
 	var specs []spec.Service
-	returns := map[string]bool{}
 	for _, k := range way.Versions {
-		request.Next, specs = append(request.Next, k.Spec), append(specs, *k.Spec)
-		returns[k.Spec.Name] = true
+		next := *k.Spec
+		if s := pl.store.Service(way.Project, next.Name); s.Exists() {
+			next.Replicas = s.ReplicasWith(state.Draft(k.Spec))
+		}
+		request.Next, specs = append(request.Next, &next), append(specs, *k.Spec)
+		request.Returns[next.Name] = k.Unnamed
 	}
 	for _, s := range way.Removed {
 		request.Removed[s.Name] = true
@@ -86,7 +92,8 @@ func (pl *Planner) proposeReturn(p *proposal.Proposal, way *release.Return) {
 	}
 	var others []*state.Service
 	pl.store.EachService(func(s *state.Service) {
-		changes := s.Project == way.Project && (returns[s.Name] || request.Removed[s.Name])
+		_, returns := request.Returns[s.Name]
+		changes := s.Project == way.Project && (returns || request.Removed[s.Name])
 		if !s.Removed && !changes {
 			others = append(others, s)
 		}
@@ -117,14 +124,9 @@ func checkRoomFor(p *proposal.Proposal, way *release.Return, others int) {
 		}
 		newVolumes += volume.NewOwnVolumes(p, s, k.Spec, replicas)
 		for _, name := range k.Spec.Task.Volumes() {
-			if spec.PerReplica(name) || p.Store.HasVolume(name) {
-				continue
+			if !spec.PerReplica(name) && !p.Store.HasVolume(name) {
+				newVolumes++
 			}
-			newVolumes++
-			if way.Why != "" {
-				p.Refuse(errs.Conflict, "", "volume %s of %s has been removed", name, k.Spec.Name)
-			}
-			p.Warn("volume %s has been removed, so %s starts EMPTY", name, k.Spec.Name)
 		}
 	}
 	p.CheckLimit("services", others+len(way.Versions), state.MaxServices)
@@ -153,6 +155,8 @@ func returnService(p *proposal.Proposal, way *release.Return, k *release.Kept) {
 	}
 	if s.Exists() {
 		change.Action, change.Differences = api.Update, Differences(s.Current.Spec, k.Spec)
+		isPolicy := func(d api.Difference) bool { return d.Field == "snapshots" || strings.HasPrefix(d.Field, "snapshots.") }
+		change.Differences = slices.DeleteFunc(change.Differences, isPolicy) // A rollback leaves those in force.
 	}
 	remembered := s.Exists() && v != nil // Otherwise no slot knows whether the version's command has run.
 	switch {

@@ -28,6 +28,8 @@ type Request struct {
 	// WholeRelease is set for the rollback of a project, whose services have been in one file. Removed has those that it takes down.
 	WholeRelease bool
 	Removed      map[string]bool
+	// Returns has the services that a rollback gives an earlier version, each with release.Kept.Unnamed. Their volumes have existed.
+	Returns map[string]int
 }
 
 // Change is the difference that one request makes.
@@ -42,6 +44,8 @@ type Change struct {
 	aliases     map[string]*state.Volume // those that the request adds
 	mounts      map[*state.Volume]string // a name by which the project's file mounts each volume afterwards
 	asked       map[string]bool          // the names for which there is a question about their data
+	posed       map[string]bool          // the paths that have had their question, or need none
+	rivals      map[*state.Service]bool  // the writers about which compareWritersOf has asked
 	globals     []*state.Service         // all global services of the team; nil until servicesOf needs them
 	later       []func()                 // the steps that need the services
 }
@@ -50,7 +54,8 @@ type Change struct {
 // Finish after those.
 func (pl Planner) Compare(p *proposal.Proposal, r Request) *Change {
 	c := &Change{Planner: pl, Proposal: p, Request: r, specs: map[string]*spec.Service{}, aliases: map[string]*state.Volume{}}
-	c.asked, c.claimsAfter = map[string]bool{}, map[string]*state.Claims{}
+	c.asked, c.posed, c.claimsAfter = map[string]bool{}, map[string]bool{}, map[string]*state.Claims{}
+	c.rivals = map[*state.Service]bool{}
 	for _, next := range r.Next {
 		c.specs[next.Name] = next
 		c.claimsAfter[next.Name] = state.ClaimsOf(p.Plan.Project, next, next.Replicas)

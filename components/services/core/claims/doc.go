@@ -5,6 +5,7 @@
 //	a mount point with data gets a name without any        starts empty       that name becomes an alias of the data
 //	a name without data has snapshots                      starts empty       a restore
 //	a mount point gets other data, or goes away            leaves data
+//	a volume gets another mount point, or a mount below    leaves data
 //	the agent of a volume fails a new constraint           needs a move       a move
 //	a volume gets a writer that no file names with it      second writer
 //

@@ -111,9 +111,14 @@ func (c *Change) lossesOf(before *state.Claims) (all []loss) {
 		goesNow := next != nil || s.Exists() && !c.stays(s)
 		switch {
 		case slices.ContainsFunc(l.heirs, unchanged):
+			c.askIfCovered(l)
 		case len(l.heirs) > 0, goesNow && ours && c.mounts[l.data] == "":
 			all = append(all, l)
-		case next != nil && was.Mount.Kind == spec.VolumeMount && !was.Mount.ReadOnly && was.Replica <= 1:
+		case was.Mount.ReadOnly:
+		case c.askIfMoved(l, next):
+		case next == nil && ours && c.mounts[l.data] == "":
+			c.askIfRenamed(l)
+		case next != nil && was.Mount.Kind == spec.VolumeMount && was.Replica <= 1:
 			c.Warn("%s no longer gets volume %s in %s; if its program still writes there, it starts EMPTY", was.Service, was.Name,
 				was.Mount.Target)
 		}
@@ -262,8 +267,7 @@ func (c *Change) ask(l loss, certain bool) {
 			q.Keep, q.Text = c.offerAlias(l, certain, q.Text)
 		}
 	}
-	if c.File == nil && q.Kind == api.LeavesData { // That is what a rollback is for.
-		c.Warn("%s", q.Text)
+	if c.onlyWarns(q) {
 		return
 	}
 	for _, one := range l.heirs {
@@ -278,6 +282,15 @@ func (c *Change) ask(l loss, certain bool) {
 	}
 }
 
+// onlyWarns turns a question into a warning, and reports true, if a rollback leaves data. That is what a rollback is for.
+func (c *Change) onlyWarns(q api.DataQuestion) bool {
+	warns := c.File == nil && q.Kind == api.LeavesData
+	if warns {
+		c.Warn("%s", q.Text)
+	}
+	return warns
+}
+
 // maxTargetBytes is the longest mount point of an anonymous volume that an agent certainly reports uncut.
 const maxTargetBytes = 90
 
@@ -287,13 +300,15 @@ func (c *Change) offerAlias(l loss, certain bool, text string) (keep, _ string) 
 	switch {
 	case !certain:
 		return "", text + ". Several mounts could be meant; to keep the data, rename one thing at a time"
-	case heir.Mount.Subpath != l.was.Mount.Subpath:
+	case heir.Mount.Subpath != l.was.Mount.Subpath || isBelow(heir.Mount, l.was.Mount) || isBelow(l.was.Mount, heir.Mount):
 		return "", text + ". The new volume is a directory above or below it; to keep the data, mount the same directories as before, " +
 			"or copy it with `mezzo volumes export` and `import`"
 	case c.mounts[l.data] != "" || c.Volumes.Transfers.Open(heir.Name) != nil:
 		return "", text
 	case len(l.data.Aliases) >= state.MaxAliases:
 		return "", text + ". That volume can't have more names; to keep the data, give the new one `name: " + l.data.Name + "`"
+	case heir.Mount.Target != l.was.Mount.Target && l.was.Mount.Target != "":
+		return fmt.Sprintf("keep the data under the name %s, in %s instead of %s", heir.Name, heir.Mount.Target, l.was.Mount.Target), text
 	case heir.Mount.Kind != spec.AnonymousMount:
 		return "keep the data under the name " + heir.Name, text
 	case !strings.HasPrefix(heir.Mount.Target, "/") || len(heir.Mount.Target) > maxTargetBytes:

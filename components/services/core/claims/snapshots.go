@@ -27,8 +27,12 @@ func (c *Change) askAboutSnapshots() {
 	searching := slices.ContainsFunc(c.Volumes.Snapshots.Sought(), func(name string) bool { return !c.Store.HasVolume(name) })
 	mounted := map[string]bool{} // the names without data
 	for _, claims := range c.after {
+		unnamed, returns := c.Returns[claims.Service]
 		for _, row := range c.emptyRows(claims, orphans) {
 			answered := c.asked[row.Name]
+			if row.IsUnnamed() && slices.Contains(orphans, row.Name) {
+				unnamed-- // It gets a question of its own.
+			}
 			row.Name = c.resolve(row.Name)
 			mounted[row.Name] = true
 			found := c.Volumes.Found(row.Name)
@@ -43,15 +47,32 @@ func (c *Change) askAboutSnapshots() {
 				c.Refuse(errs.Unavailable, row.Service, "the masters still look for snapshots of %s; try again in a moment, "+
 					"or pass --leave-data to start empty", row.Name)
 			case len(c.Volumes.Snapshots.Snapshots(row.Name)) > 0 || isAwaited(c.lookup(row.Name)) && !c.lookup(row.Name).External:
-				c.askToRestore(row, d)
+				c.askToRestore(row, d, "although its earlier data has snapshots")
+			case returns && c.lookup(row.Name) == nil:
+				c.askToRestore(row, d, "which has been removed")
 			case d != nil:
 				c.Note("%s starts with a new volume %s; `mezzo volumes undelete %[2]s --replace` brings the deleted one back",
 					c.title(row), row.Name)
 			}
 			c.asked[row.Name] = c.asked[row.Name] || len(found) > 0 || deleted[row.Name] != nil
 		}
+		c.askAboutUnnamed(claims, unnamed)
 	}
 	c.warnOfOrphans(orphans, mounted)
+}
+
+// askAboutUnnamed asks if a service returns with fewer unnamed volumes than it had; see state.Claim.IsUnnamed.
+func (c *Change) askAboutUnnamed(claims *state.Claims, had int) {
+	if had <= 0 {
+		return
+	}
+	if missing := had - c.Store.CountUnnamed(claims); missing > 0 {
+		c.Ask(api.DataQuestion{
+			Kind: api.StartsEmpty, Service: claims.Service, Leave: "start empty",
+			Text: fmt.Sprintf("%s would start EMPTY in %d of its volumes, which a user has removed. To keep the data, "+
+				"first run `mezzo volumes undelete VOLUME`", claims.Service, missing),
+		})
+	}
 }
 
 // warnOfOrphans warns if a new project starts with empty volumes, and others that look like its own have only snapshots. Those
@@ -100,16 +121,18 @@ func (c *Change) emptyRows(claims *state.Claims, orphans []string) []state.Claim
 	})
 }
 
-// askToRestore asks about a row without data whose name has snapshots. deleted is the latest deleted volume with that name, or nil.
-func (c *Change) askToRestore(row state.Claim, deleted *state.Deleted) {
+// askToRestore asks about a row that has had data, and has none. deleted is the latest deleted volume with that name, or nil. why ends
+// the question's sentence.
+func (c *Change) askToRestore(row state.Claim, deleted *state.Deleted, why string) {
 	c.asked[row.Name] = true
 	q := api.DataQuestion{Kind: api.StartsEmpty, Service: row.Service, Volume: row.Name, Leave: "start empty"}
-	q.Text = fmt.Sprintf("%s would start EMPTY in volume %s, although its earlier data has snapshots", c.title(row), row.Name)
+	q.Text = fmt.Sprintf("%s would start EMPTY in volume %s, %s", c.title(row), row.Name, why)
 	request := api.TransferRequest{Kind: api.Restore, Volume: row.Name}
 	switch latest, usable := c.Volumes.Snapshots.Newest(row.Name); {
 	case deleted != nil && c.Store.Cluster.Find(deleted.Volume.Place()) != nil:
 		request.Kind = api.Undelete
 		q.Keep = "bring back the volume that was deleted on " + deleted.Removed.UTC().Format(time.DateOnly)
+	case len(c.Volumes.Snapshots.Snapshots(row.Name)) == 0 && !isAwaited(c.lookup(row.Name)):
 	case row.Global:
 		q.Text += fmt.Sprintf(". To keep the data, first run `mezzo volumes restore %s --agent AGENT`", row.Name)
 	case usable:

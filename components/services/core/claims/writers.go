@@ -32,6 +32,53 @@ func (c *Change) compareWriters() {
 	}
 	if c.File != nil {
 		c.recordCompanions()
+		c.compareFutureWriters()
+	}
+}
+
+// compareFutureWriters asks if a service begins to write to the per-replica volumes of another one, and none of them exists yet.
+func (c *Change) compareFutureWriters() {
+	added := map[string][]string{} // by the name with the placeholder: the services that begin to write to it
+	for _, next := range c.Next {
+		s := c.Store.Service(c.project(), next.Name)
+		for _, m := range next.Task.Mounts {
+			isOwn := state.WritesToVolume(m) && spec.PerReplica(m.Source)
+			if isOwn && (!s.Exists() || !slices.Contains(s.Current.Writes, m.Source)) {
+				added[m.Source] = append(added[m.Source], next.Name)
+			}
+		}
+	}
+	if len(added) == 0 {
+		return
+	}
+	c.Store.EachService(func(other *state.Service) {
+		if other.Removed || !c.stays(other) || other.Project == c.project() && c.inFile(other.Name) {
+			return
+		}
+		for _, source := range other.Current.Writes {
+			for _, name := range added[source] {
+				c.askToShare(name, source, other)
+			}
+			delete(added, source) // One question for each service is enough.
+		}
+	})
+}
+
+// askToShare asks if a service may write to the per-replica volumes of another one, unless compareWritersOf has asked about that.
+func (c *Change) askToShare(service, source string, other *state.Service) {
+	title := c.project() + "/" + service
+	if c.rivals[other] || slices.Contains(other.Companions, title) || c.Ask(c.secondWriter(source, title, other)) == "" {
+		return
+	}
+	c.later = append(c.later, func() {
+		addCompanion(other, title)
+		addCompanion(c.Store.Service(c.project(), service), other.Title())
+	})
+}
+
+func addCompanion(s *state.Service, title string) {
+	if !slices.Contains(s.Companions, title) && len(s.Companions) < maxCompanions {
+		s.Edit().Companions = append(slices.Clip(s.Companions), title)
 	}
 }
 
@@ -40,6 +87,7 @@ func (c *Change) compareWritersOf(name string, next []string) {
 	v, all := c.Store.Volumes[name], slices.Clone(next)
 	if v != nil {
 		c.warnOfJobs(v, next)
+		c.askAboutJoiners(v, next)
 		isNew := func(title string) bool {
 			_, known := slices.BinarySearch(v.Writers, title)
 			return !known
@@ -58,7 +106,10 @@ func (c *Change) compareWritersOf(name string, next []string) {
 				strangers = append(strangers, s)
 			}
 		}
-		if len(strangers) > 0 && c.Ask(c.secondWriter(v, next, strangers[0])) == "" {
+		for _, s := range strangers {
+			c.rivals[s] = true
+		}
+		if len(strangers) > 0 && c.Ask(c.secondWriter(v.Name, next[slices.IndexFunc(next, isNew)], strangers[0])) == "" {
 			return
 		}
 	}
@@ -94,17 +145,16 @@ func (c *Change) servicesOf(v *state.Volume) []*state.Service {
 	return all
 }
 
-func (c *Change) secondWriter(v *state.Volume, next []string, other *state.Service) api.DataQuestion {
-	i := slices.IndexFunc(next, func(title string) bool { return !slices.Contains(v.Writers, title) })
-	service := strings.TrimPrefix(next[i], c.project()+"/")
+func (c *Change) secondWriter(name, title string, other *state.Service) api.DataQuestion {
+	service := strings.TrimPrefix(title, c.project()+"/")
 	advice := fmt.Sprintf("If %s takes its place, run `mezzo down %s` first", service, other.Title())
 	if c.File != nil && other.Project == c.project() {
 		advice = fmt.Sprintf("If %s takes its place, add --prune", service)
 	}
 	return api.DataQuestion{
-		Kind: api.SecondWriter, Service: service, Volume: v.Name, Share: shareText,
+		Kind: api.SecondWriter, Service: service, Volume: name, Share: shareText,
 		Text: fmt.Sprintf("%s would write to volume %s beside %s, and two writers can destroy a database. %s",
-			service, v.Name, other.Title(), advice),
+			service, name, other.Title(), advice),
 	}
 }
 
@@ -119,6 +169,35 @@ func (c *Change) warnOfJobs(v *state.Volume, next []string) {
 			return
 		}
 	}
+}
+
+// askAboutJoiners asks if a service gets the command of a one-off job that writes beside it. See Joins: that job is no longer a guest.
+func (c *Change) askAboutJoiners(v *state.Volume, next []string) {
+	if len(v.Users) == len(v.Services) {
+		return
+	}
+	users := state.SortedServices(v.Users)
+	for _, title := range next {
+		own := c.specs[strings.TrimPrefix(title, c.project()+"/")]
+		if s := c.Store.Service(c.project(), own.Name); own.OneShot() || s.Exists() && sameCommand(s.Current.Spec, own) {
+			continue
+		}
+		i := slices.IndexFunc(users, func(job *state.Service) bool {
+			return job.OneOff != nil && slices.Contains(job.OneOff.Joins, v.Name) && sameCommand(job.Current.Spec, own)
+		})
+		if i >= 0 {
+			c.Ask(api.DataQuestion{
+				Kind: api.SecondWriter, Service: own.Name, Volume: v.Name, Share: shareText,
+				Text: fmt.Sprintf("task %s runs the new command of %s on volume %s, and two writers can destroy a database. "+
+					"Wait for its end, or run `mezzo kill %[1]s`", users[i].Name, own.Name, v.Name),
+			})
+			return
+		}
+	}
+}
+
+func sameCommand(a, b *spec.Service) bool {
+	return slices.Equal(a.Task.Command, b.Task.Command) && slices.Equal(a.Task.Entrypoint, b.Task.Entrypoint)
 }
 
 // recordCompanions stores which services of the file write to the same per-replica volumes.
@@ -244,8 +323,7 @@ func Joins(store *state.Store, job *spec.OneOff, next *spec.Service) (names []st
 		return nil
 	}
 	if s := store.Service(job.Project, job.Service); s.Exists() && !s.Current.Spec.OneShot() {
-		own := &s.Current.Spec.Task
-		if slices.Equal(next.Task.Command, own.Command) && slices.Equal(next.Task.Entrypoint, own.Entrypoint) {
+		if slices.ContainsFunc(s.Versions, func(v *state.Version) bool { return v.InUse() && sameCommand(v.Spec, next) }) {
 			return nil
 		}
 	}

@@ -158,6 +158,8 @@ type Volume struct {
 	Source string
 	// Target is set for an anonymous volume that has another name than the agent would give it, so that it needs a mount.
 	Target string
+	// InImage is the name that the agent would give an anonymous volume, if the image must have its VOLUME; see labels.ImageVolumes.
+	InImage string
 	// Existing is set if the agent must not create it. That is all that an agent of release 0.1.0 checks.
 	Existing bool
 }

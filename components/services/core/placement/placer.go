@@ -27,6 +27,8 @@ type Placer struct {
 	turns   groupTurns
 	// candidates is the result of the last call of Candidates. Thousands of services may each need one in the same Flush.
 	candidates []Candidate
+	// withheld has what KeepRoom has taken from the present offers for each slot. It is nil before that, and after they are used.
+	withheld map[*state.Slot]resources.Quantities
 }
 
 // New returns the Placer of a team.
@@ -45,6 +47,7 @@ func (p *Placer) UseGaps() {
 
 func (p *Placer) use(waiting []*state.Service, others func()) {
 	p.turns.open = true
+	p.KeepRoom()
 	for _, movable := range []bool{false, true} {
 		for _, s := range waiting {
 			if s.Current.Movable() == movable {
@@ -53,7 +56,7 @@ func (p *Placer) use(waiting []*state.Service, others func()) {
 		}
 	}
 	others()
-	p.candidates = nil
+	p.candidates, p.withheld = nil, nil
 	if unfinished := p.turns.end(); unfinished {
 		p.store.ReviveOffers()
 	}
@@ -82,13 +85,21 @@ func (x *search) placeSlots() {
 		}
 	}
 	slices.SortStableFunc(waiting, func(a, b *state.Slot) int { return cmp.Compare(a.Want.Kind, b.Want.Kind) })
-	reserved := slices.ContainsFunc(s.Slots, keepsItsRoom)
+	resuming := x.store.Keeping[s]
+	if resuming {
+		x.release(waiting)
+		defer x.withhold(waiting)
+	}
 	for _, sl := range waiting {
+		if resuming && sl.Want.Kind != state.WantResume {
+			resuming = false
+			x.withhold(waiting)
+		}
 		switch {
 		case s.Postponed():
 			x.store.ReviveOffers()
 			return
-		case reserved && sl.Unplaced(), sl.Twin() != nil:
+		case sl.Twin() != nil:
 		case sl.Want.Kind == state.WantPull:
 			x.placePull(sl)
 		case s.ScoutFor(sl.Want.Version) != nil: // It was launched in this Flush.
@@ -97,14 +108,6 @@ func (x *search) placeSlots() {
 			x.placeTask(sl)
 		}
 	}
-}
-
-// keepsItsRoom reports whether a slot has stopped its task in order to replace it. The room of that task belongs to this slot, even
-// if the offer overtakes the task's last status.
-func keepsItsRoom(sl *state.Slot) bool {
-	replaces := sl.Busy && !sl.Retired && sl.Agent == ""
-	freesNothing := func(t *state.Task) bool { return !t.Stopping || t.Lost() }
-	return replaces && len(sl.Tasks) > 0 && !slices.ContainsFunc(sl.Tasks, freesNothing)
 }
 
 // placeTask gives a slot what it wants, if an offer allows that.
@@ -122,11 +125,11 @@ func (x *search) placeTask(sl *state.Slot) {
 		x.hopeless = w
 	case n == nil:
 	case w.Kind == state.WantRoom:
-		n.Take(n.Charge(w.Version.Needs(sl.Want.Size))) // so that the next slot does not count on the same room
+		needs := n.Charge(w.Version.Needs(sl.Want.Size))
+		n.Take(needs) // so that the next slot does not count on the same room
 		x.store.ReviveOffers()
-		sl.Edit().Busy = true
 		sl.ClearWant()
-		w.Old.Stop("its replacement has room")
+		sl.MakeRoom(w, n, needs, "its replacement has room")
 	default:
 		x.Launch(sl, w.Version, sl.Want.Size, n)
 	}

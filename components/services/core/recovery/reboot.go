@@ -57,7 +57,8 @@ func (v *Survey) Delays(sl *state.Slot) bool {
 type Wait struct {
 	Service string
 	Until   spec.Until
-	End     time.Time // when the slot starts its task anyway
+	Limit   time.Duration // of the whole wait
+	End     time.Time     // when the slot starts its task anyway
 }
 
 // Wait returns what a slot without a task waits for, if anything.
@@ -81,7 +82,7 @@ func (v *Survey) Wait(sl *state.Slot) (_ Wait, waits bool) {
 			limit = min(limit, absentTime)
 		}
 		if end := since.Add(limit); end.After(s.Store.Now) {
-			return Wait{n.Name, n.until, end}, true
+			return Wait{n.Name, n.until, limit, end}, true
 		}
 	}
 	return Wait{}, false

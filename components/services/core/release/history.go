@@ -81,13 +81,13 @@ func (h *history) needs(service string, id versionID) bool {
 }
 
 // shelve keeps a version of a deleted service.
-func (h *history) shelve(service string, r *state.VersionRecord) error {
-	k := &Kept{VersionRecord: r}
+func (h *history) shelve(service string, r shelved) error {
+	k := &Kept{VersionRecord: r.VersionRecord, Unnamed: r.Unnamed}
 	if err := json.Unmarshal(r.SpecJSON, &k.Spec); err != nil {
 		return err
 	}
 	k.Spec.Task.Image.Resolved = r.Digest
-	h.shelf[shelfKey{service, idOf(r)}] = k
+	h.shelf[shelfKey{service, idOf(r.VersionRecord)}] = k
 	return nil
 }
 

@@ -68,8 +68,8 @@ func (k *Keeper) load(kind, name string, data []byte) error {
 		}
 		return errs.Invalid
 	}
-	r := &state.VersionRecord{}
-	if err := json.Unmarshal(data, r); err != nil || len(path) < 2 {
+	r := shelved{VersionRecord: &state.VersionRecord{}}
+	if err := json.Unmarshal(data, &r); err != nil || len(path) < 2 {
 		return cmp.Or(err, errs.Invalid)
 	}
 	return h.shelve(path[1], r)
@@ -149,8 +149,9 @@ func (k *Keeper) ServiceDeleted(s *state.Service) {
 	for _, v := range s.Versions {
 		if key := (shelfKey{s.Name, idOf(&v.VersionRecord)}); v.Excess == nil && h.needs(s.Name, key.versionID) {
 			r := v.VersionRecord // a copy, so that the service's memory is freed
-			h.shelf[key] = &Kept{VersionRecord: &r, Spec: v.Spec}
-			k.store.Journal.Put(h.shelfRecord(key), &r)
+			unnamed := k.store.CountUnnamed(state.ClaimsOf(s.Project, v.Spec, v.Spec.Replicas))
+			h.shelf[key] = &Kept{VersionRecord: &r, Spec: v.Spec, Unnamed: unnamed}
+			k.store.Journal.Put(h.shelfRecord(key), &shelved{&r, unnamed})
 		}
 	}
 }
@@ -170,7 +171,7 @@ func (k *Keeper) Propose(p *proposal.Proposal, source api.Source) {
 	if !source.IsValid() {
 		p.Refuse(errs.Invalid, "", "source: %.70q is not the full hash of a commit", source.Commit)
 	}
-	r := &record{Number: 1, Source: source, Submission: p.Submission, Outcome: api.InProgress}
+	r := &record{Number: 1, Source: source, Submission: p.Submission, Outcome: api.InProgress, Policies: len(p.Plan.Snapshots) > 0}
 	for _, c := range p.Plan.Changes {
 		s := k.store.Service(p.Plan.Project, c.Service)
 		repeated := s.Exists() && p.Submission != "" && s.Rollout.Submission == p.Submission

@@ -22,6 +22,8 @@ type record struct {
 	Base    uint64   `json:"base,omitempty"`
 	Members []member `json:"members"`           // all services of the project, sorted by name
 	Changes []change `json:"changes,omitempty"` // sorted by service
+	// Policies is set if its submission has changed a policy for snapshots.
+	Policies bool `json:"policies,omitempty"`
 	// Unsure is set if something may have started since Base that Changes lacks: a release between them is no longer kept, or
 	// the records come from a backup.
 	Unsure bool `json:"unsure,omitempty"`
@@ -57,7 +59,9 @@ type risk string
 // The values of risk.
 const (
 	migration risk = "migration" // a command that runs once
-	newImage  risk = "new_image" // another program on existing data
+	// unknownCommand is a new service that ends for good if it succeeds. Until then, it looks like a worker.
+	unknownCommand risk = "unknown_command"
+	newImage       risk = "new_image" // another program on existing data
 )
 
 // change is what a release has done to one service. The service is a member unless the release has removed it.
@@ -104,10 +108,20 @@ type Kept struct {
 	Spec *spec.Service
 	// Version is nil if its service has been deleted since. The record is then on the shelf, under shelf/PROJECT/SERVICE/REVISION.
 	Version *state.Version
+	// Unnamed is the result of state.Store.CountUnnamed for its claims, from when its service was deleted. It is 0 before that.
+	Unnamed int
+}
+
+// shelved is the JSON of a version on the shelf.
+type shelved struct {
+	*state.VersionRecord
+	Unnamed int `json:"unnamed,omitempty"`
 }
 
 // Keep describes a version that its service still has.
-func Keep(v *state.Version) *Kept { return &Kept{&v.VersionRecord, v.Spec, v} }
+func Keep(v *state.Version) *Kept {
+	return &Kept{VersionRecord: &v.VersionRecord, Spec: v.Spec, Version: v}
+}
 
 // matches reports whether a version has the same spec and image, as it has after a restart. k and v may be nil.
 func (k *Kept) matches(v *state.Version) bool {

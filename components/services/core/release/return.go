@@ -133,6 +133,9 @@ func (h *history) warnOfData(p *proposal.Proposal, since *record) {
 	for _, text := range found {
 		p.Warn("since release %d, %s; a rollback leaves data as it is", since.Number, text)
 	}
+	if slices.ContainsFunc(h.releases, func(r *record) bool { return r.Number > since.Number && r.Policies }) {
+		p.Warn("since release %d, the policies for snapshots have changed; a rollback leaves them, and `mezzo up` sets them", since.Number)
+	}
 }
 
 // changesOf returns the oldest change of each service in some releases, which come newest first.
@@ -176,7 +179,7 @@ func (h *history) undo(undone []*record, base *record, why string) (*Return, err
 		case s.Exists() && h.wasReverted(current, s):
 		case s.Exists() && before.matches(s.Current):
 			wentBack = wentBack || s.Rollout.WentBack()
-		case s.Exists() && s.Current.Spec.Job == nil && s.Initializing() != nil:
+		case s.Exists() && s.Current.Spec.Job == nil && s.MayBeSettingUp():
 			return nil, fmt.Errorf("%s may still be setting up its data", name)
 		case c.Added:
 			way.Removed = append(way.Removed, s)

@@ -18,9 +18,25 @@ func riskOf(s *state.Service, before *Kept, writers map[string]bool) risk {
 	if before != nil && before.Version == next { // It is only started, or tried again.
 		return ""
 	}
-	if next.Spec.OneShot() && next.Schedule == nil {
+	mayComplete := restart.PolicyOf(next.Spec) == restart.OnFailure
+	if next.Spec.OneShot() && next.Schedule == nil || mayComplete && before.hasCompleted() {
 		return migration
 	}
+	if risk := imageRisk(s, before, writers); risk != "" {
+		return risk
+	}
+	if serves := len(next.Spec.Task.Ports) > 0 || next.Checked(); mayComplete && before == nil && !serves {
+		return unknownCommand
+	}
+	return ""
+}
+
+// hasCompleted reports whether a task of the version has succeeded for good. k may be nil.
+func (k *Kept) hasCompleted() bool { return k != nil && k.Version != nil && k.Version.HasCompleted() }
+
+// imageRisk is the part of riskOf that is about the image.
+func imageRisk(s *state.Service, before *Kept, writers map[string]bool) risk {
+	next := s.Current
 	if image := imageOf(next.Spec); before != nil && imageOf(before.Spec) == image || before == nil && writers[image] {
 		return ""
 	}
@@ -66,14 +82,34 @@ func (k *Keeper) TaskLaunched(t *state.Task) {
 }
 
 // TaskEnded takes the risk back if the only task that had it has certainly not started, as when its image is missing.
+// A task that succeeds for good shows that its change was a migration.
 func (k *Keeper) TaskEnded(t *state.Task, cause restart.Cause) {
 	h := k.projects[t.Service().Project]
+	if h != nil && cause == restart.Succeeded && !t.Stopping && restart.PolicyOf(t.Spec()) == restart.OnFailure {
+		h.noteMigration(t)
+	}
 	if h == nil || !slices.Contains([]restart.Cause{restart.Refused, restart.LaunchFailed, restart.Dropped}, cause) {
 		return
 	}
 	if c, r := h.riskTakenBy(t.Service(), t.Version); c != nil && c.Task == t.ID && t.Running.IsZero() {
 		c.Started, c.Task = false, ""
 		h.save(r)
+	}
+}
+
+// noteMigration marks the change that has brought the version of a task as a migration that has started.
+func (h *history) noteMigration(t *state.Task) {
+	name := t.Service().Name
+	for _, r := range h.line() {
+		c := r.change(name)
+		if c == nil || !h.versionIn(r, name).matches(t.Version) || h.version(name, c.Before).matches(t.Version) {
+			continue
+		}
+		if c.Risk != migration || !c.Started {
+			c.Risk, c.Started, c.Task = migration, true, ""
+			h.save(r)
+		}
+		return
 	}
 }
 
@@ -134,10 +170,14 @@ func (r *record) whyIrreversible() string {
 }
 
 func (c *change) describe() string {
-	if c.Risk == migration {
+	switch c.Risk {
+	case migration:
 		return fmt.Sprintf("%s has started, and may have migrated data", c.Service)
+	case unknownCommand:
+		return fmt.Sprintf("%s has started, and may be a migration (a server needs `restart: always`)", c.Service)
+	default:
+		return fmt.Sprintf("a new image has started on the data of %s", c.Service)
 	}
-	return fmt.Sprintf("a new image has started on the data of %s", c.Service)
 }
 
 // catchUp records the risks that the loaded releases may lack: a master of 0.1.0 launches tasks without recording them, and a

@@ -46,7 +46,7 @@ func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.
 	}
 	w.Kind = state.WantRoom
 	if p.fitsInPlace(sl, w) {
-		old.Stop("its new version needs its place")
+		sl.MakeRoom(w, old.Node, nil, "its new version needs its place")
 		return state.Want{}
 	}
 	return w
@@ -102,7 +102,8 @@ func (p *pass) noAgentLeft(sl *state.Slot, v *state.Version) bool {
 // endTurn frees the slot's share of Update.Parallelism.
 func (p *pass) endTurn(sl *state.Slot) {
 	if sl.Busy {
-		sl.Edit().Busy = false
+		r := sl.Edit()
+		r.Busy, r.Room = false, nil
 		p.Edit().Rollout.NextTurn = p.Store.Now.Add(p.Rollout.Policy.Delay.D())
 	}
 }

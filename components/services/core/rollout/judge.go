@@ -117,7 +117,7 @@ func failUpdate(s *state.Service, why string) {
 		finish(s, state.Paused, why+"; the update is paused: run "+command+", or `mezzo up` to go on")
 	case s.Current.Spec.OneShot() && s.HasRun(s.Stable(), false /* asked */): // It stays failed, as a job does.
 		Fail(s, fmt.Sprintf("%s; there is no rollback, because version %d must not run twice", why, s.StableNumber))
-	case s.Initializing() != nil:
+	case s.MayBeSettingUp():
 		finish(s, state.Paused, why+"; the update is paused, because a rollback could leave incomplete data: wait, or run "+command)
 	case s.Store.Releases.WhyNoReturn(s, s.Stable()) != "":
 		finish(s, state.Paused, fmt.Sprintf("%s; the update is paused, because %s: run %s, or `mezzo up` to go on",

@@ -111,6 +111,21 @@ func (st *Store) ExpandAll(c *Claims) []Claim {
 	return all
 }
 
+// IsUnnamed reports whether the file does not show that the row exists: it is an anonymous volume of a replica, or that of a machine.
+func (c Claim) IsUnnamed() bool {
+	return c.Global && c.Replica > 0 || c.Mount.Kind == spec.AnonymousMount && c.Replica <= c.Replicas
+}
+
+// CountUnnamed returns how many of the unnamed rows of a service have data.
+func (st *Store) CountUnnamed(c *Claims) (n int) {
+	for _, row := range st.Expand(c) {
+		if row.IsUnnamed() && st.Lookup(row.Name).HasData() {
+			n++
+		}
+	}
+	return n
+}
+
 // NumbersOf returns the numbers for which a per-replica volume exists, sorted.
 func (st *Store) NumbersOf(source string) (numbers []int) {
 	for _, names := range []map[string]*Volume{st.Volumes, st.aliases} {

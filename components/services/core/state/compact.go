@@ -62,6 +62,7 @@ func (st *Store) CompactIfDue(others func(*Compaction)) {
 	ShrinkMap(x, &st.downClaims)
 	ShrinkMap(x, &st.Tasks)
 	ShrinkMap(x, &st.Wanting)
+	ShrinkMap(x, &st.Keeping)
 	others(x)
 	ShrinkSlice(x, &st.dirty)
 }

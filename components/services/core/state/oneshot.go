@@ -50,3 +50,8 @@ func (s *Service) HasRun(v *Version, asked bool) bool {
 	}
 	return s.HasActiveSlot() && !slices.ContainsFunc(s.Slots, func(sl *Slot) bool { return !sl.Retired && sl.EarlierEnd(v, asked) == "" })
 }
+
+// HasCompleted reports whether a slot remembers that the command of the version has succeeded for good.
+func (v *Version) HasCompleted() bool {
+	return slices.ContainsFunc(v.service.Slots, func(sl *Slot) bool { return sl.Ran[v.command()] == api.Succeeded })
+}

@@ -368,6 +368,7 @@ func (s *Service) Delete() {
 	s.deleted = true
 	delete(s.Parent.Services, s.Name)
 	delete(st.Wanting, s)
+	delete(st.Keeping, s)
 	st.Compaction.Removed(8)
 	st.alarms.Stop(s.alarm)
 	if len(s.Parent.Services) == 0 && s.Parent != st.OneOffs {

@@ -50,6 +50,8 @@ type SlotRecord struct {
 	Turn     uint64 `json:"turn,omitempty"`
 	FailedIn uint64 `json:"failed_in,omitempty"`
 	Busy     bool   `json:"busy,omitempty"`
+	// Room is set while it is Busy, if it has stopped its task first. It is replaced, never changed in place. See room.go.
+	Room *Room `json:"room,omitempty"`
 	// Launched is the number of the version of its last launch, or 0 if the service has returned from that version.
 	Launched uint64 `json:"launched,omitempty"`
 }

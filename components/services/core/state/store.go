@@ -55,6 +55,7 @@ type Store struct {
 	Pulls     map[string]*Pull    // by the ID of their task: those that are under way
 	Volumes   map[string]*Volume  // by name
 	Trash     map[string]*Deleted // by the name of the retained copy
+	Keeping   map[*Service]bool   // the services that have a slot that keeps room
 	Wanting   map[*Service]bool   // the services that have a slot that waits for an offer
 	Cluster   Cluster
 	Inventory Inventory
@@ -115,6 +116,7 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 		Pulls:    map[string]*Pull{},
 		Volumes:  map[string]*Volume{},
 		Trash:    map[string]*Deleted{},
+		Keeping:  map[*Service]bool{},
 		Wanting:  map[*Service]bool{},
 		Cluster: Cluster{
 			Nodes: map[string]*Node{}, Growing: map[*Task]bool{}, Strays: map[string]map[string]bool{}, Abandoned: map[string]string{},

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"time"
 
 	"mezzo/api/labels"
@@ -122,12 +123,25 @@ func (t *Task) Movable(v *Version) bool {
 // KeepsData is like Version.KeepsData, and counts the anonymous volumes with data. The agent spares such a task by itself.
 func (t *Task) KeepsData() bool { return t.Kept != "" || t.Version.KeepsData() }
 
-// Initializing returns a task of the current version that may be halfway through setting up its data, or nil.
+// Initializing returns a task of the current version that may be halfway through setting up its data, or nil. A check that can't run
+// does not rule that out. A task that listens in the wrong place has started, unless its volume is new: many databases listen only
+// on the loopback address while they fill one.
 func (s *Service) Initializing() *Task {
 	for _, t := range s.LiveTasks() {
-		if t.Starting() && t.Defect == "" && t.Version.IsCurrent() && t.KeepsData() {
+		started := t.Defect != "" && !t.Unhealthy && !t.Creates
+		if t.Starting() && !started && t.Version.IsCurrent() && t.KeepsData() {
 			return t
 		}
 	}
 	return nil
+}
+
+// MayBeSettingUp reports whether only a person may stop the current version. Unlike Initializing, it also counts a task that has created
+// a volume, and is ready only because nothing checks it. Such a task has until its Update.Deadline.
+func (s *Service) MayBeSettingUp() bool {
+	return s.Initializing() != nil || slices.ContainsFunc(s.LiveTasks(), func(t *Task) bool {
+		verified := t.Version.Checked() || t.Listening != ""
+		young := t.Runs() && s.Store.Now.Before(t.Running.Add(t.Spec().Update.Deadline.D()))
+		return t.Creates && t.Version.IsCurrent() && young && !verified
+	})
 }

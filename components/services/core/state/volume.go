@@ -70,6 +70,8 @@ type VolumeRecord struct {
 	DisplacedFrom volumes.Place `json:"displaced_from,omitzero"`
 	// Target is the mount point of an anonymous volume, once a task of its replica has reported it.
 	Target string `json:"target,omitempty"`
+	// FromImage is set for an anonymous volume if only a VOLUME of the image has declared it to the last task that has reported it.
+	FromImage bool `json:"from_image,omitempty"`
 	// Pinned keeps it on its agent in a drain.
 	Pinned    bool          `json:"pinned,omitempty"`
 	OldCopies []api.OldCopy `json:"old_copies,omitempty"` // the oldest first; replaced, never changed in place

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/reasons"
 	"mezzo/components/services/core/placement"
 	"mezzo/components/services/core/state"
@@ -205,6 +206,8 @@ func (f *findings) explainUnreadyTask(s *state.Service) Message {
 		return Message{}
 	case t.IsOrphan():
 		return say("task on %s may still write, and gets its grace period to stop", t.Host)
+	case isEnding(t):
+		return say("task on %s is stopping", t.Host)
 	case t.Frozen:
 		return say("task on %s is frozen, because it was filling the disk: make room, or set x-mezzo.disk", t.Host)
 	case t.Defect != "":
@@ -220,6 +223,9 @@ func (f *findings) explainUnreadyTask(s *state.Service) Message {
 	}
 	return Message{Text: startText(f.unready)}
 }
+
+// isEnding reports whether the agent of a task stops it, as in a shutdown of its machine, or has done so.
+func isEnding(t *state.Task) bool { return t.Over || t.State == v1.TaskState_TASK_KILLING }
 
 // explainRest describes a service none of whose slots has a problem of its own. The result may be empty.
 func (f *findings) explainRest(s *state.Service, placer *placement.Placer) Message {

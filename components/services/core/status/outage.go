@@ -45,6 +45,8 @@ func (rep *Reporter) explainOutage(s *state.Service) (cause, next string) {
 		return "its machine " + silent.Host + " does not answer", "run `mezzo agents`"
 	case lastEnded(s, anyFailure) != nil && (f.unready == nil || f.unready.Slot.Probation > 0):
 		return endText(lastEnded(s, anyFailure)), "run `mezzo logs --previous " + s.Title() + "`"
+	case f.unready != nil && isEnding(f.unready):
+		return "its task on " + f.unready.Host + " is stopping", ""
 	case f.unready != nil && f.unready.Runs():
 		return unreadyText(f.unready), "run `mezzo logs " + s.Title() + "`"
 	case f.unready != nil:

@@ -18,7 +18,7 @@ func explainRecovery(s *state.Service) (text, check, blamed string) {
 			spared = append(spared, t)
 		} else if t == nil && !sl.Retired && !sl.Wants() {
 			if w, waits := survey.Wait(sl); waits {
-				return fmt.Sprintf("a replica waits until %s is %s, for at most %s", w.Service, w.Until, timeUntil(s, w.End)), "", w.Service
+				return fmt.Sprintf("a replica waits until %s is %s, for at most %s", w.Service, w.Until, w.Limit), "", w.Service
 			}
 		}
 	}

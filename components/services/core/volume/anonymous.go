@@ -80,8 +80,36 @@ func RecordAnonymous(t *state.Task, reported []labels.Volume, live bool) {
 			}
 		}
 	}
+	noteOrigins(t, kept, live)
 	t.SetKept(kept)
 	t.Update(func(r *state.TaskRecord) { r.Unwritten = unwritten })
+}
+
+// noteOrigins sets Volume.FromImage for the volumes that a task has reported, and clears it for those that it runs without.
+func noteOrigins(t *state.Task, kept []string, live bool) {
+	for _, name := range slices.Concat(kept, strings.Fields(t.Kept)) {
+		v, reported := t.Store().Volumes[name], slices.Contains(kept, name)
+		if !slices.Contains(t.Service().AnonymousVolumes()[t.Slot.Number], name) || !reported && !live {
+			continue
+		}
+		if fromImage := reported && !declares(t.Version, v); fromImage != v.FromImage {
+			v.Edit().FromImage = fromImage
+		}
+	}
+}
+
+// declares reports whether a version has a mount at the mount point of an anonymous volume.
+func declares(v *state.Version, anonymous *state.Volume) bool {
+	return slices.ContainsFunc(v.Spec.Task.Mounts, func(m spec.Mount) bool { return m.Target == anonymous.Target })
+}
+
+// neededVolume returns effect.Volume.InImage for an anonymous volume that a task gets under a name. A version that has worked needs
+// none, because a rollback must not fail for a VOLUME that only a later image has had.
+func neededVolume(t *state.Task, v *state.Volume, name string) string {
+	if !v.FromImage || t.Version.Good || declares(t.Version, v) {
+		return ""
+	}
+	return name
 }
 
 // pin records that the task's agent has an anonymous volume with data. It returns false if the volume is on another agent already.
@@ -113,6 +141,7 @@ func pin(t *state.Task, r labels.Volume) bool {
 		store.VolumeMayLeave.Notify()
 	}
 	if isNew {
+		t.Edit().Creates = true
 		s.Report(api.VolumeEvent, "replica %d has data in %s, so it stays on %s", t.Slot.Number, v.Target, v.Host)
 	}
 	// The core may have replaced the task while its agent was silent, or after a scale down and up.

@@ -19,6 +19,9 @@ func TaskLaunched(t *state.Task) (all []effect.Volume) {
 	add := func(name string, mount effect.Volume) {
 		v := store.Volumes[name]
 		bindFirst(v, t)
+		if !v.Exists && t.Version.Spec.Job == nil && slices.Contains(writes, name) {
+			t.Edit().Creates = true
+		}
 		if v.IsHostPaths() {
 			return
 		}
@@ -42,9 +45,9 @@ func TaskLaunched(t *state.Task) (all []effect.Volume) {
 		case slices.ContainsFunc(all, func(mount effect.Volume) bool { return mount.Name == v.Name }):
 		case v.HiddenBy(t.Version.Spec.Task.Mounts):
 		case v.Name == name:
-			add(name, effect.Volume{})
+			add(name, effect.Volume{InImage: neededVolume(t, v, name)})
 		default:
-			add(v.Name, effect.Volume{Target: v.Target})
+			add(v.Name, effect.Volume{Target: v.Target, InImage: neededVolume(t, v, name)})
 		}
 	}
 	return all

@@ -3,6 +3,7 @@ package volume
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"mezzo/api/errs"
@@ -28,8 +29,12 @@ func (m *Manager) ProposePolicies(p *proposal.Proposal, project *spec.Project) {
 		p.Refuse(errs.Exhausted, "", "the team's files would have %d policies for snapshots, and the limit is %d; "+
 			"use `mezzo volumes protect --all` instead", plan.Rules, snapshots.MaxRules)
 	}
-	if plan.Apply != nil {
-		p.Do(plan.Apply)
+	if plan.Apply == nil {
+		return
+	}
+	p.Do(plan.Apply)
+	if names := m.Snapshots.ShortenedByFile(project); len(names) > 0 {
+		p.Warn("the new policy deletes snapshots of %.300s sooner, and no rollback brings them back", strings.Join(names, ", "))
 	}
 }
 

@@ -120,6 +120,7 @@ func (m *Manager) Undeleted(v *state.Volume, name string) {
 	r, was := v.Edit(), d.Volume
 	r.Project, r.Created, r.Unclaimed, r.Target, r.Machine = was.Project, was.Created, was.Unclaimed, was.Target, was.Machine
 	r.Foreign, r.External, r.Owned, r.Directory, r.Pinned = was.Foreign, was.External, was.Owned, was.Directory, was.Pinned
+	r.FromImage = was.FromImage
 	r.OldCopies = slices.Concat(was.OldCopies, r.OldCopies)
 	for _, alias := range was.Aliases {
 		if !m.store.Lookup(alias).HasData() && len(v.Aliases) < state.MaxAliases {

@@ -70,6 +70,7 @@ func (c *Controller) Reconcile() {
 	}
 	noteGap(s)
 	s.NoteWants()
+	s.NoteRoom()
 	s.ExpirePatience()
 	if s.Removed && len(s.Slots) == 0 {
 		s.Delete()
