@@ -46,13 +46,16 @@ dist: build ## build a release into dist/: packages for Linux on ARCHS (amd64 ar
 	@test/deps.sh libmesos
 	LDFLAGS='$(LDFLAGS)' MACOS='$(MACOS)' packaging/dist.sh $(ARCHS)
 
-demo: build ## start a cluster, show the limits of three tasks, and deploy a Compose file; STAY=1 keeps the cluster running
-	@test/deps.sh demo
-	go run ./test/tools/demo $(if $(STAY),-stay)
+demo: ## start a cluster, show the limits of three tasks, and deploy a Compose file; STAY=1 keeps the cluster running
+	@test/progress.sh "build mezzo" $(MAKE) --no-print-directory build
+	@test/progress.sh "build the demo" go build -o bin/demo ./test/tools/demo
+	@test/progress.sh "install packages" test/deps.sh demo
+	bin/demo $(if $(STAY),-stay)
 
 # test/tiers.mk has the phases of the next two targets.
 test: ## run the unit tests, and one end-to-end story for each capability, also in a VM
 	@rm -f bin/phases.txt bin/rest-*.txt
+	@echo "Seven phases run, partly side by side. packages, modules, build and vm-image prepare; unit, stories and vm-stories test."
 	@$(call timed,phase-unit phase-stories phase-vm-stories)
 
 test-all: test ## run `make test`, then all other tests but the long ones, lint, and the race detector

@@ -7,7 +7,7 @@ shift
 start=$(date +%T)
 exec {out}>&1 {err}>&2
 TIMEFORMAT='%0R %0U %0S'
-times=$({ time "$@" >&$out 2>&$err {out}>&- {err}>&-; } 2>&1)
+times=$({ time "$(dirname "$0")/progress.sh" "$name" "$@" >&$out 2>&$err {out}>&- {err}>&-; } 2>&1)
 code=$?
 read -r wall user system <<<"$times"
 result=ok

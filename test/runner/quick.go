@@ -13,6 +13,7 @@ func runQuick(t *tally, packages []*goPackage, rest string, flags []string) erro
 	for _, p := range packages {
 		if p.isQuick() {
 			args = append(args, p.ImportPath)
+			t.expected++
 		} else {
 			unbuilt = append(unbuilt, test{pkg: p.ImportPath})
 		}

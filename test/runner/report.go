@@ -31,6 +31,9 @@ type tally struct {
 	out          io.Writer       // receives the summary
 	allowedSkips map[string]bool // by "package.Test"
 
+	expected int // the number of packages in the run; 0 if that is unknown
+	ended    int // the number of packages that have ended
+
 	passed     int
 	failed     []test                 // includes packages that failed although none of their tests did, e.g. with a build error
 	skipped    []string               // "package.Test: reason"
@@ -170,9 +173,14 @@ func (t *tally) addPackage(e event, text string) {
 	p := t.running[e.Package]
 	delete(t.running, e.Package)
 	d := time.Duration(e.Elapsed * float64(time.Second)).Round(time.Millisecond)
+	t.ended++
 	switch e.Action {
 	case "pass":
-		fmt.Fprintf(t.out, "ok   %-44s %s\n", e.Package, d)
+		if t.expected > 0 {
+			fmt.Fprintf(t.out, "ok   %-44s %-10s %d of %d\n", e.Package, d, t.ended, t.expected)
+		} else {
+			fmt.Fprintf(t.out, "ok   %-44s %s\n", e.Package, d)
+		}
 	case "fail":
 		for _, name := range slices.Sorted(maps.Keys(p.output)) {
 			fmt.Fprintf(t.out, "UNFINISHED %s.%s\n%s", e.Package, name, p.output[name])

@@ -19,8 +19,8 @@ import (
 func onVM(ctx context.Context, bin, reason string, keepRunning bool) (*environment, error) {
 	heading("Starting a VM, because %s. The first time, this takes some minutes", reason)
 	for _, cmd := range []*exec.Cmd{
-		exec.CommandContext(ctx, "test/e2e/vm/host-deps.sh"),
-		exec.CommandContext(ctx, "go", "run", "./test/e2e/vm", "up"),
+		exec.CommandContext(ctx, "test/progress.sh", "install QEMU", "test/e2e/vm/host-deps.sh"),
+		exec.CommandContext(ctx, "test/progress.sh", "build and boot the VM", "go", "run", "./test/e2e/vm", "up"),
 	} {
 		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 		if err := cmd.Run(); err != nil {
