@@ -91,7 +91,7 @@ type ServiceUsage struct {
 	Service   string  `json:"service"`
 	Tasks     int     `json:"tasks"`
 	Allocated Amounts `json:"allocated"`
-	Used      Usage   `json:"used"`
+	Used      *Usage  `json:"used,omitempty"` // absent while the agent of one of the tasks is silent
 }
 
 // TaskDetail is the answer to GET /views/task.

@@ -259,7 +259,7 @@ func (all findings) addTasks(c *Catalog, vis *Visibility, services serviceIndex)
 		join(t.memoryKilled, api.MemoryKill, t.ended)
 		join(t.live && t.lostProcess(c.now), api.MemoryKill, float64(t.used.oomSeen))
 		join(t.isStalled(), api.StalledTask, t.started)
-		join(t.unhealthy, api.UnhealthyTask, t.started)
+		join(t.unhealthy && !t.isUnconfirmed(), api.UnhealthyTask, t.started)
 		join(t.live && !t.isUnconfirmed() && t.used.throttled >= throttledShare, api.ThrottledTask, float64(t.used.throttled))
 	}
 	vis.Work += len(c.troubled) / parseWork
@@ -291,7 +291,7 @@ func (g group) describe(vis *Visibility, kind api.ProblemKind) api.Problem {
 		stall := g.top.stall(vis)
 		p.Title, p.Detail, p.Cause = t.Name+" is slowed by a neighbour", stall.Message, stall.Cause
 	case api.UnhealthyTask:
-		p.Title = t.Name + " is unhealthy"
+		p.Title = t.Name + " fails its health check"
 	case api.ThrottledTask:
 		p.Title = t.Name + " is throttled"
 		p.Detail = fmt.Sprintf("Its limit of %s CPUs stops it in %s of all periods.",

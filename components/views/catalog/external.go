@@ -43,7 +43,7 @@ type Service struct {
 // ServiceUsage returns the sums over the live tasks of each service and job.
 func (c *Catalog) ServiceUsage(vis *Visibility, q *Query) api.List[api.ServiceUsage] {
 	type names struct{ team, project, service string }
-	sums := map[names]*sum{}
+	sums, unknown := map[names]*sum{}, map[names]bool{}
 	for t := range c.visibleTasks(vis, q) {
 		if t.inService && t.live && t.passes(q) {
 			key := names{team: teams.Of(t.account.principal)}
@@ -52,13 +52,17 @@ func (c *Catalog) ServiceUsage(vis *Visibility, q *Query) api.List[api.ServiceUs
 				sums[key] = &sum{}
 			}
 			sums[key].addTask(t)
+			unknown[key] = unknown[key] || t.isUnconfirmed()
 			vis.Work++
 		}
 	}
 	list := api.List[api.ServiceUsage]{Items: []api.ServiceUsage{}, Total: len(sums), States: map[string]int{}}
 	for key, all := range sums {
 		u := api.ServiceUsage{Team: key.team, Project: key.project, Service: key.service}
-		u.Tasks, u.Allocated, u.Used = all.live, rounded(all.allocated), all.usage()
+		u.Tasks, u.Allocated = all.live, rounded(all.allocated)
+		if !unknown[key] {
+			u.Used = new(all.usage())
+		}
 		list.Items = append(list.Items, u)
 	}
 	slices.SortFunc(list.Items, func(a, b api.ServiceUsage) int {

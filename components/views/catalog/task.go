@@ -193,6 +193,9 @@ func (t *task) show() api.Task {
 	if t.isUnconfirmed() {
 		out.Healthy, out.Used, out.Reason, out.Message = nil, nil, "", silentAgent
 	}
+	if out.State == api.TaskUnreachable {
+		out.Used = nil // it may still run, and use more or less
+	}
 	return out
 }
 

@@ -693,7 +693,8 @@ export interface ServiceUsage {
   service: string;
   tasks: number;
   allocated: Amounts;
-  used: Usage;
+  /** absent while the agent of one of the tasks is silent */
+  used?: Usage;
 }
 
 /** TaskDetail is the answer to GET /views/task. */

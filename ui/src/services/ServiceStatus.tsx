@@ -1,3 +1,4 @@
+import type { ComponentChildren } from "preact";
 import type { Service } from "../api/services";
 import { Age, Notice, Prose, Status, type Tone, toneOf } from "../components";
 import { capital, count } from "../lib/format";
@@ -14,11 +15,11 @@ export const toneOfService = (service: Service): Tone => (troubleOf(service) ? "
 export const urgency = (service: Service) => (service.state === "down" ? -1 : ["bad", "warn"].indexOf(toneOfService(service)) >>> 0);
 
 /** OutageNotice shows why a service is down, and the next step. Unlike a note in a table, it is never cut off. */
-export function OutageNotice({ name, service: { outage } }: { name: string; service: Service }) {
+export function OutageNotice({ name, service: { outage }, children }: { name: string; service: Service; children?: ComponentChildren }) {
   if (!outage) return null;
   return (
     <Notice tone="bad" title={`${name} is down`}>
-      <Prose text={`${capital(outage.cause)}. Next: ${outage.next}.`} /> It went down <Age at={outage.since} ago />.
+      <Prose text={`${capital(outage.cause)}. Next: ${outage.next}.`} /> It went down <Age at={outage.since} ago />.{children}
     </Notice>
   );
 }

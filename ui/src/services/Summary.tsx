@@ -39,7 +39,7 @@ export function Summary({ subject }: { subject: Subject }) {
 const titles: Record<string, string> = { waiting: "Why it waits", degraded: "Some replicas are not ready", failed: "It has failed" };
 
 function Why({ subject: { project, service, readable } }: { subject: Subject }) {
-  const { rollout, message, state } = service;
+  const { rollout, message, state, outage } = service;
   const failures = (service.tasks ?? []).filter((task) => hasFailed(task.state) && task.agent_id);
   const latest = failures.sort((a, b) => (unix(b.ended) ?? 0) - (unix(a.ended) ?? 0))[0];
   const log = readable && latest && project.framework_id && (
@@ -53,13 +53,20 @@ function Why({ subject: { project, service, readable } }: { subject: Subject }) 
   const undone = rollout?.outcome === "rolled_back" || state === "rolling_back";
   return (
     <>
-      <OutageNotice name={service.name} service={service} />
+      <OutageNotice name={service.name} service={service}>
+        {message && message !== outage?.cause && (
+          <p>
+            <Prose text={capital(message)} />
+          </p>
+        )}
+        {!undone && log}
+      </OutageNotice>
       {project.blocked && project.blocked !== message && (
         <Notice tone="bad" title="No task can be launched">
           {project.blocked}
         </Notice>
       )}
-      {message && !progress && (
+      {message && !progress && !outage && (
         <Notice tone={tone === "ok" ? "idle" : tone} title={service.failing && state !== "failed" ? "Its tasks fail" : titles[state]}>
           <Prose text={capital(message)} />
           {!undone && log}

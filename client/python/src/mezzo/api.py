@@ -2585,7 +2585,7 @@ class ViewsServiceUsage(TypedDict):
     service: str
     tasks: int
     team: str
-    used: ViewsUsage
+    used: NotRequired[ViewsUsage]
 
 
 class ViewsServiceUsageList(TypedDict):

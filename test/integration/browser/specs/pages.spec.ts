@@ -16,6 +16,12 @@ test("every page shows the cluster, and is accessible", async ({ page }) => {
       await accessible(page);
     });
   }
+  // With a framework, an admin has the most sections.
+  for (const width of [1280, 1366, 1440, 1600]) {
+    await page.setViewportSize({ width, height: 720 });
+    const cut = await page.locator(".top nav, .brand span").evaluateAll((all) => all.filter((e) => e.scrollWidth > e.clientWidth).length);
+    expect(cut, `parts of the header that are cut at ${width} pixels`).toBe(0);
+  }
   await stop();
   await section(page, "Masters");
   await expect(row(page, ":5050")).toHaveCount(cluster.masters.length);
