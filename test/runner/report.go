@@ -34,7 +34,7 @@ type tally struct {
 	expected int // the number of packages in the run; 0 if that is unknown
 	ended    int // the number of packages that have ended
 
-	passed     int
+	passed     int                    // the number of tests that have passed
 	failed     []test                 // includes packages that failed although none of their tests did, e.g. with a build error
 	skipped    []string               // "package.Test: reason"
 	unexpected []test                 // skipped, and not in allowedSkips
