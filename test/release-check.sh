@@ -42,12 +42,22 @@ flock -n 9 || die "another check runs in this checkout"
 result() { cut -f1 "$records/$1.result" 2>/dev/null || echo "not run"; }
 record() { printf '%s\t%s\t%d min\n' "$2" "$began" $(((SECONDS + 30) / 60)) >"$records/$1.result"; }
 
+# earlier prints a part's result on the nearest ancestor on which it has run, if there is one among the last 500.
+earlier() {
+	local ancestor
+	for ancestor in $(git rev-list --max-count=500 --skip=1 "$commit"); do
+		[ -e ".release/$ancestor/$1.result" ] || continue
+		echo "; on ${ancestor:0:8}: $(cut -f1 ".release/$ancestor/$1.result")"
+		return
+	done
+}
+
 table() {
 	local part outcome began took passed=0
 	printf '\n%-13s %-12s %-17s %8s  %s\n' PART RESULT BEGAN TOOK LOG
 	for part in "${all[@]}"; do
 		if [ ! -e "$records/$part.result" ]; then
-			printf '%-13s not run\n' "$part"
+			printf '%-13s not run%s\n' "$part" "$(earlier "$part")"
 			continue
 		fi
 		IFS=$'\t' read -r outcome began took <"$records/$part.result"

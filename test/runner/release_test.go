@@ -54,5 +54,5 @@ func TestReleaseCheck(t *testing.T) {
 		"test-all test-long faults properties conformance leaks upgrade install-test server-test reboot-test platform-test vagrant-test soak dist",
 		`faults +passed\*`, "has passed all parts")
 	step("check; cat .release/*/faults.1.log", 0, "", "has passed all parts", "Error 1")
-	step("touch new; commit; check sim", 0, "sim", "1 of 16 parts")
+	step("touch new; commit; check sim", 0, "sim", "1 of 16 parts", `soak +not run; on \w{8}: passed`)
 }
