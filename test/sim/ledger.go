@@ -317,9 +317,6 @@ func (l *ledger) planned(transfers []api.Transfer, chosenByUser bool) {
 			for _, one := range l.named(v.Name) {
 				one.moved = true
 			}
-			if t.Kind == api.Recover && t.Phase != api.Impossible && v.Snapshot == "" {
-				l.giveUpLost(v.Name)
-			}
 			s := l.snapshots[v.Snapshot]
 			if s == nil || s.last == nil {
 				continue
@@ -339,6 +336,26 @@ func (l *ledger) destroyed(m *machine) {
 	for _, dir := range m.disk.volumes {
 		if one := dir.lineage(); one != nil && dir.last == one.last {
 			one.lost = one.last
+		}
+	}
+}
+
+// plannedEmpty is like planned for a recovery with --empty. No volume may start empty whose snapshot a leader has heard of.
+func (l *ledger) plannedEmpty(transfers []api.Transfer) {
+	l.planned(transfers, false /* chosenByUser */)
+	for _, t := range transfers {
+		for _, v := range t.Volumes {
+			if t.Phase == api.Impossible || v.Snapshot != "" {
+				continue
+			}
+			want := l.byName[v.Name]
+			isKnown := func(s *snapshot) bool { return s.reported && want != nil && !want.givenUp && s.lineage() == want }
+			for _, m := range l.w.machines {
+				if slices.ContainsFunc(m.disk.repositories[repository{volume: v.Name}], isKnown) {
+					l.w.fail(Lost, "the recovery of %s has advised --empty, but %s has a snapshot", v.Name, m.name)
+				}
+			}
+			l.giveUpLost(v.Name)
 		}
 	}
 }

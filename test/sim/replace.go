@@ -22,7 +22,6 @@ type replacement struct {
 	host     *machine
 	agent    string   // the ID of the lost agent
 	operator *process // dead once all is done
-	empty    bool     // `mezzo recover` has advised --empty
 }
 
 // diskID returns the ID of the disk that m has now.
@@ -69,19 +68,36 @@ func replaceMachine(w *world, a arguments) {
 	})
 }
 
+// advisesEmpty reports whether a plan advises --empty, and only for volumes of which it says that there is no snapshot.
+func advisesEmpty(plan []api.Transfer) (advises bool) {
+	for _, t := range plan {
+		switch {
+		case t.Phase != api.Impossible:
+		case strings.HasPrefix(t.Message, "there is no snapshot"):
+			advises = advises || strings.Contains(t.Message, "--empty")
+		case strings.Contains(t.Message, "snapshot"):
+			return false
+		}
+	}
+	return advises
+}
+
 // recover runs `mezzo recover`, and follows its advice.
 func (r *replacement) recover(c *core.Core) error {
 	w := r.w
-	req := api.TransferRequest{Kind: api.Recover, Agent: r.agent, Off: true, Empty: r.empty}
+	req := api.TransferRequest{Kind: api.Recover, Agent: r.agent, Off: true}
 	plan, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
 	w.ledger.planned(plan.Transfers, false /* chosenByUser */)
+	if req.Empty = advisesEmpty(plan.Transfers); req.Empty {
+		plan, err = c.StartTransfers(w.now, req, author.Name, anyVolume)
+		w.ledger.plannedEmpty(plan.Transfers)
+	}
 	for _, t := range plan.Transfers {
 		w.logf("user: the recovery of %s is %s: %s", t.Volumes[0].Name, t.Phase, t.Message)
 		if strings.Contains(t.Message, "no service needs the data") {
 			removeVolume(w, arguments{w, Step{"remove", t.Volumes[0].Name, "force"}})
 		}
 	}
-	r.empty = r.empty || strings.Contains(fmt.Sprint(plan, err), "--empty")
 	if !slices.ContainsFunc(c.Volumes(""), func(v api.Volume) bool { return v.AgentID == r.agent }) {
 		w.leader().step(mastercore.MarkAgentGone{Agent: ids.AgentID(r.agent)}, func(error) {
 			if !r.operator.dead {

@@ -61,7 +61,14 @@ func (k *asker) ask(work effect.Operation, heard time.Duration) {
 	}
 	delete(k.wanted, work.ID)
 	k.w.ledger.closed[work.ID] = true
-	k.post(func() { k.handle(event.OperationResult{ID: work.ID, Report: report}) })
+	k.post(func() {
+		k.handle(event.OperationResult{ID: work.ID, Report: report})
+		k.answers = append(k.answers, func() {
+			for _, s := range report.Snapshots {
+				k.w.ledger.snapshots[s.ID].reported = true
+			}
+		})
+	})
 }
 
 func failure(f volumes.Failure) volumes.Report {
@@ -77,7 +84,8 @@ type repository struct {
 type snapshot struct {
 	volumes.Snapshot
 	content
-	live bool
+	live     bool
+	reported bool // a scheduler has saved a report with it
 }
 
 // step stands in for a step in an agent's process. It reads when it begins, and takes effect all at once when it ends.

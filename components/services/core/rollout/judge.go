@@ -98,7 +98,7 @@ func endOfStartPeriod(s *state.Service) (end time.Time) {
 // LacksOnlyRoom reports whether the current version works, and its other replicas wait for room.
 func LacksOnlyRoom(s *state.Service) bool {
 	n := &s.Counts
-	return n.Proven > 0 && n.Proven+n.Unplaced == n.Slots
+	return n.Proven > 0 && n.Unplaced > 0 && n.Proven+n.Unplaced == n.Slots
 }
 
 // failUpdate applies Update.OnFailure.
