@@ -170,6 +170,7 @@ var releaseSteps = []string{
 	"replace HOST OUTAGE", "crash site/PART", "stop-receiver OUTAGE",
 	"power-off HOST OUTAGE", "power-off all DURATION", "kill-master leader DURATION", "await commit; kill-master leader DURATION",
 	"kill-agent HOST DURATION", "isolate HOST DURATION", "freeze-master leader DURATION",
+	"power-off HOST SILENCE; wait 45s",
 }
 
 // addReleases adds the steps of a user who deploys good and bad releases. Most stories end with a release whose result is certain.

@@ -77,7 +77,7 @@ func read(t *testing.T, path string) sim.Story {
 	return parse(t, string(text))
 }
 
-// TestStory plays the stories in testdata, each of which once failed. With -story it plays that one, and prints what happens.
+// TestStory plays the stories in testdata, most of which once failed. With -story it plays that one, and prints what happens.
 func TestStory(t *testing.T) {
 	paths, options := []string{*storyFile}, sim.Options{Trace: os.Stdout, Verbose: *verbose}
 	if *storyFile == "" {
