@@ -286,12 +286,12 @@ func removeVolume(w *world, a arguments) {
 			return nil
 		}
 		w.ledger.abandon(name)
-		if m := w.machine(all[i].Host); m != nil {
+		if w.ledger.destroyed[all[i].AgentID] {
+			w.ledger.giveUpLost(name)
+		} else if m := w.machine(all[i].Host); m != nil {
 			removed = m.disk.volumes[name].lineage()
 		}
-		if removed == nil {
-			w.ledger.giveUpLost(name)
-		} else {
+		if removed != nil {
 			removed.givenUp, removed.restored = true, nil
 		}
 		return nil

@@ -58,7 +58,6 @@ type lineage struct {
 
 	givenUp  bool          // the user has removed or replaced it, so no task needs to find it
 	removed  time.Duration // when a leader acknowledged its removal; 0 if none has, or if it is back
-	lost     *row          // its last row, if that was on a disk that is destroyed
 	moved    bool          // the user has asked for a transfer, after which it need not be on its machine
 	aliased  time.Duration // when the user last agreed to keep it under another name; 0 if never
 	restored *row          // the row that it was last restored to, once a task has written after it; nil after any later request
@@ -127,13 +126,14 @@ type ledger struct {
 	together map[[2]string]bool
 
 	snapshots map[string]*snapshot // all that were ever taken, by ID
+	destroyed map[string]bool      // the IDs of the agents that were lost with their disks
 	closed    map[string]bool      // the IDs of the steps that a scheduler has cancelled, or whose report it has got
 }
 
 func newLedger(w *world) *ledger {
 	l := &ledger{
 		w: w, byName: map[string]*lineage{}, layouts: []*layout{{seats: map[string]*lineage{}}}, together: map[[2]string]bool{},
-		snapshots: map[string]*snapshot{}, closed: map[string]bool{},
+		snapshots: map[string]*snapshot{}, closed: map[string]bool{}, destroyed: map[string]bool{},
 	}
 	w.outside.every(writeInterval, func() {
 		for _, c := range w.running() {
@@ -331,15 +331,6 @@ func (l *ledger) planned(transfers []api.Transfer, chosenByUser bool) {
 	}
 }
 
-// destroyed notes that a machine is about to lose its disk.
-func (l *ledger) destroyed(m *machine) {
-	for _, dir := range m.disk.volumes {
-		if one := dir.lineage(); one != nil && dir.last == one.last {
-			one.lost = one.last
-		}
-	}
-}
-
 // plannedEmpty is like planned for a recovery with --empty. No volume may start empty whose snapshot a leader has heard of.
 func (l *ledger) plannedEmpty(transfers []api.Transfer) {
 	l.planned(transfers, false /* chosenByUser */)
@@ -363,7 +354,7 @@ func (l *ledger) plannedEmpty(transfers []api.Transfer) {
 // giveUpLost notes that the user has agreed to do without the lost data of a volume.
 func (l *ledger) giveUpLost(volume string) {
 	for _, one := range l.lineages {
-		if one.volume == volume && one.lost == one.last {
+		if one.volume == volume {
 			one.givenUp = true
 		}
 	}
@@ -376,7 +367,7 @@ func (l *ledger) checkCopies() {
 		return
 	}
 	for _, v := range t.tenant.core.Volumes("") {
-		if m, want := l.w.machine(v.Host), l.byName[v.Name]; m != nil && want != nil && !want.givenUp && want.lost != want.last {
+		if m, want := l.w.machine(v.Host), l.byName[v.Name]; m != nil && want != nil && !want.givenUp && !l.destroyed[v.AgentID] {
 			if found := m.disk.volumes[v.Name]; found.last != want.last && !found.older {
 				l.w.fail(NoCopy, "%s is on %s, which has %v and not %v", v.Name, m.name, found.content, want.last)
 			}

@@ -16,12 +16,13 @@ import (
 // replaceInterval is the time between two commands of the operator who replaces a machine.
 const replaceInterval = 8 * time.Second
 
-// replacement is an operator who recovers the volumes of a machine that is lost with its disk, and then removes its agent.
+// replacement is an operator who recovers the volumes of a machine that is lost with its disk, and removes its agent.
 type replacement struct {
 	w        *world
 	host     *machine
 	agent    string   // the ID of the lost agent
-	operator *process // dead once all is done
+	operator *process // repeats the recovery until no volume is left on that agent
+	removeAt int      // after how many further recoveries it removes the agent
 }
 
 // diskID returns the ID of the disk that m has now.
@@ -56,30 +57,15 @@ func replaceMachine(w *world, a arguments) {
 		}
 	}
 	powerOff(w, a)
-	r := &replacement{w: w, host: m, agent: m.disk.agentID.GetValue(), operator: newProcess(w.clock)}
-	w.ledger.destroyed(m)
+	r := &replacement{w: w, host: m, agent: m.disk.agentID.GetValue(), operator: newProcess(w.clock), removeAt: 1 + w.chance.IntN(5)}
 	m.disk = newDisk()
 	m.disks++
-	w.user.replacing, w.gangs.excused = r, true
+	w.user.replacing, w.ledger.destroyed[r.agent], w.gangs.excused = r, true, true
 	r.operator.every(replaceInterval, func() {
 		if len(w.user.requests) == 0 {
 			w.user.try("recover "+m.name, r.recover)
 		}
 	})
-}
-
-// advisesEmpty reports whether a plan advises --empty, and only for volumes of which it says that there is no snapshot.
-func advisesEmpty(plan []api.Transfer) (advises bool) {
-	for _, t := range plan {
-		switch {
-		case t.Phase != api.Impossible:
-		case strings.HasPrefix(t.Message, "there is no snapshot"):
-			advises = advises || strings.Contains(t.Message, "--empty")
-		case strings.Contains(t.Message, "snapshot"):
-			return false
-		}
-	}
-	return advises
 }
 
 // recover runs `mezzo recover`, and follows its advice.
@@ -88,22 +74,38 @@ func (r *replacement) recover(c *core.Core) error {
 	req := api.TransferRequest{Kind: api.Recover, Agent: r.agent, Off: true}
 	plan, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
 	w.ledger.planned(plan.Transfers, false /* chosenByUser */)
-	if req.Empty = advisesEmpty(plan.Transfers); req.Empty {
+	if req.Empty = r.takesEmpty(plan.Transfers); req.Empty {
 		plan, err = c.StartTransfers(w.now, req, author.Name, anyVolume)
 		w.ledger.plannedEmpty(plan.Transfers)
 	}
 	for _, t := range plan.Transfers {
 		w.logf("user: the recovery of %s is %s: %s", t.Volumes[0].Name, t.Phase, t.Message)
-		if strings.Contains(t.Message, "no service needs the data") {
-			removeVolume(w, arguments{w, Step{"remove", t.Volumes[0].Name, "force"}})
-		}
 	}
-	if !slices.ContainsFunc(c.Volumes(""), func(v api.Volume) bool { return v.AgentID == r.agent }) {
-		w.leader().step(mastercore.MarkAgentGone{Agent: ids.AgentID(r.agent)}, func(error) {
-			if !r.operator.dead {
-				r.operator.dead, w.user.replacing = true, nil
+	if r.removeAt--; r.removeAt <= 0 && w.user.replacing == r {
+		w.log.leader.step(mastercore.MarkAgentGone{Agent: ids.AgentID(r.agent)}, func(error) {
+			if w.user.replacing == r {
+				w.user.replacing = nil
 			}
 		})
 	}
+	isLost := func(v api.Volume) bool { return v.AgentID == r.agent }
+	r.operator.dead = w.user.replacing != r && !slices.ContainsFunc(c.Volumes(""), isLost)
 	return err
+}
+
+// takesEmpty reports whether a plan advises --empty. Unless it says that there is no snapshot, the operator waits for one that exists.
+func (r *replacement) takesEmpty(plan []api.Transfer) (advised bool) {
+	for _, t := range plan {
+		if t.Phase != api.Impossible {
+			continue
+		}
+		isStored := func(v api.TransferVolume) bool {
+			return slices.ContainsFunc(r.w.machines, func(m *machine) bool { return len(m.disk.repositories[repository{volume: v.Name}]) > 0 })
+		}
+		if !strings.HasPrefix(t.Message, "there is no snapshot") && slices.ContainsFunc(t.Volumes, isStored) {
+			return false
+		}
+		advised = advised || strings.Contains(t.Message, "--empty")
+	}
+	return advised
 }

@@ -59,7 +59,7 @@ func (w *world) whyRestless(healed time.Duration) string {
 	case u.draining != nil:
 		return u.draining.host.name + " can't be reactivated"
 	case u.replacing != nil:
-		return "the volumes of " + u.replacing.host.name + " can't be recovered"
+		return "the lost agent of " + u.replacing.host.name + " is not removed yet"
 	}
 	active := 0
 	for _, a := range t.core.Snapshot().Sort().Agents {
