@@ -30,3 +30,16 @@ func TestDiskInAgents(t *testing.T) {
 	a.send(&link.FromAgent{Message: &link.FromAgent_Disk{Disk: &link.Disk{Id: "../D", VolumesRevision: 8}}})
 	shows("@0")
 }
+
+// TestCopiedDisk checks that no new agent registers with the disk of another one, unless it takes that one's place.
+func TestCopiedDisk(t *testing.T) {
+	m := startMaster(t, nil)
+	registers := func(host string) bool {
+		hello := newHello(t, host, "cpus:1")
+		hello.Disk = &link.Disk{Id: "D"}
+		return attachAgent(t, m, hello).next().GetWelcome() != nil
+	}
+	if first, copied, again := registers("a1"), registers("a2"), registers("a1"); !first || copied || !again {
+		t.Errorf("registered: the original %t, its copy %t, the original with a new ID %t", first, copied, again)
+	}
+}

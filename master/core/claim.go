@@ -59,6 +59,28 @@ func (c *Core) checkClaim(h *hello, known roster.Agent) error {
 	return nil
 }
 
+// checkDiskIsFree refuses a new agent that has the disk of an agent at another address. Services would take the two for one machine,
+// and could start on the older copy of their data. An agent with an ID is not checked, so that no copy can lock the original out.
+//
+// Errors: errs.Conflict.
+func (c *Core) checkDiskIsFree(h *hello) error {
+	disk := h.GetDisk().GetId()
+	if disk == "" {
+		return nil
+	}
+	holder := ""
+	for _, a := range c.agents { // The order does not matter.
+		if a.Disk.GetId() == disk && a.Address != h.address {
+			holder = max(holder, a.Address)
+		}
+	}
+	if holder == "" {
+		return nil
+	}
+	return fmt.Errorf("this work_dir is a copy of that of the agent at %s; start with an empty work_dir, "+
+		"or wait until that agent is unreachable if you have moved it: %w", holder, errs.Conflict)
+}
+
 // isFromOtherMachine reports whether the sender of h and the known agent have different machine IDs
 // in their certificates. It returns false if either has no certificate.
 func (h *hello) isFromOtherMachine(a roster.Agent) bool {

@@ -107,6 +107,10 @@ func (c *Core) shutDownConn(conn ConnID, why string) {
 // another machine's tasks.
 func (c *Core) register(conn ConnID, h *hello) {
 	c.counts[MessagesRegisterAgent]++
+	if err := c.checkDiskIsFree(h); err != nil {
+		c.refuseAgent(conn, h.Hello, err)
+		return
+	}
 	for _, id := range sorted.Keys(c.addresses[h.address]) {
 		old := c.agents[id]
 		if h.isFromOtherMachine(c.roster.Get(id)) {
