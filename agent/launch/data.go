@@ -24,8 +24,8 @@ func (p *Plan) claimData(l *v1.Labels) error {
 		return invalid("the label %s may name at most %d volumes, with %d writers each", labels.Data, maxClaims, maxWriters)
 	}
 	for _, c := range claims.Volumes {
-		if _, twice := p.Claims[c.Name]; twice || !c.Data.Valid() {
-			return invalid("the label %s names volume %.130q twice, or with a malformed ID or generation", labels.Data, c.Name)
+		if _, twice := p.Claims[c.Name]; twice || !c.Data.Valid() || !c.Alias.Valid() {
+			return invalid("the label %s names volume %.130q twice, or with a malformed ID, generation or alias", labels.Data, c.Name)
 		}
 		if p.Claims == nil {
 			p.Claims = map[string]labels.DataClaim{}

@@ -142,10 +142,22 @@ func (a *Attachment) Create(source string, fill func(dir string) error) error {
 	if !slices.Contains(a.named, dir) {
 		return CheckExists(source)
 	}
+	v := Named{a.store, dir}
+	if err := a.ensure(v, fill); err != nil {
+		return err
+	}
+	// A full disk must not keep a service from starting. The masters know the alias, and the next launch tries again.
+	if err := v.setAlias(a.req.Plan.Claims[v.Name()].Alias); err != nil {
+		a.store.cfg.Log.Warn("can't store the further name of a volume", "path", dir, "err", err)
+	}
+	return nil
+}
+
+func (a *Attachment) ensure(v Named, fill func(dir string) error) error {
+	dir := v.Dir
 	if exists, err := a.check(dir); exists || err != nil {
 		return err
 	}
-	v := Named{a.store, dir}
 	// The files are staged in the volume's own directory, which has its project quota.
 	err := create(filepath.Join(dir, stagingPrefix+rand.Text()), fill, func(staged string) error {
 		return v.publish(staged, a.req.Plan.Claims[v.Name()].Data)
@@ -156,7 +168,7 @@ func (a *Attachment) Create(source string, fill func(dir string) error) error {
 	if exists, err := a.check(dir); exists || err != nil {
 		return err
 	}
-	return CheckExists(source)
+	return CheckExists(v.Data())
 }
 
 // Close ends the launch. It gives up the names of the volumes that the launch has not created, which would count against their owner.

@@ -96,6 +96,8 @@ type label struct {
 	ID         string `json:"id,omitempty"` // empty only in an incoming copy, or if Open could not write it
 	Snapshot   string `json:"snapshot,omitempty"`
 	Generation int64  `json:"generation,omitempty"`
+
+	Alias volumes.Alias `json:"alias,omitzero"`
 }
 
 const labelFile = "copy.json"

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
 	"os"
@@ -21,6 +22,22 @@ func (v Named) Identity() (volumes.Identity, error) {
 	}
 	s, err := stateOf(v.Dir)
 	return s.identity(), err
+}
+
+// setAlias stores an alias with the volume's data, unless it is empty. The caller has entered the volume's gate.
+func (v Named) setAlias(alias volumes.Alias) error {
+	if alias.Name == "" {
+		return nil
+	}
+	unlock, _ := v.store.publishing.Close(context.Background(), nil, v.Dir) // only its context can make it fail
+	defer unlock()
+	s, err := stateOf(v.Dir)
+	if err != nil || !s.exists || s.Alias == alias {
+		return err
+	}
+	defer v.store.changed()
+	s.Alias = alias
+	return write(filepath.Join(v.Dir, labelFile), s.label)
 }
 
 // retainedIDs returns the IDs of the volume's retained copies. It fails if it can't read one, which may have any ID.

@@ -305,3 +305,25 @@ func TestRemovalNeedsNoRoom(t *testing.T) {
 		t.Errorf("the trash is a new directory: %v", err)
 	}
 }
+
+// TestAlias checks that the inventory has the latest alias of a launch or an Install, also after a restart.
+func TestAlias(t *testing.T) {
+	s, v := newStore(t)
+	want := func(alias volumes.Alias) {
+		t.Helper()
+		all, err := openStore(s.cfg.WorkDir).Inventory()
+		must(t, err)
+		if got := all.Copies[0]; got.Alias != alias || got.Data.ID != "X" {
+			t.Fatalf("got %+v, want the alias %+v", got, alias)
+		}
+	}
+	must(t, start(t, v, order("X"), "rows"))
+	renamed := order("X")
+	renamed.Alias = volumes.Alias{Name: "pg", Target: "/data"}
+	must(t, start(t, v, renamed, "empty"))
+	must(t, start(t, v, order("X"), "empty"))
+	want(renamed.Alias)
+	fill(t, v, "s1")
+	must(t, v.Install(volumes.Install{Snapshot: "s1", Generation: 5, ID: "X", Alias: volumes.Alias{Name: "moved"}}))
+	want(volumes.Alias{Name: "moved"})
+}

@@ -103,6 +103,7 @@ func (v Named) Install(in volumes.Install) error {
 		return err
 	}
 	installed := label{ID: cmp.Or(in.ID, before.ID, newID()), Snapshot: in.Snapshot, Generation: in.Generation}
+	installed.Alias = cmp.Or(in.Alias, before.Alias)
 	if err := write(filepath.Join(source, labelFile), installed); err != nil {
 		return err
 	}

@@ -122,7 +122,7 @@ func (s *Store) listCopies() ([]volumes.Copy, error) {
 		}
 		dir := filepath.Dir(v.Path)
 		if state, err := stateOf(dir); state.exists || err != nil { // an unreadable copy is listed without an ID
-			found[dir] = volumes.Copy{Team: v.Role, Name: v.Name, Data: state.identity(), Snapshot: state.Snapshot}
+			found[dir] = volumes.Copy{Team: v.Role, Name: v.Name, Data: state.identity(), Alias: state.Alias, Snapshot: state.Snapshot}
 		}
 	}
 	for _, dir := range append(unwritten, s.Anonymous.Unwritten()...) { // a task may have begun or ended during the scan

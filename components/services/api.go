@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -241,9 +242,12 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 	}
 	var plan api.Plan
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
+		snapshots := one.core.Snapshots(time.Now())
+		snapshots.Unsurveyed = cmp.Or(unlisted...)
+		defer func() { snapshots.Unsurveyed = "" }()
 		plan, err = one.submit(t.ctx, guard.Caller(r.Context()), &s, invalid, dryRun)
 		if slices.ContainsFunc(plan.Changes, func(c api.Change) bool { return c.Action != api.Unchanged }) {
-			plan.Warnings = slices.Concat(plan.Warnings, unlisted, one.core.Snapshots(time.Now()).Unlisted())
+			plan.Warnings = slices.Concat(plan.Warnings, unlisted, snapshots.Unlisted())
 		}
 		return err
 	})

@@ -181,7 +181,7 @@ func checkInventory(all volumes.Inventory, from volumes.Place) error {
 	for i, c := range all.Copies {
 		of, _, _ := volumes.ParseAside(c.Name)
 		sorted := i == 0 || cmp.Or(strings.Compare(all.Copies[i-1].Team, c.Team), strings.Compare(all.Copies[i-1].Name, c.Name)) < 0
-		wellFormed := c.Data.Valid() && len(c.Snapshot) <= maxSnapshotIDBytes && c.Bytes >= 0
+		wellFormed := c.Data.Valid() && c.Alias.Valid() && len(c.Snapshot) <= maxSnapshotIDBytes && c.Bytes >= 0
 		if !sorted || !wellFormed || teams.CheckName(c.Team) != nil || taskinfo.CheckVolumeName(of) != nil {
 			return fmt.Errorf("the answer has a malformed copy %.130q of team %.130q: %w", c.Name, c.Team, errs.Corrupt)
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -15,12 +16,14 @@ import (
 	"mezzo/access"
 	"mezzo/api/codec"
 	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources"
 	"mezzo/api/usage"
 	"mezzo/api/volumes"
 	"mezzo/components/inprocess"
 	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 	"mezzo/internal/cadence"
 	"mezzo/internal/pause"
 )
@@ -42,7 +45,9 @@ var observerCaller = access.Caller{User: "services", Level: access.Viewer}
 type observation struct {
 	agents *master.Response_GetAgents // without what is allocated and offered; nil until it is known
 	asked  time.Time                  // when the request for agents began
-	usage  *measurement               // nil until it is known
+	// allocated is the content of event.Allocated.
+	allocated map[string]resources.Quantities
+	usage     *measurement // nil until it is known
 }
 
 // measurement has the usage of tasks and roles at one time.
@@ -135,13 +140,13 @@ func (o *observer) run(ctx context.Context) {
 
 func (o *observer) readAgents(ctx context.Context, into *observation) error {
 	asked := time.Now()
-	agents, err := o.listAgents(ctx)
+	list, err := o.listAgents(ctx)
 	if err != nil {
 		return err
 	}
-	into.asked = asked
-	if !proto.Equal(into.agents, agents) {
-		into.agents = agents
+	into.asked, into.allocated = asked, list.allocated
+	if !proto.Equal(into.agents, list.agents) {
+		into.agents = list.agents
 	}
 	o.term.inventories.update(into.agents, asked)
 	return nil
@@ -151,28 +156,33 @@ func (o *observer) readAgents(ctx context.Context, into *observation) error {
 type agentList struct {
 	encoded []byte
 	agents  *master.Response_GetAgents // without what is allocated and offered
+	// allocated is the content of event.Allocated.
+	allocated map[string]resources.Quantities
 }
 
 // listAgents asks the master for the agents. It decodes only an answer that has changed, because each plan calls it.
 //
 // Errors: those of Scheduler.call.
-func (o *observer) listAgents(ctx context.Context) (*master.Response_GetAgents, error) {
+func (o *observer) listAgents(ctx context.Context) (*agentList, error) {
 	encoded, err := o.term.readEncoded(ctx, observerCaller, &master.Call{Type: master.Call_GET_AGENTS.Enum()})
 	if err != nil {
 		return nil, err
 	}
 	if last := o.listed.Load(); last != nil && bytes.Equal(last.encoded, encoded) {
-		return last.agents, nil
+		return last, nil
 	}
 	var resp master.Response
 	if err := codec.Protobuf.Unmarshal(encoded, &resp); err != nil {
 		return nil, inprocess.Plain(err)
 	}
-	for _, a := range resp.GetGetAgents().GetAgents() {
+	list := &agentList{encoded, resp.GetGetAgents(), map[string]resources.Quantities{}}
+	isReserved := func(r *v1.Resource) bool { return state.ReservedForOther("", r) }
+	for _, a := range list.agents.GetAgents() {
+		list.allocated[a.GetAgentInfo().GetId().GetValue()] = state.Plain(slices.DeleteFunc(a.GetAllocatedResources(), isReserved))
 		a.AllocatedResources, a.OfferedResources = nil, nil
 	}
-	o.listed.Store(&agentList{encoded, resp.GetGetAgents()})
-	return resp.GetGetAgents(), nil
+	o.listed.Store(list)
+	return list, nil
 }
 
 func (o *observer) measure(ctx context.Context, into *observation) error {
@@ -236,6 +246,7 @@ func (t *tenant) observe() {
 	if now.asked != t.seen.asked && len(now.agents.GetSuspectAgents())+len(now.agents.GetUnreachableAgents()) > 0 {
 		t.handle(event.StillSilent{Asked: now.asked})
 	}
+	t.core.Handle(time.Now(), event.Allocated{ByAgent: now.allocated}) // It needs no Flush.
 	if now.usage != t.seen.usage && now.usage != nil {
 		t.handle(now.usage.quota(t.team))
 		t.handle(event.Usage{Tasks: now.usage.tasks[t.header.Framework]})

@@ -164,7 +164,7 @@ type bucketSurvey struct {
 }
 
 // surveyBucket surveys the bucket before a plan that may start a volume empty, unless this leader has done so with the present keys.
-// It returns warnings if the bucket is down, which must not stop a deployment.
+// It returns warnings if the bucket is down, which must not stop an update. The plan then asks about each new volume.
 //
 // Errors: those of term.with.
 func (t *term) surveyBucket(ctx context.Context, team string) (warnings []string, err error) {

@@ -106,6 +106,8 @@ func checkOrder(id string, o volumes.Order) error {
 		return invalid("a copy needs two repositories, and at most %d snapshots", maxCopied)
 	case s.Verify != nil:
 		return checkSnapshot(s.Verify.Snapshot)
+	case s.Install != nil && !s.Install.Alias.Valid():
+		return invalid("the alias is malformed")
 	case s.Install != nil:
 		return cmp.Or(checkIdentity(s.Install.ID, s.Install.Generation), checkSource(s.Install))
 	case s.Retire != nil:

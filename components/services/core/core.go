@@ -40,7 +40,7 @@ type Core struct {
 func New(cfg state.Config, records map[string][]byte) (c *Core, err error) {
 	c = &Core{}
 	c.store = state.New(cfg, c.controllerFor)
-	if c.volumes, err = volume.NewManager(c.store, records); err != nil {
+	if c.volumes, err = volume.NewManager(c.store, lifecycle.WriteOff, records); err != nil {
 		return nil, err
 	}
 	c.placer = placement.New(c.store, c.volumes)
@@ -98,6 +98,8 @@ func (c *Core) Handle(now time.Time, ev event.Event) {
 		lifecycle.FenceTasks(c.store, ev.Asked)
 	case event.Quota:
 		c.store.Cluster.Quota = ev
+	case event.Allocated:
+		c.store.Cluster.Allocated = ev.ByAgent
 	case event.Offers:
 		c.store.AddOffers(c.queue.TakeMarked(ev.Offers))
 	case event.Rescind:
@@ -191,6 +193,7 @@ func (c *Core) reconcileDirty() {
 func (c *Core) reconcile(s *state.Service) {
 	lifecycle.Reconcile(s)
 	resize.Reconcile(s)
+	c.volumes.TakeAnonymous(s)
 	s.Controller.Reconcile()
 	c.releases.Watch(s)
 }

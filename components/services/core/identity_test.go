@@ -116,12 +116,13 @@ func (w *world) identity(m *machine, name string) volumes.Identity {
 // reportInventories sends the inventory of each agent that has changed, and reports whether there was one.
 func (w *world) reportInventories() (sent bool) {
 	for _, m := range w.agents {
-		if m.lost || m.legacy || w.core == nil || len(m.volumes) == 0 && m.reported == "" {
+		silent := m.lost || m.legacy || m.late
+		if silent || w.core == nil || len(m.volumes) == 0 && m.reported == "" {
 			continue
 		}
 		var all []volumes.Copy
 		for _, name := range sorted.Keys(m.volumes) {
-			all = append(all, volumes.Copy{Name: name, Data: w.identity(m, name)})
+			all = append(all, volumes.Copy{Name: name, Data: w.identity(m, name), Alias: m.aliases[name]})
 		}
 		if text := fmt.Sprint(w.terms, m.id, all); text != m.reported {
 			m.reported, sent = text, true
@@ -160,6 +161,8 @@ func (w *world) admit(p *process, name string) bool {
 	}
 	if why != "" {
 		w.end(p, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, why)
+	} else if !m.legacy {
+		m.aliases[name] = cmp.Or(p.Volumes[i].Alias, m.aliases[name])
 	}
 	return why == ""
 }
@@ -167,4 +170,5 @@ func (w *world) admit(p *process, name string) bool {
 // label writes the identity of a copy that an Install has made.
 func (m *machine) label(in *volumes.Install) {
 	m.labels[in.Volume] = volumes.Identity{ID: cmp.Or(in.ID, m.labels[in.Aside].ID), Generation: in.Generation}
+	m.aliases[in.Volume] = in.Alias
 }

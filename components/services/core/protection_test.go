@@ -8,6 +8,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/effect"
@@ -27,7 +28,11 @@ import (
 func init() {
 	addVerbs(map[string]verb{
 		"protection": func(w *world, _ []string) {
-			w.core.Snapshots(w.now)
+			allocated := map[string]resources.Quantities{}
+			for _, m := range w.agents {
+				allocated[m.id] = m.total.Minus(w.free(m))
+			}
+			w.core.Handle(w.now, event.Allocated{ByAgent: allocated})
 			for _, v := range w.core.Volumes("") {
 				w.print("%s", strings.TrimSuffix(fmt.Sprintf("%s is %s: %s", v.Name, v.Protection.State, v.Protection.Message), ": "))
 			}
@@ -113,5 +118,5 @@ func addSnapshots(l *large) {
 			v.Created.Format(time.RFC3339Nano))
 		records["protect/snapshot/"+name+"/s"] = []byte(`{"id": "s", "store": "s3://b", "state": "good"}`)
 	}
-	l.volumes.Snapshots = must(volume.NewManager(l.store, records)).Snapshots
+	l.volumes.Snapshots = must(volume.NewManager(l.store, nil, records)).Snapshots
 }

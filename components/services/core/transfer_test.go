@@ -112,7 +112,7 @@ func (w *world) performSteps(fx *effect.Effects) {
 		w.after(takes, func() {
 			report := volumes.Report{Ended: true, Failure: d.failures[kind]}
 			delete(d.failures, kind)
-			if d.stuck == kind+" "+volume {
+			if d.stuck == strings.TrimSpace(kind+" "+volume) {
 				report.Failure = volumes.Full
 			}
 			if m.lost {
@@ -147,6 +147,7 @@ func (w *world) applyStep(m *machine, s volumes.Step, report *volumes.Report) {
 			delete(m.volumes, name)
 			m.labels[aside] = m.labels[name]
 			delete(m.labels, name)
+			delete(m.aliases, name)
 			d.copies[m.host+"/"+volumes.AsideName(name, generation)] = d.copies[key]
 		}
 		if _, ok := d.copies[m.host+"/"+aside]; ok {
@@ -159,10 +160,13 @@ func (w *world) applyStep(m *machine, s volumes.Step, report *volumes.Report) {
 	}
 	switch {
 	case s.Take != nil:
-		for _, r := range s.Take.Volumes {
+		for i, r := range s.Take.Volumes {
 			id := fmt.Sprint("s", len(d.snapshots)+1)
 			d.snapshots[id] = d.copies[m.host+"/"+r.Volume]
 			report.Snapshots = append(report.Snapshots, volumes.Snapshot{ID: id, Point: s.Take.Point, Time: w.now, Data: m.labels[r.Volume]})
+			if i < len(s.Take.Descents) {
+				report.Snapshots[i].Descent = s.Take.Descents[i]
+			}
 			r.Store.Agent = "" // A store outlives the ID of its agent.
 			d.stored[r] = append(d.stored[r], report.Snapshots[len(report.Snapshots)-1])
 			if !m.volumes[r.Volume] {

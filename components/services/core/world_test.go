@@ -114,7 +114,9 @@ type machine struct {
 	conf           confVolume
 	disk           string
 	labels         map[string]volumes.Identity // of its copies, also the retained ones
+	aliases        map[string]volumes.Alias    // of its volumes
 	legacy         bool                        // it runs 0.1.0
+	late           bool                        // its inventory does not arrive
 	reported       string                      // its latest inventory
 	refused        resources.Quantities
 	refusedUntil   time.Time
@@ -211,7 +213,7 @@ func (w *world) addAgent(host, zone string, cpus, mem int) {
 	total := resources.Quantities{{Name: "cpus", Amount: resources.Scalar(1000 * cpus)}, {Name: "mem", Amount: resources.Scalar(1000 * mem)}}
 	w.agents = append(w.agents, &machine{
 		id: "id-" + host, host: host, zone: zone, total: total, volumes: map[string]bool{},
-		disk: "disk" + host, labels: map[string]volumes.Identity{},
+		disk: "disk" + host, labels: map[string]volumes.Identity{}, aliases: map[string]volumes.Alias{},
 	})
 	w.listAgents()
 }

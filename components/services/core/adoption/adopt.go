@@ -1,7 +1,7 @@
 // Package adoption brings the records of a restored backup up to date with the tasks and the volumes that the cluster has.
 //
 // Those records are older than the cluster, so a task that they lack may be wanted. The core is paused (state.Config.Restored). It
-// launches nothing and stops only what a user removes, and it adopts each stray as soon as the shell has described it:
+// launches nothing and stops only what a user removes or stops, and it adopts each stray as soon as the shell has described it:
 //
 //	the stray                       the core
 //	has the current version         puts it into its slot, and adds a slot if the service was scaled up
@@ -32,6 +32,7 @@ import (
 	"mezzo/components/services/core/sizing"
 	"mezzo/components/services/core/state"
 	"mezzo/components/services/core/volume"
+	"mezzo/components/services/core/workload"
 )
 
 // Found describes a live task of the tenant's framework, as the master lists it.
@@ -82,7 +83,7 @@ func adopt(store *state.Store, queue *batch.Queue, f Found) {
 	}
 	var digest string
 	f.Spec, digest = splitDigest(f.Spec)
-	s := store.Service(f.Project, f.Spec.Name)
+	s, removed := store.Service(f.Project, f.Spec.Name), store.RemovedInPause(f.Project, f.Spec.Name)
 	absentInBackup := s == nil || s.Removed && s.RemovedAt.Before(store.Config.Restored)
 	if absentInBackup || state.ModeOf(s.Current.Spec) != state.ModeOf(f.Spec) {
 		s = addFoundService(store, f)
@@ -97,6 +98,9 @@ func adopt(store *state.Store, queue *batch.Queue, f Found) {
 	}
 	adoptDigest(s, v, f, digest)
 	adoptInto(slotFor(s, v, f), v, f)
+	if removed && !s.Removed { // Its task has still shown where its data is.
+		workload.Remove(s)
+	}
 }
 
 // adoptInto puts a found task of a version into a slot.

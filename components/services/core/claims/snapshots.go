@@ -1,6 +1,7 @@
 package claims
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/state"
+	"mezzo/internal/sorted"
 )
 
 // askAboutSnapshots asks about each name without data that the request begins to mount, if it has snapshots. It notes the other
@@ -23,19 +25,24 @@ func (c *Change) askAboutSnapshots() {
 	}
 	orphans := slices.Concat(c.Volumes.Snapshots.Owned(), c.Volumes.Snapshots.Sought())
 	orphans = slices.DeleteFunc(orphans, func(name string) bool { return c.lookup(name).HasData() })
+	sources := c.anonymousAliases(orphans)
+	names := slices.Concat(orphans, sorted.Keys(sources))
 	// The snapshots of an unknown volume may show that it has one of these names as an alias.
 	searching := slices.ContainsFunc(c.Volumes.Snapshots.Sought(), func(name string) bool { return !c.Store.HasVolume(name) })
 	mounted := map[string]bool{} // the names without data
+	var empty []state.Claim      // the rows that have no earlier data
 	for _, claims := range c.after {
 		unnamed, returns := c.Returns[claims.Service]
-		for _, row := range c.emptyRows(claims, orphans) {
+		for _, row := range c.emptyRows(claims, names) {
 			answered := c.asked[row.Name]
 			if row.IsUnnamed() && slices.Contains(orphans, row.Name) {
 				unnamed-- // It gets a question of its own.
 			}
 			row.Name = c.resolve(row.Name)
-			mounted[row.Name] = true
+			source := cmp.Or(sources[row.Name], row.Name)
+			mounted[source] = true
 			found := c.Volumes.Found(row.Name)
+			doubt := cmp.Or(c.Volumes.Snapshots.WhyUnlisted(row.Name), c.Volumes.Snapshots.Unsurveyed)
 			switch d := deleted[row.Name]; {
 			case answered || c.asked[row.Name] || c.Volumes.Transfers.Open(row.Name) != nil:
 			case len(found) == 1:
@@ -46,19 +53,25 @@ func (c *Change) askAboutSnapshots() {
 				c.asked[row.Name] = true
 				c.Refuse(errs.Unavailable, row.Service, "the masters still look for snapshots of %s; try again in a moment, "+
 					"or pass --leave-data to start empty", row.Name)
-			case len(c.Volumes.Snapshots.Snapshots(row.Name)) > 0 || isAwaited(c.lookup(row.Name)) && !c.lookup(row.Name).External:
-				c.askToRestore(row, d, "although its earlier data has snapshots")
+			case c.Volumes.Snapshots.Has(source) || isAwaited(c.lookup(row.Name)) && !c.lookup(row.Name).External:
+				c.askToRestore(row, source, d, "although its earlier data has snapshots")
 			case returns && c.lookup(row.Name) == nil:
-				c.askToRestore(row, d, "which has been removed")
+				c.askToRestore(row, source, d, "which has been removed")
+			case doubt != "":
+				c.asked[row.Name] = true
+				c.askToStartEmpty(row.Service, row.Name, fmt.Sprintf("%s would start EMPTY in volume %s, which may have snapshots (%s)",
+					c.title(row), row.Name, doubt))
 			case d != nil:
 				c.Note("%s starts with a new volume %s; `mezzo volumes undelete %[2]s --replace` brings the deleted one back",
 					c.title(row), row.Name)
+			default:
+				empty = append(empty, row)
 			}
 			c.asked[row.Name] = c.asked[row.Name] || len(found) > 0 || deleted[row.Name] != nil
 		}
 		c.askAboutUnnamed(claims, unnamed)
 	}
-	c.warnOfOrphans(orphans, mounted)
+	c.askAboutOrphans(slices.DeleteFunc(orphans, func(name string) bool { return mounted[name] }), empty)
 }
 
 // askAboutUnnamed asks if a service returns with fewer unnamed volumes than it had; see state.Claim.IsUnnamed.
@@ -75,19 +88,54 @@ func (c *Change) askAboutUnnamed(claims *state.Claims, had int) {
 	}
 }
 
-// warnOfOrphans warns if a new project starts with empty volumes, and others that look like its own have only snapshots. Those
-// may be from before the volume got its alias.
-func (c *Change) warnOfOrphans(orphans []string, mounted map[string]bool) {
-	if len(mounted) == 0 || len(c.claimsOf(c.project())) > 0 {
-		return
-	}
+// anonymousAliases returns those of some volumes that a renamed service has kept as anonymous ones, by that alias. An agent creates an
+// anonymous volume under the name of its replica, so the snapshot is restored under the alias.
+func (c *Change) anonymousAliases(orphans []string) map[string]string {
+	sources := map[string]string{}
 	for _, name := range orphans {
-		if !mounted[name] && strings.HasPrefix(name, c.project()+"_") && c.Volumes.Snapshots.Has(name) {
-			c.Warn("volume %s has snapshots, and the file lacks it; if it has been renamed, mount it with `name: %[1]s`, "+
-				"or else the services start EMPTY", name)
-			return
+		for _, s := range c.Volumes.Snapshots.Snapshots(name) {
+			if _, replica := spec.AnonymousOwner(s.Alias); replica > 0 && !s.Former && !c.Volumes.Snapshots.Has(s.Alias) {
+				sources[s.Alias] = name
+			}
 		}
 	}
+	return sources
+}
+
+// askAboutOrphans asks if a new project starts with empty volumes, and others that look like its own have only snapshots from another
+// cluster. That cluster may have been lost between a rename and the next snapshot. It only warns of a volume that a user has removed.
+func (c *Change) askAboutOrphans(orphans []string, empty []state.Claim) {
+	if len(orphans) == 0 || len(c.claimsOf(c.project())) > 0 {
+		return
+	}
+	removed := ""
+	keeper := slices.IndexFunc(c.after, func(claims *state.Claims) bool { return claims.KeepsAnonymous })
+	for _, name := range orphans {
+		service := ""
+		if _, replica := spec.AnonymousOwner(name); len(empty) > 0 {
+			service = empty[0].Service
+		} else if replica > 0 && keeper >= 0 { // The file does not show the VOLUMEs of its images.
+			service = c.after[keeper].Service
+		}
+		switch {
+		case service == "" || !strings.HasPrefix(name, c.project()+"_") || !c.Volumes.Snapshots.Has(name):
+		case c.Volumes.Snapshots.OnlyFound(name):
+			c.askToStartEmpty(service, name, fmt.Sprintf("%s may start EMPTY: volume %s has snapshots, and the file lacks it. "+
+				"If it has been renamed, mount it with `name: %[2]s`", service, name))
+			return
+		case len(empty) > 0:
+			removed = cmp.Or(removed, name)
+		}
+	}
+	if removed != "" {
+		c.Warn("volume %s has snapshots, and the file lacks it; if it has been renamed, mount it with `name: %[1]s`, "+
+			"or else the services start EMPTY", removed)
+	}
+}
+
+// askToStartEmpty adds a question that has no way to keep the data.
+func (c *Change) askToStartEmpty(service, volume, text string) {
+	c.Ask(api.DataQuestion{Kind: api.StartsEmpty, Service: service, Volume: volume, Text: text, Leave: "start empty"})
 }
 
 // emptyRows returns the rows without data that a service gains, or for which it still waits. orphans has the names that have
@@ -121,24 +169,27 @@ func (c *Change) emptyRows(claims *state.Claims, orphans []string) []state.Claim
 	})
 }
 
-// askToRestore asks about a row that has had data, and has none. deleted is the latest deleted volume with that name, or nil. why ends
-// the question's sentence.
-func (c *Change) askToRestore(row state.Claim, deleted *state.Deleted, why string) {
+// askToRestore asks about a row that has had data, and has none. source is the name that its snapshots have. deleted is the latest
+// deleted volume with the row's name, or nil. why ends the question's sentence.
+func (c *Change) askToRestore(row state.Claim, source string, deleted *state.Deleted, why string) {
 	c.asked[row.Name] = true
 	q := api.DataQuestion{Kind: api.StartsEmpty, Service: row.Service, Volume: row.Name, Leave: "start empty"}
 	q.Text = fmt.Sprintf("%s would start EMPTY in volume %s, %s", c.title(row), row.Name, why)
-	request := api.TransferRequest{Kind: api.Restore, Volume: row.Name}
-	switch latest, usable := c.Volumes.Snapshots.Newest(row.Name); {
+	request := api.TransferRequest{Kind: api.Restore, Volume: source}
+	switch latest, usable := c.Volumes.Snapshots.Newest(source); {
 	case deleted != nil && c.Store.Cluster.Find(deleted.Volume.Place()) != nil:
-		request.Kind = api.Undelete
+		request.Kind, request.Volume = api.Undelete, row.Name
 		q.Keep = "bring back the volume that was deleted on " + deleted.Removed.UTC().Format(time.DateOnly)
-	case len(c.Volumes.Snapshots.Snapshots(row.Name)) == 0 && !isAwaited(c.lookup(row.Name)):
+	case !c.Volumes.Snapshots.Has(source) && !isAwaited(c.lookup(row.Name)):
+	case row.Global && source != row.Name:
+		q.Text += fmt.Sprintf(". To keep the data, first run `mezzo volumes restore %s --as %s --agent AGENT`", source, row.Name)
 	case row.Global:
 		q.Text += fmt.Sprintf(". To keep the data, first run `mezzo volumes restore %s --agent AGENT`", row.Name)
 	case usable:
+		q.Volume = source // The user must be allowed to read it.
 		q.Keep = fmt.Sprintf("restore snapshot %.12s of %s", latest.ID, latest.Time.UTC().Format(time.DateTime))
 	default:
-		q.Text += fmt.Sprintf(". None of them can be read now; see `mezzo volumes snapshots %s`", row.Name)
+		q.Text += fmt.Sprintf(". None of them can be read now; see `mezzo volumes snapshots %s`", source)
 	}
 	switch answer := c.Ask(q); answer {
 	case "":

@@ -60,6 +60,12 @@ type Usage struct{ Tasks []*usage.TaskUsage }
 // UsageInterval is how often the shell should send Usage.
 const UsageInterval = 15 * time.Second
 
+// Allocated has the unreserved resources that the tasks of all frameworks use, by agent ID. The core keeps the map, and only reads it.
+// It changes no decision, and only says whether a recovery would find room.
+type Allocated struct {
+	ByAgent map[string]resources.Quantities
+}
+
 // Quota has the tightest limits of the framework's role and its ancestors. Resources that it lacks are unlimited.
 type Quota struct {
 	Limit    map[string]resources.Scalar // by resource name
@@ -121,6 +127,7 @@ func (Agents) isEvent()          {}
 func (StillSilent) isEvent()     {}
 func (Usage) isEvent()           {}
 func (Quota) isEvent()           {}
+func (Allocated) isEvent()       {}
 func (Blocked) isEvent()         {}
 func (Refused) isEvent()         {}
 func (OperationResult) isEvent() {}

@@ -140,7 +140,7 @@ func worthShowing(t *state.Task) bool {
 	return !t.Stopping || len(t.Slot.Tasks) == 0 && hidesNothing
 }
 
-// WriteOff ends a task whose machine is known to be off. A command that must not run twice counts as failed.
+// WriteOff ends a lost task whose machine or volume a user has given up. A command that must not run twice counts as failed.
 func WriteOff(t *state.Task) {
 	if t.Version.Interruptible {
 		t.Abandon()

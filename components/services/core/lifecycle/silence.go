@@ -24,7 +24,7 @@ func noteSilence(s *state.Service) {
 			}
 			t.WasUnknown = t.Unknown()
 			scaledDown := sl.Retired && sl.Run == 0
-			if (t.Lost() || scaledDown) && t.AtMostOnce() {
+			if (t.Lost() || scaledDown) && (t.AtMostOnce() || t.MayHaveData()) {
 				s.Binders = append(s.Binders, t)
 			}
 		}

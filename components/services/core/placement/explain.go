@@ -3,7 +3,6 @@ package placement
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"mezzo/api/readable"
 	"mezzo/api/resources"
@@ -68,7 +67,13 @@ func (p *Placer) checkAll(r *request, n *state.Node) Reason {
 }
 
 func explainTwin(t *state.Task) string {
-	if t.InContact() {
+	switch {
+	case !t.AtMostOnce() && t.MayHaveData() && t.InContact():
+		return fmt.Sprintf("its earlier task is still stopping on %s, and may write to an anonymous volume", t.Host)
+	case !t.AtMostOnce() && t.MayHaveData():
+		return fmt.Sprintf("its task may have written to an anonymous volume on %s, which does not answer%s",
+			t.Host, volume.DescribeLease(t))
+	case t.InContact():
 		return fmt.Sprintf("its earlier task is still stopping on %s, and it runs at most once", t.Host)
 	}
 	return fmt.Sprintf("its task may still run on %s, which does not answer, and it runs at most once%s", t.Host, volume.DescribeLease(t))
@@ -81,12 +86,12 @@ func (p *Placer) explainAtVolume(r *request, v *state.Volume) Explanation {
 		return Explanation{Text: fmt.Sprintf("%s is on %s: %s", v.Title(), n.Host, cmp.Or(why.Text, lookingForRoom)), Pending: !why.Rejects()}
 	}
 	wayOn := "and does not start empty"
-	if s, ok := p.volumes.Snapshots.Newest(v.Name); ok && !s.Former {
+	successor := p.store.Cluster.Successor(v.Place())
+	if s, ok := p.volumes.Snapshots.Newest(v.Name); ok && !s.Former || v.Machine && successor != nil {
 		wayOn = "or for `mezzo recover " + v.Host + "`"
 	}
 	where := v.Host + ", which is away"
-	hasItsAddress := func(n *state.Node) bool { return n.Registered() && n.Host == v.Host && n.Port == v.Port }
-	if slices.ContainsFunc(p.store.Cluster.Sorted(), hasItsAddress) {
+	if successor != nil {
 		where = "the former disk of " + v.Host
 	}
 	return Explanation{Text: fmt.Sprintf("%s is on %s; the task waits for it, %s", v.Title(), where, wayOn)}

@@ -18,19 +18,33 @@ const followInterval = 30 * time.Second
 
 // Bring starts a restore or an undelete of a volume that has no data, unless that of another volume has included it.
 func (m *Mover) Bring(req api.TransferRequest, user string) {
-	if m.volumes.Transfers.Open(req.Volume) != nil || m.store.Lookup(req.Volume).HasData() {
+	if name := m.heirOf(req.Volume); m.volumes.Transfers.Open(name) != nil || m.store.Lookup(name).HasData() {
 		return
 	}
 	anyone := func(string) error { return nil }
 	if latest, ok := m.volumes.Snapshots.Newest(req.Volume); ok {
 		for _, other := range m.volumes.Snapshots.AtPoint(latest.Point) { // The user has agreed only for the volumes that wait.
-			v := m.store.Volumes[other.Volume]
+			v := m.store.Volumes[m.heirOf(other.Volume)]
 			req.Alone = req.Alone || v == nil || !v.Exists || v.HasData() || m.volumes.Transfers.Open(v.Name) != nil
 		}
 	}
 	if _, err := m.Start(m.store.Now, req, user, anyone, nil /* unanswered */); err != nil {
 		m.report(api.SeverityError, errs.Text(err), req.Volume)
 	}
+}
+
+// heirOf returns the volume that gets the snapshots of a name. That is the name itself, unless no volume has it, and a renamed service
+// waits for that data as an anonymous volume.
+func (m *Mover) heirOf(name string) string {
+	if m.store.HasVolume(name) {
+		return name
+	}
+	for _, s := range m.volumes.Snapshots.Snapshots(name) {
+		if v := m.store.Volumes[s.Alias]; v != nil && v.Exists && !v.HasData() {
+			return v.Name
+		}
+	}
+	return name
 }
 
 // followConstraints moves the volumes that follow their services, if a current version rules out their agent. That also takes a

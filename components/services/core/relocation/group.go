@@ -55,6 +55,7 @@ func (m *Mover) groupOf(names ...string) *group {
 			}
 			tasks[t.ID] = t
 		}
+		todo.Add(m.store.DownMates(v)...)
 		if sl := m.absentOwner(v); sl != nil {
 			g.slots = append(g.slots, sl)
 			todo.Add(sl.Volumes(sl.Service.Current)...)
@@ -190,8 +191,21 @@ func (g *group) whyHeld() string {
 	return ""
 }
 
-// whyBound returns why the group can't leave its agent, or "".
-func (g *group) whyBound() string {
+// newDisk returns the agent that replaces the source of a recovery or a restore, if the group belongs to that machine. Otherwise it
+// returns nil.
+func (g *group) newDisk(t *transfer.Transfer) *state.Node {
+	ofMachine := slices.ContainsFunc(g.members, func(v *state.Volume) bool { return v.Machine })
+	if !ofMachine || t.Kind != api.Recover && t.Kind != api.Restore {
+		return nil
+	}
+	return g.store.Cluster.Successor(t.From)
+}
+
+// whyBound returns why a transfer can't take the group to an agent, or "". n is nil for any other agent.
+func (g *group) whyBound(t *transfer.Transfer, n *state.Node) string {
+	if n != nil && n == g.newDisk(t) {
+		return ""
+	}
 	for _, v := range g.members {
 		if v.Machine {
 			return fmt.Sprintf("it belongs to the replica of a global service on %s; `mezzo volumes restore --as` makes a copy elsewhere", v.Host)
@@ -226,8 +240,10 @@ func (g *group) takeHostPaths(t *transfer.Transfer) {
 // whyApart returns which volume of the group would not be on an agent after a transfer to it, or "".
 func (g *group) whyApart(n *state.Node, t *transfer.Transfer) string {
 	names := t.Names()
+	mayJoin := t.Kind == api.Move && t.Stopped.IsZero() // Mover.Stop adds the further volumes of the source.
 	for _, v := range g.members {
-		if !slices.Contains(names, v.Name) && !v.IsHostPaths() && !v.On(n) {
+		follows := slices.Contains(names, v.Name) || mayJoin && g.store.Cluster.Same(v.Place(), t.From)
+		if !follows && !v.IsHostPaths() && !v.On(n) {
 			return fmt.Sprintf("%s must be beside it, and is on %s", v.Title(), v.Host)
 		}
 	}
@@ -241,10 +257,10 @@ func (g *group) whyNever(n *state.Node, t *transfer.Transfer) string {
 			return s.Name + " " + why.AboutService()
 		}
 	}
-	return cmp.Or(g.whyApart(n, t), g.whyBound())
+	return cmp.Or(g.whyApart(n, t), g.whyBound(t, n))
 }
 
-// whyNotOn returns why an agent can't take the group, or "". It does not know what other frameworks use.
+// whyNotOn returns why an agent can't take the group, or "". Only the dry run for a status counts what other teams use.
 func (g *group) whyNotOn(n *state.Node, t *transfer.Transfer, needs resources.Quantities) string {
 	if why := g.whyApart(n, t); why != "" {
 		return why
@@ -264,7 +280,7 @@ func (g *group) whyNotOn(n *state.Node, t *transfer.Transfer, needs resources.Qu
 	case n.Closed && len(needs) == 0: // Otherwise an offer must show that the team has room there.
 		return "reserved for other roles"
 	}
-	if why := g.whyBound(); why != "" {
+	if why := g.whyBound(t, n); why != "" {
 		return why
 	}
 	for _, sl := range g.slots {
@@ -272,7 +288,11 @@ func (g *group) whyNotOn(n *state.Node, t *transfer.Transfer, needs resources.Qu
 			return sl.Service.Name + " " + why.AboutService()
 		}
 	}
-	if short := n.Charge(needs).Minus(n.Total.Minus(n.Used).Minus(n.Charge(g.promised(n, t)))); len(short) > 0 {
+	free := n.Total.Minus(n.Used)
+	if g.assumedOff { // A real recovery learns this from the offers.
+		free = n.Total.Minus(n.Others).Minus(n.Used.Max(g.store.Cluster.Allocated[n.ID]))
+	}
+	if short := n.Charge(needs).Minus(free.Minus(n.Charge(g.promised(n, t)))); len(short) > 0 {
 		return "too little free " + short[0].Name
 	}
 	return ""

@@ -296,6 +296,15 @@ func (m *Mover) Resumed(t *transfer.Transfer) (why string, failed bool) {
 	return why, false
 }
 
+func (m *Mover) Unrecorded(t *transfer.Transfer) (name, failure string) {
+	for _, item := range t.Items {
+		if lacks, why := m.volumes.Snapshots.LacksFork(item.Name); lacks && t.Kind != api.Move {
+			return item.Name, why
+		}
+	}
+	return "", ""
+}
+
 var severities = map[api.TransferPhase]api.Severity{api.Done: api.SeveritySuccess, api.Aborted: api.SeverityError}
 
 func (m *Mover) Changed(t *transfer.Transfer) {

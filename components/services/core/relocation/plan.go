@@ -24,7 +24,10 @@ func forbid(t *transfer.Transfer, format string, args ...any) {
 // itemOf returns a volume as part of a move, with the size from its last snapshot.
 func (m *Mover) itemOf(v *state.Volume) transfer.Item {
 	last, _ := m.volumes.Snapshots.Newest(v.Name)
-	return transfer.Item{TransferVolume: api.TransferVolume{Name: v.Name, Bytes: last.Bytes}, ID: v.Data.ID, Doubtful: m.isDoubtful(v)}
+	return transfer.Item{
+		TransferVolume: api.TransferVolume{Name: v.Name, Bytes: last.Bytes},
+		ID:             v.Data.ID, Alias: v.LatestAlias(), Doubtful: m.isDoubtful(v),
+	}
 }
 
 // isDoubtful reports whether the agent may never have created a volume, so that a move may find it missing. It is false for
@@ -49,6 +52,14 @@ func restoreItem(name string, s api.Snapshot) transfer.Item {
 func (g *group) complete(t *transfer.Transfer, to *state.Node) *transfer.Transfer {
 	t.From, _ = g.Locate(t.From)
 	g.describe(t)
+	for i, item := range t.Items {
+		if v := g.store.Volumes[item.Name]; v != nil {
+			t.Items[i].Alias = v.LatestAlias()
+		}
+	}
+	if to == nil && t.Phase != api.Impossible {
+		to = g.newDisk(t)
+	}
 	if to != nil {
 		t.To, t.Fixed = to.Place(), true
 	}
@@ -68,7 +79,7 @@ func (g *group) complete(t *transfer.Transfer, to *state.Node) *transfer.Transfe
 			forbid(t, "task %s may still run on %s, which does not answer; if that machine is off, run `mezzo recover %[2]s`", task.ID, task.Host)
 		}
 	}
-	if why := g.whyBound(); why != "" && !t.InPlace() && t.From.Agent != "" {
+	if why := g.whyBound(t, to); why != "" && !t.InPlace() && t.From.Agent != "" {
 		forbid(t, "%s", why)
 	}
 	if t.Phase == api.Impossible {
@@ -133,6 +144,11 @@ func (g *group) planRecovery(v *state.Volume, empty bool, unanswered ...string) 
 	for _, item := range t.Items {
 		g.warnOfOldCopy(t, item)
 	}
+	for _, task := range g.tasks {
+		if s := task.Service(); !g.assumedOff && neverRestarts(task) {
+			t.Warnings = append(t.Warnings, describeNoRestart(s))
+		}
+	}
 	if !together {
 		t.Warnings = append(t.Warnings, "the snapshots of its volumes are from different times")
 	}
@@ -141,7 +157,13 @@ func (g *group) planRecovery(v *state.Volume, empty bool, unanswered ...string) 
 	if slices.ContainsFunc(lacking, func(name string) bool { return len(g.volumes.Snapshots.Snapshots(name)) > 0 }) {
 		none = "no snapshot of " + strings.Join(lacking, ", ") + " can be read now"
 	}
-	doubt := g.doubtOf(lacking, unanswered)
+	doubt := ""
+	if !g.assumedOff {
+		doubt = g.doubtOf(lacking, unanswered)
+		if why := g.doubtOf(t.Names()[:len(found)], nil); why != "" {
+			t.Warnings = append(t.Warnings, why)
+		}
+	}
 	none = cmp.Or(doubt, none)
 	switch {
 	case t.Phase == api.Impossible:
@@ -154,6 +176,9 @@ func (g *group) planRecovery(v *state.Volume, empty bool, unanswered ...string) 
 			"`mezzo volumes restore %[1]s --snapshot %.12[2]s --replace` takes the latest other one", other.Volume, other.ID)
 	case doubt != "" && !empty:
 		forbid(t, "%s; run `mezzo recover %s` when that store can be read", doubt, v.Host)
+	case len(lacking) > 0 && !empty && g.volumes.Snapshots.Searching():
+		forbid(t, "%s, as far as the restored masters know; start each machine that has joined since their backup. "+
+			"If all are up, `mezzo recover %s --empty` starts without that data", none, v.Host)
 	case len(lacking) > 0 && !empty:
 		forbid(t, "%s; `mezzo recover %s --empty` starts without that data", none, v.Host)
 	case len(lacking) > 0:
@@ -162,11 +187,37 @@ func (g *group) planRecovery(v *state.Volume, empty bool, unanswered ...string) 
 	return g.complete(t, nil)
 }
 
+// neverRestarts reports whether a task belongs to a service with `restart: "no"` that should still run.
+func neverRestarts(t *state.Task) bool {
+	return !t.Version.Interruptible && t.Version.Spec.Job == nil && !t.Stopping
+}
+
+func describeNoRestart(s *state.Service) string {
+	return fmt.Sprintf("%s has `restart: \"no\"`, and may have run halfway; `mezzo start %[1]s` runs it again", s.Title())
+}
+
 // doubtOf returns why one of some volumes may have a snapshot that the catalogue lacks, or "". unanswered is as for Start.
 func (m *Mover) doubtOf(names, unanswered []string) string {
 	for _, name := range names {
-		if why := cmp.Or(m.volumes.Snapshots.WhyUnlisted(name), cmp.Or(unanswered...)); why != "" {
+		if why := cmp.Or(m.volumes.Snapshots.WhyUnlisted(name), cmp.Or(unanswered...), m.whyUnasked(name)); why != "" {
 			return fmt.Sprintf("%.130s may have a snapshot that the masters don't know (%s)", name, why)
+		}
+	}
+	return ""
+}
+
+// whyUnasked names a machine that restored masters could not ask for the snapshots of a volume, or returns "".
+func (m *Mover) whyUnasked(name string) string {
+	v, k := m.store.Volumes[name], &m.store.Cluster
+	if v == nil || !m.volumes.Snapshots.Searching() {
+		return ""
+	}
+	for _, n := range k.Sorted() {
+		answers := func(other *state.Node) bool {
+			return other.Host == n.Host && other.Registered() && other.Verdict == state.Present
+		}
+		if !answers(n) && n.Host != v.Host && !m.volumes.Snapshots.Asked(name, n.Host) && !slices.ContainsFunc(k.Sorted(), answers) {
+			return n.Host + " has not answered since the restore of the masters"
 		}
 	}
 	return ""

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	api "mezzo/api/services"
+	"mezzo/api/services/spec"
 	"mezzo/components/services/core/state"
 	"mezzo/components/services/core/transfer"
 )
@@ -123,6 +124,9 @@ func (m *Mover) checkGroup(v *state.Volume) {
 	result := verdict{state: api.Protected}
 	if t.Phase == api.Planned {
 		g.promise(t)
+		if why := g.whyPathIsUnknown(); why != "" {
+			result = verdict{api.AtRisk, why}
+		}
 	} else {
 		result = verdict{api.AtRisk, fmt.Sprintf("`mezzo recover %s` would fail: %s", v.Host, t.Message)}
 	}
@@ -135,6 +139,20 @@ func (m *Mover) checkGroup(v *state.Volume) {
 			r.verdicts[name] = result
 		}
 	}
+}
+
+// whyPathIsUnknown names a path of the host that a service needs after a recovery, or returns "". The core can't look for it on other
+// machines, so it relies on the service's constraints.
+func (g *group) whyPathIsUnknown() string {
+	for _, s := range g.services() {
+		v := s.Current
+		i := slices.IndexFunc(v.Spec.Task.Mounts, func(m spec.Mount) bool { return m.Kind == spec.HostMount && !m.TimeZone() })
+		if i >= 0 && v.HostPaths != "" && len(v.Constraints) == 0 {
+			return fmt.Sprintf("%s reads the host's path %s, which other machines may lack; name those that have it in a constraint",
+				s.Title(), v.Spec.Task.Mounts[i].Source)
+		}
+	}
+	return ""
 }
 
 // awaitsFirstSnapshots reports whether some volumes of a plan lack a snapshot, and all of those will soon have their first.

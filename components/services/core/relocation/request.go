@@ -169,7 +169,7 @@ func (r requester) planRestore(to *state.Node) *transfer.Transfer {
 		r.Refuse(errs.NotFound, "", "volume %.130q has no snapshot that can be restored; `mezzo volumes snapshots` lists them", r.Volume)
 		return nil
 	}
-	t := &transfer.Transfer{Kind: api.Restore, Phase: api.Planned, Items: []transfer.Item{restoreItem(cmp.Or(r.As, r.Volume), s)}}
+	t := &transfer.Transfer{Kind: api.Restore, Phase: api.Planned, Items: []transfer.Item{restoreItem(cmp.Or(r.As, r.heirOf(r.Volume)), s)}}
 	if why := whyUnusable(s); why != "" {
 		forbid(t, "snapshot %s %s", s.ID, why)
 	}
@@ -189,7 +189,7 @@ func (r requester) planRestore(to *state.Node) *transfer.Transfer {
 		case why != "":
 			forbid(t, "the snapshot of volume %s from the same moment %s; --alone leaves it out", other.Volume, why)
 		default:
-			t.Items = append(t.Items, restoreItem(other.Volume, other))
+			t.Items = append(t.Items, restoreItem(r.heirOf(other.Volume), other))
 		}
 	}
 	if s.Former && r.store.Volumes[s.Volume] != nil {
@@ -323,7 +323,7 @@ func (r requester) planRecover() []*transfer.Transfer {
 	}
 	plan := r.planEach(func(v *state.Volume) bool { return silent(v.Place()) },
 		func(g *group, v *state.Volume) *transfer.Transfer { return g.planRecovery(v, r.Empty, r.unanswered...) })
-	found := len(plan) > 0
+	found := r.releaseUnreported(silent) || len(plan) > 0
 	for _, n := range r.store.Cluster.Sorted() {
 		if named(n.Place()) && n.State == state.Away && n.Verdict == state.Present {
 			r.Refuse(errs.Unavailable, "", "the leading master is new, and still waits for %s; try again", n.Host)
@@ -344,7 +344,7 @@ func (r requester) planRecover() []*transfer.Transfer {
 	return plan
 }
 
-// release gives up the at-most-once tasks of a lost machine that have no volume there, so that they start elsewhere.
+// release gives up the binding tasks of a lost machine that have no volume there, so that they start elsewhere.
 func (r requester) release(n *state.Node) {
 	var tasks []*state.Task
 	for t := range n.Tasks {
@@ -354,15 +354,52 @@ func (r requester) release(n *state.Node) {
 	for _, t := range tasks {
 		s := t.Service()
 		switch stays := slices.ContainsFunc(t.Volumes(), func(name string) bool { return r.store.Volumes[name].On(n) }); {
-		case s.OneOff != nil || t.Version.Spec.Global:
+		case s.OneOff != nil:
+		case t.Version.Spec.Global:
+			if !stays && t.AtMostOnce() {
+				r.Do(func() { lifecycle.WriteOff(t) })
+			}
 		case stays && !volume.MovesWithData(t) && t.Version.Interruptible:
 			r.Note("%s mounts paths of %s, and waits for it; a constraint can send it elsewhere", s.Title(), n.Host)
 		case !stays && t.Binding():
-			r.Note("%s needs no snapshot, and starts on another agent", s.Title())
+			r.Note("%s", describeRelease(t))
 			r.Do(func() { lifecycle.WriteOff(t) })
 		}
 	}
 	r.Plan.Notes = slices.Compact(r.Plan.Notes)
+}
+
+// describeRelease returns what follows when a recovery gives up a task that has no volume with data.
+func describeRelease(t *state.Task) string {
+	switch s := t.Service(); {
+	case neverRestarts(t):
+		return describeNoRestart(s)
+	case t.MayHaveData():
+		return describeEmptyStart(s)
+	default:
+		return s.Title() + " needs no snapshot, and starts on another agent"
+	}
+}
+
+func describeEmptyStart(s *state.Service) string {
+	return s.Title() + " has reported no data in its anonymous volumes, and starts empty on another agent"
+}
+
+// releaseUnreported lets the replicas start anywhere that wait for one of some lost machines. See state.SlotRecord.Unreported.
+func (r requester) releaseUnreported(lost func(volumes.Place) bool) (found bool) {
+	r.store.EachService(func(s *state.Service) {
+		for _, sl := range s.Slots {
+			if sl.Unreported.Agent != "" && lost(sl.Unreported) {
+				found = true
+				r.Note("%s", describeEmptyStart(s))
+				r.Do(func() {
+					sl.Edit().Unreported = volumes.Place{}
+					r.store.ReviveOffers()
+				})
+			}
+		}
+	})
+	return found
 }
 
 // CancelTransfer ends the open transfer with an ID, or that of a volume. allowed is as for Start.

@@ -1,6 +1,8 @@
 package replicas
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 
 	"mezzo/components/services/core/placement"
@@ -35,10 +37,13 @@ func (c *global) FitSlots() {
 	if stable := s.Stable(); stable != nil && s.Rollout.Held() {
 		v = stable
 	}
-	has := map[string]bool{}
+	has, anonymous := map[string]bool{}, anonymousNumbers(s)
 	s.RetireSlots(func(sl *state.Slot) bool {
 		n := k.Nodes[sl.Agent]
 		alive := sl.HasReachableTask()
+		if len(sl.Tasks) == 0 && isMisnumbered(sl, anonymous[n]) {
+			return true
+		}
 		has[sl.Agent] = true
 		if n != nil && placement.Misplaced(v, n) {
 			return s.Blocked() == ""
@@ -50,7 +55,7 @@ func (c *global) FitSlots() {
 	for _, n := range k.Sorted() {
 		if !has[n.ID] && n.State == state.Active && n.Listed && placement.Eligible(v, n) {
 			if numbers == nil {
-				numbers = newSlotNumbers(s, machines)
+				numbers = newSlotNumbers(s, machines, anonymous)
 			}
 			sl := s.AddSlot(numbers.next(n), n.ID)
 			if !s.Rollout.InProgress() { // A reboot may have ended the agent's earlier slot.
@@ -78,27 +83,52 @@ func isSuperseded(sl *state.Slot) bool {
 	})
 }
 
+// anonymousNumbers returns the lowest number of each agent's anonymous volumes, or else of those on its former disk.
+func anonymousNumbers(s *state.Service) map[*state.Node]int {
+	k := &s.Store.Cluster
+	own, former := map[*state.Node]int{}, map[*state.Node]int{}
+	s.Store.EachAnonymous(s.Project, s.Name, func(number int, v *state.Volume) {
+		if n := k.Successor(v.Place()); n != nil && v.Machine {
+			former[n] = cmp.Or(former[n], number)
+		} else if n := k.Home(v); n != nil {
+			own[n] = cmp.Or(own[n], number)
+		}
+	})
+	maps.Copy(former, own)
+	return former
+}
+
+// isMisnumbered reports whether a slot would miss the anonymous volumes of its agent, which have a number, or waits for those of
+// another agent. number is 0 if its agent has none.
+func isMisnumbered(sl *state.Slot, number int) bool {
+	s := sl.Service
+	if number == sl.Number || !s.Current.Spec.KeepsVolumes() {
+		return false
+	}
+	kept := sl.Kept(s.Current)
+	elsewhere := func(name string) bool {
+		home := s.Store.Cluster.Home(s.Store.Volumes[name])
+		return home.TakesTasks() && home.ID != sl.Agent
+	}
+	return len(kept) == 0 && number > 0 || slices.ContainsFunc(kept, elsewhere)
+}
+
 // slotNumbers chooses the numbers of new slots. The number of a slot names its anonymous volumes, so an agent with such volumes
 // gets theirs. Any other agent gets that of its per-replica volume if it is free, because programs see it.
 type slotNumbers struct {
 	service   *state.Service
 	machines  *volume.Machines
 	used      map[int]bool        // the numbers that slots have, or that next has returned
-	anonymous map[*state.Node]int // the lowest number of each agent's anonymous volumes
+	anonymous map[*state.Node]int // the result of anonymousNumbers
 	last      int                 // the highest number that next has considered for an agent without volumes
 }
 
-func newSlotNumbers(s *state.Service, machines *volume.Machines) *slotNumbers {
-	a := &slotNumbers{service: s, machines: machines, used: map[int]bool{}, anonymous: map[*state.Node]int{}}
+func newSlotNumbers(s *state.Service, machines *volume.Machines, anonymous map[*state.Node]int) *slotNumbers {
+	a := &slotNumbers{service: s, machines: machines, used: map[int]bool{}, anonymous: anonymous}
 	for _, sl := range s.Slots {
 		a.used[sl.Number] = a.used[sl.Number] || !sl.Retired
 	}
-	s.Store.EachAnonymous(s.Project, s.Name, func(number int, v *state.Volume) {
-		a.used[number] = true
-		if n := s.Store.Cluster.Home(v); n != nil && a.anonymous[n] == 0 {
-			a.anonymous[n] = number
-		}
-	})
+	s.Store.EachAnonymous(s.Project, s.Name, func(number int, _ *state.Volume) { a.used[number] = true })
 	return a
 }
 

@@ -68,6 +68,10 @@ type repository struct {
 	Partial bool `json:"partial,omitempty"`
 	// Owed is set from the search after a restore until a List has succeeded. No outage makes the catalog forget the repository then.
 	Owed bool `json:"owed,omitempty"`
+	// Awaited is like Owed for a repository that its store has named. It ends at that time at the latest.
+	Awaited time.Time `json:"awaited,omitzero"`
+	// Erasures counts the Erases that have failed.
+	Erasures int `json:"erasures,omitempty"`
 	// Sought is set from a scan until the next List has ended, with any result.
 	Sought bool `json:"sought,omitempty"`
 	// Damages counts how often damage was found since a new snapshot was last verified. A new snapshot can share damaged data
@@ -76,8 +80,12 @@ type repository struct {
 	Trouble trouble `json:"trouble,omitzero"` // of its upkeep
 	Moving  trouble `json:"moving,omitzero"`  // of the move of its snapshots off a drained agent
 
-	doubted bool // a Prune has met damage, and no List has shown yet that the Prune still deleted its snapshots
+	doubted bool      // a Prune has met damage, and no List has shown yet that the Prune still deleted its snapshots
+	seen    time.Time // when a Take or a List has last succeeded, or else when this leader first looked at it
 }
+
+// expected reports whether the repository may have snapshots that the catalog lacks, so that no failure makes the catalog forget it.
+func (r *repository) expected(now time.Time) bool { return r.Owed || now.Before(r.Awaited) }
 
 // entry is one snapshot.
 type entry struct {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"mezzo/api/lazy"
 	"mezzo/api/volumes"
 )
 
@@ -18,7 +17,8 @@ import (
 //	      ╲
 //	       (5) ── 6 ── 7    the data descends from 7, 6, 2 and 1; the snapshots 3 and 4 are discarded
 //
-// A move makes no fork. Each snapshot stores the latest fork before it, so a List brings the forks to a new cluster.
+// A move makes no fork. Each snapshot stores the latest fork before it, and the volume's alias, so a List brings both to a new cluster.
+// Until a snapshot has them, the repositories would mislead that cluster. So one is due at once, also without a schedule.
 
 const (
 	maxForks    = 32      // of one catalog; it forgets the oldest
@@ -34,13 +34,10 @@ type fork struct {
 // concerns reports whether the fork may be in the history of the data with an ID.
 func (f fork) concerns(id string) bool { return f.Data.ID == id || f.Data.ID == "" || id == "" }
 
-var aliasPattern = lazy.Regexp(`^\w[\w.-]{0,199}$`)
-
 // validDescent reports whether the numbers and names of a snapshot that an agent has reported are within their bounds.
 func validDescent(s volumes.Snapshot) bool {
 	numbers := []int64{s.Sequence, s.Fork.From, s.Fork.To}
-	validAlias := s.Alias == "" || aliasPattern().MatchString(s.Alias)
-	return validAlias && max(len(s.Data.ID), len(s.Parent)) <= volumes.MaxIDBytes &&
+	return volumes.Alias{Name: s.Alias}.Valid() && max(len(s.Data.ID), len(s.Parent)) <= volumes.MaxIDBytes &&
 		slices.Min(numbers) >= 0 && slices.Max(numbers) < maxSequence
 }
 
@@ -79,6 +76,37 @@ func (cat *catalog) nextDescent() volumes.Descent {
 		d.Fork = cat.Forks[i].Fork
 	}
 	return d
+}
+
+// lacksFork reports whether other masters would restore a snapshot that the present volume has discarded.
+func (cat *catalog) lacksFork() bool {
+	if len(cat.Forks) == 0 || cat.volume() == nil {
+		return false
+	}
+	newest := cat.first(wanted)
+	return newest != nil && newest.Sequence < cat.Forks[0].To && cat.Forks[0].concerns(cat.presentID()) && !cat.ancestor(newest)
+}
+
+// lacksAlias reports whether the volume has snapshots that other masters would not find under the name in its file. v may be nil.
+func (cat *catalog) lacksAlias(v *volume) bool {
+	alias := cat.controller.cluster.NameInFile(cat.name)
+	if alias == cat.name || v == nil || isOff(v.policy) {
+		return false
+	}
+	own := cat.all(func(e *entry) bool { return wanted(e) && cat.ancestor(e) })
+	return len(own) > 0 && !slices.ContainsFunc(own, func(e *entry) bool { return e.Alias == alias })
+}
+
+// misleads reports whether the repositories need a new snapshot to describe the volume rightly. v may be nil.
+func (cat *catalog) misleads(v *volume) bool { return cat.lacksFork() || cat.lacksAlias(v) }
+
+// LacksFork reports whether no snapshot has recorded a volume's latest restore yet, although that has discarded later ones. failure
+// is the error of the last try.
+func (c *Controller) LacksFork(volume string) (lacks bool, failure string) {
+	if cat := c.catalogs[volume]; cat != nil && cat.lacksFork() {
+		return true, cat.Trouble.Error
+	}
+	return false, ""
 }
 
 // presentID returns the ID of the volume that has the catalog's name, or else of the last one that had it. It is empty if it is unknown.
@@ -141,8 +169,11 @@ func (c *Controller) Installed(volume, source string) {
 		cat.adoptRestored(v, restored)
 	default: // It is empty, or has the snapshot of another name.
 		cat.beginVolume(v)
-		return
+		if source == "" || v.Data.ID == "" {
+			return
+		}
 	}
+	cat.Trouble = trouble{}
 	cat.addFork(f)
 	cat.save()
 }

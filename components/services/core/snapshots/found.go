@@ -1,6 +1,8 @@
 package snapshots
 
 import (
+	"fmt"
+
 	"mezzo/api/volumes"
 	"mezzo/internal/sorted"
 )
@@ -19,7 +21,7 @@ func (c *Controller) Found(store volumes.Store, names []string, again bool) (err
 		cat.addRepository(store)
 		r := cat.repository(keyOf(store))
 		if unknown := !r.Listed && len(cat.in(r)) == 0; unknown || again {
-			r.Listed, r.Sought, r.Trouble = false, true, trouble{}
+			r.Listed, r.Sought, r.Trouble, r.Awaited = false, true, trouble{}, cat.now().Add(searchFor)
 			cat.save()
 		}
 	}
@@ -33,8 +35,8 @@ func (c *Controller) Unlisted() (reasons []string) {
 	for _, name := range sorted.Keys(c.catalogs) {
 		cat := c.catalogs[name]
 		for _, r := range cat.Repositories {
-			if cat.unlisted(r) && len(reasons) < most {
-				reasons = append(reasons, r.Trouble.Error)
+			if why := cat.whyUnlisted(r); why != "" && len(reasons) < most {
+				reasons = append(reasons, why)
 			}
 		}
 	}
@@ -45,15 +47,26 @@ func (c *Controller) Unlisted() (reasons []string) {
 func (c *Controller) WhyUnlisted(volume string) string {
 	if cat := c.catalogs[volume]; cat != nil {
 		for _, r := range cat.Repositories {
-			if cat.unlisted(r) && !sameMachine(r.Store, cat.volume()) {
-				return r.Trouble.Error
+			if why := cat.whyUnlisted(r); why != "" && !sameMachine(r.Store, cat.volume()) {
+				return why
 			}
 		}
 	}
 	return ""
 }
 
-// unlisted reports whether the catalog has no snapshot of a repository, and has failed to list it.
-func (cat *catalog) unlisted(r *repository) bool {
-	return !r.Listed && r.Trouble.Error != "" && len(cat.in(r)) == 0
+// whyUnlisted returns why the catalog can't list a repository of which it has no snapshot, or "".
+func (cat *catalog) whyUnlisted(r *repository) string {
+	switch {
+	case r.Listed || len(cat.in(r)) > 0:
+		return ""
+	case r.expected(cat.now()) && !cat.controller.reachable(r.Store):
+		return fmt.Sprintf("can't list the snapshots of %s on %s, which does not answer", cat.name, r.Store.Host)
+	}
+	return r.Trouble.Error
+}
+
+// OnlyFound reports whether a name has snapshots, and these masters have never had a volume with that name.
+func (c *Controller) OnlyFound(volume string) bool {
+	return c.Has(volume) && c.catalogs[volume].Created.IsZero()
 }

@@ -33,6 +33,18 @@ func (c *Controller) setSearch(x *search) {
 	c.search = x
 }
 
+// Searching reports whether the masters were restored lately, so that a machine may have snapshots that the catalogs lack.
+func (c *Controller) Searching() bool { return c.search != nil }
+
+// Asked reports whether the search has added the repository of a volume on a machine.
+func (c *Controller) Asked(volume, host string) bool {
+	cat := c.catalogs[volume]
+	if cat == nil || c.search == nil {
+		return false
+	}
+	return slices.ContainsFunc(c.search.Stores[:min(cat.Asked, len(c.search.Stores))], func(s volumes.Store) bool { return s.Host == host })
+}
+
 // extendSearch adds the agents that answer for the first time, or ends the search.
 func (s *syncPass) extendSearch() {
 	c, x := s.controller, s.controller.search
@@ -45,6 +57,9 @@ func (s *syncPass) extendSearch() {
 	}
 	if !s.waitUntil(x.Until) {
 		c.setSearch(nil)
+		return
+	}
+	if len(c.catalogs) == 0 { // Only Searching needs the record.
 		return
 	}
 	known := map[string]bool{}

@@ -147,7 +147,7 @@ func (cat *catalog) endTake(r *repository, st *step, i int, s volumes.Snapshot) 
 	}
 	cat.addEntry(e)
 	cat.Trouble, cat.Soon = trouble{}, false
-	r.Trouble.Retry = time.Time{}
+	r.Trouble.Retry, r.seen = time.Time{}, cat.now()
 	cat.report(api.SeverityInfo, "snapshot %s of %s is in %s; the writers paused for %s", short(s.ID), cat.name, where(r.Store),
 		s.Pause.Round(time.Millisecond))
 }
@@ -249,12 +249,12 @@ func (cat *catalog) failUpkeep(r *repository, step volumes.Step, report volumes.
 	for _, q := range cat.open(verb) {
 		q.Error = r.Trouble.Error
 	}
-	if step.Erase != nil {
+	if step.Erase != nil { // The List that follows resets Trouble.
 		r.Listed = false
+		r.Erasures++
 	}
 	const tries = 5
-	awaited := r.Owed && report.Failure == volumes.Unreachable
-	if len(cat.in(r)) == 0 && r.Trouble.Count >= tries && !awaited {
+	if len(cat.in(r)) == 0 && max(r.Trouble.Count, r.Erasures) >= tries && !r.expected(cat.now()) {
 		cat.dropRepository(r)
 	}
 }
@@ -314,7 +314,7 @@ func (cat *catalog) reconcile(r *repository, found []volumes.Snapshot) {
 			cat.markDamaged(e, "its manifest is missing or damaged")
 		}
 	}
-	r.Listed, r.Owed = true, false
+	r.Listed, r.Owed, r.Awaited, r.seen = true, false, time.Time{}, cat.now()
 	if added > 0 {
 		cat.report(api.SeverityInfo, "the catalogue gains %s of %s from %s", snapshotsText(added), cat.name, where(r.Store))
 	}

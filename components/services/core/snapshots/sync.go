@@ -31,7 +31,7 @@ const (
 
 // Flush starts the steps that are due, and returns when it wants to be called again. Zero means never. The agents must be known.
 func (c *Controller) Flush() (wake time.Time) {
-	if c.suspended || c.fallback == nil && len(c.rules.byKey)+len(c.catalogs) == 0 {
+	if c.suspended || c.idle() {
 		return time.Time{}
 	}
 	now := c.cluster.Now()
@@ -48,6 +48,12 @@ func (c *Controller) Flush() (wake time.Time) {
 	s.run()
 	c.changed, c.synced, c.wake = false, now, s.wake
 	return c.wake
+}
+
+// idle reports whether a sync pass has nothing to do. After a restore, even a volume without a policy may have snapshots.
+func (c *Controller) idle() bool {
+	unused := c.fallback == nil && len(c.rules.byKey)+len(c.catalogs) == 0
+	return unused && c.search == nil && (!c.paused || len(c.view().names) == 0)
 }
 
 // syncPass is one visit of all catalogs.
@@ -246,8 +252,8 @@ type due struct {
 func (s *syncPass) dueGroups(names []string) (all []due) {
 	for _, name := range names {
 		cat, v := s.controller.catalogs[name], s.volumes[name]
-		asked := cat.snapshotAsked()
-		wants := asked || v.scheduled()
+		asked, misleads := cat.snapshotAsked(), cat.misleads(v)
+		wants := asked || misleads || v.scheduled()
 		if !wants || !s.readable(v) || s.busy(name) {
 			continue
 		}
@@ -256,7 +262,13 @@ func (s *syncPass) dueGroups(names []string) (all []due) {
 		}
 		if asked {
 			all = append(all, due{group: v.group})
-		} else if at := cat.dueAt(v); !s.waitUntil(at) && !s.waitFor(&cat.Trouble) {
+			continue
+		}
+		at := s.now
+		if !misleads {
+			at = cat.dueAt(v)
+		}
+		if !s.waitUntil(at) && !s.waitFor(&cat.Trouble) {
 			all = append(all, due{v.group, at})
 		}
 	}

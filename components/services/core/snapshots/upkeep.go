@@ -13,6 +13,9 @@ const (
 	// The newest snapshot of a volume is read back as a whole once in checkNewest, and each other one once in checkOthers.
 	checkNewest = 24 * time.Hour
 	checkOthers = 30 * 24 * time.Hour
+	// relistAfter is how long a protected volume relies on a repository without a sign that it still exists. It is longer than an
+	// hour, so that hourly snapshots need no further step.
+	relistAfter = 70 * time.Minute
 	// maxScanned limits the agents that one scan asks.
 	maxScanned = 64
 	// maxIdle limits the repositories of a catalog that are out of reach, and have no snapshot that is wanted.
@@ -25,6 +28,7 @@ func (s *syncPass) upkeep(cat *catalog) {
 		return
 	}
 	s.planChecks(cat)
+	s.planList(cat)
 	s.forgetIdle(cat)
 	for _, next := range []func(*catalog, *repository) volumes.Step{listStep, s.moveStep, verifyStep, s.deleteStep} {
 		for _, r := range cat.Repositories {
@@ -71,11 +75,26 @@ func (s *syncPass) planChecks(cat *catalog) {
 	cat.save()
 }
 
+// planList has the repository of a protected volume listed again, because somebody may have deleted it.
+func (s *syncPass) planList(cat *catalog) {
+	r := cat.repository(cat.Current)
+	if r == nil || !r.Listed || !s.volumes[cat.name].active() {
+		return
+	}
+	if r.seen.IsZero() || r.seen.After(s.now) {
+		r.seen = s.now
+	}
+	if !s.waitUntil(r.seen.Add(relistAfter)) {
+		r.Listed = false
+		cat.save()
+	}
+}
+
 // forgetIdle forgets unreachable repositories that have no wanted snapshot. It keeps up to maxIdle, unless they are empty.
 func (s *syncPass) forgetIdle(cat *catalog) {
 	idle := 0
 	for _, r := range slices.Backward(slices.Clone(cat.Repositories)) {
-		if s.controller.reachable(r.Store) || r.Owed {
+		if s.controller.reachable(r.Store) || r.expected(s.now) {
 			continue
 		}
 		entries := cat.in(r)

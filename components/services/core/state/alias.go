@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
 	"mezzo/internal/sorted"
 )
 
@@ -36,6 +37,21 @@ func (st *Store) Aliases() (all [][]string) {
 		}
 	}
 	return all
+}
+
+// LatestAlias returns the alias that the volume's agent stores, because other masters may not know it. It may be empty.
+func (v *Volume) LatestAlias() (alias volumes.Alias) {
+	if len(v.Aliases) == 0 {
+		return alias
+	}
+	alias.Name = cmp.Or(v.Mounted, v.Aliases[len(v.Aliases)-1])
+	if _, replica := spec.AnonymousOwner(alias.Name); replica > 0 {
+		alias.Target = v.Target
+	}
+	if !alias.Valid() {
+		return volumes.Alias{}
+	}
+	return alias
 }
 
 // AddAlias lets a name lead to the volume. A volume that has the name now must have no data, and is forgotten.

@@ -147,6 +147,44 @@ func (st *Store) DownClaims(project string) (all []*Claims) {
 	return all
 }
 
+// DownMates returns the own names of the volumes that a service which is down mounts together with a volume of its project.
+func (st *Store) DownMates(v *Volume) (names []string) {
+	for _, c := range st.DownClaims(v.Project) {
+		switch number, mounted := c.numberOf(v); {
+		case !mounted || c.Global:
+		case number == 0:
+			for _, row := range st.Expand(c) {
+				names = append(names, row.Name)
+			}
+		default:
+			for _, m := range c.Mounts {
+				if m.Kind == spec.VolumeMount {
+					names = append(names, spec.ForSlot(m.Source, number))
+				}
+			}
+			if c.KeepsAnonymous {
+				names = append(names, st.anonymous[spec.AnonymousStem(c.Project, c.Service)][number]...)
+			}
+		}
+	}
+	return st.ResolveAll(names)
+}
+
+// numberOf returns Claim.Replica of the row that leads to a volume.
+func (c *Claims) numberOf(v *Volume) (number int, mounted bool) {
+	for _, name := range v.Names() {
+		for _, m := range c.Mounts {
+			if number := spec.SlotOf(m.Source, name); m.Kind == spec.VolumeMount && (number > 0 || m.Source == name) {
+				return number, true
+			}
+		}
+		if stem, number := spec.AnonymousOwner(name); number > 0 && c.KeepsAnonymous && stem == spec.AnonymousStem(c.Project, c.Service) {
+			return number, true
+		}
+	}
+	return 0, false
+}
+
 func (st *Store) addDownClaims(c *Claims) {
 	if st.downClaims[c.Project] == nil {
 		st.downClaims[c.Project] = map[string]*Claims{}

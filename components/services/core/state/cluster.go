@@ -33,6 +33,8 @@ type Cluster struct {
 	Silent    []*Node // the nodes whose field silence is set
 	Unheard   []*Node // the nodes that were away in the last list of agents, with a verdict other than Present; sorted by ID
 	Quota     event.Quota
+	// Allocated is that of the last event.Allocated. All teams share the map.
+	Allocated map[string]resources.Quantities
 	// Growing has the tasks whose resize waits for an offer of their agent.
 	Growing map[*Task]bool
 	// Strays has the live tasks that the records lack, by the IDs of agent and task. No set is empty.
@@ -64,6 +66,7 @@ type Node struct {
 	State   NodeState
 	drained bool                 // the last list of agents had its drain; State may be newer
 	Total   resources.Quantities // at least what it has ever offered
+	Others  resources.Quantities // the part of Total that is reserved for other roles
 	HasGPUs bool                 // Total has some
 	// DiskMB and Closed are the results of roomFor.
 	DiskMB int64
@@ -181,6 +184,7 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		n.noteDrain(state == Draining)
 		n.Total = Plain(a.GetTotalResources())
 		n.DiskMB, n.Closed = roomFor(st.Config.Role, a.GetTotalResources())
+		n.Others = reservedForOthers(st.Config.Role, a.GetTotalResources())
 		sameDisk := n.Listed && n.Disk == a.GetDiskId()
 		n.Disk, n.Listed = a.GetDiskId(), true
 		n.HasGPUs = n.Total.Get("gpus") > 0
@@ -336,6 +340,16 @@ func ReservedForOther(role string, r *v1.Resource) bool {
 		owner = stack[len(stack)-1].GetRole()
 	}
 	return owner != "*" && owner != "" && !resources.Within(role, owner)
+}
+
+func reservedForOthers(role string, total []*v1.Resource) resources.Quantities {
+	var others []*v1.Resource
+	for _, r := range total {
+		if ReservedForOther(role, r) {
+			others = append(others, r)
+		}
+	}
+	return Plain(others)
 }
 
 // roomFor returns the disk of an agent that a role may use. closed is set if all its CPUs, or all its disk, are reserved for others.

@@ -12,6 +12,8 @@ import (
 type Inventory struct {
 	byAgent map[string][]Copy // no list is empty
 	byName  map[string][]Copy // by the name of the volume; sorted by agent and name
+	// anonymous has the keys of byName that are names of anonymous volumes.
+	anonymous anonymousIndex
 	// dropped has the copies that are known to be gone, until a report of their agent lacks them.
 	dropped map[string][]Copy
 }
@@ -76,9 +78,11 @@ func (x *Inventory) add(agent string, all []Copy) {
 	}
 	if x.byAgent == nil {
 		x.byAgent, x.byName, x.dropped = map[string][]Copy{}, map[string][]Copy{}, map[string][]Copy{}
+		x.anonymous = anonymousIndex{}
 	}
 	x.byAgent[agent] = all
 	for _, c := range all {
+		x.anonymous.add(c.Volume())
 		list := x.byName[c.Volume()]
 		later := slices.IndexFunc(list, func(other Copy) bool { return other.At.Agent > agent })
 		if later < 0 {
@@ -93,6 +97,7 @@ func (x *Inventory) remove(agent string) {
 		rest := slices.DeleteFunc(slices.Clone(x.byName[c.Volume()]), func(other Copy) bool { return other.At.Agent == agent })
 		if x.byName[c.Volume()] = rest; len(rest) == 0 {
 			delete(x.byName, c.Volume())
+			x.anonymous.remove(c.Volume())
 		}
 	}
 	delete(x.byAgent, agent)
@@ -103,6 +108,9 @@ func (x *Inventory) Of(volume string) []Copy { return x.byName[volume] }
 
 // Names returns the names of the volumes that have a copy, sorted.
 func (x *Inventory) Names() []string { return sorted.Keys(x.byName) }
+
+// Anonymous returns the names of a service's anonymous volumes that have a copy, by replica. The caller must not change the result.
+func (x *Inventory) Anonymous(stem string) map[int][]string { return x.anonymous[stem] }
 
 // Live returns the copy on a disk that a task would mount under a name.
 func (x *Inventory) Live(volume string, at volumes.Place) (Copy, bool) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
@@ -20,7 +21,7 @@ func (st *Store) Load(records map[string][]byte) error {
 	st.Cluster.wasAwaiting = st.Cluster.awaiting
 	// Each kind refers only to the kinds before it.
 	err := EachRecord(records, st.loadRecord,
-		"abandoned", "tag", "origin", "project", "volume", "alias", "deleted", "claims", "service", "version", "run", "slot")
+		"abandoned", "removed", "tag", "origin", "project", "volume", "alias", "deleted", "claims", "service", "version", "run", "slot")
 	if err != nil {
 		return err
 	}
@@ -70,6 +71,15 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 		var agent string
 		err := json.Unmarshal(data, &agent)
 		st.Cluster.Abandoned[name] = agent
+		return err
+	case "removed":
+		var at time.Time
+		err := json.Unmarshal(data, &at)
+		if key := kind + "/" + name; st.Paused() && !at.Before(st.Config.Restored) {
+			st.removed[key] = true
+		} else {
+			st.Journal.Put(key, nil)
+		}
 		return err
 	case "tag":
 		t := &tag{}

@@ -29,6 +29,12 @@ func (t *Task) Remember(outcome api.Outcome) {
 	r.Ran[t.Version.command()] = outcome
 }
 
+// hasFailedForGood reports whether the slot has given up after a command that only a user may repeat.
+func (sl *Slot) hasFailedForGood() bool {
+	failed := func(v *Version) bool { return v.Template == sl.Template && sl.Ran[v.command()] == api.GaveUp }
+	return sl.Done == api.GaveUp && slices.ContainsFunc(sl.Service.Versions, failed)
+}
+
 // EarlierEnd returns Slot.Done for a slot that returns to a version. asked is set if a user has named this rollback: then a
 // task that an update has stopped starts again, because it is probably a server.
 func (sl *Slot) EarlierEnd(v *Version, asked bool) api.Outcome {

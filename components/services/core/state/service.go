@@ -235,6 +235,19 @@ func (s *Service) Halted() bool { return s.Stopped() || !s.Removed && s.Rollout.
 // Held reports whether the service must keep its tasks, because the records may be older than they are.
 func (s *Service) Held() bool { return s.Store.Paused() || s.Frozen != "" }
 
+// KeepsTasks is like Held, but false if a user has stopped the service since the restore.
+func (s *Service) KeepsTasks() bool {
+	return s.Held() && (!s.Stopped() || s.StoppedAt.Before(s.Store.Config.Restored))
+}
+
+// removedKey names a record that exists during the pause after a restore, if a user has removed the service. It has the time.
+func removedKey(project, name string) string { return "removed/" + project + "/" + name }
+
+// RemovedInPause reports whether a user has removed a service since the restore, and has not submitted it again.
+func (st *Store) RemovedInPause(project, name string) bool {
+	return st.removed[removedKey(project, name)] && !st.Service(project, name).Exists()
+}
+
 // Blocked returns why the service may launch no task, or "".
 func (s *Service) Blocked() string {
 	if s.Store.Paused() && s.independentOfBackup() {
@@ -327,6 +340,10 @@ func (s *Service) SetCurrent(v *Version) {
 func (s *Service) MarkRemoved() {
 	r := s.Edit()
 	r.Removed, r.RemovedAt = true, s.Store.Now
+	if key := removedKey(s.Project, s.Name); s.Store.Paused() && s.OneOff == nil { // An agent may still return with a task of it.
+		s.Store.removed[key] = true
+		s.Store.Journal.Put(key, s.RemovedAt)
+	}
 	s.DependencyStatus = DependencyStatus{}
 	s.SetWaiting(false)
 	for _, v := range s.Volumes {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	api "mezzo/api/services"
+	"mezzo/api/volumes"
 	"mezzo/components/services/core/restart"
 	"mezzo/components/services/core/sizing"
 )
@@ -26,6 +27,8 @@ type SlotRecord struct {
 	Left string `json:"left,omitempty"`
 	// Interruption is set from the loss of a task with its machine until the slot's next task runs, if the service has dependencies.
 	Interruption Interruption `json:"interruption,omitzero"`
+	// Unreported is the agent on which a task that MayHaveData has ended without a last report, until the slot's next task runs.
+	Unreported volumes.Place `json:"unreported,omitzero"`
 	// Reserved is the size of its latest task.
 	Reserved sizing.Size `json:"reserved,omitzero"`
 
@@ -204,11 +207,13 @@ func (sl *Slot) Stranded() bool {
 	return len(sl.Tasks) > 0 && !slices.ContainsFunc(sl.Tasks, func(t *Task) bool { return t.Node.Verdict < Missing })
 }
 
-// Twin returns the task that the slot's next task would duplicate, if the service forbids a second copy. Otherwise it returns nil.
-// That task is lost, or it still stops after the service was scaled down or renamed.
+// Twin returns the task that the slot's next task would duplicate, if the service forbids a second copy or that task MayHaveData.
+// Otherwise it returns nil. That task is lost, or it still stops after the service was scaled down, renamed or given another mode.
 func (sl *Slot) Twin() *Task {
 	for _, t := range sl.Service.Binders {
-		precedes := t.Slot.Retired && (t.Slot.Number == sl.Number || sl.Run != 0)
+		otherMode := (t.Slot.Agent == "") != (sl.Agent == "")
+		sameReplica := sl.Agent == "" && (t.Slot.Number == sl.Number || sl.Run != 0)
+		precedes := t.Slot.Retired && (otherMode || sameReplica)
 		if t.Slot == sl || t.Service() != sl.Service || precedes {
 			return t
 		}

@@ -75,6 +75,7 @@ type Store struct {
 
 	aliases       map[string]*Volume            // by alias
 	unusedAliases map[string]string             // the own names, by the aliases of removed volumes
+	removed       map[string]bool               // by removedKey; empty after the pause
 	renumbered    map[*Slot]bool                // the slots with an entry of Numbers that differs from their own number
 	downClaims    map[string]map[string]*Claims // by project and service; no inner map is empty
 	origins       map[string][]api.Origin       // by project; they outlive it while it has volumes
@@ -125,6 +126,7 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 		Releases:      noReleases{},
 		aliases:       map[string]*Volume{},
 		unusedAliases: map[string]string{},
+		removed:       map[string]bool{},
 		renumbered:    map[*Slot]bool{},
 		downClaims:    map[string]map[string]*Claims{},
 		origins:       map[string][]api.Origin{},

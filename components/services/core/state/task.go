@@ -229,7 +229,7 @@ func (t *Task) SetEnd(last v1.TaskState, message string) {
 
 // Stop kills the task, unless its service must keep its tasks.
 func (t *Task) Stop(why string) {
-	if t.Stopping || t.Service().Held() && !t.Slot.Retired {
+	if t.Stopping || t.Service().KeepsTasks() && !t.Slot.Retired {
 		return
 	}
 	if t.Spec().OneShot() {

@@ -60,7 +60,7 @@ func TestAtMostOnceLastsWhileItsVersionMayLaunch(t *testing.T) {
 	x.expect("in a run of the old version", ofRun.AtMostOnce(), true)
 	ofRun.Slot.Retire()
 	x.expect("after that run", ofRun.AtMostOnce(), false)
-	x.expect("a global service can't move", x.run(x.up("mon", global, once), "a").AtMostOnce(), false)
+	x.expect("a global service may come back as a replicated one", x.run(x.up("mon", global, once), "a").AtMostOnce(), true)
 	x.expect("a one-off job has its own rules", x.run(x.oneOff("j", once), "a").AtMostOnce(), false)
 }
 

@@ -93,7 +93,7 @@ func (t *Task) Lost() bool { return t.Unreachable() || t.Node.Verdict >= Missing
 // mayRunTwice reports whether a second copy of the task may start while its agent is missing.
 func (t *Task) mayRunTwice() bool {
 	s, own := t.Service(), t.Version.Spec
-	hasData := len(t.Version.Volumes) > 0 || t.Kept != ""
+	hasData := len(t.Version.Volumes) > 0 || t.Kept != "" || t.MayHaveData()
 	if s.OneOff != nil || hasData || t.AtMostOnce() {
 		return false
 	}
@@ -109,11 +109,28 @@ func (t *Task) AtMostOnce() bool {
 	stable := s.Stable()
 	byStable := s.Rollout.Held() && stable != nil && stable.atMostOnce
 	byRun := t.Slot.Run != 0 && !t.Slot.Retired && t.Version.atMostOnce
-	return s.Current.atMostOnce || byStable || byRun
+	return s.Current.atMostOnce || byStable || byRun || t.bindsOtherMode()
+}
+
+// bindsOtherMode reports whether the task must end before its service, which runs at most once, starts in the other mode.
+func (t *Task) bindsOtherMode() bool {
+	own, current := t.Version.Spec, t.Service().Current.Spec
+	if own.Global { // By the time that a user replaces the service, its slot would be gone.
+		return own.Job == nil && own.AtMostOnce != nil && *own.AtMostOnce
+	}
+	return t.Version.atMostOnce && current.Global && current.IsAtMostOnce()
 }
 
 // Binding reports whether a lost task must be remembered until it is known to have ended, because no other may run beside it.
-func (t *Task) Binding() bool { return len(t.Version.Writes) > 0 || t.Kept != "" || t.AtMostOnce() }
+func (t *Task) Binding() bool {
+	return len(t.Version.Writes) > 0 || t.Kept != "" || t.MayHaveData() || t.AtMostOnce()
+}
+
+// MayHaveData reports whether the task may make its first write to an anonymous volume at any moment, or may have made it unseen. Its
+// replica must not start elsewhere then. That of a global service never does.
+func (t *Task) MayHaveData() bool {
+	return t.Unwritten && t.Kept == "" && t.Slot.Agent == "" && t.Service().Current.Spec.KeepsVolumes()
+}
 
 // Movable reports whether the task can be replaced on another agent by one of a version.
 func (t *Task) Movable(v *Version) bool {

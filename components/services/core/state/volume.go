@@ -148,11 +148,14 @@ func (v *Volume) MarkUsersDirty() {
 	}
 }
 
-// RetryUsers lets the services that mount the volume start at once. Their tasks may have failed for lack of it.
+// RetryUsers lets the services that mount the volume start at once. Their tasks may have failed for lack of it. It repeats no command
+// that has run.
 func (v *Volume) RetryUsers() {
 	for _, s := range SortedServices(v.Users) {
 		for _, sl := range s.Slots {
-			sl.Retry()
+			if !sl.hasFailedForGood() {
+				sl.Retry()
+			}
 		}
 		s.MarkDirty()
 	}
@@ -198,6 +201,9 @@ func (st *Store) EnsureMounted(by *Version, name, project string) *Volume {
 	}
 	return st.EnsureVolume(name, project)
 }
+
+// HasRoomForVolume reports whether the team is below MaxVolumes.
+func (st *Store) HasRoomForVolume() bool { return len(st.Volumes)+len(st.Trash) < MaxVolumes }
 
 // HasVolume reports whether the core knows a volume.
 func (st *Store) HasVolume(name string) bool { return st.Lookup(name) != nil }
@@ -272,6 +278,30 @@ func (k *Cluster) Find(p volumes.Place) *Node {
 		}
 	}
 	return own
+}
+
+// Replaces reports whether an agent has the address of a place, but another disk, and no agent elsewhere has that place's disk. The
+// address proves nothing, so this is only a reason to wait for a user.
+func (k *Cluster) Replaces(n *Node, p volumes.Place) bool {
+	sameAddress := n.Host == p.Host && (n.Port == p.Port || n.Port == 0 || p.Port == 0)
+	if !sameAddress || !n.Registered() || p.Is(n.Place()) {
+		return false
+	}
+	home := k.Find(p)
+	return home == nil || home.Host == n.Host && !home.TakesTasks() // The master may list the former agent for a while.
+}
+
+// Successor returns the agent that Replaces a place, or nil.
+func (k *Cluster) Successor(p volumes.Place) *Node {
+	if k.Find(p).TakesTasks() {
+		return nil
+	}
+	for _, n := range k.Sorted() {
+		if n.TakesTasks() && k.Replaces(n, p) {
+			return n
+		}
+	}
+	return nil
 }
 
 // Same reports whether two places are one machine.

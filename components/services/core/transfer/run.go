@@ -211,10 +211,12 @@ func (r run) beginRound() bool {
 				from = scratch(t, item.Name)
 			}
 			add(t.To, volumes.Step{Fetch: &volumes.Fetch{From: from, Snapshot: item.Snapshot, Volume: item.Name}})
-		case t.Kind == api.Return:
-			add(t.To, volumes.Step{Install: &volumes.Install{Volume: item.Name, Aside: item.Snapshot, Generation: s.Generation, ID: item.ID}})
 		default:
-			add(t.To, volumes.Step{Install: &volumes.Install{Volume: item.Name, Snapshot: item.Snapshot, Generation: s.Generation, ID: item.ID}})
+			in := &volumes.Install{Volume: item.Name, Snapshot: item.Snapshot, Generation: s.Generation, ID: item.ID, Alias: item.Alias}
+			if t.Kind == api.Return {
+				in.Snapshot, in.Aside = "", item.Snapshot
+			}
+			add(t.To, volumes.Step{Install: in})
 		}
 	}
 	r.save(t)
@@ -397,8 +399,8 @@ func (r run) resume() {
 	t := r.t
 	why, failed := r.world.Resumed(t)
 	switch {
-	case why == "":
-		r.end(api.Done, "")
+	case why == "" || !t.Ready.IsZero():
+		r.finish()
 	case failed || r.dueOrRequeue(t.State.Since.Add(resumeLimit)):
 		why = fmt.Sprintf("the data is on %s, but %s. The scheduler keeps trying; `mezzo logs` shows more", t.To.Host, why)
 		if name := t.Items[0].Name; t.Kind == api.Move {
@@ -409,6 +411,23 @@ func (r run) resume() {
 		r.end(api.Aborted, why)
 	default:
 		r.say(why)
+	}
+}
+
+// finish ends a transfer whose services are ready, once its result would survive the loss of the masters.
+func (r run) finish() {
+	t := r.t
+	volume, failure := r.world.Unrecorded(t)
+	switch {
+	case volume == "":
+		r.end(api.Done, "")
+	case failure != "" || r.dueOrRequeue(cmp.Or(t.Ready, r.now).Add(resumeLimit)):
+		r.end(api.Done, fmt.Sprintf("no snapshot of %s records this yet (%s); until one does, "+
+			"other masters would restore the discarded data", volume, cmp.Or(failure, "it is under way")))
+	case t.Ready.IsZero():
+		t.Ready = r.now
+		r.say("the services are ready; a snapshot of " + volume + " records the change")
+		r.save(t)
 	}
 }
 

@@ -99,12 +99,14 @@ func (w *world) Locate(p volumes.Place) (volumes.Place, Presence) {
 	return p, w.presence[p.Host]
 }
 
-func (w *world) Check(*Transfer) string          { return w.answers["check"] }
-func (w *world) Runs(*Transfer) bool             { return w.answers["idle"] == "" }
-func (w *world) JobDeadline(*Transfer) time.Time { return time.Time{} }
-func (w *world) Waits(*Transfer) string          { return w.answers["waits"] }
-func (w *world) Generation(*Transfer) int64      { return 0 }
-func (w *world) Commit(*Transfer)                { w.logf("commit") }
+func (w *world) Check(*Transfer) string                { return w.answers["check"] }
+func (w *world) Runs(*Transfer) bool                   { return w.answers["idle"] == "" }
+func (w *world) JobDeadline(*Transfer) time.Time       { return time.Time{} }
+func (w *world) Waits(*Transfer) string                { return w.answers["waits"] }
+func (w *world) Generation(*Transfer) int64            { return 0 }
+func (w *world) Commit(*Transfer)                      { w.logf("commit") }
+func (w *world) Unrecorded(*Transfer) (string, string) { return "", "" }
+
 func (w *world) Resumed(*Transfer) (string, bool) {
 	return w.answers["unready"], w.answers["failed"] != ""
 }

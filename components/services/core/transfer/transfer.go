@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -24,6 +25,8 @@ type Item struct {
 	Store volumes.Store `json:"store,omitzero"` // has the snapshot
 	// ID is the volumes.Identity.ID of the new copy. If it is empty, the agent reports it later.
 	ID string `json:"data_id,omitempty"`
+	// Alias is stored with the new copy.
+	Alias volumes.Alias `json:"alias,omitzero"`
 	// Doubtful is set in a move if no task was seen running with the volume, so that its agent may never have created it.
 	Doubtful bool `json:"doubtful,omitempty"`
 	// Installed is set once the target has reported that the new copy is the volume.
@@ -54,6 +57,7 @@ type Transfer struct {
 	Started   time.Time `json:"started,omitzero"`   // zero in a plan
 	Stopped   time.Time `json:"stopped,omitzero"`   // when it began to stop tasks
 	Committed time.Time `json:"committed,omitzero"` // when the volumes changed
+	Ready     time.Time `json:"ready,omitzero"`     // when its services were ready again, if it has had to wait after that
 	Ended     time.Time `json:"ended,omitzero"`     // zero while it is active
 }
 
@@ -176,7 +180,7 @@ func (t *Transfer) Show() api.Transfer {
 		out.TotalBytes += s.report.TotalBytes
 	}
 	if t.Phase == api.Done && len(t.Stops) > 0 && !t.Stopped.IsZero() {
-		out.DowntimeSeconds = t.Ended.Sub(t.Stopped).Seconds()
+		out.DowntimeSeconds = cmp.Or(t.Ready, t.Ended).Sub(t.Stopped).Seconds()
 	}
 	return out
 }
@@ -230,6 +234,9 @@ type World interface {
 	Commit(*Transfer)
 	// Resumed returns why the services are not ready yet, and whether they have failed.
 	Resumed(*Transfer) (why string, failed bool)
+	// Unrecorded returns a volume whose repositories don't know yet that the transfer has discarded snapshots, or "". failure is
+	// set if the snapshot that records this has failed.
+	Unrecorded(*Transfer) (volume, failure string)
 	// Changed reports a new phase.
 	Changed(*Transfer)
 

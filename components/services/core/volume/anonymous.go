@@ -21,7 +21,8 @@ import (
 // spec.AnonymousName). Only the agent knows which ones a task has, and reports them in the task's statuses:
 //
 //	unwritten   the core has no record, and the replica can move. But the task may write at any moment, so it stops before
-//	            its replacement starts. Its last status then says whether it has.
+//	            its replacement starts. Its last status then says whether it has. Without that status, the replica waits for
+//	            the machine, or for `mezzo recover`.
 //	written     the core adds an ordinary volume, which pins the replica. It outlives the replica, like any other.
 
 // DisposableKey is how a user declares the anonymous volumes of a service disposable.
@@ -82,7 +83,7 @@ func RecordAnonymous(t *state.Task, reported []labels.Volume, live bool) {
 	}
 	noteOrigins(t, kept, live)
 	t.SetKept(kept)
-	t.Update(func(r *state.TaskRecord) { r.Unwritten = unwritten })
+	t.Update(func(r *state.TaskRecord) { r.Unwritten = unwritten && live })
 }
 
 // noteOrigins sets Volume.FromImage for the volumes that a task has reported, and clears it for those that it runs without.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/volumes"
 	"mezzo/components/services/core/effect"
@@ -26,7 +27,7 @@ func TaskLaunched(t *state.Task) (all []effect.Volume) {
 			return
 		}
 		mount.Existing = v.Exists || mayHaveLostData(v, t)
-		mount.DataClaim = labels.DataClaim{Name: name, Data: v.Data, Create: !mount.Existing}
+		mount.DataClaim = labels.DataClaim{Name: name, Data: v.Data, Alias: v.LatestAlias(), Create: !mount.Existing}
 		if slices.Contains(writes, name) {
 			mount.Writers = listWriters(t, v)
 		}
@@ -84,6 +85,9 @@ func mayHaveLostData(v *state.Volume, t *state.Task) bool {
 // TaskRuns records that a task runs, which proves that its volumes are on its agent.
 func TaskRuns(t *state.Task) {
 	store := t.Store()
+	if t.Slot.Unreported.Agent != "" {
+		t.Slot.Edit().Unreported = volumes.Place{}
+	}
 	for _, name := range t.Volumes() {
 		v := store.Volumes[name]
 		if movedAway(v, t) {
@@ -106,9 +110,14 @@ func TaskRuns(t *state.Task) {
 	}
 }
 
-// TaskEnded frees the volumes of an ended task from its agent, if it is certain that they have no data.
+// TaskEnded frees the volumes of an ended task from its agent, if it is certain that they have no data. It keeps the
+// replica there if the task may have written to an anonymous volume unseen.
 func TaskEnded(t *state.Task, cause restart.Cause) {
 	store := t.Store()
+	givenUp := t.State == v1.TaskState_TASK_GONE_BY_OPERATOR || t.Lease > 0 && t.Unknown()
+	if t.MayHaveData() && !givenUp {
+		t.Slot.Edit().Unreported = t.Place()
+	}
 	for _, name := range t.Volumes() {
 		v := store.Volumes[name]
 		switch {

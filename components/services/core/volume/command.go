@@ -71,10 +71,19 @@ func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
 	default:
 		p.Do(func() {
 			for _, t := range lost {
-				t.Abandon()
+				m.giveUp(t)
 			}
 			m.discard(v)
 		})
+	}
+}
+
+// giveUp ends a lost task whose volume a user has given up. A one-off job then has an unknown result, and gets no retry.
+func (m *Manager) giveUp(t *state.Task) {
+	if t.Service().OneOff != nil {
+		t.Abandon()
+	} else {
+		m.writeOff(t)
 	}
 }
 
@@ -131,7 +140,7 @@ func (m *Manager) Use(now time.Time, cmd api.Command, at volumes.Place) (api.Pla
 	}
 	p.Do(func() {
 		for _, t := range lost {
-			t.Abandon()
+			m.giveUp(t)
 		}
 		m.Transfers.Spare(cmd.Volume, at)
 		m.store.DropUnusedAliases(func(alias, _ string) bool { return alias == cmd.Volume })

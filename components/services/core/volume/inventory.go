@@ -5,8 +5,10 @@ import (
 	"slices"
 
 	api "mezzo/api/services"
+	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
 	"mezzo/components/services/core/state"
+	"mezzo/internal/sorted"
 )
 
 // Agents report the copies that they hold. The core compares each with the record that has its name:
@@ -17,14 +19,77 @@ import (
 //	has no ID, as from 0.1.0     is on its disk                         takes the copy's identity
 //	has an ID                    has that ID, and a later generation    follows it: the records are from a backup
 //
-// It lists any other copy for the user, and never deletes one.
+// It lists any other copy for the user, and never deletes one. It also learns the aliases that its records lack.
 
 // SetInventory records what an agent holds.
 func (m *Manager) SetInventory(at volumes.Place, copies []volumes.Copy) {
 	m.store.Inventory.Set(at, copies)
+	stems := map[string]bool{} // of the anonymous volumes without a record
 	for _, c := range copies {
 		if v := m.store.Volumes[c.Name]; v != nil {
 			m.Compare(v)
+		} else if stem, _ := spec.AnonymousOwner(c.Name); stem != "" {
+			stems[stem] = true
+		}
+		m.recallAlias(state.Copy{Copy: c, At: at})
+	}
+	if len(stems) > 0 {
+		m.store.EachService(func(s *state.Service) {
+			if stems[s.Stem] {
+				s.MarkDirty()
+			}
+		})
+	}
+}
+
+// recallAlias gives a volume the alias that one of its copies has, unless that name leads elsewhere. It adds a record if necessary.
+func (m *Manager) recallAlias(c state.Copy) {
+	st, alias := m.store, c.Alias.Name
+	isFree := func(name string) bool { return st.Resolve(name) == name }
+	if alias == "" || st.HasVolume(alias) || !isFree(alias) || !isFree(c.Name) {
+		return
+	}
+	_, replica := spec.AnonymousOwner(alias)
+	if !slices.Contains(m.Found(c.Name), c) || len(m.Found(alias)) > 0 || replica > 0 && c.Alias.Target == "" {
+		return
+	}
+	v := st.Volumes[c.Name]
+	if v == nil && st.HasRoomForVolume() {
+		v = st.EnsureVolume(c.Name, "")
+		r := v.Edit()
+		r.Unclaimed, r.Foreign = true, true
+	}
+	if v == nil || len(v.Aliases) >= state.MaxAliases {
+		return
+	}
+	// An agent may only name the data that it has itself.
+	if v.Agent != "" && !v.Place().Is(c.At) || v.Data.ID != "" && v.Data.ID != c.Data.ID {
+		return
+	}
+	if replica > 0 {
+		v.Edit().Target = c.Alias.Target
+	}
+	v.AddAlias(alias)
+}
+
+// TakeAnonymous adds the anonymous volumes of a service that agents have, and that no task will report. Otherwise their replicas
+// would start empty elsewhere. It leaves a replica alone while that has a task.
+func (m *Manager) TakeAnonymous(s *state.Service) {
+	st := m.store
+	byReplica := st.Inventory.Anonymous(s.Stem)
+	if len(byReplica) == 0 || s.Removed || s.Held() || !s.Current.Spec.KeepsVolumes() {
+		return
+	}
+	busy := map[int]bool{}
+	for _, sl := range s.Slots {
+		busy[sl.Number] = busy[sl.Number] || len(sl.Tasks) > 0
+	}
+	for _, number := range sorted.Keys(byReplica) {
+		for _, name := range byReplica[number] {
+			known := st.HasVolume(name) || st.Resolve(name) != name || m.Transfers.Open(name) != nil
+			if !busy[number] && !known && len(m.Found(name)) > 0 && st.HasRoomForVolume() {
+				st.EnsureVolume(name, s.Project).Edit().Machine = s.Current.Spec.Global
+			}
 		}
 	}
 }

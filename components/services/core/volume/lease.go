@@ -56,7 +56,7 @@ func NextStep(t *state.Task) string {
 	switch _, ok := t.LeaseEnd(); {
 	case ok:
 		return "it is replaced when its lease has run out"
-	case t.Version.Spec.Task.WritesToShare() || MovesWithData(t):
+	case t.Version.Spec.Task.WritesToShare() || MovesWithData(t) || t.MayHaveData():
 		return fmt.Sprintf("if that machine is off, run `mezzo recover %s`", t.Host)
 	}
 	return ""

@@ -12,6 +12,8 @@ import (
 
 // The volumes of a global service belong to machines. The replica on a disk gets the volume on that disk, whatever the numbers of
 // its slot and its agent's ID are. So no slot ever changes its number, and none gets the data of another machine.
+//
+// A machine with a new disk keeps its claim on the volume of its former disk. Its replica waits until a user recovers or removes that.
 
 // Machines finds the per-replica volumes of one global service by their agents.
 type Machines struct {
@@ -21,8 +23,9 @@ type Machines struct {
 }
 
 type machineVolumes struct {
-	on    map[*state.Node][]int // the numbers of the volumes on each registered agent
-	taken map[int]bool          // the numbers that have a volume, a slot or snapshots
+	on     map[*state.Node][]int // the numbers of the volumes on each registered agent
+	former map[*state.Node]int   // the highest number of the volumes on each agent's former disks
+	taken  map[int]bool          // the numbers that have a volume, a slot or snapshots
 
 	searched bool        // crowded is known
 	crowded  *state.Node // see Machines.crowded
@@ -38,12 +41,14 @@ func (x *Machines) of(source string) *machineVolumes {
 		return found
 	}
 	store := x.service.Store
-	found := &machineVolumes{on: map[*state.Node][]int{}, taken: map[int]bool{}}
+	found := &machineVolumes{on: map[*state.Node][]int{}, former: map[*state.Node]int{}, taken: map[int]bool{}}
 	x.sources[source] = found
 	for _, number := range store.NumbersOf(source) {
 		v := store.Lookup(spec.ForSlot(source, number))
 		found.taken[number] = v.Agent != "" || v.Exists
-		if n := store.Cluster.Home(v); n != nil {
+		if n := store.Cluster.Successor(v.Place()); n != nil && v.Machine && v.HasData() {
+			found.former[n] = number
+		} else if n := store.Cluster.Home(v); n != nil {
 			found.on[n] = append(found.on[n], number)
 		}
 	}
@@ -69,9 +74,12 @@ func (x *Machines) of(source string) *machineVolumes {
 }
 
 // NumbersOn returns the numbers of the volumes with a name that the replica on an agent could get. Those that have belonged to the
-// machine come before any that a user has moved there.
+// machine come before any that a user has moved there, and those before the one on its former disk.
 func (x *Machines) NumbersOn(source string, n *state.Node) []int {
 	all := x.of(source).on[n]
+	if number := x.of(source).former[n]; len(all) == 0 && number > 0 {
+		return []int{number}
+	}
 	own := slices.DeleteFunc(slices.Clone(all), func(number int) bool {
 		v := x.service.Store.Lookup(spec.ForSlot(source, number))
 		return v == nil || !v.Machine
@@ -147,7 +155,8 @@ func hasVolume(sl *state.Slot, source string, n *state.Node) bool {
 	number := sl.Numbers[source]
 	v := sl.Service.Store.Lookup(spec.ForSlot(source, number))
 	mounts := func(t *state.Task) bool { return slices.Contains(t.Version.Own, source) }
-	return number > 0 && (v == nil || v.Agent == "" || v.On(n) || slices.ContainsFunc(sl.Tasks, mounts))
+	here := v == nil || v.Agent == "" || v.On(n) || sl.Service.Store.Cluster.Replaces(n, v.Place())
+	return number > 0 && (here || slices.ContainsFunc(sl.Tasks, mounts))
 }
 
 // WhyUnnumbered returns why the slot of a global service has no volume for a mount of a version yet, or "".

@@ -22,12 +22,13 @@ type Manager struct {
 	Snapshots *snapshots.Controller
 	Transfers *transfer.Tracker // nil until LoadTransfers
 	store     *state.Store
+	writeOff  func(*state.Task) // is lifecycle.WriteOff
 }
 
 // NewManager returns a Manager with the policies and the snapshots of records.
 //
 // Errors: errs.Corrupt.
-func NewManager(store *state.Store, records map[string][]byte) (*Manager, error) {
+func NewManager(store *state.Store, writeOff func(*state.Task), records map[string][]byte) (*Manager, error) {
 	controller, err := snapshots.New(snapshotCluster{store}, records, store.Paused())
 	if err != nil {
 		return nil, err
@@ -35,7 +36,7 @@ func NewManager(store *state.Store, records map[string][]byte) (*Manager, error)
 	store.AgentsListed.Watch(controller.Changed)
 	store.AgentsChanged.Watch(controller.Changed)
 	store.VolumesChanged.Watch(controller.Changed)
-	m := &Manager{Snapshots: controller, store: store}
+	m := &Manager{Snapshots: controller, store: store, writeOff: writeOff}
 	store.VolumeEmpty = m.Compare
 	return m, nil
 }

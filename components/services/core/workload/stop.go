@@ -29,7 +29,7 @@ func Start(s *state.Service) {
 func reconcileHalted(s *state.Service) {
 	s.Counts = state.ReplicaCounts{}
 	waits := waitsForStopped(s)
-	if !waits && !s.Held() {
+	if !waits && !s.KeepsTasks() {
 		kindOf(s).Interrupt("stopped")
 	}
 	for _, sl := range s.Slots {
