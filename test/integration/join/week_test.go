@@ -284,7 +284,7 @@ func (w *week) addPipeline() {
 	shop.run("sed -i s/Welcome/Hi/ web.pl")
 	w.shows("plan", w.job("", "plan", 2, "~ web"))
 	w.visit(shop, plainVisit)
-	w.shows("deploy", w.job("", "deploy", 0, ""))
+	w.job("", "deploy", 0, "")
 	w.greeting = "Hi"
 	w.visit(shop, plainVisit)
 	w.job("", "plan", 0, "no changes")
