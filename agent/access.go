@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"mezzo/access"
+	"mezzo/access/authority"
 	"mezzo/access/guard"
 	"mezzo/access/store"
 	"mezzo/access/token"
@@ -49,18 +51,32 @@ func newGuard(c Config, d Deps, key token.ContainerKey) (*guard.Guard, error) {
 
 // blobServer returns the handler with which other machines reach their repositories on this agent. It accepts only tickets.
 func blobServer(disk *diskWatch, d Deps, g *guard.Guard) http.Handler {
-	return blobstore.NewServer(disk.blobs, func(w http.ResponseWriter, r *http.Request, name repository.Name) bool {
+	return blobstore.NewServer(disk.blobs, func(w http.ResponseWriter, r *http.Request, name repository.Name) blobstore.Permit {
+		var holders []string
 		var err error
 		if d.TokenKeys != nil {
-			err = token.CheckTicket(d.TokenKeys(), r.Header.Get(repository.TicketHeader), name.String(), d.Identity().Machine.ID, time.Now())
+			ticket := r.Header.Get(repository.TicketHeader)
+			holders, err = token.CheckTicket(d.TokenKeys(), ticket, name.String(), d.Identity().Machine.ID, time.Now())
 		} else if g.Requires(access.Read) || g.Requires(access.Write) {
 			err = errors.New("this agent has no certificate, so it can't check who stores snapshots on it: see docs/operation/closing.md")
 		}
-		if err != nil {
+		permit := func() error { return checkHolders(d.Identity, holders) }
+		if err = cmp.Or(err, permit()); err != nil {
 			g.Forbid(w, r, "%s", errs.Text(err))
+			return nil
 		}
-		return err == nil
+		return permit
 	})
+}
+
+// checkHolders returns an errs.Forbidden if one of the machines that may have a ticket is revoked.
+func checkHolders(identity func() *authority.Identity, holders []string) error {
+	for _, id := range holders {
+		if identity().Revoked(authority.Machine{Kind: authority.Agent, ID: id}) {
+			return fmt.Errorf("the ticket was given to machine %s, which is revoked: %w", id, errs.Forbidden)
+		}
+	}
+	return nil
 }
 
 // mirrorDialer returns a dialer whose streams keep m up to date. It returns dial itself if m is nil.

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"mezzo/api/mesos/v1/master"
 	"mezzo/api/repository"
 	"mezzo/cli"
 )
@@ -44,6 +45,31 @@ func TestKeyIsKeptOnlyAfterItWasWritten(t *testing.T) {
 		r := executeWith(t, cli.Deps{Stdout: out}, strings.Fields("repository key "+c.flags+" --master="+server.Listener.Addr().String())...)
 		if err := out.Close(); err != nil || confirmed.Load() != c.kept || c.path == file && r.err != nil {
 			t.Errorf("%+v: confirmed: %t; %v, %v, %s", c, confirmed.Load(), err, r.err, r.stderr)
+		}
+	}
+}
+
+// TestRevocationNamesTheCredentials checks that an admin learns what a revocation can't end, and the commands that end it.
+func TestRevocationNamesTheCredentials(t *testing.T) {
+	const keys, earlier = `"keys":[{"fingerprint":"5a"}]`, `"earlier":[{"url":"s3://old","endpoint":"https://a"}]`
+	const setOld = "  mezzo repository set s3://old --endpoint=https://a --access-key=NEW\n"
+	for _, c := range []struct{ kind, status, flags, want string }{
+		{"agent", `{"bucket":{"url":"s3://new","region":"r"},` + earlier + `}`, "",
+			setOld + "  mezzo repository set s3://new --region=r --access-key=NEW\n"},
+		{"agent", `{` + earlier + `}`, "--output=json", setOld + "  mezzo repository unset\n"},
+		{"agent", `{` + keys + `}`, "", "is revoked\nIt can't reach the snapshots on other agents"},
+		{"master", `{` + keys + `}`, "", "mezzo repository key --import"},
+		{"agent", `broken`, "", "Can't tell where snapshots go"},
+	} {
+		cluster, mux := newCluster(t), http.NewServeMux()
+		cluster.set(master.Call_REVOKE_MACHINE, `{"type":"REVOKE_MACHINE","revoke_machine":{"machine":{"id":"u7","kind":"`+c.kind+`"}}}`)
+		mux.Handle("/", cluster.server.Config.Handler)
+		mux.HandleFunc("GET "+repository.Path, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.status) })
+		server := httptest.NewServer(mux)
+		r := executeWith(t, cli.Deps{}, strings.Fields("authority revoke u7 "+c.flags+" --master="+server.Listener.Addr().String())...)
+		server.Close()
+		if r.err != nil || !strings.Contains(r.stdout+r.stderr, c.want) || c.flags != "" && !json.Valid([]byte(r.stdout)) {
+			t.Errorf("%s: got %+v, want %q", c.status, r, c.want)
 		}
 	}
 }

@@ -16,12 +16,14 @@ import (
 // pass for the other.
 type ticketClaims struct {
 	jwt.RegisteredClaims
-	Repository string `json:"repository"`
+	Repository string   `json:"repository"`
+	Holders    []string `json:"holders,omitempty"` // release 0.1.0 neither sets nor checks it
 }
 
 // SignTicket returns a ticket that opens one repository of snapshots, on the machines with these IDs, until the given time.
-func SignTicket(key ed25519.PrivateKey, repository string, machines []string, expires time.Time) (string, error) {
-	claims := ticketClaims{jwt.RegisteredClaims{Audience: machines, ExpiresAt: jwt.NewNumericDate(expires)}, repository}
+// holders has the IDs of the machines that may get the ticket. It is empty for a ticket that the leader keeps.
+func SignTicket(key ed25519.PrivateKey, repository string, machines, holders []string, expires time.Time) (string, error) {
+	claims := ticketClaims{jwt.RegisteredClaims{Audience: machines, ExpiresAt: jwt.NewNumericDate(expires)}, repository, holders}
 	text, err := jwt.NewWithClaims(jwt.SigningMethodEdDSA, claims).SignedString(key)
 	if err != nil {
 		return "", fmt.Errorf("sign a ticket: %w", err)
@@ -30,16 +32,18 @@ func SignTicket(key ed25519.PrivateKey, repository string, machines []string, ex
 }
 
 // CheckTicket returns an errs.Invalid unless one of the keys has signed a ticket for this repository on this machine.
-func CheckTicket(keys []ed25519.PublicKey, text, repository, machine string, now time.Time) error {
+// The caller must also refuse the ticket once one of its holders is revoked.
+func CheckTicket(keys []ed25519.PublicKey, text, repository, machine string, now time.Time) (holders []string, _ error) {
 	for _, key := range keys {
 		var claims ticketClaims
 		err := parse(text, &claims, jwt.SigningMethodEdDSA, key, now)
 		if errors.Is(err, errExpired) {
-			return fmt.Errorf("the ticket for this repository has expired; compare the clocks of masters and agents: %w", errs.Invalid)
+			return nil, fmt.Errorf("the ticket for this repository has expired; compare the clocks of masters and agents: %w", errs.Invalid)
 		}
 		if err == nil && claims.ExpiresAt != nil && claims.Repository == repository && slices.Contains(claims.Audience, machine) {
-			return nil
+			return claims.Holders, nil
 		}
 	}
-	return fmt.Errorf("this needs a ticket from the masters for this repository on this machine; people use `mezzo volumes`: %w", errs.Invalid)
+	return nil, fmt.Errorf("this needs a ticket from the masters for this repository on this machine; people use `mezzo volumes`: %w",
+		errs.Invalid)
 }

@@ -152,6 +152,9 @@ func authorityRevokeCommand(d cmdutil.Deps) *cobra.Command {
 certificates. Its agent becomes UNREACHABLE, and frameworks start its tasks elsewhere. A master
 loses its vote in the replicated log first.
 
+Agents refuse it the snapshots that they store. Only you can replace the credentials of a
+bucket on S3, so the command prints those steps.
+
 The machine can join again only with a join token. If it may have seen one, replace it with
 ` + "`mezzo token rotate`" + `. A master also knows the key of the authority: after the theft of a
 master, use ` + "`mezzo authority rotate --notice=0s`" + `.
@@ -172,12 +175,14 @@ by its whole ID, which is the common name (CN) in its certificate.`,
 		}
 		m := resp.GetRevokeMachine().GetMachine()
 		if o.JSON() {
+			cmdutil.PrintSnapshotExposure(ctx, d.Stderr, op, m.GetKind() == "master")
 			return op.Print(m)
 		}
 		fmt.Fprintf(d.Stdout, "%s %s is revoked\n", cmp.Or(m.GetKind(), "machine"), cmp.Or(m.GetName(), m.GetId()))
 		if m.GetKind() == "master" {
 			fmt.Fprintln(d.Stdout, "It knew the authority's key. If it was stolen, replace the authority: mezzo authority rotate --notice=0s")
 		}
+		cmdutil.PrintSnapshotExposure(ctx, d.Stdout, op, m.GetKind() == "master")
 		return nil
 	})
 }

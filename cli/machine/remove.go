@@ -70,6 +70,9 @@ func removeMachineCommand(d cmdutil.Deps) *cobra.Command {
 		if r.Removed {
 			fmt.Fprintf(d.Stdout, "%s is removed.\n", output.OneLine(r.Machine))
 			printNextSteps(d.Stdout, p)
+			if len(r.Certificates) > 0 {
+				cmdutil.PrintSnapshotExposure(ctx, d.Stdout, op, len(r.Masters) > 0)
+			}
 		}
 		return err
 	})

@@ -57,7 +57,9 @@ func ids(t *testing.T, s blob.Storage, prefix blob.ID) []blob.ID {
 }
 
 func agentHandler(dir string, headroom float64) http.Handler {
-	allow := func(http.ResponseWriter, *http.Request, api.Name) bool { return true }
+	allow := func(http.ResponseWriter, *http.Request, api.Name) blobstore.Permit {
+		return func() error { return nil }
+	}
 	manager := disk.New(disk.Config{WorkDir: dir, Headroom: headroom})
 	check := func(r disk.Request) error { return manager.Check(context.Background(), r) }
 	return blobstore.NewServer(blobstore.New(blobstore.Config{Dir: dir, Check: check}), allow)

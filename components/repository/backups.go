@@ -203,7 +203,7 @@ func isAt(a Agent, s volumes.Store) bool {
 }
 
 func (s *Server) openBackups(ctx context.Context, all *settings, at Agent) (*repoclient.Storage, error) {
-	a, err := s.reach(ctx, all, api.Name{Kind: api.Masters}, at.Store.S3, at.Addr)
+	a, err := s.reach(ctx, all, api.Name{Kind: api.Masters}, at.Store.S3, at.Addr, "" /* worker */)
 	if err != nil {
 		return nil, err
 	}

@@ -73,10 +73,11 @@ func (s *Server) Bucket() string {
 }
 
 // Access returns the address and credentials of one repository of a team. addr is "HOST:PORT" of the agent that has the
-// repository, and empty for S3. The first call creates the cluster's key.
+// repository, and empty for S3. worker is that of the agent that gets the result, whose revocation ends the ticket. The first call
+// creates the cluster's key.
 //
 // Errors: errs.Unavailable; errs.Invalid; errs.NotFound for a bucket that the masters have forgotten; errs.Corrupt.
-func (s *Server) Access(ctx context.Context, team string, r volumes.Repository, addr string) (volumes.Access, error) {
+func (s *Server) Access(ctx context.Context, team string, r volumes.Repository, addr, worker string) (volumes.Access, error) {
 	name := api.Name{Kind: api.Volumes, Team: team, Volume: r.Volume}
 	if r.Store.Scratch {
 		name.Kind = api.Moves
@@ -94,7 +95,7 @@ func (s *Server) Access(ctx context.Context, team string, r volumes.Repository, 
 	if err != nil {
 		return volumes.Access{}, err
 	}
-	a, err := s.reach(ctx, all, name, r.Store.S3, addr)
+	a, err := s.reach(ctx, all, name, r.Store.S3, addr, worker)
 	if err != nil {
 		return volumes.Access{}, err
 	}
@@ -118,7 +119,7 @@ func (s *Server) Stored(ctx context.Context, team string, store volumes.Store, a
 	if err != nil {
 		return nil, err
 	}
-	a, err := s.reach(ctx, all, dir, store.S3, addr)
+	a, err := s.reach(ctx, all, dir, store.S3, addr, "" /* worker */)
 	if err != nil {
 		return nil, err
 	}
@@ -147,10 +148,10 @@ func (s *Server) Keyring() (text string) {
 }
 
 // reach returns the Access, without a password, for a repository in the bucket at url. If url is empty, the repository is
-// on the agent at addr.
-func (s *Server) reach(ctx context.Context, all *settings, name api.Name, url, addr string) (a volumes.Access, err error) {
+// on the agent at addr. worker is as for Access, and empty if the leader keeps the result.
+func (s *Server) reach(ctx context.Context, all *settings, name api.Name, url, addr, worker string) (a volumes.Access, err error) {
 	if url == "" {
-		a.Peer, err = s.peerAccess(ctx, name, addr)
+		a.Peer, err = s.peerAccess(ctx, name, addr, worker)
 		return a, err
 	}
 	i := all.bucket(url)
@@ -169,18 +170,20 @@ func bucketAccess(b api.Setting, dir string) volumes.Access {
 	}}
 }
 
-func (s *Server) peerAccess(ctx context.Context, name api.Name, addr string) (*volumes.PeerAccess, error) {
-	host, port, err := net.SplitHostPort(addr)
+func (s *Server) peerAccess(ctx context.Context, name api.Name, addr, worker string) (*volumes.PeerAccess, error) {
+	machines, err := s.machinesAt(ctx, addr)
 	if err != nil {
-		return nil, fmt.Errorf("%.300q is not the address of an agent: %w", addr, errs.Invalid)
+		return nil, err
 	}
 	location := addr + api.BlobsAt + "/" + name.String()
 	if s.deps.Machines == nil {
 		return &volumes.PeerAccess{URL: "http://" + location}, nil
 	}
-	audiences, err := s.deps.Machines.Audiences(ctx, host, port)
-	if err != nil { // the agent may just be registering
-		return nil, fmt.Errorf("%s: %w", errs.Text(err), errs.Unavailable)
+	var holders []string
+	if worker != "" {
+		if holders, err = s.machinesAt(ctx, worker); err != nil {
+			return nil, err
+		}
 	}
 	a := s.deps.Machines.Authority()
 	trust, err := a.Trust()
@@ -191,10 +194,29 @@ func (s *Server) peerAccess(ctx context.Context, name api.Name, addr string) (*v
 	if err != nil {
 		return nil, err
 	}
-	p := &volumes.PeerAccess{URL: "https://" + location, Roots: trust.Roots}
-	for _, audience := range audiences {
-		p.Machines = append(p.Machines, strings.TrimPrefix(audience, authority.Audience("")))
-	}
-	p.Ticket, err = token.SignTicket(signer, name.String(), p.Machines, time.Now().Add(api.TicketLifetime))
+	p := &volumes.PeerAccess{URL: "https://" + location, Roots: trust.Roots, Machines: machines}
+	p.Ticket, err = token.SignTicket(signer, name.String(), machines, holders, time.Now().Add(api.TicketLifetime))
 	return p, err
+}
+
+// machinesAt returns the IDs of the machines that have an agent at "HOST:PORT", and are not revoked. Only a cluster without
+// certificates has none.
+//
+// Errors: errs.Invalid; errs.Unavailable.
+func (s *Server) machinesAt(ctx context.Context, addr string) (ids []string, _ error) {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, fmt.Errorf("%.300q is not the address of an agent: %w", addr, errs.Invalid)
+	}
+	if s.deps.Machines == nil {
+		return nil, nil
+	}
+	audiences, err := s.deps.Machines.Audiences(ctx, host, port)
+	if err != nil { // the agent may just be registering
+		return nil, fmt.Errorf("%s: %w", errs.Text(err), errs.Unavailable)
+	}
+	for _, audience := range audiences {
+		ids = append(ids, strings.TrimPrefix(audience, authority.Audience("")))
+	}
+	return ids, nil
 }

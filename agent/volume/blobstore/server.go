@@ -28,24 +28,29 @@ const (
 // Server serves repository.BlobsAt and the paths below it.
 type Server struct {
 	store *Store
-	allow func(http.ResponseWriter, *http.Request, repository.Name) bool
+	allow func(http.ResponseWriter, *http.Request, repository.Name) Permit
 	teams *lanes.Lanes
 	open  atomic.Int64 // the allowed requests in progress
 }
 
-// NewServer returns a Server. allow reports whether a request may use a repository, and otherwise answers it.
-func NewServer(s *Store, allow func(http.ResponseWriter, *http.Request, repository.Name) bool) *Server {
+// Permit returns an error once the sender of an allowed request has lost its access. The Server calls it for each piece of a blob,
+// because a sender can make a transfer last for as long as it likes.
+type Permit func() error
+
+// NewServer returns a Server. allow returns a Permit if a request may use a repository. Otherwise it answers the request, and returns nil.
+func NewServer(s *Store, allow func(http.ResponseWriter, *http.Request, repository.Name) Permit) *Server {
 	return &Server{store: s, allow: allow, teams: lanes.New(workingPerTeam)}
 }
 
 // ServeHTTP serves one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name, err := repository.ParseName(strings.TrimPrefix(r.URL.Path, repository.BlobsAt+"/"))
-	if !s.allow(w, r, name) {
+	permit := s.allow(w, r, name)
+	if permit == nil {
 		return
 	}
 	if err == nil || name.IsIndex() && r.Method == http.MethodGet {
-		err = s.serve(w, r, name)
+		err = s.serve(w, r, name, permit)
 	}
 	if err != nil {
 		httpserve.Fail(w, err)
@@ -68,7 +73,7 @@ func (s *Server) enter(ctx context.Context, team string) (leave func(), err erro
 }
 
 // serve returns an error only before the answer begins.
-func (s *Server) serve(w http.ResponseWriter, r *http.Request, name repository.Name) error {
+func (s *Server) serve(w http.ResponseWriter, r *http.Request, name repository.Name, permit Permit) error {
 	control := http.NewResponseController(w)
 	if r.ContentLength == 0 {
 		_ = control.SetReadDeadline(time.Time{}) // its expiry would cancel the request
@@ -81,6 +86,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, name repository.N
 		return err
 	}
 	defer leave()
+	if err := permit(); err != nil { // the request may have waited
+		return err
+	}
 	query := r.URL.Query()
 	id := query.Get("blob") + query.Get("stat")
 	var answer any
@@ -96,9 +104,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, name repository.N
 	case r.Method == http.MethodGet && query.Has("stat"):
 		answer, err = s.store.Stat(name, id)
 	case r.Method == http.MethodGet:
-		return s.get(w, r, name, id)
+		return s.get(w, r, name, id, permit)
 	case r.Method == http.MethodPut:
-		return s.put(steadyBody{r.Body, control}, name, id)
+		return s.put(steadyBody{r.Body, control, permit}, name, id)
 	case r.Method == http.MethodDelete:
 		return s.store.Delete(name, id)
 	default:
@@ -110,15 +118,28 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, name repository.N
 	return httpserve.JSON(w, r, answer)
 }
 
-func (s *Server) get(w http.ResponseWriter, r *http.Request, name repository.Name, id string) error {
+func (s *Server) get(w http.ResponseWriter, r *http.Request, name repository.Name, id string, permit Permit) error {
 	f, err := s.store.Open(name, id)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	w.Header().Set("Content-Type", "application/octet-stream")
-	http.ServeContent(w, r, "", time.Time{}, f)
+	http.ServeContent(w, r, "", time.Time{}, permittedFile{f, permit})
 	return nil
+}
+
+// permittedFile reads a blob for as long as its Permit lasts.
+type permittedFile struct {
+	io.ReadSeeker
+	permit Permit
+}
+
+func (f permittedFile) Read(p []byte) (int, error) {
+	if err := f.permit(); err != nil {
+		return 0, err
+	}
+	return f.ReadSeeker.Read(p)
 }
 
 func (s *Server) put(body io.ReadCloser, name repository.Name, id string) error {
@@ -135,13 +156,18 @@ func (s *Server) put(body io.ReadCloser, name repository.Name, id string) error 
 	return err
 }
 
-// steadyBody reads the body of a request for as long as bytes keep coming.
+// steadyBody reads the body of a request for as long as bytes keep coming, and its Permit lasts.
 type steadyBody struct {
 	io.ReadCloser
 	control *http.ResponseController
+	permit  Permit
 }
 
 func (b steadyBody) Read(p []byte) (int, error) {
 	_ = b.control.SetReadDeadline(time.Now().Add(liveness.StallTimeout))
-	return b.ReadCloser.Read(p)
+	n, err := b.ReadCloser.Read(p)
+	if refusal := b.permit(); refusal != nil { // afterwards, because Read may have waited
+		return 0, refusal
+	}
+	return n, err
 }

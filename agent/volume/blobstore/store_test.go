@@ -80,11 +80,12 @@ func TestRoom(t *testing.T) {
 
 func TestBadRequestsWriteNothing(t *testing.T) {
 	dir := t.TempDir()
-	server := NewServer(New(Config{Dir: filepath.Join(dir, "r")}), func(w http.ResponseWriter, _ *http.Request, n repository.Name) bool {
+	server := NewServer(New(Config{Dir: filepath.Join(dir, "r")}), func(w http.ResponseWriter, _ *http.Request, n repository.Name) Permit {
 		if n.Team == "other" {
 			w.WriteHeader(http.StatusForbidden)
+			return nil
 		}
-		return n.Team != "other"
+		return func() error { return nil }
 	})
 	for _, target := range []string{
 		"/volumes/other/db?blob=p1", "/volumes/shop/..?blob=p1", "/volumes/../db?blob=p1", "/volumes/shop/a/b?blob=p1", "/volumes/shop?blob=p1",

@@ -28,8 +28,9 @@ import (
 type Repositories interface {
 	// Bucket returns the configured "s3://BUCKET/PREFIX", or "" if snapshots go to other agents.
 	Bucket() string
-	// Access opens one repository of a team. addr is "HOST:PORT" of the agent that has it, and empty for S3.
-	Access(ctx context.Context, team string, r volumes.Repository, addr string) (volumes.Access, error)
+	// Access opens one repository of a team. addr is "HOST:PORT" of the agent that has it, and empty for S3. worker is that
+	// of the agent that gets the result.
+	Access(ctx context.Context, team string, r volumes.Repository, addr, worker string) (volumes.Access, error)
 }
 
 // Config has what a Runner needs.
@@ -153,7 +154,9 @@ func (r *Runner) follow(ctx context.Context, s *step) {
 	<-ctx.Done()
 	if r.ctx.Err() == nil {
 		// If this fails, the agent drops the step after volumes.AbandonAfter.
-		_ = r.call(r.ctx, s.Operation, httpcall.Request{Method: http.MethodDelete}, nil)
+		if addr, err := r.locate(r.ctx, s.Agent); err == nil {
+			_ = r.call(r.ctx, addr, s.ID, httpcall.Request{Method: http.MethodDelete}, nil)
+		}
 	}
 }
 
@@ -176,9 +179,13 @@ func isFinal(err error) bool {
 
 // ask sends the order for a step, with fresh keys, and returns the agent's report.
 func (r *Runner) ask(ctx context.Context, w effect.Operation) (report volumes.Report, err error) {
+	worker, err := r.locate(ctx, w.Agent) // only once, so that the order goes to the machine that its tickets name
+	if err != nil {
+		return report, err
+	}
 	order := volumes.Order{Team: r.cfg.Team, Step: w.Step}
 	for _, repository := range w.Step.Repositories() {
-		access, err := r.access(ctx, repository)
+		access, err := r.access(ctx, repository, worker)
 		if errors.Is(err, errStoreAway) {
 			return volumes.Report{Ended: true, Failure: volumes.Unreachable, Error: errs.Text(err)}, nil
 		}
@@ -188,7 +195,7 @@ func (r *Runner) ask(ctx context.Context, w effect.Operation) (report volumes.Re
 		order.Access = append(order.Access, access)
 	}
 	query := url.Values{"wait": {progressInterval.String()}}
-	if err := r.call(ctx, w, httpcall.Request{Method: http.MethodPut, Query: query, JSON: order}, &report); err != nil {
+	if err := r.call(ctx, worker, w.ID, httpcall.Request{Method: http.MethodPut, Query: query, JSON: order}, &report); err != nil {
 		return report, err
 	}
 	return report, checkReport(w.Step, &report)
@@ -196,7 +203,7 @@ func (r *Runner) ask(ctx context.Context, w effect.Operation) (report volumes.Re
 
 var errStoreAway = errors.New("the agent with the repository is away")
 
-func (r *Runner) access(ctx context.Context, repository volumes.Repository) (volumes.Access, error) {
+func (r *Runner) access(ctx context.Context, repository volumes.Repository, worker string) (volumes.Access, error) {
 	if r.cfg.Repositories == nil {
 		return volumes.Access{}, fmt.Errorf("these masters can't store keys for snapshots; give them a --work_dir: %w", errs.Unsupported)
 	}
@@ -207,7 +214,7 @@ func (r *Runner) access(ctx context.Context, repository volumes.Repository) (vol
 			return volumes.Access{}, err
 		}
 	}
-	return r.cfg.Repositories.Access(ctx, r.cfg.Team, repository, addr)
+	return r.cfg.Repositories.Access(ctx, r.cfg.Team, repository, addr, worker)
 }
 
 // locateStore waits for the agent that has a repository, which may not have found a new leader yet.
@@ -227,19 +234,22 @@ func (r *Runner) locateStore(ctx context.Context, store volumes.Store) (string, 
 	}
 }
 
-// call sends a request about a step to its agent.
-func (r *Runner) call(ctx context.Context, w effect.Operation, request httpcall.Request, answer any) error {
+// locate returns "HOST:PORT" of the agent of a step.
+func (r *Runner) locate(ctx context.Context, agent volumes.Place) (string, error) {
 	ctx, cancel := httpcall.WithTimeout(ctx)
 	defer cancel()
-	addr, err := r.cfg.Locate(ctx, w.Agent)
-	if err != nil {
-		return err
-	}
+	return r.cfg.Locate(ctx, agent)
+}
+
+// call sends a request about the step with an ID to the agent at addr.
+func (r *Runner) call(ctx context.Context, addr, id string, request httpcall.Request, answer any) error {
+	ctx, cancel := httpcall.WithTimeout(ctx)
+	defer cancel()
 	server := "http://" + addr
 	if r.cfg.TLS {
 		server = "https://" + addr
 	}
-	request.Path = volumes.StepsPath + "/" + w.ID
+	request.Path = volumes.StepsPath + "/" + id
 	request.MaxBytes = maxReportBytes
 	return httpcall.Decode(ctx, r.cfg.HTTP, server, request, answer)
 }

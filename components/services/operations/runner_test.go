@@ -53,8 +53,8 @@ type fakeRepositories struct{}
 
 func (fakeRepositories) Bucket() string { return "" }
 
-func (fakeRepositories) Access(_ context.Context, team string, r volumes.Repository, addr string) (volumes.Access, error) {
-	return volumes.Access{Password: team + " " + r.Volume, Peer: &volumes.PeerAccess{URL: addr}}, nil
+func (fakeRepositories) Access(_ context.Context, team string, r volumes.Repository, addr, worker string) (volumes.Access, error) {
+	return volumes.Access{Password: team + " " + r.Volume, Peer: &volumes.PeerAccess{URL: addr, Ticket: "for " + worker}}, nil
 }
 
 // begin starts a snapshot of a volume on the agent "a" into a repository on another agent.
@@ -99,6 +99,9 @@ func TestAgentKeepsReportUntilItIsSaved(t *testing.T) {
 	}
 	if access := agent.orders[0].Access[0]; access.Password != "shop data" || access.Peer.URL != "b:5051" {
 		t.Errorf("the order has %+v, want the team's key and the store's address", access)
+	}
+	if ticket := agent.orders[0].Access[0].Peer.Ticket; !strings.HasPrefix(ticket, "for 127.0.0.1:") {
+		t.Errorf("the ticket is %q, want one for the agent that gets the order", ticket)
 	}
 	if agent.forgot() {
 		t.Fatal("the runner deleted the step on the agent before the commit")

@@ -16,6 +16,27 @@ import (
 	"mezzo/test/harness/s3"
 )
 
+// TestSnapshotsAfterRevocation revokes the agent that stores a volume's snapshots. It must get no later one.
+func TestSnapshotsAfterRevocation(t *testing.T) {
+	testenv.Long(t)
+	netns.Run(t, func(n *netns.Network) {
+		s := startSite(t, n, netns.Options{})
+		s.startLedger("{}")
+		s.member.Succeeds("mezzo volumes snapshot shop_data")
+		blobsOf := func(h *netns.Host) []string {
+			all, _ := filepath.Glob(h.Path(h.WorkDir() + "/repositories/volumes/shop/shop_data/*"))
+			return all
+		}
+		stolen := s.Agents[slices.IndexFunc(s.Agents, func(h *netns.Host) bool { return len(blobsOf(h)) > 0 })]
+		before := blobsOf(stolen)
+		n.Client.Shell().Succeeds("mezzo authority revoke "+stolen.Name, "It can't reach the snapshots on other agents")
+		s.await("mezzo volumes snapshot shop_data")
+		if after := blobsOf(stolen); !slices.Equal(before, after) {
+			t.Errorf("the revoked agent had the blobs %q, and has %q", before, after)
+		}
+	})
+}
+
 // TestEarlierSnapshotsStayReadable changes all that leads to a snapshot: the ID of the agent that has it, the place for new
 // ones, and the cluster's key.
 func TestEarlierSnapshotsStayReadable(t *testing.T) {
