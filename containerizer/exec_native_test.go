@@ -112,6 +112,34 @@ func (b execTestbed) testCommands(t *testing.T) {
 	}
 }
 
+// TestNullOfHost attacks the host's /dev/null, which processes get as their input. A container's root without a user namespace
+// could change its mode, and an older crun would give it to the container's user. The test changes no mode even if it fails.
+func TestNullOfHost(t *testing.T) {
+	null := func() (st syscall.Stat_t) {
+		if err := syscall.Stat(os.DevNull, &st); err != nil {
+			t.Fatal(err)
+		}
+		return st
+	}
+	b := execTestbed{testbed: newTestbed(t), ctx: t.Context()}
+	for _, mode := range []string{containerizer.UsersOff, containerizer.UsersAuto} {
+		b.userNamespaces = mode
+		b.Containerizer = b.restart(t)
+		before, s := null(), b.spec(t, "sleep 1000")
+		b.id = s.ID
+		if _, err := b.Launch(b.ctx, s); err != nil {
+			t.Fatal(err)
+		}
+		attack := fmt.Sprintf("test -c /dev/stdin && cat /dev/stdin && ! chmod %o /dev/stdin", before.Mode&0o777)
+		if code, _, stderr := b.run(t, shellExec(attack), nil); code != 0 || null().Uid != before.Uid {
+			t.Errorf("user namespaces %s: code %d, %q; the owner was %d, and is %d", mode, code, stderr, before.Uid, null().Uid)
+		}
+		if err := b.Destroy(b.ctx, s.ID); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func (b execTestbed) testNoSuchCommand(t *testing.T) {
 	if _, err := b.Exec(b.ctx, b.id, containerizer.ExecSpec{Value: "true"}, containerizer.Streams{}); !errors.Is(err, errs.Forbidden) {
 		t.Errorf("a process without a grant: got %v, want errs.Forbidden", err)

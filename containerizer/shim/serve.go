@@ -15,6 +15,7 @@ import (
 
 	taskapi "github.com/containerd/containerd/api/runtime/task/v2"
 	"github.com/containerd/ttrpc"
+	"golang.org/x/sys/unix"
 
 	"mezzo/containerizer/shim/bootstrap"
 )
@@ -46,7 +47,7 @@ func serve(group string) error {
 	if err = errors.Join(err, file.Close()); err != nil {
 		return err
 	}
-	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	null, err := openNull()
 	if err != nil {
 		return err
 	}
@@ -83,6 +84,25 @@ func serve(group string) error {
 	}
 }
 
+// openNull opens /dev/null on a read-only mount of its own. Reads and writes work as usual, but nobody can change the file's mode or
+// owner through the descriptor. Containers get it as their input, and the file is the host's: a container's root without a user
+// namespace could take it from all other users, and an older crun would give it to the container's user.
+//
+// Linux before 5.12 can't make that mount, and gets the plain file.
+//
+// Source: crun's issue 1845.
+func openNull() (*os.File, error) {
+	path := os.DevNull
+	tree, err := unix.OpenTree(unix.AT_FDCWD, path, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC) // it stays open: an unmount is slow
+	if err == nil {
+		err = unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
+	}
+	if err == nil {
+		path = fmt.Sprint("/proc/self/fd/", tree)
+	}
+	return os.OpenFile(path, os.O_RDWR, 0)
+}
+
 // runtimeEnvironment returns a shim's environment without what is meant only for the shim or for containerd. With NOTIFY_SOCKET, runc
 // would give a container the socket of containerd's systemd unit.
 func runtimeEnvironment(env []string) []string {
@@ -94,7 +114,7 @@ func runtimeEnvironment(env []string) []string {
 // host is what all containers of a shim use. It never changes.
 type host struct {
 	children *reaper
-	null     *os.File // /dev/null
+	null     *os.File // /dev/null, from openNull
 	env      []string // of the runtime
 	group    string   // the directory of the shim's group
 }
