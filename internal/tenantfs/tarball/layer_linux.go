@@ -3,9 +3,11 @@ package tarball
 import (
 	"archive/tar"
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 
 	"github.com/containerd/containerd/v2/pkg/archive"
@@ -41,20 +43,30 @@ func UnpackLayer(r io.Reader, b *Budget, l Layer) error {
 	source := &errorWatcher{r: r}
 	u := &layerUnpacker{Layer: l, budget: b, memory: 2 * imageBuffer, mustAwait: len(l.Lower) > 0}
 	err := u.unpack(bufio.NewReaderSize(source, imageBuffer))
-	isCause := func(cause error) bool { return errors.Is(err, cause) }
 	switch {
 	case source.err != nil:
 		return source.err
 	case u.refusal != nil:
 		return u.refusal
-	case err == nil || b.ctx.Err() != nil || slices.ContainsFunc(notDamage, isCause):
+	case b.ctx.Err() != nil:
+		return err
+	}
+	return asDamage(err)
+}
+
+// asDamage returns an error as errs.Invalid, unless it is nil or in notDamage.
+func asDamage(err error) error {
+	if err == nil || slices.ContainsFunc(notDamage, func(cause error) bool { return errors.Is(err, cause) }) {
 		return err
 	}
 	return fmt.Errorf("the layer is damaged, or is not a tar archive: %.1000s: %w", err.Error(), errs.Invalid)
 }
 
 // notDamage lists the errors that have a class already, or that this machine has caused.
-var notDamage = []error{errs.Exhausted, errs.Invalid, unix.ENOSPC, unix.EDQUOT, unix.EIO, unix.EROFS, unix.EMFILE, unix.ENFILE, unix.ENOMEM}
+var notDamage = []error{
+	errs.Exhausted, errs.Invalid, errs.Unavailable, context.Canceled,
+	unix.ENOSPC, unix.EDQUOT, unix.EIO, unix.EROFS, unix.EMFILE, unix.ENFILE, unix.ENOMEM,
+}
 
 // layerUnpacker is the state of one UnpackLayer.
 type layerUnpacker struct {
@@ -115,21 +127,21 @@ func (u *layerUnpacker) write() (err error) {
 		return err
 	}
 	defer unix.Close(u.paths.root)
-	return revocable(u.budget.ctx, u.Dir, u.Lower, func(lower []string) error {
+	return revocable(u.budget.ctx, u.Dir, func() error {
 		options := []archive.ApplyOpt{archive.WithFilter(func(h *tar.Header) (bool, error) {
 			u.refusal = u.admit(h)
 			return true, u.refusal
 		})}
-		if len(lower) > 0 { // the lowest layer may be mounted without overlayfs, so it must have no whiteouts
-			options = append(options, archive.WithConvertWhiteout(archive.OverlayConvertWhiteout), archive.WithParents(lower))
+		if len(u.Lower) > 0 { // the lowest layer may be mounted without overlayfs, so it must have no whiteouts
+			options = append(options, archive.WithConvertWhiteout(archive.OverlayConvertWhiteout))
 		}
 		_, err := archive.Apply(u.budget.ctx, u.Dir, u.headers, options...)
 		return err
 	})
 }
 
-// admit decides whether an entry may be written, and waits for the lower layers if it may need them. It changes the paths in h
-// to the real ones.
+// admit decides whether an entry may be written, and creates the parents that it takes from the lower layers. It changes the paths
+// in h to the real ones.
 func (u *layerUnpacker) admit(h *tar.Header) error {
 	missing, err := u.resolve(h)
 	if err != nil {
@@ -138,20 +150,28 @@ func (u *layerUnpacker) admit(h *tar.Header) error {
 	if err := u.headers.keep(h); err != nil {
 		return err
 	}
-	b := u.budget
-	if err := b.addLayerEntry(h, missing); err != nil {
+	if err := u.budget.addLayerEntry(h, missing); err != nil {
 		return err
 	}
-	if u.mustAwait && missing > 0 { // containerd copies their attributes from a lower layer
+	if u.mustAwait && missing > 0 {
 		u.mustAwait = false
 		if err := u.AwaitLower(); err != nil {
 			return err
 		}
 	}
+	if err := u.admitCost(); err != nil || len(u.Lower) == 0 {
+		return err
+	}
+	return asDamage(u.makeParents(path.Dir(h.Name), missing))
+}
+
+// admitCost passes all that has been charged so far to Admit.
+func (u *layerUnpacker) admitCost() error {
+	b := u.budget
 	return u.Admit(Cost{Bytes: b.bytes + b.created*entryBytes, Files: b.created}, u.memory+u.headers.kept)
 }
 
-// resolve changes the paths in h to the real ones, and returns how many parent directories containerd will create for it.
+// resolve changes the paths in h to the real ones, and returns how many of its parent directories are missing.
 func (u *layerUnpacker) resolve(h *tar.Header) (missing int, err error) {
 	if len(h.Name) > maxPath || h.Typeflag == tar.TypeLink && len(h.Linkname) > maxPath {
 		return 0, fmt.Errorf("%.80q: a path can have at most %d bytes: %w", h.Name, maxPath, errs.Invalid)
@@ -167,7 +187,7 @@ func (u *layerUnpacker) resolve(h *tar.Header) (missing int, err error) {
 	return missing, err
 }
 
-// addLayerEntry charges an entry, with the parent directories that containerd will create for it.
+// addLayerEntry charges an entry, with the parent directories that it lacks.
 func (b *Budget) addLayerEntry(h *tar.Header, missing int) error {
 	created, attributes := missing, 0
 	if h.Name != "." {

@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path"
 	"strings"
 
@@ -115,36 +114,12 @@ func (r *realPaths) charge(lookups int) error {
 	return nil
 }
 
-// revocable calls use, and takes the directories away from it when ctx ends. Each further use of their paths then fails, which
-// stops code that ignores ctx. Others need the lower directories too, so use gets paths of its own for those.
-func revocable(ctx context.Context, dir string, lower []string, use func(lower []string) error) (err error) {
-	null, err := os.Open(os.DevNull)
-	if err != nil {
-		return err
-	}
-	defer null.Close()
-	var fds []int
-	var paths []string
-	defer func() {
-		for _, fd := range fds {
-			_ = unix.Close(fd)
-		}
-	}()
-	for _, name := range lower {
-		fd, err := unix.Open(name, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-		if err != nil {
-			return err
-		}
-		fds, paths = append(fds, fd), append(paths, fmt.Sprint("/proc/self/fd/", fd))
-	}
+// revocable calls use, and takes a directory away from it when ctx ends. Each further use of its path then fails, which stops
+// code that ignores ctx.
+func revocable(ctx context.Context, dir string, use func() error) error {
 	away, moved := dir+".revoked", make(chan error, 1)
-	stop := context.AfterFunc(ctx, func() {
-		for _, fd := range fds {
-			_ = unix.Dup3(int(null.Fd()), fd, unix.O_CLOEXEC) // both are open
-		}
-		moved <- unix.Rename(dir, away)
-	})
-	err = use(paths)
+	stop := context.AfterFunc(ctx, func() { moved <- unix.Rename(dir, away) })
+	err := use()
 	if stop() {
 		return err
 	}

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"mezzo/api/errs"
 	"mezzo/internal/testenv"
 )
@@ -128,22 +130,63 @@ func TestCancelWithinEntry(t *testing.T) {
 	}
 }
 
-// TestLowerLayersAreRevoked checks that a cancellation also stops a search in the lower layers, and leaves those in place.
-func TestLowerLayersAreRevoked(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	lower := t.TempDir()
-	has := func(dir string) bool { _, err := os.Lstat(dir + "/f"); return err == nil }
-	must(t, os.WriteFile(lower+"/f", nil, 0o600))
-	err := revocable(ctx, t.TempDir(), []string{lower}, func(own []string) error {
-		if !has(own[0]) {
-			t.Error("the lower layer is out of reach from the start")
-		}
-		cancel()
-		testenv.Until(t, "the lower layer is out of reach", func() bool { return !has(own[0]) })
-		return nil
+// writeOnto unpacks entries into a new directory, as the layer above some others.
+func writeOnto(t *testing.T, lower []string, entries ...tar.Header) (dir string, cost Cost, err error) {
+	dir = t.TempDir()
+	err = UnpackLayer(bytes.NewReader(layerOf(t, entries...)), NewBudget(t.Context(), Limits{}), Layer{
+		Dir: dir, Lower: lower, AwaitLower: func() error { return nil }, Uncompressed: io.Discard, Admit: func(disk Cost, _ int64) error {
+			cost = disk
+			return nil
+		},
 	})
-	if !errors.Is(err, context.Canceled) || !has(lower) {
-		t.Errorf("got %v; the lower layer is in place: %v", err, has(lower))
+	return dir, cost, err
+}
+
+// TestSymlinksOfLowerLayersAreCharged unpacks a small layer whose missing directories lead through long chains of links below it.
+func TestSymlinksOfLowerLayersAreCharged(t *testing.T) {
+	deep := strings.Repeat("d/", 100)
+	links, files := []tar.Header{symlinkAt("top", deep+"l0")}, []tar.Header(nil)
+	for i := range 38 {
+		links = append(links, symlinkAt(fmt.Sprint(deep, "l", i), fmt.Sprint("l", i+1)))
+	}
+	for i := range 100 {
+		files = append(files, fileAt(fmt.Sprint("top/", i, "/f")))
+	}
+	lower, _, err := writeOnto(t, nil, links...)
+	must(t, err)
+	if _, _, err := writeOnto(t, []string{lower}, files...); !errors.Is(err, errs.Exhausted) {
+		t.Errorf("got %.200v, want errs.Exhausted", err)
+	}
+}
+
+// TestMissingParentsComeFromBelow checks which directory of the lower layers is the model for one without an entry.
+func TestMissingParentsComeFromBelow(t *testing.T) {
+	withMode := func(name string, mode int64) tar.Header {
+		h := dirAt(name)
+		h.Mode = mode
+		return h
+	}
+	outside, marked := t.TempDir(), withMode("usr/bin", 0o2750)
+	must(t, os.Chmod(outside, 0o700))
+	marked.PAXRecords = map[string]string{"SCHILY.xattr.user.mark": strings.Repeat("x", 1000)}
+	base, _, err := writeOnto(t, nil, marked, symlinkAt("bin", "/usr/bin"), symlinkAt("out", outside), symlinkAt("loop", "loop"),
+		withMode("changed", 0o700), withMode("replaced", 0o700), withMode("replaced/sub", 0o700))
+	must(t, err)
+	middle, _, err := writeOnto(t, []string{base}, withMode("changed", 0o770), fileAt("replaced"))
+	must(t, err)
+	for name, want := range map[string]fs.FileMode{
+		"usr/bin": 0o750 | fs.ModeSetgid, "bin": 0o750 | fs.ModeSetgid, "changed": 0o770,
+		"new": 0o755, "out": 0o755, "loop": 0o755, "replaced": 0o755, "replaced/sub": 0o755,
+	} {
+		dir, cost, err := writeOnto(t, []string{middle, base}, fileAt(name+"/f"), fileAt("last"))
+		must(t, err)
+		if info, err := os.Lstat(dir + "/" + name); err != nil || info.Mode() != fs.ModeDir|want {
+			t.Errorf("%s: got %+v, %v; want the mode %v", name, info, err, want)
+		}
+		original, _ := unix.Getxattr(base+"/usr/bin", "user.mark", nil) // some file systems have none
+		copied, _ := unix.Getxattr(dir+"/"+name, "user.mark", nil)
+		if name == "bin" && (copied != original || cost.Bytes < cost.Files*entryBytes+int64(copied)) {
+			t.Errorf("the attribute has %d of %d bytes, and the layer has cost %+v", copied, original, cost)
+		}
 	}
 }
