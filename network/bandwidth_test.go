@@ -119,6 +119,19 @@ func (n *node) echoes(to any, priority int) func() {
 	}
 }
 
+// TestFailedClassIsReported makes the kernel refuse the queue of a task's class, by giving that class a child.
+func TestFailedClassIsReported(t *testing.T) {
+	h := newLab(t, 1).hosts[0]
+	s, shared := h.shape("eth0:1Gbit", "", nil), shaper.Status{Card: "eth0", Rate: shaper.Gbit}
+	s.await(shared)
+	h.sh("tc class add dev eth0 parent 6d7b:1 classid 6d7b:10 htb rate 1mbit; " +
+		"tc class add dev eth0 parent 6d7b:10 classid 6d7b:ff htb rate 1mbit")
+	s.Set("task", &shaper.Task{Weight: 1000})
+	s.await(shaper.Status{Card: "eth0", Why: "the agent could not write its classes", Failed: true})
+	s.stop()
+	h.shape("eth0:1Gbit", "", nil).await(shared)
+}
+
 func TestWhoIsCharged(t *testing.T) { testWhoIsCharged(t) }
 func TestEncryptedWhoIsCharged(t *testing.T) {
 	needWireGuard(t)

@@ -166,7 +166,10 @@ func (c nodeConfig) open(ctx context.Context, dir string, workDirs []string, log
 	} else if err := node.WidenTables("/proc"); err != nil {
 		log.Warn("one task can take all socket memory, terminals or contexts for asynchronous I/O of this machine", "err", err)
 	}
-	if m.appArmor, err = apparmor.Host.Load(ctx); err != nil {
+	m.appArmor, err = apparmor.Host.Load(ctx)
+	if err != nil && m.appArmor != nil {
+		log.Warn("can't renew the tasks' AppArmor profile; they get the one that is loaded", "component", "isolator", "err", err)
+	} else if err != nil {
 		log.Warn("tasks get no AppArmor profile: install the package apparmor, and restart the agent", "component", "isolator", "err", err)
 	}
 	containerd := daemon.Config{Address: c.containerd, Dir: filepath.Join(dir, "containerd"), AutoRestart: true}

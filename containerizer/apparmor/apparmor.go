@@ -89,16 +89,17 @@ type Profiles struct {
 }
 
 // Load loads the default profile. It replaces that of an earlier release, also for the containers that run.
-// It returns nil if the kernel does not run AppArmor.
+// It returns nil if the kernel does not run AppArmor. After an error, containers get the profile that the kernel still has, if any.
 func (k Kernel) Load(ctx context.Context) (*Profiles, error) {
 	if !k.Enabled() {
 		return nil, nil
 	}
 	p := &Profiles{kernel: k}
-	if err := p.load(ctx); err != nil {
+	err := p.load(ctx)
+	if p.dir = k.find(settings.DefaultAppArmor); p.dir == "" {
 		return nil, err
 	}
-	return p, nil
+	return p, err
 }
 
 func (p *Profiles) load(ctx context.Context) error {

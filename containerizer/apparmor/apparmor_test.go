@@ -120,3 +120,17 @@ func TestMachineWithoutProfiles(t *testing.T) {
 		t.Errorf("without a parser: got %v, %v", p, err)
 	}
 }
+
+// TestFailedRenewalKeepsTheProfile restarts an agent whose parser is gone, while the kernel still has the profile.
+func TestFailedRenewalKeepsTheProfile(t *testing.T) {
+	h := newFakeHost(t)
+	_, err := h.Load(t.Context())
+	h.must(err)
+	t.Setenv("PATH", t.TempDir())
+	profiles, failure := h.Load(t.Context())
+	var process specs.Process
+	h.must(profiles.Apply(t.Context(), settings.Settings{}, &process))
+	if failure == nil || process.ApparmorProfile != settings.DefaultAppArmor {
+		t.Errorf("got %v, and a task has the profile %q; want an error, and the default profile", failure, process.ApparmorProfile)
+	}
+}

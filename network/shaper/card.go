@@ -26,14 +26,15 @@ type Status struct {
 	Failed bool   // the setting demands that it is shared, and the operator has not prevented that
 }
 
-// Inspect returns the status of each running card, as the kernel has it. It changes nothing.
+// Inspect returns the status of each running card, by the kernel and the agent's record. It changes nothing.
 func Inspect(s Setting, workDir string) ([]Status, error) {
 	k, err := openKernel()
 	if err != nil {
 		return nil, err
 	}
 	defer k.close()
-	cards, err := k.cards(s, loadRecord(workDir))
+	r := loadRecord(workDir)
+	cards, err := k.cards(s, r)
 	if err != nil {
 		return nil, err
 	}
@@ -44,10 +45,14 @@ func Inspect(s Setting, workDir string) ([]Status, error) {
 		}
 		rate, why := s.choose(c)
 		status := Status{Card: c.name, Why: why}
-		if rate > 0 && c.ours && k.program(c.index) != 0 {
-			status.Rate = rate
-		} else if rate > 0 {
+		switch {
+		case rate == 0:
+		case !c.ours || k.program(c.index) == 0:
 			status.Why, status.Failed = "the agent could not give it a queue", true
+		case slices.Contains(r.Incomplete, c.index):
+			status.Why, status.Failed = "the agent could not write its classes", true
+		default:
+			status.Rate = rate
 		}
 		all = append(all, status)
 	}
@@ -194,6 +199,8 @@ type record struct {
 	Boot string `json:"boot_id"` // queues end with this boot
 	// Cards has the indexes of devices. A value is false until the device has got its queue.
 	Cards map[int]bool `json:"cards"`
+	// Incomplete has the indexes of the cards whose classes the agent has failed to write. The kernel does not show that.
+	Incomplete []int `json:"incomplete,omitempty"`
 }
 
 func recordFile(workDir string) string { return filepath.Join(workDir, "meta", "cards.json") }

@@ -211,16 +211,23 @@ func (s *Shaper) pass() (err error) {
 	if rescan {
 		ids = slices.AppendSeq(ids, maps.Keys(s.tasks))
 	}
+	var unenrolled error
 	for _, id := range ids {
-		err = errors.Join(err, s.enroll(id))
+		unenrolled = errors.Join(unenrolled, s.enroll(id))
 	}
+	err = errors.Join(err, unenrolled)
 	var sum int64
 	for _, m := range s.members {
 		sum += m.weight
 	}
 	s.scale = rescale(s.scale, sum)
+	var incomplete []int
 	for index, l := range s.links {
-		if failure := s.write(l); failure != nil {
+		failure := s.write(l)
+		if failure != nil || unenrolled != nil {
+			incomplete = append(incomplete, index)
+		}
+		if failure != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", l.name, failure))
 			delete(s.links, index) // until the next scan
 		}
@@ -228,7 +235,24 @@ func (s *Shaper) pass() (err error) {
 	if rescan {
 		err = errors.Join(err, s.kernel.tagTunnel(s.classifier))
 	}
-	return err
+	return errors.Join(err, s.noteIncomplete(incomplete, rescan))
+}
+
+// noteIncomplete records for Inspect the cards that a pass has left incomplete. Only a rescan repairs those of earlier passes.
+func (s *Shaper) noteIncomplete(cards []int, rescan bool) error {
+	if !rescan && len(cards) == 0 {
+		return nil
+	}
+	r := loadRecord(s.cfg.WorkDir)
+	if !rescan {
+		cards = append(cards, r.Incomplete...)
+	}
+	cards = slices.Compact(slices.Sorted(slices.Values(cards)))
+	if slices.Equal(cards, r.Incomplete) {
+		return nil
+	}
+	r.Incomplete = cards
+	return r.save(s.cfg.WorkDir)
 }
 
 // scan decides which cards are shared, and adds and removes queues.
