@@ -292,6 +292,19 @@ func TestUnreadableIsNotAbsent(t *testing.T) {
 	}
 }
 
+// TestStrayFilesAreNoVolumes leaves a file at each level of the volumes' directories.
+func TestStrayFilesAreNoVolumes(t *testing.T) {
+	s, v := newStore(t)
+	must(t, start(t, v, order("X"), "rows"))
+	owner := filepath.Dir(v.Dir)
+	for _, path := range []string{owner + "/../../@notes", owner + "/../@notes", owner + "/notes", v.retainedDir(3)} {
+		must(t, os.WriteFile(path, nil, 0o600))
+	}
+	if all, err := s.Inventory(); err != nil || len(all.Copies) != 1 {
+		t.Errorf("the inventory is %+v, %v; want only the volume", all, err)
+	}
+}
+
 // TestRemovalNeedsNoRoom checks that a removal creates no directory, which would fail on a full disk.
 func TestRemovalNeedsNoRoom(t *testing.T) {
 	s, v := newStore(t)

@@ -99,7 +99,8 @@ func ListNamed(workDir string) (all []Listed, err error) {
 		entries, readErr := os.ReadDir(dir)
 		err = errors.Join(err, ignoreMissing(readErr))
 		for _, e := range entries {
-			if strings.HasPrefix(e.Name(), prefix) {
+			mayBeDir := e.IsDir() || e.Type() == fs.ModeSymlink // an operator may have left a file here
+			if mayBeDir && strings.HasPrefix(e.Name(), prefix) {
 				names = append(names, e.Name())
 			}
 		}

@@ -76,7 +76,7 @@ func teamListCommand(d cmdutil.Deps) *cobra.Command {
 func teamChangeCommand(d cmdutil.Deps, do string, cmd *cobra.Command) *cobra.Command {
 	var reuse bool
 	if do == accounts.Add {
-		cmd.Flags().BoolVar(&reuse, "reuse", false, "accept the name of a removed team; the new one gets its quota, rules and old logs")
+		cmd.Flags().BoolVar(&reuse, "reuse", false, "accept the name of a removed team; the new one gets its quota, rules, images and logs")
 	} else {
 		cmd.ValidArgsFunction = cmdutil.CompleteArguments(d, 1, cmdutil.TeamNames)
 	}

@@ -230,7 +230,7 @@ func (i *Isolator) Usage(ctx context.Context, id ids.ContainerID, u *isolator.Us
 		return err
 	}
 	i.mu.Lock()
-	limit := d.limits.MemLimitBytes
+	limit := d.limits.MemLimitBytes // 0 for a task group
 	i.mu.Unlock()
 	if limit > 0 && u.MemCurrentBytes > uint64(limit)+overshootBytes {
 		d.enforceMemoryLimit(ctx)

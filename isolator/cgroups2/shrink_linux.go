@@ -58,6 +58,8 @@ const overshootBytes = 4 << 20
 //
 // The kernel charges arriving packets even beyond the limit, because it can't wait at that moment (linux mm/memcontrol.c,
 // try_charge_memcg). It makes up for that at the container's next allocation, which a hostile one never makes.
+//
+// d must not be a task group, whose limit limitGroup changes without limitMu. Each member is sampled and enforced on its own.
 func (d *domain) enforceMemoryLimit(ctx context.Context) {
 	if !d.limitMu.TryLock() { // a new limit is being written
 		return
