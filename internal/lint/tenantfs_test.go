@@ -51,6 +51,7 @@ var ownFiles = []struct {
 	{"mount", []string{"containerizer/source.go", "containerizer/staging.go", "containerizer/userns_rootfs.go", "agent/fetch/jail",
 		"containerizer/shim/container.go"},
 		"they build the view of a container or a worker, in a directory or a namespace that only root can enter"},
+	{"mount", []string{"containerizer/shim/serve.go"}, "a read-only view of /dev/null"},
 	{"mount", []string{"containerizer/sharemount"}, "it opens a share without following symlinks, and mounts that descriptor"},
 	{"mount", []string{"containerizer/secret.go", "containerizer/lowports", "containerizer/tasknet/pin.go", "isolator/devices/nodes.go"},
 		"empty file systems of the kernel, and namespaces"},
