@@ -246,12 +246,10 @@ func upgradeOf(h *netns.Host, binary string) action {
 }
 
 // replace loses the database's machine for good. The operator recovers the database and adds a new machine, and the owners of etcd
-// replace their member.
+// replace their member. The faults of the round begin with the recovery.
 func (m *month) replace() {
 	lost, slot := m.now.machine, 1
-	// No fault may begin before the volume is protected.
-	began := m.now.began
-	m.now.began = time.Time{}
+	m.now.clock = time.Time{}
 	for m.hostOf(etcd, slot) != lost {
 		slot++
 	}
@@ -263,13 +261,13 @@ func (m *month) replace() {
 		}
 		return nil
 	})
-	m.now.began = began
 
 	m.allow("", allUsers...)
 	m.note("%s is lost for good", lost)
 	off := time.Now()
 	lost.PowerOff()
 	m.await("the other machines make up for "+lost.Name, func() error { return m.servedWithout(lost, off, true) })
+	m.now.clock = time.Now()
 	m.recoverDatabase(lost, *protection.Last)
 	m.do(m.admin, "agents", "rm", lost.Name, "--yes", "--lose-snapshots")
 

@@ -68,7 +68,7 @@ func (m *month) submit(who netns.Shell, j *runningJob, script string, flags ...s
 
 // submitSpark submits Spark's driver in cluster mode. The faults of the round begin when it has work.
 func (m *month) submitSpark() {
-	m.now.began = time.Time{}
+	m.now.clock = time.Time{}
 	if !m.hasSpark {
 		m.upload(m.lab, apps.Image(m.t, apps.Spark4), "spark")
 		m.hasSpark = true
@@ -97,7 +97,7 @@ func (m *month) submitSpark() {
 		}
 		return ended()
 	})
-	m.now.began = time.Now()
+	m.now.clock = time.Now()
 
 	j := &runningJob{job: job{name: name, parts: 1, want: []string{fmt.Sprint(sparkTasks * (sparkTasks + 1) * (2*sparkTasks + 1) / 6)}}}
 	j.wait = func() error {

@@ -62,6 +62,7 @@ type month struct {
 type round struct {
 	step
 	began   time.Time
+	clock   time.Time     // the faults' times count from here; zero while the action holds them back
 	term    string        // of the leader at its beginning
 	machine *netns.Host   // that the action takes away; nil if it takes none
 	db      *netns.Host   // had the database at the beginning
@@ -112,9 +113,9 @@ func (m *month) upgrade(newer string, p *planner) {
 	p.random.Shuffle(len(meanwhile), func(i, j int) { meanwhile[i], meanwhile[j] = meanwhile[j], meanwhile[i] })
 	for turn, i := range p.random.Perm(len(m.Agents)) {
 		if turn > 0 {
-			m.play(p.with(meanwhile[turn], 0))
+			m.play(p.with(meanwhile[turn], p.random.IntN(2)))
 		}
-		m.play(p.with(upgradeOf(m.Agents[i], newer), 0))
+		m.play(p.with(upgradeOf(m.Agents[i], newer), p.random.IntN(2)))
 	}
 	m.Binary = newer
 }
@@ -124,11 +125,10 @@ func (m *month) play(s step) {
 	m.rounds++
 	r := m.cast(s)
 	m.now = r
-	m.note("ROUND %d: %v", m.rounds, s)
 	if m.users != nil {
 		m.submitBatch()
 	}
-	r.began = time.Now()
+	r.clock = time.Now()
 	firstOutage := len(m.outages)
 	m.allowForFaults()
 	s.action.run(m)
@@ -157,7 +157,7 @@ func (m *month) play(s step) {
 // cast chooses the machines for a step. The action and each fault get one of their own. Those with the leader and the database are the
 // likeliest.
 func (m *month) cast(s step) *round {
-	r := &round{step: s, term: term(m.Cluster)}
+	r := &round{step: s, began: time.Now(), term: term(m.Cluster)}
 	leader, free := m.Leader(), slices.Clone(m.Agents)
 	if m.users != nil {
 		r.db = m.hostOf(db, -1)
@@ -184,7 +184,7 @@ func (m *month) cast(s step) *round {
 		}
 		r.faults = append(r.faults, &liveFault{timedFault: f, victim: choose(s.random, favourite)})
 	}
-	m.note("%s leads, and %v has the database", leader, r.db)
+	m.note("ROUND %d: %v. %s leads, and %v has the database", m.rounds, s, leader, r.db)
 	return r
 }
 
@@ -219,12 +219,12 @@ func (m *month) allowForFaults() {
 
 // tick begins and ends the faults that are due.
 func (m *month) tick() {
-	if m.now == nil || m.now.began.IsZero() {
+	if m.now == nil || m.now.clock.IsZero() {
 		return
 	}
 	for _, f := range m.now.faults {
 		switch {
-		case f.repair == nil && time.Since(m.now.began) >= f.after:
+		case f.repair == nil && time.Since(m.now.clock) >= f.after:
 			m.note("%s hits %s", f.name, f.victim)
 			f.repair = f.begin(m.Cluster, f.victim)
 			f.began = time.Now()
@@ -255,10 +255,12 @@ func (m *month) servedWithout(lost *netns.Host, since time.Time, still bool) err
 	if lost != m.now.db {
 		return m.users.served(since, rest, allUsers...)
 	}
-	if state := m.users.service(db).State; state != down {
+	state, told := m.users.service(db).State, m.notices(db)
+	upgraded := !m.hooked.IsZero() // 0.1.0 has neither the state "down" nor webhooks
+	if state == healthy || upgraded && state != down {
 		return fmt.Errorf("the database's machine is lost, and its state is %s", state)
 	}
-	if told := m.notices(db); len(told) == 0 || !told[len(told)-1].down {
+	if upgraded && (len(told) == 0 || !told[len(told)-1].down) {
 		return errors.New("no message has told of the database's outage")
 	}
 	return m.users.served(since, rest, pages, keys)

@@ -35,6 +35,11 @@ func SparkFlags(executors, cpus int) string {
 		"driver.extraJavaOptions=" + smallJVM,
 		"executor.extraJavaOptions=" + smallJVM,
 		"network.timeout=600s",
+		"kubernetes.driver.connectionTimeout=300000",
+		"kubernetes.driver.requestTimeout=300000",
+		"kubernetes.submission.connectionTimeout=300000",
+		"kubernetes.submission.requestTimeout=300000",
+		"python.authenticate.socketTimeout=300s",
 		"ui.enabled=false",
 	}
 	return "--conf 'spark." + strings.Join(settings, "' --conf 'spark.") + "'"
