@@ -44,6 +44,7 @@ type month struct {
 	users            *users
 
 	releases     []release // the good ones of the shop; the last one should run
+	released     time.Time // since when only its version may answer
 	replicas     int       // that web should have
 	etcdVersion  int       // counts the releases of etcd
 	hasSpark     bool      // its image is uploaded
@@ -129,7 +130,7 @@ func (m *month) play(s step) {
 		m.submitBatch()
 	}
 	r.clock = time.Now()
-	firstOutage := len(m.outages)
+	firstOutage, releases := len(m.outages), len(m.releases)
 	m.allowForFaults()
 	s.action.run(m)
 	done := time.Now()
@@ -139,17 +140,19 @@ func (m *month) play(s step) {
 		}
 		return nil
 	})
-	if len(r.faults) > 0 {
-		done = time.Now()
-	}
 	m.settle()
+	if len(m.releases) > releases {
+		m.released = done
+		if len(r.faults) > 0 {
+			m.awaitVersion()
+		}
+	}
 	for i := firstOutage; i < len(m.outages); i++ {
 		m.outages[i].ended = time.Now()
 	}
 	if len(r.faults) > 0 || r.machine != nil {
 		m.faulty = append(m.faulty, span{r.began, time.Now()})
 	}
-	m.must(judgeVersion(m.users.seen(), done, m.release().version))
 	m.collectJobs()
 	m.judge()
 }
@@ -377,10 +380,24 @@ func (m *month) settle() {
 	})
 }
 
+// awaitVersion waits until only the current version answers. An update goes on without a lost agent, whose old replica runs until the
+// agent has returned.
+func (m *month) awaitVersion() {
+	m.released = time.Now()
+	m.await("only the current version answers", func() error {
+		if err := judgeVersion(m.users.seen(), m.released, m.release().version); err != nil {
+			m.released = time.Now()
+			return err
+		}
+		return m.users.served(m.released, m.Agents, pages)
+	})
+}
+
 // judge runs the judges that need no further look at the cluster, and waits for the messages that are due.
 func (m *month) judge() {
 	requests := m.users.seen()
 	m.must(judgeRequests(requests, m.outages))
+	m.must(judgeVersion(requests, m.released, m.release().version))
 	for name, u := range probes {
 		m.must(judgeStatus(m.users.glancesAt(name, time.Time{}), requests, u, m.faulty))
 		if !m.hooked.IsZero() {
