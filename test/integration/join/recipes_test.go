@@ -245,7 +245,7 @@ func (r *reader) reboot() {
 	reboot()
 	checkOrders()
 	r.boot(h2)
-	r.await(r.h1, "mezzo replog status", map[string]int{" leads ": 1, " follows ": 2})
+	r.await(r.h1, "mezzo replog status; mezzo agents", map[string]int{" leads ": 1, " follows ": 2, " DRAINED ": 1})
 	r.play("reactivate")
 	check()
 }
