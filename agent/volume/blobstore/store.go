@@ -111,16 +111,17 @@ func (s *Store) Use() map[string]space.Use {
 	return sums
 }
 
-// Volumes returns the sorted names of a team's volumes that have a repository of snapshots here.
+// Volumes returns the sorted names of a team's volumes that have a repository of snapshots here. It reads the disk, because an
+// operator may have copied a repository there.
 func (s *Store) Volumes(team string) ([]string, error) {
-	if err := s.load(); err != nil {
+	index := repository.Name{Kind: repository.Volumes, Team: team}
+	entries, err := os.ReadDir(s.dir(index))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	names := []string{}
-	for name := range s.sizes {
-		if name.Kind == repository.Volumes && name.Team == team {
+	for _, e := range entries {
+		if name, err := repository.ParseName(index.String() + "/" + e.Name()); err == nil && e.IsDir() {
 			names = append(names, name.Volume)
 		}
 	}

@@ -126,3 +126,14 @@ func TestSweepErasesOnlyAbandonedMoves(t *testing.T) {
 		t.Errorf("the team still uses %v", got)
 	}
 }
+
+// TestCopiedRepositoryIsListed checks that a scan finds a repository that an operator has copied to a running agent.
+func TestCopiedRepositoryIsListed(t *testing.T) {
+	c := Config{Dir: t.TempDir()}
+	running := New(c)
+	running.Use()
+	put(t, New(c), "p1", "copied")
+	if got, err := running.Volumes(db.Team); len(got) != 1 || got[0] != db.Volume || err != nil {
+		t.Errorf("got %q, %v; want only %s", got, err, db.Volume)
+	}
+}
