@@ -20,8 +20,10 @@
 //   - check.go and rest.go have the promises. ledger.go has those about data, and data.go and file.go the steps that change
 //     data. gang.go has the promises about gangs. contest.go has the promises to teams that compete, and rival.go is a greedy
 //     framework. hold.go has the promises about held room. reuse.go has a framework that reuses its IDs and makes reservations.
-//   - master.go, tenant.go, framework.go, agent.go, link.go, router.go, steps.go, inventory.go and backup.go stand in for the shells.
-//     Update them when a shell changes what it passes between two cores.
+//   - release.go has the steps and the promises of releases, and webhook.go those of messages. replace.go replaces a machine, and
+//     upgrade.go imitates release 0.1.0.
+//   - master.go, tenant.go, framework.go, agent.go, link.go, router.go, steps.go, inventory.go, backup.go and webhook.go stand in for
+//     the shells. Update them when a shell changes what it passes between two cores.
 //   - clock.go, network.go, log.go, machine.go, disk.go, container.go and lease.go are the models.
 //
 //mezzo:pure package
