@@ -220,6 +220,9 @@ func (a *agent) hello() *link.Hello {
 
 func (a *agent) attached(at *attempt, w *link.Welcome) {
 	a.host.disk.agentID, a.host.disk.boot = proto.CloneOf(w.GetAgentId()), a.host.boots
+	if d, id := &a.host.disk, w.GetAgentId().GetValue(); !slices.Contains(d.agents, id) {
+		d.agents = append(d.agents, id)
+	}
 	a.post(func() {
 		a.uplink = at
 		a.reportDisk()

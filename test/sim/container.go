@@ -175,7 +175,7 @@ func (l launcher) checkData(names []string) bool {
 	return true
 }
 
-// createVolumes creates those of the container's volumes that the disk lacks.
+// createVolumes creates those of the container's volumes that the disk lacks, and stores their aliases.
 func (l launcher) createVolumes() {
 	for _, name := range l.mounted {
 		if _, exists := l.host.disk.volumes[name]; !exists {
@@ -184,6 +184,11 @@ func (l launcher) createVolumes() {
 				data.ID = cmp.Or(data.ID, l.host.newDataID())
 			}
 			l.host.disk.volumes[name] = directory{data: data}
+			l.host.volumesChanged()
+		}
+		if dir, alias := l.host.disk.volumes[name], l.effect.Plan.Claims[name].Alias; alias.Name != "" && alias != dir.alias {
+			dir.alias = alias
+			l.host.disk.volumes[name] = dir
 			l.host.volumesChanged()
 		}
 	}

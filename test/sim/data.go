@@ -16,7 +16,8 @@ import (
 type directory struct {
 	content
 	data     volumes.Identity
-	snapshot string // the ID of the snapshot that an Install has made it from, if any
+	alias    volumes.Alias // the latest that a launch or an Install has named
+	snapshot string        // the ID of the snapshot that an Install has made it from, if any
 }
 
 // store has the volumes of one machine. All changes are synced.

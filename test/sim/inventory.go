@@ -36,7 +36,8 @@ func (d *store) inventory() (all []volumes.Copy) {
 	copies := maps.Clone(d.volumes)
 	maps.Copy(copies, d.aside)
 	for _, name := range sorted.Keys(copies) {
-		all = append(all, volumes.Copy{Team: mainTeam, Name: name, Data: copies[name].data, Snapshot: copies[name].snapshot})
+		dir := copies[name]
+		all = append(all, volumes.Copy{Team: mainTeam, Name: name, Data: dir.data, Alias: dir.alias, Snapshot: dir.snapshot})
 	}
 	return all
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,7 +21,7 @@ const replaceInterval = 8 * time.Second
 type replacement struct {
 	w        *world
 	host     *machine
-	agent    string   // the ID of the lost agent
+	agents   []string // the IDs that the lost agent has had, the latest last
 	operator *process // repeats the recovery until no volume is left on that agent
 	removeAt int      // after how many further recoveries it removes the agent
 }
@@ -51,16 +52,14 @@ func replaceMachine(w *world, a arguments) {
 		return
 	}
 	m := hosts[0]
-	for _, t := range w.checks.tasks { // docs/known-issues.md: the replica of a global service starts empty on a new disk
-		if w.ledger.layouts[t.number(labelLayout)].global {
-			return
-		}
-	}
 	powerOff(w, a)
-	r := &replacement{w: w, host: m, agent: m.disk.agentID.GetValue(), operator: newProcess(w.clock), removeAt: 1 + w.chance.IntN(5)}
+	r := &replacement{w: w, host: m, agents: m.disk.agents, operator: newProcess(w.clock), removeAt: 1 + w.chance.IntN(5)}
 	m.disk = newDisk()
 	m.disks++
-	w.user.replacing, w.ledger.destroyed[r.agent], w.gangs.excused = r, true, true
+	w.user.replacing, w.gangs.excused = r, true
+	for _, id := range r.agents {
+		w.ledger.destroyed[id] = true
+	}
 	r.operator.every(replaceInterval, func() {
 		if len(w.user.requests) == 0 {
 			w.user.try("recover "+m.name, r.recover)
@@ -68,10 +67,10 @@ func replaceMachine(w *world, a arguments) {
 	})
 }
 
-// recover runs `mezzo recover`, and follows its advice.
-func (r *replacement) recover(c *core.Core) error {
+// recoverAgent runs `mezzo recover`, and follows its advice.
+func (r *replacement) recoverAgent(c *core.Core, id string) error {
 	w := r.w
-	req := api.TransferRequest{Kind: api.Recover, Agent: r.agent, Off: true}
+	req := api.TransferRequest{Kind: api.Recover, Agent: id, Off: true}
 	plan, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
 	w.ledger.planned(plan.Transfers, false /* chosenByUser */)
 	if req.Empty = r.takesEmpty(plan.Transfers); req.Empty {
@@ -81,14 +80,23 @@ func (r *replacement) recover(c *core.Core) error {
 	for _, t := range plan.Transfers {
 		w.logf("user: the recovery of %s is %s: %s", t.Volumes[0].Name, t.Phase, t.Message)
 	}
+	return err
+}
+
+// recover recovers the lost agent under each of its IDs, because the new machine has its name.
+func (r *replacement) recover(c *core.Core) (err error) {
+	w := r.w
+	for _, id := range r.agents {
+		err = errors.Join(err, r.recoverAgent(c, id))
+	}
 	if r.removeAt--; r.removeAt <= 0 && w.user.replacing == r {
-		w.log.leader.step(mastercore.MarkAgentGone{Agent: ids.AgentID(r.agent)}, func(error) {
+		w.log.leader.step(mastercore.MarkAgentGone{Agent: ids.AgentID(r.agents[len(r.agents)-1])}, func(error) {
 			if w.user.replacing == r {
 				w.user.replacing = nil
 			}
 		})
 	}
-	isLost := func(v api.Volume) bool { return v.AgentID == r.agent }
+	isLost := func(v api.Volume) bool { return slices.Contains(r.agents, v.AgentID) }
 	r.operator.dead = w.user.replacing != r && !slices.ContainsFunc(c.Volumes(""), isLost)
 	return err
 }

@@ -248,7 +248,7 @@ func (s *step) take() volumes.Failure {
 		if !exists {
 			return volumes.Missing
 		}
-		if s.Take.Consistency == volumes.Stopped && (s.disturbed || s.agent.host.mounts(r.Volume) || now != s.read[i]) {
+		if s.Take.Consistency == volumes.Stopped && (s.disturbed || s.agent.host.mounts(r.Volume) || now.content != s.read[i].content || now.data != s.read[i].data) {
 			return volumes.InUse
 		}
 	}
@@ -298,7 +298,7 @@ func (s *step) install() volumes.Failure {
 		next.lineage().restored = nil
 	}
 	next.data = volumes.Identity{ID: cmp.Or(what.ID, next.data.ID, m.newDataID()), Generation: what.Generation}
-	next.snapshot = what.Snapshot
+	next.snapshot, next.alias = what.Snapshot, cmp.Or(what.Alias, next.alias)
 	if s.agent.old {
 		next.data.ID, next.snapshot = "", ""
 	}

@@ -22,7 +22,7 @@ func oldStep(s volumes.Step) (volumes.Step, bool) {
 		s.Take.Descents = nil
 	case s.Install != nil:
 		s.Install = new(*s.Install)
-		s.Install.ID = ""
+		s.Install.ID, s.Install.Alias = "", volumes.Alias{}
 	case s.Retire != nil:
 		s.Retire = new(*s.Retire)
 		s.Retire.ID = ""

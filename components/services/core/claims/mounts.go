@@ -351,13 +351,15 @@ func (c *Change) keep(v *state.Volume, heir state.Claim) {
 // leave records that a user has given up the claim on some data.
 func (c *Change) leave(l loss) {
 	c.Do(func() {
-		if l.was.Project == c.project() && c.mounts[l.data] == "" && l.data.Machine {
-			l.data.Edit().Machine = false
-		}
 		if l.was.Project != c.project() {
 			return
 		}
-		if s := c.Store.Service(l.was.Project, l.was.Service); s != nil && c.specs[s.Name] == nil && (s.Removed || !c.stays(s)) {
+		s := c.Store.Service(l.was.Project, l.was.Service)
+		keepsRunning := s.Exists() && c.stays(s) // It still needs the volume on that machine.
+		if c.mounts[l.data] == "" && l.data.Machine && !keepsRunning {
+			l.data.Edit().Machine = false
+		}
+		if s != nil && c.specs[s.Name] == nil && !keepsRunning {
 			s.Edit().Unclaimed = true
 		}
 		c.Store.ReleaseClaims(l.was.Project, l.was.Service)
