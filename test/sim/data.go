@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	api "mezzo/api/services"
@@ -44,7 +45,8 @@ func newStore() store {
 // whyTransferring returns why the volumes are not at rest, or "".
 func (w *world) whyTransferring(t *tenant) string {
 	for _, one := range t.core.Transfers("") {
-		if one.Phase.Active() && (one.Phase != api.Resuming || !w.file.blocksDrains) {
+		awaitsReplica := one.Phase == api.Resuming || strings.Contains(one.Message, "replicas with data stop one at a time")
+		if one.Phase.Active() && (!awaitsReplica || !w.file.blocksDrains) {
 			return "the " + string(one.Kind) + " of " + one.Volumes[0].Name + " is " + string(one.Phase) + ": " + one.Message
 		}
 	}

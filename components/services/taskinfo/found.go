@@ -2,6 +2,7 @@ package taskinfo
 
 import (
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -25,6 +26,9 @@ type Description struct {
 	Service *spec.Service
 	// Volumes are the anonymous volumes that the task keeps, as of its latest status.
 	Volumes []labels.Volume
+	// Inherited has its anonymous volumes that have kept their data through a rename. The task mounts those like named ones, but
+	// they belong to its replica, and so Service lacks them.
+	Inherited []labels.DataClaim
 }
 
 // plainName matches the names of projects and services, and hashes. It keeps other texts out of the names of records.
@@ -66,6 +70,7 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 	if d.Run != 0 || oneOff {
 		s.Job = &spec.Job{}
 	}
+	d.Inherited = inheritedBy(t, spec.AnonymousStem(d.Project, s.Name), d.Slot)
 	for _, v := range t.GetContainer().GetVolumes() {
 		m := spec.Mount{Kind: spec.HostMount, Source: v.GetHostPath(), Target: v.GetContainerPath(), ReadOnly: v.GetMode() == v1.Volume_RO}
 		if name := v.GetSource().GetDockerVolume().GetName(); dockerrun.CheckVolumeName(name) == nil {
@@ -74,7 +79,8 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 		if share, err := shares.Of(v.GetSource().GetDockerVolume()); err == nil {
 			m.Kind, m.Source, m.Options, m.Subpath = spec.ShareMount, share.Name(), share.Options, share.Subpath
 		}
-		if m.Source != "" {
+		isInherited := func(c labels.DataClaim) bool { return c.Name == m.Source && c.Alias.Target == m.Target }
+		if m.Source != "" && !slices.ContainsFunc(d.Inherited, isInherited) {
 			s.Task.Mounts = append(s.Task.Mounts, m)
 		}
 	}
@@ -88,4 +94,18 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 	}
 	named := plainName().MatchString(d.Project) && plainName().MatchString(s.Name) && plainName().MatchString(d.Hash)
 	return d, named && own[LabelProject] == d.Project && own[LabelPullOnly] == "" && d.Slot > 0
+}
+
+// inheritedBy returns Description.Inherited for a task of a replica.
+func inheritedBy(t *v1.Task, stem string, replica int) (all []labels.DataClaim) {
+	claims, _ := labels.DataOf(t.GetLabels()) // an agent starts no task with a malformed label
+	for _, c := range claims.Volumes {
+		owner, number := spec.AnonymousOwner(c.Alias.Name)
+		isOwn := owner == stem && number == replica && c.Alias.Target != ""
+		mounts := func(v *v1.Volume) bool { return v.GetSource().GetDockerVolume().GetName() == c.Name }
+		if isOwn && c.Alias.Valid() && dockerrun.CheckVolumeName(c.Name) == nil && slices.ContainsFunc(t.GetContainer().GetVolumes(), mounts) {
+			all = append(all, c)
+		}
+	}
+	return all
 }

@@ -49,6 +49,8 @@ type Found struct {
 	Spec *spec.Service
 	// Volumes are the anonymous volumes that it keeps.
 	Volumes []labels.Volume
+	// Inherited are those that it has got through a rename, each with the alias under which it has it. Spec lacks their mounts.
+	Inherited []labels.DataClaim
 }
 
 func (f *Found) record() state.TaskRecord {
@@ -109,6 +111,7 @@ func adoptInto(sl *state.Slot, v *state.Version, f Found) {
 	adoptNumbers(sl, v, f)
 	t := sl.AddTask(f.record(), v, store.Cluster.EnsureNode(f.Agent, f.Host))
 	sl.Edit().Done = ""
+	volume.RecordInherited(t, f.Inherited)
 	volume.RecordAnonymous(t, f.Volumes, true /* live */)
 	for _, name := range t.Volumes() { // The data is where the task is, whatever the backup says.
 		vol := store.Volumes[name].Edit()

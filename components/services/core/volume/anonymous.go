@@ -86,6 +86,25 @@ func RecordAnonymous(t *state.Task, reported []labels.Volume, live bool) {
 	t.Update(func(r *state.TaskRecord) { r.Unwritten = unwritten && live })
 }
 
+// RecordInherited records the anonymous volumes that an adopted task has got through a rename, which the backup may lack.
+func RecordInherited(t *state.Task, inherited []labels.DataClaim) {
+	store, kept := t.Store(), strings.Fields(t.Kept)
+	for _, c := range inherited {
+		v := store.EnsureVolume(c.Name, t.Service().Project)
+		v.Edit().Target = c.Alias.Target
+		if other := store.Lookup(c.Alias.Name); other != v && !other.HasData() && len(v.Aliases) < state.MaxAliases {
+			v.AddAlias(c.Alias.Name)
+		}
+		if !slices.Contains(kept, v.Name) {
+			kept = append(kept, v.Name)
+		}
+	}
+	if len(inherited) > 0 {
+		t.SetKept(kept)
+		t.Service().ClaimVolumes()
+	}
+}
+
 // noteOrigins sets Volume.FromImage for the volumes that a task has reported, and clears it for those that it runs without.
 func noteOrigins(t *state.Task, kept []string, live bool) {
 	for _, name := range slices.Concat(kept, strings.Fields(t.Kept)) {
