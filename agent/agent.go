@@ -276,7 +276,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	}
 	coreConfig.ExecutorEndpoint = a.home.executorEndpoint
 	a.loop.core = core.New(coreConfig)
-	if err := a.loop.openParts(d, rules); err != nil {
+	if err := a.loop.openParts(d, rules, apiGuard.TeamGeneration); err != nil {
 		return err
 	}
 	if a.loop.usage, err = newUsageMeter(ctx, a.loop, d, a.machine, a.plan); err != nil {

@@ -19,7 +19,7 @@ import (
 )
 
 // openParts creates the parts that perform the core's effects.
-func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules) (err error) {
+func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules, generation func(principal string) uint64) (err error) {
 	if d.ClusterRange == nil {
 		d.ClusterRange = func() netip.Prefix { return netip.Prefix{} }
 	}
@@ -56,6 +56,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules)
 	}
 	l.runner = runner.New(runner.Config{
 		Inbox: l.Inbox, Log: l.log, WorkDir: l.cfg.WorkDir, Runtime: d.Containers, Step: l.step, Refusal: l.conditions.refusal,
+		Generation: generation,
 		OnExit: func(id ids.ContainerID, c *runner.Container, end containerizer.Termination) {
 			l.tally.exit(id, end)
 			l.usage.reportFinal(id, c, end.Usage)

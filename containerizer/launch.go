@@ -473,7 +473,9 @@ func (c *Containerizer) ensureImage(ctx context.Context, s *Spec) (images.Image,
 	if s.AlwaysPull {
 		policy = images.Always
 	}
-	who := images.Requester{Principal: s.Principal, Framework: s.Framework, Credentials: s.ImageLogin, Masters: c.uploads, Reach: s.Reach}
+	who := images.Requester{
+		Principal: s.Principal, Generation: s.Generation, Framework: s.Framework, Credentials: s.ImageLogin, Masters: c.uploads, Reach: s.Reach,
+	}
 	var img images.Image
 	err := s.await(ctx, func() (err error) {
 		img, err = c.engine.image(ctx, s.Image, policy, who, func(p images.Progress) { c.progress(s.ID, p) })

@@ -31,6 +31,7 @@ type Spec struct {
 	ImageLogin []byte
 	// Principal is the principal of the container's framework, and Framework is its ID; see images.Requester.
 	Principal, Framework string
+	Generation           uint64 // of the Principal
 	// Reach has the rules of the container's tenant; see images.Requester.
 	Reach reach.Rules
 

@@ -156,6 +156,9 @@ func TestPrivateImage(t *testing.T) {
 			if ensure(name, bob) == nil || ensure(name, loginOf("bob", reg, "guess")) == nil {
 				t.Errorf("bob got %s", name)
 			}
+			if ensure(name, images.Requester{Principal: "ann", Generation: 7}) == nil {
+				t.Errorf("a later tenant with ann's name got %s", name)
+			}
 		}
 	})
 

@@ -20,10 +20,19 @@ import (
 // as long as this machine has it. Any other request goes to the registry, which checks that requester's Credentials.
 type Requester struct {
 	Principal   string
+	Generation  uint64 // tells a team from the removed teams that had its Principal; 0 for the first
 	Framework   string // its ID. Without a Principal, the framework is the tenant of the private images that it pulls.
 	Credentials Credentials
 	Masters     *Masters    // delivers the principal's uploads; nil: there are none
 	Reach       reach.Rules // decide which servers a pull may connect to
+}
+
+// owner returns what identifies the requester's principal in labels and names. 0.1.0 has stored those of generation 0.
+func (who Requester) owner() string {
+	if who.Generation == 0 {
+		return who.Principal
+	}
+	return fmt.Sprintf("%s\n%d", who.Principal, who.Generation)
 }
 
 // labelRestricted on an image's record in containerd means that only the readers in the labels of the record's target
@@ -40,7 +49,7 @@ func publicReader(ref Ref) string { return hashedLabel("mezzo/public-at.", ref.r
 func privateReader(ref Ref, who Requester) string {
 	switch {
 	case who.Principal != "" || ref.isUpload():
-		return hashedLabel("mezzo/reader.", ref.repository()+" "+who.Principal)
+		return hashedLabel("mezzo/reader.", ref.repository()+" "+who.owner())
 	case who.Framework != "":
 		return hashedLabel("mezzo/framework-reader.", ref.repository()+" "+who.Framework)
 	}

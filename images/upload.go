@@ -27,7 +27,7 @@ func resolveUpload(ctx context.Context, ref Ref, who Requester) (Ref, error) {
 		}
 		img.Digest = at.digest
 	}
-	return Ref{name: fmt.Sprintf("%s%x@%s", uploadHost, sha256.Sum256([]byte(who.Principal)), img.Digest), upload: img}, nil
+	return Ref{name: fmt.Sprintf("%s%x@%s", uploadHost, sha256.Sum256([]byte(who.owner())), img.Digest), upload: img}, nil
 }
 
 // ensureUpload returns an uploaded image. ref comes from resolveUpload. It needs no master if the principal has

@@ -214,3 +214,34 @@ func TestFullState(t *testing.T) {
 	}
 	apply(t, s, directory.Remove("ann"))
 }
+
+// TestReusedTeamHasNewGeneration checks what keeps a team from the images that agents have pulled for an earlier one of its name.
+func TestReusedTeamHasNewGeneration(t *testing.T) {
+	s, seen := &directory.State{}, map[uint64]bool{}
+	apply := func(change directory.Change) uint64 {
+		t.Helper()
+		var err error
+		if s, err = s.Apply(time.Unix(1, 0), change); err != nil {
+			t.Fatal(err)
+		}
+		v, err := s.View()
+		if err == nil {
+			v, err = directory.DecodeView(v.Encode())
+		}
+		if err == nil {
+			err = v.Check(access.Caller{Principal: "team:shop"}) // the team's scheduler logs in at agents
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v.TeamGeneration("team:shop")
+	}
+	for i := range 3 {
+		g := apply(directory.AddTeam("shop"))
+		if seen[g] || (g == 0) != (i == 0) || apply(add(string(rune('a'+i)), "h")) != g {
+			t.Errorf("team %d of that name has the generation %d, or loses it; earlier ones had %v", i, g, seen)
+		}
+		seen[g] = true
+		apply(directory.RemoveTeam("shop"))
+	}
+}

@@ -24,8 +24,8 @@ func CheckNewTeam(team string) Change {
 		switch top, _, _ := strings.Cut(team, "/"); {
 		case s.HasTeam(team): // AddTeam refuses it
 		case slices.Contains(s.RemovedTeams, team):
-			return reservedName("a team %s was removed, and the new one would get its quota, its rules, its snapshots, the private images "+
-				"that agents have pulled for it, and the logs and files of its ended tasks", team)
+			return reservedName("a team %s was removed, and the new one would get its quota, its rules, its snapshots, "+
+				"and the logs and files of its ended tasks", team)
 		case s.Accounts[top].Removed != "":
 			return reservedName("a login %s was removed, and the team would get any quota, reservations and volumes of its role", top)
 		}

@@ -23,7 +23,7 @@ type State struct {
 	// Version grows with each change. It is at least the time of the change, in milliseconds since 1970,
 	// so that a cluster that was restored from a backup does not use a generation twice.
 	Version  uint64             `json:"version"`
-	Accounts map[string]Account `json:"accounts,omitempty"` // by principal
+	Accounts map[string]Account `json:"accounts,omitempty"` // by principal; see also reuseOf
 	Orders   []access.Order     `json:"orders,omitempty"`   // sorted by access.CompareOrders, without ties
 	Teams    []string           `json:"teams,omitempty"`    // sorted; without teams.Default, which always exists
 	// RemovedTeams has the names of the latest maxRemoved teams that were removed and not added again, the oldest first.
@@ -119,9 +119,11 @@ const removalBytes = 64
 
 func (s *State) forgetOldRemovals() {
 	var removed []uint64
-	isRemoval := func(a Account) bool { return a.Login == nil && !a.Locked && len(a.Teams) == 0 }
-	for _, a := range s.Accounts {
-		if isRemoval(a) {
+	isRemoval := func(name string, a Account) bool {
+		return a.Login == nil && !a.Locked && len(a.Teams) == 0 && teams.Of(name) == ""
+	}
+	for name, a := range s.Accounts {
+		if isRemoval(name, a) {
 			removed = append(removed, a.Generation)
 		}
 	}
@@ -130,7 +132,7 @@ func (s *State) forgetOldRemovals() {
 	}
 	slices.Sort(removed)
 	oldestKept := removed[len(removed)-maxRemoved]
-	maps.DeleteFunc(s.Accounts, func(_ string, a Account) bool { return isRemoval(a) && a.Generation < oldestKept })
+	maps.DeleteFunc(s.Accounts, func(name string, a Account) bool { return isRemoval(name, a) && a.Generation < oldestKept })
 }
 
 // Encode returns s as JSON. Equal states have equal encodings.

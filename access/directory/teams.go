@@ -69,6 +69,9 @@ func AddTeam(team string) Change {
 		}
 		s.Teams = append(s.Teams, team)
 		slices.Sort(s.Teams)
+		if slices.Contains(s.RemovedTeams, team) {
+			s.put(reuseOf(teams.Principal(team)), Account{})
+		}
 		s.RemovedTeams = slices.DeleteFunc(s.RemovedTeams, func(other string) bool { return other == team })
 		top, _, _ := strings.Cut(team, "/")
 		if l := s.Accounts[top].Login; l != nil {
@@ -88,6 +91,7 @@ func RemoveTeam(team string) Change {
 		}
 		err := Leave(team, s.Members(team)...)(s)
 		s.Teams = slices.DeleteFunc(s.Teams, func(other string) bool { return other == team })
+		delete(s.Accounts, reuseOf(teams.Principal(team)))
 		s.RemovedTeams = append(s.RemovedTeams, team)
 		s.RemovedTeams = s.RemovedTeams[max(0, len(s.RemovedTeams)-maxRemoved):]
 		return err
@@ -161,4 +165,16 @@ func (v *View) AllTeams() access.Teams {
 		}
 	}
 	return all
+}
+
+// reuseOf returns the name of the Account that holds a TeamGeneration. Nobody can log in under it. It is an Account because a master
+// of 0.1.0 keeps those and sends them to agents, while a new field would keep that master from changing any login.
+func reuseOf(principal string) string { return principal + " reused" }
+
+// TeamGeneration tells the team with a principal from the removed teams of its name. It is 0 for the first one, and for a login.
+func (v *View) TeamGeneration(principal string) uint64 {
+	if teams.Of(principal) == "" {
+		return 0
+	}
+	return v.Accounts[reuseOf(principal)].Generation
 }

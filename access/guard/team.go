@@ -160,3 +160,11 @@ func (g *Guard) HasLeft(login, team string) bool {
 	c := access.Caller{Principal: login, Level: cmp.Or(a.Level, g.cfg.Level)}
 	return a.Locked || isRemoved || !g.Policy().Allows(c, access.OnTeam(access.ManageServices, team))
 }
+
+// TeamGeneration is directory.View.TeamGeneration of the current view, or 0 without one.
+func (g *Guard) TeamGeneration(principal string) uint64 {
+	if g.deps.Cluster == nil {
+		return 0
+	}
+	return g.deps.Cluster.View().TeamGeneration(principal)
+}

@@ -68,7 +68,7 @@ func (r *Runner) Launch(e core.Launch) {
 
 // start prepares the hooks, and starts the container.
 func (r *Runner) start(l *launch) error {
-	l.Plan.Spec.Principal = l.Plan.Principal
+	l.Plan.Spec.Principal, l.Plan.Spec.Generation = l.Plan.Principal, r.cfg.Generation(l.Plan.Principal)
 	for _, h := range r.hooks {
 		if err := cmp.Or(h.prepare(l), l.ctx.Err()); err != nil {
 			return err

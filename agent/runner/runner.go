@@ -56,6 +56,8 @@ type Config struct {
 	Log     *slog.Logger
 	WorkDir string
 	Runtime Runtime
+	// Generation returns the images.Requester.Generation of a principal. Any goroutine may call it.
+	Generation func(principal string) uint64
 
 	// The Runner calls these on the loop's goroutine.
 	Step    func(core.Event)                                             // passes an event to the core

@@ -65,7 +65,8 @@ func (m *machine) start(known ...ids.ContainerID) {
 		WorkDir: m.dir, Log: log, Inbox: loop, Gone: func(ctx context.Context, id ids.ContainerID) bool { return m.runner.Gone(ctx, id) },
 	})
 	m.runner = New(Config{
-		Inbox: loop, Log: log, WorkDir: m.dir, Runtime: m, Leases: leases, Volumes: store, Disk: m,
+		Generation: func(string) uint64 { return 0 },
+		Inbox:      loop, Log: log, WorkDir: m.dir, Runtime: m, Leases: leases, Volumes: store, Disk: m,
 		Step: func(e core.Event) { m.events <- e }, Refusal: func() error { return nil },
 		OnExit: func(ids.ContainerID, *Container, containerizer.Termination) {},
 		Network: Network{
