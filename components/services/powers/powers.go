@@ -259,19 +259,26 @@ func (r *Review) check(what string, reached []*Holder) error {
 // firstExceeding returns the first of the reached holders that has not ended and has too many powers, or nil. An ended job is exposed
 // if it has too many, or if it would reach such a holder after a retry.
 func (r *Review) firstExceeding(what string, reached []*Holder, exceeds func(*Holder) bool) *Holder {
+	if i := slices.IndexFunc(reached, func(h *Holder) bool { return h.Ended == "" && exceeds(h) }); i >= 0 {
+		return reached[i]
+	}
+	exposed := r.index.Exposed
+	isThreat := func(h *Holder) bool { return exposed[h.Ended] == "" && exceeds(h) } // An exposed job never runs again.
 	for _, h := range reached {
-		if h.Ended == "" {
-			if exceeds(h) {
-				return h
-			}
+		if h.Ended != "" && isThreat(h) {
+			exposed[h.Ended] = what
+		}
+	}
+	for _, h := range reached {
+		if h.Ended == "" || exposed[h.Ended] != "" {
 			continue
 		}
 		if r.retries == nil {
 			r.retries = r.index.Review(nil, access.Caller{})
 			r.retries.followsEnded = true
 		}
-		if slices.ContainsFunc(r.retries.reach([]*Holder{h}, nil), exceeds) {
-			r.index.Exposed[h.Ended] = what
+		if slices.ContainsFunc(r.retries.reach([]*Holder{h}, nil), isThreat) {
+			exposed[h.Ended] = what
 			r.retries = nil
 		}
 	}

@@ -121,3 +121,17 @@ func TestWritten(t *testing.T) {
 		}
 	}
 }
+
+// TestExposureSparesPlainJobs checks that an admin's failed job does not cost the other jobs of its volume their retry.
+func TestExposureSparesPlainJobs(t *testing.T) {
+	ended := func(id, fields string) Holder {
+		h := NewHolder("shop", &v1.TaskInfo{Name: &id, Container: container(t, id, fields)}, grant.Everything())
+		h.Ended = id
+		return h
+	}
+	x := NewIndex([]Holder{ended("plain", volume("data:/d")), ended("repair", volume("data:/d")+" privileged: true")})
+	err := x.CheckInputs(access.NewPolicy(nil), access.Caller{Principal: "ci", Level: access.Member}, access.VolumeInput, "data")
+	if err != nil || len(x.Exposed) != 1 || x.Exposed["repair"] == "" {
+		t.Errorf("got %v, and exposed %v; want only repair", err, x.Exposed)
+	}
+}
