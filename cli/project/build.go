@@ -199,7 +199,10 @@ func exceeds(v *services.Version, t *spec.Task, needsHost bool) bool {
 		isSame := func(old spec.Port) bool { return old.Published == p.Published }
 		return p.Published > 0 && p.Published < firstHighPort && !slices.ContainsFunc(was.Ports, isSame)
 	}
-	usesHost := t.NetworkMode == spec.HostNetwork && was.NetworkMode != spec.HostNetwork || len(t.CNI)+len(t.URIs) > 0
+	hasNew := func(all, old []string) bool {
+		return slices.ContainsFunc(all, func(s string) bool { return !slices.Contains(old, s) })
+	}
+	usesHost := t.NetworkMode == spec.HostNetwork && was.NetworkMode != spec.HostNetwork || hasNew(t.CNI, was.CNI) || hasNew(t.URIs, was.URIs)
 	hasMore := slices.ContainsFunc(t.Options, isNewOption) || slices.ContainsFunc(t.Mounts, isNewMount)
 	return v.FewerUsers || hasMore || usesHost || slices.ContainsFunc(t.Ports, isNewLowPort) // The image may name its own user.
 }

@@ -118,6 +118,8 @@ func TestImageOfOthersGainsNoPowers(t *testing.T) {
 		"a low port":            {was: port(8080), is: port(80), want: true},
 		"privileged":            {is: option("privileged", "true"), needsHost: true, want: true},
 		"the host's network":    {is: spec.Task{NetworkMode: spec.HostNetwork}, want: true},
+		"another CNI network":   {was: spec.Task{CNI: []string{"a"}}, is: spec.Task{CNI: []string{"b"}}, want: true},
+		"the same CNI network":  {was: spec.Task{CNI: []string{"a"}}, is: spec.Task{CNI: []string{"a"}}},
 		"a high port":           {was: port(80), is: port(8080)},
 		"the same path":         {was: mount(spec.HostMount, "/a", false), is: mount(spec.HostMount, "/a", true), needsHost: true},
 		"an option of any task": {is: option("shm-size", "1g")},
