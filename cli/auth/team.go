@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -76,7 +77,7 @@ func teamListCommand(d cmdutil.Deps) *cobra.Command {
 func teamChangeCommand(d cmdutil.Deps, do string, cmd *cobra.Command) *cobra.Command {
 	var reuse bool
 	if do == accounts.Add {
-		cmd.Flags().BoolVar(&reuse, "reuse", false, "accept the name of a removed team; the new one gets its quota, rules, images and logs")
+		cmd.Flags().BoolVar(&reuse, "reuse", false, "accept the name of a removed team; the new one gets its quota, rules and old logs")
 	} else {
 		cmd.ValidArgsFunction = cmdutil.CompleteArguments(d, 1, cmdutil.TeamNames)
 	}
@@ -89,6 +90,7 @@ func teamChangeCommand(d cmdutil.Deps, do string, cmd *cobra.Command) *cobra.Com
 		if do == accounts.Leave {
 			op.Progress("%s must run `mezzo login` again, and `mezzo team use` in a context that uses the team %s",
 				output.OneLine(output.Abridged(args[1:], 10)), args[0])
+			nameWebhooksOf(ctx, op, args[0], args[1:]...)
 		}
 		switch members := cmp.Or(output.OneLine(output.Abridged(team.Members, 10)), "none"); {
 		case o.JSON():
@@ -102,6 +104,18 @@ func teamChangeCommand(d cmdutil.Deps, do string, cmd *cobra.Command) *cobra.Com
 		}
 		return err
 	})
+}
+
+// nameWebhooksOf prints the webhooks that some former members have added to a team. They go on, because they are usually the team's
+// own chat, but their receivers may be private. An error prints nothing: the change is made, and the leader may have no webhooks.
+func nameWebhooksOf(ctx context.Context, op *cmdutil.Operator, team string, logins ...string) {
+	list, _ := op.Client.Webhooks(ctx, team)
+	for _, h := range list.Webhooks {
+		if slices.Contains(logins, h.User) {
+			op.Progress("the webhook %s, which %s has added, still gets the messages of the team %s; if it is private, run "+
+				"`mezzo webhooks rm %[1]s --team %[3]s`", output.OneLine(h.Name), output.OneLine(h.User), output.OneLine(team))
+		}
+	}
 }
 
 func teamUseCommand(d cmdutil.Deps) *cobra.Command {

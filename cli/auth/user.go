@@ -155,9 +155,18 @@ func userSetCommand(d cmdutil.Deps) *cobra.Command {
 func userChangeCommand(d cmdutil.Deps, do, done string, cmd *cobra.Command) *cobra.Command {
 	cmd.Args = cmdutil.ArgCount(missingLogin, 1, 1)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		var before accounts.Teams
+		if do != accounts.Unlock {
+			_ = op.Exchange(ctx, "/teams", nil, &before) // the change reports a refusal or an outage
+		}
 		var answer accounts.Secret
 		if err := op.Exchange(ctx, "/users", accounts.UserChange{Do: do, Name: args[0]}, &answer); err != nil {
 			return err
+		}
+		for _, team := range before.Teams {
+			if slices.Contains(team.Members, args[0]) {
+				nameWebhooksOf(ctx, op, team.Name, args[0])
+			}
 		}
 		return report(d, op, o, answer, fmt.Sprintf(done, args[0]))
 	})
