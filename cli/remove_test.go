@@ -130,6 +130,19 @@ nothing has changed; to remove 127.0.0.9, add --yes`, "")
 	c.wantCalls(markGone)
 }
 
+// TestRemovedMasterKnewTheAuthority checks the advice without which a thief could still sign tickets and logins, and fetch a new key.
+func TestRemovedMasterKnewTheAuthority(t *testing.T) {
+	for _, flags := range []string{"", "--output=json"} {
+		c := newDeadMachine(t)
+		c.set(master.Call_REVOKE_MACHINE, `{"type":"REVOKE_MACHINE","revoke_machine":{"machine":{"id":"c9"}}}`)
+		r := executeWith(t, cli.Deps{}, strings.Fields("agents rm 127.0.0.9 --yes --lose-snapshots --master="+c.addr+" "+flags)...)
+		const advice = "mezzo authority rotate --notice=0s"
+		if r.err != nil || !strings.Contains(r.stdout+r.stderr, advice) || flags != "" && strings.Contains(r.stdout, advice) {
+			t.Errorf("%q: got %+v", flags, r)
+		}
+	}
+}
+
 // TestLeaderRefusesRemoval checks that the rules hold for a client that never asks for a plan.
 func TestLeaderRefusesRemoval(t *testing.T) {
 	c := newDeadMachine(t)

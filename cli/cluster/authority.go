@@ -175,14 +175,11 @@ by its whole ID, which is the common name (CN) in its certificate.`,
 		}
 		m := resp.GetRevokeMachine().GetMachine()
 		if o.JSON() {
-			cmdutil.PrintSnapshotExposure(ctx, d.Stderr, op, m.GetKind() == "master")
+			cmdutil.PrintExposure(ctx, d.Stderr, op, m.GetKind() == "master")
 			return op.Print(m)
 		}
 		fmt.Fprintf(d.Stdout, "%s %s is revoked\n", cmp.Or(m.GetKind(), "machine"), cmp.Or(m.GetName(), m.GetId()))
-		if m.GetKind() == "master" {
-			fmt.Fprintln(d.Stdout, "It knew the authority's key. If it was stolen, replace the authority: mezzo authority rotate --notice=0s")
-		}
-		cmdutil.PrintSnapshotExposure(ctx, d.Stdout, op, m.GetKind() == "master")
+		cmdutil.PrintExposure(ctx, d.Stdout, op, m.GetKind() == "master")
 		return nil
 	})
 }

@@ -46,12 +46,11 @@ func removeMachineCommand(d cmdutil.Deps) *cobra.Command {
 		if err != nil {
 			return explainNoQuorum(err)
 		}
-		r := &p.Removal
+		r, shown := &p.Removal, d.Stdout
+		if o.JSON() {
+			shown = d.Stderr
+		}
 		if !r.IsEmpty() {
-			shown := d.Stdout
-			if o.JSON() {
-				shown = d.Stderr
-			}
 			printRemoval(shown, p, d.Now())
 			if !*loseSnapshots {
 				err = p.CheckSnapshots()
@@ -64,15 +63,15 @@ func removeMachineCommand(d cmdutil.Deps) *cobra.Command {
 			}
 		}
 		r.Removed = err == nil
+		if r.Removed {
+			fmt.Fprintf(shown, "%s is removed.\n", output.OneLine(r.Machine))
+			printNextSteps(shown, p)
+			if len(r.Certificates) > 0 {
+				cmdutil.PrintExposure(ctx, shown, op, len(r.Masters) > 0)
+			}
+		}
 		if o.JSON() {
 			return errors.Join(err, op.PrintAny(r))
-		}
-		if r.Removed {
-			fmt.Fprintf(d.Stdout, "%s is removed.\n", output.OneLine(r.Machine))
-			printNextSteps(d.Stdout, p)
-			if len(r.Certificates) > 0 {
-				cmdutil.PrintSnapshotExposure(ctx, d.Stdout, op, len(r.Masters) > 0)
-			}
 		}
 		return err
 	})

@@ -10,9 +10,12 @@ import (
 	"mezzo/cli/internal/output"
 )
 
-// PrintSnapshotExposure prints what a machine that was just revoked can still do to snapshots, and how an admin ends that. The
-// masters don't record which agent has got which keys, so the text assumes the worst.
-func PrintSnapshotExposure(ctx context.Context, w io.Writer, op *Operator, isMaster bool) {
+// PrintExposure prints what a machine that was just revoked can still do, and how an admin ends that. The masters don't record
+// which agent has got which keys, so the text assumes the worst.
+func PrintExposure(ctx context.Context, w io.Writer, op *Operator, isMaster bool) {
+	if isMaster { // until the rotation, a thief can sign tickets and logins, and so get each new key
+		fmt.Fprintln(w, "It knew the authority's key. If it was stolen, first replace the authority: mezzo authority rotate --notice=0s")
+	}
 	status, err := op.Client.Repository(ctx)
 	if err != nil {
 		fmt.Fprintf(w, "Can't tell where snapshots go: %s\nIf the machine was stolen, and `mezzo repository show` lists a bucket, "+
@@ -24,7 +27,8 @@ func PrintSnapshotExposure(ctx context.Context, w io.Writer, op *Operator, isMas
 	case len(status.Keys) == 0:
 	case isMaster:
 		fmt.Fprintln(w, "It knew the key for all snapshots, and for the masters' backups. If it was stolen, replace that key:\n"+
-			"  openssl rand -hex 32 | tee mezzo.key.new | mezzo repository key --import")
+			"  openssl rand -hex 32 | tee mezzo.key.new | mezzo repository key --import\n"+
+			"Existing repositories keep the old key, also for new snapshots: see \"Replace the key\" in docs/operation/repository.md.")
 	default:
 		fmt.Fprintln(w, "It can't reach the snapshots on other agents any more, unless they or the leader still have release 0.1.0.\n"+
 			"It may know the keys of teams, and so read the snapshots that it stores or has copied: see docs/operation/repository.md.")
