@@ -21,9 +21,10 @@ const replaceInterval = 8 * time.Second
 type replacement struct {
 	w        *world
 	host     *machine
-	agents   []string // the IDs that the lost agent has had, the latest last
-	operator *process // repeats the recovery until no volume is left on that agent
-	removeAt int      // after how many further recoveries it removes the agent
+	agents   []string        // the IDs that the lost agent has had, the latest last
+	operator *process        // repeats the recovery until no volume is left on that agent
+	removeAt int             // after how many further recoveries it removes the agent
+	removed  map[string]bool // the lost volumes that it has tried to remove, because no service needs them
 }
 
 // diskID returns the ID of the disk that m has now.
@@ -54,6 +55,7 @@ func replaceMachine(w *world, a arguments) {
 	m := hosts[0]
 	powerOff(w, a)
 	r := &replacement{w: w, host: m, agents: m.disk.agents, operator: newProcess(w.clock), removeAt: 1 + w.chance.IntN(5)}
+	r.removed = map[string]bool{}
 	m.disk = newDisk()
 	m.disks++
 	w.user.replacing, w.gangs.excused = r, true
@@ -79,6 +81,10 @@ func (r *replacement) recoverAgent(c *core.Core, id string) error {
 	}
 	for _, t := range plan.Transfers {
 		w.logf("user: the recovery of %s is %s: %s", t.Volumes[0].Name, t.Phase, t.Message)
+		if r.removeAt <= 0 && strings.Contains(t.Message, "no service needs the data") && !r.removed[t.Volumes[0].Name] {
+			r.removed[t.Volumes[0].Name] = true
+			removeVolume(w, arguments{w, Step{"remove", t.Volumes[0].Name, "force"}})
+		}
 	}
 	return err
 }

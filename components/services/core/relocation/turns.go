@@ -33,14 +33,14 @@ func (w wait) text() string {
 	return "waits until " + volume.ReplicaName(w.awaited) + " is ready, because replicas with data stop one at a time"
 }
 
-// steadyFrom returns when a replica has been ready for Update.Monitor. It returns false unless this leader knows that the replica is
-// ready, and for long enough after a crash.
+// steadyFrom returns when a replica has been ready for Update.Monitor, and for its probation after a crash. It returns false unless this
+// leader knows that the replica is ready.
 func steadyFrom(sl *state.Slot) (at time.Time, ready bool) {
 	i := slices.IndexFunc(sl.Tasks, (*state.Task).ConfirmedReady)
-	if i < 0 || sl.Probation > 0 {
+	if i < 0 {
 		return at, false
 	}
-	return sl.Tasks[i].Ready.Add(sl.Tasks[i].Spec().Update.Monitor.D()), true
+	return sl.Tasks[i].Ready.Add(max(sl.Tasks[i].Spec().Update.Monitor.D(), sl.Probation)), true
 }
 
 // holdsUp reports whether a replica is a member of its project that is not steady.
