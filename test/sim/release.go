@@ -211,7 +211,7 @@ func (s *site) safeFor(d *deployment, c *core.Core) *deployment {
 		return nil
 	}
 	base := s.releases[all[0].Release.Number]
-	if base == nil || s.amended > base.serial || hasBad(base.builds) || s.whyNotRunning(all[0], base) != "" {
+	if base == nil || s.amended > base.serial || hasBad(base.builds) || s.whyNotRunning(all[0], base, "") != "" {
 		return nil
 	}
 	for name, b := range d.builds {
@@ -334,8 +334,9 @@ func (s *site) forgetReleases() {
 	}
 }
 
-// whyNotRunning returns why the programs that run are not exactly those of a release, or "".
-func (s *site) whyNotRunning(p api.Project, d *deployment) string {
+// whyNotRunning returns why the programs that run are not exactly those of a release, or "". The service spared may run
+// although the release lacks it.
+func (s *site) whyNotRunning(p api.Project, d *deployment, spared string) string {
 	want, got := map[string]int{}, map[string]int{}
 	for name, b := range d.builds {
 		if name != migrationName {
@@ -343,7 +344,7 @@ func (s *site) whyNotRunning(p api.Project, d *deployment) string {
 		}
 	}
 	for _, c := range s.w.running() {
-		if b := s.buildOf(c.task); b != nil {
+		if b := s.buildOf(c.task); b != nil && (b.service != spared || d.builds[spared] != nil) {
 			got[b.image]++
 		}
 	}
@@ -382,7 +383,10 @@ func (s *site) whyUnsettled(t *tenant, healed time.Duration) string {
 			s.newest, p.Release.Number, p.Release.Outcome)
 	}
 	if p.Release.Outcome == api.Succeeded && s.amended < current.serial && !hasBad(current.builds) {
-		return s.whyNotRunning(p, current)
+		if current != newest { // A new store stays if its release goes back while it may be setting up.
+			return s.whyNotRunning(p, current, storeName)
+		}
+		return s.whyNotRunning(p, current, "")
 	}
 	return ""
 }

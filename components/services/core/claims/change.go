@@ -255,6 +255,10 @@ func RecordFile(store *state.Store, sub *api.Submission) {
 	for _, name := range sorted.Keys(store.Volumes) {
 		v := store.Volumes[name]
 		row, mounted := rows[v]
+		inFile := down[v] || mounted && (project.Service(row.Service) != nil || slices.Contains(keep, row.Service))
+		if v.Project == project.Name && !v.IsHostPaths() && v.Dropped == inFile {
+			v.Edit().Dropped = !inFile
+		}
 		next := v.VolumeRecord
 		isDeclared := slices.ContainsFunc(v.Names(), func(name string) bool { return declared[name].Name != "" })
 		switch {

@@ -84,7 +84,7 @@ func (c *Change) askIfMoved(l loss, next *spec.Service) (moved bool) {
 	return moved
 }
 
-// askIfRenamed asks if a new service with an empty volume may be that of a row, which the file lacks.
+// askIfRenamed asks if a new service with an empty volume may be that of a row, which this file is the first to lack.
 func (c *Change) askIfRenamed(l loss) {
 	isEmpty := func(m spec.Mount) bool {
 		return state.WritesToVolume(m) && !c.lookup(spec.ForSlot(m.Source, 1)).HasData()
@@ -92,7 +92,7 @@ func (c *Change) askIfRenamed(l loss) {
 	i := slices.IndexFunc(c.after, func(claims *state.Claims) bool {
 		return c.isNew(claims.Service) && slices.ContainsFunc(claims.Mounts, isEmpty)
 	})
-	if i < 0 || c.File == nil {
+	if i < 0 || c.File == nil || l.data.Dropped {
 		return
 	}
 	q := api.DataQuestion{

@@ -122,6 +122,8 @@ type request struct {
 	volumes *volume.Manager
 	needs   resources.Quantities // for the task, or for its whole group
 	members []*state.Service     // as from volume.Group; nil if the group has its agent already
+
+	withheld map[*state.Slot]resources.Quantities // see Placer
 }
 
 // stage is a set of filters.

@@ -177,6 +177,7 @@ func (x *search) choose(sl *state.Slot, mayGrow bool) *state.Node {
 // requestOf returns what a slot wants. mayGrow and anchor are as for volume.Group.
 func (p *Placer) requestOf(sl *state.Slot, mayGrow bool) (r *request, anchor *state.Volume) {
 	r = &request{Want: sl.Want, slot: sl, volumes: p.volumes}
+	r.withheld = p.withheld
 	r.needs, r.members, anchor = demand(sl, mayGrow)
 	return r, anchor
 }
@@ -190,7 +191,7 @@ func (r *request) fits(n *state.Node) bool {
 	if r.Kind == state.WantRoom && r.Old.Node == n {
 		free = free.Add(r.Old.Needs)
 	}
-	return free.Contains(n.Charge(r.needs)) && r.passes(n, suitability)
+	return r.withRoomOfGroup(n, free).Contains(n.Charge(r.needs)) && r.passes(n, suitability)
 }
 
 // demand returns the resources that an offer must have for the slot. The first task of services that share volumes

@@ -35,3 +35,19 @@ func (p *Placer) release(slots []*state.Slot) {
 		}
 	}
 }
+
+// withRoomOfGroup adds to what is free on an agent the room that r.members keep there, because r.needs counts their tasks too. The
+// task itself must fit without that room.
+func (r *request) withRoomOfGroup(n *state.Node, free resources.Quantities) resources.Quantities {
+	if len(r.withheld) == 0 || len(r.members) == 0 || !free.Contains(n.Charge(r.Version.Needs(r.Size))) {
+		return free
+	}
+	for _, m := range r.members {
+		for _, sl := range m.Slots {
+			if sl.Room != nil && sl.Room.Agent == n.ID {
+				free = free.Add(r.withheld[sl])
+			}
+		}
+	}
+	return free
+}

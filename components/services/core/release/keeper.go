@@ -247,6 +247,7 @@ func (k *Keeper) begin(p *state.Project, r *record) {
 		m := member{Service: s.Name, versionID: idOf(&s.Current.VersionRecord)}
 		if c := r.change(s.Name); c != nil {
 			m.Rollout, c.Risk = s.Rollout.ID, riskOf(s, h.version(s.Name, c.Before), writers)
+			c.Empty = c.Added && startsEmpty(s)
 			if s.StableNumber == 0 { // The submission has shown that a restored backup is older than the service.
 				c.Before = versionID{}
 			}

@@ -59,15 +59,15 @@ type risk string
 // The values of risk.
 const (
 	migration risk = "migration" // a command that runs once
-	// unknownCommand is a new service that ends for good if it succeeds. Until then, it looks like a worker.
-	unknownCommand risk = "unknown_command"
-	newImage       risk = "new_image" // another program on existing data
+	newImage  risk = "new_image" // another program on existing data
 )
 
 // change is what a release has done to one service. The service is a member unless the release has removed it.
 type change struct {
 	Service string `json:"service"`
 	Added   bool   `json:"added,omitempty"`
+	// Empty is set if it is added, and all its volumes are new. No earlier service needs its data then.
+	Empty bool `json:"empty,omitempty"`
 	// Before is the last version that had worked. It is zero if the service is added, or had none.
 	Before versionID `json:"before,omitzero"`
 	// Scaled is the number of replicas that a user's scale had given it. It is nil without one, and after a later one.

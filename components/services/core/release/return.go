@@ -1,6 +1,7 @@
 package release
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -169,6 +170,7 @@ func scalesBefore(releases []*record) map[string]int {
 func (h *history) undo(undone []*record, base *record, why string) (*Return, error) {
 	way := &Return{Project: h.name, Why: why, history: h, to: base, Scales: scalesBefore(undone)}
 	changes, current, wentBack := changesOf(undone), h.current(), false
+	var settingUp error
 	for _, name := range sorted.Keys(changes) {
 		c, s := changes[name], h.store.Service(h.name, name)
 		before := h.version(name, c.Before)
@@ -180,7 +182,10 @@ func (h *history) undo(undone []*record, base *record, why string) (*Return, err
 		case s.Exists() && before.matches(s.Current):
 			wentBack = wentBack || s.Rollout.WentBack()
 		case s.Exists() && s.Current.Spec.Job == nil && s.MayBeSettingUp():
-			return nil, fmt.Errorf("%s may still be setting up its data", name)
+			settingUp = fmt.Errorf("%s may still be setting up its data", name)
+			if !c.Empty { // Otherwise it keeps running beside the earlier release.
+				return nil, settingUp
+			}
 		case c.Added:
 			way.Removed = append(way.Removed, s)
 		case before == nil:
@@ -192,7 +197,7 @@ func (h *history) undo(undone []*record, base *record, why string) (*Return, err
 		}
 	}
 	if len(way.Versions)+len(way.Removed) == 0 && !wentBack {
-		return nil, fmt.Errorf("release %d has the same versions", base.Number)
+		return nil, cmp.Or(settingUp, fmt.Errorf("release %d has the same versions", base.Number))
 	}
 	return way, nil
 }

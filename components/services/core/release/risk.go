@@ -22,11 +22,13 @@ func riskOf(s *state.Service, before *Kept, writers map[string]bool) risk {
 	if next.Spec.OneShot() && next.Schedule == nil || mayComplete && before.hasCompleted() {
 		return migration
 	}
-	if risk := imageRisk(s, before, writers); risk != "" {
-		return risk
+	if image := imageOf(next.Spec); before != nil && imageOf(before.Spec) == image || before == nil && writers[image] {
+		return ""
 	}
-	if serves := len(next.Spec.Task.Ports) > 0 || next.Checked(); mayComplete && before == nil && !serves {
-		return unknownCommand
+	// Nobody knows what a path or a share holds. Only an earlier version of the service could have left data there.
+	hasData := func(v *state.Volume) bool { return s.WritesTo(v) && (v.HasData() || v.Exists) }
+	if slices.ContainsFunc(s.Volumes, hasData) || before != nil && slices.ContainsFunc(next.Spec.Task.Mounts, writesOutside) {
+		return newImage
 	}
 	return ""
 }
@@ -34,20 +36,13 @@ func riskOf(s *state.Service, before *Kept, writers map[string]bool) risk {
 // hasCompleted reports whether a task of the version has succeeded for good. k may be nil.
 func (k *Kept) hasCompleted() bool { return k != nil && k.Version != nil && k.Version.HasCompleted() }
 
-// imageRisk is the part of riskOf that is about the image.
-func imageRisk(s *state.Service, before *Kept, writers map[string]bool) risk {
-	next := s.Current
-	if image := imageOf(next.Spec); before != nil && imageOf(before.Spec) == image || before == nil && writers[image] {
-		return ""
-	}
-	// Nobody knows what a path or a share holds. Only an earlier version of the service could have left data there.
-	outside := func(m spec.Mount) bool { return state.WritesToPath(m) || state.WritesToShare(m) }
-	hasData := func(v *state.Volume) bool { return s.WritesTo(v) && (v.HasData() || v.Exists) }
-	if slices.ContainsFunc(s.Volumes, hasData) || before != nil && slices.ContainsFunc(next.Spec.Task.Mounts, outside) {
-		return newImage
-	}
-	return ""
+// startsEmpty reports whether a service gets no data that another one may have written.
+func startsEmpty(s *state.Service) bool {
+	hasData := func(row state.Claim) bool { return s.Store.Lookup(row.Name).HasData() }
+	return !slices.ContainsFunc(s.Store.Expand(s.Claims()), hasData) && !slices.ContainsFunc(s.Current.Spec.Task.Mounts, writesOutside)
 }
+
+func writesOutside(m spec.Mount) bool { return state.WritesToPath(m) || state.WritesToShare(m) }
 
 // imageOf identifies the image of a service: by its digest, or by its name while no digest is known.
 func imageOf(s *spec.Service) string {
@@ -170,14 +165,10 @@ func (r *record) whyIrreversible() string {
 }
 
 func (c *change) describe() string {
-	switch c.Risk {
-	case migration:
+	if c.Risk == migration {
 		return fmt.Sprintf("%s has started, and may have migrated data", c.Service)
-	case unknownCommand:
-		return fmt.Sprintf("%s has started, and may be a migration (a server needs `restart: always`)", c.Service)
-	default:
-		return fmt.Sprintf("a new image has started on the data of %s", c.Service)
 	}
+	return fmt.Sprintf("a new image has started on the data of %s", c.Service)
 }
 
 // catchUp records the risks that the loaded releases may lack: a master of 0.1.0 launches tasks without recording them, and a

@@ -114,7 +114,7 @@ func (h *history) show(r *record) api.Release {
 
 // describeReturn says how far a project is on its way back to the current release.
 func (h *history) describeReturn() string {
-	var pending, stuck []string
+	var pending, stuck, spared []string
 	for _, s := range h.project().Sorted() {
 		returns := s.Exists() && !s.Stopped() && (s.Rollout.WentBack() || s.Rollout.Trigger == state.Revert)
 		switch {
@@ -122,6 +122,8 @@ func (h *history) describeReturn() string {
 			pending = append(pending, s.Name)
 		case returns && s.Rollout.Outcome() == api.GaveUp:
 			stuck = append(stuck, s.Name)
+		case s.Exists() && h.current().member(s.Name) == nil && h.newest().member(s.Name) != nil:
+			spared = append(spared, s.Name)
 		}
 	}
 	switch number := h.current().Number; {
@@ -129,6 +131,8 @@ func (h *history) describeReturn() string {
 		return fmt.Sprintf("the return to release %d has failed for %s", number, list(stuck))
 	case len(pending) > 0:
 		return fmt.Sprintf("the project is returning to release %d", number)
+	case len(spared) > 0:
+		return fmt.Sprintf("release %d runs again, and the new %s stayed, so as not to leave incomplete data", number, list(spared))
 	default:
 		return fmt.Sprintf("release %d runs again", number)
 	}

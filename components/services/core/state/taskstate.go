@@ -140,12 +140,12 @@ func (t *Task) Movable(v *Version) bool {
 // KeepsData is like Version.KeepsData, and counts the anonymous volumes with data. The agent spares such a task by itself.
 func (t *Task) KeepsData() bool { return t.Kept != "" || t.Version.KeepsData() }
 
-// Initializing returns a task of the current version that may be halfway through setting up its data, or nil. A check that can't run
-// does not rule that out. A task that listens in the wrong place has started, unless its volume is new: many databases listen only
-// on the loopback address while they fill one.
+// Initializing returns a task of the current version that may be halfway through setting up its data, or nil. A task with a Defect
+// counts only if its volume is new: many databases listen only on the loopback address while they fill one, and a check that can't
+// run says nothing.
 func (s *Service) Initializing() *Task {
 	for _, t := range s.LiveTasks() {
-		started := t.Defect != "" && !t.Unhealthy && !t.Creates
+		started := t.Defect != "" && !t.Creates
 		if t.Starting() && !started && t.Version.IsCurrent() && t.KeepsData() {
 			return t
 		}

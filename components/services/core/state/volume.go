@@ -48,6 +48,8 @@ type VolumeRecord struct {
 	// Owned is set if it is neither Foreign nor External, and the latest file of Project has it. A record of 0.1.0 lacks it until
 	// its project is submitted again.
 	Owned bool `json:"owned,omitempty"`
+	// Dropped is set if no service of the latest file of Project mounts it.
+	Dropped bool `json:"dropped,omitempty"`
 	// Directory is the spec.Volume.Origin of the latest file that has it.
 	Directory string `json:"directory,omitempty"`
 	// Writers has the titles of the services that may write to it together, sorted.

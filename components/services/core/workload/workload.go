@@ -149,8 +149,22 @@ func (c *Controller) TaskUpdated(t *state.Task, update *v1.TaskStatus) {
 func (c *Controller) TaskResized(*state.Task) {}
 
 func (c *Controller) TaskEnded(t *state.Task, end restart.End, _ string) {
+	if end.Cause == restart.Succeeded && shouldHaveServed(t) {
+		end.Cause = restart.Failed
+	}
 	c.service.Store.Releases.TaskEnded(t, end.Cause)
 	c.kind.TaskEnded(t, end)
+}
+
+// shouldHaveServed reports whether the exit code 0 of a task would count as completion, although the task is that of a server and has
+// not proven itself. A program that goes into the background ends like that, and must not replace the old task.
+func shouldHaveServed(t *state.Task) bool {
+	policy, stable := restart.PolicyOf(t.Spec()), t.Service().Stable()
+	if t.Proven || stable == nil || policy != restart.OnFailure && policy != restart.Never {
+		return false
+	}
+	passedChecks := stable.Checked() && t.Version.Checked()
+	return (t.Awaits != "" || passedChecks) && !stable.HasCompleted()
 }
 
 // Autoscale implements resize.Autoscaler. It does nothing unless the kind is one too.
