@@ -184,7 +184,7 @@ func TestSecrets(t *testing.T) {
 	}
 
 	// A new task cannot use a secret that was removed.
-	mezzo("", "secret", "rm", "db")
+	mezzo("", "secret", "rm", "--force", "db") // The job "site" has it.
 	root.Fails(t, `there is no secret "db"`, append(append([]string{"run"}, options...), "--", "true")...)
 	mezzo("", "kill", "site")
 }
