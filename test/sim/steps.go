@@ -248,7 +248,8 @@ func (s *step) take() volumes.Failure {
 		if !exists {
 			return volumes.Missing
 		}
-		if s.Take.Consistency == volumes.Stopped && (s.disturbed || s.agent.host.mounts(r.Volume) || now.content != s.read[i].content || now.data != s.read[i].data) {
+		changed := now.content != s.read[i].content || now.data != s.read[i].data
+		if s.Take.Consistency == volumes.Stopped && (s.disturbed || s.agent.host.mounts(r.Volume) || changed) {
 			return volumes.InUse
 		}
 	}

@@ -298,7 +298,8 @@ func (m *Mover) Resumed(t *transfer.Transfer) (why string, failed bool) {
 
 func (m *Mover) Unrecorded(t *transfer.Transfer) (name, failure string) {
 	for _, item := range t.Items {
-		if lacks, why := m.volumes.Snapshots.LacksFork(item.Name); lacks && t.Kind != api.Move {
+		forks := t.Kind != api.Move && item.Snapshot != "" // An empty start begins other data.
+		if lacks, why := m.volumes.Snapshots.LacksFork(item.Name); lacks && forks {
 			return item.Name, why
 		}
 	}
