@@ -123,7 +123,8 @@ func (m *Manager) Undeleted(v *state.Volume, name string) {
 	r.FromImage = was.FromImage
 	r.OldCopies = slices.Concat(was.OldCopies, r.OldCopies)
 	for _, alias := range was.Aliases {
-		if !m.store.Lookup(alias).HasData() && len(v.Aliases) < state.MaxAliases {
+		isFree := !m.store.Lookup(alias).HasData() && m.Transfers.Open(alias) == nil // A restore may be giving it other data.
+		if isFree && len(v.Aliases) < state.MaxAliases {
 			v.AddAlias(alias)
 		}
 	}
