@@ -36,6 +36,7 @@ type soak struct {
 	rounds, faults, started int                    // how many rounds, faults and operations have begun
 	chosen                  int                    // how many operations nextOperation has returned
 	version                 string                 // the version that web should have
+	constraint              string                 // of the ledger
 	witnesses               map[*netns.Host]string // the process of the service witness on an agent
 	running                 sync.WaitGroup         // the operations of the current round
 
@@ -118,6 +119,10 @@ func startLeaks(t *testing.T, c *netns.Cluster) *soak {
 		http:      mesoshttp.NewHTTP(c.TLS, &v1.Credential{Principal: new(netns.Principal), Secret: &c.Secret}),
 		witnesses: map[*netns.Host]string{}, tallies: map[string]tally{},
 	}
+	// The volume keeps the ledger on its machine. A constraint that stayed would bar a recovery, so the volume would not be protected.
+	s.constraint = "node.hostname == " + s.Agents[2].Name
+	s.settle()
+	s.constraint = ""
 	s.settle()
 	s.began = time.Now()
 	return s

@@ -13,7 +13,7 @@ import (
 	"mezzo/test/harness/netns"
 )
 
-// shopFile is the project that runs throughout. Its arguments are the image, the version of web, and the ledger's machine.
+// shopFile is the project that runs throughout. Its arguments are the image, the version of web, and the ledger's constraints.
 // The version "bad" fails at once.
 const shopFile = `
 name: shop
@@ -32,7 +32,7 @@ services:
     image: %[1]s
     command: [sh, -c, 'touch /data/entries; exec sleep 88888888']
     volumes: ["data:/data"]
-    deploy: {replicas: 1, placement: {constraints: ["node.hostname == %[3]s"]}}
+    deploy: {replicas: 1, placement: {constraints: [%[3]s]}}
   report:
     image: %[1]s
     command: [echo, reported]
@@ -116,13 +116,13 @@ func (s *soak) tidySnapshots() error {
 		}
 	}
 	if v.Protection.State != services.Protected {
-		return fmt.Errorf("the volume is %s: %s", v.Protection.State, v.Protection.Error)
+		return fmt.Errorf("the volume is %s: %s", v.Protection.State, v.Protection.Message)
 	}
 	return nil
 }
 
 func (s *soak) writeShop(version string) (path string) {
-	return s.Write("shop.yaml", fmt.Sprintf(shopFile, s.image, version, s.Agents[2].Name))
+	return s.Write("shop.yaml", fmt.Sprintf(shopFile, s.image, version, s.constraint))
 }
 
 // checkShop waits until the shop has recovered. It checks that the volume has each acknowledged entry
