@@ -51,6 +51,10 @@ func (cat *catalog) retain(p *spec.SnapshotPolicy) {
 		return
 	}
 	good := cat.all(func(e *entry) bool { return scheduled(e) && e.State == api.Good })
+	// The snapshots that record restores don't count before the schedule has gone on. A user may be trying one snapshot after the other.
+	for len(good) > 1 && good[1].Sequence < good[0].Fork.To {
+		good = good[1:]
+	}
 	times := make([]time.Time, len(good))
 	for i, e := range good {
 		times[i] = cmp.Or(e.Dated, e.Taken)
