@@ -240,6 +240,10 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 	if err != nil {
 		return nil, err
 	}
+	unasked, err := t.surveyAfterRestore(r.Context(), scope.Team)
+	if err != nil {
+		return nil, err
+	}
 	var plan api.Plan
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
 		snapshots := one.core.Snapshots(time.Now())
@@ -247,7 +251,7 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 		defer func() { snapshots.Unsurveyed = "" }()
 		plan, err = one.submit(t.ctx, guard.Caller(r.Context()), &s, invalid, dryRun)
 		if slices.ContainsFunc(plan.Changes, func(c api.Change) bool { return c.Action != api.Unchanged }) {
-			plan.Warnings = slices.Concat(plan.Warnings, unlisted, snapshots.Unlisted())
+			plan.Warnings = slices.Concat(plan.Warnings, unlisted, unasked, snapshots.Unlisted())
 		}
 		return err
 	})

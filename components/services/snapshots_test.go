@@ -136,3 +136,24 @@ func TestSurveysReportSilentStores(t *testing.T) {
 		t.Errorf("an agent: got %q, %v", got, err)
 	}
 }
+
+// TestRestoredMastersSurveyAgents checks that only restored masters ask the agents for snapshots before a plan.
+func TestRestoredMastersSurveyAgents(t *testing.T) {
+	for asked, stored := range []map[string][]byte{{}, {"protect/search": []byte("{}")}} {
+		_, shop := newServer(t)
+		var err error
+		if shop.core, err = core.New(state.Config{}, stored); err != nil {
+			t.Fatal(err)
+		}
+		go func() {
+			r := <-shop.requests
+			r.done <- r.run(shop)
+		}()
+		shop.term.deps.Repositories, shop.term.observer = downBucket{}, newObserver(shop.term)
+		agents := []*master.Response_GetAgents_Agent{{DiskId: new("D")}, {} /* of release 0.1.0 */}
+		shop.term.observer.latest.Store(&observation{agents: &master.Response_GetAgents{Agents: agents}})
+		if got, err := shop.term.surveyAfterRestore(t.Context(), "shop"); len(got) != asked || err != nil {
+			t.Errorf("got %q, %v; want %d warnings", got, err, asked)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package services
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -39,7 +40,7 @@ const (
 	// surveyPatience is how long a request waits for the names, and then for the snapshots. scanPatience is that for a user's scan.
 	surveyPatience = 5 * time.Second
 	scanPatience   = 10 * time.Second
-	// surveyRetry is how long after a failure the bucket is left alone, so that an outage does not slow down each deployment.
+	// surveyRetry is how long after a failure a store is left alone, so that an outage does not slow down each deployment.
 	surveyRetry   = time.Minute
 	storesAtOnce  = 32
 	maxUnanswered = 5 // the stores that a survey names in its warnings
@@ -151,14 +152,14 @@ func (t *term) awaitScans(ctx context.Context, team string, names []string) erro
 	return nil
 }
 
-// bucketSurveys remembers the last survey of the bucket for each team. The zero value is empty.
-type bucketSurveys struct {
+// lastSurveys remembers the last survey of some stores for each team. The zero value is empty.
+type lastSurveys struct {
 	mu     sync.Mutex
-	byTeam map[string]bucketSurvey
+	byTeam map[string]lastSurvey
 }
 
-type bucketSurvey struct {
-	of       string // the bucket and the keyring
+type lastSurvey struct {
+	of       [sha256.Size]byte // the stores and the keyring
 	warnings []string
 	ended    time.Time
 }
@@ -168,19 +169,44 @@ type bucketSurvey struct {
 //
 // Errors: those of term.with.
 func (t *term) surveyBucket(ctx context.Context, team string) (warnings []string, err error) {
-	r, all := t.deps.Repositories, &t.surveys
+	r := t.deps.Repositories
 	if r == nil || r.Bucket() == "" || t.paused() {
 		return nil, nil
 	}
-	bucket := surveyedStore{Store: volumes.Store{S3: r.Bucket()}}
-	of := bucket.S3 + " " + r.Keyring()
+	return t.surveyOnce(ctx, &t.bucketSurveys, team, []surveyedStore{{Store: volumes.Store{S3: r.Bucket()}}})
+}
+
+// surveyAfterRestore surveys the agents before a plan, if the masters were restored lately. Their backup may be older than a volume
+// whose machine is lost. It returns a warning for each agent that it could not ask.
+//
+// Errors: those of term.with.
+func (t *term) surveyAfterRestore(ctx context.Context, team string) (warnings []string, err error) {
+	if t.deps.Repositories == nil || t.paused() {
+		return nil, nil
+	}
+	restored := false
+	err = t.each(ctx, func(name string) bool { return name == team }, func(one *tenant) error {
+		restored = one.core.Snapshots(time.Now()).Searching()
+		return nil
+	})
+	if err != nil || !restored {
+		return nil, err
+	}
+	return t.surveyOnce(ctx, &t.agentSurveys, team, storesOn(t.observer.agents(ctx), func(p volumes.Place) bool { return p.Disk != "" }))
+}
+
+// surveyOnce surveys some stores and waits for their snapshots, unless all has a survey of the same stores with the present keys.
+//
+// Errors: those of term.with.
+func (t *term) surveyOnce(ctx context.Context, all *lastSurveys, team string, stores []surveyedStore) (warnings []string, err error) {
+	of := sha256.Sum256(fmt.Append(nil, stores, t.deps.Repositories.Keyring()))
 	all.mu.Lock()
 	last := all.byTeam[team]
 	all.mu.Unlock()
 	if last.of == of && (last.warnings == nil || time.Since(last.ended) < surveyRetry) {
 		return slices.Clone(last.warnings), nil
 	}
-	names, warnings, err := t.survey(ctx, team, []surveyedStore{bucket}, false)
+	names, warnings, err := t.survey(ctx, team, stores, false)
 	if err == nil {
 		err = t.awaitScans(ctx, team, names)
 	}
@@ -190,9 +216,9 @@ func (t *term) surveyBucket(ctx context.Context, team string) (warnings []string
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.byTeam == nil || len(all.byTeam) > teams.Max { // Without certificates, every name is a team.
-		all.byTeam = map[string]bucketSurvey{}
+		all.byTeam = map[string]lastSurvey{}
 	}
-	all.byTeam[team] = bucketSurvey{of, slices.Clone(warnings), time.Now()}
+	all.byTeam[team] = lastSurvey{of, slices.Clone(warnings), time.Now()}
 	return warnings, nil
 }
 

@@ -25,7 +25,8 @@ type term struct {
 	observer    *observer
 	sizes       volumeSizes
 	inventories *inventories
-	surveys     bucketSurveys
+	// Plans survey the bucket, and after a restore of the masters also the agents.
+	bucketSurveys, agentSurveys lastSurveys
 	// unreadable is set if the log has a tenant that this release can't identify. It never changes after startTerm.
 	unreadable error
 	restored   time.Time // the result of Deps.Restored; never changed
