@@ -262,7 +262,7 @@ func (r *request) checkUnreported(n *state.Node) Reason {
 	case home == nil || home.Verdict != state.Present:
 		return conflict(fmt.Sprintf("%s may have data in its anonymous volume; if that is lost, run `mezzo recover %[1]s`", at.Host))
 	case home.State != state.Draining && Eligible(r.Version, home):
-		return conflict(at.Host + " may have data in its anonymous volume")
+		return conflict(at.Host + " may have data in its anonymous volume; " + volume.DisposableKey + " lets it start elsewhere")
 	}
 	return Reason{}
 }

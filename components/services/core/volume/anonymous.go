@@ -217,8 +217,10 @@ func DescribeAnonymous(p *proposal.Proposal, specs []spec.Service) {
 
 // ShowAnonymous returns api.Service.AnonymousVolumes, and a sentence about them.
 func ShowAnonymous(s *state.Service) (all []api.AnonymousVolume, text string) {
-	pinned := 0
+	pinned, wouldWait := 0, false
+	onlyReason := func(t *state.Task) bool { return t.MayHaveData() && len(t.Version.Volumes) == 0 && !t.AtMostOnce() }
 	for _, sl := range s.Slots {
+		wouldWait = wouldWait || slices.ContainsFunc(sl.Tasks, onlyReason)
 		if sl.Retired || len(sl.Kept(s.Current)) == 0 {
 			continue
 		}
@@ -234,6 +236,8 @@ func ShowAnonymous(s *state.Service) (all []api.AnonymousVolume, text string) {
 		text = fmt.Sprintf("%s.%d stays on %s: it has data in %s", s.Name, all[0].Slot, all[0].Host, cmp.Or(all[0].Target, all[0].Name))
 	case pinned > 1:
 		text = fmt.Sprintf("%s stay on their agents: they have data in %s", state.ReplicasText(pinned), cmp.Or(all[0].Target, all[0].Name))
+	case wouldWait:
+		text = "it has an anonymous volume, so it would wait for a lost machine; " + DisposableKey + " avoids that"
 	}
 	return all, text
 }

@@ -115,7 +115,7 @@ func TaskRuns(t *state.Task) {
 func TaskEnded(t *state.Task, cause restart.Cause) {
 	store := t.Store()
 	givenUp := t.State == v1.TaskState_TASK_GONE_BY_OPERATOR || t.Lease > 0 && t.Unknown()
-	if t.MayHaveData() && !givenUp {
+	if t.MayHaveData() && !givenUp && len(t.Volumes()) == 0 { // Any other volume keeps it there already, until a transfer.
 		t.Slot.Edit().Unreported = t.Place()
 	}
 	for _, name := range t.Volumes() {
