@@ -184,7 +184,7 @@ func (c *company) addSecondTeam(shop string) {
 	bob.Succeeds(t, "bob", "queue", "history")
 	c.root.Must(t, "team", "rm", "payments")
 	bob.Fails(t, "(the login of bob was changed or removed): run `mezzo login`", "services")
-	c.root.Fails(t, "would get its quota, its rules, and the logs", "team", "add", "payments")
+	c.root.Fails(t, "would get its quota, its rules, its snapshots, and the logs", "team", "add", "payments")
 	c.root.Must(t, "team", "add", "payments", "--reuse")
 	if out := c.root.Must(t, "queue", "history", "--team=payments"); strings.Contains(out, "bob") {
 		t.Errorf("the new team has the jobs of the old one:\n%s", out)
