@@ -236,7 +236,7 @@ func TestInterruptedVolumeRemoval(t *testing.T) {
 	if left, err := os.ReadDir(roleDir); err != nil || len(left) != 1 || left[0].Name() != lookalike {
 		t.Errorf("%s contains %v (error: %v), want only %s", roleDir, left, err, lookalike)
 	}
-	if left, err := os.ReadDir(workdir.NamedRoot(work)); err != nil || len(left) != 1 || left[0].Name() != "disk.json" {
+	if left, err := os.ReadDir(workdir.NamedRoot(work)); err != nil || len(left) != 2 /* disk.json, machine.json */ {
 		t.Errorf("of the named volumes, %v are left (error: %v)", left, err)
 	}
 }

@@ -277,6 +277,23 @@ func TestCopiedWorkDir(t *testing.T) {
 	wantEqual(t, "the Hello has the volume", strings.Contains(totalResources(t, h), "id=db"), true)
 }
 
+// TestCopiedVolumes checks that an agent also refuses a copy of a work_dir that lacks meta. It would register as a new agent with
+// the disk of the original, and get that one's services as soon as it is unreachable.
+func TestCopiedVolumes(t *testing.T) {
+	d := newDatabase(t, "")
+	d.stop()
+	d.must(os.RemoveAll(filepath.Join(d.workDir, "meta")))
+	d.must(CheckWorkDir(d.workDir))
+
+	copied := filepath.Join(t.TempDir(), "copy")
+	d.must(exec.Command("cp", "-a", d.workDir, copied).Run())
+	if err := CheckWorkDir(copied); !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "--recover=moved") {
+		t.Fatalf("got %v, want errs.Conflict that names the fix", err)
+	}
+	d.must(ClaimWorkDir(copied))
+	d.must(CheckWorkDir(copied))
+}
+
 // TestLostOrigin checks that an agent without its machine.json keeps its ID, and vouches for its work_dir only
 // if the machine has not rebooted.
 func TestLostOrigin(t *testing.T) {

@@ -9,6 +9,7 @@
 //	volumes/reservations                                                           backup of the list of reservations and volumes
 //	volumes/named/@<role>/@<principal>/<name>/data                                 named volumes
 //	volumes/named/disk.json                                                        the ID of the disk that has them
+//	volumes/named/machine.json                                                     the machine that has that disk
 //	repositories/volumes/<team>/<name>                                             snapshots of other agents' volumes
 //
 // The first line is Mesos's layout, which tools rely on. A command task is its own
