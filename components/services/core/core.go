@@ -146,7 +146,7 @@ func (c *Core) Flush(now time.Time) effect.Effects {
 	if c.store.Cluster.Known {
 		c.store.WakeAt(c.volumes.Snapshots.Flush())
 	}
-	c.queue.Summaries.Expire()
+	c.queue.ExpireSummaries()
 	effects := c.store.TakeEffects()
 	c.store.CompactIfDue(func(x *state.Compaction) {
 		c.queue.Compact(x)
@@ -201,6 +201,9 @@ func (c *Core) reconcile(s *state.Service) {
 // Empty reports whether the core has no service and no recent one-off job, so that it needs no subscription. It may still have volumes
 // and summaries.
 func (c *Core) Empty() bool { return len(c.store.Projects) == 0 && c.queue.Empty() }
+
+// HasProjects reports whether the team has a project.
+func (c *Core) HasProjects() bool { return len(c.store.Projects) > 0 }
 
 // HoldBack splits status updates into those that the shell may acknowledge now, and those that it must pass here again after the
 // next Flush.

@@ -2,6 +2,7 @@ package batch
 
 import (
 	"cmp"
+	"maps"
 	"reflect"
 	"slices"
 	"time"
@@ -54,9 +55,14 @@ func (q *Queue) PlanChange(req *api.OneOffChange, user string) (*Change, error) 
 	if !p.Refused() {
 		c.compare(p, all, user)
 		c.checkSize(p)
+		c.checkPrerequisitesOfArray(p, all)
 	}
 	onlyReleases := req.SetsOnlyHold() && (req.Hold == nil || !*req.Hold)
+	expires := req.Expire != nil && *req.Expire > 0
+	canExpire := func(o *job) bool { return !o.OneOff.Launched && o.OneOff.Shown.Retried == 0 }
 	switch waits := slices.ContainsFunc(all, func(o *job) bool { return !o.OneOff.Launched }); {
+	case waits && expires && !slices.ContainsFunc(all, canExpire):
+		p.Refuse(errs.Conflict, "", "expire: %s has run before, so it can no longer expire; `mezzo queue kill %[1]s` ends it", req.ID)
 	case waits, onlyReleases, p.Refused():
 	case len(all) == 0:
 		p.Refuse(errs.Conflict, "", "%s has ended; `mezzo queue %[1]s` shows how", req.ID)
@@ -164,6 +170,36 @@ func (c *Change) checkSize(p *proposal.Proposal) {
 	if len(c.req.After) > 0 && !c.Empty() || slices.ContainsFunc(c.jobs, func(one jobChange) bool { return one.next.data != nil }) {
 		most := slices.MaxFunc(c.jobs, func(a, b jobChange) int { return cmp.Compare(len(a.entry.After), len(b.entry.After)) })
 		checkArraySize(p, len(c.jobs), most.entry.After, most.next.Service)
+	}
+}
+
+// checkPrerequisitesOfArray refuses those that a retry could not keep. It gives each element the prerequisites of all; see
+// queue.Array.Unmet.
+func (c *Change) checkPrerequisitesOfArray(p *proposal.Proposal, all []*job) {
+	if len(c.req.After) == 0 || c.Empty() || all[0].array() == nil {
+		return
+	}
+	a := all[0].array()
+	after := map[*job][]api.Prerequisite{}
+	for _, o := range c.queue.jobs {
+		if o.array() == a {
+			after[o] = o.OneOff.Entry.After
+		}
+	}
+	for _, one := range c.jobs {
+		after[one.job] = one.entry.After
+	}
+	distinct := map[api.Prerequisite]bool{}
+	for _, one := range slices.Concat(append(slices.Collect(maps.Values(after)), a.Unmet)...) { // The order does not matter.
+		distinct[one] = true
+	}
+	isOwn := func(one api.Prerequisite) bool { return c.queue.wholeOf(one.ID) == a.Shown.ID }
+	switch {
+	case slices.ContainsFunc(c.req.After, isOwn):
+		p.Refuse(errs.Invalid, "", "after: the elements of %s can't wait for each other; submit separate jobs", a.Shown.ID)
+	case len(distinct) > queue.MaxUnmet:
+		p.Refuse(errs.Exhausted, "", "after: the elements of %s can have %d prerequisites together; submit separate jobs",
+			a.Shown.ID, queue.MaxUnmet)
 	}
 }
 

@@ -64,6 +64,9 @@ func (o *job) summarize(ended api.OneOff, ends queue.Ends) {
 	o.queue.Summaries.Add(s)
 }
 
+// ExpireSummaries forgets the summaries that are too old, and sets the time of the next Flush.
+func (q *Queue) ExpireSummaries() { q.Summaries.Expire(len(q.arrays) > 0) }
+
 // hasClient reports whether a client watches the job or replaces it.
 func (o *job) hasClient() bool {
 	g := o.gang()

@@ -22,7 +22,7 @@ type Array struct {
 	LastEnd time.Time `json:"last_end,omitzero"`
 	// Profile is that of the failed element that needs the most memory. A retry starts from it.
 	Profile sizing.Profile `json:"profile,omitzero"`
-	// Unmet has the prerequisites for which failed elements still waited, apart from elements of the array. A retry waits for all.
+	// Unmet has the prerequisites for which failed elements still waited. A retry waits for all.
 	Unmet []api.Prerequisite `json:"unmet,omitempty"`
 	// Launched is how many elements have a task. The core counts them.
 	Launched int `json:"-"`
@@ -52,15 +52,13 @@ func (a *Array) End(now time.Time, index int, element *api.OneOff, launched bool
 	return true
 }
 
-// maxUnmet limits Array.Unmet. Only a change of single elements can give an array more prerequisites.
-const maxUnmet = 32
+// MaxUnmet limits the distinct prerequisites of all elements of an array, and so Array.Unmet.
+const MaxUnmet = 32
 
 // NoteFailure adds an element that has not succeeded to Profile and Unmet.
 func (a *Array) NoteFailure(p sizing.Profile, after []api.Prerequisite) {
 	for _, one := range after {
-		array, _, isElement := api.SplitElementID(one.ID)
-		isOwn := isElement && array == a.Shown.ID
-		if !isOwn && len(a.Unmet) < maxUnmet && !slices.Contains(a.Unmet, one) {
+		if !slices.Contains(a.Unmet, one) {
 			a.Unmet = append(slices.Clip(a.Unmet), one)
 		}
 	}

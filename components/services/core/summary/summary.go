@@ -60,7 +60,7 @@ type Recipe struct {
 	Spec *spec.Service `json:"-"` // decoded from Version; must not be changed
 }
 
-// gaps says what the summaries may lack. It is stored as JSON until both its times are older than api.SummaryRetention.
+// gaps says what the summaries may lack. It is stored as JSON. Each time stays for at least api.SummaryRetention.
 type gaps struct {
 	Forgotten time.Time `json:"forgotten,omitzero"` // the latest end of a summary that a full list has lost
 	Restored  time.Time `json:"restored,omitzero"`  // the latest restore from a backup
@@ -216,18 +216,31 @@ func (st *Store) Remove(id string) {
 	st.store.Journal.Put(keyOf(id), nil)
 }
 
-// Expire deletes what is too old, and sets the time of the next Flush.
-func (st *Store) Expire() {
+// Expire deletes what is too old, and sets the time of the next Flush. hasArrays says that some arrays have not ended.
+func (st *Store) Expire(hasArrays bool) {
 	for i := range st.lists {
 		st.expire(&st.lists[i])
 	}
-	if latest := state.Latest(st.gaps.Forgotten, st.gaps.Restored); !latest.IsZero() {
-		if expiry := latest.Add(api.SummaryRetention); expiry.After(st.store.Now) {
-			st.store.WakeAt(expiry)
-		} else {
-			st.forgetGaps()
-		}
+	next := gaps{Forgotten: st.unlessExpired(st.gaps.Forgotten), Restored: st.unlessExpired(st.gaps.Restored)}
+	if hasArrays || len(st.byID) > 0 { // An array of the backup can run for any time, and can be retried for a while after that.
+		next.Restored = st.gaps.Restored
 	}
+	if next == (gaps{}) {
+		st.forgetGaps()
+	} else if next != st.gaps {
+		st.gaps = next
+		st.store.Journal.Put(gapsKey, &st.gaps)
+	}
+}
+
+// unlessExpired returns t, or zero if it is older than api.SummaryRetention. It asks for a Flush at that time.
+func (st *Store) unlessExpired(t time.Time) time.Time {
+	expiry := t.Add(api.SummaryRetention)
+	if !expiry.After(st.store.Now) {
+		return time.Time{}
+	}
+	st.store.WakeAt(expiry)
+	return t
 }
 
 func (st *Store) expire(l *list) {

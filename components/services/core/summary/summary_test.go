@@ -28,7 +28,7 @@ func (m *team) load(t *testing.T, now time.Time, memoryBytes int64) {
 // flush returns the size of all records.
 func (m *team) flush() (bytes int) {
 	for again := true; again; {
-		m.Expire()
+		m.Expire(false /* hasArrays */)
 		effects := m.store.TakeEffects()
 		for _, r := range effects.Save {
 			m.records[r.Key] = r.Value
