@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -20,6 +21,7 @@ import (
 //	legacy HOST | upgrade HOST   the agent is one of 0.1.0, which has no disk ID and no inventory; it is upgraded
 //	records_of_0.1               the volumes' records lose what 0.1.0 does not know, as when such a master has led
 //	backup_without_ids           like backup, but as 0.1.0 would make it
+//	clone HOST NEW               a new agent has a copy of that one's disk, with its ID
 //	copies                       shows each copy that no service gets
 //	mounts                       shows the volumes of each task, and how many writes each has had
 //	features                     shows whether release 0.1.0 must refuse the records
@@ -33,7 +35,8 @@ func init() {
 		"records_of_0.1": func(w *world, _ []string) {
 			for key, record := range w.records {
 				if strings.HasPrefix(key, "volume/") {
-					w.records[key] = withoutFields(record, "format", "data", "disk", "writers", "machine", "foreign", "owned", "directory")
+					w.records[key] = withoutFields(record, "format", "data", "disk", "writers", "machine", "foreign", "owned", "directory",
+						"needs_no_image")
 				}
 			}
 			w.failover(0)
@@ -46,6 +49,13 @@ func init() {
 					w.backup[key] = withoutFields(record, "format", "data", "disk")
 				}
 			}
+		},
+		"clone": func(w *world, args []string) {
+			w.addAgent(args[1], "", 4, 8192)
+			from, to := w.machine(args[0]), w.machine(args[1])
+			to.disk, to.volumes, to.labels = from.disk, maps.Clone(from.volumes), maps.Clone(from.labels)
+			w.listAgents()
+			w.wake = w.now
 		},
 		"copies": func(w *world, _ []string) {
 			all := w.core.Copies("")

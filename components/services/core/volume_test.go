@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"testing"
+	"time"
 
 	"mezzo/api/labels"
 	"mezzo/components/services/core/state"
@@ -43,4 +45,23 @@ func init() {
 			w.send(line)
 		},
 	})
+}
+
+// A launch can't name more than 100 writers, so the agent lets any task pass. The scheduler must still make an undeclared one wait.
+func TestWriterWaitsBesideManyDeclaredOnes(t *testing.T) {
+	w := newWorld(t, time.Unix(1e9, 0))
+	w.play(strings.Fields("agents a cpus=200 mem=200000"))
+	w.play(strings.Fields("given job submit shell volume=x"))
+	file := "given up w0 volume=x"
+	for i := 1; i <= 101; i++ {
+		file += fmt.Sprintf(", w%d volume=x", i)
+	}
+	w.play(strings.Fields(file))
+	if len(w.tasks) != 1 {
+		t.Fatalf("%d tasks run while the job writes", len(w.tasks))
+	}
+	w.play(strings.Fields("given job kill shell"))
+	if len(w.tasks) != 102 {
+		t.Fatalf("%d tasks run after the job", len(w.tasks))
+	}
 }

@@ -165,10 +165,10 @@ func heirIn(claims *state.Claims, was state.Claim, image bool) []state.Claim {
 }
 
 // heirInSameService returns the row that takes the place of one of a service's rows: that with its mount point, or else the
-// service's only new mount if the data would be left behind.
+// service's only new mount if the data would be left behind, or else a new mount above or below it.
 func (c *Change) heirInSameService(was state.Claim, next *spec.Service) []state.Claim {
 	claims := c.claimsAfter[next.Name]
-	if heirs := heirIn(claims, was, !c.dropsMount(was)); len(heirs) > 0 || c.mounts[c.Store.Lookup(was.Name)] != "" {
+	if heirs := heirIn(claims, was, !c.dropsMount(was)); len(heirs) > 0 {
 		return heirs
 	}
 	var added []state.Claim
@@ -178,8 +178,14 @@ func (c *Change) heirInSameService(was state.Claim, next *spec.Service) []state.
 			added = append(added, heir)
 		}
 	}
-	if len(added) == 1 && !c.lookup(added[0].Name).HasData() {
+	data := c.Store.Lookup(was.Name)
+	if len(added) == 1 && !c.lookup(added[0].Name).HasData() && c.mounts[data] == "" {
 		return added
+	}
+	for _, heir := range added {
+		if nested := isBelow(heir.Mount, was.Mount) || isBelow(was.Mount, heir.Mount); nested && c.lookup(heir.Name) != data {
+			return []state.Claim{heir}
+		}
 	}
 	return nil
 }
@@ -350,6 +356,7 @@ func (c *Change) keep(v *state.Volume, heir state.Claim) {
 
 // leave records that a user has given up the claim on some data.
 func (c *Change) leave(l loss) {
+	dropped := c.dropsMount(l.was)
 	c.Do(func() {
 		if l.was.Project != c.project() {
 			return
@@ -358,6 +365,9 @@ func (c *Change) leave(l loss) {
 		keepsRunning := s.Exists() && c.stays(s) // It still needs the volume on that machine.
 		if c.mounts[l.data] == "" && l.data.Machine && !keepsRunning {
 			l.data.Edit().Machine = false
+		}
+		if dropped {
+			l.data.Edit().NeedsNoImage = true
 		}
 		if s != nil && c.specs[s.Name] == nil && !keepsRunning {
 			s.Edit().Unclaimed = true

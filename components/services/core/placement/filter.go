@@ -254,7 +254,7 @@ func (r *request) checkVolumes(n *state.Node) Reason {
 // checkUnreported keeps a replica on the machine that may have its data. If that machine answers, but takes no such task, its
 // inventory decides; see volume.Manager.TakeAnonymous.
 func (r *request) checkUnreported(n *state.Node) Reason {
-	at := r.slot.Unreported
+	at := r.slot.AwaitedAgent(r.Version)
 	if at.Agent == "" || at.Is(n.Place()) || !r.Version.Spec.KeepsVolumes() || len(r.slot.Kept(r.Version)) > 0 {
 		return Reason{}
 	}

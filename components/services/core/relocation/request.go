@@ -389,7 +389,7 @@ func describeEmptyStart(s *state.Service) string {
 func (r requester) releaseUnreported(lost func(volumes.Place) bool) (found bool) {
 	r.store.EachService(func(s *state.Service) {
 		for _, sl := range s.Slots {
-			if sl.Unreported.Agent != "" && lost(sl.Unreported) {
+			if at := sl.AwaitedAgent(s.Current); at.Agent != "" && lost(at) {
 				found = true
 				r.Note("%s", describeEmptyStart(s))
 				r.Do(func() {

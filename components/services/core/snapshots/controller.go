@@ -35,7 +35,7 @@ type Controller struct {
 	paused    bool    // the masters were restored from a backup, and the pause after that is not over
 	suspended bool    // see Suspend
 	bucket    string  // see SetBucket
-	// Unsurveyed says why the masters don't know which volumes the bucket has. The shell sets it while it plans a file.
+	// Unsurveyed says why the masters don't know which volumes a store has. The shell sets it while it plans a file.
 	Unsurveyed string
 
 	fallback *spec.SnapshotPolicy // the team's default, or nil

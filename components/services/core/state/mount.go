@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
 	"mezzo/internal/sorted"
 )
 
@@ -269,6 +270,31 @@ func (sl *Slot) Kept(v *Version) []string {
 		return slices.DeleteFunc(slices.Clone(all), hidden)
 	}
 	return all
+}
+
+// AwaitedAgent returns Unreported, unless a task of a version would get a volume that the unreported task has had too. That volume
+// keeps the replica there already, until a transfer takes it away.
+func (sl *Slot) AwaitedAgent(v *Version) volumes.Place {
+	if sl.Unreported.Agent == "" {
+		return volumes.Place{}
+	}
+	if last := sl.Service.Version(sl.UnreportedVersion); last != nil {
+		had := sl.Resolve(last.Volumes)
+		if slices.ContainsFunc(sl.Resolve(v.Volumes), func(name string) bool { return slices.Contains(had, name) }) {
+			return volumes.Place{}
+		}
+	}
+	return sl.Unreported
+}
+
+// Declares reports whether a version has a mount at the mount point of an anonymous volume. The volume's Target may be cut or unknown,
+// so its name counts too.
+func (v *Version) Declares(anonymous *Volume) bool {
+	s := v.service
+	prefix := spec.AnonymousPrefix(s.Project, s.Name, s.AnonymousNumber(anonymous))
+	return slices.ContainsFunc(v.Spec.Task.Mounts, func(m spec.Mount) bool {
+		return m.Target == anonymous.Target || anonymous.HasName(spec.AnonymousName(prefix, m.Target))
+	})
 }
 
 // withKept returns the names of some volumes, followed by those of the anonymous ones that are not among them.

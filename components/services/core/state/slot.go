@@ -29,6 +29,8 @@ type SlotRecord struct {
 	Interruption Interruption `json:"interruption,omitzero"`
 	// Unreported is the agent on which a task that MayHaveData has ended without a last report, until the slot's next task runs.
 	Unreported volumes.Place `json:"unreported,omitzero"`
+	// UnreportedVersion is the number of that task's version. See Slot.AwaitedAgent.
+	UnreportedVersion uint64 `json:"unreported_version,omitempty"`
 	// Reserved is the size of its latest task.
 	Reserved sizing.Size `json:"reserved,omitzero"`
 

@@ -61,9 +61,19 @@ func (st *Store) upgradeVolumes() {
 				r.Writers = append(r.Writers, s.Title())
 			}
 			r.Machine = r.Machine || s.Current.Spec.Global
+			r.NeedsNoImage = r.NeedsNoImage || s.needsNoImageFor(v)
 		}
 		slices.Sort(r.Writers)
 	}
+}
+
+// needsNoImageFor returns VolumeRecord.NeedsNoImage, as far as the records of 0.1.0 show it.
+func (s *Service) needsNoImageFor(v *Volume) bool {
+	number := s.AnonymousNumber(v)
+	runsWithout := func(t *Task) bool {
+		return t.Slot.Number == number && !t.Running.IsZero() && !v.Tasks[t] && !v.HiddenBy(t.Version.Spec.Task.Mounts)
+	}
+	return number > 0 && (s.Current.Declares(v) || slices.ContainsFunc(s.LiveTasks(), runsWithout))
 }
 
 // upgrade adds the numbers of the volumes of a global service's task, which in 0.1.0 were that of its slot.

@@ -72,8 +72,12 @@ type VolumeRecord struct {
 	DisplacedFrom volumes.Place `json:"displaced_from,omitzero"`
 	// Target is the mount point of an anonymous volume, once a task of its replica has reported it.
 	Target string `json:"target,omitempty"`
-	// FromImage is set for an anonymous volume if only a VOLUME of the image has declared it to the last task that has reported it.
-	FromImage bool `json:"from_image,omitempty"`
+	// NeedsNoImage is set for an anonymous volume if an image may lack its VOLUME: the file has declared it to the replica's last task,
+	// or that task has run without it. It is not set while that is unknown, as after the restore of a snapshot.
+	NeedsNoImage bool `json:"needs_no_image,omitempty"`
+	// LeftAgent is the ID of the agent that had it before its disk appeared at another address. If that ID returns, one of the two
+	// disks is a copy. See IsTwin.
+	LeftAgent string `json:"left_agent,omitempty"`
 	// Pinned keeps it on its agent in a drain.
 	Pinned    bool          `json:"pinned,omitempty"`
 	OldCopies []api.OldCopy `json:"old_copies,omitempty"` // the oldest first; replaced, never changed in place
@@ -258,6 +262,28 @@ func (v *Volume) Title() string {
 // On reports whether the volume is, or may be, on an agent.
 func (v *Volume) On(n *Node) bool { return v.Place().Is(n.Place()) }
 
+// IsTwin reports whether an agent has the ID of the volume's disk, although another agent has the data. One of the two disks is a copy
+// of the other. The volume stays where a task has last had it, because the data on the other disk is older.
+func (v *Volume) IsTwin(n *Node) bool {
+	if n.ID == v.Agent || !v.On(n) {
+		return false
+	}
+	own := v.store.Cluster.Nodes[v.Agent]
+	return n.ID == v.LeftAgent || own != nil && own.Registered() && !sameAddress(own.Place(), n.Place())
+}
+
+// NoteMove sets LeftAgent if the volume is about to get another place with the same disk.
+func (v *Volume) NoteMove(to volumes.Place) {
+	if v.Disk != "" && v.Disk == to.Disk && v.Agent != to.Agent && !sameAddress(v.Place(), to) {
+		v.Edit().LeftAgent = v.Agent
+	}
+}
+
+// sameAddress reports whether two places have the same host and port. A port of 0 is unknown.
+func sameAddress(a, b volumes.Place) bool {
+	return a.Host == b.Host && (a.Port == b.Port || a.Port == 0 || b.Port == 0)
+}
+
 // Home returns the registered agent that has the volume, or nil.
 func (k *Cluster) Home(v *Volume) *Node { return k.Find(v.Place()) }
 
@@ -285,8 +311,7 @@ func (k *Cluster) Find(p volumes.Place) *Node {
 // Replaces reports whether an agent has the address of a place, but another disk, and no agent elsewhere has that place's disk. The
 // address proves nothing, so this is only a reason to wait for a user.
 func (k *Cluster) Replaces(n *Node, p volumes.Place) bool {
-	sameAddress := n.Host == p.Host && (n.Port == p.Port || n.Port == 0 || p.Port == 0)
-	if !sameAddress || !n.Registered() || p.Is(n.Place()) {
+	if !sameAddress(n.Place(), p) || !n.Registered() || p.Is(n.Place()) {
 		return false
 	}
 	home := k.Find(p)

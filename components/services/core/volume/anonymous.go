@@ -105,28 +105,23 @@ func RecordInherited(t *state.Task, inherited []labels.DataClaim) {
 	}
 }
 
-// noteOrigins sets Volume.FromImage for the volumes that a task has reported, and clears it for those that it runs without.
+// noteOrigins updates Volume.NeedsNoImage for the volumes that a task has reported, and for those that it runs without.
 func noteOrigins(t *state.Task, kept []string, live bool) {
 	for _, name := range slices.Concat(kept, strings.Fields(t.Kept)) {
 		v, reported := t.Store().Volumes[name], slices.Contains(kept, name)
 		if !slices.Contains(t.Service().AnonymousVolumes()[t.Slot.Number], name) || !reported && !live {
 			continue
 		}
-		if fromImage := reported && !declares(t.Version, v); fromImage != v.FromImage {
-			v.Edit().FromImage = fromImage
+		if needless := !reported || t.Version.Declares(v); needless != v.NeedsNoImage {
+			v.Edit().NeedsNoImage = needless
 		}
 	}
-}
-
-// declares reports whether a version has a mount at the mount point of an anonymous volume.
-func declares(v *state.Version, anonymous *state.Volume) bool {
-	return slices.ContainsFunc(v.Spec.Task.Mounts, func(m spec.Mount) bool { return m.Target == anonymous.Target })
 }
 
 // neededVolume returns effect.Volume.InImage for an anonymous volume that a task gets under a name. A version that has worked needs
 // none, because a rollback must not fail for a VOLUME that only a later image has had.
 func neededVolume(t *state.Task, v *state.Volume, name string) string {
-	if !v.FromImage || t.Version.Good || declares(t.Version, v) {
+	if v.NeedsNoImage || t.Version.Good || t.Version.Declares(v) {
 		return ""
 	}
 	return name
@@ -155,6 +150,7 @@ func pin(t *state.Task, r labels.Volume) bool {
 			record.Data = volumes.Identity{ID: r.ID, Generation: c.Data.Generation}
 		}
 	}
+	v.NoteMove(t.Place())
 	record.Location = state.Location{Agent: t.Agent, Disk: t.Node.Disk, Host: t.Host, Port: cmp.Or(t.Node.Port, v.Port), Touched: true}
 	record.Exists, record.Machine = true, t.Version.Spec.Global
 	if t.Node.Leaving(store.Now) {

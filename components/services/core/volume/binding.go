@@ -93,6 +93,7 @@ func TaskRuns(t *state.Task) {
 		if movedAway(v, t) {
 			continue
 		}
+		v.NoteMove(t.Place())
 		r := v.Edit()
 		r.Agent, r.Disk, r.Host, r.Port = t.Agent, cmp.Or(t.Node.Disk, r.Disk), t.Host, cmp.Or(t.Node.Port, r.Port)
 		r.Touched, r.Exists = true, true
@@ -115,8 +116,9 @@ func TaskRuns(t *state.Task) {
 func TaskEnded(t *state.Task, cause restart.Cause) {
 	store := t.Store()
 	givenUp := t.State == v1.TaskState_TASK_GONE_BY_OPERATOR || t.Lease > 0 && t.Unknown()
-	if t.MayHaveData() && !givenUp && len(t.Volumes()) == 0 { // Any other volume keeps it there already, until a transfer.
-		t.Slot.Edit().Unreported = t.Place()
+	if t.MayHaveData() && !givenUp {
+		r := t.Slot.Edit()
+		r.Unreported, r.UnreportedVersion = t.Place(), t.VersionNumber
 	}
 	for _, name := range t.Volumes() {
 		v := store.Volumes[name]
@@ -145,6 +147,7 @@ func Bind(store *state.Store, name string, at volumes.Place, data volumes.Identi
 		e := api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: fmt.Sprintf("%s is on %s", v.Title(), at.Host)}
 		store.Report(store.AboutVolumes(e, name))
 	}
+	v.NoteMove(at)
 	r.Location = state.Location{Touched: true}
 	r.SetPlace(at)
 	r.Exists, r.Copies, r.Data = true, nil, data

@@ -72,6 +72,8 @@ func (m *Manager) Blocks(sl *state.Slot, v *state.Version, n *state.Node) string
 			return WhyMixed(vol)
 		case vol.Agent != "" && !vol.On(n):
 			return fmt.Sprintf("%s is on %s", vol.Title(), vol.Host)
+		case vol.IsTwin(n):
+			return fmt.Sprintf("%s has an outdated copy of the disk of %s; `mezzo volumes use %[1]s %[3]s` takes it anyway", n.Host, vol.Host, name)
 		case vol.Agent == "" && vol.Exists && !vol.External && !vol.IsHostPaths():
 			return fmt.Sprintf("volume %s waits for its data; `mezzo volumes restore %[1]s` brings it, and `mezzo up %s` starts empty",
 				name, api.LeaveDataFlag)

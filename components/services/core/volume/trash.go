@@ -120,7 +120,7 @@ func (m *Manager) Undeleted(v *state.Volume, name string) {
 	r, was := v.Edit(), d.Volume
 	r.Project, r.Created, r.Unclaimed, r.Target, r.Machine = was.Project, was.Created, was.Unclaimed, was.Target, was.Machine
 	r.Foreign, r.External, r.Owned, r.Directory, r.Pinned = was.Foreign, was.External, was.Owned, was.Directory, was.Pinned
-	r.FromImage = was.FromImage
+	r.NeedsNoImage = was.NeedsNoImage
 	r.OldCopies = slices.Concat(was.OldCopies, r.OldCopies)
 	for _, alias := range was.Aliases {
 		isFree := !m.store.Lookup(alias).HasData() && m.Transfers.Open(alias) == nil // A restore may be giving it other data.
