@@ -247,7 +247,7 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 	var plan api.Plan
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
 		snapshots := one.core.Snapshots(time.Now())
-		snapshots.Unsurveyed = cmp.Or(unlisted...)
+		snapshots.Unsurveyed = cmp.Or(slices.Concat(unlisted, unasked)...)
 		defer func() { snapshots.Unsurveyed = "" }()
 		plan, err = one.submit(t.ctx, guard.Caller(r.Context()), &s, invalid, dryRun)
 		if slices.ContainsFunc(plan.Changes, func(c api.Change) bool { return c.Action != api.Unchanged }) {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -137,10 +138,38 @@ func TestSurveysReportSilentStores(t *testing.T) {
 	}
 }
 
-// TestRestoredMastersSurveyAgents checks that only restored masters ask the agents for snapshots before a plan.
+// countedStores counts the stores that are asked. None of them answers.
+type countedStores struct {
+	downBucket
+	asked *atomic.Int32
+}
+
+func (countedStores) Bucket() string { return "" }
+func (s countedStores) Stored(context.Context, string, volumes.Store, string) ([]string, error) {
+	s.asked.Add(1)
+	return nil, errs.Unavailable
+}
+
+// TestRestoredMastersSurveyAgents checks when the masters ask the agents for snapshots before a plan, and when they doubt the result.
 func TestRestoredMastersSurveyAgents(t *testing.T) {
-	for asked, stored := range []map[string][]byte{{}, {"protect/search": []byte("{}")}} {
+	answering := &master.Response_GetAgents{Agents: []*master.Response_GetAgents_Agent{{DiskId: new("D")}, {} /* of release 0.1.0 */}}
+	away := &master.Response_GetAgents{UnreachableAgents: []*master.Response_GetAgents_UnreachableAgent{{Hostname: new("a")}}}
+	const project, search = `project/p`, "protect/search"
+	for name, c := range map[string]struct {
+		records       []string
+		agents        *master.Response_GetAgents
+		asked, doubts int
+	}{
+		"no restore":                    {[]string{project}, answering, 0, 0},
+		"a restore":                     {[]string{project, search}, answering, 1, 1},
+		"a restore, and a lost machine": {[]string{project, search}, away, 0, 1},
+		"a team that a backup may lack": {nil, answering, 1, 0},
+	} {
 		_, shop := newServer(t)
+		stored := map[string][]byte{}
+		for _, key := range c.records {
+			stored[key] = []byte(`{"name":"p"}`)
+		}
 		var err error
 		if shop.core, err = core.New(state.Config{}, stored); err != nil {
 			t.Fatal(err)
@@ -149,11 +178,12 @@ func TestRestoredMastersSurveyAgents(t *testing.T) {
 			r := <-shop.requests
 			r.done <- r.run(shop)
 		}()
-		shop.term.deps.Repositories, shop.term.observer = downBucket{}, newObserver(shop.term)
-		agents := []*master.Response_GetAgents_Agent{{DiskId: new("D")}, {} /* of release 0.1.0 */}
-		shop.term.observer.latest.Store(&observation{agents: &master.Response_GetAgents{Agents: agents}})
-		if got, err := shop.term.surveyAfterRestore(t.Context(), "shop"); len(got) != asked || err != nil {
-			t.Errorf("got %q, %v; want %d warnings", got, err, asked)
+		stores := countedStores{asked: new(atomic.Int32)}
+		shop.term.deps.Repositories, shop.term.observer = stores, newObserver(shop.term)
+		shop.term.observer.latest.Store(&observation{agents: c.agents})
+		got, err := shop.term.surveyAfterRestore(t.Context(), "shop")
+		if asked := int(stores.asked.Load()); asked != c.asked || len(got) != c.doubts || err != nil {
+			t.Errorf("%s: asked %d agents, and got %q, %v; want %d agents and %d warnings", name, asked, got, err, c.asked, c.doubts)
 		}
 	}
 }

@@ -177,22 +177,34 @@ func (t *term) surveyBucket(ctx context.Context, team string) (warnings []string
 }
 
 // surveyAfterRestore surveys the agents before a plan, if the masters were restored lately. Their backup may be older than a volume
-// whose machine is lost. It returns a warning for each agent that it could not ask.
+// whose machine is lost. It returns a warning for each agent that it could not ask, and the plan then asks about each new volume.
+//
+// A team that the backup lacks has no record of the restore. So any team without a project gets the survey too, but no warnings.
 //
 // Errors: those of term.with.
 func (t *term) surveyAfterRestore(ctx context.Context, team string) (warnings []string, err error) {
 	if t.deps.Repositories == nil || t.paused() {
 		return nil, nil
 	}
-	restored := false
+	restored, known := false, false
 	err = t.each(ctx, func(name string) bool { return name == team }, func(one *tenant) error {
-		restored = one.core.Snapshots(time.Now()).Searching()
+		restored, known = one.core.Snapshots(time.Now()).Searching(), one.core.HasProjects()
 		return nil
 	})
+	if err != nil || known && !restored {
+		return nil, err
+	}
+	agents := t.observer.agents(ctx)
+	warnings, err = t.surveyOnce(ctx, &t.agentSurveys, team, storesOn(agents, func(p volumes.Place) bool { return p.Disk != "" }))
 	if err != nil || !restored {
 		return nil, err
 	}
-	return t.surveyOnce(ctx, &t.agentSurveys, team, storesOn(t.observer.agents(ctx), func(p volumes.Place) bool { return p.Disk != "" }))
+	for _, absent := range absentAgents(agents) {
+		if len(warnings) < maxUnanswered {
+			warnings = append(warnings, "the masters were restored from a backup that may lack some volumes, and "+absent)
+		}
+	}
+	return warnings, nil
 }
 
 // surveyOnce surveys some stores and waits for their snapshots, unless all has a survey of the same stores with the present keys.
