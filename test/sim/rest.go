@@ -86,9 +86,9 @@ func (w *world) whyRestless(healed time.Duration) string {
 		s, exists := shown[name]
 		var why string
 		switch want := u.services[name]; {
-		case want.spec == nil && (exists || len(running[name]) > 0):
+		case want.spec == nil && (exists || len(running[name]) > 0), !exists && u.undone[name] && len(running[name]) > 0:
 			why = "it was removed"
-		case want.spec == nil:
+		case want.spec == nil, !exists && u.undone[name]:
 		case !exists:
 			w.fail(Lost, "the service %s has vanished", name)
 		case want.spec.Job != nil:

@@ -190,6 +190,9 @@ func (t *tenant) flush() {
 	w, f := t.w, &t.framework
 	t.dirty, t.shown = false, nil
 	effects := t.core.Flush(w.now)
+	if slices.ContainsFunc(effects.Events, func(e api.Event) bool { return e.Kind == api.RolloutEvent && e.Project == project }) {
+		w.user.noteReturn(t.core)
+	}
 	if f.id == "" && !t.core.Empty() {
 		f.id = fmt.Sprintf("%s%08x", api.FrameworkPrefix, t.chance.Uint32())
 	}

@@ -24,7 +24,8 @@ type user struct {
 	file    map[string]*spec.Service // the services as the steps so far describe them, by name
 	made    int                      // how many jobs the steps have described
 	teams   map[string]string        // by the ID of a one-off job, or of an element; empty for mainTeam
-	crashed map[string]bool          // the services of which a step has crashed a task
+	crashed map[string]bool          // the services of which a step has crashed a task, or that have gone back with such a one
+	undone  map[string]bool          // the services that a failed release has removed again, until the next submission
 
 	submissions int // how many it has made, without repetitions
 
@@ -62,7 +63,7 @@ var author = state.Author{Name: "ann", Grant: grant.Everything()}
 
 func newUser(w *world) *user {
 	u := &user{w: w, file: map[string]*spec.Service{}, teams: map[string]string{}, crashed: map[string]bool{}, services: map[string]*promise{}}
-	u.retried = map[string]int{}
+	u.retried, u.undone = map[string]int{}, map[string]bool{}
 	w.outside.every(time.Second, u.ask)
 	return u
 }
@@ -101,8 +102,8 @@ func (u *user) ask() {
 			return
 		}
 		tenant.inform(tenant.listAgents(), u.w.now, true /* wait */)
-		// An earlier attempt may have removed the service.
-		if err := r.apply(tenant.core); r.attempts == 0 || !errors.Is(err, errs.NotFound) {
+		// An earlier attempt may have removed the service, and so may a failed release.
+		if err := r.apply(tenant.core); r.attempts == 0 && !u.undone[r.service] || !errors.Is(err, errs.NotFound) {
 			u.w.must(err)
 		}
 		r.attempts++
@@ -123,13 +124,39 @@ func (u *user) change(name string, verb api.Verb, after *spec.Service, apply fun
 	if u.file[name] = after; after == nil {
 		delete(u.file, name)
 	}
-	u.add(&request{service: name, apply: apply, acknowledged: func() {
+	r := &request{service: name}
+	r.apply = func(c *core.Core) error {
+		if verb == "" && r.attempts == 0 {
+			delete(u.undone, name)
+		}
+		return apply(c)
+	}
+	r.acknowledged = func() {
 		p := &promise{spec: after, at: u.w.elapsed}
 		if before := u.services[name]; verb != "" {
 			p.at, p.restarted = before.at, before.restarted || verb == api.Restart
 		}
 		u.services[name] = p
-	}})
+	}
+	u.add(r)
+}
+
+// noteReturn excuses the services that go back with a release that has just failed because of a crash. That includes those of
+// later submissions, if the release had no result yet.
+func (u *user) noteReturn(c *core.Core) {
+	all := c.Releases(project)
+	i := slices.IndexFunc(all, func(r api.Release) bool { return r.Outcome == api.RolledBack && !r.Failure.Time.Before(u.w.now) })
+	if i < 0 || !u.crashed[all[i].Failure.Service] {
+		return
+	}
+	for _, r := range all {
+		for _, name := range r.Changed {
+			if r.Number > all[i].Failure.WentBackTo {
+				u.crashed[name] = true
+				u.undone[name] = u.undone[name] || c.Spec(project, name) == nil
+			}
+		}
+	}
 }
 
 // checkSaved checks that a team's core in a new leader has all that was acknowledged.
@@ -146,6 +173,7 @@ func (u *user) checkSaved(team string, c *core.Core) {
 		want, got := u.services[name].spec, c.Spec(project, name)
 		switch {
 		case len(u.requests) > 0 && u.requests[0].service == name: // it may or may not be saved
+		case got == nil && u.undone[name]:
 		case (want == nil) != (got == nil):
 			u.w.fail(Lost, "the new leader has the service %s: %t, but the last answer said: %t", name, got != nil, want != nil)
 		case want == nil || got.Hash() == want.Hash():
