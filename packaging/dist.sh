@@ -65,7 +65,8 @@ cp -r packaging "$stage"
 for file in packaging/monitoring/*.{yml,json}; do
 	[[ $file == *_test.yml ]] || cp "$file" "$stage/share/monitoring"
 done
-git ls-files -z '*.md' '*.png' '*.svg' | grep -zE '^(docs/|(README|CHANGELOG|SECURITY)\.md$)' | xargs -0 cp --parents -t "$stage/doc"
+# doc.txt has git's patterns for the pages, and for the examples and sources that they link to.
+xargs -a packaging/doc.txt git ls-files -z -- | xargs -0 cp --parents -t "$stage/doc"
 
 if [ -n "${TEST_DEB:-}" ]; then
 	cp bin/mezzo "$stage"

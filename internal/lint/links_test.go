@@ -57,8 +57,8 @@ func TestLinks(t *testing.T) {
 		}
 		if filepath.Ext(path) == ".md" {
 			pages = append(pages, path)
-			for _, m := range markdownLink.FindAllSubmatch(inlineCode.ReplaceAll(fencedCode.ReplaceAll(data, nil), nil), -1) {
-				check(filepath.Dir(path), string(m[1]))
+			for _, target := range linksOf(data) {
+				check(filepath.Dir(path), target)
 			}
 		}
 		return err
@@ -74,6 +74,42 @@ func TestLinks(t *testing.T) {
 			t.Errorf("no README.md in docs/ links to %s: add it to the index", strings.TrimPrefix(page, top+"/"))
 		}
 	}
+}
+
+// TestPackagedLinks checks that the pages for users link only to files that the packages install beside them.
+func TestPackagedLinks(t *testing.T) {
+	const top = "../../"
+	list, err := os.ReadFile(top + "packaging/doc.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	patterns := strings.ReplaceAll(regexp.QuoteMeta(strings.TrimSpace(string(list))), `\*`, ".*") // git's * also matches a slash
+	packaged := regexp.MustCompile("^(" + strings.ReplaceAll(patterns, "\n", "|") + ")$")
+	pages, _ := filepath.Glob(top + "docs/*/*.md") // only a bad pattern is an error
+	deeper, _ := filepath.Glob(top + "docs/*/*/*.md")
+	for _, page := range slices.Concat(pages, deeper) {
+		if strings.Contains(page, "/design/") {
+			continue
+		}
+		data, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, target := range linksOf(data) {
+			file, _, _ := strings.Cut(target, "#")
+			if file != "" && !packaged.MatchString(strings.TrimPrefix(filepath.Join(filepath.Dir(page), file), top)) {
+				t.Errorf("%s links to %s, which the packages lack: add it to packaging/doc.txt", strings.TrimPrefix(page, top), file)
+			}
+		}
+	}
+}
+
+// linksOf returns the targets of a page's relative links.
+func linksOf(page []byte) (targets []string) {
+	for _, m := range markdownLink.FindAllSubmatch(inlineCode.ReplaceAll(fencedCode.ReplaceAll(page, nil), nil), -1) {
+		targets = append(targets, string(m[1]))
+	}
+	return targets
 }
 
 // brokenLink returns why a link to the file and its anchor, which may be empty, leads nowhere. It returns "" for a good link.
