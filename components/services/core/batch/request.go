@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -84,7 +85,7 @@ func (q *Queue) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	}
 	if sub.UniqueName {
 		if other := q.namesake(next.Name, sub.ID); other != "" {
-			p.Refuse(errs.Conflict, "", "--name %s: task %s has this name: choose another one, or end that task with `mezzo kill %[2]s`",
+			p.Refuse(errs.Conflict, "", "--name %s: job %s has this name: choose another one, or end that job with `mezzo queue kill %[2]s`",
 				next.Name, other)
 		}
 	}
@@ -186,13 +187,13 @@ func (q *Queue) hasTask(task string) bool {
 	return q.store.Tasks[task] != nil || q.store.Pulls[task] != nil
 }
 
-// namesake returns the ID of a job that has a name and is no element of the array id, or "". A job on an unreachable agent does not
+// namesake returns the ID of a job, an array or a gang other than id that has a name, or "". A job on an unreachable agent does not
 // count, so that it can be replaced.
 func (q *Queue) namesake(name, id string) string {
 	var holders []string
 	for _, o := range q.jobs {
 		if t := o.task(); o.OneOff.Shown.Name == name && o.OneOff.Entry.Array != id && (t == nil || !t.Lost()) {
-			holders = append(holders, o.Name)
+			holders = append(holders, cmp.Or(o.OneOff.Entry.Array, o.Name))
 		}
 	}
 	if len(holders) == 0 {

@@ -300,7 +300,7 @@ func (q *Queue) checkRerun(run *rerun) error {
 	q.checkPrerequisitesOfRerun(p, run)
 	if run.recipe.Entry.UniqueName {
 		if other := q.namesake(next.Name, run.whole.ID); other != "" {
-			p.Refuse(errs.Conflict, "", "task %s has the name %s now; wait for its end, or run `mezzo kill %[1]s`", other, next.Name)
+			p.Refuse(errs.Conflict, "", "job %s has the name %s now; wait for its end, or run `mezzo queue kill %[1]s`", other, next.Name)
 		}
 	}
 	for _, i := range run.indexes {
