@@ -56,7 +56,7 @@ const (
 
 	// In the findings about one volume, VOLUME and TEAM are replaced by their names.
 	fixSnapshot    = "Then run `mezzo volumes snapshot VOLUME --team TEAM`."
-	fixVolumeError = "Remove the cause that the message names; docs/guides/snapshots.md lists the usual ones. " + fixSnapshot
+	fixVolumeError = "Remove the cause that the message names; see docs/guides/snapshots.md. " + fixSnapshot
 	fixOwnMachine  = "If the team can use no other machine, start or add one, or set a bucket with `mezzo repository set`. " + fixSnapshot
 )
 
@@ -206,7 +206,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"network.blocked": {
 		"Tasks in mezzo networks on this agent can't make such connections.",
 		"Let that firewall accept forwarding from and to the devices mz*, and input from them; mezzo's own rules keep tenants apart. " +
-			"`nft -a list ruleset` shows the rule, and docs/guides/network.md has the commands."},
+			"`nft -a list ruleset` shows the rule, and docs/reference/network.md has the commands."},
 	"network.forwarding": {
 		"Unless its firewall objects, a stranger on one of its networks can reach the others through it.",
 		"Unless Docker, libvirt or a VPN needs it, run `sysctl net.ipv4.ip_forward=0` there; tasks keep their network. " +

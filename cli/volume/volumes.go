@@ -35,7 +35,7 @@ machine" if a volume could not be restored as it should. NOTE has errors and run
 
 Volumes come from mezzo up and mezzo run -v NAME:/path. They remain after the tasks have
 ended, until you remove them. Of an agent that is away, only the volumes of your projects
-are listed. docs/guides/volumes.md describes the other kinds, which other schedulers create.
+are listed. docs/reference/volumes.md describes the other kinds, which other schedulers create.
 
 The list also has each copy that no service gets: deleted volumes, old copies of moves and restores,
 and what an agent has beyond the masters' records. docs/guides/data.md says what to do with them.

@@ -55,7 +55,8 @@ func (c *Controller) Command(cmd api.SnapshotCommand) (done string, err error) {
 	case api.TakeSnapshot, api.VerifySnapshots, api.RemoveSnapshots, api.ScanSnapshots:
 		done, err = c.ask(cmd)
 	default:
-		err = fmt.Errorf("the verb %.40q is unknown; docs/guides/snapshots.md lists the verbs: %w", cmd.Verb, errs.Invalid)
+		err = fmt.Errorf("the verb %.40q is unknown; use protect, unprotect, reset, snapshot, verify, remove or scan: %w",
+			cmd.Verb, errs.Invalid)
 	}
 	if done != "" {
 		c.hurry()
