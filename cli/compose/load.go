@@ -79,6 +79,7 @@ func Load(ctx context.Context, o Options) (*Result, error) {
 // translate is one pass of Load.
 func (o *Options) translate(ctx context.Context, files []types.ConfigFile, vars *variables) (*Result, error) {
 	vars.strict = o.Strict
+	vars.offline = o.Stored == nil
 	r := &Result{Place: Place{Dir: filepath.Dir(files[0].Filename), Named: true, Instance: o.Name != ""}}
 	for _, f := range files {
 		r.Files = append(r.Files, relativeTo(o.Dir, f.Filename))

@@ -41,6 +41,7 @@ func showField(s *spec.Service, path string) string {
 //	file name=PATH                         writes the input to a file
 //	load [env=(A=b,…)] [show=(FIELD,…)]    loads the input, and prints its notes and the fields of each service
 //	     [stored=(A=b,…)]                  with these variables in the cluster
+//	     [offline]                         without a cluster, as `mezzo up --check` does
 //
 // The expected meanings are those of the Compose specification, and of docs/guides/services.md where they differ.
 func TestStories(t *testing.T) {
@@ -71,6 +72,9 @@ func TestStories(t *testing.T) {
 					sizes[name] = len(value)
 				}
 				return sizes, nil
+			}
+			if _, ok := args["offline"]; ok {
+				o.Stored = nil
 			}
 			r, err := Load(t.Context(), o)
 			if err != nil {

@@ -29,6 +29,7 @@ type variables struct {
 	missing map[string]bool   // the variables without a default that are unset or empty, including those in env files
 	known   map[string]bool   // all variables that were substituted, with or without a value
 	strict  bool              // see Options.Strict
+	offline bool              // Options.Stored is not set, so the variables of the cluster don't count
 
 	envFiles []string // the absolute paths of the files that values comes from
 	wanted   bool     // the files may take a value from outside
@@ -186,7 +187,10 @@ func suggestsPassword(name string) bool {
 
 // advice says how to give a variable a value.
 func (v *variables) advice() string {
-	const elsewhere = "in your environment, or with `mezzo variables set`"
+	elsewhere := "in your environment, or with `mezzo variables set`"
+	if v.offline {
+		elsewhere = "or in your environment. If the cluster holds it, use `mezzo up --plan`: this command does not ask the cluster"
+	}
 	if len(v.envFiles) == 0 {
 		return "there is no file .env. Set it there, " + elsewhere
 	}
