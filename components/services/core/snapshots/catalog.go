@@ -54,7 +54,7 @@ type catalog struct {
 	step       *step       // nil unless one runs
 
 	retained string    // the Keep that retention has applied since the entries last changed
-	missed   time.Time // since when the agent of Current does not answer
+	missed   time.Time // since when the agent of Current is silent or inactive
 	tookLast bool      // its last step was a Take, so upkeep comes next
 	late     bool      // an event has reported that it is overdue
 }

@@ -56,6 +56,7 @@ type Agent struct {
 	Answers   bool  // the master does not suspect it
 	Open      bool  // not all of it is reserved for others
 	Accepts   bool  // it is active, and no drain or maintenance is near
+	Inactive  bool  // it is deactivated, sick or disconnected, as it is during its restart; Accepts is then false
 	Drained   bool  // a user drains it, so the snapshots that it stores leave
 	DiskBytes int64 // that are not reserved for others
 }

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// patience is how long a store may be silent before snapshots go elsewhere. An agent's restart or an election takes less.
+	// patience is how long a store may be silent or inactive before snapshots go elsewhere. An agent's restart or an election takes less.
 	patience = time.Minute
 	// avoidFor is how long a store that was full, damaged or out of reach is only a second choice.
 	avoidFor = 6 * time.Hour
@@ -83,7 +83,7 @@ func (cat *catalog) rank(a *Agent, v *volume) rank {
 }
 
 // chooseStore returns the store for the next snapshot of a volume whose agent answers. It returns false while the
-// present one is silent, and may yet return.
+// present one is silent or inactive, and may yet return.
 func (s *syncPass) chooseStore(cat *catalog, v *volume) (store volumes.Store, ok bool) {
 	if s.controller.bucket != "" {
 		store = volumes.Store{S3: s.controller.bucket}
@@ -97,6 +97,7 @@ func (s *syncPass) chooseStore(cat *catalog, v *volume) (store volumes.Store, ok
 			cat.report(api.SeverityInfo, "the snapshots of %s go to %s from now on", cat.name, where(store))
 		}
 		cat.Current = key
+		cat.missed = time.Time{}
 		cat.Trouble.Retry = time.Time{}
 		cat.save()
 		s.stored()[key] += leastBytes
@@ -106,13 +107,15 @@ func (s *syncPass) chooseStore(cat *catalog, v *volume) (store volumes.Store, ok
 
 func (s *syncPass) chooseAgent(cat *catalog, v *volume) *Agent {
 	current := s.byStore[cat.Current]
-	if r := cat.repository(cat.Current); r != nil && !sameMachine(r.Store, v) && !s.controller.reachable(r.Store) {
+	inactive := current != nil && current.Inactive
+	if r := cat.repository(cat.Current); r != nil && !sameMachine(r.Store, v) && (inactive || !s.controller.reachable(r.Store)) {
 		cat.missed = cmp.Or(cat.missed, s.now)
 		if s.waitUntil(cat.missed.Add(patience)) {
 			return nil
 		}
+	} else {
+		cat.missed = time.Time{}
 	}
-	cat.missed = time.Time{}
 	if current != nil && cat.rank(current, v) == fit {
 		return current
 	}
