@@ -36,6 +36,14 @@ func New(store *state.Store, volumes *volume.Manager) *Placer {
 	return &Placer{store: store, volumes: volumes}
 }
 
+// AwaitsData reports whether a slot has no task, and can use no offer until a transfer has switched its volumes to their new copy.
+func (p *Placer) AwaitsData(sl *state.Slot) bool {
+	return sl.Want.Kind == state.WantFill && slices.ContainsFunc(sl.Volumes(sl.Want.Version), func(name string) bool {
+		t := p.volumes.Transfers.Open(name)
+		return t != nil && t.Switches()
+	})
+}
+
 // UseOffers gives the offers to the services and jobs of projects. Those that can use only one agent choose first.
 // It then calls others, which may use the rest with PlaceNow.
 func (p *Placer) UseOffers(others func()) { p.use(p.store.WantingServices(), others) }

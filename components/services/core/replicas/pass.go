@@ -43,6 +43,7 @@ func reconcileSlots(s *state.Service, placer *placement.Placer) bool {
 		}
 		if !sl.Retired {
 			sl.SetWant(p.reconcileSlot(sl))
+			sl.SetAwaitsData(placer.AwaitsData(sl))
 			count(&counts, sl)
 		}
 	}

@@ -87,8 +87,9 @@ type Slot struct {
 	// SearchedIn is the latest round in which package placement has searched for its group. Rounds count from 1.
 	SearchedIn int
 
-	key    string // of its record
-	stored bool   // it has a record
+	key        string // of its record
+	stored     bool   // it has a record
+	awaitsData bool   // see SetAwaitsData
 }
 
 // AddSlot appends a slot that has no task yet. agent is empty unless the slot may use only that one. The slot is not stored before

@@ -64,6 +64,15 @@ func (sl *Slot) SetWant(w Want) {
 	sl.Want = w
 }
 
+// SetAwaitsData records whether a transfer keeps the slot from starting its task. That is no lack of room, so the wait for an
+// offer counts only from the end of that time. A slot that was unplaced before stays so.
+func (sl *Slot) SetAwaitsData(awaits bool) {
+	if sl.awaitsData {
+		sl.Since = sl.Service.Store.Now
+	}
+	sl.awaitsData = awaits && !sl.Unplaced()
+}
+
 // sameTask reports whether a wait for other continues the wait for w.
 func (w *Want) sameTask(other Want) bool {
 	return w.Version.Template == other.Version.Template && (w.Old == nil) == (other.Old == nil)

@@ -157,8 +157,12 @@ func (t *Transfer) ChosenByScheduler() bool { return t.AutomaticMove() || t.Reba
 // Halts reports whether no task may start with the volumes now.
 func (t *Transfer) Halts() bool {
 	unusable := t.Kind == api.Recover || t.From.Agent == "" // a task would write to data that is about to be replaced
-	switching := t.Phase == api.Halting || t.Phase == api.Finishing || t.Phase == api.Installing
-	return t.Open() && (unusable || switching)
+	return t.Open() && (unusable || t.Switches())
+}
+
+// Switches reports whether t is in the phases between the stop of its services and their start with the new copy.
+func (t *Transfer) Switches() bool {
+	return t.Phase == api.Halting || t.Phase == api.Finishing || t.Phase == api.Installing
 }
 
 // Show returns what users see of t, without its team.
