@@ -144,6 +144,7 @@ func (r *reader) staging() {
 			r.t.Errorf("production and the copy have %q orders, want 1000 and %s", got, staging)
 		}
 	}
+	r.play("variable")
 	r.play("copy")
 	check("1000")
 	for _, port := range []string{"8080", "8081"} {
