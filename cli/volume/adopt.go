@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -85,6 +86,15 @@ type volumeCopy struct {
 	mount     engine.Mount
 }
 
+// findEngine returns the docker or podman of this machine.
+func findEngine(env func(string) string) (engine.Engine, error) {
+	program, err := builder.Find(env)
+	if err != nil || filepath.Base(program.Path) == "buildah" {
+		return "", errors.New("found no docker or podman; `mezzo volumes import AGENT VOLUME DIRECTORY` copies one directory")
+	}
+	return engine.Engine(program.Path), nil
+}
+
 // findCopies returns what to copy for the project of a Compose file, and prints what it leaves out.
 func findCopies(
 	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, load compose.Options, mayRun bool,
@@ -100,11 +110,10 @@ func findCopies(
 	if file.Count(compose.Refused) > 0 {
 		return "", nil, cmdutil.ReportCheck(d, file, cmdutil.RefusedKeys, false /* asJSON */)
 	}
-	program, err := builder.Find(d.Env)
+	docker, err := findEngine(d.Env)
 	if err != nil {
-		return "", nil, errors.New("found no docker or podman; `mezzo volumes import AGENT VOLUME DIRECTORY` copies one directory")
+		return "", nil, err
 	}
-	docker := engine.Engine(program.Path)
 	containers, err := docker.Containers(ctx, file.Project.Name)
 	running := slices.IndexFunc(containers, func(c engine.Container) bool { return c.Running })
 	switch {
@@ -112,7 +121,7 @@ func findCopies(
 		return "", nil, err
 	case len(containers) == 0:
 		return "", nil, fmt.Errorf("%s has no container of project %s; name another project with -p, "+
-			"or after `docker compose down`, run `docker compose create`", program.Path, file.Project.Name)
+			"or after `docker compose down`, run `docker compose create`", string(docker), file.Project.Name)
 	case running >= 0 && !mayRun:
 		return "", nil, fmt.Errorf("container %s still runs, so a copy of its data could be damaged; run `docker compose stop` first",
 			output.OneLine(containers[running].Name))
