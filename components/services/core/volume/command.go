@@ -67,7 +67,7 @@ func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
 	case stopping != nil:
 		p.Refuse(errs.Conflict, "", "a task that uses volume %s is still stopping; try again soon", v.Name)
 	case !cmd.Force && away:
-		p.Refuse(errs.Conflict, "", "volume %s is on %s, which is away; add --force to forget the volume", v.Name, v.Host)
+		p.Refuse(errs.Conflict, "", "volume %s is on %s, which is away; `mezzo volumes rm %[1]s --force` forgets it", v.Name, v.Host)
 	default:
 		p.Do(func() {
 			for _, t := range lost {
