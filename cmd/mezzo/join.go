@@ -310,7 +310,8 @@ func addressText(r setup.Result) string {
 func encryptionText(encryption string) string {
 	const (
 		clearText = "Traffic between tasks on different machines is CLEAR TEXT"
-		fix       = "To encrypt it, give all agents a kernel with WireGuard, and all masters --network_encryption=on (docs/reference/network.md).\n"
+		fix       = "To encrypt it, give all agents a kernel with WireGuard, and all masters --network_encryption=on " +
+			"(docs/reference/network.md).\n"
 	)
 	switch encryption {
 	case routes.Encryption_ON.Word():
