@@ -94,7 +94,7 @@ func (c *contest) checkHolds(m *model, suspect suspicion) {
 				suspect(Blocked, task.ID, "is a replica, and waits beside %v idle CPUs", most)
 			case c.waitsForDriverOf(m, task.ID):
 				suspect(Blocked, task.ID, "is a worker, and waits beside %v idle CPUs for a gang that waits for its driver", most)
-			case !backfills && !c.served[w.user.teamOf(task.ID)]:
+			case !backfills && !c.served[t.team]:
 				suspect(NoYield, fmt.Sprint(task.ID, " after end ", c.ends), "has waited beside %v idle CPUs, and its team has nothing", most)
 			}
 		}
@@ -106,8 +106,8 @@ func (c *contest) largestJobs() map[string]resources.Scalar {
 	largest := map[string]resources.Scalar{}
 	for _, t := range c.w.leader().tenants {
 		for _, task := range t.core.Waiting(c.w.now) {
-			if team := c.w.user.teamOf(task.ID); task.Project == "" && task.Why == "" {
-				largest[team] = max(largest[team], resources.Scalar(1000*task.Want["cpus"]))
+			if task.Project == "" && task.Why == "" {
+				largest[t.team] = max(largest[t.team], resources.Scalar(1000*task.Want["cpus"]))
 			}
 		}
 	}
