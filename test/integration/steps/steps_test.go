@@ -91,8 +91,14 @@ func TestSteps(t *testing.T) {
 		if got := a.lines(t, "a"); got != newest {
 			t.Errorf("the volume has %d lines, want %d", got, newest)
 		}
-		// This test has ordered the steps, so the masters still name the first generation, and the agent refuses it.
-		a.user.Fails(t, "of generation 1001, and the task needs", "run", "-v", "a:/a", a.Image, "true")
+		// This test has ordered the steps, so the agent refuses tasks until the masters have its next inventory.
+		testenv.Until(t, "the masters follow the later generation", func() bool {
+			out, said, err := a.user.Run(t, "run", "-v", "a:/a", a.Image, "true")
+			if err != nil && !strings.Contains(said, "of generation 1001, and the task needs") {
+				t.Fatalf("mezzo run: %v\n%s%s", err, out, said)
+			}
+			return err == nil
+		})
 	})
 
 	resp, err := http.Get("http://" + a.Agents[0] + "/metrics")
