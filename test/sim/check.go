@@ -355,7 +355,8 @@ func (c *checks) expectRepair(m *machine) {
 		running := w.runningByService()
 		for _, name := range sorted.Keys(w.user.file) {
 			s := w.user.file[name]
-			if s.Job == nil && len(s.Task.Mounts) == 0 && s.AtMostOnce == nil && len(running[name]) < s.Replicas && !w.user.undone[name] {
+			replaceable := s.Job == nil && len(s.Task.Mounts) == 0 && s.AtMostOnce == nil
+			if replaceable && len(running[name]) < s.Replicas && !w.user.undone[name] {
 				w.fail(SlowRepair, "%d of %d replicas of %s run, %v after %s lost power",
 					len(running[name]), s.Replicas, name, w.options.Bounds.Repair, m.name)
 			}

@@ -85,10 +85,12 @@ func (w *world) whyRestless(healed time.Duration) string {
 	for _, name := range sorted.Keys(u.services) {
 		s, exists := shown[name]
 		var why string
-		switch want := u.services[name]; {
-		case want.spec == nil && (exists || len(running[name]) > 0), !exists && u.undone[name] && len(running[name]) > 0:
+		want := u.services[name]
+		removed := want.spec == nil || !exists && u.undone[name] // by the user, or with a failed release
+		switch {
+		case removed && (exists || len(running[name]) > 0):
 			why = "it was removed"
-		case want.spec == nil, !exists && u.undone[name]:
+		case removed:
 		case !exists:
 			w.fail(Lost, "the service %s has vanished", name)
 		case want.spec.Job != nil:
