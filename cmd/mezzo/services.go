@@ -45,8 +45,10 @@ func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll
 	repositories := addRepositories(u, addBackup(u, f, ens, d), ens, d)
 	deps := services.Deps{
 		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "services/", Release: d.Version.GetGitTag(), HasVault: d.SealKey != nil,
-		Restored: func() time.Time { return backup.Paused(ens.State()).Time() },
-		Keep:     u.store.Keep, MasterTLS: tlsToMasters(m), Repositories: repositories,
+		Restored: func() (paused, last time.Time) {
+			return backup.Paused(ens.State()).Time(), backup.LastRestore(ens.State())
+		},
+		Keep: u.store.Keep, MasterTLS: tlsToMasters(m), Repositories: repositories,
 	}
 	if m != nil {
 		deps.AgentTLS = authority.Client(m.Identity, authority.Agent)

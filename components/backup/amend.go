@@ -61,6 +61,7 @@ func amend(c *api.Contents, sealed []byte, now time.Time) (all []state.Variable,
 	if sealed != nil {
 		changes = append(changes, registry.Authority(sealed))
 	}
+	changes = append(changes, registry.Change{Name: lastRestoreName, Value: encodeTime(now)})
 	text, err := json.Marshal(record)
 	return apply(all, append(changes, registry.Change{Name: registry.RestoreName, Value: text})), record, err
 }

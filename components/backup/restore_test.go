@@ -103,6 +103,9 @@ func TestRestore(t *testing.T) {
 		!Paused(s).Time().Equal(record.Restored) {
 		t.Errorf("the registry could stop tasks: %+v", got)
 	}
+	if last := LastRestore(s); !last.Equal(record.Restored) {
+		t.Errorf("the last restore: got %v, want %v", last, record.Restored)
+	}
 }
 
 func TestRefusalsChangeNothing(t *testing.T) {

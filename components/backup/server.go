@@ -68,6 +68,19 @@ func Paused(s *state.State) *api.Restore {
 	return r
 }
 
+// lastRestoreName is the name of the variable with the result of LastRestore. It is outside the registry (see
+// ensemble.ComponentPrefix), and masters of release 0.1.0 neither read nor change it.
+const lastRestoreName = "registry.backup/restored"
+
+func encodeTime(t time.Time) []byte { return t.UTC().AppendFormat(nil, time.RFC3339Nano) }
+
+// LastRestore returns when the pause after the cluster's last restore ended, or the zero time if there was no restore. During the
+// pause, or if a master of release 0.1.0 has ended it, the result is the time of the restore.
+func LastRestore(s *state.State) time.Time {
+	t, _ := time.Parse(time.RFC3339Nano, string(s.Get(lastRestoreName).Value())) // zero without the variable
+	return t
+}
+
 // Run ends a term that began during the pause, as soon as the pause is over.
 //
 // Errors: errs.Unavailable.
@@ -154,7 +167,8 @@ func (s *Server) resume(w http.ResponseWriter, r *http.Request, term *state.Term
 	}
 	status.Review = &review
 	if !status.Paused {
-		if _, err := term.Expunge(r.Context(), v); err != nil {
+		last := s.deps.Ensemble.State().Get(lastRestoreName).Mutate(encodeTime(time.Now()))
+		if _, _, err := term.Commit(r.Context(), state.Txn{Put: []state.Variable{last}, Delete: []state.Variable{v}}); err != nil {
 			return err
 		}
 		s.deps.Guard().AuditChange(r, fmt.Sprintf("ended the pause after a restore, with %d obstacles", len(review.Obstacles)))

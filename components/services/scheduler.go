@@ -73,9 +73,9 @@ type Deps struct {
 	MasterTLS, AgentTLS *tls.Config
 	// Keep returns an error unless an upload exists, and protects it until Uses reports it.
 	Keep func(context.Context, uploads.Use) error
-	// Restored returns when the log was restored from a backup if the pause after that is not over, or else the zero time. The
-	// Scheduler calls it when a term begins. It may be nil.
-	Restored func() time.Time
+	// Restored returns the values of state.Config.Restored and LastRestore for all teams. The Scheduler calls it when a term
+	// begins. It may be nil.
+	Restored func() (paused, last time.Time)
 	// Repositories has the places and keys for snapshots. It may be nil.
 	Repositories Repositories
 }

@@ -3,6 +3,7 @@ package services
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -154,24 +155,27 @@ func (s countedStores) Stored(context.Context, string, volumes.Store, string) ([
 func TestRestoredMastersSurveyAgents(t *testing.T) {
 	answering := &master.Response_GetAgents{Agents: []*master.Response_GetAgents_Agent{{DiskId: new("D")}, {} /* of release 0.1.0 */}}
 	away := &master.Response_GetAgents{UnreachableAgents: []*master.Response_GetAgents_UnreachableAgent{{Hostname: new("a")}}}
-	const project, search = `project/p`, "protect/search"
+	const day = 24 * time.Hour
+	project := map[string][]byte{"project/p": []byte(`{"name":"p"}`)}
+	ofOldRelease := map[string][]byte{"protect/search": fmt.Appendf(nil, `{"until":%q}`, time.Now().Add(day).Format(time.RFC3339))}
+	never, lately, longAgo := time.Time{}, time.Now().Add(-29*day), time.Now().Add(-31*day)
 	for name, c := range map[string]struct {
-		records       []string
+		records       map[string][]byte
+		lastRestore   time.Time
 		agents        *master.Response_GetAgents
 		asked, doubts int
 	}{
-		"no restore":                    {[]string{project}, answering, 0, 0},
-		"a restore":                     {[]string{project, search}, answering, 1, 1},
-		"a restore, and a lost machine": {[]string{project, search}, away, 0, 1},
-		"a team that a backup may lack": {nil, answering, 1, 0},
+		"no restore":                    {project, never, answering, 0, 0},
+		"a restore":                     {project, lately, answering, 1, 1},
+		"a restore long ago":            {project, longAgo, answering, 0, 0},
+		"a restore by release 0.1.0":    {ofOldRelease, never, answering, 1, 1},
+		"a restore, and a lost machine": {project, lately, away, 0, 1},
+		"a team that the backup lacks":  {nil, lately, away, 0, 1},
+		"a new cluster":                 {nil, never, answering, 1, 0},
 	} {
 		_, shop := newServer(t)
-		stored := map[string][]byte{}
-		for _, key := range c.records {
-			stored[key] = []byte(`{"name":"p"}`)
-		}
 		var err error
-		if shop.core, err = core.New(state.Config{}, stored); err != nil {
+		if shop.core, err = core.New(state.Config{LastRestore: c.lastRestore}, c.records); err != nil {
 			t.Fatal(err)
 		}
 		go func() {

@@ -179,7 +179,8 @@ func (t *term) surveyBucket(ctx context.Context, team string) (warnings []string
 // surveyAfterRestore surveys the agents before a plan, if the masters were restored lately. Their backup may be older than a volume
 // whose machine is lost. It returns a warning for each agent that it could not ask, and the plan then asks about each new volume.
 //
-// A team that the backup lacks has no record of the restore. So any team without a project gets the survey too, but no warnings.
+// Without a restore, a team that has no project gets the survey too, because a new cluster's agents may have the snapshots of an
+// earlier one. It gets no warnings, since nothing suggests that a silent agent has any.
 //
 // Errors: those of term.with.
 func (t *term) surveyAfterRestore(ctx context.Context, team string) (warnings []string, err error) {
@@ -187,7 +188,7 @@ func (t *term) surveyAfterRestore(ctx context.Context, team string) (warnings []
 		return nil, nil
 	}
 	restored, known := false, false
-	err = t.each(ctx, func(name string) bool { return name == team }, func(one *tenant) error {
+	err = t.with(ctx, team, func(one *tenant) error {
 		restored, known = one.core.Snapshots(time.Now()).Searching(), one.core.HasProjects()
 		return nil
 	})

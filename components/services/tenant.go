@@ -250,8 +250,8 @@ func (t *tenant) load() (err error) {
 	seed := fnv.New64a()
 	seed.Write([]byte(rand.Text()))
 	cfg := state.Config{
-		Seed: seed.Sum64(), Role: t.team, CeilingMB: t.term.cfg.MemoryCeilingBytes >> 20, Lease: t.term.cfg.Lease, Restored: t.term.restored,
-		MemoryBytes: t.term.budget.memoryOf(t.principal()),
+		Seed: seed.Sum64(), Role: t.team, CeilingMB: t.term.cfg.MemoryCeilingBytes >> 20, Lease: t.term.cfg.Lease,
+		MemoryBytes: t.term.budget.memoryOf(t.principal()), Restored: t.term.restored, LastRestore: t.term.lastRestore,
 	}
 	t.core, err = core.New(cfg, t.records.below(t.records.core))
 	if err != nil {

@@ -29,7 +29,8 @@ type term struct {
 	bucketSurveys, agentSurveys lastSurveys
 	// unreadable is set if the log has a tenant that this release can't identify. It never changes after startTerm.
 	unreadable error
-	restored   time.Time // the result of Deps.Restored; never changed
+	// restored and lastRestore are the results of Deps.Restored, and never change.
+	restored, lastRestore time.Time
 
 	mu      sync.Mutex         // protects tenants, and additions to running
 	tenants map[string]*tenant // by team
@@ -42,7 +43,7 @@ func startTerm(ctx context.Context, s *Scheduler, store state.Store) *term {
 	t.observer = newObserver(t)
 	t.inventories = newInventories(ctx, t.fetchInventory, t.inventoryFetched)
 	if s.deps.Restored != nil {
-		t.restored = s.deps.Restored()
+		t.restored, t.lastRestore = s.deps.Restored()
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

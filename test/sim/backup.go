@@ -22,7 +22,8 @@ type backups struct {
 
 	restores int           // how many there have been
 	restored time.Time     // when the last one was
-	led      time.Duration // the same by replicatedLog.led; the tasks of the backup count as running until then
+	resumed  time.Time     // when the last pause ended
+	led      time.Duration // restored by replicatedLog.led; the tasks of the backup count as running until then
 }
 
 // paused reports whether the log is from a backup, and the operator has not resumed yet.
@@ -93,8 +94,11 @@ func (t *tenant) adopt() {
 	t.resumes = true
 	t.answers = append(t.answers, func() {
 		w.log.append(t.term, entry{
-			apply: func() { w.log.write(w.log.registry, registry.RestoreName, nil) },
-			done:  func() { w.strike(time.Millisecond, &t.host.faults.masterDown) }, // the pause lasts for the whole term
+			apply: func() {
+				w.log.write(w.log.registry, registry.RestoreName, nil)
+				w.backups.resumed = w.now
+			},
+			done: func() { w.strike(time.Millisecond, &t.host.faults.masterDown) }, // the pause lasts for the whole term
 		})
 	})
 }

@@ -66,7 +66,7 @@ func startTenant(leader *term, team string) *tenant {
 	t.framework = framework{tenant: t, id: w.log.frameworks[team]}
 	t.asker = asker{tenant: t, wanted: map[string]*machine{}}
 	var err error
-	cfg := state.Config{Seed: leader.chance.Uint64()}
+	cfg := state.Config{Seed: leader.chance.Uint64(), LastRestore: w.backups.resumed}
 	if leader.paused {
 		cfg.Restored = w.backups.restored
 		t.every(time.Second, func() { t.post(t.adopt) })

@@ -30,7 +30,7 @@ func (w *world) playRestore(verb string, args []string) {
 		w.reviewBackup(true /* final */)
 		w.flush(nil, nil)
 		w.logf("resume")
-		w.restored = time.Time{}
+		w.restored, w.resumed = time.Time{}, w.now
 		w.failover(0)
 	case "copy":
 		w.machine(args[1]).volumes[args[0]] = true

@@ -52,6 +52,7 @@ type world struct {
 	terms    uint64
 	backup   map[string][]byte // the records at the last backup
 	restored time.Time         // see Config.Restored
+	resumed  time.Time         // see Config.LastRestore
 	log      []string
 	traced   []string // see the verb "trace"
 	registry registry
@@ -188,7 +189,7 @@ func (w *world) failover(outage time.Duration) {
 	w.pass(outage)
 	w.terms++
 	var err error
-	if w.core, err = New(state.Config{Seed: w.terms, Restored: w.restored}, maps.Clone(w.records)); err != nil {
+	if w.core, err = New(state.Config{Seed: w.terms, Restored: w.restored, LastRestore: w.resumed}, maps.Clone(w.records)); err != nil {
 		w.fatalf("%v", err)
 	}
 	w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return u.agent == nil })

@@ -257,6 +257,38 @@ func TestOpenCluster(t *testing.T) {
 	})
 }
 
+// TestTeamThatTheBackupLacks restores a backup without any services, while an agent is silent. It may have snapshots of any volume.
+func TestTeamThatTheBackupLacks(t *testing.T) {
+	testenv.Long(t)
+	netns.Run(t, func(n *netns.Network) {
+		c := start(t, n, netns.Options{Masters: 1, Agents: 2})
+		m, a, silent := c.Masters[0], c.Agents[0], c.Agents[1]
+		backup := c.Dir + "/mezzo.backup"
+		passphrase := "--passphrase-file=" + c.Write("passphrase", "correct horse battery staple")
+		c.Mezzo("backup", "create", backup, passphrase)
+		silent.Kill()
+		m.Kill()
+		m.Sh("rm -r " + m.WorkDir())
+		c.expect(c.on(m, "backup", "restore", backup, passphrase), true)
+		m.Start(withoutToken(c.MasterArgs)...)
+		c.Until("the pause has ended", func() bool { return c.SpawnMezzo("backup", "resume", "--force").Wait() == 0 })
+		const project = `{name: %s, volumes: {data: {}}, services: {db: {image: "file://%s", command: sleep 3600, volumes: [%s]}}}`
+		withVolume := c.Write("shop.yaml", fmt.Sprintf(project, "shop", c.busybox, `"data:/data"`))
+		expectQuestion := func() {
+			c.Until("the agent is back", func() bool { return c.Active(a) })
+			c.expect(c.SpawnMezzo("up", "-d", "-f", withVolume), false, "would start EMPTY", silent.Name+" has not returned")
+		}
+		expectQuestion()
+
+		c.Logf("the team has a project, and a new term begins")
+		c.Mezzo("up", "-d", "-f", c.Write("blog.yaml", fmt.Sprintf(project, "blog", c.busybox, "")))
+		m.Kill()
+		m.Start()
+		expectQuestion()
+		c.Mezzo("up", "-d", "-f", withVolume, "--leave-data")
+	})
+}
+
 // TestVolumeOfRunMoves moves a volume of `mezzo run` as an operator, who may take neither a backup nor the volumes of others.
 func TestVolumeOfRunMoves(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {

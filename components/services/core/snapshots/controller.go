@@ -18,7 +18,7 @@ import (
 //
 //	protect/default               the team's policy
 //	protect/rule/KEY              a policy from a file
-//	protect/search                the search after a restore
+//	protect/search                the progress of the search after a restore
 //	protect/book/VOLUME           a catalog
 //	protect/snapshot/VOLUME/ID    an entry
 //	protect/step/ID
@@ -35,6 +35,8 @@ type Controller struct {
 	paused    bool    // the masters were restored from a backup, and the pause after that is not over
 	suspended bool    // see Suspend
 	bucket    string  // see SetBucket
+	// lastRestore is when the pause after the cluster's last restore ended, or zero.
+	lastRestore time.Time
 	// Unsurveyed says why the masters don't know which volumes a store has. The shell sets it while it plans a file.
 	Unsurveyed string
 
@@ -44,7 +46,7 @@ type Controller struct {
 	entries  int                 // in all catalogs
 	steps    map[string]*step    // those that run, by ID
 	holds    map[string][]string // the names of volumes, by owner; see Hold
-	search   *search             // nil unless the masters were restored lately
+	search   *search             // nil unless some catalogs take part in the search after a restore
 
 	seen    *clusterView // nil if the cluster has changed since it was made
 	changed bool         // the cluster has changed since the last sync pass
@@ -53,12 +55,13 @@ type Controller struct {
 	resumed bool         // the steps of the last leader were started again
 }
 
-// New returns a Controller with the state of records, of which it reads those with Prefix.
+// New returns a Controller with the state of records, of which it reads those with Prefix. paused and lastRestore are as in
+// the Controller.
 //
 // Errors: errs.Corrupt.
-func New(cluster Cluster, records map[string][]byte, paused bool) (*Controller, error) {
+func New(cluster Cluster, records map[string][]byte, paused bool, lastRestore time.Time) (*Controller, error) {
 	c := &Controller{
-		cluster: cluster, paused: paused, rules: ruleSet{byKey: map[string]*rule{}},
+		cluster: cluster, paused: paused, lastRestore: lastRestore, rules: ruleSet{byKey: map[string]*rule{}},
 		catalogs: map[string]*catalog{}, steps: map[string]*step{}, holds: map[string][]string{},
 	}
 	for _, key := range sorted.Keys(records) { // catalogs come before their entries and steps

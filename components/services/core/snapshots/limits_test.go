@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"mezzo/api/errs"
 	api "mezzo/api/services"
@@ -64,11 +65,11 @@ func TestCorruptRecords(t *testing.T) {
 	} {
 		key, value, _ := strings.Cut(record, " ")
 		records := map[string][]byte{"protect/book/x": []byte(`{"repositories":[{"store":{"host":"b"}}]}`), key: []byte(value)}
-		if _, err := New(nil, records, false); err != nil {
+		if _, err := New(nil, records, false, time.Time{}); err != nil {
 			t.Errorf("%s without the prefix: %v", record, err)
 		}
 		records[Prefix+key] = []byte(value)
-		if _, err := New(nil, records, false); !errors.Is(err, errs.Corrupt) {
+		if _, err := New(nil, records, false, time.Time{}); !errors.Is(err, errs.Corrupt) {
 			t.Errorf("%s: got %v", record, err)
 		}
 	}

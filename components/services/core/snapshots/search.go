@@ -17,9 +17,10 @@ const (
 	maxSearched = 5000
 )
 
-// search is the part of the search that all catalogs share.
+// search is the progress of the search that all catalogs share.
 type search struct {
-	Until time.Time `json:"until,omitzero"` // zero until the pause is over
+	// Until is the end of a search that release 0.1.0 has begun. That release does not store the cluster's last restore.
+	Until time.Time `json:"until,omitzero"`
 	// Stores has each agent that has answered since the pause, without its ID. It only grows, because catalog.Asked is an index into it.
 	Stores []volumes.Store `json:"stores,omitempty"`
 }
@@ -34,7 +35,16 @@ func (c *Controller) setSearch(x *search) {
 }
 
 // Searching reports whether the masters were restored lately, so that a machine may have snapshots that the catalogs lack.
-func (c *Controller) Searching() bool { return c.search != nil }
+func (c *Controller) Searching() bool { return c.paused || c.cluster.Now().Before(c.searchEnd()) }
+
+// searchEnd returns when the search ends. That is long ago if there was no restore.
+func (c *Controller) searchEnd() time.Time {
+	end := c.lastRestore.Add(searchFor)
+	if c.search != nil && c.search.Until.After(end) {
+		return c.search.Until
+	}
+	return end
+}
 
 // Asked reports whether the search has added the repository of a volume on a machine.
 func (c *Controller) Asked(volume, host string) bool {
@@ -51,15 +61,11 @@ func (s *syncPass) extendSearch() {
 	if x == nil {
 		return
 	}
-	if x.Until.IsZero() {
-		x.Until = s.now.Add(searchFor)
-		c.setSearch(x)
-	}
-	if !s.waitUntil(x.Until) {
+	if !s.waitUntil(c.searchEnd()) {
 		c.setSearch(nil)
 		return
 	}
-	if len(c.catalogs) == 0 { // Only Searching needs the record.
+	if len(c.catalogs) == 0 {
 		return
 	}
 	known := map[string]bool{}

@@ -144,7 +144,7 @@ func (s *syncPass) distrust() {
 	for _, id := range sorted.Keys(c.steps) {
 		c.cancel(c.steps[id])
 	}
-	if c.search == nil || !c.search.Until.IsZero() {
+	if x := c.search; x == nil && len(c.catalogs) > 0 || x != nil && (len(x.Stores) > 0 || !x.Until.IsZero()) {
 		c.setSearch(&search{})
 	}
 	for _, name := range sorted.Keys(c.catalogs) {

@@ -33,6 +33,8 @@ type world struct {
 	hooks    int
 	bucket   string
 
+	lastRestore time.Time // when the last pause ended
+
 	records     map[string][]byte
 	values      map[string]any // what the present Controller has saved, by key
 	unsaved     map[string]any // for the next commit
@@ -75,7 +77,10 @@ func newWorld(t *testing.T) *world {
 // lead replaces the Controller with one that has only the records. It must ask again for the steps.
 func (w *world) lead(paused bool) {
 	w.values, w.unsaved, w.running = map[string]any{}, map[string]any{}, nil
-	w.c = must(New(w, w.records, paused))
+	if w.c != nil && w.c.paused {
+		w.lastRestore = w.now
+	}
+	w.c = must(New(w, w.records, paused, w.lastRestore))
 	w.c.SetBucket(w.bucket)
 }
 
@@ -187,7 +192,7 @@ func (w *world) checkAllIsSaved() {
 
 // checkNewLeader fails unless a new leader would show the same snapshots.
 func (w *world) checkNewLeader() {
-	next := must(New(w, w.records, false))
+	next := must(New(w, w.records, false, w.lastRestore))
 	next.SetBucket(w.bucket)
 	for _, name := range slices.Concat(w.c.Owned(), next.Owned()) {
 		if got, want := next.Snapshots(name), w.c.Snapshots(name); !slices.Equal(got, want) {

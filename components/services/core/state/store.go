@@ -28,6 +28,9 @@ type Config struct {
 	MemoryBytes int64
 	// Restored is when the records were restored from a backup, if the pause after that is not over. See package adoption.
 	Restored time.Time
+	// LastRestore is when the pause after the cluster's last restore ended, or zero if there was none. It is the same for all
+	// teams, also for one that the backup lacks. It has no meaning during the pause.
+	LastRestore time.Time
 }
 
 const (

@@ -29,7 +29,7 @@ type Manager struct {
 //
 // Errors: errs.Corrupt.
 func NewManager(store *state.Store, writeOff func(*state.Task), records map[string][]byte) (*Manager, error) {
-	controller, err := snapshots.New(snapshotCluster{store}, records, store.Paused())
+	controller, err := snapshots.New(snapshotCluster{store}, records, store.Paused(), store.Config.LastRestore)
 	if err != nil {
 		return nil, err
 	}
