@@ -65,6 +65,7 @@ type agentInventory struct {
 	listed uint64                    // the revision that the master has
 	have   uint64                    // the revision of copies
 	copies map[string][]volumes.Copy // by team; the lists are never changed
+	read   time.Time                 // when the fetch of copies began; zero if they are not from a fetch
 
 	done     chan struct{} // nil unless a fetch waits or runs; closed at its end
 	began    time.Time     // of that fetch
@@ -111,9 +112,8 @@ func (s *inventories) update(list *master.Response_GetAgents, asked time.Time) {
 		case a.listed == a.have:
 		case a.listed == 0:
 			s.store(a, volumes.Inventory{})
-		case a.done == nil && !time.Now().Before(a.retryAt):
-			a.done, a.began = make(chan struct{}), time.Now()
-			go s.renew(a)
+		default:
+			s.begin(a)
 		}
 	}
 	for id, a := range s.agents {
@@ -121,6 +121,14 @@ func (s *inventories) update(list *master.Response_GetAgents, asked time.Time) {
 			s.store(a, volumes.Inventory{})
 			delete(s.agents, id)
 		}
+	}
+}
+
+// begin starts a fetch, unless one runs or has just failed. The caller holds s.mu.
+func (s *inventories) begin(a *agentInventory) {
+	if a.done == nil && !time.Now().Before(a.retryAt) {
+		a.done, a.began = make(chan struct{}), time.Now()
+		go s.renew(a)
 	}
 }
 
@@ -132,7 +140,7 @@ func (s *inventories) store(a *agentInventory, all volumes.Inventory) {
 			delete(s.holders, team)
 		}
 	}
-	a.have, a.copies = all.Revision, map[string][]volumes.Copy{}
+	a.have, a.copies, a.read = all.Revision, map[string][]volumes.Copy{}, time.Time{}
 	for _, c := range all.Copies {
 		a.copies[c.Team] = append(a.copies[c.Team], c)
 		if s.holders[c.Team] == nil {
@@ -166,6 +174,7 @@ func (s *inventories) renew(a *agentInventory) {
 	case s.agents[place.Agent] == a && a.place == place:
 		a.failures = 0
 		s.store(a, all)
+		a.read = a.began
 	}
 	close(a.done)
 	a.done = nil
@@ -276,6 +285,23 @@ func (s *inventories) news(team string, seen *seenInventories) (news []event.Inv
 	return news, observation{agents: s.list, asked: s.asked}
 }
 
+// listings returns those of the listings that a core wants which it has got with seen, and begins the fetches for the others. An
+// unchanged revision is no proof, because the master's list of agents may be older than the agent's last scan.
+func (s *inventories) listings(wanted []event.Listed, seen *seenInventories) (all []event.Listed) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, w := range wanted {
+		switch a := s.agents[w.Agent.Agent]; {
+		case a == nil || !time.Now().After(w.Began): // The clock of an earlier leader may have been ahead.
+		case !a.read.After(w.Began):
+			s.begin(a)
+		case seen.version == s.version:
+			all = append(all, event.Listed{Agent: a.place, Began: a.read})
+		}
+	}
+	return all
+}
+
 // fetchInventory asks the agent at "HOST:PORT" for its inventory.
 func (t *term) fetchInventory(ctx context.Context, addr string) (all volumes.Inventory, err error) {
 	server := "http://" + addr
@@ -322,5 +348,8 @@ func (t *tenant) observeInventories() {
 	}
 	for _, part := range news {
 		t.handle(part)
+	}
+	for _, listed := range t.term.inventories.listings(t.core.WantedListings(), &t.seenCopies) {
+		t.handle(listed)
 	}
 }

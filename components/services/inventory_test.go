@@ -13,6 +13,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/volumes"
+	"mezzo/components/services/core/event"
 )
 
 // TestInventories follows the copies of the team shop on two agents, on a fake clock. An agent without an answer is silent.
@@ -76,6 +77,35 @@ func TestInventories(t *testing.T) {
 		round(map[string]uint64{"a": 5}, 1, 0, "a=0")
 		if got := s.teams(); len(got) != 1 || got[0] != "web" {
 			t.Errorf("the teams with copies are %q", got)
+		}
+	})
+}
+
+// TestListings checks that a core learns of an agent without copies only from a fetch that has begun after the time that it names.
+func TestListings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		answer := volumes.Inventory{Disk: "Da"}
+		s := newInventories(t.Context(), func(context.Context, string) (volumes.Inventory, error) { return answer, nil },
+			func(volumes.Place, error) {})
+		s.update(&master.Response_GetAgents{Agents: []*master.Response_GetAgents_Agent{
+			{AgentInfo: &v1.AgentInfo{Id: ids.AgentID("a").Proto()}, Pid: new("slave(1)@a"), DiskId: new("Da")},
+		}}, time.Now())
+		var seen seenInventories
+		for _, copies := range [][]volumes.Copy{nil, {{Team: "shop", Name: "db"}}} { // The master's revision stays 0.
+			answer.Copies = copies
+			wanted := []event.Listed{{Agent: volumes.Place{Agent: "a"}, Began: time.Now()}}
+			<-time.After(time.Second)
+			if got := s.listings(wanted, &seen); len(got) > 0 {
+				t.Fatalf("got %v before the fetch", got)
+			}
+			synctest.Wait()
+			if got := s.listings(wanted, &seen); len(got) > 0 {
+				t.Fatalf("got %v before the core has the copies", got)
+			}
+			news, _ := s.news("shop", &seen)
+			if got := s.listings(wanted, &seen); len(news) != len(copies) || len(got) != 1 || !got[0].Began.After(wanted[0].Began) {
+				t.Fatalf("got %v after %v", got, news)
+			}
 		}
 	})
 }

@@ -73,3 +73,19 @@ func (t *tenant) fetchInventories(agents *operator.Response_GetAgents, wait bool
 		}
 	}
 }
+
+// fetchListings reads the inventories for which the core waits, whatever their revisions are.
+func (t *tenant) fetchListings() {
+	for _, wanted := range t.core.WantedListings() {
+		at := wanted.Agent
+		m := t.w.machine(at.Host)
+		if !t.asker.reaches(m) || m.agent.old || !m.isAt(at) {
+			continue
+		}
+		if t.team == mainTeam {
+			t.revisions[at.Agent] = max(t.revisions[at.Agent], m.disk.revision)
+			t.handle(event.Inventory{Agent: at, Copies: m.disk.inventory()})
+		}
+		t.handle(event.Listed{Agent: at, Began: wanted.Began.Add(time.Nanosecond)})
+	}
+}

@@ -118,6 +118,7 @@ func (t *tenant) inform(agents *operator.Response_GetAgents, asked time.Time, wa
 		t.handle(event.StillSilent{Asked: asked.Add(t.w.options.ClockError)})
 	}
 	t.fetchInventories(agents, wait)
+	t.fetchListings()
 }
 
 // status returns the status of the services. It asks the core once after each Flush, because which tasks are ready

@@ -128,6 +128,8 @@ func (c *Core) Handle(now time.Time, ev event.Event) {
 		c.volumes.Snapshots.SetBucket(ev.S3)
 	case event.Inventory:
 		c.volumes.SetInventory(ev.Agent, ev.Copies)
+	case event.Listed:
+		c.volumes.Listed(ev)
 	case event.OperationResult:
 		c.volumes.Transfers.Record(ev.ID, ev.Report)
 		c.volumes.Snapshots.Record(ev.ID, ev.Report)
@@ -201,6 +203,9 @@ func (c *Core) reconcile(s *state.Service) {
 // Empty reports whether the core has no service and no recent one-off job, so that it needs no subscription. It may still have volumes
 // and summaries.
 func (c *Core) Empty() bool { return len(c.store.Projects) == 0 && c.queue.Empty() }
+
+// WantedListings returns the agents for which the core waits for an event.Listed, each with the time that its Began must be after.
+func (c *Core) WantedListings() []event.Listed { return c.volumes.WantedListings() }
 
 // HasProjects reports whether the team has a project.
 func (c *Core) HasProjects() bool { return len(c.store.Projects) > 0 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
@@ -137,6 +138,15 @@ func (w *world) reportInventories() (sent bool) {
 		if text := fmt.Sprint(w.terms, m.id, all); text != m.reported {
 			m.reported, sent = text, true
 			w.core.Handle(w.now, event.Inventory{Agent: m.place(), Copies: all})
+		}
+	}
+	if w.core == nil {
+		return sent
+	}
+	for _, wanted := range w.core.WantedListings() {
+		if m := w.machine(wanted.Agent.Host); !m.lost && !m.legacy && !m.late {
+			w.core.Handle(w.now, event.Listed{Agent: m.place(), Began: w.now.Add(time.Nanosecond)})
+			sent = true
 		}
 	}
 	return sent

@@ -15,6 +15,8 @@ import (
 //	survey                the masters find the repositories on the agents that answer
 //	bucket_is_down        the survey of the bucket has failed
 //	reboot HOST [wipe]    its tasks end without a report about their volumes; it may return with another disk and ID
+//	power_fails HOST      like reboot, but the machine is lost before it makes an offer
+//	forget_unwritten      the tasks' records lack the names of their anonymous volumes without data, as in 0.1.0
 //	inventory HOST [late] its inventories don't arrive, or they do again
 func init() {
 	addVerbs(map[string]verb{
@@ -41,6 +43,22 @@ func init() {
 				m.disk += "2"
 				w.renew(m)
 			}
+		},
+		"power_fails": func(w *world, args []string) {
+			w.play([]string{"reboot", args[0]})
+			w.play([]string{"occupy", args[0]})
+			m := w.machine(args[0])
+			late := m.late
+			m.late = true
+			w.pass(0)
+			w.setLost(m, true)
+			m.late, m.foreign = late, nil
+		},
+		"forget_unwritten": func(w *world, _ []string) {
+			for _, t := range w.core.store.Tasks {
+				t.Edit().UnwrittenVolumes = ""
+			}
+			w.wake = w.now
 		},
 		"inventory": func(w *world, args []string) {
 			w.machine(args[0]).late = len(args) > 1

@@ -244,6 +244,9 @@ func (c *Change) lossesOfOtherProjects() (all []loss) {
 // ask adds the question about a loss. certain is set if its one heir has no other predecessor.
 func (c *Change) ask(l loss, certain bool) {
 	where := fmt.Sprintf("volume %s on %s", l.data.Name, l.data.Host)
+	if l.data.IsUnreported() {
+		where += " (which has not reported yet whether there is any)"
+	}
 	q := api.DataQuestion{Kind: api.LeavesData, Service: l.was.Service, Volume: l.data.Name, Leave: "leave that data where it is"}
 	q.Text = fmt.Sprintf("%s would no longer get its data in %s, which stays in %s",
 		c.title(l.was), cmp.Or(l.was.Mount.Target, "a VOLUME"), where)
@@ -339,6 +342,7 @@ func (c *Change) title(row state.Claim) string {
 func (c *Change) keep(v *state.Volume, heir state.Claim) {
 	c.aliases[heir.Name] = v
 	c.Do(func() {
+		v.ClearUnreported()
 		v.AddAlias(heir.Name)
 		c.Volumes.Snapshots.Soon(v.Name) // A new cluster learns the alias only from a snapshot.
 		r, former := v.Edit(), v.Project

@@ -204,6 +204,7 @@ func (s *simulator) end(id string, reason *v1.TaskStatus_Reason) {
 	}
 	s.fresh = true
 	delete(s.kills, t)
+	t.Edit().UnwrittenVolumes = "[]" // The plan assumes that its last status reports no first write.
 	status := s.status(id, v1.TaskState_TASK_KILLED)
 	status.Reason, status.Message = reason, new("Killed because its agent was drained")
 	lifecycle.Handle(s.Store, status)

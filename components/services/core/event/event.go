@@ -109,6 +109,13 @@ type Inventory struct {
 	Copies []volumes.Copy
 }
 
+// Listed reports that the core has got, in Inventory events, all of the team's copies that an agent has listed for a request that
+// began at a time. An agent without such copies has needed no Inventory. Send it for the agents of Core.WantedListings.
+type Listed struct {
+	Agent volumes.Place
+	Began time.Time
+}
+
 // Bucket reports where the operator wants new snapshots: "s3://BUCKET/PREFIX", or "" for other agents. A new Core
 // gets it before all other events.
 type Bucket struct{ S3 string }
@@ -132,4 +139,5 @@ func (Blocked) isEvent()         {}
 func (Refused) isEvent()         {}
 func (OperationResult) isEvent() {}
 func (Inventory) isEvent()       {}
+func (Listed) isEvent()          {}
 func (Bucket) isEvent()          {}

@@ -23,6 +23,7 @@ func noteSilence(s *state.Service) {
 				t.Report("is in an unknown state: its agent does not answer")
 			}
 			t.WasUnknown = t.Unknown()
+			volume.NoteSilence(t)
 			scaledDown := sl.Retired && sl.Run == 0
 			if (t.Lost() || scaledDown) && (t.AtMostOnce() || t.MayHaveData()) {
 				s.Binders = append(s.Binders, t)

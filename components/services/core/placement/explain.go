@@ -81,8 +81,15 @@ func explainTwin(t *state.Task) string {
 
 // explainAtVolume is Explain for a task that must run where a volume is.
 func (p *Placer) explainAtVolume(r *request, v *state.Volume) Explanation {
-	if n := p.store.Cluster.Home(v); n != nil {
+	n := p.store.Cluster.Home(v)
+	if v.IsUnreported() && n == nil {
+		return Explanation{Text: volume.WhyUnreported(&p.store.Cluster, v)}
+	}
+	if n != nil {
 		why := p.checkAll(r, n)
+		if v.IsUnreported() && why.Rejects() && !n.Leaving(p.store.Now) { // Otherwise the status has that as the reason against a move.
+			return Explanation{Text: fmt.Sprintf("%s: %s; %s", n.Host, why.Text, volume.WhyUnreported(&p.store.Cluster, v))}
+		}
 		return Explanation{Text: fmt.Sprintf("%s is on %s: %s", v.Title(), n.Host, cmp.Or(why.Text, lookingForRoom)), Pending: !why.Rejects()}
 	}
 	wayOn := "and does not start empty"

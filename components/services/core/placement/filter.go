@@ -148,7 +148,6 @@ var chain = []struct {
 	{suitability, (*request).checkTwin},
 	{suitability, (*request).checkMove},
 	{suitability, (*request).checkVolumes},
-	{suitability, (*request).checkUnreported},
 	{suitability, (*request).checkWriters},
 	{suitability, (*request).checkNeighbours},
 	{suitability, (*request).checkGroup},
@@ -249,22 +248,6 @@ func (r *request) checkVolumes(n *state.Node) Reason {
 		return Reason{}
 	}
 	return conflict(r.volumes.Blocks(r.slot, r.Version, n))
-}
-
-// checkUnreported keeps a replica on the machine that may have its data. If that machine answers, but takes no such task, its
-// inventory decides; see volume.Manager.TakeAnonymous.
-func (r *request) checkUnreported(n *state.Node) Reason {
-	at := r.slot.AwaitedAgent(r.Version)
-	if at.Agent == "" || at.Is(n.Place()) || !r.Version.Spec.KeepsVolumes() || len(r.slot.Kept(r.Version)) > 0 {
-		return Reason{}
-	}
-	switch home := r.store().Cluster.Find(at); {
-	case home == nil || home.Verdict != state.Present:
-		return conflict(fmt.Sprintf("%s may have data in its anonymous volume; if that is lost, run `mezzo recover %[1]s`", at.Host))
-	case home.State != state.Draining && Eligible(r.Version, home):
-		return conflict(at.Host + " may have data in its anonymous volume; " + volume.DisposableKey + " lets it start elsewhere")
-	}
-	return Reason{}
 }
 
 // checkWriters rejects an agent on which the task could write beside an earlier writer.

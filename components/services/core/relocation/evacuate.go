@@ -132,7 +132,7 @@ func (m *Mover) shouldLeave(v *state.Volume) bool {
 		return false
 	}
 	if _, presence := m.Locate(v.Place()); presence != transfer.Connected {
-		return presence == transfer.Lost && m.volumes.FailsOver(v.Name)
+		return presence == transfer.Lost && m.volumes.FailsOver(v.Name) && !v.IsUnreported()
 	}
 	n := m.store.Cluster.Home(v)
 	if lead := n.Down.Add(-state.MaintenanceLead); n.Scheduled(m.store.Now) && lead.After(m.store.Now) {
@@ -200,7 +200,7 @@ func (g *group) planFailover(v *state.Volume, lost time.Time) *transfer.Transfer
 	if n := g.store.Cluster.Nodes[v.Agent]; n != nil && n.ShutDown { // Its disk has newer data than any snapshot.
 		forbid(t, "%s was shut down, and its volumes wait for it; run `mezzo recover %[1]s` if it will not return", v.Host)
 	}
-	for _, member := range g.on(v.Place()) {
+	for _, member := range g.recoveredWith(v) {
 		if !g.volumes.FailsOver(member.Name) {
 			forbid(t, "volume %s must be beside it, and has no failover%s", member.Name, manual)
 		}

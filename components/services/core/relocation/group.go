@@ -121,6 +121,11 @@ func (g *group) on(p volumes.Place) []*state.Volume {
 	})
 }
 
+// recoveredWith returns v and the other volumes of the group on its agent. A recovery gives up those that are unreported.
+func (g *group) recoveredWith(v *state.Volume) []*state.Volume {
+	return slices.DeleteFunc(g.on(v.Place()), func(other *state.Volume) bool { return other != v && other.IsUnreported() })
+}
+
 // services returns the services and jobs of the group, sorted.
 func (g *group) services() (all []*state.Service) {
 	for _, sl := range g.slots {
@@ -243,7 +248,8 @@ func (g *group) whyApart(n *state.Node, t *transfer.Transfer) string {
 	mayJoin := t.Kind == api.Move && t.Stopped.IsZero() // Mover.Stop adds the further volumes of the source.
 	for _, v := range g.members {
 		follows := slices.Contains(names, v.Name) || mayJoin && g.store.Cluster.Same(v.Place(), t.From)
-		if !follows && !v.IsHostPaths() && !v.On(n) {
+		givenUp := t.Kind == api.Recover && v.IsUnreported() && g.store.Cluster.Same(v.Place(), t.From)
+		if !follows && !givenUp && !v.IsHostPaths() && !v.On(n) {
 			return fmt.Sprintf("%s must be beside it, and is on %s", v.Title(), v.Host)
 		}
 	}

@@ -279,6 +279,11 @@ func (m *Mover) Commit(t *transfer.Transfer) {
 		}
 		m.volumes.Snapshots.Soon(item.Name)
 	}
+	for _, v := range g.on(t.From) {
+		if t.Kind == api.Recover && v.IsUnreported() {
+			volume.ForgetUnreported(m.store, v)
+		}
+	}
 	m.store.HurryOffers()
 }
 

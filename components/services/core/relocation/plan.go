@@ -105,6 +105,9 @@ func (g *group) planMove(v *state.Volume, to *state.Node) *transfer.Transfer {
 		if len(member.Copies) > 0 {
 			forbid(t, "%s", volume.WhichCopy(member.Name, member.Copies))
 		}
+		if member.IsUnreported() {
+			forbid(t, "%s", volume.WhyUnreported(&g.store.Cluster, member))
+		}
 		if !member.Touched {
 			forbid(t, "the first task with volume %s is still starting", member.Name)
 		}
@@ -121,7 +124,7 @@ func (g *group) planRecovery(v *state.Volume, empty bool, unanswered ...string) 
 	t := &transfer.Transfer{Kind: api.Recover, Phase: api.Planned, From: v.Place()}
 	var found []api.Snapshot
 	var lacking []string
-	for _, member := range g.on(v.Place()) {
+	for _, member := range g.recoveredWith(v) {
 		if !g.assumedOff {
 			g.checkStore(t, member.Name)
 		}

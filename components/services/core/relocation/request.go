@@ -321,7 +321,7 @@ func (r requester) planRecover() []*transfer.Transfer {
 		connected = connected || named(p) && presence == transfer.Connected
 		return named(p) && presence != transfer.Connected
 	}
-	plan := r.planEach(func(v *state.Volume) bool { return silent(v.Place()) },
+	plan := r.planEach(func(v *state.Volume) bool { return silent(v.Place()) && !v.IsUnreported() },
 		func(g *group, v *state.Volume) *transfer.Transfer { return g.planRecovery(v, r.Empty, r.unanswered...) })
 	found := r.releaseUnreported(silent) || len(plan) > 0
 	for _, n := range r.store.Cluster.Sorted() {
@@ -353,7 +353,8 @@ func (r requester) release(n *state.Node) {
 	slices.SortFunc(tasks, state.CompareTasks)
 	for _, t := range tasks {
 		s := t.Service()
-		switch stays := slices.ContainsFunc(t.Volumes(), func(name string) bool { return r.store.Volumes[name].On(n) }); {
+		isThere := func(name string) bool { return r.store.Volumes[name].On(n) && !r.store.Volumes[name].IsUnreported() }
+		switch stays := slices.ContainsFunc(t.Volumes(), isThere); {
 		case s.OneOff != nil:
 		case t.Version.Spec.Global:
 			if !stays && t.AtMostOnce() {
@@ -374,7 +375,7 @@ func describeRelease(t *state.Task) string {
 	switch s := t.Service(); {
 	case neverRestarts(t):
 		return describeNoRestart(s)
-	case t.MayHaveData():
+	case t.MayHaveData() || t.Kept != "":
 		return describeEmptyStart(s)
 	default:
 		return s.Title() + " needs no snapshot, and starts on another agent"
@@ -385,20 +386,23 @@ func describeEmptyStart(s *state.Service) string {
 	return s.Title() + " has reported no data in its anonymous volumes, and starts empty on another agent"
 }
 
-// releaseUnreported lets the replicas start anywhere that wait for one of some lost machines. See state.SlotRecord.Unreported.
+// releaseUnreported gives up the unreported volumes of some lost machines. One that must be beside another volume stays until that
+// one is recovered; see Mover.Commit.
 func (r requester) releaseUnreported(lost func(volumes.Place) bool) (found bool) {
-	r.store.EachService(func(s *state.Service) {
-		for _, sl := range s.Slots {
-			if at := sl.AwaitedAgent(s.Current); at.Agent != "" && lost(at) {
-				found = true
-				r.Note("%s", describeEmptyStart(s))
-				r.Do(func() {
-					sl.Edit().Unreported = volumes.Place{}
-					r.store.ReviveOffers()
-				})
-			}
+	for _, v := range r.store.UnreportedVolumes() {
+		if !lost(v.Place()) || len(r.groupOf(v.Name).recoveredWith(v)) > 1 {
+			continue
 		}
-	})
+		found = true
+		switch users := state.SortedServices(v.Services); {
+		case len(v.Tasks)+len(volume.MissingWriters(r.store, v)) > 0: // release has the note
+		case len(users) > 0:
+			r.Note("%s", describeEmptyStart(users[0]))
+		default:
+			r.Note("%s has reported no data in %s, so that volume is forgotten", v.Host, v.Title())
+		}
+		r.Do(func() { volume.ForgetUnreported(r.store, v) })
+	}
 	return found
 }
 

@@ -59,6 +59,7 @@ func (st *Store) CompactIfDue(others func(*Compaction)) {
 	ShrinkMap(x, &st.Volumes)
 	ShrinkMap(x, &st.Trash)
 	ShrinkMap(x, &st.aliases)
+	ShrinkMap(x, &st.unreported)
 	ShrinkMap(x, &st.downClaims)
 	ShrinkMap(x, &st.Tasks)
 	ShrinkMap(x, &st.Wanting)

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"mezzo/api/services/spec"
-	"mezzo/api/volumes"
 	"mezzo/internal/sorted"
 )
 
@@ -270,21 +269,6 @@ func (sl *Slot) Kept(v *Version) []string {
 		return slices.DeleteFunc(slices.Clone(all), hidden)
 	}
 	return all
-}
-
-// AwaitedAgent returns Unreported, unless a task of a version would get a volume that the unreported task has had too. That volume
-// keeps the replica there already, until a transfer takes it away.
-func (sl *Slot) AwaitedAgent(v *Version) volumes.Place {
-	if sl.Unreported.Agent == "" {
-		return volumes.Place{}
-	}
-	if last := sl.Service.Version(sl.UnreportedVersion); last != nil {
-		had := sl.Resolve(last.Volumes)
-		if slices.ContainsFunc(sl.Resolve(v.Volumes), func(name string) bool { return slices.Contains(had, name) }) {
-			return volumes.Place{}
-		}
-	}
-	return sl.Unreported
 }
 
 // Declares reports whether a version has a mount at the mount point of an anonymous volume. The volume's Target may be cut or unknown,

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	api "mezzo/api/services"
-	"mezzo/api/volumes"
 	"mezzo/components/services/core/restart"
 	"mezzo/components/services/core/sizing"
 )
@@ -27,10 +26,6 @@ type SlotRecord struct {
 	Left string `json:"left,omitempty"`
 	// Interruption is set from the loss of a task with its machine until the slot's next task runs, if the service has dependencies.
 	Interruption Interruption `json:"interruption,omitzero"`
-	// Unreported is the agent on which a task that MayHaveData has ended without a last report, until the slot's next task runs.
-	Unreported volumes.Place `json:"unreported,omitzero"`
-	// UnreportedVersion is the number of that task's version. See Slot.AwaitedAgent.
-	UnreportedVersion uint64 `json:"unreported_version,omitempty"`
 	// Reserved is the size of its latest task.
 	Reserved sizing.Size `json:"reserved,omitzero"`
 

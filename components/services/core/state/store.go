@@ -85,6 +85,7 @@ type Store struct {
 	tags          map[tagKey]*tag
 	scouts        map[tagKey]*Task // the task that finds out the digest
 	anonymous     anonymousIndex
+	unreported    map[string]*Volume // by name: those for which IsUnreported is true
 
 	newController func(*Service) Controller // see New
 	dirty         []*Service                // the services whose field dirty is set, in the order in which they were marked
@@ -136,6 +137,7 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 		tags:          map[tagKey]*tag{},
 		scouts:        map[tagKey]*Task{},
 		anonymous:     anonymousIndex{},
+		unreported:    map[string]*Volume{},
 		newController: newController,
 		random:        rand.New(rand.NewPCG(cfg.Seed, 0)),
 		dataRandom:    rand.New(rand.NewPCG(cfg.Seed, 1)),

@@ -57,6 +57,8 @@ type TaskRecord struct {
 	// Kept has the names of its anonymous volumes that have data, with spaces between them. Unwritten is set if it has others.
 	Kept      string `json:"kept,omitempty"`
 	Unwritten bool   `json:"unwritten,omitempty"`
+	// UnwrittenVolumes is the JSON of a []labels.Volume with those others. Release 0.1.0 does not set it.
+	UnwrittenVolumes string `json:"unwritten_volumes,omitempty"`
 	// Creates is set if it writes to a volume that had no data before it.
 	Creates bool `json:"creates,omitempty"`
 

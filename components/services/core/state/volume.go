@@ -75,6 +75,9 @@ type VolumeRecord struct {
 	// NeedsNoImage is set for an anonymous volume if an image may lack its VOLUME: the file has declared it to the replica's last task,
 	// or that task has run without it. It is not set while that is unknown, as after the restore of a snapshot.
 	NeedsNoImage bool `json:"needs_no_image,omitempty"`
+	// Unreported is set for an anonymous volume that its agent may or may not have. Only a list of that agent's volumes from after
+	// this time can tell. Only Volume.SetUnreported and ClearUnreported change it. See volume/unreported.go.
+	Unreported time.Time `json:"unreported,omitzero"`
 	// LeftAgent is the ID of the agent that had it before its disk appeared at another address. If that ID returns, one of the two
 	// disks is a copy. See IsTwin.
 	LeftAgent string `json:"left_agent,omitempty"`
@@ -171,6 +174,9 @@ func (st *Store) addVolume(r VolumeRecord) *Volume {
 	v := &Volume{VolumeRecord: r, store: st, Users: map[*Service]bool{}, Services: map[*Service]bool{}, Tasks: map[*Task]bool{}}
 	st.Volumes[v.Name] = v
 	st.indexNames(v)
+	if v.IsUnreported() {
+		st.unreported[v.Name] = v
+	}
 	return v
 }
 
@@ -224,6 +230,7 @@ func (st *Store) ProjectOf(volume string) string {
 
 func (st *Store) dropVolume(v *Volume) {
 	delete(st.Volumes, v.Name)
+	delete(st.unreported, v.Name)
 	st.Compaction.Removed(5)
 	for _, name := range v.Names() {
 		delete(st.aliases, name)

@@ -21,8 +21,7 @@ import (
 // spec.AnonymousName). Only the agent knows which ones a task has, and reports them in the task's statuses:
 //
 //	unwritten   the core has no record, and the replica can move. But the task may write at any moment, so it stops before
-//	            its replacement starts. Its last status then says whether it has. Without that status, the replica waits for
-//	            the machine, or for `mezzo recover`.
+//	            its replacement starts. Its last status then says whether it has. Without that status, see unreported.go.
 //	written     the core adds an ordinary volume, which pins the replica. It outlives the replica, like any other.
 
 // DisposableKey is how a user declares the anonymous volumes of a service disposable.
@@ -63,12 +62,12 @@ func RecordAnonymous(t *state.Task, reported []labels.Volume, live bool) {
 	kept := slices.DeleteFunc(strings.Fields(t.Kept), func(name string) bool {
 		return slices.Contains(s.AnonymousVolumes()[t.Slot.Number], name)
 	})
-	unwritten := false
+	var unwritten []labels.Volume
 	for _, r := range reported {
 		switch stem, _ := spec.AnonymousOwner(r.Name); {
 		case stem != s.Stem || !validName().MatchString(r.Name):
 		case !r.Written:
-			unwritten = true
+			unwritten = append(unwritten, labels.Volume{Name: r.Name, Target: readable.Cut(r.Target, state.MaxMessageBytes)})
 		case pin(t, r):
 			kept = append(kept, r.Name)
 		default:
@@ -83,7 +82,15 @@ func RecordAnonymous(t *state.Task, reported []labels.Volume, live bool) {
 	}
 	noteOrigins(t, kept, live)
 	t.SetKept(kept)
-	t.Update(func(r *state.TaskRecord) { r.Unwritten = unwritten && live })
+	if len(reported) > 0 {
+		dropUnwritten(t, reported)
+	}
+	t.Update(func(r *state.TaskRecord) {
+		r.Unwritten, r.UnwrittenVolumes = len(unwritten) > 0 && live, ""
+		if r.Unwritten {
+			r.UnwrittenVolumes = string(state.Encode(unwritten))
+		}
+	})
 }
 
 // RecordInherited records the anonymous volumes that an adopted task has got through a rename, which the backup may lack.
@@ -140,12 +147,13 @@ func pin(t *state.Task, r labels.Volume) bool {
 	if v.Target != "" && v.Agent == t.Agent && v.Exists {
 		return true
 	}
-	isNew := v.Target == ""
+	isNew, wasUnreported := v.Target == "" || v.IsUnreported(), v.IsUnreported()
+	v.ClearUnreported()
 	record := v.Edit()
-	record.Target = cmp.Or(readable.Cut(r.Target, state.MaxMessageBytes), "?")
+	record.Target = cmp.Or(readable.Cut(r.Target, state.MaxMessageBytes), unknownTarget)
 	if !isKnown || !v.Exists || !v.On(t.Node) {
 		record.Data, record.Foreign, record.Owned, record.Copies = volumes.Identity{}, false, true, nil
-		if !isKnown && !store.Paused() && validID().MatchString(r.ID) { // Only the inventory shows a generation.
+		if (!isKnown || wasUnreported) && !store.Paused() && validID().MatchString(r.ID) { // Only the inventory shows a generation.
 			c, _ := store.Inventory.Live(r.Name, t.Place())
 			record.Data = volumes.Identity{ID: r.ID, Generation: c.Data.Generation}
 		}
@@ -217,11 +225,13 @@ func ShowAnonymous(s *state.Service) (all []api.AnonymousVolume, text string) {
 	onlyReason := func(t *state.Task) bool { return t.MayHaveData() && len(t.Version.Volumes) == 0 && !t.AtMostOnce() }
 	for _, sl := range s.Slots {
 		wouldWait = wouldWait || slices.ContainsFunc(sl.Tasks, onlyReason)
-		if sl.Retired || len(sl.Kept(s.Current)) == 0 {
+		isUnreported := func(name string) bool { return s.Store.Volumes[name].IsUnreported() }
+		kept := slices.DeleteFunc(slices.Clone(sl.Kept(s.Current)), isUnreported)
+		if sl.Retired || len(kept) == 0 {
 			continue
 		}
 		pinned++
-		for _, name := range sl.Kept(s.Current) {
+		for _, name := range kept {
 			v := s.Store.Volumes[name]
 			all = append(all, api.AnonymousVolume{Name: name, Slot: sl.Number, Target: v.Target, Host: v.Host})
 		}

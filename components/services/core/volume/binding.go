@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"mezzo/api/labels"
-	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/volumes"
 	"mezzo/components/services/core/effect"
@@ -35,6 +34,7 @@ func TaskLaunched(t *state.Task) (all []effect.Volume) {
 	}
 	for _, source := range t.Version.Volumes {
 		for _, name := range sl.Resolve([]string{source}) {
+			store.Volumes[name].ClearUnreported()
 			add(name, effect.Volume{Source: source})
 		}
 	}
@@ -85,12 +85,9 @@ func mayHaveLostData(v *state.Volume, t *state.Task) bool {
 // TaskRuns records that a task runs, which proves that its volumes are on its agent.
 func TaskRuns(t *state.Task) {
 	store := t.Store()
-	if t.Slot.Unreported.Agent != "" {
-		t.Slot.Edit().Unreported = volumes.Place{}
-	}
 	for _, name := range t.Volumes() {
 		v := store.Volumes[name]
-		if movedAway(v, t) {
+		if movedAway(v, t) || v.IsUnreported() { // The task reports whether that one has data.
 			continue
 		}
 		v.NoteMove(t.Place())
@@ -115,14 +112,12 @@ func TaskRuns(t *state.Task) {
 // replica there if the task may have written to an anonymous volume unseen.
 func TaskEnded(t *state.Task, cause restart.Cause) {
 	store := t.Store()
-	givenUp := t.State == v1.TaskState_TASK_GONE_BY_OPERATOR || t.Lease > 0 && t.Unknown()
-	if t.MayHaveData() && !givenUp {
-		r := t.Slot.Edit()
-		r.Unreported, r.UnreportedVersion = t.Place(), t.VersionNumber
-	}
+	endUnreported(t)
 	for _, name := range t.Volumes() {
 		v := store.Volumes[name]
 		switch {
+		case v.IsUnreported():
+			v.SetUnreported() // An earlier list of the agent says nothing about this task.
 		case v.Touched || movedAway(v, t):
 		case !cause.NoContainer():
 			v.Edit().Touched = true
@@ -148,6 +143,7 @@ func Bind(store *state.Store, name string, at volumes.Place, data volumes.Identi
 		store.Report(store.AboutVolumes(e, name))
 	}
 	v.NoteMove(at)
+	v.ClearUnreported()
 	r.Location = state.Location{Touched: true}
 	r.SetPlace(at)
 	r.Exists, r.Copies, r.Data = true, nil, data

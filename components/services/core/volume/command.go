@@ -41,6 +41,7 @@ func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
 		}
 	})
 	lost, stopping := v.LostTasks()
+	lost = append(lost, MissingWriters(m.store, v)...)
 	away := len(lost) > 0 || v.Agent != "" && m.store.Cluster.Home(v) == nil
 	// A replica does not need its anonymous volume. So a user may delete one that no task mounts, as after the loss of its agent.
 	mounting := state.SortedServices(v.Users)

@@ -17,6 +17,7 @@ import (
 //	has no data                  is the only one                        takes it, so that no service starts empty beside it
 //	has no data                  is one of several                      asks the user
 //	has no ID, as from 0.1.0     is on its disk                         takes the copy's identity
+//	is unreported                is on its disk                         takes it
 //	has an ID                    has that ID, and a later generation    follows it: the records are from a backup
 //
 // It lists any other copy for the user, and never deletes one. It also learns the aliases that its records lack.
@@ -86,12 +87,16 @@ func (m *Manager) TakeAnonymous(s *state.Service) {
 	}
 	for _, number := range sorted.Keys(byReplica) {
 		for _, name := range byReplica[number] {
-			known := st.HasVolume(name) || st.Resolve(name) != name || m.Transfers.Open(name) != nil
-			if !busy[number] && !known && len(m.Found(name)) > 0 && st.HasRoomForVolume() {
+			if !busy[number] && m.isUnknown(name) && len(m.Found(name)) > 0 && st.HasRoomForVolume() {
 				st.EnsureVolume(name, s.Project).Edit().Machine = s.Current.Spec.Global
 			}
 		}
 	}
+}
+
+// isUnknown reports whether no volume, alias or open transfer has a name.
+func (m *Manager) isUnknown(name string) bool {
+	return !m.store.HasVolume(name) && m.store.Resolve(name) == name && m.Transfers.Open(name) == nil
 }
 
 // Found returns the copies that a volume without data could take. Those that wait to be set aside don't count.
@@ -118,6 +123,8 @@ func (m *Manager) Compare(v *state.Volume) {
 		atHome := v.Place().Is(c.At)
 		later := c.Data.Generation > max(v.Data.Generation, v.LastGeneration)
 		switch {
+		case atHome && v.IsUnreported():
+			Bind(m.store, v.Name, c.At, c.Data)
 		case atHome && v.Data.ID == "" && c.Data.Generation >= v.Data.Generation && len(v.Copies) == 0:
 			r := v.Edit()
 			r.Data, r.Disk = c.Data, c.At.Disk

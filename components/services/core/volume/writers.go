@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"slices"
 
 	"mezzo/api/labels"
@@ -87,6 +88,7 @@ func listWriters(t *state.Task, v *state.Volume) []string {
 func EarlierWriter(sl *state.Slot, v *state.Version, n *state.Node) (first *state.Task) {
 	for _, name := range sl.Volumes(v) {
 		vol := sl.Service.Store.Volumes[name]
+		first = cmp.Or(first, unwrittenHolder(vol, n))
 		if len(vol.Tasks) == 0 {
 			continue
 		}

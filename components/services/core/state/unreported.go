@@ -1,0 +1,34 @@
+package state
+
+import (
+	"time"
+
+	"mezzo/internal/sorted"
+)
+
+// IsUnreported reports whether the volume's agent may have data that it has not reported. See VolumeRecord.Unreported.
+func (v *Volume) IsUnreported() bool { return !v.Unreported.IsZero() }
+
+// SetUnreported records that a task may have written to the volume until now, without a report.
+func (v *Volume) SetUnreported() {
+	v.Edit().Unreported = v.store.Now
+	v.store.unreported[v.Name] = v
+}
+
+// ClearUnreported makes an unreported volume an ordinary one.
+func (v *Volume) ClearUnreported() {
+	if v.IsUnreported() {
+		v.Edit().Unreported = time.Time{}
+		delete(v.store.unreported, v.Name)
+		v.store.VolumeMayLeave.Notify()
+		v.MarkUsersDirty()
+	}
+}
+
+// UnreportedVolumes returns the volumes for which IsUnreported is true, sorted by name.
+func (st *Store) UnreportedVolumes() (all []*Volume) {
+	for _, name := range sorted.Keys(st.unreported) {
+		all = append(all, st.unreported[name])
+	}
+	return all
+}
