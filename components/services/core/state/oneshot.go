@@ -27,6 +27,9 @@ func (t *Task) Remember(outcome api.Outcome) {
 		r.Ran = map[string]api.Outcome{}
 	}
 	r.Ran[t.Version.command()] = outcome
+	if outcome == api.Succeeded {
+		s.Edit().LastCompleted = t.Version.command()
+	}
 }
 
 // hasFailedForGood reports whether the slot has given up after a command that only a user may repeat.
@@ -57,7 +60,8 @@ func (s *Service) HasRun(v *Version, asked bool) bool {
 	return s.HasActiveSlot() && !slices.ContainsFunc(s.Slots, func(sl *Slot) bool { return !sl.Retired && sl.EarlierEnd(v, asked) == "" })
 }
 
-// HasCompleted reports whether a slot remembers that the command of the version has succeeded for good.
+// HasCompleted reports whether the service or one of its slots remembers that the command of the version has succeeded for good.
 func (v *Version) HasCompleted() bool {
-	return slices.ContainsFunc(v.service.Slots, func(sl *Slot) bool { return sl.Ran[v.command()] == api.Succeeded })
+	remembers := func(sl *Slot) bool { return sl.Ran[v.command()] == api.Succeeded }
+	return v.service.LastCompleted == v.command() || slices.ContainsFunc(v.service.Slots, remembers)
 }

@@ -34,6 +34,8 @@ type ServiceRecord struct {
 	Profile   sizing.Profile `json:"profile,omitzero"`
 	// SlowestStart is the longest time that one of its tasks has run before it was first ready.
 	SlowestStart time.Duration `json:"slowest_start,omitempty"`
+	// LastCompleted identifies the command that has last succeeded for good; see Version.HasCompleted. It outlives the slots.
+	LastCompleted string `json:"last_completed,omitempty"`
 	// Gap is set while a service that has been ready has no ready replica.
 	Gap Gap `json:"gap,omitzero"`
 	// StoppedAt is when a user has stopped the service; zero unless it is stopped. See package workload.

@@ -156,11 +156,12 @@ func (c *Controller) TaskEnded(t *state.Task, end restart.End, _ string) {
 	c.kind.TaskEnded(t, end)
 }
 
-// shouldHaveServed reports whether the exit code 0 of a task would count as completion, although the task is that of a server and has
-// not proven itself. A program that goes into the background ends like that, and must not replace the old task.
+// shouldHaveServed reports whether the exit code 0 of a task would count as completion, although the task is that of a server's new
+// version and has not proven itself. A program that goes into the background ends like that, and must not replace the old task.
 func shouldHaveServed(t *state.Task) bool {
 	policy, stable := restart.PolicyOf(t.Spec()), t.Service().Stable()
-	if t.Proven || stable == nil || policy != restart.OnFailure && policy != restart.Never {
+	isNew := stable != nil && stable.Template != t.Version.Template
+	if t.Proven || !isNew || policy != restart.OnFailure && policy != restart.Never {
 		return false
 	}
 	passedChecks := stable.Checked() && t.Version.Checked()
