@@ -41,6 +41,9 @@ func (t *term) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) (an
 	if err := t.joinVariables(c, scope.Team, &s.Job.Task); err != nil {
 		return nil, err
 	}
+	if err := t.checkSeesVariables(r.Context(), c, api.Scope{Team: scope.Team, Project: s.Job.Project}); err != nil {
+		return nil, err
+	}
 	var found problems
 	volumes := s.Job.Task.Volumes()
 	found.add("", t.checkPersistent(r.Context(), c, scope.Team, volumes))

@@ -41,13 +41,13 @@ func (t *term) joinVariables(c access.Caller, team string, tasks ...*spec.Task) 
 	})
 }
 
-// checkSeesVariables refuses a submission of c if a rule hides a variable of the project from c. Its client has then taken the value
-// from its own machine.
+// checkSeesVariables refuses a submission of c if a rule hides a variable of the project from c. Its client may then have taken the
+// value from its own machine. A job of no project always passes.
 //
 // Errors: errs.Forbidden; errs.Unavailable.
 func (t *term) checkSeesVariables(ctx context.Context, c access.Caller, scope api.Scope) error {
 	policy, principal := t.guard.Policy(), teams.Principal(scope.Team)
-	if !t.deps.HasVault || policy.AllowsAllObjects(c, access.ViewSecrets) {
+	if scope.Project == "" || !t.deps.HasVault || policy.AllowsAllObjects(c, access.ViewSecrets) {
 		return nil
 	}
 	resp, err := t.call(ctx, access.Caller{Principal: principal}, &master.Call{Type: master.Call_GET_SECRETS.Enum()})

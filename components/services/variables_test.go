@@ -1,9 +1,13 @@
 package services
 
 import (
+	"bytes"
+	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -17,12 +21,13 @@ import (
 	"mezzo/api/services/spec"
 )
 
-// masterWithVariable answers each request with a list of secrets that has a variable of the project shop.
+// masterWithVariable answers each request with a list of secrets that has a variable of the project shop, and an ordinary secret.
 type masterWithVariable struct{ idleMaster }
 
 func (masterWithVariable) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	secret := &master.Response_GetSecrets_Secret{Principal: new("team:greedy"), Name: new(spec.VariableSecret("shop", "PASSWORD"))}
-	list := &master.Response_GetSecrets{Secrets: []*master.Response_GetSecrets_Secret{secret}}
+	plain := &master.Response_GetSecrets_Secret{Principal: new("team:greedy"), Name: new("token")}
+	list := &master.Response_GetSecrets{Secrets: []*master.Response_GetSecrets_Secret{secret, plain}}
 	data, _ := proto.Marshal(&master.Response{Type: master.Response_GET_SECRETS.Enum(), GetSecrets: list})
 	w.Header().Set("Content-Type", "application/x-protobuf")
 	_, _ = w.Write(data)
@@ -51,6 +56,25 @@ func TestHiddenVariables(t *testing.T) {
 		caller := access.Caller{Principal: c.login, Level: access.Member}
 		if err := one.term.checkSeesVariables(t.Context(), caller, api.Scope{Team: one.team, Project: c.project}); !errors.Is(err, c.want) {
 			t.Errorf("%s submits %s: got %v, want %v", c.login, c.project, err, c.want)
+		}
+	}
+}
+
+// The same holds for `mezzo run SERVICE`. A job of no project has no variables.
+func TestHiddenVariablesOfARun(t *testing.T) {
+	one := tenantWithRule(t, "view_secrets", "secrets")
+	one.term.master, one.term.deps.HasVault = masterWithVariable{}, true
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	one.term.ctx = ended // A request that passes the checks gets errNotLeading.
+	ctx := guard.ActingAs(t.Context(), access.Caller{Principal: "mal", Level: access.Admin})
+	for project, want := range map[string]error{"shop": errs.Forbidden, "other": errNotLeading, "": errNotLeading} {
+		body, _ := json.Marshal(api.OneOffSubmission{Team: one.team, ID: "x", Job: spec.OneOff{Project: project}})
+		r := httptest.NewRequestWithContext(ctx, http.MethodPost, api.OneOffPath, bytes.NewReader(body))
+		r.Header.Set("Content-Type", "application/json")
+		r = one.term.guard.Enter(httptest.NewRecorder(), r, access.Path{Area: access.Read})
+		if _, err := one.term.serveOneOffSubmission(httptest.NewRecorder(), r); !errors.Is(err, want) {
+			t.Errorf("a run of project %q: got %v, want %v", project, err, want)
 		}
 	}
 }
