@@ -55,7 +55,7 @@ func (f *Framework) reconcileKnown(now time.Time, t *Task) *v1.TaskStatus {
 // StateOf returns a status from the master with the last state of t that was forwarded to the
 // framework (see Task.sentState). Reporting a newer state would overtake pending status updates.
 //
-// A terminal status also carries the exit code, the usage and the message of the agent's update, because a
+// A terminal status also carries the exit code, the usage, the reason and the message of the agent's update, because a
 // framework may act on this status and never read that update.
 func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason, message string) *v1.TaskStatus {
 	s := f.statusOf(now, t, Outcome{State: t.sentState(), Reason: reason, Message: message})
@@ -81,6 +81,9 @@ func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason,
 	}
 	if labels.Value(last.GetLabels(), labels.Reason) == string(reasons.MachineShutdown) { // A job then loses no retry.
 		labels.AddReason(s, reasons.MachineShutdown)
+	}
+	if last.Reason != nil {
+		labels.AddEndReason(s, last.GetReason())
 	}
 	if text := last.GetMessage(); text != "" { // One call can ask for thousands of copies.
 		limit := bounds.Line.Bytes

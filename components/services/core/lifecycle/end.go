@@ -13,7 +13,7 @@ import (
 
 // CauseOf returns why a task has ended, given its last status.
 func CauseOf(t *state.Task, status *v1.TaskStatus) restart.Cause {
-	last, reason := status.GetState(), status.GetReason()
+	last, reason := status.GetState(), labels.EndReasonOf(status)
 	started := func(yes, no restart.Cause) restart.Cause {
 		if !t.Running.IsZero() || mayHaveStarted(t, status) {
 			return yes
@@ -29,7 +29,7 @@ func CauseOf(t *state.Task, status *v1.TaskStatus) restart.Cause {
 		return restart.Dropped
 	case last == v1.TaskState_TASK_ERROR:
 		return restart.Refused
-	case reason == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED && t.Running.IsZero():
+	case status.GetReason() == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED && t.Running.IsZero(): // An answer may skip TASK_RUNNING.
 		return restart.LaunchFailed
 	case labels.ReasonOf(status) == reasons.MachineShutdown:
 		return started(restart.Drained, restart.DrainedEarly)
@@ -80,7 +80,8 @@ func gone(t *state.Task) restart.Cause {
 func mayHaveStarted(t *state.Task, end *v1.TaskStatus) bool {
 	// The master also answers TASK_GONE for a task that it does not know. That answer names no container.
 	known := end.GetState() != v1.TaskState_TASK_GONE || end.GetContainerStatus() != nil
-	return t.State == v1.TaskState_TASK_KILLING || end.GetReason() == v1.TaskStatus_REASON_RECONCILIATION && known
+	overtakes := end.GetReason() == v1.TaskStatus_REASON_RECONCILIATION && known || labels.EndReasonOf(end) != end.GetReason()
+	return t.State == v1.TaskState_TASK_KILLING || overtakes
 }
 
 // Refuse ends the task with an ID, which has never left the scheduler.

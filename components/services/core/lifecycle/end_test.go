@@ -6,10 +6,33 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/components/services/core/restart"
 	"mezzo/components/services/core/state"
 )
+
+// A status of the master has the cause of the update that it has overtaken, except that the program may always have started.
+func TestCauseOfAnAnswer(t *testing.T) {
+	for _, c := range []struct {
+		state  v1.TaskState
+		reason v1.TaskStatus_Reason
+		want   restart.Cause
+	}{
+		{v1.TaskState_TASK_KILLED, v1.TaskStatus_REASON_AGENT_DRAINING, restart.Drained},
+		{v1.TaskState_TASK_GONE, v1.TaskStatus_REASON_CONTAINER_PREEMPTED, restart.Evicted},
+		{v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY, restart.OutOfMemory},
+		{v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, restart.Failed},
+	} {
+		for _, own := range []v1.TaskStatus_Reason{v1.TaskStatus_REASON_RECONCILIATION, v1.TaskStatus_REASON_AGENT_REREGISTERED} {
+			answer := &v1.TaskStatus{State: &c.state, Reason: &own}
+			labels.AddEndReason(answer, c.reason)
+			if got := CauseOf(&state.Task{}, answer); got != c.want {
+				t.Errorf("%v in %v: got the cause %d, want %d", c.reason, own, got, c.want)
+			}
+		}
+	}
+}
 
 func TestCauseOf(t *testing.T) {
 	// Each case has the last state, its reason, and further facts about the task and the status.
