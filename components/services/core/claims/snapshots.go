@@ -43,6 +43,9 @@ func (c *Change) askAboutSnapshots() {
 			mounted[source] = true
 			found := c.Volumes.Found(row.Name)
 			doubt := cmp.Or(c.Volumes.Snapshots.WhyUnlisted(row.Name), c.Volumes.Snapshots.Unsurveyed)
+			if c.Store.Paused() {
+				doubt = "the restored masters look for them only after `mezzo backup resume`"
+			}
 			switch d := deleted[row.Name]; {
 			case answered || c.asked[row.Name] || c.Volumes.Transfers.Open(row.Name) != nil:
 			case len(found) == 1:
