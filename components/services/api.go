@@ -1,7 +1,6 @@
 package services
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -236,24 +235,8 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 	s.Project.SetDefaults()
 	invalid := s.Project.Validate()
 	t.refreshInventories(r.Context())
-	unlisted, err := t.surveyBucket(r.Context(), scope.Team)
-	if err != nil {
-		return nil, err
-	}
-	unasked, err := t.surveyAfterRestore(r.Context(), scope.Team)
-	if err != nil {
-		return nil, err
-	}
-	var plan api.Plan
-	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
-		snapshots := one.core.Snapshots(time.Now())
-		snapshots.Unsurveyed = cmp.Or(slices.Concat(unlisted, unasked)...)
-		defer func() { snapshots.Unsurveyed = "" }()
-		plan, err = one.submit(t.ctx, guard.Caller(r.Context()), &s, invalid, dryRun)
-		if slices.ContainsFunc(plan.Changes, func(c api.Change) bool { return c.Action != api.Unchanged }) {
-			plan.Warnings = slices.Concat(plan.Warnings, unlisted, unasked, snapshots.Unlisted())
-		}
-		return err
+	plan, err := t.planAfterSurveys(r.Context(), scope.Team, func(one *tenant) (api.Plan, error) {
+		return one.submit(t.ctx, guard.Caller(r.Context()), &s, invalid, dryRun)
 	})
 	if err == nil && dryRun {
 		plan.Warnings = append(plan.Warnings, placement.Unschedulable(&s.Project, t.observer.agents(r.Context()))...)
@@ -289,6 +272,8 @@ func (t *term) serveCommand(w http.ResponseWriter, r *http.Request) (any, error)
 		plan, err = t.pinVolume(r.Context(), c, command)
 	case api.UseVolume:
 		plan, err = t.useVolume(r.Context(), c, command)
+	case api.Scale, api.Rollback:
+		plan, err = t.planAfterSurveys(r.Context(), command.Team, func(one *tenant) (api.Plan, error) { return one.command(t.ctx, c, command) })
 	default:
 		err = t.with(r.Context(), command.Team, func(one *tenant) (err error) {
 			plan, err = one.command(t.ctx, c, command)

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -162,6 +163,32 @@ type lastSurvey struct {
 	of       [sha256.Size]byte // the stores and the keyring
 	warnings []string
 	ended    time.Time
+}
+
+// planAfterSurveys surveys the stores, and then calls makePlan on the tenant's goroutine. Use it for each request that may give a
+// service a new volume. If a store has not answered, the plan has a warning, and asks about each such volume.
+//
+// Errors: that of makePlan; those of term.with.
+func (t *term) planAfterSurveys(ctx context.Context, team string, makePlan func(*tenant) (api.Plan, error)) (plan api.Plan, err error) {
+	unlisted, err := t.surveyBucket(ctx, team)
+	if err != nil {
+		return plan, err
+	}
+	unasked, err := t.surveyAfterRestore(ctx, team)
+	if err != nil {
+		return plan, err
+	}
+	err = t.with(ctx, team, func(one *tenant) (err error) {
+		snapshots := one.core.Snapshots(time.Now())
+		snapshots.Unsurveyed = cmp.Or(slices.Concat(unlisted, unasked)...)
+		defer func() { snapshots.Unsurveyed = "" }()
+		plan, err = makePlan(one)
+		if slices.ContainsFunc(plan.Changes, func(c api.Change) bool { return c.Action != api.Unchanged }) {
+			plan.Warnings = slices.Concat(plan.Warnings, unlisted, unasked, snapshots.Unlisted())
+		}
+		return err
+	})
+	return plan, err
 }
 
 // surveyBucket surveys the bucket before a plan that may start a volume empty, unless this leader has done so with the present keys.

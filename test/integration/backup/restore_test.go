@@ -272,7 +272,8 @@ func TestTeamThatTheBackupLacks(t *testing.T) {
 		c.expect(c.on(m, "backup", "restore", backup, passphrase), true)
 		m.Start(withoutToken(c.MasterArgs)...)
 		c.Until("the pause has ended", func() bool { return c.SpawnMezzo("backup", "resume", "--force").Wait() == 0 })
-		const project = `{name: %s, volumes: {data: {}}, services: {db: {image: "file://%s", command: sleep 3600, volumes: [%s]}}}`
+		const project = `{name: %s, volumes: {data: {name: "data-{{.Task.Slot}}"}},
+services: {db: {image: "file://%s", command: sleep 3600, volumes: [%s]}}}`
 		withVolume := c.Write("shop.yaml", fmt.Sprintf(project, "shop", c.busybox, `"data:/data"`))
 		expectQuestion := func() {
 			c.Until("the agent is back", func() bool { return c.Active(a) })
@@ -286,6 +287,7 @@ func TestTeamThatTheBackupLacks(t *testing.T) {
 		m.Start()
 		expectQuestion()
 		c.Mezzo("up", "-d", "-f", withVolume, "--leave-data")
+		c.expect(c.SpawnMezzo("scale", "shop/db=2"), false, "would start EMPTY in volume data-2", silent.Name+" has not returned")
 	})
 }
 

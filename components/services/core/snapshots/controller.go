@@ -37,7 +37,7 @@ type Controller struct {
 	bucket    string  // see SetBucket
 	// lastRestore is when the pause after the cluster's last restore ended, or zero.
 	lastRestore time.Time
-	// Unsurveyed says why the masters don't know which volumes a store has. The shell sets it while it plans a file.
+	// Unsurveyed says why the masters don't know which volumes a store has. The shell sets it while it makes a plan.
 	Unsurveyed string
 
 	fallback *spec.SnapshotPolicy // the team's default, or nil
