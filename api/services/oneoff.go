@@ -20,7 +20,8 @@ type OneOffSubmission struct {
 	UniqueName bool `json:"unique_name,omitempty"`
 	// DryRun only checks the submission. The answer is empty unless the cluster knows the ID.
 	DryRun bool `json:"dry_run,omitempty"`
-	// Data lets the job write to a volume to which a running service writes. Only Share counts.
+	// Data.Share lets the job write to a volume to which a running service writes. Data.Leave lets a job of a service create a
+	// volume about which a plan would ask. Keep has no effect.
 	Data DataChoice `json:"data,omitzero"`
 	// Terms say when the job may start, and how often.
 	Terms Terms `json:"terms,omitzero"`

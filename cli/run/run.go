@@ -303,7 +303,7 @@ func run(ctx context.Context, d cmdutil.Deps, o *cmdutil.Options, s *runSpec) (i
 			return 0, err
 		}
 	}
-	sub.Data.Share = s.data.Share
+	sub.Data = services.DataChoice{Share: s.data.Share, Leave: s.data.Leave}
 	if sub.Terms.Gang > 0 {
 		c.labelled, c.interactive = true, false
 	}

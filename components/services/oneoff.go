@@ -50,13 +50,18 @@ func (t *term) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) (an
 	elsewhere := t.volumesOfOthers(r.Context(), c, scope.Team, volumes)
 	var job api.OneOff
 	known := false
-	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
+	submit := func(one *tenant) (err error) {
 		if job, known = one.oneOff(s.ID); !known {
 			err = one.submitOneOff(t.ctx, c, &s, elsewhere, &found)
 			job, _ = one.oneOff(s.ID)
 		}
 		return err
-	})
+	}
+	if s.Job.Service != "" && len(volumes) > 0 { // No later plan asks about a volume that the job has created.
+		_, err = t.planAfterSurveys(r.Context(), scope.Team, func(one *tenant) (api.Plan, error) { return api.Plan{}, submit(one) })
+	} else {
+		err = t.with(r.Context(), scope.Team, submit)
+	}
 	if err == nil && !known && !s.DryRun {
 		t.guard.AuditChange(r, fmt.Sprintf("run %s in team %s", s.ID, scope.Team))
 	}

@@ -288,6 +288,11 @@ services: {db: {image: "file://%s", command: sleep 3600, volumes: [%s]}}}`
 		expectQuestion()
 		c.Mezzo("up", "-d", "-f", withVolume, "--leave-data")
 		c.expect(c.SpawnMezzo("scale", "shop/db=2"), false, "would start EMPTY in volume data-2", silent.Name+" has not returned")
+
+		c.Logf("a job from a file starts empty if its user says so")
+		other := c.Write("wiki.yaml", strings.Replace(fmt.Sprintf(project, "wiki", c.busybox, `"data:/data"`), "data-", "pages-", 1))
+		c.expect(c.SpawnMezzo("-f", other, "run", "db", "true"), false, "would start EMPTY", "--leave-data")
+		c.Mezzo("-f", other, "run", "--leave-data", "db", "true")
 	})
 }
 

@@ -47,6 +47,7 @@ type Change struct {
 	posed       map[string]bool          // the paths that have had their question, or need none
 	rivals      map[*state.Service]bool  // the writers about which compareWritersOf has asked
 	globals     []*state.Service         // all global services of the team; nil until servicesOf needs them
+	sought      string                   // a name without data whose snapshots the masters still look for, if there is one
 	later       []func()                 // the steps that need the services
 }
 

@@ -307,7 +307,9 @@ func (pl Planner) checkNewNames(p *proposal.Proposal, job *spec.OneOff, next *sp
 			file.Keep = append(file.Keep, s.Name)
 		}
 	}
-	pl.Compare(trial, Request{Next: []*spec.Service{&asService}, File: file})
+	if sought := pl.Compare(trial, Request{Next: []*spec.Service{&asService}, File: file}).sought; sought != "" {
+		refuseSought(p, "", sought)
+	}
 	for _, q := range trial.Plan.Questions {
 		if q.Kind == api.StartsEmpty {
 			p.Refuse(errs.Conflict, "", "%s. Run `mezzo up` first, which can keep the data, or pass %s", q.Text, api.LeaveDataFlag)
