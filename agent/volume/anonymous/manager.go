@@ -92,7 +92,8 @@ type volume struct {
 
 func (v *volume) written() bool { return !v.New && v.Unchanged == nil }
 
-// New returns a Manager with the records of the agent's earlier process. It ignores unreadable ones, so their volumes stay.
+// New returns a Manager with the records of the agent's earlier process. It ignores unreadable ones, so their volumes stay. It looks
+// at each unchanged volume again, because a task may have written to it since that process last did.
 func New(cfg Config) *Manager {
 	m := &Manager{
 		cfg: cfg, records: map[ids.ContainerID]*record{}, holders: map[string]ids.ContainerID{},
@@ -111,6 +112,7 @@ func New(cfg Config) *Manager {
 			continue
 		}
 		m.records[id] = r
+		_ = m.check(context.Background(), id, r) // only a context makes it fail
 		m.noteUnwritten(id, r)
 		for _, v := range r.Volumes {
 			m.holders[v.Dir] = id

@@ -91,6 +91,19 @@ func TestOnlyVolumesWithDataStay(t *testing.T) {
 	}
 }
 
+// TestWriteBeforeAPowerLoss checks the agent's first inventory, from which the masters conclude that a volume has no data.
+func TestWriteBeforeAPowerLoss(t *testing.T) {
+	m := newMachine(t)
+	m.start("first", "one")
+	if got := New(m.cfg).Unwritten(); len(got) != 1 {
+		t.Errorf("before the write, these volumes count as unwritten: %v", got)
+	}
+	m.must(os.WriteFile(m.data+"/row", nil, 0o644))
+	if got := New(m.cfg).Unwritten(); len(got) != 0 {
+		t.Errorf("after the write, these volumes count as unwritten: %v", got)
+	}
+}
+
 func TestNextContainerWaits(t *testing.T) {
 	m := newMachine(t)
 	m.start("first", "one")
