@@ -249,6 +249,10 @@ func (m *Mover) Commit(t *transfer.Transfer) {
 				lifecycle.WriteOff(task)
 			}
 		}
+		if v := m.store.Volumes[item.Name]; v != nil && v.IsUnreported() && item.Snapshot == "" {
+			volume.ForgetUnreported(m.store, v)
+			continue
+		}
 		owner := volume.SlotWithout(m.store, item.Name)
 		if !t.InPlace() {
 			m.store.Inventory.Drop(t.From, item.Name)

@@ -100,8 +100,9 @@ func surplus(s *state.Service, n int) map[*state.Slot]bool {
 			entries[i].zone = inZone[zones[e.slot]]
 		}
 	}
+	byNumber := s.Current.Numbered || s.Current.Spec.KeepsVolumes() && hasReportedData(s)
 	slices.SortFunc(entries, func(a, b entry) int {
-		if s.Current.Numbered || s.Current.Spec.KeepsVolumes() && len(s.AnonymousVolumes()) > 0 {
+		if byNumber {
 			return cmp.Compare(b.slot.Number, a.slot.Number)
 		}
 		return cmp.Or(cmp.Compare(a.worth, b.worth), cmp.Compare(b.zone, a.zone), cmp.Compare(b.slot.Number, a.slot.Number))
@@ -111,6 +112,17 @@ func surplus(s *state.Service, n int) map[*state.Slot]bool {
 		chosen[e.slot] = true
 	}
 	return chosen
+}
+
+// hasReportedData reports whether a replica of a service is known to have data in an anonymous volume.
+func hasReportedData(s *state.Service) bool {
+	isReported := func(name string) bool { return !s.Store.Lookup(name).IsUnreported() }
+	for _, names := range s.AnonymousVolumes() { // The order does not matter.
+		if slices.ContainsFunc(names, isReported) {
+			return true
+		}
+	}
+	return false
 }
 
 // closeGaps gives the replicas the numbers from 1 to their count, when a version begins to depend on them. Gaps remain

@@ -70,9 +70,10 @@ func bindFirst(v *state.Volume, t *state.Task) {
 	}
 }
 
-// mayHaveLostData reports whether a task may have run unseen with a volume, on another disk than that of t.
+// mayHaveLostData reports whether a task may have run unseen with a volume, on another disk than that of t. An unreported volume
+// does not count: its agent removes it if it has no data, so its absence proves no loss.
 func mayHaveLostData(v *state.Volume, t *state.Task) bool {
-	if v.Disk != "" && v.Disk == t.Node.Disk {
+	if v.Disk != "" && v.Disk == t.Node.Disk || v.IsUnreported() {
 		return false
 	}
 	unseen := v.Touched && v.Agent != t.Agent // With the same ID, the agent still has the same work_dir.

@@ -23,6 +23,8 @@ import (
 //	the agent lists the volume, or a task there reports data            the mark goes
 //	a user keeps the data under another name, or mounts it by its name  the mark goes
 //	a later list of the agent lacks it, or a task there reports none    the record goes
+//	the silent task runs on                                             the record goes
+//	a move finds no data on the agent                                   the record goes
 //	the machine is given up, by an operator or a failover               the record goes
 //	a user removes the volume                                           it goes to the trash
 
@@ -47,10 +49,17 @@ func unwrittenOf(t *state.Task) (all []labels.Volume) {
 
 func isMissing(t *state.Task) bool { return t.Node.Verdict >= state.Missing }
 
-// NoteSilence adds the unreported volumes of a task if its agent is missing. The task does not count as one that mounts them.
+// NoteSilence adds the unreported volumes of a task if its agent is missing. The task does not count as one that mounts them. It forgets
+// them if the task turns out to run on, because that task reports its first write by itself.
 func NoteSilence(t *state.Task) {
-	if t.Unwritten && isMissing(t) && !t.Store().Paused() && !t.Service().Postponed() {
+	switch {
+	case !t.Unwritten || t.Store().Paused() || t.Service().Postponed():
+	case isMissing(t):
 		addUnreported(t)
+	case t.InContact() && t.Confirmed && t.State == v1.TaskState_TASK_RUNNING:
+		for _, v := range unreportedOf(t) {
+			ForgetUnreported(t.Store(), v)
+		}
 	}
 }
 
