@@ -228,7 +228,11 @@ func (w *workspace) stop(ctx context.Context) error {
 		}
 	}
 	for _, node := range w.nodes() {
-		if err := kill(ctx, w.nodeDir(node), w.machineName(node)); err != nil {
+		dir, name := w.nodeDir(node), w.machineName(node)
+		if log, _ := os.ReadFile(filepath.Join(dir, "log")); len(log) > 0 && pid(dir, name) == 0 { // A test only sees a timeout then.
+			fmt.Fprintf(os.Stderr, "vm: QEMU of %s had ended by itself: %s", node, log)
+		}
+		if err := kill(ctx, dir, name); err != nil {
 			return err
 		}
 	}
