@@ -10,7 +10,6 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
-	"mezzo/components/services/core/proposal"
 	"mezzo/components/services/core/state"
 	"mezzo/internal/sorted"
 )
@@ -55,7 +54,7 @@ func (c *Change) askAboutSnapshots() {
 				c.Warn("%s will wait: several agents have a volume %s; choose one with `mezzo volumes use AGENT %[2]s`", c.title(row), row.Name)
 			case (searching || c.Volumes.Snapshots.Scans(row.Name)) && (c.Choice.Keep || !c.Choice.Leave):
 				c.asked[row.Name], c.sought = true, row.Name
-				refuseSought(c.Proposal, row.Service, row.Name)
+				c.Refuse(errs.Unavailable, row.Service, "%s", whySought(row.Name))
 			case c.Volumes.Snapshots.Has(source) || isAwaited(c.lookup(row.Name)) && !c.lookup(row.Name).External:
 				c.askToRestore(row, source, d, "although its earlier data has snapshots")
 			case returns && c.lookup(row.Name) == nil:
@@ -77,9 +76,9 @@ func (c *Change) askAboutSnapshots() {
 	c.askAboutOrphans(slices.DeleteFunc(orphans, func(name string) bool { return mounted[name] }), empty)
 }
 
-// refuseSought refuses a request that would create a volume while the masters look for its snapshots.
-func refuseSought(p *proposal.Proposal, service, volume string) {
-	p.Refuse(errs.Unavailable, service, "the masters still look for snapshots of %s; try again in a moment, or pass %s to start empty",
+// whySought returns the refusal of a request that would create a volume while the masters look for its snapshots.
+func whySought(volume string) string {
+	return fmt.Sprintf("the masters still look for snapshots of %s; try again in a moment, or pass %s to start empty",
 		volume, api.LeaveDataFlag)
 }
 

@@ -308,7 +308,7 @@ func (pl Planner) checkNewNames(p *proposal.Proposal, job *spec.OneOff, next *sp
 		}
 	}
 	if sought := pl.Compare(trial, Request{Next: []*spec.Service{&asService}, File: file}).sought; sought != "" {
-		refuseSought(p, "", sought)
+		p.Refuse(errs.Conflict, "", "%s", whySought(sought)) // A job's client takes errs.Unavailable for a missing leader.
 	}
 	for _, q := range trial.Plan.Questions {
 		if q.Kind == api.StartsEmpty {
