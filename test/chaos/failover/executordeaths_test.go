@@ -66,10 +66,13 @@ func TestExecutorDeaths(t *testing.T) {
 		all := map[string]v1.TaskState{}
 		for _, id := range s.Client.Tasks() {
 			for _, st := range s.Client.Statuses(id) {
-				if !scheduler.Ended(st.GetState()) {
+				was, ended := all[id]
+				// As in Mesos, a KILL that arrives after the task's end was acknowledged gets the answer that the task is gone.
+				isLateAnswer := ended && st.GetState() == v1.TaskState_TASK_GONE && st.GetReason() == v1.TaskStatus_REASON_RECONCILIATION
+				if !scheduler.Ended(st.GetState()) || isLateAnswer {
 					continue
 				}
-				if was, ok := all[id]; ok && was != st.GetState() {
+				if ended && was != st.GetState() {
 					t.Errorf("task %s has two terminal states: %v and %v", id, was, st.GetState())
 				}
 				all[id] = st.GetState()
