@@ -108,9 +108,9 @@ func (s *inventories) update(list *master.Response_GetAgents, asked time.Time) {
 		}
 		_, a.addr, _ = strings.Cut(listed.GetPid(), "@")
 		a.listed = listed.GetVolumesRevision()
-		switch {
-		case a.listed == a.have:
-		case a.listed == 0:
+		switch a.listed {
+		case a.have:
+		case 0:
 			s.store(a, volumes.Inventory{})
 		default:
 			s.begin(a)
