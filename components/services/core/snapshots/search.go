@@ -34,6 +34,20 @@ func (c *Controller) setSearch(x *search) {
 	c.search = x
 }
 
+// hasBegun reports whether the search has any progress.
+func (x *search) hasBegun() bool { return len(x.Stores) > 0 || !x.Until.IsZero() }
+
+// resetSearch replaces the backup's search with one that has not begun. A team with neither a search nor a catalog needs none.
+func (c *Controller) resetSearch() {
+	needsNew := len(c.catalogs) > 0
+	if c.search != nil {
+		needsNew = c.search.hasBegun()
+	}
+	if needsNew {
+		c.setSearch(&search{})
+	}
+}
+
 // Searching reports whether the masters were restored lately, so that a machine may have snapshots that the catalogs lack.
 func (c *Controller) Searching() bool { return c.paused || c.cluster.Now().Before(c.searchEnd()) }
 

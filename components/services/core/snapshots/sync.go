@@ -144,9 +144,7 @@ func (s *syncPass) distrust() {
 	for _, id := range sorted.Keys(c.steps) {
 		c.cancel(c.steps[id])
 	}
-	if x := c.search; x == nil && len(c.catalogs) > 0 || x != nil && (len(x.Stores) > 0 || !x.Until.IsZero()) {
-		c.setSearch(&search{})
-	}
+	c.resetSearch()
 	for _, name := range sorted.Keys(c.catalogs) {
 		if cat := c.catalogs[name]; !cat.Scan {
 			cat.Scan = true
