@@ -68,6 +68,9 @@ func serverHardware(m machine) []string {
 func serverKernel(m machine) string {
 	return strings.Join([]string{
 		"hugepages=32",
+		// The emulator of QEMU 10.0 can abort in iotlb_to_section if one CPU uses a device while another changes the map of the
+		// devices, as the kernel does when it probes PCI. guest/server.sh starts the other CPUs after that.
+		"maxcpus=1",
 		"systemd.ssh_auto=no", // the machine has no vsock to listen on
 		"systemd.hostname=" + nodeName(m.node),
 		"ifname=eno1:" + public.mac(m.node),

@@ -33,6 +33,7 @@ func (s *site) checkMachine(t *testing.T) {
 		{"systemctl is-enabled firewalld ufw docker | uniq", "disabled"},
 		{"grep chronyd /sys/kernel/security/apparmor/profiles", "/usr/sbin/chronyd (enforce)"},
 		{"ls -d /sys/devices/system/node/node?/cpulist | wc -l", "2"},
+		{"echo $(($(nproc --all) - $(nproc)))", "0"},
 		{"lscpu -p=core | grep -cx 0", threads},
 		{"cat /sys/class/net/eno1/device/../numa_node /sys/class/net/eno2/device/../numa_node", "0 1"},
 		{"cat /proc/sys/vm/nr_hugepages", "32"},

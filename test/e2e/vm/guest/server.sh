@@ -15,6 +15,8 @@ for card in eno1 eno2; do
 done
 ln -sf ../run/systemd/resolve/stub-resolv.conf /etc/resolv.conf
 mkdir -p /var/log/journal
+# The kernel starts with one CPU; serverKernel says why.
+echo 'w /sys/devices/system/cpu/cpu*/online - - - - 1' >/etc/tmpfiles.d/cpus.conf
 printf 'MaxStartups 100:30:200\nMaxSessions 200\n' >>/etc/ssh/sshd_config.d/image.conf
 
 rm -f /etc/hostname
