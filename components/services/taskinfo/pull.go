@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services/spec"
 )
@@ -26,7 +27,13 @@ func BuildPull(l Launch) (*v1.TaskInfo, error) {
 		Options: slices.DeleteFunc(slices.Clone(t.Options), func(o spec.Option) bool { return o.Key != "user" && o.Key != "u" }),
 	}}
 	l.Hash = "" // It was that of the other service.
+	given := l.Labels
 	l.Labels = map[string]string{LabelPullOnly: "true"}
+	for _, key := range []string{labels.Urgent, labels.Preemptible} { // The master refuses it on a gap offer without these.
+		if given[key] != "" {
+			l.Labels[key] = given[key]
+		}
+	}
 	info, err := Build(l)
 	info.Name = proto.String("pull:" + info.GetName())
 	return info, err
