@@ -95,7 +95,7 @@ func (c *Change) lossesOf(before *state.Claims) (all []loss) {
 	s, next := c.Store.Service(before.Project, before.Service), c.specs[before.Service]
 	for _, was := range c.Store.ExpandAll(before) {
 		l := loss{was: was, data: c.Store.Lookup(was.Name)}
-		if !l.data.HasData() {
+		if !hasOrGetsData(l.data) {
 			continue
 		}
 		if next != nil {
@@ -125,6 +125,9 @@ func (c *Change) lossesOf(before *state.Claims) (all []loss) {
 	}
 	return all
 }
+
+// hasOrGetsData reports whether a volume has data, or waits for the restore or the undelete that a plan has begun. v may be nil.
+func hasOrGetsData(v *state.Volume) bool { return v.HasData() || isAwaited(v) && !v.External }
 
 // heirAt returns the row that a mount of a service has for the replica of an earlier row. A shared volume counts as that of replica 1.
 func heirAt(claims *state.Claims, m spec.Mount, was state.Claim) (state.Claim, bool) {
@@ -227,7 +230,7 @@ func (c *Change) lossesOfOtherProjects() (all []loss) {
 			}
 			for _, was := range c.Store.ExpandAll(before) {
 				l := loss{was, c.Store.Lookup(was.Name), heirIn(c.claimsAfter[next.Name], was, true)}
-				if l.data.HasData() && len(l.heirs) > 0 && !c.lookup(l.heirs[0].Name).HasData() {
+				if hasOrGetsData(l.data) && len(l.heirs) > 0 && !c.lookup(l.heirs[0].Name).HasData() {
 					found = append(found, l)
 				}
 			}
@@ -244,7 +247,9 @@ func (c *Change) lossesOfOtherProjects() (all []loss) {
 // ask adds the question about a loss. certain is set if its one heir has no other predecessor.
 func (c *Change) ask(l loss, certain bool) {
 	where := fmt.Sprintf("volume %s on %s", l.data.Name, l.data.Host)
-	if l.data.IsUnreported() {
+	if !l.data.HasData() {
+		where = fmt.Sprintf("volume %s (which is being brought back)", l.data.Name)
+	} else if l.data.IsUnreported() {
 		where += " (which has not reported yet whether there is any)"
 	}
 	q := api.DataQuestion{Kind: api.LeavesData, Service: l.was.Service, Volume: l.data.Name, Leave: "leave that data where it is"}
@@ -314,6 +319,8 @@ func (c *Change) offerAlias(l loss, certain bool, text string) (keep, _ string) 
 			"or copy it with `mezzo volumes export` and `import`"
 	case c.mounts[l.data] != "" || c.Volumes.Transfers.Open(heir.Name) != nil:
 		return "", text
+	case c.keepsAnonymous(l.was) && heir.Service != l.was.Service:
+		return "", text + ". " + l.was.Service + " still has that volume; to keep the data, copy it with `mezzo volumes export` and `import`"
 	case len(l.data.Aliases) >= state.MaxAliases:
 		return "", text + ". That volume can't have more names; to keep the data, give the new one `name: " + l.data.Name + "`"
 	case heir.Mount.Target != l.was.Mount.Target && l.was.Mount.Target != "":
@@ -324,6 +331,12 @@ func (c *Change) offerAlias(l loss, certain bool, text string) (keep, _ string) 
 		return "", text + ". To keep the data, mount that volume by its name"
 	}
 	return "give the data to " + c.title(heir), text
+}
+
+// keepsAnonymous reports whether a row is an anonymous volume that its replica still has after the request, even without the mount.
+func (c *Change) keepsAnonymous(row state.Claim) bool {
+	after := c.claimsAfter[row.Service]
+	return row.Mount.Kind == spec.AnonymousMount && row.Project == c.project() && after != nil && after.KeepsAnonymous
 }
 
 // title returns how a question names the holder of a row, such as "db", "db.2" or "shop/db".
@@ -358,7 +371,8 @@ func (c *Change) keep(v *state.Volume, heir state.Claim) {
 	})
 }
 
-// leave records that a user has given up the claim on some data.
+// leave records that a user has given up the claim on some data. The volume of a machine stays that, because a rollback or another
+// service may still need it there.
 func (c *Change) leave(l loss) {
 	dropped := c.dropsMount(l.was)
 	c.Do(func() {
@@ -366,10 +380,7 @@ func (c *Change) leave(l loss) {
 			return
 		}
 		s := c.Store.Service(l.was.Project, l.was.Service)
-		keepsRunning := s.Exists() && c.stays(s) // It still needs the volume on that machine.
-		if c.mounts[l.data] == "" && l.data.Machine && !keepsRunning {
-			l.data.Edit().Machine = false
-		}
+		keepsRunning := s.Exists() && c.stays(s)
 		if dropped {
 			l.data.Edit().NeedsNoImage = true
 		}

@@ -83,17 +83,21 @@ func isSuperseded(sl *state.Slot) bool {
 	})
 }
 
-// anonymousNumbers returns the lowest number of each agent's anonymous volumes, or else of those on its former disk.
+// anonymousNumbers returns the lowest number of each agent's anonymous volumes. Those that have belonged to the machine come before
+// any that were moved there, and those before the ones on its former disk.
 func anonymousNumbers(s *state.Service) map[*state.Node]int {
 	k := &s.Store.Cluster
-	own, former := map[*state.Node]int{}, map[*state.Node]int{}
+	own, moved, former := map[*state.Node]int{}, map[*state.Node]int{}, map[*state.Node]int{}
 	s.Store.EachAnonymous(s.Project, s.Name, func(number int, v *state.Volume) {
 		if n := k.Successor(v.Place()); n != nil && v.Machine {
 			former[n] = cmp.Or(former[n], number)
-		} else if n := k.Home(v); n != nil {
+		} else if n := k.Home(v); n != nil && v.Machine {
 			own[n] = cmp.Or(own[n], number)
+		} else if n != nil {
+			moved[n] = cmp.Or(moved[n], number)
 		}
 	})
+	maps.Copy(former, moved)
 	maps.Copy(former, own)
 	return former
 }
@@ -120,21 +124,29 @@ type slotNumbers struct {
 	machines  *volume.Machines
 	used      map[int]bool        // the numbers that slots have, or that next has returned
 	anonymous map[*state.Node]int // the result of anonymousNumbers
+	stopping  map[*state.Node]int // the number under which a stopping task may still report an anonymous volume on each agent
 	last      int                 // the highest number that next has considered for an agent without volumes
 }
 
 func newSlotNumbers(s *state.Service, machines *volume.Machines, anonymous map[*state.Node]int) *slotNumbers {
-	a := &slotNumbers{service: s, machines: machines, used: map[int]bool{}, anonymous: anonymous}
+	a := &slotNumbers{service: s, machines: machines, used: map[int]bool{}, anonymous: anonymous, stopping: map[*state.Node]int{}}
 	for _, sl := range s.Slots {
 		a.used[sl.Number] = a.used[sl.Number] || !sl.Retired
 	}
 	s.Store.EachAnonymous(s.Project, s.Name, func(number int, _ *state.Volume) { a.used[number] = true })
+	for _, sl := range s.Slots {
+		for _, t := range sl.Tasks {
+			if !a.used[sl.Number] && t.Version.Spec.KeepsVolumes() && (t.Unwritten || t.Running.IsZero()) {
+				a.used[sl.Number], a.stopping[t.Node] = true, sl.Number
+			}
+		}
+	}
 	return a
 }
 
 // next returns the number for a slot on an agent, and marks it as used.
 func (a *slotNumbers) next(n *state.Node) int {
-	if number := a.anonymous[n]; number > 0 {
+	if number := cmp.Or(a.anonymous[n], a.stopping[n]); number > 0 {
 		return number
 	}
 	own := a.service.Current.Own

@@ -49,6 +49,12 @@ const volumeFormat = 1
 // upgradeVolumes migrates the records of 0.1.0. The services that write to a volume become its writers, and the volumes of global
 // services belong to their machines. The identity and the disk stay unknown until the agent reports them; see package volume.
 func (st *Store) upgradeVolumes() {
+	var globals []*Service // The volume of a drained agent has no slot, so it is not among theirs.
+	st.EachService(func(s *Service) {
+		if s.Current.Spec.Global {
+			globals = append(globals, s)
+		}
+	})
 	for _, name := range sorted.Keys(st.Volumes) {
 		v := st.Volumes[name]
 		if v.Format >= volumeFormat {
@@ -56,6 +62,7 @@ func (st *Store) upgradeVolumes() {
 		}
 		r := v.Edit()
 		r.Format, r.Foreign = volumeFormat, r.Unclaimed
+		r.Machine = slices.ContainsFunc(globals, func(s *Service) bool { return s.Current.NumberIn(v) > 0 || s.AnonymousNumber(v) > 0 })
 		for _, s := range SortedServices(v.Services) {
 			if s.WritesTo(v) && !v.IsHostPaths() {
 				r.Writers = append(r.Writers, s.Title())
