@@ -45,6 +45,7 @@ func startAgent(m *machine) {
 	}
 	a := &agent{process: newProcess(m.w.clock), w: m.w, host: m, steps: map[string]*step{}, old: m.faults.old > 0}
 	m.agent = a
+	m.seeAll()
 	if !a.old {
 		m.identifyCopies()
 	}

@@ -35,7 +35,8 @@ type container struct {
 	mounted   []string        // the volumes that it has, until it is removed
 	volume    string          // the one that its program writes to; empty if none, or if the user has removed it
 	anonymous bool            // the agent has chosen the name of that volume
-	reported  []labels.Volume // its anonymous volume, once its program has started and so has written to it
+	reported  []labels.Volume // its anonymous volume as its agent has last seen it, once its program has started
+	first     firstWrite
 	lease     lease
 
 	aborted          bool   // the agent has given up the launch
@@ -178,6 +179,9 @@ func (l launcher) checkData(names []string) bool {
 // createVolumes creates those of the container's volumes that the disk lacks, and stores their aliases.
 func (l launcher) createVolumes() {
 	for _, name := range l.mounted {
+		if l.first.pending && name == l.volume {
+			continue
+		}
 		if _, exists := l.host.disk.volumes[name]; !exists {
 			data := l.effect.Plan.Claims[name].Data
 			if !l.agent.old {
@@ -232,8 +236,9 @@ func (l launcher) start() {
 	if !l.checkData(c.mounted) {
 		return
 	}
+	l.delayFirstWrite()
 	l.createVolumes()
-	if c.anonymous {
+	if c.anonymous && !c.first.pending {
 		c.reported = []labels.Volume{{Name: c.volume, Target: l.target(), Written: true, ID: c.host.disk.volumes[c.volume].data.ID}}
 	}
 	c.started, c.running = true, true
@@ -256,8 +261,14 @@ func (l launcher) start() {
 
 // watch makes an agent wait for the exit of c.
 func (c *container) watch(a *agent) {
-	if c.watcher = a; !c.running {
+	if c.watcher = a; c.running && c.anonymous {
 		a.after(time.Millisecond, func() {
+			c.look(a)
+			a.tell(core.VolumesChecked{Container: c.id, Volumes: c.reported})
+		})
+	} else if !c.running {
+		a.after(time.Millisecond, func() {
+			c.look(a)
 			a.tell(core.Exited{Container: c.id, Exit: task.Exited{Code: c.exitCode, LeaseEnd: c.leaseEnd()}, Volumes: c.reported})
 		})
 	}

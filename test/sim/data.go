@@ -19,6 +19,7 @@ type directory struct {
 	data     volumes.Identity
 	alias    volumes.Alias // the latest that a launch or an Install has named
 	snapshot string        // the ID of the snapshot that an Install has made it from, if any
+	unseen   bool          // its agent has not seen its first write yet; see firstwrite.go
 }
 
 // store has the volumes of one machine. All changes are synced.
@@ -44,13 +45,17 @@ func newStore() store {
 
 // whyTransferring returns why the volumes are not at rest, or "".
 func (w *world) whyTransferring(t *tenant) string {
+	excused := false
 	for _, one := range t.core.Transfers("") {
 		awaitsReplica := one.Phase == api.Resuming || strings.Contains(one.Message, "replicas with data stop one at a time")
-		if one.Phase.Active() && (!awaitsReplica || !w.file.blocksDrains) {
+		awaitsUser := w.file.blocksDrains || strings.Contains(one.Message, "`mezzo down ") ||
+			strings.Contains(one.Message, "may still write") && w.file.hasOrphans()
+		if one.Phase.Active() && (!awaitsReplica || !awaitsUser) {
 			return "the " + string(one.Kind) + " of " + one.Volumes[0].Name + " is " + string(one.Phase) + ": " + one.Message
 		}
+		excused = excused || one.Phase.Active()
 	}
-	if w.backups.restores > 0 { // The masters no longer know what the lost ones have begun.
+	if excused || w.backups.restores > 0 { // Restored masters no longer know what the lost ones have begun.
 		return ""
 	}
 	for _, v := range t.core.Volumes("") {
@@ -141,6 +146,9 @@ func recoverMachine(w *world, a arguments) {
 				req := api.TransferRequest{Kind: api.Recover, Agent: m.name, Off: m.faults.off > 0}
 				plan, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
 				w.ledger.planned(plan.Transfers, false /* chosenByUser */)
+				if err == nil {
+					w.ledger.giveUpUnreported(m)
+				}
 				return err
 			})
 		})

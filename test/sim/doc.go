@@ -18,7 +18,8 @@
 //
 //   - operation.go lists the steps. request.go has those of users, and fault.go the faults.
 //   - check.go and rest.go have the promises. ledger.go has those about data, and data.go and file.go the steps that change
-//     data. gang.go has the promises about gangs. contest.go has the promises to teams that compete, and rival.go is a greedy
+//     data. firstwrite.go has first writes that nobody has reported.
+//   - gang.go has the promises about gangs. contest.go has the promises to teams that compete, and rival.go is a greedy
 //     framework. hold.go has the promises about held room. reuse.go has a framework that reuses its IDs and makes reservations.
 //   - release.go has the steps and the promises of releases, and webhook.go those of messages. replace.go replaces a machine, and
 //     upgrade.go imitates release 0.1.0.

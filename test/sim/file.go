@@ -126,7 +126,7 @@ func (f *file) layoutFor(name string, at address) *layout {
 	if before != nil && before.address == at {
 		return before
 	}
-	if before != nil && (before.unknown || before.title() != at.title() && f.isUnrelated(before.address, at)) {
+	if before != nil && (before.unknown || f.isUnrelated(before.address, at)) {
 		before = nil
 	}
 	y := &layout{address: at, before: before, made: f.w.elapsed, seats: map[string]*lineage{}}
@@ -134,14 +134,22 @@ func (f *file) layoutFor(name string, at address) *layout {
 	return y
 }
 
-// isUnrelated reports whether a service with a new name looks like a further one: it has another mount point, or mounts other data.
+// isUnrelated reports whether an edited service looks like a further one. With a new name, it does if it has another mount point, or
+// mounts other data. If another service of the file keeps its volume, a new volume with a new name or mount point is enough.
 func (f *file) isUnrelated(before, after address) bool {
-	hasData := func(one *lineage) bool { return strings.HasPrefix(one.volume, after.project+"_"+after.volume) }
-	if after.kind == anonymousKind && slices.ContainsFunc(f.w.ledger.layouts, func(y *layout) bool { return y.title() == after.title() }) {
-		return true // a service gets the anonymous volumes that it had under that name
-	}
+	renamed, remounted := before.title() != after.title(), before.target != after.target
 	otherVolume := after.kind != anonymousKind && (before.volume != after.volume || before.kind != after.kind)
-	return before.target != after.target || otherVolume && slices.ContainsFunc(f.w.ledger.lineages, hasData)
+	keeps := func(name string) bool {
+		d := f.databases[name]
+		return d.service != before.service && d.kind == before.kind && d.volume == before.volume
+	}
+	if otherVolume && (renamed || remounted) && slices.ContainsFunc(sorted.Keys(f.databases), keeps) {
+		return true
+	}
+	hasData := func(one *lineage) bool { return strings.HasPrefix(one.volume, after.project+"_"+after.volume) }
+	// A service gets the anonymous volumes that it had under that name.
+	returns := after.kind == anonymousKind && slices.ContainsFunc(f.w.ledger.layouts, func(y *layout) bool { return y.title() == after.title() })
+	return renamed && (returns || remounted || otherVolume && slices.ContainsFunc(f.w.ledger.lineages, hasData))
 }
 
 // submission is one `mezzo up` of an edited file.
@@ -289,7 +297,9 @@ func removeVolume(w *world, a arguments) {
 		if w.ledger.destroyed[all[i].AgentID] {
 			w.ledger.giveUpLost(name)
 		} else if m := w.machine(all[i].Host); m != nil {
-			removed = m.disk.volumes[name].lineage()
+			if removed = m.disk.volumes[name].lineage(); m.disk.volumes[name].older { // no task has shown what it has replaced
+				w.ledger.giveUpLost(name)
+			}
 		}
 		if removed != nil {
 			removed.givenUp, removed.restored = true, nil

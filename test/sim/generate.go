@@ -224,9 +224,24 @@ var editSteps = []string{
 
 // addEdits adds the steps of a user who edits a file with one or two databases, and answers the plans' questions at random.
 func (g *generator) addEdits() {
+	if g.oneIn(3) {
+		g.addLateWrites()
+		return
+	}
 	g.add("edit a SHAPE")
 	g.add("wait MOMENT")
 	g.addSteps(8+g.IntN(20), editSteps, "await EVENT", "wait MOMENT", "wait MOMENT", "wait 15s")
+}
+
+// addLateWrites is like addEdits for a database with anonymous volumes, whose first writes come in the middle of the steps.
+func (g *generator) addLateWrites() {
+	g.add("write-late " + pick(g.random, "3s", "20s", "20s", "2m"))
+	g.add("edit a kind=anonymous replicas=2")
+	g.add("wait " + g.duration(2*time.Second, 6*time.Second))
+	g.addSteps(3+g.IntN(12), slices.Concat(editSteps, []string{
+		"isolate HOST OUTAGE", "isolate HOST OUTAGE", "kill-agent HOST OUTAGE", "power-off HOST OUTAGE", "await start; power-off there DURATION",
+		"isolate HOST OUTAGE; wait 20s; power-off all DURATION", "db-scale a 0; wait MOMENT; db-scale a 3", "db-down a; wait MOMENT; edit a",
+	}), "await EVENT", "wait MOMENT", "wait MOMENT", "wait 15s")
 }
 
 // fillEdit is like fill for the words of addEdits.

@@ -36,8 +36,9 @@ func (d *store) inventory() (all []volumes.Copy) {
 	copies := maps.Clone(d.volumes)
 	maps.Copy(copies, d.aside)
 	for _, name := range sorted.Keys(copies) {
-		dir := copies[name]
-		all = append(all, volumes.Copy{Team: mainTeam, Name: name, Data: dir.data, Alias: dir.alias, Snapshot: dir.snapshot})
+		if dir := copies[name]; !dir.unseen {
+			all = append(all, volumes.Copy{Team: mainTeam, Name: name, Data: dir.data, Alias: dir.alias, Snapshot: dir.snapshot})
+		}
 	}
 	return all
 }

@@ -98,10 +98,13 @@ type layout struct {
 // expected returns the lineage that a task must find in a seat, or nil if any will do. No plan can ask about data that begins later.
 func (y *layout) expected(seat string, placed time.Duration) *lineage {
 	var left []string
-	for global, asked := y.global, placed; y != nil && y.global == global; y = y.before {
+	for own, global, asked := y, y.global, placed; y != nil && y.global == global; y = y.before {
 		left = append(left, y.left...)
 		if one := y.seats[seat]; one != nil {
 			later := one.founder.placed > asked || one.founder.container.anonymous && one.known > asked
+			if first := one.founder.container.first; one.known == 0 && first.saved { // no plan can ask about it
+				later = first.givenUp || y != own
+			}
 			if slices.Contains(left, one.volume) || one.givenUp || later || global && one.moved {
 				return nil
 			}
@@ -122,12 +125,14 @@ type ledger struct {
 	// rename a volume: its seats are their names.
 	layouts []*layout
 	// together has the pairs of services, as PROJECT/SERVICE, that may write to the same data. A pair with an empty second part
-	// allows all other services.
+	// allows all other services; its first part may also be a volume.
 	together map[[2]string]bool
 
 	snapshots map[string]*snapshot // all that were ever taken, by ID
 	destroyed map[string]bool      // the IDs of the agents that were lost with their disks
 	closed    map[string]bool      // the IDs of the steps that a scheduler has cancelled, or whose report it has got
+
+	firstWriteWithin time.Duration // see writeLate; 0 if programs write at once
 }
 
 func newLedger(w *world) *ledger {
@@ -188,6 +193,9 @@ func (l *ledger) started(c *container) {
 		l.checkNewMode(c, y)
 	}
 	l.checkWriters(c)
+	if c.first.pending {
+		return
+	}
 	l.write(c)
 	if got = c.content().lineage(); !c.anonymous {
 		got.known = cmp.Or(got.known, l.w.elapsed)
@@ -218,7 +226,8 @@ func (l *ledger) checkWriters(c *container) {
 		a, b := c.task.info.GetName(), other.task.info.GetName()
 		sameFiles := other.host == c.host && other.volume == c.volume
 		sameRows := c.content().last != nil && other.content().lineage() == c.content().lineage()
-		declared := l.together[[2]string{a, b}] || a != b && (l.together[[2]string{a}] || l.together[[2]string{b}])
+		declared := l.together[[2]string{a, b}] ||
+			a != b && (l.together[[2]string{a}] || l.together[[2]string{b}] || l.together[[2]string{c.volume}])
 		if sameFiles && !declared || sameRows && !sameFiles {
 			l.w.fail(TwoWriters, "%s on %s and %s on %s write to %s", other.task.id, other.host.name, c.task.id, c.host.name, c.volume)
 		}
@@ -227,7 +236,7 @@ func (l *ledger) checkWriters(c *container) {
 
 // write lets a program write to its volume, which must have all earlier rows of its lineage.
 func (l *ledger) write(c *container) {
-	if c.volume == "" {
+	if c.volume == "" || c.first.pending {
 		return
 	}
 	dir := c.host.disk.volumes[c.volume]
@@ -253,8 +262,13 @@ func (l *ledger) saved(s *v1.TaskStatus) {
 	if t == nil || t.container == nil || !t.container.anonymous || t.abandoned || len(labels.VolumesOf(s.GetLabels())) == 0 {
 		return
 	}
+	if !labels.VolumesOf(s.GetLabels())[0].Written {
+		t.container.first.saved = true
+		l.expectUnreported(t.container)
+		return
+	}
 	y, seat := l.seatOf(t.container)
-	if one := t.container.content().lineage(); one != nil && one.known == 0 && y.expected(seat, l.w.elapsed) == nil {
+	if one := t.container.content().lineage(); one != nil && one.known == 0 && cmp.Or(y.expected(seat, l.w.elapsed), one) == one {
 		one.known, y.seats[seat] = l.w.elapsed, one
 	}
 }
@@ -280,6 +294,9 @@ func (l *ledger) answered(plan api.Plan, choice api.DataChoice, layouts []*layou
 		case q.Kind == api.SecondWriter:
 			for _, y := range layouts { // there is one question for each volume
 				l.together[[2]string{y.title()}] = true
+			}
+			if l.w.backups.restores > 0 { // a service from the backup may be among them, beside its own successor
+				l.together[[2]string{q.Volume}] = true
 			}
 		case answer == q.Leave:
 			for _, y := range layouts {
@@ -377,6 +394,7 @@ func (l *ledger) checkCopies() {
 
 // forget excuses what masters can't know after their restore from a backup of some time.
 func (l *ledger) forget(taken time.Duration) {
+	l.giveUpUnreported(l.w.machines...)
 	for _, one := range l.lineages {
 		one.restored, one.givenUp = nil, one.givenUp || one.aliased > taken // Only the masters know the further names of a volume.
 		one.removed = 0

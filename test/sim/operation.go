@@ -68,6 +68,7 @@ var operations = []operation{
 	{"undelete SEAT", 0, startTransfer(api.Undelete)},
 	{"purge SEAT", 0, purgeVolume},
 	{"back-up", 0, backUp},
+	{"write-late DURATION", 0, writeLate},
 
 	// What users do with the releases of the site; see addReleases.
 	{"deploy BUILD", 0, deploy},

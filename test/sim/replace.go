@@ -36,7 +36,15 @@ func (m *machine) isAt(p volumes.Place) bool {
 }
 
 // knowsDisk reports whether the masters can tell the disk of m from a new one. After 0.1.0, they must first have learned its ID.
+// So must a new leader to which a task reports an anonymous volume.
 func (w *world) knowsDisk(m *machine) bool {
+	justReported := func(one *lineage) bool {
+		c := one.founder.container
+		return c.host == m && c.anonymous && one.known != 0 && w.elapsed-one.known < 3*time.Second
+	}
+	if slices.ContainsFunc(w.ledger.lineages, justReported) {
+		return false
+	}
 	if !w.story.has("old-agent", "upgrade-masters") {
 		return true
 	}
@@ -58,6 +66,7 @@ func replaceMachine(w *world, a arguments) {
 	r.removed = map[string]bool{}
 	m.disk = newDisk()
 	m.disks++
+	w.ledger.giveUpUnreported(m)
 	w.user.replacing, w.gangs.excused = r, true
 	for _, id := range r.agents {
 		w.ledger.destroyed[id] = true
@@ -92,6 +101,9 @@ func (r *replacement) recoverAgent(c *core.Core, id string) error {
 // recover recovers the lost agent under each of its IDs, because the new machine has its name.
 func (r *replacement) recover(c *core.Core) (err error) {
 	w := r.w
+	if w.backups.restores > 0 && w.survey(c) {
+		return nil
+	}
 	for _, id := range r.agents {
 		err = errors.Join(err, r.recoverAgent(c, id))
 	}
@@ -105,6 +117,25 @@ func (r *replacement) recover(c *core.Core) (err error) {
 	isLost := func(v api.Volume) bool { return slices.Contains(r.agents, v.AgentID) }
 	r.operator.dead = w.user.replacing != r && !slices.ContainsFunc(c.Volumes(""), isLost)
 	return err
+}
+
+// survey stands in for the survey before a recovery, with which restored masters find the repositories that their backup lacks. It
+// reports whether the recovery must wait for a scan.
+func (w *world) survey(c *core.Core) (scans bool) {
+	controller := c.Snapshots(w.now)
+	for _, m := range w.machines {
+		var names []string
+		for r := range m.disk.repositories {
+			if !r.scratch {
+				names = append(names, r.volume)
+			}
+		}
+		if slices.Sort(names); w.checks.inTouch(m, time.Second) {
+			w.must(controller.Found(volumes.Store{Host: m.name, Port: 5051}, names, false /* again */))
+			scans = scans || slices.ContainsFunc(names, controller.Scans)
+		}
+	}
+	return scans
 }
 
 // takesEmpty reports whether a plan advises --empty. Unless it says that there is no snapshot, the operator waits for one that exists.

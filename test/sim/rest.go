@@ -11,6 +11,7 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/sorted"
+	"mezzo/network/view"
 )
 
 // quietTime is how long a cluster at rest must launch nothing but scheduled runs.
@@ -18,7 +19,7 @@ const quietTime = 15 * time.Second
 
 // awaitRest runs the cluster after the last fault, until it has what the user was promised, and stays that way.
 func (w *world) awaitRest() {
-	healed := w.elapsed
+	healed, bound := w.elapsed, w.options.Bounds.Rest
 	for {
 		why, placings := w.whyRestless(healed), w.checks.placings
 		if why == "" {
@@ -28,14 +29,23 @@ func (w *world) awaitRest() {
 				return
 			}
 		}
-		if w.elapsed-healed > w.options.Bounds.Rest {
+		if w.backups.restores > 0 && slices.ContainsFunc(w.machines, (*machine).awaitsSubnet) { // see docs/known-issues.md
+			bound = w.options.Bounds.Rest + view.SubnetPatience
+		}
+		if w.elapsed-healed > bound {
 			if w.user.draining != nil && (w.file.blocksDrains || w.file.hasOrphans() || w.backups.restores > 0) {
 				return
 			}
-			w.fail(Restless, "%v after the last fault: %s", w.options.Bounds.Rest, cmp.Or(why, "tasks are still launched"))
+			w.fail(Restless, "%v after the last fault: %s", bound, cmp.Or(why, "tasks are still launched"))
 		}
 		w.pass(3 * time.Second)
 	}
+}
+
+// awaitsSubnet reports whether a launch on m waits because its agent has no subnet.
+func (m *machine) awaitsSubnet() bool {
+	waits := func(c *container) bool { return !c.started }
+	return m.agent != nil && !m.agent.routes.view.Config().Subnet.IsValid() && slices.ContainsFunc(m.containers, waits)
 }
 
 func (w *world) runningByService() map[string][]*container {
@@ -93,6 +103,8 @@ func (w *world) whyRestless(healed time.Duration) string {
 		case removed:
 		case !exists:
 			w.fail(Lost, "the service %s has vanished", name)
+		case want.spec.Job != nil && u.crashed[name]: // it may have gone back with a release
+			why = w.whyUnfinished(t.tenant.core.Spec(project, name), s, running[name], healed)
 		case want.spec.Job != nil:
 			why = w.whyUnfinished(want.spec, s, running[name], healed)
 		default:

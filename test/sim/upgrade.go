@@ -107,4 +107,10 @@ func upgradeMasters(w *world, _ arguments) {
 		}
 	}
 	w.site.forgetReleases()
+	w.upgraded = w.elapsed
+	for _, y := range w.ledger.layouts { // 0.1.0 does not record that the volumes of a service which is down belong to machines
+		for _, one := range y.seats {
+			one.moved = one.moved || y.global && t.tenant.core.Spec(y.project, y.service) == nil
+		}
+	}
 }
