@@ -42,10 +42,12 @@ volumes:
 func TestDiskQuota(t *testing.T) {
 	s := setUp(t)
 	s.undo(t, s.n1, "mezzo volumes rm --purge quota")
-	// The script truncates each file, because XFS frees the room of a deleted one only a moment later.
-	out := s.Sh(t, s.n1, "mezzo run --disk 20MiB -v quota:/data "+busybox+` sh -c 'for f in /junk /data/junk; do
-		fallocate -l 15M $f && echo fits; fallocate -l 200M $f || echo refused; : >$f; done 2>/dev/null'`)
-	if want := "fits\nrefused\nfits\nrefused"; !strings.HasPrefix(out, want) {
-		t.Errorf("the task printed %q, want %q", out, want)
+	// Each file gets a task of its own. If the agent looked while one file was large, the other would have no room until its next look.
+	for _, file := range []string{"/junk", "/data/junk"} {
+		out := s.Sh(t, s.n1, "mezzo run --disk 20MiB -v quota:/data "+busybox+
+			" sh -c 'fallocate -l 15M $0 && echo fits; fallocate -l 200M $0 2>/dev/null || echo refused; : >$0' "+file)
+		if want := "fits\nrefused"; !strings.HasPrefix(out, want) {
+			t.Errorf("%s: the task printed %q, want %q", file, out, want)
+		}
 	}
 }
