@@ -139,7 +139,7 @@ func (c *Controller) hurry() {
 	c.synced = time.Time{}
 }
 
-// Hold stops all steps, retention and deletions for some volumes, until Release is called for the same owner. It replaces the
+// Hold stops steps, retention and deletions for some volumes, until Release is called for the same owner. It replaces the
 // owner's earlier hold. A new Controller has no holds.
 func (c *Controller) Hold(owner string, names ...string) {
 	if slices.Equal(c.holds[owner], names) {

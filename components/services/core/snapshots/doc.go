@@ -16,7 +16,7 @@
 //
 // # Invariants
 //
-//  1. A catalog has at most one step, and none while it is held or the cluster is paused.
+//  1. A catalog has at most one step, and none while the cluster is paused. While it is held, only a scan may list its repositories.
 //  2. Retention deletes only scheduled snapshots of the present volume, and never the latest good one that it descends from.
 //  3. A repository is erased only if a List has shown that it has no snapshot that the catalog lacks or wants. The
 //     catalog may be older than the repository, as after a restore of the masters.

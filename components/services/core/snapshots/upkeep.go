@@ -24,13 +24,18 @@ const (
 
 // upkeep begins a catalog's next List, Copy, Verify, Prune or Erase, if one is due.
 func (s *syncPass) upkeep(cat *catalog) {
-	if s.busy(cat.name) {
+	kinds := []func(*catalog, *repository) volumes.Step{listStep, s.moveStep, verifyStep, s.deleteStep}
+	switch {
+	case !s.busy(cat.name):
+		s.planChecks(cat)
+		s.planList(cat)
+		s.forgetIdle(cat)
+	case cat.step == nil && !s.readable(s.volumes[cat.name]) && s.controller.Scans(cat.name):
+		kinds = kinds[:1] // Only a recovery can end a restore in place on a lost machine, and it waits for the scan.
+	default:
 		return
 	}
-	s.planChecks(cat)
-	s.planList(cat)
-	s.forgetIdle(cat)
-	for _, next := range []func(*catalog, *repository) volumes.Step{listStep, s.moveStep, verifyStep, s.deleteStep} {
+	for _, next := range kinds {
 		for _, r := range cat.Repositories {
 			if !s.controller.reachable(r.Store) || s.waitFor(&r.Trouble) {
 				continue
