@@ -311,7 +311,7 @@ func (q *Queue) fillGaps(offers []*v1.Offer, moves func()) {
 		for i := range n.Launches {
 			l := &n.Launches[i]
 			l.Urgent = i < urgent[n]
-			l.Preemptible = !l.Urgent && !endsInTime(l.Spec)
+			l.Preemptible = !l.Urgent && (l.Pull || !endsInTime(l.Spec)) // The task of a pull has no time limit.
 		}
 	}
 	q.store.AnswerOffers(true /* marked */)

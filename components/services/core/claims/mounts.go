@@ -21,6 +21,18 @@ type loss struct {
 	heirs []state.Claim
 }
 
+// where names the volume and its machine.
+func (l loss) where() string {
+	switch v := l.data; {
+	case !v.HasData():
+		return fmt.Sprintf("volume %s (which still waits for that data)", v.Name)
+	case v.IsUnreported():
+		return fmt.Sprintf("volume %s on %s (which has not reported yet whether there is any)", v.Name, v.Host)
+	default:
+		return fmt.Sprintf("volume %s on %s", v.Name, v.Host)
+	}
+}
+
 // compareMounts asks about each mount point whose data changes.
 func (c *Change) compareMounts() {
 	var all []loss
@@ -95,7 +107,7 @@ func (c *Change) lossesOf(before *state.Claims) (all []loss) {
 	s, next := c.Store.Service(before.Project, before.Service), c.specs[before.Service]
 	for _, was := range c.Store.ExpandAll(before) {
 		l := loss{was: was, data: c.Store.Lookup(was.Name)}
-		if !hasOrGetsData(l.data) {
+		if !l.data.HasOrAwaitsData() {
 			continue
 		}
 		if next != nil {
@@ -125,9 +137,6 @@ func (c *Change) lossesOf(before *state.Claims) (all []loss) {
 	}
 	return all
 }
-
-// hasOrGetsData reports whether a volume has data, or waits for the restore or the undelete that a plan has begun. v may be nil.
-func hasOrGetsData(v *state.Volume) bool { return v.HasData() || isAwaited(v) && !v.External }
 
 // heirAt returns the row that a mount of a service has for the replica of an earlier row. A shared volume counts as that of replica 1.
 func heirAt(claims *state.Claims, m spec.Mount, was state.Claim) (state.Claim, bool) {
@@ -230,7 +239,7 @@ func (c *Change) lossesOfOtherProjects() (all []loss) {
 			}
 			for _, was := range c.Store.ExpandAll(before) {
 				l := loss{was, c.Store.Lookup(was.Name), heirIn(c.claimsAfter[next.Name], was, true)}
-				if hasOrGetsData(l.data) && len(l.heirs) > 0 && !c.lookup(l.heirs[0].Name).HasData() {
+				if l.data.HasOrAwaitsData() && len(l.heirs) > 0 && !c.lookup(l.heirs[0].Name).HasData() {
 					found = append(found, l)
 				}
 			}
@@ -246,12 +255,7 @@ func (c *Change) lossesOfOtherProjects() (all []loss) {
 
 // ask adds the question about a loss. certain is set if its one heir has no other predecessor.
 func (c *Change) ask(l loss, certain bool) {
-	where := fmt.Sprintf("volume %s on %s", l.data.Name, l.data.Host)
-	if !l.data.HasData() {
-		where = fmt.Sprintf("volume %s (which is being brought back)", l.data.Name)
-	} else if l.data.IsUnreported() {
-		where += " (which has not reported yet whether there is any)"
-	}
+	where := l.where()
 	q := api.DataQuestion{Kind: api.LeavesData, Service: l.was.Service, Volume: l.data.Name, Leave: "leave that data where it is"}
 	q.Text = fmt.Sprintf("%s would no longer get its data in %s, which stays in %s",
 		c.title(l.was), cmp.Or(l.was.Mount.Target, "a VOLUME"), where)
@@ -314,6 +318,8 @@ func (c *Change) offerAlias(l loss, certain bool, text string) (keep, _ string) 
 	switch {
 	case !certain:
 		return "", text + ". Several mounts could be meant; to keep the data, rename one thing at a time"
+	case !l.data.HasData():
+		return "", text + ". To keep the data, first complete its restore with the earlier file"
 	case heir.Mount.Subpath != l.was.Mount.Subpath || isBelow(heir.Mount, l.was.Mount) || isBelow(l.was.Mount, heir.Mount):
 		return "", text + ". The new volume is a directory above or below it; to keep the data, mount the same directories as before, " +
 			"or copy it with `mezzo volumes export` and `import`"
@@ -402,7 +408,7 @@ func (c *Change) releaseReplaced() {
 		c.later = append(c.later, func() {
 			unused := func(row state.Claim) bool {
 				v := c.Store.Lookup(row.Name)
-				return v.HasData() && c.mounts[v] == ""
+				return v.HasOrAwaitsData() && c.mounts[v] == ""
 			}
 			if slices.ContainsFunc(c.Store.Expand(before), unused) {
 				return

@@ -51,8 +51,7 @@ func (c *Change) askIfCovered(l loss) {
 		}
 		c.askOnce(api.DataQuestion{
 			Kind: api.LeavesData, Service: l.heirs[0].Service, Volume: l.data.Name, Leave: "cover that directory",
-			Text: fmt.Sprintf("%s may start EMPTY in %s: a new mount covers what volume %s on %s has there",
-				l.heirs[0].Service, m.Target, l.data.Name, l.data.Host),
+			Text: fmt.Sprintf("%s may start EMPTY in %s: a new mount covers what %s has there", l.heirs[0].Service, m.Target, l.where()),
 		}, m.Target)
 	}
 }
@@ -97,8 +96,8 @@ func (c *Change) askIfRenamed(l loss) {
 	}
 	q := api.DataQuestion{
 		Kind: api.StartsEmpty, Service: c.after[i].Service, Volume: l.data.Name, Leave: "start empty, and leave that data where it is",
-		Text: fmt.Sprintf("if %s is the new name of %s, it would start EMPTY; the data in %s stays in volume %s on %s. To keep it, "+
-			"rename one thing at a time", c.after[i].Service, l.was.Service, l.was.Mount.Target, l.data.Name, l.data.Host),
+		Text: fmt.Sprintf("if %s is the new name of %s, it would start EMPTY; the data in %s stays in %s. To keep it, "+
+			"rename one thing at a time", c.after[i].Service, l.was.Service, l.was.Mount.Target, l.where()),
 	}
 	if c.askOnce(q, l.was.Title()) {
 		c.leave(l)

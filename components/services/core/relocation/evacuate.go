@@ -185,6 +185,9 @@ func (g *group) evacuate(v *state.Volume) (stays bool) {
 func (g *group) planEviction(v *state.Volume) *transfer.Transfer {
 	t := g.planMove(v, nil)
 	for _, member := range g.on(v.Place()) {
+		if member.Machine && t.Phase == api.Planned {
+			forbid(t, "a global service has had it, and may return to it; `mezzo volumes move %s` moves it anyway", member.Name)
+		}
 		if member.Pinned {
 			t.Phase = api.Planned // This reason counts more than any other.
 			forbid(t, "a user has pinned it; `mezzo volumes unpin %s` allows the move", member.Name)

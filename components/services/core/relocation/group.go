@@ -212,7 +212,7 @@ func (g *group) whyBound(t *transfer.Transfer, n *state.Node) string {
 		return ""
 	}
 	for _, v := range g.members {
-		if v.Machine {
+		if g.store.NeededOnMachine(v) {
 			return fmt.Sprintf("it belongs to the replica of a global service on %s; `mezzo volumes restore --as` makes a copy elsewhere", v.Host)
 		}
 	}

@@ -38,7 +38,7 @@ type Claim struct {
 // HasOwn reports whether the row's volume has data of the row's project. That includes data which the project has kept under a
 // further name while another one still used it. v may be nil.
 func (c Claim) HasOwn(v *Volume) bool {
-	return v.HasData() && (v.Project == c.Project || v.Name != c.Name)
+	return v.HasOrAwaitsData() && (v.Project == c.Project || v.Name != c.Name)
 }
 
 // ClaimsOf returns the claims that a service would have with a spec and a number of replicas.
@@ -168,6 +168,20 @@ func (st *Store) DownMates(v *Volume) (names []string) {
 		}
 	}
 	return st.ResolveAll(names)
+}
+
+// NeededOnMachine reports whether a volume belongs to its machine, and a global service mounts it, also one that is down. After
+// --leave-data it is false, although a rollback could still return to the volume.
+func (st *Store) NeededOnMachine(v *Volume) (needed bool) {
+	if !v.Machine || len(v.Services) > 0 {
+		return v.Machine
+	}
+	mounts := func(c *Claims) bool {
+		_, mounted := c.numberOf(v)
+		return c.Global && mounted
+	}
+	st.EachService(func(s *Service) { needed = needed || s.Current.Spec.Global && mounts(s.Claims()) })
+	return needed || slices.ContainsFunc(st.DownClaims(v.Project), mounts)
 }
 
 // numberOf returns Claim.Replica of the row that leads to a volume.

@@ -7,6 +7,7 @@ import (
 	"mezzo/api/reasons"
 	"mezzo/api/reasons/oldpeer"
 	api "mezzo/api/services"
+	"mezzo/api/volumes"
 	"mezzo/internal/sorted"
 )
 
@@ -49,12 +50,7 @@ const volumeFormat = 1
 // upgradeVolumes migrates the records of 0.1.0. The services that write to a volume become its writers, and the volumes of global
 // services belong to their machines. The identity and the disk stay unknown until the agent reports them; see package volume.
 func (st *Store) upgradeVolumes() {
-	var globals []*Service // The volume of a drained agent has no slot, so it is not among theirs.
-	st.EachService(func(s *Service) {
-		if s.Current.Spec.Global {
-			globals = append(globals, s)
-		}
-	})
+	ofMachines := st.onlyVolumesOfMachines()
 	for _, name := range sorted.Keys(st.Volumes) {
 		v := st.Volumes[name]
 		if v.Format >= volumeFormat {
@@ -62,7 +58,7 @@ func (st *Store) upgradeVolumes() {
 		}
 		r := v.Edit()
 		r.Format, r.Foreign = volumeFormat, r.Unclaimed
-		r.Machine = slices.ContainsFunc(globals, func(s *Service) bool { return s.Current.NumberIn(v) > 0 || s.AnonymousNumber(v) > 0 })
+		r.Machine = ofMachines[v]
 		for _, s := range SortedServices(v.Services) {
 			if s.WritesTo(v) && !v.IsHostPaths() {
 				r.Writers = append(r.Writers, s.Title())
@@ -72,6 +68,38 @@ func (st *Store) upgradeVolumes() {
 		}
 		slices.Sort(r.Writers)
 	}
+}
+
+// onlyVolumesOfMachines returns the records of 0.1.0 that a global service mounts, on the machines where all of those have one number.
+// The service is no user of such a volume while its agent is drained or away. With several numbers, 0.1.0 has misplaced one.
+func (st *Store) onlyVolumesOfMachines() map[*Volume]bool {
+	var old []*Volume
+	for _, v := range st.Volumes { // The order does not matter.
+		if v.Format < volumeFormat {
+			old = append(old, v)
+		}
+	}
+	found := map[*Volume]bool{}
+	st.EachService(func(s *Service) {
+		if !s.Current.Spec.Global {
+			return
+		}
+		numberOf := func(v *Volume) int { return max(s.Current.NumberIn(v), s.AnonymousNumber(v)) }
+		byMachine := map[volumes.Store][]*Volume{}
+		for _, v := range old {
+			if numberOf(v) > 0 {
+				byMachine[v.Place().Store()] = append(byMachine[v.Place().Store()], v)
+			}
+		}
+		for _, all := range byMachine {
+			if !slices.ContainsFunc(all, func(v *Volume) bool { return numberOf(v) != numberOf(all[0]) }) {
+				for _, v := range all {
+					found[v] = true
+				}
+			}
+		}
+	})
+	return found
 }
 
 // needsNoImageFor returns VolumeRecord.NeedsNoImage, as far as the records of 0.1.0 show it.

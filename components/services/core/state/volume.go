@@ -38,7 +38,7 @@ type VolumeRecord struct {
 	Location
 	// Exists is set if no launch may create it: a task was seen running with it, or its data comes from elsewhere.
 	Exists bool `json:"exists,omitempty"`
-	// Machine is set while it belongs to the replica of a global service on its agent. Nothing moves it then.
+	// Machine is set while it belongs to the replica of a global service on its agent. No drain moves it then; see NeededOnMachine.
 	Machine bool `json:"machine,omitempty"`
 
 	// Foreign is set if Project has not created it: it was imported, restored, or found on an agent.
@@ -133,6 +133,9 @@ func (r *VolumeRecord) HasName(name string) bool {
 
 // HasData reports whether a task may have written to the volume, or may do so now. v may be nil.
 func (v *Volume) HasData() bool { return v != nil && (v.Touched || len(v.Tasks) > 0) }
+
+// HasOrAwaitsData is like HasData, but also true if a user has chosen to restore or to undelete the volume, and that is not done.
+func (v *Volume) HasOrAwaitsData() bool { return v.HasData() || v != nil && v.Exists && !v.External }
 
 // HiddenBy reports whether one of some mounts takes the place of an anonymous volume.
 func (v *Volume) HiddenBy(mounts []spec.Mount) bool {

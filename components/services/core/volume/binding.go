@@ -36,7 +36,7 @@ func TaskLaunched(t *state.Task) (all []effect.Volume) {
 		for _, name := range sl.Resolve([]string{source}) {
 			v := store.Volumes[name]
 			v.ClearUnreported()
-			if v.Agent == "" && t.Version.Spec.Global && slices.Contains(t.Version.Own, source) { // A user has removed the slot's earlier one.
+			if !v.Machine && t.Version.Spec.Global && slices.Contains(t.Version.Own, source) { // A user has removed the slot's earlier one.
 				v.Edit().Machine = true
 			}
 			add(name, effect.Volume{Source: source})

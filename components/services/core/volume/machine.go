@@ -150,7 +150,7 @@ func (x *Machines) crowded(source string) *state.Node {
 	return found.crowded
 }
 
-// hasVolume reports whether a slot has the number of a volume on its agent. One may have moved away while a replicated service had it.
+// hasVolume reports whether a slot has the number of a volume on its agent. A user can move one away while no version mounts it.
 func hasVolume(sl *state.Slot, source string, n *state.Node) bool {
 	number := sl.Numbers[source]
 	v := sl.Service.Store.Lookup(spec.ForSlot(source, number))
