@@ -72,7 +72,7 @@ func (w *world) whyTransferring(t *tenant) string {
 			}
 		}
 		for r := range m.disk.repositories {
-			if r.scratch && !m.disk.late[r] {
+			if r.scratch && !m.disk.late[r] && m.disks == 0 { // a new machine may have got what was sent to its address
 				return m.name + " still has the repository of a move"
 			}
 		}

@@ -25,6 +25,7 @@ type replacement struct {
 	operator *process        // repeats the recovery until no volume is left on that agent
 	removeAt int             // after how many further recoveries it removes the agent
 	removed  map[string]bool // the lost volumes that it has tried to remove, because no service needs them
+	waited   bool            // its last command has only waited for a survey
 }
 
 // diskID returns the ID of the disk that m has now.
@@ -101,7 +102,7 @@ func (r *replacement) recoverAgent(c *core.Core, id string) error {
 // recover recovers the lost agent under each of its IDs, because the new machine has its name.
 func (r *replacement) recover(c *core.Core) (err error) {
 	w := r.w
-	if w.backups.restores > 0 && w.survey(c) {
+	if r.waited = w.backups.restores > 0 && w.survey(c) && !r.waited; r.waited {
 		return nil
 	}
 	for _, id := range r.agents {
