@@ -90,7 +90,13 @@ func TestRebootInTurn(t *testing.T) {
 		url := s.serve(t, strings.TrimPrefix(apps.Image(t, app), "file://"))
 		s.Everywhere(t, fmt.Sprintf("f=/srv/%s.tar; test -e $f || { curl -fsS -o $f.part %s; mv $f.part $f; }", app, url))
 	}
-	s.up(t, "shop", fmt.Sprintf(rebootShop, len(s.Nodes)))
+	// Three emulated machines can't import both images at once in the time for one wait.
+	compose := fmt.Sprintf(rebootShop, len(s.Nodes))
+	onlyWeb, _, _ := strings.Cut(compose, "  db:\n")
+	s.up(t, "shop", onlyWeb)
+	s.await(t, s.n1, "mezzo services | tee /dev/stderr | grep -q 'shop/web .*healthy'")
+	s.Write(t, s.n1, "/root/shop/compose.yaml", "name: shop\n"+compose)
+	s.Sh(t, s.n1, "mezzo up -d -f /root/shop/compose.yaml")
 	db := &writer{site: s}
 	db.awaitCommit(t)
 	s.awaitShop(t)
