@@ -148,7 +148,8 @@ func (f *file) isUnrelated(before, after address) bool {
 	}
 	hasData := func(one *lineage) bool { return strings.HasPrefix(one.volume, after.project+"_"+after.volume) }
 	// A service gets the anonymous volumes that it had under that name.
-	returns := after.kind == anonymousKind && slices.ContainsFunc(f.w.ledger.layouts, func(y *layout) bool { return y.title() == after.title() })
+	hadName := func(y *layout) bool { return y.title() == after.title() }
+	returns := after.kind == anonymousKind && slices.ContainsFunc(f.w.ledger.layouts, hadName)
 	return renamed && (returns || remounted || otherVolume && slices.ContainsFunc(f.w.ledger.lineages, hasData))
 }
 
