@@ -35,7 +35,7 @@ func (l launcher) delayFirstWrite() {
 	l.first.pending = true
 	c, id := l.container, m.newDataID()
 	c.reported = []labels.Volume{{Name: c.volume, Target: l.target(), ID: id}}
-	m.w.after(m.chance.between(time.Millisecond, within), func() {
+	m.w.after(m.chance.between(within/4, within), func() {
 		if !c.running || c.volume == "" {
 			return
 		}
