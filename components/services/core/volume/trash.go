@@ -25,6 +25,11 @@ func (m *Manager) discard(v *state.Volume) {
 	if v.Agent != "" && (v.Touched || v.Data.ID != "") && !v.IsHostPaths() {
 		last := max(v.LastGeneration, v.Data.Generation, m.HighestGeneration(v.Name))
 		d := m.store.AddDeleted(v, m.Transfers.Delete(m.store.Now, v.Name, v.Place(), v.Data.ID, last))
+		for _, c := range m.Found(v.Name) { // Restored masters may lack the transfer that should have set an earlier copy aside.
+			if v.Data.ID != "" && c.Data.ID == v.Data.ID && c.Data.Generation < v.Data.Generation && !v.Place().Is(c.At) {
+				m.Transfers.Delete(m.store.Now, v.Name, c.At, c.Data.ID, last)
+			}
+		}
 		message += fmt.Sprintf("; `mezzo volumes undelete %s` brings it back until %s", v.Name, d.Expires.UTC().Format(time.DateOnly))
 	}
 	m.store.ForgetVolume(v)
