@@ -150,7 +150,8 @@ func (f *file) isUnrelated(before, after address) bool {
 	// A service gets the anonymous volumes that it had under that name.
 	hadName := func(y *layout) bool { return y.title() == after.title() }
 	returns := after.kind == anonymousKind && slices.ContainsFunc(f.w.ledger.layouts, hadName)
-	return renamed && (returns || remounted || otherVolume && slices.ContainsFunc(f.w.ledger.lineages, hasData))
+	otherData := otherVolume && slices.ContainsFunc(f.w.ledger.lineages, hasData)
+	return renamed && (returns || remounted || otherData)
 }
 
 // submission is one `mezzo up` of an edited file.

@@ -23,6 +23,9 @@ type firstWrite struct {
 	givenUp bool // a user has agreed to do without the write
 }
 
+// isPromised reports whether the cluster answers for the write, also without a report of it.
+func (f firstWrite) isPromised() bool { return f.saved && !f.givenUp }
+
 // writeLate makes the programs that start from now on wait for up to a duration before their first write to an anonymous volume.
 func writeLate(w *world, a arguments) { w.ledger.firstWriteWithin = a.duration(0) }
 
@@ -85,7 +88,8 @@ func (m *machine) seeAll() {
 func (l *ledger) expectUnreported(c *container) {
 	y, seat := l.seatOf(c)
 	one := c.content().lineage()
-	if c.first.saved && !c.first.givenUp && !y.global && one != nil && one.founder == c.task && y.expected(seat, l.w.elapsed) == nil {
+	founded := one != nil && one.founder == c.task
+	if c.first.isPromised() && founded && !y.global && y.expected(seat, l.w.elapsed) == nil {
 		y.seats[seat] = one
 	}
 }
