@@ -259,9 +259,6 @@ func (m *Mover) Commit(t *transfer.Transfer) {
 		}
 		m.store.Inventory.Drop(t.To, item.Name)
 		v := volume.Bind(m.store, item.Name, t.To, t.Data(item))
-		if t.Kind == api.Move && !m.store.NeededOnMachine(v) {
-			v.Edit().Machine = false
-		}
 		if t.Kind == api.Return {
 			m.volumes.Undeleted(v, item.Snapshot)
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
 	"mezzo/internal/sorted"
 )
 
@@ -182,6 +183,13 @@ func (st *Store) NeededOnMachine(v *Volume) (needed bool) {
 	}
 	st.EachService(func(s *Service) { needed = needed || s.Current.Spec.Global && mounts(s.Claims()) })
 	return needed || slices.ContainsFunc(st.DownClaims(v.Project), mounts)
+}
+
+// LeavesMachine reports whether a volume no longer belongs to its machine once its data is at a place. A new disk at the same address
+// is the same machine.
+func (st *Store) LeavesMachine(v *Volume, to volumes.Place) bool {
+	stays := v.Agent == "" || sameAddress(v.Place(), to) || st.Cluster.Same(v.Place(), to)
+	return !stays && !st.NeededOnMachine(v)
 }
 
 // numberOf returns Claim.Replica of the row that leads to a volume.

@@ -147,6 +147,9 @@ func Bind(store *state.Store, name string, at volumes.Place, data volumes.Identi
 		e := api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: fmt.Sprintf("%s is on %s", v.Title(), at.Host)}
 		store.Report(store.AboutVolumes(e, name))
 	}
+	if store.LeavesMachine(v, at) {
+		r.Machine = false
+	}
 	v.NoteMove(at)
 	v.ClearUnreported()
 	r.Location = state.Location{Touched: true}
