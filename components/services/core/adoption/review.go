@@ -118,6 +118,9 @@ func reviewVolume(store *state.Store, name string, inventory Inventory, final bo
 		}
 		slices.Sort(copies)
 		message = volume.WhichCopy(name, copies)
+		if v.Machine && v.Agent != "" { // It stays that machine's until a user has chosen.
+			places[0] = v.Place()
+		}
 	}
 	c, reported := store.Inventory.Live(name, places[0])
 	otherData := reported && data.ID != "" && c.Data.ID != data.ID

@@ -272,7 +272,7 @@ func RecordFile(store *state.Store, sub *api.Submission) {
 			next.Owned = false
 		}
 		if mounted {
-			next.Machine, next.Mounted = v.Machine && row.Global, ""
+			next.Machine, next.Mounted = v.Machine && (row.Global || store.MountedByGlobal(v)), ""
 		}
 		if mounted && row.Name != v.Name {
 			next.Mounted = row.Name

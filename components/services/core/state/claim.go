@@ -173,16 +173,21 @@ func (st *Store) DownMates(v *Volume) (names []string) {
 
 // NeededOnMachine reports whether a volume belongs to its machine, and a global service mounts it, also one that is down. After
 // --leave-data it is false, although a rollback could still return to the volume.
-func (st *Store) NeededOnMachine(v *Volume) (needed bool) {
-	if !v.Machine || len(v.Services) > 0 {
-		return v.Machine
-	}
+func (st *Store) NeededOnMachine(v *Volume) bool {
+	return v.Machine && (len(v.Services) > 0 || st.MountedByGlobal(v))
+}
+
+// MountedByGlobal reports whether a global service of any project mounts a volume, also one that is down.
+func (st *Store) MountedByGlobal(v *Volume) (mounted bool) {
 	mounts := func(c *Claims) bool {
 		_, mounted := c.numberOf(v)
 		return c.Global && mounted
 	}
-	st.EachService(func(s *Service) { needed = needed || s.Current.Spec.Global && mounts(s.Claims()) })
-	return needed || slices.ContainsFunc(st.DownClaims(v.Project), mounts)
+	st.EachService(func(s *Service) { mounted = mounted || s.Current.Spec.Global && mounts(s.Claims()) })
+	for project := range st.downClaims {
+		mounted = mounted || slices.ContainsFunc(st.DownClaims(project), mounts)
+	}
+	return mounted
 }
 
 // LeavesMachine reports whether a volume no longer belongs to its machine once its data is at a place. A new disk at the same address

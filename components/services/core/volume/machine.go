@@ -150,6 +150,23 @@ func (x *Machines) crowded(source string) *state.Node {
 	return found.crowded
 }
 
+// IsOneOfSeveral reports whether the replica of a global service waits because its agent has a volume and others with that name.
+func (m *Manager) IsOneOfSeveral(v *state.Volume) (several bool) {
+	home := m.store.Cluster.Home(v)
+	if home == nil || len(v.Services) > 0 {
+		return false
+	}
+	m.store.EachService(func(s *state.Service) {
+		for _, source := range s.Current.Own {
+			fits := func(name string) bool { return spec.SlotOf(source, name) > 0 }
+			if s.Current.Spec.Global && slices.ContainsFunc(v.Names(), fits) {
+				several = several || len(m.Machines(s).NumbersOn(source, home)) > 1
+			}
+		}
+	})
+	return several
+}
+
 // hasVolume reports whether a slot has the number of a volume on its agent. A user can move one away while no version mounts it.
 func hasVolume(sl *state.Slot, source string, n *state.Node) bool {
 	number := sl.Numbers[source]
