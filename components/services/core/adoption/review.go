@@ -118,9 +118,6 @@ func reviewVolume(store *state.Store, name string, inventory Inventory, final bo
 		}
 		slices.Sort(copies)
 		message = volume.WhichCopy(name, copies)
-		if v.Machine && v.Agent != "" { // It stays that machine's until a user has chosen.
-			places[0] = v.Place()
-		}
 	}
 	c, reported := store.Inventory.Live(name, places[0])
 	otherData := reported && data.ID != "" && c.Data.ID != data.ID
@@ -132,7 +129,11 @@ func reviewVolume(store *state.Store, name string, inventory Inventory, final bo
 		data = volumes.Identity{} // The agent reports it after the pause.
 	}
 	if final {
-		v = volume.Bind(store, name, places[0], data)
+		at := places[0]
+		if copies != nil && v.Machine && v.Agent != "" { // It stays that machine's until a user has chosen.
+			at = v.Place()
+		}
+		v = volume.Bind(store, name, at, data)
 		v.Edit().Copies = copies
 	}
 	return message

@@ -236,15 +236,17 @@ func RecordFile(store *state.Store, sub *api.Submission) {
 	for _, v := range project.Volumes {
 		declared[v.Name] = v
 	}
-	rows := map[*state.Volume]state.Claim{}
+	rows, written := map[*state.Volume]state.Claim{}, map[*state.Volume]bool{}
 	for _, s := range cmp.Or(store.Projects[project.Name], &state.Project{}).Sorted() {
 		if s.Removed {
 			continue
 		}
 		for _, row := range store.Expand(s.Claims()) {
-			if v := store.Lookup(row.Name); v != nil && (project.Service(s.Name) != nil || rows[v].Claims == nil) {
+			v := store.Lookup(row.Name)
+			if v != nil && (project.Service(s.Name) != nil || rows[v].Claims == nil) {
 				rows[v] = row
 			}
+			written[v] = written[v] || !row.Mount.ReadOnly
 		}
 	}
 	down := map[*state.Volume]bool{}
@@ -272,7 +274,7 @@ func RecordFile(store *state.Store, sub *api.Submission) {
 			next.Owned = false
 		}
 		if mounted {
-			next.Machine, next.Mounted = v.Machine && (row.Global || store.MountedByGlobal(v)), ""
+			next.Machine, next.Mounted = v.Machine && (row.Global || staysWithMachine(store, v, written[v])), ""
 		}
 		if mounted && row.Name != v.Name {
 			next.Mounted = row.Name
@@ -282,6 +284,13 @@ func RecordFile(store *state.Store, sub *api.Submission) {
 			*v.Edit() = next
 		}
 	}
+}
+
+// staysWithMachine reports whether a volume still belongs to its machine although a service that is not global mounts it. A writer
+// takes it over from a global service that is down.
+func staysWithMachine(store *state.Store, v *state.Volume, written bool) bool {
+	up, down := store.MountedByGlobal(v)
+	return up || down && !written
 }
 
 // Scale is like Compare and Finish for a service that only gets another number of replicas. Call it before that change is added.

@@ -213,7 +213,7 @@ func (g *group) whyBound(t *transfer.Transfer, n *state.Node) string {
 	}
 	for _, v := range g.members {
 		switch needed := g.store.NeededOnMachine(v); {
-		case needed && t.Kind == api.Move && g.volumes.IsOneOfSeveral(v):
+		case needed && t.Kind == api.Move && t.Fixed && g.volumes.MayBelongOn(v, n):
 		case needed:
 			return fmt.Sprintf("it belongs to the replica of a global service on %s; `mezzo volumes restore --as` makes a copy elsewhere", v.Host)
 		case v.Machine && t.Kind == api.Recover:

@@ -174,20 +174,28 @@ func (st *Store) DownMates(v *Volume) (names []string) {
 // NeededOnMachine reports whether a volume belongs to its machine, and a global service mounts it, also one that is down. After
 // --leave-data it is false, although a rollback could still return to the volume.
 func (st *Store) NeededOnMachine(v *Volume) bool {
-	return v.Machine && (len(v.Services) > 0 || st.MountedByGlobal(v))
+	if !v.Machine || len(v.Services) > 0 {
+		return v.Machine
+	}
+	up, down := st.MountedByGlobal(v)
+	return up || down
 }
 
-// MountedByGlobal reports whether a global service of any project mounts a volume, also one that is down.
-func (st *Store) MountedByGlobal(v *Volume) (mounted bool) {
+// MountedByGlobal reports whether global services of any project mount a volume: some that are up, and some that are or go down.
+func (st *Store) MountedByGlobal(v *Volume) (up, down bool) {
 	mounts := func(c *Claims) bool {
 		_, mounted := c.numberOf(v)
 		return c.Global && mounted
 	}
-	st.EachService(func(s *Service) { mounted = mounted || s.Current.Spec.Global && mounts(s.Claims()) })
+	st.EachService(func(s *Service) {
+		if s.Current.Spec.Global && mounts(s.Claims()) {
+			up, down = up || !s.Removed, down || s.Removed && !s.Unclaimed
+		}
+	})
 	for project := range st.downClaims {
-		mounted = mounted || slices.ContainsFunc(st.DownClaims(project), mounts)
+		down = down || slices.ContainsFunc(st.DownClaims(project), mounts)
 	}
-	return mounted
+	return up, down
 }
 
 // LeavesMachine reports whether a volume no longer belongs to its machine once its data is at a place. A new disk at the same address

@@ -150,21 +150,23 @@ func (x *Machines) crowded(source string) *state.Node {
 	return found.crowded
 }
 
-// IsOneOfSeveral reports whether the replica of a global service waits because its agent has a volume and others with that name.
-func (m *Manager) IsOneOfSeveral(v *state.Volume) (several bool) {
+// MayBelongOn reports whether a volume could be that of another agent, which may be nil. That agent has none with its name, and the
+// replica of a global service waits because the volume's own agent has several.
+func (m *Manager) MayBelongOn(v *state.Volume, other *state.Node) (may bool) {
 	home := m.store.Cluster.Home(v)
-	if home == nil || len(v.Services) > 0 {
+	if home == nil || other == nil || len(v.Services) > 0 {
 		return false
 	}
 	m.store.EachService(func(s *state.Service) {
 		for _, source := range s.Current.Own {
 			fits := func(name string) bool { return spec.SlotOf(source, name) > 0 }
 			if s.Current.Spec.Global && slices.ContainsFunc(v.Names(), fits) {
-				several = several || len(m.Machines(s).NumbersOn(source, home)) > 1
+				x := m.Machines(s)
+				may = may || len(x.NumbersOn(source, home)) > 1 && len(x.NumbersOn(source, other)) == 0
 			}
 		}
 	})
-	return several
+	return may
 }
 
 // hasVolume reports whether a slot has the number of a volume on its agent. A user can move one away while no version mounts it.
