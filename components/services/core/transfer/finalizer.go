@@ -144,10 +144,10 @@ func (tr *Tracker) Retires(volume string, at volumes.Place) bool {
 	return slices.ContainsFunc(tr.finalizers.byVolume[volume], func(f *finalizer) bool { return f.retiresOn(at) })
 }
 
-// Deleting returns the removed volumes that an agent has yet to set aside.
-func (tr *Tracker) Deleting(at volumes.Place) (names []string) {
+// Retiring returns the volumes whose copies an agent has yet to set aside.
+func (tr *Tracker) Retiring(at volumes.Place) (names []string) {
 	for _, f := range tr.finalizers.all {
-		if f.Deletion && f.retiresOn(at) {
+		if f.retiresOn(at) {
 			names = append(names, f.Volume)
 		}
 	}

@@ -87,11 +87,12 @@ func (m *Manager) Blocks(sl *state.Slot, v *state.Version, n *state.Node) string
 	return ""
 }
 
-// awaitsDeletion reports whether an agent has yet to set aside a removed anonymous volume of the slot. A task would find that data.
+// awaitsDeletion reports whether an agent has yet to set aside a copy of a removed anonymous volume of the slot, also one that a
+// transfer has replaced before the removal. A task would find that data.
 func (m *Manager) awaitsDeletion(sl *state.Slot, n *state.Node) bool {
-	return slices.ContainsFunc(m.Transfers.Deleting(n.Place()), func(name string) bool {
+	return slices.ContainsFunc(m.Transfers.Retiring(n.Place()), func(name string) bool {
 		stem, number := spec.AnonymousOwner(name)
-		return stem == sl.Service.Stem && number == sl.Number
+		return stem == sl.Service.Stem && number == sl.Number && !m.store.HasVolume(name)
 	})
 }
 
