@@ -71,11 +71,18 @@ func (s Set) Everywhere(t *testing.T, script string) []string {
 	return outputs
 }
 
-// Until calls check until it succeeds. It pauses between attempts, because they take CPU time from the machines.
+// Until calls check until it succeeds.
 func (s Set) Until(t *testing.T, what string, check func() error) {
 	t.Helper()
-	deadline := time.Now().Add(s.ScaleTimeout(patience))
-	for attempts := time.Tick(3 * time.Second); ; <-attempts {
+	s.UntilWithin(t, patience, what, check)
+}
+
+// UntilWithin is Until with another limit on real hardware. Attempts take CPU time from the machines, so a slow one is followed by
+// a longer pause.
+func (s Set) UntilWithin(t *testing.T, limit time.Duration, what string, check func() error) {
+	t.Helper()
+	for deadline := time.Now().Add(s.ScaleTimeout(limit)); ; {
+		began := time.Now()
 		err := check()
 		if err == nil {
 			return
@@ -83,6 +90,8 @@ func (s Set) Until(t *testing.T, what string, check func() error) {
 		if time.Now().After(deadline) {
 			t.Fatalf("waiting until %s: %v", what, err)
 		}
+		took := time.Since(began)
+		<-time.After(max(3*time.Second-took, min(2*took, 30*time.Second)))
 	}
 }
 

@@ -82,6 +82,9 @@ volumes:
   data:
 `
 
+// importTime limits the first start of an image. Three emulated machines on two cores need seven minutes for nginx.
+const importTime = 6 * time.Minute
+
 // TestRebootInTurn reboots one machine after the other under an application. PostgreSQL must shut down cleanly and keep each
 // committed row. The other machines must answer each request for the replicas of nginx; that part needs three machines.
 func TestRebootInTurn(t *testing.T) {
@@ -90,15 +93,18 @@ func TestRebootInTurn(t *testing.T) {
 		url := s.serve(t, strings.TrimPrefix(apps.Image(t, app), "file://"))
 		s.Everywhere(t, fmt.Sprintf("f=/srv/%s.tar; test -e $f || { curl -fsS -o $f.part %s; mv $f.part $f; }", app, url))
 	}
-	// Three emulated machines can't import both images at once in the time for one wait.
+	// The machines import one image at a time, because three emulated ones may share two cores.
 	compose := fmt.Sprintf(rebootShop, len(s.Nodes))
 	onlyWeb, _, _ := strings.Cut(compose, "  db:\n")
 	s.up(t, "shop", onlyWeb)
-	s.await(t, s.n1, "mezzo services | tee /dev/stderr | grep -q 'shop/web .*healthy'")
+	s.UntilWithin(t, importTime, "nginx runs everywhere", func() error {
+		_, err := s.Output(t.Context(), s.n1, "mezzo services | tee /dev/stderr | grep -q 'shop/web .*healthy'")
+		return err
+	})
 	s.Write(t, s.n1, "/root/shop/compose.yaml", "name: shop\n"+compose)
 	s.Sh(t, s.n1, "mezzo up -d -f /root/shop/compose.yaml")
 	db := &writer{site: s}
-	db.awaitCommit(t)
+	s.UntilWithin(t, importTime, "PostgreSQL commits its first row", db.commit)
 	s.awaitShop(t)
 	ctx, stopWriting := context.WithCancel(t.Context())
 	var writing sync.WaitGroup
