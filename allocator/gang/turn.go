@@ -13,8 +13,8 @@ import (
 //
 //   - A gang stalls if its shortfall has not shrunk by minProgress within its patience, which is Patience at first. It then yields: roles
 //     below their fair share get what it holds, and another gang may take its turn.
-//   - It tries again, with twice the patience, once it would fit beside the tasks that are older than the stall. So its patience
-//     outlasts tasks that do end, and does not grow behind one that never ends.
+//   - It tries again, with twice the patience, once it would fit beside the tasks that are older than the stall, except backfill.
+//     So its patience outlasts tasks that do end, and does not grow behind one that never ends.
 //   - A turn ends when it has kept the whole cluster idle for turnFactor times the patience. The gang then stalls too. While it
 //     yields, the first patience applies: a patience that doubles at each stall would always stay ahead of the idle time.
 //   - After any turn the account cools down: cooldownFactor times as long as the turn has kept the whole cluster idle. Half of the

@@ -100,7 +100,11 @@ func (g *gangTracker) TasksOn(id ids.AgentID) (endless resources.Resources, vaca
 
 // LaunchedBefore implements allocator.Workload.
 func (g *gangTracker) LaunchedBefore(id ids.AgentID, t time.Time) (resources.Resources, int) {
-	return g.c.agents[id].work.LaunchedBefore(t)
+	backfill := map[*v1.Task]bool{}
+	for _, f := range g.backfillTasks[id] {
+		backfill[f.task.Info] = true
+	}
+	return g.c.agents[id].work.LaunchedBefore(t, backfill)
 }
 
 // gapsAnswered reports whether no gap offer is outstanding.
