@@ -223,6 +223,15 @@ func (s *site) safeFor(d *deployment, c *core.Core) *deployment {
 	return base
 }
 
+// mayHaveStarted reports whether d is safe only because the image of its migration or its store is missing, and has met a fault. A
+// fault can hide how a launch has ended, and the masters then count it as a start.
+func (d *deployment) mayHaveStarted(w *world) bool {
+	if d.safe == nil || w.isCalm() {
+		return false
+	}
+	return d.builds[migrationName] != d.safe.builds[migrationName] || d.builds[storeName] != d.safe.builds[storeName]
+}
+
 func hasBad(builds map[string]*build) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(builds)), (*build).isBad)
 }
@@ -375,6 +384,7 @@ func (s *site) whyUnsettled(t *tenant, healed time.Duration) string {
 	case why != "", current == nil, s.amended > newest.serial:
 		return why
 	case healed-newest.at > 5*time.Minute: // A late crash may come after the ten minutes in which it counts.
+	case current == newest && newest.mayHaveStarted(s.w):
 	case hasBad(newest.builds) && newest.safe != nil && current != newest.safe:
 		return fmt.Sprintf("release %d is bad and has changed no data, but release %d is current and has %s",
 			s.newest, p.Release.Number, p.Release.Outcome)
