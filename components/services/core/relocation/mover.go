@@ -133,7 +133,11 @@ func (m *Mover) Locate(p volumes.Place) (volumes.Place, transfer.Presence) {
 	case n.State == state.Away || n.Verdict == state.Suspect:
 		return p, transfer.Silent
 	}
-	return volumes.Place{Agent: n.ID, Disk: n.Disk, Host: n.Host, Port: cmp.Or(n.Port, p.Port)}, transfer.Connected
+	disk := n.Disk
+	if !n.Listed { // A new leader may know the agent only from an offer or a status, which don't name the disk.
+		disk = p.Disk
+	}
+	return volumes.Place{Agent: n.ID, Disk: disk, Host: n.Host, Port: cmp.Or(n.Port, p.Port)}, transfer.Connected
 }
 
 func (m *Mover) Damaged(volume, snapshot, why string) {
