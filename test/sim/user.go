@@ -141,12 +141,12 @@ func (u *user) change(name string, verb api.Verb, after *spec.Service, apply fun
 	u.add(r)
 }
 
-// noteReturn excuses the services that go back with a release that has just failed because of a crash. That includes those of
-// later submissions, if the release had no result yet.
+// noteReturn excuses the services that go back with a release that has just failed because of a crash, or of a fault that
+// outlasts a rollout's deadline. That includes those of later submissions, if the release had no result yet.
 func (u *user) noteReturn(c *core.Core) {
 	all := c.Releases(project)
 	i := slices.IndexFunc(all, func(r api.Release) bool { return r.Outcome == api.RolledBack && !r.Failure.Time.Before(u.w.now) })
-	if i < 0 || !u.crashed[all[i].Failure.Service] {
+	if i < 0 || !u.crashed[all[i].Failure.Service] && !slices.ContainsFunc(u.w.story.Steps, outlastsDeadline) {
 		return
 	}
 	for _, r := range all {
@@ -157,6 +157,12 @@ func (u *user) noteReturn(c *core.Core) {
 			}
 		}
 	}
+}
+
+// outlastsDeadline reports whether a step is a fault that lasts as long as a rollout may take.
+func outlastsDeadline(s Step) bool {
+	lasts, _ := time.ParseDuration(s[len(s)-1]) // 0 if it has no duration
+	return s[0] != "wait" && lasts >= spec.DefaultDeadline.D()
 }
 
 // checkSaved checks that a team's core in a new leader has all that was acknowledged.
