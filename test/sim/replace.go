@@ -108,7 +108,7 @@ func (r *replacement) recover(c *core.Core) (err error) {
 	for _, id := range r.agents {
 		err = errors.Join(err, r.recoverAgent(c, id))
 	}
-	if r.removeAt--; r.removeAt <= 0 && w.user.replacing == r {
+	if r.removeAt--; r.removeAt <= 0 && w.user.replacing == r && w.log.leader != nil { // A deposed leader may still answer.
 		w.log.leader.step(mastercore.MarkAgentGone{Agent: ids.AgentID(r.agents[len(r.agents)-1])}, func(error) {
 			if w.user.replacing == r {
 				w.user.replacing = nil
