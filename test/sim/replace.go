@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -79,6 +80,9 @@ func replaceMachine(w *world, a arguments) {
 	})
 }
 
+// advisedRestore matches the command that a recovery advises if it can't tell which snapshot is right.
+var advisedRestore = regexp.MustCompile("`mezzo volumes restore (\\S+) --snapshot (\\S+) --replace`")
+
 // recoverAgent runs `mezzo recover`, and follows its advice.
 func (r *replacement) recoverAgent(c *core.Core, id string) error {
 	w := r.w
@@ -91,6 +95,12 @@ func (r *replacement) recoverAgent(c *core.Core, id string) error {
 	}
 	for _, t := range plan.Transfers {
 		w.logf("user: the recovery of %s is %s: %s", t.Volumes[0].Name, t.Phase, t.Message)
+		if advice := advisedRestore.FindStringSubmatch(t.Message); advice != nil && r.removeAt <= 0 {
+			restore := api.TransferRequest{Kind: api.Restore, Volume: advice[1], Snapshot: advice[2], Replace: true}
+			restored, refusal := c.StartTransfers(w.now, restore, author.Name, anyVolume)
+			w.ledger.planned(restored.Transfers, true /* chosenByUser */)
+			err = errors.Join(err, refusal)
+		}
 		if r.removeAt <= 0 && strings.Contains(t.Message, "no service needs the data") && !r.removed[t.Volumes[0].Name] {
 			r.removed[t.Volumes[0].Name] = true
 			removeVolume(w, arguments{w, Step{"remove", t.Volumes[0].Name, "force"}})
