@@ -31,9 +31,9 @@ import (
 type Workload interface {
 	// TasksOn returns the resources of the endless tasks, of those that have ended and will be replaced, and of gap offers and backfill.
 	TasksOn(ids.AgentID) (endless resources.Resources, vacant, backfill resources.Quantities)
-	// LaunchedBefore returns the resources of the tasks that are older than a time, and how many tasks it has looked at. Endless tasks
-	// don't count, and neither does backfill, which ends soon or can be preempted.
-	LaunchedBefore(ids.AgentID, time.Time) (resources.Resources, int)
+	// LaunchedBefore returns the resources of the tasks that are older than a time and not endless, the part of these that is backfill,
+	// and how many tasks it has looked at.
+	LaunchedBefore(ids.AgentID, time.Time) (older resources.Resources, backfill resources.Quantities, tasks int)
 }
 
 // GangScheduler makes all-or-nothing offers. Its caller runs cycles through it.

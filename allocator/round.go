@@ -167,13 +167,14 @@ func (r *round) judge(w *waiter) []gang.Site {
 }
 
 // avoidOlder returns a copy of the sites without the room of the tasks that are older than the stall of w, and the part of these tasks
-// that its role has. Both are nil if w has never stalled.
+// that its role has. Both are nil if w has never stalled. Backfill takes no room, because w can preempt it or wait for it. But it counts
+// for the role, because w preempts nothing just to get its quota.
 func (r *round) avoidOlder(w *waiter, sites []gang.Site) (around []gang.Site, own resources.Quantities) {
 	for i := 0; i < len(sites) && !w.Stalled.IsZero(); i++ {
-		older, tasks := r.tasks.LaunchedBefore(r.agents[i].ID, w.Stalled)
+		older, backfill, tasks := r.tasks.LaunchedBefore(r.agents[i].ID, w.Stalled)
 		r.a.work += tasks * partWork
 		around, own = append(around, sites[i]), own.Add(reclaim.Amount(older.AllocatedTo(w.Role)))
-		around[i].Room = sites[i].Room.Minus(reclaim.Amount(older))
+		around[i].Room = sites[i].Room.Minus(reclaim.Amount(older).Minus(backfill))
 	}
 	return around, own
 }

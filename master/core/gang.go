@@ -99,12 +99,15 @@ func (g *gangTracker) TasksOn(id ids.AgentID) (endless resources.Resources, vaca
 }
 
 // LaunchedBefore implements allocator.Workload.
-func (g *gangTracker) LaunchedBefore(id ids.AgentID, t time.Time) (resources.Resources, int) {
-	backfill := map[*v1.Task]bool{}
+func (g *gangTracker) LaunchedBefore(id ids.AgentID, t time.Time) (older resources.Resources, backfill resources.Quantities, tasks int) {
+	work := &g.c.agents[id].work
 	for _, f := range g.backfillTasks[id] {
-		backfill[f.task.Info] = true
+		if work.IsLive(f.task) && !f.task.Launched.After(t) {
+			backfill = backfill.Add(reclaim.Amount(f.task.Resources))
+		}
 	}
-	return g.c.agents[id].work.LaunchedBefore(t, backfill)
+	older, tasks = work.LaunchedBefore(t)
+	return older, backfill, tasks
 }
 
 // gapsAnswered reports whether no gap offer is outstanding.

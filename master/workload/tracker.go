@@ -187,12 +187,12 @@ func (a *Agent) Used() resources.Resources { return a.used.Resources() }
 // Endless returns the part of Used that belongs to tasks with the label labels.Endless.
 func (a *Agent) Endless() resources.Resources { return a.endless.Resources() }
 
-// LaunchedBefore returns the resources of the executors and live tasks that are older than a time, without endless tasks and those
-// whose Info is in except. It also returns how many it has looked at.
-func (a *Agent) LaunchedBefore(at time.Time, except map[*v1.Task]bool) (resources.Resources, int) {
+// LaunchedBefore returns the resources of the executors and live tasks that are older than a time, without endless tasks. It also returns
+// how many it has looked at.
+func (a *Agent) LaunchedBefore(at time.Time) (resources.Resources, int) {
 	var sum resources.Tally
 	for _, t := range a.tasks { // The order does not affect the sum.
-		if t.Live() && !t.Launched.After(at) && !except[t.Info] && !labels.IsTrue(t.Info.GetLabels(), labels.Endless) {
+		if t.Live() && !t.Launched.After(at) && !labels.IsTrue(t.Info.GetLabels(), labels.Endless) {
 			sum.Add(t.Resources)
 		}
 	}

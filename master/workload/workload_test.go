@@ -332,7 +332,7 @@ func TestOldExecutorIsInTheWay(t *testing.T) {
 	young := &workload.Executor{ID: "young", Framework: "f", Agent: "a", Resources: resources.MustParse("cpus:2")}
 	young.Launched = now.Add(time.Second)
 	tracker.AddExecutor(young)
-	if got, _ := a.LaunchedBefore(now, nil); got.String() != "cpus:1" {
+	if got, _ := a.LaunchedBefore(now); got.String() != "cpus:1" {
 		t.Errorf("got %q, want the CPU of the old executor", got)
 	}
 }
