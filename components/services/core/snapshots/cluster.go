@@ -58,6 +58,7 @@ type Agent struct {
 	Accepts   bool  // it is active, and no drain or maintenance is near
 	Inactive  bool  // it is deactivated, sick or disconnected, as it is during its restart; Accepts is then false
 	Drained   bool  // a user drains it, so the snapshots that it stores leave
+	Unlisted  bool  // the master's list has not had it yet, so Place lacks its disk
 	DiskBytes int64 // that are not reserved for others
 }
 

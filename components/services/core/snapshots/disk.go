@@ -29,7 +29,7 @@ func (s *syncPass) followDisks(cat *catalog) {
 	}
 	for _, r := range cat.Repositories {
 		a := s.answering(r.Store)
-		if a == nil || a.Store() == r.Store {
+		if a == nil || a.Unlisted || a.Store() == r.Store {
 			continue
 		}
 		if other := cat.repository(keyOf(a.Store())); other != nil && other != r { // Release 0.1.0 has left its disk unknown.

@@ -23,7 +23,8 @@ import (
 //
 //	volume NAME… [on=AGENT] [+empty] [+starting] [+new] [project=P] [data=ID|none] | rm VOLUME | together VOLUME… | hooks N
 //	install VOLUME [SNAPSHOT|VOLUME@GENERATION|moved] | identify VOLUME ID | found BUCKET VOLUME… [+again] | unlisted
-//	agent ID… [+silent] [+inactive] [+closed] [+drained] [+emptied] [host=H] [port=N] [zone=Z] [disk=GIB] [id=DISK]   adds or replaces them
+//	agent ID… [+silent] [+inactive] [+closed] [+drained] [+emptied] [+unlisted] [host=H] [port=N] [zone=Z] [disk=GIB] [id=DISK]
+//	                                                 adds or replaces them
 //	gone ID | stored ID…                             the master no longer lists an agent; what a drain of some would do
 //	protect, unprotect, reset VOLUME…|+all [every=D] [keep=K] [pause=D] | snapshot, scan VOLUME [host=H] [id=ID]
 //	verify, remove VOLUME [ID…] [+all] [+force]
@@ -96,7 +97,7 @@ func (w *world) changeWorld(l line) {
 				Place: volumes.Place{Agent: id, Disk: l.options["id"], Host: cmp.Or(l.options["host"], id), Port: int32(number(l.options["port"]))},
 				Zone:  l.options["zone"], DiskBytes: int64(number(l.options["disk"])) << 30,
 				Answers: !l.has("silent"), Open: !l.has("closed"), Inactive: l.has("inactive"), Drained: l.has("emptied"),
-				Accepts: !l.has("drained") && !l.has("emptied") && !l.has("inactive"),
+				Accepts: !l.has("drained") && !l.has("emptied") && !l.has("inactive"), Unlisted: l.has("unlisted"),
 			}
 		}
 		w.c.Changed()

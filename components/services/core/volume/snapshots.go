@@ -119,7 +119,7 @@ func SnapshotFacts(store *state.Store) (f snapshots.Facts) {
 			f.Agents = append(f.Agents, snapshots.Agent{
 				Place: n.Place(), Zone: n.Zone, Answers: n.Verdict == state.Present,
 				Open: !n.Closed, Accepts: n.State == state.Active && !n.Leaving(store.Now), DiskBytes: n.DiskMB << 20,
-				Inactive: n.State == state.Inactive, Drained: n.State == state.Draining,
+				Inactive: n.State == state.Inactive, Drained: n.State == state.Draining, Unlisted: !n.Listed,
 			})
 		}
 	}
