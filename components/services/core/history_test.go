@@ -40,6 +40,7 @@ import (
 //	lose_unseen HOST                                 its updates don't arrive, but the master has not noticed
 //	suspect HOST [lost] | answer HOST                the master suspects it, and may think it lost; it speaks again
 //	await HOST                                       likewise, and a new leader says nothing about its tasks
+//	join HOST | list HOST                            a new agent sends offers; the list of agents has it too
 //	backup | restore [OUTAGE] | resume | use VOLUME HOST [force] | copy VOLUME HOST
 //	lose_resize                                      the next one does not reach its agent
 //	lend HOST cpus=N mem=N                           the agent has these revocable resources too
@@ -237,6 +238,12 @@ func (w *world) play(line []string) {
 		for _, host := range words {
 			w.addAgent(host, options["zone"], must(strconv.Atoi(cmp.Or(options["cpus"], "4"))), must(strconv.Atoi(cmp.Or(options["mem"], "8192"))))
 		}
+	case "join":
+		w.unlisted = first
+		w.addAgent(first, "", 4, 8192)
+	case "list":
+		w.unlisted = ""
+		w.listAgents()
 	case "up", "notes":
 		sub := api.Submission{Prune: slices.Contains(args[:min(2, len(args))], "prune"), Project: spec.Project{Name: options["project"]}}
 		sub.Keep, sub.Data = strings.Fields(options["keep"]), parseChoice(options["data"])

@@ -110,7 +110,7 @@ func (m *machine) diskID() string {
 }
 
 func (m *machine) place() volumes.Place {
-	return volumes.Place{Agent: m.id, Disk: m.diskID(), Host: m.host}
+	return volumes.Place{Agent: m.id, Disk: m.diskID(), Host: m.host, Port: 5051}
 }
 
 // identity returns that of a copy. As a real agent does, the machine gives an ID to one that lacks it.

@@ -40,14 +40,6 @@ type vault struct {
 func storeName(s volumes.Store) string          { return cmp.Or(s.S3, s.Host) }
 func repositoryKey(r volumes.Repository) string { return storeName(r.Store) + "/" + r.Volume }
 
-// portOf returns the port that the master lists for an agent. Only stores need one.
-func (v *vault) portOf() *int32 {
-	if v == nil {
-		return nil
-	}
-	return new(int32(5051))
-}
-
 // addLines puts the policies of volumes into a project.
 func (v *vault) addLines(p *spec.Project) {
 	for i := 0; v != nil && i < len(p.Volumes); i++ {

@@ -57,6 +57,7 @@ type world struct {
 	traced   []string // see the verb "trace"
 	registry registry
 	disks    disks
+	unlisted string // the host that the list of agents lacks
 
 	agents  []*machine
 	tasks   []*process // those that have not ended
@@ -247,6 +248,9 @@ func (w *world) listAgents() {
 func (w *world) agentList() *master.Response_GetAgents {
 	list := &master.Response_GetAgents{}
 	for _, m := range w.agents {
+		if m.host == w.unlisted {
+			continue
+		}
 		id := &v1.AgentID{Value: proto.String(m.id)}
 		if m.verdict != state.Present {
 			list.SuspectAgents = append(list.SuspectAgents, &master.Response_GetAgents_SuspectAgent{
@@ -262,7 +266,7 @@ func (w *world) agentList() *master.Response_GetAgents {
 			continue
 		}
 		a := &master.Response_GetAgents_Agent{
-			AgentInfo: &v1.AgentInfo{Id: id, Hostname: &m.host, Port: w.vault.portOf(), Attributes: m.attributes()}, Active: new(!m.lost),
+			AgentInfo: &v1.AgentInfo{Id: id, Hostname: &m.host, Port: new(int32(5051)), Attributes: m.attributes()}, Active: new(!m.lost),
 			TotalResources: resourcesOf(m.total), AllocatedResources: resourcesOf(m.total.Minus(w.free(m))),
 			Unavailability: m.unavailability(), DiskId: new(m.diskID()),
 		}

@@ -98,6 +98,11 @@ func (m *Mover) Prove(t *transfer.Transfer) (to volumes.Place, why string) {
 	if why != "" {
 		return to, why
 	}
+	// An offer does not name the disk, which the volume must get with its new place.
+	if targets = slices.DeleteFunc(targets, func(n *state.Node) bool { return !n.Listed }); len(targets) == 0 {
+		a.asked = time.Time{}
+		return to, ""
+	}
 	needs := g.needs()
 	choose := func(n *state.Node) (volumes.Place, string) {
 		a.asked = time.Time{}
