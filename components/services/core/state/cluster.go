@@ -61,7 +61,7 @@ type Node struct {
 	presence
 	silence silence // tells when the leases of its tasks end
 	Port    int32   // of its HTTP API
-	Disk    string  // see volumes.Place; it identifies the agent across IDs, and is empty until the master lists the agent
+	Disk    string  // see volumes.Place; it identifies the agent across IDs. Until Listed is set, it may be missing
 	Listed  bool    // the master's list of agents has had it, so Disk is known
 	State   NodeState
 	drained bool                 // the last list of agents had its drain; State may be newer

@@ -160,7 +160,9 @@ func (s *Service) loadPart(kind string, data []byte) error {
 		}
 		t.upgrade()
 		sl.upgrade(v)
-		t.attach(sl, v, s.Store.Cluster.EnsureNode(t.Agent, t.Host))
+		n := s.Store.Cluster.EnsureNode(t.Agent, t.Host)
+		n.Disk, n.Port = cmp.Or(n.Disk, t.Disk), cmp.Or(n.Port, t.Port) // The master names neither while the agent is away.
+		t.attach(sl, v, n)
 	}
 	return nil
 }
