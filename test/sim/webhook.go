@@ -231,7 +231,8 @@ func (s *watched) follow(w *world, shown api.Service, programs int) {
 	if shown.State == api.Healthy && shown.Desired > 0 && programs > 0 {
 		s.changes = w.user.changes()
 	}
-	if programs > 0 || s.changes != w.user.changes() || s.term != w.leader() || len(w.user.requests) > 0 {
+	isWanted := shown.Desired > 0 // The return to an earlier release can scale it to 0.
+	if programs > 0 || !isWanted || s.changes != w.user.changes() || s.term != w.leader() || len(w.user.requests) > 0 {
 		s.dead, s.term = 0, w.leader()
 		return
 	}
