@@ -59,7 +59,7 @@ type TaskRecord struct {
 	Unwritten bool   `json:"unwritten,omitempty"`
 	// UnwrittenVolumes is the JSON of a []labels.Volume with those others. Release 0.1.0 does not set it.
 	UnwrittenVolumes string `json:"unwritten_volumes,omitempty"`
-	// Disk and Port are those of its agent. They are saved only with Unwritten: a volume with data has them in its own record.
+	// Disk and Port are those of its agent. Only a task with Unwritten gets them: a volume with data has them in its own record.
 	Disk string `json:"disk,omitempty"`
 	Port int32  `json:"port,omitempty"`
 	// Creates is set if it writes to a volume that had no data before it.
