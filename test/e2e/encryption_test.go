@@ -90,7 +90,7 @@ func TestEncryptedCluster(t *testing.T) {
 	t.Log("a new cluster encrypts")
 	expect("wireguard", false)
 	const doctor = "mezzo doctor cluster | tr -s ' '"
-	c.awaitOutput("tunnel ok 2 paths\nmtu ok ports, tunnel\nnetwork ok encrypted", doctor)
+	c.awaitOutput("tunnel ok 2 paths\nmtu ok ports, tunnel\nnetwork ok tried from inside, encrypted", doctor)
 
 	t.Log("the doctor finds a closed port and a narrow path")
 	const wall = "nft 'add table ip wall; add chain ip wall c { type filter hook input priority 0; }; " +

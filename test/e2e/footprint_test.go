@@ -47,6 +47,7 @@ func TestFootprint(t *testing.T) {
 	if options := after["mount:"+cgroupRoot]; !strings.Contains(options, "nsdelegate") || !strings.Contains(options, "memory_recursiveprot") {
 		t.Errorf("the options of cgroup2 are %q, want those that systemd has set", options)
 	}
+	agentUnit := s.sh(t, "ps -o unit= -p $(pgrep -of '^"+installDir+"/mezzo local .*--work_dir="+s.work+" ')")
 	for name, value := range after {
 		old, existed := before[name]
 		kind, short, _ := strings.Cut(name, ":")
@@ -56,7 +57,8 @@ func TestFootprint(t *testing.T) {
 		case kind == "route" && !existed && (strings.Contains(value, "dev mz") || strings.Contains(value, "proto 109")): // mezzo's own mark
 		case kind == "unit":
 			unit, property, _ := strings.Cut(short, ":")
-			if !slices.Contains(documented, unit) || !slices.Contains(documented, property) {
+			isAgent := unit == agentUnit && property == "AllowedCPUs" // An earlier test may have had an exclusive core.
+			if !isAgent && !slices.Contains(documented, unit) || !slices.Contains(documented, property) {
 				t.Errorf("%s of %s changed from %q to %q, but the docs don't say so", property, unit, old, value)
 			}
 		case !slices.ContainsFunc(documented, func(pattern string) bool {
