@@ -327,7 +327,7 @@ func (m *Mover) Changed(t *transfer.Transfer) {
 		m.dropArrival(t)
 		m.noteGeneration(t)
 		m.markMixed(t)
-		m.forgetIdentities(t)
+		m.noteInstall(t)
 	}
 	message := ""
 	switch shown := t.Show(); {
@@ -351,14 +351,17 @@ func (m *Mover) Changed(t *transfer.Transfer) {
 	}
 }
 
-// forgetIdentities lets the agent say which data it has, if a transfer has failed while it may have replaced that.
-func (m *Mover) forgetIdentities(t *transfer.Transfer) {
-	if !t.Committed.IsZero() || !t.InPlace() || t.LastGeneration() == 0 {
-		return
-	}
+// noteInstall records the generation of a transfer that has failed while its agent may have replaced the data.
+func (m *Mover) noteInstall(t *transfer.Transfer) {
 	for _, name := range t.Names() {
-		if v := m.store.Volumes[name]; v != nil {
-			v.Edit().Data = volumes.Identity{}
+		v := m.store.Volumes[name]
+		if v == nil || !t.Committed.IsZero() {
+			continue
+		}
+		if t.InPlace() && t.State.Generation != 0 {
+			v.Edit().Unconfirmed = t.State.Generation
+		}
+		if v.Unconfirmed != 0 { // The agent may have reported it while this or a later transfer was open.
 			m.volumes.Compare(v)
 		}
 	}

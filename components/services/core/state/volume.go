@@ -88,6 +88,8 @@ type VolumeRecord struct {
 	Data volumes.Identity `json:"data,omitzero"`
 	// LastGeneration is the highest that a transfer has used for it. The next one is higher, also if the clock was wrong then.
 	LastGeneration int64 `json:"generation,omitempty"`
+	// Unconfirmed is the generation of a copy with which a failed transfer may have replaced the data on its agent, or 0.
+	Unconfirmed int64 `json:"unconfirmed,omitempty"`
 }
 
 // Volume is data that binds services to one agent. Only a user's command deletes one that an agent has created.

@@ -154,7 +154,7 @@ func Bind(store *state.Store, name string, at volumes.Place, data volumes.Identi
 	v.ClearUnreported()
 	r.Location = state.Location{Touched: true}
 	r.SetPlace(at)
-	r.Exists, r.Copies, r.Data = true, nil, data
+	r.Exists, r.Copies, r.Data, r.Unconfirmed = true, nil, data, 0
 	v.RetryUsers()
 	store.ReviveOffers()
 	return v

@@ -18,6 +18,7 @@ import (
 //	has no data                  is one of several                      asks the user
 //	has no ID, as from 0.1.0     is on its disk                         takes the copy's identity
 //	is unreported                is on its disk                         takes it
+//	has had a failed restore     is the one that this has installed     takes it
 //	has an ID                    has that ID, and a later generation    follows it: the records are from a backup
 //
 // It lists any other copy for the user, and never deletes one. It also learns the aliases that its records lack.
@@ -123,7 +124,7 @@ func (m *Manager) Compare(v *state.Volume) {
 		atHome := v.Place().Is(c.At)
 		later := c.Data.Generation > max(v.Data.Generation, v.LastGeneration)
 		switch {
-		case atHome && v.IsUnreported():
+		case atHome && v.IsUnreported(), atHome && v.Unconfirmed != 0 && c.Data.Generation == v.Unconfirmed:
 			Bind(m.store, v.Name, c.At, c.Data)
 		case atHome && v.Data.ID == "" && c.Data.Generation >= v.Data.Generation && len(v.Copies) == 0:
 			r := v.Edit()
