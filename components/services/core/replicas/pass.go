@@ -87,10 +87,14 @@ func (p *pass) versionFor(sl *state.Slot) *state.Version {
 	if p.changes(sl) {
 		return p.Current
 	}
-	if p.noReturn && sl.IsAhead() {
-		return nil
+	if !p.noReturn || !sl.IsAhead() {
+		return p.Stable()
 	}
-	return p.Stable()
+	// Only its last version is known to suit its data. Not even that one may start while a dependency can still migrate the data.
+	if last := p.Version(sl.Launched); last != nil && p.Rollout.Released() && !last.Spec.OneShot() {
+		return last
+	}
+	return nil
 }
 
 func (p *pass) wantFor(kind state.WantKind, v *state.Version, old *state.Task, move bool) state.Want {
