@@ -171,6 +171,8 @@ func (w *world) whyUnsettled(p *promise, shown api.Service, running []*container
 		replicas = len(w.machines)
 	} else if mayFail && (returned || p.restarted) { // the earlier version has its own number
 		replicas = shown.Desired
+	} else if p.returned && p.scaled != nil && shown.Desired == *p.scaled {
+		replicas = shown.Desired
 	}
 	if len(running) != replicas || shown.Ready != replicas {
 		return fmt.Sprintf("%d of %d replicas run", len(running), replicas)

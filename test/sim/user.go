@@ -48,6 +48,8 @@ type promise struct {
 	at   time.Duration // when the user last submitted it; a command does not submit it
 
 	restarted bool // a restart has followed, whose rollout hides the outcome of the one before
+	scaled    *int // the replicas of the user's last scale, which a failed release brings back; nil without one
+	returned  bool // a release has failed and gone back since the submission
 }
 
 // request is a change of the services.
@@ -133,8 +135,14 @@ func (u *user) change(name string, verb api.Verb, after *spec.Service, apply fun
 	}
 	r.acknowledged = func() {
 		p := &promise{spec: after, at: u.w.elapsed}
-		if before := u.services[name]; verb != "" {
-			p.at, p.restarted = before.at, before.restarted || verb == api.Restart
+		before := u.services[name]
+		if verb != "" {
+			p.at, p.restarted, p.returned = before.at, before.restarted || verb == api.Restart, before.returned
+		}
+		if verb == api.Scale {
+			p.scaled = new(after.Replicas)
+		} else if before != nil {
+			p.scaled = before.scaled
 		}
 		u.services[name] = p
 	}
@@ -148,6 +156,9 @@ func (u *user) noteReturn(c *core.Core) {
 	i := slices.IndexFunc(all, func(r api.Release) bool { return r.Outcome == api.RolledBack && !r.Failure.Time.Before(u.w.now) })
 	if i < 0 || !u.crashed[all[i].Failure.Service] && !slices.ContainsFunc(u.w.story.Steps, outlastsDeadline) {
 		return
+	}
+	for _, p := range u.services { // The order does not matter.
+		p.returned = true
 	}
 	for _, r := range all {
 		for _, name := range r.Changed {
