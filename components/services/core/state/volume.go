@@ -88,7 +88,7 @@ type VolumeRecord struct {
 	Data volumes.Identity `json:"data,omitzero"`
 	// LastGeneration is the highest that a transfer has used for it. The next one is higher, also if the clock was wrong then.
 	LastGeneration int64 `json:"generation,omitempty"`
-	// Unconfirmed is the generation of a copy with which a failed transfer may have replaced the data on its agent, or 0.
+	// Unconfirmed is the highest generation of a copy with which a failed transfer may have replaced the data on its agent, or 0.
 	Unconfirmed int64 `json:"unconfirmed,omitempty"`
 }
 

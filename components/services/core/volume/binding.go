@@ -150,11 +150,14 @@ func Bind(store *state.Store, name string, at volumes.Place, data volumes.Identi
 	if store.LeavesMachine(v, at) {
 		r.Machine = false
 	}
+	if data != v.Data || !v.Place().Is(at) {
+		r.Unconfirmed = 0
+	}
 	v.NoteMove(at)
 	v.ClearUnreported()
 	r.Location = state.Location{Touched: true}
 	r.SetPlace(at)
-	r.Exists, r.Copies, r.Data, r.Unconfirmed = true, nil, data, 0
+	r.Exists, r.Copies, r.Data = true, nil, data
 	v.RetryUsers()
 	store.ReviveOffers()
 	return v

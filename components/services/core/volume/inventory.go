@@ -124,8 +124,11 @@ func (m *Manager) Compare(v *state.Volume) {
 		atHome := v.Place().Is(c.At)
 		later := c.Data.Generation > max(v.Data.Generation, v.LastGeneration)
 		switch {
-		case atHome && v.IsUnreported(), atHome && v.Unconfirmed != 0 && c.Data.Generation == v.Unconfirmed:
+		case atHome && v.IsUnreported():
 			Bind(m.store, v.Name, c.At, c.Data)
+		case atHome && v.Data.Generation < c.Data.Generation && c.Data.Generation <= v.Unconfirmed:
+			Bind(m.store, v.Name, c.At, c.Data)
+			m.Snapshots.Soon(v.Name) // Its snapshots may have other data.
 		case atHome && v.Data.ID == "" && c.Data.Generation >= v.Data.Generation && len(v.Copies) == 0:
 			r := v.Edit()
 			r.Data, r.Disk = c.Data, c.At.Disk
