@@ -120,7 +120,10 @@ func (k *Keeper) WhyNoReturn(s *state.Service, to *state.Version) string {
 	// An update that has replaced no replica yet is only abandoned. The earlier version has never stopped running.
 	live := s.LiveTasks()
 	unmoved := slices.ContainsFunc(live, func(t *state.Task) bool { return t.Version.Template == to.Template }) &&
-		!slices.ContainsFunc(live, func(t *state.Task) bool { return t.Proven && t.Version.IsCurrent() })
+		!slices.ContainsFunc(live, func(t *state.Task) bool {
+			isBetween := t.VersionNumber > to.Number && t.Version.Template != to.Template // of an update that this one has replaced
+			return t.Proven && (t.Version.IsCurrent() || isBetween)
+		})
 	for _, r := range h.line() {
 		if h.versionIn(r, s.Name).matches(to) {
 			break
