@@ -69,8 +69,10 @@ func (m *Mover) groupOf(names ...string) *group {
 					slots[s][j] = nil
 					g.slots = append(g.slots, sl)
 					todo.Add(sl.Volumes(s.Current)...)
-					if stable := s.Stable(); stable != nil { // A rollback may need them at any moment.
-						todo.Add(volumesAfterRollback(sl, stable)...)
+					for _, earlier := range []*state.Version{s.Stable(), sl.AheadVersion()} {
+						if earlier != nil { // A rollback or a restart may need them at any moment.
+							todo.Add(volumesAfterRollback(sl, earlier)...)
+						}
 					}
 				}
 			}

@@ -64,7 +64,7 @@ func (c *global) FitSlots() {
 		}
 	}
 	for _, sl := range s.Slots {
-		for _, version := range []*state.Version{s.Stable(), s.Current} { // A slot gets the stable one while an update waits.
+		for _, version := range []*state.Version{s.Stable(), sl.AheadVersion(), s.Current} { // A held update leaves it an earlier one.
 			if version != nil && !sl.Retired && !s.Held() {
 				machines.Claim(sl, version)
 			}

@@ -35,6 +35,7 @@ type pass struct {
 func reconcileSlots(s *state.Service, placer *placement.Placer) bool {
 	p := pass{Service: s, placer: placer, sizes: map[*state.Version]sizing.Size{}, staying: map[*state.Node]int{}, down: volume.MembersDown(s)}
 	p.recovery.Service = s
+	s.TrimAhead()
 	p.noReturn = s.Rollout.Held() && rollout.IsPastReturn(s)
 	var counts state.ReplicaCounts
 	for _, sl := range s.Slots {
@@ -91,7 +92,7 @@ func (p *pass) versionFor(sl *state.Slot) *state.Version {
 		return p.Stable()
 	}
 	// Only its last version is known to suit its data. Not even that one may start while a dependency can still migrate the data.
-	if last := p.Version(sl.Launched); last != nil && p.Rollout.Released() && !last.Spec.OneShot() {
+	if last := sl.AheadVersion(); last != nil && p.Rollout.Released() && !last.Spec.OneShot() {
 		return last
 	}
 	return nil

@@ -127,7 +127,7 @@ func failWait(s *state.Service, why string) {
 
 // IsPastReturn reports whether an update has taken a replica beyond the stable version, and only a person may bring it back.
 func IsPastReturn(s *state.Service) bool {
-	return s.CanRollBack() && slices.ContainsFunc(s.Slots, (*state.Slot).IsAhead) && s.Store.Releases.WhyNoReturn(s, s.Stable()) != ""
+	return s.CanRollBack() && s.HasReplicaAhead() && s.Store.Releases.WhyNoReturn(s, s.Stable()) != ""
 }
 
 // Release ends the rollout's wait for its dependencies.

@@ -24,6 +24,9 @@ type ServiceRecord struct {
 	CurrentNumber uint64 `json:"current"`
 	StableNumber  uint64 `json:"stable,omitempty"`
 	LastVersion   uint64 `json:"last_version"`
+	// Ahead has Slot.Launched for each replica with data that is ahead and has no slot, by its number; for a global service by the ID of
+	// its disk, or else of its agent. It is replaced, never changed in place. See ahead.go.
+	Ahead map[string]uint64 `json:"ahead,omitempty"`
 	// Replicas is the desired number. It differs from the spec's after `scale`, and with Autoscale.
 	Replicas int `json:"replicas"`
 	// Removed is set by `down`. The service is deleted when its last task has ended.
@@ -366,7 +369,7 @@ func (s *Service) StartOver() {
 	s.DeleteRuns(func(*Run) bool { return true })
 	r := s.Edit()
 	r.Removed, r.StoppedAt = false, time.Time{}
-	r.StableNumber = 0
+	r.StableNumber, r.Ahead = 0, nil
 	r.Job.Template, r.Job.Settled = "", false
 	r.Unclaimed = false
 	s.Current = nil

@@ -54,6 +54,8 @@ type SlotRecord struct {
 	Room *Room `json:"room,omitempty"`
 	// Launched is the number of the version of its last launch, or 0 if the service has returned from that version.
 	Launched uint64 `json:"launched,omitempty"`
+	// Disk is that of Agent at the last launch. See ahead.go.
+	Disk string `json:"disk,omitempty"`
 }
 
 // Strikes counts the crashes of one replica in a Trial.
@@ -93,6 +95,7 @@ func (s *Service) AddSlot(number int, agent string) *Slot {
 	s.lastSlot++
 	sl := &Slot{SlotRecord: SlotRecord{ID: s.lastSlot, Number: number, Agent: agent}, Service: s, key: s.key("slot", s.lastSlot)}
 	s.Slots = append(s.Slots, sl)
+	sl.restoreAhead()
 	return sl
 }
 
@@ -112,6 +115,7 @@ func (sl *Slot) deleteRecord() {
 
 // Retire gives up the slot, and stops its tasks.
 func (sl *Slot) Retire() {
+	sl.saveAhead()
 	sl.Retired = true
 	if sl.stored {
 		sl.Edit()
@@ -218,6 +222,3 @@ func (sl *Slot) Twin() *Task {
 	}
 	return nil
 }
-
-// IsAhead reports whether the last launch of an active slot had a later version than the stable one.
-func (sl *Slot) IsAhead() bool { return !sl.Retired && sl.Launched > sl.Service.StableNumber }

@@ -109,7 +109,9 @@ func (t *Task) AtMostOnce() bool {
 	stable := s.Stable()
 	byStable := s.Rollout.Held() && stable != nil && stable.atMostOnce
 	byRun := t.Slot.Run != 0 && !t.Slot.Retired && t.Version.atMostOnce
-	return s.Current.atMostOnce || byStable || byRun || t.bindsOtherMode()
+	ahead := t.Slot.AheadVersion()
+	byAhead := s.Rollout.Held() && ahead != nil && ahead.atMostOnce
+	return s.Current.atMostOnce || byStable || byAhead || byRun || t.bindsOtherMode()
 }
 
 // bindsOtherMode reports whether the task must end before its service, which runs at most once, starts in the other mode.

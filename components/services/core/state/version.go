@@ -166,9 +166,9 @@ func (v *Version) IsPlaceholder() bool { return v.StandsFor != "" }
 // IsCurrent reports whether the tasks of the version are interchangeable with those of its service's current version.
 func (v *Version) IsCurrent() bool { return v.Template == v.service.Current.Template }
 
-// InUse reports whether the version has tasks, or is the current or the stable one.
+// InUse reports whether the version has tasks, or may get some without a command.
 func (v *Version) InUse() bool {
-	return v.Tasks > 0 || v == v.service.Current || v.Number == v.service.StableNumber
+	return v.Tasks > 0 || v == v.service.Current || v.Number == v.service.StableNumber || v.MayRestart()
 }
 
 // hasActiveRun reports whether a run of a job can still give the version tasks.

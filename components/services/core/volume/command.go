@@ -34,9 +34,11 @@ func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
 		p.Warn("%s keeps an old copy of %s; `mezzo volumes rm %[1]s %[3]s` deletes it", old.Host, v.Name, old.Name)
 	}
 	users := usedBy(v)
-	m.store.EachService(func(s *state.Service) { // A rollback may need the volume at any moment.
-		mayReturn := !s.Removed && !v.Users[s]
-		if stable := s.Stable(); stable != nil && mayReturn && slices.Contains(s.VolumesWith(stable), v.Name) {
+	m.store.EachService(func(s *state.Service) { // A rollback or a restart may need the volume at any moment.
+		needs := func(earlier *state.Version) bool {
+			return (earlier.Number == s.StableNumber || earlier.MayRestart()) && slices.Contains(s.VolumesWith(earlier), v.Name)
+		}
+		if !s.Removed && !v.Users[s] && slices.ContainsFunc(s.Versions, needs) {
 			users = append(users, s.Name)
 		}
 	})

@@ -116,7 +116,7 @@ func (c *Controller) PrepareLaunch(t *state.Task, l *effect.Launch) {
 		t.Slot.Edit().Turn = s.Rollout.ID
 	}
 	if t.Slot.Run == 0 {
-		t.Slot.Edit().Launched = t.VersionNumber
+		t.Slot.NoteLaunch(t)
 		l.AwaitPorts = t.Version.PortsToAwait()
 		r := t.Edit()
 		r.Awaits, r.Unopened = l.AwaitPorts, l.AwaitPorts
