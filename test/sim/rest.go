@@ -169,7 +169,7 @@ func (w *world) whyUnsettled(p *promise, shown api.Service, running []*container
 	returned := shown.Rollout.Outcome == api.RolledBack || shown.Rollout.Outcome == api.GaveUp && shown.Version != shown.Rollout.Version
 	if want.Global {
 		replicas = len(w.machines)
-	} else if mayFail && (returned || p.restarted) { // the earlier version has its own number
+	} else if mayFail && (returned || p.returned || p.restarted) { // the earlier version has its own number
 		replicas = shown.Desired
 	} else if p.returned && p.scaled != nil && shown.Desired == *p.scaled {
 		replicas = shown.Desired
