@@ -351,6 +351,9 @@ func (m *Mover) Changed(t *transfer.Transfer) {
 	}
 }
 
+// maxUnconfirmed bounds VolumeRecord.Unconfirmed. After more failures than that without a list of the agent, a user must choose the copy.
+const maxUnconfirmed = 10
+
 // noteInstall records the generation of a transfer that has failed while its agent may have replaced the data.
 func (m *Mover) noteInstall(t *transfer.Transfer) {
 	for _, name := range t.Names() {
@@ -359,9 +362,10 @@ func (m *Mover) noteInstall(t *transfer.Transfer) {
 			continue
 		}
 		if t.InPlace() && t.State.Generation != 0 {
-			v.Edit().Unconfirmed = t.State.Generation
+			earlier := v.Unconfirmed[max(len(v.Unconfirmed)-maxUnconfirmed+1, 0):]
+			v.Edit().Unconfirmed = append(slices.Clone(earlier), t.State.Generation)
 		}
-		if v.Unconfirmed != 0 { // The agent may have reported it while this or a later transfer was open.
+		if len(v.Unconfirmed) > 0 { // The agent may have reported it while this or a later transfer was open.
 			m.volumes.Compare(v)
 		}
 	}

@@ -88,8 +88,9 @@ type VolumeRecord struct {
 	Data volumes.Identity `json:"data,omitzero"`
 	// LastGeneration is the highest that a transfer has used for it. The next one is higher, also if the clock was wrong then.
 	LastGeneration int64 `json:"generation,omitempty"`
-	// Unconfirmed is the highest generation of a copy with which a failed transfer may have replaced the data on its agent, or 0.
-	Unconfirmed int64 `json:"unconfirmed,omitempty"`
+	// Unconfirmed has the generations of the copies with which failed transfers may have replaced the data on its agent, the lowest
+	// first. It is replaced, never changed in place.
+	Unconfirmed []int64 `json:"unconfirmed,omitempty"`
 }
 
 // Volume is data that binds services to one agent. Only a user's command deletes one that an agent has created.

@@ -150,9 +150,8 @@ func Bind(store *state.Store, name string, at volumes.Place, data volumes.Identi
 	if store.LeavesMachine(v, at) {
 		r.Machine = false
 	}
-	if data != v.Data || !v.Place().Is(at) {
-		r.Unconfirmed = 0
-	}
+	isRuledOut := func(generation int64) bool { return generation <= data.Generation || !v.Place().Is(at) }
+	r.Unconfirmed = slices.DeleteFunc(slices.Clone(v.Unconfirmed), isRuledOut)
 	v.NoteMove(at)
 	v.ClearUnreported()
 	r.Location = state.Location{Touched: true}

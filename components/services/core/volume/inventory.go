@@ -126,7 +126,7 @@ func (m *Manager) Compare(v *state.Volume) {
 		switch {
 		case atHome && v.IsUnreported():
 			Bind(m.store, v.Name, c.At, c.Data)
-		case atHome && v.Data.Generation < c.Data.Generation && c.Data.Generation <= v.Unconfirmed:
+		case atHome && slices.Contains(v.Unconfirmed, c.Data.Generation):
 			Bind(m.store, v.Name, c.At, c.Data)
 			m.Snapshots.Soon(v.Name) // Its snapshots may have other data.
 		case atHome && v.Data.ID == "" && c.Data.Generation >= v.Data.Generation && len(v.Copies) == 0:
