@@ -35,7 +35,6 @@ type pass struct {
 func reconcileSlots(s *state.Service, placer *placement.Placer) bool {
 	p := pass{Service: s, placer: placer, sizes: map[*state.Version]sizing.Size{}, staying: map[*state.Node]int{}, down: volume.MembersDown(s)}
 	p.recovery.Service = s
-	s.TrimAhead()
 	p.noReturn = s.Rollout.Held() && rollout.IsPastReturn(s)
 	var counts state.ReplicaCounts
 	for _, sl := range s.Slots {

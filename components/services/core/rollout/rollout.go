@@ -157,6 +157,7 @@ func markStable(s *state.Service) {
 	}
 	beginTrial(s)
 	s.Edit().StableNumber = s.CurrentNumber
+	s.TrimAhead()
 	v := s.Current.Edit()
 	v.Good, v.Failure = true, ""
 	if v.Trial.Lost { // It has recovered.

@@ -27,7 +27,8 @@ func (sl *Slot) AheadVersion() *Version {
 
 // HasReplicaAhead reports whether a replica is ahead, with or without a slot.
 func (s *Service) HasReplicaAhead() bool {
-	return len(s.Ahead) > 0 || slices.ContainsFunc(s.Slots, (*Slot).IsAhead)
+	isAhead := func(launched uint64) bool { return launched > s.StableNumber }
+	return slices.ContainsFunc(s.Slots, (*Slot).IsAhead) || slices.ContainsFunc(slices.Collect(maps.Values(s.Ahead)), isAhead)
 }
 
 // MayRestart reports whether the version is a former current one, with which a replica that is ahead may start again.
@@ -49,43 +50,61 @@ func (sl *Slot) NoteLaunch(t *Task) {
 	}
 }
 
-// saveAhead adds a slot that is about to be retired to ServiceRecord.Ahead, if it is ahead and has data.
-func (sl *Slot) saveAhead() {
-	s, v := sl.Service, sl.AheadVersion()
-	if v == nil || !s.CanRollBack() || len(sl.Writes(v)) == 0 && !v.Spec.Task.HostPaths() {
-		return
+// earliestStable returns the stable version's number, or that of the one which takes its place if it loses its trial.
+func (s *Service) earliestStable() uint64 {
+	if stable := s.Stable(); stable != nil && stable.Trial.Running(s.Store.Now) {
+		return cmp.Or(stable.Trial.Fallback, stable.Number)
 	}
-	ahead := map[string]uint64{}
-	maps.Copy(ahead, s.Ahead)
-	ahead[cmp.Or(sl.Disk, sl.Agent, strconv.Itoa(sl.Number))] = sl.Launched
-	s.Edit().Ahead = ahead
+	return s.StableNumber
 }
 
-// restoreAhead moves the entry of a new slot's replica from ServiceRecord.Ahead to the slot.
+// saveAhead adds a slot that is about to be retired to ServiceRecord.Ahead, if it has data, and is ahead or may yet turn out to be.
+func (sl *Slot) saveAhead() {
+	s := sl.Service
+	if sl.Retired || s.Removed || s.StableNumber == 0 || sl.Launched <= s.earliestStable() {
+		return
+	}
+	if v := s.Version(sl.Launched); v != nil && !v.KeepsData() && !v.Spec.Task.WritesToShare() && len(sl.Kept(v)) == 0 {
+		return
+	}
+	r := s.Edit()
+	if r.Ahead == nil {
+		r.Ahead = map[string]uint64{}
+	}
+	r.Ahead[cmp.Or(sl.Disk, sl.Agent, strconv.Itoa(sl.Number))] = sl.Launched
+}
+
+// restoreAhead gives a new slot the last launch of its replica.
 func (sl *Slot) restoreAhead() {
 	s, disk := sl.Service, ""
 	if n := s.Store.Cluster.Nodes[sl.Agent]; n != nil {
 		disk = n.Disk
 	}
+	launched := uint64(0)
 	for _, key := range []string{disk, cmp.Or(sl.Agent, strconv.Itoa(sl.Number))} { // An agent of 0.1.0 has had no disk ID.
-		if launched, ok := s.Ahead[key]; ok {
-			r := sl.Edit()
-			r.Launched, r.Disk = launched, disk
-			s.deleteAhead(func(other string, _ uint64) bool { return other == key })
+		if number, ok := s.Ahead[key]; ok {
+			launched = max(launched, number)
+			delete(s.Edit().Ahead, key)
 		}
+	}
+	if disk != "" && s.CanRollBack() {
+		for _, other := range s.Slots { // The slot of the agent's former ID may still wait for its task.
+			if other.Disk == disk && other.IsAhead() {
+				launched = max(launched, other.Launched)
+			}
+		}
+	}
+	if launched != 0 {
+		r := sl.Edit()
+		r.Launched, r.Disk = launched, disk
 	}
 }
 
-// TrimAhead forgets the replicas without a slot that are no longer ahead, or from whose version the service has returned.
+// TrimAhead forgets the replicas without a slot that can't be ahead any more, or from whose version the service has returned.
 func (s *Service) TrimAhead() {
-	s.deleteAhead(func(_ string, launched uint64) bool {
-		return !s.CanRollBack() || launched <= s.StableNumber || launched > s.CurrentNumber
-	})
-}
-
-func (s *Service) deleteAhead(selected func(key string, launched uint64) bool) {
-	ahead := maps.Clone(s.Ahead)
-	if maps.DeleteFunc(ahead, selected); len(ahead) != len(s.Ahead) {
-		s.Edit().Ahead = ahead
+	for key, launched := range s.Ahead { // The order does not matter.
+		if launched <= s.earliestStable() || launched > s.CurrentNumber {
+			delete(s.Edit().Ahead, key)
+		}
 	}
 }

@@ -25,7 +25,7 @@ type ServiceRecord struct {
 	StableNumber  uint64 `json:"stable,omitempty"`
 	LastVersion   uint64 `json:"last_version"`
 	// Ahead has Slot.Launched for each replica with data that is ahead and has no slot, by its number; for a global service by the ID of
-	// its disk, or else of its agent. It is replaced, never changed in place. See ahead.go.
+	// its disk, or else of its agent. See ahead.go.
 	Ahead map[string]uint64 `json:"ahead,omitempty"`
 	// Replicas is the desired number. It differs from the spec's after `scale`, and with Autoscale.
 	Replicas int `json:"replicas"`
@@ -328,6 +328,7 @@ func (s *Service) SetCurrent(v *Version) {
 		r.Job.Scheduled = s.Store.Now
 	}
 	s.Current, r.CurrentNumber = v, v.Number
+	s.TrimAhead()
 	if first { // No later version may change the kind.
 		s.Controller = s.Store.newController(s)
 		s.Store.ReleaseClaims(s.Project, s.Name)
