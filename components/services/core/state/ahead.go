@@ -50,18 +50,20 @@ func (sl *Slot) NoteLaunch(t *Task) {
 	}
 }
 
-// earliestStable returns the stable version's number, or that of the one which takes its place if it loses its trial.
-func (s *Service) earliestStable() uint64 {
+// mayBeAhead reports whether a replica whose last launch had a version is ahead, or will be if the stable version loses its trial.
+// It is not if the service has returned from that version.
+func (s *Service) mayBeAhead(launched uint64) bool {
+	earliest := s.StableNumber
 	if stable := s.Stable(); stable != nil && stable.Trial.Running(s.Store.Now) {
-		return cmp.Or(stable.Trial.Fallback, stable.Number)
+		earliest = cmp.Or(stable.Trial.Fallback, earliest)
 	}
-	return s.StableNumber
+	return earliest < launched && launched <= s.CurrentNumber
 }
 
 // saveAhead adds a slot that is about to be retired to ServiceRecord.Ahead, if it has data, and is ahead or may yet turn out to be.
 func (sl *Slot) saveAhead() {
 	s := sl.Service
-	if sl.Retired || s.Removed || s.StableNumber == 0 || sl.Launched <= s.earliestStable() {
+	if sl.Retired || s.Removed || s.StableNumber == 0 || !s.mayBeAhead(sl.Launched) {
 		return
 	}
 	if v := s.Version(sl.Launched); v != nil && !v.KeepsData() && !v.Spec.Task.WritesToShare() && len(sl.Kept(v)) == 0 {
@@ -100,10 +102,10 @@ func (sl *Slot) restoreAhead() {
 	}
 }
 
-// TrimAhead forgets the replicas without a slot that can't be ahead any more, or from whose version the service has returned.
+// TrimAhead forgets the replicas without a slot that can't be ahead any more.
 func (s *Service) TrimAhead() {
 	for key, launched := range s.Ahead { // The order does not matter.
-		if launched <= s.earliestStable() || launched > s.CurrentNumber {
+		if !s.mayBeAhead(launched) {
 			delete(s.Edit().Ahead, key)
 		}
 	}
