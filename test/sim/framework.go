@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"mezzo/api/grant"
@@ -106,6 +107,8 @@ func (f *framework) deliver(stream mastercore.StreamID, ev *wire.Event) {
 	case wire.Event_GANGS:
 		for _, s := range ev.GetGangs().GetStatuses() {
 			t.w.logf("gang: %s %v: %s", s.GetId(), s.GetState(), s.GetMessage())
+			job, _, _ := strings.Cut(s.GetId(), "#")
+			t.w.gangs.gathers[job] = s.GetState() == wire.Event_Gangs_Status_GATHERING
 			post(messages.GangStatus(s))
 		}
 	case wire.Event_FAILURE:

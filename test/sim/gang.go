@@ -42,6 +42,7 @@ type gangs struct {
 	lent      bool                   // a role has lent its guarantee
 	gaps      map[string]bool        // the IDs of the gap offers
 	fillers   map[string]bool        // by the ID of a task: whether its last launch has used a gap offer
+	gathers   map[string]bool        // whether the master has last said of a job, also of a single task, that it gathers room
 }
 
 // gang is a gang as a step describes it.
@@ -55,6 +56,7 @@ func (g gang) needs() resources.Scalar { return resources.Scalar(g.ranks) * g.cp
 
 func newGangs(w *world) *gangs {
 	g := &gangs{w: w, attempts: map[string][]*launched{}, whole: map[string]int{}, gaps: map[string]bool{}, fillers: map[string]bool{}}
+	g.gathers = map[string]bool{}
 	w.outside.every(5*time.Second, g.checkBroken)
 	return g
 }

@@ -129,7 +129,16 @@ func (c *contest) waitsForDriverOf(m *model, job string) bool {
 	c.w.must(err)
 	room, reasons := slices.Clone(m.room), c.reasons()
 	room[driver.host.index] -= res.Total("cpus")
-	return !slices.ContainsFunc(c.w.gangs.submitted, func(g gang) bool {
+	all := slices.Clone(c.w.gangs.submitted)
+	for _, t := range c.w.leader().tenants {
+		for _, task := range t.core.Waiting(c.w.now) {
+			isGang := slices.ContainsFunc(all, func(g gang) bool { return g.id == task.ID })
+			if c.w.gangs.gathers[task.ID] && !isGang { // It gathers as a gang of one.
+				all = append(all, gang{id: task.ID, team: t.team, ranks: 1, cpus: resources.Scalar(1000 * task.Want["cpus"])})
+			}
+		}
+	}
+	return !slices.ContainsFunc(all, func(g gang) bool {
 		ranks, _ := place(g, room)
 		return reasons[g.id] != "" && ranks == g.ranks
 	})
