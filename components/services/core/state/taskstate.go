@@ -106,12 +106,10 @@ func (t *Task) mayRunTwice() bool {
 // AtMostOnce reports whether a version with which the task's slot may launch again forbids a second copy.
 func (t *Task) AtMostOnce() bool {
 	s := t.Service()
-	stable := s.Stable()
-	byStable := s.Rollout.Held() && stable != nil && stable.atMostOnce
+	forbids := func(v *Version) bool { return v != nil && v.atMostOnce }
+	byEarlier := s.Rollout.Held() && (forbids(s.Stable()) || forbids(t.Slot.AheadVersion()))
 	byRun := t.Slot.Run != 0 && !t.Slot.Retired && t.Version.atMostOnce
-	ahead := t.Slot.AheadVersion()
-	byAhead := s.Rollout.Held() && ahead != nil && ahead.atMostOnce
-	return s.Current.atMostOnce || byStable || byAhead || byRun || t.bindsOtherMode()
+	return s.Current.atMostOnce || byEarlier || byRun || t.bindsOtherMode()
 }
 
 // bindsOtherMode reports whether the task must end before its service, which runs at most once, starts in the other mode.
