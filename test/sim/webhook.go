@@ -231,8 +231,9 @@ func (s *watched) follow(w *world, shown api.Service, programs int) {
 	if shown.State == api.Healthy && shown.Desired > 0 && programs > 0 {
 		s.changes = w.user.changes()
 	}
-	isWanted := shown.Desired > 0 // The return to an earlier release can scale it to 0.
-	if programs > 0 || !isWanted || s.changes != w.user.changes() || s.term != w.leader() || len(w.user.requests) > 0 {
+	// The return to an earlier release can scale it to 0 without a request.
+	mayBeIntended := shown.Desired == 0 || s.changes != w.user.changes() || len(w.user.requests) > 0
+	if programs > 0 || mayBeIntended || s.term != w.leader() {
 		s.dead, s.term = 0, w.leader()
 		return
 	}
