@@ -76,6 +76,7 @@ type Loop struct {
 
 	steps   atomic.Uint64        // number of events that the core applied
 	cached  atomic.Pointer[View] // the last view given to a reader, possibly stale; nil forces a new one
+	pace    viewPace             // only the loop uses it
 	cycles  metrics.Timing       // duration of the steps in which the allocator made offers
 	delays  metrics.Timing       // how late these steps began
 	commits metrics.Timing       // how long it took to save changes of the registry

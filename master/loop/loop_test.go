@@ -100,3 +100,21 @@ func TestCurrentView(t *testing.T) {
 		}
 	})
 }
+
+// TestViewPace checks that one stalled snapshot does not hold up the readers, and that a lasting cost does.
+func TestViewPace(t *testing.T) {
+	const ms = time.Millisecond
+	var pace viewPace
+	pace.reuse(30 * ms)
+	for i, view := range []struct{ took, wantReuse time.Duration }{
+		{30 * ms, 300 * ms},
+		{3000 * ms, 300 * ms}, // a garbage collection
+		{30 * ms, 300 * ms},
+		{200 * ms, 300 * ms}, // the cluster has grown
+		{200 * ms, 2000 * ms},
+	} {
+		if got := pace.reuse(view.took); got != view.wantReuse {
+			t.Errorf("view %d took %v, and is reused for %v; want %v", i, view.took, got, view.wantReuse)
+		}
+	}
+}

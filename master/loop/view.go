@@ -26,9 +26,22 @@ func (v *View) Memo(create func(*View) any) any {
 	return v.memo
 }
 
-// viewReuseFactor limits the time that the loop spends on snapshots. A view that took d to create is
-// reused for viewReuseFactor*d, so snapshots for readers take at most a tenth of the loop's time.
+// viewReuseFactor limits the time that the loop spends on snapshots. A view that costs d is reused for
+// viewReuseFactor*d, so snapshots for readers take about a tenth of the loop's time.
 const viewReuseFactor = 10
+
+// viewPace decides how long each view is reused. The zero value has seen no view.
+type viewPace struct {
+	previous time.Duration // how long the previous view took to create
+}
+
+// reuse returns how long a view that took d to create is reused. The cost of a view is the shorter of the last two durations.
+// A garbage collection can stretch one of them from 30 ms to 3 s, and CurrentView would then wait for half a minute.
+func (p *viewPace) reuse(d time.Duration) time.Duration {
+	cost := min(d, p.previous)
+	p.previous = d
+	return viewReuseFactor * cost
+}
 
 // recentView returns the cached view if it is current or may still be reused, or else a new one. It
 // must run on the loop, which caches the result when it hands it to the reader.
@@ -44,7 +57,7 @@ func (l *Loop) newView() *View {
 	// The snapshot is taken here, but not sorted yet. The first reader calls Sort on its own
 	// goroutine, which keeps that work off the loop.
 	v := &View{Snapshot: sync.OnceValue(l.core.Snapshot().Sort), step: l.steps.Load()}
-	v.reuseUntil = start.Add(viewReuseFactor * time.Since(start))
+	v.reuseUntil = start.Add(l.pace.reuse(time.Since(start)))
 	return v
 }
 
