@@ -43,6 +43,7 @@ func (t *term) serveWatch(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer done()
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // the stream outlasts it, and the first update may
 	if first {
 		select {
 		case t.woken <- struct{}{}:
@@ -125,7 +126,6 @@ func (t *term) offer(ctx context.Context, c change, changes chan<- change) bool 
 // writeChanges writes the lines of a watch that has n requests, until ctx ends or a write fails.
 func writeChanges(ctx context.Context, w http.ResponseWriter, changes <-chan change, n int) {
 	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Time{}) // the stream outlasts it
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.Header().Set("X-Accel-Buffering", "no") // otherwise nginx holds lines back
 	heartbeat := time.NewTimer(api.HeartbeatInterval)
