@@ -18,7 +18,7 @@
 #   agent      1, 10, 100, 500 containers at once (WAVES=…, RUNTIME=crun), recovery, updates, sweeps
 #   network    connecting a task beside the CNI plugins, changing a service, throughput; the masters'
 #              cost with 10,000 simulated agents (AGENTS=1000, MASTERS=1, TASKS=10, ROUNDS=1, CLOSED=1)
-#              PROFILES=DIR saves profiles of the masters in scale, services and network
+#              PROFILES=DIR saves profiles of the masters in scale, services, network and page
 #   isolation  PostgreSQL, a request server and the master beside seven kinds of hogs, in a VM, compared with Docker
 #              (DEB=FILE for a ready package; ONLY=mezzo, HOGS=io,memory, WINDOW=20s); only if it is named
 #   peers      the same work for mezzo, Docker Swarm, Nomad and the bare runtime, with limits: in a VM unless this machine has cgroups v2
@@ -26,7 +26,7 @@
 #              cgroups v1; BASE=/path/to/mezzo adds another binary; `bin/peersbench -h` lists all names); only if it is named
 #   volumes    PostgreSQL with 1 GiB under pgbench: pauses, downtime and bytes sent (ONLY=ext4, SCALE=68); only if it is named
 #   page       the web page's API with 10,000 simulated agents: first answers, 100 open pages
-#              (AGENTS=1000; STAY=1 keeps an open cluster running for a browser, or for test/integration/browser/measure.mjs)
+#              (AGENTS=1000, ROUNDS=9; STAY=1 keeps an open cluster running for a browser, or for test/integration/browser/measure.mjs)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 bench() { # bench TIME PACKAGE…
@@ -61,7 +61,7 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 	volumes) test/deps.sh native long && MEZZO_TEST_LONG=1 MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$PWD/bin/mezzo go test ./test/integration/volumes -v -count=1 -timeout 0 \
 		-run "TestMeasure/${ONLY:-}" -measure "${SCALE:-68}" | tee bin/volumes.log | sed -n 's/.* FIGURE //p; /^ok\|FAIL/p' &&
 		bench 1x ./agent/volume/snapshot ;;
-	page) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only page -window 30s $([ -n "${STAY:-}" ] && echo -stay || echo -closed) ;;
+	page) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only page -window 30s -rounds "${ROUNDS:-5}" ${PROFILES:+-profiles "$PROFILES"} $([ -n "${STAY:-}" ] && echo -stay || echo -closed) ;;
 	*)
 		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, queue, sharing, security, agent, network, isolation, peers, volumes, page" >&2
 		exit 1

@@ -51,7 +51,7 @@ func main() {
 	isWorker := flag.Bool("worker", false, "run simulated agents for the parent process (internal)")
 	flag.StringVar(&o.perNetwork, "per_network", "0,5", "how many services share a network, for each row of services; 0: no network")
 	flag.BoolVar(&o.stay, "stay", false, "for page: measure nothing, and keep the cluster running for a browser")
-	flag.StringVar(&o.profiles, "profiles", "", "directory in which launch, failover, network and services save profiles of the masters")
+	flag.StringVar(&o.profiles, "profiles", "", "directory in which launch, failover, network, page and services save profiles of the masters")
 	only := flag.String("only", "launch,failover,rest",
 		"comma-separated measurements: launch, failover, rest (idle cluster), security, services, network, page, queue")
 	flag.Parse()

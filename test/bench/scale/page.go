@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -66,17 +67,8 @@ func measurePages(ctx context.Context, o options, w *tabwriter.Writer) error {
 		<-ctx.Done()
 		return nil
 	}
-	fmt.Fprintln(w, "first answers of\ttime\tmaster's CPU time\tsize\t")
-	for _, i := range []int{0, 0, 9, 1, 3, 5, 7} {
-		name, requests := requestsOf(i, o)
-		start, before, received := time.Now(), cpuTime(leader.pid()), &atomic.Int64{}
-		answers, err := openPage(ctx, leader.client(), leader.addr, requests, received)
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(w, "%s\t%v\t%v\t%d kB\t\n",
-			name, time.Since(start).Round(time.Millisecond), cpuTime(leader.pid())-before, received.Load()/1000)
-		_ = answers.Close()
+	if err := measureFirstAnswers(ctx, o, w, leader); err != nil {
+		return err
 	}
 	_ = w.Flush()
 	fmt.Fprintln(w, "\nopen pages\tlogins\tCPUs: master\tothers\tsent\tmemory\t")
@@ -92,20 +84,48 @@ func measurePages(ctx context.Context, o options, w *tabwriter.Writer) error {
 	return nil
 }
 
+// quietTime is longer than the master reuses any answer.
+const quietTime = 11 * time.Second
+
+// measureFirstAnswers opens some pages one after the other, in each round after a quiet time. A single round says little,
+// because a garbage collection of the master adds a second to whichever page it meets.
+func measureFirstAnswers(ctx context.Context, o options, w io.Writer, leader *master) error {
+	pages := []int{0, 0, 9, 1, 3, 5, 7}
+	times, received := make([]durations, len(pages)), make([]atomic.Int64, len(pages))
+	for range o.rounds {
+		_ = pause.For(ctx, quietTime)
+		for row, i := range pages {
+			_, requests := requestsOf(i, o)
+			start := time.Now()
+			answers, err := openPage(ctx, leader.client(), leader.addr, requests, &received[row])
+			if err != nil {
+				return err
+			}
+			times[row] = append(times[row], time.Since(start))
+			_ = answers.Close()
+		}
+	}
+	fmt.Fprintln(w, "first answers of\tmedian\tslowest\tsize\t")
+	for row, i := range pages {
+		name, _ := requestsOf(i, o)
+		fmt.Fprintf(w, "%s\t%v\t%v\t%d kB\t\n",
+			name, times[row].quantile(0.5), times[row].quantile(1), received[row].Load()/int64(o.rounds)/1000)
+	}
+	return nil
+}
+
 // holdPages measures the master while so many pages of so many logins are open.
 func holdPages(ctx context.Context, o options, w io.Writer, leader *master, pages, logins int) error {
+	browsers, err := leader.newBrowsers(pages, logins)
+	if err != nil {
+		return err
+	}
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var received, broken atomic.Int64
-	for i := range pages {
-		browser, err := leader.client(), error(nil)
-		if logins > 1 {
-			if browser, err = leader.newViewer(fmt.Sprint("viewer", i)); err != nil {
-				return err
-			}
-		}
+	for i, browser := range browsers {
 		_, requests := requestsOf(i, o)
 		answers, err := openPage(ctx, browser, leader.addr, requests, &received)
 		if err != nil {
@@ -117,14 +137,29 @@ func holdPages(ctx context.Context, o options, w io.Writer, leader *master, page
 		})
 	}
 	sample, before := sampleCPU(leader.pid()), received.Load()
+	defer o.profileCPU(fmt.Sprintf("page-%d-%d", pages, logins), o.window, leader)()
 	_ = pause.For(ctx, o.window)
 	if n := broken.Load(); n > 0 {
 		return fmt.Errorf("%d watches have ended", n)
 	}
 	master, _, others := sample.cpusSince()
-	_, err := fmt.Fprintf(w, "%d\t%d\t%.3f\t%.2f\t%.1f MB/s\t%d MB\t\n", pages, logins, master, others,
+	_, err = fmt.Fprintf(w, "%d\t%d\t%.3f\t%.2f\t%.1f MB/s\t%d MB\t\n", pages, logins, master, others,
 		float64(received.Load()-before)/1e6/o.window.Seconds(), residentMB(leader.pid()))
 	return err
+}
+
+// newBrowsers returns a client for each page. They share one login, or else each has its own.
+func (m *master) newBrowsers(pages, logins int) (browsers []*http.Client, err error) {
+	for i := range pages {
+		browser := m.client()
+		if logins > 1 {
+			if browser, err = m.newViewer(fmt.Sprint("viewer", i)); err != nil {
+				return nil, err
+			}
+		}
+		browsers = append(browsers, browser)
+	}
+	return browsers, nil
 }
 
 // newViewer adds a login that may see everything, and returns its client.
@@ -175,7 +210,7 @@ func openPage(ctx context.Context, browser *http.Client, addr string, requests [
 		var u views.Update
 		if err != nil || json.Unmarshal([]byte(strings.TrimSuffix(head, "}\n")+"}"), &u) != nil || u.Error != "" {
 			_ = body.Close()
-			return nil, fmt.Errorf("watch %v: %s: %.300s", requests, resp.Status, line)
+			return nil, errors.Join(fmt.Errorf("watch %v: %s: %.300s", requests, resp.Status, line), err)
 		}
 		if u.Request != "" {
 			answered[u.Request] = true
