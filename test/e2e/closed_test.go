@@ -158,12 +158,26 @@ func (c *closedCluster) callAsThief() error {
 	return nil
 }
 
-// remove stops the cluster, deletes its directory and restores the clock.
+// endTasks is a script that ends the tasks and shims of the stopped agent with the work_dir $dir, and removes their cgroups and network
+// namespaces. Other tests search the whole machine for those.
+const endTasks = `short() { printf %s "$1" | sha256sum | cut -c1-12; }
+pool=` + cgroupRoot + `/mezzo.slice/mezzo-tasks.service/tasks/$(short $dir) id=$(short $dir/containers)
+if [ -d $pool ]; then
+	echo 1 >$pool/cgroup.kill
+	while grep -q 'populated 1' $pool/cgroup.events; do sleep 0.2; done
+	find $pool -depth -type d -delete
+fi
+pkill -KILL -f "^/run/mezzo/shims/$id/"; rm -rf /run/mezzo/shims/$id
+findmnt -rn -o TARGET | grep "^/run/mezzo/networks/$id/" | xargs -r umount -l
+`
+
+// remove stops the cluster and its tasks, deletes its directory and restores the clock.
 func (c *closedCluster) remove() {
 	ctx, cancel := context.WithTimeout(context.Background(), c.ScaleTimeout(time.Minute))
 	defer cancel()
 	if _, err := c.node.Output(ctx, "sh", "-c", fmt.Sprintf("systemctl stop mezzo-closed-agent mezzo-closed-master; "+
-		"for p in %s; do kill $p; done; rm -rf %s; date -s '%+d days'", c.containerdPIDExpr(), c.work, -c.daysAhead)); err != nil {
+		"for p in %s; do kill $p; done; dir=%s/agent; %s rm -rf %[2]s; date -s '%+[4]d days'",
+		c.containerdPIDExpr(), c.work, endTasks, -c.daysAhead)); err != nil {
 		c.t.Errorf("clean up: %v", err)
 	}
 }
