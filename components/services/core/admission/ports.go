@@ -29,8 +29,10 @@ func assignPorts(p *proposal.Proposal, specs []spec.Service, others []*state.Ser
 	}
 	held := map[key]holder{}
 	for _, s := range others {
-		for _, port := range s.Current.Spec.Task.Ports {
-			held[key{port.Published, port.UDP}] = holder{s, port.Local}
+		for _, port := range portsOf(s) {
+			if k := (key{port.Published, port.UDP}); held[k].service == nil || held[k].local {
+				held[k] = holder{s, port.Local}
+			}
 		}
 	}
 	for i := range specs {
@@ -89,4 +91,14 @@ func assignPorts(p *proposal.Proposal, specs []spec.Service, others []*state.Ser
 		}
 	}
 	return specs
+}
+
+// portsOf returns the ports of all versions with which the service may launch a task. Some may be equal.
+func portsOf(s *state.Service) (ports []spec.Port) {
+	for _, v := range s.Versions {
+		if v.MayLaunch() {
+			ports = append(ports, v.Spec.Task.Ports...)
+		}
+	}
+	return ports
 }

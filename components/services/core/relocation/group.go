@@ -237,6 +237,18 @@ func (g *group) whyBound(t *transfer.Transfer, n *state.Node) string {
 	return ""
 }
 
+// carryAhead tells the global services of the group that a transfer, which is being committed, takes their data to another disk.
+func (g *group) carryAhead(t *transfer.Transfer) {
+	if t.InPlace() || t.From.Agent == "" {
+		return
+	}
+	for _, sl := range g.slots {
+		if sl.Service.Current.Spec.Global {
+			sl.Service.CarryAhead(t.From, t.To)
+		}
+	}
+}
+
 // takeHostPaths binds the services that read paths of the host to the target of a transfer, which is being committed.
 func (g *group) takeHostPaths(t *transfer.Transfer) {
 	for _, s := range g.services() {

@@ -76,15 +76,9 @@ func (p *pass) beginMoves() {
 	}
 }
 
-// changes reports whether the slot may change to the current version. In a rollout that is held, only the slots that
-// have had their turn do. All have had it if the version has failed after its rollout.
-func (p *pass) changes(sl *state.Slot) bool {
-	return !p.Rollout.Held() || sl.Turn == p.Rollout.ID || p.Rollout.Phase == state.Paused && p.Current.Trial.Lost
-}
-
 // versionFor returns the version of the slot's next task, or nil if it must not start one.
 func (p *pass) versionFor(sl *state.Slot) *state.Version {
-	if p.changes(sl) {
+	if sl.MayChange() {
 		return p.Current
 	}
 	if !p.noReturn || !sl.IsAhead() {
@@ -112,7 +106,7 @@ func (p *pass) classify(sl *state.Slot) (current, old *state.Task) {
 		if t.Stopping || t.Lost() {
 			continue
 		}
-		outdated := p.changes(sl) && t.Version.Template != p.Current.Template
+		outdated := sl.MayChange() && t.Version.Template != p.Current.Template
 		extra := t
 		switch {
 		case current == nil && !outdated:

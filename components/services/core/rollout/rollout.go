@@ -130,6 +130,33 @@ func IsPastReturn(s *state.Service) bool {
 	return s.CanRollBack() && s.HasReplicaAhead() && s.Store.Releases.WhyNoReturn(s, s.Stable()) != ""
 }
 
+// Prevailing returns the version that the replicas launch next, or nil if there is none yet. If they differ, it returns the latest.
+func Prevailing(s *state.Service) *state.Version {
+	if !s.Rollout.Released() {
+		return s.Stable()
+	}
+	if !s.Rollout.IsPaused() || !s.CanRollBack() {
+		return s.Current
+	}
+	noReturn := IsPastReturn(s)
+	var latest *state.Version
+	for _, sl := range s.Slots {
+		v := s.Stable()
+		switch {
+		case sl.Retired:
+			continue
+		case sl.MayChange():
+			return s.Current
+		case noReturn:
+			v = cmp.Or(sl.AheadVersion(), v)
+		}
+		if latest == nil || v.Number > latest.Number {
+			latest = v
+		}
+	}
+	return cmp.Or(latest, s.Current)
+}
+
 // Release ends the rollout's wait for its dependencies.
 func Release(s *state.Service) {
 	s.SetWaiting(false)

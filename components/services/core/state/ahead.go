@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+
+	"mezzo/api/volumes"
 )
 
 // A replica is ahead if its last launch had a later version than the stable one. That version may have converted the replica's data,
@@ -69,11 +71,16 @@ func (sl *Slot) saveAhead() {
 	if v := s.Version(sl.Launched); v != nil && !v.KeepsData() && !v.Spec.Task.WritesToShare() && len(sl.Kept(v)) == 0 {
 		return
 	}
+	s.putAhead(cmp.Or(sl.Disk, sl.Agent, strconv.Itoa(sl.Number)), sl.Launched)
+}
+
+// putAhead adds a replica to ServiceRecord.Ahead, or raises its version there.
+func (s *Service) putAhead(key string, launched uint64) {
 	r := s.Edit()
 	if r.Ahead == nil {
 		r.Ahead = map[string]uint64{}
 	}
-	r.Ahead[cmp.Or(sl.Disk, sl.Agent, strconv.Itoa(sl.Number))] = sl.Launched
+	r.Ahead[key] = max(r.Ahead[key], launched)
 }
 
 // restoreAhead gives a new slot the last launch of its replica.
@@ -100,6 +107,25 @@ func (sl *Slot) restoreAhead() {
 		r := sl.Edit()
 		r.Launched, r.Disk = launched, disk
 	}
+}
+
+// CarryAhead records that a transfer has brought the data of a global service's replica to another disk.
+func (s *Service) CarryAhead(from, to volumes.Place) {
+	launched := max(s.Ahead[from.Disk], s.Ahead[from.Agent])
+	for _, sl := range s.Slots {
+		if !sl.Retired && (sl.Agent == from.Agent || sl.Disk != "" && sl.Disk == from.Disk) {
+			launched = max(launched, sl.Launched)
+		}
+	}
+	if !s.mayBeAhead(launched) {
+		return
+	}
+	if i := slices.IndexFunc(s.Slots, func(sl *Slot) bool { return !sl.Retired && sl.Agent == to.Agent }); i >= 0 {
+		r := s.Slots[i].Edit()
+		r.Launched, r.Disk = max(r.Launched, launched), to.Disk
+		return
+	}
+	s.putAhead(cmp.Or(to.Disk, to.Agent), launched)
 }
 
 // TrimAhead forgets the replicas without a slot that can't be ahead any more.

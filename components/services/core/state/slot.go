@@ -113,6 +113,13 @@ func (sl *Slot) deleteRecord() {
 	}
 }
 
+// MayChange reports whether the slot may change to the current version. In a rollout that is held, only the slots that
+// have had their turn do. All have had it if the version has failed after its rollout.
+func (sl *Slot) MayChange() bool {
+	s := sl.Service
+	return !s.Rollout.Held() || sl.Turn == s.Rollout.ID || s.Rollout.Phase == Paused && s.Current.Trial.Lost
+}
+
 // Retire gives up the slot, and stops its tasks.
 func (sl *Slot) Retire() {
 	sl.saveAhead()

@@ -166,10 +166,13 @@ func (v *Version) IsPlaceholder() bool { return v.StandsFor != "" }
 // IsCurrent reports whether the tasks of the version are interchangeable with those of its service's current version.
 func (v *Version) IsCurrent() bool { return v.Template == v.service.Current.Template }
 
-// InUse reports whether the version has tasks, or may get some without a command.
-func (v *Version) InUse() bool {
-	return v.Tasks > 0 || v == v.service.Current || v.Number == v.service.StableNumber || v.MayRestart()
+// MayLaunch reports whether the version may get tasks without a command.
+func (v *Version) MayLaunch() bool {
+	return v == v.service.Current || v.Number == v.service.StableNumber || v.MayRestart()
 }
+
+// InUse reports whether the version has tasks, or may get some without a command.
+func (v *Version) InUse() bool { return v.Tasks > 0 || v.MayLaunch() }
 
 // hasActiveRun reports whether a run of a job can still give the version tasks.
 func (v *Version) hasActiveRun() bool {

@@ -12,12 +12,9 @@ import (
 // behind. So until a task has worked on the new agent, the volume of host paths remembers the former one, and a rollback or
 // a corrected file returns there.
 
-// ChooseHost updates the location of the service's volume of host paths if the constraints that apply have changed.
-func ChooseHost(s *state.Service) {
-	v := s.Current
-	if !s.Rollout.Released() {
-		v = s.Stable()
-	}
+// ChooseHost updates the location of the service's volume of host paths if the constraints that apply have changed. They are
+// those of v, which may be nil.
+func ChooseHost(s *state.Service, v *state.Version) {
 	vol := s.Store.Volumes[state.HostPathsName(s.Project, s.Name)]
 	if v == nil || vol == nil || slices.Equal(vol.Constraints, v.Spec.Placement.Constraints) {
 		return
@@ -32,6 +29,12 @@ func ChooseHost(s *state.Service) {
 	}
 	r.Constraints = v.Spec.Placement.Constraints
 	s.Store.ReviveOffers()
+}
+
+// staysBehind reports whether other constraints than those of v have moved a volume of host paths, and no task has confirmed that.
+// The data of v is then still on the former agent.
+func staysBehind(vol *state.Volume, v *state.Version) bool {
+	return vol.Former != nil && !slices.Equal(vol.Constraints, v.Spec.Placement.Constraints)
 }
 
 // rulesOut reports whether the agent of a volume fails a constraint of a version.

@@ -55,7 +55,7 @@ func (c *Controller) Reconcile() {
 	s := c.service
 	if !s.Removed && !s.Stopped() {
 		rollout.AwaitDependencies(s)
-		volume.ChooseHost(s)
+		volume.ChooseHost(s, rollout.Prevailing(s))
 	}
 	switch {
 	case s.Removed:
