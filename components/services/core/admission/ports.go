@@ -38,7 +38,9 @@ func assignPorts(p *proposal.Proposal, specs []spec.Service, others []*state.Ser
 	for i := range specs {
 		for _, port := range specs[i].Task.Ports {
 			k := key{port.Published, port.UDP}
-			if h := held[k]; h.service != nil && (!h.local || !port.Local) {
+			h := held[k]
+			clashes := h.service != nil && (!h.local || !port.Local)
+			if clashes && !publishes(p.Store.Service(p.Plan.Project, specs[i].Name), port) {
 				p.Refuse(errs.Conflict, specs[i].Name, "service %s of project %s publishes port %d already; choose another",
 					h.service.Name, h.service.Project, port.Published)
 			} else if h.service == nil {
@@ -95,10 +97,16 @@ func assignPorts(p *proposal.Proposal, specs []spec.Service, others []*state.Ser
 
 // portsOf returns the ports of all versions with which the service may launch a task. Some may be equal.
 func portsOf(s *state.Service) (ports []spec.Port) {
-	for _, v := range s.Versions {
-		if v.MayLaunch() {
-			ports = append(ports, v.Spec.Task.Ports...)
-		}
+	for _, v := range s.Launchable() {
+		ports = append(ports, v.Spec.Task.Ports...)
 	}
 	return ports
+}
+
+// publishes reports whether a service exists, and its current version publishes a port in the same way.
+func publishes(s *state.Service, port spec.Port) bool {
+	same := func(own spec.Port) bool {
+		return own.Published == port.Published && own.UDP == port.UDP && own.Local == port.Local
+	}
+	return s.Exists() && slices.ContainsFunc(s.Current.Spec.Task.Ports, same)
 }

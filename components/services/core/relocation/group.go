@@ -237,26 +237,19 @@ func (g *group) whyBound(t *transfer.Transfer, n *state.Node) string {
 	return ""
 }
 
-// carryAhead tells the global services of the group that a transfer, which is being committed, takes their data to another disk.
-func (g *group) carryAhead(t *transfer.Transfer) {
-	if t.InPlace() || t.From.Agent == "" {
-		return
-	}
-	for _, sl := range g.slots {
-		if sl.Service.Current.Spec.Global {
-			sl.Service.CarryAhead(t.From, t.To)
-		}
-	}
-}
-
 // takeHostPaths binds the services that read paths of the host to the target of a transfer, which is being committed.
 func (g *group) takeHostPaths(t *transfer.Transfer) {
+	writesToHost := func(v *state.Version) bool { return state.WritesToHost(v.Spec) }
 	for _, s := range g.services() {
 		v := g.store.Volumes[s.Current.HostPaths]
 		if v != nil && v.Agent != "" && !v.Place().Is(t.To) && !slices.ContainsFunc(s.Current.Spec.Task.Mounts, state.WritesToPath) {
 			r := v.Edit()
+			if !slices.ContainsFunc(s.Launchable(), writesToHost) {
+				r.Former = nil
+			} else if r.Former == nil { // The data of an earlier version stays there.
+				r.Former = new(r.Location)
+			}
 			r.SetPlace(t.To)
-			r.Former = nil
 		}
 	}
 }

@@ -246,7 +246,6 @@ func (m *Mover) Commit(t *transfer.Transfer) {
 	m.noteDisplacement(t)
 	g := m.groupOf(t.Names()...)
 	g.takeHostPaths(t)
-	g.carryAhead(t)
 	tasks := g.tasks
 	for _, item := range t.Items {
 		for _, task := range tasks { // Only those of a lost machine are left.

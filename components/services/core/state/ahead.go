@@ -109,8 +109,22 @@ func (sl *Slot) restoreAhead() {
 	}
 }
 
-// CarryAhead records that a transfer has brought the data of a global service's replica to another disk.
-func (s *Service) CarryAhead(from, to volumes.Place) {
+// CarryAhead tells the global services that mount a volume that its data is about to be on another disk.
+func (st *Store) CarryAhead(v *Volume, to volumes.Place) {
+	if !v.Machine || v.Agent == "" || v.Place().Is(to) {
+		return
+	}
+	st.EachService(func(s *Service) {
+		if s.Removed || !s.Current.Spec.Global {
+			return
+		}
+		if _, mounted := s.Claims().numberOf(v); mounted {
+			s.carryAhead(v.Place(), to)
+		}
+	})
+}
+
+func (s *Service) carryAhead(from, to volumes.Place) {
 	launched := max(s.Ahead[from.Disk], s.Ahead[from.Agent])
 	for _, sl := range s.Slots {
 		if !sl.Retired && (sl.Agent == from.Agent || sl.Disk != "" && sl.Disk == from.Disk) {

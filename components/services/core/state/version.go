@@ -171,6 +171,11 @@ func (v *Version) MayLaunch() bool {
 	return v == v.service.Current || v.Number == v.service.StableNumber || v.MayRestart()
 }
 
+// Launchable returns the versions for which MayLaunch is true.
+func (s *Service) Launchable() []*Version {
+	return slices.DeleteFunc(slices.Clone(s.Versions), func(v *Version) bool { return !v.MayLaunch() })
+}
+
 // InUse reports whether the version has tasks, or may get some without a command.
 func (v *Version) InUse() bool { return v.Tasks > 0 || v.MayLaunch() }
 

@@ -18,6 +18,9 @@ func TaskLaunched(t *state.Task) (all []effect.Volume) {
 	store, sl, writes := t.Store(), t.Slot, t.Writes()
 	add := func(name string, mount effect.Volume) {
 		v := store.Volumes[name]
+		if staysBehind(v, t.Version) && v.Former.Place().Is(t.Place()) {
+			return
+		}
 		bindFirst(v, t)
 		if !v.Exists && t.Version.Spec.Job == nil && slices.Contains(writes, name) {
 			t.Edit().Creates = true
@@ -147,6 +150,7 @@ func Bind(store *state.Store, name string, at volumes.Place, data volumes.Identi
 		e := api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: fmt.Sprintf("%s is on %s", v.Title(), at.Host)}
 		store.Report(store.AboutVolumes(e, name))
 	}
+	store.CarryAhead(v, at)
 	if store.LeavesMachine(v, at) {
 		r.Machine = false
 	}

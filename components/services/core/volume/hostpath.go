@@ -31,10 +31,20 @@ func ChooseHost(s *state.Service, v *state.Version) {
 	s.Store.ReviveOffers()
 }
 
-// staysBehind reports whether other constraints than those of v have moved a volume of host paths, and no task has confirmed that.
-// The data of v is then still on the former agent.
+// staysBehind reports whether a volume of host paths has moved for another version than v, and no task has confirmed that. The data
+// of v is then still on the former agent. If the move has not changed the constraints, it was a transfer for a version that only reads.
 func staysBehind(vol *state.Volume, v *state.Version) bool {
-	return vol.Former != nil && !slices.Equal(vol.Constraints, v.Spec.Placement.Constraints)
+	if vol.Former == nil {
+		return false
+	}
+	byTransfer := slices.Equal(vol.Constraints, vol.Former.Constraints)
+	return !slices.Equal(vol.Constraints, v.Spec.Placement.Constraints) || byTransfer && state.WritesToHost(v.Spec)
+}
+
+// followsJob reports whether a slot belongs to a run, and the job's current version may use an agent. A job has no rollback, so
+// its earlier runs go where the user has sent it.
+func followsJob(sl *state.Slot, n *state.Node) bool {
+	return sl.Run != 0 && sl.Service.Current.Constraints.Unmet(&n.Agent) == ""
 }
 
 // rulesOut reports whether the agent of a volume fails a constraint of a version.

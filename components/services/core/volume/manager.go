@@ -70,8 +70,9 @@ func (m *Manager) Blocks(sl *state.Slot, v *state.Version, n *state.Node) string
 			return WhichCopy(name, vol.Copies)
 		case vol.Mixed != "":
 			return WhyMixed(vol)
-		case staysBehind(vol, v):
-			return fmt.Sprintf("%s is on %s, which the update leaves; run `mezzo rollback`, or `mezzo up` to go on", vol.Title(), vol.Former.Host)
+		case staysBehind(vol, v) && vol.Former.Place().Is(n.Place()):
+		case staysBehind(vol, v) && !followsJob(sl, n):
+			return fmt.Sprintf("%s is on %s for version %d", vol.Title(), vol.Former.Host, v.Number)
 		case vol.Agent != "" && !vol.On(n):
 			return fmt.Sprintf("%s is on %s", vol.Title(), vol.Host)
 		case vol.IsTwin(n):
