@@ -229,27 +229,36 @@ func (g *group) whyBound(t *transfer.Transfer, n *state.Node) string {
 			return s.Title() + " has one replica on each agent, and each volume stays with its machine; " +
 				"`mezzo volumes restore --as` makes a copy elsewhere"
 		}
-		if i := slices.IndexFunc(s.Current.Spec.Task.Mounts, state.WritesToPath); i >= 0 && s.Current.HostPaths != "" {
+		if path := writtenPath(s.Current); path != "" {
 			return fmt.Sprintf("%s also writes to the host's path %s, which can't move; use a volume instead, or mount it read-only",
-				s.Title(), s.Current.Spec.Task.Mounts[i].Source)
+				s.Title(), path)
 		}
+		for _, v := range s.Launchable() { // A recovery has no such choice, because the path is lost with its machine.
+			if path := writtenPath(v); path != "" && t.Kind == api.Move && s.Rollout.Held() {
+				return fmt.Sprintf("%s still starts version %d, which writes to the host's path %s; let its update go on first",
+					s.Title(), v.Number, path)
+			}
+		}
+	}
+	return ""
+}
+
+// writtenPath returns a path of the host to which a version writes and which binds it to an agent, or "".
+func writtenPath(v *state.Version) string {
+	if i := slices.IndexFunc(v.Spec.Task.Mounts, state.WritesToPath); i >= 0 && v.HostPaths != "" {
+		return v.Spec.Task.Mounts[i].Source
 	}
 	return ""
 }
 
 // takeHostPaths binds the services that read paths of the host to the target of a transfer, which is being committed.
 func (g *group) takeHostPaths(t *transfer.Transfer) {
-	writesToHost := func(v *state.Version) bool { return state.WritesToHost(v.Spec) }
 	for _, s := range g.services() {
 		v := g.store.Volumes[s.Current.HostPaths]
 		if v != nil && v.Agent != "" && !v.Place().Is(t.To) && !slices.ContainsFunc(s.Current.Spec.Task.Mounts, state.WritesToPath) {
 			r := v.Edit()
-			if !slices.ContainsFunc(s.Launchable(), writesToHost) {
-				r.Former = nil
-			} else if r.Former == nil { // The data of an earlier version stays there.
-				r.Former = new(r.Location)
-			}
 			r.SetPlace(t.To)
+			r.Former = nil
 		}
 	}
 }

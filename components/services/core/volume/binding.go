@@ -18,7 +18,7 @@ func TaskLaunched(t *state.Task) (all []effect.Volume) {
 	store, sl, writes := t.Store(), t.Slot, t.Writes()
 	add := func(name string, mount effect.Volume) {
 		v := store.Volumes[name]
-		if staysBehind(v, t.Version) && v.Former.Place().Is(t.Place()) {
+		if former := leftBehind(v, sl, t.Version); former != nil && former.On(t.Node) {
 			return
 		}
 		bindFirst(v, t)

@@ -20,6 +20,9 @@ func Group(sl *state.Slot, v *state.Version, mayGrow bool) (members []*state.Ser
 	todo.Add(sl.Volumes(v)...)
 	for name := range todo.All {
 		vol := store.EnsureMounted(v, name, s.Project)
+		if former := leftBehind(vol, sl, v); former != nil && sl.Run == 0 {
+			return members, former
+		}
 		if vol.Agent != "" {
 			return members, vol
 		}

@@ -31,14 +31,19 @@ func ChooseHost(s *state.Service, v *state.Version) {
 	s.Store.ReviveOffers()
 }
 
-// staysBehind reports whether a volume of host paths has moved for another version than v, and no task has confirmed that. The data
-// of v is then still on the former agent. If the move has not changed the constraints, it was a transfer for a version that only reads.
-func staysBehind(vol *state.Volume, v *state.Version) bool {
-	if vol.Former == nil {
-		return false
+// leftBehind returns a copy of a volume of host paths with its former location, if the slot's data for version v is still there.
+// That is so if the constraints of another version have moved the volume, and no task has confirmed that. Otherwise it returns nil.
+func leftBehind(vol *state.Volume, sl *state.Slot, v *state.Version) *state.Volume {
+	s := sl.Service
+	if vol.Former == nil || s.OneOff != nil || slices.Equal(vol.Constraints, v.Spec.Placement.Constraints) {
+		return nil
 	}
-	byTransfer := slices.Equal(vol.Constraints, vol.Former.Constraints)
-	return !slices.Equal(vol.Constraints, v.Spec.Placement.Constraints) || byTransfer && state.WritesToHost(v.Spec)
+	former := *vol
+	former.Location = *vol.Former
+	if rulesOut(&s.Store.Cluster, v, &former) {
+		return nil
+	}
+	return &former
 }
 
 // followsJob reports whether a slot belongs to a run, and the job's current version may use an agent. A job has no rollback, so

@@ -65,14 +65,14 @@ func (m *Manager) Blocks(sl *state.Slot, v *state.Version, n *state.Node) string
 			return why
 		}
 		vol := m.store.EnsureMounted(v, name, sl.Service.Project)
+		if former := leftBehind(vol, sl, v); former != nil && !followsJob(sl, n) {
+			vol = former
+		}
 		switch {
 		case len(vol.Copies) > 0:
 			return WhichCopy(name, vol.Copies)
 		case vol.Mixed != "":
 			return WhyMixed(vol)
-		case staysBehind(vol, v) && vol.Former.Place().Is(n.Place()):
-		case staysBehind(vol, v) && !followsJob(sl, n):
-			return fmt.Sprintf("%s is on %s for version %d", vol.Title(), vol.Former.Host, v.Number)
 		case vol.Agent != "" && !vol.On(n):
 			return fmt.Sprintf("%s is on %s", vol.Title(), vol.Host)
 		case vol.IsTwin(n):
