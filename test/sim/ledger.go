@@ -268,6 +268,9 @@ func (l *ledger) saved(s *v1.TaskStatus) {
 		return
 	}
 	y, seat := l.seatOf(t.container)
+	if first := y.seats[seat]; first != nil && !first.givenUp && first.known > t.placed {
+		return // also if the user has left the earlier data of that name
+	}
 	if one := t.container.content().lineage(); one != nil && one.known == 0 && cmp.Or(y.expected(seat, l.w.elapsed), one) == one {
 		one.known, y.seats[seat] = l.w.elapsed, one
 	}
