@@ -255,7 +255,10 @@ func writtenPath(v *state.Version) string {
 func (g *group) takeHostPaths(t *transfer.Transfer) {
 	for _, s := range g.services() {
 		v := g.store.Volumes[s.Current.HostPaths]
-		if v != nil && v.Agent != "" && !v.Place().Is(t.To) && !slices.ContainsFunc(s.Current.Spec.Task.Mounts, state.WritesToPath) {
+		if v == nil || writtenPath(s.Current) != "" {
+			continue
+		}
+		if v.Former != nil || v.Agent != "" && !v.Place().Is(t.To) {
 			r := v.Edit()
 			r.SetPlace(t.To)
 			r.Former = nil

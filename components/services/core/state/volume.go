@@ -275,6 +275,13 @@ func (v *Volume) Title() string {
 // On reports whether the volume is, or may be, on an agent.
 func (v *Volume) On(n *Node) bool { return v.Place().Is(n.Place()) }
 
+// AtFormer returns a copy of the volume with the location Former, which must be set. The caller may only read it.
+func (v *Volume) AtFormer() *Volume {
+	former := *v
+	former.Location = *v.Former
+	return &former
+}
+
 // IsTwin reports whether an agent has the ID of the volume's disk, although another agent has the data. One of the two disks is a copy
 // of the other. The volume stays where a task has last had it, because the data on the other disk is older.
 func (v *Volume) IsTwin(n *Node) bool {

@@ -35,15 +35,14 @@ func ChooseHost(s *state.Service, v *state.Version) {
 // That is so if the constraints of another version have moved the volume, and no task has confirmed that. Otherwise it returns nil.
 func leftBehind(vol *state.Volume, sl *state.Slot, v *state.Version) *state.Volume {
 	s := sl.Service
-	if vol.Former == nil || s.OneOff != nil || slices.Equal(vol.Constraints, v.Spec.Placement.Constraints) {
+	if vol.Former == nil || vol.Name != v.HostPaths || s.OneOff != nil {
 		return nil
 	}
-	former := *vol
-	former.Location = *vol.Former
-	if rulesOut(&s.Store.Cluster, v, &former) {
+	former := vol.AtFormer()
+	if slices.Equal(vol.Constraints, v.Spec.Placement.Constraints) || rulesOut(&s.Store.Cluster, v, former) {
 		return nil
 	}
-	return &former
+	return former
 }
 
 // followsJob reports whether a slot belongs to a run, and the job's current version may use an agent. A job has no rollback, so
