@@ -103,14 +103,17 @@ func (s *soak) writeEntry(n int) error {
 	return nil
 }
 
-// followLogs kills a `mezzo logs --follow` as soon as it prints.
+// followLogs kills a `mezzo logs --follow` as soon as it has printed the last line of a burst.
 func (s *soak) followLogs(int) error {
 	p := s.SpawnMezzo("logs", "--follow", "--tail=5", "shop/witness")
-	for deadline := time.Now().Add(time.Minute); !p.Ended() && p.Stdout.String() == "" && time.Now().Before(deadline); {
-		<-time.After(100 * time.Millisecond)
+	const last = "still here"
+	for deadline := time.Now().Add(time.Minute); !p.Ended() && time.Now().Before(deadline); <-time.After(100 * time.Millisecond) {
+		if strings.Contains(p.Stdout.String(), last) {
+			break
+		}
 	}
 	p.Signal(syscall.SIGKILL)
-	return outcome(p, -1, "still here")
+	return outcome(p, -1, last)
 }
 
 // watch does what open web pages and monitors do. It reads the first line of each answer, and then
