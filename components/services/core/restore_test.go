@@ -93,7 +93,7 @@ func (w *world) adoptTasks() {
 		}
 		all = append(all, adoption.Found{
 			Task: p.Task, Agent: p.agent.id, Host: p.agent.host, Project: d.Project, Version: d.Version, Slot: d.Slot, Run: d.Run, Hash: d.Hash,
-			Stopping: p.killed, Spec: d.Service, Volumes: d.Volumes,
+			Stopping: p.killed, Spec: d.Service, Volumes: d.Volumes, Own: d.Own, Inherited: d.Inherited,
 			Size: sizing.Size{CPUMilli: int64(p.needs.Get("cpus")), MemMB: int64(p.Size.MemMB), MemLimitMB: int64(p.Size.MemLimitMB)},
 		})
 	}

@@ -45,7 +45,7 @@ func FoundTasks(state *master.Response_GetState) map[string]map[string][]adoptio
 		all[owner][framework] = append(all[owner][framework], adoption.Found{
 			Task: task.GetTaskId().GetValue(), Agent: agentID, Host: hosts[agentID], Project: d.Project, Version: d.Version, Slot: d.Slot,
 			Run: d.Run, Hash: d.Hash, Stopping: task.GetState() == v1.TaskState_TASK_KILLING, Size: sizeOf(task), Spec: d.Service,
-			Volumes: d.Volumes, Inherited: d.Inherited,
+			Volumes: d.Volumes, Own: d.Own, Inherited: d.Inherited,
 		})
 	}
 	return all

@@ -1,6 +1,7 @@
 package taskinfo
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strconv"
@@ -12,6 +13,8 @@ import (
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/shares"
+	"mezzo/api/volumes"
+	"mezzo/components/services/core/effect"
 	"mezzo/containerizer/dockerrun"
 )
 
@@ -26,6 +29,8 @@ type Description struct {
 	Service *spec.Service
 	// Volumes are the anonymous volumes that the task keeps, as of its latest status.
 	Volumes []labels.Volume
+	// Own are its per-replica volumes. Each has only Source, its real Name, and the Alias if the replica mounts it under one.
+	Own []effect.Volume
 	// Inherited has its anonymous volumes that have kept their data through a rename. The task mounts those like named ones, but
 	// they belong to its replica, and so Service lacks them.
 	Inherited []labels.DataClaim
@@ -74,7 +79,10 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 	for _, v := range t.GetContainer().GetVolumes() {
 		m := spec.Mount{Kind: spec.HostMount, Source: v.GetHostPath(), Target: v.GetContainerPath(), ReadOnly: v.GetMode() == v1.Volume_RO}
 		if name := v.GetSource().GetDockerVolume().GetName(); dockerrun.CheckVolumeName(name) == nil {
-			m.Kind, m.Source = spec.VolumeMount, nameInSpec(name, own[LabelOwnVolumes], d.Slot)
+			m.Kind, m.Source = spec.VolumeMount, name
+			if found, ok := ownVolume(t, name, own[LabelOwnVolumes], d.Slot, s.Global); ok {
+				m.Source, d.Own = found.Source, append(d.Own, found)
+			}
 		}
 		if share, err := shares.Of(v.GetSource().GetDockerVolume()); err == nil {
 			m.Kind, m.Source, m.Options, m.Subpath = spec.ShareMount, share.Name(), share.Options, share.Subpath
@@ -94,6 +102,26 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 	}
 	named := plainName().MatchString(d.Project) && plainName().MatchString(s.Name) && plainName().MatchString(d.Hash)
 	return d, named && own[LabelProject] == d.Project && own[LabelPullOnly] == "" && d.Slot > 0
+}
+
+// ownVolume returns an element of Description.Own, if the task's volume with a real name is a per-replica one. sources is the value
+// of LabelOwnVolumes. The volume of a global service may have another number than the replica.
+func ownVolume(t *v1.Task, name, sources string, replica int, global bool) (own effect.Volume, ok bool) {
+	claims, _ := labels.DataOf(t.GetLabels()) // an agent starts no task with a malformed label
+	aliases := []volumes.Alias{{}}
+	for _, c := range claims.Volumes {
+		if c.Name == name && c.Alias.Name != "" && c.Alias.Valid() {
+			aliases = []volumes.Alias{c.Alias, {}}
+		}
+	}
+	for _, alias := range aliases {
+		for source := range strings.SplitSeq(sources, ",") {
+			if number := spec.SlotOf(source, cmp.Or(alias.Name, name)); number > 0 && (global || number == replica) {
+				return effect.Volume{Source: source, DataClaim: labels.DataClaim{Name: name, Alias: alias}}, true
+			}
+		}
+	}
+	return own, false
 }
 
 // inheritedBy returns Description.Inherited for a task of a replica.

@@ -92,13 +92,3 @@ func (l *Launch) environment() []spec.Variable {
 func (l *Launch) ownVolumes() string {
 	return strings.Join(slices.DeleteFunc(l.Service.Task.Volumes(), func(name string) bool { return !spec.PerReplica(name) }), ",")
 }
-
-// nameInSpec returns the name that a volume of a replica has in its spec. own is the value of LabelOwnVolumes.
-func nameInSpec(name, own string, slot int) string {
-	for volume := range strings.SplitSeq(own, ",") {
-		if spec.ForSlot(volume, slot) == name {
-			return volume
-		}
-	}
-	return name
-}

@@ -49,12 +49,22 @@ type Found struct {
 	Spec *spec.Service
 	// Volumes are the anonymous volumes that it keeps.
 	Volumes []labels.Volume
+	// Own are its per-replica volumes, each with Source, its real Name, and the Alias under which the replica has it, if any.
+	Own []effect.Volume
 	// Inherited are those that it has got through a rename, each with the alias under which it has it. Spec lacks their mounts.
 	Inherited []labels.DataClaim
 }
 
 func (f *Found) record() state.TaskRecord {
 	return state.TaskRecord{ID: f.Task, Agent: f.Agent, Host: f.Host, Size: f.Size, Stopping: f.Stopping}
+}
+
+// nameOf returns the name under which the task has a volume of its Spec.
+func (f *Found) nameOf(source string) string {
+	if i := slices.IndexFunc(f.Own, func(own effect.Volume) bool { return own.Source == source }); i >= 0 {
+		return cmp.Or(f.Own[i].Alias.Name, f.Own[i].Name)
+	}
+	return source
 }
 
 // Adopt records the tasks that the records lack, during the pause. It returns how many it has not adopted yet: it waits for
@@ -78,6 +88,7 @@ func Adopt(store *state.Store, queue *batch.Queue, all []Found) (pending int) {
 
 func adopt(store *state.Store, queue *batch.Queue, f Found) {
 	store.Cluster.DropStray(effect.TaskRef{Task: f.Task, Agent: f.Agent})
+	allNamed := adoptAliases(store, &f)
 	if f.Project == "" {
 		sl := queue.Adopt(f.record(), f.Spec)
 		adoptInto(sl, sl.Service.Current, f)
@@ -94,15 +105,38 @@ func adopt(store *state.Store, queue *batch.Queue, f Found) {
 		rollout.EndStop(s)
 	}
 	v := s.Current
-	if f.Hash != v.Hash {
-		v = placeholder(s, f)
+	isOther := f.Hash != v.Hash || !allNamed
+	if isOther {
 		s.Freeze(rollout.OtherVersion)
+	}
+	if isOther || v.IsPlaceholder() {
+		v = placeholder(s, f)
 	}
 	adoptDigest(s, v, f, digest)
 	adoptInto(slotFor(s, v, f), v, f)
 	if removed && !s.Removed { // Its task has still shown where its data is.
 		workload.Remove(s)
 	}
+}
+
+// adoptAliases lets the aliases of a task's per-replica volumes lead to these. If the backup has other data under such a name, f.Spec
+// gets the real name instead, and adoptAliases returns false.
+func adoptAliases(store *state.Store, f *Found) (all bool) {
+	all = true
+	for _, own := range f.Own {
+		if own.Alias.Name == "" || store.EnsureVolume(own.Name, f.Project).TakeAlias(own.Alias.Name) {
+			continue
+		}
+		literal := *f.Spec
+		literal.Task.Mounts = slices.Clone(literal.Task.Mounts)
+		for i, m := range literal.Task.Mounts {
+			if m.Source == own.Source {
+				literal.Task.Mounts[i].Source = own.Name
+			}
+		}
+		f.Spec, all = &literal, false
+	}
+	return all
 }
 
 // adoptInto puts a found task of a version into a slot.
@@ -136,10 +170,11 @@ func adoptNumbers(sl *state.Slot, v *state.Version, f Found) {
 		}
 		number := 0
 		if i >= 0 {
-			if vol := sl.Service.Store.Lookup(f.Spec.Task.Mounts[i].Source); vol != nil {
+			name := f.nameOf(f.Spec.Task.Mounts[i].Source)
+			if vol := sl.Service.Store.Lookup(name); vol != nil {
 				number = v.NumberIn(vol)
 			}
-			number = cmp.Or(number, spec.SlotOf(m.Source, f.Spec.Task.Mounts[i].Source))
+			number = cmp.Or(spec.SlotOf(m.Source, name), number)
 		}
 		sl.SetNumber(m.Source, cmp.Or(number, f.Slot))
 	}
@@ -160,16 +195,25 @@ func addFoundService(store *state.Store, f Found) *state.Service {
 	return s
 }
 
-// placeholder returns the version that stands for that of a task, and adds it if needed.
+// placeholder returns the version that stands for that of a task, and adds it if needed. The tasks of one version share it, unless
+// they show different volumes; see adoptAliases.
 func placeholder(s *state.Service, f Found) *state.Version {
 	hash := cmp.Or(f.Hash, fmt.Sprint("version-", f.Version))
-	if v := s.RunningPlaceholder(hash); v != nil {
-		return v
+	var sibling *state.Version
+	for _, v := range s.Versions {
+		if v.StandsFor != hash || v.Tasks == 0 && v != s.Current {
+			continue
+		}
+		if slices.Equal(v.Spec.Task.Volumes(), f.Spec.Task.Volumes()) {
+			return v
+		}
+		sibling = v
 	}
-	if s.Current != nil && s.Current.StandsFor == hash {
-		return s.Current
+	v := s.AddPlaceholder(hash, f.Version, f.Spec)
+	if sibling != nil {
+		v.Edit().Template = sibling.Template
 	}
-	return s.AddPlaceholder(hash, f.Version, f.Spec)
+	return v
 }
 
 // slotFor returns the slot for a found task of a version, and adds one if needed.

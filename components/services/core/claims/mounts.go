@@ -91,7 +91,7 @@ func (c *Change) changedClaims() (all []*state.Claims) {
 func (c *Change) claimsOf(project string) (all []*state.Claims) {
 	if p := c.Store.Projects[project]; p != nil {
 		for _, s := range p.Sorted() {
-			all = append(all, s.Claims())
+			all = append(append(all, s.Claims()), s.AdoptedClaims()...)
 		}
 	}
 	for _, down := range c.Store.DownClaims(project) {

@@ -54,6 +54,14 @@ func (v *Volume) LatestAlias() (alias volumes.Alias) {
 	return alias
 }
 
+// TakeAlias is AddAlias, unless another volume has data under the name, or v has MaxAliases. It reports whether the name leads to v.
+func (v *Volume) TakeAlias(name string) bool {
+	if other := v.store.Lookup(name); other != v && !other.HasData() && len(v.Aliases) < MaxAliases {
+		v.AddAlias(name)
+	}
+	return v.HasName(name)
+}
+
 // AddAlias lets a name lead to the volume. A volume that has the name now must have no data, and is forgotten.
 func (v *Volume) AddAlias(name string) {
 	st := v.store

@@ -57,6 +57,16 @@ func ClaimsOf(project string, s *spec.Service, replicas int) *Claims {
 // Claims returns those of the current version.
 func (s *Service) Claims() *Claims { return ClaimsOf(s.Project, s.Current.Spec, s.Replicas) }
 
+// AdoptedClaims returns those of the versions that have come after a restored backup, until a user submits the service again.
+func (s *Service) AdoptedClaims() (all []*Claims) {
+	for _, v := range s.Versions {
+		if v.IsPlaceholder() && v.Number > s.CurrentNumber {
+			all = append(all, ClaimsOf(s.Project, v.Spec, s.Replicas))
+		}
+	}
+	return all
+}
+
 // Title returns PROJECT/SERVICE.
 func (c *Claims) Title() string { return c.Project + "/" + c.Service }
 
@@ -232,9 +242,13 @@ func (s *Service) keepClaims() {
 	if s.OneOff != nil || s.Current == nil || s.Unclaimed {
 		return
 	}
-	if c := s.Claims(); s.Store.hasOwnData(c) {
-		s.Store.addDownClaims(c)
-		s.Store.Journal.Put("claims/"+c.Title(), c)
+	all := append([]*Claims{s.Claims()}, s.AdoptedClaims()...)
+	for _, c := range slices.Backward(all) {
+		if s.Store.hasOwnData(c) {
+			s.Store.addDownClaims(c)
+			s.Store.Journal.Put("claims/"+c.Title(), c)
+			return
+		}
 	}
 }
 

@@ -99,9 +99,7 @@ func RecordInherited(t *state.Task, inherited []labels.DataClaim) {
 	for _, c := range inherited {
 		v := store.EnsureVolume(c.Name, t.Service().Project)
 		v.Edit().Target = c.Alias.Target
-		if other := store.Lookup(c.Alias.Name); other != v && !other.HasData() && len(v.Aliases) < state.MaxAliases {
-			v.AddAlias(c.Alias.Name)
-		}
+		v.TakeAlias(c.Alias.Name)
 		if !slices.Contains(kept, v.Name) {
 			kept = append(kept, v.Name)
 		}
