@@ -79,7 +79,7 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 	for _, v := range t.GetContainer().GetVolumes() {
 		m := spec.Mount{Kind: spec.HostMount, Source: v.GetHostPath(), Target: v.GetContainerPath(), ReadOnly: v.GetMode() == v1.Volume_RO}
 		if name := v.GetSource().GetDockerVolume().GetName(); dockerrun.CheckVolumeName(name) == nil {
-			m.Kind, m.Source = spec.VolumeMount, name
+			m.Kind, m.Source, m.Subpath = spec.VolumeMount, name, subpathOf(v)
 			if found, ok := ownVolume(t, name, own[LabelOwnVolumes], d.Slot, s.Global); ok {
 				m.Source, d.Own = found.Source, append(d.Own, found)
 			}
@@ -102,6 +102,16 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 	}
 	named := plainName().MatchString(d.Project) && plainName().MatchString(s.Name) && plainName().MatchString(d.Hash)
 	return d, named && own[LabelProject] == d.Project && own[LabelPullOnly] == "" && d.Slot > 0
+}
+
+// subpathOf returns the directory of a named volume that a task mounts, or "" for the whole.
+func subpathOf(v *v1.Volume) string {
+	for _, option := range v.GetSource().GetDockerVolume().GetDriverOptions().GetParameter() {
+		if option.GetKey() == "subpath" {
+			return option.GetValue()
+		}
+	}
+	return ""
 }
 
 // ownVolume returns an element of Description.Own, if the task's volume with a real name is a per-replica one. sources is the value

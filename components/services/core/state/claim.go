@@ -57,11 +57,23 @@ func ClaimsOf(project string, s *spec.Service, replicas int) *Claims {
 // Claims returns those of the current version.
 func (s *Service) Claims() *Claims { return ClaimsOf(s.Project, s.Current.Spec, s.Replicas) }
 
-// AdoptedClaims returns those of the versions that have come after a restored backup, until a user submits the service again.
+// AdoptedClaims returns those of the versions that have come after a restored backup, and mount volumes that the current one lacks.
+// There are none once a user has submitted the service again.
 func (s *Service) AdoptedClaims() (all []*Claims) {
+	if s.Frozen == "" && !s.Current.IsPlaceholder() {
+		return nil
+	}
+	claimed := map[*Volume]bool{nil: true}
+	for _, row := range s.Store.Expand(s.Claims()) {
+		claimed[s.Store.Lookup(row.Name)] = true
+	}
+	isFurther := func(row Claim) bool { return !claimed[s.Store.Lookup(row.Name)] }
 	for _, v := range s.Versions {
-		if v.IsPlaceholder() && v.Number > s.CurrentNumber {
-			all = append(all, ClaimsOf(s.Project, v.Spec, s.Replicas))
+		if !v.IsPlaceholder() || v.Number <= s.CurrentNumber || v.Created.Before(s.Rollout.Started) {
+			continue
+		}
+		if c := ClaimsOf(s.Project, v.Spec, s.Replicas); slices.ContainsFunc(s.Store.Expand(c), isFurther) {
+			all = append(all, c)
 		}
 	}
 	return all
@@ -242,13 +254,16 @@ func (s *Service) keepClaims() {
 	if s.OneOff != nil || s.Current == nil || s.Unclaimed {
 		return
 	}
-	all := append([]*Claims{s.Claims()}, s.AdoptedClaims()...)
-	for _, c := range slices.Backward(all) {
-		if s.Store.hasOwnData(c) {
-			s.Store.addDownClaims(c)
-			s.Store.Journal.Put("claims/"+c.Title(), c)
-			return
+	c := s.Claims()
+	for _, adopted := range s.AdoptedClaims() {
+		isKnown := func(m spec.Mount) bool {
+			return slices.ContainsFunc(c.Mounts, func(own spec.Mount) bool { return own.Source == m.Source && own.Target == m.Target })
 		}
+		c.Mounts = append(c.Mounts, slices.DeleteFunc(adopted.Mounts, isKnown)...)
+	}
+	if s.Store.hasOwnData(c) {
+		s.Store.addDownClaims(c)
+		s.Store.Journal.Put("claims/"+c.Title(), c)
 	}
 }
 
