@@ -124,7 +124,8 @@ func (s *soak) readHost(h *netns.Host) []reading {
 		reading{h.Name, "", 0, devices, countLines("/proc/1/net/dev", ":")})
 }
 
-// metrics returns the text of the /metrics of a "master" or an "agent".
+// metrics returns the text of the /metrics of a "master" or an "agent". It first asks for a heap profile, which makes the daemon
+// collect its garbage. A quiet daemon does that only every two minutes, so a whole quarter would have two values of the live heap.
 func (s *soak) metrics(h *netns.Host, daemon string) (text string) {
 	port := ":5050"
 	if daemon == "agent" {
@@ -132,12 +133,15 @@ func (s *soak) metrics(h *netns.Host, daemon string) (text string) {
 	}
 	s.Until(h.Name+" serves its metrics", func() bool {
 		var body strings.Builder
-		err := s.get(10*time.Second, "https://"+h.IP+port+"/metrics", func(r io.Reader) error {
-			_, err := io.Copy(&body, r)
-			return err
-		})
+		read := func(path string, to io.Writer) bool {
+			return s.get(10*time.Second, "https://"+h.IP+port+path, func(r io.Reader) error {
+				_, err := io.Copy(to, r)
+				return err
+			}) == nil
+		}
+		ok := read("/debug/pprof/heap", io.Discard) && read("/metrics", &body)
 		text = body.String()
-		return err == nil
+		return ok
 	})
 	return text
 }
