@@ -92,6 +92,7 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 			s.Task.Mounts = append(s.Task.Mounts, m)
 		}
 	}
+	s.Task.Mounts = append(s.Task.Mounts, d.declaredAnonymous(s.Task.Mounts)...)
 	p := spec.Project{Name: d.Project, Services: []spec.Service{s}}
 	p.SetDefaults()
 	d.Service = &p.Services[0]
@@ -102,6 +103,23 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 	}
 	named := plainName().MatchString(d.Project) && plainName().MatchString(s.Name) && plainName().MatchString(d.Hash)
 	return d, named && own[LabelProject] == d.Project && own[LabelPullOnly] == "" && d.Slot > 0
+}
+
+// declaredAnonymous returns a mount for each of the task's anonymous volumes that lies below another mount. The task has such a volume
+// only if its spec declares it.
+func (d *Description) declaredAnonymous(others []spec.Mount) (all []spec.Mount) {
+	add := func(target string) {
+		if slices.ContainsFunc(others, func(m spec.Mount) bool { return strings.HasPrefix(target, m.Target+"/") }) {
+			all = append(all, spec.Mount{Kind: spec.AnonymousMount, Target: target})
+		}
+	}
+	for _, v := range d.Volumes {
+		add(v.Target)
+	}
+	for _, c := range d.Inherited {
+		add(c.Alias.Target)
+	}
+	return all
 }
 
 // subpathOf returns the directory of a named volume that a task mounts, or "" for the whole.

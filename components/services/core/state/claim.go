@@ -57,17 +57,22 @@ func ClaimsOf(project string, s *spec.Service, replicas int) *Claims {
 // Claims returns those of the current version.
 func (s *Service) Claims() *Claims { return ClaimsOf(s.Project, s.Current.Spec, s.Replicas) }
 
-// AdoptedClaims returns those of the versions that have come after a restored backup, and mount volumes that the current one lacks.
+// AdoptedClaims returns those of the versions that have come after a restored backup, and mount data where the current one does not.
 // There are none once a user has submitted the service again.
 func (s *Service) AdoptedClaims() (all []*Claims) {
 	if s.Frozen == "" && !s.Current.IsPlaceholder() {
 		return nil
 	}
-	claimed := map[*Volume]bool{nil: true}
-	for _, row := range s.Store.Expand(s.Claims()) {
-		claimed[s.Store.Lookup(row.Name)] = true
+	type use struct {
+		data            *Volume
+		target, subpath string
 	}
-	isFurther := func(row Claim) bool { return !claimed[s.Store.Lookup(row.Name)] }
+	useOf := func(row Claim) use { return use{s.Store.Lookup(row.Name), row.Mount.Target, row.Mount.Subpath} }
+	claimed := map[use]bool{}
+	for _, row := range s.Store.Expand(s.Claims()) {
+		claimed[useOf(row)] = true
+	}
+	isFurther := func(row Claim) bool { return useOf(row).data != nil && !claimed[useOf(row)] }
 	for _, v := range s.Versions {
 		if !v.IsPlaceholder() || v.Number <= s.CurrentNumber || v.Created.Before(s.Rollout.Started) {
 			continue
@@ -257,7 +262,10 @@ func (s *Service) keepClaims() {
 	c := s.Claims()
 	for _, adopted := range s.AdoptedClaims() {
 		isKnown := func(m spec.Mount) bool {
-			return slices.ContainsFunc(c.Mounts, func(own spec.Mount) bool { return own.Source == m.Source && own.Target == m.Target })
+			same := func(own spec.Mount) bool {
+				return own.Source == m.Source && own.Target == m.Target && own.Subpath == m.Subpath
+			}
+			return slices.ContainsFunc(c.Mounts, same)
 		}
 		c.Mounts = append(c.Mounts, slices.DeleteFunc(adopted.Mounts, isKnown)...)
 	}
