@@ -233,19 +233,22 @@ func (g *group) whyBound(t *transfer.Transfer, n *state.Node) string {
 			return fmt.Sprintf("%s also writes to the host's path %s, which can't move; use a volume instead, or mount it read-only",
 				s.Title(), path)
 		}
-		for _, v := range s.Launchable() { // A recovery has no such choice, because the path is lost with its machine.
-			if path := writtenPath(v); path != "" && t.Kind == api.Move && s.Rollout.Held() {
-				return fmt.Sprintf("%s still starts version %d, which writes to the host's path %s; let its update go on first",
-					s.Title(), v.Number, path)
+		for _, v := range append(s.Launchable(), s.Fallback()) { // A recovery has no such choice: the path is lost with its machine.
+			if path := writtenPath(v); path != "" && t.Kind == api.Move {
+				return fmt.Sprintf("%s may still start version %d, which writes to the host's path %s; "+
+					"that ends ten minutes after its update has succeeded", s.Title(), v.Number, path)
 			}
 		}
 	}
 	return ""
 }
 
-// writtenPath returns a path of the host to which a version writes and which binds it to an agent, or "".
+// writtenPath returns a path of the host to which a version writes and which binds it to an agent, or "". v may be nil.
 func writtenPath(v *state.Version) string {
-	if i := slices.IndexFunc(v.Spec.Task.Mounts, state.WritesToPath); i >= 0 && v.HostPaths != "" {
+	if v == nil || v.HostPaths == "" {
+		return ""
+	}
+	if i := slices.IndexFunc(v.Spec.Task.Mounts, state.WritesToPath); i >= 0 {
 		return v.Spec.Task.Mounts[i].Source
 	}
 	return ""

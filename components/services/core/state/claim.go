@@ -267,6 +267,11 @@ func (s *Service) keepClaims() {
 			}
 			return slices.ContainsFunc(c.Mounts, same)
 		}
+		for _, row := range s.Store.Expand(adopted) {
+			if row.Mount.Kind == spec.AnonymousMount && !isKnown(row.Mount) { // A mount of the backup must not hide it.
+				c.Mounts = append(c.Mounts, row.Mount)
+			}
+		}
 		c.Mounts = append(c.Mounts, slices.DeleteFunc(adopted.Mounts, isKnown)...)
 	}
 	if s.Store.hasOwnData(c) {

@@ -171,6 +171,14 @@ func (v *Version) MayLaunch() bool {
 	return v == v.service.Current || v.Number == v.service.StableNumber || v.MayRestart()
 }
 
+// Fallback returns the version to which the service returns if the stable one loses its running trial, or nil.
+func (s *Service) Fallback() *Version {
+	if stable := s.Stable(); stable != nil && stable.Trial.Running(s.Store.Now) {
+		return s.Version(stable.Trial.Fallback)
+	}
+	return nil
+}
+
 // Launchable returns the versions for which MayLaunch is true.
 func (s *Service) Launchable() []*Version {
 	return slices.DeleteFunc(slices.Clone(s.Versions), func(v *Version) bool { return !v.MayLaunch() })
@@ -282,10 +290,9 @@ func (s *Service) TrimVersions() {
 	if s.OneOff != nil { // It has no rollback.
 		extra = len(s.Versions) - 1
 	}
-	stable := s.Stable()
+	fallback := s.Fallback()
 	s.Versions = slices.DeleteFunc(s.Versions, func(v *Version) bool {
-		isFallback := stable != nil && stable.Trial.Running(s.Store.Now) && stable.Trial.Fallback == v.Number
-		mayReturn := isFallback || extra > 0 && s.Store.Releases.Needs(v)
+		mayReturn := v == fallback || extra > 0 && s.Store.Releases.Needs(v)
 		if extra <= 0 || v.InUse() || v.hasActiveRun() || mayReturn {
 			return false
 		}
