@@ -166,7 +166,7 @@ func (v *Version) IsPlaceholder() bool { return v.StandsFor != "" }
 // IsCurrent reports whether the tasks of the version are interchangeable with those of its service's current version.
 func (v *Version) IsCurrent() bool { return v.Template == v.service.Current.Template }
 
-// MayLaunch reports whether the version may get tasks without a command.
+// MayLaunch reports whether the version may get tasks without a command, unless a trial is lost; see Fallback.
 func (v *Version) MayLaunch() bool {
 	return v == v.service.Current || v.Number == v.service.StableNumber || v.MayRestart()
 }
