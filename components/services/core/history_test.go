@@ -34,6 +34,7 @@ import (
 //	pass DURATION | quietly DURATION                 quietly also forgets what has happened so far
 //	failover [OUTAGE [unheard]] [returned=HOST]      unheard: the new core decides once before a status arrives
 //	clock DURATION | blocked [REASON…] | quota NAME=LIMIT | trickle | teardown
+//	disconnect                                       the core has no subscription, as a new leader at first
 //	lose, return, drain, renew, wipe, occupy, vacate HOST | maintenance, preempt HOST IN | crash SERVICE
 //	drain HOST DURATION                              jobs may finish for so long
 //	drain_plan HOST… [grace=DURATION] [jobs=DURATION]   shows the plan, and drains nothing
@@ -330,6 +331,8 @@ func (w *world) play(line []string) {
 		w.wake = w.now
 	case "quota":
 		w.core.Handle(w.now, event.Quota{Limit: map[string]resources.Scalar{"mem": must(resources.ParseScalar(options["mem"]))}})
+	case "disconnect":
+		w.core.Handle(w.now, event.Disconnected{})
 	case "teardown":
 		w.tearDown()
 	case "lose_resize":

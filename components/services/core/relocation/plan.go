@@ -226,6 +226,16 @@ func (m *Mover) whyUnasked(name string) string {
 	return ""
 }
 
+// anyUnreachable returns the latest snapshot of a volume that a restore could get if its store answered.
+func (m *Mover) anyUnreachable(name string) (api.Snapshot, bool) {
+	for _, s := range m.volumes.Snapshots.Snapshots(name) {
+		if s.Unreachable && !s.Discarded && s.State != api.Damaged && s.State != api.Deleting {
+			return s, true
+		}
+	}
+	return api.Snapshot{}, false
+}
+
 // anyUsable returns a snapshot of one of some volumes that can be restored, even a former or a discarded one. Its ID may be empty.
 func (m *Mover) anyUsable(names []string) api.Snapshot {
 	for _, name := range names {

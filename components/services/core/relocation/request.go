@@ -54,7 +54,7 @@ func (m *Mover) Start(
 				return out, err
 			}
 		}
-		if t.Phase == api.Impossible && m.store.Cluster.Unsure() && now.Sub(m.store.Subscribed) < state.ReconcileTime {
+		if t.Phase == api.Impossible && m.store.Cluster.AwaitsAgents(now) {
 			return out, fmt.Errorf("the leading master still waits for some agents; try again: %w", errs.Unavailable)
 		}
 		if t.Phase == api.Impossible && req.Kind != api.Recover {
@@ -156,6 +156,9 @@ func (r requester) target() *state.Node {
 
 func (r requester) planRestore(to *state.Node) *transfer.Transfer {
 	s, ok := r.volumes.Snapshots.Newest(r.Volume)
+	if !ok {
+		s, ok = r.anyUnreachable(r.Volume) // The refusal then names its store.
+	}
 	if r.Snapshot != "" {
 		var err error
 		if s, err = r.volumes.Snapshots.Find(r.Volume, r.Snapshot); err != nil {

@@ -23,6 +23,8 @@ type Cluster struct {
 	Nodes map[string]*Node // by ID: the agents that the master lists, and those that have a task
 	list  []*Node          // the same, sorted by ID; nil if it must be made again
 	Known bool             // an Agents event has arrived
+	// knownAt is when the first one did. A new leader gets it before its subscription, and some teams never subscribe.
+	knownAt time.Time
 	// awaiting is set while the record awaitingKey exists, and wasAwaiting is set if it existed when this Core started.
 	awaiting, wasAwaiting bool
 	// Largest has, for each resource, the most that one agent has.
@@ -235,7 +237,7 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 	st.noteSilences(list)
 	st.AgentsListed.Notify()
 	if !k.Known {
-		k.Known = true
+		k.Known, k.knownAt = true, st.Now
 		st.ReviveOffers()
 		st.VolumeMayLeave.Notify()
 		st.EachServiceAndOneOff((*Service).MarkDirty)

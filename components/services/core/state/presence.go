@@ -122,6 +122,11 @@ func (k *Cluster) Unsure() bool {
 	return slices.ContainsFunc(k.Sorted(), func(n *Node) bool { return n.State == Away && n.Verdict < Missing })
 }
 
+// AwaitsAgents reports whether the Cluster is Unsure in the first ReconcileTime of a leader.
+func (k *Cluster) AwaitsAgents(now time.Time) bool {
+	return now.Sub(k.knownAt) < ReconcileTime && k.Unsure()
+}
+
 // silence is one silence of an agent. It is zero while the agent is present.
 type silence struct {
 	mark int64     // from the master
