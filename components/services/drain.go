@@ -63,6 +63,12 @@ func (t *term) serveDrain(w http.ResponseWriter, r *http.Request) (any, error) {
 	return plan, intake.TakeTurn(ctx)
 }
 
+// teamProgress is one team's part of the progress of a drain. It is of no use if err is set.
+type teamProgress struct {
+	api.DrainProgress
+	err error
+}
+
 // serveDrainProgress counts the volumes of all teams on some agents, for a caller that may drain those. An agent need not be
 // registered: during a drain, it can fail, or wait to register with a new leader.
 func (t *term) serveDrainProgress(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -72,7 +78,8 @@ func (t *term) serveDrainProgress(_ http.ResponseWriter, r *http.Request) (any, 
 	}
 	defer done()
 	c := guard.Caller(r.Context())
-	parts, unknown, err := gather(r.Context(), t, anyTeam, func(one *tenant) (p api.DrainProgress) {
+	parts, unknown, err := gather(r.Context(), t, anyTeam, func(one *tenant) (p teamProgress) {
+		p.err = one.core.CheckDrain(time.Now())
 		p.HiddenVolumes, p.Leaving, p.Moving = one.core.CountVolumesOn(drain.Agents)
 		for _, v := range one.core.StoredOn(drain.Agents) {
 			if v.To != "" {
@@ -87,6 +94,9 @@ func (t *term) serveDrainProgress(_ http.ResponseWriter, r *http.Request) (any, 
 	})
 	progress := api.DrainProgress{Unknown: t.hideTeams(c, unknown)}
 	for _, p := range parts {
+		if p.value.err != nil {
+			return nil, p.value.err
+		}
 		progress.Leaving += p.value.Leaving
 		progress.Moving += p.value.Moving
 		progress.Snapshots += p.value.Snapshots
@@ -180,6 +190,7 @@ func (t *term) drainOf(r *http.Request) (d dryrun.Drain, err error) {
 type drainedTeam struct {
 	copied  *core.Copy   // nil if the team does not use the agents
 	volumes []api.Volume // those on the agents
+	err     error        // that of CheckDrain
 }
 
 // addTeamsToDrain adds the parts of all teams to a plan, and names the teams whose part is unknown.
@@ -187,13 +198,18 @@ type drainedTeam struct {
 // Errors: errs.Unavailable; that of ctx.
 func (t *term) addTeamsToDrain(ctx context.Context, d dryrun.Drain, plan *api.DrainPlan) error {
 	parts, unknown, err := gather(ctx, t, anyTeam, func(one *tenant) drainedTeam {
-		var team drainedTeam
-		if one.core.UsesAgents(d.Agents) || len(one.core.StoredOn(d.Agents)) > 0 {
+		team := drainedTeam{err: one.core.CheckDrain(time.Now())}
+		if team.err == nil && (one.core.UsesAgents(d.Agents) || len(one.core.StoredOn(d.Agents)) > 0) {
 			team.volumes = slices.DeleteFunc(one.volumesOf(api.Scope{}), func(v api.Volume) bool { return !slices.Contains(d.Agents, v.AgentID) })
 			team.copied = new(one.core.Copy(one.records.below(one.records.core)))
 		}
 		return team
 	})
+	for _, p := range parts {
+		if p.value.err != nil {
+			return p.value.err
+		}
+	}
 	c := guard.Caller(ctx)
 	for _, p := range parts {
 		var share api.DrainPlan

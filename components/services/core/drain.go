@@ -1,8 +1,10 @@
 package core
 
 import (
+	"fmt"
 	"time"
 
+	"mezzo/api/errs"
 	api "mezzo/api/services"
 	"mezzo/components/services/core/dryrun"
 	"mezzo/components/services/core/event"
@@ -15,6 +17,16 @@ func (c *Core) UsesAgents(agents []string) bool { return c.mover.UsesAgents(agen
 // CountVolumesOn counts the volumes whose data is on some drained agents, as in api.DrainProgress.
 func (c *Core) CountVolumesOn(agents []string) (all, leaving, moving int) {
 	return c.mover.CountVolumesOn(agents)
+}
+
+// CheckDrain returns an error if the team has volumes or snapshots, and a new leader can't tell yet what a drain does to them.
+//
+// Errors: errs.Unavailable.
+func (c *Core) CheckDrain(now time.Time) error {
+	if c.store.Cluster.AwaitsAgents(now) && len(c.store.Volumes)+len(c.volumes.Snapshots.Owned()) > 0 {
+		return fmt.Errorf("%s: %w", state.AwaitedText, errs.Unavailable)
+	}
+	return nil
 }
 
 // DrainWaits returns api.DrainProgress.Waits for some drained agents, without the team.

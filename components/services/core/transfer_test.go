@@ -480,10 +480,26 @@ func TestCountVolumesOn(t *testing.T) {
 	do("agents a; up db volume=x , kv volume=y; pass 1m; down; agents b; pass 1m; pin y")
 	for _, step := range []struct{ script, want string }{
 		{"pass 0s", "2 1 0"}, {"passes 1m; drain a; pass 10s", "2 1 1"}, {"pass 10m", "1 0 0"},
+		{"await a; failover", "1 0 0"}, // The volumes of an agent that does not answer have not left.
 	} {
 		do(step.script)
 		if got := fmt.Sprint(w.core.CountVolumesOn([]string{"id-a"})); got != step.want {
 			t.Errorf("after %q, all, leaving and moving are %s, want %s", step.script, got, step.want)
+		}
+	}
+}
+
+// TestCheckDrain checks that a new leader says nothing about a drain while the agent with a volume may still reconnect.
+func TestCheckDrain(t *testing.T) {
+	w, do := newScriptWorld(t)
+	do("agents a b; up db volume=x on=a; pass 1m; down; pass 1m")
+	for _, step := range []struct {
+		script string
+		waits  bool
+	}{{"failover", false}, {"await a; failover", true}, {"pass 20s", false}} {
+		do(step.script)
+		if err := w.core.CheckDrain(w.now); errors.Is(err, errs.Unavailable) != step.waits {
+			t.Errorf("after %q: got %v", step.script, err)
 		}
 	}
 }

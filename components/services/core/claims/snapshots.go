@@ -199,7 +199,15 @@ func (c *Change) askToRestore(row state.Claim, source string, deleted *state.Del
 	default:
 		q.Text += fmt.Sprintf(". None of them can be read now; see `mezzo volumes snapshots %s`", source)
 	}
-	switch answer := c.Ask(q); answer {
+	if deleted != nil && request.Kind != api.Undelete {
+		q.Text += fmt.Sprintf(". The volume that was deleted on %s is on %s, which is away",
+			deleted.Removed.UTC().Format(time.DateOnly), deleted.Volume.Host)
+	}
+	answer := c.Ask(q)
+	if answer != q.Leave && c.Store.Cluster.AwaitsAgents(c.Store.Now) { // One of them may have later data, or be needed for the transfer.
+		c.Refuse(errs.Unavailable, row.Service, "%s", state.AwaitedText)
+	}
+	switch answer {
 	case "":
 	case q.Keep:
 		c.Do(func() { // No task starts empty then, also if the transfer fails.

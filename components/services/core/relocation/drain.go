@@ -68,7 +68,11 @@ func (m *Mover) CountVolumesOn(agents []string) (all, leaving, moving int) {
 		if !transferable(v) {
 			continue
 		}
-		if n := m.store.Cluster.Home(v); n == nil || !slices.Contains(agents, n.ID) {
+		home := v.Agent // That of an agent that is away has not left either.
+		if n := m.store.Cluster.Home(v); n != nil {
+			home = n.ID
+		}
+		if !slices.Contains(agents, home) {
 			continue
 		}
 		all++

@@ -55,7 +55,7 @@ func (m *Mover) Start(
 			}
 		}
 		if t.Phase == api.Impossible && m.store.Cluster.AwaitsAgents(now) {
-			return out, fmt.Errorf("the leading master still waits for some agents; try again: %w", errs.Unavailable)
+			return out, fmt.Errorf("%s: %w", state.AwaitedText, errs.Unavailable)
 		}
 		if t.Phase == api.Impossible && req.Kind != api.Recover {
 			r.Refuse(errs.Conflict, "", "can't %s volume %s: %s", req.Kind, req.Volume, t.Message)

@@ -122,9 +122,15 @@ func (k *Cluster) Unsure() bool {
 	return slices.ContainsFunc(k.Sorted(), func(n *Node) bool { return n.State == Away && n.Verdict < Missing })
 }
 
-// AwaitsAgents reports whether the Cluster is Unsure in the first ReconcileTime of a leader.
+// reconnectTime is how long a new leader gives the agents to reconnect. It is shorter than the time for which a client retries.
+const reconnectTime = 20 * time.Second
+
+// AwaitedText is the refusal of a request whose answer depends on an agent while AwaitsAgents is true. Its class is errs.Unavailable.
+const AwaitedText = "the leading master still waits for some agents; try again"
+
+// AwaitsAgents reports whether the leader is so new that it does not know yet which agents are there.
 func (k *Cluster) AwaitsAgents(now time.Time) bool {
-	return now.Sub(k.knownAt) < ReconcileTime && k.Unsure()
+	return !k.Known || now.Sub(k.knownAt) < reconnectTime && k.Unsure()
 }
 
 // silence is one silence of an agent. It is zero while the agent is present.
