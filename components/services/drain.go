@@ -63,6 +63,18 @@ func (t *term) serveDrain(w http.ResponseWriter, r *http.Request) (any, error) {
 	return plan, intake.TakeTurn(ctx)
 }
 
+// maxDrainWait is how long after its election a leader may refuse to describe a drain. A tenant that starts later is new as well,
+// and one team must not hold up an operator.
+const maxDrainWait = 25 * time.Second
+
+// checkDrain is core.Core.CheckDrain during the first maxDrainWait of the term.
+func (t *term) checkDrain(of *tenant) error {
+	if time.Since(t.began) > maxDrainWait {
+		return nil
+	}
+	return of.core.CheckDrain(time.Now())
+}
+
 // teamProgress is one team's part of the progress of a drain. It is of no use if err is set.
 type teamProgress struct {
 	api.DrainProgress
@@ -79,7 +91,7 @@ func (t *term) serveDrainProgress(_ http.ResponseWriter, r *http.Request) (any, 
 	defer done()
 	c := guard.Caller(r.Context())
 	parts, unknown, err := gather(r.Context(), t, anyTeam, func(one *tenant) (p teamProgress) {
-		p.err = one.core.CheckDrain(time.Now())
+		p.err = t.checkDrain(one)
 		p.HiddenVolumes, p.Leaving, p.Moving = one.core.CountVolumesOn(drain.Agents)
 		for _, v := range one.core.StoredOn(drain.Agents) {
 			if v.To != "" {
@@ -190,7 +202,7 @@ func (t *term) drainOf(r *http.Request) (d dryrun.Drain, err error) {
 type drainedTeam struct {
 	copied  *core.Copy   // nil if the team does not use the agents
 	volumes []api.Volume // those on the agents
-	err     error        // that of CheckDrain
+	err     error        // that of checkDrain
 }
 
 // addTeamsToDrain adds the parts of all teams to a plan, and names the teams whose part is unknown.
@@ -198,7 +210,7 @@ type drainedTeam struct {
 // Errors: errs.Unavailable; that of ctx.
 func (t *term) addTeamsToDrain(ctx context.Context, d dryrun.Drain, plan *api.DrainPlan) error {
 	parts, unknown, err := gather(ctx, t, anyTeam, func(one *tenant) drainedTeam {
-		team := drainedTeam{err: one.core.CheckDrain(time.Now())}
+		team := drainedTeam{err: t.checkDrain(one)}
 		if team.err == nil && (one.core.UsesAgents(d.Agents) || len(one.core.StoredOn(d.Agents)) > 0) {
 			team.volumes = slices.DeleteFunc(one.volumesOf(api.Scope{}), func(v api.Volume) bool { return !slices.Contains(d.Agents, v.AgentID) })
 			team.copied = new(one.core.Copy(one.records.below(one.records.core)))
