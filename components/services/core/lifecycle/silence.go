@@ -11,6 +11,7 @@ import (
 // Reconcile acts on what time and silent agents have done to the tasks of a service. Call it before the service's controller.
 func Reconcile(s *state.Service) {
 	endOrphans(s)
+	endReplaced(s)
 	noteSilence(s)
 }
 
@@ -59,6 +60,21 @@ func endOrphans(s *state.Service) {
 			}
 			if s.DueOrRequeue(t.Orphaned.Add(t.Version.Spec.Task.StopGrace.D()+killTime)) && !s.Postponed() {
 				End(t, v1.TaskState_TASK_GONE, t.Message, gone(t))
+			}
+		}
+	}
+}
+
+// endReplaced ends the lost tasks that keep their replica waiting for a first write, if their disk is back with another agent ID. An
+// agent kills its tasks before it takes a new ID, but a new leader that has not heard of them only calls them unreachable.
+func endReplaced(s *state.Service) {
+	for _, sl := range s.Slots {
+		for _, t := range sl.Tasks {
+			if !t.Lost() || !t.MayHaveData() || t.AtMostOnce() || t.Node.Disk == "" || s.Store.Paused() {
+				continue
+			}
+			if n := s.Store.Cluster.Find(t.Place()); n != nil && n != t.Node && n.Disk == t.Node.Disk && connected(n) && !s.Postponed() {
+				End(t, v1.TaskState_TASK_GONE, "its agent has a new ID", gone(t))
 			}
 		}
 	}
