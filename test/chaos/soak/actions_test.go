@@ -26,6 +26,7 @@ type action struct {
 	still     bool // it starts and stops no task of a service
 	powersOff bool // its machine goes off
 	keepsJobs bool // it has a machine, but the tasks there keep running
+	upgrades  bool // it stops an agent of the last release
 }
 
 func anyMachine(*round) *netns.Host { return nil }
@@ -242,7 +243,8 @@ func upgradeOf(h *netns.Host, binary string) action {
 			restart.start()
 		}
 	}
-	return action{name: "upgrade " + h.Name, run: run, machine: func(*round) *netns.Host { return h }, still: true, keepsJobs: true}
+	machine := func(*round) *netns.Host { return h }
+	return action{name: "upgrade " + h.Name, run: run, machine: machine, still: true, keepsJobs: true, upgrades: true}
 }
 
 // replace loses the database's machine for good. The operator recovers the database and adds a new machine, and the owners of etcd

@@ -283,6 +283,8 @@ type job struct {
 	want      []string // the right results
 	mayFail   bool     // something has happened after which the docs let it fail
 	mayRepeat bool     // something has happened after which the docs let a part start again, as a new task
+	// mayRerun says that an agent of 0.1.0 has stopped. A task that it was starting can begin twice; see docs/known-issues.md.
+	mayRerun bool
 
 	succeeded bool     // as mezzo reports it
 	starts    []start  // as the tasks have reported them
@@ -299,7 +301,7 @@ type start struct {
 func judgeJob(j job) error {
 	tasks, parts := map[string]bool{}, map[int]bool{}
 	for _, s := range j.starts {
-		if tasks[s.task] || parts[s.part] && !j.mayRepeat {
+		if tasks[s.task] && !j.mayRerun || !tasks[s.task] && parts[s.part] && !j.mayRepeat {
 			return fmt.Errorf("part %d of %s has run twice: %v", s.part, j.name, j.starts)
 		}
 		tasks[s.task] = true
