@@ -4,6 +4,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/components/services/core/restart"
 	"mezzo/components/services/core/state"
 	"mezzo/components/services/core/volume"
 )
@@ -65,19 +66,26 @@ func endOrphans(s *state.Service) {
 	}
 }
 
-// endReplaced ends the lost tasks that keep their replica waiting for a first write, if their disk is back with another agent ID. An
-// agent kills its tasks before it takes a new ID, but a new leader that has not heard of them only calls them unreachable.
+// endReplaced ends the lost tasks that keep their replica waiting for a first write, if their agent is back with a new ID. The master
+// does that too, but a new leader that has not heard of the tasks only calls them unreachable.
 func endReplaced(s *state.Service) {
 	for _, sl := range s.Slots {
 		for _, t := range sl.Tasks {
-			if !t.Lost() || !t.MayHaveData() || t.AtMostOnce() || t.Node.Disk == "" || s.Store.Paused() {
-				continue
-			}
-			if n := s.Store.Cluster.Find(t.Place()); n != nil && n != t.Node && n.Disk == t.Node.Disk && connected(n) && !s.Postponed() {
-				End(t, v1.TaskState_TASK_GONE, "its agent has a new ID", gone(t))
+			// One with a lease waits only until that ends, and its end gives up the unreported volumes.
+			waitsForEver := t.Lost() && t.MayHaveData() && !t.AtMostOnce() && t.Lease == 0
+			if waitsForEver && !s.Store.Paused() && isReplaced(t) && !s.Postponed() {
+				End(t, v1.TaskState_TASK_GONE, "its agent has a new ID", restart.Vanished)
 			}
 		}
 	}
+}
+
+// isReplaced reports whether an agent with another ID has the disk and the address of a task's agent. It has killed the task before it
+// took that ID. At another address, it may be a copy of a machine that still runs.
+func isReplaced(t *state.Task) bool {
+	old := t.Place()
+	n := t.Store().Cluster.Find(old)
+	return n != nil && n != t.Node && connected(n) && old.Disk != "" && n.Disk == old.Disk && n.Host == old.Host && n.Port == old.Port
 }
 
 func connected(n *state.Node) bool {
