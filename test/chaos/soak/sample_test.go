@@ -26,7 +26,7 @@ var (
 	mounts      = measure{"mounts", tolerance{amount: 4}}
 	devices     = measure{"network devices", tolerance{amount: 2}}
 	disk        = measure{"disk, MiB", tolerance{amount: 2}}
-	inodes      = measure{"files", tolerance{amount: 60}}
+	inodes      = measure{"files", tolerance{amount: 90}} // of all hosts together, because a replica that moves takes about 70 along
 
 	// The other processes of a host come and go with its replicas, whose number varies.
 	otherMemory      = measure{"memory of other processes, MiB", tolerance{10, 0.3}}
@@ -35,14 +35,19 @@ var (
 
 // sample measures all hosts, and adds the readings to a phase and to the file of samples.
 func (s *soak) sample(p *phase) {
+	var all []reading
+	files := reading{host: "all", measure: inodes}
 	for _, h := range s.Agents {
-		for _, r := range slices.Concat(s.readProcesses(h), s.readHost(h)) {
-			r.value = math.Round(r.value*100) / 100
-			p.add(r)
-			_, err := fmt.Fprintf(s.samples, "%.0f\t%s\t%s\t%s\t%d\t%s\t%g\n",
-				time.Since(s.began).Seconds(), p.name, r.host, r.process, r.pid, r.measure.name, r.value)
-			check(s.t, err)
-		}
+		own, count := s.readHost(h)
+		all = slices.Concat(all, s.readProcesses(h), own)
+		files.value += count
+	}
+	for _, r := range append(all, files) {
+		r.value = math.Round(r.value*100) / 100
+		p.add(r)
+		_, err := fmt.Fprintf(s.samples, "%.0f\t%s\t%s\t%s\t%d\t%s\t%g\n",
+			time.Since(s.began).Seconds(), p.name, r.host, r.process, r.pid, r.measure.name, r.value)
+		check(s.t, err)
 	}
 	if *samplesPath != os.DevNull && s.rounds%profileEvery == 0 {
 		s.saveHeap(fmt.Sprintf("%s.heap.%d", strings.TrimSuffix(*samplesPath, ".tsv"), s.rounds))
@@ -107,21 +112,20 @@ func (s *soak) readProcesses(h *netns.Host) (readings []reading) {
 		reading{h.Name, "", 0, otherMemory, restMemory}, reading{h.Name, "", 0, otherDescriptors, restDescriptors})
 }
 
-// readHost measures what outlives the processes of a host.
-func (s *soak) readHost(h *netns.Host) []reading {
+// readHost measures what outlives the processes of a host, and counts the files on its disk.
+func (s *soak) readHost(h *netns.Host) (_ []reading, files float64) {
 	var fs syscall.Statfs_t
 	check(s.t, syscall.Statfs(h.Path(h.Disk), &fs))
-	readings := []reading{
-		{h.Name, "", 0, disk, float64(fs.Blocks-fs.Bfree) * float64(fs.Bsize) / (1 << 20)},
-		{h.Name, "", 0, inodes, float64(fs.Files - fs.Ffree)},
-	}
 	countLines := func(path, word string) float64 {
 		text, err := os.ReadFile(h.Path(path))
 		check(s.t, err)
 		return float64(strings.Count(string(text), word))
 	}
-	return append(readings, reading{h.Name, "", 0, mounts, countLines("/proc/1/mounts", "\n")},
-		reading{h.Name, "", 0, devices, countLines("/proc/1/net/dev", ":")})
+	return []reading{
+		{h.Name, "", 0, disk, float64(fs.Blocks-fs.Bfree) * float64(fs.Bsize) / (1 << 20)},
+		{h.Name, "", 0, mounts, countLines("/proc/1/mounts", "\n")},
+		{h.Name, "", 0, devices, countLines("/proc/1/net/dev", ":")},
+	}, float64(fs.Files - fs.Ffree)
 }
 
 // metrics returns the text of the /metrics of a "master" or an "agent". It first asks for a heap profile, which makes the daemon
