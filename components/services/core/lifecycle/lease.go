@@ -41,6 +41,7 @@ func FenceTasks(store *state.Store, asked time.Time) {
 func fence(t *state.Task) {
 	s := t.Service()
 	const why = "its agent does not answer, and its lease has run out"
+	t.Edit().Fenced = s.Store.Now
 	if len(t.Volumes()) == 0 { // Nothing binds it to its agent.
 		if t.Version.Movable() {
 			t.Slot.Edit().Left = t.Agent
@@ -48,7 +49,6 @@ func fence(t *state.Task) {
 		End(t, v1.TaskState_TASK_GONE, why, restart.Vanished)
 		return
 	}
-	t.Edit().Fenced = s.Store.Now
 	t.Report("no longer runs: " + why)
 	s.Store.VolumeMayLeave.Notify()
 	for _, name := range t.Volumes() {

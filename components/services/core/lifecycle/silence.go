@@ -71,7 +71,7 @@ func endOrphans(s *state.Service) {
 func endReplaced(s *state.Service) {
 	for _, sl := range s.Slots {
 		for _, t := range sl.Tasks {
-			// One with a lease waits only until that ends, and its end gives up the unreported volumes.
+			// One with a lease waits only until that ends.
 			waitsForEver := t.Lost() && t.MayHaveData() && !t.AtMostOnce() && t.Lease == 0
 			if waitsForEver && !s.Store.Paused() && isReplaced(t) && !s.Postponed() {
 				End(t, v1.TaskState_TASK_GONE, "its agent has a new ID", restart.Vanished)

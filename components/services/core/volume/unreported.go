@@ -104,7 +104,7 @@ func unreportedOf(t *state.Task) (all []*state.Volume) {
 
 // endUnreported handles the end of a task for the volumes that its last status has not reported.
 func endUnreported(t *state.Task) {
-	givenUp := t.State == v1.TaskState_TASK_GONE_BY_OPERATOR || t.Lease > 0 && t.Unknown()
+	givenUp := t.State == v1.TaskState_TASK_GONE_BY_OPERATOR || t.IsFenced() && t.Unknown()
 	for _, v := range unreportedOf(t) {
 		if givenUp {
 			ForgetUnreported(t.Store(), v)
