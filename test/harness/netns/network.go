@@ -43,7 +43,9 @@ func newNetwork(t *testing.T, dir string) *Network {
 	n.hosts = []*Host{n.Client}
 	n.writeNames()
 	// The test reaches the bridge through a veth pair like any host, so that the same rules apply.
+	// The namespace has inherited the mounts of other tests' containers, and a host would take them for its own.
 	n.sh(`mount -t proc proc /proc
+		cut -d' ' -f5 /proc/self/mountinfo | grep ^/run/mezzo/ | sort -r | xargs -r umount --lazy --no-mtab 2>/dev/null || true
 		mkdir disk disks
 		mount -t tmpfs disks disks
 		mount --bind hosts /etc/hosts
