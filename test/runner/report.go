@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -147,8 +148,20 @@ func (t *tally) add(e event) {
 		t.failed = append(t.failed, key)
 		p.failed = true
 		fmt.Fprintf(t.out, "FAIL %s\n%s", key, text)
+		t.repeatMessages(key, text)
 	case "skip":
 		t.addSkip(key, skipReason(text))
+	}
+}
+
+// testMessage matches the first four lines of a message from a test's own file. The daemons' logs come from the harnesses' files.
+var testMessage = regexp.MustCompile(`(?m)^    \w+_test\.go:\d+:.*\n(?:        .*\n){0,3}`)
+
+// repeatMessages prints the last two messages of a failed test again if its output is longer than a screen, because the daemons'
+// logs follow them and push them out of sight.
+func (t *tally) repeatMessages(x test, text string) {
+	if messages := testMessage.FindAllString(text, -1); len(messages) > 0 && strings.Count(text, "\n") > 24 {
+		fmt.Fprintf(t.out, "the last messages of %s:\n%s", x, strings.Join(messages[max(0, len(messages)-2):], ""))
 	}
 }
 

@@ -19,6 +19,8 @@ func TestReport(t *testing.T) {
 {"Action":"pass","Package":"p","Test":"TestF","Elapsed":9}` + "\n"
 	fail := `{"Action":"output","Package":"p","Test":"TestC","Output":"    got 1, want 2\n"}
 {"Action":"fail","Package":"p","Test":"TestC"}` + "\n"
+	failWithLog := `{"Action":"output","Package":"p","Test":"TestC","Output":"    c_test.go:7: got:\n        1\n    daemon.go:9: its log:\n` +
+		strings.Repeat(`        started\n`, 30) + `"}` + "\n" + fail
 	broken := `{"Action":"output","Package":"q","Output":"panic: boom\n"}
 {"Action":"fail","Package":"q"}` + "\n"
 	passPackage := `{"Action":"pass","Package":"p"}` + "\n"
@@ -38,6 +40,7 @@ func TestReport(t *testing.T) {
 		{"later tier", pass + skipFor(testenv.RestReason) + passPackage, nil, []string{"0 skipped, 1 left for test-all"}, ""},
 		{"slowest first", pass + slow + passPackage, nil, []string{"slowest tests:\n     9 s  p.TestF\n     2 s  p.TestE\n3 passed"}, ""},
 		{"failure shows its output", pass + fail, nil, []string{"FAIL p.TestC", "got 1, want 2", "1 passed, 1 failed"}, "1 failed"},
+		{"error follows a long log", failWithLog, nil, []string{"messages of p.TestC:\n    c_test.go:7: got:\n        1\nFAIL p "}, "1 failed"},
 		{"package fails outside a test", pass + passPackage + broken, nil, []string{"panic: boom"}, "1 failed"},
 		{"a failed test counts once", fail + failPackage, nil, nil, "1 failed"},
 		{"a failed test and a broken package both count", fail + failPackage + broken, nil, nil, "2 failed"},
