@@ -36,6 +36,12 @@ func (p Place) Is(other Place) bool {
 	return p.Host == other.Host && p.Port == other.Port
 }
 
+// SameDiskAndAddress reports whether two places have the same known disk, host and port. Unlike Is, it tells a machine from a copy
+// of it that runs elsewhere.
+func (p Place) SameDiskAndAddress(other Place) bool {
+	return p.Disk != "" && p.Disk == other.Disk && p.Host == other.Host && p.Port == other.Port
+}
+
 // Store returns the store on the agent's disk.
 func (p Place) Store() Store { return Store{Agent: p.Agent, Disk: p.Disk, Host: p.Host, Port: p.Port} }
 

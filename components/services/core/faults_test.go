@@ -79,6 +79,16 @@ func (w *world) renew(m *machine) {
 	w.listAgents()
 }
 
+// renewUnseen gives a lost agent a new ID under a leader that has never heard of its tasks, and so does not end them.
+func (w *world) renewUnseen(m *machine) {
+	for _, p := range w.on(m) {
+		w.scribble(p)
+		w.dropTask(p)
+	}
+	m.formerID = m.id
+	w.renew(m)
+}
+
 // tearDown removes the framework. The master forgets its tasks at once, but they use their whole grace period.
 func (w *world) tearDown() {
 	w.logf("teardown")

@@ -35,7 +35,7 @@ import (
 //	failover [OUTAGE [unheard]] [returned=HOST]      unheard: the new core decides once before a status arrives
 //	clock DURATION | blocked [REASON…] | quota NAME=LIMIT | trickle | teardown
 //	disconnect                                       the core has no subscription, as a new leader at first
-//	lose, return, drain, renew, wipe, occupy, vacate HOST | maintenance, preempt HOST IN | crash SERVICE
+//	lose, return, drain, renew, wipe, occupy, vacate HOST | renew HOST unseen | maintenance, preempt HOST IN | crash SERVICE
 //	drain HOST DURATION                              jobs may finish for so long
 //	drain_plan HOST… [grace=DURATION] [jobs=DURATION]   shows the plan, and drains nothing
 //	lose_unseen HOST                                 its updates don't arrive, but the master has not noticed
@@ -411,7 +411,11 @@ func (w *world) changeAgent(verb string, m *machine, args []string) {
 		w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return u.agent == m })
 		w.renew(m)
 	case "renew":
-		w.renew(m)
+		if slices.Contains(args, "unseen") {
+			w.renewUnseen(m)
+		} else {
+			w.renew(m)
+		}
 	case "occupy":
 		m.foreign = m.foreign.Add(w.free(m))
 	case "vacate":

@@ -102,7 +102,8 @@ type machine struct {
 	id, host, zone string
 	total, foreign resources.Quantities // foreign is used by other frameworks
 	lost, draining bool
-	shutDown       bool // it has reported a shutdown of its machine, and has not returned
+	formerID       string // the master still calls this ID and its tasks unreachable
+	shutDown       bool   // it has reported a shutdown of its machine, and has not returned
 	drainStart     time.Time
 	jobDeadline    time.Duration // of its drain
 	noNetwork      bool
@@ -250,6 +251,10 @@ func (w *world) agentList() *master.Response_GetAgents {
 	for _, m := range w.agents {
 		if m.host == w.unlisted {
 			continue
+		}
+		if m.formerID != "" {
+			former := &master.Response_GetAgents_UnreachableAgent{AgentId: &v1.AgentID{Value: new(m.formerID)}, Hostname: &m.host}
+			list.UnreachableAgents = append(list.UnreachableAgents, former)
 		}
 		id := &v1.AgentID{Value: proto.String(m.id)}
 		if m.verdict != state.Present {
@@ -471,7 +476,10 @@ func (w *world) reconcile(ref effect.TaskRef) {
 	}
 	s := statusOf(ref.Task, ref.Agent, v1.TaskState_TASK_GONE)
 	s.Reason = v1.TaskStatus_REASON_RECONCILIATION.Enum()
-	if slices.ContainsFunc(w.agents, func(m *machine) bool { return m.id == ref.Agent && m.lost && m.verdict == state.Present }) {
+	isUnreachable := func(m *machine) bool {
+		return m.id == ref.Agent && m.lost && m.verdict == state.Present || m.formerID != "" && m.formerID == ref.Agent
+	}
+	if slices.ContainsFunc(w.agents, isUnreachable) {
 		s.State = v1.TaskState_TASK_UNREACHABLE.Enum()
 	} else if slices.ContainsFunc(w.updates, func(u update) bool { return u.agent != nil && u.status.GetTaskId().GetValue() == ref.Task }) {
 		return // The agent's own update follows.

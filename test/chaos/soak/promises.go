@@ -301,8 +301,11 @@ type start struct {
 func judgeJob(j job) error {
 	tasks, parts := map[string]bool{}, map[int]bool{}
 	for _, s := range j.starts {
-		if tasks[s.task] && !j.mayRerun || !tasks[s.task] && parts[s.part] && !j.mayRepeat {
-			return fmt.Errorf("part %d of %s has run twice: %v", s.part, j.name, j.starts)
+		switch {
+		case tasks[s.task] && !j.mayRerun:
+			return fmt.Errorf("part %d of %s has run twice in the same task: %v", s.part, j.name, j.starts)
+		case !tasks[s.task] && parts[s.part] && !j.mayRepeat:
+			return fmt.Errorf("part %d of %s has run twice, in two tasks: %v", s.part, j.name, j.starts)
 		}
 		tasks[s.task] = true
 		parts[s.part] = true

@@ -71,9 +71,8 @@ func endOrphans(s *state.Service) {
 func endReplaced(s *state.Service) {
 	for _, sl := range s.Slots {
 		for _, t := range sl.Tasks {
-			// One with a lease waits only until that ends.
-			waitsForEver := t.Lost() && t.MayHaveData() && !t.AtMostOnce() && t.Lease == 0
-			if waitsForEver && !s.Store.Paused() && isReplaced(t) && !s.Postponed() {
+			blocks := t.Lost() && t.MayHaveData() && !t.AtMostOnce()
+			if blocks && !s.Store.Paused() && isReplaced(t) && !s.Postponed() {
 				End(t, v1.TaskState_TASK_GONE, "its agent has a new ID", restart.Vanished)
 			}
 		}
@@ -85,7 +84,7 @@ func endReplaced(s *state.Service) {
 func isReplaced(t *state.Task) bool {
 	old := t.Place()
 	n := t.Store().Cluster.Find(old)
-	return n != nil && n != t.Node && connected(n) && old.Disk != "" && n.Disk == old.Disk && n.Host == old.Host && n.Port == old.Port
+	return n != nil && n != t.Node && connected(n) && old.SameDiskAndAddress(n.Place())
 }
 
 func connected(n *state.Node) bool {
