@@ -97,6 +97,28 @@ func (m *machine) sh(task, script string) string {
 	return strings.TrimSpace(m.mezzo("exec", task, "sh", "-c", script))
 }
 
+// execUnlessFrozen runs a command in a task, and reports whether it has succeeded before the task was frozen. A command that is frozen
+// with its task does not end.
+func (m *machine) execUnlessFrozen(task string, command ...string) bool {
+	m.t.Helper()
+	var out string
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		out, err = m.try("exec", append([]string{task}, command...)...)
+		ended <- err
+	}()
+	m.until("the command has ended, or its task is frozen", func() bool { return len(ended) > 0 || m.usage(task).Frozen })
+	if len(ended) == 0 {
+		return false
+	}
+	err := <-ended
+	if err != nil && !strings.Contains(out, "frozen") {
+		m.t.Fatalf("mezzo exec %s %q: %v\n%s", task, command, err, out)
+	}
+	return err == nil
+}
+
 // lines returns the number of lines of a file in a task.
 func (m *machine) lines(task, path string) int {
 	m.t.Helper()

@@ -169,16 +169,16 @@ func TestTenantLeavesRoom(t *testing.T) {
 	m := newMachine(t)
 	// The hog waits until the agent has seen what it wrote, because a loaded machine may delay the agent for seconds.
 	m.start("hog", "sleep 1000", "-v", "junk:/data")
-	for n := 0; !m.usage("hog").Frozen; n++ {
-		if out, err := m.try("exec", "hog", "fallocate", "-l", "16M", fmt.Sprint("/data/", n)); err != nil && !strings.Contains(out, "frozen") {
-			t.Fatal(out)
+	for files := 0; !m.usage("hog").Frozen; {
+		if m.execUnlessFrozen("hog", "fallocate", "-l", "16M", fmt.Sprint("/data/", files)) {
+			files++
 		}
 		var st unix.Statfs_t
 		if err := unix.Statfs(m.disk, &st); err != nil || int64(st.Bavail)*st.Bsize < 50<<20 {
 			t.Fatalf("the hog has filled the disk (%v)", err)
 		}
 		if int64(st.Bavail)*st.Bsize < 250<<20 {
-			m.until("the hog is measured", func() bool { u := m.usage("hog"); return u.Frozen || int64(u.DiskBytes) >= int64(n+1)<<24 })
+			m.until("the hog is measured", func() bool { u := m.usage("hog"); return u.Frozen || int64(u.DiskBytes) >= int64(files)<<24 })
 		}
 	}
 	m.await("must leave the rest of the disk to others", "describe", "hog")
