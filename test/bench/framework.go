@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -25,6 +26,8 @@ type framework struct {
 	failed  chan error       // receives the result of client.Run
 	taskSeq int              // number in the newest task ID; increment it before calling f.task
 	live    []*v1.TaskStatus // TASK_RUNNING updates of the tasks that have not been killed yet
+
+	rescinded sync.Map // its keys are the IDs of rescinded offers, which may still wait in offers
 }
 
 // subscribe runs a framework against c until ctx is canceled. Its tasks will use the given image.
@@ -56,7 +59,8 @@ func subscribe(ctx context.Context, c *cluster, image string) (*framework, error
 				}
 				return nil
 			},
-			Update: func(_ context.Context, s *v1.TaskStatus) error { f.status <- s; return nil },
+			Rescind: func(_ context.Context, id *v1.OfferID) error { f.rescinded.Store(id.GetValue(), nil); return nil },
+			Update:  func(_ context.Context, s *v1.TaskStatus) error { f.status <- s; return nil },
 		})
 	}()
 	return f, nil
@@ -86,15 +90,20 @@ func (f *framework) launch(ctx context.Context) (time.Duration, error) {
 	return took, nil
 }
 
-// offer waits for the next offer.
+// offer waits for the next offer that the master has not rescinded.
 func (f *framework) offer() (*v1.Offer, error) {
-	select {
-	case o := <-f.offers:
-		return o, nil
-	case err := <-f.failed:
-		return nil, fmt.Errorf("framework: %w", err)
-	case <-time.After(time.Minute):
-		return nil, errors.New("no offer within a minute")
+	timeout := time.After(time.Minute)
+	for {
+		select {
+		case o := <-f.offers:
+			if _, gone := f.rescinded.LoadAndDelete(o.GetId().GetValue()); !gone {
+				return o, nil
+			}
+		case err := <-f.failed:
+			return nil, fmt.Errorf("framework: %w", err)
+		case <-timeout:
+			return nil, errors.New("no offer within a minute")
+		}
 	}
 }
 
