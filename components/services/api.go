@@ -265,6 +265,10 @@ func (t *term) serveCommand(w http.ResponseWriter, r *http.Request) (any, error)
 	}
 	c := guard.Caller(r.Context())
 	var plan api.Plan
+	perform := func(one *tenant) (err error) {
+		plan, err = one.command(t.ctx, c, command)
+		return err
+	}
 	switch command.Verb {
 	case api.RemoveVolume, api.PurgeVolume:
 		plan, err = t.removeVolume(r.Context(), c, command)
@@ -274,11 +278,10 @@ func (t *term) serveCommand(w http.ResponseWriter, r *http.Request) (any, error)
 		plan, err = t.useVolume(r.Context(), c, command)
 	case api.Scale, api.Rollback:
 		plan, err = t.planAfterSurveys(r.Context(), command.Team, func(one *tenant) (api.Plan, error) { return one.command(t.ctx, c, command) })
+	case api.Rebalance:
+		err = t.withAgents(r.Context(), command.Team, perform)
 	default:
-		err = t.with(r.Context(), command.Team, func(one *tenant) (err error) {
-			plan, err = one.command(t.ctx, c, command)
-			return err
-		})
+		err = t.with(r.Context(), command.Team, perform)
 	}
 	if err == nil && !command.DryRun {
 		t.audit(r, strings.TrimSpace(fmt.Sprintf("%s %.200s", command.Verb, command.Volume)), plan)

@@ -121,12 +121,7 @@ func (t *term) survey(ctx context.Context, team string, stores []surveyedStore, 
 
 // addFound calls add on the goroutine of a tenant that knows the agents, and saves the result.
 func (t *term) addFound(ctx context.Context, team string, add func(*tenant)) error {
-	var current observation
-	if err := t.observer.readAgents(ctx, &current); err != nil {
-		return err
-	}
-	return t.with(ctx, team, func(one *tenant) error {
-		one.observeAgents(current.agents)
+	return t.withAgents(ctx, team, func(one *tenant) error {
 		add(one)
 		one.dirty = true
 		return nil

@@ -151,6 +151,20 @@ func (t *term) with(ctx context.Context, team string, f func(*tenant) error) err
 	}
 }
 
+// withAgents is like with, for a request that is decided once, by the state of the agents. The tenant gets the master's current
+// list first: the observer's is up to maxObserveInterval old, so it can lack what the user's previous command has done, and a new
+// tenant has none.
+func (t *term) withAgents(ctx context.Context, team string, f func(*tenant) error) error {
+	var current observation
+	if err := t.observer.readAgents(ctx, &current); err != nil {
+		return err
+	}
+	return t.with(ctx, team, func(one *tenant) error {
+		one.observeAgents(current.agents)
+		return f(one)
+	})
+}
+
 // findOrStart returns the tenant if it exists. Otherwise it starts one with the request, and returns nil.
 func (t *term) findOrStart(team string, first *request) (*tenant, error) {
 	t.mu.Lock()

@@ -31,13 +31,9 @@ import (
 //
 // Errors: those of the core; errs.Forbidden.
 func (t *term) removeVolume(ctx context.Context, c access.Caller, command api.Command) (plan api.Plan, err error) {
-	var current observation // the observer may still take a returned agent for away, and the core would then advise --force
-	if err := t.observer.readAgents(ctx, &current); err != nil {
-		return plan, err
-	}
 	isCopy := false
-	err = t.with(ctx, command.Team, func(one *tenant) error {
-		one.observeAgents(current.agents)
+	// The observer may still take a returned agent for away, and the core would then advise --force.
+	err = t.withAgents(ctx, command.Team, func(one *tenant) error {
 		volume, _, retained := volumes.ParseAside(command.Volume)
 		if one.core.IsDeleted(command.Volume) {
 			command.Verb = api.PurgeVolume
