@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"time"
 
 	"mezzo/access"
 	api "mezzo/api/webhooks"
@@ -19,7 +20,7 @@ func addWebhooks(cluster string, scheduler *services.Scheduler, ens *ensemble.En
 		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "webhooks/", SealKey: d.SealKey, Cluster: cluster,
 		Alerts: func(ctx context.Context, team string, oneOffs uint64) ([]api.Alert, error) {
 			r, err := scheduler.Report(ctx, team, oneOffs)
-			return views.Alerts(r.Projects, r.Volumes, r.Failed), err
+			return views.Alerts(time.Now(), r.Projects, r.Volumes, r.Failed), err
 		},
 	})
 	// The handler checks view_services and manage_services for the team of the request.

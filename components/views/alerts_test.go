@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/api/services"
+	"mezzo/api/webhooks"
 )
 
 // TestAlerts checks the verdicts, and that none quotes a message that can have the output of a task.
@@ -35,7 +36,7 @@ func TestAlerts(t *testing.T) {
 	volume := services.Volume{Name: "data", Protection: services.Protection{State: services.Overdue, Message: output, Error: output}}
 	array := services.OneOff{Name: "frames", Message: output, Array: services.ArrayStatus{Count: 1000, Failed: make([]int, 1000)}}
 	var got []string
-	for _, a := range Alerts([]services.Project{project}, []services.Volume{volume}, services.FailedJobs{Count: 10, Latest: array}) {
+	for _, a := range Alerts(time.Now(), []services.Project{project}, []services.Volume{volume}, services.FailedJobs{Count: 10, Latest: array}) {
 		got = append(got, fmt.Sprintf("%s|%s|%s|%s", []string{"bad", "good", "unknown"}[a.Verdict], a.Title, a.Cause, a.Next))
 	}
 	want := []string{
@@ -52,5 +53,20 @@ func TestAlerts(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%q\nwant\n%q", got, want)
+	}
+}
+
+// TestAlertOfReturnEnds checks that a release that has gone back is an alert for a day, by the caller's clock.
+func TestAlertOfReturnEnds(t *testing.T) {
+	failed := time.Date(2001, 1, 1, 0, 0, 0, 0, time.UTC)
+	projects := []services.Project{{
+		Name: "shop", Services: []services.Service{{Name: "web"}},
+		FailedRelease: &services.Release{Number: 2, Failure: &services.ReleaseFailure{Time: failed, Service: "web", WentBackTo: 1}},
+	}}
+	isRelease := func(a webhooks.Alert) bool { return a.Topic == webhooks.Release }
+	for age, want := range map[time.Duration]bool{23 * time.Hour: true, 25 * time.Hour: false} {
+		if got := slices.ContainsFunc(Alerts(failed.Add(age), projects, nil, services.FailedJobs{}), isRelease); got != want {
+			t.Errorf("after %v: the release is an alert: %v, want %v", age, got, want)
+		}
 	}
 }

@@ -157,7 +157,7 @@ func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 			Message: "Its scheduler is busy or has failed, so the lists lack its services and volumes.",
 		})
 	}
-	return append(all, servicesOf(status.Projects)...), bytes
+	return append(all, servicesOf(time.Now(), status.Projects)...), bytes
 }
 
 // returnWindow is how long a release that has gone back by itself needs attention.
@@ -177,9 +177,9 @@ func blamedService(p *services.Project, now time.Time) int {
 }
 
 // servicesOf converts the services and jobs of projects.
-func servicesOf(projects []services.Project) (all []catalog.Service) {
+func servicesOf(now time.Time, projects []services.Project) (all []catalog.Service) {
 	for _, p := range projects {
-		blamed := blamedService(&p, time.Now())
+		blamed := blamedService(&p, now)
 		for i, s := range p.Services {
 			ref := api.Ref{Kind: api.KindService, ID: s.Name, Name: p.Name + "/" + s.Name, Team: p.Team, Project: p.Name}
 			if s.IsJob() {
