@@ -189,6 +189,8 @@ func Java_org_apache_mesos_Log_00024Reader_read(jni *C.JNIEnv, self, from, to C.
 // writer is the Go counterpart of a Log.Writer. It has the exclusive right to append until another
 // writer is elected.
 type writer struct {
+	replica *state.Replica
+
 	mu       sync.Mutex
 	term     *replog.Term // nil if the election failed
 	electErr error        // why the election failed
@@ -201,7 +203,7 @@ func Java_org_apache_mesos_Log_00024Writer_initialize(jni *C.JNIEnv, self, log C
 		// Instead of retrying, run one election with the time of all attempts together.
 		ctx, cancel := context.WithTimeout(context.Background(), e.duration(timeout, unit)*time.Duration(max(retries, 0)+1))
 		defer cancel()
-		w := &writer{}
+		w := &writer{replica: r}
 		if w.term, w.electErr = r.Elect(ctx); w.electErr != nil {
 			w.term = nil
 		}
@@ -257,7 +259,14 @@ func runWriterOp(
 func Java_org_apache_mesos_Log_00024Writer_append(jni *C.JNIEnv, self, data C.jobject, timeout C.jlong, unit C.jobject) C.jobject {
 	return runWriterOp(jni, self, timeout, unit, func(e env) func(context.Context, *replog.Term) (uint64, error) {
 		b := e.bytes(data)
-		return func(ctx context.Context, w *replog.Term) (uint64, error) { return w.AppendWait(ctx, b) }
+		r := valueOf[*writer](e.getLong(self, writerHandle)).replica // runWriterOp has checked the handle
+		return func(ctx context.Context, w *replog.Term) (uint64, error) {
+			p, err := w.AppendWait(ctx, b)
+			if err == nil { // A Reader of the same Log must find the entry at once.
+				_, err = r.Wait(ctx, p)
+			}
+			return p, err
+		}
 	})
 }
 
