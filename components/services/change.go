@@ -81,7 +81,7 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 		if err := t.term.observer.readAgents(ctx, &now); err != nil {
 			return api.Plan{}, err
 		}
-		t.observeAgents(now.agents)
+		t.observeAgents(&now)
 	}
 	values := s.Project.Seal(t.header.Salt)
 	var plan api.Plan

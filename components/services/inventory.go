@@ -251,7 +251,6 @@ func (s *inventories) copiesOf(team string) (all []api.OldCopy) {
 // seenInventories is what one core has got from the inventories. The zero value is nothing.
 type seenInventories struct {
 	version int
-	asked   time.Time                  // of the latest list of agents that has come with a part
 	parts   map[string]event.Inventory // by the agent's ID; none is empty
 }
 
@@ -263,7 +262,7 @@ func (s *inventories) news(team string, seen *seenInventories) (news []event.Inv
 	if seen.version == s.version {
 		return nil, now
 	}
-	next := seenInventories{s.version, seen.asked, map[string]event.Inventory{}}
+	next := seenInventories{s.version, map[string]event.Inventory{}}
 	for id := range s.holders[team] {
 		a, before := s.agents[id], seen.parts[id]
 		next.parts[id] = event.Inventory{Agent: a.place, Copies: a.copies[team]}
@@ -342,8 +341,7 @@ func (t *term) refreshInventories(ctx context.Context) {
 func (t *tenant) observeInventories() {
 	news, now := t.term.inventories.news(t.team, &t.seenCopies)
 	if len(news) > 0 && now.asked.After(t.seen.asked) {
-		t.observeAgents(now.agents)
-		t.seenCopies.asked = now.asked
+		t.observeAgents(&now)
 		t.term.observer.hurry()
 	}
 	for _, part := range news {

@@ -237,9 +237,10 @@ func (t *tenant) observe() {
 	t.observeBucket()
 	defer t.observeInventories() // after the agents that have them
 	now := t.term.observer.latest.Load()
-	if now == nil || now.asked.Before(t.seenCopies.asked) { // An older list may lack an agent whose inventory the core has.
+	if now == nil || now.asked.Before(t.agentsAsked) {
 		return
 	}
+	t.agentsAsked = now.asked
 	if now.agents != t.seen.agents && now.agents != nil {
 		t.handle(event.Agents{Agents: now.agents})
 	}
@@ -254,11 +255,16 @@ func (t *tenant) observe() {
 	t.seen = *now
 }
 
-// observeAgents passes agents to the core that were read after the observer's last round, and asks for the next round.
-func (t *tenant) observeAgents(agents *master.Response_GetAgents) {
-	if agents != nil && !proto.Equal(agents, t.seen.agents) {
-		t.handle(event.Agents{Agents: agents})
-		t.seen.agents = agents
+// observeAgents passes agents to the core that were read between the observer's rounds, unless the core has a newer list. If they
+// have changed, it asks for the next round.
+func (t *tenant) observeAgents(now *observation) {
+	if now.agents == nil || now.asked.Before(t.agentsAsked) {
+		return
+	}
+	t.agentsAsked = now.asked
+	if !proto.Equal(now.agents, t.seen.agents) {
+		t.handle(event.Agents{Agents: now.agents})
+		t.seen.agents = now.agents
 		t.term.observer.hurry()
 	}
 }

@@ -70,7 +70,7 @@ func (t *term) serveSnapshotCommand(w http.ResponseWriter, r *http.Request) (any
 	var answer api.Catalogue
 	var what string
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
-		one.observeAgents(current.agents)
+		one.observeAgents(&current)
 		command.Volumes = one.core.ResolveAll(command.Volumes)
 		controller := one.core.Snapshots(time.Now())
 		if err := one.allowSnapshotCommand(c, command, controller.Concerned(command)); err != nil {

@@ -76,6 +76,10 @@ type memory struct {
 	measured   time.Time        // when charged was set
 	behind     time.Time        // when it began a rest, if it has had unread input ever since; see isStale
 
+	// agentsAsked is when the request for the core's list of agents began. An older list never replaces it: that may lack an agent
+	// whose inventory the core has, or undo what a user's command has relied on.
+	agentsAsked time.Time
+
 	incidents     *incidents.Book // the stored failures and lost machines
 	agentsChanged bool            // the core has got a list of agents since the last flush
 

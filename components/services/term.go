@@ -160,7 +160,7 @@ func (t *term) withAgents(ctx context.Context, team string, f func(*tenant) erro
 		return err
 	}
 	return t.with(ctx, team, func(one *tenant) error {
-		one.observeAgents(current.agents)
+		one.observeAgents(&current)
 		return f(one)
 	})
 }

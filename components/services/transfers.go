@@ -164,7 +164,7 @@ func (t *term) startTransfers(
 	c := guard.Caller(r.Context())
 	var result api.Transfers
 	err := t.with(r.Context(), team, func(one *tenant) (err error) {
-		one.observeAgents(current.agents)
+		one.observeAgents(current)
 		if req.Kind == api.Restore || req.Kind == api.Move { // The other kinds need an operator.
 			if err := one.checkSpace(); err != nil {
 				return err
