@@ -226,11 +226,13 @@ func Java_org_apache_mesos_Log_00024Writer_finalize(jni *C.JNIEnv, self C.jobjec
 	})
 }
 
+// writerOp is an append or a truncation. It returns once a Reader of the same Log sees its effect, which is a moment after a
+// majority has the entry.
+type writerOp func(context.Context, *writer) (position uint64, err error)
+
 // runWriterOp runs an append or truncate on self, a Java Writer, and returns the resulting Position.
 // prepare reads the Java arguments and returns the operation.
-func runWriterOp(
-	jni *C.JNIEnv, self C.jobject, timeout C.jlong, unit C.jobject, prepare func(env) func(context.Context, *replog.Term) (uint64, error),
-) C.jobject {
+func runWriterOp(jni *C.JNIEnv, self C.jobject, timeout C.jlong, unit C.jobject, prepare func(env) writerOp) C.jobject {
 	return native(jni, func(e env) C.jobject {
 		w := valueOf[*writer](e.getLong(self, writerHandle))
 		if w == nil {
@@ -246,7 +248,7 @@ func runWriterOp(
 			e.throwLogError("WriterFailedException", w.electErr)
 			return 0
 		}
-		p, err := f(ctx, w.term)
+		p, err := f(ctx, w)
 		if err != nil {
 			e.throwLogError("WriterFailedException", err)
 			return 0
@@ -257,13 +259,12 @@ func runWriterOp(
 
 //export Java_org_apache_mesos_Log_00024Writer_append
 func Java_org_apache_mesos_Log_00024Writer_append(jni *C.JNIEnv, self, data C.jobject, timeout C.jlong, unit C.jobject) C.jobject {
-	return runWriterOp(jni, self, timeout, unit, func(e env) func(context.Context, *replog.Term) (uint64, error) {
+	return runWriterOp(jni, self, timeout, unit, func(e env) writerOp {
 		b := e.bytes(data)
-		r := valueOf[*writer](e.getLong(self, writerHandle)).replica // runWriterOp has checked the handle
-		return func(ctx context.Context, w *replog.Term) (uint64, error) {
-			p, err := w.AppendWait(ctx, b)
-			if err == nil { // A Reader of the same Log must find the entry at once.
-				_, err = r.Wait(ctx, p)
+		return func(ctx context.Context, w *writer) (uint64, error) {
+			p, err := w.term.AppendWait(ctx, b)
+			if err == nil {
+				_, err = w.replica.Wait(ctx, p)
 			}
 			return p, err
 		}
@@ -272,15 +273,19 @@ func Java_org_apache_mesos_Log_00024Writer_append(jni *C.JNIEnv, self, data C.jo
 
 //export Java_org_apache_mesos_Log_00024Writer_truncate
 func Java_org_apache_mesos_Log_00024Writer_truncate(jni *C.JNIEnv, self, to C.jobject, timeout C.jlong, unit C.jobject) C.jobject {
-	return runWriterOp(jni, self, timeout, unit, func(e env) func(context.Context, *replog.Term) (uint64, error) {
+	return runWriterOp(jni, self, timeout, unit, func(e env) writerOp {
 		p := e.position(to)
-		return func(ctx context.Context, w *replog.Term) (uint64, error) {
+		return func(ctx context.Context, w *writer) (uint64, error) {
 			done := make(chan error, 1)
-			if err := w.Truncate(ctx, p, func(err error) { done <- err }); err != nil {
+			if err := w.term.Truncate(ctx, p, func(err error) { done <- err }); err != nil {
 				return 0, err
 			}
 			select {
 			case err := <-done:
+				// The truncation is an entry, so the log's beginning moves together with its end.
+				for end := w.replica.End(); err == nil && w.replica.Begin() < p; {
+					end, err = w.replica.Wait(ctx, end)
+				}
 				return p, err
 			case <-ctx.Done():
 				return 0, ctx.Err()

@@ -48,8 +48,9 @@ func TestJavaState(t *testing.T) {
 
 			// The class Log: each run appends the entries "one" and "two" and reads them back.
 			logDir := filepath.Join(dir, "own")
-			if out := run("append", logDir) + run("append", logDir); strings.Count(out, "entry one\nentry two\n") != 2 {
-				t.Errorf("want both entries from each of two runs, got:\n%s", out)
+			const want = "entry one\nentry two\nmissed 0 appends and 0 truncations\n"
+			if out := run("append", logDir) + run("append", logDir); strings.Count(out, want) != 2 {
+				t.Errorf("each of two runs must print\n%sgot:\n%s", want, out)
 			}
 		})
 	}

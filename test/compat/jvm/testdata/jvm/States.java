@@ -51,7 +51,7 @@ public class States {
         }
     }
 
-    /** Appends two entries to a log with a single replica, and reads them back. */
+    /** Appends two entries to a log with a single replica, and reads them back. Then it appends and truncates in turns. */
     static void append(String dir) throws Exception {
         // The quorum is 1, and there are no other replicas.
         Log log = new Log(1, dir, Collections.<String>emptySet());
@@ -63,5 +63,18 @@ public class States {
         for (Log.Entry entry : entries) {
             System.out.println("entry " + new String(entry.data));
         }
+        // The Reader sees each change as soon as the Writer's call has returned. A race needs many rounds to show.
+        int appends = 0, truncations = 0;
+        for (int i = 0; i < 500; i++) {
+            Log.Position last = writer.append("more".getBytes(), 60, TimeUnit.SECONDS);
+            if (reader.ending().compareTo(last) < 0) {
+                appends++;
+            }
+            writer.truncate(last, 60, TimeUnit.SECONDS);
+            if (reader.beginning().compareTo(last) < 0) {
+                truncations++;
+            }
+        }
+        System.out.println("missed " + appends + " appends and " + truncations + " truncations");
     }
 }
