@@ -236,11 +236,16 @@ func (m *measurement) quota(role string) event.Quota {
 func (t *tenant) observe() {
 	t.observeBucket()
 	defer t.observeInventories() // after the agents that have them
-	now := t.term.observer.latest.Load()
-	if now == nil || now.asked.Before(t.agentsAsked) {
+	latest := t.term.observer.latest.Load()
+	if latest == nil {
 		return
 	}
-	t.agentsAsked = now.asked
+	now := *latest
+	if now.asked.Before(t.agentsAsked) {
+		now.agents = t.seen.agents // The rest of the round still counts, or frequent requests could keep it from the core.
+	} else {
+		t.agentsAsked = now.asked
+	}
 	if now.agents != t.seen.agents && now.agents != nil {
 		t.handle(event.Agents{Agents: now.agents})
 	}
@@ -252,7 +257,7 @@ func (t *tenant) observe() {
 		t.handle(now.usage.quota(t.team))
 		t.handle(event.Usage{Tasks: now.usage.tasks[t.header.Framework]})
 	}
-	t.seen = *now
+	t.seen = now
 }
 
 // observeAgents passes agents to the core that were read between the observer's rounds, unless the core has a newer list. If they

@@ -9,6 +9,7 @@ import (
 )
 
 // TestOlderListOfAgents checks that a tenant keeps the agents that a request has read, whichever older list reaches it later.
+// It still takes the rest of the observer's round.
 func TestOlderListOfAgents(t *testing.T) {
 	one, _ := tenantsWith(nil)
 	quiet := slog.New(slog.DiscardHandler)
@@ -27,8 +28,12 @@ func TestOlderListOfAgents(t *testing.T) {
 		return &observation{agents: list.agents, asked: time.Unix(int64(agents), 0)}
 	}
 	fromObserver := func(list *observation) {
+		list.usage = &measurement{}
 		one.term.observer.latest.Store(list)
 		one.observe()
+		if one.seen.usage != list.usage {
+			t.Errorf("the tenant has dropped the usage that came with a list of %d agents", len(list.agents.GetAgents()))
+		}
 	}
 	for _, step := range []struct {
 		what       string

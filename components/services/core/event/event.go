@@ -50,8 +50,8 @@ type Status struct{ Status *v1.TaskStatus }
 // keeps no part of the message. Global services run only on agents that it has learned of, here or from an offer.
 type Agents struct{ Agents *master.Response_GetAgents }
 
-// StillSilent reports that the last Agents is the answer to a request that began at Asked. Send it after each request whose answer
-// has suspect or unreachable agents. Only then does the core find out that a lease has run out.
+// StillSilent reports that the last Agents is the answer to a request that began at Asked, or later. Send it after each request
+// whose answer has suspect or unreachable agents. Only then does the core find out that a lease has run out.
 type StillSilent struct{ Asked time.Time }
 
 // Usage has the latest samples of the framework's tasks, from GET_USAGE. Send it about every UsageInterval.
