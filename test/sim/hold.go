@@ -132,9 +132,10 @@ func (c *contest) waitsForDriverOf(m *model, job string) bool {
 	all := slices.Clone(c.w.gangs.submitted)
 	for _, t := range c.w.leader().tenants {
 		for _, task := range t.core.Waiting(c.w.now) {
-			isGang := slices.ContainsFunc(all, func(g gang) bool { return g.id == task.ID })
-			if c.w.gangs.gathers[task.ID] && !isGang { // It gathers as a gang of one.
-				all = append(all, gang{id: task.ID, team: t.team, ranks: 1, cpus: resources.Scalar(1000 * task.Want["cpus"])})
+			id, _ := api.JobOf(task.ID) // A job that was preempted waits with a new task.
+			isGang := slices.ContainsFunc(all, func(g gang) bool { return g.id == id })
+			if c.w.gangs.gathers[id] && !isGang { // It gathers as a gang of one.
+				all = append(all, gang{id: id, team: t.team, ranks: 1, cpus: resources.Scalar(1000 * task.Want["cpus"])})
 			}
 		}
 	}
