@@ -1,11 +1,12 @@
 #!/bin/bash
-# Prints the path of a binary of the latest release that CHANGELOG.md names.
+# Prints the path of a binary of the latest release that CHANGELOG.md names, other than this source's own version.
 # The binary is cached, because the first build takes minutes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-if ! read -r version commit < <(sed -n 's/^## \([0-9.]*\) (commit \([0-9a-f]\{40\}\))$/\1 \2/p' CHANGELOG.md); then
-	echo "CHANGELOG.md names no commit; a release needs the heading: ## VERSION (commit HASH), with all 40 digits" >&2
+own=$(sed -n 's/^const release = "\(.*\)"$/\1/p' cmd/mezzo/version.go)
+if ! read -r version commit < <(sed -n "/^## $own /d"'; s/^## \([0-9.]*\) (commit \([0-9a-f]\{40\}\))$/\1 \2/p' CHANGELOG.md); then
+	echo "CHANGELOG.md names no commit of an earlier release; a release needs the heading: ## VERSION (commit HASH), with all 40 digits" >&2
 	exit 1
 fi
 if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
