@@ -105,6 +105,7 @@ func RollbackCommand(d cmdutil.Deps) *cobra.Command {
 		Long: `Return a project to its last release that has worked: all services get their images, variables and
 uploaded files back. Services that were added since are removed, and removed ones return. No job
 runs again, no volume is deleted, and data stays as it is. ` + "`mezzo releases` lists the releases." + `
+If a service would get other data, such as its earlier volume, the command asks first.
 If a failed release has gone back by itself, it changes nothing unless you add --to.
 
 With SERVICE, only that service returns to an earlier version; ` + "`mezzo describe SERVICE` lists them.",

@@ -48,13 +48,14 @@ func New(cfg state.Config, records map[string][]byte) (c *Core, err error) {
 		return nil, err
 	}
 	c.status = status.New(c.store, c.volumes, c.placer, c.mover)
-	if c.queue, err = batch.NewQueue(c.store, c.placer, claims.Planner{Volumes: c.volumes, Mover: c.mover}, records); err != nil {
+	data := claims.Planner{Volumes: c.volumes, Mover: c.mover}
+	if c.queue, err = batch.NewQueue(c.store, c.placer, data, records); err != nil {
 		return nil, err
 	}
 	if err := c.store.Load(records); err != nil {
 		return nil, err
 	}
-	if c.releases, err = release.NewKeeper(c.store, records); err != nil {
+	if c.releases, err = release.NewKeeper(c.store, data.OtherData, records); err != nil {
 		return nil, err
 	}
 	c.planner = admission.New(c.store, c.volumes, c.placer, c.mover, c.status, c.releases)

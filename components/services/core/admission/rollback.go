@@ -18,12 +18,15 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// GoBack returns a project from a failed release. It asks no question about data: it refuses instead.
+// GoBack returns a project from a failed release. Nobody can answer its questions about data, so it changes nothing if it has any.
 //
-// Errors: *proposal.Refusal.
+// Errors: *release.ConsentError; *proposal.Refusal.
 func (pl *Planner) GoBack(way *release.Return) error {
 	p := proposal.New(pl.store, way.Project)
 	pl.proposeReturn(p, way)
+	if !p.Refused() && len(p.Plan.Questions) > 0 {
+		return &release.ConsentError{Questions: p.Plan.Questions}
+	}
 	if _, err := p.Apply(); err != nil {
 		return err
 	}
@@ -100,6 +103,9 @@ func (pl *Planner) proposeReturn(p *proposal.Proposal, way *release.Return) {
 	})
 	assignPorts(p, specs, others) // All have their numbers, but another service may have taken one since.
 	checkRoomFor(p, way, len(others))
+	for _, s := range way.Spared { // It is no longer part of the project, so a service that returns may take its place.
+		request.Removed[s.Name] = true
+	}
 	difference := pl.claims.Compare(p, request)
 	for _, k := range way.Versions {
 		returnService(p, way, k)

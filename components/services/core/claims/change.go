@@ -51,9 +51,8 @@ type Change struct {
 	later       []func()                 // the steps that need the services
 }
 
-// Compare adds the questions of a request to its proposal, and the steps that must come before the changes of services. Call
-// Finish after those.
-func (pl Planner) Compare(p *proposal.Proposal, r Request) *Change {
+// newChange returns a Change that has compared nothing yet.
+func (pl Planner) newChange(p *proposal.Proposal, r Request) *Change {
 	c := &Change{Planner: pl, Proposal: p, Request: r, specs: map[string]*spec.Service{}, aliases: map[string]*state.Volume{}}
 	c.asked, c.posed, c.claimsAfter = map[string]bool{}, map[string]bool{}, map[string]*state.Claims{}
 	c.rivals = map[*state.Service]bool{}
@@ -62,6 +61,13 @@ func (pl Planner) Compare(p *proposal.Proposal, r Request) *Change {
 		c.claimsAfter[next.Name] = state.ClaimsOf(p.Plan.Project, next, next.Replicas)
 		c.after = append(c.after, c.claimsAfter[next.Name])
 	}
+	return c
+}
+
+// Compare adds the questions of a request to its proposal, and the steps that must come before the changes of services. Call
+// Finish after those.
+func (pl Planner) Compare(p *proposal.Proposal, r Request) *Change {
+	c := pl.newChange(p, r)
 	c.findMounts()
 	c.compareMounts()
 	if len(c.aliases) > 0 {

@@ -78,9 +78,10 @@ func (c *Change) compareMounts() {
 
 // changedClaims returns the present claims of the project's services that get other mounts, or that the file lacks.
 func (c *Change) changedClaims() (all []*state.Claims) {
+	replaces := len(c.Removed) > 0 && c.bringsBackData()
 	for _, before := range c.claimsOf(c.project()) {
 		next := c.specs[before.Service]
-		if !c.inFile(before.Service) || next != nil && !sameMounts(before, c.claimsAfter[next.Name]) {
+		if !c.inFile(before.Service) || replaces && c.Removed[before.Service] || next != nil && !sameMounts(before, c.claimsAfter[next.Name]) {
 			all = append(all, before)
 		}
 	}
@@ -285,9 +286,6 @@ func (c *Change) ask(l loss, certain bool) {
 			q.Keep, q.Text = c.offerAlias(l, certain, q.Text)
 		}
 	}
-	if c.onlyWarns(q) {
-		return
-	}
 	for _, one := range l.heirs {
 		c.asked[one.Name] = true
 	}
@@ -298,15 +296,6 @@ func (c *Change) ask(l loss, certain bool) {
 	case q.Leave:
 		c.leave(l)
 	}
-}
-
-// onlyWarns turns a question into a warning, and reports true, if a rollback leaves data. That is what a rollback is for.
-func (c *Change) onlyWarns(q api.DataQuestion) bool {
-	warns := c.File == nil && q.Kind == api.LeavesData
-	if warns {
-		c.Warn("%s", q.Text)
-	}
-	return warns
 }
 
 // maxTargetBytes is the longest mount point of an anonymous volume that an agent certainly reports uncut.

@@ -26,7 +26,7 @@ func (c *Change) askOnce(q api.DataQuestion, target string) bool {
 		return c.Choice.Leave
 	}
 	c.posed[key] = true
-	return !c.onlyWarns(q) && c.Ask(q) != ""
+	return c.Ask(q) != ""
 }
 
 // askIfCovered asks about each new mount below a row that keeps its data. Configuration, which is read-only, needs no question.

@@ -2,6 +2,7 @@ package release
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -139,7 +140,7 @@ func (h *history) succeedIfDone() {
 	if r.hasFailed() {
 		h.report(api.SeveritySuccess, "release %d has succeeded after all", r.Number)
 	}
-	r.Outcome, r.Failure = api.Succeeded, nil
+	r.Outcome, r.Failure, r.Consent = api.Succeeded, nil, nil
 	h.save(r)
 }
 
@@ -180,6 +181,7 @@ func (h *history) fail(s *state.Service, goBack func(*Return) error) {
 		f.Brief = f.Cause
 	}
 	f.Stays = cmp.Or(f.Stays, h.whyStay(s.Name, undone, base))
+	var consent []string
 	if f.Stays == "" {
 		way, err := h.undo(undone, base, fmt.Sprintf("release %d has failed because of %s", current.Number, s.Name))
 		if err == nil {
@@ -187,6 +189,9 @@ func (h *history) fail(s *state.Service, goBack func(*Return) error) {
 		}
 		if err != nil {
 			f.Stays = readable.Cut(errs.Text(err), maxTextBytes)
+		}
+		if open, ok := errors.AsType[*ConsentError](err); ok {
+			consent = open.flags()
 		}
 	}
 	outcome, result := api.GaveUp, "it does not go back by itself: "+f.Stays
@@ -196,7 +201,7 @@ func (h *history) fail(s *state.Service, goBack func(*Return) error) {
 	}
 	for _, r := range undone {
 		if r.Outcome != api.Superseded && !r.hasFailed() {
-			r.Outcome, r.Failure = outcome, new(f)
+			r.Outcome, r.Failure, r.Consent = outcome, new(f), consent
 			h.save(r)
 		}
 	}

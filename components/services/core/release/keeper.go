@@ -18,13 +18,15 @@ type Keeper struct {
 	store    *state.Store
 	projects map[string]*history // by name; each of these projects exists
 	watched  []*state.Service    // those whose rollout may have decided a release since the last call of Judge
+
+	otherData func(*state.Service, *state.Version) string // is claims.Planner.OtherData
 }
 
 // NewKeeper returns the Keeper of a store that has been loaded from the same records.
 //
 // Errors: errs.Corrupt.
-func NewKeeper(store *state.Store, records map[string][]byte) (*Keeper, error) {
-	k := &Keeper{store: store, projects: map[string]*history{}}
+func NewKeeper(store *state.Store, otherData func(*state.Service, *state.Version) string, records map[string][]byte) (*Keeper, error) {
+	k := &Keeper{store: store, projects: map[string]*history{}, otherData: otherData}
 	if err := state.EachRecord(records, k.load, "release", "shelf"); err != nil {
 		return nil, err
 	}

@@ -19,6 +19,8 @@ type Return struct {
 	Project  string
 	Versions []*Kept          // what services return to, sorted by service; a service that is missing comes back
 	Removed  []*state.Service // the services that the earlier release lacks, sorted
+	// Spared has the services that the earlier release lacks too, but that keep running because they may be setting up their data.
+	Spared []*state.Service
 	// Why is empty if a user has asked for the return. Otherwise it names the failure.
 	Why string
 	// Scales has the replicas that users had given to services before the failed releases reset them, by service.
@@ -26,6 +28,30 @@ type Return struct {
 
 	history *history // nil for the rollback of one service
 	to      *record
+}
+
+// ConsentError is the reason why an automatic rollback does not take place: it would change which data a service gets.
+type ConsentError struct {
+	Questions []api.DataQuestion // at least one
+}
+
+func (e *ConsentError) Error() string {
+	return "a rollback needs your consent (" + e.Questions[0].Text + ")"
+}
+
+// flags returns the flags with which `mezzo rollback` answers all questions. They keep data where that is possible.
+func (e *ConsentError) flags() (all []string) {
+	for _, q := range e.Questions {
+		switch {
+		case q.Keep != "":
+			all = append(all, api.KeepDataFlag)
+		case q.Leave != "":
+			all = append(all, api.LeaveDataFlag)
+		default:
+			all = append(all, api.ShareDataFlag)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
 // VersionOf returns one of r.Versions as a version of its service, which must exist by now.
@@ -186,6 +212,7 @@ func (h *history) undo(undone []*record, base *record, why string) (*Return, err
 			if !c.Empty { // Otherwise it keeps running beside the earlier release.
 				return nil, settingUp
 			}
+			way.Spared = append(way.Spared, s)
 		case c.Added:
 			way.Removed = append(way.Removed, s)
 		case before == nil:

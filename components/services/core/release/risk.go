@@ -108,8 +108,24 @@ func (h *history) noteMigration(t *state.Task) {
 	}
 }
 
-// WhyNoReturn looks at the releases since the one in which the service had that version.
+// WhyNoReturn looks for changes that a rollback would not undo, and then for mounts that it would give other data. The mounts
+// don't matter while no replica has started with a later version, because all replicas then still have their earlier data.
 func (k *Keeper) WhyNoReturn(s *state.Service, to *state.Version) string {
+	if why := k.whyUnsafe(s, to); why != "" {
+		return why
+	}
+	hasCurrent := func(sl *state.Slot) bool { return sl.Launched == s.CurrentNumber }
+	if !s.HasReplicaAhead() && !slices.ContainsFunc(s.Slots, hasCurrent) {
+		return ""
+	}
+	if text := k.otherData(s, to); text != "" {
+		return "a rollback needs your consent (" + text + ")"
+	}
+	return ""
+}
+
+// whyUnsafe returns what a rollback would not undo, or "". It looks at the releases since the one in which the service had that version.
+func (k *Keeper) whyUnsafe(s *state.Service, to *state.Version) string {
 	h := k.projects[s.Project]
 	if h == nil || Keep(to).matches(s.Current) {
 		return ""

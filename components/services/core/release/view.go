@@ -107,7 +107,11 @@ func (h *history) show(r *record) api.Release {
 		if h.store.Service(name, name) != nil { // The command would mean that service.
 			name += "/"
 		}
-		f.Next += fmt.Sprintf("; or go back to release %d with `mezzo rollback %s`, which leaves data as it is", to.Number, name)
+		effect := "leaves data as it is"
+		if len(r.Consent) > 0 {
+			name, effect = name+" "+strings.Join(r.Consent, " "), "agrees to that change of data"
+		}
+		f.Next += fmt.Sprintf("; or go back to release %d with `mezzo rollback %s`, which %s", to.Number, name, effect)
 	}
 	return out
 }
