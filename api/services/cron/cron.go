@@ -18,6 +18,7 @@ import (
 	robfig "github.com/robfig/cron/v3"
 
 	"mezzo/api/errs"
+	"mezzo/api/services/cron/weekday"
 )
 
 // Schedule is a parsed schedule with its time zone.
@@ -32,13 +33,12 @@ type Schedule struct {
 //
 // Errors: errs.Invalid, also for a schedule that is never due.
 func Parse(text, zone string) (*Schedule, error) {
-	const example = `write one such as "30 2 * * *" or "@hourly"`
 	if strings.HasPrefix(text, "TZ=") || strings.HasPrefix(text, "CRON_TZ=") {
 		return nil, fmt.Errorf("schedule %.80q: name the time zone in its own setting: %w", text, errs.Invalid)
 	}
-	times, err := robfig.ParseStandard(text)
+	times, err := parse(text)
 	if err != nil {
-		return nil, fmt.Errorf("schedule %.80q: %.200s; %s: %w", text, err.Error(), example, errs.Invalid)
+		return nil, fmt.Errorf("schedule %.80q: %s: %w", text, explain(text), errs.Invalid)
 	}
 	s := &Schedule{times: times}
 	s.zone, err = time.LoadLocation(zone)
@@ -53,6 +53,46 @@ func Parse(text, zone string) (*Schedule, error) {
 		return nil, fmt.Errorf("schedule %.80q is never due; %s: %w", text, example, errs.Invalid)
 	}
 	return s, nil
+}
+
+const example = `write one such as "30 2 * * *" or "@hourly"`
+
+func parse(text string) (robfig.Schedule, error) {
+	return robfig.ParseStandard(weekday.SundayAsZero(text))
+}
+
+// fieldRules describes the five fields of a schedule.
+var fieldRules = []struct{ name, values string }{
+	{"minute", "0 to 59"},
+	{"hour", "0 to 23"},
+	{"day of the month", "1 to 31"},
+	{"month", "1 to 12 or jan to dec"},
+	{"day of the week", "0 to 7 or sun to sat, where 0 and 7 are Sunday"},
+}
+
+// explain says what is wrong with a schedule that parse has refused. The library's own errors describe its code, and name no field.
+func explain(text string) string {
+	fields := strings.Fields(text)
+	switch {
+	case len(fields) > 0 && fields[0] == "@every":
+		return `@every needs a duration in hours, minutes or seconds, as in "@every 1h30m"`
+	case len(fields) > 0 && strings.HasPrefix(fields[0], "@"):
+		return "the named schedules are @hourly, @daily, @weekly, @monthly, @yearly and @every DURATION"
+	case len(fields) != len(fieldRules):
+		return fmt.Sprintf("it needs 5 fields (minute, hour, day of the month, month, day of the week), not %d; %s", len(fields), example)
+	}
+	for i, rule := range fieldRules {
+		alone := []string{"*", "*", "*", "*", "*"}
+		for item := range strings.SplitSeq(fields[i], ",") {
+			alone[i] = item
+			// The leading space keeps the library from reading a first field such as "TZ=x" as a time zone.
+			if _, err := parse(" " + strings.Join(alone, " ")); item != "" && err != nil {
+				return fmt.Sprintf("%.40q is not a valid %s; use %s, an ascending range such as 1-5, a list such as 1,3, or a step such as */2",
+					item, rule.name, rule.values)
+			}
+		}
+	}
+	return example
 }
 
 // isPortable reports whether a zone's name means the same on every master. All parts of IANA's names begin with a capital,

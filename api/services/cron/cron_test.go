@@ -49,6 +49,43 @@ func TestNext(t *testing.T) {
 	}
 }
 
+// TestSunday takes its expectations from crontab(5): both 0 and 7 are Sunday.
+func TestSunday(t *testing.T) {
+	for days, want := range map[string]string{
+		"7": "Sun", "07": "Sun", "0": "Sun", "7-7": "Sun", "sun-sun": "Sun", "7/2": "Sun", "6,7": "Sat Sun", "7,1": "Mon Sun",
+		"5-7": "Fri Sat Sun", "FRI-SUN": "Fri Sat Sun", "sat-7": "Sat Sun", "1-7": "Mon Tue Wed Thu Fri Sat Sun",
+		"0-7": "Mon Tue Wed Thu Fri Sat Sun", "1-7/2": "Mon Wed Fri Sun", "2-7/2": "Tue Thu Sat", "1-7/3": "Mon Thu Sun",
+		"*/7": "Sun", "1-5/7": "Mon", "1/2": "Mon Wed Fri",
+	} {
+		s, err := Parse("7 7 * * "+days, "")
+		if err != nil {
+			t.Errorf("%s: %v", days, err)
+			continue
+		}
+		monday := at(t, "2027-01-04T00:00:00Z")
+		var got []string
+		for next := s.Next(monday); next.Before(monday.AddDate(0, 0, 7)); next = s.Next(next) {
+			got = append(got, strings.TrimSuffix(next.Format("Mon 15:04"), " 07:07"))
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s: got %v, want %s", days, got, want)
+		}
+	}
+}
+
+func TestErrorsNameTheField(t *testing.T) {
+	for text, want := range map[string]string{
+		"60 * * * *": `"60" is not a valid minute; use 0 to 59`, "0 1,24 * * *": `"24" is not a valid hour`,
+		"0 0 L * *": `"L" is not a valid day of the month`, "0 0 * */0 *": `"*/0" is not a valid month`,
+		"0 0 * * 7,8": `"8" is not a valid day of the week`, "0 0 * * 7-2": `"7-2" is not`, "0 0 * * 1-7/x": `"1-7/x" is not`,
+		" TZ=UTC * * * *": "not a valid minute", "0 0 3 * * *": "needs 5 fields", "": "not 0", "@reboot": "@hourly", "@every 1d": "1h30m",
+	} {
+		if _, err := Parse(text, ""); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %s", text, err, want)
+		}
+	}
+}
+
 // TestLatest compares Latest with a walk through all times.
 func TestLatest(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
