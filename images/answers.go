@@ -6,12 +6,14 @@ package images
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"mezzo/api/errs"
 )
@@ -74,6 +76,21 @@ func askBounded(req *http.Request, forToken bool, send func(*http.Request) (*htt
 	resp.Header.Del("Content-Encoding")
 	resp.Body = boundedBody{http.MaxBytesReader(nil, resp.Body, limit)}
 	return resp, nil
+}
+
+// errorMessage returns what a registry says in the body of an error: the first message in the JSON of the OCI distribution spec, or
+// plain text. It returns "" for anything else, such as a proxy's HTML page. The body must come from askBounded.
+func errorMessage(body io.Reader) string {
+	data, _ := io.ReadAll(body) // The beginning of a long or broken text still helps.
+	var answer struct{ Errors []struct{ Message string } }
+	if json.Unmarshal(data, &answer) == nil && len(answer.Errors) > 0 {
+		return answer.Errors[0].Message
+	}
+	text := strings.TrimSpace(string(data))
+	if strings.HasPrefix(text, "<") || !utf8.ValidString(text) {
+		return ""
+	}
+	return text
 }
 
 // boundedBody explains the error of an http.MaxBytesReader.

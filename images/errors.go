@@ -96,7 +96,9 @@ func explainStatus(code int) (sentence string, class error) {
 		return deniedSentence, errDenied
 	case code == http.StatusNotFound:
 		return missingSentence, errs.NotFound
-	case code == http.StatusTooManyRequests, code >= 500:
+	case code == http.StatusTooManyRequests:
+		return "the registry's pull limit is reached; wait, or log in with `mezzo registry login`", errs.Unavailable
+	case code >= 500:
 		return overloadedSentence, errs.Unavailable
 	default:
 		return "the registry rejected the request", errs.Invalid

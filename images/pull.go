@@ -200,10 +200,10 @@ func (p *pull) replace(ctx context.Context, a *attempt, err error) error {
 	}
 	wait, again := p.retries.Next(failure.Failure)
 	if !again {
-		return failure.explained()
+		return failure.explained(p.ref)
 	}
-	p.store.log.Warn("image pull failed; retrying", "image", p.ref.name, "wait", wait, "err", failure.explained())
-	p.waiting.Store(&Progress{Problem: errs.Text(failure.explained()) + "; retrying"})
+	p.store.log.Warn("image pull failed; retrying", "image", p.ref.name, "wait", wait, "err", failure.explained(p.ref))
+	p.waiting.Store(&Progress{Problem: errs.Text(failure.explained(p.ref)) + "; retrying"})
 	a.release()
 	if err := pause.For(ctx, wait); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"mezzo/api/errs"
+	"mezzo/api/uploads"
 	"mezzo/internal/liveness/transfer"
 )
 
@@ -43,8 +45,13 @@ type serverFailure struct {
 	*transfer.Failure
 }
 
-// explained returns the failure as an error for the user.
-func (f serverFailure) explained() error {
+// explained returns the failure of a pull of ref as an error for the user.
+func (f serverFailure) explained(ref Ref) error {
+	if f.Status == http.StatusTooManyRequests && ref.upload == (uploads.Image{}) {
+		registry, _, _ := strings.Cut(ref.name, "/")
+		return fmt.Errorf("the registry's pull limit is reached; wait, log in with `mezzo registry login %s`, "+
+			"or ask an admin for a mirror (--registry_hosts_dir): %s: %w", registry, f.name, f.Failure)
+	}
 	sentence := unreachableSentence
 	if f.Status != 0 {
 		sentence = overloadedSentence
@@ -161,6 +168,9 @@ func (w watchedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	x.body = resp.Body
 	if failure := transfer.OfResponse(resp); failure != nil {
 		defer x.Close()
+		if failure.Status == http.StatusTooManyRequests {
+			failure.Quote(errorMessage(x.guard.Reader(resp.Body)))
+		}
 		return nil, x.fail(failure)
 	}
 	x.reader = x.guard.Reader(resp.Body)

@@ -149,6 +149,29 @@ func TestFailingServers(t *testing.T) {
 	}
 }
 
+// TestPullLimit checks that the error quotes the registry, whose text may be hostile, and names the next steps.
+func TestPullLimit(t *testing.T) {
+	t.Parallel()
+	daemon := daemontest.Start(t)
+	for body, want := range map[string]string{
+		`{"errors":[{"code":"TOOMANYREQUESTS","message":"100 pulls in 6 hours"}]}`: `Requests: "100 pulls in 6 hours"`,
+		"slow\x1b[2J\ndown" + strings.Repeat("!", 1<<20):                           `Requests: "slow\x1b[2J\ndown!!!`,
+		"<html>busy</html>": "429 Too Many Requests",
+	} {
+		reg := imagetest.NewRegistry(t)
+		pushRandom(t, reg, "app:1")
+		host := front{"/blobs/", always, func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+			http.Error(w, body, http.StatusTooManyRequests)
+		}}.start(t, reg)
+		_, err := newStore(t, daemon.Client(), images.Config{}).Ensure(t.Context(), host+"/app:1", images.IfAbsent, nobody, nil)
+		got := fmt.Sprint(err)
+		if !strings.Contains(got, want) || !strings.Contains(got, "`mezzo registry login "+host+"`") || !strings.Contains(got, "mirror") ||
+			strings.ContainsAny(got, "\x1b\n<") || len(got) > 1000 {
+			t.Errorf("got %.2000q, want %s", got, want)
+		}
+	}
+}
+
 // TestWaitingPullsMakeWay checks that pulls that wait for their registry report why, don't keep its
 // only slot, and can be cancelled.
 func TestWaitingPullsMakeWay(t *testing.T) {

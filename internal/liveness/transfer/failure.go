@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/readable"
 )
 
 // maxRetryAfter limits the wait that a server can ask for.
@@ -28,6 +29,15 @@ type Failure struct {
 
 func (f *Failure) Error() string { return f.text + ": " + errs.Unavailable.Error() }
 func (f *Failure) Unwrap() error { return errs.Unavailable }
+
+// Quote adds the server's own explanation, unless that is empty. The server may be hostile, so the text is cut, and its control
+// characters are escaped.
+func (f *Failure) Quote(message string) {
+	const maxBytes = 300
+	if message != "" {
+		f.text += ": " + readable.Cut(strconv.Quote(message), maxBytes)
+	}
+}
 
 // OfError returns the Failure for an error of a connection. It returns nil if waiting won't help: for
 // an unknown host, a bad certificate, or a server without TLS.
