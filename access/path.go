@@ -134,6 +134,7 @@ var AgentPaths = map[string]Path{
 	"/task/log":       {Area: Read},
 	"/task/files":     {Area: Read},
 	"/task/file":      {Area: Read},
+	"/task/archive":   {Area: Read},
 	"/task/terminal":  {Area: Write}, // authorized like a session with input; see AgentCall
 
 	"/volumes/archive":   {Area: Write},  // the handler checks VolumeArchive

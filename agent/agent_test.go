@@ -245,6 +245,10 @@ func TestShortTask(t *testing.T) {
 	if code, ok := labels.ExitCodeOf(end.GetLabels()); !ok || code != 3 {
 		t.Errorf("unexpected status %v", end)
 	}
+	times, _ := labels.TimesOf(end.GetLabels())
+	if times.Arrived.IsZero() || times.Started.Before(times.Arrived) || times.Ended.Before(times.Arrived) {
+		t.Errorf("the last status of a one-off job lacks its times: %v", end)
+	}
 	if totals, _ := labels.UsedOf(end.GetLabels()); totals.CPU != time.Second {
 		t.Errorf("the last status of a one-off job lacks its CPU time: %v", end)
 	}

@@ -40,8 +40,8 @@ const silentHeadStart = 500 * time.Millisecond
 // Agent returns the agent with this ID, whose address is addr, "host:port".
 func (c *Client) Agent(id, addr string) *Agent { return c.agent(id, addr, liveness.Suspect) }
 
-// SilentAgent is like Agent for an agent that the leader does not hear. If its machine is lost, calls fail at once, with the reason
-// reasons.AgentLost, unless it answers this client promptly.
+// SilentAgent is like Agent for an agent that the leader does not hear. If its machine is lost or cut off, calls fail at once,
+// with the reason reasons.AgentLost, unless it answers this client promptly.
 func (c *Client) SilentAgent(id, addr string) *Agent { return c.agent(id, addr, silentHeadStart) }
 
 func (c *Client) agent(id, addr string, headStart time.Duration) *Agent {

@@ -37,6 +37,8 @@ type container struct {
 
 	used *labels.Totals // nil until it has exited, and if it was not measured; it is saved only in the task's last status
 
+	exitedAt time.Time // as in Exited; it is saved only in the task's last status
+
 	// networks has its addresses from the launch on. It is nil on the host's network. It is not saved: after a
 	// restart, it comes from the shell or from the task's last status.
 	networks []*v1.NetworkInfo
@@ -183,11 +185,43 @@ func (e *taskEntry) launchFailed(c *Core, ev LaunchFailed) {
 	c.maybeRetire(e) // move it to the completed tasks, unless an update awaits its acknowledgement
 }
 
-// noteTotals records what the container of a one-off job has used, for its last status. Other frameworks don't expect that.
+// noteTotals records when a task's container has exited, for its last status. For a one-off job it also records what the container
+// has used. Other frameworks don't expect that.
 func (c *Core) noteTotals(ev Exited) {
-	if e := c.taskIn(ev.Container); e != nil && labels.Value(e.info.GetLabels(), labels.OneOff) != "" {
+	e := c.taskIn(ev.Container)
+	if e == nil {
+		return
+	}
+	e.container.exitedAt = ev.At
+	if labels.Value(e.info.GetLabels(), labels.OneOff) != "" {
 		e.container.used = ev.Used
 	}
+}
+
+// describeTimes adds the label labels.Timed to a new status of a job's task. Each status continues the times of the one before,
+// so they survive a restart of the agent.
+func (e *taskEntry) describeTimes(now time.Time, s *v1.TaskStatus) {
+	if !isJob(e.info) {
+		return
+	}
+	times, hasRun := labels.Times{Arrived: now}, false
+	if n := len(e.statuses); n > 0 {
+		var ok bool
+		if times, ok = labels.TimesOf(e.statuses[n-1].GetLabels()); !ok { // An agent of 0.2.0 has launched the task.
+			times.Arrived = time.UnixMicro(int64(e.statuses[0].GetTimestamp() * 1e6))
+		}
+		hasRun = e.statuses[n-1].GetState() == v1.TaskState_TASK_RUNNING
+	}
+	switch {
+	case s.GetState() == v1.TaskState_TASK_RUNNING && !hasRun && times.Started.IsZero():
+		times.Started = now
+	case !task.Terminal(s.GetState()):
+	case e.container.exitedAt.After(times.Arrived):
+		times.Ended = e.container.exitedAt
+	default:
+		times.Ended = now
+	}
+	labels.AddTimes(s, times)
 }
 
 func (e *taskEntry) exited(c *Core, exit task.Exited) { c.stepTask(e, exit) }

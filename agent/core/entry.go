@@ -238,7 +238,12 @@ func isService(t *v1.TaskInfo) bool {
 	if labels.Value(t.GetLabels(), labels.Project) == "" {
 		return t.GetHealthCheck() != nil
 	}
-	return labels.Value(t.GetLabels(), runLabel) == "" && labels.Value(t.GetLabels(), labels.OneOff) == ""
+	return !isJob(t)
+}
+
+// isJob reports whether a task belongs to a one-off job, or to a job of a project.
+func isJob(t *v1.TaskInfo) bool {
+	return labels.Value(t.GetLabels(), runLabel) != "" || labels.Value(t.GetLabels(), labels.OneOff) != ""
 }
 
 // addUpdate queues an update from the task's state machine. If the task has ended unsuccessfully, it
@@ -312,6 +317,7 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 	if used := e.container.used; used != nil {
 		labels.AddUsed(s, *used)
 	}
+	e.describeTimes(c.now, s)
 	e.probes.Describe(s)
 	e.describeFrozen(s)
 	e.container.ports.describe(s)

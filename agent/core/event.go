@@ -97,6 +97,7 @@ type (
 		Exit      task.Exited
 		Volumes   []labels.Volume // as in VolumesChecked, after the exit
 		Used      *labels.Totals  // nil if it was not measured
+		At        time.Time       // when the process ended, which may be before a restart of the agent; zero if that is unknown
 	}
 
 	// Destroyed reports that a container was removed. If Err is set, the removal failed.

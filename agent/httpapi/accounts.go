@@ -41,6 +41,9 @@ var (
 // maxReads is how many answers about the agent's state one account may compute at a time.
 const maxReads = 4
 
+// maxArchives is how many archives of sandboxes one account may download at a time. A task can make each take about 100 MB of memory.
+const maxArchives = 2
+
 // unknownContainers is the account of tokens whose container has ended, or is not known yet. No principal has that name.
 const unknownContainers = "(unknown containers)"
 
@@ -50,7 +53,7 @@ const masters = "(masters)"
 // accounts holds what the callers of one Server use. It is safe for concurrent use.
 type accounts struct {
 	requests, logs, callMemory, unsent, watchers *ledger.Shared
-	reads                                        *lanes.Lanes // by account
+	reads, archives                              *lanes.Lanes // by account
 
 	mu         sync.Mutex
 	principals *recent.Map[ids.ContainerID, string] // caches the principals of containers, which never change
@@ -64,7 +67,8 @@ func newAccounts(isOpen bool) *accounts {
 	}
 	return &accounts{
 		requests: share(requestLimit), logs: share(logLimit), callMemory: share(callMemoryLimit), watchers: share(watcherLimit),
-		unsent: share(unsentLimit), reads: lanes.New(maxReads), principals: recent.NewMap[ids.ContainerID, string](4096),
+		unsent: share(unsentLimit), reads: lanes.New(maxReads), archives: lanes.New(maxArchives),
+		principals: recent.NewMap[ids.ContainerID, string](4096),
 	}
 }
 

@@ -157,6 +157,7 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		web.LogPath:           s.handler(s.taskLog),
 		web.FilesPath:         read(s.taskFiles),
 		web.FilePath:          s.handler(s.taskFile),
+		web.ArchivePath:       s.handler(s.taskArchive),
 		web.TerminalPath:      s.taskTerminal,
 		"/debug":              s.debug,
 		backup.VolumePath:     s.volumeArchive,

@@ -188,6 +188,9 @@ func (r *Runner) watch(id ids.ContainerID) {
 		exited := core.Exited{Container: id, Exit: task.Exited{
 			Code: t.Code, Unknown: t.Unknown, Limitation: t.Limitation, Hint: t.Hint,
 		}}
+		if !t.Unknown {
+			exited.At = t.At
+		}
 		if !t.Usage.At.IsZero() {
 			exited.Used = &labels.Totals{CPU: t.Usage.CPU, PeakMemBytes: t.Usage.MemPeakBytes}
 		}

@@ -152,6 +152,8 @@ var operations = map[string][]operation{
 			"", "lines web.LogEvent | application/octet-stream", atAgent | relayed},
 		{"list_files", "GET /task/files", "List a directory of a task", ofTask + "path", "", "web.Files", atAgent | relayed},
 		{"get_file", "GET /task/file", "Download a file of a task", ofTask + "path!", "", "application/octet-stream", atAgent | relayed},
+		{"get_archive", "GET /task/archive", "Download a file or a directory of a task as a tar archive", ofTask + "path", "",
+			"application/octet-stream", atAgent | relayed},
 		{"open_terminal", "GET /task/terminal", "Run a program with a terminal in a task, over a WebSocket: see docs/reference/web-api.md",
 			ofTask + "command columns rows", "", "", atAgent | relayed | webSocket},
 		{"export_volume", "GET /volumes/archive", "Download a volume as a .tar.gz", ofVolume + "live", "", "application/gzip", atAgent},

@@ -17,7 +17,7 @@ const (
 	TLSRequired   Code = "tls_required"   // the port refuses plain HTTP
 	UnknownPath   Code = "unknown_path"   // the agent does not serve the path, or masters don't relay it
 	NotSubscribed Code = "not_subscribed" // the master has lost the framework's subscription
-	AgentLost     Code = "agent_lost"     // the master relays nothing to an agent whose machine has probably failed
+	AgentLost     Code = "agent_lost"     // the master relays nothing to an agent whose machine is lost or cut off
 
 	CommandNotFound      Code = "command_not_found"      // the container lacks the program
 	CommandNotExecutable Code = "command_not_executable" // the container has the program, but can't run it

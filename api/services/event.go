@@ -61,7 +61,7 @@ const (
 	BlockedEvent  EventKind = "blocked" // the team can no longer, or can again, launch tasks
 	// TransferEvent means that a move or a restore began or ended, or that an agent has set a copy of a volume aside.
 	TransferEvent EventKind = "transfer"
-	MachineEvent  EventKind = "machine" // a machine with tasks of the project is lost, or answers again
+	MachineEvent  EventKind = "machine" // a machine with tasks of the project is lost or cut off, or answers again
 
 	// Gap means that events are missing, because another master leads or the client was away for too
 	// long. The client should read the Status again. A gap among earlier events has a Message, which says what is missing.

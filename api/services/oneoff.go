@@ -97,7 +97,7 @@ type OneOff struct {
 	Summarized bool `json:"summarized,omitempty"`
 
 	Submitted time.Time `json:"submitted"`
-	Started   time.Time `json:"started,omitzero"` // when it was first seen running
+	Started   time.Time `json:"started,omitzero"` // when its latest task began to run
 	Ended     time.Time `json:"ended,omitzero"`   // once it is set, only a OneOffRetry changes anything
 }
 

@@ -15,8 +15,8 @@ type JobUsage struct {
 	// reports none, and neither does a lost one.
 	Tasks    int `json:"tasks,omitempty"`
 	Measured int `json:"measured,omitempty"`
-	// RunSeconds sums the times from each launch until the scheduler learned of the task's end. ReservedCPUSeconds multiplies each of
-	// them by the task's CPUs.
+	// RunSeconds sums the times from each task's arrival at its agent until its exit. If the agent reports no times, they last from
+	// the launch until the scheduler learned of the end. ReservedCPUSeconds multiplies each of them by the task's CPUs.
 	RunSeconds         float64 `json:"run_seconds,omitempty"`
 	ReservedCPUSeconds float64 `json:"reserved_cpu_seconds,omitempty"`
 	// ReservedMemMB is the largest reservation of one task.

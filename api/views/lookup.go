@@ -25,7 +25,7 @@ type Lookup struct {
 	Guess string `json:"guess,omitempty"` // as in List
 	// Reconnecting counts the agents that have yet to report their tasks to a new leader. The task may be one of those.
 	Reconnecting int `json:"reconnecting,omitempty"`
-	// Lost has the hosts of up to 100 of those agents whose machines have probably failed. Nobody should wait for them.
+	// Lost has the hosts of up to 100 of those agents whose machines are lost or cut off. Nobody should wait for them.
 	Lost       []string `json:"lost,omitempty"`
 	Incomplete string   `json:"incomplete,omitempty"` // as in List
 }

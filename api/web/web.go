@@ -10,6 +10,7 @@
 //	GET    /relay/AGENT/task/log      → one LogEvent per line, or per WebSocket message
 //	GET    /relay/AGENT/task/files    → Files
 //	GET    /relay/AGENT/task/file     → the file, as an attachment
+//	GET    /relay/AGENT/task/archive  → a file or a directory, as a tar archive
 //	GET    /relay/AGENT/task/terminal → a WebSocket with bytes, Window and TerminalEvent
 //
 // The paths below /task are the agent's own. They name a task with the parameters framework and task.
@@ -28,6 +29,7 @@ const (
 	LogPath      = "/task/log"
 	FilesPath    = "/task/files"
 	FilePath     = "/task/file"
+	ArchivePath  = "/task/archive"
 	TerminalPath = "/task/terminal"
 )
 

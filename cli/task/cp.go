@@ -14,11 +14,12 @@ import (
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
 	"mezzo/internal/tasktool"
 	"mezzo/internal/tenantfs/tarball"
 )
 
-const cpLong = `Copy a file or a directory from a running task to this machine, or the other way.
+const cpLong = `Copy a file or a directory from a task to this machine, or into a running task.
 
 If TARGET is a directory, the copy is put into it; otherwise the copy is named TARGET.
 DIR/. copies only the content of DIR. Existing files are replaced. A relative path in a
@@ -28,6 +29,10 @@ The copy runs in the task's container, as its user, and needs the same permissio
 mezzo exec. The image needs no shell and no tar. Copies belong to the user that receives them.
 Symlinks that lead out of a copy from a task are skipped, unless you pass --all-links.
 
+Of a task that has ended, only the directory with its output is left, until its agent
+removes it; docs/guides/inspecting.md says how a task writes there. A relative path then
+begins at that directory. Such a copy needs the same permission as mezzo logs.
+
 TASK is an ID, the beginning of an ID, a name, or a service, as for mezzo exec.
 Write a local name that has a colon as ./NAME.`
 
@@ -36,16 +41,17 @@ type copied struct {
 	Bytes int64 `json:"bytes"` // the content of all files
 }
 
-// CpCommand returns `mezzo cp`, which copies files between a running task and this machine.
+// CpCommand returns `mezzo cp`, which copies files between a task and this machine.
 func CpCommand(d cmdutil.Deps) *cobra.Command {
 	var user string
 	var allLinks bool
 	cmd := &cobra.Command{
 		Use:   "cp [TASK:]SOURCE [TASK:]TARGET",
-		Short: "Copy files from or into a running task",
+		Short: "Copy files from or into a task",
 		Long:  cpLong,
 		Example: `  mezzo cp web:/etc/nginx/nginx.conf .
   mezzo cp db:/var/log/postgresql logs
+  mezzo cp report:results .   # from a job that has ended
   mezzo cp site/. web.2:/usr/share/nginx/html`,
 		Args: cmdutil.ArgCount("SOURCE or TARGET", 2, 2),
 	}
@@ -61,6 +67,10 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 			return fmt.Errorf("%s: %w", source, errors.Unwrap(err))
 		}
 		client, container, err := runningContainer(ctx, d, op, fromTask+toTask)
+		var ended *resolve.KnownTask
+		if err != nil && fromTask != "" {
+			ended, err = findEnded(ctx, d, op, fromTask, err)
+		}
 		if err != nil {
 			return err
 		}
@@ -79,14 +89,18 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 			},
 		}
 		tool := toolRun{client: client, container: container, user: user, warn: op.Progress}
-		if toTask != "" {
+		unpack := func(archive io.Reader) error {
+			return tasktool.Unpack(archive, target, tasktool.NameOf(source), allLinks, options)
+		}
+		switch {
+		case ended != nil:
+			err = copyFromSandbox(ctx, op, ended, source, unpack)
+		case toTask != "":
 			tool.args = []string{tasktool.UnpackVerb, target, tasktool.NameOf(source)}
 			err = tool.run(ctx, func(_ io.Reader, stdin io.Writer) error { return tasktool.Pack(stdin, source, options) })
-		} else {
+		default:
 			tool.args = []string{tasktool.PackVerb, source}
-			err = tool.run(ctx, func(stdout io.Reader, _ io.Writer) error {
-				return tasktool.Unpack(stdout, target, tasktool.NameOf(source), allLinks, options)
-			})
+			err = tool.run(ctx, func(stdout io.Reader, _ io.Writer) error { return unpack(stdout) })
 		}
 		if err != nil || !o.JSON() {
 			return output.Untrusted(err)

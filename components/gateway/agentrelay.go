@@ -36,7 +36,7 @@ var (
 // relayedPaths lists the paths of an agent that the master relays.
 var relayedPaths = map[string][]access.Action{
 	"/health":   nil,
-	web.LogPath: readsSandboxes, web.FilesPath: readsSandboxes, web.FilePath: readsSandboxes,
+	web.LogPath: readsSandboxes, web.FilesPath: readsSandboxes, web.FilePath: readsSandboxes, web.ArchivePath: readsSandboxes,
 	"/state": readsAgent, "/files/browse": readsAgent, "/files/read": readsAgent, "/files/download": readsAgent,
 	"/api/v1": controlsAgent, web.TerminalPath: controlsAgent,
 }
@@ -60,7 +60,7 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	switch {
-	case agent.Lost: // for any path, because clients ask here before they wait for an agent
+	case agent.Silent: // for any path, because clients ask here before they wait for an agent
 		w.Header().Set("Retry-After", "5")
 		httpserve.SetReason(w, reasons.AgentLost)
 		httpserve.Refuse(w, http.StatusServiceUnavailable, "machine %s does not answer; `mezzo agents` shows when it is back", agent.Hostname)

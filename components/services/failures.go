@@ -22,8 +22,8 @@ import (
 
 // This file connects package incidents with the core, the agents and the API.
 
-// noteMachines returns the events about machines that are lost or back. Call it before the core's Flush, which may forget the
-// tasks of a lost machine.
+// noteMachines returns the events about machines that are lost, cut off or back. Call it before the core's Flush, which may
+// forget the tasks of a lost machine.
 func (t *tenant) noteMachines(now time.Time) []api.Event {
 	if !t.agentsChanged {
 		return nil
@@ -32,10 +32,11 @@ func (t *tenant) noteMachines(now time.Time) []api.Event {
 	all, missed := map[string]incidents.Machine{}, t.incidents.Missed()
 	for _, n := range t.core.Nodes() {
 		m := incidents.Machine{Host: n.Host, Answers: n.Registered() && n.Verdict == state.Present, ShutDown: n.ShutDown}
-		if m.Lost = n.Verdict >= state.Missing; m.Lost {
+		m.Lost, m.CutOff = n.Verdict >= state.Missing, n.CutOff
+		if m.Lost || m.CutOff {
 			m.Services = servicesOn(n)
 		}
-		if m.Lost || missed[n.ID] {
+		if m.Lost || m.CutOff || missed[n.ID] {
 			all[n.ID] = m
 		}
 	}

@@ -48,7 +48,7 @@ func Pack(w io.Writer, source string, o tarball.Options) error {
 	dir, name := source, "."
 	switch {
 	case info.Mode().IsRegular():
-		dir, name = splitTarget(source)
+		dir, name = splitTarget(os.Readlink, source)
 	case !info.IsDir():
 		return fmt.Errorf("%s is a device, pipe or socket: %w", source, errs.Invalid)
 	}
@@ -57,6 +57,30 @@ func Pack(w io.Writer, source string, o tarball.Options) error {
 		return err
 	}
 	defer root.Close()
+	return write(w, root, name, source, o)
+}
+
+// PackBelow is Pack for a relative path in a directory that belongs to a tenant. No symlink leads out of root.
+//
+// Errors: errs.NotFound; errs.Invalid; those of tarball.Write.
+func PackBelow(w io.Writer, root *os.Root, source string) error {
+	info, err := root.Stat(source)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("%.200q is not in the task's sandbox: %w", source, errs.NotFound)
+	case err != nil:
+		return fmt.Errorf("%.200q can't be read, or is a symlink that is absolute or leaves the sandbox: %w", source, errs.Invalid)
+	case info.IsDir():
+		return write(w, root, source+"/.", source, tarball.Options{})
+	case !info.Mode().IsRegular():
+		return fmt.Errorf("%.200q is a device, pipe or socket: %w", source, errs.Invalid)
+	}
+	dir, name := splitTarget(root.Readlink, source)
+	return write(w, root, strings.TrimSuffix(dir, "/")+"/"+name, source, tarball.Options{})
+}
+
+// write writes the archive of name in root. Its errors call that file source.
+func write(w io.Writer, root *os.Root, name, source string, o tarball.Options) error {
 	buffered := bufio.NewWriterSize(w, bufferBytes)
 	if err := tarball.Write(buffered, root, name, top, o); err != nil {
 		return shownError(err, source)
@@ -65,10 +89,10 @@ func Pack(w io.Writer, source string, o tarball.Options) error {
 }
 
 // splitTarget follows the symlinks at the end of a file's path, and returns its directory and its name.
-func splitTarget(file string) (dir, name string) {
+func splitTarget(readlink func(string) (string, error), file string) (dir, name string) {
 	for range 40 { // the kernel's limit
 		dir, name = path.Split(file)
-		target, err := os.Readlink(file)
+		target, err := readlink(file)
 		if err != nil {
 			break
 		}

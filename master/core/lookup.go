@@ -25,7 +25,7 @@ func (c *Core) FrameworkInfo(id ids.FrameworkID) *v1.FrameworkInfo {
 func (c *Core) LocateAgent(id ids.AgentID) AgentLocation {
 	entry := c.roster.Get(id)
 	l := AgentLocation{Hostname: entry.Info.GetHostname(), Machine: entry.Machine}
-	l.Lost = entry.Judgement.Verdict == presence.Lost || entry.State == roster.Unreachable
+	l.Silent = entry.Judgement.Verdict >= presence.CutOff || entry.State == roster.Unreachable
 	if a := c.agents[id]; a != nil {
 		l.Address = a.Address
 	}
@@ -37,5 +37,5 @@ type AgentLocation struct {
 	Hostname string // empty if the agent is unknown
 	Address  string // of its HTTP API, as "host:port"; empty unless it is registered
 	Machine  string // the ID in its certificate; empty if it has none
-	Lost     bool   // it is unreachable, or its machine has probably failed
+	Silent   bool   // it is cut off, lost or unreachable, so nobody should wait for it
 }

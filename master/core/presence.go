@@ -14,9 +14,11 @@ import (
 
 // SuspectAgent is a registered or recovered agent that has been silent for some seconds.
 type SuspectAgent struct {
-	ID    ids.AgentID
-	Lost  bool      // its machine has probably failed
-	Since time.Time // when this leader noticed the silence; each silence has another value
+	ID   ids.AgentID
+	Lost bool // its machine has probably failed
+	// CutOff is true instead of Lost if another agent fell silent at the same time. Its work stays, but nobody should wait for it.
+	CutOff bool
+	Since  time.Time // when this leader noticed the silence; each silence has another value
 	// ShutDown is as in roster.Agent.
 	ShutDown bool
 }
@@ -64,7 +66,7 @@ func (c *Core) followPresence() {
 
 func (c *Core) setVerdict(a *agent, v presence.Verdict) {
 	a.Suspect = v != presence.Present
-	must(c.alloc.SetHold(a.ID, allocator.HoldSuspect, v == presence.Suspect))
+	must(c.alloc.SetHold(a.ID, allocator.HoldSuspect, v == presence.Suspect || v == presence.CutOff))
 	must(c.alloc.SetHold(a.ID, allocator.HoldLost, v == presence.Lost))
 	if v == presence.Lost { // Roles that were at their limit may now get offers of the other agents.
 		c.cycle.RequestAll(c.now)
@@ -84,6 +86,8 @@ func (c *Core) traceVerdict(ch presence.Change, a roster.Agent) {
 	switch ch.Verdict {
 	case presence.Present:
 		level, message = Info, "agent answers again"
+	case presence.CutOff:
+		message = "agent is cut off together with others"
 	case presence.Lost:
 		message = "agent is lost"
 	case presence.Suspect:
@@ -95,7 +99,10 @@ func (c *Core) traceVerdict(ch presence.Change, a roster.Agent) {
 func (c *Core) suspects() (all []SuspectAgent) {
 	for _, id := range c.roster.Suspects() {
 		a := c.roster.Get(id)
-		all = append(all, SuspectAgent{id, a.Judgement.Verdict == presence.Lost, cmp.Or(a.SilentSince, c.start.at), a.ShutDown})
+		all = append(all, SuspectAgent{
+			ID: id, Lost: a.Judgement.Verdict == presence.Lost, CutOff: a.Judgement.Verdict == presence.CutOff,
+			Since: cmp.Or(a.SilentSince, c.start.at), ShutDown: a.ShutDown,
+		})
 	}
 	return all
 }

@@ -131,6 +131,7 @@ func absentAgents(s *core.Snapshot) *master.Response_GetAgents {
 	for _, a := range s.Suspects {
 		rest.SuspectAgents = append(rest.SuspectAgents, &master.Response_GetAgents_SuspectAgent{
 			AgentId: a.ID.Proto(), Lost: &a.Lost, SilentSince: core.TimeInfo(a.Since), ShutDown: trueOrNil(a.ShutDown),
+			CutOff: trueOrNil(a.CutOff),
 		})
 	}
 	return rest

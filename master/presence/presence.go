@@ -9,7 +9,8 @@
 // after Mesos's agent timeout, which the master's core applies.
 //
 // A suspect agent does not become lost if it has announced a restart, or if another one fell silent at about the same
-// time. In the second case, the network is the likelier cause.
+// time. In the second case, the network is the likelier cause, and the agent becomes CutOff instead: its work stays, as on any
+// suspect agent, but clients stop waiting for it, and the events name it.
 //
 // Silence is counted in sweeps, and a sweep counts only if the master is on time. So a master's own delay makes no agent suspect.
 // docs/design/051-dead-machines.md gives the reasons.
@@ -53,6 +54,7 @@ type Verdict uint8
 const (
 	Present Verdict = iota
 	Suspect
+	CutOff // it would be lost, had it not fallen silent together with another agent; the registry saves it as Suspect
 	Lost
 )
 
@@ -211,13 +213,13 @@ func (t *Tracker) sweep() {
 		switch {
 		case (a.link == awaited || a.link == closed) && !t.cfg.IsAdmitted(id):
 			delete(t.agents, id)
-		case a.Verdict == Suspect || a.Verdict == Present && t.isSilent(a):
+		case a.Verdict == Suspect || a.Verdict == CutOff || a.Verdict == Present && t.isSilent(a):
 			silent = append(silent, a)
 		}
 	}
 	slices.SortFunc(silent, func(a, b *agent) int { return cmp.Or(cmp.Compare(a.heard, b.heard), cmp.Compare(a.Agent, b.Agent)) })
 	for _, a := range silent {
-		t.set(a, Judgement{Suspect, a.Restarting})
+		t.set(a, Judgement{max(a.Verdict, Suspect), a.Restarting})
 	}
 	if t.cfg.LostAfter > 0 && !t.areReturning() {
 		t.findLost(slices.DeleteFunc(silent, func(a *agent) bool { return a.Restarting }))
@@ -256,7 +258,9 @@ func (t *Tracker) findLost(suspects []*agent) {
 				a.crowded, neighbour.crowded = true, true
 			}
 		}
-		if !a.crowded {
+		if a.crowded {
+			t.set(a, Judgement{Verdict: CutOff})
+		} else {
 			t.set(a, Judgement{Verdict: Lost})
 		}
 	}

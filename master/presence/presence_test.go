@@ -53,7 +53,7 @@ func (c *cluster) pass(ticks int) {
 			c.Heard(id)
 		}
 		for _, ch := range c.TakeChanges() {
-			verdict := [...]string{"present", "suspect", "lost"}[ch.Verdict]
+			verdict := [...]string{"present", "suspect", "cut off", "lost"}[ch.Verdict]
 			c.log = append(c.log, fmt.Sprint(ch.Agent, " ", verdict, " at ", c.now.Sub(c.start).Seconds()))
 		}
 	}
@@ -99,7 +99,7 @@ func TestVerdicts(t *testing.T) {
 			c.silence("b")
 			c.pass(18)
 			c.connect("a")
-		}, "a suspect at 4, b suspect at 6, a present at 21"},
+		}, "a suspect at 4, b suspect at 6, a cut off at 10, b cut off at 12, a present at 21"},
 		{"two fall silent one after the other", func(c *cluster) {
 			c.silence("a")
 			c.pass(6)

@@ -70,12 +70,14 @@ func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason,
 		if size, resized := labels.SizeOf(last.GetLabels()); resized {
 			s.Labels = labels.WithSize(size)
 		}
+		copyTimes(s, last)
 		return s
 	}
 	s.Limitation = last.Limitation
 	if code, exited := labels.ExitCodeOf(last.GetLabels()); exited {
 		s.Labels = labels.WithExitCode(code)
 	}
+	copyTimes(s, last)
 	if used, measured := labels.UsedOf(last.GetLabels()); measured {
 		labels.AddUsed(s, used)
 	}
@@ -90,6 +92,13 @@ func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason,
 		s.Message = proto.String(message + ": " + readable.Cut(text[:min(len(text), 2*limit)], limit))
 	}
 	return s
+}
+
+// copyTimes adds the agent's times of a job's task to a status from the master.
+func copyTimes(to, from *v1.TaskStatus) {
+	if times, ok := labels.TimesOf(from.GetLabels()); ok {
+		labels.AddTimes(to, times)
+	}
 }
 
 // reconcileOne returns the reconciliation status of one task, or nil if an agent may still report

@@ -173,6 +173,8 @@ func TestReconcileEndedTask(t *testing.T) {
 	failed.Labels, failed.Message = labels.WithExitCode(3), proto.String("Command exited with status 3")
 	used := labels.Totals{CPU: 7, PeakMemBytes: 9}
 	labels.AddUsed(failed, used)
+	times := labels.Times{Arrived: time.Unix(1, 0), Ended: time.Unix(6, 0)}
+	labels.AddTimes(failed, times)
 
 	// The framework is disconnected, so the master forwards no update.
 	tracker.Update(f.Task("t"), running, failed)
@@ -184,6 +186,9 @@ func TestReconcileEndedTask(t *testing.T) {
 	code, _ := labels.ExitCodeOf(s.GetLabels())
 	if s.GetState() != v1.TaskState_TASK_FAILED || code != 3 || !strings.HasSuffix(s.GetMessage(), failed.GetMessage()) {
 		t.Errorf("got %v, want the state, exit code and message of %v", s, failed)
+	}
+	if got, _ := labels.TimesOf(s.GetLabels()); got != times {
+		t.Errorf("got the times %v, want %v", got, times)
 	}
 	if got, _ := labels.UsedOf(s.GetLabels()); got != used {
 		t.Errorf("got the usage %v, want %v", got, used)

@@ -2,6 +2,7 @@ package resolve
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -20,6 +21,9 @@ type Replica struct {
 	// Failure is set if only the masters still know the task.
 	Failure *services.Failure
 }
+
+// ErrNoReplica means that a command needs a running task, and the selected service has none.
+var ErrNoReplica = errors.New("has no such running replica")
 
 // isLost reports whether the agent of a task is out of reach.
 func isLost(t services.Task) bool {
@@ -97,7 +101,7 @@ func (s Selection) RunningTask() (string, error) {
 		return "", fmt.Errorf("%s is still starting; try again when `mezzo describe %s` shows the replica as RUNNING", s, s)
 	}
 	if len(list) == 0 {
-		return "", fmt.Errorf("%s has no such running replica; `mezzo describe %s` shows its replicas", s, s)
+		return "", fmt.Errorf("%s %w; `mezzo describe %s` shows its replicas", s, ErrNoReplica, s)
 	}
 	if list[0].State == v1.TaskState_TASK_UNREACHABLE.String() {
 		return "", fmt.Errorf("the machine %s of %s does not answer; `mezzo agents` shows when it is back",

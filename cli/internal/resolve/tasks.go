@@ -42,7 +42,7 @@ func (t *KnownTask) IsOnRegisteredAgent() bool {
 
 // AwayError returns the error for a task whose agent is not registered.
 func (t *KnownTask) AwayError() error {
-	if t.AgentView != nil && t.AgentView.Lost {
+	if t.AgentView != nil && (t.AgentView.Lost || !t.AgentView.IsRegistered()) {
 		return fmt.Errorf("task %s: its machine %s does not answer; `mezzo agents` shows when it is back", t.ID, output.OneLine(t.AgentView.Host))
 	}
 	return fmt.Errorf("task %s: its agent %s is not registered", t.ID, t.Agent)
@@ -89,10 +89,13 @@ func lookUpTask(ctx context.Context, op *cmdutil.Operator, ref string, includeEn
 	return l, cmdutil.SuspectServer(err)
 }
 
+// ErrEnded means that a command needs a running task, and the task has ended.
+var ErrEnded = errors.New("has ended")
+
 // TaskOf returns the task that LookUp has found. For one that has not been launched yet, it returns a *WaitingError. While
 // agents have yet to report their tasks to a new leader, the errors say that instead of claiming that the task does not run.
 //
-// Errors: ErrUnknown, among others.
+// Errors: ErrUnknown and ErrEnded, among others.
 func TaskOf(l *views.Lookup, ref string, includeEnded bool) (*KnownTask, error) {
 	switch t := l.Task; {
 	case len(l.Matches) > 0:
@@ -107,7 +110,7 @@ func TaskOf(l *views.Lookup, ref string, includeEnded bool) (*KnownTask, error) 
 	case l.Reconnecting > 0 && (t == nil || t.Name == ref): // a running task may have the same name
 		return nil, &unknownError{fmt.Sprintf("task %q: not found so far, but %s", ref, mayStillReport(l.Reconnecting))}
 	case t != nil:
-		return nil, fmt.Errorf("task %q: has ended", ref)
+		return nil, fmt.Errorf("task %q: %w; `mezzo logs` prints its output, and `mezzo cp` copies the files that it has left", ref, ErrEnded)
 	case includeEnded:
 		return nil, noSuchError("task", ref, "`mezzo ps -a`", l.Guess)
 	}

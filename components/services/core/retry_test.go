@@ -21,6 +21,9 @@ import (
 //	job_retry ID [force] [deny=NAME] [first_step]   the user may not submit the job NAME; the leader stops after the first Flush
 //	job_history [failed] [name=NAME]
 //	job_usage ID…
+//	job_times ID…                                   the start and the end, after the submission
+//	job_skew HOST DURATION                          its clock is ahead
+//	job_runs                                        how long each run of a project's job has taken
 //	job_specs                                       the jobs whose uploads and secrets are kept
 //	job_mend                                        from now on, one-off jobs with the image "crash" succeed
 //	job_unmeasured HOST                             its agent reports no usage
@@ -38,6 +41,18 @@ func init() {
 			for _, id := range args {
 				job, _ := w.core.OneOffs().Get(id)
 				w.print("%s: %s", id, state.Encode(job.Usage))
+			}
+		},
+		"job_times": func(w *world, args []string) {
+			for _, id := range args {
+				job, _ := w.core.OneOffs().Get(id)
+				w.print("%s: from %v to %v", id, max(job.Started.Sub(job.Submitted), 0), job.Ended.Sub(job.Submitted))
+			}
+		},
+		"job_skew": func(w *world, args []string) { w.machine(args[0]).skew = duration(args[1]) },
+		"job_runs": func(w *world, _ []string) {
+			for _, r := range w.core.Runs("", "") {
+				w.print("%s: %s after %v", r.Service, r.Outcome, r.Ended.Sub(r.Started))
 			}
 		},
 		"job_specs": func(w *world, _ []string) {

@@ -99,6 +99,8 @@ type update struct {
 }
 
 type machine struct {
+	skew time.Duration // how far its clock is ahead
+
 	id, host, zone string
 	total, foreign resources.Quantities // foreign is used by other frameworks
 	lost, draining bool
@@ -133,6 +135,7 @@ type process struct {
 	healthy, killed bool
 	resized, hangs  bool
 	notes           agentNotes
+	times           labels.Times
 	sick            bool   // see the verb "sicken"
 	written         bool   // its VOLUME has data
 	mounted         bool   // it has started with a VOLUME that it keeps
@@ -331,6 +334,10 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 	} else if !p.killed {
 		w.logf("end    %s: %s", p.name(), message)
 	}
+	if (p.OneOff || p.Run != 0) && !p.agent.legacy {
+		p.times.Ended = w.now.Add(p.agent.skew)
+		labels.AddTimes(s, p.times)
+	}
 	p.describeImage(s)
 	p.describeVolume(s)
 	if state == v1.TaskState_TASK_FINISHED && p.Run != 0 {
@@ -374,6 +381,7 @@ func (w *world) launch(l effect.Launch, m *machine) {
 	if limit := l.Spec.Placement.MaxPerAgent; limit > 0 && beside >= limit {
 		w.fatalf("%s exceeds the maximum per agent", p.name())
 	}
+	p.times.Arrived = w.now.Add(m.skew)
 	w.tasks = append(w.tasks, p)
 	w.after(time.Second, func() { w.start(p) })
 }
@@ -418,7 +426,7 @@ func (w *world) start(p *process) {
 		return
 	}
 	w.refill(p)
-	p.state = v1.TaskState_TASK_RUNNING
+	p.state, p.times.Started = v1.TaskState_TASK_RUNNING, w.now.Add(p.agent.skew)
 	w.scribble(p)
 	if w.onStart != nil {
 		w.onStart(p)

@@ -71,6 +71,7 @@ type Record struct {
 	Agent     string `json:"agent,omitempty"`     // its ID
 	Framework string `json:"framework,omitempty"` // its ID
 	Lost      bool   `json:"lost,omitempty"`      // the machine is lost, and not back
+	CutOff    bool   `json:"cut_off,omitempty"`   // Lost is set, but the machine was only cut off
 	First     bool   `json:"first,omitempty"`     // the failure begins a series, or is the first of its version
 
 	// Complete is set once Output is known. It is as private as the task's log: the rules decide by the users of the next two fields.
@@ -111,7 +112,7 @@ type Book struct {
 	machines []*entry              // the oldest first
 	services map[api.Scope]*series // those with a stored or a waiting failure
 	waiting  []*series             // those with a waiting failure, in the order of their turns
-	lost     map[loss]api.Event    // the machines that are not back, also if their records are gone
+	lost     map[loss]Record       // the machines that are not back, also if their records are gone
 	spent    time.Time             // see rate
 	asking   time.Time             // until then, the answer to the last request for output may still come
 	changes  map[string][]byte     // by key; nil deletes the record
@@ -119,7 +120,7 @@ type Book struct {
 
 // Open returns the Book of a team whose events have these records, by key. It ignores those that it can't read.
 func Open(epoch string, records map[string][]byte, hash func(project string) string) *Book {
-	b := &Book{epoch: epoch, hash: hash, services: map[api.Scope]*series{}, lost: map[loss]api.Event{}, changes: map[string][]byte{}}
+	b := &Book{epoch: epoch, hash: hash, services: map[api.Scope]*series{}, lost: map[loss]Record{}, changes: map[string][]byte{}}
 	for _, key := range sorted.Keys(records) {
 		e := &entry{key: key}
 		if !IsKey(key) || json.Unmarshal(records[key], &e.Record) != nil {

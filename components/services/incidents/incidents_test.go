@@ -167,3 +167,22 @@ func TestMachines(t *testing.T) {
 		t.Errorf("%d records", len(x.log))
 	}
 }
+
+// TestMachineIsCutOff checks that a machine which fell silent with others is named once, and again when it is lost.
+func TestMachineIsCutOff(t *testing.T) {
+	x := newTeam()
+	services := map[string][]string{"p": {"web"}}
+	cutOff, lost := Machine{Host: "h1", CutOff: true, Services: services}, Machine{Host: "h1", Lost: true, Services: services}
+	var got []string
+	for _, m := range []Machine{cutOff, {Host: "h1"}, cutOff, {Answers: true}, cutOff, lost, lost} {
+		for _, e := range x.SetMachines(x.now, "team", map[string]Machine{"a": m}) {
+			what, _, _ := strings.Cut(strings.TrimPrefix(e.Message, "machine h1 "), ";")
+			got = append(got, what)
+		}
+		x.pass(time.Minute)
+		x.failOver()
+	}
+	if want := []string{"does not answer", "answers again", "does not answer", "is lost: it does not answer"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

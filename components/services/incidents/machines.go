@@ -17,8 +17,9 @@ type Machine struct {
 	Host     string
 	Answers  bool // it is registered, and not silent
 	Lost     bool // its machine has probably failed
+	CutOff   bool // it is not lost, because others fell silent with it
 	ShutDown bool // it has announced that
-	// Services has the sorted names of the services with tasks on a lost agent, by project.
+	// Services has the sorted names of the services with tasks on an agent that is lost or cut off, by project.
 	Services map[string][]string
 }
 
@@ -37,8 +38,8 @@ func (b *Book) Missed() map[string]bool {
 	return agents
 }
 
-// SetMachines takes the lost agents and those of Missed that still exist, by their IDs. It returns an event for each project that
-// has lost a machine or has got it back.
+// SetMachines takes the agents that are lost or cut off, and those of Missed that still exist, by their IDs. It returns an event
+// for each project that has lost a machine or has got it back. A machine that is cut off gets a second event once it is lost.
 func (b *Book) SetMachines(now time.Time, team string, all map[string]Machine) (events []api.Event) {
 	report := func(r Record) {
 		r.Time = now
@@ -56,7 +57,7 @@ func (b *Book) SetMachines(now time.Time, team string, all map[string]Machine) (
 		case !exists:
 			delete(b.lost, l)
 		case m.Answers:
-			e := b.lost[l]
+			e := b.lost[l].Event
 			e.Severity, e.Message = api.SeveritySuccess, "machine "+e.Host+" answers again"
 			report(Record{Event: e, Agent: l.agent})
 			b.askAgain(l.agent)
@@ -65,8 +66,9 @@ func (b *Book) SetMachines(now time.Time, team string, all map[string]Machine) (
 	for _, id := range sorted.Keys(all) {
 		m := all[id]
 		for _, project := range sorted.Keys(m.Services) {
-			if _, known := b.lost[loss{id, project}]; m.Lost && !known {
-				report(Record{Event: m.lossOf(api.Scope{Team: team, Project: project}), Agent: id, Lost: true})
+			last, known := b.lost[loss{id, project}]
+			if m.CutOff && !known || m.Lost && (!known || last.CutOff && !m.ShutDown) {
+				report(Record{Event: m.lossOf(api.Scope{Team: team, Project: project}), Agent: id, Lost: true, CutOff: m.CutOff})
 			}
 		}
 	}
@@ -84,12 +86,16 @@ func (m Machine) lossOf(scope api.Scope) api.Event {
 		e.Services, had = names, strings.Join(names, ", ")
 	}
 	e.Message = fmt.Sprintf("machine %.255s %s; it had tasks of %.600s", m.Host, what, had)
+	if m.CutOff && !m.ShutDown {
+		e.Message = fmt.Sprintf("machine %.255s does not answer; its tasks of %.600s are not replaced yet, "+
+			"because other machines fell silent with it; check the network", m.Host, had)
+	}
 	return e
 }
 
 func (b *Book) noteMachine(r Record) {
 	if l := (loss{r.Agent, r.Project}); r.Lost {
-		b.lost[l] = r.Event
+		b.lost[l] = r
 	} else {
 		delete(b.lost, l)
 	}

@@ -106,8 +106,8 @@ func (c *Catalog) updateAgents(s *core.Snapshot) {
 		}
 	}
 	for _, silent := range s.Suspects {
-		if a := c.agentByID[silent.ID]; a != nil && silent.Lost {
-			a.lost = true
+		if a := c.agentByID[silent.ID]; a != nil && (silent.Lost || silent.CutOff) {
+			a.lost = silent.Lost
 			if a.state == api.AgentReconnecting && len(c.lostHosts) < maxLostHosts {
 				c.lostHosts = append(c.lostHosts, a.host)
 			}

@@ -79,6 +79,32 @@ func TestCrash(t *testing.T) {
 	})
 }
 
+// TestTwoSilentMachines checks that commands and events name two machines that fall silent together, whose tasks are not replaced.
+func TestTwoSilentMachines(t *testing.T) {
+	t.Parallel()
+	netns.Run(t, func(n *netns.Network) {
+		// The agents do not become unreachable, so only the verdict that they are cut off can end a wait.
+		c := netns.StartCluster(n, netns.Options{
+			Masters: 1, Agents: 2, MasterFlags: []string{"--agent_ping_timeout=5mins", "--agent_lost_timeout=8secs"},
+		})
+		ann := c.AddTeam(c.Client, "ann")
+		c.Mezzo("acl", "allow", "ann", "use_host", "archives")
+		ann.Succeeds("mezzo up -f " + c.Write("compose.yaml", fmt.Sprintf(shop, n.Busybox(), "a1", 1)))
+		for _, a := range c.Agents {
+			a.Freeze()
+		}
+		for _, a := range c.Agents {
+			awaiter(c, ann)("the events name the machine", "mezzo services events shop", "machine "+a.Name+" does not answer; its tasks")
+		}
+		for _, line := range []string{"logs db", "exec db true </dev/null", "cp db:/etc/hosts ."} {
+			ann.Fails("mezzo "+line, "a1 does not answer")
+		}
+		if out := ann.Succeeds("mezzo services events shop") + ann.Succeeds("mezzo agents -o json"); strings.Contains(out, "lost") {
+			t.Errorf("a machine is called lost:\n%s", out)
+		}
+	})
+}
+
 // TestNight lets a database crash three times on the leader's machine, which then loses power.
 func TestNight(t *testing.T) {
 	testenv.Long(t)

@@ -19,6 +19,8 @@ func testCopy(t *testing.T, c *cluster) {
 		p := c.SpawnMezzo("logs", "bare")
 		return p.Wait() == 0 && strings.Contains(p.Output(), "stripped")
 	})
+	c.Mezzo("run", "--name=ended", "--mem=32", "--image="+c.image, "--", "sh", "-c",
+		`cd $MESOS_SANDBOX; mkdir -p out/sub; echo result >out/sub/f; ln -s sub/f out/in; ln -s /etc out/etc; ln -s ../../.. out/up; mkfifo out/p`)
 	login := "export XDG_CONFIG_HOME=$PWD/%[1]s; echo %[2]s | mezzo login --ca_cert=authority.crt %[1]s >/dev/null; "
 	for _, tc := range []struct {
 		script string
@@ -34,6 +36,15 @@ func testCopy(t *testing.T, c *cluster) {
 		{"mezzo cp --user=1000 site bare:/etc", 1, "permission denied"},
 		{"mezzo cp site/link bare:/dev/.mezzo/tasktool", 1, "read-only file system"},
 		{"mezzo cp bare:/site /none/x", 1, "/none/: no such file"},
+		{"mezzo cp ended:/mnt/mesos/sandbox/out .; test ! -L out/etc; test ! -L out/up; test ! -e out/p; cat out/in", 0, "result"},
+		{"export MEZZO_RELAY=always; mezzo cp ended:out/in one; test ! -L one; cat one", 0, "result"},
+		{"mezzo cp ended:out/etc/passwd .", 1, "leaves the sandbox"},
+		{"mezzo cp ended:out/up up", 1, "leaves the sandbox"},
+		{"mezzo cp ended:out/p .", 1, "pipe"},
+		{"mezzo cp ended:none .", 1, "is not in the task's sandbox"},
+		{"mezzo cp ended:/etc/passwd .", 1, "write to $MESOS_SANDBOX or to a volume"},
+		{"mezzo cp site ended:/", 1, "has ended"},
+		{fmt.Sprintf(login, "prometheus", c.secrets["prometheus"]) + "mezzo cp ended:out seen", 1, "may not"},
 		{fmt.Sprintf(login, "prometheus", c.secrets["prometheus"]) + "! mezzo cp bare:/site seen; mezzo port-forward bare :80", 1, "may not"},
 	} {
 		c.Logf("%.60s", tc.script)

@@ -205,6 +205,7 @@ func (c *checker) useAgent(task views.Task) {
 	for _, way := range []string{"", "/relay/" + task.Agent} {
 		get := "GET " + way + "/task"
 		c.succeed(get+"/log"+of+"&follow=true", get+"/log"+of+"&download=true&stream=stdout", get+"/files"+of, get+"/file"+of+"&path=stdout")
+		c.succeed(get + "/archive" + of + "&path=stdout")
 		c.expect(http.StatusSwitchingProtocols, get+"/terminal"+of+"&command=true&columns=80&rows=24", "", "Connection", "Upgrade",
 			"Upgrade", "websocket", "Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", base64.StdEncoding.EncodeToString(make([]byte, 16)))
 		c.expect(http.StatusNotFound, get+"/file"+of+"&path=none", "")

@@ -4438,7 +4438,10 @@ type Response_GetAgents_SuspectAgent struct {
 	// agent between them, or renewed the lease of one of its tasks.
 	SilentSince *v1.TimeInfo `protobuf:"bytes,3,opt,name=silent_since,json=silentSince" json:"silent_since,omitempty"`
 	// True if its last report was that its machine shuts down. It has stopped its tasks then, and its disks are intact.
-	ShutDown      *bool `protobuf:"varint,4,opt,name=shut_down,json=shutDown" json:"shut_down,omitempty"`
+	ShutDown *bool `protobuf:"varint,4,opt,name=shut_down,json=shutDown" json:"shut_down,omitempty"`
+	// True instead of lost if another agent fell silent at the same time. The network is the likelier cause then, so its
+	// work should stay.
+	CutOff        *bool `protobuf:"varint,5,opt,name=cut_off,json=cutOff" json:"cut_off,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4497,6 +4500,13 @@ func (x *Response_GetAgents_SuspectAgent) GetSilentSince() *v1.TimeInfo {
 func (x *Response_GetAgents_SuspectAgent) GetShutDown() bool {
 	if x != nil && x.ShutDown != nil {
 		return *x.ShutDown
+	}
+	return false
+}
+
+func (x *Response_GetAgents_SuspectAgent) GetCutOff() bool {
+	if x != nil && x.CutOff != nil {
+		return *x.CutOff
 	}
 	return false
 }
@@ -5922,7 +5932,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rGET_AUTHORITY\x10\xf2\a\x12\x15\n" +
 	"\x10ROTATE_AUTHORITY\x10\xf3\a\x12\x13\n" +
 	"\x0eREVOKE_MACHINE\x10\xf4\a\x12\x16\n" +
-	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xf6J\n" +
+	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\x8fK\n" +
 	"\bResponse\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.master.Response.TypeR\x04type\x12B\n" +
 	"\n" +
@@ -5984,7 +5994,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rget_executors\x18\x02 \x01(\v2&.mesos.v1.master.Response.GetExecutorsR\fgetExecutors\x12N\n" +
 	"\x0eget_frameworks\x18\x03 \x01(\v2'.mesos.v1.master.Response.GetFrameworksR\rgetFrameworks\x12B\n" +
 	"\n" +
-	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xdb\x0f\n" +
+	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xf4\x0f\n" +
 	"\tGetAgents\x12A\n" +
 	"\x06agents\x18\x01 \x03(\v2).mesos.v1.master.Response.GetAgents.AgentR\x06agents\x12>\n" +
 	"\x10recovered_agents\x18\x02 \x03(\v2\x13.mesos.v1.AgentInfoR\x0frecoveredAgents\x12d\n" +
@@ -6026,12 +6036,13 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\n" +
 	"drain_info\x18\x06 \x01(\v2\x13.mesos.v1.DrainInfoR\tdrainInfo\x125\n" +
 	"\fsilent_since\x18\a \x01(\v2\x12.mesos.v1.TimeInfoR\vsilentSince\x12\x1b\n" +
-	"\tshut_down\x18\b \x01(\bR\bshutDown\x1a\xa4\x01\n" +
+	"\tshut_down\x18\b \x01(\bR\bshutDown\x1a\xbd\x01\n" +
 	"\fSuspectAgent\x12,\n" +
 	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x12\x12\n" +
 	"\x04lost\x18\x02 \x01(\bR\x04lost\x125\n" +
 	"\fsilent_since\x18\x03 \x01(\v2\x12.mesos.v1.TimeInfoR\vsilentSince\x12\x1b\n" +
-	"\tshut_down\x18\x04 \x01(\bR\bshutDown\x1a\xab\b\n" +
+	"\tshut_down\x18\x04 \x01(\bR\bshutDown\x12\x17\n" +
+	"\acut_off\x18\x05 \x01(\bR\x06cutOff\x1a\xab\b\n" +
 	"\rGetFrameworks\x12Q\n" +
 	"\n" +
 	"frameworks\x18\x01 \x03(\v21.mesos.v1.master.Response.GetFrameworks.FrameworkR\n" +

@@ -3127,6 +3127,11 @@ class Operations:
         request = Request("POST", "/relay/{agent}/debug/tunnel", parts={"agent": agent}, body=body)
         return cast('DoctorTrialResult', self.transport.json(request))
 
+    def get_archive(self, agent: str, framework: str, task: str, *, path: str | None = None) -> bytes:
+        """Download a file or a directory of a task as a tar archive."""
+        request = Request("GET", "/relay/{agent}/task/archive", parts={"agent": agent}, query={"framework": framework, "task": task, "path": path})
+        return self.transport.read(request)
+
     def get_file(self, agent: str, framework: str, task: str, path: str) -> bytes:
         """Download a file of a task."""
         request = Request("GET", "/relay/{agent}/task/file", parts={"agent": agent}, query={"framework": framework, "task": task, "path": path})

@@ -145,7 +145,7 @@ func (o *job) PrepareLaunch(t *state.Task, l *effect.Launch) {
 }
 
 func (o *job) TaskResized(t *state.Task) {
-	o.countReservation(t)
+	o.countReservation(t, o.Store.Now)
 	o.edit().Shown.Size = state.ShowSize(t.Size, &t.Version.Spec.Task.Size)
 	o.publish()
 }
@@ -194,7 +194,7 @@ func (o *job) withKillReason(message string) string {
 func (o *job) waitAgain(why string) {
 	r := o.edit()
 	o.setLaunched(false)
-	r.Arrived, r.RankEnd = false, ""
+	r.Arrived, r.RankEnd, r.Exited = false, "", time.Time{}
 	r.Shown = api.OneOff{
 		ID: r.Shown.ID, Name: r.Shown.Name, User: r.Shown.User, State: api.OneOffWaiting, Message: why,
 		Notes: r.Shown.Notes, NewVolumes: r.Shown.NewVolumes,

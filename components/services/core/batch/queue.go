@@ -46,7 +46,10 @@ func NewQueue(store *state.Store, placer *placement.Placer, planner claims.Plann
 		ended = append(ended, &result{})
 		return json.Unmarshal(data, ended[len(ended)-1])
 	}, "array", "result")
-	slices.SortStableFunc(ended, func(a, b *result) int { return a.Shown.Ended.Compare(b.Shown.Ended) })
+	for _, r := range ended {
+		r.Recorded = state.Latest(r.Recorded, r.Shown.Ended)
+	}
+	slices.SortStableFunc(ended, func(a, b *result) int { return a.Recorded.Compare(b.Recorded) })
 	for _, r := range ended {
 		q.results.add(r)
 	}
@@ -121,7 +124,7 @@ func (q *Queue) leave(o *job, ended *api.OneOff) {
 	if !ended.Succeeded() {
 		a.NoteFailure(o.Profile, e.After)
 	}
-	if last := q.editArray(a).End(q.store.Now, e.Index, ended, launched); last {
+	if last := q.editArray(a).End(ended.Ended, e.Index, ended, launched); last {
 		delete(q.arrays, e.Array)
 		q.store.Journal.Put(arrayKey(e.Array), nil)
 		q.addResult(&result{Shown: a.Show()})

@@ -91,7 +91,8 @@ func (o *rank) heldBy() string {
 
 // adopted forgets the ends of earlier attempts.
 func (o *rank) adopted() {
-	o.edit().RankEnd = ""
+	r := o.edit()
+	r.RankEnd, r.Exited = "", time.Time{}
 	a := o.queue.editArray(o.array())
 	a.Gang.Cause, a.Gang.CauseEnd, a.Gang.ExitCode = "", "", nil
 	a.Shown.Retried, a.Shown.Started = o.OneOff.Shown.Retried, o.Store.Now

@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -13,11 +14,14 @@ import (
 // maxResults limits each of a tenant's two lists of results: one for array elements, and one for other jobs and whole arrays.
 const maxResults = 10_000
 
-// result is what remains of a one-off job for api.OneOffRetention after its end. It is stored as JSON. It stays during
+// result is what remains of a one-off job for api.OneOffRetention. It is stored as JSON. It stays during
 // a retry, until the next end replaces it.
 type result struct {
 	Shown   api.OneOff `json:"shown"`
 	Element bool       `json:"element,omitempty"` // the job was in an array
+	// Recorded is when the scheduler learned of the end. The retention begins then, so that no result expires during an outage.
+	// Release 0.2.0 does not store it.
+	Recorded time.Time `json:"recorded,omitzero"`
 	// Profile is the measured usage of the task with this Hash. The next job with the same task starts from it.
 	Hash    string         `json:"hash"`
 	Profile sizing.Profile `json:"profile,omitzero"`
@@ -56,6 +60,7 @@ func (all *results) listOf(r *result) *[]*result {
 
 // addResult records the end of a job or an array, and reports it to its clients and to the jobs that wait for it.
 func (q *Queue) addResult(r *result) {
+	r.Recorded = q.store.Now
 	q.results.add(r)
 	q.store.Journal.Put("result/"+r.Shown.ID, r)
 	q.publish(r.Shown)
@@ -65,7 +70,7 @@ func (q *Queue) addResult(r *result) {
 // end replaces a job that has no task with its result.
 func (o *job) end(last v1.TaskState, message string) {
 	r := &result{Shown: o.OneOff.Shown, Element: o.array() != nil, Hash: o.Current.Hash, Profile: o.Profile}
-	r.Shown.State, r.Shown.Message, r.Shown.Ended = stateName(last), message, o.Store.Now
+	r.Shown.State, r.Shown.Message, r.Shown.Ended = stateName(last), message, cmp.Or(o.OneOff.Exited, o.Store.Now)
 	if o.OneOff.Counted.IsZero() {
 		r.Shown.Usage.Add(api.JobUsage{WaitSeconds: seconds(o.Store.Now.Sub(r.Shown.Submitted))})
 	}
@@ -85,7 +90,7 @@ func (o *job) end(last v1.TaskState, message string) {
 // true, call Flush and then ForgetResults again.
 func (q *Queue) ForgetResults() (more bool) {
 	for _, r := range q.results.byID {
-		r.Shown.Ended = time.Time{}
+		r.Recorded = time.Time{}
 	}
 	return q.Summaries.Forget()
 }
@@ -94,7 +99,7 @@ func (q *Queue) ForgetResults() (more bool) {
 // The core drops a result early only from a full list, and that list stays full until its oldest result expires.
 func (q *Queue) KnowsAllSince(now, since time.Time) bool {
 	kept := q.results.jobs
-	return now.Sub(since) < api.OneOffRetention && (len(kept) < maxResults || kept[0].Shown.Ended.Before(since))
+	return now.Sub(since) < api.OneOffRetention && (len(kept) < maxResults || kept[0].Recorded.Before(since))
 }
 
 // ExpireResults forgets the results that are too old or too many, and sets the time of the next Flush.
@@ -108,7 +113,7 @@ func (q *Queue) expire(list []*result) []*result {
 	all := &q.results
 	for len(list) > 0 {
 		r := list[0]
-		expiry := r.Shown.Ended.Add(api.OneOffRetention)
+		expiry := r.Recorded.Add(api.OneOffRetention)
 		if stays := len(list) <= maxResults && expiry.After(q.store.Now); stays || q.store.Journal.Full() {
 			q.store.WakeAt(state.Latest(expiry, q.store.Now))
 			return list

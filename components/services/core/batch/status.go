@@ -110,7 +110,10 @@ func (o *job) show(t *state.Task, status *v1.TaskStatus) {
 // describe copies a status to what clients see.
 func (o *job) describe(t *state.Task, status *v1.TaskStatus) {
 	shown := &o.edit().Shown
-	shown.State, shown.Started, shown.Healthy = stateName(t.State), t.Running, labels.ShownHealth(status)
+	shown.State, shown.Healthy = stateName(t.State), labels.ShownHealth(status)
+	if shown.Started.IsZero() || !t.Times.Ended.IsZero() { // The last status makes the start and the end agree.
+		shown.Started = cmp.Or(t.Times.Started, shown.Started, t.Running)
+	}
 	shown.Address = t.Address
 	o.notePull(status)
 	shown.Reason, shown.Message = "", readable.Cut(status.GetMessage(), state.MaxLongMessageBytes)

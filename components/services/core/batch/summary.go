@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -17,21 +18,22 @@ import (
 // seconds rounds to milliseconds, which keeps the records short. It is never negative.
 func seconds(d time.Duration) float64 { return float64(max(d, 0).Milliseconds()) / 1000 }
 
-// countReservation adds what the job's task has reserved since its launch or its last resize.
-func (o *job) countReservation(t *state.Task) {
+// countReservation adds what the job's task has reserved from its arrival at the agent, or from its last resize, until a time.
+func (o *job) countReservation(t *state.Task, until time.Time) {
 	r := o.edit()
-	held, size := seconds(o.Store.Now.Sub(state.Latest(t.Launched, r.Counted))), r.Shown.Size
+	held, size := seconds(until.Sub(state.Latest(cmp.Or(t.Times.Arrived, t.Launched), r.Counted))), r.Shown.Size
 	u := api.JobUsage{RunSeconds: held, ReservedCPUSeconds: math.Round(1000*held*size.CPUs) / 1000, ReservedMemMB: size.MemMB}
 	if r.Counted.IsZero() {
 		u.WaitSeconds = seconds(t.Launched.Sub(r.Shown.Submitted))
 	}
 	r.Shown.Usage.Add(u)
-	r.Counted = o.Store.Now
+	r.Counted = until
 }
 
 // countTask adds a task that has ended.
 func (o *job) countTask(t *state.Task, cause restart.Cause) {
-	o.countReservation(t)
+	o.edit().Exited = t.Times.Ended
+	o.countReservation(t, cmp.Or(t.Times.Ended, o.Store.Now))
 	if !cause.NoContainer() || !t.Running.IsZero() {
 		o.edit().Shown.Usage.Tasks++
 	}

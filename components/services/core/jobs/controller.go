@@ -5,6 +5,7 @@
 package jobs
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -104,6 +105,7 @@ func (c *controller) TaskEnded(t *state.Task, end restart.End) {
 	if sl.Retired || !run.Active() {
 		return
 	}
+	r.Exited = state.Latest(r.Exited, cmp.Or(t.Times.Ended, j.Store.Now))
 	if end.Ran {
 		j.RestartDeadline()
 	}
@@ -154,5 +156,5 @@ func giveUp(r *state.Run, t *state.Task, end restart.End) {
 	if end.Grows {
 		why += "; the next run gets more memory"
 	}
-	endRun(t.Service(), r, api.GaveUp, why)
+	endRunAt(t.Service(), r, r.Exited, api.GaveUp, why)
 }

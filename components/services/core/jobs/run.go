@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -51,10 +52,15 @@ func Settle(j *state.Service) {
 var severities = map[api.Outcome]api.Severity{api.Succeeded: api.SeveritySuccess, api.GaveUp: api.SeverityError}
 
 func endRun(j *state.Service, r *state.Run, outcome api.Outcome, message string) {
+	endRunAt(j, r, j.Store.Now, outcome, message)
+}
+
+// endRunAt is endRun for a run that has ended with its last task, which may have been during an outage.
+func endRunAt(j *state.Service, r *state.Run, at time.Time, outcome api.Outcome, message string) {
 	record := r.Edit()
 	record.Outcome = outcome
 	record.Message = message
-	record.Ended = j.Store.Now
+	record.Ended = at
 	if message != "" {
 		message = ": " + message
 	}
@@ -119,7 +125,7 @@ func (c *controller) reconcileRun(r *state.Run) {
 	case !more && r.Unseen:
 		endRun(j, r, api.GaveUp, "it ended after the backup from which the masters were restored, so its result is unknown")
 	case !more:
-		endRun(j, r, api.Succeeded, "")
+		endRunAt(j, r, cmp.Or(r.Exited, j.Store.Now), api.Succeeded, "")
 	case timeout > 0 && j.DueOrRequeue(r.Started.Add(timeout.D())) && !uninformed(j):
 		endRun(j, r, api.GaveUp, fmt.Sprintf("it took longer than %s", timeout))
 	}

@@ -35,6 +35,7 @@ func Handle(store *state.Store, status *v1.TaskStatus) {
 		volume.NoteAnonymous(t, status)
 		noteImage(t, status)
 		edits.Note(t, status)
+		t.NoteTimes(status)
 		if live {
 			resize.NoteSize(t, status)
 		} else if code, ok := labels.ExitCodeOf(status.GetLabels()); ok {

@@ -31,10 +31,13 @@ type Array struct {
 // Full reports whether no further element may be launched now. a may be nil.
 func (a *Array) Full() bool { return a != nil && a.Parallel > 0 && a.Launched >= a.Parallel }
 
-// End records the last state of an element, and reports whether that ends the array. launched is as in End.
-func (a *Array) End(now time.Time, index int, element *api.OneOff, launched bool) bool {
+// End records the last state of an element that has ended at a time, and reports whether that ends the array. After an outage,
+// the ends arrive in any order. launched is as in End.
+func (a *Array) End(at time.Time, index int, element *api.OneOff, launched bool) bool {
 	a.Ends.Add(index, element, launched)
-	a.LastEnd = now
+	if at.After(a.LastEnd) {
+		a.LastEnd = at
+	}
 	a.Shown.Usage.Add(element.Usage)
 	counts := &a.Shown.Array
 	if element.Succeeded() {
@@ -48,7 +51,7 @@ func (a *Array) End(now time.Time, index int, element *api.OneOff, launched bool
 	if counts.Succeeded+len(counts.Failed) < counts.Count {
 		return false
 	}
-	a.Shown.Ended = now
+	a.Shown.Ended = a.LastEnd
 	return true
 }
 

@@ -208,9 +208,9 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 	}
 	verdicts := verdictsOf(list)
 	st.noteAwaited(list, verdicts)
-	shutDown := shutDownOf(list)
+	shutDown, cutOff := shutDownOf(list), cutOffOf(list)
 	for _, n := range k.Sorted() {
-		n.ShutDown = shutDown[n.ID]
+		n.ShutDown, n.CutOff = shutDown[n.ID], cutOff[n.ID]
 		state := Unlisted
 		if absent[n.ID] {
 			state = Away

@@ -34,6 +34,8 @@ type OneOffRecord struct {
 	Grace    *spec.Duration `json:"grace,omitempty"`
 	// Counted is the time up to which Shown.Usage covers the job's reservations. It is zero until its first task ends or is resized.
 	Counted time.Time `json:"counted,omitzero"`
+	// Exited is when the job's task has ended, by its agent's report. It is zero while the job waits or runs, and without a report.
+	Exited time.Time `json:"exited,omitzero"`
 	// RankEnd is set for a rank whose task has ended, until its gang restarts or ends.
 	RankEnd gang.End `json:"rank_end,omitempty"`
 }

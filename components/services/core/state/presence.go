@@ -37,8 +37,10 @@ type presence struct {
 	Verdict Verdict
 	// ShutDown is set while it is silent after an orderly shutdown of its machine.
 	ShutDown bool
-	back     time.Time // when it last stopped being missing, or when the core first heard of it
-	losses   int       // in a row: each came before it had been back for twice its steadyTime
+	// CutOff is set while it stays Suspect only because other agents fell silent with it. Only the events depend on that.
+	CutOff bool
+	back   time.Time // when it last stopped being missing, or when the core first heard of it
+	losses int       // in a row: each came before it had been back for twice its steadyTime
 }
 
 // verdictsOf returns the verdicts other than present, by agent ID.
@@ -63,6 +65,15 @@ func shutDownOf(list *master.Response_GetAgents) map[string]bool {
 	}
 	for _, a := range list.GetUnreachableAgents() {
 		all[a.GetAgentId().GetValue()] = a.GetShutDown()
+	}
+	return all
+}
+
+// cutOffOf returns the IDs of the agents that are cut off.
+func cutOffOf(list *master.Response_GetAgents) map[string]bool {
+	all := map[string]bool{}
+	for _, a := range list.GetSuspectAgents() {
+		all[a.GetAgentId().GetValue()] = a.GetCutOff()
 	}
 	return all
 }

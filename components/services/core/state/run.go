@@ -33,6 +33,8 @@ type RunRecord struct {
 	Scheduled time.Time   `json:"scheduled,omitzero"`
 	Started   time.Time   `json:"started"`
 	Ended     time.Time   `json:"ended,omitzero"`
+	// Exited is the latest end of one of its tasks, by the report of the task's agent if there is one.
+	Exited time.Time `json:"exited,omitzero"`
 	// Begun counts the completions that have got a slot. A global job gives each agent its slot at once.
 	Begun     int       `json:"begun,omitempty"`
 	Succeeded int       `json:"succeeded,omitempty"`

@@ -107,6 +107,9 @@ type Task struct {
 	CheckFailure string `json:"-"` // why its health check first failed, if that was before Passed
 	CheckMissing bool   `json:"-"` // its agent has said that it can't run the program of its health check; CheckFailure has the details
 
+	// Times has the times in its latest status, on the leader's clock; see NoteTimes. Only the tasks of jobs report them.
+	Times labels.Times `json:"-"`
+
 	// Package recovery sets these fields.
 	Unjudged  bool   `json:"-"` // its agent has reported a failure without a retry left, and no decision has followed yet
 	Warned    bool   `json:"-"` // it is Spared, but there was no reason for that at its last failure
