@@ -232,6 +232,14 @@ func (m *Master) ClusterAddresses() (used []netip.Prefix, err error) {
 	return used, err
 }
 
+// IsAgentPort reports whether a TCP destination is a port of an agent's machine that no task publishes.
+//
+// Errors: errs.Unavailable.
+func (m *Master) IsAgentPort(to netip.AddrPort) (is bool, err error) {
+	err = m.loop().Inspect("", func(c *core.Core) { is = c.IsAgentPort(to) })
+	return is, err
+}
+
 // Ping waits until the loop of the current term answers. In a follower it returns immediately.
 //
 // Errors: ctx.Err().

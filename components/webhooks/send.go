@@ -87,6 +87,8 @@ func newRequest(ctx context.Context, address, sender string, s *core.Send) (*htt
 type fence struct {
 	rules   reach.Rules
 	cluster []netip.Prefix // the addresses of the cluster network
+	// isAgentPort is Master.IsAgentPort.
+	isAgentPort func(netip.AddrPort) (bool, error)
 }
 
 // closedError refuses a destination. Its text does not name that.
@@ -111,8 +113,15 @@ func (f *fence) check(to netip.AddrPort, isOwn bool) error {
 		return closedError("the address is link-local, or that of a metadata service" + rules.Fix("ADDRESS:PORT"))
 	case !rule.Allow, !isRoutable && rule.Port == 0: // A rule for all ports does not give tasks the machine's loopback either.
 		return closedError("the address belongs to the leading master's machine" + rules.Fix(reach.Host+":PORT"))
+	case isOwn:
+		return nil
 	}
-	return nil
+	// Any agent may run the team's tasks, so the rules for a task's own machine apply to all agents.
+	isAgentPort, err := f.isAgentPort(to)
+	if isAgentPort && !f.rules.Decide(to, true).Allow {
+		return closedError("the address belongs to an agent's machine, and no task publishes the port" + rules.Fix(reach.Host+":PORT"))
+	}
+	return err
 }
 
 // resolve returns the addresses of a host, if the webhook may connect to all of them.

@@ -39,6 +39,10 @@ func TestFence(t *testing.T) {
 		{to: "10.1.1.1:443", rules: reach.Rules{List: []reach.Rule{denied}}, want: "denied by a rule"},
 		{to: "169.254.169.254:80", rules: reach.Rules{Open: true}, want: "metadata"},
 		{to: "172.30.0.5:80", rules: reach.Rules{List: []reach.Rule{{Allow: true}}}, want: "cluster network"},
+		{to: "10.2.2.2:22", want: "agent's machine"},
+		{to: "10.2.2.2:22", rules: reach.Rules{List: []reach.Rule{allow(t, "10.0.0.0/8")}}, want: "agent's machine"},
+		{to: "10.2.2.2:22", rules: reach.Rules{List: []reach.Rule{allow(t, "host:22")}}},
+		{to: "10.2.2.2:22", rules: reach.Rules{List: []reach.Rule{allow(t, "10.2.2.2")}}},
 		{to: "224.0.0.1:80", want: "not that of a machine"},
 		{to: "10.1.1.1:80", isOwn: true, rules: reach.Rules{Open: true}, want: "master's machine"},
 		{to: "10.1.1.1:80", isOwn: true, rules: reach.Rules{List: []reach.Rule{allow(t, "10.0.0.0/8")}}, want: "master's machine"},
@@ -47,7 +51,8 @@ func TestFence(t *testing.T) {
 		{to: "0.0.0.0:80", isOwn: true, rules: reach.Rules{List: []reach.Rule{allow(t, "host")}}, want: "master's machine"},
 		{to: "[::1]:80", isOwn: true, rules: reach.Rules{List: []reach.Rule{allow(t, "host:80")}}},
 	} {
-		f := fence{row.rules, []netip.Prefix{netip.MustParsePrefix("172.30.0.0/24")}}
+		isAgentPort := func(to netip.AddrPort) (bool, error) { return to.String() == "10.2.2.2:22", nil }
+		f := fence{row.rules, []netip.Prefix{netip.MustParsePrefix("172.30.0.0/24")}, isAgentPort}
 		err := f.check(netip.MustParseAddrPort(row.to), row.isOwn)
 		if (err == nil) != (row.want == "") || err != nil && !strings.Contains(err.Error(), row.want) {
 			t.Errorf("%+v: got %v", row, err)

@@ -40,6 +40,7 @@ type Master interface {
 	Guard() *guard.Guard
 	Ledger() *ledger.Ledger
 	ClusterAddresses() ([]netip.Prefix, error)
+	IsAgentPort(to netip.AddrPort) (bool, error)
 }
 
 // Deps holds what the program provides to a Server.

@@ -183,7 +183,8 @@ func (t *team) send(ctx context.Context, address string, s *core.Send) (failure 
 
 func (t *team) fence() (*fence, error) {
 	cluster, err := t.term.master.ClusterAddresses()
-	return &fence{t.term.master.Guard().Policy().Reach(t.name, teams.Principal(t.name)), cluster}, err
+	rules := t.term.master.Guard().Policy().Reach(t.name, teams.Principal(t.name))
+	return &fence{rules: rules, cluster: cluster, isAgentPort: t.term.master.IsAgentPort}, err
 }
 
 // sealName ties an encrypted address to its webhook. It must not change.

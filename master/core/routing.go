@@ -1,6 +1,7 @@
 package core
 
 import (
+	"net/netip"
 	"strconv"
 
 	"mezzo/api/ids"
@@ -104,6 +105,9 @@ func (c *Core) sendRoutes() {
 		c.sendAgent(c.agents[m.Agent], &link.FromMaster{Message: &link.FromMaster_Routes{Routes: m.Update}})
 	}
 }
+
+// IsAgentPort reports whether a TCP destination is a port of an agent's machine that no task publishes.
+func (c *Core) IsAgentPort(to netip.AddrPort) bool { return c.routes.IsAgentPort(to) }
 
 // Network returns the records of c's cluster network.
 func (c *Core) Network() routing.Contents { return c.routes.Contents() }

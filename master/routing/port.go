@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"sort"
 	"time"
@@ -291,4 +292,22 @@ func (t *Table) takePorts(now time.Time, n *node, r *routes.Endpoint) {
 			t.save(registry.Endpoint(rest.GetId(), rest))
 		}
 	}
+}
+
+// IsAgentPort reports whether a TCP destination is a port of an agent's machine that is not published there. It knows the address
+// that each agent advertises.
+func (t *Table) IsAgentPort(to netip.AddrPort) bool {
+	port := &routes.Published{Port: uint32(to.Port()), Ip: to.Addr().AsSlice(), Local: true}
+	isAgent := false
+	for _, n := range t.nodes {
+		leased, _ := netip.AddrFromSlice(n.lease.GetPeer().GetHost()) // known before the agent has reconnected
+		if n.host.Unmap() != to.Addr() && leased != to.Addr() {
+			continue
+		}
+		for range t.ports.rivals(n, holder{}, port) { // each endpoint that publishes the port is a rival
+			return false
+		}
+		isAgent = true
+	}
+	return isAgent
 }

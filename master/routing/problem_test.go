@@ -2,6 +2,7 @@ package routing_test
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -88,5 +89,21 @@ func TestPortsThatPassAFirewall(t *testing.T) {
 	w.disconnect(w.agents[1])
 	if l = w.list(); len(l.FirewallWarnings()) > 0 {
 		t.Errorf("the master keeps the firewall of an agent that has left: %v", l.Firewalls)
+	}
+}
+
+func TestIsAgentPort(t *testing.T) {
+	w := newWorld(t, 2, smallRange)
+	w.run(w.agents[0], "ann", "web", "publish=8080:80")
+	w.run(w.agents[0], "ann", "one", "local=9090:80")
+	w.run(w.agents[0], "ann", "loopback", "local=127.0.0.1:9091:80")
+	first, second := w.agents[0].ip, w.agents[1].ip
+	for to, want := range map[string]bool{
+		first + ":22": true, first + ":8080": false, second + ":8080": false, first + ":9090": false, second + ":9090": true,
+		first + ":9091": true, "203.0.113.1:22": false,
+	} {
+		if got := w.table.IsAgentPort(netip.MustParseAddrPort(to)); got != want {
+			t.Errorf("%s: got %t", to, got)
+		}
 	}
 }

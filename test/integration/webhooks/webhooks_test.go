@@ -21,6 +21,7 @@ func TestFailures(t *testing.T) {
 		shop, other := c.AddTeam(n.Client, "shop"), c.AddTeam(n.Client, "other")
 		c.Mezzo("acl", "allow", "shop", "use_host", "archives")
 		said := shop.Fails("mezzo webhooks add http://"+c.Masters[0].IP+":5050/"+workloads.ChatToken, "master's machine", "mezzo acl allow team:shop")
+		said += shop.Fails("mezzo webhooks add http://"+c.Agents[0].IP+":5051/"+workloads.ChatToken, "agent's machine", "mezzo acl allow team:shop")
 		said += shop.Succeeds("echo "+chat.Address+" | mezzo webhooks add", "has the webhook chat")
 		said += shop.Fails("mezzo webhooks add "+chat.Address+"2", "has a webhook chat")
 		n.Expect("the test", chat.All(), `team shop\nThis is a test`)
