@@ -25,17 +25,18 @@ type ParentContainer struct {
 	FrameworkUser string // the default user of containers nested in it
 	Image         bool   // it runs in an image; if false, it is assumed to see the host's files
 	HostNetwork   bool   // it shares the host's network
+	EqualsRoot    bool   // it was allowed to run on the host's files as a user that is as powerful as root
 
 	Grant *grant.Grant // the grant that it was launched with
 }
 
 // hasHostAccess reports whether the parent already has the host access that n asks for, so that a
 // nested container needs no permission for it. A parent without an image has access to the host's
-// files and, if it runs as root, to the host's root user. All other kinds of access need a
+// files and, if it runs as root or an equally powerful user, to the host's root user. All other kinds of access need a
 // permission.
 func (parent ParentContainer) hasHostAccess(n Need) bool {
 	onHostFiles := parent.User != "" && !parent.Image // User is empty if the container is unknown
-	return onHostFiles && (n.Object.Value == HostFiles || n.Object.Value == HostRoot && isRoot(parent.User))
+	return onHostFiles && (n.Object.Value == HostFiles || n.Object.Value == HostRoot && (isRoot(parent.User) || parent.EqualsRoot))
 }
 
 // agentCall computes the permissions that one type of call to an agent needs.

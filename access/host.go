@@ -159,9 +159,11 @@ func canonicalUser(user string) string {
 }
 
 // controlsHost reports whether user ("user[:group]") could control the host, given access to its files. That is true
-// for root. It is also assumed whenever a group is named, because groups such as disk or docker are as powerful as
-// root.
-func controlsHost(user string) bool { return isRoot(user) || strings.Contains(user, ":") }
+// for root and for the master's user. It is also assumed whenever a group is named, because groups such as disk or docker are
+// as powerful as root. Only the agent knows the other users for which it is true.
+func controlsHost(user string) bool {
+	return isRoot(user) || user == grant.MasterUser || strings.Contains(user, ":")
+}
 
 // hasImage reports whether an agent would find an image in c.
 func hasImage(c *v1.ContainerInfo) bool {

@@ -83,6 +83,7 @@ type Deps struct {
 	Projects   disk.Projects     // nil if project quotas are off on the file system of the work_dir
 	ImageUse   disk.Cache        // adds up a principal's images; may be nil
 	BundleUse  disk.Cache        // likewise, for its uploaded files
+	EqualsRoot func(string) bool // as in httpapi.Config; may be nil
 	Network    Network           // gets the changes of the cluster network; may be nil
 	Detector   election.Detector // finds the leading master
 	Flags      map[string]string // as shown by /flags
@@ -302,8 +303,8 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
 		Network: d.Network, Debug: d.Debug, History: a.loop.records.archive.Find, Blobs: blobServer(a.loop.disk, d, apiGuard),
 		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics,
-		UsageBatch: a.loop.tally.batch,
-		VolumeOps:  a.loop.volumeOps, Volumes: a.loop.volumes, HasCertificate: d.Identity != nil, Disk: a.loop.disk.manager,
+		UsageBatch: a.loop.tally.batch, EqualsRoot: d.EqualsRoot,
+		VolumeOps: a.loop.volumeOps, Volumes: a.loop.volumes, HasCertificate: d.Identity != nil, Disk: a.loop.disk.manager,
 	})
 	return nil
 }

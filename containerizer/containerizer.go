@@ -21,6 +21,7 @@ import (
 	"mezzo/containerizer/hostids"
 	"mezzo/containerizer/logger"
 	"mezzo/containerizer/ociruntime"
+	"mezzo/containerizer/protected"
 	"mezzo/containerizer/sharemount"
 	"mezzo/containerizer/shim"
 	"mezzo/containerizer/tasknet"
@@ -47,6 +48,10 @@ type Config struct {
 	// directories are always hidden. A Mount with CreateSource, Secret or Bundle may still have its source
 	// there, because the agent itself chose that path.
 	Hidden []string
+	// ProtectedPaths lists the agent's work_dir and its secret files, and ProtectedUIDs further users that control the cluster. Only
+	// a container with a feature that is equal to root can reach them; see package protected.
+	ProtectedPaths []string
+	ProtectedUIDs  []uint32
 	// Sandboxes are the directories that hold all sandboxes. Only root can enter them. A container
 	// that runs on the host's file system finds nothing in them but its own sandbox.
 	Sandboxes []string
@@ -143,6 +148,7 @@ type Containerizer struct {
 	appArmor  *apparmor.Profiles // Deps.AppArmor
 	marks     marks              // how far the start of each container got; on disk
 	hidden    []string           // directories that no container may see, both as given and with symlinks resolved
+	protected *protected.Finder  // finds what only containers with root's power may reach
 	hostIDs   *hostids.Table     // IDs of containers' users on the host; nil: no user namespaces
 	etc       *etcfiles.Store    // the containers' own files in /etc
 	networks                     // the containers' network namespaces
@@ -177,6 +183,9 @@ func New(cfg Config, d Deps) (*Containerizer, error) {
 		cfg: cfg, client: d.Daemon.Client(), images: d.Images, runcRoot: d.Daemon.RuncRoot(), shims: shims,
 	})
 	c.hidden = withSymlinkTargets(append(c.hidden, d.Daemon.Hidden()...))
+	if _, err := c.protected.Find(); err != nil { // records a master that runs now, and may be stopped at the first launch
+		c.log.Warn("tasks without an image will fail", "err", err)
+	}
 	c.hostIDs, err = openHostIDs(cfg, c.log)
 	return c, err
 }
@@ -201,6 +210,7 @@ func newContainerizer(cfg Config, d Deps, e engine) *Containerizer {
 		etc: etcfiles.New(filepath.Join(cfg.StateDir, etcDir), "/etc"), scanCache: newScanCache(), seeding: lanes.New(1),
 		uploads: d.Uploads, writable: d.NewWritable, appArmor: d.AppArmor,
 	}
+	c.protected = &protected.Finder{Paths: cfg.ProtectedPaths, UIDs: cfg.ProtectedUIDs, Memory: filepath.Join(cfg.StateDir, "masters.json")}
 	c.networks.store = tasknet.New(cfg.networksDir(), d.Networks, c.log)
 	c.bundles = bundleStore{bundles.New(filepath.Join(cfg.StateDir, bundlesDir), d.Uploads, d.AdmitBundle), c.seeding}
 	if c.writable == nil {

@@ -23,7 +23,7 @@
 //
 // A container has its own processes, mounts, host name, message queues and cgroups. By default it
 // shares the host's network and name servers (see Spec.Network), and it sees its sandbox. Without an image, it
-// sees the host's files at their usual paths, below a read-only root directory.
+// sees the host's files at their usual paths, below a read-only root directory, except the cluster's own files (protect.go).
 //
 // A container's "first process" is its PID 1, and its "main process" runs the task's command. The
 // first is an init and the main process its child, unless the command must be PID 1 itself (see

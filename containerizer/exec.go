@@ -115,7 +115,7 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 		return nil, err
 	}
 	describe := func(o *specs.Spec) (*specs.Process, error) {
-		p, err := s.authorizedProcess(o, rec.pid)
+		p, err := c.authorizedProcess(s, o, rec.pid)
 		if err == nil {
 			c.appArmor.Rejoin(p)
 		}

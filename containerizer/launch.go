@@ -13,6 +13,7 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/containerizer/sharemount"
 	"mezzo/containerizer/shim"
 	"mezzo/containerizer/speccheck"
@@ -210,7 +211,7 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 		return Launched{}, err
 	}
 	defer c.releaseStaged(s.ID, c.cfg.secretsDir(s.ID)) // unmounts them from the host only
-	withShares, err := c.cfg.sharesDir(s.ID).mountShares(ctx, withSecrets, &c.shares)
+	withShares, err := c.mountShares(ctx, withSecrets)
 	if err != nil {
 		return Launched{}, err
 	}
@@ -301,17 +302,18 @@ func (c *Containerizer) openMounts(s, staged *Spec, base *launchBase) (m openMou
 
 // launchBase is what the steps of a launch know about the container's image and user.
 type launchBase struct {
-	img      images.Image         // empty without an image
-	config   *ocispec.ImageConfig // never nil
-	root     rootfs
-	found    imageScan
-	acct     account
-	user     string             // the name of acct, as in Launched
-	accounts speccheck.Accounts // empty if the grant does not depend on them
-	network  *tasknet.Namespace // nil on the host's network, and before joinNetwork
-	bundles  []string           // the directories of the bundles that it mounts
-	shares   *sharemount.Launch // nil before the shares are mounted
-	fetched  bool               // Spec.PopulateSandbox has already run (see populateEarly)
+	img       images.Image         // empty without an image
+	config    *ocispec.ImageConfig // never nil
+	root      rootfs
+	found     imageScan
+	acct      account
+	user      string             // the name of acct, as in Launched
+	accounts  speccheck.Accounts // empty if the grant does not depend on them
+	protected []string           // the paths to hide from a container without an image; see hideProtected
+	network   *tasknet.Namespace // nil on the host's network, and before joinNetwork
+	bundles   []string           // the directories of the bundles that it mounts
+	shares    *sharemount.Launch // nil before the shares are mounted
+	fetched   bool               // Spec.PopulateSandbox has already run (see populateEarly)
 }
 
 // prepareBase pulls the image, creates the root file system and resolves the user.
@@ -364,6 +366,7 @@ func (c *Containerizer) buildSpec(
 	if err := c.setUpNameService(s, spec, users, base.network); err != nil {
 		return nil, err
 	}
+	hideProtected(s, spec, base.protected)
 	c.coverSandboxes(s, spec)
 	orderMounts(s, spec)
 	if err := users.applyTo(spec, s, staging, base.network); err != nil {
@@ -476,6 +479,7 @@ func (c *Containerizer) ensureImage(ctx context.Context, s *Spec) (images.Image,
 	who := images.Requester{
 		Principal: s.Principal, Generation: s.Generation, Framework: s.Framework, Credentials: s.ImageLogin, Masters: c.uploads, Reach: s.Reach,
 	}
+	who.CheckArchive = func(f *os.File) error { return c.checkExposure(s.Terms.Grant, grant.Root, "reads its image from", f) }
 	var img images.Image
 	err := s.await(ctx, func() (err error) {
 		img, err = c.engine.image(ctx, s.Image, policy, who, func(p images.Progress) { c.progress(s.ID, p) })

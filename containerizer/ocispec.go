@@ -142,12 +142,18 @@ func bindAsIs(source, target string) specs.Mount {
 // sandbox, since on the host only root can traverse that directory.
 func (c *Containerizer) coverSandboxes(s *Spec, o *specs.Spec) {
 	dirIndex := slices.IndexFunc(c.cfg.Sandboxes, func(dir string) bool { return isBelow(s.Sandbox, dir) })
-	mounted := slices.ContainsFunc(o.Mounts, func(m specs.Mount) bool { return m.Destination == s.sandboxTop() })
-	if s.Image != "" || dirIndex < 0 || !mounted { // !mounted: the sandbox is nested in a volume (see nest)
-		return
+	if s.Image == "" && dirIndex >= 0 {
+		coverAboveSandbox(s, o, c.cfg.Sandboxes[dirIndex])
+	}
+}
+
+// coverAboveSandbox mounts an empty tmpfs over dir, which contains the sandbox of a container without an image.
+func coverAboveSandbox(s *Spec, o *specs.Spec, dir string) {
+	if !slices.ContainsFunc(o.Mounts, func(m specs.Mount) bool { return m.Destination == s.sandboxTop() }) {
+		return // the sandbox is nested in a volume (see nest)
 	}
 	mountBeforeSandbox(s, o, specs.Mount{
-		Destination: c.cfg.Sandboxes[dirIndex], Type: "tmpfs", Source: "tmpfs",
+		Destination: dir, Type: "tmpfs", Source: "tmpfs",
 		Options: []string{"nosuid", "nodev", "noexec", "mode=0711", "size=64k"},
 	})
 }

@@ -12,7 +12,9 @@ type SandboxUser struct {
 	// has none, and is closed when PopulateSandbox returns.
 	Namespace        *os.File
 	HostUID, HostGID uint32
-	Hidden           []string // the directories of the host that no container may see
+	// HostFiles must be called before the host's files are read as this user. It returns the paths that must be hidden then, or an
+	// errs.Forbidden if the user is more powerful on the host than the container's grant allows.
+	HostFiles func() (hidden []string, err error)
 	// Charge makes a process's work count as the container's. It is nil if no isolator measures that.
 	Charge func(pid int) error
 }
@@ -27,7 +29,8 @@ func (c *Containerizer) populate(ctx context.Context, s *Spec, acct account) err
 	if err != nil {
 		return err
 	}
-	user := SandboxUser{UID: acct.UID, GID: acct.GID, HostUID: acct.UID, HostGID: acct.GID, Hidden: c.hidden, Charge: charge}
+	user := SandboxUser{UID: acct.UID, GID: acct.GID, HostUID: acct.UID, HostGID: acct.GID, Charge: charge}
+	user.HostFiles = func() ([]string, error) { return c.admitFetcher(s, acct) }
 	if !c.mapsUsers(s) {
 		return s.PopulateSandbox(ctx, user)
 	}

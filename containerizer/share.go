@@ -3,9 +3,11 @@ package containerizer
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"strconv"
 
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	"mezzo/containerizer/sharemount"
 	"mezzo/containerizer/speccheck"
@@ -17,15 +19,18 @@ import (
 // sharesDir returns the directory in which a container's shares are mounted during its launch.
 func (c *Config) sharesDir(id ids.ContainerID) stagingDir { return c.stagingDir(id) + "-shares" }
 
-// mountShares mounts the shares among the mounts of s in d. It returns a copy of s whose mounts have these as their sources.
+// mountShares mounts the shares among the mounts of s in its sharesDir. It returns a copy of s whose mounts have these as their sources.
 //
 // Errors: errs.Forbidden, before it has sent anything to that server.
-func (d stagingDir) mountShares(ctx context.Context, s *Spec, opener *sharemount.Opener) (*Spec, error) {
+func (c *Containerizer) mountShares(ctx context.Context, s *Spec) (*Spec, error) {
 	if !slices.ContainsFunc(s.Mounts, func(m Mount) bool { return m.Share != nil }) {
 		return s, nil
 	}
 	mounted := *s
 	mounted.Mounts = slices.Clone(s.Mounts)
+	// Root in a container is root on a shared path, so such a path must expose no more than its name says.
+	check := func(f *os.File) error { return c.checkExposure(s.Terms.Grant, grant.Paths, "mounts", f) }
+	d := c.cfg.sharesDir(s.ID)
 	err := d.prepare()
 	for i := range mounted.Mounts {
 		m := &mounted.Mounts[i]
@@ -37,7 +42,7 @@ func (d stagingDir) mountShares(ctx context.Context, s *Spec, opener *sharemount
 		}
 		m.Source, m.Subpath = d.mountPoint(i), m.Share.Subpath
 		err = s.await(ctx, func() error {
-			tree, err := opener.Open(ctx, s.Principal, *m.Share, s.Terms.SharedPaths)
+			tree, err := c.shares.Open(ctx, s.Principal, *m.Share, s.Terms.SharedPaths, check)
 			if err != nil {
 				return err
 			}

@@ -80,7 +80,7 @@ func parseAccounts(containerPasswd []byte) (a speccheck.Accounts, err error) {
 }
 
 // admitUser checks the container's user and those of its checks, before anything is fetched or created as
-// that user. It sets base.accounts, and may change the group of base.acct (see withoutRootGroup).
+// that user. It sets base.accounts and base.protected, and may change the group of base.acct (see withoutRootGroup).
 func (c *Containerizer) admitUser(ctx context.Context, s *Spec, base *launchBase, files *accountFiles) error {
 	g, in := s.Terms.Grant, speccheck.Setting{Image: s.Image != "", Mapped: c.mapsUsers(s)}
 	if !speccheck.NeedsAccounts(g, in.Image) {
@@ -90,8 +90,16 @@ func (c *Containerizer) admitUser(ctx context.Context, s *Spec, base *launchBase
 	if err != nil {
 		return err
 	}
-	if base.accounts, err = parseAccounts(passwd); err != nil {
+	if base.acct.UID == 0 && g.Allows(grant.Root) { // nothing is protected from it
+		base.accounts, err = parseAccounts(passwd)
+	} else {
+		base.accounts, base.protected, err = c.accountsFor(in.Image, passwd)
+	}
+	if err != nil {
 		return err
+	}
+	if base.accounts.RootPower(base.acct.UID) != "" { // the next check needs the feature root for it
+		base.protected = nil
 	}
 	base.acct.User = withoutRootGroup(g, s.User, base.acct.User, in.Image, base.accounts)
 	if err := speccheck.User(g, base.acct.User, in, base.accounts, "it"); err != nil {
@@ -212,7 +220,7 @@ func withoutMissingTimeZone(s *Spec) *Spec {
 // PID, after comparing it with the grant.
 //
 // Errors: errs.Forbidden; errs.Invalid for an unknown user.
-func (s *ExecSpec) authorizedProcess(o *specs.Spec, pid uint32) (*specs.Process, error) {
+func (c *Containerizer) authorizedProcess(s *ExecSpec, o *specs.Spec, pid uint32) (*specs.Process, error) {
 	p, err := s.process(o.Process, pid)
 	if err != nil {
 		return nil, err
@@ -223,7 +231,7 @@ func (s *ExecSpec) authorizedProcess(o *specs.Spec, pid uint32) (*specs.Process,
 		if err != nil {
 			return nil, fmt.Errorf("read the container's accounts: %w", err)
 		}
-		if accounts, err = parseAccounts(passwd); err != nil {
+		if accounts, _, err = c.accountsFor(image, passwd); err != nil {
 			return nil, err
 		}
 		p.User = withoutRootGroup(s.Grant, s.User, p.User, image, accounts)

@@ -19,6 +19,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
 	"mezzo/internal/tenantfs/tarball"
@@ -30,17 +31,20 @@ const labelFile = "mezzo/archive"
 
 // importArchive imports the archive that ref names, unless the file has not changed since the
 // last import.
-func (s *Store) importArchive(ctx context.Context, ref Ref) (Image, error) {
-	// Without O_NONBLOCK, opening a named pipe that has no writer would block forever.
-	f, err := os.OpenFile(ref.archive, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+func (s *Store) importArchive(ctx context.Context, ref Ref, who Requester) (Image, error) {
+	// O_PATH has no side effects. Really opening a named pipe could block, and opening a watchdog would reboot the machine.
+	found, err := os.OpenFile(ref.archive, unix.O_PATH, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Image{}, fmt.Errorf("there is no such archive on this agent, copy it there first: %w", errs.NotFound)
 	}
 	if err != nil {
 		return Image{}, err
 	}
-	defer f.Close()
-	st, err := f.Stat()
+	defer found.Close()
+	st, err := found.Stat()
+	if err == nil && who.CheckArchive != nil {
+		err = who.CheckArchive(found)
+	}
 	if err != nil {
 		return Image{}, err
 	}
@@ -58,6 +62,11 @@ func (s *Store) importArchive(ctx context.Context, ref Ref) (Image, error) {
 			return img, err
 		}
 	}
+	f, err := os.Open(fmt.Sprintf("/proc/self/fd/%d", found.Fd()))
+	if err != nil {
+		return Image{}, err
+	}
+	defer f.Close()
 	img, err := s.importStream(ctx, ref, f, map[string]string{labelFile: fingerprint})
 	if err == nil {
 		s.log.Info("image imported", "image", ref.name, "digest", img.Digest)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/content"
@@ -25,6 +26,8 @@ type Requester struct {
 	Credentials Credentials
 	Masters     *Masters    // delivers the principal's uploads; nil: there are none
 	Reach       reach.Rules // decide which servers a pull may connect to
+	// CheckArchive, if not nil, gets an image archive on this machine before it is read, and may refuse it.
+	CheckArchive func(*os.File) error
 }
 
 // owner returns what identifies the requester's principal in labels and names. 0.1.0 has stored those of generation 0.

@@ -211,7 +211,7 @@ func (s *Store) Ensure(ctx context.Context, name string, p Policy, who Requester
 func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, who Requester, report func(Progress)) (Image, error) {
 	switch {
 	case ref.archive != "":
-		return s.ensureArchive(ctx, ref, report)
+		return s.ensureArchive(ctx, ref, who, report)
 	case ref.isUpload():
 		return s.ensureUpload(ctx, ref, who, report)
 	case strings.HasPrefix(ref.name, uploadHost):
@@ -237,7 +237,7 @@ func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, who Requester, re
 
 // ensureArchive imports an archive. The policy does not matter, because importArchive checks whether the
 // file has changed.
-func (s *Store) ensureArchive(ctx context.Context, ref Ref, report func(Progress)) (Image, error) {
+func (s *Store) ensureArchive(ctx context.Context, ref Ref, who Requester, report func(Progress)) (Image, error) {
 	return s.flights.do(ctx, s.guard.flightID(ctx, ref.name), report, func(ctx context.Context, report func(Progress)) (Image, error) {
 		stop := repeat(ctx, func(context.Context) { report(Progress{Queued: true}) })
 		release, err := s.takeSlot(ctx, ref)
@@ -246,7 +246,7 @@ func (s *Store) ensureArchive(ctx context.Context, ref Ref, report func(Progress
 			return Image{}, err
 		}
 		defer release()
-		return s.importArchive(ctx, ref)
+		return s.importArchive(ctx, ref, who)
 	})
 }
 

@@ -116,11 +116,18 @@ func New(cfg Config, d Deps) (*Guard, error) {
 	} else if d.Token == nil && (cfg.Login.Read || cfg.Login.Write || cfg.Login.Schedulers) {
 		return nil, fmt.Errorf("callers have to log in, but there are no logins: set credentials: %w", errs.Invalid)
 	}
+	parseRules := func(text []byte) (*access.Rules, error) {
+		rules, err := access.ParseRules(text)
+		if err == nil {
+			LogRootGrants(d.Log, rules)
+		}
+		return rules, err
+	}
 	switch rules := strings.TrimSpace(cfg.Rules); {
 	case strings.HasPrefix(rules, "{"):
-		g.inlineRules, err = access.ParseRules([]byte(rules))
+		g.inlineRules, err = parseRules([]byte(rules))
 	case rules != "":
-		g.rules, err = watchFile(pathOf(rules), access.ParseRules, d.Log)
+		g.rules, err = watchFile(pathOf(rules), parseRules, d.Log)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("acls: %w", err)

@@ -121,8 +121,12 @@ func (f *files) useCredentials(text []byte) error {
 }
 
 func (f *files) useRules(text []byte) error {
-	if _, err := access.ParseRules(text); err != nil {
+	rules, err := access.ParseRules(text)
+	if err != nil {
 		return err
+	}
+	if f.rulesSum != "" { // the guard has logged those of the first version
+		guard.LogRootGrants(f.cfg.Log, rules)
 	}
 	f.rules = strings.ToValidUTF8(strings.TrimSpace(string(text)), "\uFFFD") // as it will be after a trip through JSON
 	f.rulesSum = directory.SumRules(f.rules)

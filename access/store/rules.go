@@ -12,6 +12,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/accounts"
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/api/network/reach"
 	"mezzo/api/teams"
 )
@@ -71,7 +72,7 @@ func (a *API) ChangeRules(w http.ResponseWriter, r *http.Request) {
 			break
 		}
 		if err = a.change(r, directory.PutOrders(orders), what); err == nil {
-			answer.Warnings = warnings(a.store.state(), orders)
+			answer.Warnings = append(warnings(a.store.state(), orders), hostWarnings(a.guard.Policy(), orders)...)
 		}
 	case accounts.Remove:
 		err = a.change(r, directory.RemoveOrders(orders), what)
@@ -94,6 +95,33 @@ func warnings(s *directory.State, added []access.Order) (all []string) {
 		}
 	}
 	return slices.Compact(all)
+}
+
+// hostWarnings says which of the rules that were just added, all for one principal, give more power over the agents than their
+// names suggest.
+func hostWarnings(p *access.Policy, added []access.Order) (all []string) {
+	name := added[0].Principal
+	for _, o := range added {
+		switch {
+		case !o.Allow:
+		case grant.EqualsRoot(string(o.Action), o.Object):
+			all = append(all, fmt.Sprintf("`%s` is equal to root on every agent, and so exposes the cluster's keys and all teams' data; "+
+				"see docs/operation/threat-model.md", o))
+		case o.Action == access.UseHost && o.Object == grant.Files && mayChooseUser(p, name):
+			word := grant.ShellWord(name)
+			if name == access.Everyone {
+				word = "'*'"
+			}
+			all = append(all, fmt.Sprintf("with `%s`, tasks can act as any ordinary Unix user of the agents, and read that user's files and "+
+				"tokens; to allow only one user, run: mezzo acl deny %s run_tasks && mezzo acl allow %[2]s run_tasks USER", o, word))
+		}
+	}
+	return all
+}
+
+// mayChooseUser reports whether a member with this name may run tasks as users that no rule names.
+func mayChooseUser(p *access.Policy, name string) bool {
+	return p.Grant(access.Caller{Principal: name, Level: access.Member}).GetUsers()[0].GetOthersAllowed()
 }
 
 // Test serves POST /acls/test.

@@ -1,6 +1,8 @@
 package fetch
 
 import (
+	"slices"
+
 	"mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
 )
@@ -20,4 +22,10 @@ func CheckGrant(g *grant.Grant, uris []*v1.CommandInfo_URI, hasImage bool) error
 		}
 	}
 	return nil
+}
+
+// ReadsHostFiles reports whether a worker that fetches one of the URIs sees the host's files.
+func ReadsHostFiles(uris []*v1.CommandInfo_URI) bool {
+	parsed, _ := parseAll(uris) // Fetch refuses all URIs if one is invalid
+	return slices.ContainsFunc(parsed, func(u uri) bool { return u.kind != kindHTTP && u.kind != kindFTP })
 }

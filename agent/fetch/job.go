@@ -24,7 +24,7 @@ type Job struct {
 	User      string // name of that UID; selects the supplementary groups, unless the user is Mapped
 	// Mapped is set if the container has a user namespace.
 	Mapped *MappedUser
-	// Hidden lists the agent's directories, which local URIs and the Hadoop client don't see.
+	// Hidden lists the cluster's directories and files, which local URIs and the Hadoop client don't see.
 	Hidden []string
 	// OwnNetwork means that the container does not share the agent's network. Its URIs then follow Reach, and
 	// get the restrictive defaults of a cluster with logins, even if the cluster is open.

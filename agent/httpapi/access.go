@@ -129,6 +129,7 @@ func (o *ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
 	describe := func(f core.Framework, user string, g *grant.Grant, image bool, network request.Request) access.ParentContainer {
 		return access.ParentContainer{
 			User: user, Principal: f.Info.GetPrincipal(), FrameworkUser: f.Info.GetUser(), Image: image, HostNetwork: network.OnHost(), Grant: g,
+			EqualsRoot: !image && g.Allows(grant.Root) && o.s.EqualsRoot != nil && o.s.EqualsRoot(user),
 		}
 	}
 	for _, f := range view.Frameworks {

@@ -31,7 +31,7 @@ func (s *Server) authorizeEntry(w http.ResponseWriter, r *http.Request, call *ag
 		s.fail(w, r, err)
 		return false
 	}
-	for features := range snap.hostFeaturesIn(entry.Outermost) {
+	for features := range snap.hostFeaturesIn(entry.Outermost, s.EqualsRoot) {
 		if why := entry.Refusal(features); why != "" {
 			s.Guard.Forbid(w, r, "%s", why)
 			return false
@@ -112,8 +112,14 @@ func (s *Snapshot) networkOf(outermost ids.ContainerID) (r request.Request, foun
 }
 
 // hostFeaturesIn returns the access.HostFeatures of a container and of each one within it. All of them count, because
-// they can share sandboxes and namespaces. An element is nil if the features are unknown.
-func (s *Snapshot) hostFeaturesIn(outermost ids.ContainerID) iter.Seq[[]string] {
+// they can share sandboxes and namespaces. An element is nil if the features are unknown. equalsRoot is Server.EqualsRoot.
+func (s *Snapshot) hostFeaturesIn(outermost ids.ContainerID, equalsRoot func(user string) bool) iter.Seq[[]string] {
+	withUser := func(user string, features []string) []string {
+		if slices.Contains(features, access.HostFiles) && equalsRoot != nil && equalsRoot(user) {
+			return append(slices.Clip(features), access.HostRoot)
+		}
+		return features
+	}
 	return func(yield func([]string) bool) {
 		if network, found := s.networkOf(outermost); found && !yield(access.NetworkFeatures(network)) {
 			return
@@ -121,13 +127,13 @@ func (s *Snapshot) hostFeaturesIn(outermost ids.ContainerID) iter.Seq[[]string] 
 		for _, f := range s.Frameworks {
 			for _, t := range f.Tasks {
 				within := !t.Custom && (t.Container == outermost || t.Parent == outermost)
-				if within && !yield(access.HostFeatures(t.User, t.Info.GetCommand(), t.Info.GetContainer())) {
+				if within && !yield(withUser(t.User, access.HostFeatures(t.User, t.Info.GetCommand(), t.Info.GetContainer()))) {
 					return
 				}
 			}
 			for _, x := range f.Executors {
 				within := !x.Group && x.Container == outermost
-				if within && !yield(access.HostFeatures(x.User, x.Info.GetCommand(), x.Info.GetContainer())) {
+				if within && !yield(withUser(x.User, access.HostFeatures(x.User, x.Info.GetCommand(), x.Info.GetContainer()))) {
 					return
 				}
 			}
@@ -137,7 +143,7 @@ func (s *Snapshot) hostFeaturesIn(outermost ids.ContainerID) iter.Seq[[]string] 
 			for root.GetParent() != nil {
 				root = root.GetParent()
 			}
-			if !n.Ended && root.GetValue() == string(outermost) && !yield(n.HostFeatures) {
+			if !n.Ended && root.GetValue() == string(outermost) && !yield(withUser(n.User, n.HostFeatures)) {
 				return
 			}
 		}

@@ -60,6 +60,9 @@ type Config struct {
 	Processes Processes    // starts sessions and opens terminals in containers
 	Guard     *guard.Guard // authenticates and authorizes callers
 
+	// EqualsRoot reports whether a Unix user of this machine is as powerful as root. It may be nil.
+	EqualsRoot func(user string) bool
+
 	// HasCertificate is true if the agent can recognize the masters by their certificates.
 	HasCertificate bool
 	// FindTokens makes the server look for the token of an executor that sends none.

@@ -64,10 +64,17 @@ func (h fetchHook) download(ctx context.Context, l *launch, user containerizer.S
 		!p.Spec.Terms.Grant.Allows(grant.Network)
 	job := fetch.Job{
 		Sandbox: p.Spec.Sandbox, Principal: p.Principal, UID: user.UID, GID: user.GID,
-		User:   cmp.Or(p.Spec.User, strconv.FormatUint(uint64(user.UID), 10)),
-		Hidden: append([]string{h.workDir}, user.Hidden...), OwnNetwork: ownNetwork,
+		User:         cmp.Or(p.Spec.User, strconv.FormatUint(uint64(user.UID), 10)),
+		OwnNetwork:   ownNetwork,
 		ClusterRange: h.network.ClusterRange(), URIs: p.URIs, Progress: note, Stalled: l.slot.yield,
 		Charge: user.Charge, Reach: h.network.Reach(p.Role, p.Principal),
+	}
+	if fetch.ReadsHostFiles(p.URIs) {
+		hidden, err := user.HostFiles()
+		if err != nil {
+			return err
+		}
+		job.Hidden = append([]string{h.workDir}, hidden...)
 	}
 	if user.Namespace != nil {
 		job.Mapped = &fetch.MappedUser{UID: user.HostUID, GID: user.HostGID, Namespace: user.Namespace}

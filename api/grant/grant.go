@@ -18,7 +18,7 @@ import (
 
 // The features of the host, which are the objects of the action use_host.
 const (
-	Root         = "root"         // running as the host's root user
+	Root         = "root"         // running on the host's files as root, or as a user or group that is as powerful
 	Files        = "files"        // running without an image, on the host's file system
 	Paths        = "paths"        // mounting host directories as volumes
 	URIs         = "uris"         // fetching host files into the sandbox
@@ -31,6 +31,18 @@ const (
 
 // Features lists all features of the host.
 var Features = []string{Root, Files, Paths, URIs, Archives, Capabilities, Privileged, Realtime, Network}
+
+// MasterUser is the Unix user, and the group, as which the packages run the master. It is as powerful as root.
+const MasterUser = "mezzo"
+
+// EqualsRoot reports whether a rule that allows an action on an object lets a caller become root on the agents, and so read the
+// cluster's keys. An empty object stands for all objects. docs/operation/threat-model.md gives the reasons.
+func EqualsRoot(action, object string) bool {
+	if action == "use_host" {
+		return slices.Contains([]string{"", Root, Paths, Capabilities, Privileged}, object)
+	}
+	return action == "manage_access" || action == "manage_authority"
+}
 
 // NetworkPrefix begins the further objects of use_host, one for each CNI network: "network:lab" allows
 // joining the network lab. Such a network does not keep tenants apart.
@@ -151,7 +163,11 @@ func Fix(principal, action, object string) string {
 	if principal == "" {
 		return ""
 	}
-	return fmt.Sprintf("; to allow it, an admin runs: mezzo acl allow %s %s %s", ShellWord(principal), action, ShellWord(object))
+	fix := fmt.Sprintf("; to allow it, an admin runs: mezzo acl allow %s %s %s", ShellWord(principal), action, ShellWord(object))
+	if EqualsRoot(action, object) {
+		return "; that permission is equal to root on every agent" + fix
+	}
+	return fix
 }
 
 // ShellWord returns a name as one word of a command. A tenant chooses the name of its user, and an admin

@@ -62,6 +62,13 @@ func report(d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, answer acc
 	return err
 }
 
+// warnOfAdmin says what the access level admin includes, if a login has just got that level.
+func warnOfAdmin(d cmdutil.Deps, level string) {
+	if level == "admin" {
+		fmt.Fprintln(d.Stderr, "warning: the access level admin is equal to root on every agent")
+	}
+}
+
 // secretReader returns a function that reads one secret from the terminal, or one line from stdin.
 func secretReader(d cmdutil.Deps) func(prompt string) (string, error) {
 	stdin := bufio.NewReader(d.Stdin)
@@ -130,6 +137,7 @@ A scheduler's login joins none unless you name one.`,
 		if err := op.Exchange(ctx, "/users", change, &answer); err != nil {
 			return err
 		}
+		warnOfAdmin(d, change.Access)
 		return report(d, op, o, answer, fmt.Sprintf("added the login %s with the access level %s, %s",
 			change.Name, change.Access, teamsText(answer.Teams)))
 	})
@@ -147,6 +155,7 @@ func userSetCommand(d cmdutil.Deps) *cobra.Command {
 		if err := op.Exchange(ctx, "/users", accounts.UserChange{Do: accounts.Set, Name: args[0], Access: *level}, &answer); err != nil {
 			return err
 		}
+		warnOfAdmin(d, *level)
 		return report(d, op, o, answer, fmt.Sprintf("%s has the access level %s", args[0], *level))
 	})
 }

@@ -146,6 +146,10 @@ func newAgent(p process, name string) *service {
 		if err != nil {
 			return err
 		}
+		node.protectFiles(secure.files.Key, cfg.ContainerKeyFile, cfg.Guard.Credentials)
+		if config := s.flags.Values()["config"]; config != "" {
+			node.protectFiles(config, config+".d")
+		}
 		// Connect to containerd. If it is a private one, stopIfUnused shuts it down afterwards, unless
 		// containers still run or another agent uses it.
 		m, err := node.open(ctx, cfg.WorkDir, []string{cfg.WorkDir}, log)
@@ -352,7 +356,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		Log: m.log, LogLevel: d.logLevel, LogFile: d.logFile, Containers: containers, Images: m.images, Containerd: m.daemon,
 		Detector: d.detector, Flags: d.flags, Version: versionInfo(), ListenLocal: adminListener(d.adminUID),
 		Network: cluster, SetMasters: cluster.SetMasters, ClusterRange: cluster.Range, Restrict: cluster.Restrict, Debug: d.debug,
-		ImageUse: m.images.DiskUse, BundleUse: containers.BundleUse, Address: d.address,
+		EqualsRoot: containers.EqualsRoot, ImageUse: m.images.DiskUse, BundleUse: containers.BundleUse, Address: d.address,
 	}
 	if limits != nil {
 		deps.Pool, deps.Protect = limits, m.protect

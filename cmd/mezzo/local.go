@@ -219,6 +219,10 @@ func (l *local) runCluster(ctx context.Context, d master.Deps, dir string) error
 	for i := range l.agents {
 		workDirs = append(workDirs, localWorkDir(dir, i))
 	}
+	l.node.protectFiles(l.master.WorkDir, l.master.Guard.Credentials)
+	if l.owner >= 0 { // that user has an admin's credentials
+		l.node.protectedUIDs = []uint32{uint32(l.owner)}
+	}
 	machine, err := l.node.open(ctx, dir, workDirs, d.Log) // containerd, images and the parent cgroup, which the agents share
 	if err != nil {
 		return err

@@ -4,12 +4,17 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
+	"os"
 
 	"mezzo/access/authority"
 	"mezzo/access/guard"
 	"mezzo/access/openid"
+	"mezzo/api/errs"
 	"mezzo/components/backup"
+	"mezzo/containerizer/daemon"
+	"mezzo/containerizer/protected"
 	"mezzo/internal/flags"
 	"mezzo/internal/workformat"
 	"mezzo/master"
@@ -65,6 +70,9 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 		return err
 	}
 	if err := d.resolveSecurity(log); err != nil {
+		return err
+	}
+	if err := d.checkUnixUser(log); err != nil {
 		return err
 	}
 	if err := workformat.Mark(d.cfg.WorkDir); err != nil {
@@ -134,6 +142,26 @@ func (d *masterDaemon) resolveSecurity(log *slog.Logger) error {
 		log.Warn(d.cfg.Warning)
 	}
 	return nil
+}
+
+// checkUnixUser keeps a new master from creating its keys while a task on this machine runs as the master's Unix user, and could
+// read them. An agent refuses such tasks only once it has seen the master. A master that already has keys only logs an error,
+// because a task must not be able to keep it down.
+func (d *masterDaemon) checkUnixUser(log *slog.Logger) error {
+	if !d.secure.enabled || os.Geteuid() == 0 { // a task that runs as root has a permission for everything
+		return nil
+	}
+	pid := protected.TaskOf(os.Geteuid(), daemon.RunDir)
+	if pid == "" {
+		return nil
+	}
+	if _, err := os.Stat(identityDir(d.cfg.WorkDir, authority.Master)); err == nil {
+		log.Error("a task without an image runs as the master's Unix user, and may have read its keys; see docs/operation/threat-model.md",
+			"pid", pid)
+		return nil
+	}
+	return fmt.Errorf("process %s belongs to a task that runs as the master's Unix user, and could read its keys: "+
+		"end that task, or run the master as a user of its own: %w", pid, errs.Conflict)
 }
 
 // newDeps returns the master's dependencies, except those that need its certificate or its replica.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -56,6 +57,19 @@ type nodeConfig struct {
 	rotation       logger.Rotation
 	imageGC        string        // value of --image_gc_config
 	imageInterval  time.Duration // its image_disk_watch_interval; 0 if it has none
+
+	// protectedPaths and protectedUIDs are passed to containerizer.Config. No flag sets them.
+	protectedPaths []string
+	protectedUIDs  []uint32
+}
+
+// protectFiles keeps tasks with limited permissions away from the files that these flags name. It skips empty flags and inline JSON.
+func (c *nodeConfig) protectFiles(flags ...string) {
+	for _, value := range flags {
+		if value != "" && !strings.HasPrefix(strings.TrimSpace(value), "{") {
+			c.protectedPaths = append(c.protectedPaths, value)
+		}
+	}
 }
 
 // add sets the defaults of c and registers its flags.
@@ -155,6 +169,8 @@ func (c nodeConfig) open(ctx context.Context, dir string, workDirs []string, log
 	if err := c.seccomp.Validate(); err != nil {
 		return nil, fmt.Errorf("--seccomp_profile_name: %w", err)
 	}
+	c.protectFiles(workDirs...)
+	c.protectFiles(c.images.DockerConfig)
 	m := &machine{cfg: c, log: log, agents: len(workDirs)}
 	var err error
 	if c.isolation == isolationNone {
@@ -251,6 +267,7 @@ func (m *machine) newContainerizer(
 	return containerizer.New(containerizer.Config{
 		StateDir: workdir.ContainerizerDir(workDir), Rotation: m.cfg.rotation, UserNamespaces: m.cfg.userNamespaces,
 		Hidden: []string{workdir.NamedRoot(workDir)}, Sandboxes: workdir.Sandboxes(workDir), Runtime: m.runtime,
+		ProtectedPaths: m.cfg.protectedPaths, ProtectedUIDs: m.cfg.protectedUIDs,
 	}, containerizer.Deps{
 		Daemon: m.daemon, Images: m.images, Isolators: set, Networks: networks, Uploads: uploads, Log: m.log, Progress: progress,
 		AppArmor:    m.appArmor,

@@ -29,17 +29,20 @@ type Tree struct {
 	IsDir bool
 }
 
-// Open returns a new mount of a share, without its Subpath. sharedPaths is the value of shares.Attribute.
+// Open returns a new mount of a share, without its Subpath. sharedPaths is the value of shares.Attribute. check gets a shared
+// path once it is open, and may refuse it.
 //
 // Errors: they name the share.
-func (o *Opener) Open(ctx context.Context, principal string, s shares.Share, sharedPaths string) (Tree, error) {
+func (o *Opener) Open(
+	ctx context.Context, principal string, s shares.Share, sharedPaths string, check func(*os.File) error,
+) (Tree, error) {
 	l := o.Begin(principal, []string{s.Name()})
 	if err := l.awaitEarlier(ctx); err != nil {
 		return Tree{}, err
 	}
 	return Do(ctx, l, Short, func(ctx context.Context) (tree Tree, err error) {
 		if s.Server == "" {
-			tree, err = openPath(s.Path, shares.Root(sharedPaths, s.Path))
+			tree, err = openPath(s.Path, shares.Root(sharedPaths, s.Path), check)
 		} else {
 			tree, err = openExport(ctx, s)
 		}
@@ -55,7 +58,7 @@ func (o *Opener) Open(ctx context.Context, principal string, s shares.Share, sha
 }
 
 // openPath returns a bind mount of a path in the shared directory root.
-func openPath(path, root string) (Tree, error) {
+func openPath(path, root string, check func(*os.File) error) (Tree, error) {
 	if root == "" {
 		return Tree{}, fmt.Errorf("it is in none of this agent's --shared_paths: %w", errs.NotFound)
 	}
@@ -82,7 +85,11 @@ func openPath(path, root string) (Tree, error) {
 	case err != nil:
 		return Tree{}, err
 	}
-	defer unix.Close(fd)
+	opened := os.NewFile(uintptr(fd), path)
+	defer opened.Close()
+	if err := check(opened); err != nil {
+		return Tree{}, err
+	}
 	clone, err := unix.OpenTree(fd, "", unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_EMPTY_PATH|unix.AT_RECURSIVE)
 	if err != nil {
 		return Tree{}, os.NewSyscallError("open_tree", err)

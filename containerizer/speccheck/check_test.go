@@ -22,9 +22,13 @@ import (
 
 var facts = speccheck.Facts{
 	Accounts: speccheck.Accounts{
-		Host:       []user.User{{Name: "root"}, {Name: "daemon", Uid: 1, Gid: 1}, {Name: "polkitd", Uid: 999, Gid: 999}},
-		HostGroups: []user.Group{{Name: "disk", Gid: 6}, {Name: "lp", Gid: 7, List: []string{"daemon"}}},
-		Container:  []user.User{{Name: "app"}, {Name: "postgres", Uid: 999}, {Name: "web", Uid: 1000}, {Name: "1000", Uid: 2000}},
+		Host: []user.User{
+			{Name: "root"}, {Name: "daemon", Uid: 1, Gid: 1}, {Name: "polkitd", Uid: 999, Gid: 999}, {Name: "operator", Uid: 11},
+			{Name: "mezzo", Uid: 900, Gid: 900}, {Name: "builder", Uid: 901, Gid: 901}, {Name: "backups", Uid: 902, Gid: 902},
+		},
+		HostGroups:  []user.Group{{Name: "disk", Gid: 6, List: []string{"builder"}}, {Name: "lp", Gid: 7, List: []string{"daemon"}}},
+		ClusterUIDs: []uint32{903}, ClusterGIDs: []uint32{902},
+		Container: []user.User{{Name: "app"}, {Name: "postgres", Uid: 999}, {Name: "web", Uid: 1000}, {Name: "1000", Uid: 2000}},
 	},
 	UserNamespaces: true, LowestID: 1 << 19, HighestID: 1<<20 - 1,
 	Staged: map[string]speccheck.Source{"/staged/0": {Path: "/sandbox/dir"}},
@@ -85,6 +89,11 @@ func TestContainer(t *testing.T) {
 		{"nothing", func(*specs.Spec) {}, ""},
 		{"host's files", onHostAs(specs.User{UID: 1, GID: 1, AdditionalGids: []uint32{7}}), "files"},
 		{"host's root", onHostAs(specs.User{}), "files root"},
+		{"the master's user", onHostAs(specs.User{UID: 900, GID: speccheck.NoGroup}), "files root"},
+		{"a member of disk, without that group", onHostAs(specs.User{UID: 901, GID: 901}), "files root"},
+		{"a group with access to the cluster's files", onHostAs(specs.User{UID: 902, GID: 902}), "files root"},
+		{"an owner of the cluster's files", onHostAs(specs.User{UID: 903, GID: speccheck.NoGroup}), "files root"},
+		{"root's group as its own", onHostAs(specs.User{UID: 11}), "files root"},
 		{"foreign group", onHostAs(specs.User{UID: 1, GID: 6}), "files root"},
 		{"foreign further group", onHostAs(specs.User{UID: 1, GID: 1, AdditionalGids: []uint32{6}}), "files root"},
 		{"hidden directory", func(s *specs.Spec) {
@@ -295,6 +304,21 @@ func TestAssignedDevices(t *testing.T) {
 		}
 		if speccheck.Container(granting(), s, facts) == nil {
 			t.Errorf("%q: the edits pass for a container without the device", want)
+		}
+	}
+}
+
+// TestFetcher checks as whom the fetcher may read the host's files for a container without a user namespace.
+func TestFetcher(t *testing.T) {
+	for ids, allowed := range map[[2]uint32]bool{
+		{1000, 1000}: true, {1, 1}: true, {0, 0}: false, {900, 5000}: false, {1000, 0}: false, {1000, 6}: false, {1000, 902}: false,
+	} {
+		u := specs.User{UID: ids[0], GID: ids[1]}
+		if err := speccheck.Fetcher(granting(grant.URIs), u, facts.Accounts); (err == nil) != allowed {
+			t.Errorf("%v: %v", ids, err)
+		}
+		if err := speccheck.Fetcher(granting(grant.URIs, grant.Root), u, facts.Accounts); err != nil {
+			t.Errorf("%v with the feature root: %v", ids, err)
 		}
 	}
 }

@@ -17,6 +17,9 @@ type Accounts struct {
 	Host       []user.User  // the host's /etc/passwd
 	HostGroups []user.Group // the host's /etc/group
 	Container  []user.User  // the container's /etc/passwd, which the tenant controls
+
+	// ClusterUIDs and ClusterGIDs are the users and groups that control the cluster's files on the host, such as a master's work_dir.
+	ClusterUIDs, ClusterGIDs []uint32
 }
 
 // NeedsAccounts reports whether the verdict on a container's user can depend on Accounts.
@@ -54,8 +57,8 @@ func hostUser(g *grant.Grant, u specs.User, in Setting, a Accounts, what string)
 	if in.Image {
 		return nil
 	}
-	if u.UID == 0 {
-		return g.CheckHost(grant.Root, what+" would run as root on the host's files")
+	if power := a.RootPower(u.UID); power != "" {
+		return g.CheckHost(grant.Root, what+" would run on the host's files as "+power)
 	}
 	own := a.hostGroupsOf(u.UID)
 	for _, gid := range append([]uint32{u.GID}, u.AdditionalGids...) {
@@ -64,6 +67,50 @@ func hostUser(g *grant.Grant, u specs.User, in Setting, a Accounts, what string)
 		}
 	}
 	return nil
+}
+
+// rootGroups lists the groups whose members can become root on common distributions, or read what only root should: disks,
+// password hashes and the daemons' logs.
+var rootGroups = []string{
+	grant.MasterUser, "root", "sudo", "wheel", "admin", "docker", "containerd", "lxd", "incus-admin", "libvirt", "disk", "kmem", "shadow",
+	"adm", "systemd-journal",
+}
+
+// RootPower describes a user of the host that is as powerful as root, such as "uid 1000, who is in the group sudo". It returns ""
+// for an ordinary user.
+//
+// The groups of the account count even if a process does not get them. The process could still edit the user's ~/.ssh or ~/.profile.
+func (a Accounts) RootPower(uid uint32) string {
+	switch {
+	case uid == 0:
+		return "root"
+	case slices.Contains(a.ClusterUIDs, uid) || slices.Contains(names(a.Host, uid), grant.MasterUser):
+		return fmt.Sprintf("uid %d, who controls the cluster's files", uid)
+	}
+	own := a.hostGroupsOf(uid)
+	for _, group := range a.HostGroups {
+		if slices.Contains(rootGroups, group.Name) && slices.Contains(own, group.Gid) {
+			return fmt.Sprintf("uid %d, who is in the group %s", uid, group.Name)
+		}
+	}
+	for _, gid := range own {
+		if gid == 0 || slices.Contains(a.ClusterGIDs, uint32(gid)) {
+			return fmt.Sprintf("uid %d, whose group %d has access to the cluster's files", uid, gid)
+		}
+	}
+	return ""
+}
+
+// Fetcher returns an error unless g lets the fetcher read the host's files as u, the user of a container without a user namespace.
+//
+// Errors: errs.Forbidden.
+func Fetcher(g *grant.Grant, u specs.User, a Accounts) error {
+	isHostGroup := slices.ContainsFunc(a.HostGroups, func(group user.Group) bool { return int64(group.Gid) == int64(u.GID) })
+	if u.GID != 0 && !isHostGroup && !slices.Contains(a.ClusterGIDs, u.GID) { // only the image knows the group
+		u.GID = NoGroup
+	}
+	u.AdditionalGids = nil // the fetcher gets those of the host's account instead
+	return hostUser(g, u, Setting{}, a, "the task has no user namespace, so its fetcher")
 }
 
 // namesOf returns all names of a user.

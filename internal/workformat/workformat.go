@@ -17,6 +17,9 @@ import (
 // markName is an empty file, so that it can't be half written, and needs no block of a full disk.
 const markName = "mezzo-format-1"
 
+// MarkIn returns the path of the file that Mark creates in workDir. It belongs to the user that first ran a daemon there.
+func MarkIn(workDir string) string { return filepath.Join(workDir, markName) }
+
 // statePatterns match the files of a master or an agent that has run.
 var statePatterns = []string{"log/*.seg", "meta/tasks.db", "meta/identity.json"}
 
@@ -30,7 +33,7 @@ func Check(workDir string) error {
 			continue
 		}
 		// Look for the mark last: a master and an agent may share workDir, and the other one may be starting too.
-		_, err := os.Lstat(filepath.Join(workDir, markName))
+		_, err := os.Lstat(MarkIn(workDir))
 		if errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("work_dir %s lacks the file %s, so a development build of mezzo wrote it, in a format that this one "+
 				"does not read. Nothing was changed. End its tasks with that build and move the directory away, or name an empty "+
@@ -50,7 +53,7 @@ func Mark(workDir string) error {
 	if err := os.MkdirAll(workDir, 0o711); err != nil { // tasks of all users must reach their sandboxes
 		return fmt.Errorf("open work_dir: %w", err)
 	}
-	f, err := os.OpenFile(filepath.Join(workDir, markName), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	f, err := os.OpenFile(MarkIn(workDir), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err == nil {
 		err = errors.Join(f.Close(), atomicfile.SyncDir(workDir))
 	}

@@ -21,7 +21,7 @@ type Spec struct {
 	ReadsAllFiles bool
 
 	// The next three fields apply to the view Host.
-	Hidden  []string // directories that appear empty
+	Hidden  []string // directories and files that appear empty
 	Visible string   // a directory that stays visible, even inside a hidden one; may be empty
 	Account string   // a line to put at the top of /etc/passwd; may be empty
 

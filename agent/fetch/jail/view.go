@@ -88,15 +88,24 @@ func enterHost(s Spec) error {
 		}
 		kept[path] = tree
 	}
+	var files []string // the hidden paths that are no directories
 	for _, dir := range append([]string{"/dev"}, s.Hidden...) {
 		err := unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NOEXEC, "size=8m,mode=755")
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // it may be inside one that is already covered
+		if errors.Is(err, unix.ENOTDIR) {
+			files = append(files, dir)
+		} else if err != nil && !errors.Is(err, fs.ErrNotExist) { // it may be inside one that is already covered
 			return &os.PathError{Op: "cover", Path: dir, Err: err}
 		}
 	}
 	for path, tree := range kept {
 		if err := restore(path, tree, path == s.Visible); err != nil {
 			return err
+		}
+	}
+	for _, file := range files {
+		err := unix.Mount("/dev/null", file, "", unix.MS_BIND, "")
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ENOTDIR) {
+			return &os.PathError{Op: "cover", Path: file, Err: err}
 		}
 	}
 	if err := unix.Mount("proc", "/proc", "proc", unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {

@@ -88,4 +88,12 @@ func testSurprisingRules(t *testing.T, c cluster) {
 	warns("allow web update_weights", "`allow web update_weights` overrides `deny * update_weights prod`")
 	warns("deny web update_weights", "`allow web update_weights prod` overrides `deny web update_weights`")
 	warns("deny web update_weights test", "")
+	for _, rule := range []string{"use_host root", "use_host paths", "use_host capabilities", "use_host privileged", "use_host", "manage_access"} {
+		warns("allow web "+rule, "is equal to root")
+		admin.Must(t, append([]string{"acl", "rm", "web"}, strings.Fields(rule)...)...)
+	}
+	warns("allow web use_host files", "mezzo acl deny web run_tasks && mezzo acl allow web run_tasks USER")
+	warns("deny web run_tasks", "")
+	warns("allow web run_tasks nobody", "")
+	warns("allow web use_host files network uris archives realtime", "")
 }
