@@ -103,6 +103,9 @@ func (pl *Planner) proposeReturn(p *proposal.Proposal, way *release.Return) {
 	})
 	assignPorts(p, specs, others) // All have their numbers, but another service may have taken one since.
 	checkRoomFor(p, way, len(others))
+	if p.Refused() {
+		return
+	}
 	for _, s := range way.Spared { // It is no longer part of the project, so a service that returns may take its place.
 		request.Removed[s.Name] = true
 	}

@@ -105,6 +105,9 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 	})
 	specs := assignPorts(p, sub.Project.Services, others)
 	checkLimits(p, &sub.Project, others)
+	if p.ExceedsLimit() {
+		return p
+	}
 	request := claims.Request{File: &sub}
 	for i := range specs {
 		request.Next = append(request.Next, &specs[i])

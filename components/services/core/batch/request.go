@@ -113,6 +113,9 @@ func (q *Queue) checkPrerequisites(p *proposal.Proposal, after []api.Prerequisit
 func (q *Queue) checkArray(p *proposal.Proposal, sub *api.OneOffSubmission, next *spec.Service) {
 	t := sub.Terms
 	checkArraySize(p, t.Count(), t.After, next)
+	if p.ExceedsLimit() {
+		return
+	}
 	for _, i := range new(countsOf(&t)).All() {
 		id := api.ElementID(sub.ID, i)
 		if _, known := q.Get(id); known || q.hasTask(id) {

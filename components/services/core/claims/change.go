@@ -65,9 +65,13 @@ func (pl Planner) newChange(p *proposal.Proposal, r Request) *Change {
 }
 
 // Compare adds the questions of a request to its proposal, and the steps that must come before the changes of services. Call
-// Finish after those.
+// Finish after those. It does nothing for a request that is refused already: that may exceed a limit, and the comparison takes memory
+// for each volume of each replica.
 func (pl Planner) Compare(p *proposal.Proposal, r Request) *Change {
 	c := pl.newChange(p, r)
+	if p.Refused() {
+		return c
+	}
 	c.findMounts()
 	c.compareMounts()
 	if len(c.aliases) > 0 {

@@ -6,6 +6,7 @@ package proposal
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -45,6 +46,7 @@ type Proposal struct {
 	refusal Refusal
 	open    []api.Problem // one for each question without an answer
 	steps   []func()
+	uses    int // the sum of the arguments of CheckUses
 }
 
 // New returns a proposal without changes. project may be empty.
@@ -66,6 +68,9 @@ func (p *Proposal) Refuse(class error, service, format string, args ...any) {
 
 // Refused reports whether the request has a problem.
 func (p *Proposal) Refused() bool { return p.refusal.Class != nil }
+
+// ExceedsLimit reports whether the request's first problem is a limit. Checking it for further problems could take too long.
+func (p *Proposal) ExceedsLimit() bool { return errors.Is(p.refusal.Class, errs.Exhausted) }
 
 // Warn adds a warning to the plan.
 func (p *Proposal) Warn(format string, args ...any) {
@@ -160,6 +165,16 @@ func (p *Proposal) CheckNewVolumes(added int) {
 		}
 		p.CheckLimit(what, len(p.Store.Volumes)+len(p.Store.Trash)+added, state.MaxVolumes)
 	}
+}
+
+// CheckUses counts pairs of a replica and a volume of its own, and refuses a request that has too many in all. Call it before such
+// pairs are listed. It returns false if the request is refused, for any reason; the caller must then not list them.
+func (p *Proposal) CheckUses(added int) bool {
+	p.uses += added
+	if !p.Refused() && p.uses > state.MaxUses {
+		p.Refuse(errs.Exhausted, "", "the replicas would mount more than %d volumes of their own; use fewer volumes or services", state.MaxUses)
+	}
+	return !p.Refused()
 }
 
 // Result returns the plan, and changes nothing.

@@ -45,7 +45,11 @@ func (c Claim) HasOwn(v *Volume) bool {
 // ClaimsOf returns the claims that a service would have with a spec and a number of replicas.
 func ClaimsOf(project string, s *spec.Service, replicas int) *Claims {
 	c := &Claims{Project: project, Service: s.Name, Global: s.Global, KeepsAnonymous: s.KeepsVolumes()}
-	if !s.Global {
+	switch {
+	case s.Global:
+	case s.Job != nil: // Its replicas only say how many completions run at once.
+		c.Replicas = s.MostNumbers()
+	default:
 		c.Replicas = max(MostReplicas(s, replicas), s.MostNumbers())
 	}
 	for _, m := range s.Task.Mounts {
@@ -87,9 +91,22 @@ func (s *Service) AdoptedClaims() (all []*Claims) {
 // Title returns PROJECT/SERVICE.
 func (c *Claims) Title() string { return c.Project + "/" + c.Service }
 
+// plausibleReplicas returns c.Replicas, or less if that many replicas would have more volumes than a team may have. Admission refuses
+// such a service, but stored claims, or an adopted version with the present number of replicas, have not passed it.
+func (c *Claims) plausibleReplicas() int {
+	own := map[string]bool{}
+	for _, m := range c.Mounts {
+		if m.Kind == spec.VolumeMount && spec.PerReplica(m.Source) {
+			own[m.Source] = true
+		}
+	}
+	return min(c.Replicas, MaxVolumes/max(len(own), 1))
+}
+
 // Expand returns the rows of a service. They include the volumes of the replicas that it had before a scale down. A global service
 // has a row for each volume that exists, and any service has one for each anonymous volume that exists.
 func (st *Store) Expand(c *Claims) (all []Claim) {
+	replicas := c.plausibleReplicas()
 	for _, m := range c.Mounts {
 		switch {
 		case m.Kind != spec.VolumeMount:
@@ -100,7 +117,7 @@ func (st *Store) Expand(c *Claims) (all []Claim) {
 				all = append(all, Claim{c, m, number, spec.ForSlot(m.Source, number)})
 			}
 		default:
-			for number := 1; number <= c.Replicas || st.Lookup(spec.ForSlot(m.Source, number)) != nil; number++ {
+			for number := 1; number <= replicas || st.Lookup(spec.ForSlot(m.Source, number)) != nil; number++ {
 				all = append(all, Claim{c, m, number, spec.ForSlot(m.Source, number)})
 			}
 		}
@@ -126,7 +143,7 @@ func (st *Store) ExpandAll(c *Claims) []Claim {
 		if c.Global || m.Kind != spec.VolumeMount || !spec.PerReplica(m.Source) {
 			continue
 		}
-		last := c.Replicas
+		last := c.plausibleReplicas()
 		for st.Lookup(spec.ForSlot(m.Source, last+1)) != nil {
 			last++
 		}

@@ -15,6 +15,9 @@ const (
 	MaxServices = 5000
 	MaxVolumes  = 5000
 	MaxReplicas = spec.MaxReplicas
+	// MaxUses limits the pairs of a replica and a volume of its own in one request. MaxVolumes does not, because services can
+	// mount the same volumes.
+	MaxUses = 10 * MaxVolumes
 )
 
 // globalReplicas is the least that a global service counts against MaxReplicas. Agents can join later, and the core

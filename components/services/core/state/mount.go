@@ -137,7 +137,11 @@ func (s *Service) VolumesWith(v *Version) []string {
 		return append(names, s.Store.ResolveAll(ForSlots(v.Own, v.Spec.MostNumbers()))...)
 	}
 	for _, sl := range s.wantedSlots() {
-		names = append(names, sl.OwnVolumes(v)...)
+		if v == s.Current || sl.Number*len(v.Own) <= MaxVolumes { // No replica with a higher number can have run an earlier version.
+			names = append(names, sl.OwnVolumes(v)...)
+		} else {
+			names = append(names, sl.Kept(v)...)
+		}
 	}
 	return names
 }

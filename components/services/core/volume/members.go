@@ -77,5 +77,8 @@ func NewOwnVolumes(p *proposal.Proposal, s *state.Service, next *spec.Service, r
 		}
 	}
 	both := slices.Compact(slices.Sorted(slices.Values(slices.Concat(own, stable))))
+	if !p.CheckUses(len(both) * count) {
+		return 0
+	}
 	return len(slices.DeleteFunc(state.ForSlots(both, count), p.Store.HasVolume))
 }
