@@ -35,6 +35,9 @@ func (j *judge) cluster(c *Cluster) {
 	for _, p := range c.SetAside {
 		j.add(Warning, "record.set_aside", "", p.Title, "%s: %s", p.Title, p.Detail)
 	}
+	for _, p := range c.Components {
+		j.add(severity(p.Critical), "daemon.component", "", p.Title, "%s: %s (%s)", p.Title, p.Detail, p.Next)
+	}
 	j.repository(c.Repository)
 	j.addresses(c)
 	j.ports(c)

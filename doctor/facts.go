@@ -233,14 +233,15 @@ type Cluster struct {
 	LeaderError string   `json:"leader_error,omitempty"` // why no leader answered
 	Daemons     []Daemon `json:"daemons"`
 	// Replicas is the status of the log's replicas at the end of the survey, and Earlier that of some seconds before.
-	Replicas  []Replica              `json:"replicas,omitempty"`
-	Earlier   []Replica              `json:"earlier_replicas,omitempty"`
-	Paths     []Path                 `json:"paths,omitempty"`
-	Tunnels   []Tunnel               `json:"tunnels,omitempty"`
-	Problems  []routes.ListedProblem `json:"network_problems,omitempty"` // as the agents report them
-	SetAside  []views.Problem        `json:"set_aside,omitempty"`        // the stored records that exceed a bound
-	Volumes   []views.Volume         `json:"volumes,omitempty"`          // of projects and runs
-	Unchecked []string               `json:"unchecked,omitempty"`
+	Replicas   []Replica              `json:"replicas,omitempty"`
+	Earlier    []Replica              `json:"earlier_replicas,omitempty"`
+	Paths      []Path                 `json:"paths,omitempty"`
+	Tunnels    []Tunnel               `json:"tunnels,omitempty"`
+	Problems   []routes.ListedProblem `json:"network_problems,omitempty"` // as the agents report them
+	SetAside   []views.Problem        `json:"set_aside,omitempty"`        // the stored records that exceed a bound
+	Components []views.Problem        `json:"components,omitempty"`       // those beside the leader that have failed, or are suspended
+	Volumes    []views.Volume         `json:"volumes,omitempty"`          // of projects and runs
+	Unchecked  []string               `json:"unchecked,omitempty"`
 	// PassedFirewalls has a sentence for each published port that is open although an agent's firewall closes it.
 	PassedFirewalls []string `json:"passed_firewalls,omitempty"`
 	// Firewalls has the ports that the firewalls of connected agents close to strangers.

@@ -232,6 +232,9 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"No service gets this copy. It may have writes that exist nowhere else, and it takes room.",
 		"Look at it with `mezzo volumes export HOST COPY FILE`. Then take it with `mezzo volumes use HOST COPY`, " +
 			"or remove it with `mezzo volumes rm HOST COPY`."},
+	"daemon.component": {
+		"Running tasks stay. But while a component is down or suspended, its work is not done: a scheduler replaces no task.",
+		"Follow the message. docs/operation/suspend.md has the steps."},
 	"record.set_aside": {
 		"An earlier release stored it, and it exceeds a bound. What runs goes on, but nothing new can use it.",
 		"Replace or remove it, as the message says. docs/reference/limits.md lists the bounds."},

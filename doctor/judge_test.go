@@ -245,6 +245,8 @@ var cases = []struct {
 	{"a failed backup", func(w *world) {
 		w.Cluster.Repository = &repository.Status{Warnings: []repository.Warning{{Kind: repository.BackupWarning, Message: "x"}}}
 	}, "warning repository.backup"},
+	{"a component that has failed", func(w *world) { w.Cluster.Components = []views.Problem{{Title: "x", Critical: true}} },
+		"failure daemon.component"},
 	{"a record that is set aside", func(w *world) { w.Cluster.SetAside = []views.Problem{{Title: "x"}} }, "warning record.set_aside"},
 	{"a port that passes a firewall", func(w *world) { w.Cluster.PassedFirewalls = []string{"x"} }, "warning network.firewall"},
 	{"a network problem", func(w *world) { w.Cluster.Problems = []routes.ListedProblem{{Text: "x", Agents: []string{"a2"}}} },

@@ -137,10 +137,14 @@ func TestComponentFollowsTerms(t *testing.T) {
 	elect()
 	failure <- errs.Unavailable // ends only the term
 	elect()
-	failure <- errs.Invalid
-	if err := <-stopped; !errors.Is(err, errs.Invalid) {
-		t.Errorf("the master stopped with %v, want the component's error", err)
+	failure <- errs.Invalid // restarts only the component
+	select {
+	case id := <-started:
+		seen[id] = true
+	case err := <-stopped:
+		t.Fatalf("the master stopped with %v", err)
 	}
+	t.Cleanup(func() { <-stopped })
 	if len(seen) != 3 {
 		t.Errorf("the component saw the master IDs %v, want one for each of 3 terms", seen)
 	}

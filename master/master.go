@@ -31,6 +31,7 @@ import (
 	"mezzo/internal/liveness"
 	"mezzo/internal/loglevel"
 	"mezzo/internal/prom"
+	"mezzo/internal/supervise"
 	"mezzo/master/core"
 	"mezzo/master/httpapi"
 	"mezzo/master/loop"
@@ -63,6 +64,8 @@ type Deps struct {
 	Page       http.Handler    // serves the files of the web page; nil: there is none
 	Routes     []httpapi.Route // further paths of the HTTP API
 	Components []Component     // run during each term in which this master leads
+	// Supervisor restarts the components, and counts their failures and those of HTTP handlers; nil: New creates one.
+	Supervisor *supervise.Supervisor
 	// Gateway creates what serves logins, sessions, the relay and GET_HISTORY; nil: the master has none of them.
 	Gateway func(httpapi.GatewayDeps) httpapi.Gateway
 	// SiteNetworks returns the networks around this machine, which the cluster network avoids. It may be nil.
@@ -75,6 +78,8 @@ type Deps struct {
 // election, and runs a loop for each term in which it leads. Create it with New and start it with
 // Run.
 type Master struct {
+	supervisedAPI http.Handler // api, with the panics of its handlers and of the gateway counted
+
 	cfg            Config         // the settings; never changed after New
 	deps           Deps           // the parts that the process provides
 	log            *slog.Logger   // the master's log
@@ -171,10 +176,14 @@ func New(cfg Config, d Deps) (*Master, error) {
 		d.State.Attach(m.ledger)
 		m.variables = newStateCalls(d.State, m.ledger, m.grpc)
 	}
+	if m.deps.Supervisor == nil {
+		m.deps.Supervisor = supervise.New(m.log)
+	}
 	if m.api, err = m.newAPI(func() httpapi.Loop { return m.loop() }); err != nil {
 		_ = listener.Close()
 		return nil, fmt.Errorf("configure master: %w", err)
 	}
+	m.supervisedAPI = m.deps.Supervisor.Handler("api", m.api)
 	if d.ListenLocal != nil {
 		if m.local, err = d.ListenLocal(listener.Addr()); err != nil {
 			m.local = nil
@@ -193,7 +202,7 @@ func (m *Master) newAPI(current func() httpapi.Loop) (*httpapi.Server, error) {
 	}, httpapi.Deps{
 		Loop: current, Election: m.contender, Guard: m.guard, Ledger: m.ledger, Log: m.log, LogLevel: d.LogLevel, LogFile: d.LogFile,
 		AccessStore: d.AccessStore, Registrar: d.Registrar, SealKey: d.SealKey, Flags: d.Flags, Version: d.Version,
-		Routes: d.Routes, Page: d.Page, Gateway: d.Gateway, Standbys: d.Channel.Standbys.Count, Metrics: d.Metrics,
+		Routes: m.supervisedRoutes(), Page: d.Page, Gateway: d.Gateway, Standbys: d.Channel.Standbys.Count, Metrics: d.Metrics,
 	})
 }
 

@@ -66,7 +66,7 @@ func (m *Master) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		return
 	}
-	m.api.ServeHTTP(w, r)
+	m.supervisedAPI.ServeHTTP(w, r)
 }
 
 // isGRPC reports whether r is a gRPC call.

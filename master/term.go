@@ -98,7 +98,7 @@ func (m *Master) runLoop(ctx context.Context, l *loop.Loop, t Term) (err error) 
 	defer unregisterCancel()
 	group, termCtx := errgroup.WithContext(termCtx)
 	for _, c := range m.deps.Components {
-		group.Go(func() error { return c.run(termCtx, l.Status().Info) })
+		group.Go(func() error { return c.run(termCtx, m.deps.Supervisor, l.Status().Info) })
 	}
 	if r := m.deps.Registrar; r != nil {
 		group.Go(func() error { reportRevocations(termCtx, r, l); return nil })

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -20,6 +21,7 @@ import (
 	"mezzo/cli/internal/resolve"
 	"mezzo/cli/origin"
 	"mezzo/cli/volume"
+	"mezzo/client"
 )
 
 // DownCommand returns `mezzo down`.
@@ -80,6 +82,9 @@ For seven days, mezzo volumes undelete brings a deleted volume back. Until then 
 			return errors.New("--volumes needs a whole project; `mezzo volumes rm VOLUME` deletes a single volume")
 		}
 		catalog, err := resolve.LoadCatalog(ctx, d, op, services.Scope{})
+		if client.StatusOf(err) == http.StatusConflict && !volumes {
+			return downSuspended(ctx, op, *scope, o.JSON())
+		}
 		if err != nil {
 			return err
 		}
@@ -104,6 +109,19 @@ For seven days, mezzo volumes undelete brings a deleted volume back. Until then 
 		}
 		return x.finish(ctx)
 	})
+}
+
+// downSuspended removes a project of a team whose scheduler is suspended. Such a team has no status, so there is nothing to wait for.
+func downSuspended(ctx context.Context, op *cmdutil.Operator, scope services.Scope, asJSON bool) error {
+	plan, err := op.Services().Do(ctx, services.Command{Scope: scope, Verb: services.Down})
+	if err != nil {
+		return explainRefusal(err)
+	}
+	if asJSON {
+		return op.PrintAny(map[string]*services.Plan{"plan": plan})
+	}
+	op.Progress("removed project %s of the suspended team %s; its tasks are stopping, and its volumes stay", plan.Project, plan.Team)
+	return nil
 }
 
 // findToRemove returns the selected services. Errors: resolve.ErrUnknown if there are none.

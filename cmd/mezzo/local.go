@@ -24,6 +24,7 @@ import (
 	"mezzo/internal/dirlock"
 	"mezzo/internal/flags"
 	"mezzo/internal/loglevel"
+	"mezzo/internal/supervise"
 	"mezzo/internal/workformat"
 	"mezzo/master"
 	"mezzo/network/sitenet"
@@ -151,6 +152,7 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	deps := master.Deps{
 		Log: log, LogLevel: l.logLevel, LogFile: l.logFile, Flags: l.set.Values(),
 		Version: versionInfo(), ListenLocal: adminListener(l.owner), Page: serve.New(ui.Files()), SiteNetworks: sitenet.Networks,
+		Supervisor: supervise.New(log),
 	}
 	identity, err := l.secure.setUpMaster(ctx, &l.master, "", nil, &deps) // no other masters to join
 	if err != nil {
@@ -197,7 +199,7 @@ func sudoUID(environ []string) int {
 
 // runCluster runs the master, and the agents if there are any.
 func (l *local) runCluster(ctx context.Context, d master.Deps, dir string) error {
-	readAPI := addViews(&l.master, l.services.scheduler, &d)
+	readAPI := addViews(&l.master, &l.services, &d)
 	m, err := master.New(l.master, d)
 	if err != nil {
 		return err

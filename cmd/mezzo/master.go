@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"runtime/debug"
 
 	"mezzo/access/authority"
 	"mezzo/access/guard"
@@ -16,6 +17,8 @@ import (
 	"mezzo/containerizer/daemon"
 	"mezzo/containerizer/protected"
 	"mezzo/internal/flags"
+	"mezzo/internal/ownmemory"
+	"mezzo/internal/supervise"
 	"mezzo/internal/workformat"
 	"mezzo/master"
 	"mezzo/master/ensemble"
@@ -175,6 +178,7 @@ func (d *masterDaemon) newDeps(log *slog.Logger) (master.Deps, error) {
 		Log: log, Audit: auditLog, LogLevel: s.logLevel, LogFile: s.logFile(), Flags: s.flags.Values(), Version: versionInfo(),
 		ListenLocal:              adminListener(-1), // -1: only root and the daemon's user
 		AllowUncertifiedMachines: d.open.insecure,
+		Supervisor:               supervise.New(log),
 		Page:                     serve.New(ui.Files()),
 		SiteNetworks:             sitenet.Networks,
 	}, nil
@@ -199,7 +203,7 @@ func (d *masterDaemon) setUpIdentity(ctx context.Context, deps *master.Deps) (ma
 
 // serve runs the master. If the master has just bootstrapped a closed cluster, serve first prints how to join it.
 func (d *masterDaemon) serve(ctx context.Context, deps master.Deps, ens *ensemble.Ensemble, bootstrapped bool) error {
-	readAPI := addViews(&d.cfg, d.services.scheduler, &deps)
+	readAPI := addViews(&d.cfg, &d.services, &deps)
 	m, err := master.New(d.cfg, deps)
 	if err != nil {
 		return err
@@ -217,6 +221,11 @@ func (d *masterDaemon) serve(ctx context.Context, deps master.Deps, ens *ensembl
 	if lookupEnv(d.service.p.environ, "GOGC") == "" {
 		go limitHeapGrowth(ctx)
 	}
+	memory := ownmemory.Read("/")
+	if lookupEnv(d.service.p.environ, "GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(memory.SoftLimit())
+	}
+	go memory.KeepScore(ctx, deps.Log)
 	go d.service.systemd.Run(ctx, deps.Log, func(ctx context.Context) error { return errors.Join(ens.Ping(ctx), m.Ping(ctx)) })
 	return m.Run(ctx)
 }

@@ -7,6 +7,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/site"
 	"mezzo/internal/prom"
+	"mezzo/internal/supervise"
 	"mezzo/master/ensemble"
 )
 
@@ -34,4 +35,22 @@ func certificateMetrics(identity func() *authority.Identity, own *site.Certifica
 func masterMetrics(identity func() *authority.Identity, own *site.Certificates, e *ensemble.Ensemble) func(context.Context) []prom.Series {
 	certificates := certificateMetrics(identity, own)
 	return func(ctx context.Context) []prom.Series { return append(certificates(ctx), e.Metrics(ctx)...) }
+}
+
+// withComponentMetrics adds the failures of a master's components, and its suspended teams, to a source of metrics.
+func withComponentMetrics(
+	others func(context.Context) []prom.Series, s *supervise.Supervisor, suspended []string,
+) func(context.Context) []prom.Series {
+	return func(ctx context.Context) []prom.Series {
+		series := append(others(ctx), prom.Series{
+			Name: "mezzo_suspended_teams", Kind: prom.Gauge, Help: "teams in --suspend_teams", Value: float64(len(suspended)),
+		})
+		for _, f := range s.Failures() {
+			series = append(series, prom.Series{
+				Name: "mezzo_component_failures_total", Kind: prom.Counter, Help: "panics and errors of a component beside the master",
+				Labels: prom.Labels{"component": f.Component}, Value: float64(f.Count),
+			})
+		}
+		return series
+	}
 }

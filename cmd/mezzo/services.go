@@ -36,6 +36,8 @@ func (f *servicesFeature) add(s *flags.Set) {
 		"Memory limit of a service's task if the service names none. It grows after the task runs out of memory.")
 	s.Duration(&f.cfg.Lease, "writer_lease",
 		"Time without the masters after which a service with failover stops, from 10s to 1h. A failover waits a little longer.")
+	s.Strings(&f.cfg.Suspended, "suspend_teams",
+		"Teams whose schedulers don't run, separated by commas. Their tasks and data stay. Use it if one team's services exhaust the masters.")
 }
 
 // start creates the scheduler, and adds its routes and its component to d, with those for backups, repositories, pods, machines,
@@ -62,6 +64,7 @@ func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll
 		d.Routes = append(d.Routes, httpapi.Route{Path: path, Access: access.Path{Area: access.Read}, OnFollowers: true, Handler: s})
 	}
 	d.Components = append(d.Components, master.Component{Name: "services", Run: s.Run})
+	d.Metrics = withComponentMetrics(d.Metrics, d.Supervisor, f.cfg.Suspended)
 	f.pods = addPods(ens, s, d)
 	f.machines = addMachines(d)
 	f.usage = addDailyUsage(ens, deps.AgentTLS, d)

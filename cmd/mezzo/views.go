@@ -3,7 +3,6 @@ package main
 import (
 	"mezzo/access"
 	api "mezzo/api/views"
-	"mezzo/components/services"
 	"mezzo/components/views"
 	"mezzo/master"
 	"mezzo/master/httpapi"
@@ -11,9 +10,10 @@ import (
 
 // addViews creates the read API, and adds its route and its component to d. It must be attached to the master
 // before that runs.
-func addViews(cfg *master.Config, scheduler *services.Scheduler, d *master.Deps) *views.Server {
+func addViews(cfg *master.Config, f *servicesFeature, d *master.Deps) *views.Server {
 	s := views.New(views.Config{
-		Cluster: cfg.Cluster, Warning: cfg.Warning, Roles: cfg.Roles, Version: versionText(), Waiting: scheduler.Waiting,
+		Cluster: cfg.Cluster, Warning: cfg.Warning, Roles: cfg.Roles, Version: versionText(), Waiting: f.scheduler.Waiting,
+		Failures: d.Supervisor.Failures, Suspended: f.cfg.Suspended,
 	}, d.Log)
 	// The handler filters each answer down to what the caller may see.
 	d.Routes = append(d.Routes, httpapi.Route{Path: api.Path, Access: access.Path{Area: access.Read}, Handler: s})

@@ -11,14 +11,13 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	api "mezzo/api/dailyusage"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/cadence"
 	"mezzo/internal/httpcall"
+	"mezzo/internal/supervise"
 	"mezzo/master/core"
 	"mezzo/replog/state"
 )
@@ -90,8 +89,9 @@ func (t *term) refresh(ctx context.Context) {
 func (t *term) round(ctx context.Context) error {
 	now := time.Now()
 	t.mu.Lock()
-	isFirst, asOf := t.asOf.IsZero(), t.asOf
+	asOf := t.asOf
 	t.mu.Unlock()
+	isFirst := asOf.IsZero()
 	var seen map[string]sighting
 	if snapshot, err := t.master.Snapshot(); err != nil {
 		t.deps.Log.Debug("can't list the agents; the next round collects their usage", "err", err)
@@ -118,9 +118,10 @@ func (t *term) round(ctx context.Context) error {
 
 // collect asks each agent that is connected, and saves the book.
 func (t *term) collect(ctx context.Context, previous time.Time, seen map[string]sighting) error {
-	t.mu.Lock()
-	all := slices.Concat(slices.Collect(maps.Keys(seen)), slices.Collect(maps.Keys(t.book.agents)))
-	t.mu.Unlock()
+	var all []string
+	supervise.Locked(&t.mu, func() {
+		all = slices.Concat(slices.Collect(maps.Keys(seen)), slices.Collect(maps.Keys(t.book.agents)))
+	})
 	slices.Sort(all)
 	all = slices.Compact(all)
 	for pass := 0; pass < maxPasses && len(all) > 0; pass++ {
@@ -139,9 +140,7 @@ func (t *term) collect(ctx context.Context, previous time.Time, seen map[string]
 		}
 		all = behind
 	}
-	t.mu.Lock()
-	t.book.expire(time.Now(), seen)
-	t.mu.Unlock()
+	supervise.Locked(&t.mu, func() { t.book.expire(time.Now(), seen) })
 	return t.save(ctx)
 }
 
@@ -158,17 +157,18 @@ func (t *term) take(ctx context.Context, previous time.Time, seen sighting, a an
 	if ctx.Err() != nil {
 		return ctx.Err() // the failure is not the agent's
 	}
-	t.mu.Lock()
-	switch {
-	case a.err == nil:
-		t.book.merge(a.at, previous, a.id, seen, &a.batch)
-	case httpcall.StatusOf(a.err) == http.StatusNotFound:
-		t.book.miss(a.at, previous, a.id, seen, api.OldAgent)
-	default:
-		t.book.miss(a.at, previous, a.id, seen, api.Silent)
-	}
-	isLarge := t.book.isLarge()
-	t.mu.Unlock()
+	var isLarge bool
+	supervise.Locked(&t.mu, func() {
+		switch {
+		case a.err == nil:
+			t.book.merge(a.at, previous, a.id, seen, &a.batch)
+		case httpcall.StatusOf(a.err) == http.StatusNotFound:
+			t.book.miss(a.at, previous, a.id, seen, api.OldAgent)
+		default:
+			t.book.miss(a.at, previous, a.id, seen, api.Silent)
+		}
+		isLarge = t.book.isLarge()
+	})
 	if isLarge {
 		return t.save(ctx)
 	}
@@ -178,21 +178,19 @@ func (t *term) take(ctx context.Context, previous time.Time, seen sighting, a an
 // fetchAll asks the agents with these IDs, and closes its result after the last answer. The caller must read all answers, or end ctx.
 func (t *term) fetchAll(ctx context.Context, all []string, seen map[string]sighting) <-chan answer {
 	answers := make(chan answer)
-	go func() {
+	supervise.Go(ctx, func() {
 		defer close(answers)
-		var g errgroup.Group
-		g.SetLimit(maxFetches)
+		g := supervise.Limited(maxFetches)
 		for _, id := range all {
-			g.Go(func() error {
+			g.Go(ctx, func() {
 				select {
 				case answers <- t.fetch(ctx, id, seen[id].addr):
 				case <-ctx.Done():
 				}
-				return nil
 			})
 		}
-		_ = g.Wait() // always nil
-	}()
+		g.Wait()
+	})
 	return answers
 }
 
@@ -202,9 +200,9 @@ func (t *term) fetch(ctx context.Context, id, addr string) answer {
 	if addr == "" {
 		return a
 	}
-	t.mu.Lock()
-	query := url.Values{"agent": {id}, "stored": {strconv.FormatUint(t.book.stored(id), 10)}}
-	t.mu.Unlock()
+	var stored uint64
+	supervise.Locked(&t.mu, func() { stored = t.book.stored(id) })
+	query := url.Values{"agent": {id}, "stored": {strconv.FormatUint(stored, 10)}}
 	server := "http://" + addr
 	if t.deps.AgentTLS != nil {
 		server = "https://" + addr
@@ -224,9 +222,9 @@ func (t *term) fetch(ctx context.Context, id, addr string) answer {
 // save stores the book's changes in one transaction.
 // After an error, the book must be loaded again.
 func (t *term) save(ctx context.Context) error {
-	t.mu.Lock()
-	changes, err := t.book.changes()
-	t.mu.Unlock()
+	var changes map[string][]byte
+	var err error
+	supervise.Locked(&t.mu, func() { changes, err = t.book.changes() })
 	var txn state.Txn
 	for name, value := range changes {
 		v, exists := t.saved[name]
@@ -243,7 +241,7 @@ func (t *term) save(ctx context.Context) error {
 	if err != nil || len(txn.Put)+len(txn.Delete) == 0 {
 		return err
 	}
-	stored, ok, err := t.store.Commit(ctx, txn)
+	stored, ok, err := supervise.Commit(ctx, t.store.Commit, txn)
 	if err == nil && !ok {
 		err = errs.Conflict
 	}

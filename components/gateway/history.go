@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access/guard"
@@ -21,6 +20,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/internal/supervise"
 	"mezzo/master/core"
 	"mezzo/master/httpapi"
 )
@@ -124,21 +124,22 @@ func (h *historyReader) History(ctx context.Context, call *master.Call_GetHistor
 	targets, unheard := selectHistoryAgents(s, call.GetAgentIds())
 	out := historyCollector{limit: query.EffectiveLimit()}
 	keepVisible := h.visible(ctx, s)
-	var g errgroup.Group
-	g.SetLimit(historyFanOut)
+	g := supervise.Limited(historyFanOut)
 	for _, a := range targets {
-		g.Go(func() error {
+		g.Go(ctx, func() {
 			answer, err := h.visibleHistory(ctx, l, ids.AgentID(a.GetAgentId().GetValue()), out.narrow(query), keepVisible)
 			if err != nil {
 				a.Why = proto.String(errs.Text(err))
 				out.addUnheard(a)
-				return nil
+				return
 			}
 			out.add(answer)
-			return nil
 		})
 	}
-	_ = g.Wait() // always nil: failures are recorded in out
+	g.Wait()
+	if err := g.Err(); err != nil {
+		return nil, err
+	}
 	for _, a := range unheard {
 		out.addUnheard(a)
 	}

@@ -15,6 +15,7 @@ import (
 	"mezzo/api/intake"
 	"mezzo/api/services"
 	"mezzo/api/web"
+	"mezzo/internal/supervise"
 )
 
 // transport passes requests to the handler of a master. The handler gets the values of the request's context.
@@ -23,13 +24,18 @@ type transport struct {
 	actor  func(context.Context) (access.Caller, error) // asked for each request
 }
 
+type madeKey struct{}
+
+// Made reports whether a component of this master has made a request.
+func Made(r *http.Request) bool { return r.Context().Value(madeKey{}) != nil }
+
 // RoundTrip implements http.RoundTripper. It returns when the handler has begun its response.
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	c, err := t.actor(r.Context())
 	if err != nil {
 		return nil, err
 	}
-	served := r.Clone(guard.ActingAs(intake.InProcess(r.Context()), c))
+	served := r.Clone(guard.ActingAs(intake.InProcess(context.WithValue(r.Context(), madeKey{}, true)), c))
 	served.RemoteAddr = t.master.Component
 	if served.Body == nil {
 		served.Body = http.NoBody
@@ -41,8 +47,8 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	served = served.WithContext(ctx)
 	body, pipe := io.Pipe()
 	w := &pipeWriter{header: http.Header{}, pipe: pipe, response: make(chan *http.Response, 1)}
-	stop := context.AfterFunc(ctx, func() { pipe.CloseWithError(context.Cause(ctx)) })
-	go func() {
+	stop := supervise.AfterDone(ctx, func() { pipe.CloseWithError(context.Cause(ctx)) })
+	supervise.Go(ctx, func() {
 		defer cancel()
 		defer func() {
 			p := recover() // as net/http does
@@ -55,7 +61,7 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 			pipe.Close()
 		}()
 		t.master.Handler.ServeHTTP(w, served)
-	}()
+	})
 	select {
 	case resp := <-w.response:
 		resp.Request, resp.Body = r, pipeBody{body, cancel}

@@ -24,6 +24,7 @@ import (
 	"mezzo/components/pods/object"
 	"mezzo/components/pods/translate"
 	"mezzo/internal/httpcall"
+	"mezzo/internal/supervise"
 )
 
 // log answers with the output of a pod. It reads the output through the master's relay, as the caller.
@@ -45,7 +46,12 @@ func (q *request) log() error {
 	defer cancel()
 	intake.EndTurn(ctx)
 	ended := make(chan struct{})
-	go q.superviseLog(ctx, pod, sync.OnceFunc(func() { close(ended) }), cancel)
+	supervise.Go(ctx, func() {
+		watch := func() error { q.superviseLog(ctx, pod, sync.OnceFunc(func() { close(ended) }), cancel); return nil }
+		if supervise.Catch(ctx, watch) != nil {
+			cancel()
+		}
+	})
 	_ = http.NewResponseController(q.w).SetReadDeadline(time.Time{}) // the stream lasts longer than the server's read deadline
 	q.w.Header().Set("Content-Type", "text/plain")
 	q.w.Header().Set("X-Content-Type-Options", "nosniff") // a browser must not run what a task has printed

@@ -3,9 +3,7 @@ package pods
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
-	"runtime/debug"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -16,6 +14,7 @@ import (
 	"mezzo/components/pods/history"
 	"mezzo/components/pods/object"
 	"mezzo/internal/pause"
+	"mezzo/internal/supervise"
 	"mezzo/replog/state"
 )
 
@@ -53,15 +52,6 @@ func newNamespace(t *term, team string) *namespace {
 }
 
 func (n *namespace) principal() string { return teams.Principal(n.team) }
-
-// contain recovers from a panic, logs it, and stores it in *err. Call contain with defer. One team's input must not crash
-// the leader, and then each master that takes over.
-func (n *namespace) contain(err *error) {
-	if p := recover(); p != nil {
-		n.term.deps.Log.Error("internal error", "team", n.team, "err", p, "stack", string(debug.Stack()))
-		*err = fmt.Errorf("internal error: %v", p)
-	}
-}
 
 // close ends the watches and the runner, and makes all later changes fail.
 func (n *namespace) close() {
@@ -171,7 +161,7 @@ func (n *namespace) save(step history.Step) error {
 	for _, number := range step.Forget {
 		txn.Delete = append(txn.Delete, variables.Get(n.prefix+strconv.FormatUint(number, 10)))
 	}
-	switch _, ok, err := n.term.store.Commit(n.term.ctx, txn); {
+	switch _, ok, err := supervise.Commit(n.term.ctx, n.term.store.Commit, txn); {
 	case errors.Is(err, errs.Exhausted):
 		return object.Refuse(http.StatusRequestEntityTooLarge, "%s", errs.Text(err))
 	case err != nil || !ok:

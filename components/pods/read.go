@@ -15,6 +15,7 @@ import (
 	"mezzo/components/pods/object"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/pause"
+	"mezzo/internal/supervise"
 )
 
 func (q *request) read() error {
@@ -99,7 +100,7 @@ func (q *request) watch() error {
 	defer done()
 	ctx, cancel := context.WithTimeout(q.r.Context(), timeout)
 	defer cancel()
-	defer context.AfterFunc(q.ctx, cancel)()
+	defer supervise.AfterDone(q.ctx, cancel)()
 	var initial []uint64 // the numbers of revisions; a slow client must not keep the revisions alive
 	if sends := q.isTrue("sendInitialEvents"); sends || position == 0 {
 		var all []*history.Revision
@@ -123,9 +124,8 @@ func (q *request) watch() error {
 		if !q.pay(ctx, stepCost) || !q.stillAllowed() {
 			return nil
 		}
-		q.mu.RLock()
-		one := q.history.Numbered(number)
-		q.mu.RUnlock()
+		var one *history.Revision
+		supervise.Locked(q.mu.RLocker(), func() { one = q.history.Numbered(number) })
 		if one == nil {
 			q.sendExpired(position)
 			return nil
@@ -163,10 +163,13 @@ func (q *request) stream(ctx context.Context, s object.Selector, position uint64
 	tick := time.NewTicker(bookmarkInterval)
 	defer tick.Stop()
 	for q.pay(ctx, stepCost) && q.stillAllowed() {
-		q.mu.RLock()
-		c, known := q.history.After(position)
-		changed := q.changed
-		q.mu.RUnlock()
+		var c history.Change
+		var known bool
+		var changed chan struct{}
+		supervise.Locked(q.mu.RLocker(), func() {
+			c, known = q.history.After(position)
+			changed = q.changed
+		})
 		switch {
 		case !known:
 			q.sendExpired(position)

@@ -21,6 +21,7 @@ import (
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
+	"mezzo/internal/supervise"
 )
 
 // runner makes the jobs of a namespace follow its pods, and the pods' statuses follow the jobs. An event only marks a pod. The runner
@@ -54,15 +55,15 @@ func (n *namespace) startRunner() {
 	defer n.term.mu.Unlock()
 	n.runner.Store(r)
 	if n.ctx.Err() == nil {
-		n.term.running.Go(func() { r.keepRunning(r.ctx, r.run) })
-		n.term.running.Go(func() { r.keepRunning(r.ctx, r.watchScheduler) })
+		n.term.running.Go(r.ctx, func() { r.keepRunning(r.ctx, r.run) })
+		n.term.running.Go(r.ctx, func() { r.keepRunning(r.ctx, r.watchScheduler) })
 	}
 }
 
 // keepRunning calls loop with ctx. After a panic it waits, marks all pods and orphans for a new check, and calls loop again.
 func (r *runner) keepRunning(ctx context.Context, loop func(context.Context)) {
 	call := func() (err error) {
-		defer r.contain(&err)
+		defer supervise.Recover(r.ctx, &err, "team", r.team)
 		loop(ctx)
 		return nil
 	}
@@ -208,7 +209,7 @@ func (r *runner) followWhileBusy(stop context.CancelFunc) context.CancelFunc {
 	switch {
 	case busy && stop == nil:
 		ctx, cancel := context.WithCancel(r.ctx)
-		r.term.running.Go(func() { r.keepRunning(ctx, r.follow) })
+		r.term.running.Go(ctx, func() { r.keepRunning(ctx, r.follow) })
 		return cancel
 	case !busy && stop != nil:
 		stop()
@@ -239,7 +240,7 @@ const maxClockSkew = 5 * time.Minute
 
 // settle takes the next step for a pod. After an error it must be called again.
 func (r *runner) settle(name string) (err error) {
-	defer r.contain(&err) // the team's other pods go on
+	defer supervise.Recover(r.ctx, &err, "team", r.team) // the team's other pods go on
 	pod := r.get(object.Key{Kind: object.Pod, Name: name})
 	switch {
 	case pod == nil || pod.Object.Status.Ended():

@@ -14,6 +14,7 @@ import (
 	"mezzo/api/teams"
 	"mezzo/components/pods/history"
 	"mezzo/components/pods/object"
+	"mezzo/internal/supervise"
 	"mezzo/replog/state"
 )
 
@@ -34,7 +35,7 @@ type term struct {
 
 	mu         sync.Mutex            // protects the fields below, namespace.users, and additions to running
 	namespaces map[string]*namespace // by team: those that have variables or users
-	running    sync.WaitGroup        // the runners
+	running    supervise.Group       // the runners
 }
 
 // startTerm loads the namespaces that the log has, and starts their runners.
@@ -60,7 +61,7 @@ func startTerm(ctx context.Context, s *Server, store state.Store, leader *v1.Mas
 
 // load builds the history from the variables of the namespace.
 func (n *namespace) load(variables []state.Variable) (err error) {
-	defer n.contain(&err)
+	defer supervise.Recover(n.ctx, &err, "team", n.team) // One team's input must not keep the other teams' pods from loading.
 	var floor uint64
 	var revisions []*history.Revision
 	for _, v := range variables {
@@ -136,7 +137,7 @@ func (t *term) remove(team string) error {
 	}
 	n.close()
 	if all := t.deps.Ensemble.State().All(n.prefix); len(all) > 0 {
-		if _, ok, err := t.store.Commit(t.ctx, state.Txn{Delete: all}); err != nil || !ok {
+		if _, ok, err := supervise.Commit(t.ctx, t.store.Commit, state.Txn{Delete: all}); err != nil || !ok {
 			return errStopped
 		}
 	}

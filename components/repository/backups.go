@@ -28,6 +28,7 @@ import (
 	repoclient "mezzo/client/repository"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
+	"mezzo/internal/supervise"
 )
 
 // Agent is a connected agent, which can store a backup.
@@ -269,11 +270,11 @@ func discard(ctx context.Context, place *repoclient.Storage, name string) bool {
 func (s *Server) store(ctx context.Context, place *repoclient.Storage, name, key string) (int64, error) {
 	from, to := io.Pipe()
 	written, sum := make(chan error, 1), sha256.New()
-	go func() {
-		err := s.encrypt(ctx, io.MultiWriter(to, sum), key)
+	supervise.Go(ctx, func() {
+		err := supervise.Catch(ctx, func() error { return s.encrypt(ctx, io.MultiWriter(to, sum), key) })
 		written <- err
 		to.CloseWithError(err)
-	}()
+	})
 	err := place.PutStream(ctx, name, from)
 	from.Close()
 	if own := <-written; own != nil && !errors.Is(own, io.ErrClosedPipe) { // the store is not to blame

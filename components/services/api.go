@@ -16,6 +16,7 @@ import (
 	"mezzo/api/refusal"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/inprocess"
 	"mezzo/components/services/core/placement"
 	"mezzo/internal/httpserve"
 )
@@ -122,6 +123,9 @@ func (s *Scheduler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // refuse answers a request that has failed.
 func (s *Scheduler) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	status := httpserve.Status(refusal.Own, err)
+	if errors.As(err, new(*suspendedError)) && !inprocess.Made(r) {
+		status = http.StatusConflict // A client would repeat the request, and its user would wait in vain.
+	}
 	if status == http.StatusServiceUnavailable && !errors.As(err, new(*uncertainError)) {
 		w.Header().Set("Retry-After", "1") // nothing has changed
 	}
@@ -278,6 +282,12 @@ func (t *term) serveCommand(w http.ResponseWriter, r *http.Request) (any, error)
 		plan, err = t.useVolume(r.Context(), c, command)
 	case api.Scale, api.Rollback:
 		plan, err = t.planAfterSurveys(r.Context(), command.Team, func(one *tenant) (api.Plan, error) { return one.command(t.ctx, c, command) })
+	case api.Down:
+		if t.cfg.suspends(command.Team) {
+			plan, err = t.discard(r.Context(), c, command)
+		} else {
+			err = t.with(r.Context(), command.Team, perform)
+		}
 	case api.Rebalance:
 		err = t.withAgents(r.Context(), command.Team, perform)
 	default:

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	"mezzo/client/scheduler"
 	"mezzo/internal/liveness"
+	"mezzo/internal/supervise"
 )
 
 // maxCalls limits the calls that one tenant has in flight. The master answers a call only when all its earlier changes
@@ -21,6 +23,7 @@ const cautionTime = time.Hour
 
 // calls makes calls to the master side by side. Only one goroutine may use it, and must call close at the end.
 type calls struct {
+	ctx context.Context // of the component
 	// A call goes to an idle worker if there is one, because growing a new stack costs as much as a small call.
 	work    chan func() error
 	spare   int                   // how many more workers it may start
@@ -29,7 +32,9 @@ type calls struct {
 	limited atomic.Bool           // a call has failed as under a rate limit
 }
 
-func newCalls(limit int) *calls { return &calls{work: make(chan func() error), spare: limit} }
+func newCalls(ctx context.Context, limit int) *calls {
+	return &calls{ctx: ctx, work: make(chan func() error), spare: limit}
+}
 
 // start waits for a free worker and begins a call, unless an earlier one has failed.
 func (c *calls) start(call func() error) {
@@ -41,11 +46,11 @@ func (c *calls) start(call func() error) {
 	}
 	if c.spare > 0 {
 		c.spare--
-		go func() {
+		supervise.Go(c.ctx, func() {
 			for call := range c.work {
 				c.make(call)
 			}
-		}()
+		})
 	}
 	c.work <- call
 }
@@ -56,7 +61,7 @@ func (c *calls) make(call func() error) {
 		return
 	}
 	began := time.Now()
-	err := call()
+	err := supervise.Catch(c.ctx, call)
 	if err == nil {
 		return
 	}

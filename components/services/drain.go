@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"time"
@@ -23,6 +22,7 @@ import (
 	"mezzo/api/views"
 	"mezzo/components/services/core"
 	"mezzo/components/services/core/dryrun"
+	"mezzo/internal/supervise"
 )
 
 // maxDryRun limits the time for which one team can keep an operator waiting for a plan.
@@ -254,27 +254,24 @@ func (t *term) dryRun(
 	own.Taken, own.Abort = maps.Clone(d.Taken), ctx.Err
 	var plan api.DrainPlan
 	var err error
-	go func() {
+	supervise.Go(ctx, func() {
 		start := time.Now()
+		defer close(ended)
 		defer func() {
-			if p := recover(); p != nil {
-				of.log.Error("internal error", "err", p, "stack", string(debug.Stack()))
-				err = fmt.Errorf("internal error: %v", p)
-			}
 			t.budget.spendOnRequest(readsOf(ctx, of.team), start)
 			t.budget.chargeReader(ctx, start)
-			close(ended)
 		}()
+		defer supervise.Recover(ctx, &err, "team", of.team)
 		plan, err = play(own)
-	}()
+	})
 	select {
 	case <-ended:
 	case <-ctx.Done():
 		of.overdue.Add(1)
-		go func() {
+		supervise.Go(ctx, func() {
 			<-ended
 			of.overdue.Add(-1)
-		}()
+		})
 		return api.DrainPlan{}, false
 	}
 	if err != nil {

@@ -34,7 +34,7 @@ func (t *tenant) perform(ctx context.Context, e *effect.Effects) {
 	if time.Since(f.limited) < cautionTime {
 		limit = 1
 	}
-	calls := newCalls(limit)
+	calls := newCalls(ctx, limit)
 	defer calls.close()
 	if err := t.callMaster(ctx, calls, e, unacked); err != nil && ctx.Err() == nil {
 		if calls.limited.Load() {

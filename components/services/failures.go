@@ -91,7 +91,7 @@ func (t *tenant) fetchOutput(ctx context.Context, f *framework) {
 // askHistory asks an agent for records in the background, as the team. It then calls answered on the tenant's goroutine, unless the
 // framework has ended. The argument is nil if the agent has not answered.
 func (t *tenant) askHistory(ctx context.Context, f *framework, agent string, q *history.Query, answered func(*master.Response_GetHistory)) {
-	t.term.running.Go(func() {
+	t.term.running.Go(ctx, func() {
 		call := &master.Call_GetHistory{Query: q, AgentIds: []*v1.AgentID{agentID(agent)}}
 		resp, _ := t.term.call(ctx, t.self(), &master.Call{Type: master.Call_GET_HISTORY.Enum(), GetHistory: call}) // nil after an error
 		h := resp.GetGetHistory()

@@ -21,6 +21,7 @@ import (
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
+	"mezzo/internal/supervise"
 )
 
 // frameworkRemoved is the text with which a master refuses a framework after its teardown.
@@ -62,14 +63,14 @@ func (t *tenant) startFramework(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	f := &framework{client: client, inbox: make(chan func(), maxBatch), stop: stop, done: make(chan struct{})}
 	t.framework = f
-	go func() {
+	supervise.Go(ctx, func() {
 		defer close(f.done)
 		retry := liveness.NewRetry(backoff.Cluster)
 		for {
 			subscription, renew := context.WithCancel(ctx)
 			f.renew.Store(&renew)
 			began := time.Now()
-			err := client.Run(subscription, t.handler(f))
+			err := supervise.Catch(ctx, func() error { return client.Run(subscription, t.handler(f)) })
 			renew()
 			if time.Since(began) > backoff.Cluster.Max {
 				retry.Reset()
@@ -78,7 +79,7 @@ func (t *tenant) startFramework(ctx context.Context) error {
 				return
 			}
 		}
-	}()
+	})
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/internal/supervise"
 )
 
 // Nothing interrupts a team's step, and a team can make its steps, and the reads of its state, take long. So a read about
@@ -59,7 +60,7 @@ func gather[T any](
 			continue
 		}
 		pending++
-		go func() {
+		supervise.Go(t.ctx, func() {
 			a := answer{part: part[T]{tenant: one}}
 			a.err = one.ask(asking, account, func(*tenant) error {
 				defer t.budget.chargeReader(ctx, time.Now())
@@ -67,7 +68,7 @@ func gather[T any](
 				return nil
 			})
 			arrived <- a
-		}()
+		})
 	}
 	answers := map[*tenant]answer{}
 	timeout := time.After(gatherPatience)

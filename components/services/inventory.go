@@ -26,6 +26,7 @@ import (
 	"mezzo/components/services/core/volume"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/httpcall"
+	"mezzo/internal/supervise"
 )
 
 const (
@@ -128,7 +129,7 @@ func (s *inventories) update(list *master.Response_GetAgents, asked time.Time) {
 func (s *inventories) begin(a *agentInventory) {
 	if a.done == nil && !time.Now().Before(a.retryAt) {
 		a.done, a.began = make(chan struct{}), time.Now()
-		go s.renew(a)
+		supervise.Go(s.ctx, func() { s.renew(a) })
 	}
 }
 
@@ -166,19 +167,19 @@ func (s *inventories) renew(a *agentInventory) {
 	<-slots
 	err = cmp.Or(err, checkInventory(all, place))
 
-	s.mu.Lock()
-	switch {
-	case err != nil:
-		a.failures++
-		a.retryAt = time.Now().Add(min(time.Duration(a.failures)*time.Second, maxRefetchPause))
-	case s.agents[place.Agent] == a && a.place == place:
-		a.failures = 0
-		s.store(a, all)
-		a.read = a.began
-	}
-	close(a.done)
-	a.done = nil
-	s.mu.Unlock()
+	supervise.Locked(&s.mu, func() {
+		switch {
+		case err != nil:
+			a.failures++
+			a.retryAt = time.Now().Add(min(time.Duration(a.failures)*time.Second, maxRefetchPause))
+		case s.agents[place.Agent] == a && a.place == place:
+			a.failures = 0
+			s.store(a, all)
+			a.read = a.began
+		}
+		close(a.done)
+		a.done = nil
+	})
 	s.fetched(place, err)
 }
 
@@ -200,18 +201,18 @@ func checkInventory(all volumes.Inventory, from volumes.Place) error {
 
 // await returns when the running fetches have ended, or have had inventoryPatience. It waits for no agent whose last fetch has failed.
 func (s *inventories) await(ctx context.Context) {
-	deadlines := map[chan struct{}]time.Time{}
+	fetches := map[chan struct{}]time.Time{} // when each began
 	s.mu.Lock()
 	for _, a := range s.agents {
 		if a.done != nil && a.failures == 0 {
-			deadlines[a.done] = a.began.Add(inventoryPatience)
+			fetches[a.done] = a.began
 		}
 	}
 	s.mu.Unlock()
-	for done, deadline := range deadlines {
+	for done, began := range fetches {
 		select {
 		case <-done:
-		case <-time.After(time.Until(deadline)):
+		case <-time.After(time.Until(began.Add(inventoryPatience))):
 		case <-ctx.Done():
 		}
 	}

@@ -77,7 +77,7 @@ func (o *observer) start() {
 	ctx, cancel := context.WithCancel(o.term.ctx)
 	o.cancel = cancel
 	o.latest.Store(nil)
-	o.term.running.Go(func() { o.run(ctx) })
+	o.term.running.Go(ctx, func() { o.run(ctx) })
 }
 
 func (o *observer) stop() {

@@ -21,6 +21,7 @@ import (
 	"mezzo/api/teams"
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/event"
+	"mezzo/internal/supervise"
 )
 
 func (t *term) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -318,9 +319,11 @@ func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, er
 		return nil, err
 	}
 	defer func() {
-		go owner.do(t.ctx, func(one *tenant) error { //nolint:errcheck // a tenant that fails forgets its watchers
-			one.setWatchers(id, slices.DeleteFunc(one.watchers[id], func(other *watcher) bool { return other == watch }))
-			return nil
+		supervise.Go(t.ctx, func() {
+			_ = owner.do(t.ctx, func(one *tenant) error { // a tenant that fails forgets its watchers
+				one.setWatchers(id, slices.DeleteFunc(one.watchers[id], func(other *watcher) bool { return other == watch }))
+				return nil
+			})
 		})
 	}()
 	intake.EndTurn(r.Context())

@@ -11,6 +11,7 @@ import (
 	"mezzo/api/features"
 	"mezzo/components/services/core/effect"
 	corestate "mezzo/components/services/core/state"
+	"mezzo/internal/supervise"
 	"mezzo/replog/state"
 )
 
@@ -138,7 +139,7 @@ func (r *records) commit(ctx context.Context, changes []effect.Record) error {
 	if len(txn.Put)+len(txn.Delete) == 0 {
 		return nil
 	}
-	newest, ok, err := r.store.Commit(ctx, txn)
+	newest, ok, err := supervise.Commit(ctx, r.store.Commit, txn)
 	switch {
 	case errors.Is(err, errs.Exhausted):
 		return fmt.Errorf("%w; change fewer services at once: %w", errNotSaved, err)

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"mezzo/access"
 	"mezzo/api/backup"
 	"mezzo/api/errs"
@@ -23,6 +21,7 @@ import (
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/pause"
 	"mezzo/internal/sorted"
+	"mezzo/internal/supervise"
 )
 
 // During the pause after a restore, the tenants adopt the tasks and volumes that the backup lacks. core/adopt.go has the
@@ -197,17 +196,16 @@ func (t *term) findVolumes(
 ) (asked map[string]bool, found map[string]map[string][]volumes.Place, silent []string) {
 	asked, found = map[string]bool{}, map[string]map[string][]volumes.Place{}
 	var mu sync.Mutex
-	var group errgroup.Group
-	group.SetLimit(maxAsked)
+	group := supervise.Limited(maxAsked)
 	for _, a := range agents {
-		group.Go(func() error {
+		group.Go(ctx, func() {
 			resp, err := t.callAgent(ctx, c, a, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
 			at := placeOf(a)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				silent = append(silent, fmt.Sprintf("agent %s has not listed its volumes: %s", at.Host, errs.Text(err)))
-				return nil
+				return
 			}
 			asked[at.Agent] = true
 			for _, v := range resp.GetGetVolumes().GetVolumes() {
@@ -221,10 +219,12 @@ func (t *term) findVolumes(
 					found[team][v.GetName()] = append(found[team][v.GetName()], at)
 				}
 			}
-			return nil
 		})
 	}
-	_ = group.Wait() // no function fails
+	group.Wait()
+	if err := group.Err(); err != nil {
+		silent = append(silent, "the list of volumes is incomplete: "+errs.Text(err))
+	}
 	slices.Sort(silent)
 	return asked, found, silent
 }

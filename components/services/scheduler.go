@@ -17,6 +17,7 @@ import (
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services/spec"
+	"mezzo/api/teams"
 	"mezzo/api/uploads"
 	corestate "mezzo/components/services/core/state"
 	"mezzo/components/services/taskinfo"
@@ -32,6 +33,8 @@ type Config struct {
 	// Lease is how long a writer that may fail over runs without contact between its agent and the leader.
 	Lease time.Duration
 	Roles []string // the master's --roles; empty: all
+	// Suspended lists the teams whose schedulers don't run. See suspend.go.
+	Suspended []string
 }
 
 // Default returns the default settings.
@@ -43,6 +46,11 @@ func Default() Config {
 func (c Config) Validate() error {
 	if c.Lease < labels.MinLease || c.Lease > labels.MaxLease {
 		return fmt.Errorf("--writer_lease must be from 10s to 1h, not %v: %w", c.Lease, errs.Invalid)
+	}
+	for _, team := range c.Suspended {
+		if err := teams.CheckName(team); err != nil {
+			return fmt.Errorf("--suspend_teams: %w", err)
+		}
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func TestTermEndsDespiteBusyTenant(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		m := &countingMaster{}
 		busy.term.ctx, busy.term.master = ctx, m
-		busy.term.running.Go(func() { <-time.After(time.Hour) })
+		busy.term.running.Go(busy.term.ctx, func() { <-time.After(time.Hour) })
 		end()
 		began := time.Now()
 		busy.term.wait()

@@ -9,6 +9,7 @@ import (
 	"mezzo/api/mesos/v1/agent"
 	api "mezzo/api/services"
 	"mezzo/api/teams"
+	"mezzo/internal/supervise"
 )
 
 // An agent walks all files of its volumes to report their sizes. So the leader asks only while somebody lists volumes, and
@@ -96,15 +97,15 @@ func (s *volumeSizes) record(id string, began, now time.Time, answer *agent.Resp
 
 // addSizes sets the known sizes of volumes, and renews old ones in the background. It closes the returned channel after that.
 func (t *term) addSizes(volumes []api.Volume) <-chan struct{} {
-	var asked sync.WaitGroup
+	var asked supervise.Group
 	for _, id := range t.sizes.fill(time.Now(), volumes) {
-		asked.Go(func() { t.measureVolumes(t.ctx, id) })
+		asked.Go(t.ctx, func() { t.measureVolumes(t.ctx, id) })
 	}
 	done := make(chan struct{})
-	go func() {
+	supervise.Go(t.ctx, func() {
 		asked.Wait()
 		close(done)
-	}()
+	})
 	return done
 }
 

@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"mezzo/access"
 	"mezzo/api/errs"
 	"mezzo/api/intake"
@@ -22,6 +20,7 @@ import (
 	"mezzo/components/services/operations"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/pause"
+	"mezzo/internal/supervise"
 )
 
 // A survey asks the stores which volumes of a team they have, because the catalogue may lack some: in a new cluster, or after a
@@ -83,20 +82,18 @@ func (t *term) survey(ctx context.Context, team string, stores []surveyedStore, 
 	intake.EndTurn(ctx)
 	listing, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("it has not answered for %v", patience))
 	defer cancel()
-	var g errgroup.Group
-	g.SetLimit(storesAtOnce)
+	g := supervise.Limited(storesAtOnce)
 	for i, s := range stores {
-		g.Go(func() error {
+		g.Go(ctx, func() {
 			found[i], failures[i] = t.deps.Repositories.Stored(listing, team, s.Store, s.addr)
 			if failures[i] != nil && listing.Err() != nil {
 				failures[i] = context.Cause(listing)
 			}
 			found[i] = slices.DeleteFunc(found[i], func(name string) bool { return taskinfo.CheckVolumeName(name) != nil })
-			return nil
 		})
 	}
-	_ = g.Wait() // failures has the errors
-	if err := intake.TakeTurn(ctx); err != nil {
+	g.Wait()
+	if err := cmp.Or(intake.TakeTurn(ctx), g.Err()); err != nil {
 		return nil, nil, err
 	}
 	if names = slices.Concat(found...); len(names) > 0 {

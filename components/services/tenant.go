@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"log/slog"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -32,6 +31,7 @@ import (
 	"mezzo/components/services/powers"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/supervise"
 )
 
 // maxBatch is the most events of the framework that share one commit.
@@ -52,6 +52,8 @@ type tenant struct {
 	listing atomic.Bool                       // askWaiting runs
 	overdue atomic.Int32                      // the dry runs that still run although their requests have given up
 	deaf    atomic.Pointer[time.Time]         // when the loop stopped listening for task updates; nil while it listens
+
+	suspension atomic.Pointer[error] // the answer to all requests, if the team is suspended
 
 	memory // belongs to the loop's goroutine
 }
@@ -137,6 +139,10 @@ var reloadBackoff = backoff.Policy{Min: backoff.Cluster.Min, Max: 30 * time.Seco
 
 // run serves the tenant until it has nothing left, or the term ends. first may be nil.
 func (t *tenant) run(first *request) {
+	if t.term.cfg.suspends(t.team) {
+		t.refuseSuspended(first)
+		return
+	}
 	ctx, retry := t.term.ctx, liveness.NewRetry(reloadBackoff)
 	for {
 		began := time.Now()
@@ -171,19 +177,17 @@ func (t *tenant) refuseFor(ctx context.Context, d time.Duration, err error) {
 // takes gets a result, including r, the first one, unless that is nil.
 func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 	defer func() {
-		// One tenant's input must not end the master, and then each master that takes over.
-		if p := recover(); p != nil {
-			t.log.Error("internal error", "err", p, "stack", string(debug.Stack()))
-			err = fmt.Errorf("internal error: %v", p)
-		}
 		if r != nil {
 			r.done <- err
 		}
 		t.stopFramework()
-		t.operations.Close()
+		if t.operations != nil {
+			t.operations.Close()
+		}
 		t.dropWatchers()
 		t.chargeMemory(0)
 	}()
+	defer supervise.Recover(ctx, &err, "team", t.team)    // One team's input must not restart the schedulers of the others.
 	if r != nil && t.term.observer.latest.Load() == nil { // Nothing has kept the inventories current.
 		t.term.refreshInventories(ctx)
 	}

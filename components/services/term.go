@@ -12,6 +12,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/teams"
+	"mezzo/internal/supervise"
 	"mezzo/replog/state"
 )
 
@@ -34,7 +35,9 @@ type term struct {
 
 	mu      sync.Mutex         // protects tenants, and additions to running
 	tenants map[string]*tenant // by team
-	running sync.WaitGroup     // all goroutines of the term
+	running supervise.Group    // all goroutines of the term
+
+	discarding sync.Mutex // held while a project of a suspended team is removed
 }
 
 // startTerm starts the tenants that the log has.
@@ -48,7 +51,7 @@ func startTerm(ctx context.Context, s *Scheduler, store state.Store) *term {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.paused() {
-		t.running.Go(t.keepAdopting)
+		t.running.Go(ctx, t.keepAdopting)
 	}
 	for _, v := range s.deps.Ensemble.State().All(s.deps.Prefix + headerPrefix) {
 		h, err := decodeHeader(v.Value())
@@ -69,7 +72,8 @@ func (t *term) start(team string, first *request) {
 	if len(t.tenants) == 1 {
 		t.observer.start()
 	}
-	t.running.Go(func() {
+	t.running.Go(t.ctx, func() {
+		defer close(added.gone)
 		added.run(first)
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -77,7 +81,6 @@ func (t *term) start(team string, first *request) {
 		if len(t.tenants) == 0 {
 			t.observer.stop()
 		}
-		close(added.gone)
 	})
 }
 
@@ -91,10 +94,10 @@ func (t *term) wait() {
 	t.tenants = nil
 	t.mu.Unlock()
 	ended := make(chan struct{})
-	go func() {
+	supervise.Go(t.ctx, func() {
 		t.running.Wait()
 		close(ended)
-	}()
+	})
 	select {
 	case <-ended:
 	case <-time.After(endPatience):

@@ -6,6 +6,7 @@ import (
 
 	api "mezzo/api/services"
 	"mezzo/internal/pause"
+	"mezzo/internal/supervise"
 )
 
 // Waiting returns the one-off jobs and the replicas of all teams that have no agent yet, and the tasks on agents that are away.
@@ -22,7 +23,7 @@ func (s *Scheduler) Waiting(ctx context.Context) (all []api.WaitingTask) {
 		if one.mayWait.Load() && one.listing.CompareAndSwap(false, true) {
 			answered := make(chan struct{})
 			asked = append(asked, answered)
-			go one.askWaiting(current.ctx, answered)
+			supervise.Go(current.ctx, func() { one.askWaiting(current.ctx, answered) })
 		}
 	}
 	for _, answered := range asked {

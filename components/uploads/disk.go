@@ -16,6 +16,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/readable"
 	"mezzo/internal/diskspace"
+	"mezzo/internal/supervise"
 )
 
 // disk holds the blobs of one master: complete ones in DIR/sha256, and partial ones in DIR/partial.
@@ -132,13 +133,13 @@ func (k *disk) sweep(candidates []digest.Digest, unused func([]digest.Digest) ([
 	k.mu.Unlock()
 	confirmed, err := unused(candidates)
 	for _, d := range confirmed {
-		k.mu.Lock()
-		if k.doomed[d] {
-			delete(k.doomed, d)
-			delete(k.checked, d)
-			err = errors.Join(err, os.Remove(k.path(d)))
-		}
-		k.mu.Unlock()
+		supervise.Locked(&k.mu, func() {
+			if k.doomed[d] {
+				delete(k.doomed, d)
+				delete(k.checked, d)
+				err = errors.Join(err, os.Remove(k.path(d)))
+			}
+		})
 	}
 	return err
 }
@@ -232,12 +233,12 @@ func (p *partial) commit(d digest.Digest) error {
 		return diskError(err)
 	}
 	k := p.disk
-	k.mu.Lock()
-	if err = os.Rename(p.file.Name(), k.path(d)); err == nil {
-		k.checked[d] = verdict{time.Now(), info}
-		delete(k.doomed, d)
-	}
-	k.mu.Unlock()
+	supervise.Locked(&k.mu, func() {
+		if err = os.Rename(p.file.Name(), k.path(d)); err == nil {
+			k.checked[d] = verdict{time.Now(), info}
+			delete(k.doomed, d)
+		}
+	})
 	if err != nil {
 		return diskError(err)
 	}

@@ -1,10 +1,10 @@
 package uploads
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/opencontainers/go-digest"
@@ -15,6 +15,7 @@ import (
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
+	"mezzo/internal/supervise"
 )
 
 const (
@@ -32,10 +33,20 @@ const (
 // Maintain keeps this master's files in line with the catalog until ctx ends: it fetches the blobs that it lacks,
 // deletes those that no principal has, and finds damaged ones. When it returns, the Store is closed.
 func (s *Store) Maintain(ctx context.Context) {
-	var watching sync.WaitGroup
-	defer watching.Wait()
 	defer s.stop()
-	watching.Go(func() {
+	supervisor := cmp.Or(s.deps.Supervisor, supervise.New(s.log))
+	_ = supervisor.Run(ctx, "uploads", func(ctx context.Context) error { // always nil
+		s.maintain(ctx)
+		return nil
+	})
+}
+
+func (s *Store) maintain(ctx context.Context) {
+	var watching supervise.Group
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watching.Go(ctx, func() {
 		for version := uint64(0); ; s.nudgeMaintain() {
 			v, err := s.deps.Variables.Next(ctx, changedVariable, version)
 			if err != nil {

@@ -12,7 +12,6 @@ import (
 	"net/textproto"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/opencontainers/go-digest"
 
@@ -21,6 +20,7 @@ import (
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/transfer"
+	"mezzo/internal/supervise"
 )
 
 // The paths at which masters serve each other.
@@ -84,9 +84,11 @@ func (s *Store) replicate(ctx context.Context, d digest.Digest, size int64) erro
 	others := s.others()
 	results := make(chan error, len(others))
 	for _, addr := range others {
-		go func() {
-			results <- s.call(ctx, http.MethodPost, addr, copyPath+d.String()+"?size="+strconv.FormatInt(size, 10), nil, nil)
-		}()
+		supervise.Go(ctx, func() {
+			results <- supervise.Catch(ctx, func() error {
+				return s.call(ctx, http.MethodPost, addr, copyPath+d.String()+"?size="+strconv.FormatInt(size, 10), nil, nil)
+			})
+		})
 	}
 	masters, copies := len(others)+1, 1
 	var failures []string
@@ -202,10 +204,11 @@ func (s *Store) masters(ctx context.Context) []uploads.Master {
 	all := make([]uploads.Master, len(addrs))
 	all[0] = *s.status.Load()
 	all[0].Addr = addrs[0]
-	var asking sync.WaitGroup
+	var asking supervise.Group
 	for i := 1; i < len(addrs); i++ {
-		asking.Go(func() {
-			if err := s.call(ctx, http.MethodGet, addrs[i], statusPath, nil, into(&all[i])); err != nil {
+		asking.Go(ctx, func() {
+			ask := func() error { return s.call(ctx, http.MethodGet, addrs[i], statusPath, nil, into(&all[i])) }
+			if err := supervise.Catch(ctx, ask); err != nil {
 				all[i].Problem = strings.TrimPrefix(errs.Text(err), "master "+addrs[i]+": ")
 			}
 			all[i].Addr = addrs[i]

@@ -19,6 +19,7 @@ import (
 	"mezzo/api/uploads"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
+	"mezzo/internal/supervise"
 )
 
 // The kinds of resources in the OCI distribution protocol.
@@ -152,7 +153,8 @@ func patiently(w http.ResponseWriter, r *http.Request, work func(context.Context
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Time{}) // its expiry would cancel the request
 	done := make(chan error, 1)
-	go func() { done <- work(r.Context()) }()
+	ctx := r.Context()
+	supervise.Go(ctx, func() { done <- supervise.Catch(ctx, func() error { return work(ctx) }) })
 	ticker := time.NewTicker(processingInterval)
 	defer ticker.Stop()
 	for {

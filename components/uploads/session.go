@@ -13,6 +13,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
 	"mezzo/components/uploads/catalog"
+	"mezzo/internal/supervise"
 )
 
 // session is the upload of one blob, which may take several requests. It ends with its term.
@@ -87,15 +88,15 @@ func (s *session) pause() {
 // end removes a session that is in use.
 func (s *session) end() {
 	all := &s.term.sessions
-	all.mu.Lock()
-	if all.byOwner[s.owner][s.id] != nil {
-		all.open.Add(s.owner, -1)
-	}
-	delete(all.byOwner[s.owner], s.id)
-	if len(all.byOwner[s.owner]) == 0 {
-		delete(all.byOwner, s.owner)
-	}
-	all.mu.Unlock()
+	supervise.Locked(&all.mu, func() {
+		if all.byOwner[s.owner][s.id] != nil {
+			all.open.Add(s.owner, -1)
+		}
+		delete(all.byOwner[s.owner], s.id)
+		if len(all.byOwner[s.owner]) == 0 {
+			delete(all.byOwner, s.owner)
+		}
+	})
 	s.partial.discard()
 	s.term.mu.Lock()
 	defer s.term.mu.Unlock()
@@ -105,16 +106,16 @@ func (s *session) end() {
 // expireSessions ends the sessions that have been paused for the given time.
 func (t *term) expireSessions(idle time.Duration) {
 	var expired []*session
-	t.sessions.mu.Lock()
-	for _, byID := range t.sessions.byOwner {
-		for _, s := range byID {
-			if !s.idle.IsZero() && time.Since(s.idle) >= idle {
-				s.idle = time.Time{}
-				expired = append(expired, s)
+	supervise.Locked(&t.sessions.mu, func() {
+		for _, byID := range t.sessions.byOwner {
+			for _, s := range byID {
+				if !s.idle.IsZero() && time.Since(s.idle) >= idle {
+					s.idle = time.Time{}
+					expired = append(expired, s)
+				}
 			}
 		}
-	}
-	t.sessions.mu.Unlock()
+	})
 	for _, s := range expired {
 		s.end()
 	}

@@ -18,6 +18,7 @@ import (
 	"mezzo/api/uploads"
 	"mezzo/internal/lanes"
 	"mezzo/internal/liveness"
+	"mezzo/internal/supervise"
 	"mezzo/replog/state"
 )
 
@@ -56,6 +57,9 @@ type Writer interface {
 
 // Deps are the dependencies of a Store.
 type Deps struct {
+	// Supervisor restarts Maintain after a panic, and counts that. It may be nil.
+	Supervisor *supervise.Supervisor
+
 	Log       *slog.Logger
 	Variables Variables
 	// Masters returns the addresses of the log's voters, this master's first.

@@ -15,6 +15,7 @@ import (
 	"mezzo/api/uploads"
 	"mezzo/components/uploads/catalog"
 	"mezzo/internal/pause"
+	"mezzo/internal/supervise"
 	"mezzo/replog/state"
 )
 
@@ -219,9 +220,8 @@ func (t *term) uses(ctx context.Context) ([]uploads.Use, error) {
 
 // collect removes the uploads that nothing has referred to for Config.GCDelay.
 func (t *term) collect(ctx context.Context) error {
-	t.mu.Lock()
-	isEmpty := t.catalog.Empty()
-	t.mu.Unlock()
+	var isEmpty bool
+	supervise.Locked(&t.mu, func() { isEmpty = t.catalog.Empty() })
 	if isEmpty {
 		return nil
 	}

@@ -20,6 +20,7 @@ import (
 	"mezzo/api/uploads"
 	"mezzo/components/uploads/catalog"
 	"mezzo/internal/httpserve"
+	"mezzo/internal/supervise"
 )
 
 // ServeUser serves the OCI distribution protocol at uploads.UserPath, to callers that the guard has let in. Only
@@ -120,9 +121,10 @@ func (c *userCall) list(caller access.Caller) error {
 	}
 	defer leave()
 	policy := c.store.deps.Guard().Policy()
-	c.term.mu.Lock()
-	describe := c.term.catalog.Lister(func(owner string) bool { return policy.Allows(caller, access.Uploads(access.ViewUploads, owner)) })
-	c.term.mu.Unlock()
+	var describe func() uploads.List
+	supervise.Locked(&c.term.mu, func() {
+		describe = c.term.catalog.Lister(func(owner string) bool { return policy.Allows(caller, access.Uploads(access.ViewUploads, owner)) })
+	})
 	list := describe()
 	for i := range list.Uploads {
 		list.Uploads[i].Team = teams.Of(list.Uploads[i].Owner)

@@ -16,6 +16,7 @@ import (
 	"mezzo/api/refusal"
 	"mezzo/components/views/catalog"
 	"mezzo/internal/httpserve"
+	"mezzo/internal/supervise"
 )
 
 // answer is an encoded answer or error. It is immutable.
@@ -91,12 +92,13 @@ func (t *term) answer(ctx context.Context, caller access.Caller, r *request) *an
 		return c.compute().tagged(r.text)
 	}
 	key := c.personal(r.text)
-	t.mu.Lock()
-	version := t.version
-	if e := r.endpoint; e != nil && e.shared != nil && !r.archive && e.shared(t.catalog, c.visibility) {
-		key = memoKey{request: r.text}
-	}
-	t.mu.Unlock()
+	var version uint64
+	supervise.Locked(&t.mu, func() {
+		version = t.version
+		if e := r.endpoint; e != nil && e.shared != nil && !r.archive && e.shared(t.catalog, c.visibility) {
+			key = memoKey{request: r.text}
+		}
+	})
 	a, err := t.answers.get(ctx, key, version, func() result[*answer] {
 		a := c.compute().tagged(r.text)
 		out := result[*answer]{value: a, bytes: len(a.body)}

@@ -14,6 +14,7 @@ import (
 	"mezzo/api/services"
 	api "mezzo/api/views"
 	"mezzo/components/views/catalog"
+	"mezzo/internal/supervise"
 )
 
 // external has what snapshots lack. It is read from the master's API for all callers together, and only on demand.
@@ -61,12 +62,14 @@ func (s *source[V]) get(c *call, patience time.Duration, fetch func(*term) (V, i
 
 // refresh fetches a new value if the old one has expired.
 func (s *source[V]) refresh(c *call, patience time.Duration, fetch func(*term) (V, int)) {
-	s.mu.Lock()
-	if s.fetching == nil && time.Now().After(s.expires) {
-		s.start(c.term, fetch)
-	}
-	fetching, until := s.fetching, s.fetched.Add(patience)
-	s.mu.Unlock()
+	var fetching chan struct{}
+	var until time.Time
+	supervise.Locked(&s.mu, func() {
+		if s.fetching == nil && time.Now().After(s.expires) {
+			s.start(c.term, fetch)
+		}
+		fetching, until = s.fetching, s.fetched.Add(patience)
+	})
 	if fetching != nil {
 		select {
 		case <-fetching:
@@ -79,19 +82,21 @@ func (s *source[V]) refresh(c *call, patience time.Duration, fetch func(*term) (
 // catchUp waits patiently for a fetch that began after c's request arrived. Requests that wait share it.
 func (s *source[V]) catchUp(c *call, fetch func(*term) (V, int)) {
 	for until := time.Now().Add(patiently); time.Now().Before(until) && c.ctx.Err() == nil; {
-		s.mu.Lock()
-		if s.fetching == nil && !s.fetched.Before(c.arrived) {
-			s.mu.Unlock()
+		var fetching chan struct{}
+		isCurrent, wake := false, until
+		supervise.Locked(&s.mu, func() {
+			isCurrent = s.fetching == nil && !s.fetched.Before(c.arrived)
+			if !isCurrent && s.fetching == nil && !time.Now().Before(s.cooldownEnd) {
+				s.start(c.term, fetch)
+			}
+			fetching = s.fetching
+			if fetching == nil {
+				wake = s.cooldownEnd
+			}
+		})
+		if isCurrent {
 			return
 		}
-		if s.fetching == nil && !time.Now().Before(s.cooldownEnd) {
-			s.start(c.term, fetch)
-		}
-		fetching, wake := s.fetching, until
-		if fetching == nil {
-			wake = s.cooldownEnd
-		}
-		s.mu.Unlock()
 		select {
 		case <-fetching:
 		case <-time.After(time.Until(wake)):
@@ -107,7 +112,7 @@ func (s *source[V]) start(t *term, fetch func(*term) (V, int)) {
 	}
 	done := make(chan struct{})
 	s.fetching, s.fetched = done, time.Now()
-	go func() {
+	supervise.Go(t.ctx, func() {
 		v, bytes := fetch(t)
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -115,7 +120,7 @@ func (s *source[V]) start(t *term, fetch func(*term) (V, int)) {
 		s.expires = time.Now().Add(minSourceReuse + time.Duration(bytes)*sourceReusePerByte)
 		s.cooldownEnd = time.Now().Add(minCooldown + time.Duration(bytes)*sourceCooldownPerByte)
 		close(done)
-	}()
+	})
 }
 
 func (c *call) readExternalState() catalog.ExternalState {
@@ -123,6 +128,7 @@ func (c *call) readExternalState() catalog.ExternalState {
 		Services: c.external.services.get(c, briefly, (*term).fetchServices),
 		Volumes:  c.external.volumes.get(c, briefly, (*term).fetchVolumes),
 		Masters:  c.external.masters.get(c, briefly, (*term).fetchMasters),
+		Failures: c.cfg.Failures(), Suspended: c.cfg.Suspended,
 	}
 }
 

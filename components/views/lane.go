@@ -5,6 +5,7 @@ import (
 
 	"mezzo/api/mesos/v1/master"
 	"mezzo/internal/lanes"
+	"mezzo/internal/supervise"
 )
 
 // How long a lane cools down, as a multiple of the time that its last call took.
@@ -40,7 +41,7 @@ func (l *lane) operate(c *call, request *master.Call) (resp *master.Response, er
 		}
 		start := time.Now()
 		defer func() {
-			time.AfterFunc(min(time.Duration(l.cooldown)*time.Since(start), maxCooldown), func() { <-l.busy })
+			supervise.AfterFunc(c.ctx, min(time.Duration(l.cooldown)*time.Since(start), maxCooldown), func() { <-l.busy })
 		}()
 		resp, err = c.operate(request)
 	}); turnErr != nil {

@@ -58,16 +58,10 @@ func (e *memoEntry[V]) isDone() bool {
 // Errors: that of the result, or of ctx.
 func (m *memo[V]) get(ctx context.Context, key memoKey, version uint64, compute func() result[V]) (v V, err error) {
 	for {
-		m.mu.Lock()
-		e := m.entries[key]
-		if e != nil && e.isDone() && time.Now().After(e.expires) && (e.version == 0 || e.version < version) {
-			m.bytes -= e.bytes
-			e = nil
+		e, isNew := m.entry(key, version)
+		if isNew {
+			return m.fill(ctx, key, e, compute)
 		}
-		if e == nil {
-			return m.fill(ctx, key, compute)
-		}
-		m.mu.Unlock()
 		select {
 		case <-e.done:
 			if !e.expires.IsZero() {
@@ -82,15 +76,27 @@ func (m *memo[V]) get(ctx context.Context, key memoKey, version uint64, compute 
 // entryBytes is about the memory that an entry takes besides its key and value.
 const entryBytes = 400
 
-// fill adds an entry, releases m.mu, and computes the entry. If ctx ends meanwhile, the result may be only that
-// error, so expires stays zero and other requests compute their own.
-func (m *memo[V]) fill(ctx context.Context, key memoKey, compute func() result[V]) (V, error) {
-	e := &memoEntry[V]{done: make(chan struct{})}
+// entry returns the entry for key. It adds one, which the caller must fill, if there is none that is valid or being computed.
+func (m *memo[V]) entry(key memoKey, version uint64) (e *memoEntry[V], isNew bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if e = m.entries[key]; e != nil {
+		if expired := e.isDone() && time.Now().After(e.expires) && (e.version == 0 || e.version < version); !expired {
+			return e, false
+		}
+		m.bytes -= e.bytes
+	}
+	e = &memoEntry[V]{done: make(chan struct{})}
 	if m.entries == nil {
 		m.entries = map[memoKey]*memoEntry[V]{}
 	}
 	m.entries[key] = e
-	m.mu.Unlock()
+	return e, true
+}
+
+// fill computes a new entry. If ctx ends meanwhile, the result may be only that
+// error, so expires stays zero and other requests compute their own.
+func (m *memo[V]) fill(ctx context.Context, key memoKey, e *memoEntry[V], compute func() result[V]) (V, error) {
 	defer func() { // also after a panic
 		m.mu.Lock()
 		defer m.mu.Unlock()

@@ -17,6 +17,7 @@ import (
 	"mezzo/api/services"
 	api "mezzo/api/views"
 	"mezzo/internal/httpserve"
+	"mezzo/internal/supervise"
 	"mezzo/master/core"
 )
 
@@ -28,6 +29,9 @@ type Config struct {
 	Roles   []string // the master's --roles
 	// Waiting returns the tasks that have no agent yet, which the master does not know. It may be nil.
 	Waiting func(context.Context) []services.WaitingTask
+	// Failures returns the failures of this master's components. It may be nil.
+	Failures  func() []supervise.Failure
+	Suspended []string // the master's --suspend_teams
 }
 
 // Master is what the API needs of its master.
@@ -51,6 +55,9 @@ type Server struct {
 func New(cfg Config, log *slog.Logger) *Server {
 	if cfg.Waiting == nil {
 		cfg.Waiting = func(context.Context) []services.WaitingTask { return nil }
+	}
+	if cfg.Failures == nil {
+		cfg.Failures = func() []supervise.Failure { return nil }
 	}
 	return &Server{cfg: cfg, log: log.With("component", "views")}
 }

@@ -77,9 +77,7 @@ func newTerm(ctx context.Context, s *Server) *term {
 // run updates the catalog and wakes the watches, until the term ends.
 func (t *term) run() {
 	for {
-		t.mu.Lock()
-		rows := time.Duration(t.catalog.Size())
-		t.mu.Unlock()
+		rows := t.rows()
 		interval := min(max(minIdleInterval, rows*idleIntervalPerRow), maxIdleInterval)
 		if t.watches.All() > 0 {
 			interval = max(minWatchedInterval, rows*agePerRow)
@@ -107,13 +105,18 @@ func (t *term) run() {
 	}
 }
 
+// rows returns the size of the catalog, as a factor for a duration.
+func (t *term) rows() time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return time.Duration(t.catalog.Size())
+}
+
 // refresh updates the catalog, unless it is recent.
 //
 // Errors: those of catchUp.
 func (t *term) refresh(ctx context.Context) error {
-	t.mu.Lock()
-	age := max(minAge, time.Duration(t.catalog.Size())*agePerRow)
-	t.mu.Unlock()
+	age := max(minAge, t.rows()*agePerRow)
 	return t.catchUp(ctx, time.Now().Add(-age))
 }
 

@@ -6,15 +6,14 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"runtime/debug"
 	"slices"
-	"sync"
 	"time"
 
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	api "mezzo/api/views"
+	"mezzo/internal/supervise"
 )
 
 // change is a new answer to a watched request.
@@ -53,20 +52,21 @@ func (t *term) serveWatch(w http.ResponseWriter, r *http.Request) error {
 	if err := t.refresh(r.Context()); err != nil {
 		return err
 	}
-	var followers sync.WaitGroup
+	var followers supervise.Group
 	defer followers.Wait()
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	defer context.AfterFunc(t.ctx, cancel)()
+	defer supervise.AfterDone(t.ctx, cancel)()
 	changes := make(chan change)
 	for _, text := range requests {
-		followers.Go(func() {
-			defer func() { // as net/http does for a handler, so that no request can stop the master
-				if p := recover(); p != nil {
-					t.log.Error("a watch has failed", "request", text, "panic", p, "stack", string(debug.Stack()))
+		followers.Go(ctx, func() {
+			var panicked error
+			defer func() {
+				if panicked != nil {
 					cancel()
 				}
 			}()
+			defer supervise.Recover(ctx, &panicked, "request", text)
 			t.follow(ctx, caller, text, have, changes)
 		})
 	}

@@ -25,6 +25,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/webhooks"
 	"mezzo/components/webhooks/core"
+	"mezzo/internal/supervise"
 	"mezzo/replog/state"
 )
 
@@ -106,9 +107,7 @@ func (s *Server) Run(ctx context.Context, _ *v1.MasterInfo) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, one := range t.teams {
-		one.mu.Lock()
-		one.chargeMemory(0)
-		one.mu.Unlock()
+		supervise.Locked(&one.mu, func() { one.chargeMemory(0) })
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/teams"
 	"mezzo/components/webhooks/core"
 	"mezzo/internal/pause"
+	"mezzo/internal/supervise"
 )
 
 // The pace of a team's rounds. A team whose alerts take long to read, or whose record is large, gets fewer.
@@ -101,13 +102,13 @@ func (t *team) watch() {
 		return
 	}
 	t.watching = true
-	go func() {
+	supervise.Go(t.term.ctx, func() {
 		for t.goesOn() {
 			if pause.For(t.term.ctx, t.round()) != nil {
 				return
 			}
 		}
-	}()
+	})
 }
 
 func (t *team) goesOn() bool {
@@ -145,7 +146,7 @@ func (t *team) round() time.Duration {
 	defer t.mu.Unlock()
 	if err == nil {
 		for _, s := range t.core.Due(time.Now(), informed) {
-			go t.deliver(s)
+			supervise.Go(t.term.ctx, func() { t.deliver(s) })
 		}
 	}
 	interval := max(minInterval, intervalPerRead*took, time.Duration(t.written)*intervalPerByte)

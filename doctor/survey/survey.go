@@ -304,7 +304,7 @@ func (s *survey) repository(ctx context.Context) {
 	}
 }
 
-// findAsides asks the leader for the records that it has set aside.
+// findAsides asks the leader for the records that it has set aside, and for the problems of its components.
 func (s *survey) findAsides(ctx context.Context) {
 	if s.Leader == "" {
 		return
@@ -315,7 +315,12 @@ func (s *survey) findAsides(ctx context.Context) {
 		err = json.Unmarshal(body, &a)
 	}
 	if err != nil {
-		s.skip("the stored records: %v", err)
+		s.skip("the stored records, and the leader's components: %v", err)
+	}
+	for _, p := range a.Problems {
+		if p.Kind == views.MasterProblem && p.Next != "" { // The problems of replicas have no next step, and doctor judges those itself.
+			s.facts.Components = append(s.facts.Components, p)
+		}
 	}
 	s.facts.SetAside = slices.DeleteFunc(a.Problems, func(p views.Problem) bool {
 		return cmp.Or(p.Reason, oldpeer.Problem(p.Title)) != reasons.SetAside

@@ -17,6 +17,18 @@ groups:
         annotations:
           summary: "Master {{ $labels.instance }} can't be scraped."
           description: "The cluster needs a majority of its masters. Run `mezzo replog status`."
+      - alert: MezzoComponentFails
+        expr: increase(mezzo_component_failures_total[15m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Component {{ $labels.component }} of master {{ $labels.instance }} has failed."
+          description: "It restarts by itself. Report the stack from the master's log, and see docs/operation/suspend.md."
+      - alert: MezzoTeamSuspended
+        expr: mezzo_suspended_teams > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Master {{ $labels.instance }} suspends the scheduler of a team."
+          description: "No task of that team is replaced. Remove --suspend_teams when the cause is gone."
       - alert: MezzoLeaderChangesOften
         expr: sum(changes(mezzo_master_elected[30m])) > 6
         labels: {severity: warning}

@@ -430,6 +430,27 @@ tests:
             exp_annotations:
               summary: "A machine has returned with newer data of volume data of team eng."
               description: "`mezzo volumes` names the copy. Save what you need of it, and then remove it."
+  - interval: 1m
+    input_series:
+      - {series: 'mezzo_component_failures_total{instance="m1",component="services"}', values: 0x4 1x60}
+      - {series: 'mezzo_suspended_teams{instance="m1"}', values: 0x4 1x60}
+    alert_rule_test:
+      - {alertname: MezzoComponentFails, eval_time: 3m, exp_alerts: []}
+      - {alertname: MezzoTeamSuspended, eval_time: 3m, exp_alerts: []}
+      - alertname: MezzoComponentFails
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {instance: "m1", component: "services", severity: "critical"}
+            exp_annotations:
+              summary: "Component services of master m1 has failed."
+              description: "It restarts by itself. Report the stack from the master's log, and see docs/operation/suspend.md."
+      - alertname: MezzoTeamSuspended
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {instance: "m1", severity: "warning"}
+            exp_annotations:
+              summary: "Master m1 suspends the scheduler of a team."
+              description: "No task of that team is replaced. Remove --suspend_teams when the cause is gone."
   # A cluster with a leader is fine, also after one failover.
   - interval: 1m
     input_series:

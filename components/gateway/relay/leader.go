@@ -10,6 +10,7 @@ import (
 
 	"mezzo/api/web"
 	"mezzo/internal/pause"
+	"mezzo/internal/supervise"
 )
 
 // Leader forwards a follower's requests to the leader. A page can't follow a redirect to another master, because
@@ -54,13 +55,13 @@ var errDeposed = errors.New("it no longer leads; try again in a second")
 func (l *Leader) Serve(w http.ResponseWriter, r *http.Request, addr string) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
-	go func() {
+	supervise.Go(ctx, func() {
 		for pause.For(ctx, leaderInterval) == nil {
 			if now := l.recent(); now != "" && now != addr { // a busy follower may know no leader for a moment
 				cancel(errDeposed)
 			}
 		}
-	}()
+	})
 	hop{
 		name: "the leader at " + addr, transport: l.transport, status: http.StatusServiceUnavailable,
 		rewrite: func(out *http.Request) {

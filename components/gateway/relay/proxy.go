@@ -12,6 +12,7 @@ import (
 
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
+	"mezzo/internal/supervise"
 )
 
 // maxHeaderBytes bounds the header of a response.
@@ -47,7 +48,9 @@ func (h hop) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
-	late := time.AfterFunc(liveness.CallTimeout, func() { cancel(fmt.Errorf("%w within %v", liveness.ErrSilent, liveness.CallTimeout)) })
+	late := supervise.AfterFunc(ctx, liveness.CallTimeout, func() {
+		cancel(fmt.Errorf("%w within %v", liveness.ErrSilent, liveness.CallTimeout))
+	})
 	defer late.Stop()
 	if h.patient {
 		late.Stop()

@@ -146,6 +146,9 @@ func (c *Core) Flush(now time.Time) effect.Effects {
 	} else {
 		c.schedule()
 	}
+	if c.Empty() { // The shell now removes the framework.
+		c.store.ReleaseAbandoned()
+	}
 	if c.store.Cluster.Known {
 		c.store.WakeAt(c.volumes.Snapshots.Flush())
 	}
@@ -179,9 +182,6 @@ func (c *Core) schedule() {
 	c.queue.RequestGangs()
 	c.store.AskForOffers(c.mover.WantsOffers())
 	c.queue.ExpireResults()
-	if c.Empty() {
-		c.store.ReleaseAbandoned()
-	}
 }
 
 // reconcileDirty reconciles the dirty services, and judges their releases. A failed release goes back before any further launch.

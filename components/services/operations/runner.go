@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
-	"sync"
 	"time"
 
 	"mezzo/api/errs"
@@ -22,6 +21,7 @@ import (
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
+	"mezzo/internal/supervise"
 )
 
 // Repositories knows where snapshots go, and has their keys.
@@ -53,7 +53,7 @@ type Runner struct {
 	cfg     Config
 	ctx     context.Context
 	stop    context.CancelFunc
-	running sync.WaitGroup
+	running supervise.Group
 	reports chan Report
 	current map[string]*step // by ID: the steps whose last report has not reached the core
 	ended   []*step          // the steps whose last report has reached the core since the last Perform
@@ -114,7 +114,7 @@ func (r *Runner) Perform(e *effect.Effects) {
 		ctx, release := context.WithCancel(r.ctx)
 		s := &step{Operation: w, release: release}
 		r.current[w.ID] = s
-		r.running.Go(func() { r.follow(ctx, s) })
+		r.running.Go(ctx, func() { r.follow(ctx, s) })
 	}
 	for _, id := range e.Cancel {
 		if s := r.current[id]; s != nil {

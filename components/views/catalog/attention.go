@@ -46,6 +46,7 @@ func (all findings) add(kind api.ProblemKind, weight float64, id string, describ
 func (c *Catalog) Attention(vis *Visibility, q *Query, o ExternalState) api.Attention {
 	all := findings{}
 	all.addMasters(masters(vis, o.Masters))
+	all.addComponents(c, vis, o)
 	all.addAgents(c, vis)
 	all.addQuarantined(c, vis)
 	groups := all.addTasks(c, vis, indexServices(o.Services))
@@ -80,6 +81,42 @@ func (all findings) addMasters(list []api.Master) {
 				p.Title = "Master " + m.Address + " is unreachable"
 			}
 			return p
+		})
+	}
+}
+
+// failureWindow is how long the failure of a component needs attention.
+const failureWindow = 24 * time.Hour
+
+// addComponents adds the suspended schedulers, and the leader's components that have failed. The cause of a failure may quote any
+// team's data, so only callers that see everything get these. `mezzo doctor` reports each api.MasterProblem that has a next step.
+func (all findings) addComponents(c *Catalog, vis *Visibility, o ExternalState) {
+	for _, team := range o.Suspended {
+		if !vis.seesServicesOf(team) {
+			continue
+		}
+		all.add(api.MasterProblem, 1, team, func() api.Problem {
+			return api.Problem{
+				Title: "The scheduler of team " + team + " is suspended", Detail: "Its tasks keep running, but none is replaced.",
+				Next: "an admin removes the team from --suspend_teams, and restarts the masters", Critical: true,
+				Target: api.Ref{Kind: api.KindRole, ID: team, Name: team},
+			}
+		})
+	}
+	leader := api.Ref{Kind: api.KindMaster}
+	if i := slices.IndexFunc(o.Masters, func(m api.Master) bool { return m.Leads }); i >= 0 {
+		leader = masterRef(o.Masters[i])
+	}
+	for _, f := range o.Failures {
+		if f.Count == 0 || c.now.Sub(f.Last) > failureWindow || !vis.SeesAll() {
+			continue
+		}
+		all.add(api.MasterProblem, secondsOf(f.Last), f.Component, func() api.Problem {
+			return api.Problem{
+				Title: fmt.Sprintf("The leader's component %s has failed (failures: %d)", f.Component, f.Count), Detail: f.Cause,
+				Next:     "report this bug with the stack from the leader's log; if one team causes it, see docs/operation/suspend.md",
+				Critical: c.now.Sub(f.Last) < loopWindow, Since: shown(f.Last), Target: leader,
+			}
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"mezzo/api/services"
 	"mezzo/api/teams"
 	api "mezzo/api/views"
+	"mezzo/internal/supervise"
 )
 
 // ExternalState has what the master's snapshots lack, for all tenants. The catalog filters it for each caller.
@@ -18,6 +19,9 @@ type ExternalState struct {
 	Services []Service    // nil if they are not known
 	Volumes  []api.Volume // those of projects
 	Masters  []api.Master
+
+	Failures  []supervise.Failure // of the leader's components
+	Suspended []string            // the teams whose schedulers an admin has suspended
 }
 
 // Service is a service or job.

@@ -23,6 +23,11 @@ func (h *Host) Start(args ...string) {
 	h.Daemon = h.startDaemon(h.Name, h.WorkDir(), h.args)
 }
 
+// StartWith is like Start without arguments, and adds flags for this start only.
+func (h *Host) StartWith(flags ...string) {
+	h.Daemon = h.startDaemon(h.Name, h.WorkDir(), slices.Concat(h.args, flags))
+}
+
 // StartMaster is like Start, for a master that runs beside the host's Daemon.
 func (h *Host) StartMaster(args ...string) {
 	if len(args) > 0 {

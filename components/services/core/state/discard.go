@@ -1,0 +1,132 @@
+package state
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/effect"
+	"mezzo/internal/sorted"
+)
+
+// Discard is the removal of a project from the records of a team whose scheduler is suspended. It is computed from the records alone,
+// without a Store, because loading or reconciling the project may be what exhausts the master. All volumes and snapshots stay.
+//
+// Save Marks, then kill Tasks, and then save Steps in order. The records can be loaded after each step. A scheduler that finds only
+// some of them done completes the removal, and so does a second Discard.
+type Discard struct {
+	Services []string          // the names of the project's services, sorted
+	Marks    [][]effect.Record // mark each service as removed, so that nothing starts its tasks again
+	Tasks    []string          // the IDs of the tasks that may still run
+	Steps    [][]effect.Record // each must be saved in one transaction
+}
+
+// StoredProjects returns the names of the projects in some records, sorted.
+func StoredProjects(records map[string][]byte) []string {
+	names := map[string]bool{}
+	for key := range records {
+		if path := strings.Split(key, "/"); path[0] == "service" && len(path) > 2 && path[1] != "" {
+			names[path[1]] = true
+		}
+	}
+	return sorted.Keys(names)
+}
+
+// PlanDiscard returns the removal of a project. It also removes records that it can't decode.
+func PlanDiscard(now time.Time, records map[string][]byte, project string) (d Discard) {
+	keys := map[[2]string][]string{} // of the project's records, by their kind and service
+	var history, volumes []string    // the keys of the project's releases, and of all volumes
+	for _, key := range sorted.Keys(records) {
+		switch path := strings.Split(key, "/"); {
+		case path[0] == "volume":
+			volumes = append(volumes, key)
+		case len(path) < 3 || path[1] != project:
+		case path[0] == "service":
+			d.Services = append(d.Services, path[2])
+		case path[0] == "release", path[0] == "shelf":
+			history = append(history, key)
+		default:
+			keys[[2]string{path[0], path[2]}] = append(keys[[2]string{path[0], path[2]}], key)
+		}
+	}
+	hasVolumes := d.forgetWriters(records, volumes, project)
+	d.deleteEach(history)
+	for _, name := range d.Services {
+		key := "service/" + project + "/" + name
+		last := []effect.Record{{Key: key}} // A service can't be loaded without its versions, so they go together.
+		for _, version := range keys[[2]string{"version", name}] {
+			last = append(last, effect.Record{Key: version})
+		}
+		var r ServiceRecord
+		if json.Unmarshal(records[key], &r) == nil {
+			r.Removed, r.RemovedAt = true, now
+			d.Marks = append(d.Marks, []effect.Record{{Key: key, Value: Encode(&r)}})
+		}
+		claims := storedClaims(records, &r)
+		if claims != nil && hasVolumes && !r.Unclaimed { // as after `mezzo down`, so that the next `mezzo up` asks about the data
+			last = append(last, effect.Record{Key: "claims/" + claims.Title(), Value: Encode(claims)})
+		}
+		for _, slot := range keys[[2]string{"slot", name}] {
+			d.deleteSlot(slot, records[slot], hasVolumes || claims == nil || len(claims.Mounts) > 0)
+		}
+		d.deleteEach(keys[[2]string{"run", name}])
+		d.Steps = append(d.Steps, last)
+	}
+	if len(d.Steps) > 0 {
+		d.Steps[len(d.Steps)-1] = append(d.Steps[len(d.Steps)-1], effect.Record{Key: "project/" + project})
+	}
+	return d
+}
+
+func (d *Discard) deleteEach(keys []string) {
+	for _, key := range keys {
+		d.Steps = append(d.Steps, []effect.Record{{Key: key}})
+	}
+}
+
+// deleteSlot removes a slot. If its tasks may write to data, they become abandoned, which keeps new writers off their agents until
+// they are known to have ended.
+func (d *Discard) deleteSlot(key string, data []byte, mayWrite bool) {
+	var r SlotRecord
+	_ = json.Unmarshal(data, &r) // The scheduler kills the tasks of a damaged slot as strays.
+	step := []effect.Record{{Key: key}}
+	for _, t := range r.Tasks {
+		d.Tasks = append(d.Tasks, t.ID)
+		if mayWrite {
+			step = append(step, effect.Record{Key: "abandoned/" + t.ID, Value: Encode(t.Agent)})
+		}
+	}
+	d.Steps = append(d.Steps, step)
+}
+
+// forgetWriters ends the consent that the project's services have to share volumes, as Service.MarkRemoved does. It reports whether
+// the project has a volume.
+func (d *Discard) forgetWriters(records map[string][]byte, keys []string, project string) (hasVolumes bool) {
+	isOurs := func(title string) bool { return strings.HasPrefix(title, project+"/") }
+	for _, key := range keys {
+		var r VolumeRecord
+		if json.Unmarshal(records[key], &r) != nil {
+			continue
+		}
+		hasVolumes = hasVolumes || r.Project == project
+		if slices.ContainsFunc(r.Writers, isOurs) {
+			r.Writers = slices.DeleteFunc(r.Writers, isOurs)
+			d.Steps = append(d.Steps, []effect.Record{{Key: key, Value: Encode(&r)}})
+		}
+	}
+	return hasVolumes
+}
+
+// storedClaims returns the claims of a service's current version, or nil if that can't be decoded.
+func storedClaims(records map[string][]byte, r *ServiceRecord) *Claims {
+	var v VersionRecord
+	var s spec.Service
+	key := (&Service{ServiceRecord: *r}).key("version", r.CurrentNumber)
+	if cmp.Or(json.Unmarshal(records[key], &v), json.Unmarshal(v.SpecJSON, &s)) != nil {
+		return nil
+	}
+	return ClaimsOf(r.Project, &s, r.Replicas)
+}
