@@ -42,6 +42,7 @@ import (
 	"mezzo/api/resources"
 	"mezzo/client/election"
 	"mezzo/containerizer"
+	"mezzo/containerizer/shim"
 	"mezzo/images"
 	"mezzo/internal/deadline"
 	"mezzo/internal/liveness"
@@ -66,6 +67,10 @@ type Containers interface {
 	LayerDir(ctx context.Context, id ids.ContainerID) (string, error)
 	// Exec starts an extra process in a running container.
 	Exec(ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error)
+	// WatchShims reports the containers whose shims are stuck or dead, at first and after each change, until ctx ends.
+	WatchShims(ctx context.Context, report func(shim.Faults))
+	// ShimAnswers reports whether the shim of a container answers a ping within a second.
+	ShimAnswers(ctx context.Context, id ids.ContainerID) bool
 	// Terminal opens the terminal of a container that was launched with one.
 	Terminal(ctx context.Context, id ids.ContainerID) (containerizer.Terminal, error)
 	// FollowNameService keeps the containers' /etc/resolv.conf and /etc/hosts up to date until ctx ends.

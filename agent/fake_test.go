@@ -28,6 +28,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
+	"mezzo/containerizer/shim"
 	"mezzo/containerizer/tasknet"
 	"mezzo/isolator"
 )
@@ -262,6 +263,12 @@ func (x fakeExec) Wait(context.Context) (int, bool, error)          { return int
 func (fakeExec) Resize(context.Context, containerizer.Window) error { return nil }
 func (fakeExec) Signal(context.Context, syscall.Signal) error       { return nil }
 func (fakeExec) Close(context.Context) error                        { return nil }
+
+func (f *fakeContainers) WatchShims(context.Context, func(shim.Faults)) {}
+
+func (f *fakeContainers) ShimAnswers(context.Context, ids.ContainerID) bool {
+	return true
+}
 
 func (f *fakeContainers) Address() string        { return "" }
 func (f *fakeContainers) Dirs() []string         { return nil }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"path/filepath"
 
+	"mezzo/agent/core"
 	"mezzo/agent/fetch"
 	"mezzo/agent/health"
 	"mezzo/agent/logforward"
@@ -16,6 +17,7 @@ import (
 	"mezzo/api/link"
 	"mezzo/api/network/reach"
 	"mezzo/containerizer"
+	"mezzo/containerizer/shim"
 )
 
 // openParts creates the parts that perform the core's effects.
@@ -75,6 +77,9 @@ func (l *loop) startWorkers(vitals *health.Reader, images Images) {
 	l.Go(func() { l.diskReport.watch(l.Inbox) })
 	l.Go(func() { l.disk.manager.Run(l.Context()) })
 	l.Go(func() { l.volumeOps.Run(l.Context()) })
+	l.Go(func() {
+		l.daemon.WatchShims(l.Context(), func(all shim.Faults) { l.PostResult(func() { l.step(core.ShimsChecked{Faults: all}) }) })
+	})
 	l.conditions.watch(vitals)
 	l.usage.pool.watch(l.usage.sample)
 	if l.logs != nil {

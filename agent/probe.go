@@ -32,6 +32,8 @@ const (
 	maxProbeTimeout = time.Hour
 	// probeStartTimeout limits the start of a check's command.
 	probeStartTimeout = time.Minute
+	// shimPingInterval is the time before and between the pings of followShim.
+	shimPingInterval = time.Second
 	// maxCheckOutput is how many bytes of a command's output a status update quotes.
 	maxCheckOutput = 300
 )
@@ -64,12 +66,12 @@ func newChecks(l *loop, d Deps) *checks {
 // attempt runs a check once, in a worker goroutine, and has the loop pass the outcome to the core.
 func (c *checks) attempt(e core.Probe) {
 	c.Go(func() {
-		o := c.probe(e)
+		o, late := c.probe(e)
 		for runsCommand(e) && c.awaitContainerd() {
-			o = c.probe(e)
+			o, late = c.probe(e)
 		}
 		c.PostResult(func() {
-			c.step(core.Probed{Container: e.Container, Kind: e.Kind, Number: e.Attempt.Number, Outcome: o})
+			c.step(core.Probed{Container: e.Container, Kind: e.Kind, Number: e.Attempt.Number, Outcome: o, ShimLate: late})
 		})
 	})
 }
@@ -90,12 +92,7 @@ func (c *checks) checkPorts(e core.CheckPorts) {
 	})
 }
 
-func runsCommand(e core.Probe) bool {
-	if e.Kind == probe.HealthCheck {
-		return e.Task.GetHealthCheck().GetCommand() != nil
-	}
-	return e.Task.GetCheck().GetCommand() != nil
-}
+func runsCommand(e core.Probe) bool { return probe.RunsCommand(e.Task, e.Kind) }
 
 // awaitContainerd waits while containerd does not answer, and reports whether it had to. The caller
 // then repeats its check, so that a healthy task is not killed for containerd's fault.
@@ -107,23 +104,43 @@ func (c *checks) awaitContainerd() (waited bool) {
 }
 
 // probe waits for a free slot and runs the check. The wait does not count against the timeout. A frozen container
-// is not checked, and a failure does not count if the container was frozen meanwhile.
-func (c *checks) probe(e core.Probe) probe.Outcome {
+// is not checked, and a failure does not count if the container was frozen meanwhile. shimLate is for core.Probed.
+func (c *checks) probe(e core.Probe) (o probe.Outcome, shimLate bool) {
 	release, err := c.slots.Enter(c.Context(), e.Principal)
 	if err != nil {
-		return probe.Outcome{Skipped: true}
+		return probe.Outcome{Skipped: true}, false
 	}
 	defer release()
 	began := time.Now()
 	if c.stoppedSince(e.Container, began) {
-		return probe.Outcome{Skipped: true}
+		return probe.Outcome{Skipped: true}, false
 	}
-	o := c.runOnce(e)
-	if o.Skipped && c.Context().Err() == nil {
+	wasLate := c.followShim(e.Container)
+	o = c.runOnce(e)
+	shimLate = wasLate() || !o.OK && !c.daemon.ShimAnswers(c.Context(), e.Container)
+	if o.Skipped && !shimLate && c.Context().Err() == nil {
 		c.log.Warn("can't start a check; that does not count against the task", "container_id", e.Container, "err", o.Why)
 	}
 	o.Skipped = o.Skipped || !o.OK && c.stoppedSince(e.Container, began)
-	return o
+	return o, shimLate
+}
+
+// followShim pings the shim of a container while one of its checks is slow, so that even a short silence of the shim is not blamed on
+// the task. The returned function ends the pings, and reports whether the shim has answered one of them late.
+func (c *checks) followShim(id ids.ContainerID) (wasLate func() bool) {
+	ctx, stop := context.WithCancel(c.Context())
+	result := make(chan bool, 1)
+	pings := time.AfterFunc(shimPingInterval, func() {
+		answers := c.daemon.ShimAnswers(c.Context(), id)
+		for answers && pause.For(ctx, shimPingInterval) == nil {
+			answers = c.daemon.ShimAnswers(c.Context(), id)
+		}
+		result <- !answers
+	})
+	return func() bool {
+		stop()
+		return !pings.Stop() && <-result
+	}
 }
 
 func (c *checks) runOnce(e core.Probe) probe.Outcome {

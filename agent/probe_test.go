@@ -5,15 +5,25 @@ package agent
 // with execExitCode, which is initially 0.
 
 import (
+	"context"
+	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/core"
+	"mezzo/agent/inbox"
 	"mezzo/api/features"
+	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/containerizer"
+	"mezzo/containerizer/tasknet"
+	"mezzo/internal/lanes"
 )
 
 // TestHealth checks that a task is reported healthy, then unhealthy once its health check fails, and
@@ -134,4 +144,50 @@ func TestCheckThatCannotStart(t *testing.T) {
 	if !status.GetHealthy() {
 		t.Errorf("got %v, want the result of the first check that ran", status)
 	}
+}
+
+// TestCheckAsksShim checks that the shim is pinged after a failed check and during a slow one, but not for a quick success.
+func TestCheckAsksShim(t *testing.T) {
+	for _, row := range []struct {
+		name         string
+		exitCode     int
+		lateFor, run time.Duration
+		want         bool
+	}{
+		{"a quick success", 0, time.Hour, 0, false},
+		{"a quick failure", 1, time.Hour, 0, true},
+		{"a failure after a short silence", 1, 2500 * time.Millisecond, 5 * time.Second, true},
+		{"a slow failure of the task itself", 1, 0, 5 * time.Second, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &slowChecks{exitCode: row.exitCode, run: row.run, lateUntil: time.Now().Add(row.lateFor)}
+			c := &checks{
+				Inbox: inbox.New(nil), daemon: d, slots: lanes.New(1), clusterRange: func() netip.Prefix { return netip.Prefix{} },
+				stoppedSince: func(ids.ContainerID, time.Time) bool { return false },
+			}
+			info := &v1.TaskInfo{HealthCheck: &v1.HealthCheck{Type: v1.HealthCheck_COMMAND.Enum(), Command: &v1.CommandInfo{Value: new("x")}}}
+			if _, late := c.probe(core.Probe{Task: info}); late != row.want {
+				t.Errorf("%s: the shim is late: %t, want %t", row.name, late, row.want)
+			}
+		})
+	}
+}
+
+// slowChecks runs commands that take some time, behind a shim that is late at first.
+type slowChecks struct {
+	Containers
+	exitCode  int
+	run       time.Duration
+	lateUntil time.Time
+}
+
+func (s *slowChecks) ShimAnswers(context.Context, ids.ContainerID) bool {
+	return time.Now().After(s.lateUntil)
+}
+
+func (s *slowChecks) Network(ids.ContainerID) *tasknet.Namespace { return nil }
+
+func (s *slowChecks) Exec(context.Context, ids.ContainerID, containerizer.ExecSpec, containerizer.Streams) (containerizer.Process, error) {
+	<-time.After(s.run)
+	return fakeExec(s.exitCode), nil
 }

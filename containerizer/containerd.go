@@ -234,7 +234,7 @@ func (e *containerdEngine) createTask(
 		if err := snapshot(mount.FromProto(req.Rootfs)).allowMount(); err != nil {
 			return nil, err
 		}
-		if err := e.shims.Join(ids.ContainerID(req.ContainerID), shimGroup); err != nil {
+		if err := e.shims.Join(ctx, ids.ContainerID(req.ContainerID), shimGroup); err != nil {
 			return nil, err
 		}
 		r, err := e.client.TaskService().Create(ctx, req)

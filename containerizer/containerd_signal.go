@@ -17,6 +17,7 @@ import (
 // kill signals the main process of a container, through the init if there is one.
 func (e *containerdEngine) kill(ctx context.Context, id ids.ContainerID, number int) error {
 	ctx = e.context(ctx)
+	e.shims.Answers(ctx, id) // If the shim is late, inspect waits for this ping, and Watch soon says why the container does not end.
 	rec, _, err := e.inspect(ctx, id)
 	if err != nil || rec.state == stopped || rec.state == absent {
 		return err

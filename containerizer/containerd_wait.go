@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
@@ -67,6 +68,14 @@ func (e *containerdEngine) find(ctx context.Context, id ids.ContainerID) (record
 	return rec, err
 }
 
+func (e *containerdEngine) labels(ctx context.Context, id ids.ContainerID) (map[string]string, error) {
+	c, err := e.client.ContainerService().Get(e.context(ctx), string(id))
+	if err != nil {
+		return nil, fmt.Errorf("container %s: %w", id, classify(err))
+	}
+	return c.Labels, nil
+}
+
 // inspect returns what containerd knows of a container, and the container's first process. If that
 // process was never created or its shim was lost, the process is nil and the record has the zero
 // state, absent.
@@ -76,6 +85,9 @@ func (e *containerdEngine) inspect(ctx context.Context, id ids.ContainerID) (rec
 		return record{}, nil, fmt.Errorf("container %s: %w", id, classify(err))
 	}
 	rec := record{id: id, labels: c.Labels, spec: c.Spec.GetValue()}
+	if err := e.shims.Await(ctx, id); err != nil { // containerd would guess the state of a stuck shim's container, or hang
+		return record{}, nil, fmt.Errorf("container %s: %w", id, err)
+	}
 	r, err := e.client.TaskService().Get(ctx, &tasks.GetRequest{ContainerID: string(id)})
 	if err := classify(errgrpc.ToNative(err)); errors.Is(err, errs.NotFound) {
 		return rec, nil, nil
@@ -148,7 +160,12 @@ func (e *containerdEngine) list(ctx context.Context, owner string) ([]record, er
 			all = append(all, rec)
 		}
 	}
+	late := e.shims.Late(ctx)
 	for _, c := range found {
+		if id := ids.ContainerID(c.ID); slices.Contains(late, id) { // The agent's start must not wait for one shim.
+			add(record{id: id, labels: c.Labels, shimLate: true})
+			continue
+		}
 		rec, err := e.find(ctx, ids.ContainerID(c.ID))
 		if errors.Is(err, errs.NotFound) {
 			continue // removed meanwhile

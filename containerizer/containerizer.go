@@ -144,6 +144,7 @@ type Deps struct {
 type Containerizer struct {
 	cfg       Config // never changes
 	engine    engine
+	shims     *shim.Groups // nil with a fake engine
 	isolators *isolator.Set
 	appArmor  *apparmor.Profiles // Deps.AppArmor
 	marks     marks              // how far the start of each container got; on disk
@@ -182,6 +183,7 @@ func New(cfg Config, d Deps) (*Containerizer, error) {
 	c := newContainerizer(cfg, d, &containerdEngine{
 		cfg: cfg, client: d.Daemon.Client(), images: d.Images, runcRoot: d.Daemon.RuncRoot(), shims: shims,
 	})
+	c.shims = shims
 	c.hidden = withSymlinkTargets(append(c.hidden, d.Daemon.Hidden()...))
 	if _, err := c.protected.Find(); err != nil { // records a master that runs now, and may be stopped at the first launch
 		c.log.Warn("tasks without an image will fail", "err", err)
@@ -230,3 +232,17 @@ func (c *Containerizer) context(ctx context.Context) context.Context {
 // ErrEnded is returned, wrapped, when Launch is retried with the same Spec and the container has
 // already run and exited. Call Wait to get its exit status.
 var ErrEnded = fmt.Errorf("the container has already run and exited: %w", errs.Exists)
+
+// ErrShimStuck is returned, wrapped, by the calls that need a container's shim while that shim does not answer.
+var ErrShimStuck = shim.ErrStuck
+
+// WatchShims calls report with the containers whose shims are stuck or dead: once at the start, and then after each change. It returns
+// when ctx ends.
+func (c *Containerizer) WatchShims(ctx context.Context, report func(shim.Faults)) {
+	c.shims.Watch(ctx, report)
+}
+
+// ShimAnswers pings the shim of a container, and reports whether it has answered within a second.
+func (c *Containerizer) ShimAnswers(ctx context.Context, id ids.ContainerID) bool {
+	return c.shims.Answers(ctx, id)
+}

@@ -53,6 +53,6 @@
 //  6. What is checked before a mount is what is mounted: the source of a volume is opened once,
 //     and its path is not used again.
 //
-// The package runs no background goroutines, except those that copy the streams of Exec. All other
-// work is done before the call returns.
+// The package runs no background goroutines, except those that copy the streams of Exec, and those
+// that wait for a shim's answer to a ping. All other work is done before the call returns.
 package containerizer

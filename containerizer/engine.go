@@ -52,8 +52,10 @@ type engine interface {
 	// its containers are labeled. The result also includes containers that were prepared but never
 	// created, which have no labels.
 	list(ctx context.Context, owner string) ([]record, error)
-	// find returns one container.
+	// find returns one container. It fails with ErrShimStuck if the container's shim does not answer.
 	find(ctx context.Context, id ids.ContainerID) (record, error)
+	// labels returns the labels of a container. Unlike find, it does not need the shim.
+	labels(ctx context.Context, id ids.ContainerID) (map[string]string, error)
 	// setLabel replaces one label of a container.
 	setLabel(ctx context.Context, id ids.ContainerID, key, value string) error
 	// usage returns what the container uses now.
@@ -94,6 +96,8 @@ type record struct {
 	state  state
 	pid    uint32 // ID of its first process on the host; 0 if absent
 	spec   []byte // the OCI spec from which it was created, in JSON; only engine.exec reads it
+	// shimLate is set by engine.list if the container's shim has not answered at once. state and pid then have no meaning.
+	shimLate bool
 }
 
 // state is the state of a container's first process.

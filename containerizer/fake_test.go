@@ -208,6 +208,11 @@ func (e *fakeEngine) find(_ context.Context, id ids.ContainerID) (record, error)
 	return record{id: id, labels: c.labels, state: c.state, pid: fakePID}, nil
 }
 
+func (e *fakeEngine) labels(ctx context.Context, id ids.ContainerID) (map[string]string, error) {
+	rec, err := e.find(ctx, id)
+	return rec.labels, err
+}
+
 func (e *fakeEngine) setLabel(_ context.Context, id ids.ContainerID, key, value string) error {
 	c, err := e.get(id)
 	if err != nil {

@@ -77,6 +77,19 @@ func (c *Containerizer) hasRun(ctx context.Context, rec *record, isKnown bool) (
 	if err != nil {
 		return false, err
 	}
+	if rec.shimLate && startMark.requested == startMark.started { // the mark leaves no doubt
+		return startMark.started, nil
+	}
+	if rec.shimLate {
+		found, err := c.engine.find(ctx, rec.id)
+		if errors.Is(err, ErrShimStuck) {
+			return true, nil // The shim will read the start request when it continues, so the command must not run elsewhere.
+		}
+		if err != nil {
+			return false, err
+		}
+		*rec = found
+	}
 	if isKnown {
 		settled, err := c.resolveStart(ctx, *rec, startMark)
 		// The process was suspended, but its mark could not be removed. Taking the container over,

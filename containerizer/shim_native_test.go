@@ -8,12 +8,17 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
+	"mezzo/api/ids"
+	"mezzo/api/labels"
 	"mezzo/containerizer"
 	"mezzo/containerizer/logger"
+	"mezzo/containerizer/shim"
 	"mezzo/internal/testenv"
+	"mezzo/isolator"
 )
 
 // awaitGate is a shell command that returns once openGate was called for its container.
@@ -100,6 +105,46 @@ func TestShimDeath(t *testing.T) {
 		left, _ := os.ReadDir(containerizer.ShimsDir(filepath.Join(b.dir, "state")))
 		return len(left) == 1 && hasEnded(other.shim) && hasEnded(database.shim) && hasEnded(next.shim)
 	})
+}
+
+// TestStuckShim stops a shim. A restarted agent must take over its container and find its PID, and the tenant's next container must get
+// another shim. When the shim continues, the fault must end, and no exit code may be lost.
+func TestStuckShim(t *testing.T) {
+	b := newTestbed(t)
+	defer b.wantNothingLeft(t)
+	held := b.launchIn(t, "a", awaitGate+"exit 7")
+	if err := syscall.Kill(held.shim, syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	resume := sync.OnceFunc(func() { _ = syscall.Kill(held.shim, syscall.SIGCONT) }) // the checks below fail if it is gone
+	defer resume()
+	b.Containerizer = b.restart(t)
+	if taken, orphans, err := b.Recover(t.Context(), []ids.ContainerID{held.ID}); len(taken) != 1 || len(orphans) != 0 || err != nil {
+		t.Fatalf("Recover returns %v, the orphans %v, and %v; want the container", taken, orphans, err)
+	}
+	next := b.launchIn(t, "a", awaitGate+"true")
+	openGate(t, next.Spec)
+	b.end(t, next)
+	if next.shim == held.shim {
+		t.Error("a new container has got the stuck shim")
+	}
+	reports := make(chan shim.Faults, 100)
+	go b.WatchShims(t.Context(), func(f shim.Faults) { reports <- f })
+	if got := <-reports; len(got) != 1 || got[held.ID] != labels.StuckShim(held.shim) {
+		t.Errorf("the faults are %v, want the PID %d for %s", got, held.shim, held.ID)
+	}
+	if err := b.Signal(t.Context(), held.ID, syscall.SIGTERM); !errors.Is(err, containerizer.ErrShimStuck) {
+		t.Errorf("Signal returns %v, want the shim as the cause", err)
+	}
+	if err := b.Update(t.Context(), held.ID, isolator.Limits{}); err != nil {
+		t.Errorf("an update of the limits needs no shim, but fails: %v", err)
+	}
+	openGate(t, held.Spec)
+	resume()
+	testenv.Until(t, "the fault has ended", func() bool { return len(reports) > 0 && len(<-reports) == 0 })
+	if end := b.end(t, held); end.Unknown || end.Code != 7 {
+		t.Errorf("got %+v, want the code 7", end)
+	}
 }
 
 // TestShimAlone checks that a shim needs neither containerd nor the agent. While both are down, one container writes so much that a

@@ -159,8 +159,8 @@ func userName(s *Spec, base *launchBase, files *accountFiles) string {
 //
 // Errors: errs.NotFound.
 func (c *Containerizer) User(ctx context.Context, id ids.ContainerID) (string, error) {
-	rec, err := c.engine.find(ctx, id)
-	return rec.labels[labelUser], err
+	labels, err := c.engine.labels(ctx, id)
+	return labels[labelUser], err
 }
 
 // maxUserName bounds the result of userName in bytes, because the agent saves it.

@@ -17,13 +17,13 @@ import (
 //
 // Errors: errs.NotFound if there is no such container.
 func (c *Containerizer) Update(ctx context.Context, id ids.ContainerID, l isolator.Limits) error {
-	rec, err := c.engine.find(ctx, id)
+	labels, err := c.engine.labels(ctx, id)
 	if err != nil {
 		return fmt.Errorf("update container %s: %w", id, err)
 	}
 	// Launch stored the isolators' description of the container in a label. Change only its limits.
 	isoContainer := isolator.Container{ID: id}
-	if err := json.Unmarshal([]byte(rec.labels[labelContainer]), &isoContainer); err != nil {
+	if err := json.Unmarshal([]byte(labels[labelContainer]), &isoContainer); err != nil {
 		return fmt.Errorf("update container %s: decode its label: %w: %w", id, err, errs.Corrupt)
 	}
 	newRequest := l.MemRequestBytes != isoContainer.Limits.MemRequestBytes

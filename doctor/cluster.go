@@ -38,6 +38,9 @@ func (j *judge) cluster(c *Cluster) {
 	for _, p := range c.Components {
 		j.add(severity(p.Critical), "daemon.component", "", p.Title, "%s: %s (%s)", p.Title, p.Detail, p.Next)
 	}
+	for _, p := range c.DeadShims {
+		j.add(Warning, "shim.died", "", p.Title, "%s. %s", p.Title, p.Detail)
+	}
 	j.repository(c.Repository)
 	j.addresses(c)
 	j.ports(c)

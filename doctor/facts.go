@@ -107,6 +107,8 @@ type Containers struct {
 	ContainerdError   string `json:"containerd_error,omitempty"`
 	ContainerdMissing bool   `json:"containerd_missing,omitempty"` // the error is that it is not installed
 
+	StuckShims []StuckShim `json:"stuck_shims,omitempty"`
+
 	Runtime        string `json:"runtime,omitempty"` // such as "runc 1.3.3"
 	RuntimeError   string `json:"runtime_error,omitempty"`
 	RuntimeMissing bool   `json:"runtime_missing,omitempty"` // the error is that it is not installed
@@ -118,6 +120,12 @@ type Containers struct {
 	Space Space `json:"space,omitzero"`
 
 	Modules *SecurityModules `json:"security_modules,omitempty"` // nil for an agent of 0.1.0
+}
+
+// StuckShim is a shim that has not answered for ten seconds.
+type StuckShim struct {
+	PID        int `json:"pid"` // 0 if its process was not found
+	Containers int `json:"containers"`
 }
 
 // SecurityModules describes AppArmor and SELinux on an agent's machine.
@@ -240,6 +248,7 @@ type Cluster struct {
 	Problems   []routes.ListedProblem `json:"network_problems,omitempty"` // as the agents report them
 	SetAside   []views.Problem        `json:"set_aside,omitempty"`        // the stored records that exceed a bound
 	Components []views.Problem        `json:"components,omitempty"`       // those beside the leader that have failed, or are suspended
+	DeadShims  []views.Problem        `json:"dead_shims,omitempty"`       // those of the last hour
 	Volumes    []views.Volume         `json:"volumes,omitempty"`          // of projects and runs
 	Unchecked  []string               `json:"unchecked,omitempty"`
 	// PassedFirewalls has a sentence for each published port that is open although an agent's firewall closes it.

@@ -42,8 +42,8 @@ func IDs() []string { return slices.Sorted(maps.Keys(kinds)) }
 
 // areas lists the checks, in the order of a report: causes come before their effects.
 var areas = []string{
-	"config", "daemon", "cgroups", "memory", "containerd", "runtime", "userns", "apparmor", "selinux", "disk", "fsync", "clock", "cert",
-	"access", "address", "port", "tunnel", "mtu", "network", "bandwidth", "agent", "replica", "version", "volume", "repository",
+	"config", "daemon", "cgroups", "memory", "containerd", "shim", "runtime", "userns", "apparmor", "selinux", "disk", "fsync", "clock",
+	"cert", "access", "address", "port", "tunnel", "mtu", "network", "bandwidth", "agent", "replica", "version", "volume", "repository",
 	"record", "check",
 }
 
@@ -101,6 +101,14 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"containerd.down": {
 		"Running tasks continue, but the agent can neither start nor stop any.",
 		"Run `systemctl restart containerd`; tasks survive that. Kill a private containerd instead: its agent starts it again."},
+	"shim.stuck": {
+		"The health of its tasks is unknown. They can't be stopped, and they block when their output fills a pipe.",
+		"A shim that waits for a slow disk continues by itself, so read the kernel's log first. Otherwise kill the shim with SIGKILL: " +
+			"its tasks end, and restart by their policies. Don't restart containerd for it."},
+	"shim.died": {
+		"Its tasks have ended without an exit code, and have restarted if their policies allow that.",
+		"Unless an operator has killed it, look for the cause in /run/mezzo/shims/*/*.log and in the kernel's log on that machine. " +
+			"This warning ends after an hour."},
 	"runtime.missing": {
 		"Every new task fails, and running ones can't be stopped.",
 		"Install it (`apt install runc`), or set --oci_runtime to its path."},

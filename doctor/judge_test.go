@@ -125,6 +125,8 @@ var cases = []struct {
 	{"no containerd", func(w *world) { w.containers().ContainerdError, w.containers().ContainerdMissing = "x", true },
 		"failure containerd.missing a2"},
 	{"a silent containerd", func(w *world) { w.containers().ContainerdError = "x" }, "failure containerd.down a2"},
+	{"a stuck shim", func(w *world) { w.containers().StuckShims = []StuckShim{{PID: 7}} }, "failure shim.stuck a2"},
+	{"a dead shim", func(w *world) { w.Cluster.DeadShims = []views.Problem{{Title: "x"}} }, "warning shim.died"},
 	{"no runc", func(w *world) { w.containers().RuntimeError, w.containers().RuntimeMissing = "x", true }, "failure runtime.missing a2"},
 	{"crun without seccomp", func(w *world) { w.containers().RuntimeError = "x" }, "failure runtime.unfit a2"},
 	{"an old runc", func(w *world) { w.containers().RuntimeWarning = "x" }, "warning runtime.vulnerable a2"},

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/api/labels"
 	"mezzo/api/readable"
 	"mezzo/internal/diskspace"
 )
@@ -194,6 +195,11 @@ func (j *judge) containers(name string, c Containers) {
 		j.add(Failure, "containerd.down", name, "", "%s", c.ContainerdError)
 	case c.Containerd != "":
 		j.saw("containerd", "%s", c.Containerd)
+	}
+	for _, s := range c.StuckShims {
+		fault := labels.StuckShim(s.PID)
+		j.add(Failure, "shim.stuck", name, string(fault), "the %s, and has %s; %s", fault.Cause(name), count(s.Containers, "container"),
+			fault.Next(name))
 	}
 	switch {
 	case c.RuntimeMissing:

@@ -33,6 +33,9 @@ type container struct {
 	image     imageNotes // what its task's statuses report about its image
 	ports     portWatch  // checks that it listens on the published ports of its task
 
+	// shimFault is that of the shim of its task, or of that task's custom executor. It is saved only in the task's statuses.
+	shimFault labels.ShimFault
+
 	exclusiveCPUs string // the CPUs of its exclusive cores, or empty; it is saved only in the task's statuses
 
 	used *labels.Totals // nil until it has exited, and if it was not measured; it is saved only in the task's last status

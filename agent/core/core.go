@@ -153,6 +153,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 	case Exited:
 		c.noteLastVolumes(ev)
 		c.noteTotals(ev)
+		c.noteShimAtExit(ev)
 		if o := c.ownerOf(ev.Container, "exited"); o != nil {
 			o.exited(c, ev.Exit)
 		}
@@ -189,6 +190,8 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		c.volumesChecked(ev)
 	case PortsChecked:
 		c.portsChecked(ev)
+	case ShimsChecked:
+		c.shimsChecked(ev)
 	case Frozen:
 		c.setFrozen(ev)
 	case Tick: // timers are checked below, after every event

@@ -322,6 +322,7 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 	e.describeFrozen(s)
 	e.container.ports.describe(s)
 	e.container.image.describe(e.info, s)
+	c.describeShim(e, s)
 	if cpus := e.container.exclusiveCPUs; cpus != "" {
 		addLabel(s, labels.ExclusiveCPUs, cpus)
 	}

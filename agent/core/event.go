@@ -98,6 +98,7 @@ type (
 		Volumes   []labels.Volume // as in VolumesChecked, after the exit
 		Used      *labels.Totals  // nil if it was not measured
 		At        time.Time       // when the process ended, which may be before a restart of the agent; zero if that is unknown
+		ShimDied  bool            // the container has ended with its shim; Exit.Unknown is then set too
 	}
 
 	// Destroyed reports that a container was removed. If Err is set, the removal failed.
@@ -112,6 +113,7 @@ type (
 		Kind      probe.Kind
 		Number    uint64 // identifies the attempt
 		Outcome   probe.Outcome
+		ShimLate  bool // the container's shim has not answered a ping in time, during the attempt or after its failure
 	}
 
 	// Evict requests that a container be killed without a grace period, because it exceeds a limit

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
@@ -197,6 +198,10 @@ func (c *Core) applyUpdate(x *executor, e *taskEntry, p *pending, s *v1.TaskStat
 		}
 		e.life.ExplainKill(full)
 		x.explainShutdown(full)
+		labels.SetShimFault(full, "") // only the agent may set this label
+		if !task.Terminal(s.GetState()) {
+			labels.SetShimFault(full, e.container.shimFault)
+		}
 		c.stepTask(e, task.Reported{State: s.GetState()})
 		e.secrets = nil // the executor has received the task, so it won't be resent
 		c.recordStatus(e, full, id, task.Update{State: s.GetState(), Reason: full.Reason, Message: full.GetMessage()})

@@ -52,11 +52,11 @@ func (c *Core) handleProbeResult(ev Probed) {
 		return
 	}
 	e.touch(c)
-	switch update := e.probes.Result(c.now, ev.Kind, ev.Number, ev.Outcome); {
+	switch update := e.probes.Result(c.now, ev.Kind, ev.Number, e.discountShim(ev)); {
 	case update == nil: // nothing to report
 	case update.Kill:
 		c.stepTask(e, task.Kill{End: task.End{Reason: update.Reason.Enum(), Message: update.Message}})
-	case c.killsUnhealthy && e.probes.Loss() == labels.RetriesUsed:
+	case c.killsUnhealthy && e.probes.Loss() == labels.RetriesUsed && e.container.shimFault == "":
 		c.stepTask(e, task.Kill{End: e.unhealthyEnd("Killed because")})
 	default:
 		// The framework needs only the newest result, so drop a TASK_RUNNING that is still waiting

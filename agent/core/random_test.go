@@ -15,6 +15,7 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/api/checkpoint"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
@@ -443,6 +444,15 @@ func (w *world) callerActions() actions {
 // machineActions returns crashes and changes of the time.
 func (w *world) machineActions() actions {
 	return actions{
+		"shims": func(t *rapid.T) {
+			faults := map[ids.ContainerID]labels.ShimFault{}
+			for _, c := range slices.Concat(w.launching, w.running) {
+				if rapid.Bool().Draw(t, "stuck") {
+					faults[c] = labels.StuckShim(7)
+				}
+			}
+			w.step(t, ShimsChecked{Faults: faults})
+		},
 		"crash": func(t *rapid.T) {
 			w.crash(t, rapid.IntRange(0, 4).Draw(t, "reboot") == 0, rapid.Bool().Draw(t, "started"))
 		},

@@ -284,6 +284,9 @@ func (c *Core) recoverTask(saved RecoveredTask, queue []updateRecord) (*taskEntr
 	if n := len(e.statuses); n > 0 {
 		e.probes.Restore(e.statuses[n-1])
 		e.restoreFrozen(e.statuses[n-1])
+		if !c.rebooted {
+			e.container.shimFault = labels.ShimFaultOf(e.statuses[n-1])
+		}
 		e.container.image.restore(e.statuses[n-1])
 		e.container.exclusiveCPUs = labels.Value(e.statuses[n-1].GetLabels(), labels.ExclusiveCPUs)
 		e.spareIfWritten()

@@ -44,6 +44,8 @@ type Outcome struct {
 	Why  string // human-readable reason for a failure
 	// Skipped means that the attempt says nothing about the task: the agent could not start it, or the task was frozen.
 	Skipped bool
+	// Harmless means that a failure is reported as usual, but must not kill the task.
+	Harmless bool
 	// Reason is set if the container can't run the program of a health check.
 	Reason reasons.Code
 }

@@ -21,6 +21,14 @@ const (
 	GeneralCheck             // TaskInfo.check: results are only reported to the framework
 )
 
+// RunsCommand reports whether one of a task's checks runs a command in the task's container.
+func RunsCommand(t *v1.TaskInfo, k Kind) bool {
+	if k == HealthCheck {
+		return t.GetHealthCheck().GetCommand() != nil
+	}
+	return t.GetCheck().GetCommand() != nil
+}
+
 // Probes combines the health check and the general check of one task with their latest results. The
 // agent's core creates one per task with ForTask, calls Due at the time that NextWake returns, and
 // passes each outcome to Result.
@@ -140,6 +148,13 @@ func (p *Probes) Resume(now time.Time) {
 	}
 }
 
+// Excuse gives the health check its retries and its time for the start again, after something outside the task has held the task up.
+func (p *Probes) Excuse(now time.Time) {
+	if h := p.health; h != nil && !h.started.IsZero() {
+		h.started, h.failures = now, min(h.failures, 1) // one failure stays, so that the next success is reported
+	}
+}
+
 // Due calls start for each attempt that is due. The caller must pass the attempt's outcome to
 // Result.
 func (p *Probes) Due(now time.Time, start func(Kind, Attempt)) {
@@ -186,6 +201,7 @@ func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *Upd
 	case kind == HealthCheck && p.health != nil:
 		current := p.health.inFlight && number == p.health.number
 		v := p.health.Result(now, number, o.OK)
+		v.Kill = v.Kill && !o.Harmless
 		news := current && p.noteReason(now, o)
 		switch {
 		case v.Report:

@@ -170,6 +170,9 @@ func (r *Runner) remove(ctx context.Context, id ids.ContainerID) (err error) {
 // container is gone or the agent shuts down.
 func (r *Runner) retryRemoval(id ids.ContainerID) {
 	for wait := retryPause; pause.For(r.ctx, wait) == nil; wait = min(2*wait, maxRemoveBackoff) {
+		if inUse, _ := r.tracks(r.ctx, id); inUse { // The core launches an orphan again if its command has never begun.
+			continue
+		}
 		if err := r.remove(r.ctx, id); err != nil {
 			r.cfg.Log.Warn("can't remove a container; retrying", "container_id", id, "err", err)
 			continue

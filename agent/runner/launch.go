@@ -88,12 +88,19 @@ func (r *Runner) start(l *launch) error {
 
 // launchWithRetry launches a container, and retries for launchRetryTimeout while containerd is
 // unreachable, so that a restart of containerd does not fail the task. Launch is idempotent.
+//
+// If an earlier attempt has left the container with a shim that is stuck, nobody knows whether the command will begin. The launch then
+// waits until the shim continues or is killed.
 func (r *Runner) launchWithRetry(ctx context.Context, spec containerizer.Spec) (containerizer.Launched, error) {
 	var deadline time.Time
 	for {
 		launched, err := r.cfg.Runtime.Launch(ctx, spec)
 		if errors.Is(err, containerizer.ErrEnded) { // an earlier attempt started the container, which has already exited
 			return launched, nil
+		}
+		if errors.Is(err, containerizer.ErrShimStuck) && pause.For(ctx, retryPause) == nil {
+			deadline = time.Time{}
+			continue
 		}
 		if deadline.IsZero() { // only now, because the first attempt may have pulled an image for minutes
 			deadline = time.Now().Add(launchRetryTimeout)

@@ -182,10 +182,13 @@ func (r *Runner) watch(id ids.ContainerID) {
 	}
 	r.loop.Go(func() {
 		t, err := r.waitWithRetry(id)
-		if err != nil {
+		shimDied := t.Unknown
+		if errors.Is(err, errs.NotFound) { // somebody has removed the container from containerd
+			t = containerizer.Termination{Unknown: true}
+		} else if err != nil {
 			return // the agent is shutting down
 		}
-		exited := core.Exited{Container: id, Exit: task.Exited{
+		exited := core.Exited{Container: id, ShimDied: shimDied, Exit: task.Exited{
 			Code: t.Code, Unknown: t.Unknown, Limitation: t.Limitation, Hint: t.Hint,
 		}}
 		if !t.Unknown {
@@ -211,7 +214,7 @@ func (r *Runner) watch(id ids.ContainerID) {
 }
 
 // waitWithRetry blocks until a container exits, and retries if containerd restarts in the meantime.
-// It returns an error only if the agent is shutting down.
+// It returns an error only if the agent is shutting down, or errs.NotFound if the container is gone.
 func (r *Runner) waitWithRetry(id ids.ContainerID) (containerizer.Termination, error) {
 	for {
 		t, err := r.cfg.Runtime.Wait(r.ctx, id)
@@ -221,7 +224,7 @@ func (r *Runner) waitWithRetry(id ids.ContainerID) (containerizer.Termination, e
 		case r.ctx.Err() != nil:
 			return t, r.ctx.Err()
 		case errors.Is(err, errs.NotFound):
-			return containerizer.Termination{Unknown: true}, nil
+			return containerizer.Termination{}, err
 		}
 		r.cfg.Log.Warn("can't wait for a container; retrying", "container_id", id, "err", err)
 		if err := pause.For(r.ctx, retryPause); err != nil {

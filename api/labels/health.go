@@ -42,11 +42,11 @@ const CheckReason = "mezzo.check_reason"
 // IsStarting reports whether a status, which may be nil, has the label HealthStarting.
 func IsStarting(s *v1.TaskStatus) bool { return Value(s.GetLabels(), HealthStarting) != "" }
 
-// ShownHealth returns the health to show to users: s.Healthy, or nil if s is nil or has the label HealthStarting. A task that
-// passes its check, but has a closed port, is not shown as healthy either.
+// ShownHealth returns the health to show to users: s.Healthy, or nil if s is nil or has the label HealthStarting or Shim. A task
+// that passes its check, but has a closed port, is not shown as healthy either.
 func ShownHealth(s *v1.TaskStatus) *bool {
 	hasClosedPort := Value(s.GetLabels(), NotListening) != "" || Value(s.GetLabels(), AwaitPorts) != ""
-	if s == nil || IsStarting(s) || s.GetHealthy() && hasClosedPort {
+	if s == nil || IsStarting(s) || ShimFaultOf(s) != "" || s.GetHealthy() && hasClosedPort {
 		return nil
 	}
 	return s.Healthy

@@ -3,6 +3,7 @@ package services
 import (
 	"time"
 
+	"mezzo/api/labels"
 	"mezzo/api/reasons"
 	"mezzo/api/services/spec"
 )
@@ -64,6 +65,8 @@ type OneOff struct {
 	Message  string `json:"message,omitempty"` // of the last status, such as the progress of a pull
 	Healthy  *bool  `json:"healthy,omitempty"`
 	ExitCode *int   `json:"exit_code,omitempty"` // as a shell reports it; nil unless the command is known to have ended
+	// Shim is "dead" if the task's shim has died, or the PID of that shim while it does not answer.
+	Shim labels.ShimFault `json:"shim,omitempty"`
 	// Notes are things that the user may not expect, such as a new volume. The list only grows.
 	Notes []string `json:"notes,omitempty"`
 	// NewVolumes names the new volumes that the first Notes announce, in the same order.

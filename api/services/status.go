@@ -3,6 +3,7 @@ package services
 import (
 	"time"
 
+	"mezzo/api/labels"
 	"mezzo/api/reasons"
 	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
@@ -108,7 +109,17 @@ type Outage struct {
 type FailedRun struct {
 	Number uint64    `json:"number"` // of the run; for a service it differs after each new start
 	Time   time.Time `json:"time"`
-	Cause  string    `json:"cause"` // such as "its task on h1 exited with code 1"
+	Cause  string    `json:"cause"`          // such as "its task on h1 exited with code 1"
+	Next   string    `json:"next,omitempty"` // what to do, if the task's log will not show the cause
+}
+
+// ShimFault describes a stuck shim, or the shims that have died on one machine, for a team's webhooks.
+type ShimFault struct {
+	Host  string
+	Fault labels.ShimFault
+	Tasks int       // how many of the team's tasks it affects
+	Task  string    // the ID of one of them
+	Ended time.Time // when the last of them ended; zero for a stuck shim
 }
 
 // OnlyClosedPort reports whether all replicas are ready, and only a closed port keeps the service from being healthy. No earlier
@@ -178,12 +189,14 @@ type Task struct {
 	Address  string    `json:"address,omitempty"`   // its IP address
 	State    string    `json:"state"`               // as in the v1 API, such as "TASK_RUNNING"; "TASK_UNKNOWN" on a suspect agent
 	Ready    bool      `json:"ready"`               // it runs, is healthy, and is not being stopped
-	WasReady bool      `json:"was_ready,omitempty"` // its state is unknown, but it was ready when its agent fell silent
+	WasReady bool      `json:"was_ready,omitempty"` // its state is unknown, but it was ready when its agent or its shim fell silent
 	Moving   bool      `json:"moving,omitempty"`    // a rebalance is replacing it on another agent
 	Message  string    `json:"message,omitempty"`   // of its last status, such as why it ended
 	Restarts int       `json:"restarts,omitempty"`
 	Started  time.Time `json:"started,omitzero"`
 	Ended    time.Time `json:"ended,omitzero"`
+	// HealthUnknown is set while its shim does not answer. It keeps its traffic, and Message says what to do.
+	HealthUnknown bool `json:"health_unknown,omitempty"`
 }
 
 // Versions has the kept versions of one service, the newest first.

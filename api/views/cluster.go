@@ -79,6 +79,8 @@ const (
 	MasterProblem  ProblemKind = "master"      // a master is unreachable or lags
 	AgentAway      ProblemKind = "agent_away"  // an agent is unreachable or disconnected
 	SickAgent      ProblemKind = "agent_sick"  // an agent has conditions
+	StuckShim      ProblemKind = "stuck_shim"  // a shim does not answer, so the health of its tasks is unknown
+	DeadShim       ProblemKind = "dead_shim"   // a shim of an agent has died within the last hour, and its tasks with it
 	CrashLoop      ProblemKind = "crash_loop"  // a service is failing, or tasks of one name failed three times in ten minutes
 	MemoryKill     ProblemKind = "memory_kill" // a task or one of its processes was killed for memory
 	ServiceProblem ProblemKind = "service"     // a service is degraded, has failed, rolls back, or does not listen on a port

@@ -33,6 +33,8 @@ type Task struct {
 	Healthy *bool `json:"healthy,omitempty"`
 	// HealthStarting is set if it runs for a service or job, and its health check has neither passed nor used up its retries.
 	HealthStarting bool `json:"health_starting,omitempty"`
+	// HealthUnknown is set while its shim does not answer. It may even have exited. Message says what to do.
+	HealthUnknown bool `json:"health_unknown,omitempty"`
 	// Reason is that of its last status, in lower case and without "REASON_", such as "container_limitation_memory".
 	Reason string `json:"reason,omitempty"`
 	// Message explains why it ended, or what it waits for.

@@ -236,7 +236,7 @@ func hasSeveralTeams(tasks []views.Task) bool {
 }
 
 // reportsProgress reports whether a task waits, or is starting and has a message about that, such as what its image pull
-// waits for.
+// waits for. A task of unknown health has a message about its shim.
 func reportsProgress(t views.Task) bool {
-	return t.State == views.TaskWaiting || t.State == views.TaskStarting && t.Message != ""
+	return t.State == views.TaskWaiting || t.State == views.TaskStarting && t.Message != "" || t.HealthUnknown
 }

@@ -11,9 +11,11 @@ import (
 	"mezzo/access"
 	"mezzo/access/authority"
 	"mezzo/access/guard"
+	"mezzo/agent/workdir"
 	"mezzo/cli"
 	"mezzo/cli/cluster"
 	"mezzo/client/election"
+	"mezzo/containerizer"
 	"mezzo/containerizer/daemon"
 	"mezzo/containerizer/ociruntime"
 	"mezzo/doctor"
@@ -51,7 +53,7 @@ func doctorSettings(f *flags.Set, k authority.Kind, workDir, machineDir string) 
 		Unlimited: v["isolation"] == isolationNone, Containerd: v["containerd"], ContainerdDir: filepath.Join(machineDir, "containerd"),
 		UserNamespaces: node.userNamespaces, NoDiskLimits: v["enforce_container_disk_quota"] == "false",
 		TunnelPort: uint16(number("network_tunnel_port")), MTU: number("network_mtu"), Bandwidth: v["bandwidth"],
-		Advertise: v["advertise_ip"],
+		Advertise: v["advertise_ip"], ShimsDir: containerizer.ShimsDir(workdir.ContainerizerDir(workDir)),
 	}
 	// A daemon calls this at its start. So the doctor examines the runtime in use, also if crun is installed later.
 	s.Runtime = ociruntime.Choose(context.Background(), v["oci_runtime"])

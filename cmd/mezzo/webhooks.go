@@ -8,6 +8,7 @@ import (
 	api "mezzo/api/webhooks"
 	"mezzo/components/services"
 	"mezzo/components/views"
+	"mezzo/components/views/catalog"
 	"mezzo/components/webhooks"
 	"mezzo/master"
 	"mezzo/master/ensemble"
@@ -20,7 +21,7 @@ func addWebhooks(cluster string, scheduler *services.Scheduler, ens *ensemble.En
 		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "webhooks/", SealKey: d.SealKey, Cluster: cluster,
 		Alerts: func(ctx context.Context, team string, oneOffs uint64) ([]api.Alert, error) {
 			r, err := scheduler.Report(ctx, team, oneOffs)
-			return views.Alerts(time.Now(), r.Projects, r.Volumes, r.Failed), err
+			return append(views.Alerts(time.Now(), r.Projects, r.Volumes, r.Failed), catalog.ShimAlerts(r.Shims)...), err
 		},
 	})
 	// The handler checks view_services and manage_services for the team of the request.

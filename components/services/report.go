@@ -11,6 +11,7 @@ type Report struct {
 	Projects []api.Project
 	Volumes  []api.Volume // without their sizes
 	Failed   api.FailedJobs
+	Shims    []api.ShimFault
 }
 
 // Report returns the state of a team, with the one-off jobs that have failed after the one with a serial number. It asks no agent,
@@ -27,7 +28,7 @@ func (s *Scheduler) Report(ctx context.Context, team string, failedAfter uint64)
 		return r, current.unreadable
 	}
 	err = current.each(ctx, isTeam, func(one *tenant) error {
-		r = Report{one.projectsOf(api.Scope{}), one.volumesOf(api.Scope{}), one.core.FailedJobs(failedAfter)}
+		r = Report{one.projectsOf(api.Scope{}), one.volumesOf(api.Scope{}), one.core.FailedJobs(failedAfter), one.core.ShimFaults()}
 		return nil
 	})
 	return r, err

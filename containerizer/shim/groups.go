@@ -1,6 +1,7 @@
 package shim
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -14,6 +15,7 @@ import (
 	"syscall"
 
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	"mezzo/containerizer/shim/bootstrap"
 )
 
@@ -30,12 +32,28 @@ const MaxContainers = 32
 type Groups struct {
 	dir, program string
 
-	mu sync.Mutex
+	// call is callShim, except in tests.
+	call func(group string) (dead bool)
+
+	mu sync.Mutex // held while members are added or removed
+
+	// See watch.go. The keys of both maps are the directories of groups.
+	watchMu sync.Mutex                  // guards the two maps
+	pings   map[string]*ping            // the outstanding ones
+	faults  map[string]labels.ShimFault // has no empty values
+	changed chan struct{}               // gets a value when faults has changed
+}
+
+func newGroups(dir, program string) *Groups {
+	return &Groups{
+		dir: dir, program: program, call: callShim,
+		pings: map[string]*ping{}, faults: map[string]labels.ShimFault{}, changed: make(chan struct{}, 1),
+	}
 }
 
 // NewGroups returns the Groups in dir, whose new shims run program. That must be the absolute path of a program that has this package.
 func NewGroups(dir, program string) (*Groups, error) {
-	g := &Groups{dir: dir, program: program}
+	g := newGroups(dir, program)
 	if err := g.link(); err != nil {
 		return nil, fmt.Errorf("prepare the directory of the shims: %w", err)
 	}
@@ -66,18 +84,17 @@ func (g *Groups) link() error {
 }
 
 // Join assigns a container to a shim. It shares that only with containers of the same tenant, and of the same file of the program: after
-// an upgrade, new containers get new shims. If tenant is empty, the container gets a shim of its own. Join replaces an earlier assignment.
-func (g *Groups) Join(id ids.ContainerID, tenant string) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if err := errors.Join(g.link(), g.leave(id), g.join(id, tenant)); err != nil {
+// an upgrade, new containers get new shims. If tenant is empty, the container gets a shim of its own. A shim that does not answer a
+// ping gets no container. Join replaces an earlier assignment.
+func (g *Groups) Join(ctx context.Context, id ids.ContainerID, tenant string) error {
+	if err := g.join(ctx, id, tenant); err != nil {
 		return fmt.Errorf("assign the container to a shim: %w", err)
 	}
 	return nil
 }
 
-func (g *Groups) join(id ids.ContainerID, tenant string) error {
-	prefix := "own-"
+func (g *Groups) join(ctx context.Context, id ids.ContainerID, tenant string) error {
+	prefix, unfit := "own-", map[string]bool{}
 	if tenant != "" {
 		var st syscall.Stat_t
 		if err := syscall.Stat(g.program, &st); err != nil {
@@ -85,12 +102,19 @@ func (g *Groups) join(id ids.ContainerID, tenant string) error {
 		}
 		sum := sha256.Sum256(fmt.Appendln(nil, st.Dev, st.Ino, st.Mtim.Nano(), tenant))
 		prefix = hex.EncodeToString(sum[:16]) + "-" // too long for a tenant to find a name that collides
-		entries, err := os.ReadDir(g.dir)
-		if err != nil {
-			return err
+		// Ping without the lock, so that one tenant's shim delays no other tenant.
+		for _, group := range g.groups(prefix) {
+			unfit[group] = len(membersOf(group)) >= MaxContainers || !g.answers(ctx, group)
 		}
-		for _, e := range entries {
-			if e.IsDir() && strings.HasPrefix(e.Name(), prefix) && addMember(filepath.Join(g.dir, e.Name()), id) == nil {
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if err := errors.Join(g.link(), g.leave(id)); err != nil {
+		return err
+	}
+	if tenant != "" {
+		for _, group := range g.groups(prefix) { // A group that another launch has created meanwhile needs no ping.
+			if !unfit[group] && addMember(group, id) == nil {
 				return nil
 			}
 		}
@@ -100,6 +124,17 @@ func (g *Groups) join(id ids.ContainerID, tenant string) error {
 		return err
 	}
 	return addMember(group, id)
+}
+
+// groups returns the directories of the groups whose names begin with prefix.
+func (g *Groups) groups(prefix string) (all []string) {
+	entries, _ := os.ReadDir(g.dir) // it is missing if somebody has emptied /run
+	for _, e := range entries {
+		if e.IsDir() && strings.HasPrefix(e.Name(), prefix) {
+			all = append(all, filepath.Join(g.dir, e.Name()))
+		}
+	}
+	return all
 }
 
 var errFull = errors.New("the shim is full")
@@ -118,12 +153,16 @@ func addMember(group string, id ids.ContainerID) error {
 
 // Members returns the containers that have joined and not left.
 func (g *Groups) Members() (all []ids.ContainerID) {
-	groups, _ := os.ReadDir(g.dir) // it is missing if somebody has emptied /run
-	for _, group := range groups {
-		members, _ := os.ReadDir(filepath.Join(g.dir, group.Name())) // it may be another file, or its shim may just have removed it
-		for _, m := range members {
-			all = append(all, ids.ContainerID(m.Name()))
-		}
+	for _, group := range g.groups("") {
+		all = append(all, membersOf(group)...)
+	}
+	return all
+}
+
+func membersOf(group string) (all []ids.ContainerID) {
+	members, _ := os.ReadDir(group) // its shim may just have removed it
+	for _, m := range members {
+		all = append(all, ids.ContainerID(m.Name()))
 	}
 	return all
 }
@@ -149,6 +188,7 @@ func (g *Groups) leave(id ids.ContainerID) error {
 	if err := os.Remove(filepath.Join(group, string(id))); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	g.memberLeft(group)
 	if rest, err := os.ReadDir(group); err == nil && len(rest) == 0 && !bootstrap.Listens(group) { // otherwise its shim does this
 		removeGroup(group)
 	}

@@ -24,8 +24,8 @@ func TestGroups(t *testing.T) {
 		g, err := NewGroups(dir, program) // the agent restarts all the time
 		id := ids.ContainerID(fmt.Sprint("c", len(all)))
 		all = append(all, id)
-		if err != nil || g.Join(id, tenant) != nil {
-			t.Fatal(err, g.Join(id, tenant))
+		if err != nil || g.Join(t.Context(), id, tenant) != nil {
+			t.Fatal(err, g.Join(t.Context(), id, tenant))
 		}
 		group, _ := bootstrap.Group(dir, string(id))
 		return group

@@ -6,11 +6,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 
 	"mezzo/api/errs"
 	"mezzo/containerizer"
 	"mezzo/containerizer/daemon"
 	"mezzo/containerizer/ociruntime"
+	"mezzo/containerizer/shim"
 	"mezzo/doctor"
 	"mezzo/internal/diskspace"
 	"mezzo/isolator/cgroups2"
@@ -38,6 +40,13 @@ func examineContainers(ctx context.Context, s Settings, running bool) (c *doctor
 	if os.Geteuid() != 0 {
 		return c, nil
 	}
+	var shims sync.WaitGroup // A silent containerd uses up all of the time.
+	defer shims.Wait()
+	shims.Go(func() {
+		for _, stuck := range shim.FindStuck(ctx, s.ShimsDir) {
+			c.StuckShims = append(c.StuckShims, doctor.StuckShim(stuck))
+		}
+	})
 	found, err := daemon.Inspect(ctx, daemon.Config{Address: s.Containerd, Dir: s.ContainerdDir}, running)
 	switch {
 	case err != nil:

@@ -50,6 +50,7 @@ type Settings struct {
 	NoDiskLimits   bool   // --enforce_container_disk_quota=false
 	Containerd     string // --containerd
 	ContainerdDir  string // the directory of a private containerd
+	ShimsDir       string // the directory of its shims
 	Runtime        string // the program that --oci_runtime selects; never "auto"
 	UserNamespaces string // --user_namespaces
 	TunnelPort     uint16 // --network_tunnel_port

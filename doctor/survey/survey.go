@@ -304,7 +304,7 @@ func (s *survey) repository(ctx context.Context) {
 	}
 }
 
-// findAsides asks the leader for the records that it has set aside, and for the problems of its components.
+// findAsides asks the leader for the records that it has set aside, the problems of its components, and the shims that have died.
 func (s *survey) findAsides(ctx context.Context) {
 	if s.Leader == "" {
 		return
@@ -322,6 +322,7 @@ func (s *survey) findAsides(ctx context.Context) {
 			s.facts.Components = append(s.facts.Components, p)
 		}
 	}
+	s.facts.DeadShims = slices.DeleteFunc(slices.Clone(a.Problems), func(p views.Problem) bool { return p.Kind != views.DeadShim })
 	s.facts.SetAside = slices.DeleteFunc(a.Problems, func(p views.Problem) bool {
 		return cmp.Or(p.Reason, oldpeer.Problem(p.Title)) != reasons.SetAside
 	})

@@ -71,6 +71,7 @@ func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason,
 			s.Labels = labels.WithSize(size)
 		}
 		copyTimes(s, last)
+		labels.SetShimFault(s, labels.ShimFaultOf(last))
 		return s
 	}
 	s.Limitation = last.Limitation
@@ -78,6 +79,7 @@ func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason,
 		s.Labels = labels.WithExitCode(code)
 	}
 	copyTimes(s, last)
+	labels.SetShimFault(s, labels.ShimFaultOf(last))
 	if used, measured := labels.UsedOf(last.GetLabels()); measured {
 		labels.AddUsed(s, used)
 	}

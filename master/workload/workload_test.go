@@ -341,3 +341,16 @@ func TestOldExecutorIsInTheWay(t *testing.T) {
 		t.Errorf("got %q, want the CPU of the old executor", got)
 	}
 }
+
+// TestAnswerRepeatsShimFault checks that a framework that reconciles learns of a stuck or dead shim.
+func TestAnswerRepeatsShimFault(t *testing.T) {
+	for state, fault := range map[v1.TaskState]labels.ShimFault{v1.TaskState_TASK_RUNNING: "4711", v1.TaskState_TASK_FAILED: labels.DeadShim} {
+		f := workload.New(workload.Config{}).AddFramework(framework("f"))
+		known, last := task("f", "a", "t"), status(state, "")
+		labels.SetShimFault(last, fault)
+		known.State, known.Statuses = state, []*v1.TaskStatus{last}
+		if got := f.StateOf(time.Time{}, known, v1.TaskStatus_REASON_RECONCILIATION, ""); labels.ShimFaultOf(got) != fault {
+			t.Errorf("got %v, want the fault %q", got, fault)
+		}
+	}
+}

@@ -39,6 +39,9 @@ func FrameworkState(f *views.Framework) string {
 
 // TaskState returns, for example, "RUNNING (healthy)".
 func TaskState(t *views.Task) string {
+	if t.HealthUnknown {
+		return StateWord(t.State) + " (health unknown)"
+	}
 	if t.Used != nil && t.Used.Frozen && !t.HasEnded() {
 		return StateWord(t.State) + " (frozen)"
 	}

@@ -3,7 +3,9 @@ package core
 import "mezzo/components/services/core/status"
 
 // The verb "outages" shows what a webhook would learn: outages, failed rollouts, lost volumes, and failed jobs.
+// After "unkillable TASK", a kill does not end the task, as with a stuck shim.
 func init() {
+	addVerbs(map[string]verb{"unkillable": func(w *world, args []string) { w.task(args[0]).killed = true }})
 	addVerbs(map[string]verb{"outages": func(w *world, _ []string) {
 		for _, p := range w.core.Projects(w.now, "", "") {
 			for _, s := range p.Services {
@@ -17,6 +19,9 @@ func init() {
 					w.print("%s has failed in run %d: %s", s.Name, f.Number, f.Cause)
 				}
 			}
+		}
+		for _, f := range w.core.ShimFaults() {
+			w.print("%s, with %d tasks", f.Fault.Cause(f.Host), f.Tasks)
 		}
 		for _, v := range w.core.Volumes("") {
 			if v.Lost {

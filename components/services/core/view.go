@@ -39,6 +39,9 @@ func (c *Core) GrantOf(scope api.Scope, version uint64) *grant.Grant {
 // Runs returns the kept runs of jobs, the newest first for each job.
 func (c *Core) Runs(project, service string) []api.Run { return c.status.Runs(project, service) }
 
+// ShimFaults returns the stuck shims that have tasks of the team, and the dead ones that have ended some.
+func (c *Core) ShimFaults() []api.ShimFault { return c.status.ShimFaults() }
+
 // FailedJobs returns the one-off jobs that have failed after the one with a serial number.
 func (c *Core) FailedJobs(after uint64) api.FailedJobs { return c.queue.Summaries.FailedAfter(after) }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"mezzo/api/labels"
 	"mezzo/api/services"
 	api "mezzo/api/views"
 	"mezzo/api/webhooks"
@@ -62,7 +63,7 @@ func (x *Service) judgeRun() webhooks.Alert {
 	f := x.FailedRun
 	a := webhooks.Alert{
 		Topic: webhooks.Job, Subject: x.Name, Number: f.Number, Since: f.Time,
-		Title: x.Name + " has failed", Cause: f.Cause, Next: "run `mezzo logs " + x.Name + "`",
+		Title: x.Name + " has failed", Cause: f.Cause, Next: cmp.Or(f.Next, "run `mezzo logs "+x.Name+"`"),
 	}
 	if x.Kind == api.KindJob {
 		a.Title = fmt.Sprintf("Run %d of %s has failed", f.Number, x.Name)
@@ -123,10 +124,31 @@ func judgeOneOffs(failed services.FailedJobs) webhooks.Alert {
 	switch {
 	case job.Array.Count > 0 && !job.Gang:
 		a.Cause = fmt.Sprintf("%d of its %d elements did not succeed", len(job.Array.Failed), job.Array.Count)
+	case job.Shim != "":
+		a.Cause, a.Next = "its "+job.Shim.Cause(job.Host), job.Shim.Next(job.Host)
 	case job.ExitCode != nil:
 		a.Cause = fmt.Sprintf("it exited with code %d", *job.ExitCode)
 	default:
 		a.Cause = "it has ended as " + job.State
 	}
 	return a
+}
+
+// ShimAlerts returns the judgements of the shims that have one team's tasks. The web UI gets its entries from the tasks instead.
+func ShimAlerts(faults []services.ShimFault) (all []webhooks.Alert) {
+	for _, f := range faults {
+		tasks := "task " + f.Task
+		if f.Tasks > 1 {
+			tasks = fmt.Sprintf("%s and %d more", tasks, f.Tasks-1)
+		}
+		a := webhooks.Alert{
+			Topic: webhooks.StuckShim, Subject: "The " + f.Fault.Name(f.Host), Title: "The health of " + tasks + " is unknown",
+			Cause: "the " + f.Fault.Cause(f.Host), Next: f.Fault.Next(f.Host),
+		}
+		if f.Fault == labels.DeadShim { // The death is past, so the verdict is never bad.
+			a.Topic, a.Verdict, a.Since, a.Title = webhooks.DeadShim, webhooks.Good, f.Ended, "Lost "+tasks
+		}
+		all = append(all, a)
+	}
+	return all
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mezzo/api/condition"
+	"mezzo/api/labels"
 	"mezzo/api/readable"
 	"mezzo/api/reasons"
 	"mezzo/api/resources/shortage"
@@ -17,8 +18,9 @@ import (
 )
 
 var problemKinds = []api.ProblemKind{
-	api.ServiceDown, api.MasterProblem, api.AgentAway, api.SickAgent, api.CrashLoop, api.MemoryKill, api.ServiceProblem,
-	api.VolumeProblem, api.WaitingWork, api.SlowAgent, api.StalledTask, api.UnhealthyTask, api.ThrottledTask, api.FailedTask,
+	api.ServiceDown, api.MasterProblem, api.AgentAway, api.SickAgent, api.StuckShim, api.DeadShim, api.CrashLoop, api.MemoryKill,
+	api.ServiceProblem, api.VolumeProblem, api.WaitingWork, api.SlowAgent, api.StalledTask, api.UnhealthyTask, api.ThrottledTask,
+	api.FailedTask,
 }
 
 const (
@@ -49,6 +51,7 @@ func (c *Catalog) Attention(vis *Visibility, q *Query, o ExternalState) api.Atte
 	all.addComponents(c, vis, o)
 	all.addAgents(c, vis)
 	all.addQuarantined(c, vis)
+	all.addShims(c, vis)
 	groups := all.addTasks(c, vis, indexServices(o.Services))
 	all.addServices(vis, o.Services, groups)
 	all.addVolumes(vis, o.Volumes)
@@ -254,6 +257,38 @@ func (a *agent) isTroubled(now time.Time) bool {
 		return now.Sub(a.src.Registered) < awayWindow
 	}
 	return isBad(a.state) || a.src.Suspect || a.isSlow()
+}
+
+// addShims adds one problem for each stuck shim, and one for each agent on which shims have died. A restart of the tasks does not solve it.
+func (all findings) addShims(c *Catalog, vis *Visibility) {
+	type key struct {
+		agent *agent
+		fault labels.ShimFault
+	}
+	shims := map[key]group{}
+	for _, t := range c.troubled {
+		isSilent := t.shim != "" && t.live && !t.isUnconfirmed()
+		if (isSilent || t.shim == labels.DeadShim) && vis.seesAccount(t.account) {
+			g := shims[key{t.agent, t.shim}]
+			g.count++
+			if g.top == nil || t.ended > g.weight {
+				g.top, g.weight = t, t.ended
+			}
+			shims[key{t.agent, t.shim}] = g
+		}
+	}
+	for k, g := range shims {
+		kind, effect := api.StuckShim, "Tasks of unknown health: %d."
+		if k.fault == labels.DeadShim {
+			kind, effect = api.DeadShim, "Tasks that have ended with it: %d."
+		}
+		all.add(kind, g.weight, k.fault.Name(k.agent.host), func() api.Problem {
+			return api.Problem{
+				Title: "The " + k.fault.Cause(k.agent.host), Detail: fmt.Sprintf(effect, g.count), Next: k.fault.Next(k.agent.host),
+				Critical: kind == api.StuckShim, Since: timeOf(g.weight), Target: g.top.link(vis),
+			}
+		})
+	}
 }
 
 // group has the tasks of one name that have the same problem.

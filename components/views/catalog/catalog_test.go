@@ -15,9 +15,11 @@ import (
 	"mezzo/access"
 	"mezzo/api/condition"
 	"mezzo/api/errs"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/api/resources/quota"
+	"mezzo/api/services"
 	api "mezzo/api/views"
 	"mezzo/master/core"
 	"mezzo/master/policy"
@@ -229,6 +231,40 @@ func (c *cluster) problems(vis *Visibility) string {
 		lines = append(lines, strings.TrimSpace(fmt.Sprintf("%s %s x%d: %s. %s", p.Kind, p.Target.ID, p.Count, p.Title, p.Detail)))
 	}
 	return "\n" + strings.Join(lines, "\n")
+}
+
+func TestShimFaults(t *testing.T) {
+	c := newCluster(1)
+	for _, id := range []string{"one", "two"} {
+		s := c.launch("ann", "web", id, 0).Statuses[0]
+		s.Healthy = new(true)
+		labels.SetShimFault(s, labels.StuckShim(4711))
+	}
+	c.end(c.launch("bob", "old", "old", 0), v1.TaskState_TASK_KILLED, 0, "")
+	labels.SetShimFault(c.framework("bob").Completed[0].Latest(), labels.DeadShim)
+	c.pass(time.Second)
+	equal(t, "bob's problems", c.problems(tenant("bob")), `
+dead_shim old x1: The shim on n0 has died. Tasks that have ended with it: 1.`)
+	found := c.Attention(tenant("ann"), &Query{}, ExternalState{}).Problems
+	if len(found) != 1 || found[0].Title != "The shim 4711 on n0 does not answer" || !strings.Contains(found[0].Next, "kill -9 4711") {
+		t.Errorf("ann's problems are %+v, want the stuck shim, with its next step", found)
+	}
+	for _, row := range c.troubled {
+		if shown := row.show(); shown.HealthUnknown != row.live || shown.Healthy != nil {
+			t.Errorf("got %+v, want an unknown health for a live task", shown)
+		}
+	}
+	c.pass(2 * time.Hour)
+	equal(t, "bob's problems later", c.problems(tenant("bob")), "\n")
+
+	var alerts []string
+	for _, a := range ShimAlerts([]services.ShimFault{
+		{Host: "n0", Fault: labels.StuckShim(4711), Tasks: 2, Task: "one"}, {Host: "n0", Fault: labels.DeadShim, Tasks: 1, Task: "old"},
+	}) {
+		alerts = append(alerts, fmt.Sprintf("%s: %s: %s;", a.Topic, a.Title, a.Cause))
+	}
+	equal(t, "the alerts", alerts, "[stuck_shim: The health of task one and 1 more is unknown: the shim 4711 on n0 does not answer; "+
+		"dead_shim: Lost task old: the shim on n0 has died;]")
 }
 
 func TestAttention(t *testing.T) {

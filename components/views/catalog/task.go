@@ -55,6 +55,8 @@ type task struct {
 	watched                 bool  // it is in past.watched
 	unacknowledged          bool  // it has ended, and its framework has yet to acknowledge that
 
+	shim labels.ShimFault // that in its latest status
+
 	started, ended float64     // seconds since the epoch; 0 if unknown
 	allocated      api.Amounts // its resources, also after it has ended
 	used           measured    // its latest sample
@@ -73,6 +75,7 @@ func (t *task) describe(now time.Time, src *workload.Task) {
 	t.setState()
 	t.bad = t.isEnded && src.State != v1.TaskState_TASK_FINISHED && src.State != v1.TaskState_TASK_KILLED
 	t.memoryKilled = t.isEnded && latest.GetReason() == v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY
+	t.shim = labels.ShimFaultOf(latest)
 	healthy := labels.ShownHealth(latest)
 	t.unhealthy = t.live && healthy != nil && !*healthy
 	t.allocated = amountsOf(src.Resources)
@@ -116,9 +119,9 @@ const throttledShare = 0.25
 // isTroubled reports whether the task may need attention.
 func (t *task) isTroubled(now time.Time) bool {
 	if t.isEnded {
-		return (t.bad || t.memoryKilled) && float64(now.Unix())-t.ended < series.Span.Seconds()
+		return (t.bad || t.memoryKilled || t.shim == labels.DeadShim) && float64(now.Unix())-t.ended < series.Span.Seconds()
 	}
-	return t.unhealthy || t.isStalled() || t.live && (t.used.throttled >= throttledShare || t.lostProcess(now))
+	return t.unhealthy || t.shim != "" || t.isStalled() || t.live && (t.used.throttled >= throttledShare || t.lostProcess(now))
 }
 
 // lostProcess reports whether one of the task's processes was killed for memory within the last hour.
@@ -187,7 +190,11 @@ func (t *task) show() api.Task {
 		}
 		if t.live {
 			out.Healthy = labels.ShownHealth(latest)
-			out.HealthStarting = out.State == api.TaskRunning && labels.IsStarting(latest)
+			out.HealthUnknown = t.shim != "" && !t.isUnconfirmed()
+			out.HealthStarting = out.State == api.TaskRunning && labels.IsStarting(latest) && !out.HealthUnknown
+		}
+		if out.HealthUnknown { // The status of a custom executor has a message of its own.
+			out.Message = t.shim.Explain(t.agent.host)
 		}
 	}
 	if t.isUnconfirmed() {

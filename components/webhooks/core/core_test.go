@@ -205,6 +205,16 @@ func TestOldFailuresAndBriefTroubleAreNoNews(t *testing.T) {
 	w.expect(t, "✅ data no longer exists, or no longer needs attention.")
 }
 
+func TestStuckShimIsReportedAtOnce(t *testing.T) {
+	w := newWorld(api.Slack)
+	w.alerts["shim"] = api.Alert{Topic: api.StuckShim, Subject: "The shim", Title: "It is stuck"}
+	w.pass(round)
+	w.expect(t, "⚠️ It is stuck.")
+	delete(w.alerts, "shim")
+	w.pass(time.Minute)
+	w.expect(t, "✅ The shim no longer exists, or no longer needs attention.")
+}
+
 func TestHeartbeat(t *testing.T) {
 	w := newWorld(api.Heartbeat)
 	w.down("db")

@@ -110,7 +110,7 @@ func (o *observation) condition(key string, a *api.Alert) {
 	case a.Verdict == api.Good && open:
 		o.end(key, a.Title)
 	case a.Verdict != api.Bad || open:
-	case a.Topic == api.Outage || o.hasDiffered(key, snapshotsPatience):
+	case a.Topic != api.Snapshots || o.hasDiffered(key, snapshotsPatience):
 		o.report(key, a)
 	}
 }
@@ -137,7 +137,7 @@ func (o *observation) failure(key string, a *api.Alert) bool {
 	switch {
 	case isStale:
 	case m != nil && m.Number == a.Number && m.Since.Equal(a.Since):
-	case m != nil && a.Topic == api.Job && o.now.Sub(m.Reported) < m.wait(firstQuiet):
+	case m != nil && a.Topic != api.Release && o.now.Sub(m.Reported) < m.wait(firstQuiet):
 		return true
 	case !o.report(key, a):
 		return false

@@ -208,6 +208,8 @@ export type ProblemKind =
   | "master"
   | "agent_away"
   | "agent_sick"
+  | "stuck_shim"
+  | "dead_shim"
   | "crash_loop"
   | "memory_kill"
   | "service"
@@ -623,6 +625,8 @@ export interface Task {
   healthy?: boolean;
   /** HealthStarting is set if it runs for a service or job, and its health check has neither passed nor used up its retries. */
   health_starting?: boolean;
+  /** HealthUnknown is set while its shim does not answer. It may even have exited. Message says what to do. */
+  health_unknown?: boolean;
   /** Reason is that of its last status, in lower case and without "REASON_", such as "container_limitation_memory". */
   reason?: string;
   /** Message explains why it ended, or what it waits for. */

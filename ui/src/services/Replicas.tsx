@@ -85,6 +85,7 @@ export function Replicas({ subject: { scope, project, service, readable } }: { s
 }
 
 function ReplicaStatus({ task, stalled }: { task: Replica; stalled: boolean }) {
+  if (task.health_unknown) return <Status state="unknown" label="health unknown" />;
   if (task.moving) return <Status state="updating" label="moving" />;
   if (task.ready) return stalled ? <Status state="stalled" tone="warn" /> : <Status state="ready" />;
   return task.state === "TASK_RUNNING" ? <Status state="starting" label="not ready" /> : <Status state={task.state} />;

@@ -28,7 +28,7 @@ export function Why({ task }: { task: Task }) {
     ) : (
       "Raise it in the framework."
     );
-  if (task.state === "running" && task.healthy !== false) {
+  if (task.state === "running" && task.healthy !== false && !task.health_unknown) {
     return (
       <>
         {!!used?.oom_kills && (

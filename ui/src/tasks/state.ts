@@ -16,6 +16,7 @@ export function outcome(task: Task): string {
   if (task.memory_killed) return "Killed for lack of memory";
   if (task.state === "waiting") return "Waits for resources";
   if (task.state === "unreachable") return "Its agent is unreachable; the task may still run";
+  if (task.health_unknown) return "Its health is unknown";
   if (task.healthy === false) return "Its health check fails";
   const state = capital(words(task.state));
   if (task.state === "failed" && task.exit_code) return `Failed with exit code ${task.exit_code}`;

@@ -277,6 +277,7 @@ class DoctorContainers(TypedDict):
     runtime_warning: NotRequired[str]
     security_modules: NotRequired[DoctorSecurityModules]
     space: NotRequired[DoctorSpace]
+    stuck_shims: NotRequired[list[DoctorStuckShim]]
     unlimited: NotRequired[bool]
     user_namespaces: NotRequired[str]
     user_namespaces_error: NotRequired[str]
@@ -393,6 +394,13 @@ class DoctorSpace(TypedDict):
     weak: NotRequired[str]
 
 
+class DoctorStuckShim(TypedDict):
+    """StuckShim is a shim that has not answered for ten seconds."""
+
+    containers: int
+    pid: int
+
+
 class DoctorTaskNetwork(TypedDict):
     """TaskNetwork describes the cluster network as a task on one agent sees it."""
 
@@ -457,6 +465,9 @@ class LabelsFileAccess(TypedDict):
     gid: NotRequired[int]
     mode: NotRequired[int]
     uid: NotRequired[int]
+
+
+LabelsShimFault: TypeAlias = 'Literal["dead"]'
 
 
 class LedgerReport(TypedDict):
@@ -976,6 +987,7 @@ class ServicesFailedRun(TypedDict):
     """FailedRun says why a job or a service has failed. Like an Outage, it quotes nothing that a task has printed."""
 
     cause: str
+    next: NotRequired[str]
     number: int
     time: str
 
@@ -1078,6 +1090,7 @@ class ServicesOneOff(TypedDict):
     priority: NotRequired[int]
     reason: NotRequired[str]
     retried: NotRequired[int]
+    shim: NotRequired[LabelsShimFault]
     size: NotRequired[ServicesSize]
     started: NotRequired[str]
     state: str
@@ -1494,6 +1507,7 @@ class ServicesTask(TypedDict):
     address: NotRequired[str]
     agent_id: NotRequired[str]
     ended: NotRequired[str]
+    health_unknown: NotRequired[bool]
     host: NotRequired[str]
     id: str
     message: NotRequired[str]
@@ -2461,7 +2475,7 @@ class ViewsProblem(TypedDict):
     title: str
 
 
-ViewsProblemKind: TypeAlias = 'Literal["down", "master", "agent_away", "agent_sick", "crash_loop", "memory_kill", "service", "volume", "waiting", "agent_slow", "stalled", "unhealthy", "throttled", "failed"]'
+ViewsProblemKind: TypeAlias = 'Literal["down", "master", "agent_away", "agent_sick", "stuck_shim", "dead_shim", "crash_loop", "memory_kill", "service", "volume", "waiting", "agent_slow", "stalled", "unhealthy", "throttled", "failed"]'
 
 
 class ViewsQuota(TypedDict):
@@ -2637,6 +2651,7 @@ class ViewsTask(TypedDict):
     framework_name: str
     guessed: NotRequired[bool]
     health_starting: NotRequired[bool]
+    health_unknown: NotRequired[bool]
     healthy: NotRequired[bool]
     host: NotRequired[str]
     id: str
@@ -2679,6 +2694,7 @@ class ViewsTaskDetail(TypedDict):
     framework_name: str
     guessed: NotRequired[bool]
     health_starting: NotRequired[bool]
+    health_unknown: NotRequired[bool]
     healthy: NotRequired[bool]
     host: NotRequired[str]
     id: str

@@ -114,7 +114,7 @@ func (o *job) describe(t *state.Task, status *v1.TaskStatus) {
 	if shown.Started.IsZero() || !t.Times.Ended.IsZero() { // The last status makes the start and the end agree.
 		shown.Started = cmp.Or(t.Times.Started, shown.Started, t.Running)
 	}
-	shown.Address = t.Address
+	shown.Address, shown.Shim = t.Address, t.Shim
 	o.notePull(status)
 	shown.Reason, shown.Message = "", readable.Cut(status.GetMessage(), state.MaxLongMessageBytes)
 	shown.ContainerID = cmp.Or(readable.Cut(status.GetContainerStatus().GetContainerId().GetValue(), 255), shown.ContainerID)

@@ -36,6 +36,7 @@ func Handle(store *state.Store, status *v1.TaskStatus) {
 		noteImage(t, status)
 		edits.Note(t, status)
 		t.NoteTimes(status)
+		noteShim(t, status)
 		if live {
 			resize.NoteSize(t, status)
 		} else if code, ok := labels.ExitCodeOf(status.GetLabels()); ok {
@@ -43,6 +44,21 @@ func Handle(store *state.Store, status *v1.TaskStatus) {
 		}
 		t.Service().Controller.TaskUpdated(t, status)
 	}
+}
+
+// noteShim records the fault of a task's shim. No rollout fails while a shim is silent, so its deadline starts again afterwards.
+func noteShim(t *state.Task, status *v1.TaskStatus) {
+	fault := labels.ShimFaultOf(status)
+	// Of the master's own statuses about a task that may still run, only an answer to RECONCILE repeats the agent's label.
+	lacksLabel := !state.FromAgent(status) && state.IsLive(status.GetState()) && status.GetReason() != v1.TaskStatus_REASON_RECONCILIATION
+	if lacksLabel || state.IsLost(status.GetState()) || fault == "" && t.Shim == "" {
+		return
+	}
+	if t.Shim == "" && state.IsLive(status.GetState()) {
+		t.ReportAs(api.SeverityWarning, "has an unknown health: "+fault.Explain(t.Host))
+	}
+	t.Update(func(r *state.TaskRecord) { r.Shim = fault })
+	t.Service().RestartDeadline()
 }
 
 // announcesEnd reports whether a status is the master's notice that the task has ended. An executor can send that reason too, but

@@ -49,7 +49,7 @@ func Judge(s *state.Service) {
 }
 
 func (v *Survey) judge(t *state.Task) {
-	if !t.Runs() || v.Service.Blocked() != "" { // No other task could start.
+	if !t.Runs() || v.Service.Blocked() != "" || t.ShimIsSilent() { // No other task could start.
 		return
 	}
 	if t.Condemned { // The first kill was lost, or is under way.

@@ -17,6 +17,8 @@ func noteDefect(t *state.Task) {
 	s, defect := t.Service(), ""
 	switch {
 	case t.Serving():
+	case t.ShimIsSilent():
+		defect = t.Defect
 	case t.CheckMissing:
 		defect = "can't run its health check: " + t.CheckFailure + "; add the program to the image, or change the check"
 	case isDeaf(t):

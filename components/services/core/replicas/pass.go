@@ -180,7 +180,8 @@ func (p *pass) fill(sl *state.Slot, v *state.Version) state.Want {
 
 // keep reconciles a slot that has a current task. old and v may be nil.
 func (p *pass) keep(sl *state.Slot, current, old *state.Task, v *state.Version) state.Want {
-	if !current.Proven && current.ConfirmedReady() && p.DueOrRequeue(current.Ready.Add(p.Rollout.Policy.Monitor.D())) {
+	isWell := current.ConfirmedReady() && !current.ShimIsSilent()
+	if !current.Proven && isWell && p.DueOrRequeue(current.Ready.Add(p.Rollout.Policy.Monitor.D())) {
 		current.Edit().Proven = true
 		rollout.TaskProven(p.Service, current)
 		volume.ConfirmHost(current)

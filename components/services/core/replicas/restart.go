@@ -43,6 +43,11 @@ func applyRestartPolicy(t *state.Task, end restart.End) {
 	}
 	if d.Crash {
 		beginProbation(sl, t)
+	}
+	if t.Shim != "" { // The shim has ended the task, which says nothing about its version.
+		return
+	}
+	if d.Crash {
 		rollout.TaskCrashed(t, end)
 	}
 	if d.FailsVersion && t.Version.IsCurrent() {

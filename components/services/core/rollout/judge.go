@@ -74,11 +74,12 @@ func hopeless(s *state.Service) bool {
 	return n.GaveUp > 0 || slices.ContainsFunc(s.Slots, keepsFailing) || status.Defective(s) != nil
 }
 
-// overdue reports whether the rollout has made no progress in time. Neither its delay nor a start period counts.
+// overdue reports whether the rollout has made no progress in time. Neither its delay nor a start period counts, nor the time in
+// which the shim of a task does not answer.
 func overdue(s *state.Service) bool {
 	r := &s.Rollout
 	deadline := state.Latest(r.NextTurn, r.Progress).Add(r.Policy.Deadline.D())
-	return s.Blocked() == "" && s.DueOrRequeue(deadline) && s.DueOrRequeue(endOfStartPeriod(s))
+	return s.Blocked() == "" && s.DueOrRequeue(deadline) && s.DueOrRequeue(endOfStartPeriod(s)) && s.SilentShimTask() == nil
 }
 
 // endOfStartPeriod returns when the last start period of the new tasks ends, or the zero time.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/components/services/core/restart"
 )
@@ -30,6 +31,8 @@ var endings = map[restart.Cause]string{
 // SetEnding records TaskRecord.Ending. Call it after SetEnd.
 func (t *Task) SetEnding(cause restart.Cause) {
 	switch t.Ending = endings[cause]; {
+	case t.Shim == labels.DeadShim:
+		t.Ending = "has ended, because its shim died"
 	case t.Ending != "":
 	case cause == restart.Failed && t.State == v1.TaskState_TASK_KILLED:
 		t.Ending = "failed its health check"

@@ -50,6 +50,8 @@ type TaskRecord struct {
 	// Awaits has the ports on which it was launched to listen before it is ready. Unopened has those that it still lacks.
 	Awaits   labels.PortList `json:"awaits,omitempty"`
 	Unopened labels.PortList `json:"unopened,omitempty"`
+	// Shim is the fault of its shim in its agent's latest status. For a task that has ended, it is set if the shim was the cause.
+	Shim labels.ShimFault `json:"shim,omitempty"`
 	// Defect says why the task will not become ready, although it runs. It completes "task on HOST". See package replicas.
 	Defect string `json:"defect,omitempty"`
 	// Stale is the value of the label labels.Stale, unless that lists no mount. See package edits.

@@ -75,6 +75,20 @@ func (t *Task) Silent() bool { return t.Unknown() && !t.Unreachable() }
 // InContact reports whether the task's agent answers.
 func (t *Task) InContact() bool { return !t.Unknown() && !t.Unreachable() }
 
+// ShimIsSilent reports whether the task's agent answers, and says that the task's shim does not. The task may have exited unseen,
+// and can't be stopped. It keeps its last readiness, and so its traffic.
+func (t *Task) ShimIsSilent() bool { return t.Shim != "" && t.InContact() }
+
+// SilentShimTask returns a task of the service whose shim does not answer, or nil.
+func (s *Service) SilentShimTask() *Task {
+	for _, sl := range s.Slots {
+		if i := slices.IndexFunc(sl.Tasks, (*Task).ShimIsSilent); i >= 0 {
+			return sl.Tasks[i]
+		}
+	}
+	return nil
+}
+
 // Unheard reports whether the task is older than the subscription, and may have ended while no master led.
 func (t *Task) Unheard() bool { return !t.Confirmed && t.Launched.Before(t.Store().Subscribed) }
 

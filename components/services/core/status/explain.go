@@ -73,6 +73,13 @@ func ExplainSlots(s *state.Service, placer *placement.Placer) Message {
 	if s.IsQuarantined() {
 		return Message{s.Frozen, reasons.SetAside, s.Quarantine}
 	}
+	if t := s.SilentShimTask(); t != nil { // It also holds up a stop, a removal and an update.
+		return Message{Text: join(shimText(t), explainSlots(s, placer).Text)}
+	}
+	return explainSlots(s, placer)
+}
+
+func explainSlots(s *state.Service, placer *placement.Placer) Message {
 	if text, halted := explainHalt(s); halted {
 		return Message{Text: text}
 	}

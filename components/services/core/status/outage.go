@@ -28,7 +28,9 @@ func (rep *Reporter) explainOutage(s *state.Service) (cause, next string) {
 	silent := cmp.Or(f.unknown, f.lost)
 	_, transfers := rep.mover.Explain(s)
 	recovers, _, blamed := explainRecovery(s)
-	switch {
+	switch stuck := s.SilentShimTask(); {
+	case stuck != nil:
+		return "its " + stuck.Shim.Cause(stuck.Host), stuck.Shim.Next(stuck.Host)
 	case transfers:
 		return "its volume is being moved or restored", "run `mezzo volumes`"
 	case s.Blocked() != "":
@@ -44,7 +46,8 @@ func (rep *Reporter) explainOutage(s *state.Service) (cause, next string) {
 	case silent != nil:
 		return "its machine " + silent.Host + " does not answer", "run `mezzo agents`"
 	case lastEnded(s, anyFailure) != nil && (f.unready == nil || f.unready.Slot.Probation > 0):
-		return endText(lastEnded(s, anyFailure)), "run `mezzo logs --previous " + s.Title() + "`"
+		last := lastEnded(s, anyFailure)
+		return endText(last), nextAfter(last, "run `mezzo logs --previous "+s.Title()+"`")
 	case f.unready != nil && isEnding(f.unready):
 		return "its task on " + f.unready.Host + " is stopping", ""
 	case f.unready != nil && f.unready.Runs():
@@ -99,7 +102,7 @@ func showFailedRun(s *state.Service) *api.FailedRun {
 		if last == nil || Summarize(s) != api.Failed {
 			return nil
 		}
-		return &api.FailedRun{Number: s.Rollout.ID, Time: last.Ended, Cause: endText(last)}
+		return &api.FailedRun{Number: s.Rollout.ID, Time: last.Ended, Cause: endText(last), Next: nextAfter(last, "")}
 	}
 	for _, r := range slices.Backward(s.Runs) {
 		if !r.GaveUp() || r.Interrupted {
@@ -107,7 +110,8 @@ func showFailedRun(s *state.Service) *api.FailedRun {
 		}
 		f := &api.FailedRun{Number: r.Number, Time: r.Ended, Cause: "it has not finished in time"}
 		if n := len(r.Attempts); r.Failed > 0 && n > 0 {
-			f.Cause = endText(&r.Attempts[n-1].TaskRecord)
+			last := &r.Attempts[n-1].TaskRecord
+			f.Cause, f.Next = endText(last), nextAfter(last, "")
 		}
 		return f
 	}

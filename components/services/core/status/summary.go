@@ -47,7 +47,7 @@ func summarizeReplicas(s *state.Service) api.State {
 		return api.Failed
 	case slices.ContainsFunc(s.Slots, InCrashLoop):
 		return api.Failing
-	case !r.InProgress() && slices.ContainsFunc(s.Slots, onProbation):
+	case !r.InProgress() && (slices.ContainsFunc(s.Slots, onProbation) || s.SilentShimTask() != nil):
 		return api.Degraded
 	case !r.InProgress() && complete:
 		return summarizeComplete(s)
@@ -102,7 +102,7 @@ func summarizeActiveJob(j *state.Service) api.State {
 	switch {
 	case idle(j):
 		return api.Waiting
-	case has((*state.Task).Unknown):
+	case has((*state.Task).Unknown), has((*state.Task).ShimIsSilent):
 		return api.Degraded
 	case has(func(t *state.Task) bool { return t.State == v1.TaskState_TASK_RUNNING }):
 		return api.Running

@@ -172,6 +172,9 @@ func showTask(t *state.Task, slot, restarts int) api.Task {
 	if t.Silent() {
 		out.State, out.Message = v1.TaskState_TASK_UNKNOWN.String(), "its agent does not answer"
 		out.Ready, out.WasReady = false, out.Ready
+	} else if t.ShimIsSilent() {
+		out.HealthUnknown, out.Message = true, t.Shim.Explain(t.Host)
+		out.Ready, out.WasReady = false, out.Ready
 	} else if !t.Confirmed && !t.Store().Cluster.Known { // A new leader has only the stored state so far.
 		out.Ready, out.WasReady = false, out.Ready
 	}
