@@ -24,9 +24,14 @@ func (grantHook) prepare(l *launch) error {
 	return fetch.CheckGrant(l.Plan.Spec.Terms.Grant, l.Plan.URIs, l.Plan.Spec.Image != "")
 }
 
+// fetcher is a *fetch.Fetcher, except in tests.
+type fetcher interface {
+	Fetch(ctx context.Context, j fetch.Job) error
+}
+
 // fetchHook downloads the URIs of a container's command into its sandbox.
 type fetchHook struct {
-	fetcher *fetch.Fetcher
+	fetcher fetcher
 	workDir string
 	runtime Runtime
 	network Network

@@ -9,9 +9,16 @@ import (
 	"mezzo/api/teams"
 )
 
+// forwarder is a *logforward.Forwarder, except in tests.
+type forwarder interface {
+	Add(id ids.ContainerID, s logforward.Source)
+	End(id ids.ContainerID)
+	EndOthers(known []ids.ContainerID)
+}
+
 // logsHook has the output of tasks and executors forwarded to a collector. It is only used if the agent has one.
 type logsHook struct {
-	forwarder *logforward.Forwarder
+	forwarder forwarder
 	workDir   string
 }
 

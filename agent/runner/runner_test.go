@@ -45,7 +45,9 @@ type machine struct {
 	// at is called at each of the runtimePoints of a launch, which fails with its error.
 	at func(ctx context.Context, point string) error
 
-	held sync.Map // what the fakes have handed out, as strings
+	held  sync.Map                           // what the fakes have handed out, as strings
+	added atomic.Int32                       // the calls of AddVolume
+	spec  atomic.Pointer[containerizer.Spec] // of the latest launch
 }
 
 func newMachine(t *testing.T) *machine {
@@ -130,12 +132,16 @@ func (m *machine) Admit(ctx context.Context, _ core.Launch) (context.Context, fu
 	return ctx, func() { m.held.Delete("disk") }, m.hold("disk")
 }
 
-func (m *machine) AddVolume(context.Context, core.Launch, string) error { return nil }
+func (m *machine) AddVolume(context.Context, core.Launch, string) error {
+	m.added.Add(1)
+	return nil
+}
 
 var runtimePoints = []string{"pull", "anonymous volume", "created", "network", "starting", "named volume"}
 
 // Launch calls back into the hooks. After an error it leaves its container, as the containerizer does if containerd is down.
 func (m *machine) Launch(ctx context.Context, s containerizer.Spec) (containerizer.Launched, error) {
+	m.spec.Store(&s)
 	fill := func(point string) func(string) error {
 		return func(dir string) error { return cmp.Or(os.Mkdir(dir, 0o755), m.at(ctx, point)) }
 	}
