@@ -294,13 +294,13 @@ func TestOrderOfHooks(t *testing.T) {
 
 		limit := &isolator.Limitation{Message: "memory"}
 		b.ended = containerizer.Termination{
-			Code: 3, Hint: "h", Limitation: limit, Usage: isolator.Usage{At: time.Now(), CPU: time.Second, MemPeakBytes: 5},
+			Code: 3, At: time.Now(), Hint: "h", Limitation: limit, Usage: isolator.Usage{At: time.Now(), CPU: time.Second, MemPeakBytes: 5},
 		}
 		close(b.exit)
 		b.want("exited:b exited:a OnExit(3,false) Exited")
 		equal(b.t, "the event", last[core.Exited](b), core.Exited{
 			Container: "c", Exit: task.Exited{Code: 3, Hint: "h", Limitation: limit, LeaseEnd: "ba"},
-			Used: &labels.Totals{CPU: time.Second, PeakMemBytes: 5},
+			Used: &labels.Totals{CPU: time.Second, PeakMemBytes: 5}, At: b.ended.At,
 		})
 		b.act(task.Destroy)
 		b.pass(time.Hour)
@@ -431,7 +431,7 @@ func TestExit(t *testing.T) {
 	})
 	onBench(t, "the shim dies", func(b *bench) {
 		b.adopt(core.Owner{})
-		b.ended.Unknown = true
+		b.ended = containerizer.Termination{Unknown: true, At: time.Now()}
 		close(b.exit)
 		wantExit(b, task.Exited{Unknown: true}, true)
 	})

@@ -540,7 +540,7 @@ export interface Lookup {
   guess?: string;
   /** Reconnecting counts the agents that have yet to report their tasks to a new leader. The task may be one of those. */
   reconnecting?: number;
-  /** Lost has the hosts of up to 100 of those agents whose machines have probably failed. Nobody should wait for them. */
+  /** Lost has the hosts of up to 100 of those agents whose machines are lost or cut off. Nobody should wait for them. */
   lost?: string[];
   /** as in List */
   incomplete?: string;
