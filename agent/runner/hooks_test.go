@@ -279,7 +279,7 @@ func TestFetchHook(t *testing.T) {
 	// download runs the hook, and returns the fetcher's job. The fetcher reports progress, stalls, and returns result.
 	download := func(change func(*launch, *fetchHook, *containerizer.SandboxUser), result error) (l *launch, job fetch.Job, err error) {
 		l = newLaunch(t)
-		l.Plan.URIs, l.Plan.Dirs = []*v1.CommandInfo_URI{{Value: new("http://h/x")}}, []string{"data"}
+		l.Plan.URIs, l.Plan.Dirs = []*v1.CommandInfo_URI{{Value: new("/x")}}, []string{"data"}
 		l.Plan.Spec.Sandbox, l.Plan.Spec.Terms.Grant = t.TempDir(), grant.Everything()
 		must(t, errors.Join(os.WriteFile(l.Plan.Spec.Sandbox+"/stderr", nil, 0o600), l.slot.take(t.Context())))
 		h := fetchHook{
@@ -293,7 +293,8 @@ func TestFetchHook(t *testing.T) {
 				return result
 			}),
 		}
-		user := containerizer.SandboxUser{UID: 1, GID: 2, HostUID: 3, HostGID: 4, Hidden: []string{"/keys"}, Charge: func(int) error { return errBroken }}
+		user := containerizer.SandboxUser{UID: 1, GID: 2, HostUID: 3, HostGID: 4, Charge: func(int) error { return errBroken }}
+		user.HostFiles = func() ([]string, error) { return []string{"/keys"}, nil }
 		change(l, &h, &user)
 		must(t, h.prepare(l))
 		err = l.Plan.Spec.PopulateSandbox(t.Context(), user)
@@ -333,6 +334,17 @@ func TestFetchHook(t *testing.T) {
 		_, job, _ = download(change, nil)
 		equal(t, "the rules of a container's network apply with "+name, job.OwnNetwork, true)
 	}
+
+	refuse := func(_ *launch, _ *fetchHook, u *containerizer.SandboxUser) {
+		u.HostFiles = func() ([]string, error) { return nil, errs.Forbidden }
+	}
+	_, job, err = download(refuse, nil)
+	equal(t, "a user who may not read the host's files fetches nothing", []any{err, job.Sandbox}, []any{errs.Forbidden, ""})
+	_, _, err = download(func(l *launch, h *fetchHook, u *containerizer.SandboxUser) {
+		refuse(l, h, u)
+		l.Plan.URIs[0].Value = new("http://h/x")
+	}, nil)
+	equal(t, "that user may download", err, nil)
 
 	victim := filepath.Join(t.TempDir(), "victim")
 	must(t, os.WriteFile(victim, nil, 0o600))
