@@ -92,6 +92,7 @@ func TestDrainAwaitsHiddenVolumes(t *testing.T) {
 		"under way":        {plan, `{"hidden_volumes": 2, "leaving": 1, "moving": 1}`, `{"hidden_volumes": 1}`},
 		"no target by now": {plan, `{"hidden_volumes": 2}`, `{"hidden_volumes": 1}`},
 		"without a plan":   {"no JSON", `{"leaving": 1}`, `{}`},
+		"snapshots wait":   {`{"snapshots_staying": 1}`, `{"snapshots_staying": 2}`, `{"snapshots_staying": 1}`},
 		"an unknown team":  {`{}`, `{"unknown_teams": ["ann"]}`, `{}`},
 	} {
 		t.Run(name, withFakeClock(func(t *testing.T) {
@@ -108,6 +109,20 @@ func TestDrainAwaitsHiddenVolumes(t *testing.T) {
 			}
 		}))
 	}
+}
+
+// TestDrainFailsForStrandedSnapshots checks that `mezzo drain` fails if a machine stops answering while snapshots leave.
+func TestDrainFailsForStrandedSnapshots(t *testing.T) {
+	withFakeClock(func(t *testing.T) {
+		c := maintenanceCluster(t)
+		var polls atomic.Int32
+		c.drainProgress = func() string {
+			return map[bool]string{true: `{"snapshots": 1}`, false: `{"snapshots_staying": 1}`}[polls.Add(1) == 1]
+		}
+		if r := c.run("drain", "host1", "--yes"); !strings.Contains(fmt.Sprint(r.err), "volumes whose snapshots can't move now: 1") {
+			t.Errorf("got %v\n%s", r.err, r.stderr)
+		}
+	})(t)
 }
 
 // TestDrainDeadline checks that `mezzo drain` shows the turns, and cancels a drain that waits too long for a replica with data.

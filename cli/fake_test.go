@@ -344,7 +344,7 @@ func executeWith(t *testing.T, d cli.Deps, args ...string) result {
 	root.SetArgs(args)
 	root.SetOut(&stdout)
 	root.SetErr(&stderr)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // longer than `mezzo drain` waits for a missing move
 	defer cancel()
 	r := result{err: root.ExecuteContext(ctx)}
 	r.stdout, r.stderr = stdout.String(), stderr.String()

@@ -390,6 +390,9 @@ func TestDrainReachesTasks(t *testing.T) {
 	if again := attachAgent(t, m, hello).next(); !strings.Contains(again.GetShutdown().GetMessage(), "was marked gone") {
 		t.Errorf("an agent that is gone received %v", again)
 	}
+	if gone := getState(t, m).GetGetAgents().GetGoneAgents(); len(gone) != 1 || gone[0].GetValue() != a.id.GetValue() {
+		t.Errorf("the gone agents are %v, want %v", gone, a.id)
+	}
 }
 
 // requireMetrics checks that each metric in want exists and has the given value.

@@ -42,6 +42,7 @@ const Digest = "mezzo.labels_sha256"
 // DrainNotice is a label of a task that its framework moves by itself when the agent is drained. Its
 // value is a duration such as "5m". Instead of killing the task at once, the master sends a status
 // update with the task's current state and REASON_AGENT_DRAINING, and kills it after that time.
+// With a value of 12 hours or more, the master kills the task only if the drain has a max_grace_period.
 const DrainNotice = "mezzo.drain_notice"
 
 // DrainNoticeOf returns the value of the label DrainNotice, or 0 if l has no valid one.

@@ -21,6 +21,8 @@ type DrainPlan struct {
 	// HiddenVolumes counts the volumes on the agents that the caller may not see. HiddenMoves counts those of them that will move.
 	HiddenVolumes int `json:"hidden_volumes,omitempty"`
 	HiddenMoves   int `json:"hidden_moves,omitempty"`
+	// SnapshotsStaying counts the volumes of all teams whose snapshots will stay on the agents.
+	SnapshotsStaying int `json:"snapshots_staying,omitempty"`
 }
 
 // DrainProgress counts the volumes that are still on some drained agents. The master calls an agent drained without regard
@@ -35,6 +37,9 @@ type DrainProgress struct {
 	// of them whose last try has failed.
 	Snapshots       int `json:"snapshots,omitempty"`
 	SnapshotsFailed int `json:"snapshots_failed,omitempty"`
+	// SnapshotsStaying counts the volumes of all teams whose snapshots can't leave the agents now. If it exceeds the number in the
+	// DrainPlan, a machine that the copy needs has failed since.
+	SnapshotsStaying int `json:"snapshots_staying,omitempty"`
 	// HiddenVolumes counts all that the caller may not see, also those that stay.
 	HiddenVolumes int `json:"hidden_volumes"`
 	// Waits has, for each project in which the drain waits, one task with data that must keep running. It is cut at MaxDrainWaits.
@@ -60,7 +65,7 @@ type DrainOutcome string
 // The outcomes of a drain, the gravest first.
 const (
 	DrainDown      DrainOutcome = "down"       // nothing takes its place until the agent is reactivated, or until the cause is gone
-	DrainWaits     DrainOutcome = "waits"      // it has data and keeps running, because another replica with data will not be ready
+	DrainWaits     DrainOutcome = "waits"      // it has data and keeps running, usually for another replica with data that is not ready
 	DrainEnds      DrainOutcome = "ends"       // it is a run, a job or a task of another framework, and mezzo does not start it again
 	DrainMayKill   DrainOutcome = "may_kill"   // it belongs to a job, and is killed if it still runs at the deadline for jobs
 	DrainMovesData DrainOutcome = "moves_data" // its volumes move, and it is briefly down
@@ -90,7 +95,8 @@ type DrainedTask struct {
 	Turn    int          `json:"turn,omitempty"`   // from 1: when it stops among its project's tasks with data, if there are several turns
 }
 
-// DrainedVolume is a volume whose data or snapshots are on an agent that is to be drained.
+// DrainedVolume is a volume whose data or snapshots are on an agent that is to be drained. A deleted volume has the
+// name of its copy, and always stays.
 type DrainedVolume struct {
 	Scope          // without Service
 	Name    string `json:"name"`

@@ -217,7 +217,7 @@ func (r drainer) drain(ctx context.Context, o *cmdutil.Options, targets []string
 	return errors.Join(append(problems, unmoved)...)
 }
 
-// cancel ends the drains of the agents that still have tasks, so that the master does not kill those later. It prints all states.
+// cancel ends the drains of the agents that still have tasks, so that no task stops later while nobody watches. It prints all states.
 func (r drainer) cancel(ctx context.Context, o *cmdutil.Options, targets []string) error {
 	var problems []error
 	for _, id := range targets {
@@ -228,8 +228,8 @@ func (r drainer) cancel(ctx context.Context, o *cmdutil.Options, targets []strin
 			}
 		}
 		if err != nil {
-			problems = append(problems, fmt.Errorf("cancel the drain of agent %s: %w; the master kills its tasks 12 hours after the start "+
-				"of the drain, unless `mezzo agents reactivate --cancel-drain %[1]s` succeeds", id, err))
+			problems = append(problems, fmt.Errorf("cancel the drain of agent %s: %w; the drain continues "+
+				"until `mezzo agents reactivate --cancel-drain %[1]s` succeeds", id, err))
 			continue
 		}
 		problems = append(problems, printAgentState(r.d, r.op, o, a))

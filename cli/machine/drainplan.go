@@ -229,8 +229,14 @@ func (f *drainFollower) lookAtOtherVolumes(ctx context.Context, state *drainStat
 	return nil
 }
 
-// lookAtSnapshots adds the snapshots that have not left the agents yet.
+// lookAtSnapshots adds the snapshots that have not left the agents yet, and those that can no longer leave as planned.
 func (f *drainFollower) lookAtSnapshots(progress *services.DrainProgress, state *drainState) {
+	if stranded := progress.SnapshotsStaying - f.plan.SnapshotsStaying; stranded > 0 {
+		text := fmt.Sprintf("volumes whose snapshots can't move now: %d", stranded)
+		f.print("stranded snapshots", text)
+		state.missing = append(state.missing, text+"; check with `mezzo agents` that this machine and another one answer, and drain again. "+
+			"If this machine is lost, take new snapshots")
+	}
 	if progress.Snapshots == 0 {
 		return
 	}

@@ -63,13 +63,9 @@ func (t *term) serveDrain(w http.ResponseWriter, r *http.Request) (any, error) {
 	return plan, intake.TakeTurn(ctx)
 }
 
-// maxDrainWait is how long after its election a leader may refuse to describe a drain. A tenant that starts later is new as well,
-// and one team must not hold up an operator.
-const maxDrainWait = 25 * time.Second
-
-// checkDrain is core.Core.CheckDrain during the first maxDrainWait of the term.
+// checkDrain is core.Core.CheckDrain during the first maxAgentWait of the term.
 func (t *term) checkDrain(of *tenant) error {
-	if time.Since(t.began) > maxDrainWait {
+	if time.Since(t.began) > maxAgentWait {
 		return nil
 	}
 	return of.core.CheckDrain(time.Now())
@@ -96,6 +92,8 @@ func (t *term) serveDrainProgress(_ http.ResponseWriter, r *http.Request) (any, 
 		for _, v := range one.core.StoredOn(drain.Agents) {
 			if v.To != "" {
 				p.Snapshots++
+			} else {
+				p.SnapshotsStaying++
 			}
 			if v.To != "" && v.Detail != "" {
 				p.SnapshotsFailed++
@@ -113,6 +111,7 @@ func (t *term) serveDrainProgress(_ http.ResponseWriter, r *http.Request) (any, 
 		progress.Moving += p.value.Moving
 		progress.Snapshots += p.value.Snapshots
 		progress.SnapshotsFailed += p.value.SnapshotsFailed
+		progress.SnapshotsStaying += p.value.SnapshotsStaying
 		seen := t.sees(c, api.Scope{Team: api.AllTeams}, p.tenant.team)
 		if !seen {
 			progress.HiddenVolumes += p.value.HiddenVolumes
@@ -294,7 +293,7 @@ func (t *term) addBytesToDrain(ctx context.Context, plan *api.DrainPlan, volumes
 	}
 	for i := range plan.Volumes {
 		if v := &plan.Volumes[i]; !v.Stored {
-			v.Bytes = sizes[v.Name]
+			v.Bytes = cmp.Or(sizes[v.Name], v.Bytes) // The plan has the size of a deleted volume already.
 		}
 	}
 }
@@ -309,6 +308,9 @@ func addToPlan(plan *api.DrainPlan, part api.DrainPlan, team string, seen bool) 
 	}
 	for _, v := range part.Volumes {
 		v.Team = team
+		if v.Stored && v.To == "" {
+			plan.SnapshotsStaying++
+		}
 		switch {
 		case seen:
 			plan.Volumes = append(plan.Volumes, v)

@@ -2,6 +2,7 @@ package services
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -76,7 +77,7 @@ func (t *term) serveSnapshotCommand(w http.ResponseWriter, r *http.Request) (any
 		if err := one.allowSnapshotCommand(c, command, controller.Concerned(command)); err != nil {
 			return err
 		}
-		if what, err = controller.Command(command); err != nil {
+		if what, err = one.commandSnapshots(command); err != nil {
 			return err
 		}
 		if what != "" {
@@ -93,6 +94,24 @@ func (t *term) serveSnapshotCommand(w http.ResponseWriter, r *http.Request) (any
 	}
 	answer.Team = scope.Team
 	return answer, err
+}
+
+// commandSnapshots performs a command as snapshots.Controller.Command does, but never mistakes an agent that is still reconnecting
+// to a new leader for one that is down.
+//
+// Errors: those of the Controller; errs.Unavailable.
+func (t *tenant) commandSnapshots(command api.SnapshotCommand) (done string, err error) {
+	awaited := t.checkReconnected()
+	// These commands don't fail for an absent agent. They leave its store out, or forget its snapshots.
+	skipsAbsent := command.Verb == api.ScanSnapshots || command.Verb == api.VerifySnapshots && command.All || command.Force
+	if awaited != nil && skipsAbsent {
+		return "", awaited
+	}
+	done, err = t.core.Snapshots(time.Now()).Command(command)
+	if awaited != nil && errors.Is(err, errs.Conflict) {
+		return "", awaited
+	}
+	return done, err
 }
 
 // projectOfVolumes returns the project that all the volumes belong to, or "".

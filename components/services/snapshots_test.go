@@ -16,11 +16,13 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/grant"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
 	"mezzo/components/services/core"
+	"mezzo/components/services/core/event"
 	"mezzo/components/services/core/state"
 )
 
@@ -189,5 +191,43 @@ func TestRestoredMastersSurveyAgents(t *testing.T) {
 		if asked := int(stores.asked.Load()); asked != c.asked || len(got) != c.doubts || err != nil {
 			t.Errorf("%s: asked %d agents, and got %q, %v; want %d agents and %d warnings", name, asked, got, err, c.asked, c.doubts)
 		}
+	}
+}
+
+// TestSnapshotCommandsAwaitAgents checks that a new leader postpones the commands that would treat a reconnecting agent as down.
+func TestSnapshotCommandsAwaitAgents(t *testing.T) {
+	agents := &master.Response_GetAgents{RecoveredAgents: []*v1.AgentInfo{{Id: &v1.AgentID{Value: new("S1")}, Hostname: new("a")}}}
+	v := []string{"v"}
+	for name, c := range map[string]struct {
+		command api.SnapshotCommand
+		later   error // the result when the leader is no longer new
+	}{
+		"remove":          {api.SnapshotCommand{Verb: api.RemoveSnapshots, Volumes: v, All: true}, errs.Conflict},
+		"remove by force": {api.SnapshotCommand{Verb: api.RemoveSnapshots, Volumes: v, All: true, Force: true}, nil},
+		"verify":          {api.SnapshotCommand{Verb: api.VerifySnapshots, Volumes: v}, errs.Conflict},
+		"verify all":      {api.SnapshotCommand{Verb: api.VerifySnapshots, Volumes: v, All: true}, nil},
+		"scan all":        {api.SnapshotCommand{Verb: api.ScanSnapshots, All: true}, nil},
+	} {
+		_, shop := newServer(t)
+		var err error
+		shop.core, err = core.New(state.Config{}, map[string][]byte{
+			"protect/book/v":        []byte(`{"repositories": [{"store": {"host": "a", "port": 5051}}]}`),
+			"protect/snapshot/v/s1": []byte(`{"id": "s1", "store": "a:5051", "state": "good"}`),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		shop.core.Handle(time.Now(), event.Agents{Agents: agents})
+		shop.term.began = time.Now()
+		if _, err := shop.commandSnapshots(c.command); !errors.Is(err, errs.Unavailable) {
+			t.Errorf("%s after an election: got %v", name, err)
+		}
+		shop.term.began = time.Now().Add(-time.Hour)
+		if _, err := shop.commandSnapshots(c.command); !errors.Is(err, c.later) {
+			t.Errorf("%s later: got %v, want %v", name, err, c.later)
+		}
+	}
+	if got := warnOfReconnecting(agents, ""); len(got) != 1 {
+		t.Errorf("a scan that has missed an agent has the warnings %q", got)
 	}
 }

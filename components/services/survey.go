@@ -300,7 +300,7 @@ func (t *term) scanAll(ctx context.Context, c access.Caller, team, host string, 
 			return nil
 		})
 	}
-	answer.Warnings = warnings
+	answer.Warnings = append(warnings, warnOfReconnecting(agents, host)...)
 	if err == nil && asksBucket {
 		listing, cancel := context.WithTimeout(ctx, surveyPatience)
 		defer cancel()
@@ -309,4 +309,21 @@ func (t *term) scanAll(ctx context.Context, c access.Caller, team, host string, 
 		answer.OtherTeams = slices.DeleteFunc(found, hidden)
 	}
 	return answer, err
+}
+
+// warnOfReconnecting returns a warning for each agent whose store a scan has missed because the agent has not reconnected to this
+// leader yet. It leaves out the agents that the master has declared lost. If host is set, only agents with that name count.
+func warnOfReconnecting(agents *master.Response_GetAgents, host string) (warnings []string) {
+	lost := map[string]bool{}
+	for _, a := range agents.GetSuspectAgents() {
+		lost[a.GetAgentId().GetValue()] = a.GetLost()
+	}
+	for _, info := range agents.GetRecoveredAgents() {
+		wanted := host == "" || host == info.GetHostname()
+		if wanted && !lost[info.GetId().GetValue()] && len(warnings) < maxUnanswered {
+			warnings = append(warnings, fmt.Sprintf("can't tell which volumes have snapshots in agent %s: it has not reconnected "+
+				"to the leading master yet; repeat the command when it has", info.GetHostname()))
+		}
+	}
+	return warnings
 }

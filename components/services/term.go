@@ -168,6 +168,21 @@ func (t *term) withAgents(ctx context.Context, team string, f func(*tenant) erro
 	})
 }
 
+// maxAgentWait is how long after its election a leader may postpone requests because agents have not reconnected. The core's own
+// limit counts from the start of its tenant, and a team without records gets a new tenant for each request.
+const maxAgentWait = 25 * time.Second
+
+// checkReconnected returns an error while the leader is so new that an absent agent is probably just reconnecting. Call it before
+// treating an agent as down. The client repeats the request.
+//
+// Errors: errs.Unavailable.
+func (t *tenant) checkReconnected() error {
+	if time.Since(t.term.began) > maxAgentWait {
+		return nil
+	}
+	return t.core.CheckReconnected(time.Now())
+}
+
 // findOrStart returns the tenant if it exists. Otherwise it starts one with the request, and returns nil.
 func (t *term) findOrStart(team string, first *request) (*tenant, error) {
 	t.mu.Lock()

@@ -279,8 +279,14 @@ func (t *term) removeOldCopy(ctx context.Context, c access.Caller, command api.C
 		}
 		var found bool
 		if old, agent, found = one.core.FindOldCopy(command.Volume, command.Agent); !found {
+			if err := one.checkReconnected(); err != nil { // Only its agent may know the copy.
+				return err
+			}
 			return fmt.Errorf("there is no old copy %.150q, or it is on another agent; `mezzo volumes transfers` lists them: %w",
 				command.Volume, errs.NotFound)
+		}
+		if agent == "" {
+			return one.checkReconnected()
 		}
 		return nil
 	})

@@ -77,6 +77,9 @@ func (t *term) useVolume(ctx context.Context, c access.Caller, command api.Comma
 	}
 	a, err := t.findAgent(ctx, command.Agent)
 	if errors.Is(err, errNotRegistered) {
+		if err := t.withAgents(ctx, command.Team, (*tenant).checkReconnected); err != nil {
+			return plan, err
+		}
 		return plan, fmt.Errorf("agent %.100q is not registered; `mezzo agents` lists them: %w", command.Agent, errs.Invalid)
 	}
 	if err != nil {

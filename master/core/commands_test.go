@@ -511,6 +511,9 @@ func stateCommand(w *world, _ *datadriven.TestData) {
 	for _, a := range s.Unreachable {
 		fmt.Fprintf(w.out, "agent %s at %s unreachable since %d s\n", a.Info.GetId().GetValue(), a.Info.GetHostname(), a.Since.Unix())
 	}
+	for _, id := range s.Gone {
+		fmt.Fprintf(w.out, "agent %s gone\n", id)
+	}
 	for _, f := range s.Frameworks {
 		fmt.Fprintf(w.out, "framework %s connected=%t recovered=%t used=[%v] offered=[%v] suppressed=%v\n",
 			f.ID, f.Connected, f.Recovered, f.Used(), f.Offered(), f.Suppressed)

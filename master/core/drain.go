@@ -114,7 +114,7 @@ func (c *Core) setDrainState(a *agent, state v1.DrainState) {
 // killTasksForDrain kills the live tasks of a draining or drained agent, and does nothing for other
 // agents. Tasks that already have a kill request are skipped unless repeatKills is true. For a task
 // with the label labels.DrainNotice, it first notifies the framework, which may move the task.
-// A job runs undisturbed until the drain's job_deadline.
+// A job runs undisturbed until the drain's job_deadline. A task with data is killed only if the drain has a max_grace_period.
 func (c *Core) killTasksForDrain(a *agent, repeatKills bool) {
 	if a.Drain == nil {
 		return
@@ -134,13 +134,17 @@ func (c *Core) killTasksForDrain(a *agent, repeatKills bool) {
 		if !t.Live() || alreadyKilled && !repeatKills && !uncapped {
 			continue
 		}
-		notice, config := roster.DrainNotice(a.Drain.GetConfig(), askedNotice(t))
+		asked := askedNotice(t)
+		notice, config := roster.DrainNotice(a.Drain.GetConfig(), asked)
+		spared := roster.SparesTask(a.Drain.GetConfig(), asked)
 		left := min(notice, a.DrainStarted.Add(notice).Sub(c.now))
-		if left > 0 && !alreadyKilled {
+		if (left > 0 || spared) && !alreadyKilled {
 			if f := c.frameworks.Get(t.Framework); f != nil && f.Connected {
 				c.send(f, updateEvent(f.Work.StateOf(c.now, t, v1.TaskStatus_REASON_AGENT_DRAINING, "Its agent is being drained")))
 			}
-			wait = min(left, cmp.Or(wait, left))
+			if !spared {
+				wait = min(left, cmp.Or(wait, left))
+			}
 			continue
 		}
 		// The task keeps its grace period, capped at the drain's max_grace_period.

@@ -31,6 +31,7 @@ type Snapshot struct {
 	Unreachable []roster.Agent                  // in the order in which they became unreachable
 	Recovered   []*v1.AgentInfo                 // agents of an earlier master that have not reregistered
 	Suspects    []SuspectAgent                  // those of Agents and Recovered that are silent
+	Gone        []ids.AgentID                   // the last maxGoneShown agents that were marked as gone, the oldest first
 	Executors   []*workload.Executor            // the executors on all registered agents
 	Operations  []*operation.Operation          // the operations that are pending or not acknowledged
 	Schedule    *api.Schedule                   // the maintenance schedule
@@ -43,6 +44,9 @@ type Snapshot struct {
 	Counts      Counts                          // the counters for the metrics
 	TaskEnds    map[TaskEnd]uint64              // how many tasks ended, by state, source and reason
 }
+
+// maxGoneShown limits Snapshot.Gone, because a cluster that scales its machines in and out can have 100,000 gone agents.
+const maxGoneShown = 1000
 
 // Framework is a framework without its tasks, executors and offers.
 type Framework = framework.Framework
@@ -74,6 +78,7 @@ func (c *Core) Snapshot() *Unsorted {
 		Agents:      make([]Agent, 0, len(c.agents)),
 		Unreachable: c.unreachableAgents(),
 		Suspects:    c.suspects(),
+		Gone:        c.roster.LatestGone(maxGoneShown),
 		Operations:  c.operations.All(),
 		Quotas:      c.quotaViews(),
 		Lending:     c.reclaimer.Lends(),

@@ -134,6 +134,9 @@ func absentAgents(s *core.Snapshot) *master.Response_GetAgents {
 			CutOff: trueOrNil(a.CutOff),
 		})
 	}
+	for _, id := range s.Gone {
+		rest.GoneAgents = append(rest.GoneAgents, id.Proto())
+	}
 	return rest
 }
 

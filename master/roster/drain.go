@@ -88,8 +88,15 @@ func DrainPolicy(config *v1.DrainConfig, taskPolicy, earlierKill *v1.KillPolicy)
 	return &v1.KillPolicy{GracePeriod: limit}
 }
 
-// MaxDrainNotice limits how long a drain waits for a framework to move a task, which may have to copy its data first.
+// MaxDrainNotice is the notice that a task with data asks for, because its framework may have to copy the data first. It limits
+// the wait only in a drain with a max_grace_period; see SparesTask.
 const MaxDrainNotice = 12 * time.Hour
+
+// SparesTask reports whether a drain never kills a task that asked for this notice, and leaves the task to its framework. A timer
+// can't know whether the kill would cost a database its quorum, so only an operator's max_grace_period ends a task with data.
+func SparesTask(config *v1.DrainConfig, asked time.Duration) bool {
+	return asked >= MaxDrainNotice && config.GetMaxGracePeriod() == nil
+}
 
 // DrainNotice returns how long a drain waits before it kills a task that asked for a notice, and the
 // configuration for that kill. The notice takes at most half of max_grace_period, and the task's

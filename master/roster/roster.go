@@ -306,3 +306,15 @@ func (r *Roster) Unreachable() []Agent {
 	}
 	return all
 }
+
+// LatestGone returns the last n agents that were marked as gone, the oldest first.
+func (r *Roster) LatestGone(n int) (latest []ids.AgentID) {
+	skip := r.gone.Len() - n
+	for id := range r.gone.All() {
+		if skip <= 0 {
+			latest = append(latest, id)
+		}
+		skip--
+	}
+	return latest
+}

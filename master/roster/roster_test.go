@@ -222,3 +222,14 @@ func TestAwayKeepsName(t *testing.T) {
 		t.Errorf("the name of a revoked machine was refused: %v", err)
 	}
 }
+
+func TestLatestGone(t *testing.T) {
+	r := roster.New(10)
+	for _, id := range []ids.AgentID{"c", "b", "a"} {
+		r.MarkGone(time.Unix(1000, 0), id)
+	}
+	r.MarkAway(time.Unix(1000, 0), "away")
+	if got := r.LatestGone(2); !slices.Equal(got, []ids.AgentID{"b", "a"}) {
+		t.Errorf("got %v, want b and a", got)
+	}
+}

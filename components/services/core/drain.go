@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"mezzo/api/errs"
@@ -23,7 +24,17 @@ func (c *Core) CountVolumesOn(agents []string) (all, leaving, moving int) {
 //
 // Errors: errs.Unavailable.
 func (c *Core) CheckDrain(now time.Time) error {
-	if c.store.Cluster.AwaitsAgents(now) && len(c.store.Volumes)+len(c.volumes.Snapshots.Owned()) > 0 {
+	if len(c.store.Volumes)+len(c.store.Trash)+len(c.volumes.Snapshots.Owned()) == 0 {
+		return nil
+	}
+	return c.CheckReconnected(now)
+}
+
+// CheckReconnected returns an error while a new leader still waits for agents to reconnect.
+//
+// Errors: errs.Unavailable.
+func (c *Core) CheckReconnected(now time.Time) error {
+	if c.store.Cluster.AwaitsAgents(now) {
 		return fmt.Errorf("%s: %w", state.AwaitedText, errs.Unavailable)
 	}
 	return nil
@@ -67,6 +78,6 @@ func (from Copy) DryRun(now time.Time, d dryrun.Drain) (api.DrainPlan, error) {
 		Handle: c.Handle, Flush: c.Flush, Store: c.store, Volumes: c.volumes, Placer: c.placer, Mover: c.mover, Status: c.status,
 		Block: from.block, Quota: from.quota,
 	}, d)
-	plan.Volumes = append(plan.Volumes, c.StoredOn(d.Agents)...)
+	plan.Volumes = slices.Concat(plan.Volumes, c.mover.DeletedOn(d.Agents), c.StoredOn(d.Agents))
 	return plan, err
 }

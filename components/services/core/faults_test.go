@@ -28,9 +28,7 @@ func (w *world) drain(m *machine, jobs time.Duration) {
 		s := p.status()
 		s.Reason = v1.TaskStatus_REASON_AGENT_DRAINING.Enum()
 		w.updates = append(w.updates, update{nil, s})
-		if p.written { // The master then gives the longest notice.
-			w.after(12*time.Hour, kill)
-		} else {
+		if !p.written && p.DrainNotice < 12*time.Hour { // The master leaves a task with data to the core.
 			w.after(p.DrainNotice, kill)
 		}
 	}

@@ -104,6 +104,7 @@ type machine struct {
 	id, host, zone string
 	total, foreign resources.Quantities // foreign is used by other frameworks
 	lost, draining bool
+	gone           bool   // it is lost, and an operator has removed it
 	formerID       string // the master still calls this ID and its tasks unreachable
 	shutDown       bool   // it has reported a shutdown of its machine, and has not returned
 	drainStart     time.Time
@@ -260,6 +261,10 @@ func (w *world) agentList() *master.Response_GetAgents {
 			list.UnreachableAgents = append(list.UnreachableAgents, former)
 		}
 		id := &v1.AgentID{Value: proto.String(m.id)}
+		if m.gone {
+			list.GoneAgents = append(list.GoneAgents, id)
+			continue
+		}
 		if m.verdict != state.Present {
 			list.SuspectAgents = append(list.SuspectAgents, &master.Response_GetAgents_SuspectAgent{
 				AgentId: id, Lost: new(m.verdict == state.Missing), ShutDown: &m.shutDown,

@@ -3147,6 +3147,8 @@ type Response_GetAgents struct {
 	UnreachableAgents []*Response_GetAgents_UnreachableAgent `protobuf:"bytes,1001,rep,name=unreachable_agents,json=unreachableAgents" json:"unreachable_agents,omitempty"`
 	// A mezzo extension.
 	SuspectAgents []*Response_GetAgents_SuspectAgent `protobuf:"bytes,1002,rep,name=suspect_agents,json=suspectAgents" json:"suspect_agents,omitempty"`
+	// A mezzo extension: the last 1,000 agents that an operator has marked as gone, the oldest first.
+	GoneAgents    []*v1.AgentID `protobuf:"bytes,1003,rep,name=gone_agents,json=goneAgents" json:"gone_agents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3205,6 +3207,13 @@ func (x *Response_GetAgents) GetUnreachableAgents() []*Response_GetAgents_Unreac
 func (x *Response_GetAgents) GetSuspectAgents() []*Response_GetAgents_SuspectAgent {
 	if x != nil {
 		return x.SuspectAgents
+	}
+	return nil
+}
+
+func (x *Response_GetAgents) GetGoneAgents() []*v1.AgentID {
+	if x != nil {
+		return x.GoneAgents
 	}
 	return nil
 }
@@ -5932,7 +5941,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rGET_AUTHORITY\x10\xf2\a\x12\x15\n" +
 	"\x10ROTATE_AUTHORITY\x10\xf3\a\x12\x13\n" +
 	"\x0eREVOKE_MACHINE\x10\xf4\a\x12\x16\n" +
-	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\x8fK\n" +
+	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xc4K\n" +
 	"\bResponse\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.master.Response.TypeR\x04type\x12B\n" +
 	"\n" +
@@ -5994,12 +6003,14 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rget_executors\x18\x02 \x01(\v2&.mesos.v1.master.Response.GetExecutorsR\fgetExecutors\x12N\n" +
 	"\x0eget_frameworks\x18\x03 \x01(\v2'.mesos.v1.master.Response.GetFrameworksR\rgetFrameworks\x12B\n" +
 	"\n" +
-	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xf4\x0f\n" +
+	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xa9\x10\n" +
 	"\tGetAgents\x12A\n" +
 	"\x06agents\x18\x01 \x03(\v2).mesos.v1.master.Response.GetAgents.AgentR\x06agents\x12>\n" +
 	"\x10recovered_agents\x18\x02 \x03(\v2\x13.mesos.v1.AgentInfoR\x0frecoveredAgents\x12d\n" +
 	"\x12unreachable_agents\x18\xe9\a \x03(\v24.mesos.v1.master.Response.GetAgents.UnreachableAgentR\x11unreachableAgents\x12X\n" +
-	"\x0esuspect_agents\x18\xea\a \x03(\v20.mesos.v1.master.Response.GetAgents.SuspectAgentR\rsuspectAgents\x1a\x87\t\n" +
+	"\x0esuspect_agents\x18\xea\a \x03(\v20.mesos.v1.master.Response.GetAgents.SuspectAgentR\rsuspectAgents\x123\n" +
+	"\vgone_agents\x18\xeb\a \x03(\v2\x11.mesos.v1.AgentIDR\n" +
+	"goneAgents\x1a\x87\t\n" +
 	"\x05Agent\x122\n" +
 	"\n" +
 	"agent_info\x18\x01 \x02(\v2\x13.mesos.v1.AgentInfoR\tagentInfo\x12\x16\n" +
@@ -6508,92 +6519,93 @@ var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	101, // 114: mesos.v1.master.Response.GetAgents.recovered_agents:type_name -> mesos.v1.AgentInfo
 	62,  // 115: mesos.v1.master.Response.GetAgents.unreachable_agents:type_name -> mesos.v1.master.Response.GetAgents.UnreachableAgent
 	63,  // 116: mesos.v1.master.Response.GetAgents.suspect_agents:type_name -> mesos.v1.master.Response.GetAgents.SuspectAgent
-	65,  // 117: mesos.v1.master.Response.GetFrameworks.frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	65,  // 118: mesos.v1.master.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	102, // 119: mesos.v1.master.Response.GetFrameworks.recovered_frameworks:type_name -> mesos.v1.FrameworkInfo
-	66,  // 120: mesos.v1.master.Response.GetExecutors.executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
-	66,  // 121: mesos.v1.master.Response.GetExecutors.orphan_executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
-	103, // 122: mesos.v1.master.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
-	103, // 123: mesos.v1.master.Response.GetTasks.tasks:type_name -> mesos.v1.Task
-	103, // 124: mesos.v1.master.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
-	103, // 125: mesos.v1.master.Response.GetTasks.orphan_tasks:type_name -> mesos.v1.Task
-	103, // 126: mesos.v1.master.Response.GetTasks.unreachable_tasks:type_name -> mesos.v1.Task
-	104, // 127: mesos.v1.master.Response.GetRoles.roles:type_name -> mesos.v1.Role
-	84,  // 128: mesos.v1.master.Response.GetWeights.weight_infos:type_name -> mesos.v1.WeightInfo
-	105, // 129: mesos.v1.master.Response.GetMaster.master_info:type_name -> mesos.v1.MasterInfo
-	106, // 130: mesos.v1.master.Response.GetMaintenanceStatus.status:type_name -> mesos.v1.maintenance.ClusterStatus
-	87,  // 131: mesos.v1.master.Response.GetMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
-	107, // 132: mesos.v1.master.Response.GetQuota.status:type_name -> mesos.v1.quota.QuotaStatus
-	108, // 133: mesos.v1.master.Response.GetOperations.operations:type_name -> mesos.v1.Operation
-	67,  // 134: mesos.v1.master.Response.GetAuthority.authorities:type_name -> mesos.v1.master.Response.GetAuthority.Authority
-	68,  // 135: mesos.v1.master.Response.GetAuthority.machines:type_name -> mesos.v1.master.Response.GetAuthority.Machine
-	109, // 136: mesos.v1.master.Response.GetAuthority.next_step:type_name -> mesos.v1.TimeInfo
-	68,  // 137: mesos.v1.master.Response.RevokeMachine.machine:type_name -> mesos.v1.master.Response.GetAuthority.Machine
-	70,  // 138: mesos.v1.master.Response.Explain.standings:type_name -> mesos.v1.master.Response.Explain.Standing
-	90,  // 139: mesos.v1.master.Response.Explain.framework_id:type_name -> mesos.v1.FrameworkID
-	109, // 140: mesos.v1.master.Response.Explain.oldest_offer:type_name -> mesos.v1.TimeInfo
-	71,  // 141: mesos.v1.master.Response.Explain.holders:type_name -> mesos.v1.master.Response.Explain.Holder
-	110, // 142: mesos.v1.master.Response.GetHistory.records:type_name -> mezzo.history.v1.Record
-	72,  // 143: mesos.v1.master.Response.GetHistory.unheard:type_name -> mesos.v1.master.Response.GetHistory.Unheard
-	73,  // 144: mesos.v1.master.Response.GetSecrets.secrets:type_name -> mesos.v1.master.Response.GetSecrets.Secret
-	101, // 145: mesos.v1.master.Response.GetAgents.Agent.agent_info:type_name -> mesos.v1.AgentInfo
-	109, // 146: mesos.v1.master.Response.GetAgents.Agent.registered_time:type_name -> mesos.v1.TimeInfo
-	109, // 147: mesos.v1.master.Response.GetAgents.Agent.reregistered_time:type_name -> mesos.v1.TimeInfo
-	86,  // 148: mesos.v1.master.Response.GetAgents.Agent.total_resources:type_name -> mesos.v1.Resource
-	86,  // 149: mesos.v1.master.Response.GetAgents.Agent.allocated_resources:type_name -> mesos.v1.Resource
-	86,  // 150: mesos.v1.master.Response.GetAgents.Agent.offered_resources:type_name -> mesos.v1.Resource
-	111, // 151: mesos.v1.master.Response.GetAgents.Agent.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	64,  // 152: mesos.v1.master.Response.GetAgents.Agent.resource_providers:type_name -> mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
-	112, // 153: mesos.v1.master.Response.GetAgents.Agent.drain_info:type_name -> mesos.v1.DrainInfo
-	109, // 154: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
-	113, // 155: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
-	114, // 156: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
-	85,  // 157: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
-	109, // 158: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
-	112, // 159: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
-	109, // 160: mesos.v1.master.Response.GetAgents.UnreachableAgent.silent_since:type_name -> mesos.v1.TimeInfo
-	85,  // 161: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
-	109, // 162: mesos.v1.master.Response.GetAgents.SuspectAgent.silent_since:type_name -> mesos.v1.TimeInfo
-	115, // 163: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
-	86,  // 164: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
-	102, // 165: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
-	109, // 166: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
-	109, // 167: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
-	109, // 168: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
-	116, // 169: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
-	117, // 170: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
-	86,  // 171: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
-	86,  // 172: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
-	118, // 173: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
-	119, // 174: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
-	109, // 175: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
-	120, // 176: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
-	85,  // 177: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
-	109, // 178: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
-	109, // 179: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
-	85,  // 180: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
-	109, // 181: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
-	119, // 182: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
-	69,  // 183: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
-	90,  // 184: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
-	109, // 185: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
-	85,  // 186: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
-	109, // 187: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
-	43,  // 188: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
-	103, // 189: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
-	90,  // 190: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
-	121, // 191: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
-	122, // 192: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
-	61,  // 193: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	85,  // 194: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
-	65,  // 195: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	65,  // 196: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	102, // 197: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
-	198, // [198:198] is the sub-list for method output_type
-	198, // [198:198] is the sub-list for method input_type
-	198, // [198:198] is the sub-list for extension type_name
-	198, // [198:198] is the sub-list for extension extendee
-	0,   // [0:198] is the sub-list for field type_name
+	85,  // 117: mesos.v1.master.Response.GetAgents.gone_agents:type_name -> mesos.v1.AgentID
+	65,  // 118: mesos.v1.master.Response.GetFrameworks.frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	65,  // 119: mesos.v1.master.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	102, // 120: mesos.v1.master.Response.GetFrameworks.recovered_frameworks:type_name -> mesos.v1.FrameworkInfo
+	66,  // 121: mesos.v1.master.Response.GetExecutors.executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
+	66,  // 122: mesos.v1.master.Response.GetExecutors.orphan_executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
+	103, // 123: mesos.v1.master.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
+	103, // 124: mesos.v1.master.Response.GetTasks.tasks:type_name -> mesos.v1.Task
+	103, // 125: mesos.v1.master.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
+	103, // 126: mesos.v1.master.Response.GetTasks.orphan_tasks:type_name -> mesos.v1.Task
+	103, // 127: mesos.v1.master.Response.GetTasks.unreachable_tasks:type_name -> mesos.v1.Task
+	104, // 128: mesos.v1.master.Response.GetRoles.roles:type_name -> mesos.v1.Role
+	84,  // 129: mesos.v1.master.Response.GetWeights.weight_infos:type_name -> mesos.v1.WeightInfo
+	105, // 130: mesos.v1.master.Response.GetMaster.master_info:type_name -> mesos.v1.MasterInfo
+	106, // 131: mesos.v1.master.Response.GetMaintenanceStatus.status:type_name -> mesos.v1.maintenance.ClusterStatus
+	87,  // 132: mesos.v1.master.Response.GetMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
+	107, // 133: mesos.v1.master.Response.GetQuota.status:type_name -> mesos.v1.quota.QuotaStatus
+	108, // 134: mesos.v1.master.Response.GetOperations.operations:type_name -> mesos.v1.Operation
+	67,  // 135: mesos.v1.master.Response.GetAuthority.authorities:type_name -> mesos.v1.master.Response.GetAuthority.Authority
+	68,  // 136: mesos.v1.master.Response.GetAuthority.machines:type_name -> mesos.v1.master.Response.GetAuthority.Machine
+	109, // 137: mesos.v1.master.Response.GetAuthority.next_step:type_name -> mesos.v1.TimeInfo
+	68,  // 138: mesos.v1.master.Response.RevokeMachine.machine:type_name -> mesos.v1.master.Response.GetAuthority.Machine
+	70,  // 139: mesos.v1.master.Response.Explain.standings:type_name -> mesos.v1.master.Response.Explain.Standing
+	90,  // 140: mesos.v1.master.Response.Explain.framework_id:type_name -> mesos.v1.FrameworkID
+	109, // 141: mesos.v1.master.Response.Explain.oldest_offer:type_name -> mesos.v1.TimeInfo
+	71,  // 142: mesos.v1.master.Response.Explain.holders:type_name -> mesos.v1.master.Response.Explain.Holder
+	110, // 143: mesos.v1.master.Response.GetHistory.records:type_name -> mezzo.history.v1.Record
+	72,  // 144: mesos.v1.master.Response.GetHistory.unheard:type_name -> mesos.v1.master.Response.GetHistory.Unheard
+	73,  // 145: mesos.v1.master.Response.GetSecrets.secrets:type_name -> mesos.v1.master.Response.GetSecrets.Secret
+	101, // 146: mesos.v1.master.Response.GetAgents.Agent.agent_info:type_name -> mesos.v1.AgentInfo
+	109, // 147: mesos.v1.master.Response.GetAgents.Agent.registered_time:type_name -> mesos.v1.TimeInfo
+	109, // 148: mesos.v1.master.Response.GetAgents.Agent.reregistered_time:type_name -> mesos.v1.TimeInfo
+	86,  // 149: mesos.v1.master.Response.GetAgents.Agent.total_resources:type_name -> mesos.v1.Resource
+	86,  // 150: mesos.v1.master.Response.GetAgents.Agent.allocated_resources:type_name -> mesos.v1.Resource
+	86,  // 151: mesos.v1.master.Response.GetAgents.Agent.offered_resources:type_name -> mesos.v1.Resource
+	111, // 152: mesos.v1.master.Response.GetAgents.Agent.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	64,  // 153: mesos.v1.master.Response.GetAgents.Agent.resource_providers:type_name -> mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
+	112, // 154: mesos.v1.master.Response.GetAgents.Agent.drain_info:type_name -> mesos.v1.DrainInfo
+	109, // 155: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
+	113, // 156: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
+	114, // 157: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
+	85,  // 158: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
+	109, // 159: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
+	112, // 160: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
+	109, // 161: mesos.v1.master.Response.GetAgents.UnreachableAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	85,  // 162: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
+	109, // 163: mesos.v1.master.Response.GetAgents.SuspectAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	115, // 164: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
+	86,  // 165: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
+	102, // 166: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
+	109, // 167: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
+	109, // 168: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
+	109, // 169: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
+	116, // 170: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
+	117, // 171: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
+	86,  // 172: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
+	86,  // 173: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
+	118, // 174: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
+	119, // 175: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
+	109, // 176: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
+	120, // 177: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
+	85,  // 178: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
+	109, // 179: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
+	109, // 180: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
+	85,  // 181: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
+	109, // 182: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
+	119, // 183: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
+	69,  // 184: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
+	90,  // 185: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
+	109, // 186: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
+	85,  // 187: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
+	109, // 188: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
+	43,  // 189: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
+	103, // 190: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
+	90,  // 191: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
+	121, // 192: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
+	122, // 193: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
+	61,  // 194: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
+	85,  // 195: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
+	65,  // 196: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	65,  // 197: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	102, // 198: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
+	199, // [199:199] is the sub-list for method output_type
+	199, // [199:199] is the sub-list for method input_type
+	199, // [199:199] is the sub-list for extension type_name
+	199, // [199:199] is the sub-list for extension extendee
+	0,   // [0:199] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_master_master_proto_init() }

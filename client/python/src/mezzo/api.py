@@ -889,6 +889,7 @@ class ServicesDrainPlan(TypedDict):
     hidden_volumes: NotRequired[int]
     jobs_killed: NotRequired[int]
     outages: int
+    snapshots_staying: NotRequired[int]
     tasks: NotRequired[list[ServicesDrainedTask] | None]
     unknown_teams: NotRequired[list[str]]
     volumes: NotRequired[list[ServicesDrainedVolume] | None]
@@ -903,6 +904,7 @@ class ServicesDrainProgress(TypedDict):
     moving: int
     snapshots: NotRequired[int]
     snapshots_failed: NotRequired[int]
+    snapshots_staying: NotRequired[int]
     unknown_teams: NotRequired[list[str]]
     waits: NotRequired[list[ServicesDrainWait]]
 
@@ -938,7 +940,8 @@ class ServicesDrainedTask(TypedDict):
 
 
 class ServicesDrainedVolume(TypedDict):
-    """DrainedVolume is a volume whose data or snapshots are on an agent that is to be drained."""
+    """DrainedVolume is a volume whose data or snapshots are on an agent that is to be drained. A deleted volume has the name of its copy,
+    and always stays."""
 
     agent_id: str
     bytes: NotRequired[int]

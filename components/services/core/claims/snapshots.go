@@ -184,8 +184,12 @@ func (c *Change) askToRestore(row state.Claim, source string, deleted *state.Del
 	q := api.DataQuestion{Kind: api.StartsEmpty, Service: row.Service, Volume: row.Name, Leave: "start empty"}
 	q.Text = fmt.Sprintf("%s would start EMPTY in volume %s, %s", c.title(row), row.Name, why)
 	request := api.TransferRequest{Kind: api.Restore, Volume: source}
+	var keeper *state.Node // the registered agent that has the deleted volume; its machine may have failed since
+	if deleted != nil {
+		keeper = c.Store.Cluster.Find(deleted.Volume.Place())
+	}
 	switch latest, usable := c.Volumes.Snapshots.Newest(source); {
-	case deleted != nil && c.Store.Cluster.Find(deleted.Volume.Place()) != nil:
+	case keeper != nil && keeper.Verdict == state.Present:
 		request.Kind, request.Volume = api.Undelete, row.Name
 		q.Keep = "bring back the volume that was deleted on " + deleted.Removed.UTC().Format(time.DateOnly)
 	case !c.Volumes.Snapshots.Has(source) && !isAwaited(c.lookup(row.Name)):
@@ -203,7 +207,15 @@ func (c *Change) askToRestore(row state.Claim, source string, deleted *state.Del
 		q.Text += fmt.Sprintf(". The volume that was deleted on %s is on %s, which is away",
 			deleted.Removed.UTC().Format(time.DateOnly), deleted.Volume.Host)
 	}
+	if deleted != nil && deleted.Earlier() != "" {
+		c.Note("several volumes were deleted as %s; to get one before the latest, first run `mezzo volumes undelete COPY`: %s",
+			row.Name, deleted.Earlier())
+	}
 	answer := c.Ask(q)
+	if answer != "" && answer == q.Keep && keeper != nil && keeper.Verdict == state.Suspect { // It has later data than any snapshot.
+		c.Refuse(errs.Unavailable, row.Service, "%s has the deleted volume %s, and has just stopped answering; "+
+			"try again in a moment, or take the snapshot with `mezzo volumes restore %[2]s`", keeper.Host, row.Name)
+	}
 	if answer != q.Leave && c.Store.Cluster.AwaitsAgents(c.Store.Now) { // One of them may have later data, or be needed for the transfer.
 		c.Refuse(errs.Unavailable, row.Service, "%s", state.AwaitedText)
 	}
@@ -211,8 +223,7 @@ func (c *Change) askToRestore(row state.Claim, source string, deleted *state.Del
 	case "":
 	case q.Keep:
 		c.Do(func() { // No task starts empty then, also if the transfer fails.
-			r := c.Store.EnsureVolume(row.Name, c.project()).Edit()
-			r.Exists, r.Foreign, r.Owned = true, true, false
+			c.Store.EnsureVolume(row.Name, c.project()).Edit().Exists = true
 		})
 		c.later = append(c.later, func() { c.Mover.Bring(request, c.Author.Name) })
 	case q.Leave:

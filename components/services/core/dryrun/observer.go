@@ -29,6 +29,7 @@ type watched struct {
 	awaited   *state.Slot     // the replica with data that was not ready when its notice ended, or nil
 	left      time.Duration   // until the time limit of its job, at the start of the drain; valid if limited is set
 	limited   bool
+	spared    bool     // it has data, and still ran when its notice ended
 	reachable bool     // its agent answered at the start of the drain
 	warnings  []string // of the move of its volumes
 }
@@ -117,15 +118,16 @@ func readyReplicas(s *state.Service) (n int) {
 	return n
 }
 
-// killing records why the master has to kill a task. It returns false for one that waits for its turn, because `mezzo drain` stops
-// at its deadline long before, unless the drain has a grace period.
+// killing records why the master has to kill a task. It returns false for a task with data, which the master kills only if the
+// drain has a grace period.
 func (o *observer) killing(t *state.Task) (kills bool) {
 	i := slices.IndexFunc(o.tasks, func(w *watched) bool { return w.Task == t })
+	spared := o.Grace == nil && placement.SparedByDrain(t) && !o.spares(t)
 	if i >= 0 {
-		o.tasks[i].awaited = o.Mover.Awaited(t)
-		if o.tasks[i].awaited != nil && o.Grace == nil {
-			return false
-		}
+		o.tasks[i].awaited, o.tasks[i].spared = o.Mover.Awaited(t), spared
+	}
+	if spared {
+		return false
 	}
 	tooShort := o.Grace != nil && *o.Grace/2 < placement.DrainNotice(t)
 	switch {
@@ -291,6 +293,8 @@ func (o *observer) outcome(w *watched) (api.DrainOutcome, string) {
 		return batch.AfterDrain(s)
 	case next == w.Task && w.awaited != nil:
 		return api.DrainWaits, volume.ReplicaName(w.awaited) + " will not be ready, and replicas with data stop one at a time"
+	case next == w.Task && w.spared:
+		return api.DrainWaits, "it has data, and the scheduler will not get to stop it; --grace ends it"
 	case next != nil && next.Node.State == state.Draining:
 		return api.DrainDown, "its agent does not answer, so the task can't be stopped"
 	case next != nil && len(moved) > 0:

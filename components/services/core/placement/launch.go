@@ -60,11 +60,14 @@ func (p *Placer) placePull(sl *state.Slot) {
 	sl.Service.MarkDirty()
 }
 
-// A drain waits for drainNotice while the core moves a task, and for moveNotice if the task has data: the core must copy
-// its volumes first, and it must wait for its turn.
+// A drain waits for drainNotice while the core moves a task. A task with data asks for moveNotice, because the core must copy
+// its volumes first, and it must wait for its turn. The master kills such a task only in a drain with a grace period.
 const drainNotice, moveNotice = 5 * time.Minute, 12 * time.Hour
 
-// DrainNotice returns how long a drain waits before it kills a task.
+// SparedByDrain reports whether a drain without a grace period never kills a task, and leaves that to the core.
+func SparedByDrain(t *state.Task) bool { return DrainNotice(t) == moveNotice }
+
+// DrainNotice returns how long a drain waits before it kills a task, unless the task is SparedByDrain.
 func DrainNotice(t *state.Task) time.Duration {
 	switch {
 	case volume.MovesWithData(t), volume.HasData(t):

@@ -108,7 +108,7 @@ func (m *Mover) Prove(t *transfer.Transfer) (to volumes.Place, why string) {
 		a.asked = time.Time{}
 		return n.Place(), ""
 	}
-	hasRoom := t.InPlace() || len(needs) == 0 || m.store.Now.Sub(a.proven) < proofLasts
+	hasRoom := t.InPlace() || m.undeletesOnLeaving(t) || len(needs) == 0 || m.store.Now.Sub(a.proven) < proofLasts
 	if n := m.store.Cluster.Find(t.To); slices.Contains(targets, n) && hasRoom {
 		return choose(n)
 	}
@@ -140,7 +140,7 @@ func (m *Mover) Prove(t *transfer.Transfer) (to volumes.Place, why string) {
 
 // pullImages requests a pull on the target for each service that a transfer will stop. It returns why a pull has failed, or "".
 func (m *Mover) pullImages(t *transfer.Transfer, g *group) string {
-	if t.Phase != api.Copying && t.Phase != api.Preparing || t.InPlace() {
+	if t.Phase != api.Copying && t.Phase != api.Preparing || t.InPlace() || m.undeletesOnLeaving(t) {
 		return ""
 	}
 	a := m.arrivalOf(t)

@@ -7,6 +7,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/components/services/core/state"
 	"mezzo/components/services/core/volume"
+	"mezzo/internal/sorted"
 )
 
 // AnswerInverse accepts an inverse offer if the core will move all its tasks off the agent.
@@ -59,10 +60,27 @@ func (m *Mover) UsesAgents(agents []string) bool {
 			}
 		}
 		return len(n.Tasks) > 0
-	})
+	}) || len(m.DeletedOn(agents)) > 0
 }
 
-// CountVolumesOn counts the volumes whose data is on some drained agents. leaving and moving are as in api.DrainProgress.
+// DeletedOn returns the deleted volumes on some agents, without their team. A drain does not move them.
+func (m *Mover) DeletedOn(agents []string) (all []api.DrainedVolume) {
+	for _, name := range sorted.Keys(m.store.Trash) {
+		d := m.store.Trash[name]
+		n := m.store.Cluster.Find(d.Volume.Place())
+		if n == nil || d.Purging || !slices.Contains(agents, n.ID) {
+			continue
+		}
+		all = append(all, api.DrainedVolume{
+			Scope: api.Scope{Project: d.Volume.Project}, Name: name, AgentID: n.ID, Host: n.Host, Bytes: d.Bytes,
+			Detail: "it is deleted, and can be undeleted only while this machine runs",
+		})
+	}
+	return all
+}
+
+// CountVolumesOn counts the volumes whose data is on some drained agents, also deleted ones.
+// leaving and moving are as in api.DrainProgress.
 func (m *Mover) CountVolumesOn(agents []string) (all, leaving, moving int) {
 	for _, v := range m.store.Volumes { // The order does not matter.
 		if !transferable(v) {
@@ -85,5 +103,5 @@ func (m *Mover) CountVolumesOn(agents []string) (all, leaving, moving int) {
 			moving++
 		}
 	}
-	return all, leaving, moving
+	return all + len(m.DeletedOn(agents)), leaving, moving
 }

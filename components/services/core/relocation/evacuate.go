@@ -1,6 +1,7 @@
 package relocation
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -21,14 +22,16 @@ import (
 //	the agent is drained, or its maintenance is near   its volumes move
 //	the agent is lost, and its volumes have opted in   they are recovered, once each writer's lease has ended, but not after a shutdown
 //
-// A task with a volume asks the master for a long notice of a drain. So the core must stop the task if the volume can't move.
-// turns.go says when tasks may stop.
+// The master's drain leaves a task with a volume to the core, unless it has a grace period. So the core must stop the task if the volume
+// can't move. turns.go says when tasks may stop.
 
 const (
 	// reviewInterval is the least time between two reviews, unless an agent has changed.
 	reviewInterval = time.Second
 	// MaxAutomatic is the number of active transfers at which the core starts no more by itself.
 	MaxAutomatic = 50
+	// outageReserve is how many more it starts for services that are down.
+	outageReserve = 10
 	// drainTries is how often a move may fail before the drain stops the services. The core keeps trying after that.
 	drainTries = 3
 	// idleLoss is how long an agent must be lost before the core recovers a volume that has no writer there.
@@ -89,6 +92,11 @@ func (m *Mover) reviewVolumes() {
 			due = append(due, v)
 		}
 	}
+	urgency := make(map[*state.Volume]transfer.Urgency, len(due))
+	for _, v := range due {
+		urgency[v] = urgencyOf(v)
+	}
+	slices.SortStableFunc(due, func(a, b *state.Volume) int { return cmp.Compare(urgency[b], urgency[a]) })
 	stuck := m.boundGroups()
 	m.watching = len(due)+len(stuck) > 0
 	seen := map[*state.Volume]bool{}
@@ -146,7 +154,7 @@ func (m *Mover) shouldLeave(v *state.Volume) bool {
 func (g *group) evacuate(v *state.Volume) (stays bool) {
 	s := g.setbacks[v.Name]
 	_, presence := g.Locate(v.Place())
-	if presence != transfer.Lost && s.failures < drainTries && len(g.volumes.Transfers.Active()) >= MaxAutomatic {
+	if presence != transfer.Lost && s.failures < drainTries && !g.mayStartFor(v) {
 		return false // It must wait anyway, and a plan for each of a thousand volumes in each second would take seconds.
 	}
 	var t *transfer.Transfer
@@ -164,7 +172,7 @@ func (g *group) evacuate(v *state.Volume) (stays bool) {
 		why = fmt.Sprintf("%s is not recovered yet: %s", v.Title(), t.Message)
 	case s.retry.After(g.store.Now):
 		g.review = timers.Earliest(g.review, s.retry)
-	case len(g.volumes.Transfers.Active()) < MaxAutomatic:
+	case g.mayStartFor(v):
 		why = ""
 		g.volumes.Transfers.Start(g.store.Now, t)
 	}
@@ -179,6 +187,12 @@ func (g *group) evacuate(v *state.Volume) (stays bool) {
 		g.report("", why, v.Name)
 	}
 	return t.Kind == api.Move && (impossible || s.failures >= drainTries)
+}
+
+// mayStartFor reports whether the team has so few active transfers that the core may start another one for a volume.
+func (m *Mover) mayStartFor(v *state.Volume) bool {
+	active := len(m.volumes.Transfers.Active())
+	return active < MaxAutomatic || active < MaxAutomatic+outageReserve && urgencyOf(v) == transfer.Outage
 }
 
 // planEviction plans the move of a volume's group off an agent that is drained.

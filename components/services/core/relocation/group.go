@@ -306,6 +306,10 @@ func (g *group) whyNotOn(n *state.Node, t *transfer.Transfer, needs resources.Qu
 		return ""
 	case stays:
 		return "has it now"
+	case g.undeletesOnLeaving(t):
+		return g.whyBound(t, n)
+	case n.State != state.Active && t.Kind == api.Return: // No other agent has the copy.
+		return fmt.Sprintf("it is %s; an operator can end a drain or a deactivation with `mezzo agents reactivate %s`", n.State, n.Host)
 	case n.State != state.Active:
 		return string(n.State)
 	case n.Leaving(g.store.Now):

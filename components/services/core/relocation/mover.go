@@ -173,7 +173,7 @@ func (m *Mover) Check(t *transfer.Transfer) string {
 		return n.Host + " is no longer drained"
 	}
 	late := t.Phase == api.Finishing || t.Phase == api.Installing
-	if to := m.store.Cluster.Find(t.To); to != nil && !t.InPlace() && late {
+	if to := m.store.Cluster.Find(t.To); to != nil && !t.InPlace() && !m.undeletesOnLeaving(t) && late {
 		if why := g.whyNever(to, t); why != "" { // An update has arrived after the tasks had stopped.
 			return fmt.Sprintf("%s can't take it: %s", to.Host, why)
 		}
@@ -188,6 +188,38 @@ func (m *Mover) Runs(t *transfer.Transfer) bool {
 	g := m.groupOf(t.Names()...)
 	scheduled := func(sl *state.Slot) bool { return sl.Service.Current.Schedule != nil && !sl.Service.Stopped() }
 	return len(g.tasks) > 0 || slices.ContainsFunc(g.slots, scheduled)
+}
+
+func (m *Mover) Urgency(t *transfer.Transfer) (highest transfer.Urgency) {
+	if t.User != "" {
+		highest = transfer.Wanted
+	}
+	for _, item := range t.Items {
+		if v := m.store.Volumes[item.Name]; v != nil {
+			highest = max(highest, urgencyOf(v))
+		}
+	}
+	return highest
+}
+
+// urgencyOf returns how urgent a transfer of a volume is for the services that mount it.
+func urgencyOf(v *state.Volume) transfer.Urgency {
+	for t := range v.Tasks {
+		if !t.Lost() {
+			return transfer.Wanted
+		}
+	}
+	urgency := transfer.Unused
+	for s := range v.Services {
+		switch {
+		case s.Stopped():
+		case s.Current.Spec.Job == nil && !s.Current.Spec.OneShot():
+			return transfer.Outage
+		default:
+			urgency = transfer.Wanted
+		}
+	}
+	return urgency
 }
 
 func (m *Mover) JobDeadline(t *transfer.Transfer) (at time.Time) {
@@ -262,7 +294,11 @@ func (m *Mover) Commit(t *transfer.Transfer) {
 			m.store.Inventory.Drop(t.From, item.Name)
 		}
 		m.store.Inventory.Drop(t.To, item.Name)
+		isNew := m.store.Volumes[item.Name] == nil
 		v := volume.Bind(m.store, item.Name, t.To, t.Data(item))
+		if isNew && t.Kind == api.Restore && item.Source == "" { // It is the same volume again, so a project can own it again.
+			v.Edit().Foreign = false
+		}
 		if t.Kind == api.Return {
 			m.volumes.Undeleted(v, item.Snapshot)
 		}
@@ -291,6 +327,9 @@ func (m *Mover) Commit(t *transfer.Transfer) {
 		if t.Kind == api.Recover && v.IsUnreported() {
 			volume.ForgetUnreported(m.store, v)
 		}
+	}
+	if n := m.store.Cluster.Find(t.To); n != nil && (n.State == state.Draining || n.Scheduled(m.store.Now)) {
+		m.review = m.store.Now.Add(time.Millisecond) // The volumes must leave that agent.
 	}
 	m.store.HurryOffers()
 }

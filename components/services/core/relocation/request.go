@@ -2,6 +2,7 @@ package relocation
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -54,9 +55,15 @@ func (m *Mover) Start(
 				return out, err
 			}
 		}
-		if t.Phase == api.Impossible && m.store.Cluster.AwaitsAgents(now) {
-			return out, fmt.Errorf("%s: %w", state.AwaitedText, errs.Unavailable)
-		}
+	}
+	// Whatever is missing, whether a target, an old copy or a snapshot, may be on an agent that is still reconnecting.
+	isImpossible := func(t *transfer.Transfer) bool { return t.Phase == api.Impossible }
+	_, refusal := r.Result()
+	fails := refusal != nil && !errors.Is(refusal, errs.Unavailable) || slices.ContainsFunc(plan, isImpossible)
+	if fails && m.store.Cluster.AwaitsAgents(now) {
+		return out, fmt.Errorf("%s: %w", state.AwaitedText, errs.Unavailable)
+	}
+	for _, t := range plan {
 		if t.Phase == api.Impossible && req.Kind != api.Recover {
 			r.Refuse(errs.Conflict, "", "can't %s volume %s: %s", req.Kind, req.Volume, t.Message)
 		}
@@ -285,6 +292,12 @@ func (r requester) planUndelete() *transfer.Transfer {
 	t := &transfer.Transfer{Kind: api.Return, Phase: api.Planned, Items: []transfer.Item{restoreItem(name, api.Snapshot{
 		Volume: name, Snapshot: volumes.Snapshot{ID: d.Name(), Time: d.Removed, Bytes: d.Bytes, Data: d.Volume.Data},
 	})}}
+	if earlier := d.Earlier(); earlier != "" && r.Snapshot == "" {
+		r.Note("this is the latest deleted volume with that name; `mezzo volumes undelete COPY --replace` gets an earlier one: %s", earlier)
+	}
+	if to != nil && to.Leaving(r.store.Now) {
+		t.Warnings = append(t.Warnings, to.Host+" takes no new tasks, so its services start only after the volume has moved to another agent")
+	}
 	switch v := r.store.Lookup(name); {
 	case to == nil:
 		forbid(t, "its data is on %s, which is away", d.Volume.Host)
@@ -300,6 +313,13 @@ func (r requester) planUndelete() *transfer.Transfer {
 			sl.Number, sl.Service.Title())
 	}
 	return r.groupOf(name).complete(t, to)
+}
+
+// undeletesOnLeaving reports whether a transfer undeletes a volume on an agent that is drained, or close to its maintenance. No task
+// will start there, so the agent needs neither free resources nor images. The volume leaves with the agent's other volumes.
+func (m *Mover) undeletesOnLeaving(t *transfer.Transfer) bool {
+	n := m.store.Cluster.Find(t.To)
+	return t.Kind == api.Return && m.store.Trash[t.Items[0].Snapshot] != nil && n != nil && n.Leaving(m.store.Now)
 }
 
 // oldCopyAgent returns the registered agent that has an old copy, or nil. Its ID may have changed.

@@ -21,7 +21,8 @@ import (
 //	several such tasks on one agent                   stop together, unless they belong apart: no wait would help them
 //	a replica that fails, or is on a lost machine     holds up the others until it is ready, or until a user stops its service
 //
-// The core waits without a limit. `mezzo drain` cancels the drain at its deadline, and the master kills a task when its notice ends.
+// The core waits without a limit. `mezzo drain` cancels the drain at its deadline, and the master kills a task with data only if
+// the drain has a grace period.
 
 // wait records that a task with data keeps running for the sake of another replica.
 type wait struct {

@@ -23,6 +23,8 @@ type Cluster struct {
 	Nodes map[string]*Node // by ID: the agents that the master lists, and those that have a task
 	list  []*Node          // the same, sorted by ID; nil if it must be made again
 	Known bool             // an Agents event has arrived
+	// gone has the IDs of the agents that an operator has removed for good, as far as the master still lists them.
+	gone map[string]bool
 	// knownAt is when the first one did. A new leader gets it before its subscription, and some teams never subscribe.
 	knownAt time.Time
 	// awaiting is set while the record awaitingKey exists, and wasAwaiting is set if it existed when this Core started.
@@ -205,6 +207,10 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 	}
 	for _, a := range list.GetUnreachableAgents() {
 		absent[k.EnsureNode(a.GetAgentId().GetValue(), a.GetHostname()).ID] = true
+	}
+	k.gone = map[string]bool{}
+	for _, id := range list.GetGoneAgents() {
+		k.gone[id.GetValue()] = true
 	}
 	verdicts := verdictsOf(list)
 	st.noteAwaited(list, verdicts)

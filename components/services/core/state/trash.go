@@ -1,8 +1,12 @@
 package state
 
 import (
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"mezzo/api/readable"
 	"mezzo/api/volumes"
 	"mezzo/internal/sorted"
 )
@@ -32,6 +36,31 @@ type Deleted struct {
 
 // Name returns the name of the retained copy.
 func (d *Deleted) Name() string { return volumes.AsideName(d.Volume.Name, d.Generation) }
+
+// Describe returns a text such as "shop_data@1798444800000 (deleted 2027-01-01 10:00:00, 12MiB on h2)".
+func (d *Deleted) Describe() string {
+	size := ""
+	if d.Bytes > 0 {
+		size = readable.Bytes(float64(d.Bytes)) + " "
+	}
+	return fmt.Sprintf("%s (deleted %s, %son %s)", d.Name(), d.Removed.UTC().Format(time.DateTime), size, d.Volume.Host)
+}
+
+// Earlier describes the volumes that were deleted under the same name before d, and can still be undeleted. It returns "" if there
+// are none. The latest deleted volume is often the empty one that a deployment has created after a deletion by mistake.
+func (d *Deleted) Earlier() string {
+	const most = 5
+	var all []string
+	for _, other := range slices.Backward(d.store.DeletedAs(d.Volume.Name)) {
+		if other.Generation < d.Generation && !other.Purging {
+			all = append(all, other.Describe())
+		}
+	}
+	if len(all) > most {
+		all = append(all[:most], fmt.Sprintf("and %d more", len(all)-most))
+	}
+	return strings.Join(all, ", ")
+}
 
 // Edit returns the record for a change. The store saves it.
 func (d *Deleted) Edit() *DeletedRecord {

@@ -41,7 +41,7 @@ type VolumeRecord struct {
 	// Machine is set while it belongs to the replica of a global service on its agent. No drain moves it then; see NeededOnMachine.
 	Machine bool `json:"machine,omitempty"`
 
-	// Foreign is set if Project has not created it: it was imported, restored, or found on an agent.
+	// Foreign is set if Project has not created it: it was imported, copied from the snapshot of another volume, or found on an agent.
 	Foreign bool `json:"foreign,omitempty"`
 	// External is set if Project has declared it external. It stays set once the volume may have data.
 	External bool `json:"external,omitempty"`
@@ -327,6 +327,12 @@ func (k *Cluster) Find(p volumes.Place) *Node {
 	}
 	return own
 }
+
+// Removed reports whether an operator has removed the machine at a place for good, and its disk is not back under another ID.
+func (k *Cluster) Removed(p volumes.Place) bool { return k.gone[p.Agent] && k.Find(p) == nil }
+
+// HasRemoved reports whether Removed can be true for any place.
+func (k *Cluster) HasRemoved() bool { return len(k.gone) > 0 }
 
 // Replaces reports whether an agent has the address of a place, but another disk, and no agent elsewhere has that place's disk. The
 // address proves nothing, so this is only a reason to wait for a user.

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// maxCopying limits the transfers of one team that copy at the same time. The others wait for their turn.
+	// maxCopying limits the transfers of one team that copy at the same time. The others wait for their turn. Those that
+	// end an Outage have as many turns of their own, because a large copy can keep its turn for hours.
 	maxCopying = 4
 
 	// An ended transfer is kept for keptTime, or only for briefTime if there are more than manyKept. mostKept is a hard limit.
@@ -148,20 +149,24 @@ func (tr *Tracker) Record(id string, report volumes.Report) {
 // Advance takes all steps that are due. It returns when to call it again if nothing happens before; zero means never.
 func (tr *Tracker) Advance(now time.Time) (wake time.Time) {
 	tr.now, tr.wake = now, time.Time{}
-	busy := 0
+	var busy turns
+	urgency := make(map[*Transfer]Urgency, len(tr.active))
 	for _, t := range tr.active {
+		urgency[t] = tr.world.Urgency(t)
 		if t.hasTurn() {
-			busy++
+			busy.take(urgency[t])
 		}
 	}
-	for _, t := range slices.Clone(tr.active) {
+	queue := slices.Clone(tr.active)
+	slices.SortStableFunc(queue, func(x, y *Transfer) int { return cmp.Compare(urgency[y], urgency[x]) })
+	for _, t := range queue {
 		r := run{tr, t}
 		if t.Phase == api.Placing {
-			if busy >= maxCopying {
+			if !busy.hasFree(urgency[t]) {
 				r.say("waits until other transfers have ended")
 				continue
 			}
-			busy++
+			busy.take(urgency[t])
 		}
 		for t.Phase.Active() && r.advance() {
 		}
@@ -172,6 +177,24 @@ func (tr *Tracker) Advance(now time.Time) (wake time.Time) {
 	tr.runFinalizers()
 	tr.expire()
 	return tr.wake
+}
+
+// turns counts the transfers that copy: all of them, and those that end an Outage.
+type turns struct{ all, outages int }
+
+func (n *turns) take(u Urgency) {
+	n.all++
+	if u == Outage {
+		n.outages++
+	}
+}
+
+// hasFree reports whether another transfer with that urgency may begin to copy.
+func (n *turns) hasFree(u Urgency) bool {
+	if u == Outage {
+		return n.outages < maxCopying && n.all < 2*maxCopying
+	}
+	return n.all < maxCopying
 }
 
 // hasTurn reports whether t counts against maxCopying.

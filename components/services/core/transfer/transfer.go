@@ -19,6 +19,16 @@ const (
 	Lost
 )
 
+// Urgency decides which of the waiting transfers copies first. Higher values go first.
+type Urgency int
+
+// The degrees of urgency.
+const (
+	Unused Urgency = iota // the scheduler moves volumes that no service needs now
+	Wanted                // tasks run with the volumes, or a user has asked for the transfer
+	Outage                // a service is down until the transfer ends
+)
+
 // Item is one volume of a Transfer. If it has no Snapshot at the commit, the volume starts empty.
 type Item struct {
 	api.TransferVolume
@@ -224,6 +234,8 @@ type World interface {
 	// Prove returns a target with room for the group. It returns neither result while it waits for offers. After the phase
 	// Placing, it considers only Transfer.To.
 	Prove(*Transfer) (to volumes.Place, why string)
+	// Urgency returns how urgent an active transfer is now.
+	Urgency(*Transfer) Urgency
 	// Runs reports whether tasks may use the volumes during a copy.
 	Runs(*Transfer) bool
 	// Waits returns why the tasks must not stop yet.

@@ -69,6 +69,8 @@ func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
 		p.Refuse(errs.Conflict, "", "volume %s is used by %s; run `mezzo down PROJECT/SERVICE` first", v.Name, strings.Join(users, ", "))
 	case stopping != nil:
 		p.Refuse(errs.Conflict, "", "a task that uses volume %s is still stopping; try again soon", v.Name)
+	case away && m.store.Cluster.AwaitsAgents(m.store.Now):
+		p.Refuse(errs.Unavailable, "", "%s", state.AwaitedText)
 	case !cmd.Force && away:
 		p.Refuse(errs.Conflict, "", "volume %s is on %s, which is away; `mezzo volumes rm %[1]s --force` forgets it", v.Name, v.Host)
 	default:

@@ -34,6 +34,7 @@ func (m *Manager) SetInventory(at volumes.Place, copies []volumes.Copy) {
 			stems[stem] = true
 		}
 		m.recallAlias(state.Copy{Copy: c, At: at})
+		m.followCopy(state.Copy{Copy: c, At: at})
 	}
 	if len(stems) > 0 {
 		m.store.EachService(func(s *state.Service) {

@@ -38,6 +38,7 @@ func NewManager(store *state.Store, writeOff func(*state.Task), records map[stri
 	store.VolumesChanged.Watch(controller.Changed)
 	m := &Manager{Snapshots: controller, store: store, writeOff: writeOff}
 	store.VolumeEmpty = m.Compare
+	store.AgentsListed.Watch(m.forgetRemovedCopies)
 	return m, nil
 }
 

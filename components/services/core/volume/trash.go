@@ -24,13 +24,16 @@ func (m *Manager) discard(v *state.Volume) {
 	message := "volume " + v.Name + " is removed"
 	if v.Agent != "" && (v.Touched || v.Data.ID != "") && !v.IsHostPaths() {
 		last := max(v.LastGeneration, v.Data.Generation, m.HighestGeneration(v.Name))
-		d := m.store.AddDeleted(v, m.Transfers.Delete(m.store.Now, v.Name, v.Place(), v.Data.ID, last))
+		generation := m.Transfers.Delete(m.store.Now, v.Name, v.Place(), v.Data.ID, last)
 		for _, c := range m.Found(v.Name) { // Restored masters may lack the transfer that should have set an earlier copy aside.
 			if v.Data.ID != "" && c.Data.ID == v.Data.ID && c.Data.Generation < v.Data.Generation && !v.Place().Is(c.At) {
 				m.Transfers.Delete(m.store.Now, v.Name, c.At, c.Data.ID, last)
 			}
 		}
-		message += fmt.Sprintf("; `mezzo volumes undelete %s` brings it back until %s", v.Name, d.Expires.UTC().Format(time.DateOnly))
+		if !m.store.Cluster.Removed(v.Place()) {
+			d := m.store.AddDeleted(v, generation)
+			message += fmt.Sprintf("; `mezzo volumes undelete %s` brings it back until %s", v.Name, d.Expires.UTC().Format(time.DateOnly))
+		}
 	}
 	m.store.ForgetVolume(v)
 	m.store.DropOrigins(v.Project)
@@ -51,6 +54,9 @@ func (m *Manager) ProposePurge(p *proposal.Proposal, name string) {
 			return
 		}
 		switch n := m.store.Cluster.Find(d.Volume.Place()); {
+		case n == nil && m.store.Cluster.AwaitsAgents(m.store.Now):
+			p.Refuse(errs.Unavailable, "", "%s", state.AwaitedText)
+			return
 		case n == nil:
 			p.Warn("%s is away, and deletes %s when it is back", d.Volume.Host, d.Name())
 		case n.Disk == "":
