@@ -30,6 +30,12 @@ type dataCluster struct {
 	refusal   int // the status with which a read of the volumes fails; 0 if it succeeds
 }
 
+// answersOf returns the JSON of a choice, which has only the answers that are given.
+func answersOf(choice services.DataChoice) string {
+	text, _ := json.Marshal(choice) // It has only booleans.
+	return string(text)
+}
+
 func newDataCluster(t *testing.T, volumes string) *dataCluster {
 	c := &dataCluster{cluster: maintenanceCluster(t)}
 	if err := json.Unmarshal([]byte(volumes), &c.volumes); err != nil {
@@ -64,7 +70,7 @@ func newDataCluster(t *testing.T, volumes string) *dataCluster {
 	serve("POST "+services.SubmitPath, func(decode func(any)) any {
 		var s services.Submission
 		decode(&s)
-		c.changes = append(c.changes, fmt.Sprint("submit ", s.Data))
+		c.changes = append(c.changes, "submit "+answersOf(s.Data))
 		return services.Plan{Project: s.Project.Name}
 	})
 	serve("POST "+services.CommandPath, func(decode func(any)) any {
@@ -114,7 +120,7 @@ func TestUpAsks(t *testing.T) {
 	ask := func(all ...services.DataQuestion) {
 		c.questions = func(int, services.DataChoice) []services.DataQuestion { return all }
 	}
-	const none, keep, leave = "submit {false false false}", "submit {true false false}", "submit {false true false}"
+	const none, keep, leave = "submit {}", `submit {"keep":true}`, `submit {"leave":true}`
 
 	ask()
 	c.expect("up -d", "", "code 0", none)
@@ -127,6 +133,11 @@ func TestUpAsks(t *testing.T) {
 	c.expect("up -d", "\n", "(keep/leave/cancel) nothing has changed")
 	c.expect("up -d", "leave\n", "code 0", leave)
 
+	ask(services.DataQuestion{Volume: "a", Text: "a lacks migrate", Rerun: "run it", Skip: "skip it"})
+	c.expect("up -d --keep-data --leave-data --share-data", "", "to go on, add --rerun-migrations or --skip-migrations, code 1")
+	c.expect("up -d", "rerun\n", "What should happen to the migration? (rerun/skip/cancel)", `submit {"rerun":true}`)
+	c.expect("up -d --skip-migrations", "", "chosen: --skip-migrations  skip it", `submit {"skip":true}`)
+
 	ask(empty, move) // Keep would also decide the first question.
 	c.expect("up -d", "leave\nkeep\n", "c must move; to go on, add --keep-data")
 
@@ -136,7 +147,7 @@ func TestUpAsks(t *testing.T) {
 		}
 		return []services.DataQuestion{empty}
 	}
-	c.expect("up -d", "keep\nshare\n", "(share/cancel)", "submit {true false true}")
+	c.expect("up -d", "keep\nshare\n", "(share/cancel)", `submit {"keep":true,"share":true}`)
 
 	c.questions = func(plans int, _ services.DataChoice) []services.DataQuestion { // A question comes up during the upload.
 		return []services.DataQuestion{empty, other}[:min(2, max(1, plans-1))]
@@ -209,25 +220,39 @@ volumes:
 }
 
 const volumesWithCopies = `{
-  "volumes": [{"team": "ann", "name": "db", "aliases": ["pg"], "agent_id": "m-S1", "host": "host2", "data": {"id": "d1", "generation": 3},
+  "volumes": [{"team": "ann", "name": "db", "aliases": ["pg"], "stored_name": "pg", "agent_id": "m-S1", "host": "host2",
+    "data": {"id": "d1", "generation": 3},
     "claims": [{"project": "shop", "service": "db", "target": "/data", "writes": true}],
-    "old_copies": [{"name": "db", "kind": "unclaimed", "agent_id": "m-S0", "host": "host1"}]}],
-  "copies": [{"team": "ann", "name": "db@7", "aliases": ["old"], "kind": "deleted", "host": "host1", "expires": "2027-01-20T00:00:00Z"},
+    "old_copies": [{"name": "db", "stored_name": "pg", "kind": "unclaimed", "agent_id": "m-S0", "host": "host1"}]}],
+  "copies": [{"team": "ann", "name": "db@7", "aliases": ["old"], "stored_name": "pg@7", "kind": "deleted", "host": "host1",
+    "expires": "2027-01-20T00:00:00Z"},
     {"team": "ann", "name": "web@8", "kind": "deleted", "host": "host1"}, {"team": "ann", "name": "stray", "kind": "unclaimed", "host": "host1"}]}`
 
 // TestRemoveCopies checks that each command deletes only the data that it names.
 func TestRemoveCopies(t *testing.T) {
 	fresh := func() *dataCluster { return newDataCluster(t, volumesWithCopies) }
-	fresh().expect("volumes rm pg", "", "undelete db", "remove_volume db")
+	fresh().expect("volumes rm db", "", "undelete db", "remove_volume db")
 	fresh().expect("volumes rm db --purge", "", "purged 1 deleted volume", "remove_volume db", "purge_volume db@9")
 	fresh().expect("volumes purge db", "", "purged 1 deleted volume", "purge_volume db@7")
-	fresh().expect("volumes purge old", "", "purged 1 deleted volume", "purge_volume db@7")
 	fresh().expect("volumes purge --all", "yes\n", "purged 2 deleted volumes", "purge_volume db@7", "purge_volume web@8")
 	c := fresh()
 	c.expect("volumes purge --all", "no\n", "nothing has changed")
 	c.expect("volumes purge db stray", "", `no deleted volume "stray"`)
 	c.expect("volumes rm stray", "", "`mezzo volumes rm host1 stray` deletes it")
 	c.expect("volumes rm host1 db --login=team:ann", "", "") // It calls only the agent.
+}
+
+// TestFormerNames checks the commands that find a volume in the list, or at an agent. A former name must not lead them to the data.
+func TestFormerNames(t *testing.T) {
+	c := newDataCluster(t, volumesWithCopies)
+	c.set(master.Call_GET_STATE, `{"type":"GET_STATE"}`)
+	for _, command := range []string{
+		"volumes rm pg --purge", "volumes rm host1 pg --login=team:ann", "volumes purge pg", "volumes export pg -", "describe volume pg",
+	} {
+		c.expect(command, "", "volume pg is now called db")
+	}
+	c.expect("volumes purge old", "", "volume old is now called db")
+	c.expect("volumes rm pg@7", "", "volume pg@7 is now called db@7")
 }
 
 // TestRemoveNeedsTheList checks that `mezzo volumes rm` never takes a volume that the masters have not listed for one that they lack.
@@ -254,9 +279,9 @@ func TestRemoveNeedsTheList(t *testing.T) {
 func TestListCopies(t *testing.T) {
 	c := newDataCluster(t, volumesWithCopies)
 	c.set(master.Call_GET_STATE, `{"type":"GET_STATE"}`)
-	list := strings.Join(strings.Fields(c.run("volumes").stdout+c.run("describe", "volume", "pg").stdout), " ")
+	list := strings.Join(strings.Fields(c.run("volumes").stdout+c.run("describe", "volume", "db").stdout), " ")
 	for _, want := range []string{
-		"also named pg", "host1 db ann second copy", "host1 stray ann unclaimed", "db@7 ann deleted - - - can be undeleted until 2027-01-20",
+		"Former names: pg", "host1 db ann second copy", "host1 stray ann unclaimed", "db@7 ann deleted - - - can be undeleted until 2027-01-20",
 		"Data: d1, generation 3", "shop/db all replicas /data writes up",
 	} {
 		if strings.Count(list, want) != 1 {

@@ -8,6 +8,9 @@ type DataChoice struct {
 	Leave bool `json:"leave,omitempty"`
 	// Share lets several services, replicas or jobs write to one volume at the same time.
 	Share bool `json:"share,omitempty"`
+	// Rerun runs each migration again that restored data lacks. Skip lets it count as completed instead. Only one of them may be set.
+	Rerun bool `json:"rerun,omitempty"`
+	Skip  bool `json:"skip,omitempty"`
 }
 
 // The flags of the commands that set the fields of a DataChoice. Refusals name them.
@@ -15,6 +18,8 @@ const (
 	KeepDataFlag  = "--keep-data"
 	LeaveDataFlag = "--leave-data"
 	ShareDataFlag = "--share-data"
+	RerunFlag     = "--rerun-migrations"
+	SkipFlag      = "--skip-migrations"
 )
 
 // QuestionKind says what a request would do to data.
@@ -26,6 +31,9 @@ const (
 	LeavesData   QuestionKind = "leaves_data"   // no service mounts a volume with data any longer
 	NeedsMove    QuestionKind = "needs_move"    // a volume is on an agent that its service may no longer use
 	SecondWriter QuestionKind = "second_writer" // a volume gets writers that no file names together
+	FormerName   QuestionKind = "former_name"   // a file mounts a volume by a name that it had before a rename
+	// LacksMigration means that a restore has brought back data from before the last run of a migration.
+	LacksMigration QuestionKind = "lacks_migration"
 )
 
 // DataQuestion is a change of data for which a request needs the user's consent.
@@ -35,11 +43,13 @@ type DataQuestion struct {
 	Volume  string       `json:"volume"` // the volume that has the data, or its snapshots
 	// Text says what would happen, such as "db would start EMPTY in /data; its data stays in volume shop_pg on h1".
 	Text string `json:"text"`
-	// Keep, Leave and Share say what each field of DataChoice would do, such as "keep the data under the name shop_pgdata".
+	// Keep and the next fields say what each field of DataChoice would do, such as "keep the data under the name shop_pgdata".
 	// One that is empty does not answer the question.
 	Keep  string `json:"keep,omitempty"`
 	Leave string `json:"leave,omitempty"`
 	Share string `json:"share,omitempty"`
+	Rerun string `json:"rerun,omitempty"`
+	Skip  string `json:"skip,omitempty"`
 }
 
 // Answer returns what a choice does about the question, or "" if it does not answer it.
@@ -49,11 +59,18 @@ func (q DataQuestion) Answer(c DataChoice) string {
 		return q.Keep
 	case c.Leave && q.Leave != "":
 		return q.Leave
-	case c.Share:
+	case c.Share && q.Share != "":
 		return q.Share
+	case c.Rerun:
+		return q.Rerun
+	case c.Skip:
+		return q.Skip
 	}
 	return ""
 }
+
+// Renamed returns the sentence that tells a user the current name of a volume.
+func Renamed(former, current string) string { return "volume " + former + " is now called " + current }
 
 // CopyKind says why no service gets a copy of a volume.
 type CopyKind string

@@ -282,9 +282,12 @@ type Volume struct {
 	// Directory is the relative directory that it stands for, such as "./data". `mezzo down --volumes` keeps such a volume.
 	Directory string `json:"directory,omitempty"`
 
-	// Data is the identity of its data. Aliases has the further names under which files mount it.
-	Data    volumes.Identity `json:"data,omitzero"`
-	Aliases []string         `json:"aliases,omitempty"`
+	// Data is the identity of its data.
+	Data volumes.Identity `json:"data,omitzero"`
+	// Aliases has the volume's former names, which requests must not use. StoredName is set if there are any. It is the volume's first
+	// name, under which its agent stores it.
+	Aliases    []string `json:"aliases,omitempty"`
+	StoredName string   `json:"stored_name,omitempty"`
 	// Claims has the mounts that get it, at most 20. Writers has the services that may write to it together, as PROJECT/SERVICE.
 	Claims  []VolumeClaim `json:"claims,omitempty"`
 	Writers []string      `json:"writers,omitempty"`

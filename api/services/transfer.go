@@ -152,6 +152,8 @@ type OldCopy struct {
 	Newer bool `json:"newer,omitempty"`
 	// Unused is set if a failed transfer has left it, and no task has ever had it.
 	Unused bool `json:"unused,omitempty"`
-	// Aliases has the further names that the volume of a Deleted copy had.
+	// Aliases has the former names of the volume of a Deleted copy.
 	Aliases []string `json:"aliases,omitempty"`
+	// StoredName is the name under which its agent stores it. It is only set if its volume has been renamed.
+	StoredName string `json:"stored_name,omitempty"`
 }

@@ -56,11 +56,12 @@ type Volume struct {
 	// Copy is set if the item is only a copy. It then has no snapshots, and no users.
 	Copy *OldCopy `json:"copy,omitempty"`
 
-	Data      VolumeData    `json:"data,omitzero"`
-	Aliases   []string      `json:"aliases,omitempty"`   // the further names under which files mount it
-	Directory string        `json:"directory,omitempty"` // the relative directory that it stands for, such as "./data"
-	Claims    []VolumeClaim `json:"claims,omitempty"`
-	Writers   []string      `json:"writers,omitempty"` // the services that may write to it together, as PROJECT/SERVICE
+	Data       VolumeData    `json:"data,omitzero"`
+	Aliases    []string      `json:"aliases,omitempty"`     // its former names
+	StoredName string        `json:"stored_name,omitempty"` // the name on its agent's disk; only set if it has been renamed
+	Directory  string        `json:"directory,omitempty"`   // the relative directory that it stands for, such as "./data"
+	Claims     []VolumeClaim `json:"claims,omitempty"`
+	Writers    []string      `json:"writers,omitempty"` // the services that may write to it together, as PROJECT/SERVICE
 }
 
 // VolumeData says which data a volume or a copy has.
@@ -116,6 +117,8 @@ type OldCopy struct {
 	SetAside time.Time  `json:"set_aside,omitzero"`
 	Expires  time.Time  `json:"expires,omitzero"` // when the room of a deleted copy is freed
 	Newer    bool       `json:"newer,omitempty"`  // it is from a lost machine, and has writes that the volume lacks
+	// StoredName is the name on its agent's disk. It is only set if its volume has been renamed.
+	StoredName string `json:"stored_name,omitempty"`
 }
 
 // Words returns the kind of a copy for people. hasVolume is set for one of Volume.OldCopies.

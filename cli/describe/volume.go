@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"mezzo/api/readable"
+	"mezzo/api/services"
 	"mezzo/api/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -24,8 +25,11 @@ func (x *describer) volume(ctx context.Context, o *cmdutil.Options, name string)
 	if err != nil {
 		return err
 	}
-	found := slices.DeleteFunc(list.Items, func(v views.Volume) bool { return v.Name != name && !slices.Contains(v.Aliases, name) })
+	found := slices.DeleteFunc(slices.Clone(list.Items), func(v views.Volume) bool { return v.Name != name })
+	renamed := slices.IndexFunc(list.Items, func(v views.Volume) bool { return v.StoredName != "" && slices.Contains(v.Aliases, name) })
 	switch {
+	case len(found) == 0 && renamed >= 0:
+		return fmt.Errorf("%s; use that name", services.Renamed(name, list.Items[renamed].Name))
 	case len(found) == 0:
 		return fmt.Errorf("volume %q: no such volume. %s", name, cmp.Or(list.Incomplete, "`mezzo volumes` lists them"))
 	case len(found) > 1:
@@ -36,7 +40,7 @@ func (x *describer) volume(ctx context.Context, o *cmdutil.Options, name string)
 	v := found[0]
 	var out description
 	out.addFact("Volume", v.Name)
-	out.addFact("Also named", strings.Join(v.Aliases, ", "))
+	out.addFact("Former names", strings.Join(v.Aliases, ", "))
 	out.addFact("Team", v.Team)
 	out.addFact("Project", v.Project)
 	out.addFact("Directory", v.Directory)

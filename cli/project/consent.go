@@ -26,6 +26,13 @@ func AddDataFlags(f *pflag.FlagSet, choice *services.DataChoice) {
 	f.BoolVar(&choice.Share, name(services.ShareDataFlag), false, "let a volume have a further writer at the same time")
 }
 
+// AddMigrationFlags adds the flags that answer the question about a migration. Only a submitted file gets that question.
+func AddMigrationFlags(f *pflag.FlagSet, choice *services.DataChoice) {
+	f.BoolVar(&choice.Rerun, strings.TrimPrefix(services.RerunFlag, "--"), false,
+		"if a restore has brought back data from before a migration: run the migration again")
+	f.BoolVar(&choice.Skip, strings.TrimPrefix(services.SkipFlag, "--"), false, "in that case, go on without the migration")
+}
+
 // way is one kind of answer.
 type way struct {
 	word, flag string // at the terminal, and on the command line
@@ -36,6 +43,8 @@ var ways = []way{
 	{"keep", services.KeepDataFlag, services.DataChoice{Keep: true}},
 	{"leave", services.LeaveDataFlag, services.DataChoice{Leave: true}},
 	{"share", services.ShareDataFlag, services.DataChoice{Share: true}},
+	{"rerun", services.RerunFlag, services.DataChoice{Rerun: true}},
+	{"skip", services.SkipFlag, services.DataChoice{Skip: true}},
 }
 
 // consent has the answers of one request. A flag answers every question that it fits. An answer at the terminal counts only for
@@ -50,7 +59,9 @@ type consent struct {
 func (c *consent) choice() services.DataChoice { return union(c.flags, c.typed) }
 
 func union(a, b services.DataChoice) services.DataChoice {
-	return services.DataChoice{Keep: a.Keep || b.Keep, Leave: a.Leave || b.Leave, Share: a.Share || b.Share}
+	return services.DataChoice{
+		Keep: a.Keep || b.Keep, Leave: a.Leave || b.Leave, Share: a.Share || b.Share, Rerun: a.Rerun || b.Rerun, Skip: a.Skip || b.Skip,
+	}
 }
 
 // isOpen reports whether the user has not agreed to what the request would do about a question.
@@ -78,7 +89,7 @@ func (c *consent) offers(questions []services.DataQuestion) []way {
 	return slices.DeleteFunc(slices.Clone(ways), func(w way) bool {
 		after := union(c.choice(), w.choice)
 		overrides := func(q services.DataQuestion) bool { return !c.isOpen(q) && q.Answer(after) != q.Answer(c.choice()) }
-		return slices.ContainsFunc(questions, overrides) || len(c.answeredBy(w, questions)) == 0
+		return after.Rerun && after.Skip || slices.ContainsFunc(questions, overrides) || len(c.answeredBy(w, questions)) == 0
 	})
 }
 
@@ -111,7 +122,11 @@ func (c *consent) ask(ctx context.Context, d cmdutil.Deps, questions []services.
 	for _, w := range offers {
 		words = append(words, w.word)
 	}
-	i, err := cmdutil.AskChoice(ctx, d, "What should happen to the data?", words)
+	subject := "data"
+	if offers[0].choice.Rerun || offers[0].choice.Skip { // These come last, so no other question is open.
+		subject = "migration"
+	}
+	i, err := cmdutil.AskChoice(ctx, d, "What should happen to the "+subject+"?", words)
 	if err != nil {
 		return false, err
 	}

@@ -176,7 +176,7 @@ func (x *deletion) prepare(ctx context.Context, load compose.Options, ask bool) 
 	var rows [][2]string
 	for _, v := range doomed {
 		size := *cmp.Or(v.UsedBytes, new(int64))
-		rows = append(rows, [2]string{strings.Join(resolve.VolumeNames(v), ", also named "), volume.Whereabouts(v.Host, size)})
+		rows = append(rows, [2]string{v.Name, volume.Whereabouts(v.Host, size)})
 	}
 	fmt.Fprintf(x.d.Stderr, "This deletes %s of project %s in team %s, in %s%s:\n%s", output.Counted(len(doomed), "volume"),
 		x.project, doomed[0].Team, cluster, output.OrEmpty(x.how.Purge, ", for good"), output.Indented(rows))

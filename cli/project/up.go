@@ -77,6 +77,7 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 	f.BoolVar(&u.prune, "prune", false, "remove the project's services that the file lacks; their volumes stay")
 	f.BoolVar(&u.noBuild, "no-build", false, "pull the image of services that have both image and build")
 	AddDataFlags(f, &u.consent.flags)
+	AddMigrationFlags(f, &u.consent.flags)
 	cmdutil.AcceptFlags(cmd, "wait") // it does that by default
 	u.wait = addWaitFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("check", "plan")

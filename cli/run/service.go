@@ -43,6 +43,7 @@ func (s *serviceFlags) add(f *pflag.FlagSet) {
 	f.BoolVar(&s.ports, "service-ports", false, "with SERVICE: publish its ports; it must be down")
 	f.BoolVar(&s.aliases, "use-aliases", false, "with SERVICE: answer to its names in its networks")
 	project.AddDataFlags(f, &s.data)
+	project.AddMigrationFlags(f, &s.data)
 	f.Lookup("keep-data").Usage = "with SERVICE: as for mezzo up, when it starts the services that it depends on"
 	f.Lookup("leave-data").Usage = "with SERVICE: as for mezzo up, for its own volumes and for the services that it depends on"
 }

@@ -97,9 +97,11 @@ The volume of a project needs no AGENT.`,
 			return err
 		}
 		v.Live = *live
+		request := client.Request{Path: archivePath(v)}
+		v.Name = args[len(args)-2] // The agent knows a renamed volume by its first name.
 		var size int64
 		err = lock.Write(d, path, func(w io.Writer) error {
-			return op.AgentClient(a).Download(ctx, client.Request{Path: archivePath(v)}, func(body io.Reader) error {
+			return op.AgentClient(a).Download(ctx, request, func(body io.Reader) error {
 				content, err := gzip.NewReader(io.TeeReader(op.Counting(body, "received"), w))
 				if err == nil {
 					size, err = io.Copy(io.Discard, content)
@@ -150,6 +152,9 @@ func volumeToExport(
 		if list, err = op.Services().Volumes(ctx, services.Scope{}); err != nil {
 			return nil, v, err
 		}
+		if err := resolve.CheckVolumeName(list, name); err != nil {
+			return nil, v, err
+		}
 		owned := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return !resolve.NamesVolume(v, name) || v.AgentID == "" })
 		if len(owned) == 0 {
 			return nil, v, fmt.Errorf("no project of your team has a volume %q; for others, name the agent that `mezzo volumes` shows", name)
@@ -158,14 +163,17 @@ func volumeToExport(
 			return nil, v, fmt.Errorf("volume %s is on %s, which is away", name, owned[0].Host)
 		}
 		for _, one := range owned {
-			found = append(found, backup.Volume{Name: one.Name, Role: one.Team, Principal: teams.Principal(one.Team)})
+			found = append(found, backup.Volume{Name: resolve.StoredName(one), Role: one.Team, Principal: teams.Principal(one.Team)})
 		}
 		a, err = resolve.FindAgent(ctx, op, owned[0].AgentID)
 	} else if a, err = resolve.FindAgent(ctx, op, args[0]); err == nil {
 		found, err = volumesOn(ctx, op, a)
-		found = slices.DeleteFunc(found, func(v backup.Volume) bool { return v.Name != name || !f.matches(v) })
+		found = slices.DeleteFunc(found, func(v backup.Volume) bool { return !f.matches(v) })
 		if team := op.ChosenTeam(); team != "" && f.principal == "" && f.role == "" {
 			found = slices.DeleteFunc(found, func(v backup.Volume) bool { return teams.Of(v.Principal) != team })
+		}
+		if err == nil {
+			found, err = withCurrentName(ctx, op, found, name)
 		}
 	}
 	switch {
@@ -177,6 +185,34 @@ func volumeToExport(
 		return nil, v, fmt.Errorf("%d volumes are named %q: choose one with --team, --login, --role or --kind", len(found), name)
 	}
 	return a, found[0], nil
+}
+
+// withCurrentName returns those of an agent's volumes that users know by a name. It fails if that is only a former name.
+func withCurrentName(ctx context.Context, op *cmdutil.Operator, all []backup.Volume, name string) (found []backup.Volume, former error) {
+	list, err := op.Services().Volumes(ctx, services.Scope{Team: services.AllTeams})
+	if err != nil && list == nil { // A program's login sees no services, and an export must also work while they are unavailable.
+		list = &services.Volumes{}
+	}
+	current := map[[2]string]string{} // by team and stored name
+	for _, v := range list.Volumes {
+		current[[2]string{v.Team, v.StoredName}] = v.Name
+	}
+	for _, old := range allCopies(list) {
+		current[[2]string{old.Team, old.StoredName}] = old.Name
+	}
+	for _, v := range all {
+		shown := v.Name
+		if !v.Persistent {
+			shown = cmp.Or(current[[2]string{teams.Of(v.Principal), v.Name}], v.Name)
+		}
+		if shown == name {
+			found = append(found, v)
+		}
+	}
+	if len(found) == 0 {
+		return nil, resolve.CheckVolumeName(list, name)
+	}
+	return found, nil
 }
 
 // volumesOn returns the volumes of an agent, of both kinds.
@@ -244,7 +280,7 @@ The kind says what will use the volume:
 		case kindPersistent:
 			err = to.persistent(ctx, *size)
 		case kindDocker:
-			err = to.send(ctx)
+			err = to.docker(ctx)
 		default:
 			err = fmt.Errorf("--kind %q: want %s, %s or %s", f.kind, kindProject, kindPersistent, kindDocker)
 		}
@@ -279,7 +315,7 @@ func (i *volumeImport) send(ctx context.Context) error {
 
 // project imports a volume, and ties its services to the agent.
 func (i *volumeImport) project(ctx context.Context, force bool) error {
-	command, err := useCommand(ctx, i.op, i.agent, i.Name)
+	command, stored, err := useCommand(ctx, i.op, i.agent, i.Name)
 	if err != nil {
 		return err
 	}
@@ -288,8 +324,10 @@ func (i *volumeImport) project(ctx context.Context, force bool) error {
 	if err != nil {
 		return err
 	}
-	i.Name, i.Role, i.Principal = command.Volume, plan.Team, teams.Principal(plan.Team) // an agent knows only a volume's first name
-	if err := i.send(ctx); err != nil {
+	i.Role, i.Principal = plan.Team, teams.Principal(plan.Team)
+	onAgent := *i
+	onAgent.Name = stored
+	if err := onAgent.send(ctx); err != nil {
 		return err
 	}
 	command.DryRun = false
@@ -297,6 +335,18 @@ func (i *volumeImport) project(ctx context.Context, force bool) error {
 		return fmt.Errorf("the data is on the agent, but services don't use it until `mezzo volumes use` succeeds: %w", err)
 	}
 	return nil
+}
+
+// docker imports a volume that no service gets. A team's volume must not take the former name of another one.
+func (i *volumeImport) docker(ctx context.Context) error {
+	owned, err := volumesOfOwner(ctx, i.op, i.Role, i.Principal)
+	if err != nil {
+		return err
+	}
+	if err := resolve.CheckVolumeName(owned, i.Name); err != nil {
+		return err
+	}
+	return i.send(ctx)
 }
 
 // persistent imports a volume, and then creates it. In this order no task finds it empty.
@@ -347,19 +397,20 @@ func (i *volumeImport) sendAndCreate(ctx context.Context, created *v1.Resource) 
 	return nil
 }
 
-// useCommand returns the command that ties a volume of a project to an agent.
-func useCommand(ctx context.Context, op *cmdutil.Operator, a *views.Agent, name string) (services.Command, error) {
+// useCommand returns the command that ties a volume of a project to an agent, and the name under which agents store the volume.
+func useCommand(ctx context.Context, op *cmdutil.Operator, a *views.Agent, name string) (_ services.Command, stored string, err error) {
 	var scope services.Scope
 	list, err := op.Services().Volumes(ctx, scope)
 	if err != nil {
-		return services.Command{}, err
+		return services.Command{}, "", err
 	}
 	known := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return !resolve.NamesVolume(v, name) })
 	scope.Project = services.ProjectOfVolume(name)
+	stored = name
 	if len(known) == 1 {
-		scope, name = known[0].Scope, known[0].Name
+		scope, stored = known[0].Scope, resolve.StoredName(known[0])
 	}
-	return services.Command{Scope: scope, Verb: services.UseVolume, Volume: name, Agent: a.ID}, nil
+	return services.Command{Scope: scope, Verb: services.UseVolume, Volume: name, Agent: a.ID}, stored, nil
 }
 
 // commandVolume performs a command for a volume, and prints its warnings.
@@ -389,11 +440,11 @@ Other copies stay until you remove them.`,
 		if err != nil {
 			return err
 		}
-		a, v, err := volumeToExport(ctx, op, volumeFlags{role, principal, kindDocker}, args)
+		a, _, err := volumeToExport(ctx, op, volumeFlags{role, principal, kindDocker}, args)
 		if err != nil {
 			return err
 		}
-		command, err := useCommand(ctx, op, a, v.Name)
+		command, _, err := useCommand(ctx, op, a, args[1])
 		if err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"mezzo/api/volumes"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
 	"mezzo/internal/pause"
 )
 
@@ -34,10 +35,10 @@ func deletedCopies(list *services.Volumes) []services.OldCopy {
 	return slices.DeleteFunc(allCopies(list), func(old services.OldCopy) bool { return old.Kind != services.Deleted })
 }
 
-// isCopyOf reports whether name is that of a copy, or one of its volume's.
+// isCopyOf reports whether name is that of a copy, or of its volume.
 func isCopyOf(old services.OldCopy, name string) bool {
 	volume, _, _ := volumes.ParseAside(old.Name)
-	return name == old.Name || name == volume || slices.Contains(old.Aliases, name)
+	return name == old.Name || name == volume
 }
 
 // hasCopy reports whether a list has a copy with the name of old.
@@ -153,6 +154,9 @@ VOLUME stands for all deleted copies with that name. In a terminal, the command 
 		}
 		copies := deletedCopies(list)
 		for _, name := range args {
+			if err := resolve.CheckVolumeName(list, name); err != nil {
+				return err
+			}
 			if !slices.ContainsFunc(copies, func(old services.OldCopy) bool { return isCopyOf(old, name) }) {
 				return fmt.Errorf("your team has no deleted volume %q; `mezzo volumes` lists them, and `mezzo volumes rm --purge` "+
 					"deletes one that exists", name)

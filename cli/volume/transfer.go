@@ -270,8 +270,8 @@ An old copy takes room on its agent until ` + "`mezzo volumes rm COPY`" + ` dele
 			return err
 		}
 		name := strings.Join(args, "")
-		if i := slices.IndexFunc(volumes.Volumes, func(v services.Volume) bool { return resolve.NamesVolume(v, name) }); i >= 0 {
-			name = volumes.Volumes[i].Name
+		if err := resolve.CheckVolumeName(volumes, name); err != nil && !*all {
+			return err
 		}
 		list := transferList{Transfers: []services.Transfer{}, OldCopies: []services.OldCopy{}}
 		for _, t := range found.Transfers {

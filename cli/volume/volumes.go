@@ -148,8 +148,7 @@ func volumeNote(v *views.Volume) string {
 	advice := output.OrEmpty(v.Failing(), v.Advice)
 	failure := output.OrEmpty(v.Error != "" && !strings.Contains(advice, v.Error), "last error: "+v.Error)
 	pinned := output.OrEmpty(v.Pinned, "pinned: it stays in a drain")
-	aliases := output.OrEmpty(len(v.Aliases) > 0, "also named "+output.Abridged(v.Aliases, 3))
-	notes := []string{aliases, pinned, v.Activity, advice, failure}
+	notes := []string{pinned, v.Activity, advice, failure}
 	return strings.Join(slices.DeleteFunc(notes, func(s string) bool { return s == "" }), "; ")
 }
 
@@ -177,12 +176,14 @@ func askAgentsForVolumes(
 		for _, v := range answers[i].GetGetVolumes().GetVolumes() {
 			row := dockerVolume(&a, v)
 			at := slices.IndexFunc(list.Items, func(o views.Volume) bool {
-				return o.Resource == nil && o.Agent == a.ID && o.Name == row.Name && o.Role == row.Role && o.Team == row.Team
+				return o.Resource == nil && o.Agent == a.ID && cmp.Or(o.StoredName, o.Name) == row.Name && o.Role == row.Role && o.Team == row.Team
 			})
 			text := strings.ToLower(strings.Join([]string{row.Name, row.Host, row.Role, string(row.State)}, " "))
 			lacks := func(word string) bool { return !strings.Contains(text, word) }
 			isOldCopy := slices.ContainsFunc(list.Items, func(o views.Volume) bool {
-				isIt := func(old views.OldCopy) bool { return old.Name == row.Name && (old.Agent == a.ID || old.Host == a.Host) }
+				isIt := func(old views.OldCopy) bool {
+					return cmp.Or(old.StoredName, old.Name) == row.Name && (old.Agent == a.ID || old.Host == a.Host)
+				}
 				return o.Team == row.Team && (slices.ContainsFunc(o.OldCopies, isIt) || o.Copy != nil && isIt(*o.Copy))
 			})
 			selected := others && !team.Hides(row.Principal) && !slices.ContainsFunc(strings.Fields(strings.ToLower(filter)), lacks)
@@ -293,6 +294,11 @@ If AGENT has a second copy of a volume, only that copy is deleted.`,
 		if persistent != nil {
 			return destroyPersistent(ctx, op, persistent)
 		}
+		if len(copies) > 0 {
+			ref.Name = new(cmp.Or(copies[0].StoredName, copies[0].Name))
+		} else if err := resolve.CheckVolumeName(owned, args[1]); err != nil {
+			return err
+		}
 		// Its project must forget the volume too, or its services would wait for it forever.
 		if own := findProjectVolume(owned.Volumes, a.ID, role, principal, args[1]); own != nil && len(copies) == 0 {
 			return Remove(ctx, op, []services.Volume{*own}, how)
@@ -330,8 +336,11 @@ func removeByName(ctx context.Context, op *cmdutil.Operator, name string, how Re
 	if err != nil {
 		return err
 	}
+	if err := resolve.CheckVolumeName(list, name); err != nil {
+		return err
+	}
 	copies := slices.DeleteFunc(allCopies(list), func(old services.OldCopy) bool { return old.Name != name })
-	found := slices.DeleteFunc(slices.Clone(list.Volumes), func(v services.Volume) bool { return !resolve.NamesVolume(v, name) })
+	found := slices.DeleteFunc(slices.Clone(list.Volumes), func(v services.Volume) bool { return v.Name != name })
 	switch {
 	case len(found) == 1:
 		return Remove(ctx, op, found, how)

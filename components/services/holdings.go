@@ -110,7 +110,7 @@ func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) e
 		}
 		controller := one.core.Snapshots(time.Now())
 		for _, name := range controller.Owned() { // A later team of that name would get the same key.
-			owned = append(owned, "snapshots of "+name+" (`mezzo volumes snapshots rm --all` deletes them)")
+			owned = append(owned, "snapshots of "+one.core.CurrentName(name)+" (`mezzo volumes snapshots rm --all` deletes them)")
 		}
 		if len(owned) > 0 {
 			slices.Sort(owned)

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"sync"
@@ -60,7 +61,7 @@ func (s *volumeSizes) fill(now time.Time, volumes []api.Volume) (ask []string) {
 			s.agents[v.AgentID] = a
 		}
 		life := newSizeLife
-		if bytes, known := a.bytes[teamVolume{v.Team, v.Name}]; known && a.measured.After(v.Created) {
+		if bytes, known := a.bytes[teamVolume{v.Team, cmp.Or(v.StoredName, v.Name)}]; known && a.measured.After(v.Created) {
 			v.UsedBytes, v.Measured = &bytes, a.measured
 			life = min(max(a.measured.Sub(v.Created), newSizeLife), sizeLife) // A young volume grows quickly.
 		}

@@ -32,11 +32,19 @@ func (t *term) serveSnapshots(_ http.ResponseWriter, r *http.Request) (any, erro
 		names = []string{name}
 	}
 	answer := api.Catalogue{Volumes: []api.VolumeSnapshots{}}
-	found, _, err := view(t, r, func(one *tenant, _ api.Scope) []api.Catalogue {
-		return []api.Catalogue{one.core.Catalogue(time.Now(), one.core.ResolveAll(names)...)}
+	type result struct {
+		catalogue api.Catalogue
+		err       error
+	}
+	found, _, err := view(t, r, func(one *tenant, _ api.Scope) []result {
+		own, err := one.core.OwnNames(names...)
+		if err != nil {
+			return []result{{err: err}}
+		}
+		return []result{{catalogue: one.core.Catalogue(time.Now(), own...)}}
 	})
 	if len(found) > 0 {
-		answer = found[0]
+		answer, err = found[0].catalogue, cmp.Or(err, found[0].err)
 	}
 	answer.Team = scope.Team
 	return answer, err
@@ -72,7 +80,9 @@ func (t *term) serveSnapshotCommand(w http.ResponseWriter, r *http.Request) (any
 	var what string
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
 		one.observeAgents(&current)
-		command.Volumes = one.core.ResolveAll(command.Volumes)
+		if command.Volumes, err = one.core.OwnNames(command.Volumes...); err != nil {
+			return err
+		}
 		controller := one.core.Snapshots(time.Now())
 		if err := one.allowSnapshotCommand(c, command, controller.Concerned(command)); err != nil {
 			return err
@@ -162,6 +172,9 @@ func (t *tenant) allowRetention(c access.Caller, shortened func() []string) erro
 		return nil
 	}
 	if names := shortened(); len(names) > 0 {
+		for i := range names {
+			names[i] = t.core.CurrentName(names[i])
+		}
 		return fmt.Errorf("the new policy would delete snapshots of %.300s sooner; keep as many as before, and for as long: %w",
 			strings.Join(names, ", "), refusal)
 	}

@@ -279,6 +279,9 @@ func (t *term) removeOldCopy(ctx context.Context, c access.Caller, command api.C
 		}
 		var found bool
 		if old, agent, found = one.core.FindOldCopy(command.Volume, command.Agent); !found {
+			if _, err := one.core.OwnNames(command.Volume); err != nil {
+				return err
+			}
 			if err := one.checkReconnected(); err != nil { // Only its agent may know the copy.
 				return err
 			}
@@ -296,7 +299,7 @@ func (t *term) removeOldCopy(ctx context.Context, c access.Caller, command api.C
 	switch err := t.deleteOnAgent(ctx, c, api.Volume{Scope: command.Scope, Name: old.Name, AgentID: agent}); {
 	case err == nil || errors.Is(err, errs.NotFound):
 	case errors.Is(err, errs.Unavailable) && command.Force:
-		plan.Warnings = append(plan.Warnings, fmt.Sprintf("the data of %s may still be on %s", old.Name, old.Host))
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("the data of %s may still be on %s", command.Volume, old.Host))
 	case errors.Is(err, errs.Unavailable):
 		return plan, fmt.Errorf("can't delete the data on %s: %s; try again, or use --force to forget the copy: %w",
 			old.Host, errs.Text(err), errs.Conflict)
@@ -305,7 +308,7 @@ func (t *term) removeOldCopy(ctx context.Context, c access.Caller, command api.C
 	}
 	return plan, t.with(ctx, command.Team, func(one *tenant) error {
 		one.core.ForgetOldCopy(time.Now(), old)
-		one.recordVolumes(c, one.core.ProjectOf(volume), fmt.Sprintf("old copy %s on %s removed", old.Name, old.Host), volume)
+		one.recordVolumes(c, one.core.ProjectOf(volume), fmt.Sprintf("old copy %s on %s removed", command.Volume, old.Host), volume)
 		return nil
 	})
 }

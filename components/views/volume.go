@@ -19,7 +19,7 @@ func volumeOf(v *services.Volume) api.Volume {
 		ID: strings.Join([]string{v.Team, v.Project, v.Name}, "/"), Name: v.Name, State: api.VolumeUnused,
 		Project: v.Project, Team: v.Team, Role: v.Team, Agent: v.AgentID, Host: v.Host, UsedBy: []api.Ref{}, Pinned: v.Pinned,
 		Data: api.VolumeData(v.Data), Directory: readable.Cut(v.Directory, maxMessageBytes),
-		Aliases: v.Aliases[:min(len(v.Aliases), maxUsers)], Writers: v.Writers[:min(len(v.Writers), maxUsers)],
+		StoredName: v.StoredName, Aliases: v.Aliases[:min(len(v.Aliases), maxUsers)], Writers: v.Writers[:min(len(v.Writers), maxUsers)],
 	}
 	for _, claim := range v.Claims[:min(len(v.Claims), maxUsers)] {
 		claim.Target = readable.Cut(claim.Target, maxMessageBytes)
@@ -59,7 +59,7 @@ func copyOf(old *services.OldCopy) api.OldCopy {
 	return api.OldCopy{
 		Name: old.Name, Kind: api.CopyKind(cmp.Or(old.Kind, services.Replaced)), Agent: old.AgentID, Host: old.Host,
 		Data: api.VolumeData(old.Data), Bytes: float64(old.Bytes), Written: old.Written, SetAside: old.SetAside, Expires: old.Expires,
-		Newer: old.Newer,
+		Newer: old.Newer, StoredName: old.StoredName,
 	}
 }
 
@@ -69,6 +69,7 @@ func loneCopyOf(old *services.OldCopy) api.Volume {
 		ID: strings.Join([]string{old.Team, old.Project, old.Name, old.AgentID}, "/"), Name: old.Name, State: api.VolumeUnclaimed,
 		Project: old.Project, Team: old.Team, Role: old.Team, Agent: old.AgentID, Host: old.Host, UsedBy: []api.Ref{},
 		Data: api.VolumeData(old.Data), Protection: api.VolumeUnprotected, Waived: true, Copy: new(copyOf(old)),
+		StoredName: old.StoredName, Aliases: old.Aliases[:min(len(old.Aliases), maxUsers)],
 	}
 	if old.Kind == services.Deleted {
 		out.State = api.VolumeDeleted

@@ -59,6 +59,7 @@ func (w *world) whyTransferring(t *tenant) string {
 		return ""
 	}
 	for _, v := range t.core.Volumes("") {
+		v.Name = cmp.Or(v.StoredName, v.Name)
 		for _, m := range w.machines {
 			if one := m.disk.volumes[v.Name].lineage(); m.name != v.Host && one != nil && one.known != 0 {
 				return m.name + " has not set its copy of " + v.Name + " aside"
@@ -98,16 +99,18 @@ func startTransfer(kind api.TransferKind) func(*world, arguments) {
 	return func(w *world, a arguments) {
 		req := api.TransferRequest{Kind: kind, ID: fmt.Sprint(w.chance.Uint64()), Replace: kind == api.Restore || kind == api.Undelete}
 		first := slices.Contains(a.step, "first")
+		var stored string
 		if len(a.step) > 2 && !first && len(a.hosts(1)) == 1 {
 			req.Agent = a.hosts(1)[0].name
 		}
 		w.user.try(a.step.String(), func(c *core.Core) error {
-			req.Volume = cmp.Or(req.Volume, w.volumeName(a.word(0)))
-			if all := c.Snapshots(w.now).Snapshots(req.Volume); first && len(all) > 0 {
+			stored = cmp.Or(stored, w.volumeName(a.word(0)))
+			req.Volume = c.CurrentName(stored)
+			if all := c.Snapshots(w.now).Snapshots(stored); first && len(all) > 0 {
 				req.Snapshot = slices.MinFunc(all, func(a, b api.Snapshot) int { return a.Time.Compare(b.Time) }).ID
 			}
 			plan, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
-			w.ledger.planned(plan.Transfers, first)
+			w.ledger.planned(withStoredNames(c, plan.Transfers), first)
 			return err
 		})
 	}
@@ -115,7 +118,7 @@ func startTransfer(kind api.TransferKind) func(*world, arguments) {
 
 func cancelTransfer(w *world, a arguments) {
 	w.user.try(a.step.String(), func(c *core.Core) error {
-		_, err := c.CancelTransfer(w.now, w.volumeName(a.word(0)), author.Name, anyVolume)
+		_, err := c.CancelTransfer(w.now, c.CurrentName(w.volumeName(a.word(0))), author.Name, anyVolume)
 		return err
 	})
 }
@@ -145,7 +148,7 @@ func recoverMachine(w *world, a arguments) {
 			w.user.try("recover "+m.name, func(c *core.Core) error {
 				req := api.TransferRequest{Kind: api.Recover, Agent: m.name, Off: m.faults.off > 0}
 				plan, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
-				w.ledger.planned(plan.Transfers, false /* chosenByUser */)
+				w.ledger.planned(withStoredNames(c, plan.Transfers), false /* chosenByUser */)
 				if err == nil {
 					w.ledger.giveUpUnreported(m)
 				}

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -217,6 +218,7 @@ func submitFile(w *world, a arguments) {
 			w.logf("%s is refused: %v", a.step, err)
 			return nil
 		}
+		w.checkListedNames(c, &sub.Project)
 		var layouts []*layout
 		for name, d := range sub.databases {
 			layouts = append(layouts, sub.layouts[name])
@@ -225,7 +227,7 @@ func submitFile(w *world, a arguments) {
 				w.ledger.together[[2]string{d.title(), e.title()}] = other != name || w.ledger.together[[2]string{d.title(), d.title()}]
 			}
 		}
-		w.ledger.answered(plan, sub.Data, layouts)
+		w.ledger.answered(c, plan, sub.Data, layouts)
 		return nil
 	}, acknowledged: func() {
 		if accepted {
@@ -240,12 +242,16 @@ func submitFile(w *world, a arguments) {
 func (a address) title() string { return a.project + "/" + a.service }
 
 // commandFile returns the operation that gives a command for the service of a database. A second argument of Scale is the number.
+// With the option project, the command is for the whole project.
 func commandFile(verb api.Verb) func(*world, arguments) {
 	return func(w *world, a arguments) {
 		w.user.try(a.step.String(), func(c *core.Core) error {
 			w.file.look(c)
 			d := w.file.databases[a.word(0)]
 			cmd := api.Command{Scope: api.Scope{Project: w.file.project(), Service: cmp.Or(d.service, "none")}, Verb: verb, Data: choiceOf(a.step)}
+			if slices.Contains(a.step, "project") {
+				cmd.Service = ""
+			}
 			if verb == api.Scale {
 				cmd.Replicas = new(a.number(1))
 			}
@@ -256,9 +262,13 @@ func commandFile(verb api.Verb) func(*world, arguments) {
 			w.file.look(c)
 			switch verb {
 			case api.Scale:
-				w.ledger.answered(plan, cmd.Data, nil)
+				w.ledger.answered(c, plan, cmd.Data, nil)
 			case api.Rollback:
-				w.ledger.answered(plan, cmd.Data, []*layout{w.file.layouts[a.word(0)]})
+				layouts := []*layout{w.file.layouts[a.word(0)]}
+				if cmd.Service == "" {
+					layouts = slices.Collect(maps.Values(w.file.layouts))
+				}
+				w.ledger.answered(c, plan, cmd.Data, layouts)
 			default: // the other verbs take no answer about data
 			}
 			return nil
@@ -285,11 +295,11 @@ func removeVolume(w *world, a arguments) {
 	w.user.add(&request{apply: func(c *core.Core) error {
 		name = cmp.Or(name, w.volumeName(a.word(0)))
 		all := c.Volumes("")
-		i := slices.IndexFunc(all, func(v api.Volume) bool { return v.Name == name })
+		i := slices.IndexFunc(all, func(v api.Volume) bool { return cmp.Or(v.StoredName, v.Name) == name })
 		if i < 0 {
 			return nil
 		}
-		cmd := api.Command{Scope: all[i].Scope, Verb: api.RemoveVolume, Volume: name, Force: slices.Contains(a.step, "force")}
+		cmd := api.Command{Scope: all[i].Scope, Verb: api.RemoveVolume, Volume: all[i].Name, Force: slices.Contains(a.step, "force")}
 		if _, err := c.Command(w.now, cmd, author); err != nil {
 			w.logf("%s is refused: %v", a.step, err)
 			removed = nil
@@ -316,7 +326,7 @@ func removeVolume(w *world, a arguments) {
 
 func purgeVolume(w *world, a arguments) {
 	w.user.try(a.step.String(), func(c *core.Core) error {
-		_, err := c.Command(w.now, api.Command{Verb: api.PurgeVolume, Volume: w.volumeName(a.word(0))}, author)
+		_, err := c.Command(w.now, api.Command{Verb: api.PurgeVolume, Volume: c.CurrentName(w.volumeName(a.word(0)))}, author)
 		return err
 	})
 }

@@ -10,7 +10,7 @@ package sim
 //	seat 1 has A                   seat 1 must find A                   seat 1 may start empty, and has B
 //
 // A task must find the last row of the lineage that its seat has in its layout, or else in the nearest earlier one. So a task of
-// layout 2 must find A again after a rollback.
+// layout 2 must find A again after a rollback. But the user must have agreed to that rollback, because it leaves the rows of B.
 
 import (
 	"cmp"
@@ -22,6 +22,7 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
+	"mezzo/components/services/core"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/sorted"
 )
@@ -60,6 +61,8 @@ type lineage struct {
 	removed  time.Duration // when a leader acknowledged its removal; 0 if none has, or if it is back
 	moved    bool          // the user has asked for a transfer, after which it need not be on its machine
 	aliased  time.Duration // when the user last agreed to keep it under another name; 0 if never
+	left     bool          // the user has agreed to leave it, and no task has been placed with it since
+	leftAt   time.Duration // when the user last did
 	restored *row          // the row that it was last restored to, once a task has written after it; nil after any later request
 }
 
@@ -128,6 +131,9 @@ type ledger struct {
 	// allows all other services; its first part may also be a volume.
 	together map[[2]string]bool
 
+	// latest has the last start in each seat of a service, by "PROJECT/SERVICE SEAT".
+	latest map[string]start
+
 	snapshots map[string]*snapshot // all that were ever taken, by ID
 	destroyed map[string]bool      // the IDs of the agents that were lost with their disks
 	closed    map[string]bool      // the IDs of the steps that a scheduler has cancelled, or whose report it has got
@@ -138,7 +144,7 @@ type ledger struct {
 func newLedger(w *world) *ledger {
 	l := &ledger{
 		w: w, byName: map[string]*lineage{}, layouts: []*layout{{seats: map[string]*lineage{}}}, together: map[[2]string]bool{},
-		snapshots: map[string]*snapshot{}, closed: map[string]bool{}, destroyed: map[string]bool{},
+		latest: map[string]start{}, snapshots: map[string]*snapshot{}, closed: map[string]bool{}, destroyed: map[string]bool{},
 	}
 	w.outside.every(writeInterval, func() {
 		for _, c := range w.running() {
@@ -192,6 +198,9 @@ func (l *ledger) started(c *container) {
 	case got == nil && y.global && y.before != nil && !y.before.global && y.seats[seat] == nil:
 		l.checkNewMode(c, y)
 	}
+	if !found.older {
+		l.checkRollback(c, y, seat)
+	}
 	l.checkWriters(c)
 	if c.first.pending {
 		return
@@ -202,6 +211,34 @@ func (l *ledger) started(c *container) {
 	}
 	if got.known != 0 {
 		y.seats[seat] = got
+	}
+	got.left = got.left && t.placed <= got.leftAt
+	if !c.anonymous { // No plan can ask about an anonymous volume before the report of its first write.
+		l.latest[y.title()+" "+seat] = start{y, got, l.w.elapsed}
+	} else {
+		delete(l.latest, y.title()+" "+seat)
+	}
+}
+
+// start is the start of a program with some data.
+type start struct {
+	layout *layout
+	data   *lineage
+	at     time.Duration
+}
+
+// checkRollback checks a program that may have an earlier layout than its predecessor. Only a rollback does that, because a file that
+// returns to an address gets a new layout. The program must find its predecessor's data, unless the user has agreed to leave that.
+func (l *ledger) checkRollback(c *container, y *layout, seat string) {
+	last, known := l.latest[y.title()+" "+seat]
+	if !known || last.data == c.content().lineage() || last.data.left || last.data.givenUp || c.task.placed < last.at {
+		return
+	}
+	for earlier := last.layout.before; earlier != nil && !y.unknown; earlier = earlier.before {
+		if earlier == y && y.global == last.layout.global && (!y.global || !last.data.moved) {
+			l.w.fail(WrongData, "%s on %s finds %v in %s after a rollback, and nobody has agreed to leave %v",
+				c.task.id, c.host.name, c.content(), c.volume, last.data.last)
+		}
 	}
 }
 
@@ -287,11 +324,13 @@ func (l *ledger) named(volume string) (all []*lineage) {
 }
 
 // answered records the user's answers to the questions of an accepted request. layouts has those of its services.
-func (l *ledger) answered(plan api.Plan, choice api.DataChoice, layouts []*layout) {
+func (l *ledger) answered(c *core.Core, plan api.Plan, choice api.DataChoice, layouts []*layout) {
 	for _, q := range plan.Questions {
 		answer, title := q.Answer(choice), plan.Project+"/"+q.Service
 		l.w.logf("user: %s: %s", q.Text, answer)
+		q.Volume = storedName(c, q.Volume)
 		switch {
+		case q.Kind == api.FormerName:
 		case q.Kind == api.SecondWriter && layouts == nil: // about the replicas of one service
 			l.together[[2]string{title, title}] = true
 		case q.Kind == api.SecondWriter:
@@ -302,6 +341,11 @@ func (l *ledger) answered(plan api.Plan, choice api.DataChoice, layouts []*layou
 				l.together[[2]string{q.Volume}] = true
 			}
 		case answer == q.Leave:
+			for _, one := range l.lineages {
+				if one.volume == q.Volume {
+					one.left, one.leftAt = true, l.w.elapsed
+				}
+			}
 			for _, y := range layouts {
 				y.left = append(y.left, q.Volume)
 			}
@@ -387,6 +431,7 @@ func (l *ledger) checkCopies() {
 		return
 	}
 	for _, v := range t.tenant.core.Volumes("") {
+		v.Name = cmp.Or(v.StoredName, v.Name)
 		if m, want := l.w.machine(v.Host), l.byName[v.Name]; m != nil && want != nil && !want.givenUp && !l.destroyed[v.AgentID] {
 			if found := m.disk.volumes[v.Name]; found.last != want.last && !found.older {
 				l.w.fail(NoCopy, "%s is on %s, which has %v and not %v", v.Name, m.name, found.content, want.last)
@@ -398,8 +443,9 @@ func (l *ledger) checkCopies() {
 // forget excuses what masters can't know after their restore from a backup of some time.
 func (l *ledger) forget(taken time.Duration) {
 	l.giveUpUnreported(l.w.machines...)
+	clear(l.latest)
 	for _, one := range l.lineages {
-		one.restored, one.givenUp = nil, one.givenUp || one.aliased > taken // Only the masters know the further names of a volume.
+		one.restored, one.givenUp = nil, one.givenUp || one.aliased > taken // Only the masters know the later names of a volume.
 		one.removed = 0
 	}
 	for _, y := range l.layouts[1:] {

@@ -66,6 +66,7 @@ var operations = []operation{
 	{"db-rollback DATABASE ANSWERS", 0, commandFile(api.Rollback)},
 	{"remove SEAT", 0, removeVolume},
 	{"undelete SEAT", 0, startTransfer(api.Undelete)},
+	{"former-names SEAT", 0, useFormerNames},
 	{"purge SEAT", 0, purgeVolume},
 	{"back-up", 0, backUp},
 	{"write-late DURATION", 0, writeLate},

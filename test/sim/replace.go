@@ -88,17 +88,17 @@ func (r *replacement) recoverAgent(c *core.Core, id string) error {
 	w := r.w
 	req := api.TransferRequest{Kind: api.Recover, Agent: id, Off: true}
 	plan, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
-	w.ledger.planned(plan.Transfers, false /* chosenByUser */)
+	w.ledger.planned(withStoredNames(c, plan.Transfers), false /* chosenByUser */)
 	if req.Empty = r.takesEmpty(plan.Transfers); req.Empty {
 		plan, err = c.StartTransfers(w.now, req, author.Name, anyVolume)
-		w.ledger.plannedEmpty(plan.Transfers)
+		w.ledger.plannedEmpty(withStoredNames(c, plan.Transfers))
 	}
 	for _, t := range plan.Transfers {
 		w.logf("user: the recovery of %s is %s: %s", t.Volumes[0].Name, t.Phase, t.Message)
 		if advice := advisedRestore.FindStringSubmatch(t.Message); advice != nil && r.removeAt <= 0 {
 			restore := api.TransferRequest{Kind: api.Restore, Volume: advice[1], Snapshot: advice[2], Replace: true}
 			restored, refusal := c.StartTransfers(w.now, restore, author.Name, anyVolume)
-			w.ledger.planned(restored.Transfers, true /* chosenByUser */)
+			w.ledger.planned(withStoredNames(c, restored.Transfers), true /* chosenByUser */)
 			err = errors.Join(err, refusal)
 		}
 		if r.removeAt <= 0 && strings.Contains(t.Message, "no service needs the data") && !r.removed[t.Volumes[0].Name] {

@@ -214,7 +214,7 @@ func (w *world) printPlan(plan api.Plan, err error) {
 		w.print("plan: snapshots of %s: %s -> %s", d.Field, cmp.Or(d.Old, "none"), cmp.Or(d.New, "none"))
 	}
 	for _, q := range plan.Questions {
-		ways := slices.DeleteFunc([]string{q.Keep, q.Leave, q.Share}, func(way string) bool { return way == "" })
+		ways := slices.DeleteFunc([]string{q.Keep, q.Leave, q.Share, q.Rerun, q.Skip}, func(way string) bool { return way == "" })
 		w.print("question: %s [%s]", q.Text, strings.Join(ways, " | "))
 	}
 	for _, warning := range plan.Warnings {

@@ -21,6 +21,7 @@ import (
 //
 //	legacy HOST | upgrade HOST   the agent is one of 0.1.0, which has no disk ID and no inventory; it is upgraded
 //	records_of_0.1               the volumes' records lose what 0.1.0 does not know, as when such a master has led
+//	records_of_0.2               likewise for the current names of removed volumes, and for migrations
 //	backup_without_ids           like backup, but as 0.1.0 would make it
 //	clone HOST NEW               a new agent has a copy of that one's disk, with its ID
 //	copies                       shows each copy that no service gets
@@ -28,7 +29,7 @@ import (
 //	features                     shows whether release 0.1.0 must refuse the records
 //	undelete VOLUME [replace]
 //
-// `plan`, `submit`, `try`, `do` and `up` take data=keep+leave+share, and `plan` and `submit` take dir=DIRECTORY[:instance].
+// `plan`, `submit`, `try`, `do` and `up` take data=keep+leave+share+rerun+skip, and `plan` and `submit` take dir=DIRECTORY[:instance].
 func init() {
 	addVerbs(map[string]verb{
 		"legacy":  func(w *world, args []string) { w.setLegacy(w.machine(args[0]), true) },
@@ -76,6 +77,17 @@ func init() {
 			slices.Sort(all)
 			w.print("mounts: %s", strings.Join(all, ", "))
 		},
+		"records_of_0.2": func(w *world, _ []string) {
+			for key, record := range w.records {
+				switch kind, _, _ := strings.Cut(key, "/"); {
+				case kind == "name", kind == "migration":
+					delete(w.records, key)
+				case kind == "deleted", strings.HasPrefix(key, "protect/snapshot/"):
+					w.records[key] = withoutFields(record, "mark")
+				}
+			}
+			w.failover(0)
+		},
 		"features": func(w *world, _ []string) { w.print("needs volume-aliases: %t", w.core.HasAliases()) },
 		"undelete": func(w *world, args []string) { w.playTransfer("undelete", args, nil) },
 	})
@@ -94,7 +106,7 @@ func withoutFields(record []byte, names ...string) []byte {
 
 func parseChoice(text string) api.DataChoice {
 	has := func(word string) bool { return strings.Contains(text, word) }
-	return api.DataChoice{Keep: has("keep"), Leave: has("leave"), Share: has("share")}
+	return api.DataChoice{Keep: has("keep"), Leave: has("leave"), Share: has("share"), Rerun: has("rerun"), Skip: has("skip")}
 }
 
 func (w *world) setLegacy(m *machine, legacy bool) {

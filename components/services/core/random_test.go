@@ -190,7 +190,8 @@ func playRandom(t *testing.T, r *rand.Rand) {
 	do("down")
 	do("pass 1m")
 	keys := slices.DeleteFunc(slices.Collect(maps.Keys(w.records)), func(key string) bool {
-		return strings.HasPrefix(key, "volume/") || strings.HasPrefix(key, "claims/") || strings.HasPrefix(key, "transfer/")
+		kind, _, _ := strings.Cut(key, "/")
+		return slices.Contains([]string{"volume", "claims", "migration", "transfer"}, kind) // These stay with the data.
 	})
 	if len(keys) > 0 || len(w.tasks) > 0 || !w.core.Empty() {
 		w.fatalf("%d tasks and the records %v remain after down", len(w.tasks), keys)

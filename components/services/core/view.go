@@ -109,16 +109,18 @@ func (c *Core) Volumes(project string) []api.Volume {
 		protections[all[i].Name] = &all[i].Protection
 	}
 	c.mover.CheckRecoveries(protections)
+	c.volumes.ShowNames(all)
 	return all
 }
 
-// Catalogue returns the policies and snapshots of some volumes, or of all if names is empty.
+// Catalogue returns the policies and snapshots of the volumes with some own names, or of all if names is empty.
 func (c *Core) Catalogue(now time.Time, names ...string) api.Catalogue {
 	all, protections := c.Snapshots(now).Catalogue(names...), map[string]*api.Protection{}
 	for i := range all.Volumes {
 		protections[all.Volumes[i].Name] = &all.Volumes[i].Protection
 	}
 	c.mover.CheckRecoveries(protections)
+	c.volumes.ShowCatalogueNames(all.Volumes)
 	return all
 }
 
@@ -128,6 +130,22 @@ func (c *Core) Copies(project string) []api.OldCopy { return c.volumes.ListCopie
 // ResolveAll returns the own names of the volumes that some names lead to. The result must not be changed.
 func (c *Core) ResolveAll(names []string) []string { return c.store.ResolveAll(names) }
 
+// OwnNames returns the own names of the volumes or copies that a user has named.
+//
+// Errors: errs.Conflict if one is a former name.
+func (c *Core) OwnNames(names ...string) (own []string, err error) {
+	own = make([]string, len(names))
+	for i, name := range names {
+		if own[i], err = c.store.OwnName(name); err != nil {
+			return nil, err
+		}
+	}
+	return own, nil
+}
+
+// CurrentName returns the name by which users know the volume or the copy with an own name.
+func (c *Core) CurrentName(own string) string { return c.store.CurrentName(own) }
+
 // Aliases returns all names of each volume that has several.
 func (c *Core) Aliases() [][]string { return c.store.Aliases() }
 
@@ -135,7 +153,10 @@ func (c *Core) Aliases() [][]string { return c.store.Aliases() }
 func (c *Core) HasAliases() bool { return c.store.HasAliases() }
 
 // IsDeleted reports whether a retained copy is that of a deleted volume.
-func (c *Core) IsDeleted(name string) bool { return c.store.Trash[name] != nil }
+func (c *Core) IsDeleted(name string) bool {
+	own, err := c.store.OwnName(name)
+	return err == nil && c.store.Trash[own] != nil
+}
 
 // HasVolume reports whether the core knows a volume.
 func (c *Core) HasVolume(name string) bool { return c.store.HasVolume(name) }

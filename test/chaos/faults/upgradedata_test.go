@@ -350,8 +350,8 @@ func (k *kinds) isRefused() {
 func (k *kinds) dropAlias() {
 	k.run(k.newer, "down", "kinds/named")
 	archive := filepath.Join(k.Dir, "named.tar.gz")
-	k.run(k.newer, "volumes", "export", "kinds_named", archive)
-	k.run(k.newer, "volumes", "rm", "kinds_named")
+	k.run(k.newer, "volumes", "export", k.moving, archive)
+	k.run(k.newer, "volumes", "rm", k.moving)
 	k.run(k.newer, "volumes", "import", k.holders[movingHolder].host.Name, k.moving, archive)
 	k.run(k.newer, "up", "-f", k.file())
 	k.expect("the removal of the alias", func(name string, want *holder, got holder) {

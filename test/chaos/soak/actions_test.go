@@ -144,6 +144,9 @@ func (m *month) rollback() {
 			m.allow("", orders, queries)
 		}
 		m.do(m.shop, "rollback", "shop", fmt.Sprint("--to=", r.number))
+		if r.volume != now.volume { // The team reverts its files too, which renames the volume back.
+			m.do(m.shop, append(m.upShop(r), "--keep-data")...)
+		}
 		m.expectRelease(r)
 		return
 	}

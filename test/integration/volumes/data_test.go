@@ -33,6 +33,14 @@ volumes: {%[4]s: {}}
 	s.member.Fails(up, "EMPTY", "--keep-data or --leave-data")
 	s.member.Succeeds(up + " --keep-data")
 	hasRow("notes/db")
+	for _, command := range []string{
+		"volumes rm notes_pg --purge", "volumes snapshot notes_pg", "volumes snapshots notes_pg", "volumes export notes_pg -",
+		"volumes export " + first.Name + " notes_pg -", "run -v notes_pg:/data:ro " + s.Busybox() + " true",
+	} {
+		s.member.Fails("mezzo "+command, "notes_pg is now called notes_pgdata")
+	}
+	s.member.Succeeds("mezzo volumes export --live notes_pgdata - | tar tz", "row")
+	s.member.Succeeds("mezzo volumes export --live "+first.Name+" notes_pgdata - | tar tz", "row")
 
 	up = edit("notes", "postgres", "pgdata", first)
 	s.member.Fails(up, "--share-data", "--prune")
@@ -42,7 +50,7 @@ volumes: {%[4]s: {}}
 
 	up = edit("notes", "postgres", "pgdata", second)
 	s.member.Fails(up, "add --keep-data")
-	s.member.Succeeds(up+" --keep-data", "moved notes_pg to "+second.Name)
+	s.member.Succeeds(up+" --keep-data", "moved notes_pgdata to "+second.Name)
 	hasRow("notes/postgres")
 
 	s.member.Succeeds("mezzo down notes")
@@ -51,9 +59,9 @@ volumes: {%[4]s: {}}
 	s.member.Succeeds(up + " --keep-data")
 	hasRow("wiki/postgres")
 
-	s.member.Succeeds("mezzo down --volumes -f "+path, "`mezzo volumes undelete notes_pg` brings it back until")
+	s.member.Succeeds("mezzo down --volumes -f "+path, "`mezzo volumes undelete wiki_pgdata` brings it back until")
 	s.await("mezzo volumes", "can be undeleted until")
-	s.member.Succeeds("mezzo volumes undelete notes_pg && " + up)
+	s.member.Succeeds("mezzo volumes undelete wiki_pgdata && " + up)
 	hasRow("wiki/postgres")
 
 	s.member.Succeeds("mezzo down --volumes --purge -f "+path, "purged 1 deleted volume")

@@ -805,8 +805,10 @@ export interface Volume {
   /** Copy is set if the item is only a copy. It then has no snapshots, and no users. */
   copy?: OldCopy;
   data?: VolumeData;
-  /** the further names under which files mount it */
+  /** its former names */
   aliases?: string[];
+  /** the name on its agent's disk; only set if it has been renamed */
+  stored_name?: string;
   /** the relative directory that it stands for, such as "./data" */
   directory?: string;
   claims?: VolumeClaim[];
@@ -871,6 +873,8 @@ export interface OldCopy {
   expires?: string;
   /** it is from a lost machine, and has writes that the volume lacks */
   newer?: boolean;
+  /** StoredName is the name on its agent's disk. It is only set if its volume has been renamed. */
+  stored_name?: string;
 }
 
 /** Update is one line of GET /views/watch: the whole new answer to one of the watched requests. A line without

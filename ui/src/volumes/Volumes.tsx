@@ -14,7 +14,7 @@ const sizeOf = (v: Volume) => (v.size_bytes ? `${bytes(v.size_bytes)} reserved` 
 function noteOf(v: Volume) {
   if (v.old_copies?.some((old) => old.newer)) return <Status state="newer" tone="bad" label="an old copy has newer data" />;
   if (secondCopy(v)) return <Status state="second" tone="warn" label="it has a second copy" />;
-  return <Prose text={v.activity ?? v.error ?? (copyNote(v) || (v.aliases ? `also named ${v.aliases.join(", ")}` : ""))} />;
+  return <Prose text={v.activity ?? v.error ?? copyNote(v)} />;
 }
 
 const columns: Column<Volume>[] = [
@@ -88,7 +88,7 @@ function VolumePage({ id }: { id: string }) {
                     v.copy ? "copy of a volume" : v.project ? "volume of a project" : v.resource ? "persistent volume" : "volume of a run",
                   ],
                   ["Project", v.project && <a href={to.project(v.team ?? "", v.project)}>{v.project}</a>],
-                  ["Also named", v.aliases?.join(", ")],
+                  ["Former names", v.aliases?.join(", ")],
                   ["Directory", v.directory],
                   ["Agent", agentOf(v)],
                   ["Data", dataText(v.data)],

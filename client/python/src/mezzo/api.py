@@ -854,7 +854,9 @@ class ServicesDataChoice(TypedDict):
 
     keep: NotRequired[bool]
     leave: NotRequired[bool]
+    rerun: NotRequired[bool]
     share: NotRequired[bool]
+    skip: NotRequired[bool]
 
 
 class ServicesDataQuestion(TypedDict):
@@ -863,8 +865,10 @@ class ServicesDataQuestion(TypedDict):
     keep: NotRequired[str]
     kind: ServicesQuestionKind
     leave: NotRequired[str]
+    rerun: NotRequired[str]
     service: NotRequired[str]
     share: NotRequired[str]
+    skip: NotRequired[str]
     text: str
     volume: str
 
@@ -1064,6 +1068,7 @@ class ServicesOldCopy(TypedDict):
     newer: NotRequired[bool]
     project: NotRequired[str]
     set_aside: str
+    stored_name: NotRequired[str]
     team: NotRequired[str]
     transfer: str
     unused: NotRequired[bool]
@@ -1253,7 +1258,7 @@ class ServicesPull(TypedDict):
     project: NotRequired[str]
 
 
-ServicesQuestionKind: TypeAlias = 'Literal["starts_empty", "leaves_data", "needs_move", "second_writer"]'
+ServicesQuestionKind: TypeAlias = 'Literal["starts_empty", "leaves_data", "needs_move", "second_writer", "former_name", "lacks_migration"]'
 
 
 class ServicesQueue(TypedDict):
@@ -1663,6 +1668,7 @@ class ServicesVolume(TypedDict):
     project: NotRequired[str]
     protection: NotRequired[ServicesProtection]
     service: NotRequired[str]
+    stored_name: NotRequired[str]
     team: NotRequired[str]
     transfer: NotRequired[ServicesTransfer]
     used_by: NotRequired[list[str]]
@@ -2445,6 +2451,7 @@ class ViewsOldCopy(TypedDict):
     name: str
     newer: NotRequired[bool]
     set_aside: NotRequired[str]
+    stored_name: NotRequired[str]
     written: NotRequired[str]
 
 
@@ -2821,6 +2828,7 @@ class ViewsVolume(TypedDict):
     snapshot: NotRequired[str]
     state: ViewsVolumeState
     store: NotRequired[str]
+    stored_name: NotRequired[str]
     team: NotRequired[str]
     unmanaged: NotRequired[bool]
     used_by: list[ViewsRef]

@@ -191,7 +191,7 @@ func (pl *Planner) proposeRun(p *proposal.Proposal, s *state.Service) {
 }
 
 // proposeRestart restarts the selected services, and those that follow them. A job, or another one-shot
-// command that has completed, runs again only if it was named.
+// command that has completed, runs again only if it was named. So does a migration that restored data lacks.
 func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.Service, named bool) {
 	if named && selected[0].Current.Spec.Job != nil {
 		pl.proposeRun(p, selected[0])
@@ -199,7 +199,7 @@ func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.S
 	}
 	replaced := map[string]bool{}
 	for _, s := range selected {
-		replaced[s.Name] = s.Current.Spec.Job == nil && (named || !hasCompleted(s))
+		replaced[s.Name] = s.Current.Spec.Job == nil && (named || !hasCompleted(s) && s.WhyUnmigrated() == "")
 	}
 	var specs []spec.Service
 	for _, s := range all {
@@ -207,7 +207,7 @@ func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.S
 	}
 	restarted := followers(specs, replaced)
 	for _, s := range all {
-		mayFollow := s.Frozen == "" && !s.Stopped()
+		mayFollow := s.Frozen == "" && !s.Stopped() && s.WhyUnmigrated() == ""
 		if follows := restarted[s.Name]; replaced[s.Name] || follows != "" && mayFollow {
 			change := api.Change{Service: s.Name, Action: api.Update, Version: s.LastVersion + 1, Notes: updateNotes(s.Current.Spec, follows)}
 			digest := digestAfterRestart(s.Current)

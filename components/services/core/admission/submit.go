@@ -15,6 +15,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/claims"
+	"mezzo/components/services/core/jobs"
 	"mezzo/components/services/core/placement"
 	"mezzo/components/services/core/proposal"
 	"mezzo/components/services/core/release"
@@ -127,11 +128,15 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 			replaced[s.Name] = differs && s.RunningPlaceholder(specs[i].Hash()) == nil && !s.Resizes(&specs[i])
 		}
 	}
+	for service := range difference.Rerun {
+		replaced[service] = true
+	}
 	restarted := followers(specs, replaced)
 	for i := range specs {
 		volume.CheckFailover(p, &specs[i])
-		proposeService(p, &specs[i], data[i], replaced[specs[i].Name], restarted[specs[i].Name])
+		proposeService(p, &specs[i], data[i], replaced[specs[i].Name], restarted[specs[i].Name], difference.Rerun[specs[i].Name])
 	}
+	skipMigrations(p, difference.Skip)
 	difference.Finish()
 	noteRunTwice(p, specs)
 	pl.volumes.NoteLeases(p, &sub.Project, specs)
@@ -170,8 +175,8 @@ func followers(specs []spec.Service, replaced map[string]bool) map[string]string
 }
 
 // proposeService plans the change of one service. replaced is set if its task differs in more than its size. follows
-// names the service whose update restarts it, if any.
-func proposeService(p *proposal.Proposal, next *spec.Service, data []byte, replaced bool, follows string) {
+// names the service whose update restarts it, if any. rerun is set if it must run its migration again, even with the same spec.
+func proposeService(p *proposal.Proposal, next *spec.Service, data []byte, replaced bool, follows string, rerun bool) {
 	project := p.Plan.Project
 	s := p.Store.Service(project, next.Name)
 	change := api.Change{Service: next.Name, Version: 1}
@@ -246,7 +251,7 @@ func proposeService(p *proposal.Proposal, next *spec.Service, data []byte, repla
 		}
 		v := s.Current
 		if change.Version != s.CurrentNumber {
-			v = s.AddVersion(p.Author, data, next.Task.Image.Resolved, next.Placement.Patterns(), follows != "")
+			v = s.AddVersion(p.Author, data, next.Task.Image.Resolved, next.Placement.Patterns(), follows != "" || rerun)
 		}
 		works := !workload.HasFailed(s) && s.Frozen == "" && !s.Stopped()
 		if v == s.Current && replicas != s.Replicas && works {
@@ -261,6 +266,41 @@ func proposeService(p *proposal.Proposal, next *spec.Service, data []byte, repla
 		r.Replicas, r.Rollout.Submission = replicas, p.Submission
 		workload.Retry(s)
 	})
+}
+
+// skipMigrations lets the current versions of some services count as completed, after the other steps have changed them.
+func skipMigrations(p *proposal.Proposal, skipped map[string]bool) {
+	for i := range p.Plan.Changes {
+		c := &p.Plan.Changes[i]
+		name, changes := c.Service, c.Action != api.Unchanged
+		if !skipped[name] {
+			continue
+		}
+		if changes {
+			c.Notes = []string{"does not run, and counts as completed"}
+		}
+		p.Do(func() {
+			p.Store.NoteMigration(p.Plan.Project, name)
+			if changes {
+				countAsCompleted(p.Store.Service(p.Plan.Project, name))
+			}
+		})
+	}
+}
+
+// countAsCompleted keeps the current version of a service that has no live task from starting one.
+func countAsCompleted(s *state.Service) {
+	if s.Current.Spec.Job != nil {
+		jobs.Settle(s)
+		s.Edit().Job.Settled = true
+		return
+	}
+	s.Current.Edit().Skipped = true
+	for _, sl := range s.Slots {
+		if !sl.Retired && sl.Template == s.Current.Template {
+			sl.Edit().Done = api.Succeeded
+		}
+	}
 }
 
 // addRepetition adds the change of a service whose submission has arrived twice.

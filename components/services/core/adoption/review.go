@@ -53,7 +53,7 @@ func Review(store *state.Store, queue *batch.Queue, inventory Inventory, final b
 			continue
 		}
 		if message := reviewVolume(store, name, inventory, final); message != "" {
-			all = append(all, backup.Finding{Name: "volume " + name, Message: message})
+			all = append(all, backup.Finding{Name: "volume " + store.CurrentName(name), Message: message})
 		}
 	}
 	return all
@@ -117,13 +117,13 @@ func reviewVolume(store *state.Store, name string, inventory Inventory, final bo
 			copies = append(copies, v.Host)
 		}
 		slices.Sort(copies)
-		message = volume.WhichCopy(name, copies)
+		message = volume.WhichCopy(store.CurrentName(name), copies)
 	}
 	c, reported := store.Inventory.Live(name, places[0])
 	otherData := reported && data.ID != "" && c.Data.ID != data.ID
 	if otherData && copies == nil && v.HasData() {
 		return fmt.Sprintf("%s has other data under its name, and its services fail until `mezzo volumes use %[1]s %s` takes that",
-			c.At.Host, name)
+			c.At.Host, store.CurrentName(name))
 	}
 	if !v.HasData() || !found && !v.Place().Is(places[0]) {
 		data = volumes.Identity{} // The agent reports it after the pause.

@@ -91,6 +91,7 @@ func (q *Queue) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	}
 	p.CheckLimit("one-off jobs", len(q.store.OneOffs.Services)+max(sub.Terms.Count(), 1), maxOneOffs)
 	p.CheckNewVolumes(len(q.newVolumes(next)))
+	claims.RefuseFormerNames(p, &sub.Job, next)
 	q.claims.CheckOneOff(p, sub.ID, &sub.Job, next)
 	p.RequireAnswers()
 	admission.CheckService(p, next, nil)

@@ -38,24 +38,30 @@ type Change struct {
 	*proposal.Proposal
 	Request
 
-	after       []*state.Claims          // of Next, in that order
-	claimsAfter map[string]*state.Claims // the same, by name
-	specs       map[string]*spec.Service // Next, by name
-	aliases     map[string]*state.Volume // those that the request adds
-	mounts      map[*state.Volume]string // a name by which the project's file mounts each volume afterwards
-	asked       map[string]bool          // the names for which there is a question about their data
-	posed       map[string]bool          // the paths that have had their question, or need none
-	rivals      map[*state.Service]bool  // the writers about which compareWritersOf has asked
-	globals     []*state.Service         // all global services of the team; nil until servicesOf needs them
-	sought      string                   // a name without data whose snapshots the masters still look for, if there is one
-	later       []func()                 // the steps that need the services
+	// Rerun and Skip have the migrations that restored data lacks, by the user's answer.
+	Rerun, Skip map[string]bool
+
+	incoming    map[string]state.Restored // the data that the request restores, by the own name of its volume
+	after       []*state.Claims           // of Next, in that order
+	claimsAfter map[string]*state.Claims  // the same, by name
+	specs       map[string]*spec.Service  // Next, by name
+	aliases     map[string]*state.Volume  // those that the request adds
+	renamed     map[string]string         // the current names after the request, by the own names of the volumes that it renames
+	mounts      map[*state.Volume]string  // a name by which the project's file mounts each volume afterwards
+	asked       map[string]bool           // the names for which there is a question about their data
+	posed       map[string]bool           // the paths that have had their question, or need none
+	rivals      map[*state.Service]bool   // the writers about which compareWritersOf has asked
+	globals     []*state.Service          // all global services of the team; nil until servicesOf needs them
+	sought      string                    // a name without data whose snapshots the masters still look for, if there is one
+	later       []func()                  // the steps that need the services
 }
 
 // newChange returns a Change that has compared nothing yet.
 func (pl Planner) newChange(p *proposal.Proposal, r Request) *Change {
 	c := &Change{Planner: pl, Proposal: p, Request: r, specs: map[string]*spec.Service{}, aliases: map[string]*state.Volume{}}
 	c.asked, c.posed, c.claimsAfter = map[string]bool{}, map[string]bool{}, map[string]*state.Claims{}
-	c.rivals = map[*state.Service]bool{}
+	c.incoming = map[string]state.Restored{}
+	c.rivals, c.renamed = map[*state.Service]bool{}, map[string]string{}
 	for _, next := range r.Next {
 		c.specs[next.Name] = next
 		c.claimsAfter[next.Name] = state.ClaimsOf(p.Plan.Project, next, next.Replicas)
@@ -77,9 +83,13 @@ func (pl Planner) Compare(p *proposal.Proposal, r Request) *Change {
 	if len(c.aliases) > 0 {
 		c.findMounts()
 	}
+	if r.File != nil {
+		c.askAboutFormerNames()
+	}
 	c.askAboutSnapshots()
 	if r.File != nil {
 		c.declareExternal()
+		c.askAboutMigrations()
 	}
 	for _, next := range r.Next {
 		mayHaveData := len(next.Task.Mounts)+len(c.aliases) > 0 || c.Store.HasAnonymous(c.project(), next.Name)
@@ -182,12 +192,13 @@ func (c *Change) keptClaims() (all []*state.Claims) {
 func (c *Change) findMounts() {
 	c.mounts = map[*state.Volume]string{}
 	byOwnName := map[string]string{}
-	for _, claims := range slices.Concat(c.after, c.keptClaims()) {
+	for i, claims := range slices.Concat(c.after, c.keptClaims()) {
+		submitted := c.File != nil && i < len(c.after) // A stored version may have any name.
 		for _, row := range c.rows(claims) {
 			own := c.resolve(row.Name)
-			if other := byOwnName[own]; other != "" && other != row.Name && c.File != nil && !c.Refused() {
-				c.Refuse(errs.Conflict, row.Service, "%s and %s are two names of one volume, because it has kept its data through a rename; "+
-					"use one of them, and another name for new data", other, row.Name)
+			if other := byOwnName[own]; other != "" && other != row.Name && submitted && !c.Refused() {
+				c.Refuse(errs.Conflict, row.Service, "%s and %s are two names of one volume, which is now called %s; "+
+					"use only that name, and a new name for new data", other, row.Name, c.nameAfter(own))
 			}
 			byOwnName[own], c.mounts[c.lookup(row.Name)] = row.Name, row.Name
 		}
@@ -235,6 +246,7 @@ func isAwaitedAsExternal(v *state.Volume, project string) bool {
 func startEmpty(v *state.Volume) {
 	r := v.Edit()
 	r.Exists, r.External, r.Foreign = false, false, false
+	v.SetRestored(state.Restored{})
 	v.RetryUsers()
 	v.MarkUsersDirty()
 }
@@ -242,6 +254,9 @@ func startEmpty(v *state.Volume) {
 // RecordFile stores what a file that was just submitted says about the volumes of its project.
 func RecordFile(store *state.Store, sub *api.Submission) {
 	project, keep := &sub.Project, sub.Keep
+	store.ForgetMigrations(project.Name, func(service string) bool {
+		return project.Service(service) == nil && !slices.Contains(keep, service) && !store.Service(project.Name, service).Exists()
+	})
 	declared := map[string]spec.Volume{}
 	for _, v := range project.Volumes {
 		declared[v.Name] = v
@@ -284,13 +299,10 @@ func RecordFile(store *state.Store, sub *api.Submission) {
 			next.Owned = false
 		}
 		if mounted {
-			next.Machine, next.Mounted = v.Machine && (row.Global || staysWithMachine(store, v, written[v])), ""
-		}
-		if mounted && row.Name != v.Name {
-			next.Mounted = row.Name
+			next.Machine = v.Machine && (row.Global || staysWithMachine(store, v, written[v]))
 		}
 		sameOwner := next.External == v.External && next.Owned == v.Owned && next.Directory == v.Directory
-		if !sameOwner || next.Machine != v.Machine || next.Mounted != v.Mounted {
+		if !sameOwner || next.Machine != v.Machine {
 			*v.Edit() = next
 		}
 	}

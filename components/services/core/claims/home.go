@@ -48,7 +48,7 @@ func checkTogether(p *proposal.Proposal, next *spec.Service, all []*state.Volume
 	for _, v := range all[1:] {
 		if first := all[0]; !p.Store.Cluster.Same(first.Place(), v.Place()) {
 			p.Refuse(errs.Conflict, next.Name, "%s is on %s and %s on %s, but a task runs on one agent; run `mezzo volumes move %s %[2]s` first",
-				first.Title(), first.Host, v.Title(), v.Host, v.Name)
+				first.Title(), first.Host, v.Title(), v.Host, v.CurrentName())
 			return false
 		}
 	}
@@ -61,7 +61,7 @@ func checkHome(p *proposal.Proposal, draft *state.Version, all []*state.Volume) 
 	switch {
 	case !checkTogether(p, draft.Spec, all):
 	case n == nil || n.Verdict >= state.Missing:
-		p.Warn("%s will wait: its volume %s is on %s, which is away", draft.Spec.Name, all[0].Name, all[0].Host)
+		p.Warn("%s will wait: its volume %s is on %s, which is away", draft.Spec.Name, all[0].CurrentName(), all[0].Host)
 	default:
 		return placement.Ineligible(draft, n)
 	}

@@ -25,11 +25,11 @@ type loss struct {
 func (l loss) where() string {
 	switch v := l.data; {
 	case !v.HasData():
-		return fmt.Sprintf("volume %s (which still waits for that data)", v.Name)
+		return fmt.Sprintf("volume %s (which still waits for that data)", v.CurrentName())
 	case v.IsUnreported():
-		return fmt.Sprintf("volume %s on %s (which has not reported yet whether there is any)", v.Name, v.Host)
+		return fmt.Sprintf("volume %s on %s (which has not reported yet whether there is any)", v.CurrentName(), v.Host)
 	default:
-		return fmt.Sprintf("volume %s on %s", v.Name, v.Host)
+		return fmt.Sprintf("volume %s on %s", v.CurrentName(), v.Host)
 	}
 }
 
@@ -279,7 +279,7 @@ func (c *Change) ask(l loss, certain bool) {
 			q.Text = fmt.Sprintf("%s would get another directory of %s in %s, which may be EMPTY", c.title(heir), where, target)
 		case v.HasData() || len(c.Volumes.Found(heir.Name)) > 0:
 			q.Text = fmt.Sprintf("%s would get the other data of volume %s in %s; %s stays in %s",
-				c.title(heir), heir.Name, target, owner, where)
+				c.title(heir), c.nameAfter(c.resolve(heir.Name)), target, owner, where)
 		default:
 			q.Kind, q.Leave = api.StartsEmpty, "start empty, and leave that data where it is"
 			q.Text = fmt.Sprintf("%s would start EMPTY in %s; %s stays in %s", c.title(heir), target, owner, where)
@@ -292,7 +292,8 @@ func (c *Change) ask(l loss, certain bool) {
 	switch answer := c.Ask(q); answer {
 	case "":
 	case q.Keep:
-		c.keep(l.data, heir)
+		c.aliases[heir.Name] = l.data
+		c.rename(l.data.Name, heir)
 	case q.Leave:
 		c.leave(l)
 	}
@@ -317,7 +318,7 @@ func (c *Change) offerAlias(l loss, certain bool, text string) (keep, _ string) 
 	case c.keepsAnonymous(l.was) && heir.Service != l.was.Service:
 		return "", text + ". " + l.was.Service + " still has that volume; to keep the data, copy it with `mezzo volumes export` and `import`"
 	case len(l.data.Aliases) >= state.MaxAliases:
-		return "", text + ". That volume can't have more names; to keep the data, give the new one `name: " + l.data.Name + "`"
+		return "", text + ". That volume can't have more names; to keep the data, give the new one `name: " + l.data.CurrentName() + "`"
 	case heir.Mount.Target != l.was.Mount.Target && l.was.Mount.Target != "":
 		return fmt.Sprintf("keep the data under the name %s, in %s instead of %s", heir.Name, heir.Mount.Target, l.was.Mount.Target), text
 	case heir.Mount.Kind != spec.AnonymousMount:
@@ -344,26 +345,6 @@ func (c *Change) title(row state.Claim) string {
 		return fmt.Sprintf("%s.%d", name, row.Replica)
 	}
 	return name
-}
-
-// keep lets the name of a row lead to a volume.
-func (c *Change) keep(v *state.Volume, heir state.Claim) {
-	c.aliases[heir.Name] = v
-	c.Do(func() {
-		v.ClearUnreported()
-		v.AddAlias(heir.Name)
-		c.Volumes.Snapshots.Soon(v.Name) // A new cluster learns the alias only from a snapshot.
-		r, former := v.Edit(), v.Project
-		if heir.Mount.Kind == spec.AnonymousMount {
-			r.Target = heir.Mount.Target
-		}
-		if former != c.project() && len(v.Services) == 0 {
-			r.Project = c.project()
-			c.Store.ReleaseEmptyClaims(former)
-		}
-		c.Store.Report(api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: c.project(), Service: heir.Service},
-			Message: fmt.Sprintf("volume %s has the further name %s", v.Name, heir.Name)})
-	})
 }
 
 // leave records that a user has given up the claim on some data. The volume of a machine stays that, because a rollback or another

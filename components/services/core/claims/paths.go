@@ -77,7 +77,7 @@ func (c *Change) askIfMoved(l loss, next *spec.Service) (moved bool) {
 		c.askOnce(api.DataQuestion{
 			Kind: api.LeavesData, Service: claims.Service, Volume: l.data.Name, Leave: "mount it there",
 			Text: fmt.Sprintf("%s would get volume %s in %s instead of %s; if its program still uses that path, it starts EMPTY",
-				claims.Service, l.was.Name, targets[0], l.was.Mount.Target),
+				claims.Service, l.data.CurrentName(), targets[0], l.was.Mount.Target),
 		}, l.was.Mount.Target)
 	}
 	return moved

@@ -41,6 +41,7 @@ func (c *Change) askAboutSnapshots() {
 			row.Name = c.resolve(row.Name)
 			source := cmp.Or(sources[row.Name], row.Name)
 			mounted[source] = true
+			shown := c.nameAfter(row.Name)
 			found := c.Volumes.Found(row.Name)
 			doubt := cmp.Or(c.Volumes.Snapshots.WhyUnlisted(row.Name), c.Volumes.Snapshots.Unsurveyed)
 			if c.Store.Paused() {
@@ -49,12 +50,12 @@ func (c *Change) askAboutSnapshots() {
 			switch d := deleted[row.Name]; {
 			case answered || c.asked[row.Name] || c.Volumes.Transfers.Open(row.Name) != nil:
 			case len(found) == 1:
-				c.Note("%s gets the data that %s has in volume %s", c.title(row), found[0].At.Host, row.Name)
+				c.Note("%s gets the data that %s has in volume %s", c.title(row), found[0].At.Host, shown)
 			case len(found) > 1:
-				c.Warn("%s will wait: several agents have a volume %s; choose one with `mezzo volumes use AGENT %[2]s`", c.title(row), row.Name)
+				c.Warn("%s will wait: several agents have a volume %s; choose one with `mezzo volumes use AGENT %[2]s`", c.title(row), shown)
 			case (searching || c.Volumes.Snapshots.Scans(row.Name)) && (c.Choice.Keep || !c.Choice.Leave):
-				c.asked[row.Name], c.sought = true, row.Name
-				c.Refuse(errs.Unavailable, row.Service, "%s", whySought(row.Name))
+				c.asked[row.Name], c.sought = true, shown
+				c.Refuse(errs.Unavailable, row.Service, "%s", whySought(shown))
 			case c.Volumes.Snapshots.Has(source) || isAwaited(c.lookup(row.Name)) && !c.lookup(row.Name).External:
 				c.askToRestore(row, source, d, "although its earlier data has snapshots")
 			case returns && c.lookup(row.Name) == nil:
@@ -62,10 +63,10 @@ func (c *Change) askAboutSnapshots() {
 			case doubt != "":
 				c.asked[row.Name] = true
 				c.askToStartEmpty(row.Service, row.Name, fmt.Sprintf("%s would start EMPTY in volume %s, which may have snapshots (%s)",
-					c.title(row), row.Name, doubt))
+					c.title(row), shown, doubt))
 			case d != nil:
 				c.Note("%s starts with a new volume %s; `mezzo volumes undelete %[2]s --replace` brings the deleted one back",
-					c.title(row), row.Name)
+					c.title(row), shown)
 			default:
 				empty = append(empty, row)
 			}
@@ -129,10 +130,10 @@ func (c *Change) askAboutOrphans(orphans []string, empty []state.Claim) {
 		case service == "" || !strings.HasPrefix(name, c.project()+"_") || !c.Volumes.Snapshots.Has(name):
 		case c.Volumes.Snapshots.OnlyFound(name):
 			c.askToStartEmpty(service, name, fmt.Sprintf("%s may start EMPTY: volume %s has snapshots, and the file lacks it. "+
-				"If it has been renamed, mount it with `name: %[2]s`", service, name))
+				"If it has been renamed, mount it with `name: %[2]s`", service, c.nameAfter(name)))
 			return
 		case len(empty) > 0:
-			removed = cmp.Or(removed, name)
+			removed = cmp.Or(removed, c.nameAfter(name))
 		}
 	}
 	if removed != "" {
@@ -182,26 +183,29 @@ func (c *Change) emptyRows(claims *state.Claims, orphans []string) []state.Claim
 func (c *Change) askToRestore(row state.Claim, source string, deleted *state.Deleted, why string) {
 	c.asked[row.Name] = true
 	q := api.DataQuestion{Kind: api.StartsEmpty, Service: row.Service, Volume: row.Name, Leave: "start empty"}
-	q.Text = fmt.Sprintf("%s would start EMPTY in volume %s, %s", c.title(row), row.Name, why)
+	shown, shownSource := c.nameAfter(row.Name), c.nameAfter(source)
+	q.Text = fmt.Sprintf("%s would start EMPTY in volume %s, %s", c.title(row), shown, why)
 	request := api.TransferRequest{Kind: api.Restore, Volume: source}
+	mark := state.UnknownMark
 	var keeper *state.Node // the registered agent that has the deleted volume; its machine may have failed since
 	if deleted != nil {
 		keeper = c.Store.Cluster.Find(deleted.Volume.Place())
 	}
 	switch latest, usable := c.Volumes.Snapshots.Newest(source); {
 	case keeper != nil && keeper.Verdict == state.Present:
-		request.Kind, request.Volume = api.Undelete, row.Name
+		request.Kind, request.Volume, mark = api.Undelete, row.Name, deleted.Mark
 		q.Keep = "bring back the volume that was deleted on " + deleted.Removed.UTC().Format(time.DateOnly)
 	case !c.Volumes.Snapshots.Has(source) && !isAwaited(c.lookup(row.Name)):
 	case row.Global && source != row.Name:
-		q.Text += fmt.Sprintf(". To keep the data, first run `mezzo volumes restore %s --as %s --agent AGENT`", source, row.Name)
+		q.Text += fmt.Sprintf(". To keep the data, first run `mezzo volumes restore %s --as %s --agent AGENT`", shownSource, shown)
 	case row.Global:
-		q.Text += fmt.Sprintf(". To keep the data, first run `mezzo volumes restore %s --agent AGENT`", row.Name)
+		q.Text += fmt.Sprintf(". To keep the data, first run `mezzo volumes restore %s --agent AGENT`", shown)
 	case usable:
+		mark = state.Mark(c.Volumes.Snapshots.MarkOf(source, latest.ID))
 		q.Volume = source // The user must be allowed to read it.
 		q.Keep = fmt.Sprintf("restore snapshot %.12s of %s", latest.ID, latest.Time.UTC().Format(time.DateTime))
 	default:
-		q.Text += fmt.Sprintf(". None of them can be read now; see `mezzo volumes snapshots %s`", source)
+		q.Text += fmt.Sprintf(". None of them can be read now; see `mezzo volumes snapshots %s`", shownSource)
 	}
 	if deleted != nil && request.Kind != api.Undelete {
 		q.Text += fmt.Sprintf(". The volume that was deleted on %s is on %s, which is away",
@@ -209,12 +213,12 @@ func (c *Change) askToRestore(row state.Claim, source string, deleted *state.Del
 	}
 	if deleted != nil && deleted.Earlier() != "" {
 		c.Note("several volumes were deleted as %s; to get one before the latest, first run `mezzo volumes undelete COPY`: %s",
-			row.Name, deleted.Earlier())
+			shown, deleted.Earlier())
 	}
 	answer := c.Ask(q)
 	if answer != "" && answer == q.Keep && keeper != nil && keeper.Verdict == state.Suspect { // It has later data than any snapshot.
 		c.Refuse(errs.Unavailable, row.Service, "%s has the deleted volume %s, and has just stopped answering; "+
-			"try again in a moment, or take the snapshot with `mezzo volumes restore %[2]s`", keeper.Host, row.Name)
+			"try again in a moment, or take the snapshot with `mezzo volumes restore %[2]s`", keeper.Host, shown)
 	}
 	if answer != q.Leave && c.Store.Cluster.AwaitsAgents(c.Store.Now) { // One of them may have later data, or be needed for the transfer.
 		c.Refuse(errs.Unavailable, row.Service, "%s", state.AwaitedText)
@@ -222,8 +226,12 @@ func (c *Change) askToRestore(row state.Claim, source string, deleted *state.Del
 	switch answer {
 	case "":
 	case q.Keep:
+		restored := c.Store.RestoredNow(mark, "")
+		c.incoming[row.Name] = restored
 		c.Do(func() { // No task starts empty then, also if the transfer fails.
-			c.Store.EnsureVolume(row.Name, c.project()).Edit().Exists = true
+			v := c.Store.EnsureVolume(row.Name, c.project())
+			v.SetRestored(restored)
+			v.Edit().Exists = true
 		})
 		c.later = append(c.later, func() { c.Mover.Bring(request, c.Author.Name) })
 	case q.Leave:

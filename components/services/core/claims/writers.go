@@ -154,7 +154,7 @@ func (c *Change) secondWriter(name, title string, other *state.Service) api.Data
 	return api.DataQuestion{
 		Kind: api.SecondWriter, Service: service, Volume: name, Share: shareText,
 		Text: fmt.Sprintf("%s would write to volume %s beside %s, and two writers can destroy a database. %s",
-			service, name, other.Title(), advice),
+			service, c.nameAfter(name), other.Title(), advice),
 	}
 }
 
@@ -165,7 +165,8 @@ func (c *Change) warnOfJobs(v *state.Volume, next []string) {
 	}
 	for _, s := range state.SortedServices(v.Users) {
 		if s.OneOff != nil && !volume.SharesWithAll(s, v) && s.WritesTo(v) {
-			c.Warn("task %s writes to volume %s, so new tasks of %s wait for its end; `mezzo kill %[1]s` ends it", s.Name, v.Name, next[0])
+			c.Warn("task %s writes to volume %s, so new tasks of %s wait for its end; `mezzo kill %[1]s` ends it",
+				s.Name, c.nameAfter(v.Name), next[0])
 			return
 		}
 	}
@@ -189,7 +190,7 @@ func (c *Change) askAboutJoiners(v *state.Volume, next []string) {
 			c.Ask(api.DataQuestion{
 				Kind: api.SecondWriter, Service: own.Name, Volume: v.Name, Share: shareText,
 				Text: fmt.Sprintf("task %s runs the new command of %s on volume %s, and two writers can destroy a database. "+
-					"Wait for its end, or run `mezzo kill %[1]s`", users[i].Name, own.Name, v.Name),
+					"Wait for its end, or run `mezzo kill %[1]s`", users[i].Name, own.Name, c.nameAfter(v.Name)),
 			})
 			return
 		}
@@ -242,7 +243,7 @@ func askToScale(p *proposal.Proposal, s *state.Service, replicas int) {
 	what := state.SoleShare(s.Current.Spec)
 	if shared := state.ForSlot(s.Current.Writes, 0); len(shared) > 0 {
 		v := p.Store.Lookup(shared[0])
-		q.Volume, what = v.Name, v.Title()
+		q.Volume, what = v.CurrentName(), v.Title()
 	}
 	if what != "" {
 		q.Text = fmt.Sprintf("all replicas of %s would write to %s, which can destroy a database", s.Name, what)
@@ -268,9 +269,9 @@ func (pl Planner) CheckOneOff(p *proposal.Proposal, id string, job *spec.OneOff,
 		}
 		if other := activeWriter(v, next, id); other != nil {
 			p.Ask(api.DataQuestion{
-				Kind: api.SecondWriter, Volume: v.Name, Share: shareText,
+				Kind: api.SecondWriter, Volume: v.CurrentName(), Share: shareText,
 				Text: fmt.Sprintf("%s writes to volume %s, and two writers can destroy a database. Stop it first, or add :ro",
-					other.Title(), v.Name),
+					other.Title(), v.CurrentName()),
 			})
 		}
 	}

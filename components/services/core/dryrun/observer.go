@@ -227,7 +227,7 @@ func (o *observer) plan() (plan api.DrainPlan) {
 	for _, name := range sorted.Keys(o.Store.Volumes) {
 		v := o.Store.Volumes[name]
 		if from := o.volumes[v]; from != nil && !v.IsHostPaths() {
-			row := api.DrainedVolume{Scope: api.Scope{Project: v.Project}, Name: name, AgentID: from.ID, Host: from.Host}
+			row := api.DrainedVolume{Scope: api.Scope{Project: v.Project}, Name: v.CurrentName(), AgentID: from.ID, Host: from.Host}
 			if !v.On(from) {
 				row.To = v.Host
 			} else if len(v.Users) == 0 { // Otherwise its tasks have the reason.

@@ -102,7 +102,7 @@ func MakeWay(sl *state.Slot, v *state.Version) bool {
 		name := spec.ForSlot(m.Source, sl.Number)
 		for _, t := range blockers(sl, v, name, m.Bundle) {
 			if s.Blocked() == "" && awaitsUpdate(t, m) {
-				t.Stop("its volume " + name + " gets edited files")
+				t.Stop("its volume " + t.Store().CurrentName(name) + " gets edited files")
 			}
 			free = free && !t.Stopping
 		}
@@ -191,7 +191,7 @@ func explain(s *state.Service, v *state.Version, host string, stale labels.Stale
 	name := ""
 	for _, m := range seeded(v) {
 		if m.Target == stale.Target {
-			name = m.Source
+			name = s.Store.CurrentName(s.Store.Resolve(m.Source))
 		}
 	}
 	name = cmp.Or(name, "NAME")

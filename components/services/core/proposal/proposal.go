@@ -72,6 +72,15 @@ func (p *Proposal) Refused() bool { return p.refusal.Class != nil }
 // ExceedsLimit reports whether the request's first problem is a limit. Checking it for further problems could take too long.
 func (p *Proposal) ExceedsLimit() bool { return errors.Is(p.refusal.Class, errs.Exhausted) }
 
+// OwnName returns the own name of a volume or a copy that the request names. If that is a former name, it refuses the request.
+func (p *Proposal) OwnName(given string) (own string, ok bool) {
+	own, err := p.Store.OwnName(given)
+	if err != nil {
+		p.Refuse(errs.Conflict, "", "%s", errs.Text(err))
+	}
+	return own, err == nil
+}
+
 // Warn adds a warning to the plan.
 func (p *Proposal) Warn(format string, args ...any) {
 	p.Plan.Warnings = append(p.Plan.Warnings, fmt.Sprintf(format, args...))
@@ -85,15 +94,17 @@ func (p *Proposal) Note(format string, args ...any) {
 // maxQuestions limits the questions that a plan shows. The others need an answer too.
 const maxQuestions = 100
 
-// Ask adds a question, and returns what Choice does about it: q.Keep, q.Leave, q.Share, or "" if it is open.
+// Ask adds a question, and returns what Choice does about it: q.Keep or another of its answers, or "" if it is open.
 func (p *Proposal) Ask(q api.DataQuestion) (answer string) {
 	answer = q.Answer(p.Choice)
 	if answer != "" && answer == q.Keep {
-		p.Rewrites = append(p.Rewrites, Rewrite{Volume: q.Volume})
+		p.Rewrites = append(p.Rewrites, Rewrite{Volume: p.Store.Resolve(q.Volume)})
 	}
 	if answer == "" && len(p.open) < api.MaxProblems {
 		text := q.Text
-		for _, way := range [][2]string{{api.KeepDataFlag, q.Keep}, {api.LeaveDataFlag, q.Leave}, {api.ShareDataFlag, q.Share}} {
+		for _, way := range [][2]string{
+			{api.KeepDataFlag, q.Keep}, {api.LeaveDataFlag, q.Leave}, {api.ShareDataFlag, q.Share}, {api.RerunFlag, q.Rerun}, {api.SkipFlag, q.Skip},
+		} {
 			if way[1] != "" {
 				text += fmt.Sprintf("; pass %s to %s", way[0], way[1])
 			}

@@ -28,7 +28,7 @@ func (m *Mover) Bring(req api.TransferRequest, user string) {
 			req.Alone = req.Alone || v == nil || !v.Exists || v.HasData() || m.volumes.Transfers.Open(v.Name) != nil
 		}
 	}
-	if _, err := m.Start(m.store.Now, req, user, anyone, nil /* unanswered */); err != nil {
+	if _, err := m.start(m.store.Now, req, user, anyone, nil /* unanswered */); err != nil {
 		m.report(api.SeverityError, errs.Text(err), req.Volume)
 	}
 }

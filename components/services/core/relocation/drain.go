@@ -72,7 +72,7 @@ func (m *Mover) DeletedOn(agents []string) (all []api.DrainedVolume) {
 			continue
 		}
 		all = append(all, api.DrainedVolume{
-			Scope: api.Scope{Project: d.Volume.Project}, Name: name, AgentID: n.ID, Host: n.Host, Bytes: d.Bytes,
+			Scope: api.Scope{Project: d.Volume.Project}, Name: m.store.CurrentName(name), AgentID: n.ID, Host: n.Host, Bytes: d.Bytes,
 			Detail: "it is deleted, and can be undeleted only while this machine runs",
 		})
 	}

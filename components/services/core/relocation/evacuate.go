@@ -200,11 +200,11 @@ func (g *group) planEviction(v *state.Volume) *transfer.Transfer {
 	t := g.planMove(v, nil)
 	for _, member := range g.on(v.Place()) {
 		if member.Machine && t.Phase == api.Planned {
-			forbid(t, "a global service has had it, and may return to it; `mezzo volumes move %s` moves it anyway", member.Name)
+			forbid(t, "a global service has had it, and may return to it; `mezzo volumes move %s` moves it anyway", member.CurrentName())
 		}
 		if member.Pinned {
 			t.Phase = api.Planned // This reason counts more than any other.
-			forbid(t, "a user has pinned it; `mezzo volumes unpin %s` allows the move", member.Name)
+			forbid(t, "a user has pinned it; `mezzo volumes unpin %s` allows the move", member.CurrentName())
 		}
 	}
 	return t
@@ -219,13 +219,13 @@ func (g *group) planFailover(v *state.Volume, lost time.Time) *transfer.Transfer
 	}
 	for _, member := range g.recoveredWith(v) {
 		if !g.volumes.FailsOver(member.Name) {
-			forbid(t, "volume %s must be beside it, and has no failover%s", member.Name, manual)
+			forbid(t, "volume %s must be beside it, and has no failover%s", member.CurrentName(), manual)
 		}
 		if len(member.Copies) > 0 {
-			forbid(t, "%s", volume.WhichCopy(member.Name, member.Copies))
+			forbid(t, "%s", volume.WhichCopy(member.CurrentName(), member.Copies))
 		}
 		if s, away := g.awayStore(member.Name, true /* lost */); away {
-			forbid(t, "the newest snapshot of %s is on %s, which is away too", member.Name, s.Where)
+			forbid(t, "the newest snapshot of %s is on %s, which is away too", member.CurrentName(), s.Where)
 		}
 	}
 	if _, together := g.onePoint(g.newestOf(t)); !together {
@@ -281,7 +281,7 @@ func (m *Mover) whyTooOld(item transfer.Item, silent time.Time) string {
 		return ""
 	}
 	return fmt.Sprintf("the snapshot of %s was %s old when its machine fell silent, and a failover accepts %s",
-		item.Name, spec.Duration(age.Truncate(time.Minute)).Short(), spec.Duration(limit).Short())
+		cmp.Or(item.CurrentName, item.Name), spec.Duration(age.Truncate(time.Minute)).Short(), spec.Duration(limit).Short())
 }
 
 // newestOf returns the newest snapshot of each volume of a transfer that has one.

@@ -220,7 +220,7 @@ func (g *group) whyBound(t *transfer.Transfer, n *state.Node) string {
 			return fmt.Sprintf("it belongs to the replica of a global service on %s; `mezzo volumes restore --as` makes a copy elsewhere", v.Host)
 		case v.Machine && t.Kind == api.Recover:
 			return fmt.Sprintf("a global service has had it on %s, and may return to it; "+
-				"`mezzo volumes restore %s --replace --agent HOST` brings it elsewhere", v.Host, v.Name)
+				"`mezzo volumes restore %s --replace --agent HOST` brings it elsewhere", v.Host, v.CurrentName())
 		}
 	}
 	for _, sl := range g.slots {

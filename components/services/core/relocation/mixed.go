@@ -20,9 +20,9 @@ func (m *Mover) markMixed(t *transfer.Transfer) {
 		if v == nil || len(v.Tasks) > 0 { // A task proves that the transfer is from a backup, and has ended since.
 			continue
 		}
-		v.Edit().Mixed = fmt.Sprintf("mezzo volumes restore %s --snapshot %s --replace", item.Name, item.Snapshot)
+		v.Edit().Mixed = fmt.Sprintf("mezzo volumes restore %s --snapshot %s --replace", v.CurrentName(), item.Snapshot)
 		if t.Kind == api.Return {
-			v.Edit().Mixed = "mezzo volumes return " + item.Snapshot
+			v.Edit().Mixed = "mezzo volumes return " + m.store.CurrentName(item.Snapshot)
 		}
 	}
 }
@@ -31,7 +31,7 @@ func (m *Mover) markMixed(t *transfer.Transfer) {
 func warnOfPartialReturn(t *transfer.Transfer, members []*state.Volume) {
 	for _, v := range members {
 		if !slices.Contains(t.Names(), v.Name) {
-			t.Warnings = append(t.Warnings, "volume "+v.Name+" has no old copy from that moment, and keeps its present data")
+			t.Warnings = append(t.Warnings, "volume "+v.CurrentName()+" has no old copy from that moment, and keeps its present data")
 		}
 	}
 }

@@ -295,6 +295,8 @@ func (m *Mover) Commit(t *transfer.Transfer) {
 		}
 		m.store.Inventory.Drop(t.To, item.Name)
 		isNew := m.store.Volumes[item.Name] == nil
+		awaited := !m.store.Volumes[item.Name].HasData()
+		keepMark(m.store.Volumes[item.Name], t)
 		v := volume.Bind(m.store, item.Name, t.To, t.Data(item))
 		if isNew && t.Kind == api.Restore && item.Source == "" { // It is the same volume again, so a project can own it again.
 			v.Edit().Foreign = false
@@ -304,6 +306,7 @@ func (m *Mover) Commit(t *transfer.Transfer) {
 		}
 		if t.Kind != api.Move {
 			v.Edit().Mixed = ""
+			m.noteRestored(v, item, awaited)
 		}
 		if owner != nil {
 			owner.Service.ClaimVolumes()
@@ -352,7 +355,7 @@ func (m *Mover) Unrecorded(t *transfer.Transfer) (name, failure string) {
 	for _, item := range t.Items {
 		forks := t.Kind != api.Move && item.Snapshot != "" // An empty start begins other data.
 		if lacks, why := m.volumes.Snapshots.LacksFork(item.Name); lacks && forks {
-			return item.Name, why
+			return m.store.CurrentName(item.Name), why
 		}
 	}
 	return "", ""
@@ -468,11 +471,11 @@ func (m *Mover) RetainCopy(name string, old api.OldCopy, used string) {
 		return
 	}
 	v.Edit().OldCopies = append(v.OldCopies[max(len(v.OldCopies)+1-maxOldCopies, 0):], old)
-	text := fmt.Sprintf("%s keeps the old copy %s (%s)", old.Host, old.Name, readable.Bytes(float64(old.Bytes)))
+	text := fmt.Sprintf("%s keeps the old copy %s (%s)", old.Host, m.store.CurrentName(old.Name), readable.Bytes(float64(old.Bytes)))
 	if old.Newer {
 		text = fmt.Sprintf("%s is back with writes up to %s that volume %s lacks, and keeps them as %s; "+
 			"`mezzo volumes return %[4]s` would replace the volume with that copy",
-			old.Host, old.Written.UTC().Format(time.RFC3339), name, old.Name)
+			old.Host, old.Written.UTC().Format(time.RFC3339), v.CurrentName(), m.store.CurrentName(old.Name))
 	}
 	m.report("", text, name)
 }
@@ -484,7 +487,7 @@ func (m *Mover) List(project string) (all []api.Transfer) {
 			return m.store.Volumes[name] != nil && m.store.Volumes[name].Project == project
 		}
 		if project == "" || slices.ContainsFunc(t.Names(), belongs) {
-			all = append(all, t.Show())
+			all = append(all, m.volumes.ShowTransfer(t.Show()))
 		}
 	}
 	return all

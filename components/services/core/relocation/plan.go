@@ -52,9 +52,15 @@ func restoreItem(name string, s api.Snapshot) transfer.Item {
 func (g *group) complete(t *transfer.Transfer, to *state.Node) *transfer.Transfer {
 	t.From, _ = g.Locate(t.From)
 	g.describe(t)
+	if t.Kind != api.Move && !g.assumedOff {
+		g.planMarks(t)
+	}
 	for i, item := range t.Items {
 		if v := g.store.Volumes[item.Name]; v != nil {
 			t.Items[i].Alias = v.LatestAlias()
+		}
+		if current := g.store.CurrentName(item.Name); current != item.Name {
+			t.Items[i].CurrentName = current
 		}
 	}
 	if to == nil && t.Phase != api.Impossible {
@@ -71,7 +77,7 @@ func (g *group) complete(t *transfer.Transfer, to *state.Node) *transfer.Transfe
 	}
 	for _, name := range t.Names() {
 		if other := g.volumes.Transfers.Open(name); other != nil && t.Kind != api.Recover {
-			forbid(t, "%s is under way; wait for it, or run `mezzo volumes cancel %s`", other.Title(), name)
+			forbid(t, "%s is under way; wait for it, or run `mezzo volumes cancel %s`", other.Title(), g.store.CurrentName(name))
 		}
 	}
 	for _, task := range g.tasks {
@@ -103,13 +109,13 @@ func (g *group) planMove(v *state.Volume, to *state.Node) *transfer.Transfer {
 	for _, member := range g.on(v.Place()) {
 		t.Items = append(t.Items, g.itemOf(member))
 		if len(member.Copies) > 0 {
-			forbid(t, "%s", volume.WhichCopy(member.Name, member.Copies))
+			forbid(t, "%s", volume.WhichCopy(member.CurrentName(), member.Copies))
 		}
 		if member.IsUnreported() {
 			forbid(t, "%s", volume.WhyUnreported(&g.store.Cluster, member))
 		}
 		if !member.Touched {
-			forbid(t, "the first task with volume %s is still starting", member.Name)
+			forbid(t, "the first task with volume %s is still starting", member.CurrentName())
 		}
 	}
 	if _, presence := g.Locate(t.From); presence != transfer.Connected {
@@ -156,9 +162,10 @@ func (g *group) planRecovery(v *state.Volume, empty bool, unanswered ...string) 
 		t.Warnings = append(t.Warnings, "the snapshots of its volumes are from different times")
 	}
 	other := g.anyUsable(lacking)
-	none := "there is no snapshot of " + strings.Join(lacking, ", ")
+	shown := g.store.CurrentNames(lacking)
+	none := "there is no snapshot of " + strings.Join(shown, ", ")
 	if slices.ContainsFunc(lacking, func(name string) bool { return len(g.volumes.Snapshots.Snapshots(name)) > 0 }) {
-		none = "no snapshot of " + strings.Join(lacking, ", ") + " can be read now"
+		none = "no snapshot of " + strings.Join(shown, ", ") + " can be read now"
 	}
 	doubt := ""
 	if !g.assumedOff {
@@ -171,12 +178,13 @@ func (g *group) planRecovery(v *state.Volume, empty bool, unanswered ...string) 
 	switch {
 	case t.Phase == api.Impossible:
 	case len(lacking) > 0 && g.assumedOff:
-		forbid(t, "it also needs volume %s, which has no snapshot on another machine; run `mezzo volumes protect %[1]s`", lacking[0])
+		forbid(t, "it also needs volume %s, which has no snapshot on another machine; run `mezzo volumes protect %[1]s`", shown[0])
 	case len(found) == 0 && len(g.slots) == 0:
 		forbid(t, "%s, and no service needs the data", none)
 	case len(lacking) > 0 && !empty && other.ID != "":
 		forbid(t, "the data of %s is not known to descend from any snapshot that can be read; "+
-			"`mezzo volumes restore %[1]s --snapshot %.12[2]s --replace` takes the latest other one", other.Volume, other.ID)
+			"`mezzo volumes restore %[1]s --snapshot %.12[2]s --replace` takes the latest other one",
+			g.store.CurrentName(other.Volume), other.ID)
 	case doubt != "" && !empty:
 		forbid(t, "%s; run `mezzo recover %s` when that store can be read", doubt, v.Host)
 	case len(lacking) > 0 && !empty && g.volumes.Snapshots.Searching():
@@ -203,7 +211,7 @@ func describeNoRestart(s *state.Service) string {
 func (m *Mover) doubtOf(names, unanswered []string) string {
 	for _, name := range names {
 		if why := cmp.Or(m.volumes.Snapshots.WhyUnlisted(name), cmp.Or(unanswered...), m.whyUnasked(name)); why != "" {
-			return fmt.Sprintf("%.130s may have a snapshot that the masters don't know (%s)", name, why)
+			return fmt.Sprintf("%.130s may have a snapshot that the masters don't know (%s)", m.store.CurrentName(name), why)
 		}
 	}
 	return ""
@@ -253,7 +261,8 @@ func (m *Mover) warnOfOldCopy(t *transfer.Transfer, item transfer.Item) {
 	for _, old := range slices.Backward(m.store.Volumes[item.Name].OldCopies) {
 		if !old.Unused && old.Host != t.From.Host && old.Written.After(item.Time) {
 			t.Warnings = append(t.Warnings, fmt.Sprintf("%s has an old copy with writes up to %s, which no snapshot has; "+
-				"after the recovery, `mezzo volumes return %s` gets it", old.Host, old.Written.UTC().Format(time.RFC3339), old.Name))
+				"after the recovery, `mezzo volumes return %s` gets it",
+				old.Host, old.Written.UTC().Format(time.RFC3339), m.store.CurrentName(old.Name)))
 			return
 		}
 	}
@@ -273,19 +282,20 @@ func (m *Mover) awayStore(volume string, lost bool) (newest api.Snapshot, away b
 
 // checkStore warns if a transfer can't use the newest snapshot of a volume. It forbids the transfer if a short wait may help.
 func (m *Mover) checkStore(t *transfer.Transfer, volume string) {
+	shown := m.store.CurrentName(volume)
 	if m.volumes.Snapshots.Scans(volume) {
-		forbid(t, "the masters still look for newer snapshots of %s; try again in a moment", volume)
+		forbid(t, "the masters still look for newer snapshots of %s; try again in a moment", shown)
 	}
 	if s, _ := m.volumes.Snapshots.Newest(volume); s.Unproven {
 		t.Warnings = append(t.Warnings, fmt.Sprintf(
-			"snapshot %.12s of %s is from release 0.1.0, so it may be of an earlier volume with that name", s.ID, volume))
+			"snapshot %.12s of %s is from release 0.1.0, so it may be of an earlier volume with that name", s.ID, shown))
 	}
 	s, away := m.awayStore(volume, t.Kind == api.Recover)
 	_, presence := m.Locate(s.Store.Place())
 	if away && presence == transfer.Silent {
-		forbid(t, "the newest snapshot of %s is on %s, which may be back in a moment", volume, s.Where)
+		forbid(t, "the newest snapshot of %s is on %s, which may be back in a moment", shown, s.Where)
 	} else if away {
-		t.Warnings = append(t.Warnings, fmt.Sprintf("the newest snapshot of %s is on %s, which can't be reached", volume, s.Where))
+		t.Warnings = append(t.Warnings, fmt.Sprintf("the newest snapshot of %s is on %s, which can't be reached", shown, s.Where))
 	}
 }
 

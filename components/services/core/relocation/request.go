@@ -39,14 +39,38 @@ func (m *Mover) Start(
 	now time.Time, req api.TransferRequest, user string, allowed func(volume string) error, unanswered []string,
 ) (api.Transfers, error) {
 	m.store.SetNow(now)
-	tracker := m.volumes.Transfers
-	var out api.Transfers
-	req.Volume, req.As = m.store.Resolve(req.Volume), m.store.Resolve(req.As)
-	for _, t := range tracker.All() {
+	for _, t := range m.volumes.Transfers.All() {
 		if req.ID != "" && t.Request == req.ID && t.Kind != api.Recover {
-			return api.Transfers{Transfers: []api.Transfer{t.Show()}}, nil
+			return api.Transfers{Transfers: []api.Transfer{m.volumes.ShowTransfer(t.Show())}}, nil
 		}
 	}
+	p := proposal.New(m.store, "")
+	if req.As != "" && m.store.Resolve(req.As) == m.store.Resolve(req.Volume) {
+		p.Refuse(errs.Conflict, "", "--as %s is no copy, but volume %s itself; choose a name that this volume has never had",
+			req.As, m.store.CurrentName(m.store.Resolve(req.As)))
+	} else if _, err := m.store.OwnName(req.As); err != nil {
+		p.Refuse(errs.Conflict, "", "--as: %s; choose another name for the copy",
+			api.Renamed(req.As, m.store.CurrentName(m.store.Resolve(req.As))))
+	}
+	req.As = m.store.Resolve(req.As)
+	if _, _, isCopy := volumes.ParseAside(req.Snapshot); isCopy {
+		req.Snapshot, _ = p.OwnName(req.Snapshot)
+	}
+	if !p.Refused() {
+		req.Volume, _ = p.OwnName(req.Volume)
+	}
+	if _, err := p.Result(); err != nil {
+		return api.Transfers{}, err
+	}
+	return m.start(now, req, user, allowed, unanswered)
+}
+
+// start is Start for a new request that has the own names of its volumes.
+func (m *Mover) start(
+	now time.Time, req api.TransferRequest, user string, allowed func(volume string) error, unanswered []string,
+) (api.Transfers, error) {
+	tracker := m.volumes.Transfers
+	var out api.Transfers
 	r := requester{m, proposal.New(m.store, ""), req, unanswered}
 	plan := r.planAll()
 	for _, t := range plan {
@@ -65,7 +89,7 @@ func (m *Mover) Start(
 	}
 	for _, t := range plan {
 		if t.Phase == api.Impossible && req.Kind != api.Recover {
-			r.Refuse(errs.Conflict, "", "can't %s volume %s: %s", req.Kind, req.Volume, t.Message)
+			r.Refuse(errs.Conflict, "", "can't %s volume %s: %s", req.Kind, m.store.CurrentName(req.Volume), t.Message)
 		}
 	}
 	r.checkConfirmed(plan)
@@ -77,7 +101,7 @@ func (m *Mover) Start(
 			t.Request, t.User = req.ID, user
 			tracker.Start(now, t)
 		}
-		out.Transfers = append(out.Transfers, t.Show())
+		out.Transfers = append(out.Transfers, m.volumes.ShowTransfer(t.Show()))
 	}
 	out.Notes = r.Plan.Notes
 	if req.DryRun {
@@ -95,14 +119,18 @@ func (r requester) checkConfirmed(plan []*transfer.Transfer) {
 	confirmed := slices.Sorted(slices.Values(r.Confirmed))
 	for _, t := range plan {
 		for _, item := range t.Items {
-			if _, ok := slices.BinarySearch(confirmed, item.Confirmation(r.store.Config.Role)); !ok && t.Phase == api.Planned {
+			shown := r.volumes.ShowItem(item.TransferVolume)
+			if _, ok := slices.BinarySearch(confirmed, shown.Confirmation(r.store.Config.Role)); !ok && t.Phase == api.Planned {
 				r.Refuse(errs.Conflict, "", "volume %s would get other data than the plan has shown; run the command again to see the new plan",
-					item.Name)
+					shown.Name)
 				return
 			}
 		}
 	}
 }
+
+// given returns the name of the request's volume as its user knows it.
+func (r requester) given() string { return r.store.CurrentName(r.Volume) }
 
 func (r requester) planAll() []*transfer.Transfer {
 	var to *state.Node
@@ -129,13 +157,13 @@ func (r requester) planAll() []*transfer.Transfer {
 	case r.Kind != api.Move && r.Kind != api.Return:
 		r.Refuse(errs.Invalid, "", "the kind %.40q is unknown", r.Kind)
 	case v == nil || v.IsHostPaths():
-		r.Refuse(errs.NotFound, "", "there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another", r.Volume)
+		r.Refuse(errs.NotFound, "", "there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another", r.given())
 	case v.Agent == "":
-		r.Refuse(errs.Conflict, "", "volume %s is on no agent yet", v.Name)
+		r.Refuse(errs.Conflict, "", "volume %s is on no agent yet", r.given())
 	case r.Kind == api.Return:
 		t = r.planReturn(v, to)
 	case to != nil && v.On(to):
-		r.Refuse(errs.Conflict, "", "volume %s is on %s already", v.Name, to.Host)
+		r.Refuse(errs.Conflict, "", "volume %s is on %s already", r.given(), to.Host)
 	default:
 		t = r.groupOf(v.Name).planMove(v, to)
 	}
@@ -176,7 +204,7 @@ func (r requester) planRestore(to *state.Node) *transfer.Transfer {
 		r.Refuse(errs.Conflict, "", "%s; repeat the command when that store can be read", doubt)
 		return nil
 	} else if !ok {
-		r.Refuse(errs.NotFound, "", "volume %.130q has no snapshot that can be restored; `mezzo volumes snapshots` lists them", r.Volume)
+		r.Refuse(errs.NotFound, "", "volume %.130q has no snapshot that can be restored; `mezzo volumes snapshots` lists them", r.given())
 		return nil
 	}
 	t := &transfer.Transfer{Kind: api.Restore, Phase: api.Planned, Items: []transfer.Item{restoreItem(cmp.Or(r.As, r.heirOf(r.Volume)), s)}}
@@ -195,9 +223,9 @@ func (r requester) planRestore(to *state.Node) *transfer.Transfer {
 		switch why := whyUnusable(other); {
 		case other.Volume == s.Volume:
 		case r.Alone || r.As != "":
-			r.Note("snapshot %s of volume %s is from the same moment, and is not restored", other.ID, other.Volume)
+			r.Note("snapshot %s of volume %s is from the same moment, and is not restored", other.ID, r.store.CurrentName(other.Volume))
 		case why != "":
-			forbid(t, "the snapshot of volume %s from the same moment %s; --alone leaves it out", other.Volume, why)
+			forbid(t, "the snapshot of volume %s from the same moment %s; --alone leaves it out", r.store.CurrentName(other.Volume), why)
 		default:
 			t.Items = append(t.Items, restoreItem(r.heirOf(other.Volume), other))
 		}
@@ -209,16 +237,16 @@ func (r requester) planRestore(to *state.Node) *transfer.Transfer {
 	for _, name := range t.Names() {
 		if sl := volume.SlotWithout(r.store, name); sl != nil && sl.HasReachableTask() {
 			forbid(t, "replica %d of %s runs with an empty volume %s, and may write to it at any moment; run `mezzo stop %[2]s` first",
-				sl.Number, sl.Service.Title(), name)
+				sl.Number, sl.Service.Title(), r.store.CurrentName(name))
 		}
 		switch v := r.store.Volumes[name]; {
 		case v == nil:
 			added++
 		case v.Agent == "":
 		case !r.Replace:
-			forbid(t, "volume %s exists on %s; --replace sets that data aside, and --as NAME restores a copy", name, v.Host)
+			forbid(t, "volume %s exists on %s; --replace sets that data aside, and --as NAME restores a copy", v.CurrentName(), v.Host)
 		case t.From.Agent != "" && !r.store.Cluster.Same(t.From, v.Place()):
-			forbid(t, "volume %s is on %s now, apart from the others; --alone restores one volume", name, v.Host)
+			forbid(t, "volume %s is on %s now, apart from the others; --alone restores one volume", v.CurrentName(), v.Host)
 		default:
 			t.From = v.Place()
 		}
@@ -240,11 +268,11 @@ func (r requester) planReturn(v *state.Volume, to *state.Node) *transfer.Transfe
 		}
 	}
 	if old == nil {
-		r.Refuse(errs.NotFound, "", "volume %s has no such old copy; `mezzo volumes` lists those that are set aside", v.Name)
+		r.Refuse(errs.NotFound, "", "volume %s has no such old copy; `mezzo volumes` lists those that are set aside", r.given())
 		return nil
 	}
 	if to = r.oldCopyAgent(*old); to == nil {
-		r.Refuse(errs.Conflict, "", "the copy %s is on %s, which is away", old.Name, old.Host)
+		r.Refuse(errs.Conflict, "", "the copy %s is on %s, which is away", r.store.CurrentName(old.Name), old.Host)
 		return nil
 	}
 	t := &transfer.Transfer{Kind: api.Return, Phase: api.Planned, From: v.Place()}
@@ -284,7 +312,7 @@ func (r requester) planUndelete() *transfer.Transfer {
 		return d.Purging || r.Snapshot != "" && d.Name() != r.Snapshot
 	})
 	if len(all) == 0 {
-		r.Refuse(errs.NotFound, "", "there is no deleted volume %.130q in this team; `mezzo volumes` lists them", r.Volume)
+		r.Refuse(errs.NotFound, "", "there is no deleted volume %.130q in this team; `mezzo volumes` lists them", r.given())
 		return nil
 	}
 	d := all[len(all)-1]
@@ -302,7 +330,7 @@ func (r requester) planUndelete() *transfer.Transfer {
 	case to == nil:
 		forbid(t, "its data is on %s, which is away", d.Volume.Host)
 	case v != nil && v.Name != name:
-		forbid(t, "its name now leads to volume %s; remove that first", v.Name)
+		forbid(t, "its name now leads to volume %s; remove that first", v.CurrentName())
 	case v.HasData() && !r.Replace:
 		forbid(t, "there is a new volume with that name on %s; --replace sets that data aside", v.Host)
 	case v.HasData():
@@ -435,11 +463,15 @@ func (r requester) releaseUnreported(lost func(volumes.Place) bool) (found bool)
 func (m *Mover) CancelTransfer(now time.Time, id, user string, allowed func(volume string) error) (api.Transfer, error) {
 	m.store.SetNow(now)
 	tracker := m.volumes.Transfers
-	t := tracker.Of(m.store.Resolve(id))
+	own, former := m.store.OwnName(id)
+	t := tracker.Of(own)
 	for _, other := range tracker.All() {
 		if other.ID == id {
 			t = other
 		}
+	}
+	if t == nil && former != nil {
+		return api.Transfer{}, former
 	}
 	if t == nil {
 		return api.Transfer{}, fmt.Errorf("%.130q is no transfer, and no volume that has one; `mezzo volumes transfers` lists them: %w",
@@ -451,17 +483,17 @@ func (m *Mover) CancelTransfer(now time.Time, id, user string, allowed func(volu
 		}
 	}
 	err := tracker.Cancel(now, t, readable.Cut(user, 100)+" has cancelled it")
-	return t.Show(), err
+	return m.volumes.ShowTransfer(t.Show()), err
 }
 
-// FindOldCopy returns the old copy with a name. Unless on is empty, the agent with that ID must have it. agent is the ID of the
-// agent that has it now, or "" if that is away.
+// FindOldCopy returns the old copy that users know by a name, under its own name. Unless on is empty, the agent with that ID must
+// have it. agent is the ID of the agent that has it now, or "" if that is away.
 func (m *Mover) FindOldCopy(name, on string) (old api.OldCopy, agent string, found bool) {
 	volume, _, _ := strings.Cut(name, "@")
-	for _, o := range m.volumes.CopiesOf(volume, nil) {
+	for _, o := range slices.Concat(m.volumes.CopiesOf(m.store.Resolve(volume), nil), m.volumes.CopiesOf(volume, nil)) {
 		n := m.oldCopyAgent(o)
 		isThere := on == o.AgentID || n != nil && n.ID == on
-		if o.Name == name && (on == "" || isThere) {
+		if m.store.CurrentName(o.Name) == name && (on == "" || isThere) {
 			old, found = o, true
 		}
 	}

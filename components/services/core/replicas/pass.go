@@ -157,6 +157,9 @@ func (p *pass) reconcileSlot(sl *state.Slot) state.Want {
 
 // earlierEnd returns Slot.Done for a slot that changes to a version. Only a return to an earlier one must not repeat its command.
 func (p *pass) earlierEnd(sl *state.Slot, v *state.Version) api.Outcome {
+	if v.Skipped {
+		return api.Succeeded
+	}
 	asked := p.Rollout.Trigger == state.Revert
 	if asked || p.Rollout.WentBack() || v != p.Current {
 		return sl.EarlierEnd(v, asked)

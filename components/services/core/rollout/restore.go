@@ -57,7 +57,7 @@ func WhyOutdated(s *state.Service) string {
 		for t := range vol.Tasks {
 			ofNewerService := t.Version.IsPlaceholder() && t.Service() != s
 			if len(live) == 0 && ofNewerService && slices.Contains(t.Writes(), vol.Name) {
-				return "a newer service writes to its volume " + vol.Name + "; it starts no task until `mezzo up`"
+				return "a newer service writes to its volume " + vol.CurrentName() + "; it starts no task until `mezzo up`"
 			}
 		}
 	}

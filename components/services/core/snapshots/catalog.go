@@ -101,6 +101,7 @@ type entry struct {
 	Spared   bool              `json:"spared,omitempty"`   // see api.Snapshot
 	Unproven bool              `json:"unproven,omitempty"` // see migrate.go; it has no ID
 	Check    bool              `json:"check,omitempty"`    // a Verify is due
+	Mark     int64             `json:"mark,omitempty"`     // the state.Mark of its data, from when its step began
 }
 
 // usable reports whether a restore may try the snapshot. A restore checks all that it reads.
@@ -145,6 +146,9 @@ func (c *Controller) catalog(name string) *catalog {
 }
 
 func (cat *catalog) now() time.Time { return cat.controller.cluster.Now() }
+
+// currentName returns the name of the volume for messages and for the rules of files.
+func (cat *catalog) currentName() string { return cat.controller.cluster.CurrentName(cat.name) }
 
 func (cat *catalog) save() { cat.controller.cluster.Save(catalogPrefix+cat.name, cat) }
 
@@ -258,7 +262,7 @@ func (cat *catalog) markDamaged(e *entry, why string) {
 	if before == api.Damaged {
 		return
 	}
-	cat.report(api.SeverityError, "snapshot %s of %s in %s is damaged: %s", short(e.ID), cat.name, where(r.Store), e.Error)
+	cat.report(api.SeverityError, "snapshot %s of %s in %s is damaged: %s", short(e.ID), cat.currentName(), where(r.Store), e.Error)
 	if before == api.Good {
 		for _, other := range cat.in(r) {
 			if other.State == api.Good {

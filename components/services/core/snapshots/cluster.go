@@ -13,10 +13,12 @@ type Cluster interface {
 	Facts() Facts
 	// HasService reports whether a service exists. An empty service stands for any of the project.
 	HasService(project, service string) bool
-	// NameInFile returns the name under which the latest file mounts a volume. It is the volume's own, unless that has an alias.
-	NameInFile(volume string) string
-	// FoundAlias reports that a snapshot in a repository has an alias of a volume.
-	FoundAlias(alias, volume string)
+	// CurrentName returns the name by which users and their files know a volume. It is the volume's own, unless that was renamed.
+	CurrentName(volume string) string
+	// FoundAlias reports that a snapshot in a repository has an alias of a volume. latest is set if the newest snapshot has it.
+	FoundAlias(alias, volume string, latest bool)
+	// Mark returns the state.Mark for a snapshot of a volume that begins now.
+	Mark(volume string) int64
 	// Hooks returns the hooks of the running tasks that write to some of the volumes.
 	Hooks(names []string) []volumes.Hook
 	NewStepID() string

@@ -64,8 +64,9 @@ func (c *Controller) Command(cmd api.SnapshotCommand) (done string, err error) {
 	return done, err
 }
 
-func noVolume(name string) error {
-	return fmt.Errorf("there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another: %w", name, errs.NotFound)
+func (c *Controller) noVolume(name string) error {
+	return fmt.Errorf("there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another: %w",
+		c.cluster.CurrentName(name), errs.NotFound)
 }
 
 // policyOf returns the policy that a command sets, or nil if the command resets one.
@@ -100,7 +101,7 @@ func (c *Controller) ShortenedByCommand(cmd api.SnapshotCommand) []string {
 		} else if slices.Contains(cmd.Volumes, cat.name) {
 			own = cat.policyAfter(cmd)
 		}
-		next, _ := winner(own, c.rules.match(c.cluster.NameInFile(cat.name)), fallback)
+		next, _ := winner(own, c.rules.match(cat.currentName()), fallback)
 		return next
 	})
 	for _, cat := range c.released(cmd) {
@@ -131,19 +132,21 @@ func (c *Controller) setPolicy(cmd api.SnapshotCommand) (done string, err error)
 	s := c.view()
 	for _, name := range cmd.Volumes {
 		if c.catalogs[name] == nil && s.volumes[name] == nil {
-			return "", noVolume(name)
+			return "", c.noVolume(name)
 		}
 		if c.catalogs[name] == nil && len(c.catalogs)+len(cmd.Volumes) > maxCatalogs {
 			return "", errTooManyCatalogs
 		}
 	}
+	var shown []string
 	for _, name := range cmd.Volumes {
 		cat := c.catalog(name)
+		shown = append(shown, cat.currentName())
 		cat.Policy = cat.policyAfter(cmd)
 		cat.Trouble.Retry = time.Time{} // A longer pause may be what it needed.
 		cat.save()
 	}
-	return fmt.Sprintf("snapshots of %.300s %s", strings.Join(cmd.Volumes, ", "), result), nil
+	return fmt.Sprintf("snapshots of %.300s %s", strings.Join(shown, ", "), result), nil
 }
 
 var errTooManyCatalogs = fmt.Errorf("at most %d volumes of a team can have snapshots; remove those of old volumes with "+
@@ -158,7 +161,7 @@ func (c *Controller) ask(cmd api.SnapshotCommand) (done string, err error) {
 		return "", fmt.Errorf("name exactly one volume: %w", errs.Invalid)
 	}
 	name := cmd.Volumes[0]
-	cat := c.catalogs[name]
+	cat, shown := c.catalogs[name], c.cluster.CurrentName(name)
 	switch {
 	case cat != nil && slices.ContainsFunc(cat.Requests, func(q *request) bool { return q.ID == cmd.ID }):
 		return "", nil
@@ -167,15 +170,15 @@ func (c *Controller) ask(cmd api.SnapshotCommand) (done string, err error) {
 	case cat == nil && len(c.catalogs) >= maxCatalogs:
 		return "", errTooManyCatalogs
 	case cat != nil && len(cat.open("")) >= maxRequests:
-		return "", fmt.Errorf("%d commands for %s are under way; wait for them: %w", maxRequests, name, errs.Conflict)
+		return "", fmt.Errorf("%d commands for %s are under way; wait for them: %w", maxRequests, shown, errs.Conflict)
 	}
 	switch cmd.Verb {
 	case api.TakeSnapshot:
-		done, err = "snapshot of "+name+" requested", c.checkTake(name)
+		done, err = "snapshot of "+shown+" requested", c.checkTake(name)
 	case api.ScanSnapshots:
-		done, err = "scan for snapshots of "+name+" requested", c.beginScan(name, cmd.Host)
+		done, err = "scan for snapshots of "+shown+" requested", c.beginScan(name, cmd.Host)
 	case api.VerifySnapshots:
-		done, err = "verification of snapshots of "+name+" requested", c.beginVerify(name, cmd)
+		done, err = "verification of snapshots of "+shown+" requested", c.beginVerify(name, cmd)
 	default:
 		done, err = c.beginRemove(name, cmd)
 	}
@@ -189,10 +192,10 @@ func (c *Controller) ask(cmd api.SnapshotCommand) (done string, err error) {
 func (c *Controller) checkTake(name string) error {
 	v := c.view().volumes[name]
 	if v == nil {
-		return noVolume(name)
+		return c.noVolume(name)
 	}
 	if why := cmp.Or(c.whyNotNow(name), c.whyNoTake(v.group, true /* manual */, 0)); why != "" {
-		return fmt.Errorf("can't take a snapshot of %s: %s: %w", name, why, errs.Conflict)
+		return fmt.Errorf("can't take a snapshot of %s: %s: %w", c.cluster.CurrentName(name), why, errs.Conflict)
 	}
 	return nil
 }
@@ -221,7 +224,7 @@ func (c *Controller) beginScan(name, host string) error {
 func (c *Controller) selected(name string, cmd api.SnapshotCommand) (all []*entry, err error) {
 	cat := c.catalogs[name]
 	if cat == nil || len(cat.entries) == 0 {
-		return nil, noSnapshots(name)
+		return nil, c.noSnapshots(name)
 	}
 	if cmd.All && len(cmd.Snapshots) > 0 {
 		return nil, fmt.Errorf("name some snapshots, or ask for all, but not both: %w", errs.Invalid)
@@ -241,9 +244,9 @@ func (c *Controller) selected(name string, cmd api.SnapshotCommand) (all []*entr
 	return all, nil
 }
 
-func noSnapshots(name string) error {
+func (c *Controller) noSnapshots(name string) error {
 	return fmt.Errorf("the catalogue has no snapshot of %.130q; `mezzo volumes snapshots` lists the volumes that have some, "+
-		"and `mezzo volumes snapshots scan` finds others: %w", name, errs.NotFound)
+		"and `mezzo volumes snapshots scan` finds others: %w", c.cluster.CurrentName(name), errs.NotFound)
 }
 
 // find returns the entry whose ID begins with a text.
@@ -254,11 +257,12 @@ func (cat *catalog) find(id string) (*entry, error) {
 	found := cat.all(func(e *entry) bool { return id != "" && strings.HasPrefix(e.ID, id) })
 	switch len(found) {
 	case 0:
-		return nil, fmt.Errorf("%s has no snapshot %.70q; `mezzo volumes snapshots %[1]s` lists them: %[3]w", cat.name, id, errs.NotFound)
+		return nil, fmt.Errorf("%s has no snapshot %.70q; `mezzo volumes snapshots %[1]s` lists them: %[3]w",
+			cat.currentName(), id, errs.NotFound)
 	case 1:
 		return found[0], nil
 	}
-	return nil, fmt.Errorf("%d snapshots of %s begin with %.70q; give more of the ID: %w", len(found), cat.name, id, errs.Invalid)
+	return nil, fmt.Errorf("%d snapshots of %s begin with %.70q; give more of the ID: %w", len(found), cat.currentName(), id, errs.Invalid)
 }
 
 func (c *Controller) beginVerify(name string, cmd api.SnapshotCommand) error {
@@ -268,7 +272,7 @@ func (c *Controller) beginVerify(name string, cmd api.SnapshotCommand) error {
 	}
 	cat := c.catalogs[name]
 	if entries = slices.DeleteFunc(entries, func(e *entry) bool { return !wanted(e) }); len(entries) == 0 {
-		return fmt.Errorf("these snapshots of %s are being deleted: %w", name, errs.Conflict)
+		return fmt.Errorf("these snapshots of %s are being deleted: %w", cat.currentName(), errs.Conflict)
 	}
 	if !cmd.All && len(cmd.Snapshots) == 0 {
 		entries = entries[:1]
@@ -295,7 +299,7 @@ func (c *Controller) beginRemove(name string, cmd api.SnapshotCommand) (done str
 	}
 	cat := c.catalogs[name]
 	if c.view().held[name] {
-		return "", fmt.Errorf("a move or a restore uses %s; wait until it has ended: %w", name, errs.Conflict)
+		return "", fmt.Errorf("a move or a restore uses %s; wait until it has ended: %w", cat.currentName(), errs.Conflict)
 	}
 	for _, e := range entries {
 		if !cat.reachable(e) && !cmd.Force {
@@ -312,5 +316,5 @@ func (c *Controller) beginRemove(name string, cmd api.SnapshotCommand) (done str
 			cat.markDeleting(e)
 		}
 	}
-	return fmt.Sprintf("%s of %s removed", snapshotsText(len(entries)), name), nil
+	return fmt.Sprintf("%s of %s removed", snapshotsText(len(entries)), cat.currentName()), nil
 }

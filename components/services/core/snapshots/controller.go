@@ -267,7 +267,7 @@ func (c *Controller) view() *clusterView {
 		v.policy, v.source = c.Policy(f.Name)
 		s.volumes[f.Name] = v
 		s.names = append(s.names, f.Name)
-		s.ruled[c.rules.match(c.cluster.NameInFile(f.Name))] = true
+		s.ruled[c.rules.match(c.cluster.CurrentName(f.Name))] = true
 	}
 	for _, names := range c.holds {
 		for _, name := range names {

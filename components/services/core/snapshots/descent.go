@@ -66,7 +66,7 @@ func (cat *catalog) nextSequence() int64 {
 // nextDescent returns the place of a new snapshot in the history of the present volume.
 func (cat *catalog) nextDescent() volumes.Descent {
 	d, id := volumes.Descent{Sequence: cat.nextSequence()}, cat.presentID()
-	if name := cat.controller.cluster.NameInFile(cat.name); name != cat.name {
+	if name := cat.currentName(); name != cat.name {
 		d.Alias = name
 	}
 	if e := cat.first(func(e *entry) bool { return wanted(e) && cat.ancestor(e) }); e != nil {
@@ -87,14 +87,14 @@ func (cat *catalog) lacksFork() bool {
 	return newest != nil && newest.Sequence < cat.Forks[0].To && cat.Forks[0].concerns(cat.presentID()) && !cat.ancestor(newest)
 }
 
-// lacksAlias reports whether the volume has snapshots that other masters would not find under the name in its file. v may be nil.
+// lacksAlias reports whether the volume has snapshots from which other masters would not learn its current name. v may be nil.
 func (cat *catalog) lacksAlias(v *volume) bool {
-	alias := cat.controller.cluster.NameInFile(cat.name)
-	if alias == cat.name || v == nil || isOff(v.policy) {
+	alias := cat.currentName()
+	if v == nil || isOff(v.policy) {
 		return false
 	}
-	own := cat.all(func(e *entry) bool { return wanted(e) && cat.ancestor(e) })
-	return len(own) > 0 && !slices.ContainsFunc(own, func(e *entry) bool { return e.Alias == alias })
+	newest := cat.first(func(e *entry) bool { return wanted(e) && cat.ancestor(e) })
+	return newest != nil && cmp.Or(newest.Alias, cat.name) != alias
 }
 
 // misleads reports whether the repositories need a new snapshot to describe the volume rightly. v may be nil.

@@ -67,7 +67,8 @@ func (cat *catalog) endCopy(step *volumes.CopySnapshots, report volumes.Report) 
 	from.Listed, to.Listed = false, false // Each may have snapshots whose entries name the other; see invariant 3.
 	defer cat.save()
 	if report.Failure != "" {
-		text := fmt.Sprintf("can't move the snapshots of %s from %s to %s: %s", cat.name, where(from.Store), where(to.Store), report.Error)
+		text := fmt.Sprintf("can't move the snapshots of %s from %s to %s: %s",
+			cat.currentName(), where(from.Store), where(to.Store), report.Error)
 		before := from.Moving.Error
 		from.Moving.add(cat.now(), report.Failure, text, lastRetry)
 		if from.Moving.Error != before {
@@ -91,7 +92,7 @@ func (cat *catalog) endCopy(step *volumes.CopySnapshots, report volumes.Report) 
 		}
 	}
 	if moved > 0 {
-		cat.report(api.SeverityInfo, "moved %s of %s from %s to %s", snapshotsText(moved), cat.name, where(from.Store), where(to.Store))
+		cat.report(api.SeverityInfo, "moved %s of %s from %s to %s", snapshotsText(moved), cat.currentName(), where(from.Store), where(to.Store))
 	}
 }
 

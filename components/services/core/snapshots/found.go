@@ -61,7 +61,7 @@ func (cat *catalog) whyUnlisted(r *repository) string {
 	case r.Listed || len(cat.in(r)) > 0:
 		return ""
 	case r.expected(cat.now()) && !cat.controller.reachable(r.Store):
-		return fmt.Sprintf("can't list the snapshots of %s on %s, which does not answer", cat.name, r.Store.Host)
+		return fmt.Sprintf("can't list the snapshots of %s on %s, which does not answer", cat.currentName(), r.Store.Host)
 	}
 	return r.Trouble.Error
 }

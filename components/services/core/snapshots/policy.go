@@ -89,7 +89,7 @@ func (c *Controller) Policy(volume string) (*spec.SnapshotPolicy, api.PolicySour
 	if cat := c.catalogs[volume]; cat != nil {
 		own = cat.Policy
 	}
-	return winner(own, c.rules.match(c.cluster.NameInFile(volume)), c.fallback)
+	return winner(own, c.rules.match(c.cluster.CurrentName(volume)), c.fallback)
 }
 
 // isOn reports whether a policy has a schedule, and isOff whether it forbids one. Both are false for nil.
@@ -126,7 +126,7 @@ func (c *Controller) ShortenedByFile(p *spec.Project) []string {
 		rules.put(key, r)
 	}
 	return c.shortened(func(cat *catalog) *spec.SnapshotPolicy {
-		next, _ := winner(cat.Policy, rules.match(c.cluster.NameInFile(cat.name)), c.fallback)
+		next, _ := winner(cat.Policy, rules.match(cat.currentName()), c.fallback)
 		return next
 	})
 }
@@ -225,7 +225,8 @@ func (c *Controller) overridden(rules map[string]*rule) (warnings []string) {
 	}
 	for _, name := range sorted.Keys(c.catalogs) {
 		if p := c.catalogs[name].Policy; p != nil && len(warnings) < most {
-			if r := file.match(c.cluster.NameInFile(name)); r != nil && r.Policy != *p {
+			if r := file.match(c.cluster.CurrentName(name)); r != nil && r.Policy != *p {
+				name = c.cluster.CurrentName(name)
 				warnings = append(warnings, "a command has set the snapshots of "+name+" ("+p.Describe()+"), and that wins over the file; "+
 					"to follow the file, run `mezzo volumes protect --reset "+name+"`")
 			}

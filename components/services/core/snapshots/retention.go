@@ -108,7 +108,7 @@ func (c *Controller) released(cmd api.SnapshotCommand) (all []*catalog) {
 	for _, name := range sorted.Keys(c.catalogs) {
 		cat := c.catalogs[name]
 		named := cmd.Verb != api.Unprotect && slices.Contains(cmd.Volumes, name)
-		byDefault := cmd.Verb == api.Protect && cmd.All && cat.Policy == nil && c.rules.match(c.cluster.NameInFile(name)) == nil
+		byDefault := cmd.Verb == api.Protect && cmd.All && cat.Policy == nil && c.rules.match(c.cluster.CurrentName(name)) == nil
 		if (named || byDefault) && slices.ContainsFunc(cat.entries, func(e *entry) bool { return e.Spared }) {
 			all = append(all, cat)
 		}

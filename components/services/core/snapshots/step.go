@@ -18,6 +18,7 @@ type step struct {
 	Agent   volumes.Place `json:"agent"`
 	Step    volumes.Step  `json:"step"`
 	Started time.Time     `json:"started"`
+	Marks   []int64       `json:"marks,omitempty"` // of a Take: entry.Mark for each of its volumes
 
 	id       string
 	progress volumes.Report // the latest one
@@ -40,6 +41,9 @@ func (s *syncPass) start(id string, a *Agent, what volumes.Step) {
 		cat := c.catalogs[r.Volume]
 		cat.addRepository(r.Store)
 		cat.step, cat.tookLast = st, what.Take != nil
+		if what.Take != nil {
+			st.Marks = append(st.Marks, c.cluster.Mark(r.Volume))
+		}
 	}
 	s.count(st)
 	c.cluster.Save(Prefix+"step/"+id, st)
@@ -134,6 +138,9 @@ func (cat *catalog) endTake(r *repository, st *step, i int, s volumes.Snapshot) 
 	}
 	s.NewRepository = false
 	e := &entry{Snapshot: s, Store: keyOf(r.Store), Taken: st.Started, State: api.Good, Manual: strings.HasPrefix(s.Point, manualMark)}
+	if i < len(st.Marks) {
+		e.Mark = st.Marks[i]
+	}
 	if r.Damages > 0 {
 		e.State = api.Unverified
 	}
@@ -148,7 +155,7 @@ func (cat *catalog) endTake(r *repository, st *step, i int, s volumes.Snapshot) 
 	cat.addEntry(e)
 	cat.Trouble, cat.Soon = trouble{}, false
 	r.Trouble.Retry, r.seen = time.Time{}, cat.now()
-	cat.report(api.SeverityInfo, "snapshot %s of %s is in %s; the writers paused for %s", short(s.ID), cat.name, where(r.Store),
+	cat.report(api.SeverityInfo, "snapshot %s of %s is in %s; the writers paused for %s", short(s.ID), cat.currentName(), where(r.Store),
 		s.Pause.Round(time.Millisecond))
 }
 
@@ -169,7 +176,7 @@ func (cat *catalog) failTake(failure volumes.Failure, text string) {
 		most = v.policy.Every.D()
 	}
 	if text != cat.Trouble.Error {
-		cat.report(api.SeverityError, "the snapshot of %s has failed: %s", cat.name, text)
+		cat.report(api.SeverityError, "the snapshot of %s has failed: %s", cat.currentName(), text)
 	}
 	cat.Trouble.add(cat.now(), failure, text, most)
 	const tries = 3 // for a store that the master reaches, but the volume's agent does not
@@ -241,7 +248,7 @@ func (cat *catalog) failUpkeep(r *repository, step volumes.Step, report volumes.
 	} else if step.List != nil {
 		verb, doing = api.ScanSnapshots, "list"
 	}
-	text := fmt.Sprintf("can't %s the snapshots of %s in %s: %s", doing, cat.name, where(r.Store), report.Error)
+	text := fmt.Sprintf("can't %s the snapshots of %s in %s: %s", doing, cat.currentName(), where(r.Store), report.Error)
 	if readable.Cut(text, maxErrorBytes) != r.Trouble.Error {
 		cat.report(api.SeverityError, "%s", text)
 	}
@@ -289,6 +296,7 @@ func (cat *catalog) reconcile(r *repository, found []volumes.Snapshot) {
 		has[s.ID] = true
 	}
 	lost, added := 0, 0
+	var aliases []string // of the added snapshots
 	for _, e := range cat.in(r) {
 		if !has[e.ID] && (e.State != api.Damaged || len(found) == 0) {
 			lost += int(one(wanted(e)))
@@ -306,6 +314,9 @@ func (cat *catalog) reconcile(r *repository, found []volumes.Snapshot) {
 		default:
 			added++
 			cat.addFound(r, s)
+			if s.Alias != "" && !slices.Contains(aliases, s.Alias) {
+				aliases = append(aliases, s.Alias)
+			}
 		}
 		// The entry stays, because a Prune frees no room until it gets this ID or can read the snapshot again.
 		e := cat.entry(s.ID)
@@ -314,13 +325,16 @@ func (cat *catalog) reconcile(r *repository, found []volumes.Snapshot) {
 			cat.markDamaged(e, "its manifest is missing or damaged")
 		}
 	}
+	for _, alias := range aliases {
+		cat.controller.cluster.FoundAlias(alias, cat.name, alias == cat.entries[0].Alias)
+	}
 	r.Listed, r.Owed, r.Awaited, r.seen = true, false, time.Time{}, cat.now()
 	if added > 0 {
-		cat.report(api.SeverityInfo, "the catalogue gains %s of %s from %s", snapshotsText(added), cat.name, where(r.Store))
+		cat.report(api.SeverityInfo, "the catalogue gains %s of %s from %s", snapshotsText(added), cat.currentName(), where(r.Store))
 	}
 	if lost > 0 {
 		cat.report(api.SeverityWarning,
-			"the catalogue loses %s of %s, which %s no longer has", snapshotsText(lost), cat.name, where(r.Store))
+			"the catalogue loses %s of %s, which %s no longer has", snapshotsText(lost), cat.currentName(), where(r.Store))
 	}
 }
 
@@ -338,9 +352,6 @@ func (cat *catalog) addFound(r *repository, s volumes.Snapshot) {
 	}
 	e.Spared = r.Owed && !e.Manual
 	e.Unproven = e.Data.ID == "" && !e.Former
-	if s.Alias != "" {
-		cat.controller.cluster.FoundAlias(s.Alias, cat.name)
-	}
 	cat.addEntry(e)
 }
 

@@ -94,7 +94,7 @@ func (s *syncPass) chooseStore(cat *catalog, v *volume) (store volumes.Store, ok
 	}
 	if key := keyOf(store); key != cat.Current {
 		if cat.Current != "" {
-			cat.report(api.SeverityInfo, "the snapshots of %s go to %s from now on", cat.name, where(store))
+			cat.report(api.SeverityInfo, "the snapshots of %s go to %s from now on", cat.currentName(), where(store))
 		}
 		cat.Current = key
 		cat.missed = time.Time{}

@@ -210,7 +210,7 @@ func (s *syncPass) review(cat *catalog) {
 		}
 		late := !s.waitUntil(cat.overdueAt(v))
 		if late && !cat.late {
-			cat.report(api.SeverityWarning, "the snapshot of %s is overdue", cat.name)
+			cat.report(api.SeverityWarning, "the snapshot of %s is overdue", cat.currentName())
 		}
 		cat.late = late
 	}
@@ -376,9 +376,10 @@ func (c *Controller) whyNoTake(group []*volume, manual bool, hooks int) string {
 			return fmt.Sprintf("%d volumes of the team have snapshots, which is the limit", maxCatalogs) + remove
 		case cat == nil:
 		case len(cat.entries) >= MaxSnapshots:
-			return fmt.Sprintf("%s has %d snapshots, which is the limit", v.Name, len(cat.entries)) + remove
+			return fmt.Sprintf("%s has %d snapshots, which is the limit", cat.currentName(), len(cat.entries)) + remove
 		case manual && len(cat.all(isManual)) >= maxManual:
-			return fmt.Sprintf("%s has %d manual snapshots, which is the limit, and retention never deletes those", v.Name, maxManual) + remove
+			return fmt.Sprintf("%s has %d manual snapshots, which is the limit, and retention never deletes those",
+				cat.currentName(), maxManual) + remove
 		}
 	}
 	return ""

@@ -47,6 +47,16 @@ func (c *Controller) TakenAt(volume, id string) time.Time {
 	return time.Time{}
 }
 
+// MarkOf returns the state.Mark of a snapshot. It is 0 if that is unknown.
+func (c *Controller) MarkOf(volume, id string) int64 {
+	if cat := c.catalogs[volume]; cat != nil {
+		if e := cat.entry(id); e != nil {
+			return e.Mark
+		}
+	}
+	return 0
+}
+
 // Scans reports whether a scan is under way, so that Newest may soon have a newer result.
 func (c *Controller) Scans(volume string) bool {
 	cat := c.catalogs[volume]
@@ -68,7 +78,7 @@ func (c *Controller) Sought() []string {
 func (c *Controller) Find(volume, id string) (api.Snapshot, error) {
 	cat := c.catalogs[volume]
 	if cat == nil {
-		return api.Snapshot{}, noSnapshots(volume)
+		return api.Snapshot{}, c.noSnapshots(volume)
 	}
 	e, err := cat.find(id)
 	if err != nil {
@@ -186,9 +196,9 @@ func (cat *catalog) judge(v *volume, safe, newest *entry) (api.ProtectionState, 
 	case v == nil:
 		return api.Unprotected, "no volume has this name now"
 	case v.policy == nil:
-		return api.Unprotected, "it has no schedule of snapshots; run `mezzo volumes protect " + cat.name + "`"
+		return api.Unprotected, "it has no schedule of snapshots; run `mezzo volumes protect " + cat.currentName() + "`"
 	case v.policy.Off:
-		return api.Unprotected, "its snapshots are turned off; run `mezzo volumes protect " + cat.name + "`"
+		return api.Unprotected, "its snapshots are turned off; run `mezzo volumes protect " + cat.currentName() + "`"
 	case !v.HasData && newest == nil:
 		return api.Pending, "it has no data yet"
 	case cat.controller.catalogs[cat.name] == nil && len(cat.controller.catalogs) >= maxCatalogs:

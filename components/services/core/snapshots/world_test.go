@@ -115,9 +115,11 @@ func (w *world) Facts() Facts {
 	return f
 }
 
-func (w *world) NameInFile(volume string) string { return volume }
+func (w *world) CurrentName(volume string) string { return volume }
 
-func (w *world) FoundAlias(string, string) {}
+func (w *world) Mark(string) int64 { return 0 }
+
+func (w *world) FoundAlias(string, string, bool) {}
 
 func (w *world) HasService(project, service string) bool {
 	return slices.ContainsFunc(w.services, func(s string) bool { return strings.HasPrefix(s, project+"/"+service) })

@@ -2,15 +2,27 @@ package state
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
+	"mezzo/api/errs"
+	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
 	"mezzo/internal/sorted"
 )
 
-// An alias is a further name of a volume. It outlives the volume while that has deleted data or snapshots, which go by the own name.
-// So a file that still has the alias finds those, and a new volume for it gets the own name again.
+// A volume's first name is its own name. Records, agents and repositories use that name for good. A rename adds an alias, and makes it
+// the current name, which is the only one that users see and may use. The others are former names:
+//
+//	renamed from a to b, and then to c    own name a, aliases b and c, current name c, former names a and b
+//
+// Stored versions, tasks and snapshots may have any of the names, so Lookup and Resolve accept all. Pass each name that comes from a
+// user through OwnName, and each own name that goes to a user through CurrentName.
+//
+// The names outlive the volume while that has deleted data or snapshots, which go by the own name. So a file with the current name
+// finds those, and a new volume for it gets the own name again.
 
 // MaxAliases limits the aliases of one volume.
 const MaxAliases = 16
@@ -24,6 +36,85 @@ func (st *Store) Resolve(name string) string {
 		return v.Name
 	}
 	return cmp.Or(st.unusedAliases[name], name)
+}
+
+// CurrentName returns the name by which users know the volume with an own name. That may also be the name of a retained copy:
+// "a@7" becomes "c@7".
+func (st *Store) CurrentName(own string) string {
+	name, _, _ := strings.Cut(own, "@")
+	current := st.unusedNames[name]
+	if v := st.Volumes[name]; v != nil {
+		current = v.Mounted
+	}
+	if current == "" {
+		return own
+	}
+	return current + own[len(name):]
+}
+
+// CurrentNames returns the CurrentName of each name, in a new slice.
+func (st *Store) CurrentNames(own []string) (all []string) {
+	for _, name := range own {
+		all = append(all, st.CurrentName(name))
+	}
+	return all
+}
+
+// OwnName is the reverse of CurrentName, for a name that a user has given. It returns an unknown name as it is.
+//
+// Errors: errs.Conflict if it is a former name.
+func (st *Store) OwnName(given string) (string, error) {
+	name, _, isCopy := strings.Cut(given, "@")
+	isStored := func(c Copy) bool { return c.Name == given }
+	if isCopy && st.CurrentName(given) == given && (st.Trash[given] != nil || slices.ContainsFunc(st.Inventory.Of(name), isStored)) {
+		return given, nil // It may be the copy of an earlier volume, whose name has become the alias of another one.
+	}
+	own := st.Resolve(name) + given[len(name):]
+	if current := st.CurrentName(own); current != given {
+		return "", fmt.Errorf("%.500s; use that name: %w", api.Renamed(given, current), errs.Conflict)
+	}
+	return own, nil
+}
+
+// Rename makes one of the names that lead to a volume its current name. The volume may have been removed.
+func (st *Store) Rename(name string) {
+	own := st.Resolve(name)
+	switch v := st.Volumes[own]; {
+	case v == nil:
+		st.unusedNames[own] = name
+		st.Journal.Put("name/"+own, name)
+	case name == own:
+		v.Edit().Mounted = ""
+	default:
+		v.Edit().Mounted = name
+	}
+}
+
+// repairUnusedNames makes unusedNames agree with unusedAliases after a load. Release 0.2.0 stores only the latter. Its deleted
+// volumes have their current name, and for a volume that has only snapshots, an alias is more recent than the own name.
+func (st *Store) repairUnusedNames() {
+	guessed := map[string]string{} // by own name
+	for _, alias := range sorted.Keys(st.unusedAliases) {
+		guessed[st.unusedAliases[alias]] = alias
+	}
+	for _, name := range sorted.Keys(st.Trash) {
+		if v := &st.Trash[name].Volume; guessed[v.Name] != "" && st.Resolve(v.CurrentName()) == v.Name {
+			guessed[v.Name] = v.CurrentName()
+		}
+	}
+	for _, own := range sorted.Keys(st.unusedNames) {
+		if guessed[own] == "" {
+			st.forgetUnusedName(own)
+		} else if current := st.unusedNames[own]; st.Resolve(current) == own {
+			guessed[own] = current
+		}
+	}
+	st.unusedNames = guessed
+}
+
+func (st *Store) forgetUnusedName(own string) {
+	delete(st.unusedNames, own)
+	st.Journal.Put("name/"+own, nil)
 }
 
 // HasAliases reports whether a volume has an alias, or serves a replica with another number than its own.
@@ -54,10 +145,12 @@ func (v *Volume) LatestAlias() (alias volumes.Alias) {
 	return alias
 }
 
-// TakeAlias is AddAlias, unless another volume has data under the name, or v has MaxAliases. It reports whether the name leads to v.
+// TakeAlias renames the volume, unless it has that name already, another volume has data under the name, or v has MaxAliases.
+// It reports whether the name leads to v.
 func (v *Volume) TakeAlias(name string) bool {
 	if other := v.store.Lookup(name); other != v && !other.HasData() && len(v.Aliases) < MaxAliases {
 		v.AddAlias(name)
+		v.store.Rename(name)
 	}
 	return v.HasName(name)
 }
@@ -82,13 +175,14 @@ func (v *Volume) AddAlias(name string) {
 // keepAliases keeps those of a volume that is being forgotten.
 func (st *Store) keepAliases(v *Volume) {
 	for _, alias := range v.Aliases {
-		st.RecallAlias(alias, v.Name)
+		st.RecallAlias(alias, v.Name, alias == v.Mounted)
 	}
 }
 
 // RecallAlias lets an alias lead to an own name again, as the snapshots in a new cluster have it. It changes nothing if either
-// name leads elsewhere, and nothing for an anonymous volume, which an agent creates under the name of the replica.
-func (st *Store) RecallAlias(alias, own string) {
+// name leads elsewhere, and nothing for an anonymous volume, which an agent creates under the name of the replica. If latest is set,
+// an alias that was unknown becomes the current name.
+func (st *Store) RecallAlias(alias, own string, latest bool) {
 	_, replica := spec.AnonymousOwner(alias)
 	free := st.Lookup(alias) == nil && st.Resolve(alias) == alias && st.Resolve(own) == own && alias != own
 	count := 0
@@ -99,12 +193,17 @@ func (st *Store) RecallAlias(alias, own string) {
 		}
 	}
 	switch v := st.Volumes[own]; {
-	case replica > 0 || !free || count >= MaxAliases:
+	case replica > 0 || !free || count >= MaxAliases || v != nil && len(v.Aliases) >= MaxAliases:
+		return
 	case v == nil:
 		st.unusedAliases[alias] = own
 		st.Journal.Put("alias/"+alias, own)
-	case len(v.Aliases) < MaxAliases:
+		st.Rename(st.CurrentName(own))
+	default:
 		v.AddAlias(alias)
+	}
+	if latest {
+		st.Rename(alias)
 	}
 }
 
@@ -115,6 +214,20 @@ func (st *Store) DropUnusedAliases(selected func(alias, own string) bool) (dropp
 			delete(st.unusedAliases, alias)
 			st.Journal.Put("alias/"+alias, nil)
 			dropped = append(dropped, alias)
+		}
+	}
+	if len(dropped) == 0 {
+		return nil
+	}
+	left := map[string]bool{}
+	for _, own := range st.unusedAliases { // The order does not matter.
+		left[own] = true
+	}
+	for _, own := range sorted.Keys(st.unusedNames) {
+		if !left[own] {
+			st.forgetUnusedName(own)
+		} else if st.Resolve(st.unusedNames[own]) != own {
+			st.Rename(own)
 		}
 	}
 	return dropped

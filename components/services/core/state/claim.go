@@ -37,7 +37,7 @@ type Claim struct {
 }
 
 // HasOwn reports whether the row's volume has data of the row's project. That includes data which the project has kept under a
-// further name while another one still used it. v may be nil.
+// new name while another one still used it. v may be nil.
 func (c Claim) HasOwn(v *Volume) bool {
 	return v.HasOrAwaitsData() && (v.Project == c.Project || v.Name != c.Name)
 }

@@ -21,10 +21,12 @@ func (st *Store) Load(records map[string][]byte) error {
 	st.Cluster.wasAwaiting = st.Cluster.awaiting
 	// Each kind refers only to the kinds before it.
 	err := EachRecord(records, st.loadRecord,
-		"abandoned", "removed", "tag", "origin", "project", "volume", "alias", "deleted", "claims", "service", "version", "run", "slot")
+		"abandoned", "removed", "tag", "origin", "project", "volume", "alias", "name", "deleted", "claims", "migration",
+		"service", "version", "run", "slot")
 	if err != nil {
 		return err
 	}
+	st.repairUnusedNames()
 	st.EachServiceAndOneOff(func(s *Service) {
 		slices.SortFunc(s.Versions, func(a, b *Version) int { return cmp.Compare(a.Number, b.Number) })
 		slices.SortFunc(s.Runs, func(a, b *Run) int { return cmp.Compare(a.Number, b.Number) })
@@ -40,6 +42,7 @@ func (st *Store) Load(records map[string][]byte) error {
 	})
 	if err == nil {
 		st.upgradeVolumes()
+		st.noteEarlierMigrations()
 	}
 	return err
 }
@@ -108,6 +111,11 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 			st.Journal.Put("alias/"+name, nil)
 		}
 		return err
+	case "name":
+		var current string
+		err := json.Unmarshal(data, &current)
+		st.unusedNames[name] = current
+		return err
 	case "deleted":
 		st.Trash[name] = &Deleted{store: st}
 		return json.Unmarshal(data, &st.Trash[name].DeletedRecord)
@@ -120,6 +128,12 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 	path := strings.Split(name, "/")
 	if len(path) < 2 {
 		return errs.Invalid
+	}
+	if kind == "migration" {
+		var number int64
+		err := json.Unmarshal(data, &number)
+		st.addMigration(path[0], path[1], number)
+		return err
 	}
 	if kind == "service" {
 		r := &st.NewService(path[0], path[1]).ServiceRecord

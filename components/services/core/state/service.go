@@ -398,6 +398,7 @@ func (s *Service) Delete() {
 		delete(st.Projects, s.Project)
 		st.Journal.Put("project/"+s.Project, nil)
 		st.DropOrigins(s.Project)
+		st.dropMigrations(s.Project)
 	}
 	st.Releases.ServiceDeleted(s)
 	s.Report(api.ServiceEvent, "is removed")

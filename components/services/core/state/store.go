@@ -78,10 +78,14 @@ type Store struct {
 
 	aliases       map[string]*Volume            // by alias
 	unusedAliases map[string]string             // the own names, by the aliases of removed volumes
+	unusedNames   map[string]string             // the current names, by the own names in unusedAliases
 	removed       map[string]bool               // by removedKey; empty after the pause
 	renumbered    map[*Slot]bool                // the slots with an entry of Numbers that differs from their own number
 	downClaims    map[string]map[string]*Claims // by project and service; no inner map is empty
 	origins       map[string][]api.Origin       // by project; they outlive it while it has volumes
+	migrations    map[string]map[string]int64   // the number of each service's last one, by project and service; see migration.go
+	lastMigration int64                         // no number of a migration is higher
+	restored      map[string]*Volume            // by name: those whose Restored.Upto is not 0
 	tags          map[tagKey]*tag
 	scouts        map[tagKey]*Task // the task that finds out the digest
 	anonymous     anonymousIndex
@@ -130,10 +134,13 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 		Releases:      noReleases{},
 		aliases:       map[string]*Volume{},
 		unusedAliases: map[string]string{},
+		unusedNames:   map[string]string{},
 		removed:       map[string]bool{},
 		renumbered:    map[*Slot]bool{},
 		downClaims:    map[string]map[string]*Claims{},
 		origins:       map[string][]api.Origin{},
+		migrations:    map[string]map[string]int64{},
+		restored:      map[string]*Volume{},
 		tags:          map[tagKey]*tag{},
 		scouts:        map[tagKey]*Task{},
 		anonymous:     anonymousIndex{},

@@ -21,6 +21,7 @@ type DeletedRecord struct {
 	Generation int64     `json:"generation"`
 	Removed    time.Time `json:"removed"`
 	Expires    time.Time `json:"expires"`
+	Mark       Mark      `json:"mark,omitempty"` // of its data
 	// Purging is set once its agent may have been asked to delete the data. It can't be brought back then.
 	Purging bool `json:"purging,omitempty"`
 	// Bytes and Written are as in volumes.Aside. They are zero until the agent has set the data aside.
@@ -43,7 +44,8 @@ func (d *Deleted) Describe() string {
 	if d.Bytes > 0 {
 		size = readable.Bytes(float64(d.Bytes)) + " "
 	}
-	return fmt.Sprintf("%s (deleted %s, %son %s)", d.Name(), d.Removed.UTC().Format(time.DateTime), size, d.Volume.Host)
+	return fmt.Sprintf("%s (deleted %s, %son %s)",
+		d.store.CurrentName(d.Name()), d.Removed.UTC().Format(time.DateTime), size, d.Volume.Host)
 }
 
 // Earlier describes the volumes that were deleted under the same name before d, and can still be undeleted. It returns "" if there
@@ -73,13 +75,14 @@ func (d *Deleted) Forget() {
 	delete(d.store.Trash, d.Name())
 	d.store.Compaction.Removed(1)
 	d.store.Journal.Put("deleted/"+d.Name(), nil)
+	d.store.dropMigrations(d.Volume.Project)
 }
 
 // AddDeleted puts a copy of a volume's record into the trash.
 func (st *Store) AddDeleted(v *Volume, generation int64) *Deleted {
 	d := &Deleted{DeletedRecord{Volume: v.VolumeRecord, Generation: generation, Removed: st.Now, Expires: st.Now.Add(TrashTime)}, st}
 	st.Trash[d.Name()] = d
-	d.Edit()
+	d.Edit().Mark = v.Mark()
 	return d
 }
 

@@ -42,6 +42,8 @@ type VersionRecord struct {
 	Compared bool `json:"compared,omitempty"`
 	// Digest is that of the image, if the spec names a tag. It is empty until it is known; see image.go.
 	Digest string `json:"digest,omitempty"`
+	// Skipped is set if a user has chosen not to run its migration. Its replicas then count as completed.
+	Skipped bool `json:"skipped,omitempty"`
 	// StandsFor is set for a placeholder, which is never launched: the hash of the version that a backup lacks. See package adoption.
 	StandsFor string `json:"stands_for,omitempty"`
 }

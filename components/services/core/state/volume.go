@@ -31,9 +31,9 @@ type VolumeRecord struct {
 	Kind    VolumeKind `json:"kind"`
 	Project string     `json:"project"` // empty if a one-off job has made it, or if it is Unclaimed
 	Created time.Time  `json:"created,omitzero"`
-	// Aliases has the further names that lead to it. It is replaced, never changed in place, and so is Writers.
+	// Aliases has the names that renames have given it; see alias.go. It is replaced, never changed in place, and so is Writers.
 	Aliases []string `json:"aliases,omitempty"`
-	// Mounted is the alias under which the latest file mounts it, or "".
+	// Mounted is the alias that is its current name, or "" if that is Name.
 	Mounted string `json:"mounted,omitempty"`
 	Location
 	// Exists is set if no launch may create it: a task was seen running with it, or its data comes from elsewhere.
@@ -91,6 +91,10 @@ type VolumeRecord struct {
 	// Unconfirmed has the generations of the copies with which failed transfers may have replaced the data on its agent, the lowest
 	// first. It is replaced, never changed in place.
 	Unconfirmed []int64 `json:"unconfirmed,omitempty"`
+	// Restored describes the data that it has last got from elsewhere. Only Volume.SetRestored changes it.
+	Restored Restored `json:"restored,omitzero"`
+	// Replaced has the marks of its old copies, the oldest first. It is replaced, never changed in place.
+	Replaced []ReplacedMark `json:"replaced,omitempty"`
 }
 
 // Volume is data that binds services to one agent. Only a user's command deletes one that an agent has created.
@@ -128,6 +132,14 @@ func (l *Location) SetPlace(p volumes.Place) {
 
 // Names returns its name, and then its aliases.
 func (r *VolumeRecord) Names() []string { return append([]string{r.Name}, r.Aliases...) }
+
+// CurrentName returns the name by which users know the volume.
+func (r *VolumeRecord) CurrentName() string { return cmp.Or(r.Mounted, r.Name) }
+
+// FormerNames returns all its other names.
+func (r *VolumeRecord) FormerNames() []string {
+	return slices.DeleteFunc(r.Names(), func(name string) bool { return name == r.CurrentName() })
+}
 
 // HasName reports whether a name is its own, or an alias.
 func (r *VolumeRecord) HasName(name string) bool {
@@ -180,6 +192,7 @@ func (st *Store) addVolume(r VolumeRecord) *Volume {
 	v := &Volume{VolumeRecord: r, store: st, Users: map[*Service]bool{}, Services: map[*Service]bool{}, Tasks: map[*Task]bool{}}
 	st.Volumes[v.Name] = v
 	st.indexNames(v)
+	st.indexRestored(v)
 	if v.IsUnreported() {
 		st.unreported[v.Name] = v
 	}
@@ -199,6 +212,9 @@ func (st *Store) ensureVolume(kind VolumeKind, name, project string) *Volume {
 	v := st.Lookup(name)
 	if v == nil {
 		r := VolumeRecord{Name: st.Resolve(name), Kind: kind, Project: project, Owned: project != "", Format: volumeFormat}
+		if current := st.CurrentName(r.Name); current != r.Name {
+			r.Mounted = current
+		}
 		r.Aliases = st.DropUnusedAliases(func(_, own string) bool { return own == r.Name })
 		v = st.addVolume(r)
 		v.Edit().Created = st.Now
@@ -237,6 +253,7 @@ func (st *Store) ProjectOf(volume string) string {
 func (st *Store) dropVolume(v *Volume) {
 	delete(st.Volumes, v.Name)
 	delete(st.unreported, v.Name)
+	delete(st.restored, v.Name)
 	st.Compaction.Removed(5)
 	for _, name := range v.Names() {
 		delete(st.aliases, name)
@@ -250,6 +267,7 @@ func (st *Store) dropVolume(v *Volume) {
 func (st *Store) ForgetVolume(v *Volume) {
 	st.dropVolume(v)
 	st.keepAliases(v)
+	st.dropMigrations(v.Project)
 	st.ReleaseEmptyClaims(v.Project)
 	v.RetryUsers()
 	for _, s := range SortedServices(v.Users) { // Only a replica's own volume has users. That replica can start elsewhere now.
@@ -267,9 +285,9 @@ func (v *Volume) Title() string {
 		return "the data in the host's paths"
 	}
 	if v.Target != "" {
-		return fmt.Sprintf("volume %s (%s)", v.Name, v.Target)
+		return fmt.Sprintf("volume %s (%s)", v.CurrentName(), v.Target)
 	}
-	return "volume " + v.Name
+	return "volume " + v.CurrentName()
 }
 
 // On reports whether the volume is, or may be, on an agent.
@@ -383,7 +401,7 @@ const maxEventServices = 16
 func (st *Store) AboutVolumes(e api.Event, volumes ...string) api.Event {
 	found := map[string]bool{}
 	for _, name := range volumes {
-		for s := range cmp.Or(st.Volumes[name], &Volume{}).Services {
+		for s := range cmp.Or(st.Lookup(name), &Volume{}).Services {
 			if e.Project == "" || e.Project == s.Project {
 				found[s.Name] = true
 			}

@@ -68,6 +68,9 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 	if out.Message == "" {
 		out.Message = rep.volumes.MissingLease(s)
 	}
+	if why := s.WhyUnmigrated(); why != "" && !s.Removed && !r.InProgress() {
+		out.Message = join(out.Message, why+state.LackAdvice)
+	}
 	var pinned string
 	out.AnonymousVolumes, pinned = volume.ShowAnonymous(s)
 	if out.State == api.Healthy {

@@ -403,7 +403,7 @@ func (r run) resume() {
 		r.finish()
 	case failed || r.dueOrRequeue(t.State.Since.Add(resumeLimit)):
 		why = fmt.Sprintf("the data is on %s, but %s. The scheduler keeps trying; `mezzo logs` shows more", t.To.Host, why)
-		if name := t.Items[0].Name; t.Kind == api.Move {
+		if name := t.Items[0].title(); t.Kind == api.Move {
 			why += fmt.Sprintf(". `mezzo volumes move %s %s` takes the data back", name, t.From.Host)
 		} else if t.From.Agent != "" && t.Kind != api.Recover {
 			why += fmt.Sprintf(". An operator can get the replaced data back with `mezzo volumes return %s`", name)

@@ -37,11 +37,18 @@ type Item struct {
 	ID string `json:"data_id,omitempty"`
 	// Alias is stored with the new copy.
 	Alias volumes.Alias `json:"alias,omitzero"`
+	// CurrentName is the name by which users knew the volume when the transfer was planned. It is empty if that is Name.
+	CurrentName string `json:"current_name,omitempty"`
+	// Mark is the state.Mark of the new data. A move has none.
+	Mark int64 `json:"mark,omitempty"`
 	// Doubtful is set in a move if no task was seen running with the volume, so that its agent may never have created it.
 	Doubtful bool `json:"doubtful,omitempty"`
 	// Installed is set once the target has reported that the new copy is the volume.
 	Installed bool `json:"installed,omitempty"`
 }
+
+// title returns the name of the volume for messages.
+func (i *Item) title() string { return cmp.Or(i.CurrentName, i.Name) }
 
 // Transfer is the state of one transfer. It is stored as JSON.
 type Transfer struct {
@@ -212,7 +219,7 @@ func (t *Transfer) Title() string {
 	if t.Kind == api.Recover {
 		noun = "recovery"
 	}
-	text := "the " + noun + " of volume " + t.Items[0].Name
+	text := "the " + noun + " of volume " + t.Items[0].title()
 	if len(t.Items) > 1 {
 		text += " and its group"
 	}
@@ -250,8 +257,8 @@ type World interface {
 	Commit(*Transfer)
 	// Resumed returns why the services are not ready yet, and whether they have failed.
 	Resumed(*Transfer) (why string, failed bool)
-	// Unrecorded returns a volume whose repositories don't know yet that the transfer has discarded snapshots, or "". failure is
-	// set if the snapshot that records this has failed.
+	// Unrecorded returns the current name of a volume whose repositories don't know yet that the transfer has discarded snapshots,
+	// or "". failure is set if the snapshot that records this has failed.
 	Unrecorded(*Transfer) (volume, failure string)
 	// Changed reports a new phase.
 	Changed(*Transfer)

@@ -195,7 +195,7 @@ func DescribeAnonymous(p *proposal.Proposal, specs []spec.Service) {
 		var targets []string
 		p.Store.EachAnonymous(p.Plan.Project, next.Name, func(number int, v *state.Volume) {
 			if (next.Global || number <= next.MostNumbers()) && !v.HiddenBy(next.Task.Mounts) {
-				targets = append(targets, cmp.Or(v.Target, v.Name))
+				targets = append(targets, cmp.Or(v.Target, v.CurrentName()))
 			}
 		})
 		slices.Sort(targets)
@@ -231,7 +231,7 @@ func ShowAnonymous(s *state.Service) (all []api.AnonymousVolume, text string) {
 		pinned++
 		for _, name := range kept {
 			v := s.Store.Volumes[name]
-			all = append(all, api.AnonymousVolume{Name: name, Slot: sl.Number, Target: v.Target, Host: v.Host})
+			all = append(all, api.AnonymousVolume{Name: v.CurrentName(), Slot: sl.Number, Target: v.Target, Host: v.Host})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b api.AnonymousVolume) int { return cmp.Compare(a.Slot, b.Slot) })

@@ -14,16 +14,20 @@ import (
 
 // ProposeRemove forgets a volume that nothing needs, and puts its data into the trash.
 func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
-	v := m.store.Lookup(cmd.Volume)
+	own, ok := p.OwnName(cmd.Volume)
+	if !ok {
+		return
+	}
+	v := m.store.Volumes[own]
 	if v == nil {
 		p.Refuse(errs.NotFound, "", "there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another", cmd.Volume)
 		return
 	}
 	if v.Project != cmd.Project && !v.Unclaimed {
 		if v.Project == "" {
-			p.Refuse(errs.NotFound, "", "volume %s belongs to no project; name none, or use `mezzo volumes rm %[1]s`", v.Name)
+			p.Refuse(errs.NotFound, "", "volume %s belongs to no project; name none, or use `mezzo volumes rm %[1]s`", cmd.Volume)
 		} else {
-			p.Refuse(errs.NotFound, "", "volume %s belongs to project %s; name that project", v.Name, v.Project)
+			p.Refuse(errs.NotFound, "", "volume %s belongs to project %s; name that project", cmd.Volume, v.Project)
 		}
 		return
 	}
@@ -31,7 +35,7 @@ func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
 		return
 	}
 	for _, old := range v.OldCopies {
-		p.Warn("%s keeps an old copy of %s; `mezzo volumes rm %[1]s %[3]s` deletes it", old.Host, v.Name, old.Name)
+		p.Warn("%s keeps an old copy of %s; `mezzo volumes rm %[1]s %[3]s` deletes it", old.Host, cmd.Volume, m.store.CurrentName(old.Name))
 	}
 	users := usedBy(v)
 	m.store.EachService(func(s *state.Service) { // A rollback or a restart may need the volume at any moment.
@@ -54,25 +58,25 @@ func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
 		}
 	}
 	// One member of a database may start over without the others having to stop.
-	own := len(mounting) > 0 && len(mounting) == len(users) &&
+	perReplica := len(mounting) > 0 && len(mounting) == len(users) &&
 		!slices.ContainsFunc(mounting, func(s *state.Service) bool { return s.Current.NumberIn(v) == 0 })
 	switch {
 	case len(mounting) > 0 && mounting[0].OneOff != nil:
-		p.Refuse(errs.Conflict, "", "volume %s is in use by task %s; wait for it, or run `mezzo kill %[2]s`", v.Name, mounting[0].Name)
-	case own && stopping != nil:
+		p.Refuse(errs.Conflict, "", "volume %s is in use by task %s; wait for it, or run `mezzo kill %[2]s`", cmd.Volume, mounting[0].Name)
+	case perReplica && stopping != nil:
 		p.Refuse(errs.Conflict, "", "volume %s is used by a task of %s; scale it down, or drain %s first",
-			v.Name, stopping.Service().Name, v.Host)
-	case own && !cmd.Force:
+			cmd.Volume, stopping.Service().Name, v.Host)
+	case perReplica && !cmd.Force:
 		p.Refuse(errs.Conflict, "", "volume %s is used by %s; with --force, that replica loses its data and starts with an empty volume",
-			v.Name, strings.Join(users, ", "))
-	case len(users) > 0 && !own:
-		p.Refuse(errs.Conflict, "", "volume %s is used by %s; run `mezzo down PROJECT/SERVICE` first", v.Name, strings.Join(users, ", "))
+			cmd.Volume, strings.Join(users, ", "))
+	case len(users) > 0 && !perReplica:
+		p.Refuse(errs.Conflict, "", "volume %s is used by %s; run `mezzo down PROJECT/SERVICE` first", cmd.Volume, strings.Join(users, ", "))
 	case stopping != nil:
-		p.Refuse(errs.Conflict, "", "a task that uses volume %s is still stopping; try again soon", v.Name)
+		p.Refuse(errs.Conflict, "", "a task that uses volume %s is still stopping; try again soon", cmd.Volume)
 	case away && m.store.Cluster.AwaitsAgents(m.store.Now):
 		p.Refuse(errs.Unavailable, "", "%s", state.AwaitedText)
 	case !cmd.Force && away:
-		p.Refuse(errs.Conflict, "", "volume %s is on %s, which is away; `mezzo volumes rm %[1]s --force` forgets it", v.Name, v.Host)
+		p.Refuse(errs.Conflict, "", "volume %s is on %s, which is away; `mezzo volumes rm %[1]s --force` forgets it", cmd.Volume, v.Host)
 	default:
 		p.Do(func() {
 			for _, t := range lost {
@@ -94,7 +98,11 @@ func (m *Manager) giveUp(t *state.Task) {
 
 // ProposePin sets whether a volume stays on its agent in a drain.
 func (m *Manager) ProposePin(p *proposal.Proposal, name string, pinned bool) {
-	v := m.store.Lookup(name)
+	own, ok := p.OwnName(name)
+	if !ok {
+		return
+	}
+	v := m.store.Volumes[own]
 	if v == nil || v.IsHostPaths() {
 		p.Refuse(errs.NotFound, "", "there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another", name)
 		return
@@ -115,26 +123,33 @@ func (m *Manager) Use(now time.Time, cmd api.Command, at volumes.Place) (api.Pla
 	m.store.SetNow(now)
 	p := proposal.New(m.store, cmd.Project)
 	var lost []*state.Task
-	_, hasCopy := m.store.Inventory.Live(cmd.Volume, at)
-	if v := m.store.Lookup(cmd.Volume); v != nil && v.Name != cmd.Volume && hasCopy {
-		p.Refuse(errs.Conflict, "", "%s is a further name of volume %s; import the data under that name, or another one", cmd.Volume, v.Name)
-	} else if v != nil {
-		cmd.Volume = v.Name
+	given := cmd.Volume
+	own, ok := p.OwnName(given)
+	if !ok {
+		return p.Result()
+	}
+	_, hasCopy := m.store.Inventory.Live(given, at)
+	_, hasOwnCopy := m.store.Inventory.Live(own, at)
+	switch exists := m.store.Volumes[own] != nil; {
+	case exists && own != given && hasCopy:
+		p.Refuse(errs.Conflict, "", "the copy on %s is not one of the renamed volume %s; export it, and import it again", at.Host, given)
+	case exists, hasOwnCopy && !hasCopy: // Otherwise the data begins a new volume, which has no former names.
+		cmd.Volume = own
 	}
 	if v := m.store.Volumes[cmd.Volume]; !m.isTransferred(p, cmd.Volume) && v != nil {
 		var running *state.Task
 		lost, running = v.LostTasks()
 		switch {
 		case running != nil && running.Service().OneOff != nil:
-			p.Refuse(errs.Conflict, "", "task %s uses volume %s; wait for it, or run `mezzo kill %[1]s`", running.ID, v.Name)
+			p.Refuse(errs.Conflict, "", "task %s uses volume %s; wait for it, or run `mezzo kill %[1]s`", running.ID, given)
 		case running != nil:
 			s := running.Service()
-			p.Refuse(errs.Conflict, "", "task %s uses volume %s; stop it first with `mezzo down %s/%s`", running.ID, v.Name, s.Project, s.Name)
+			p.Refuse(errs.Conflict, "", "task %s uses volume %s; stop it first with `mezzo down %s/%s`", running.ID, given, s.Project, s.Name)
 		case len(lost) > 0 && !cmd.Force:
 			p.Refuse(errs.Conflict, "", "a task on %s, which is away, may still write to volume %s; add --force to give up that copy",
-				lost[0].Host, v.Name)
+				lost[0].Host, given)
 		case v.Agent != "" && !v.Place().Is(at):
-			p.Warn("the copy of %s on %s is no longer used; `mezzo volumes rm` deletes it", v.Name, v.Host)
+			p.Warn("the copy of %s on %s is no longer used; `mezzo volumes rm` deletes it", given, v.Host)
 		}
 	}
 	if !m.store.HasVolume(cmd.Volume) {
@@ -152,7 +167,12 @@ func (m *Manager) Use(now time.Time, cmd api.Command, at volumes.Place) (api.Pla
 		found, _ := m.store.Inventory.Live(cmd.Volume, at) // Without one, the next report brings the identity.
 		v := m.store.Volumes[cmd.Volume]
 		sameData := v != nil && v.HasData() && (v.Data.ID == found.Data.ID || v.Data.ID == "")
-		r := Bind(m.store, cmd.Volume, at, found.Data).Edit()
+		sameCopy := sameData && v.Place().Is(at) && v.Data.Generation == found.Data.Generation && v.Mixed == ""
+		v = Bind(m.store, cmd.Volume, at, found.Data)
+		if !sameCopy {
+			v.SetRestored(m.store.RestoredNow(state.UnknownMark, ""))
+		}
+		r := v.Edit()
 		r.Mixed = ""
 		r.LastGeneration = max(r.LastGeneration, m.HighestGeneration(cmd.Volume)) // No other copy counts as a later one.
 		if !sameData {
@@ -176,7 +196,8 @@ func (m *Manager) HighestGeneration(name string) (highest int64) {
 func (m *Manager) isTransferred(p *proposal.Proposal, volume string) bool {
 	t := m.Transfers.Open(volume)
 	if t != nil {
-		p.Refuse(errs.Conflict, "", "%s is under way; wait for it, or run `mezzo volumes cancel %s`", t.Title(), volume)
+		p.Refuse(errs.Conflict, "", "%s is under way; wait for it, or run `mezzo volumes cancel %s`", t.Title(),
+			m.store.CurrentName(volume))
 	}
 	return t != nil
 }

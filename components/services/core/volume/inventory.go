@@ -73,6 +73,7 @@ func (m *Manager) recallAlias(c state.Copy) {
 		v.Edit().Target = c.Alias.Target
 	}
 	v.AddAlias(alias)
+	st.Rename(alias)
 }
 
 // TakeAnonymous adds the anonymous volumes of a service that agents have, and that no task will report. Otherwise their replicas
@@ -129,6 +130,7 @@ func (m *Manager) Compare(v *state.Volume) {
 			Bind(m.store, v.Name, c.At, c.Data)
 		case atHome && slices.Contains(v.Unconfirmed, c.Data.Generation):
 			Bind(m.store, v.Name, c.At, c.Data)
+			v.SetRestored(m.store.RestoredNow(state.UnknownMark, ""))
 			m.Snapshots.Soon(v.Name) // Its snapshots may have other data.
 		case atHome && v.Data.ID == "" && c.Data.Generation >= v.Data.Generation && len(v.Copies) == 0:
 			r := v.Edit()

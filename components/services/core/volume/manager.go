@@ -66,6 +66,7 @@ func (m *Manager) Blocks(sl *state.Slot, v *state.Version, n *state.Node) string
 			return why
 		}
 		vol := m.store.EnsureMounted(v, name, sl.Service.Project)
+		name = vol.CurrentName()
 		if former := leftBehind(vol, sl, v); former != nil && !followsJob(sl, n) {
 			vol = former
 		}
@@ -127,10 +128,10 @@ func WhyMixed(v *state.Volume) string {
 		return ""
 	}
 	return fmt.Sprintf("volume %s may not match the other volumes, because their replacement has failed halfway; "+
-		"`%s` completes it, and `mezzo volumes use %s %[1]s` accepts the data as it is", v.Name, v.Mixed, v.Host)
+		"`%s` completes it, and `mezzo volumes use %s %[1]s` accepts the data as it is", v.CurrentName(), v.Mixed, v.Host)
 }
 
-// List returns the volumes that a project has made or uses, sorted by name.
+// List returns the volumes that a project has made or uses, under their own names. See ShowNames.
 func (m *Manager) List(project string) (all []api.Volume) {
 	deleted, down := m.deletedByName(), map[string]map[*state.Volume][]api.VolumeClaim{}
 	for _, name := range sorted.Keys(m.store.Volumes) {
@@ -150,7 +151,7 @@ func (m *Manager) List(project string) (all []api.Volume) {
 		}
 		out.Project = v.Project
 		out.External, out.Owned, out.Directory = v.External, v.Owned, v.Directory
-		out.Data, out.Aliases, out.Writers = v.Data, v.Aliases, v.Writers[:min(len(v.Writers), maxShownClaims)]
+		out.Data, out.Writers = v.Data, v.Writers[:min(len(v.Writers), maxShownClaims)]
 		if down[v.Project] == nil {
 			down[v.Project] = m.downClaims(v.Project)
 		}
@@ -220,6 +221,7 @@ func (m *Manager) ListCopies(project string) (all []api.OldCopy) {
 			all = append(all, m.CopiesOf(name, deleted[name])...)
 		}
 	}
+	m.showCopyNames(all)
 	return slices.DeleteFunc(all, func(c api.OldCopy) bool { return project != "" && c.Project != project })
 }
 
@@ -227,7 +229,7 @@ func (m *Manager) ListCopies(project string) (all []api.OldCopy) {
 func (m *Manager) showTransfer(v *state.Volume, out *api.Volume) {
 	out.Pinned = v.Pinned
 	if t := m.Transfers.Of(v.Name); t != nil {
-		out.Transfer = new(t.ShowBriefly())
+		out.Transfer = new(m.ShowTransfer(t.ShowBriefly()))
 	}
 }
 

@@ -32,7 +32,8 @@ func (m *Manager) forgetRemovedCopies() {
 			d.Forget()
 			st.Report(st.AboutVolumes(api.Event{
 				Kind: api.VolumeEvent, Scope: api.Scope{Project: d.Volume.Project},
-				Message: fmt.Sprintf("the deleted volume %s can no longer be undeleted, because %s was removed", name, d.Volume.Host),
+				Message: fmt.Sprintf("the deleted volume %s can no longer be undeleted, because %s was removed",
+					st.CurrentName(name), d.Volume.Host),
 			}, d.Volume.Name))
 		case slices.ContainsFunc(d.Volume.OldCopies, isRemoved): // An undelete would list them again.
 			d.Edit().Volume.OldCopies = slices.DeleteFunc(slices.Clone(d.Volume.OldCopies), isRemoved)

@@ -34,7 +34,8 @@ func (m *Manager) ProposePolicies(p *proposal.Proposal, project *spec.Project) {
 	}
 	p.Do(plan.Apply)
 	if names := m.Snapshots.ShortenedByFile(project); len(names) > 0 {
-		p.Warn("the new policy deletes snapshots of %.300s sooner, and no rollback brings them back", strings.Join(names, ", "))
+		p.Warn("the new policy deletes snapshots of %.300s sooner, and no rollback brings them back",
+			strings.Join(m.store.CurrentNames(names), ", "))
 	}
 }
 
@@ -49,8 +50,8 @@ func (m *Manager) StoredOn(agents []string) (all []api.DrainedVolume) {
 	}
 	for _, s := range m.Snapshots.StoredOn(places) {
 		all = append(all, api.DrainedVolume{
-			Scope: api.Scope{Project: m.store.ProjectOf(s.Volume)}, Name: s.Volume, AgentID: s.On.Agent, Host: s.On.Host,
-			To: s.To, Detail: s.Why, Stored: true,
+			Scope: api.Scope{Project: m.store.ProjectOf(s.Volume)}, Name: m.store.CurrentName(s.Volume),
+			AgentID: s.On.Agent, Host: s.On.Host, To: s.To, Detail: s.Why, Stored: true,
 		})
 	}
 	return all
@@ -86,14 +87,13 @@ func (c snapshotCluster) HasService(project, name string) bool {
 	return c.store.Service(project, name).Exists()
 }
 
-func (c snapshotCluster) NameInFile(volume string) string {
-	if v := c.store.Volumes[volume]; v != nil && v.Mounted != "" {
-		return v.Mounted
-	}
-	return volume
+func (c snapshotCluster) CurrentName(volume string) string { return c.store.CurrentName(volume) }
+
+func (c snapshotCluster) FoundAlias(alias, volume string, latest bool) {
+	c.store.RecallAlias(alias, volume, latest)
 }
 
-func (c snapshotCluster) FoundAlias(alias, volume string) { c.store.RecallAlias(alias, volume) }
+func (c snapshotCluster) Mark(volume string) int64 { return int64(c.store.Volumes[volume].Mark()) }
 
 func (c snapshotCluster) Hooks(names []string) (all []volumes.Hook) {
 	seen := map[*state.Task]bool{}

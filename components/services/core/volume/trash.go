@@ -21,7 +21,7 @@ import (
 
 // discard forgets a volume, and puts its data into the trash if it may have some.
 func (m *Manager) discard(v *state.Volume) {
-	message := "volume " + v.Name + " is removed"
+	message := "volume " + v.CurrentName() + " is removed"
 	if v.Agent != "" && (v.Touched || v.Data.ID != "") && !v.IsHostPaths() {
 		last := max(v.LastGeneration, v.Data.Generation, m.HighestGeneration(v.Name))
 		generation := m.Transfers.Delete(m.store.Now, v.Name, v.Place(), v.Data.ID, last)
@@ -32,7 +32,8 @@ func (m *Manager) discard(v *state.Volume) {
 		}
 		if !m.store.Cluster.Removed(v.Place()) {
 			d := m.store.AddDeleted(v, generation)
-			message += fmt.Sprintf("; `mezzo volumes undelete %s` brings it back until %s", v.Name, d.Expires.UTC().Format(time.DateOnly))
+			message += fmt.Sprintf("; `mezzo volumes undelete %s` brings it back until %s",
+				v.CurrentName(), d.Expires.UTC().Format(time.DateOnly))
 		}
 	}
 	m.store.ForgetVolume(v)
@@ -42,8 +43,12 @@ func (m *Manager) discard(v *state.Volume) {
 
 // ProposePurge frees the room of the deleted copy with a name, or of all deleted volumes that had that name.
 func (m *Manager) ProposePurge(p *proposal.Proposal, name string) {
-	all := m.store.DeletedAs(m.store.Resolve(name))
-	if d := m.store.Trash[name]; d != nil {
+	own, ok := p.OwnName(name)
+	if !ok {
+		return
+	}
+	all := m.store.DeletedAs(own)
+	if d := m.store.Trash[own]; d != nil {
 		all = append(all, d)
 	}
 	if len(all) == 0 {
@@ -58,7 +63,7 @@ func (m *Manager) ProposePurge(p *proposal.Proposal, name string) {
 			p.Refuse(errs.Unavailable, "", "%s", state.AwaitedText)
 			return
 		case n == nil:
-			p.Warn("%s is away, and deletes %s when it is back", d.Volume.Host, d.Name())
+			p.Warn("%s is away, and deletes %s when it is back", d.Volume.Host, m.store.CurrentName(d.Name()))
 		case n.Disk == "":
 			p.Refuse(errs.Conflict, "", "%s runs release 0.1.0, which can't purge; upgrade it, and run `mezzo volumes purge %s`", n.Host, d.Name())
 			return
@@ -137,10 +142,10 @@ func (m *Manager) Undeleted(v *state.Volume, name string) {
 		isFree := !m.store.Lookup(alias).HasData() && m.Transfers.Open(alias) == nil // A restore may be giving it other data.
 		if isFree && len(v.Aliases) < state.MaxAliases {
 			v.AddAlias(alias)
+			if alias == was.Mounted && v.Mounted == "" {
+				m.store.Rename(alias)
+			}
 		}
-	}
-	if v.HasName(was.Mounted) {
-		r.Mounted = was.Mounted
 	}
 	d.Forget()
 }
@@ -159,6 +164,6 @@ func showDeleted(d *state.Deleted) api.OldCopy {
 	v := &d.Volume
 	return api.OldCopy{
 		Name: d.Name(), Kind: api.Deleted, Project: v.Project, Data: v.Data, AgentID: v.Agent, Host: v.Host,
-		Bytes: d.Bytes, Written: d.Written, SetAside: d.Removed, Expires: d.Expires, Transfer: d.Name(), Aliases: v.Aliases,
+		Bytes: d.Bytes, Written: d.Written, SetAside: d.Removed, Expires: d.Expires, Transfer: d.Name(),
 	}
 }

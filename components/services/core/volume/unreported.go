@@ -213,7 +213,7 @@ func (m *Manager) takeSiblings(v *state.Volume) {
 func WhyUnreported(k *state.Cluster, v *state.Volume) string {
 	if n := k.Home(v); n != nil && n.Verdict == state.Present && n.State != state.Inactive {
 		return fmt.Sprintf("%s may have data in its anonymous volume, and has not listed its volumes yet; "+
-			"`mezzo volumes rm %s` gives that data up", v.Host, v.Name)
+			"`mezzo volumes rm %s` gives that data up", v.Host, v.CurrentName())
 	}
 	return fmt.Sprintf("%s may have data in its anonymous volume; if that is lost, run `mezzo recover %[1]s`", v.Host)
 }

@@ -152,8 +152,22 @@ func (c *Controller) TaskEnded(t *state.Task, end restart.End, _ string) {
 	if end.Cause == restart.Succeeded && shouldHaveServed(t) {
 		end.Cause = restart.Failed
 	}
+	if s := c.service; mayHaveMigrated(t, end) {
+		s.Store.NoteMigration(s.Project, s.Name)
+	}
 	c.service.Store.Releases.TaskEnded(t, end.Cause)
 	c.kind.TaskEnded(t, end)
+}
+
+// mayHaveMigrated reports whether an ended task has run a migration. One that has failed halfway counts too, because it is a likely
+// reason for a restore. But a failed task with a health check or a port is taken for a server.
+func mayHaveMigrated(t *state.Task, end restart.End) bool {
+	own := t.Spec()
+	if t.Stopping || !state.MayBeMigration(own) {
+		return false
+	}
+	isCommand := own.Job != nil || own.OneShot() && own.Task.Health == nil && len(own.Task.Ports) == 0
+	return end.Cause == restart.Succeeded || end.Ran && isCommand
 }
 
 // shouldHaveServed reports whether the exit code 0 of a task would count as completion, although the task is that of a server's new
