@@ -45,7 +45,7 @@ func TestResultsAreBounded(t *testing.T) {
 	store.SetNow(time.Unix(1e9, 0))
 	jobs := &Queue{store: store}
 	for i := range maxResults + 2 {
-		jobs.results.add(&result{Shown: api.OneOff{ID: fmt.Sprint(i), Ended: store.Now}, Element: i > 0})
+		jobs.results.add(&result{Shown: api.OneOff{ID: fmt.Sprint(i), Ended: store.Now}, Recorded: store.Now, Element: i > 0})
 	}
 	jobs.ExpireResults()
 	if saved := store.TakeEffects().Save; len(saved) != 1 || saved[0].Key != "result/1" {
