@@ -135,6 +135,7 @@ var AgentPaths = map[string]Path{
 	"/task/files":     {Area: Read},
 	"/task/file":      {Area: Read},
 	"/task/archive":   {Area: Read},
+	"/task/stream":    {Area: Read},  // input is authorized like ATTACH_CONTAINER_INPUT
 	"/task/terminal":  {Area: Write}, // authorized like a session with input; see AgentCall
 
 	"/volumes/archive":   {Area: Write},  // the handler checks VolumeArchive

@@ -73,6 +73,8 @@ type Containers interface {
 	ShimAnswers(ctx context.Context, id ids.ContainerID) bool
 	// Terminal opens the terminal of a container that was launched with one.
 	Terminal(ctx context.Context, id ids.ContainerID) (containerizer.Terminal, error)
+	// DialStream connects to the stream of a container that was launched with one.
+	DialStream(ctx context.Context, name string) (net.Conn, error)
 	// FollowNameService keeps the containers' /etc/resolv.conf and /etc/hosts up to date until ctx ends.
 	FollowNameService(ctx context.Context)
 }

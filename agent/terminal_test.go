@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -41,6 +42,10 @@ func (f *fakeContainers) Terminal(_ context.Context, id ids.ContainerID) (contai
 		return nil, err
 	}
 	return p.terminal, nil
+}
+
+func (*fakeContainers) DialStream(context.Context, string) (net.Conn, error) {
+	return nil, errs.NotFound
 }
 
 func (t *fakeTerminal) Write(b []byte) (int, error) {

@@ -31,10 +31,14 @@ import (
 	"mezzo/api/mesos/v1/master"
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mesosjson"
+	"mezzo/api/reasons"
 	"mezzo/api/recordio"
 	"mezzo/api/web"
 	"mezzo/cli"
 	"mezzo/client/login"
+	"mezzo/internal/httpcall"
+	"mezzo/internal/taskstream"
+	"mezzo/internal/taskstream/streamtest"
 	"mezzo/master/core"
 )
 
@@ -68,6 +72,8 @@ type cluster struct {
 	drainProgress func() string               // returns the answer to /services/drain/progress
 	sandboxes     map[string]string           // by task ID; an empty one may not be read
 	output        map[string][]web.LogEvent   // by sandbox
+	endedTasks    sync.Map                    // has the IDs of the tasks whose streams have ended
+	streamRefusal *httpcall.Error             // if not nil, the answer to each request for a stream
 
 	oneOffs
 
@@ -111,6 +117,7 @@ func newCluster(t *testing.T) *cluster {
 	})
 	c.serveViews(mux)
 	mux.HandleFunc("GET "+web.LogPath, c.taskLog)
+	mux.HandleFunc("GET "+web.StreamPath, c.taskStream)
 	c.serveOneOffs(mux)
 	c.server = startServer(t, mux)
 	t.Cleanup(func() {
@@ -191,6 +198,40 @@ func (c *cluster) taskLog(w http.ResponseWriter, r *http.Request) {
 	for _, e := range slices.Concat(events[first:], []web.LogEvent{{End: true, Cursor: strconv.Itoa(len(events))}}) {
 		_ = json.NewEncoder(w).Encode(e) // the client may be gone
 	}
+}
+
+// taskStream serves the stream of a task: what its sandbox gets until the task ends.
+func (c *cluster) taskStream(w http.ResponseWriter, r *http.Request) {
+	if e := c.streamRefusal; e != nil {
+		w.Header().Set(reasons.Header, string(e.Reason))
+		http.Error(w, e.Message, e.Status)
+		return
+	}
+	task, shim := r.URL.Query().Get("task"), taskstream.NewPipe(taskstream.Window)
+	defer shim.Close()
+	go func() {
+		for sent := 0; ; {
+			_, ended := c.endedTasks.Load(task)
+			c.mu.Lock()
+			events := c.output[c.sandboxes[task]][sent:]
+			c.mu.Unlock()
+			for _, e := range events {
+				kind := map[string]taskstream.Kind{"stdout": taskstream.Stdout, "stderr": taskstream.Stderr}[e.Stream]
+				_, _ = shim.Write(taskstream.Record(kind, e.Data)) // the client may be gone
+			}
+			sent += len(events)
+			if ended {
+				shim.CloseWrite()
+				return
+			}
+			select {
+			case <-shim.Done():
+				return
+			case <-time.After(time.Millisecond):
+			}
+		}
+	}()
+	streamtest.Serve(w, r, shim)
 }
 
 // setSandbox gives a task on the fake agent a sandbox without output.
@@ -290,6 +331,9 @@ func (s *subscription) nextCall() *wire.Call {
 
 // update sends a status update. change, if not nil, edits it first.
 func (s *subscription) update(task *v1.TaskID, state v1.TaskState, change func(*v1.TaskStatus)) {
+	if state != v1.TaskState_TASK_RUNNING {
+		s.c.endedTasks.Store(task.GetValue(), true)
+	}
 	status := &v1.TaskStatus{TaskId: task, State: state.Enum(), AgentId: &v1.AgentID{Value: proto.String("a1")}, Uuid: []byte(state.String())}
 	if change != nil {
 		change(status)

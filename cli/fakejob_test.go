@@ -85,6 +85,7 @@ func (j *fakeJob) send(state string, change func(*services.OneOff)) {
 		j.Started = time.Unix(now, 0)
 	case "finished", "failed", "killed", "error", "gone", "unknown":
 		j.Ended = time.Unix(now, 0)
+		j.c.endedTasks.Store(j.ID, true)
 	}
 	if change != nil {
 		change(&j.OneOff)

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	wire "mezzo/api/mesos/v1/scheduler"
@@ -91,6 +92,8 @@ func TestRunGroup(t *testing.T) {
 						t.Fatal(err)
 					}
 					w.TaskId = tasks[i].TaskId
+					digest := labels.Value(tasks[i].GetLabels(), labels.Stream) // of a random key
+					w.Labels = &v1.Labels{Labels: []*v1.Label{{Key: new(labels.Stream), Value: &digest}}}
 					if !proto.Equal(tasks[i], w) {
 						t.Errorf("task\n%v\nwant\n%v", tasks[i], w)
 					}

@@ -25,9 +25,11 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
 	netrequest "mezzo/api/network/request"
+	"mezzo/api/reasons"
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/cli"
+	"mezzo/client"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/testenv"
 )
@@ -111,11 +113,12 @@ func TestRunTaskInfo(t *testing.T) {
 	  "environment":{"variables":[{"name":"A","value":"3"},{"name":"B","value":""}]}},
 	 "container":{"type":"DOCKER","docker":{"image":"busybox:1.36","force_pull_image":false,"parameters":[
 	   {"key":"user","value":"1000:1000"},{"key":"cap-add","value":"NET_ADMIN"},{"key":"read-only","value":"true"},
-	   {"key":"shm-size","value":"1g"},{"key":"tmpfs","value":"/a:size=1m,ro"},{"key":"default-workdir","value":"/mnt/mesos/sandbox"}]},
+	   {"key":"shm-size","value":"1g"},{"key":"tmpfs","value":"/a:size=1m,ro"},{"key":"default-workdir","value":"/mnt/mesos/sandbox"},
+	   {"key":"needs-agent-0.3","value":"true"}]},
 	  "volumes":[{"host_path":"/srv","container_path":"/data","mode":"RO"},{"host_path":"/tmp","container_path":"/tmp","mode":"RW"}]},
 	 "health_check":{"type":"HTTP","http":{"port":80,"path":"/live?x=1"},"delay_seconds":0,"interval_seconds":10,"timeout_seconds":20,"grace_period_seconds":10,"consecutive_failures":5},
 	 "limits":{"cpus":{"value":1},"mem":{"value":"Infinity"}},"labels":{"labels":[{"key":"mezzo.one_off","value":"true"},
-	   {"key":"mezzo.grace_at_limit","value":"true"}]},
+	   {"key":"mezzo.grace_at_limit","value":"true"},{"key":"mezzo.stream","value":"`+labels.Value(task.GetLabels(), labels.Stream)+`"}]},
 	 "kill_policy":{"grace_period":{"nanoseconds":6000000000}},"max_completion_time":{"nanoseconds":60000000000}}`), want)
 	if err != nil {
 		t.Fatal(err)
@@ -237,6 +240,22 @@ func TestRunStdoutWriteError(t *testing.T) {
 	r := executeWith(t, cli.Deps{Stdout: stdout}, "run", "--host-files", "--", "yes", "--master="+c.addr())
 	if r.code != codeNotRun || !errors.Is(r.err, syscall.ENOSPC) || !strings.Contains(r.stderr, ": write output: no space left on device\n") {
 		t.Errorf("code %d, %v, stderr:\n%s", r.code, r.err, r.stderr)
+	}
+}
+
+// TestRunWithoutItsOutput checks that a run fails if it can't get all output, although its task has succeeded.
+func TestRunWithoutItsOutput(t *testing.T) {
+	for want, refusal := range map[string]*client.Error{
+		"no longer has the task's stream": {Status: http.StatusConflict},
+		"runs an earlier release":         {Status: http.StatusNotFound, Reason: reasons.UnknownPath},
+		"ann may not":                     {Status: http.StatusForbidden, Message: "ann may not"},
+	} {
+		c := jobCluster(t, func(j *fakeJob) { j.launch().send("finished", ended(0, "", "")) })
+		c.streamRefusal = refusal
+		r := c.run("run", "--host-files", "--", "true")
+		if text := fmt.Sprint(r.err); r.code != codeNotRun || !strings.Contains(text, "is incomplete") || !strings.Contains(text, want) {
+			t.Errorf("code %d, %v; want 125 and %q", r.code, r.err, want)
+		}
 	}
 }
 

@@ -3,12 +3,16 @@ package client
 import (
 	"context"
 	"errors"
+	"net/http"
 	"net/url"
 	"strconv"
 	"sync"
 	"time"
 
+	"mezzo/api/discovery"
+	"mezzo/api/errs"
 	"mezzo/api/services"
+	"mezzo/client/internal/revision"
 )
 
 // SubmitOneOff asks the cluster to run a task once. It returns when the job is saved, before its task has started. It can be
@@ -17,7 +21,17 @@ func (s *Services) SubmitOneOff(ctx context.Context, sub *services.OneOffSubmiss
 	if err := s.checkChoice(ctx, sub.Data); err != nil {
 		return nil, err
 	}
-	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffSubmitPath, JSON: sub, Repeatable: true})
+	job, err := fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffSubmitPath, JSON: sub, Repeatable: true})
+	if StatusOf(err) == http.StatusBadRequest && sub.Job.Task.Stream != nil { // An earlier master only says that it knows no such field.
+		tooOld := s.c.WithLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
+			return revision.Require(ctx, s.c.http, addr, discovery.TaskStreams,
+				"can't stream a task's input and output; upgrade the masters and agents first, or run the task detached")
+		})
+		if errors.Is(tooOld, errs.Unsupported) {
+			return nil, tooOld
+		}
+	}
+	return job, err
 }
 
 // KillOneOff ends a one-off job for good. It returns when that is saved, before a running task has ended.

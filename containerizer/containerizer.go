@@ -148,6 +148,7 @@ type Containerizer struct {
 	isolators *isolator.Set
 	appArmor  *apparmor.Profiles // Deps.AppArmor
 	marks     marks              // how far the start of each container got; on disk
+	streams   *shim.Streams      // the sockets of the containers that have a Spec.Stream
 	hidden    []string           // directories that no container may see, both as given and with symlinks resolved
 	protected *protected.Finder  // finds what only containers with root's power may reach
 	hostIDs   *hostids.Table     // IDs of containers' users on the host; nil: no user namespaces
@@ -184,6 +185,9 @@ func New(cfg Config, d Deps) (*Containerizer, error) {
 		cfg: cfg, client: d.Daemon.Client(), images: d.Images, runcRoot: d.Daemon.RuncRoot(), shims: shims,
 	})
 	c.shims = shims
+	if c.streams, err = shim.OpenStreams(cfg.streamsDir()); err != nil {
+		return nil, fmt.Errorf("prepare the directory of the streams: %w", err)
+	}
 	c.hidden = withSymlinkTargets(append(c.hidden, d.Daemon.Hidden()...))
 	if _, err := c.protected.Find(); err != nil { // records a master that runs now, and may be stopped at the first launch
 		c.log.Warn("tasks without an image will fail", "err", err)

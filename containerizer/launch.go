@@ -251,10 +251,14 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 	if err != nil {
 		return Launched{}, err
 	}
+	stream, err := c.newStream(s)
+	if err != nil {
+		return Launched{}, err
+	}
 	ctr := createRequest{
 		id: s.ID, image: base.img.Ref, spec: spec, users: users, sources: opened, staging: c.cfg.stagingDir(s.ID), labels: labels,
 		root:   base.root,
-		output: shim.Log{Sandbox: s.Sandbox, Rotation: c.cfg.Rotation, Cgroup: helpers}, shimGroup: shimGroup(s),
+		output: shim.Log{Sandbox: s.Sandbox, Rotation: c.cfg.Rotation, Cgroup: helpers, Stream: stream}, shimGroup: shimGroup(s),
 	}
 	ctr.final = withInit(ctr)
 	if err := c.authorize(s, base, ctr); err != nil {

@@ -64,6 +64,9 @@ type Spec struct {
 	// input. nil: no terminal, and no input.
 	TTY *Window
 
+	// Stream, if not nil, also passes the output to a client, and can give the container input without a terminal.
+	Stream *Stream
+
 	// Sandbox is a directory on the host. A container with an image sees it at SandboxPath, and any
 	// other at its host path. Launch creates "stdout" and "stderr" there. It makes the container's
 	// user the owner of the sandbox, and of any mount source inside the sandbox.

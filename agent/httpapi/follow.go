@@ -8,6 +8,7 @@ import (
 	"mezzo/agent/sandbox/tasklog"
 	"mezzo/api/ids"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/web"
 	"mezzo/containerizer/logger"
 	"mezzo/internal/tenantfs/files"
 )
@@ -90,6 +91,11 @@ func sendRemaining(log *tasklog.Log, out *outputStream) error {
 		p, err := log.Next(false /* wholeRunes */)
 		if len(p.Data) == 0 || err != nil {
 			return err
+		}
+		if p.Overtaken {
+			if err := out.data(agent.ProcessIO_Data_STDERR, []byte("\n"+web.GapNote)); err != nil {
+				return err
+			}
 		}
 		stream := agent.ProcessIO_Data_STDOUT
 		if p.Stream == logger.Stderr {

@@ -162,6 +162,7 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		web.FilePath:          s.handler(s.taskFile),
 		web.ArchivePath:       s.handler(s.taskArchive),
 		web.TerminalPath:      s.taskTerminal,
+		web.StreamPath:        s.handler(s.taskStream),
 		"/debug":              s.debug,
 		backup.VolumePath:     s.volumeArchive,
 		volumes.StepsPath:     s.volumeOperation,

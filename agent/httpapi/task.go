@@ -15,6 +15,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/history"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
@@ -30,6 +31,7 @@ type namedTask struct {
 	container *v1.ContainerID // where the task runs; nil if it has ended
 	dir       string          // its sandbox; empty if the caller may not read it
 	record    *history.Record // set if only the history knows the task
+	hasInput  bool            // the task has a stream whose client sends its stdin; not set with record
 }
 
 // findTask returns the newest run of the task that r names.
@@ -48,6 +50,7 @@ func (s *Server) findTask(r *http.Request) (*namedTask, error) {
 	for f, t := range snap.tasks() {
 		if f.Info.GetId().GetValue() == framework && t.Info.GetTaskId().GetValue() == id {
 			found = &namedTask{snap: snap, container: containerOf(f, t), dir: s.sandboxPath(t.Run)}
+			found.hasInput = labels.IsTrue(t.Info.GetLabels(), labels.StreamInput)
 		}
 	}
 	if found == nil {

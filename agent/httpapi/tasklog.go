@@ -137,7 +137,7 @@ func (l *taskLog) lastOutput(stream string) *history.Output {
 
 // event returns the event for some output.
 func (l *taskLog) event(p tasklog.Piece) web.LogEvent {
-	e := web.LogEvent{Stream: p.Stream, Skipped: p.Skipped}
+	e := web.LogEvent{Stream: p.Stream, Skipped: p.Skipped, Gap: p.Overtaken || p.Cut}
 	if l.bytes {
 		e.Data = p.Data
 	} else {
@@ -288,6 +288,9 @@ func (s *Server) downloadLog(w http.ResponseWriter, r *http.Request) error {
 		p, err := l.output.Next(false /* wholeRunes */)
 		if err == nil && len(p.Data) == 0 {
 			return nil
+		}
+		if p.Overtaken { // a file has no place for a note
+			break
 		}
 		if _, writeErr := w.Write(p.Data); err != nil || writeErr != nil {
 			break

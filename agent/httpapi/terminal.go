@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"errors"
+	"net"
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -42,6 +43,8 @@ type Processes interface {
 	Exec(ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error)
 	// Terminal opens the terminal of a container that was launched with one.
 	Terminal(ctx context.Context, id ids.ContainerID) (containerizer.Terminal, error)
+	// DialStream connects to the stream of a container that was launched with one.
+	DialStream(ctx context.Context, name string) (net.Conn, error)
 	Wait(ctx context.Context, id ids.ContainerID) (containerizer.Termination, error)
 }
 

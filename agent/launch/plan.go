@@ -216,6 +216,7 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 	p.provideLibmesos(t)
 	p.Spec.Tenant = p.tenantOf(t.Framework, roleOf(t))
 	p.Spec.ShimGroup = p.shimGroupOf(t)
+	p.Spec.Stream = streamOf(t)
 	p.SiblingKey = p.siblingKeyOf(t)
 	p.URIs = t.Info.GetCommand().GetUris()
 	return p, nil

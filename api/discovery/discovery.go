@@ -44,8 +44,10 @@ const (
 	RegistryLogins = 5
 	// ProjectInputs is the revision from which a submission may name variables, the sources of builds, and external networks.
 	ProjectInputs = 6
+	// TaskStreams is the revision from which a one-off job may have a stream.
+	TaskStreams = 7
 	// APIRevision is the revision of this release.
-	APIRevision = ProjectInputs
+	APIRevision = TaskStreams
 )
 
 // Cluster is what one master knows about its cluster.

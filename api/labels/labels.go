@@ -83,6 +83,13 @@ const MaxDependsOn = 64
 // OneOff is a label of the task of a one-off job, such as one of `mezzo run`. The task's ID begins with that of the job.
 const OneOff = "mezzo.one_off"
 
+// Stream is a label of a task whose stdin, stdout and stderr belong to one client; see web.StreamPath. Its value is the SHA-256 of that
+// client's key, in hexadecimal. An agent of 0.2.0 ignores the label.
+const Stream = "mezzo.stream"
+
+// StreamInput is a label of a task with the label Stream whose client sends its stdin. Its value is "true".
+const StreamInput = "mezzo.stream_input"
+
 // Run is a label of the tasks of a project's job. Its value is the number of the run.
 const Run = "mezzo.run"
 

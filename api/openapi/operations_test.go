@@ -156,6 +156,8 @@ var operations = map[string][]operation{
 			"application/octet-stream", atAgent | relayed},
 		{"open_terminal", "GET /task/terminal", "Run a program with a terminal in a task, over a WebSocket: see docs/reference/web-api.md",
 			ofTask + "command columns rows", "", "", atAgent | relayed | webSocket},
+		{"open_stream", "GET /task/stream", "Exchange a task's stdin, stdout and stderr, over a WebSocket: see docs/reference/web-api.md",
+			ofTask, "", "", atAgent | relayed | webSocket},
 		{"export_volume", "GET /volumes/archive", "Download a volume as a .tar.gz", ofVolume + "live", "", "application/gzip", atAgent},
 		{"import_volume", "PUT /volumes/archive", "Create a volume from a .tar.gz", ofVolume, "application/gzip", "", atAgent},
 	},

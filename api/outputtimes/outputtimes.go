@@ -19,6 +19,9 @@ func FileName(stream string) string { return "." + stream + ".times" }
 // exchanges the two names, and then renames the full file to NAME.1. So a file of this name that has content is older than NAME.
 func TempName(name string) string { return "." + name + ".next" }
 
+// CutName returns the name of an empty file that exists once rotation has deleted the beginning of a stream.
+func CutName(stream string) string { return "." + stream + ".cut" }
+
 // Mark gives the time of the output from an offset in a file up to the next mark for that file.
 type Mark struct {
 	Inode     uint64 // of the output file; its name changes in a rotation

@@ -12,6 +12,7 @@
 //	GET    /relay/AGENT/task/file     → the file, as an attachment
 //	GET    /relay/AGENT/task/archive  → a file or a directory, as a tar archive
 //	GET    /relay/AGENT/task/terminal → a WebSocket with bytes, Window and TerminalEvent
+//	GET    /relay/AGENT/task/stream   → a WebSocket with the stdin, stdout and stderr of a task that has a stream
 //
 // The paths below /task are the agent's own. They name a task with the parameters framework and task.
 package web
@@ -31,6 +32,7 @@ const (
 	FilePath     = "/task/file"
 	ArchivePath  = "/task/archive"
 	TerminalPath = "/task/terminal"
+	StreamPath   = "/task/stream"
 )
 
 const (
@@ -41,6 +43,8 @@ const (
 	KeyParameter = "mezzo_key"
 	// NoKey is the key of a page that has no session.
 	NoKey = "none"
+	// StreamKeyHeader has the secret key of a task's stream, in a request for StreamPath.
+	StreamKeyHeader = "Mezzo-Stream-Key"
 	// RelayedHeader marks the responses of RelayPath that came from the agent, and not from the master.
 	RelayedHeader = "Mezzo-Relayed"
 )
@@ -98,6 +102,7 @@ type LogEvent struct {
 	Data    []byte `json:"data,omitempty"`    // with the parameter bytes, the exact output instead of Text
 	Ordered bool   `json:"ordered,omitempty"` // the output of both streams comes in the order of its arrival; agents of 0.1.0 don't set it
 	Skipped bool   `json:"skipped,omitempty"` // some output before Text is missing: not asked for, or rotated away
+	Gap     bool   `json:"gap,omitempty"`     // the log was rotated before it was read, so output before Text may be missing
 	Cursor  string `json:"cursor,omitempty"`  // resumes the log after this event
 	// Times, with the parameter times, has an entry for each line of Text whose time differs from that of the line before it.
 	// The time of the lines before the first entry is unknown.
@@ -108,6 +113,9 @@ type LogEvent struct {
 	Removed bool `json:"removed,omitempty"` // with End: the sandbox is gone, so this was only the last output
 	Failure
 }
+
+// GapNote is the line with which a client shows LogEvent.Gap.
+const GapNote = "[mezzo: output may be missing here, because the log was rotated before it was read]\n"
 
 // LogTime is the time at which the agent got a line of output.
 type LogTime struct {

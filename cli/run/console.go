@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
+	"mezzo/api/errs"
 	"mezzo/api/mesos/v1"
 	"mezzo/api/views"
 	"mezzo/cli/internal/cmdutil"
@@ -29,7 +32,9 @@ type console struct {
 	interactive, terminal bool // stdin goes to the task; the task has a terminal
 	labelled              bool // each line of output begins with the name of its task
 
-	failures chan error  // gets the first error in writing output or forwarding input; the run must then kill its tasks
+	streamKey string // the secret of the tasks' streams; set before they are submitted
+
+	failures chan error  // gets the first error in copying output or input; the run must then kill its tasks
 	outputMu sync.Mutex  // held while a labelled line is written
 	attached atomic.Bool // the keyboard is connected to the task's terminal, so print no progress
 }
@@ -42,49 +47,67 @@ func (c *console) fail(err error) {
 	}
 }
 
-// copyOutput starts a goroutine that copies m's output, from its terminal if possible and otherwise from
-// its sandbox. The goroutine closes m.outputCopied when it is done.
+// copyOutput starts a goroutine that connects m to the streams of this command. If any byte is lost, the run fails. The goroutine
+// closes m.outputCopied when it is done.
 func (c *console) copyOutput(ctx context.Context, m *runTask) {
 	go func() {
 		defer close(m.outputCopied)
-		err := errNotAttached
-		if c.terminal {
-			err = c.attachTerminal(ctx, m)
-		}
-		if errors.Is(err, errNotAttached) {
-			err = c.copyFiles(ctx, m)
-		}
-		var writeErr *sandbox.WriteError
-		switch {
-		case errors.As(err, &writeErr):
+		err := c.copyStream(ctx, m)
+		if writeErr, ok := errors.AsType[*sandbox.WriteError](err); ok {
 			c.fail(writeErr)
-		case err != nil && ctx.Err() == nil:
-			c.warn("can't read the output of task %s: %v", m.id, err)
+		} else if err != nil && ctx.Err() == nil {
+			what := "output"
+			if c.interactive {
+				what = "input or output"
+			}
+			c.fail(fmt.Errorf("the %s of task %s is incomplete: %s; `mezzo logs %[2]s` shows what its log has kept", what, m.id, errs.Text(err)))
 		}
 	}()
 }
 
-// copyFiles copies stdout and stderr from m's sandbox until m has ended. In a task group, it
-// prefixes each line with the task's name.
-func (c *console) copyFiles(ctx context.Context, m *runTask) error {
+// copyStream copies the input and output of m until m has ended. In a task group or a gang, it prefixes each line with the task's name.
+func (c *console) copyStream(ctx context.Context, m *runTask) error {
 	ctx, cancel := m.drainContext(ctx)
 	defer cancel()
 	a, err := c.agentOf(ctx, m)
 	if err != nil {
 		return err
 	}
-	log := &sandbox.Log{
-		HTTP: c.op.AgentHTTP(a), Agent: a.Address, Framework: m.framework, Task: m.id,
+	s := &sandbox.Stream{
+		HTTP: c.op.AgentHTTP(a), Agent: a.Address, Framework: m.framework, Task: m.id, Key: c.streamKey,
 		Stdout: m.output(c.d.Stdout), Stderr: m.output(c.d.Stderr), Answered: func() { m.steps.Add(1) },
 	}
-	resolve.FollowAgent(log, c.op, m.agent, c.warn)
+	s.AfterAttempt = resolve.AfterAttempt(&s.Agent, c.op, m.agent, c.warn)
+	if c.interactive && c.d.Stdin != nil {
+		s.Stdin = input{c.d.Stdin}
+	}
+	if c.interactive && c.terminal { // Without --stdin, the local terminal stays as it is, so that Ctrl-C interrupts this command.
+		restore := func() {}
+		defer func() { restore() }()
+		s.Connected = func() { restore = c.takeKeyboard(s) }
+	}
 	if !c.labelled {
-		return log.Follow(ctx, m.ended)
+		return s.Copy(ctx)
 	}
 	stdout := output.LabelledLines(m.name, &c.outputMu, c.d.Stdout)
 	stderr := output.LabelledLines(m.name, &c.outputMu, c.d.Stderr)
-	log.Stdout, log.Stderr = m.output(stdout), m.output(stderr)
-	return errors.Join(log.Follow(ctx, m.ended), stdout.Flush(), stderr.Flush())
+	s.Stdout, s.Stderr = m.output(stdout), m.output(stderr)
+	err = s.Copy(ctx)
+	if ctx.Err() != nil && m.writes.Load() > 0 { // the writers are still in use
+		return err
+	}
+	return errors.Join(err, stdout.Flush(), stderr.Flush())
+}
+
+// input is the stdin of this command. It is empty if it is not open for reading, which is how nohup leaves it.
+type input struct{ io.Reader }
+
+func (in input) Read(b []byte) (int, error) {
+	n, err := in.Reader.Read(b)
+	if errors.Is(err, syscall.EBADF) {
+		err = io.EOF
+	}
+	return n, err
 }
 
 // agentOf returns the agent on which m runs, or ran. It waits for the end of a failover.

@@ -20,6 +20,8 @@ import (
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/client"
 	"mezzo/internal/pause"
+	"mezzo/internal/taskstream"
+	"mezzo/internal/taskstream/streamtest"
 )
 
 // These delays stand for a way to the agent that does not work.
@@ -31,7 +33,7 @@ const (
 // twoWays is a transport to a leader and its agent a1, whose task t has printed "last words".
 type twoWays struct {
 	direct, relay time.Duration // how long a request to the agent takes on each way
-	relayed       atomic.Bool   // the relay has served the log
+	relayed       atomic.Bool   // the relay has served the stream
 }
 
 func (n *twoWays) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -59,9 +61,12 @@ func (n *twoWays) RoundTrip(r *http.Request) (*http.Response, error) {
 		w.WriteHeader(http.StatusMethodNotAllowed)
 	case path == "/views/agents":
 		fmt.Fprint(w, `{"items":[{"id":"a1","host":"a1","address":"10.0.0.1:5051","state":"active"}]}`)
-	case path == web.LogPath:
+	case path == web.StreamPath:
 		n.relayed.Store(relayed)
-		fmt.Fprintln(w, `{"stream":"stdout","data":"bGFzdCB3b3Jkcw==","ordered":true,"cursor":"1"}`+"\n"+`{"end":true}`)
+		shim := taskstream.NewPipe(taskstream.Window)
+		_, _ = shim.Write(taskstream.Record(taskstream.Stdout, []byte("last words"))) // it is open
+		shim.CloseWrite()
+		return streamtest.Respond(w, r, shim)
 	case path != "/health":
 		w.WriteHeader(http.StatusNotFound)
 	}
@@ -121,7 +126,7 @@ func TestOutputOfEndedTask(t *testing.T) {
 			}}
 			m := newRunTask("t", "t", "", "a1")
 			close(m.ended)
-			err := f.copyFiles(t.Context(), m)
+			err := f.copyStream(t.Context(), m)
 			if !strings.Contains(fmt.Sprint(err), cmp.Or(c.err, "<nil>")) {
 				t.Errorf("got %v, want %q", err, c.err)
 			}

@@ -45,7 +45,7 @@ func (r *jobRun) followRanks(ctx context.Context, whole *runTask) {
 			}
 			if t := ranks[job.ID]; t != nil && !job.Ended.IsZero() && !ended[job.ID] {
 				ended[job.ID] = true
-				close(t.ended)
+				t.end(statusOf(job))
 			}
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/client"
+	"mezzo/client/sandbox"
 	"mezzo/client/scheduler"
 	"mezzo/internal/pause"
 )
@@ -61,6 +62,12 @@ type member struct {
 func (g *groupRun) run(ctx context.Context) (code int, err error) {
 	if err := cmdutil.Interruptibly(ctx, g.d, g.initClient); err != nil {
 		return 0, err
+	}
+	var digest string
+	g.streamKey, digest = sandbox.NewStreamKey()
+	for _, t := range g.group.tasks {
+		stream := &v1.Label{Key: new(labels.Stream), Value: &digest}
+		t.Labels = &v1.Labels{Labels: append([]*v1.Label{stream}, t.GetLabels().GetLabels()...)}
 	}
 	ctx, g.stop = context.WithCancelCause(ctx)
 	var helpers sync.WaitGroup
@@ -217,7 +224,7 @@ func (g *groupRun) onUpdate(ctx context.Context, s *v1.TaskStatus) error {
 	g.mu.Lock()
 	m.final = s
 	g.mu.Unlock()
-	close(m.ended)
+	m.end(s)
 	if len(active) == 1 {
 		g.finish(ctx, s)
 	}

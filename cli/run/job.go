@@ -23,6 +23,7 @@ import (
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
 	"mezzo/client"
+	"mezzo/client/sandbox"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
@@ -30,6 +31,9 @@ import (
 
 // defaultWait is how long a detached run watches a job that waits.
 const defaultWait = 3 * time.Second
+
+// leaveTimeout is how long a run that ends early waits for its stream to close.
+const leaveTimeout = time.Second
 
 // jobRun is a `mezzo run` of one task. It submits a one-off job, which the cluster places and keeps, and follows it.
 type jobRun struct {
@@ -43,7 +47,7 @@ type jobRun struct {
 	job        *services.OneOff // its latest state
 	task       *runTask         // nil until its output is copied
 	interrupts int
-	ioErr      error // why writing the output or forwarding the input failed, if it did
+	ioErr      error // why copying the output or the input failed, if it did
 }
 
 // errDetached ends a run that leaves its task alone.
@@ -51,6 +55,10 @@ var errDetached = errors.New("detached from the task")
 
 // run submits the job, follows it until it has ended or the run is detached, and returns the exit code.
 func (r *jobRun) run(ctx context.Context) (int, error) {
+	if r.sub.Attached {
+		r.sub.Job.Task.Stream = &spec.Stream{Input: r.interactive}
+		r.streamKey, r.sub.Job.Task.Stream.KeyDigest = sandbox.NewStreamKey()
+	}
 	if err := cmdutil.Interruptibly(ctx, r.d, r.submit); err != nil {
 		if errors.As(err, new(*cmdutil.ExitError)) { // The job may have arrived.
 			_ = r.killQuickly(ctx, nil)
@@ -67,6 +75,13 @@ func (r *jobRun) run(ctx context.Context) (int, error) {
 	}()
 	go func() { stop(cmdutil.WatchOutages(ctx, r.whyUnwatched, r.spec.masterTimeout, r.warn)) }()
 	err := r.follow(ctx, stop, states)
+	stop(nil)
+	if r.task != nil {
+		select { // The copy restores the terminal, and tells the agent that nobody reads the rest.
+		case <-r.task.outputCopied:
+		case <-time.After(leaveTimeout):
+		}
+	}
 	switch {
 	case r.interrupts > 0:
 		return cmdutil.CodeInterrupted, nil
@@ -189,7 +204,7 @@ func (r *jobRun) follow(ctx context.Context, stop context.CancelCauseFunc, state
 			if ended := !job.Ended.IsZero(); ended && r.task == nil {
 				return nil
 			} else if ended {
-				close(r.task.ended)
+				r.task.end(statusOf(job))
 				copied = r.task.outputCopied
 			}
 		case <-waitIsOver:
@@ -319,13 +334,7 @@ func (r *jobRun) connect(ctx context.Context) {
 		go r.followRanks(ctx, r.task)
 		return
 	}
-	if job.ContainerID != "" {
-		r.task.container.Store(&v1.ContainerID{Value: &job.ContainerID})
-	}
 	r.copyOutput(ctx, r.task)
-	if r.interactive && !r.terminal && job.Ended.IsZero() {
-		go r.feedStdin(ctx, r.task) // with a terminal, copyOutput forwards the input too
-	}
 }
 
 // hasOutput reports whether the command of a job is known to have started.

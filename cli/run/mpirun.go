@@ -206,8 +206,10 @@ func (s *mpiSpec) run(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator,
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+	output := newRunTask(sub.ID, "", "", "") // stands for mpiexec, which passes on the output of the ranks
 	mpiexec, err := mpich.Start(ctx, mpich.Config{
-		Mpiexec: s.mpiexec, Ranks: ranks, Address: s.address, WorkDir: s.wdir, Program: s.program, Stdout: d.Stdout, Stderr: d.Stderr,
+		Mpiexec: s.mpiexec, Ranks: ranks, Address: s.address, WorkDir: s.wdir, Program: s.program,
+		Stdout: output.output(d.Stdout), Stderr: output.output(d.Stderr),
 	})
 	if err != nil {
 		return 0, err
@@ -244,7 +246,7 @@ func (s *mpiSpec) run(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator,
 	case sub.Terms.Expire > 0 && proxies.code != 0 && hasExpired(ctx, op, sub.ID):
 		r.warn("found no room for %d ranks in each task within %v; trying again with a task for each rank", each, packedWait)
 		return 0, errNoRoomToPack
-	case !program.endsSoon():
+	case !program.endsAfter(ctx, output):
 		return 0, errors.New("the ranks have ended, but mpiexec still waits for them; check that the agents reach this machine (--address)")
 	}
 	return program.code, program.err
@@ -270,6 +272,19 @@ func startOutcome(f func() (int, error)) *outcome {
 		o.code, o.err = f()
 	}()
 	return o
+}
+
+// endsAfter is like endsSoon, but does not count the time for which the function waits for the reader of its output.
+func (o *outcome) endsAfter(ctx context.Context, output *runTask) bool {
+	close(output.ended)
+	ctx, cancel := output.drainContext(context.WithoutCancel(ctx))
+	defer cancel()
+	select {
+	case <-o.done:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // endsSoon reports whether the function returns within drainTimeout.

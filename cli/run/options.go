@@ -103,7 +103,7 @@ func (s *taskSpec) applyImage(t *spec.Task) error {
 		add("user", s.user)
 	}
 	if s.image == "" {
-		t.HostFiles, t.Command = true, append(s.stdinWrapper(), s.command...)
+		t.HostFiles, t.Command = true, s.command
 		return errors.Join(problems...)
 	}
 	t.Image, t.Command = spec.Image{Name: s.image, AlwaysPull: s.pull == "always", PullSecret: s.pullSecret}, s.command
@@ -129,9 +129,6 @@ func (s *taskSpec) applyImage(t *spec.Task) error {
 	}
 	if s.inSandbox {
 		add("default-workdir", sandboxInContainer)
-	}
-	for _, word := range s.stdinWrapper() {
-		add("wrapper", word)
 	}
 	return errors.Join(problems...)
 }

@@ -13,15 +13,15 @@ import (
 	"github.com/spf13/pflag"
 
 	"mezzo/api/services"
-	"mezzo/api/services/spec"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/resolve"
 )
 
 const runLong = `Run a command in a container, somewhere in the cluster, and wait until it ends.
 
-The task's stdout and stderr appear on yours. The exit code is the task's, or:
-  125  the task could not run
+The task's stdout and stderr appear on yours. If you read slowly, the task waits.
+The exit code is the task's, or:
+  125  the task could not run, or some of its output was lost
   126  the command exists but can't be executed
   127  the command does not exist
   130  you interrupted the task
@@ -159,8 +159,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 	f.DurationVar(&s.grace, "kill-grace", 0, "time between SIGTERM and SIGKILL when the task is killed (default 3s)")
 	f.DurationVar(&s.timeout, "timeout", 0, "kill the task after it has run for this long (default: never)")
 	s.health.addFlags(f)
-	f.BoolVarP(&s.interactive, "stdin", "i", false,
-		"connect your stdin to the command; without --tty, the image must contain sh, mkfifo and cat")
+	f.BoolVarP(&s.interactive, "stdin", "i", false, "connect your stdin to the command")
 	f.BoolVarP(&s.tty, "tty", "t", false, "give the task a terminal and connect yours to it")
 	f.BoolVarP(&s.detach, "detach", "d", false, "print the task's ID and leave the task running")
 	f.DurationVar(&s.wait, "wait", defaultWait, "with --detach: `time` after which to return although the task still waits for room")
@@ -307,16 +306,7 @@ func run(ctx context.Context, d cmdutil.Deps, o *cmdutil.Options, s *runSpec) (i
 	if sub.Terms.Gang > 0 {
 		c.labelled, c.interactive = true, false
 	}
-	r := &jobRun{console: c, spec: s, sub: sub}
-	code, err := r.run(ctx)
-	if err == nil && s.service != nil && s.service.guessedInput && r.interrupts == 0 && lacksShell(r.job) {
-		c.warn("the image has no sh, so the task runs without your input")
-		c.interactive = false
-		sub.ID = resolve.NewTaskID(job.Name)
-		sub.Job.Task.Options = slices.DeleteFunc(job.Task.Options, func(o spec.Option) bool { return o.Key == "wrapper" })
-		return (&jobRun{console: c, spec: s, sub: sub}).run(ctx)
-	}
-	return code, err
+	return (&jobRun{console: c, spec: s, sub: sub}).run(ctx)
 }
 
 // taskName returns the name of a task for which the user set none: busybox for

@@ -54,7 +54,6 @@ type serviceRun struct {
 	project, name string
 	load          *compose.Options // nil if the service comes from the cluster
 	flags         *pflag.FlagSet   // those of the command
-	guessedInput  bool             // the user has not asked for --stdin
 }
 
 // findServiceToRun returns the service that the first argument names, or nil if that is an image.
@@ -129,7 +128,6 @@ func (s *runSpec) chooseService(ctx context.Context, d cmdutil.Deps, o *cmdutil.
 	}
 	if !flags.Changed("stdin") {
 		s.interactive = !s.detach && (s.tty || mayHaveData(d.Stdin))
-		s.service.guessedInput = s.interactive && !s.tty
 	}
 	return nil
 }
@@ -361,12 +359,4 @@ func (r *serviceRun) mergeNetworks(job *spec.OneOff, t *spec.Task) {
 		}
 	}
 	t.Networks = nil
-}
-
-// lacksShell reports whether a job has started nothing, because its image has no shell that could pass on the input.
-func lacksShell(job *services.OneOff) bool {
-	if job == nil || job.ExitCode == nil {
-		return false
-	}
-	return job.Reason == "container_launch_failed" && *job.ExitCode == cmdutil.CodeNotFound
 }

@@ -18,19 +18,29 @@ import (
 // drainTimeout is how long to wait for a silent agent after a task has ended.
 const drainTimeout = 10 * time.Second
 
+// restartTimeout replaces drainTimeout if the agent has reported the task's exit. The agent is then probably only restarting, and the
+// task's shim still has the output.
+const restartTimeout = time.Minute
+
 // runTask is a task of `mezzo run` that has an agent. It is safe for concurrent use.
 type runTask struct {
 	id, name         string
-	framework, agent string                         // IDs
-	container        atomic.Pointer[v1.ContainerID] // nil unless a status update has named it
-	ended            chan struct{}                  // closed when it has ended
-	outputCopied     chan struct{}                  // closed when all its output has been copied; never, if copying did not start
-	steps            atomic.Uint64                  // counts the progress in copying its output: answers of its agent, and writes
-	writes           atomic.Int32                   // the writes of its output that have not returned yet
+	framework, agent string        // IDs
+	ended            chan struct{} // closed when it has ended
+	exited           bool          // its command is known to have exited; set before ended is closed
+	outputCopied     chan struct{} // closed when all its output has been copied; never, if copying did not start
+	steps            atomic.Uint64 // counts the progress in copying its output: answers of its agent, and writes
+	writes           atomic.Int32  // the writes of its output that have not returned yet
 }
 
 func newRunTask(id, name, framework, agent string) *runTask {
 	return &runTask{id: id, name: name, framework: framework, agent: agent, ended: make(chan struct{}), outputCopied: make(chan struct{})}
+}
+
+// end records that m has ended with this status.
+func (m *runTask) end(s *v1.TaskStatus) {
+	m.exited = commandRan(s)
+	close(m.ended)
 }
 
 // drainContext returns a context that leaves time to copy the remaining output after m has ended. It is cancelled once the
@@ -38,20 +48,24 @@ func newRunTask(id, name, framework, agent string) *runTask {
 func (m *runTask) drainContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
+		timeout := drainTimeout
 		select {
 		case <-m.ended:
+			if m.exited {
+				timeout = restartTimeout
+			}
 		case <-ctx.Done():
 		}
 		// Checks are counted instead of time, which also passes while this process is suspended.
 		const interval = time.Second
 		seen := m.steps.Load()
-		for idle := time.Duration(0); idle < drainTimeout && pause.For(ctx, interval) == nil; {
+		for idle := time.Duration(0); idle < timeout && pause.For(ctx, interval) == nil; {
 			idle += interval
 			if writing, steps := m.writes.Load() > 0, m.steps.Load(); writing || steps != seen {
 				idle, seen = 0, steps
 			}
 		}
-		cancel(fmt.Errorf("%w for %v after the task had ended", liveness.ErrSilent, drainTimeout))
+		cancel(fmt.Errorf("%w for %v after the task had ended", liveness.ErrSilent, timeout))
 	}()
 	return ctx, func() { cancel(nil) }
 }

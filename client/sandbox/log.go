@@ -1,4 +1,5 @@
-// Package sandbox reads the log of a task from its agent: stdout and stderr, in the order of their arrival.
+// Package sandbox reads the log of a task from its agent: stdout and stderr, in the order of their arrival. A log is rotated,
+// so a slow reader can miss output. The client that submits a task can ask for a Stream instead, which loses nothing.
 package sandbox
 
 import (
@@ -49,7 +50,7 @@ type Log struct {
 	Agent           string       // "host:port"
 	Framework, Task string       // IDs
 
-	Stdout, Stderr io.Writer // get the output, one write at a time
+	Stdout, Stderr io.Writer // get the output, one write at a time; Stderr also gets web.GapNote where output may be missing
 	Tail           *int64    // unless nil, only so many lines of the earlier output are copied
 	Since          time.Time // earlier lines are left out; may be zero
 	// Prefix, unless nil, is called for each line, and returns the text to put before it. It gets the time of arrival, or zero if unknown.
@@ -65,9 +66,10 @@ type Log struct {
 
 	found     bool    // the agent has accepted a request
 	hasOutput bool    // the agent has sent output
+	hasGap    bool    // see HasGap
 	caughtUp  bool    // the earlier output is copied
 	cursor    string  // of the last event that was copied, or that waits in sorter
-	midLine   [2]bool // with Prefix, for stdout and stderr: the output so far does not end with a newline
+	midLine   [2]bool // for stdout and stderr: the output so far does not end with a newline
 	sorter    sorter
 }
 
@@ -146,6 +148,9 @@ func (l *Log) Follow(ctx context.Context, ended <-chan struct{}) error {
 
 // HasOutput reports whether the agent has sent any output.
 func (l *Log) HasOutput() bool { return l.hasOutput }
+
+// HasGap reports whether the log was rotated before it was read, so that the copy may lack output.
+func (l *Log) HasGap() bool { return l.hasGap }
 
 func isWriteError(err error) bool { return errors.As(err, new(*WriteError)) }
 
@@ -237,7 +242,22 @@ func (l *Log) handle(ctx context.Context, e *web.LogEvent) error {
 		}
 	}
 	l.caughtUp = l.caughtUp || e.Live || e.End
+	if e.Gap {
+		if err := l.noteGap(); err != nil {
+			return err
+		}
+	}
 	return l.write(runsOf(e))
+}
+
+// noteGap writes web.GapNote on a line of its own.
+func (l *Log) noteGap() error {
+	l.hasGap = true
+	note := web.GapNote
+	if l.midLine[1] || l.midLine[0] && l.Prefix == nil { // both streams often go to one place
+		note = "\n" + note
+	}
+	return l.write([]run{{stream: 1, data: []byte(note)}})
 }
 
 // run is some lines of one stream that have the same time. The first and the last may be parts of lines.
@@ -288,6 +308,7 @@ func (l *Log) write(runs []run) error {
 	for i, x := range runs {
 		if l.Prefix == nil {
 			out = append(out, x.data...)
+			l.midLine[x.stream] = !bytes.HasSuffix(x.data, []byte("\n"))
 		} else {
 			for line := range bytes.Lines(x.data) {
 				if !l.midLine[x.stream] {

@@ -177,3 +177,15 @@ func TestAgentOfRelease010(t *testing.T) {
 		}
 	}
 }
+
+// TestGap checks that a gap in the log is reported on a line of its own, in its place.
+func TestGap(t *testing.T) {
+	after := ordered("stdout", "c\n", "2")
+	after.Gap = true
+	l, out := newLog(func(url.Values) []web.LogEvent {
+		return []web.LogEvent{ordered("stdout", "a\nb", "1"), after, {End: true}}
+	}, nil)
+	if err := l.Drain(t.Context()); err != nil || !l.HasGap() || out.String() != "a\nb!\n"+web.GapNote+"c\n" {
+		t.Errorf("got %q, %v; HasGap: %t", out, err, l.HasGap())
+	}
+}

@@ -39,6 +39,7 @@ var relayedPaths = map[string][]access.Action{
 	web.LogPath: readsSandboxes, web.FilesPath: readsSandboxes, web.FilePath: readsSandboxes, web.ArchivePath: readsSandboxes,
 	"/state": readsAgent, "/files/browse": readsAgent, "/files/read": readsAgent, "/files/download": readsAgent,
 	"/api/v1": controlsAgent, web.TerminalPath: controlsAgent,
+	web.StreamPath: readsSandboxes, // its key shows that the caller has chosen the task's command
 }
 
 // isDebug reports whether a path of an agent is below /debug. The master relays these too.

@@ -71,10 +71,13 @@ func (r *Reader) awaitHangUp() {
 	}
 }
 
+// Writer takes the output that a Reader copies. *Output implements it. It must not keep p.
+type Writer interface{ Write(s Stream, p []byte) }
+
 // CopyTo copies output until both streams have ended or r is closed, and then returns true. After each write to out it calls goOn with
 // the number of bytes, unless the stream's writers are gone already. If goOn returns false, so does CopyTo. Only a new Reader for the
 // same sources can continue then.
-func (r *Reader) CopyTo(out *Output, goOn func(n int) bool) (ended bool) {
+func (r *Reader) CopyTo(out Writer, goOn func(n int) bool) (ended bool) {
 	conn, err := r.epoll.SyscallConn()
 	if err != nil || r.open == 0 {
 		return true
@@ -88,7 +91,7 @@ func (r *Reader) CopyTo(out *Output, goOn func(n int) bool) (ended bool) {
 // copying is the state of one call of CopyTo.
 type copying struct {
 	*Reader
-	out       *Output
+	out       Writer
 	goOn      func(n int) bool
 	readable  []int   // the sources that may have output, the earliest first
 	hungUp    [2]bool // the source's writers are gone

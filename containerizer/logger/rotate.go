@@ -122,9 +122,10 @@ func (r *rotatingFile) rotate() {
 		return
 	}
 	temp := r.temp()
-	if r.keep > 0 {
-		// ext4 writes a file to the disk at once if a rename lets it replace another. A flood of output would then keep the disk busy.
-		syscall.Unlinkat(r.dir, r.numbered(r.keep)) // the file may not exist
+	// ext4 writes a file to the disk at once if a rename lets it replace another. A flood of output would then keep the disk busy.
+	deletes := r.keep == 0 || syscall.Unlinkat(r.dir, r.numbered(r.keep)) == nil // the file may not exist
+	if deletes && r.times != nil {                                               // a file of marks has no times
+		syscall.Mknodat(r.dir, outputtimes.CutName(r.name), syscall.S_IFREG|0o644, 0) // it may exist; this call follows no symlink
 	}
 	for i := r.keep - 1; i >= 1; i-- {
 		syscall.Renameat(r.dir, r.numbered(i), r.dir, r.numbered(i+1)) // the file may not exist

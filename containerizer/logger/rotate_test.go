@@ -71,7 +71,9 @@ func TestRotation(t *testing.T) {
 		t.Errorf("the %d bytes kept are too few, or not a suffix of the output", len(kept))
 	}
 	entries, err := os.ReadDir(dir)
-	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return strings.Contains(e.Name(), ".times") })
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool {
+		return strings.Contains(e.Name(), ".times") || strings.HasSuffix(e.Name(), ".cut")
+	})
 	if err != nil || len(entries) != 4 {
 		t.Errorf("sandbox contains %v, %v; want stderr and three stdout files", entries, err)
 	}

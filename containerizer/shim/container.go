@@ -33,7 +33,8 @@ type container struct {
 	// These are set before first.spawned is closed, and then never change. If first.child is nil, the creation has failed.
 	runtime  *ociRuntime
 	output   *output
-	uid, gid int // the owner of the pipes of extra processes: the container's root
+	stream   *stream // nil unless a client gets the output
+	uid, gid int     // the owner of the pipes of extra processes: the container's root
 
 	deleted bool // guarded by first.busy
 
@@ -71,11 +72,18 @@ func (c *container) create(h *host, r *taskapi.CreateTaskRequest) (err error) {
 			err = fmt.Errorf("mount the root file system: %w", err)
 		}
 	}
+	if config := c.output.log.Stream; err == nil && config != nil {
+		c.stream, err = newStream(*config)
+	}
 	var first *child
 	if err == nil {
 		first, err = c.spawnFirst()
 	}
+	if err == nil && c.stream != nil {
+		err = c.stream.tap(c.output)
+	}
 	if err != nil {
+		c.stream.close()
 		c.output.close()
 		c.first.close()
 		_ = c.undo() // the bootstrap tries again
@@ -83,6 +91,9 @@ func (c *container) create(h *host, r *taskapi.CreateTaskRequest) (err error) {
 	}
 	c.first.locked(func() { c.first.child = first })
 	go c.output.copy()
+	if c.stream != nil {
+		c.startStream(h, first)
+	}
 	if !leadsNamespace(first.pid) {
 		go c.killRest(first)
 	}
@@ -103,6 +114,12 @@ func (c *container) spawnFirst() (*child, error) {
 			return nil, err
 		}
 		create.files = []*os.File{nil, ends[0], ends[1]}
+		if c.stream != nil && c.stream.Input {
+			if create.files[0], c.stream.stdin, err = c.inputPipe(); err != nil {
+				return nil, err
+			}
+			defer create.files[0].Close()
+		}
 		return c.runtime.spawn(create)
 	}
 	in, err := c.first.openInput()
@@ -159,7 +176,7 @@ func (c *container) start(ctx context.Context, p *process) (err error) {
 	return err
 }
 
-// spawnExtra has the runtime start an extra process. Without a terminal, the process gets the agent's named pipes themselves.
+// spawnExtra has the runtime start an extra process. Without a terminal, the process writes to the agent's named pipes themselves.
 func (c *container) spawnExtra(p *process) error {
 	in, inErr := p.openInput()
 	out, outErr := p.openOutput(p.stdout)
@@ -187,10 +204,14 @@ func (c *container) spawnExtra(p *process) error {
 		},
 	}
 	if !p.hasTerminal {
-		defer in.Close()
 		defer out.Close()
-		copy(exec.files, []*os.File{in, out, errOut})
-		if err := c.lend(exec.files[:3]); err != nil {
+		stdin, err := c.pipeInput(p, in)
+		if err != nil {
+			return err
+		}
+		defer stdin.Close()
+		copy(exec.files, []*os.File{stdin, out, errOut})
+		if err := c.lend(exec.files[1:3]); err != nil {
 			return err
 		}
 		extra, err := c.runtime.spawn(exec)
@@ -213,14 +234,15 @@ func (c *container) spawnExtra(p *process) error {
 	return nil
 }
 
-// lend prepares named pipes for a process in the container: they block, and its root can open them again as /dev/stdout.
+// lend prepares pipes for a process in the container: they block, and all its users can open them again, as /dev/stdout for example.
+// Nobody else can reach them, because only the host's root can enter the directory of a named pipe.
 func (c *container) lend(pipes []*os.File) error {
 	for _, pipe := range pipes {
 		if pipe == nil {
 			continue
 		}
 		if err := control(pipe, func(fd int) error {
-			return errors.Join(unix.SetNonblock(fd, false), unix.Fchown(fd, c.uid, c.gid))
+			return errors.Join(unix.SetNonblock(fd, false), unix.Fchown(fd, c.uid, c.gid), unix.Fchmod(fd, 0o666))
 		}); err != nil {
 			return fmt.Errorf("prepare %s: %w", pipe.Name(), err)
 		}

@@ -5,7 +5,7 @@
 //	  │                 └─▶ bootstrap ─────▲ └───▶ up to 32 containers of one tenant
 //	  └─▶ Groups: which shim gets a container, and which shims answer pings
 //
-// The agent's side is Groups, FindStuck and Log. All else runs in the shim, which takes over in this package's init function.
+// The agent's side is Groups, FindStuck, Log and Streams. All else runs in the shim, which takes over in this package's init function.
 //
 // A shim implements those calls of containerd's task service, version 2, that the agent and containerd's own recovery need. It
 // publishes no events. It talks to the runtime only through its command line.

@@ -20,7 +20,8 @@ import (
 type Log struct {
 	Sandbox  string // has the files stdout and stderr
 	Rotation logger.Rotation
-	Cgroup   string // the directory of the cgroup in which a logger counts as the container's work; empty: none
+	Cgroup   string  // the directory of the cgroup in which a logger counts as the container's work; empty: none
+	Stream   *Stream `json:",omitempty"` // nil unless a client gets the output too
 }
 
 const logScheme = "mezzo-log:"

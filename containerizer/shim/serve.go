@@ -10,6 +10,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -75,10 +76,10 @@ func serve(group string) error {
 		case <-settled.C:
 			if s.anyRuns() {
 				debug.FreeOSMemory() // the shim now sleeps until a container writes or exits
-			} else if removeGroup(group) {
+			} else if s.host.streams.Load() == 0 && removeGroup(group) {
 				return nil
 			} else {
-				settled.Reset(linger) // the agent still has a container here, and tells nobody when it lets go
+				settled.Reset(linger) // the agent still has a container here, or a client has output to read
 			}
 		}
 	}
@@ -111,10 +112,11 @@ func runtimeEnvironment(env []string) []string {
 	})
 }
 
-// host is what all containers of a shim use. It never changes.
+// host is what all containers of a shim use. Only streams changes.
 type host struct {
 	children *reaper
-	null     *os.File // /dev/null, from openNull
-	env      []string // of the runtime
-	group    string   // the directory of the shim's group
+	null     *os.File     // /dev/null, from openNull
+	env      []string     // of the runtime
+	group    string       // the directory of the shim's group
+	streams  atomic.Int32 // counts the streams that have not ended; they keep the shim alive
 }

@@ -70,8 +70,8 @@ const (
 	maxMessageBytes = 4 << 10 // of plain text
 )
 
-// refused reads the body of resp, and returns its error.
-func refused(resp *http.Response) *Error {
+// Refused reads the body of resp, and returns its error.
+func Refused(resp *http.Response) *Error {
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusalBytes)) // even a part explains the status
 	e := &Error{Status: resp.StatusCode, Header: resp.Header}
 	var parsed struct {

@@ -101,7 +101,7 @@ func Send(ctx context.Context, hc *http.Client, server string, r Request) (*http
 	}
 	if resp.StatusCode/100 != 2 {
 		defer resp.Body.Close()
-		return nil, refused(resp)
+		return nil, Refused(resp)
 	}
 	return resp, nil
 }

@@ -41,6 +41,7 @@ type stream struct {
 	name   string
 	output rotated
 	offset int64 // of the next byte in output.files[0]
+	cut    bool  // see Piece.Cut; set until a piece has reported it
 
 	stamp    stamp            // of the span with that byte
 	lastMark outputtimes.Mark // the mark that was applied last
@@ -67,6 +68,17 @@ func (s *stream) open(id string) (found bool, err error) {
 		_ = s.marks.addNewer() // without marks, the times are unknown
 	}
 	return found, err
+}
+
+// lacksBeginning reports whether rotation has deleted the first output of s.
+func (s *stream) lacksBeginning() bool {
+	p := s.output.place
+	p.Rel = outputtimes.CutName(s.name)
+	f, err := files.Open(p)
+	if err == nil {
+		f.Close()
+	}
+	return err == nil
 }
 
 // resume opens s at a result of position. lost reports that its file is gone.
@@ -217,6 +229,7 @@ func (s *stream) read(lastRank int64, wholeRunes bool) (Piece, error) {
 	p := Piece{Stream: s.name, Data: data[:length]}
 	if f := &s.output.files[0]; length > 0 {
 		p.Overtaken, f.overtaken = f.overtaken, false
+		p.Cut, s.cut = s.cut, false
 	}
 	s.offset += int64(length)
 	if s.budget > 0 {

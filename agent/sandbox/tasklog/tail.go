@@ -235,6 +235,7 @@ func seekTail(streams []*stream, o Options) (skipped bool) {
 			c.offset = c.nextLine(c.first.file, c.offset)
 		}
 		skipped = skipped || c.more
+		c.stream.cut = !c.more && c.stream.lacksBeginning()
 		c.seek(c.first, c.offset)
 	}
 	return skipped

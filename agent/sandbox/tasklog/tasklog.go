@@ -60,8 +60,11 @@ type Piece struct {
 	Data    []byte
 	Times   []web.LogTime // of the lines in Data
 	Skipped bool          // output before Data is missing
-	// Overtaken means that rotation has deleted the file before that of Data while the Log had it open. It may have deleted later ones too.
+	// Overtaken means that rotation has deleted the file before that of Data while the Log had it open, or the file of Options.Cursor.
+	// It may have deleted later ones too, so there may be a gap before Data.
 	Overtaken bool
+	// Cut means that Data is the oldest output of its stream that is left, and that rotation had deleted more before the Log was opened.
+	Cut bool
 }
 
 // Open returns the Log of the sandbox at top. The files need not exist yet.
@@ -83,6 +86,9 @@ func Open(top files.Place, o Options) (*Log, error) {
 			var lost bool
 			lost, err = s.resume(positions[i])
 			l.skipped = l.skipped || lost
+			if lost && len(s.output.files) > 0 {
+				s.output.files[0].overtaken = true
+			}
 		}
 		if err != nil {
 			l.Close()

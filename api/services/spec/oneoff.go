@@ -102,14 +102,18 @@ func (o *OneOff) join(t *Task, inUse func(string) bool) {
 // checkOneOff checks the fields that only a one-off job may have.
 func (c *checker) checkOneOff(t *Task) {
 	if !c.oneOff {
-		plain := !t.HostFiles && t.TimeLimit == 0 && t.Terminal == nil && t.Service == "" && len(t.CNI) == 0
-		c.require(plain, "task", "host_files, time_limit, terminal, service and cni are only for one-off jobs")
+		plain := !t.HostFiles && t.TimeLimit == 0 && t.Terminal == nil && t.Stream == nil && t.Service == "" && len(t.CNI) == 0
+		c.require(plain, "task", "host_files, time_limit, terminal, stream, service and cni are only for one-off jobs")
 		return
 	}
 	c.durations("time_limit", t.TimeLimit)
 	if t.Terminal != nil {
 		c.between("terminal", t.Terminal.Columns, 0, 65535)
 		c.between("terminal", t.Terminal.Rows, 0, 65535)
+	}
+	if t.Stream != nil {
+		isDigest := len(t.Stream.KeyDigest) == 64 && strings.Trim(t.Stream.KeyDigest, "0123456789abcdef") == ""
+		c.require(isDigest, "stream", "key_digest must be a SHA-256, as 64 hexadecimal digits in lower case")
 	}
 	c.require(len(t.Networks) > 0 || len(t.Ports) == 0 && t.Service == "", "networks",
 		"a published port or a service needs a network of the cluster, such as %s", request.Default)

@@ -51,6 +51,7 @@ type Service struct {
 func (s *Service) Hash() string {
 	t := s.Task
 	t.Image.Resolved = ""
+	t.Stream = nil // each run has another key
 	t.Mounts = slices.Clone(t.Mounts)
 	for i := range t.Mounts {
 		if t.Mounts[i].Kind == VolumeMount {

@@ -57,10 +57,20 @@ type Task struct {
 	TimeLimit Duration `json:"time_limit,omitempty"`
 	// Terminal gives the task a terminal of this size.
 	Terminal *Terminal `json:"terminal,omitempty"`
+	// Stream connects the task's stdin, stdout and stderr to the client that submits it. The job must be attached.
+	Stream *Stream `json:"stream,omitempty"`
 	// Service is a name under which tasks share an address and their published ports.
 	Service string `json:"service,omitempty"`
 	// CNI lists the site's networks that the task joins.
 	CNI []string `json:"cni,omitempty"`
+}
+
+// Stream makes a task wait while its client does not read its output, so that none is lost. The client connects to /task/stream.
+type Stream struct {
+	// KeyDigest is the SHA-256, in hexadecimal, of a random key that only the client knows.
+	KeyDigest string `json:"key_digest"`
+	// Input means that the client sends the task's stdin.
+	Input bool `json:"input,omitempty"`
 }
 
 // Terminal is the size of a terminal, in characters.

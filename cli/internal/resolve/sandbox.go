@@ -19,22 +19,27 @@ import (
 // FollowAgent makes s report it if new output can't be read for a while, and ask the master whether the
 // agent has a new address.
 func FollowAgent(s *sandbox.Log, op *cmdutil.Operator, id string, print func(format string, args ...any)) {
+	s.AfterAttempt = AfterAttempt(&s.Agent, op, id, print)
+}
+
+// AfterAttempt returns the function with which FollowAgent works, for a log or a stream. It updates *address.
+func AfterAttempt(address *string, op *cmdutil.Operator, id string, print func(format string, args ...any)) func(context.Context, error) {
 	notice := cmdutil.RemindAfter(cmdutil.ElectionTime, print)
 	retry := liveness.NewRetry(backoff.Cluster)
-	s.AfterAttempt = func(ctx context.Context, err error) {
+	return func(ctx context.Context, err error) {
 		if err == nil || cmdutil.IsNotFound(err) {
 			notice = cmdutil.RemindAfter(cmdutil.ElectionTime, print)
 			retry.Reset()
 			return
 		}
-		notice.Remind("waiting for the task's output from the agent at %s: %v", s.Agent, err)
+		notice.Remind("waiting for the task's output from the agent at %s: %v", *address, err)
 		if !errors.Is(err, liveness.ErrSilent) { // silence has taken its time already
 			_ = pause.For(ctx, retry.Next())
 		}
 		ctx, cancel := context.WithTimeout(ctx, liveness.Suspect) // output must flow without a master too
 		defer cancel()
 		if a, err := RegisteredAgent(ctx, op.Silenced(), id); err == nil {
-			s.Agent = cmp.Or(a.Address, s.Agent)
+			*address = cmp.Or(a.Address, *address)
 		}
 	}
 }

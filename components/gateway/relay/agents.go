@@ -83,7 +83,7 @@ const recordIO = "application/recordio"
 // requestHeaders are passed to the agent. The caller's own credentials are not among them.
 var requestHeaders = []string{
 	"Accept", "Content-Type", "Message-Accept", "Message-Content-Type", "Range",
-	"Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version",
+	"Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version", web.StreamKeyHeader,
 }
 
 // Serve relays r to an agent.

@@ -97,6 +97,9 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 	if len(t.Entrypoint) > 0 {
 		options = append(options, spec.Option{Key: "entrypoint", Value: t.Entrypoint[0]})
 	}
+	if t.Stream != nil { // An agent of 0.2.0 would ignore the labels, and run the command with an empty input.
+		options = append(options, spec.Option{Key: "needs-agent-0.3", Value: "true"})
+	}
 	docker := &v1.ContainerInfo_DockerInfo{Image: &image, ForcePullImage: proto.Bool(t.Image.AlwaysPull && t.Image.Resolved == "")}
 	problems := []error{imageErr, volumesErr}
 	for _, o := range options {
@@ -180,6 +183,12 @@ func (l *Launch) labels() *v1.Labels {
 	}
 	if l.timeLimit() > 0 {
 		add(ownlabels.GraceAtLimit, "true")
+	}
+	if stream := l.Service.Task.Stream; stream != nil {
+		add(ownlabels.Stream, stream.KeyDigest)
+		if stream.Input {
+			add(ownlabels.StreamInput, "true")
+		}
 	}
 	l.labelAnonymous(add)
 	l.labelData(add)

@@ -20,6 +20,7 @@ func TestOneWayToRun(t *testing.T) {
 command: [sh, -c, "echo precious >/data/index.html; exec httpd -f -h /data"], volumes: ["data:/data"], stop_grace_period: 1s}}}`, image)))
 		runsShareWithServices(t, c, image)
 		runsOutliveTheMaster(t, c, image)
+		runOutlivesItsAgent(c, image)
 	})
 }
 
@@ -82,4 +83,25 @@ func runsOutliveTheMaster(t *testing.T, c *netns.Cluster, image string) {
 	if tasks := c.Mezzo("ps"); strings.Contains(tasks, big) {
 		t.Errorf("the run still waits:\n%s", tasks)
 	}
+}
+
+// runOutlivesItsAgent kills the agents while input and output are under way, and the reader of the output pauses.
+func runOutlivesItsAgent(c *netns.Cluster, image string) {
+	const lines = "2000000" // 15 MB, which is more than all buffers on the way
+	shell := c.Client.Shell().With("MEZZO_MASTER=" + c.MasterList)
+	pipeline := shell.Spawn(fmt.Sprintf(`seq %[1]s | (mezzo run -q -i %[2]s cat; echo "exit $?" >&2) |
+(read -r first; echo paused >&2; until [ -e %[3]s/resume ]; do sleep 0.1; done; echo "$first"; cat) | cksum; seq %[1]s | cksum`,
+		lines, image, c.Dir))
+	c.Until("the reader pauses", func() bool { return strings.Contains(pipeline.Stderr.String(), "paused") })
+	for _, a := range c.Agents {
+		a.Kill()
+	}
+	shell.Succeeds("touch " + c.Dir + "/resume")
+	for _, a := range c.Agents {
+		a.Start()
+	}
+	pipeline.Wait()
+	c.Expect("the run", pipeline.Stderr.String(), `exit 0\n`)
+	sum, want, _ := strings.Cut(pipeline.Stdout.String(), "\n")
+	c.Expect("the checksum of the output", sum+"\n", `\A`+want+`\z`)
 }

@@ -21,6 +21,7 @@ func (p *prober) useRelay(victim known) {
 			p.send("relayed "+path, http.MethodGet, addr, prefix+path+query, http.Header{}, nil)
 		}
 		p.readSocket(addr, prefix+web.LogPath+task)
+		p.readSocket(addr, prefix+web.StreamPath+task)
 		p.readSocket(addr, prefix+web.TerminalPath+task+"&command=env")
 	}
 }

@@ -82,6 +82,7 @@ func TestCommands(t *testing.T) {
 	c := native.Start(t, "--container_disk_watch_interval=500ms") // lets testDisk finish quickly
 	t.Run("run", func(t *testing.T) { testRun(t, c) })
 	t.Run("stdin", func(t *testing.T) { testStdin(t, c) })
+	t.Run("stream", func(t *testing.T) { testStream(t, c) })
 	t.Run("interrupt", func(t *testing.T) { testInterrupt(t, c) })
 	t.Run("detach", func(t *testing.T) { testDetached(t, c) })
 	t.Run("history", func(t *testing.T) { testHistory(t, c) })
@@ -223,6 +224,7 @@ func testStdin(t *testing.T, c *native.Cluster) {
 		{"not read at all", []string{"true"}, data, 0, ""},
 		{"its exit code", []string{"sh", "-c", `cat; echo "$1"; exit 5`, "sh", "two words"}, []byte("in\n"), 5, "in\ntwo words\n"},
 		{"no such command", []string{"nonesuch"}, nil, 127, ""},
+		{"by name", []string{"sh", "-c", "sleep 1; cat /dev/stdin >/dev/stdout"}, []byte("in\n"), 0, "in\n"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			proc := prepare(t, c, append([]string{"run", "-i", "--image=" + c.Image, "--"}, tc.args...)...)

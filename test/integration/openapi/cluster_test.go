@@ -16,8 +16,11 @@ import (
 	"testing"
 
 	"mezzo/access/openid/openidtest"
+	"mezzo/api/services"
 	"mezzo/api/views"
+	"mezzo/api/web"
 	"mezzo/internal/httpserve"
+	"mezzo/internal/taskstream"
 	"mezzo/internal/testenv"
 	"mezzo/test/harness/native"
 )
@@ -43,6 +46,7 @@ func TestAnswers(t *testing.T) {
 	c.checkServedPaths()
 	task := c.useServices(cluster)
 	c.useOneOffs(cluster)
+	c.useStream(cluster)
 	c.useViews(task)
 	c.useAgent(task)
 	c.succeed("GET /daily-usage")
@@ -197,6 +201,24 @@ func (c *checker) useViews(task views.Task) {
 		if served := slices.Sorted(strings.FieldsSeq(list)); !slices.Equal(served, described) {
 			c.t.Errorf("%s has the parameters %v, but the description has %v", path, served, described)
 		}
+	}
+}
+
+// useStream connects to the stream of a job, which outlives its task.
+func (c *checker) useStream(cluster *native.Cluster) {
+	c.expect(http.StatusOK, "POST /services/one-offs/submit", fmt.Sprintf(`{"id": "piped", "attached": true, "job": {"name": "piped",
+		"task": {"image": {"name": %q}, "network_mode": "none", "command": ["true"], "stream": {"key_digest": %q}}}}`,
+		cluster.Image, taskstream.Digest("key")))
+	c.succeed("GET /services/one-offs/watch?id=piped&attach=true")
+	var job services.OneOff
+	if err := json.Unmarshal(c.expect(http.StatusOK, "GET /services/one-offs?id=piped", ""), &job); err != nil {
+		c.t.Fatal(err)
+	}
+	for _, way := range []string{"", "/relay/" + job.AgentID} {
+		get := "GET " + way + "/task/stream?task=piped&framework=" + job.FrameworkID
+		c.expect(http.StatusConflict, get, "", web.StreamKeyHeader, "another key")
+		c.expect(http.StatusSwitchingProtocols, get, "", web.StreamKeyHeader, "key", "Connection", "Upgrade",
+			"Upgrade", "websocket", "Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", base64.StdEncoding.EncodeToString(make([]byte, 16)))
 	}
 }
 

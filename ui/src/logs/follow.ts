@@ -19,12 +19,15 @@ interface Message {
   ordered?: boolean;
   cursor?: string;
   skipped?: boolean;
+  gap?: boolean;
   live?: boolean;
   end?: boolean;
   removed?: boolean;
   error?: string;
   status?: number;
 }
+
+const gapNote = "\n[mezzo: output may be missing here, because the log was rotated before it was read]\n";
 
 /** Three heartbeats of the master, in milliseconds. */
 const silence = 45_000;
@@ -72,6 +75,8 @@ export function followLog(
     expectMessage();
     cursor = m.cursor ?? cursor;
     if (m.skipped) update({ skipped: true });
+    // The note ends the line that the gap has cut off, so that the line is not joined to a later one.
+    if (m.gap) onText(m.stream ?? "stdout", gapNote, m.times?.slice(0, 1), m.ordered);
     if (m.text) onText(m.stream ?? "stdout", m.text, m.times, m.ordered);
     if (m.live) {
       failures = 0;

@@ -1958,6 +1958,13 @@ class SpecSnapshotPolicy(TypedDict):
     off: NotRequired[bool]
 
 
+class SpecStream(TypedDict):
+    """Stream makes a task wait while its client does not read its output, so that none is lost. The client connects to /task/stream."""
+
+    input: NotRequired[bool]
+    key_digest: str
+
+
 class SpecTask(TypedDict):
     """Task is everything that a replica is launched with. It becomes a DOCKER container, unless HostFiles is set."""
 
@@ -1981,6 +1988,7 @@ class SpecTask(TypedDict):
     service: NotRequired[str]
     size: NotRequired[SpecSize]
     stop_grace: NotRequired[SpecDuration]
+    stream: NotRequired[SpecStream]
     terminal: NotRequired[SpecTerminal]
     time_limit: NotRequired[SpecDuration]
     uris: NotRequired[list[str]]
@@ -2926,6 +2934,7 @@ class WebLogEvent(TypedDict):
     data: NotRequired[str]
     end: NotRequired[bool]
     error: NotRequired[str]
+    gap: NotRequired[bool]
     live: NotRequired[bool]
     ordered: NotRequired[bool]
     removed: NotRequired[bool]

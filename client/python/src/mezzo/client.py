@@ -17,6 +17,8 @@ from .transport import PAUSE_SECONDS, Transport
 
 log = logging.getLogger("mezzo")
 
+GAP_NOTE = "\n[mezzo: output may be missing here, because the log was rotated before it was read]\n"
+
 
 class Client(api.Operations):
     """Calls one cluster. Several threads may use it at once.
@@ -121,15 +123,18 @@ class Job:
         self._client.change_one_off(cast(api.ServicesOneOffChange, {**values, "id": self.id}))
 
     def output(self, tail: int | None = None) -> str:
-        """Returns what the job's latest task has printed so far, or the last lines of that. An array has no task of its own."""
+        """Returns what the job's latest task has printed so far, or the last lines of that. An array has no task of its own.
+
+        The text comes from the task's log, which keeps only the latest output. A line in brackets marks each gap in the text.
+        """
         state = self.state
         if "agent_id" not in state:
             return ""
         task_id = f"{self.id}~{state['retried'] + 1}" if state.get("retried") else self.id
         events = self._client.get_log(
-            agent=state["agent_id"], framework=state["framework_id"], task=task_id, tail=None if tail is None else str(tail)
+            agent=state["agent_id"], framework=state["framework_id"], task=task_id, tail="all", lines=tail
         )
-        return "".join(event.get("text", "") for event in events)
+        return "".join((GAP_NOTE if event.get("gap") else "") + event.get("text", "") for event in events)
 
     def __str__(self) -> str:
         return f"job {self.id} ({self.state['state']}): {self.state.get('message', 'no message')}"

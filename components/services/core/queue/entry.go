@@ -71,6 +71,7 @@ func Check(sub *api.OneOffSubmission) (problems []string) {
 	require(t.Expire >= 0, "expire: it can't be negative")
 	require(!t.Preemptible || t.Gang == 0 && !sub.Attached, "preemptible: the job can be neither a gang nor attached")
 	require(t.Elements() == 0 || !sub.Attached && sub.Pull == nil, "array: it can be neither attached nor a pull")
+	require(sub.Job.Task.Stream == nil || sub.Attached && t.Retries == 0, "stream: the job must be attached, and can have no retries")
 	if t.Count() > 0 {
 		last := slices.Max(append([]int{t.Count() - 1}, t.Indexes...))
 		require(len(api.ElementID(sub.ID, last)) <= spec.MaxIDBytes, "id: it leaves no room for the index; choose a shorter one")

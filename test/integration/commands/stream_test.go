@@ -1,0 +1,89 @@
+package commands
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	"mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/api/web"
+	"mezzo/client"
+	"mezzo/client/sandbox"
+	"mezzo/internal/testenv"
+	"mezzo/test/harness/native"
+)
+
+// testStream checks that the input and the output of `mezzo run` are a stream, and not a log.
+func testStream(t *testing.T, c *native.Cluster) {
+	t.Run("more than the log keeps", func(t *testing.T) {
+		const size = 90 << 20 // the log keeps 4 files of 16 MB
+		want, got := sha256.New(), sha256.New()
+		proc := prepare(t, c, "run", "-q", "-i", "--name=large", "--user=app", c.Image, "sh", "-c", "cat /dev/stdin >/dev/stdout")
+		proc.Stdin, proc.Stdout = io.TeeReader(io.LimitReader(rand.NewChaCha8([32]byte{}), size), want), nil
+		out, err := proc.StdoutPipe()
+		if err := errors.Join(err, proc.Start()); err != nil {
+			t.Fatal(err)
+		}
+		testenv.Until(t, "the log has output that nobody has read", func() bool { return run(t, c, "logs", "--tail=1", "large").stdout != "" })
+		n, err := io.Copy(got, out)
+		if r := wait(t, proc); r.code != 0 || err != nil || n != size || !bytes.Equal(got.Sum(nil), want.Sum(nil)) {
+			t.Errorf("exit code %d, %v, and %d of %d bytes, or other ones; stderr:\n%s", r.code, err, n, size, r.stderr)
+		}
+		logs := prepare(t, c, "logs", "large")
+		logs.Stdout = io.Discard
+		if err := logs.Run(); err != nil || !strings.Contains(logs.stderr.String(), web.GapNote) {
+			t.Errorf("the log does not say that it lacks the beginning: %v\n%s", err, logs.stderr.String())
+		}
+	})
+	t.Run("through the relay, and only with the key", func(t *testing.T) {
+		cluster := client.New(client.Config{
+			Masters: client.Addresses([]string{c.Master}), LeaderTimeout: testenv.Timeout, AlwaysRelay: true,
+			HTTP: &http.Client{Transport: http.DefaultTransport},
+		})
+		submit := func(id string, command ...string) (*sandbox.Stream, *testenv.Output) {
+			key, digest := sandbox.NewStreamKey()
+			task := spec.Task{Image: spec.Image{Name: c.Image}, Command: command, Stream: &spec.Stream{KeyDigest: digest, Input: true}}
+			job, err := cluster.Services().SubmitOneOff(t.Context(), &services.OneOffSubmission{
+				ID: id, Job: spec.OneOff{Name: id, Task: task}, Attached: true,
+			})
+			testenv.Until(t, "the task has started", func() bool {
+				if err != nil {
+					t.Fatal(err)
+				}
+				job, err = cluster.Services().OneOff(t.Context(), "", id)
+				return err == nil && !job.Started.IsZero()
+			})
+			out := &testenv.Output{}
+			return &sandbox.Stream{
+				HTTP: cluster.Agent(job.AgentID, "agent").HTTP, Agent: "agent", Framework: job.FrameworkID, Task: id, Key: key,
+				Stdin: strings.NewReader("mine"), Stdout: out, Stderr: out,
+			}, out
+		}
+		own, out := submit("keyed", "cat")
+		intruder := *own
+		intruder.Key, intruder.Stdin = "guess", strings.NewReader("forged")
+		if err := intruder.Copy(t.Context()); !errors.Is(err, sandbox.ErrStreamLost) {
+			t.Errorf("with another key: %v", err)
+		}
+		if err := own.Copy(t.Context()); err != nil || out.String() != "mine" {
+			t.Errorf("got %q and %v", out, err)
+		}
+
+		broken, _ := submit("broken", "sh", "-c", "cat; echo complete")
+		broken.Stdin = iotest.ErrReader(io.ErrUnexpectedEOF)
+		if err := broken.Copy(t.Context()); !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Errorf("with an input that fails: %v", err)
+		}
+		run(t, c, "kill", "--grace=0s", "broken")
+		if r := run(t, c, "logs", "broken"); strings.Contains(r.stdout, "complete") {
+			t.Error("the task has taken the failure for the end of its input")
+		}
+	})
+}
