@@ -37,8 +37,12 @@ func runningMasters() (marks []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+	self, _ := os.Readlink("/proc/self/exe") // on an error, only the names of programs count
 	all, err := processes()
 	for _, process := range all {
+		if !mayBeMezzo(process, self) {
+			continue
+		}
 		// The link is unreadable if the process has exited.
 		if namespace, _ := os.Readlink(process + "/ns/pid"); namespace != own || !mayBeMaster(process) {
 			continue
@@ -50,6 +54,14 @@ func runningMasters() (marks []string, err error) {
 		}
 	}
 	return marks, err
+}
+
+// mayBeMezzo reports whether a process runs the program self, or one that is named after mezzo or Mesos. This takes one system call
+// that never blocks. Reading the command line of a process can block while it waits for a dead file server.
+func mayBeMezzo(process, self string) bool {
+	program, err := os.Readlink(process + "/exe") // fails for kernel threads, and if the process has exited
+	name := filepath.Base(program)
+	return err == nil && (program == self || strings.Contains(name, "mezzo") || strings.Contains(name, "mesos"))
 }
 
 // mayBeMaster reports whether a process was started as `mezzo master` or `mesos-master`.

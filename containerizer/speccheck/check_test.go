@@ -93,6 +93,7 @@ func TestContainer(t *testing.T) {
 		{"a member of disk, without that group", onHostAs(specs.User{UID: 901, GID: 901}), "files root"},
 		{"a group with access to the cluster's files", onHostAs(specs.User{UID: 902, GID: 902}), "files root"},
 		{"an owner of the cluster's files", onHostAs(specs.User{UID: 903, GID: speccheck.NoGroup}), "files root"},
+		{"the owner of polkit's rules", onHostAs(specs.User{UID: 999, GID: 999}), "files root"},
 		{"root's group as its own", onHostAs(specs.User{UID: 11}), "files root"},
 		{"foreign group", onHostAs(specs.User{UID: 1, GID: 6}), "files root"},
 		{"foreign further group", onHostAs(specs.User{UID: 1, GID: 1, AdditionalGids: []uint32{6}}), "files root"},

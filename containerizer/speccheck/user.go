@@ -73,8 +73,12 @@ func hostUser(g *grant.Grant, u specs.User, in Setting, a Accounts, what string)
 // password hashes and the daemons' logs.
 var rootGroups = []string{
 	grant.MasterUser, "root", "sudo", "wheel", "admin", "docker", "containerd", "lxd", "incus-admin", "libvirt", "disk", "kmem", "shadow",
-	"adm", "systemd-journal",
+	"adm", "systemd-journal", "google-sudoers",
 }
+
+// rootUsers lists the system accounts that can become root. polkitd owns the rules for who may start a service as root, the system
+// bus tells polkit who is asking, and _apt verifies the packages that root installs.
+var rootUsers = []string{"polkitd", "messagebus", "dbus", "_apt"}
 
 // RootPower describes a user of the host that is as powerful as root, such as "uid 1000, who is in the group sudo". It returns ""
 // for an ordinary user.
@@ -86,6 +90,11 @@ func (a Accounts) RootPower(uid uint32) string {
 		return "root"
 	case slices.Contains(a.ClusterUIDs, uid) || slices.Contains(names(a.Host, uid), grant.MasterUser):
 		return fmt.Sprintf("uid %d, who controls the cluster's files", uid)
+	}
+	for _, name := range names(a.Host, uid) {
+		if slices.Contains(rootUsers, name) {
+			return fmt.Sprintf("%s, who can become root", name)
+		}
 	}
 	own := a.hostGroupsOf(uid)
 	for _, group := range a.HostGroups {
