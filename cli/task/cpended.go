@@ -3,6 +3,7 @@ package task
 // This file lets `mezzo cp` copy from a task that has ended. Its container is gone, so its agent reads the sandbox instead.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,8 +12,10 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/api/reasons"
+	"mezzo/api/views"
 	"mezzo/api/web"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -31,17 +34,10 @@ func findEnded(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref st
 		return nil, notRunning
 	}
 	l, service, err := resolve.LookUpTaskOrService(ctx, d, op, ref, true /* includeEnded */)
-	if err == nil && service != nil {
-		if err := resolve.AddJobTasks(ctx, op, service.Project); err != nil {
-			return nil, err
+	if err == nil && service != nil && service.Service != nil {
+		if ref, err = lastEnded(ctx, op, *service); err != nil || ref == "" {
+			return nil, cmp.Or(err, notRunning)
 		}
-		replicas := service.Replicas(true /* previous */)
-		if len(replicas) == 0 {
-			return nil, notRunning
-		}
-		last := slices.MaxFunc(replicas, func(a, b resolve.Replica) int { return a.Ended.Compare(b.Ended) })
-		op.Progress("%s does not run; copying from its task %s, which has ended", service, output.OneLine(last.ID))
-		ref = last.FullID
 		l, err = resolve.LookUp(ctx, op, ref, true /* includeEnded */)
 	}
 	if err != nil {
@@ -55,6 +51,29 @@ func findEnded(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref st
 		return nil, notRunning
 	}
 	return t, err
+}
+
+// lastEnded returns the full ID of the selected service's task that ended last, or "" if there is none. It tells the user which it is.
+func lastEnded(ctx context.Context, op *cmdutil.Operator, s resolve.Selection) (string, error) {
+	if err := resolve.AddJobTasks(ctx, op, s.Project); err != nil {
+		return "", err
+	}
+	var id string
+	switch replicas := s.Replicas(true /* previous */); {
+	case len(replicas) > 0:
+		id = slices.MaxFunc(replicas, func(a, b resolve.Replica) int { return a.Ended.Compare(b.Ended) }).ID
+	case s.Slot < 0: // The status of a service omits the replicas that were scaled away.
+		query := url.Values{"framework": {s.Project.FrameworkID}, "project": {s.Project.Name}, "service": {s.Service.Name}}
+		ended, err := resolve.EndedTasks(ctx, op, query, time.Time{}, 1)
+		if err != nil || len(ended) == 0 {
+			return "", err
+		}
+		id = ended[0].ID
+	default:
+		return "", fmt.Errorf("%s has no replica %d now; `mezzo ps -a %[1]s` lists the IDs of its ended tasks", s, s.Slot)
+	}
+	op.Progress("%s does not run; copying from its task %s, which has ended", s, output.OneLine(id))
+	return views.FullID(s.Project.FrameworkID, id), nil
 }
 
 // copyFromSandbox passes the archive of source, a path as the ended task t has seen it, to unpack.

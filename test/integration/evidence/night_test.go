@@ -74,6 +74,8 @@ func TestCrash(t *testing.T) {
 		c.Masters[0].Start()
 		await("the agent's record names its service", "mezzo ps --since 1h db", "FAILED")
 		ann.Succeeds("mezzo logs --since 1h db", "db.1 | bye1")
+		ann.Succeeds("mezzo scale shop/db=0")
+		await("a stopped service stands for its last task", "mezzo cp db:stdout "+n.Dir+" && echo arrived", "arrived")
 		ann.Succeeds("mezzo down shop")
 		c.Expect("the story", ann.Succeeds("mezzo services events shop"), `status 3\n +\| trace1\n +\| bye1\n(?s:.*)gap: (?s:.*)removed by ann`)
 	})
