@@ -68,6 +68,19 @@ func NewHolder(team string, t *v1.TaskInfo, g *grant.Grant) Holder {
 	return h
 }
 
+// possiblePowers returns the holder's Powers, plus the feature root if it has no image and its grant allows that feature. Only an
+// agent knows whether the task's user is as powerful as root there, for example as a member of the group sudo.
+func (h *Holder) possiblePowers() access.Powers {
+	useHost := func(feature string) access.Need {
+		return access.Need{Action: access.UseHost, Object: access.Object{Value: feature}}
+	}
+	p := h.Powers
+	if slices.Contains(p.Needs, useHost(grant.Files)) && p.Grant.Allows(grant.Root) {
+		p.Needs = append(slices.Clip(p.Needs), useHost(grant.Root))
+	}
+	return p
+}
+
 // Link returns a holder without powers that joins the names of one volume. A change under any of them reaches the users of all.
 func Link(names []string) Holder {
 	h := Holder{writes: names}
@@ -246,13 +259,13 @@ func (r *Review) Volume(what, name string) error { return r.check(what, r.reach(
 
 func (r *Review) check(what string, reached []*Holder) error {
 	h := r.firstExceeding(fmt.Sprintf("%s by %s", what, r.caller), reached, func(h *Holder) bool {
-		_, lacks := r.policy.Lacks(r.caller, h.Powers)
+		_, lacks := r.policy.Lacks(r.caller, h.possiblePowers())
 		return lacks
 	})
 	if h == nil {
 		return nil
 	}
-	d, _ := r.policy.Lacks(r.caller, h.Powers)
+	d, _ := r.policy.Lacks(r.caller, h.possiblePowers())
 	return fmt.Errorf("%s (%.200s has that power, and %s would affect it)%s: %w", d, h.Name, what, d.Fix(), errs.Forbidden)
 }
 
@@ -294,7 +307,7 @@ func (x *Index) Exceeding(g *grant.Grant, volumes []string) *Holder {
 	exceeds := func(n access.Need) bool { return n.Action != access.UseHost || !g.Allows(n.Object.Value) }
 	r := x.Review(nil, access.Caller{})
 	return r.firstExceeding("the retry of a job with fewer powers that writes to a volume", r.reach(nil, volumes), func(h *Holder) bool {
-		return slices.ContainsFunc(h.Needs, exceeds) || !g.Covers(&grant.Grant{Users: h.Grant.GetUsers()})
+		return slices.ContainsFunc(h.possiblePowers().Needs, exceeds) || !g.Covers(&grant.Grant{Users: h.Grant.GetUsers()})
 	})
 }
 

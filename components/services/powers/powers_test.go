@@ -74,6 +74,26 @@ func TestVariables(t *testing.T) {
 	}
 }
 
+// TestTaskWithoutImage checks that the feature files is not enough to control a task whose user may be as powerful as root.
+func TestTaskWithoutImage(t *testing.T) {
+	rules, err := access.ParseRules([]byte(`{"use_host": [{"principals": {"values": ["ci"]}, "features": {"values": ["files", "network"]}}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	policy, member := access.NewPolicy(rules), access.Caller{Principal: "ci", Level: access.Member}
+	inbox := &v1.Volume{Source: &v1.Volume_Source{DockerVolume: &v1.Volume_Source_DockerVolume{Name: new("inbox")}}}
+	task := &v1.TaskInfo{Command: &v1.CommandInfo{User: new("ops")}, Container: &v1.ContainerInfo{Volumes: []*v1.Volume{inbox}}}
+	for g, refused := range map[*grant.Grant]bool{policy.Grant(member): false, grant.Everything(): true} {
+		x := NewIndex([]Holder{NewHolder("shop", task, g)})
+		if err := x.CheckInputs(policy, member, access.VolumeInput, "inbox"); errors.Is(err, errs.Forbidden) != refused {
+			t.Errorf("the member changes the volume of a task with the grant %v: %v", g, err)
+		}
+		if h := x.Exceeding(policy.Grant(member), []string{"inbox"}); (h != nil) != refused {
+			t.Errorf("the member's job writes to the volume of a task with the grant %v: %v", g, h)
+		}
+	}
+}
+
 // TestCostOfManyInputs checks all volumes of a chain, as `mezzo volumes protect --all` does.
 func TestCostOfManyInputs(t *testing.T) {
 	const n = 300
