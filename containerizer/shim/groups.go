@@ -33,21 +33,22 @@ type Groups struct {
 	dir, program string
 
 	// call is callShim, except in tests.
-	call func(group string) (dead bool)
+	call func(group string) answer
 
 	mu sync.Mutex // held while members are added or removed
 
-	// See watch.go. The keys of both maps are the directories of groups.
-	watchMu sync.Mutex                  // guards the two maps
+	// See watch.go. The keys of the maps are the directories of groups.
+	watchMu sync.Mutex                  // guards the maps
 	pings   map[string]*ping            // the outstanding ones
 	faults  map[string]labels.ShimFault // has no empty values
+	pids    map[string]int              // from the latest answers
 	changed chan struct{}               // gets a value when faults has changed
 }
 
 func newGroups(dir, program string) *Groups {
 	return &Groups{
 		dir: dir, program: program, call: callShim,
-		pings: map[string]*ping{}, faults: map[string]labels.ShimFault{}, changed: make(chan struct{}, 1),
+		pings: map[string]*ping{}, pids: map[string]int{}, faults: map[string]labels.ShimFault{}, changed: make(chan struct{}, 1),
 	}
 }
 

@@ -1,6 +1,7 @@
 package shim
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -34,12 +36,20 @@ import (
 const (
 	pingTick   = time.Second
 	stuckTicks = 10
-	// watchInterval is the time between two pings of a shim that nothing else needs. It is long, because a ping wakes the shim.
+	// A ping wakes the shim, so Watch pings only idlePings shims in each watchInterval, in turns, however many there are. It also pings
+	// those that the kernel shows as stopped or as waiting for a disk.
 	watchInterval = 20 * time.Second
+	idlePings     = 3
 )
 
 // ErrStuck is the error about a container whose shim does not answer.
 var ErrStuck = fmt.Errorf("its shim does not answer; `mezzo ps` shows the next step: %w", errs.Conflict)
+
+// answer is the result of a ping.
+type answer struct {
+	pid  int // of a shim that has answered; else 0
+	dead bool
+}
 
 // ping is one question to a shim.
 type ping struct {
@@ -64,12 +74,16 @@ func (g *Groups) ping(group string) *ping {
 
 // follow sends a ping, and records how the shim reacts.
 func (g *Groups) follow(group string, p *ping) {
-	answer := make(chan bool, 1)
-	go func() { answer <- g.call(group) }()
+	answers := make(chan answer, 1)
+	go func() { answers <- g.call(group) }()
 	tick := time.After(pingTick)
 	for missed := 0; ; {
 		select {
-		case p.dead = <-answer:
+		case a := <-answers:
+			p.dead = a.dead
+			g.watchMu.Lock()
+			g.pids[group] = a.pid
+			g.watchMu.Unlock()
 			var fault labels.ShimFault
 			if p.dead {
 				fault = labels.DeadShim
@@ -127,21 +141,22 @@ func (g *Groups) notify() {
 }
 
 // callShim returns when the shim of a group has answered, has died, or turns out not to have started.
-func callShim(group string) (dead bool) {
+func callShim(group string) answer {
 	for failures := 0; ; failures++ {
+		var response *taskapi.ConnectResponse
 		conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: group + bootstrap.SocketSuffix})
 		if err == nil {
 			client := ttrpc.NewClient(conn)
-			_, err = taskapi.NewTTRPCTaskClient(client).Connect(context.Background(), &taskapi.ConnectRequest{})
+			response, err = taskapi.NewTTRPCTaskClient(client).Connect(context.Background(), &taskapi.ConnectRequest{})
 			client.Close()
 		}
 		switch {
 		case err == nil, errors.Is(err, fs.ErrNotExist):
-			return false
+			return answer{pid: int(response.GetShimPid())}
 		case errors.Is(err, syscall.ECONNREFUSED):
-			return hasDied(group)
+			return answer{dead: hasDied(group)}
 		case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, fs.ErrPermission): // not the shim's fault
-			return false
+			return answer{}
 		}
 		// The shim has closed the connection, or its queue of connections is full. If it is exiting, the next attempt shows that.
 		time.Sleep(min(time.Millisecond<<min(failures, 10), pingTick))
@@ -257,11 +272,12 @@ func (g *Groups) settle(ctx context.Context) {
 // Faults has the fault of each container whose shim is stuck or dead.
 type Faults = map[ids.ContainerID]labels.ShimFault
 
-// Watch pings all shims regularly until ctx ends. It calls report once it knows the state of every shim, even if all are well, and then
+// Watch pings the shims regularly until ctx ends. It calls report once it knows the state of every shim, even if all are well, and then
 // after each change. It never kills a shim, because a shim that waits for a slow disk looks like one that hangs forever.
 func (g *Groups) Watch(ctx context.Context, report func(Faults)) {
 	g.settle(ctx)
 	var reported Faults
+	var last string // the group whose turn it was last
 	for round := cadence.After(watchInterval); ctx.Err() == nil; {
 		if now := g.currentFaults(); reported == nil || !maps.Equal(now, reported) {
 			reported = now
@@ -272,9 +288,35 @@ func (g *Groups) Watch(ctx context.Context, report func(Faults)) {
 		case <-g.changed:
 		case <-round:
 			round = cadence.After(watchInterval)
-			g.pingAll()
+			last = g.pingSome(last)
 		}
 	}
+}
+
+// pingSome pings the idlePings shims that follow the group last, and all that don't look well. It returns the last of the former.
+func (g *Groups) pingSome(last string) string {
+	groups := g.groups("") // sorted
+	g.watchMu.Lock()
+	maps.DeleteFunc(g.pids, func(group string, _ int) bool { return !slices.Contains(groups, group) })
+	pids := maps.Clone(g.pids)
+	g.watchMu.Unlock()
+	first := max(0, slices.IndexFunc(groups, func(group string) bool { return group > last }))
+	for i, group := range slices.Concat(groups[first:], groups[:first]) {
+		if i < idlePings {
+			last = group
+		}
+		if i < idlePings || !looksWell(pids[group]) {
+			g.ping(group)
+		}
+	}
+	return last
+}
+
+// looksWell reports whether a process sleeps or runs. It does not wake the process, and can't see a deadlock.
+func looksWell(pid int) bool {
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // empty if it is gone, or if pid is 0
+	state := stat[bytes.LastIndexByte(stat, ')')+1:]
+	return bytes.HasPrefix(state, []byte(" S")) || bytes.HasPrefix(state, []byte(" R"))
 }
 
 // currentFaults returns the faults that pings have found, and forgets those of the groups that are gone.

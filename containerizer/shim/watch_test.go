@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -20,6 +21,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/containerizer/shim/bootstrap"
+	"mezzo/internal/testenv"
 )
 
 func groupOf(g *Groups, id ids.ContainerID) string { return result(bootstrap.Group(g.dir, string(id))) }
@@ -39,7 +41,7 @@ func TestWatch(t *testing.T) {
 			pings   atomic.Int32
 		)
 		anns := groupOf(g, "a")
-		g.call = func(group string) (dead bool) {
+		g.call = func(group string) answer {
 			pings.Add(1)
 			mu.Lock()
 			wait := silence
@@ -47,7 +49,7 @@ func TestWatch(t *testing.T) {
 			if group == anns && wait != nil {
 				<-wait
 			}
-			return group == anns && died.Load()
+			return answer{dead: group == anns && died.Load()}
 		}
 		freeze := func() (end func(dies bool)) {
 			mu.Lock()
@@ -104,6 +106,44 @@ func TestWatch(t *testing.T) {
 	})
 }
 
+// TestIdlePingsAreBounded checks that many idle shims cost no more pings than a few, and that each gets its turn.
+func TestIdlePingsAreBounded(t *testing.T) {
+	const rounds = 10
+	children := result(testReaper())
+	sleeper := result(children.start("/bin/sh", []string{"sh", "-c", "exec sleep 1000"}, os.Environ(), nil))
+	defer func() { _, _ = children.signal(sleeper, syscall.SIGKILL) }() // it can't fail for a child
+	testenv.Until(t, "the process sleeps", func() bool {
+		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", sleeper.pid))
+		return strings.Contains(string(stat), "(sleep) S")
+	})
+	synctest.Test(t, func(t *testing.T) {
+		g := result(NewGroups(t.TempDir(), "/bin/sh"))
+		for i := range rounds * idlePings {
+			check(t, g.Join(t.Context(), ids.ContainerID(fmt.Sprint(i)), ""))
+		}
+		var mu sync.Mutex
+		pings, stopped := map[string]int{}, groupOf(g, "0")
+		g.call = func(group string) answer {
+			mu.Lock()
+			defer mu.Unlock()
+			pings[group]++
+			if group == stopped {
+				return answer{} // no such process sleeps
+			}
+			return answer{pid: sleeper.pid}
+		}
+		g.settle(t.Context())
+		var last string
+		for range rounds {
+			last = g.pingSome(last)
+			synctest.Wait()
+		}
+		for group, n := range pings {
+			same(t, "the pings of a shim", n, map[bool]int{false: 2, true: 1 + rounds}[group == stopped])
+		}
+	})
+}
+
 // TestShimProcess starts a real shim, as containerd would, and follows it until it exits or is killed.
 func TestShimProcess(t *testing.T) {
 	t.Parallel()
@@ -112,7 +152,7 @@ func TestShimProcess(t *testing.T) {
 		g := result(NewGroups(r.path("s"), result(os.Executable())))
 		check(t, g.Join(t.Context(), "c", "ann"))
 		group := groupOf(g, "c")
-		same(t, "a shim that has not started is dead", callShim(group), false)
+		same(t, "a shim that has not started is dead", callShim(group).dead, false)
 
 		listener := result(net.ListenUnix("unix", &net.UnixAddr{Name: group + bootstrap.SocketSuffix}))
 		listener.SetUnlinkOnClose(false)
@@ -131,7 +171,7 @@ func TestShimProcess(t *testing.T) {
 		start(false, "/bin/sh", "-c", "exec sleep 1000") // a logger has the same stderr
 		shim := start(true, g.Runtime(), bootstrap.Serve, group)
 		check(t, errors.Join(listener.Close(), socket.Close(), log.Close()))
-		same(t, "it is dead, and its PID", []any{callShim(group), findProcess(group)}, []any{false, shim.pid})
+		same(t, "its answer, and its PID", []any{callShim(group), findProcess(group)}, []any{answer{pid: shim.pid}, shim.pid})
 		for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGPIPE} {
 			result(r.host.children.signal(shim, sig))
 		}
@@ -140,12 +180,14 @@ func TestShimProcess(t *testing.T) {
 		tasks := taskapi.NewTTRPCTaskClient(client)
 
 		if end == "is killed" {
+			result(r.host.children.signal(shim, syscall.SIGSTOP))
+			r.await("a stopped shim does not look well", func() bool { return !looksWell(shim.pid) })
 			result(r.host.children.signal(shim, syscall.SIGKILL))
 			<-shim.exited
-			r.await("the shim is found dead", func() bool { return callShim(group) })
+			r.await("the shim is found dead", func() bool { return callShim(group).dead })
 			lock := result(os.Open(group))
 			check(t, syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
-			same(t, "it is dead while the bootstrap starts another", callShim(group), false)
+			same(t, "it is dead while the bootstrap starts another", callShim(group).dead, false)
 			lock.Close()
 			r.await("the fault is known", func() bool { return !g.Answers(t.Context(), "c") && g.currentFaults()["c"] == labels.DeadShim })
 			check(t, errors.Join(os.WriteFile(group+bootstrap.LogSuffix, []byte("panic"), 0o600), g.Leave("c")))
@@ -166,7 +208,7 @@ func TestShimProcess(t *testing.T) {
 func TestMembership(t *testing.T) {
 	r := newRig(t)
 	g := result(NewGroups(r.path("s"), "/bin/sh"))
-	g.call = func(string) bool { return false }
+	g.call = func(string) answer { return answer{} }
 	check(t, errors.Join(g.Join(t.Context(), "c", "ann"), g.Join(t.Context(), "c", "bob")))
 	same(t, "the members and groups after a second Join", []any{g.Members(), len(g.groups(""))}, []any{[]ids.ContainerID{"c"}, 1})
 
