@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 
@@ -20,18 +21,39 @@ import (
 	"mezzo/test/harness/native"
 )
 
+// byteCounter counts the bytes that are written to it.
+type byteCounter struct{ atomic.Int64 }
+
+func (c *byteCounter) Write(p []byte) (int, error) {
+	c.Add(int64(len(p)))
+	return len(p), nil
+}
+
 // testStream checks that the input and the output of `mezzo run` are a stream, and not a log.
 func testStream(t *testing.T, c *native.Cluster) {
 	t.Run("more than the log keeps", func(t *testing.T) {
 		const size = 90 << 20 // the log keeps 4 files of 16 MB
 		want, got := sha256.New(), sha256.New()
 		proc := prepare(t, c, "run", "-q", "-i", "--name=large", "--user=app", c.Image, "sh", "-c", "cat /dev/stdin >/dev/stdout")
-		proc.Stdin, proc.Stdout = io.TeeReader(io.LimitReader(rand.NewChaCha8([32]byte{}), size), want), nil
+		var sent byteCounter
+		proc.Stdin = io.TeeReader(io.LimitReader(rand.NewChaCha8([32]byte{}), size), io.MultiWriter(want, &sent))
+		proc.Stdout = nil
 		out, err := proc.StdoutPipe()
 		if err := errors.Join(err, proc.Start()); err != nil {
 			t.Fatal(err)
 		}
 		testenv.Until(t, "the log has output that nobody has read", func() bool { return run(t, c, "logs", "--tail=1", "large").stdout != "" })
+		var before, stalled int64
+		testenv.Until(t, "the command takes no more input", func() bool {
+			stalled++
+			if now := sent.Load(); now != before {
+				before, stalled = now, 0
+			}
+			return stalled > 200 // polls; a command that is merely slow only weakens the test
+		})
+		if before > size/4 {
+			t.Errorf("the command has taken %d bytes of input while nobody read its output", before)
+		}
 		n, err := io.Copy(got, out)
 		if r := wait(t, proc); r.code != 0 || err != nil || n != size || !bytes.Equal(got.Sum(nil), want.Sum(nil)) {
 			t.Errorf("exit code %d, %v, and %d of %d bytes, or other ones; stderr:\n%s", r.code, err, n, size, r.stderr)
