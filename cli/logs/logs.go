@@ -174,6 +174,7 @@ type logPrinter struct {
 	merged               *timeline     // nil unless several tasks are merged by time
 	behind               *atomic.Int32 // counts the followers that have not read the earlier output yet; may be nil
 	caughtUp             func()        // if not nil, it is called when this printer has read the earlier output
+	onGap                func()        // if not nil, it is called after a log that lacks output was printed
 }
 
 // endedWithName returns a principal's tasks of the given name that have ended since the given time, the oldest first. Of more
@@ -255,7 +256,10 @@ func (l *logPrinter) print(ctx context.Context, t *resolve.KnownTask, follow boo
 	err := t.AwayError()
 	if t.IsOnRegisteredAgent() {
 		log := l.logOf(t)
-		switch err = l.read(ctx, log, t, follow); {
+		if err = l.read(ctx, log, t, follow); log.HasGap() && l.onGap != nil {
+			l.onGap()
+		}
+		switch {
 		case err == nil && !log.HasOutput() && l.tail != 0 && l.since.IsZero():
 			return neverStarted(t)
 		case err == nil || log.HasOutput():
@@ -337,10 +341,15 @@ func (l *logPrinter) read(ctx context.Context, log *sandbox.Log, t *resolve.Know
 	return awaitErr
 }
 
-// PrintAll prints all output that some replicas have written so far.
+// PrintAll prints all output that some replicas have written so far. It fails if rotation has deleted a part of that.
 func PrintAll(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, replicas []resolve.Replica) error {
-	l := logPrinter{d: d, op: op, tail: -1}
-	return l.printReplicas(ctx, replicas, false /* asJSON */)
+	var gap error
+	l := logPrinter{d: d, op: op, tail: -1, onGap: func() {
+		gap = errors.New("the output is incomplete, because the log was rotated; " +
+			"`mezzo run PROJECT/JOB` passes on all output, and `mezzo jobs run --detach` prints none")
+	}}
+	err := l.printReplicas(ctx, replicas, false /* asJSON */)
+	return errors.Join(err, gap)
 }
 
 // LastOutput returns the last lines of the log of a task.

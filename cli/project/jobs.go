@@ -102,7 +102,7 @@ func runJobCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "run JOB",
 		Short:             "Run a job now",
-		Long:              "Run a job now, wait until it ends, and print its output. The exit code is 0 if the run succeeded.",
+		Long:              "Run a job now, wait until it ends, and print its log. It fails if the run does, or if the log is incomplete.",
 		Example:           "  mezzo jobs run backup",
 		Args:              cmdutil.ArgCount("JOB: `mezzo jobs` lists them", 1, 1),
 		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.ServiceNames),

@@ -134,8 +134,11 @@ func (s *Stream) serve(ctx context.Context, begin func()) (connected bool, _ err
 		case status == http.StatusConflict:
 			return connected, ErrStreamLost
 		case client.ReasonOf(err) == reasons.UnknownPath:
-			return connected, fmt.Errorf("the agent at %s, or the master that relays to it, runs an earlier release, "+
+			problem = fmt.Errorf("the agent at %s, or the master that relays to it, runs an earlier release, "+
 				"which can't stream a task's input and output; upgrade it, or run the task detached", s.Agent)
+			if !connected { // Otherwise it was rolled back. The shim still has the stream, and a rollback must end no task.
+				return false, problem
+			}
 		case !connected && !client.IsTransient(err) && status != http.StatusTooManyRequests:
 			return false, err
 		default: // An agent that restarts may answer anything for a moment.

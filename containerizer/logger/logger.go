@@ -102,12 +102,16 @@ func init() {
 	}
 }
 
-// run is the main function of a logger. It returns the exit code.
-func run(args []string) int {
-	// When the machine shuts down, all processes get SIGTERM at once. The logger must still copy the container's last output.
+// ignoreShutdown lets this process outlive its container when the machine shuts down, and all processes get SIGTERM at once.
+func ignoreShutdown() {
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		ignore(sig)
 	}
+}
+
+// run is the main function of a logger. It returns the exit code.
+func run(args []string) int {
+	ignoreShutdown()
 	if args[cgroupArg] != "" {
 		if err := enterCgroup(args[cgroupArg]); err != nil { // the output matters more than its accounting
 			os.Stderr.WriteString(Name + ": join the container's cgroup: " + err.Error() + "\n")

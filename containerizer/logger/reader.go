@@ -61,13 +61,20 @@ func (r *Reader) Close() { r.epoll.Close() }
 // awaitHangUp blocks its thread until the writers of both streams are gone.
 func (r *Reader) awaitHangUp() {
 	for i, fd := range r.sources {
-		poll := struct { // struct pollfd; the kernel always reports a hang-up
-			fd              int32
-			events, revents int16
-		}{fd: int32(fd)}
-		for r.exists[i] && poll.revents == 0 {
-			syscall.Syscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&poll)), 1, 0, 0, 0, 0)
+		if r.exists[i] {
+			awaitHangUp(fd)
 		}
+	}
+}
+
+// awaitHangUp blocks its thread until nobody has the other end of fd open.
+func awaitHangUp(fd int) {
+	poll := struct { // struct pollfd; the kernel always reports a hang-up
+		fd              int32
+		events, revents int16
+	}{fd: int32(fd)}
+	for poll.revents == 0 {
+		syscall.Syscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&poll)), 1, 0, 0, 0, 0)
 	}
 }
 

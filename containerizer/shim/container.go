@@ -119,6 +119,9 @@ func (c *container) spawnFirst() (*child, error) {
 				return nil, err
 			}
 			defer create.files[0].Close()
+			if err := c.stream.holdInput(c.output.host); err != nil {
+				return nil, err
+			}
 		}
 		return c.runtime.spawn(create)
 	}

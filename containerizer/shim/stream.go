@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/containerizer/logger"
+	"mezzo/containerizer/shim/bootstrap"
 	"mezzo/internal/taskstream"
 )
 
@@ -46,6 +47,7 @@ type stream struct {
 	sources  [2]int      // descriptors of the container's stdout and stderr, which the stream owns; negative until tap
 	toLog    [2]*os.File // the write ends of the pipes that output reads
 	stdin    *os.File    // the write end of the container's stdin, which the stream owns; nil with a terminal, or without input
+	release  func()      // ends the process of holdInput; nil without one
 }
 
 // streamTarget is what a stream needs of its container.
@@ -93,8 +95,29 @@ func (s *stream) close() {
 	removeSocket(s.Socket)
 	s.listener.Close()
 	s.pipe.Close()
-	s.stdin.Close() // it may be nil or closed
+	s.closeInput()
 	s.closeOutput()
+}
+
+// holdInput starts a process that keeps s.stdin open until closeInput. If the shim dies, the container runs on until containerd kills
+// it. It must not see an end of its input meanwhile.
+func (s *stream) holdInput(h *host) error {
+	return control(s.stdin, func(fd int) error {
+		holder, err := h.children.start("/proc/self/exe", []string{logger.HolderName},
+			append([]string{"GOMAXPROCS=1"}, bootstrap.Environment...), []uintptr{h.null.Fd(), uintptr(fd), h.null.Fd()})
+		if err == nil {
+			s.release = func() { _, _ = h.children.signal(holder, syscall.SIGKILL) } // it may have exited
+		}
+		return err
+	})
+}
+
+// closeInput lets the container see the end of its input. It can be called again.
+func (s *stream) closeInput() {
+	s.stdin.Close() // it may be nil or closed
+	if s.release != nil {
+		s.release()
+	}
 }
 
 func (s *stream) closeOutput() {
@@ -215,7 +238,7 @@ func (s *stream) copyInput(t streamTarget) {
 		return nil
 	})
 	if err == nil {
-		s.stdin.Close() // nil for a terminal, whose user types Ctrl-D instead
+		s.closeInput() // the user of a terminal types Ctrl-D instead
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	taskapi "github.com/containerd/containerd/api/runtime/task/v2"
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
@@ -213,6 +214,30 @@ func TestStreamKillsForLostInput(t *testing.T) {
 	if _, err := b.stdin.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("reading stdin: %v, want it to stay open", err)
 	}
+}
+
+// TestInputOutlivesShim checks that a container's stdin stays open when the shim's descriptor is gone, as after kill -9, and that the
+// client's end of input still closes it.
+func TestInputOutlivesShim(t *testing.T) {
+	r := newRig(t)
+	config := result(openTestStreams(t).New("team", "job", true /* input */))
+	request := r.request("c", "touch reading; cat; touch complete")
+	request.Stdout = Log{Sandbox: r.path("c"), Stream: config}.URI()
+	result(r.Create(r.ctx(), request))
+	result(r.Start(r.ctx(), &taskapi.StartRequest{ID: "c"}))
+	r.await("the container reads", func() bool { return r.has("reading") })
+	s := r.containers["c"].stream
+	t.Cleanup(s.pipe.Close)
+	check(t, s.stdin.Close())
+	if _, err := r.Wait(r.within(500*time.Millisecond), &taskapi.WaitRequest{ID: "c"}); err == nil || r.has("complete") {
+		t.Error("the container has seen an end of its input")
+	}
+	client := taskstream.NewPipe(taskstream.Window)
+	defer client.Close()
+	client.CloseWrite()
+	conn := result(dialStream(config.Socket))
+	go func() { _ = client.Serve(conn) }()
+	r.await("the container sees the end of its input", func() bool { return r.has("complete") })
 }
 
 // TestAgentRuns checks that a shim can tell whether its agent is down.

@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -62,6 +65,23 @@ func testStream(t *testing.T, c *native.Cluster) {
 		logs.Stdout = io.Discard
 		if err := logs.Run(); err != nil || !strings.Contains(logs.stderr.String(), web.GapNote) {
 			t.Errorf("the log does not say that it lacks the beginning: %v\n%s", err, logs.stderr.String())
+		}
+	})
+	t.Run("a job whose log was rotated", func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "compose.yaml")
+		project := fmt.Appendf(nil, `{name: rotated, services: {dump: {image: %q, network_mode: host,
+			command: [dd, if=/dev/zero, bs=1M, count=90], x-mezzo: {schedule: "0 0 29 2 *"}}}}`, c.Image)
+		if err := os.WriteFile(file, project, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if r := run(t, c, "up", "-f", file); r.code != 0 {
+			t.Fatal(r.stderr)
+		}
+		defer run(t, c, "down", "rotated")
+		proc := prepare(t, c, "jobs", "run", "rotated/dump")
+		proc.Stdout = io.Discard
+		if err := proc.Run(); err == nil || !strings.Contains(proc.stderr.String(), "the output is incomplete") {
+			t.Errorf("got %v, want a failure:\n%s", err, proc.stderr.String())
 		}
 	})
 	t.Run("through the relay, and only with the key", func(t *testing.T) {
