@@ -79,6 +79,8 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 		if t := o.task(); row != nil && t != nil && !t.InContact() { // The counts of an array would hide that.
 			row.WaitsFor = "agent " + t.Host + ", which does not answer and may still run " + o.taskID()
 			row.WaitReason = reasons.AgentSilent
+		} else if row != nil && t != nil && t.ShimIsSilent() {
+			row.WaitsFor = "the " + t.Shim.Name(t.Host) + ", which does not answer; " + t.Shim.Next(t.Host)
 		}
 		if r.Launched {
 			continue

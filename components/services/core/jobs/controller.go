@@ -55,7 +55,7 @@ func (c *controller) Advance() {
 		rollout.Succeed(j)
 	case last.GaveUp():
 		rollout.Fail(j, last.Message)
-	case j.Counts.Running > 0 || j.Blocked() != "" || j.SilentShimTask() != nil: // Job.Timeout limits a run that has started.
+	case j.Counts.Running > 0 || j.Blocked() != "" || j.WaitsForShim(): // Job.Timeout limits a run that has started.
 		j.RestartDeadline()
 	case j.DueOrRequeue(j.Rollout.Deadline()):
 		endRun(j, last, api.GaveUp, fmt.Sprintf("no task has run for %s; %s", j.Rollout.Policy.Deadline, c.reporter.Explain(j)))

@@ -226,6 +226,9 @@ func noteCheck(t *state.Task, status *v1.TaskStatus) {
 func Lose(t *state.Task, status *v1.TaskStatus) {
 	t.Confirmed = true
 	r := t.Edit()
+	if !r.Unreachable() && t.Shim != "" { // See Service.WaitsForShim.
+		t.Service().RestartDeadline()
+	}
 	if !r.Unreachable() {
 		r.Ended = t.Store().Now
 		t.ReportAs(api.SeverityWarning, "is lost: its agent can't be reached")

@@ -192,6 +192,9 @@ func (t *Task) attach(sl *Slot, v *Version, n *Node) {
 func (t *Task) Forget() {
 	st := t.Store()
 	delete(st.Tasks, t.ID)
+	if t.Shim != "" { // See Service.WaitsForShim.
+		t.Service().RestartDeadline()
+	}
 	t.endScouting()
 	t.releaseShares()
 	t.DropResize()

@@ -89,6 +89,14 @@ func (s *Service) SilentShimTask() *Task {
 	return nil
 }
 
+// WaitsForShim reports whether the last word about one of the service's tasks is that its shim does not answer. Unlike SilentShimTask,
+// it stays true while the task's agent restarts. The deadline of the rollout starts again when it ends.
+func (s *Service) WaitsForShim() bool {
+	return slices.ContainsFunc(s.Slots, func(sl *Slot) bool {
+		return slices.ContainsFunc(sl.Tasks, func(t *Task) bool { return t.Shim != "" && !t.Unreachable() })
+	})
+}
+
 // Unheard reports whether the task is older than the subscription, and may have ended while no master led.
 func (t *Task) Unheard() bool { return !t.Confirmed && t.Launched.Before(t.Store().Subscribed) }
 

@@ -28,7 +28,7 @@ func (rep *Reporter) ShimFaults() []api.ShimFault {
 		found[k] = f
 	}
 	for _, t := range rep.store.Tasks {
-		if t.ShimIsSilent() && t.Shim != labels.DeadShim {
+		if t.Shim != "" && t.Shim != labels.DeadShim { // The silence of its agent must not look like a recovery.
 			add(&t.TaskRecord)
 		}
 	}
