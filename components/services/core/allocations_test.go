@@ -93,6 +93,31 @@ func (h *hostileTeam) submit(own int, services ...string) {
 	h.wait(0)
 }
 
+// mountOften submits a project whose services have no replicas, and each mount the per-replica volume v0 several times.
+func (h *hostileTeam) mountOften(project string, services, mounts int) (err error) {
+	name := "v0-" + spec.SlotPlaceholder
+	sub := submission(project)
+	sub.Project.Volumes = []spec.Volume{{Name: name}}
+	for i := range services {
+		s := parseService(fmt.Sprintf("m%d replicas=0", i))
+		for j := range mounts {
+			s.Task.Mounts = append(s.Task.Mounts, spec.Mount{Kind: spec.VolumeMount, Source: name, Target: fmt.Sprint("/m", j), ReadOnly: true})
+		}
+		sub.Project.Services = append(sub.Project.Services, s)
+	}
+	resolveImages(&sub.Project)
+	sub.Project.SetDefaults()
+	if problems := sub.Project.Validate(); len(problems) > 0 {
+		h.fail("the project is invalid: %v", problems)
+	}
+	sub.Data = api.DataChoice{Leave: true, Share: true}
+	h.call(fmt.Sprintf("up %d services with %d mounts of one volume", services, mounts), func() {
+		_, err = h.core.Submit(h.now, sub, state.Author{})
+	})
+	h.wait(0)
+	return err
+}
+
 // send sends a command about the project p.
 func (h *hostileTeam) send(cmd api.Command) {
 	cmd.Project, cmd.Data = "p", api.DataChoice{Leave: true, Share: true}
@@ -152,6 +177,17 @@ func TestAllocationsOfKnownAttacks(t *testing.T) {
 		"a refused rollback":             func(h *hostileTeam) { failingRelease(h); h.send(api.Command{Verb: api.Rollback}) },
 		"an automatic rollback":          func(h *hostileTeam) { failingRelease(h); h.wait(time.Hour) },
 		"the same under the next leader": func(h *hostileTeam) { failingRelease(h); h.elect(); h.wait(time.Hour) },
+		"many services without replicas mount the volumes of another": func(h *hostileTeam) {
+			h.submit(1, "s replicas=1000")
+			_ = h.mountOften("q", 500, 1)
+		},
+		"the same in many requests, before the volumes exist": func(h *hostileTeam) {
+			for i := range 50 {
+				if err := h.mountOften(fmt.Sprint("q", i), 4, 4); (err == nil) != (i < state.MaxMountsOfOwn/16) {
+					h.fail("request %d ends with %v", i, err)
+				}
+			}
+		},
 		"a job with more replicas than completions": func(h *hostileTeam) {
 			h.submit(128, fmt.Sprint("s cron=@yearly completions=1 replicas=", many))
 			h.send(api.Command{Verb: api.Down})

@@ -193,7 +193,7 @@ func retained(f func()) int64 {
 }
 
 // TestFootprintCoversUsesOfVolumes checks that a team pays for each pair of a service and a volume. One short mount can stand
-// for a thousand volumes, and all services can name the same ones.
+// for a thousand volumes, and many services can name the same ones.
 func TestFootprintCoversUsesOfVolumes(t *testing.T) {
 	w := newWorld(t, time.Unix(1e9, 0))
 	add := func(i int) {
@@ -206,7 +206,7 @@ func TestFootprintCoversUsesOfVolumes(t *testing.T) {
 	add(0)
 	before := w.core.Footprint()
 	kept := retained(func() {
-		for i := range 100 {
+		for i := range state.MaxMountsOfOwn - 1 {
 			add(1 + i)
 		}
 	})

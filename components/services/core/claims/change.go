@@ -75,7 +75,7 @@ func (pl Planner) newChange(p *proposal.Proposal, r Request) *Change {
 // for each volume of each replica.
 func (pl Planner) Compare(p *proposal.Proposal, r Request) *Change {
 	c := pl.newChange(p, r)
-	if p.Refused() {
+	if c.checkOwnMounts(); p.Refused() {
 		return c
 	}
 	c.findMounts()
@@ -99,6 +99,34 @@ func (pl Planner) Compare(p *proposal.Proposal, r Request) *Change {
 	}
 	c.compareWriters()
 	return c
+}
+
+// checkOwnMounts refuses a request that adds mounts of a per-replica volume beyond state.MaxMountsOfOwn.
+func (c *Change) checkOwnMounts() {
+	after, added, total := map[string]map[string]int{}, map[string]int{}, map[string]int{}
+	for _, claims := range c.after {
+		after[claims.Service] = state.OwnMounts(claims.Mounts)
+		for source, n := range after[claims.Service] {
+			added[source] += n
+		}
+	}
+	if len(added) == 0 {
+		return
+	}
+	c.Store.EachOwnMounts(func(project, service string, counts map[string]int) {
+		for source, n := range counts {
+			total[source] += n
+			if kept := min(n, after[service][source]); kept > 0 && project == c.project() {
+				added[source] -= kept
+			}
+		}
+	})
+	for _, source := range sorted.Keys(added) {
+		if n := total[source] + added[source]; added[source] > 0 && n > state.MaxMountsOfOwn {
+			c.Refuse(errs.Exhausted, "", "the team's services, including those that are down, would have %d mounts of the volume %s, "+
+				"and the limit is %d; mount it less often, or give some services volumes of another name", n, source, state.MaxMountsOfOwn)
+		}
+	}
 }
 
 // Finish adds the steps that follow the changes of services.

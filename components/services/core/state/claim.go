@@ -192,6 +192,40 @@ func (st *Store) DownClaims(project string) (all []*Claims) {
 	return all
 }
 
+// OwnMounts counts the mounts of per-replica volumes in some lists of mounts, by their source. Of several lists, the highest count wins.
+func OwnMounts(lists ...[]spec.Mount) map[string]int {
+	most := map[string]int{}
+	for _, mounts := range lists {
+		counts := map[string]int{}
+		for _, m := range mounts {
+			if m.Kind == spec.VolumeMount && spec.PerReplica(m.Source) {
+				counts[m.Source]++
+				most[m.Source] = max(most[m.Source], counts[m.Source])
+			}
+		}
+	}
+	return most
+}
+
+// EachOwnMounts calls f with the result of OwnMounts for each service of the team, also for those that are down, in any order. It
+// covers all versions to which a service can return without a command.
+func (st *Store) EachOwnMounts(f func(project, service string, counts map[string]int)) {
+	st.EachService(func(s *Service) {
+		lists := [][]spec.Mount{s.Current.Spec.Task.Mounts}
+		for _, v := range s.Launchable() {
+			lists = append(lists, v.Spec.Task.Mounts)
+		}
+		f(s.Project, s.Name, OwnMounts(lists...))
+	})
+	for project, all := range st.downClaims {
+		for service, c := range all {
+			if st.Service(project, service) == nil {
+				f(project, service, OwnMounts(c.Mounts))
+			}
+		}
+	}
+}
+
 // DownMates returns the own names of the volumes that a service which is down mounts together with a volume of its project.
 func (st *Store) DownMates(v *Volume) (names []string) {
 	for _, c := range st.DownClaims(v.Project) {

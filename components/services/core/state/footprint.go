@@ -18,6 +18,9 @@ const (
 	// MaxUses limits the pairs of a replica and a volume of its own in one request. MaxVolumes does not, because services can
 	// mount the same volumes.
 	MaxUses = 10 * MaxVolumes
+	// MaxMountsOfOwn limits the mounts of one per-replica volume in all services of a team, also those that are down. Each stands for
+	// a Claim of every such volume that exists, however few replicas its service has.
+	MaxMountsOfOwn = 32
 )
 
 // globalReplicas is the least that a global service counts against MaxReplicas. Agents can join later, and the core

@@ -202,6 +202,9 @@ func (m *Manager) downClaims(project string) map[*state.Volume][]api.VolumeClaim
 	for _, claims := range m.store.DownClaims(project) {
 		for _, c := range m.store.Expand(claims) {
 			v := m.store.Lookup(c.Name)
+			if v == nil || len(byVolume[v]) == maxShownClaims {
+				continue
+			}
 			byVolume[v] = append(byVolume[v], api.VolumeClaim{
 				Project: project, Service: c.Service, Target: c.Mount.Target, Replica: c.Replica, Machine: c.Global, Writes: !c.Mount.ReadOnly,
 				Down: true,
