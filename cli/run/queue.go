@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/http"
 	"slices"
 	"strconv"
 	"time"
@@ -266,6 +267,11 @@ func eachJob(ctx context.Context, op *cmdutil.Operator, verb string, refs []stri
 		job, err := resolve.Job(ctx, op, ref)
 		if err == nil {
 			err = act(job.ID)
+		} else if verb == "kill" && client.StatusOf(err) == http.StatusConflict {
+			// A suspended team resolves no name, but an admin can remove its jobs by their IDs. An ambiguous name is no ID.
+			if byID := act(ref); !cmdutil.IsNotFound(byID) {
+				err = byID
+			}
 		}
 		if err != nil {
 			problems = append(problems, fmt.Errorf("%s %s: %w", verb, ref, err))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/teams"
+	"mezzo/components/inprocess"
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/event"
 	"mezzo/internal/supervise"
@@ -271,6 +273,11 @@ func (t *term) serveOneOffKill(w http.ResponseWriter, r *http.Request) (any, err
 		one.dirty = true
 		job, _ = one.oneOff(k.ID)
 	})
+	// A component, such as that of the pods, waits for the end of a suspension.
+	if suspended, ok := errors.AsType[*suspendedError](err); ok && !inprocess.Made(r) {
+		k.Team = suspended.team
+		job, err = t.discardJobs(r.Context(), guard.Caller(r.Context()), k)
+	}
 	if err == nil {
 		t.guard.AuditChange(r, fmt.Sprintf("kill %s in team %s", job.ID, job.Team))
 	}

@@ -14,8 +14,10 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
+	"mezzo/components/services/core/batch"
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/state"
+	"mezzo/internal/sorted"
 )
 
 // A suspended team has a tenant that loads no core and refuses every request. So all other code treats the team like one whose
@@ -27,6 +29,7 @@ import (
 type suspendedError struct {
 	team     string
 	projects []string
+	jobs     []string // the IDs of the one-off jobs that wait or run
 }
 
 func (e *suspendedError) Error() string {
@@ -35,6 +38,10 @@ func (e *suspendedError) Error() string {
 	if len(e.projects) > 0 {
 		text += fmt.Sprintf(". An admin can remove one of its projects (%.1000s) with `mezzo down PROJECT --team %s`",
 			strings.Join(e.projects, ", "), e.team)
+	}
+	if len(e.jobs) > 0 {
+		text += fmt.Sprintf(". An admin can remove one of its one-off jobs (%.1000s) with `mezzo queue kill ID --team %s`",
+			strings.Join(e.jobs, ", "), e.team)
 	}
 	return text
 }
@@ -47,7 +54,8 @@ func (c Config) suspends(team string) bool { return slices.Contains(c.Suspended,
 // suspension returns the error for the requests of a suspended team.
 func (t *term) suspension(team string) error {
 	r := loadRecords(t, team)
-	return &suspendedError{team, state.StoredProjects(r.below(r.core))}
+	records := r.below(r.core)
+	return &suspendedError{team, state.StoredProjects(records), sorted.Keys(state.StoredJobs(records))}
 }
 
 // refuseSuspended answers all requests until the term ends. first may be nil.
@@ -69,13 +77,12 @@ func (t *tenant) refuseSuspended(first *request) {
 
 // discard performs `mezzo down` for a suspended team: it kills the tasks of a project and deletes its records. See state.Discard.
 //
-// Errors: errs.Forbidden; errs.Invalid; errs.NotFound; errNotSaved; those of KILL_TASK.
+// Errors: errs.Invalid; errs.NotFound; those of mayDiscard and performDiscard.
 func (t *term) discard(ctx context.Context, c access.Caller, command api.Command) (api.Plan, error) {
-	switch {
-	case c.Level != "" && c.Level != access.Admin: // without a level, the rule for KILL_TASK decides
-		return api.Plan{}, fmt.Errorf("the scheduler of team %s is suspended, so only an admin may remove its projects: %w",
-			command.Team, errs.Forbidden)
-	case command.Service != "" || command.IfRevision != nil:
+	if err := mayDiscard(c, command.Team); err != nil {
+		return api.Plan{}, err
+	}
+	if command.Service != "" || command.IfRevision != nil {
 		return api.Plan{}, fmt.Errorf("the scheduler of team %s is suspended, so you can only remove a whole project, at any revision: %w",
 			command.Team, errs.Invalid)
 	}
@@ -90,31 +97,76 @@ func (t *term) discard(ctx context.Context, c access.Caller, command api.Command
 	for _, name := range d.Services {
 		plan.Changes = append(plan.Changes, api.Change{Service: name, Action: api.Remove})
 	}
+	if command.DryRun {
+		return plan, nil
+	}
+	return plan, t.performDiscard(ctx, c, command.Team, r, d, nil)
+}
+
+// discardJobs performs `mezzo queue kill` for a suspended team. See batch.PlanDiscard.
+//
+// Errors: errs.NotFound; those of mayDiscard and performDiscard.
+func (t *term) discardJobs(ctx context.Context, c access.Caller, k api.OneOffKill) (api.OneOff, error) {
+	if err := mayDiscard(c, k.Team); err != nil {
+		return api.OneOff{}, err
+	}
+	t.discarding.Lock()
+	defer t.discarding.Unlock()
+	r, now := loadRecords(t, k.Team), time.Now()
+	d, ended := batch.PlanDiscard(now, r.below(r.core), k.ID)
+	if len(ended) == 0 {
+		return api.OneOff{}, fmt.Errorf("no job with the ID %.130q waits or runs in the suspended team %s; name a single job, a whole "+
+			"array or a whole gang by the ID that `mezzo queue --team %[2]s` shows: %w", k.ID, k.Team, errs.NotFound)
+	}
+	job := ended[0]
+	if k.ID == api.AnyOneOff {
+		job = api.OneOff{ID: k.ID, State: job.State, Ended: now, Message: fmt.Sprint("jobs removed: ", len(ended))}
+	}
+	job.Team = k.Team
+	var policy *v1.KillPolicy
+	if k.Grace != nil {
+		policy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: new(k.Grace.D().Nanoseconds())}}
+	}
+	return job, t.performDiscard(ctx, c, k.Team, r, d, policy)
+}
+
+// mayDiscard returns an errs.Forbidden unless a caller may remove the work of a suspended team.
+func mayDiscard(c access.Caller, team string) error {
+	if c.Level != "" && c.Level != access.Admin { // without a level, the rule for KILL_TASK decides
+		return fmt.Errorf("the scheduler of team %s is suspended, so only an admin may remove its projects and jobs: %w", team, errs.Forbidden)
+	}
+	return nil
+}
+
+// performDiscard kills the tasks of d, and saves its changes. The caller must hold t.discarding. policy may be nil.
+//
+// Errors: errNotSaved; those of KILL_TASK.
+func (t *term) performDiscard(ctx context.Context, c access.Caller, team string, r *records, d state.Discard, policy *v1.KillPolicy) error {
 	h, err := decodeHeader(r.saved[r.header].Value())
 	if err == nil {
 		err = features.Services.Check(h.Features, "the tenant", "upgrade this master")
 	}
-	if err != nil || command.DryRun {
-		return plan, err
+	if err != nil {
+		return err
 	}
 	if err := r.commitSteps(t.ctx, d.Marks); err != nil {
-		return api.Plan{}, err
+		return err
 	}
 	for _, task := range d.Tasks {
-		kill := &master.Call_KillTask{FrameworkId: &v1.FrameworkID{Value: &h.Framework}, TaskId: &v1.TaskID{Value: &task}}
+		kill := &master.Call_KillTask{FrameworkId: &v1.FrameworkID{Value: &h.Framework}, TaskId: &v1.TaskID{Value: &task}, KillPolicy: policy}
 		// The scheduler kills a task that the master does not know now, once it runs again and the task's agent is back.
 		_, err := t.call(ctx, c, &master.Call{Type: master.Call_KILL_TASK.Enum(), KillTask: kill})
 		if err != nil && !errors.Is(err, errs.NotFound) {
-			return api.Plan{}, fmt.Errorf("the project is only partly removed, so run the command again: kill task %s: %w", task, err)
+			return fmt.Errorf("the removal is not complete, so run the command again: kill task %s: %w", task, err)
 		}
 	}
 	if err := r.commitSteps(t.ctx, d.Steps); err != nil {
-		return api.Plan{}, err
+		return err
 	}
-	for _, one := range t.list(func(team string) bool { return team == command.Team }) {
-		one.suspension.Store(new(t.suspension(command.Team)))
+	for _, one := range t.list(func(other string) bool { return other == team }) {
+		one.suspension.Store(new(t.suspension(team)))
 	}
-	return plan, nil
+	return nil
 }
 
 // commitSteps saves changes of the core's records in order, in transactions that fit into the log. It splits no step.

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	api "mezzo/api/services"
+	"mezzo/components/services/core/batch"
 	"mezzo/components/services/core/state"
 )
 
@@ -46,6 +48,49 @@ func TestDiscard(t *testing.T) {
 		}
 		if n := len(w.on(w.agents[0])); n != 1 || store.Tasks[other] == nil || len(store.Cluster.Abandoned) > 0 {
 			t.Errorf("after %d steps, %d tasks run, and %v are abandoned", done, n, store.Cluster.Abandoned)
+		}
+	}
+}
+
+// TestDiscardJobs removes one-off jobs from the records alone. After that, their tasks must end and never start again.
+func TestDiscardJobs(t *testing.T) {
+	for id, wantTasks := range map[string]int{"single": 5, "array": 4, "gang": 4, "array.0": 6, api.AnyOneOff: 1} {
+		w := newWorld(t, time.Unix(1e9, 0))
+		w.t = t
+		w.addAgent("a", "", 16, 16384)
+		must(w.up(submission("p", "web")))
+		for _, job := range []string{"single retries=3 volume=data", "array array=12 parallel=2 retries=3", "gang gang=2", "next after=array"} {
+			w.playOneOff("submit", strings.Fields(job))
+		}
+		w.pass(time.Minute)
+
+		d, ended := batch.PlanDiscard(w.now, w.records, id)
+		if killed := len(w.on(w.agents[0])) - wantTasks; len(d.Tasks) != killed {
+			t.Fatalf("%s: it would kill %v, want %d tasks", id, d.Tasks, killed)
+		}
+		for _, r := range slices.Concat(d.Steps...) {
+			if w.records[r.Key] = r.Value; r.Value == nil {
+				delete(w.records, r.Key)
+			}
+		}
+		w.failover(time.Second)
+		w.pass(2 * time.Minute)
+
+		store := w.core.store
+		if n := len(w.on(w.agents[0])); n != wantTasks || !store.Volumes["data"].HasData() || len(store.Cluster.Abandoned) > 0 {
+			t.Errorf("%s: %d tasks run, want %d; %v are abandoned", id, n, wantTasks, store.Cluster.Abandoned)
+		}
+		for _, job := range ended {
+			w.core.OneOffs().List(w.now, job.ID)
+			if got, _ := w.core.OneOffs().Get(job.ID); got.State != "killed" || len(got.Array.Failed) != got.Array.Count {
+				t.Errorf("%s: the result is %+v", id, got)
+			}
+			if _, err := w.core.OneOffs().Retry(w.now, api.OneOffRetry{ID: job.ID}, state.Author{}, nil); err == nil && w.core.store.HasDirty() {
+				t.Errorf("%s: a retry has started %s", id, job.ID)
+			}
+		}
+		if next, _ := w.core.OneOffs().Get("next"); id == "array" && next.State != "dropped" {
+			t.Errorf("the job that needs the array is %s", next.State)
 		}
 	}
 }

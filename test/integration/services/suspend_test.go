@@ -13,7 +13,7 @@ import (
 	"mezzo/test/harness/netns"
 )
 
-// TestSuspendedTeam follows docs/operation/suspend.md: it suspends a team, removes one of its projects, and resumes the team.
+// TestSuspendedTeam follows docs/operation/suspend.md: it suspends a team, removes a project and an array, and resumes the team.
 func TestSuspendedTeam(t *testing.T) {
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
@@ -27,6 +27,13 @@ func TestSuspendedTeam(t *testing.T) {
 		l.ann.submit(blog)
 		kept := l.ann.awaitHealthy(blogWeb)
 		doomed := slices.Concat(l.ann.awaitHealthy(web), l.ann.awaitHealthy(store))
+		array := &api.OneOffSubmission{ID: "render", Terms: api.Terms{Array: 3, Parallel: 1, Retries: 2}}
+		array.Job = spec.OneOff{Name: "render", Task: script("render", l.image, "true").Task}
+		array.Job.Task.Health, array.Job.Task.NetworkMode = nil, spec.NoNetwork
+		if _, err := l.ann.SubmitOneOff(t.Context(), array); err != nil {
+			t.Fatal(err)
+		}
+		element := []string{"render.0"}
 		restart := func(flags ...string) {
 			for _, m := range c.Masters {
 				m.Kill()
@@ -44,6 +51,7 @@ func TestSuspendedTeam(t *testing.T) {
 			}
 			return count
 		}
+		c.Until("the array runs", func() bool { return countRunning(element) == 1 })
 
 		restart("--suspend_teams=eng")
 		bob.submit(blog)
@@ -59,12 +67,16 @@ func TestSuspendedTeam(t *testing.T) {
 		if client.StatusOf(err) != http.StatusForbidden {
 			t.Errorf("a member's removal ends with %v", err)
 		}
+		if _, err = l.ann.KillOneOff(t.Context(), api.OneOffKill{ID: "render"}); client.StatusOf(err) != http.StatusForbidden {
+			t.Errorf("a member's kill ends with %v", err)
+		}
 		doctor := c.SpawnMezzo("doctor")
 		if doctor.Wait(); !strings.Contains(doctor.Output(), "The scheduler of team eng is suspended") {
 			t.Errorf("doctor says:\n%s", doctor.Output())
 		}
 		c.Mezzo("down", "shop", "--team=eng")
-		c.Until("the project's tasks have ended", func() bool { return countRunning(doomed) == 0 })
+		c.Mezzo("queue", "kill", "render", "--team=eng")
+		c.Until("the removed tasks have ended", func() bool { return countRunning(slices.Concat(doomed, element)) == 0 })
 
 		restart()
 		if now := l.ann.awaitHealthy(blogWeb); !slices.Equal(now, kept) {
@@ -72,6 +84,9 @@ func TestSuspendedTeam(t *testing.T) {
 		}
 		if status, err := l.ann.Status(t.Context(), api.Scope{}); err != nil || len(status.Projects) != 1 {
 			t.Fatalf("got %+v and %v, want only blog", status, err)
+		}
+		if job, err := l.ann.OneOff(t.Context(), "", "render"); err != nil || job.State != "killed" {
+			t.Errorf("got %+v and %v, want a killed array", job, err)
 		}
 		l.ann.submit(l.project("first"))
 		l.expectOutput(l.ann.awaitHealthy(store)[0], "start 2") // The volume has kept its data.

@@ -12,8 +12,9 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// Discard is the removal of a project from the records of a team whose scheduler is suspended. It is computed from the records alone,
-// without a Store, because loading or reconciling the project may be what exhausts the master. All volumes and snapshots stay.
+// Discard is the removal of a project, or of one-off jobs, from the records of a team whose scheduler is suspended. It is computed
+// from the records alone, without a Store, because loading or reconciling them may be what exhausts the master. All volumes and
+// snapshots stay.
 //
 // Save Marks, then kill Tasks, and then save Steps in order. The records can be loaded after each step. A scheduler that finds only
 // some of them done completes the removal, and so does a second Discard.
@@ -79,6 +80,51 @@ func PlanDiscard(now time.Time, records map[string][]byte, project string) (d Di
 		d.Steps[len(d.Steps)-1] = append(d.Steps[len(d.Steps)-1], effect.Record{Key: "project/" + project})
 	}
 	return d
+}
+
+// StoredJob is a single one-off job, or what still waits or runs of an array or a gang.
+type StoredJob struct {
+	Parts []*ServiceRecord // the job, or its elements; OneOff is set in each
+	keys  []string         // of their services, versions and slots
+}
+
+// StoredJobs returns the one-off jobs in some records that wait or run, by their IDs. It omits those that it can't decode.
+func StoredJobs(records map[string][]byte) map[string]*StoredJob {
+	jobs, wholeOf := map[string]*StoredJob{}, map[string]*StoredJob{}
+	keys := sorted.Keys(records)
+	for _, key := range keys {
+		name, isJob := strings.CutPrefix(key, "service//")
+		r := &ServiceRecord{}
+		if !isJob || json.Unmarshal(records[key], r) != nil || r.OneOff == nil {
+			continue
+		}
+		id := cmp.Or(r.OneOff.Entry.Array, name)
+		if jobs[id] == nil {
+			jobs[id] = &StoredJob{}
+		}
+		jobs[id].Parts, wholeOf[name] = append(jobs[id].Parts, r), jobs[id]
+	}
+	for _, key := range keys {
+		if path := strings.Split(key, "/"); len(path) > 2 && path[1] == "" && wholeOf[path[2]] != nil {
+			wholeOf[path[2]].keys = append(wholeOf[path[2]].keys, key)
+		}
+	}
+	return jobs
+}
+
+// DeleteJob adds one step that deletes a job's records and saves some others. A gang can't be loaded without one of its ranks.
+func (d *Discard) DeleteJob(records map[string][]byte, job *StoredJob, others ...effect.Record) {
+	claims := storedClaims(records, job.Parts[0]) // All elements have the same task.
+	var own Discard
+	for _, key := range job.keys {
+		if strings.HasPrefix(key, "slot/") {
+			own.deleteSlot(key, records[key], claims == nil || len(claims.Mounts) > 0)
+		} else {
+			own.deleteEach([]string{key})
+		}
+	}
+	d.Tasks = append(d.Tasks, own.Tasks...)
+	d.Steps = append(d.Steps, append(slices.Concat(own.Steps...), others...))
 }
 
 func (d *Discard) deleteEach(keys []string) {
