@@ -170,8 +170,9 @@ func TestDownVolumes(t *testing.T) {
 	const volumes = `{"volumes": [
 	  {"project": "shop", "name": "own", "owned": true}, {"project": "shop", "name": "external", "external": true},
 	  {"project": "shop", "name": "external_now", "owned": true}, {"project": "blog", "name": "foreign", "owned": true},
-	  {"project": "shop", "name": "first", "aliases": ["renamed"], "owned": true}, {"project": "shop", "name": "each_2", "owned": true},
+	  {"project": "shop", "name": "renamed", "aliases": ["first"], "owned": true}, {"project": "shop", "name": "each_2", "owned": true},
 	  {"project": "shop", "name": "undeclared", "owned": true}, {"project": "shop", "name": "unmarked"},
+	  {"project": "shop", "name": "current", "aliases": ["former"], "owned": true},
 	  {"project": "shop", "name": "data", "owned": true, "directory": "./data"},
 	  {"project": "shop", "name": "lent", "owned": true, "claims": [{"project": "blog"}]}]}`
 	const rest = `
@@ -182,6 +183,7 @@ volumes:
   two: {name: unmarked}
   each: {name: "each_{{.Task.Slot}}"}
   unmounted: {name: own}
+  outdated: {name: former}
   external_now: {external: true}
 `
 	removal := func(names string) (changes []string) {
@@ -192,26 +194,26 @@ volumes:
 	}
 	const down = "down --volumes shop"
 	writeComposeFile(t, "name: shop"+rest)
-	newDataCluster(t, volumes).expect(down, "", "undelete own` brings it back until 2027-01-15T08:00:00Z", removal("own first each_2")...)
+	newDataCluster(t, volumes).expect(down, "", "undelete own` brings it back until 2027-01-15T08:00:00Z", removal("own renamed each_2")...)
 	newDataCluster(t, volumes).expect(down, "no\n", "3 volumes of project shop in team , in the cluster prod at ")
-	newDataCluster(t, volumes).expect(down, "yes\n", "keep their data: external, ", removal("own first each_2")...)
+	newDataCluster(t, volumes).expect(down, "yes\n", "keep their data: external, ", removal("own renamed each_2")...)
 	old := newDataCluster(t, volumes)
 	old.revision = 0
 	old.expect(down, "", "a deletion can't be undone")
 	for _, file := range []string{"name: other" + rest, "name: other\nservices: {db: {imag: db}}"} {
 		writeComposeFile(t, file)
-		newDataCluster(t, volumes).expect(down+" --yes", "no\n", "code 0", removal("own external_now first each_2 undeclared")...)
+		newDataCluster(t, volumes).expect(down+" --yes", "no\n", "code 0", removal("own external_now renamed each_2 undeclared current")...)
 	}
 	writeComposeFile(t, "name: other"+rest) // shop is a second instance of this file
 	second := newDataCluster(t, volumes)
 	second.volumes.Origins = []services.Origin{origin.Of(t.Context(), t.TempDir())}
 	second.volumes.Origins[0].Instance = true
-	second.expect(down, "", "code 0", removal("own first each_2")...)
+	second.expect(down, "", "code 0", removal("own renamed each_2")...)
 	renamed := newDataCluster(t, volumes)
 	here, _ := os.Getwd()
 	renamed.volumes.Origins = []services.Origin{origin.Of(t.Context(), here)}
-	renamed.expect(down, "", "code 0", removal("own first each_2")...)
-	newDataCluster(t, volumes).expect(down+" -f compose.yaml", "", "code 0", removal("own first each_2")...)
+	renamed.expect(down, "", "code 0", removal("own renamed each_2")...)
+	newDataCluster(t, volumes).expect(down+" -f compose.yaml", "", "code 0", removal("own renamed each_2")...)
 	newDataCluster(t, "{}").expect(down, "", "project shop has no volumes to delete")
 	for _, file := range []string{"name: shop\nservices: {db: {imag: db}}", "name: ["} {
 		writeComposeFile(t, file)

@@ -229,13 +229,14 @@ func (x *deletion) deletes(v services.Volume) bool {
 	own := false
 	for _, name := range resolve.VolumeNames(v) {
 		_, anonymousReplica := spec.AnonymousOwner(name) // a file can't declare such a volume
-		own = own || anonymousReplica > 0
+		isCurrent := name == v.Name                      // A former name can only keep the volume.
+		own = own || isCurrent && anonymousReplica > 0
 		for _, declared := range slices.Concat(x.file.Declared, x.file.Project.Volumes) {
 			matches := declared.Name == name || spec.SlotOf(declared.Name, name) > 0
 			if matches && (declared.External || declared.Origin != "") {
 				return false
 			}
-			own = own || matches
+			own = own || isCurrent && matches
 		}
 	}
 	return own

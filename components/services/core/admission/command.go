@@ -66,7 +66,7 @@ func (pl *Planner) ProposeCommand(cmd api.Command) *proposal.Proposal {
 	case cmd.Verb == api.Stop:
 		proposeStop(p, selected)
 	case cmd.Verb == api.Start:
-		proposeStart(p, all, selected)
+		proposeStart(p, all, selected, cmd.Service)
 	case cmd.Verb == api.Scale:
 		pl.proposeScale(p, selected[0], cmd.Replicas)
 		pl.releases.ForgetScale(p, selected[0])
@@ -78,6 +78,9 @@ func (pl *Planner) ProposeCommand(cmd api.Command) *proposal.Proposal {
 		pl.proposeRollback(p, cmd)
 	case cmd.Verb == api.Retry:
 		for _, s := range slices.DeleteFunc(selected, (*state.Service).Stopped) {
+			if s.Name != cmd.Service && holdMigration(p, s) {
+				continue
+			}
 			p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.CurrentNumber, Notes: []string{"tries again now"}}, func() {
 				if workload.HasFailed(s) {
 					rollout.Begin(s, s.Current, s.Current.Spec.Update)
@@ -117,8 +120,19 @@ func proposeStop(p *proposal.Proposal, selected []*state.Service) {
 	}
 }
 
-// proposeStart starts the selected services, and those of all that they depend on.
-func proposeStart(p *proposal.Proposal, all, selected []*state.Service) {
+// holdMigration reports whether a service has a failed migration that a restore has undone since, and then adds a warning. That
+// migration may be the reason for the restore, so only a command that names its service runs it again.
+func holdMigration(p *proposal.Proposal, s *state.Service) bool {
+	why := s.WhyUnmigrated()
+	if why == "" || !workload.WouldRepeat(s) {
+		return false
+	}
+	p.Warn("%s does not run: %s%s", s.Name, why, state.LackAdvice)
+	return true
+}
+
+// proposeStart starts the selected services, and those of all that they depend on. named is the service that the user has named, or "".
+func proposeStart(p *proposal.Proposal, all, selected []*state.Service, named string) {
 	selected = slices.Clone(selected)
 	for i := 0; i < len(selected); i++ {
 		for _, other := range all {
@@ -133,7 +147,9 @@ func proposeStart(p *proposal.Proposal, all, selected []*state.Service) {
 			p.Add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.CurrentNumber}, nil)
 			continue
 		}
-		p.Add(api.Change{Service: s.Name, Action: api.StartTasks, Version: s.CurrentNumber}, func() { workload.Start(s) })
+		if s.Name == named || !holdMigration(p, s) {
+			p.Add(api.Change{Service: s.Name, Action: api.StartTasks, Version: s.CurrentNumber}, func() { workload.Start(s) })
+		}
 	}
 }
 
@@ -217,7 +233,7 @@ func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.S
 			p.Add(change, func() {
 				rollout.Begin(s, s.AddVersion(p.Author, s.Current.SpecJSON, digest, s.Current.Patterns, true), s.Current.Spec.Update)
 			})
-		} else if s.Stopped() && slices.Contains(selected, s) {
+		} else if s.Stopped() && slices.Contains(selected, s) && !holdMigration(p, s) {
 			p.Add(api.Change{Service: s.Name, Action: api.StartTasks, Version: s.CurrentNumber}, func() { workload.Start(s) })
 		}
 	}
@@ -249,7 +265,8 @@ func (pl *Planner) proposeRebalance(p *proposal.Proposal, s *state.Service, move
 		notes = append(notes, "moves "+state.ReplicasText(len(tasks)))
 	}
 	for _, t := range moves {
-		notes = append(notes, fmt.Sprintf("moves volume %s from %s to %s, with a short stop", t.Items[0].Name, t.From.Host, t.To.Host))
+		name := pl.store.CurrentName(t.Items[0].Name)
+		notes = append(notes, fmt.Sprintf("moves volume %s from %s to %s, with a short stop", name, t.From.Host, t.To.Host))
 	}
 	if len(notes) == 0 {
 		p.Add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.CurrentNumber}, nil)

@@ -132,8 +132,8 @@ func (c *Change) lossesOf(before *state.Claims) (all []loss) {
 		case next == nil && ours && c.mounts[l.data] == "":
 			c.askIfRenamed(l)
 		case next != nil && was.Mount.Kind == spec.VolumeMount && was.Replica <= 1:
-			c.Warn("%s no longer gets volume %s in %s; if its program still writes there, it starts EMPTY", was.Service, was.Name,
-				was.Mount.Target)
+			c.Warn("%s no longer gets volume %s in %s; if its program still writes there, it starts EMPTY", was.Service,
+				c.nameAfter(l.data.Name), was.Mount.Target)
 		}
 	}
 	return all

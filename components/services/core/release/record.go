@@ -62,6 +62,7 @@ type risk string
 const (
 	migration risk = "migration" // a command that runs once
 	newImage  risk = "new_image" // another program on existing data
+	newPath   risk = "new_path"  // a host path or a share in place of other data
 )
 
 // change is what a release has done to one service. The service is a member unless the release has removed it.

@@ -22,6 +22,9 @@ func riskOf(s *state.Service, before *Kept, writers map[string]bool) risk {
 	if next.Spec.OneShot() && next.Schedule == nil || mayComplete && before.hasCompleted() {
 		return migration
 	}
+	if before != nil && switchesToPath(before.Spec, next.Spec) {
+		return newPath
+	}
 	if image := imageOf(next.Spec); before != nil && imageOf(before.Spec) == image || before == nil && writers[image] {
 		return ""
 	}
@@ -43,6 +46,17 @@ func startsEmpty(s *state.Service) bool {
 }
 
 func writesOutside(m spec.Mount) bool { return state.WritesToPath(m) || state.WritesToShare(m) }
+
+// switchesToPath reports whether a service writes to a host path or a share where its earlier version had other data. The claims don't
+// cover these mounts, so no question would keep a rollback from putting the service back on its old data.
+func switchesToPath(before, next *spec.Service) bool {
+	return slices.ContainsFunc(next.Task.Mounts, func(m spec.Mount) bool {
+		return writesOutside(m) && slices.ContainsFunc(before.Task.Mounts, func(old spec.Mount) bool {
+			hasData := writesOutside(old) || !old.ReadOnly && (old.Kind == spec.VolumeMount || old.Kind == spec.AnonymousMount)
+			return hasData && old.Target == m.Target && (old.Source != m.Source || old.Subpath != m.Subpath)
+		})
+	})
+}
 
 // imageOf identifies the image of a service: by its digest, or by its name while no digest is known.
 func imageOf(s *spec.Service) string {
@@ -184,10 +198,14 @@ func (r *record) whyIrreversible() string {
 }
 
 func (c *change) describe() string {
-	if c.Risk == migration {
+	switch c.Risk {
+	case migration:
 		return fmt.Sprintf("%s has started, and may have migrated data", c.Service)
+	case newPath:
+		return fmt.Sprintf("%s has started on another host path or share, and its earlier version would not get that data", c.Service)
+	default:
+		return fmt.Sprintf("a new image has started on the data of %s", c.Service)
 	}
-	return fmt.Sprintf("a new image has started on the data of %s", c.Service)
 }
 
 // catchUp records the risks that the loaded releases may lack: a master of 0.1.0 launches tasks without recording them, and a

@@ -68,7 +68,7 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 	if out.Message == "" {
 		out.Message = rep.volumes.MissingLease(s)
 	}
-	if why := s.WhyUnmigrated(); why != "" && !s.Removed && !r.InProgress() {
+	if why := s.WhyUnmigrated(); why != "" && !s.Removed && (s.Stopped() || !r.InProgress()) {
 		out.Message = join(out.Message, why+state.LackAdvice)
 	}
 	var pinned string

@@ -159,14 +159,19 @@ func (c *Controller) TaskEnded(t *state.Task, end restart.End, _ string) {
 	c.kind.TaskEnded(t, end)
 }
 
-// mayHaveMigrated reports whether an ended task has run a migration. One that has failed halfway counts too, because it is a likely
-// reason for a restore. But a failed task with a health check or a port is taken for a server.
+// mayHaveMigrated reports whether an ended task has run a migration. One that has ended halfway counts too, because it is a likely
+// reason for a restore. A task that is not a job's is taken for a server if it was stopped, or has failed with a health check or a port.
 func mayHaveMigrated(t *state.Task, end restart.End) bool {
 	own := t.Spec()
-	if t.Stopping || !state.MayBeMigration(own) {
+	switch {
+	case !state.MayBeMigration(own):
+		return false
+	case own.Job != nil:
+		return end.Ran || end.Cause == restart.Succeeded
+	case t.Stopping:
 		return false
 	}
-	isCommand := own.Job != nil || own.OneShot() && own.Task.Health == nil && len(own.Task.Ports) == 0
+	isCommand := own.OneShot() && own.Task.Health == nil && len(own.Task.Ports) == 0
 	return end.Cause == restart.Succeeded || end.Ran && isCommand
 }
 
@@ -192,7 +197,12 @@ func (c *Controller) Autoscale(loads []float64) {
 // HasFailed reports whether `up` with the same spec should try again.
 func HasFailed(s *state.Service) bool {
 	rolloutFailed := s.Rollout.WentBack() || s.Rollout.Outcome() == api.GaveUp
-	return rolloutFailed || onlyRunFailed(s) || slices.ContainsFunc(s.Slots, (*state.Slot).GaveUp)
+	return rolloutFailed || WouldRepeat(s)
+}
+
+// WouldRepeat reports whether Retry or Start would run a command again that has ended without success.
+func WouldRepeat(s *state.Service) bool {
+	return onlyRunFailed(s) || slices.ContainsFunc(s.Slots, (*state.Slot).GaveUp)
 }
 
 // onlyRunFailed reports whether the last run of a job has failed, and no schedule will start another.
