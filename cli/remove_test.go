@@ -60,7 +60,10 @@ func newDeadMachine(t *testing.T) *deadMachine {
 	mux.HandleFunc("GET "+services.VolumesPath, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("stored_on") == "m-S1" {
 			_, _ = io.WriteString(w, c.stored)
+			return
 		}
+		_, _ = io.WriteString(w, `{"copies": [{"team": "eng", "name": "old@7", "kind": "deleted", "agent_id": "m-S1", "host": "127.0.0.9"},
+		  {"team": "eng", "name": "other@8", "kind": "deleted", "agent_id": "m-S0", "host": "alive"}]}`)
 	})
 	remover := &machines.Server{Master: viewedMaster{mux, c.cluster, c.guard}, Now: func() time.Time { return time.Unix(now, 0) }}
 	mux.HandleFunc("/machines/removal", func(w http.ResponseWriter, r *http.Request) {
@@ -128,6 +131,14 @@ nothing has changed; to remove 127.0.0.9, add --yes`, "")
 	c.setCertificate(true)
 	c.expect(cli.Deps{}, "127.0.0.9 --yes --lose-snapshots", "127.0.0.9 is removed.\nSome volumes have lost snapshots.", "127.0.0.9:1")
 	c.wantCalls(markGone)
+}
+
+// TestRemovalNamesDeletedVolumes checks the warning before the masters forget the deleted volumes of a machine.
+func TestRemovalNamesDeletedVolumes(t *testing.T) {
+	r := executeWith(t, cli.Deps{}, "agents", "rm", "--master="+newDeadMachine(t).addr, "127.0.0.9", "--lose-snapshots")
+	if want := "can no longer be undeleted: old@7 of team eng\n"; !strings.Contains(r.stderr, want) {
+		t.Errorf("got %v\n%s\nwant %q", r.err, r.stderr, want)
+	}
 }
 
 // TestRemovedMasterKnewTheAuthority checks the advice without which a thief could still sign tickets and logins, and fetch a new key.

@@ -102,7 +102,37 @@ func (m *remover) addLosses(ctx context.Context, p *plan) error {
 	for _, project := range status.Projects {
 		addTasksOf(r, &project)
 	}
+	if err := m.warnOfDeleted(ctx, p); err != nil {
+		return err
+	}
 	return m.addSnapshots(ctx, p)
+}
+
+// warnOfDeleted names the deleted volumes on the machine, because the masters forget them after the removal.
+func (m *remover) warnOfDeleted(ctx context.Context, p *plan) error {
+	list, err := m.client.Services().Volumes(ctx, services.Scope{Team: services.AllTeams})
+	if p.warnIfIncomplete(err) != nil {
+		return err
+	}
+	copies := list.Copies
+	for _, v := range list.Volumes {
+		for _, old := range v.OldCopies {
+			old.Team = v.Team
+			copies = append(copies, old)
+		}
+	}
+	var names []string
+	for _, old := range copies {
+		hasIt := func(a views.Agent) bool { return a.ID == old.AgentID }
+		if old.Kind == services.Deleted && slices.ContainsFunc(p.Removal.Agents, hasIt) {
+			names = append(names, old.Name+" of team "+old.Team)
+		}
+	}
+	if len(names) > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("after the removal, its deleted volumes (%d) can no longer be undeleted: %.500s",
+			len(names), strings.Join(names, ", ")))
+	}
+	return nil
 }
 
 func (m *remover) addSnapshots(ctx context.Context, p *plan) error {
