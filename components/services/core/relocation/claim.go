@@ -26,6 +26,7 @@ func (m *Mover) Bring(req api.TransferRequest, user string) {
 		for _, other := range m.volumes.Snapshots.AtPoint(latest.Point) { // The user has agreed only for the volumes that wait.
 			v := m.store.Volumes[m.heirOf(other.Volume)]
 			req.Alone = req.Alone || v == nil || !v.Exists || v.HasData() || m.volumes.Transfers.Open(v.Name) != nil
+			req.Alone = req.Alone || whyNotImplied(other, latest) != ""
 		}
 	}
 	if _, err := m.start(m.store.Now, req, user, anyone, nil /* unanswered */); err != nil {

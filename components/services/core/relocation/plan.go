@@ -314,7 +314,10 @@ func (m *Mover) onePoint(newest []api.Snapshot) (_ []api.Snapshot, together bool
 	point := m.volumes.Snapshots.AtPoint(slices.MinFunc(members, func(a, b api.Snapshot) int { return a.Time.Compare(b.Time) }).Point)
 	all, together := slices.Clone(newest), true
 	for i, s := range newest {
-		switch j := slices.IndexFunc(point, func(o api.Snapshot) bool { return o.Volume == s.Volume && whyUnusable(o) == "" }); {
+		fits := func(o api.Snapshot) bool {
+			return o.Volume == s.Volume && whyUnusable(o) == "" && whyNotImplied(o, s) == ""
+		}
+		switch j := slices.IndexFunc(point, fits); {
 		case j >= 0:
 			all[i] = point[j]
 		case isOff(s):
@@ -335,6 +338,18 @@ func whyUnusable(s api.Snapshot) string {
 		return "is being deleted"
 	case s.Unreachable:
 		return "is on " + s.Where + ", which does not answer"
+	}
+	return ""
+}
+
+// whyNotImplied returns why s must not be restored merely because a volume's latest snapshot was chosen, or "" if it may be.
+// A user can still ask for s with --snapshot.
+func whyNotImplied(s, latest api.Snapshot) string {
+	switch {
+	case s.Discarded:
+		return "was discarded by a restore"
+	case s.Former && !latest.Former:
+		return "is of an earlier volume with that name"
 	}
 	return ""
 }

@@ -226,6 +226,9 @@ func (r requester) planRestore(to *state.Node) *transfer.Transfer {
 			r.Note("snapshot %s of volume %s is from the same moment, and is not restored", other.ID, r.store.CurrentName(other.Volume))
 		case why != "":
 			forbid(t, "the snapshot of volume %s from the same moment %s; --alone leaves it out", r.store.CurrentName(other.Volume), why)
+		case r.Snapshot == "" && whyNotImplied(other, s) != "":
+			forbid(t, "the snapshot of volume %s from the same moment %s; --alone leaves it out, and `--snapshot %.12s` restores it too",
+				r.store.CurrentName(other.Volume), whyNotImplied(other, s), s.ID)
 		default:
 			t.Items = append(t.Items, restoreItem(r.heirOf(other.Volume), other))
 		}
