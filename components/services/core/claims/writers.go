@@ -96,20 +96,24 @@ func (c *Change) compareWritersOf(name string, next []string) {
 			return
 		}
 		var strangers []*state.Service
+		var newcomer string // a new writer that strangers[0] has no consent to share the volume with
 		for _, s := range c.servicesOf(v) {
 			if !c.stays(s) || !s.WritesTo(v) {
 				continue
 			}
 			all = append(all, s.Title())
 			namedTogether := (c.File != nil || c.WholeRelease) && s.Project == c.project() && c.inFile(s.Name)
-			if !namedTogether && !slices.Contains(s.Companions, next[0]) {
-				strangers = append(strangers, s)
+			needsConsent := func(title string) bool {
+				return isNew(title) && (s.Current.NumberIn(v) == 0 || !slices.Contains(s.Companions, title))
+			}
+			if i := slices.IndexFunc(next, needsConsent); !namedTogether && i >= 0 {
+				strangers, newcomer = append(strangers, s), cmp.Or(newcomer, next[i])
 			}
 		}
 		for _, s := range strangers {
 			c.rivals[s] = true
 		}
-		if len(strangers) > 0 && c.Ask(c.secondWriter(v.Name, next[slices.IndexFunc(next, isNew)], strangers[0])) == "" {
+		if len(strangers) > 0 && c.Ask(c.secondWriter(v.Name, newcomer, strangers[0])) == "" {
 			return
 		}
 	}
