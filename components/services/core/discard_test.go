@@ -9,6 +9,7 @@ import (
 
 	api "mezzo/api/services"
 	"mezzo/components/services/core/batch"
+	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/state"
 )
 
@@ -91,6 +92,39 @@ func TestDiscardJobs(t *testing.T) {
 		}
 		if next, _ := w.core.OneOffs().Get("next"); id == "array" && next.State != "dropped" {
 			t.Errorf("the job that needs the array is %s", next.State)
+		}
+	}
+}
+
+// TestDiscardOriginsAndMigrations checks that a project's origins and migrations outlive it only together with its data.
+func TestDiscardOriginsAndMigrations(t *testing.T) {
+	for _, c := range []struct {
+		db, then          string
+		origin, migration bool // whether the record stays
+	}{
+		{"db", "", false, false},
+		{"db path=/srv", "", false, false},
+		{"db volume=data", "", true, true},
+		{"db volume=data", "down db, remove_volume data", false, true},
+	} {
+		w := newWorld(t, time.Unix(1e9, 0))
+		w.addAgent("a", "", 8, 8192)
+		sub := submission("p", c.db, "migrate image=exit restart=none")
+		sub.Origin = &api.Origin{Dir: "/p"}
+		must(w.up(sub))
+		w.pass(time.Minute)
+		for line := range strings.FieldsFuncSeq(c.then, func(r rune) bool { return r == ',' }) {
+			w.play(strings.Fields(line))
+			w.pass(time.Minute)
+		}
+		deletions := slices.Concat(state.PlanDiscard(w.now, w.records, "p").Steps...)
+		for key, want := range map[string]bool{"origin/p": c.origin, "migration/p/migrate": c.migration} {
+			if w.records[key] == nil {
+				t.Fatalf("%+v: there is no record %s", c, key)
+			}
+			if stays := !slices.ContainsFunc(deletions, func(r effect.Record) bool { return r.Key == key }); stays != want {
+				t.Errorf("%+v: %s stays: got %t, want %t", c, key, stays, want)
+			}
 		}
 	}
 }

@@ -78,6 +78,7 @@ func PlanDiscard(now time.Time, records map[string][]byte, project string) (d Di
 	}
 	if len(d.Steps) > 0 {
 		d.Steps[len(d.Steps)-1] = append(d.Steps[len(d.Steps)-1], effect.Record{Key: "project/" + project})
+		d.Steps[len(d.Steps)-1] = append(d.Steps[len(d.Steps)-1], dropOriginsAndMigrations(records, project)...)
 	}
 	return d
 }
@@ -164,6 +165,33 @@ func (d *Discard) forgetWriters(records map[string][]byte, keys []string, projec
 		}
 	}
 	return hasVolumes
+}
+
+// dropOriginsAndMigrations returns the deletions that Store.DropOrigins and Store.dropMigrations would make once the project has no
+// services. Both kinds of records stay as long as the project has data that they describe.
+func dropOriginsAndMigrations(records map[string][]byte, project string) (deletions []effect.Record) {
+	keepOrigins, keepMigrations := false, false
+	for _, key := range sorted.Keys(records) {
+		var v VolumeRecord
+		var deleted DeletedRecord
+		switch kind, name, _ := strings.Cut(key, "/"); {
+		case kind == "volume" && json.Unmarshal(records[key], &v) == nil && v.Project == project:
+			v.upgrade()
+			keepOrigins = keepOrigins || v.Kind != HostPaths && !v.External
+			keepMigrations = keepMigrations || v.Kind != HostPaths
+		case kind == "deleted" && json.Unmarshal(records[key], &deleted) == nil:
+			keepMigrations = keepMigrations || deleted.Volume.Project == project
+		case kind == "migration" && strings.HasPrefix(name, project+"/"):
+			deletions = append(deletions, effect.Record{Key: key})
+		}
+	}
+	if keepMigrations {
+		deletions = nil
+	}
+	if key := "origin/" + project; !keepOrigins && records[key] != nil {
+		deletions = append(deletions, effect.Record{Key: key})
+	}
+	return deletions
 }
 
 // storedClaims returns the claims of a service's current version, or nil if that can't be decoded.
