@@ -2,7 +2,6 @@ package agent
 
 import (
 	"mezzo/agent/inbox"
-	"mezzo/api/features"
 	"mezzo/api/link"
 )
 
@@ -12,8 +11,7 @@ type diskReport struct {
 	current func() *link.Disk
 	due     chan struct{} // has a value if current has a new result
 
-	understood bool       // the latest master knows the message
-	reported   *link.Disk // what the master has
+	reported *link.Disk // what the master has
 }
 
 // changed asks for a report. Any goroutine may call it, also before the loop runs.
@@ -36,21 +34,15 @@ func (d *diskReport) watch(loop *inbox.Inbox) {
 	}
 }
 
-// addTo adds the disk to h. A master of release 0.1.0 ignores that field.
+// addTo adds the disk to h.
 func (d *diskReport) addTo(h *link.Hello) {
 	d.reported = d.current()
 	h.Disk = d.reported
 }
 
-// attached reports what has changed since the Hello.
-func (d *diskReport) attached(w *link.Welcome) {
-	d.understood = w.GetFeatures().Understands(features.DiskReports)
-	d.report()
-}
-
 // report sends the disk unless the master has it.
 func (d *diskReport) report() {
-	if now := d.current(); d.master.stream != nil && d.understood && now != d.reported {
+	if now := d.current(); d.master.stream != nil && now != d.reported {
 		d.reported = now
 		d.master.send(&link.FromAgent{Message: &link.FromAgent_Disk{Disk: now}})
 	}

@@ -421,15 +421,9 @@ func (s *masterStream) hello() *link.Hello {
 // welcome waits for the agent's Hello, registers the agent under id, and returns the Hello.
 func (s *masterStream) welcome(id ids.AgentID) *link.Hello {
 	s.t.Helper()
-	return s.welcomeWith(id, features.Link.Handshake("test"))
-}
-
-// welcomeWith is like welcome, for a master that knows these features.
-func (s *masterStream) welcomeWith(id ids.AgentID, known *features.Set) *link.Hello {
-	s.t.Helper()
 	h := s.hello()
 	s.send(&link.FromMaster{Message: &link.FromMaster_Welcome{Welcome: &link.Welcome{
-		AgentId: id.Proto(), PingIntervalMillis: 15_000, MaxMissedPings: 5, Features: known,
+		AgentId: id.Proto(), PingIntervalMillis: 15_000, MaxMissedPings: 5, Features: features.Link.Handshake("test"),
 		Master: &v1.MasterInfo{Id: proto.String("m"), Ip: proto.Uint32(1), Port: proto.Uint32(5050), Hostname: proto.String("master")},
 	}}})
 	return h

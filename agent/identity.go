@@ -9,9 +9,11 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
+	"mezzo/agent/volume"
 	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/ids"
@@ -45,17 +47,18 @@ type identityFile struct {
 // home is the agent's work_dir. It holds the directory's exclusive lock, and loads and saves the
 // agent's identity.
 type home struct {
-	dir              string
-	lock             *os.File
-	release          string // this program's release, which the file names as its writer
-	bootID           string // boot ID of the running kernel
-	fromNewerRelease bool   // the file needs a newer release, and was opened only to kill all tasks (--recover=cleanup)
-	executorEndpoint string // the address at which this process serves executors
-	generation       uint32 // as in link.Hello; once the agent runs, only the linker's goroutine uses it
+	dir              string   // the work_dir
+	lock             *os.File // holds the exclusive lock of dir while it is open
+	release          string   // this program's release, which the file names as its writer
+	bootID           string   // boot ID of the running kernel
+	fromNewerRelease bool     // the file needs a newer release, and was opened only to kill all tasks (--recover=cleanup)
+	executorEndpoint string   // the address at which this process serves executors
+	generation       uint32   // as in link.Hello; once the agent runs, only the linker's goroutine uses it
 
 	mu       sync.Mutex                 // guards the fields below
 	saved    identity                   // the identity as it is on disk
 	features *features.Set              // the format extensions that the file listed when it was loaded
+	marked   bool                       // the file on disk lists features.Release03
 	members  map[string]json.RawMessage // all JSON members of the file, including those that newer agents added
 }
 
@@ -147,6 +150,7 @@ func (h *home) load() (identity, error) {
 		file.identity = identity{}
 	}
 	h.saved, h.features = file.identity, file.Features
+	h.marked = slices.Contains(file.Features.GetRequired(), features.Release03)
 	_ = json.Unmarshal(data, &h.members) // can't fail: data was parsed as an object above
 	return file.identity, features.AgentFiles.Check(file.Features, h.identityPath(), newerFilesAdvice)
 }
@@ -154,8 +158,8 @@ func (h *home) load() (identity, error) {
 // encode returns the content of identity.json for i. It preserves JSON members that a newer release
 // added, by decoding the known members on top of a copy of the old ones.
 func (h *home) encode(i identity) ([]byte, error) {
-	// This release uses no format extensions in the file, but keeps those that a newer one listed.
-	used := features.AgentFiles.Merge(features.AgentFiles.Using(h.release), h.features)
+	// Merge keeps the features that only a newer release knows.
+	used := features.AgentFiles.Merge(features.AgentFiles.Using(h.release, features.Release03), h.features)
 	known, err := json.Marshal(identityFile{identity: i, Features: used})
 	if err != nil {
 		return nil, err
@@ -173,7 +177,7 @@ func (h *home) save(i identity) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	i.Version = identityVersion
-	if i == h.saved {
+	if i == h.saved && h.marked {
 		return nil
 	}
 	data, err := h.encode(i)
@@ -183,7 +187,20 @@ func (h *home) save(i identity) error {
 	if err := atomicfile.Write(h.identityPath(), append(data, '\n'), 0o600); err != nil {
 		return fmt.Errorf("save identity: %w", err)
 	}
-	h.saved = i
+	h.saved, h.marked = i, true
+	return nil
+}
+
+// checkNotTooOld refuses a work_dir on which no release after 0.1.0 has started. Release 0.2.0 converts the volumes and the network at
+// its start. It does not always rewrite identity.json, but it does give the disk an ID.
+//
+// Errors: errs.Unsupported.
+func checkNotTooOld(workDir string) error {
+	var file identityFile
+	data, _ := os.ReadFile((&home{dir: workDir}).identityPath()) // home.load reports a file that can't be read
+	if json.Unmarshal(data, &file) == nil && file.Features.IsTooOld() && !volume.HasDiskID(workDir) {
+		return features.OldState("work_dir "+workDir, "restart the tasks of this agent")
+	}
 	return nil
 }
 

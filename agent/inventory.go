@@ -61,7 +61,7 @@ func (v *inventory) changes(records map[string][]byte) []checkpoint.Change {
 		}
 	}
 	v.noteUpdates(records)
-	var used []string
+	used := []string{features.Release03}
 	if len(v.updateKeys) > 0 {
 		used = append(used, features.UpdateRecords)
 	}

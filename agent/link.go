@@ -170,7 +170,7 @@ func (l *linker) attach(ctx context.Context, addr string) (end streamResult) {
 		err := fmt.Errorf("master answered with %T", first.GetMessage())
 		return streamResult{err: err, fatal: l.owner.received(ctx, first)}
 	}
-	if err := features.Link.Check(w.GetFeatures(), "master "+addr, "upgrade this agent; its tasks keep running meanwhile"); err != nil {
+	if err := features.Link.CheckPeer(w.GetFeatures(), "master "+addr, "upgrade this agent; its tasks keep running meanwhile"); err != nil {
 		return streamResult{Outcome: masterlink.Outcome{Rejected: true}, err: err}
 	}
 	return l.serve(ctx, cancel, s, w, watchdog)

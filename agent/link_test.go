@@ -324,12 +324,17 @@ func TestRedirectToLeader(t *testing.T) {
 	})
 }
 
-// TestMasterRequiresUnknownFeature checks that the linker does not attach to a master
-// which requires an unknown feature, and keeps retrying.
-func TestMasterRequiresUnknownFeature(t *testing.T) {
+// TestIncompatibleMaster checks that the linker does not attach to a master which requires an unknown
+// feature or is too old, and keeps retrying.
+func TestIncompatibleMaster(t *testing.T) {
+	checkMasterIsRefused(t, &features.Set{Release: "mezzo 9", Required: []string{"packed-tasks"}})
+	checkMasterIsRefused(t, &features.Set{Release: "mezzo 0.1.0 (v0.1.0)"})
+}
+
+func checkMasterIsRefused(t *testing.T, set *features.Set) {
 	synctest.Test(t, func(t *testing.T) {
 		newer := welcome()
-		newer.GetWelcome().Features = &features.Set{Release: "mezzo 9", Required: []string{"packed-tasks"}}
+		newer.GetWelcome().Features = set
 		d := &fakeOwner{onDial: func(string) (*fakeStream, error) {
 			s := newStream()
 			s.deliver <- newer

@@ -16,7 +16,6 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/inbox"
-	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/api/link"
@@ -75,48 +74,42 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// TestSchedulerKillsUnhealthy checks who kills a service's task that turns unhealthy: the scheduler, or the agent if release 0.1.0 leads.
+// TestSchedulerKillsUnhealthy checks that the agent only reports a service's task that turns unhealthy, and the scheduler kills it.
 func TestSchedulerKillsUnhealthy(t *testing.T) {
-	for leader, known := range map[string]*features.Set{"this release": features.Link.Handshake("test"), "0.1.0": nil} {
-		t.Run(leader, func(t *testing.T) {
-			m := startMaster(t)
-			a := startAgent(t, m.addr, nil)
-			s := m.accept()
-			s.welcomeWith("a1", known)
-			run := runMessage("t1", "sleep")
-			info := run.GetRunTask().GetTask()
-			info.Labels = &v1.Labels{Labels: []*v1.Label{{Key: new(labels.ReportUnhealthy), Value: new("true")}}}
-			info.HealthCheck = &v1.HealthCheck{
-				Type: v1.HealthCheck_COMMAND.Enum(), Command: &v1.CommandInfo{Value: new("check")},
-				DelaySeconds: new(0.0), IntervalSeconds: new(0.01), GracePeriodSeconds: new(0.0), ConsecutiveFailures: new(uint32(1)),
-			}
-			s.send(run)
-			s.expect(v1.TaskState_TASK_STARTING)
-			for !s.expect(v1.TaskState_TASK_RUNNING).GetHealthy() {
-				continue
-			}
-			a.containers.mu.Lock()
-			a.containers.execExitCode = 3
-			a.containers.mu.Unlock()
-			if known != nil {
-				for range 3 {
-					if got := s.expect(v1.TaskState_TASK_RUNNING); labels.Value(got.GetLabels(), labels.HealthLost) != labels.RetriesUsed {
-						t.Fatalf("got %v, want a report that the retries are used up", got)
-					}
-				}
-				s.send(&link.FromMaster{Message: &link.FromMaster_KillTask{KillTask: &link.KillTask{
-					FrameworkId: run.GetRunTask().GetFramework().GetId(), TaskId: info.GetTaskId(),
-				}}})
-			}
-			u := s.nextUpdate()
-			for ; u.GetStatus().GetState() == v1.TaskState_TASK_RUNNING; u = s.nextUpdate() {
-				s.ack(u)
-			}
-			end := u.GetStatus()
-			if end.GetState() != v1.TaskState_TASK_KILLED || end.Healthy == nil || !strings.Contains(end.GetMessage(), "its health check failed") {
-				t.Errorf("got %v, want a kill that names the health check", end)
-			}
-		})
+	m := startMaster(t)
+	a := startAgent(t, m.addr, nil)
+	s := m.accept()
+	s.welcome("a1")
+	run := runMessage("t1", "sleep")
+	info := run.GetRunTask().GetTask()
+	info.Labels = &v1.Labels{Labels: []*v1.Label{{Key: new(labels.ReportUnhealthy), Value: new("true")}}}
+	info.HealthCheck = &v1.HealthCheck{
+		Type: v1.HealthCheck_COMMAND.Enum(), Command: &v1.CommandInfo{Value: new("check")},
+		DelaySeconds: new(0.0), IntervalSeconds: new(0.01), GracePeriodSeconds: new(0.0), ConsecutiveFailures: new(uint32(1)),
+	}
+	s.send(run)
+	s.expect(v1.TaskState_TASK_STARTING)
+	for !s.expect(v1.TaskState_TASK_RUNNING).GetHealthy() {
+		continue
+	}
+	a.containers.mu.Lock()
+	a.containers.execExitCode = 3
+	a.containers.mu.Unlock()
+	for range 3 {
+		if got := s.expect(v1.TaskState_TASK_RUNNING); labels.Value(got.GetLabels(), labels.HealthLost) != labels.RetriesUsed {
+			t.Fatalf("got %v, want a report that the retries are used up", got)
+		}
+	}
+	s.send(&link.FromMaster{Message: &link.FromMaster_KillTask{KillTask: &link.KillTask{
+		FrameworkId: run.GetRunTask().GetFramework().GetId(), TaskId: info.GetTaskId(),
+	}}})
+	u := s.nextUpdate()
+	for ; u.GetStatus().GetState() == v1.TaskState_TASK_RUNNING; u = s.nextUpdate() {
+		s.ack(u)
+	}
+	end := u.GetStatus()
+	if end.GetState() != v1.TaskState_TASK_KILLED || end.Healthy == nil || !strings.Contains(end.GetMessage(), "its health check failed") {
+		t.Errorf("got %v, want a kill that names the health check", end)
 	}
 }
 

@@ -92,7 +92,7 @@ func TestRevokedAgentLosesItsTickets(t *testing.T) {
 			t.Errorf("%s after the revocation: %d", call, w.Code)
 		}
 	}
-	for _, holder := range []string{"honest", "" /* a ticket of the leader, or of release 0.1.0 */} {
+	for _, holder := range []string{"honest", "" /* a ticket of the leader */} {
 		if w := send(holder, http.MethodGet, "blob=p1", "", nothing); w.Body.String() != rows {
 			t.Errorf("the holder %q gets %d %.100q", holder, w.Code, w.Body)
 		}

@@ -88,7 +88,7 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 		l.master.stream = stream
 		go l.leases.renewOn(stream, l.isAlive) // ends with the stream
 		l.conditions.attached()
-		l.diskReport.attached(w)
+		l.diskReport.report() // The disk may have changed since the Hello.
 		l.routes.attached()
 		l.usage.reports = pace{every: millis(w.GetUsageIntervalMillis())}
 		l.step(core.Attached{Welcome: w})

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/api/discovery"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/services"
 	"mezzo/cli"
@@ -156,13 +155,10 @@ func TestUpAsks(t *testing.T) {
 	c.expect("up -d", "leave\nleave\n", "code 0", leave)
 
 	ask()
-	for _, c.revision = range []int{discovery.DataClaims, 0} { // Release 0.1.0 refuses fields that it does not know.
-		c.expect("up -d -p second", "", "code 0", none)
-		if c.origin.Instance != (c.revision > 0) {
-			t.Errorf("a master of revision %d gets the origin %+v", c.revision, c.origin)
-		}
+	c.expect("up -d -p second", "", "code 0", none)
+	if !c.origin.Instance {
+		t.Errorf("the master gets the origin %+v", c.origin)
 	}
-	c.expect("up -d --keep-data", "", "runs an earlier release")
 }
 
 // TestDownVolumes checks which volumes `mezzo down --volumes` deletes.
@@ -199,7 +195,7 @@ volumes:
 	newDataCluster(t, volumes).expect(down, "yes\n", "keep their data: external, ", removal("own renamed each_2")...)
 	old := newDataCluster(t, volumes)
 	old.revision = 0
-	old.expect(down, "", "a deletion can't be undone")
+	old.expect(down, "", "runs a release before 0.2.0")
 	for _, file := range []string{"name: other" + rest, "name: other\nservices: {db: {imag: db}}"} {
 		writeComposeFile(t, file)
 		newDataCluster(t, volumes).expect(down+" --yes", "no\n", "code 0", removal("own external_now renamed each_2 undeclared current")...)

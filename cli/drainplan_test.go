@@ -80,9 +80,6 @@ func TestDrainAsksBeforeItKillsJobs(t *testing.T) {
 	c.run("drain", "host1", "--job-deadline=0")
 	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } job_deadline { seconds: 60 } }`,
 		`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } }`)
-
-	c.drainPlan, c.revision = `{"tasks": [{"name": "train", "outcome": "ends"}]}`, 0
-	refused("--job-deadline=1m")
 }
 
 // TestDrainAwaitsHiddenVolumes checks that `mezzo drain` waits for the moves that its plan does not name.

@@ -68,7 +68,7 @@ type cluster struct {
 	setOrder      []master.Call_Type          // the keys of answers, in the order in which they were last set
 	snapshot      *core.Snapshot              // if not nil, /views shows it instead of the answers
 	drainPlan     string                      // the answer to /services/drain
-	revision      int                         // of its API; 0 for release 0.1.0
+	revision      int                         // of its API
 	drainProgress func() string               // returns the answer to /services/drain/progress
 	sandboxes     map[string]string           // by task ID; an empty one may not be read
 	output        map[string][]web.LogEvent   // by sandbox
@@ -108,6 +108,7 @@ func newCluster(t *testing.T) *cluster {
 	mux.HandleFunc("POST /api/v1/scheduler", c.scheduler)
 	mux.HandleFunc("GET /whoami", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"principal": "ann"}`) })
 	mux.HandleFunc("/services", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"projects": []}`) })
+	mux.HandleFunc("GET /services/failures", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{}`) })
 	mux.HandleFunc("GET /services/drain", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.drainPlan) })
 	mux.HandleFunc("GET /services/drain/progress", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, c.drainProgress())

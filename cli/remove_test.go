@@ -186,25 +186,3 @@ func TestLeaderRefusesRemoval(t *testing.T) {
 		t.Errorf("the masters %q were removed", c.removed)
 	}
 }
-
-// TestRemovalsAtAnEarlierLeader checks that a master of release 0.1.0, which protects nothing, only gets forced removals.
-func TestRemovalsAtAnEarlierLeader(t *testing.T) {
-	c := newCluster(t)
-	mux := c.server.Config.Handler.(*http.ServeMux)
-	c.revision = 0
-	mux.HandleFunc("DELETE /v2/", func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Get("force") != "true" {
-			t.Errorf("the master got %s", r.URL)
-		}
-		_, _ = io.WriteString(w, `{}`)
-	})
-	c.wantErrors([][2]string{
-		{"secret|rm|key", "upgrade the masters first, or add --force"},
-		{"image|rm|web", "upgrade the masters first, or add --force"},
-		{"agents|rm|h2|--yes", "can't remove a machine itself"},
-	})
-	c.wantCalls()
-	wantOutput(t, c.run("image", "rm", "--force", "web"), "")
-	wantOutput(t, c.run("secret", "rm", "--force", "key"), "")
-	c.wantCalls(`type: REMOVE_SECRET remove_secret { name: "key" force: true }`)
-}

@@ -385,6 +385,7 @@ func TestRunBadFlags(t *testing.T) {
 func TestQuietRunReadsNewVolume(t *testing.T) {
 	c := jobCluster(t, func(j *fakeJob) {
 		j.Notes = []string{"volume shop_dta is new", "volume out is new"}
+		j.NewVolumes = []string{"shop_dta", "out"}
 		j.launch().send("running", nil)
 		j.send("finished", ended(0, "", ""))
 	})

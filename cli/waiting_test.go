@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/reasons"
 	"mezzo/api/services"
 	"mezzo/cli"
 	"mezzo/internal/testenv"
@@ -147,7 +148,10 @@ func TestRunWaits(t *testing.T) {
 func TestQueueExplainsLaterRows(t *testing.T) {
 	c := waitingCluster(t)
 	c.setRoles(smallQuota)
-	c.queue.Jobs = []services.OneOff{{ID: "started", WaitsFor: services.WaitsForRoom}, {ID: waitingTask.ID, WaitsFor: services.WaitsForRoom}}
+	c.queue.Jobs = []services.OneOff{
+		{ID: "started", WaitsFor: services.WaitsForRoom, WaitReason: reasons.NoRoom},
+		{ID: waitingTask.ID, WaitsFor: services.WaitsForRoom, WaitReason: reasons.NoRoom},
+	}
 	if r := c.run("queue"); !strings.HasSuffix(r.stdout, ": role eng may use 0.5 CPUs; this task wants 1\n") {
 		t.Errorf("%v\n%s", r.err, r.stdout)
 	}

@@ -150,6 +150,5 @@ func fetch[T any](ctx context.Context, c *Client, r Request) (*T, error) {
 	if err := c.Do(ctx, r, answer); err != nil {
 		return nil, err
 	}
-	addReasons(answer)
 	return answer, nil
 }

@@ -151,31 +151,12 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-// TestReasonCodes checks that a caller gets the code that a master has sent, or that of the sentence of a master of 0.1.0.
+// TestReasonCodes checks that a caller gets the code that a master has sent.
 func TestReasonCodes(t *testing.T) {
-	c := New(Config{Masters: Addresses{leaderWith(t, func(w http.ResponseWriter, r *http.Request) {
-		switch r.URL.Path {
-		case "/new":
-			httpserve.Fail(w, reasons.With(reasons.CommandNotFound, fmt.Errorf("no pager: %w", errs.NotFound)))
-		case "/old":
-			http.Error(w, "no page at /old", http.StatusNotFound)
-		default:
-			fmt.Fprint(w, `{"projects": [{"services": [
-			  {"message": "exit 1; next attempt in 2s"}, {"message": "other words", "reason": "retrying", "detail": "exit 1"}]}]}`)
-		}
+	c := New(Config{Masters: Addresses{leaderWith(t, func(w http.ResponseWriter, _ *http.Request) {
+		httpserve.Fail(w, reasons.With(reasons.CommandNotFound, fmt.Errorf("no pager: %w", errs.NotFound)))
 	})}})
-	for path, want := range map[string]reasons.Code{"/new": reasons.CommandNotFound, "/old": reasons.UnknownPath} {
-		if got := ReasonOf(c.Do(t.Context(), Request{Path: path}, nil)); got != want {
-			t.Errorf("%s: got %q, want %q", path, got, want)
-		}
-	}
-	status, err := c.Services().Status(t.Context(), services.Scope{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range status.Projects[0].Services {
-		if s.Reason != reasons.Retrying || s.Detail != "exit 1" {
-			t.Errorf("%q has the reason %q and the detail %q", s.Message, s.Reason, s.Detail)
-		}
+	if got := ReasonOf(c.Do(t.Context(), Request{Path: "/pager"}, nil)); got != reasons.CommandNotFound {
+		t.Errorf("got %q", got)
 	}
 }

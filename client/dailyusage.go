@@ -2,12 +2,9 @@ package client
 
 import (
 	"context"
-	"fmt"
-	"net/http"
 	"net/url"
 
 	"mezzo/api/dailyusage"
-	"mezzo/api/errs"
 )
 
 // DailyUsage returns what teams have reserved and used on each day. from and to are dates such as "2026-12-31", in UTC. If to is
@@ -15,8 +12,5 @@ import (
 func (c *Client) DailyUsage(ctx context.Context, team, from, to string) (*dailyusage.Report, error) {
 	report := &dailyusage.Report{}
 	err := c.Do(ctx, Request{Path: dailyusage.Path, Query: url.Values{"for_team": {team}, "from": {from}, "to": {to}}}, report)
-	if StatusOf(err) == http.StatusNotFound {
-		return nil, fmt.Errorf("the leader's release keeps no daily usage; upgrade the masters first: %w", errs.Unsupported)
-	}
 	return report, err
 }

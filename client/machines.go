@@ -9,9 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"mezzo/api/discovery"
 	"mezzo/api/machines"
-	"mezzo/client/internal/revision"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 )
@@ -33,17 +31,8 @@ func (c *Client) RemoveMachine(ctx context.Context, machine string, keepMaster, 
 	return c.machineRemoval(ctx, http.MethodPost, query)
 }
 
-func (c *Client) machineRemoval(ctx context.Context, method string, query url.Values) (plan *machines.Plan, err error) {
-	const consequence = "can't remove a machine itself; upgrade the masters first, or run `mezzo agents rm` on the leader's machine"
-	r := Request{Method: method, Path: machines.RemovalPath, Query: query}
-	err = c.WithLeader(ctx, r.MayRepeat(), func(ctx context.Context, addr string) error {
-		if err := revision.Require(ctx, c.http, addr, discovery.RemovalRules, consequence); err != nil {
-			return err
-		}
-		plan = &machines.Plan{}
-		return c.daemon(addr).Do(ctx, r, plan) // a redirect is harmless, because an earlier master lacks the path
-	})
-	return plan, err
+func (c *Client) machineRemoval(ctx context.Context, method string, query url.Values) (*machines.Plan, error) {
+	return fetch[machines.Plan](ctx, c, Request{Method: method, Path: machines.RemovalPath, Query: query})
 }
 
 // ProbeDaemons sets Alive for each daemon that answers this process, and reports whether one does.

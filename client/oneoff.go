@@ -18,9 +18,6 @@ import (
 // SubmitOneOff asks the cluster to run a task once. It returns when the job is saved, before its task has started. It can be
 // repeated with the same ID until services.OneOffRetention after the job's end, unless 10,000 more jobs end; see OneOffSince.
 func (s *Services) SubmitOneOff(ctx context.Context, sub *services.OneOffSubmission) (*services.OneOff, error) {
-	if err := s.checkChoice(ctx, sub.Data); err != nil {
-		return nil, err
-	}
 	job, err := fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffSubmitPath, JSON: sub, Repeatable: true})
 	if StatusOf(err) == http.StatusBadRequest && sub.Job.Task.Stream != nil { // An earlier master only says that it knows no such field.
 		tooOld := s.c.WithLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
@@ -41,9 +38,6 @@ func (s *Services) KillOneOff(ctx context.Context, kill services.OneOffKill) (*s
 
 // ChangeOneOff holds, releases or changes a one-off job that waits. It returns when that is saved.
 func (s *Services) ChangeOneOff(ctx context.Context, change services.OneOffChange) (*services.OneOff, error) {
-	if err := s.requireClaims(ctx, "can't hold or change a job; upgrade the masters first"); err != nil {
-		return nil, err
-	}
 	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffChangePath, JSON: change, Repeatable: true})
 }
 
@@ -102,7 +96,6 @@ func (s *Services) WatchOneOff(ctx context.Context, team, id string, attach bool
 		if u.Job == nil {
 			return nil
 		}
-		addReasons(u.Job)
 		if err := handle(u.Job); err != nil || u.Job.Ended.IsZero() {
 			return err
 		}
@@ -125,7 +118,6 @@ func (s *Services) WatchOneOffs(ctx context.Context, team, prefix string, begun 
 	return readLines(ctx, s.c, r, 3*services.HeartbeatInterval, func(u services.OneOffUpdate) error {
 		begun()
 		if u.Job != nil {
-			addReasons(u.Job)
 			handle(u.Job)
 		}
 		return nil

@@ -8,9 +8,7 @@ import (
 	"strings"
 
 	"mezzo/api/codec"
-	"mezzo/api/discovery"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/client/internal/revision"
 )
 
 // operatorPath is the path of Mesos's operator API, at masters and agents.
@@ -19,8 +17,7 @@ const operatorPath = "/api/v1"
 // protobufHeader marks a call and its response as protobuf.
 var protobufHeader = http.Header{"Content-Type": {codec.Protobuf.ContentType()}, "Accept": {codec.Protobuf.ContentType()}}
 
-// Call sends a call of Mesos's operator API to the leader, and returns its response. REMOVE_SECRET without force fails
-// if the leader is too old to check whether a service needs the secret.
+// Call sends a call of Mesos's operator API to the leader, and returns its response.
 func (c *Client) Call(ctx context.Context, call *master.Call) (*master.Response, error) {
 	t := call.GetType()
 	body, err := codec.Protobuf.Marshal(call)
@@ -31,14 +28,7 @@ func (c *Client) Call(ctx context.Context, call *master.Call) (*master.Response,
 	repeatable := strings.HasPrefix(t.String(), "GET_") || t == master.Call_EXPLAIN || t == master.Call_KILL_TASK
 	resp := &master.Response{}
 	err = c.WithLeader(ctx, repeatable, func(ctx context.Context, addr string) error {
-		to := c.daemon(addr)
-		if t == master.Call_REMOVE_SECRET && !call.GetRemoveSecret().GetForce() {
-			to = c.Master(addr)
-			if err := revision.Require(ctx, to.HTTP, addr, discovery.RemovalRules, revision.Unprotected); err != nil {
-				return err
-			}
-		}
-		answer, _, err := to.Read(ctx, Request{Path: operatorPath, Header: protobufHeader, Body: body})
+		answer, _, err := c.daemon(addr).Read(ctx, Request{Path: operatorPath, Header: protobufHeader, Body: body})
 		if refusal, ok := errors.AsType[*Error](err); ok && refusal.IsExplained() {
 			return err
 		} else if err != nil {

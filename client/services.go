@@ -41,34 +41,19 @@ func complete[T interface{ Describe() string }](list *T, err error) (*T, error) 
 
 // Plan returns what Submit would change.
 func (s *Services) Plan(ctx context.Context, sub *services.Submission) (*services.Plan, error) {
-	sub, err := s.forLeader(ctx, *sub)
-	if err != nil {
-		return nil, err
-	}
 	return fetch[services.Plan](ctx, s.c, Request{Path: services.PlanPath, JSON: sub, Repeatable: true})
 }
 
 // Submit makes sub the desired state of its project. It returns when that is saved, before the tasks have changed.
 // It chooses an ID if sub has none.
 func (s *Services) Submit(ctx context.Context, sub *services.Submission) (*services.Plan, error) {
-	named, err := s.forLeader(ctx, *sub)
-	if err != nil {
-		return nil, err
-	}
+	named := *sub
 	named.ID = cmp.Or(sub.ID, rand.Text())
-	return fetch[services.Plan](ctx, s.c, Request{Path: services.SubmitPath, JSON: named, Repeatable: sub.IfRevision == nil})
+	return fetch[services.Plan](ctx, s.c, Request{Path: services.SubmitPath, JSON: &named, Repeatable: sub.IfRevision == nil})
 }
 
 // Do sends a command. It returns when the command is saved, before the tasks have changed.
 func (s *Services) Do(ctx context.Context, command services.Command) (*services.Plan, error) {
-	if err := s.checkChoice(ctx, command.Data); err != nil {
-		return nil, err
-	}
-	if command.Verb == services.Rollback && command.Service == "" {
-		if err := s.requireReleases(ctx); err != nil {
-			return nil, err
-		}
-	}
 	repeatable := command.Verb == services.Scale || command.Verb == services.Retry || command.Verb == services.Rebalance
 	return fetch[services.Plan](ctx, s.c, Request{Path: services.CommandPath, JSON: command, Repeatable: repeatable})
 }
@@ -98,9 +83,6 @@ func (s *Services) Versions(ctx context.Context, scope services.Scope) (*service
 
 // Releases returns the kept releases of the selected projects.
 func (s *Services) Releases(ctx context.Context, scope services.Scope) (*services.Releases, error) {
-	if err := s.requireReleases(ctx); err != nil {
-		return nil, err
-	}
 	return complete(fetch[services.Releases](ctx, s.c, Request{Path: services.ReleasesPath, Query: query(scope)}))
 }
 
@@ -113,8 +95,6 @@ func (s *Services) Changes(ctx context.Context, scope services.Scope, n int) (*s
 }
 
 // Failures returns the last failures of the selected services, with their output if the caller may read it.
-//
-// Errors: errs.NotFound if the leader is of release 0.1.0, among others.
 func (s *Services) Failures(ctx context.Context, scope services.Scope) (*services.Failures, error) {
 	return fetch[services.Failures](ctx, s.c, Request{Path: services.FailuresPath, Query: query(scope)})
 }
@@ -137,7 +117,7 @@ func (s *Services) VolumesStoredOn(ctx context.Context, agents []string) (*servi
 }
 
 // DrainPlan returns what a drain of the agents with these IDs would do. grace is its max_grace_period, or nil, and jobs is
-// its job_deadline. A leader before discovery.JobDeadlines ignores the latter, both here and in DRAIN_AGENT.
+// its job_deadline.
 func (s *Services) DrainPlan(ctx context.Context, agents []string, grace *time.Duration, jobs time.Duration) (*services.DrainPlan, error) {
 	q := url.Values{"agent": agents, "job_deadline": {jobs.String()}}
 	if grace != nil {

@@ -19,11 +19,6 @@ func (s *Services) Transfers(ctx context.Context, scope services.Scope, id strin
 
 // StartTransfers returns when the transfers of a request are saved, before they have ended. It chooses an ID if req has none.
 func (s *Services) StartTransfers(ctx context.Context, req services.TransferRequest) (*services.Transfers, error) {
-	if req.Kind == services.Undelete {
-		if err := s.requireClaims(ctx, "deletes a volume's data at once; `mezzo volumes restore` brings back a snapshot"); err != nil {
-			return nil, err
-		}
-	}
 	req.ID = cmp.Or(req.ID, rand.Text())
 	return fetch[services.Transfers](ctx, s.c, Request{Path: services.TransferStartPath, JSON: req, Repeatable: true})
 }

@@ -361,8 +361,7 @@ func ignoreNotFound(err error) error {
 	return classify(err)
 }
 
-// drain waits until the output of a container that has exited is in its files. containerd's own shim, which has the containers of
-// 0.1.0, answers at once, and completes the output when the container is removed.
+// drain waits until the output of a container that has exited is in its files.
 func (e *containerdEngine) drain(ctx context.Context, id ids.ContainerID) error {
 	_, err := e.client.TaskService().CloseIO(e.context(ctx), &tasks.CloseIORequest{ContainerID: string(id), Stdin: true})
 	return classify(errgrpc.ToNative(err))

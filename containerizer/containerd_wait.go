@@ -28,8 +28,7 @@ const (
 // container is gone, since containerd may just have restarted. So after an error, wait queries the
 // container's state, and retries unless the container has exited or does not exist.
 //
-// If the shim dies, the exit status is lost. A container that 0.1.0 has started also loses it if it exits while containerd 1.7 or
-// later is down.
+// If the shim dies, the exit status is lost.
 func (e *containerdEngine) wait(ctx context.Context, id ids.ContainerID) (exit, error) {
 	ctx = e.context(ctx)
 	for delay := retryMin; ; delay = min(2*delay, retryMax) {
@@ -76,6 +75,9 @@ func (e *containerdEngine) labels(ctx context.Context, id ids.ContainerID) (map[
 	return c.Labels, nil
 }
 
+// containerdShim is the runtime name of containerd's own shim, which only release 0.1.0 has used.
+const containerdShim = "io.containerd.runc.v2"
+
 // inspect returns what containerd knows of a container, and the container's first process. If that
 // process was never created or its shim was lost, the process is nil and the record has the zero
 // state, absent.
@@ -84,7 +86,7 @@ func (e *containerdEngine) inspect(ctx context.Context, id ids.ContainerID) (rec
 	if err != nil {
 		return record{}, nil, fmt.Errorf("container %s: %w", id, classify(err))
 	}
-	rec := record{id: id, labels: c.Labels, spec: c.Spec.GetValue()}
+	rec := record{id: id, labels: c.Labels, spec: c.Spec.GetValue(), foreignShim: c.Runtime.Name == containerdShim}
 	if err := e.shims.Await(ctx, id); err != nil { // containerd would guess the state of a stuck shim's container, or hang
 		return record{}, nil, fmt.Errorf("container %s: %w", id, err)
 	}
@@ -181,7 +183,7 @@ func (e *containerdEngine) list(ctx context.Context, owner string) ([]record, er
 	for _, d := range roots {
 		add(record{id: ids.ContainerID(d.Name())})
 	}
-	for _, id := range e.shims.Members() { // an agent that was rolled back to 0.1.0 leaves these
+	for _, id := range e.shims.Members() { // an interrupted removal may have left only this
 		add(record{id: id})
 	}
 	return all, nil

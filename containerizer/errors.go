@@ -71,7 +71,7 @@ func (e *CommandError) Error() string { return e.text + ": " + e.class.Error() }
 
 func (e *CommandError) Unwrap() error { return e.class }
 
-// commandError returns a CommandError. The commands of 0.1.0 read the messages of the three functions below.
+// commandError returns a CommandError.
 func commandError(program string, code int, class error, why string) error {
 	return &CommandError{Code: code, text: fmt.Sprintf("command %q %s", program, why), class: class}
 }

@@ -16,7 +16,6 @@ import (
 	"mezzo/api/grant"
 	"mezzo/api/ids"
 	"mezzo/api/reasons"
-	"mezzo/api/reasons/oldpeer"
 	"mezzo/containerizer"
 	"mezzo/internal/testenv"
 )
@@ -148,8 +147,8 @@ func (b execTestbed) testNoSuchCommand(t *testing.T) {
 	if command := (*containerizer.CommandError)(nil); !errors.As(err, &command) || command.Code != 127 {
 		t.Errorf("got %v; want a CommandError with code 127 (command not found)", err)
 	}
-	if code := reasons.Of(err); code != reasons.CommandNotFound || oldpeer.Refusal(404, err.Error()) != code {
-		t.Errorf("%v has the reason code %q; want command_not_found, in words that 0.1.0 knows", err, code)
+	if code := reasons.Of(err); code != reasons.CommandNotFound {
+		t.Errorf("%v has the reason code %q; want command_not_found", err, code)
 	}
 }
 

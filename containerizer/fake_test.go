@@ -39,9 +39,10 @@ type fakeEngine struct {
 
 type fakeContainer struct {
 	createRequest
-	state state
-	exit  exit
-	ended chan struct{} // closed once exit is set
+	foreignShim bool
+	state       state
+	exit        exit
+	ended       chan struct{} // closed once exit is set
 }
 
 // exec runs nothing. It prints the new process's arguments, working directory and environment to
@@ -236,7 +237,7 @@ func (e *fakeEngine) list(_ context.Context, owner string) ([]record, error) {
 		if c == nil {
 			all = append(all, record{id: id}) // prepared, but never created
 		} else if c.labels[labelOwner] == owner {
-			all = append(all, record{id: id, labels: c.labels, state: c.state})
+			all = append(all, record{id: id, labels: c.labels, state: c.state, foreignShim: c.foreignShim})
 		}
 	}
 	return all, nil

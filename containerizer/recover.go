@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/internal/tenantfs"
 	"mezzo/isolator"
@@ -19,7 +20,7 @@ import (
 //   - orphans are this agent's other containers, which the caller must destroy. A known container
 //     that was created but never started is among them, and may be launched again afterwards.
 //
-// Errors: after any error, nothing was taken over; call Recover again.
+// Errors: after any error, nothing was taken over; call Recover again. A result of features.OldState is final.
 func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (takenOver, orphans []ids.ContainerID, err error) {
 	// The pipes of the previous agent's Exec calls can't be reused.
 	if err := tenantfs.RemoveAll(c.cfg.execDir()); err != nil {
@@ -36,6 +37,11 @@ func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (t
 	found, err := c.engine.list(ctx, c.cfg.StateDir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("recover containers: %w", err)
+	}
+	for _, rec := range found {
+		if rec.foreignShim && slices.Contains(known, rec.id) {
+			return nil, nil, features.OldState("container "+string(rec.id), "restart its task or drain this agent")
+		}
 	}
 	var adopted []isolator.Container // takenOver, in the form that the isolators need
 	for _, rec := range found {

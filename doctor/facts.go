@@ -38,9 +38,9 @@ type Machine struct {
 	Synchronized *bool         `json:"synchronized,omitempty"` // the kernel knows of a time service; nil if it can't be asked
 	Disks        []Disk        `json:"disks,omitempty"`
 	Certificates []Certificate `json:"certificates,omitempty"`
-	Containers   *Containers   `json:"containers,omitempty"`   // only for agents
-	Tunnel       *TunnelEnd    `json:"tunnel,omitempty"`       // only for agents
-	Address      *Address      `json:"address,omitempty"`      // nil from release 0.1.0
+	Containers   *Containers   `json:"containers,omitempty"` // only for agents
+	Tunnel       *TunnelEnd    `json:"tunnel,omitempty"`     // only for agents
+	Address      *Address      `json:"address,omitempty"`
 	TaskNetwork  *TaskNetwork  `json:"task_network,omitempty"` // only from a running agent
 	Unchecked    []string      `json:"unchecked,omitempty"`    // what could not be examined, and why
 
@@ -119,7 +119,7 @@ type Containers struct {
 
 	Space Space `json:"space,omitzero"`
 
-	Modules *SecurityModules `json:"security_modules,omitempty"` // nil for an agent of 0.1.0
+	Modules *SecurityModules `json:"security_modules,omitempty"`
 }
 
 // StuckShim is a shim that has not answered for ten seconds.
@@ -173,8 +173,6 @@ type TunnelEnd struct {
 // TaskNetwork describes the cluster network as a task on one agent sees it.
 type TaskNetwork struct {
 	Paths []TaskPath `json:"paths,omitempty"` // empty until the agent has built the network
-	// InheritedForwarding is true if the machine forwards for everyone, and release 0.1.0 may be the reason.
-	InheritedForwarding bool `json:"inherited_forwarding,omitempty"`
 }
 
 // TaskPath is the result of a probe from inside a task's network.

@@ -215,10 +215,6 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Tasks in mezzo networks on this agent can't make such connections.",
 		"Let that firewall accept forwarding from and to the devices mz*, and input from them; mezzo's own rules keep tenants apart. " +
 			"`nft -a list ruleset` shows the rule, and docs/reference/network.md has the commands."},
-	"network.forwarding": {
-		"Unless its firewall objects, a stranger on one of its networks can reach the others through it.",
-		"Unless Docker, libvirt or a VPN needs it, run `sysctl net.ipv4.ip_forward=0` there; tasks keep their network. " +
-			"The next reboot also ends this warning."},
 	"network.problem": {
 		"Some tasks can't be reached through the cluster network.",
 		"Do what the agent's message says. `mezzo network problems` shows whether it has helped."},

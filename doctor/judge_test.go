@@ -224,8 +224,6 @@ var cases = []struct {
 	{"a firewall stops tasks", func(w *world) {
 		w.a2.Machine.TaskNetwork = &TaskNetwork{Paths: []TaskPath{{Destination: "names"}, {Destination: "task", Error: "timeout"}}}
 	}, "failure network.blocked a2"},
-	{"forwarding from release 0.1.0", func(w *world) { w.a2.Machine.TaskNetwork = &TaskNetwork{InheritedForwarding: true} },
-		"warning network.forwarding a2"},
 	{"a narrow tunnel", func(w *world) { w.Cluster.Tunnels[0].Largest = 1492 }, "failure mtu.tunnel a1"},
 	{"clear text", func(w *world) { w.Cluster.Encryption = "unavailable" }, "warning network.clear"},
 	{"two tunnel ports", func(w *world) { w.a2.Machine.Tunnel.Port = 4790 }, "failure tunnel.ports"},

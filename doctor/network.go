@@ -17,9 +17,6 @@ var destinations = map[string]string{
 
 // taskNetwork judges what a task reaches on one agent.
 func (j *judge) taskNetwork(name string, n TaskNetwork) {
-	if n.InheritedForwarding {
-		j.add(Warning, "network.forwarding", name, "", "the machine forwards packets for everyone, and release 0.1.0 may have switched that on")
-	}
 	for _, p := range n.Paths {
 		if p.Error == "" {
 			continue

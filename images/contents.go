@@ -71,10 +71,10 @@ type storedLayers struct {
 	delivered func(digest.Digest) bool
 }
 
-func (storedLayers) name() string                          { return "" }
-func (storedLayers) owes(_ context.Context, l *layer) bool { return l.labels[labelPublic] == "" }
-func (storedLayers) expect(int64)                          {}
-func (storedLayers) label() string                         { return "" }
+func (storedLayers) name() string       { return "" }
+func (storedLayers) owes(l *layer) bool { return l.labels[labelPublic] == "" }
+func (storedLayers) expect(int64)       {}
+func (storedLayers) label() string      { return "" }
 
 func (s storedLayers) open(ctx context.Context, blob ocispec.Descriptor) (io.ReadCloser, error) {
 	if !s.delivered(blob.Digest) {

@@ -15,12 +15,6 @@ package images
 // needs no download. bob's registry then serves her manifest. The agent asks it for her configuration,
 // although that is stored, and the pull fails.
 
-import (
-	"context"
-
-	"github.com/containerd/containerd/v2/pkg/labels"
-)
-
 // labelPublic marks a blob or a layer that a registry has delivered without a task's Credentials.
 const labelPublic = "mezzo/public"
 
@@ -42,10 +36,4 @@ func (j pullJob) mayUse(labels map[string]string) bool {
 }
 
 // owes implements layerSource.
-func (p *pull) owes(ctx context.Context, l *layer) bool {
-	if p.mayUse(l.labels) {
-		return false
-	}
-	blob, err := p.store.client.ContentStore().Info(ctx, l.blob.Digest) // 0.1.0 kept the blob, and labeled that
-	return err != nil || !p.mayUse(blob.Labels) || blob.Labels[labels.LabelUncompressed] != l.diffID.String()
-}
+func (p *pull) owes(l *layer) bool { return !p.mayUse(l.labels) }

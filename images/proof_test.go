@@ -65,7 +65,7 @@ func TestProofOfArchive(t *testing.T) {
 	leased, done, err := w.daemon.Client().WithLease(w.ctx)
 	w.must(err)
 	defer done(leased)
-	w.must(content.WriteBlob(leased, w.daemon.Client().ContentStore(), "kept by 0.1.0", bytes.NewReader(secret.blob),
+	w.must(content.WriteBlob(leased, w.daemon.Client().ContentStore(), "stored blob", bytes.NewReader(secret.blob),
 		ocispec.Descriptor{Digest: secret.digest(), Size: int64(len(secret.blob))}))
 
 	stack, forged := identity.ChainID([]digest.Digest{secret.diffID, top.diffID}), testLayer{blob: own.blob, diffID: secret.diffID}

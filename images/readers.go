@@ -30,7 +30,7 @@ type Requester struct {
 	CheckArchive func(*os.File) error
 }
 
-// owner returns what identifies the requester's principal in labels and names. 0.1.0 has stored those of generation 0.
+// owner returns what identifies the requester's principal in labels and names.
 func (who Requester) owner() string {
 	if who.Generation == 0 {
 		return who.Principal
@@ -39,7 +39,7 @@ func (who Requester) owner() string {
 }
 
 // labelRestricted on an image's record in containerd means that only the readers in the labels of the record's target
-// may use the image. 0.1.0 created a record before the proof of its pull. Records of archives lack the label.
+// may use the image. Records of archives lack the label.
 const labelRestricted = "mezzo/restricted"
 
 // A reader label on an image's target, its index or manifest, records a pull that has passed its proof.

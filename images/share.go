@@ -133,7 +133,7 @@ func (s *Store) DiskUse(ctx context.Context, principal string) (sum tenantfs.Use
 	before, _ := cached.(map[string]tenantfs.Use) // nil at first
 	sizes := make(map[string]tenantfs.Use)
 	err = d.snapshots.Walk(ctx, func(ctx context.Context, layer snapshots.Info) error {
-		if layer.Kind != snapshots.KindCommitted { // 0.1.0 left it unfinished
+		if layer.Kind != snapshots.KindCommitted { // an unfinished layer has no final size
 			return nil
 		}
 		size, known := before[layer.Name]

@@ -40,7 +40,7 @@ type layerSource interface {
 	// name identifies the registry. Fetches wait for each other's layers only if they have the same one.
 	name() string
 	// owes reports whether the source must deliver a layer although its snapshot exists.
-	owes(ctx context.Context, l *layer) bool
+	owes(l *layer) bool
 	// expect announces the bytes of all the blobs that will be opened.
 	expect(bytes int64)
 	// open returns a blob. Its reader returns io.EOF only if the bytes match the digest.
@@ -102,7 +102,7 @@ func (s *Store) unpack(ctx context.Context, c contents, from layerSource) error 
 	if err := u.stage(ctx); err != nil {
 		return err
 	}
-	queue := u.queue(ctx)
+	queue := u.queue()
 	for range maxConcurrentLayers {
 		readers.Go(func() {
 			for i := range queue { // in order, so that the layers for which one may wait have begun
@@ -251,12 +251,12 @@ func (u *unpacking) stage(ctx context.Context) error {
 }
 
 // queue returns the indexes of the layers that the source must deliver, and marks the others as verified.
-func (u *unpacking) queue(ctx context.Context) <-chan int {
+func (u *unpacking) queue() <-chan int {
 	queue := make(chan int, len(u.layers))
 	defer close(queue)
 	bytes := int64(0)
 	for i, l := range u.layers {
-		if i < u.found && !u.from.owes(ctx, l) {
+		if i < u.found && !u.from.owes(l) {
 			close(l.verified)
 			continue
 		}

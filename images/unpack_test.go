@@ -23,7 +23,6 @@ import (
 	"time"
 
 	containerd "github.com/containerd/containerd/v2/client"
-	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
@@ -385,19 +384,6 @@ func TestProofOfLayers(t *testing.T) {
 	w.must(errors.Join(w.pull(other, ann), w.pull(other, ann)))
 	if w.downloads(secret) != 2 || w.syncs.Load() != 1 {
 		t.Errorf("%d downloads and %d syncs; want 2 and 1", w.downloads(secret), w.syncs.Load())
-	}
-
-	// 0.1.0 kept the blob of a layer, and the proof in its labels.
-	leased, done, err := w.daemon.Client().WithLease(w.ctx)
-	w.must(err)
-	defer done(leased)
-	labels := value(layers.Stat(w.ctx, secret.diffID.String())).Labels
-	labels["containerd.io/uncompressed"] = secret.diffID.String()
-	w.must(content.WriteBlob(leased, w.daemon.Client().ContentStore(), "old", bytes.NewReader(secret.blob),
-		ocispec.Descriptor{Digest: secret.digest(), Size: int64(len(secret.blob))}, content.WithLabels(labels)))
-	value(layers.Update(w.ctx, snapshots.Info{Name: secret.diffID.String()}, "labels"))
-	if err := w.pull(name, ann); err != nil || w.downloads(secret) != 2 {
-		t.Errorf("an image that 0.1.0 has pulled: %v, after %d downloads; want 2", err, w.downloads(secret))
 	}
 }
 

@@ -307,8 +307,8 @@ func TestDevices(t *testing.T) {
 	}
 }
 
-// TestDevicesHaveNoAddress checks that programs on the host's network find no address of the cluster network, also after an
-// upgrade from release 0.1.0. MPI would try to reach other machines from it.
+// TestDevicesHaveNoAddress checks that programs on the host's network find no address of the cluster network, also after the
+// agent's restart. MPI would try to reach other machines from it.
 func TestDevicesHaveNoAddress(t *testing.T) {
 	l := newLab(t, 2)
 	h := l.hosts[0]
@@ -326,11 +326,10 @@ func TestDevicesHaveNoAddress(t *testing.T) {
 	verify()
 	device := h.sh("ip -o link show mzvx")
 	h.kill()
-	h.sh("ip route flush table local proto 109; ip address add 10.42.1.0/32 dev mzvx; ip address add %s/32 dev mzvx", gateway)
 	h.start()
 	verify()
 	if now := h.sh("ip -o link show mzvx"); now != device {
-		t.Errorf("the upgrade has replaced the tunnel %q by %q", device, now)
+		t.Errorf("the restart has replaced the tunnel %q by %q", device, now)
 	}
 }
 

@@ -24,9 +24,6 @@ func (a *Agent) Try(_ int, out *string) error {
 		}
 		*out += fmt.Sprintf("%s: %s\n", attempt.Destination, result)
 	}
-	if trial.InheritedForwarding {
-		*out += "inherited forwarding\n"
-	}
 	return err
 }
 
@@ -46,7 +43,7 @@ func TestSiteKeepsUnusedAddresses(t *testing.T) {
 	l.outsider.sh("ip addr add %s/32 dev lo", server)
 	l.outsider.serve(80)
 	narrow := l.used
-	whole := routes.Blocks{h.place.Range} // as under a master of release 0.1.0
+	whole := routes.Blocks{h.place.Range}
 	l.tell(view.Change{Used: whole})
 	task := h.task("task", "ann", "a")
 	l.publish(8080, task)
@@ -173,38 +170,6 @@ func TestBridgesKeepWorking(t *testing.T) {
 	guests[0].expect(guests[1], "guest1 sees %s", guests[0])
 	l.outsider.sh("ip route add 172.16.1.0/24 via %s", h.address)
 	l.outsider.cannotReach(guests[0], guests[0])
-}
-
-// TestForwardingOfOldRelease takes over a network as release 0.1.0 has left it.
-func TestForwardingOfOldRelease(t *testing.T) {
-	l := newLab(t, 1, func(h *host) { h.sh("sysctl -qw net.ipv4.ip_forward=1") })
-	h := l.hosts[0]
-	store, task := h.privateNetwork(1), h.task("task", "ann", "a")
-	warns := func() bool { return strings.Contains(h.try(), "inherited forwarding") }
-	if warns() {
-		t.Error("a warning for a machine that forwarded by itself")
-	}
-	h.kill()
-	h.sh("ip addr add 10.42.1.0/32 dev mzvx; ip route add 10.42.0.0/15 dev mzvx proto 109")
-	h.sh("ip route add blackhole 10.42.0.0/15 proto 109 metric 1000")
-	for range 2 {
-		h.kill()
-		h.start()
-		l.outsider.expect(store, "store1 sees %s", l.outsider) // Docker may depend on it
-		if !warns() {
-			t.Error("no warning")
-		}
-	}
-	if routes := h.sh("ip route"); strings.Contains(routes, "/15") {
-		t.Errorf("the whole range is still routed:\n%s", routes)
-	}
-	h.sh("sysctl -qw net.ipv4.ip_forward=0")
-	testenv.Until(t, "the devices forward again", h.devicesForward)
-	task.expect(store, "store1 sees 172.16.1.1")
-	l.outsider.cannotReach(store, store)
-	if warns() {
-		t.Error("the warning stays")
-	}
 }
 
 func TestTrialNamesTheRule(t *testing.T) {

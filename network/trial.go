@@ -68,8 +68,6 @@ type Trial struct {
 	// Attempts is empty if the machine has no cluster network yet. It has a destination on another machine only if the machine
 	// itself gets an answer from there.
 	Attempts []Attempt
-	// InheritedForwarding is true if the machine forwards for everyone, and release 0.1.0 may be the reason.
-	InheritedForwarding bool
 }
 
 // Try finds out what a task on this machine reaches, and which rule stops it. It never starts the network, and leaves nothing
@@ -82,7 +80,6 @@ func (n *Network) Try(ctx context.Context) (t Trial, err error) {
 		n.mu.Unlock()
 		return t, nil
 	}
-	t.InheritedForwarding = n.kernel.host.InheritsForwarding()
 	isCrowded := len(n.endpoints) > n.kernel.addresses.pool.Size()-spareAddresses
 	machines := n.otherAPIs()
 	n.mu.Unlock()

@@ -12,10 +12,10 @@ import (
 
 // Create writes a new log into an empty directory. Its only voter is the replica that opens dir, at any address. It has
 // the given entries, from position begin on, and a new ensemble ID, so no replica of another log can take part in it.
-// release is as for Recover. After an error or a crash, remove dir.
+// After an error or a crash, remove dir.
 //
 // Errors: errs.Exists if dir has a log.
-func Create(dir, release string, begin uint64, data [][]byte) (err error) {
+func Create(dir string, begin uint64, data [][]byte) (err error) {
 	errc := make(chan error, 2) // a disk failure is sent twice: by Fatal and by Append's callback
 	w, report, err := wal.Open(wal.Config{Dir: dir, Ensemble: walOwner}, wal.Deps{Fatal: func(err error) { errc <- err }})
 	if err != nil {
@@ -28,9 +28,6 @@ func Create(dir, release string, begin uint64, data [][]byte) (err error) {
 	}()
 	if _, exists := report.State[kindState]; exists {
 		return errs.Exists
-	}
-	if err := declareFeatures(dir, release, w, report); err != nil {
-		return err
 	}
 	save := func(r *paxos.Ready) error {
 		if err := w.Append(records(r), true /* sync */, func(err error) { errc <- err }); err != nil {

@@ -97,10 +97,10 @@ func TestDamagedReplicaWaitsForGoodCopy(t *testing.T) {
 func TestRecoverDamagedReplica(t *testing.T) {
 	t.Parallel()
 	e := oneCopyLeft(t)
-	if _, err := Recover(e.nodes[1].dir, "", false); !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "damaged") {
+	if _, err := Recover(e.nodes[1].dir, false); !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "damaged") {
 		t.Fatalf("without acceptLoss: got %v", err)
 	}
-	if _, err := Recover(e.nodes[1].dir, "", true); err != nil {
+	if _, err := Recover(e.nodes[1].dir, true); err != nil {
 		t.Fatal(err)
 	}
 	e.start(1)

@@ -104,7 +104,7 @@ func restore(cfg Config, d Deps) (_ *disk, _ *paxos.Core, err error) {
 			_ = w.Close()
 		}
 	}()
-	if err := declareFeatures(cfg.Dir, d.Release, w, report); err != nil {
+	if err := declareFeatures(cfg.Dir, d, w, report); err != nil {
 		return nil, nil, err
 	}
 	if err := adoptTick(cfg.Tick, w, report); err != nil {

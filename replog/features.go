@@ -3,11 +3,14 @@ package replog
 import (
 	"bytes"
 	"fmt"
+	"iter"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
 	"mezzo/api/features"
+	"mezzo/replog/paxos"
 	"mezzo/replog/wal"
 )
 
@@ -15,27 +18,38 @@ import (
 // (kindState + 1 is kindInitialized).
 const kindFeatures = kindState + 2
 
-// declareFeatures records in the WAL which format features this release uses, so that other releases
-// can tell whether they may open the directory (see package features). It fails if the directory
-// requires a feature that this release does not know.
+// readFeatures returns the features that a log directory uses. It fails if the directory requires a
+// feature that this release does not know.
 //
-// Errors: errs.Unsupported.
-func declareFeatures(dir, release string, w *wal.WAL, report *wal.Report) error {
-	storedSet, stored := &features.Set{}, report.State[kindFeatures].Payload
-	if err := proto.Unmarshal(stored, storedSet); err != nil {
-		return fmt.Errorf("features of log %q: %w: %w", dir, err, errs.Corrupt)
+// Errors: errs.Unsupported; errs.Corrupt.
+func readFeatures(dir string, report *wal.Report) (*features.Set, error) {
+	stored := &features.Set{}
+	if err := proto.Unmarshal(report.State[kindFeatures].Payload, stored); err != nil {
+		return nil, fmt.Errorf("features of log %q: %w: %w", dir, err, errs.Corrupt)
 	}
-	if err := features.Log.Check(storedSet, dir, "start the release that wrote it, or a newer one"); err != nil {
+	return stored, features.Log.Check(stored, dir, "start the release that wrote it, or a newer one")
+}
+
+// declareFeatures records in the WAL which format features this release uses, so that other releases
+// can tell whether they may open the directory (see package features). From then on, the previous
+// release refuses the directory. So d.BeforeUpgrade can object first.
+//
+// Errors: those of readFeatures and of d.BeforeUpgrade.
+func declareFeatures(dir string, d Deps, w *wal.WAL, report *wal.Report) error {
+	stored, err := readFeatures(dir, report)
+	if err != nil {
 		return err
+	}
+	if d.BeforeUpgrade != nil && !slices.Contains(stored.GetRequired(), features.Release03) {
+		if err := d.BeforeUpgrade(storedEntries(w, report)); err != nil {
+			return err
+		}
 	}
 	// Keep declaring the features that this release does not know, because their data is still
 	// there.
-	set := features.Log.Merge(features.Log.Using(release), storedSet)
-	if len(set.GetRequired())+len(set.GetOptional())+len(stored) == 0 {
-		return nil // the original format needs no features record
-	}
+	set := features.Log.Merge(features.Log.Using(d.Release, features.Release03), stored)
 	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(set)
-	if err != nil || bytes.Equal(encoded, stored) {
+	if err != nil || bytes.Equal(encoded, report.State[kindFeatures].Payload) {
 		return err
 	}
 	records := []wal.Record{{Kind: kindFeatures, Payload: encoded}}
@@ -44,4 +58,18 @@ func declareFeatures(dir, release string, w *wal.WAL, report *wal.Report) error 
 		return err
 	}
 	return <-written
+}
+
+// storedEntries yields the data entries of a WAL in the order of their positions, including those that are not known to be chosen.
+func storedEntries(w *wal.WAL, report *wal.Report) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		if report.Positions == 0 {
+			return
+		}
+		for r, err := range w.Records(report.First, report.Last) {
+			if (err != nil || paxos.Kind(r.Kind) == paxos.Data) && !yield(Entry{r.Position, r.Payload}, err) {
+				return
+			}
+		}
+	}
 }

@@ -2,6 +2,8 @@ package replog
 
 import (
 	"errors"
+	"iter"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -55,6 +57,47 @@ func TestFeaturesOfDirectory(t *testing.T) {
 	}
 }
 
+// TestUpgradeOfDirectory checks that a replica marks a directory of the previous release, unless Deps.BeforeUpgrade objects.
+func TestUpgradeOfDirectory(t *testing.T) {
+	dir := t.TempDir()
+	if err := Create(dir, 1, [][]byte{[]byte("one"), []byte("two")}); err != nil { // Create sets no mark
+		t.Fatal(err)
+	}
+	objection := errors.New("too old")
+	for _, step := range []struct {
+		verdict, wantErr error
+		wantEntries      string
+		wantMark         bool
+	}{
+		{objection, objection, "onetwo", false},
+		{nil, nil, "onetwo", true},
+		{objection, nil, "", true}, // nobody asks again
+	} {
+		entries := ""
+		log, err := Open(Config{Dir: dir, Addr: "127.0.0.1:1"}, Deps{
+			Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) },
+			BeforeUpgrade: func(all iter.Seq2[Entry, error]) error {
+				for e := range all {
+					entries += string(e.Data)
+				}
+				return step.verdict
+			},
+		})
+		if err == nil {
+			err = log.Close()
+		}
+		report, verifyErr := Verify(dir)
+		if verifyErr != nil {
+			t.Fatal(verifyErr)
+		}
+		stored, _ := readFeatures(dir, report)
+		marked := (&features.Format{}).Check(stored, dir, "") != nil // as by a release that knows no feature
+		if !errors.Is(err, step.wantErr) || entries != step.wantEntries || marked != step.wantMark {
+			t.Fatalf("got %v, the entries %q and the mark %t; want %+v", err, entries, marked, step)
+		}
+	}
+}
+
 // TestFeaturesOfPeers checks that a replica rejects a peer that requires an unknown feature, and
 // names the feature both in the stream's error and in its own status.
 func TestFeaturesOfPeers(t *testing.T) {
@@ -64,26 +107,26 @@ func TestFeaturesOfPeers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	for _, compatible := range []bool{true, false} {
+	// The features x and y are unknown too, but not required.
+	for _, c := range []struct {
+		set  *features.Set
+		want string // a part of the error; empty for none
+	}{
+		{&features.Set{Optional: []string{"x"}, Understood: []string{"y"}}, ""},
+		{&features.Set{Release: "mezzo 0.1.0 (v0.1.0)"}, "upgrade that machine to 0.2.0 first"},
+		{&features.Set{Required: []string{"packed-messages"}}, `the replica at "other:1" requires the feature "packed-messages"`},
+	} {
 		stream, err := api.NewReplicaClient(conn).Deliver(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		// A Hello (type 1) from an empty replica. The features x and y are unknown too, but not
-		// required.
+		// A Hello (type 1) from an empty replica.
 		m := &api.Message{Type: 1, From: make([]byte, 16), Ensemble: make([]byte, 16), Addr: "other:1", TickNanos: int64(e.cfg.Tick),
-			Features: &features.Set{Optional: []string{"x"}, Understood: []string{"y"}}}
-		if !compatible {
-			m.Features.Required = []string{"packed-messages"}
-		}
+			Features: c.set}
 		_ = stream.Send(m) // CloseAndRecv reports any error
 		_, err = stream.CloseAndRecv()
-		const want = `the replica at "other:1" requires the feature "packed-messages"`
-		switch {
-		case compatible && err != nil:
-			t.Errorf("compatible peer was rejected: %v", err)
-		case !compatible && (err == nil || !strings.Contains(err.Error(), want)):
-			t.Errorf("incompatible peer: got %v, want an error containing %q", err, want)
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%v: got %v, want %q", c.set, err, c.want)
 		}
 	}
 	e.awaitStatus(0, "the problem to be shown", func(s *api.StatusReply) bool { return strings.Contains(s.GetProblem(), "packed-messages") })

@@ -21,14 +21,14 @@ type Recovered struct {
 // Recover makes one replica the only voter of the log. It is for a log that has lost the majority
 // of its voters for good. The log keeps every entry that this replica has. The other replicas can't
 // take part any more; each needs an empty directory to join as a new one. No other process may use dir
-// while Recover runs. release is this program's release, which is recorded with the log's format features.
+// while Recover runs.
 //
 // This replica may lack acknowledged entries, for example if the other voters could form a quorum
 // without it. Whenever that is possible, Recover requires acceptLoss.
 //
 // Errors: errs.Conflict if a process uses the directory, or if entries may be missing and
 // acceptLoss is not set; errs.NotFound if there is no log.
-func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
+func Recover(dir string, acceptLoss bool) (r Recovered, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("recover log %q: %w", dir, err)
@@ -40,7 +40,7 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 		return Recovered{}, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	if err := declareFeatures(dir, release, w, report); err != nil {
+	if _, err := readFeatures(dir, report); err != nil {
 		return Recovered{}, err
 	}
 	state, entries, err := readAccepted(w, report)

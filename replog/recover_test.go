@@ -14,24 +14,23 @@ import (
 // operator accepts that entries may be lost. When the other two restart, they must not depose the
 // survivor, although they are a majority of the old members. With empty directories they can rejoin.
 func TestRecover(t *testing.T) {
-	const release = "r" // the version of mezzo, which Recover records; arbitrary
 	e := newEnsemble(t, 3, Config{})
 	survivor, term := e.elect()
 	end := appendAll(t, term, "one", "two") // the position after the last entry
 	want := contents(t, e.nodes[survivor].log, end)
 
 	// Recover requires a stopped replica and, for one voter of three, acceptLoss (its last argument).
-	if _, err := Recover(e.nodes[survivor].dir, release, true); !errors.Is(err, errs.Conflict) {
+	if _, err := Recover(e.nodes[survivor].dir, true); !errors.Is(err, errs.Conflict) {
 		t.Errorf("Recover of a directory in use: got %v, want errs.Conflict", err)
 	}
 	for k := range e.nodes {
 		e.stop(k)
 	}
-	if _, err := Recover(e.nodes[survivor].dir, release, false); !errors.Is(err, errs.Conflict) ||
+	if _, err := Recover(e.nodes[survivor].dir, false); !errors.Is(err, errs.Conflict) ||
 		!strings.Contains(err.Error(), "--accept-loss") {
 		t.Errorf("Recover without acceptLoss: got %v, want a conflict that mentions --accept-loss", err)
 	}
-	r, err := Recover(e.nodes[survivor].dir, release, true)
+	r, err := Recover(e.nodes[survivor].dir, true)
 	if err != nil {
 		t.Fatal(err)
 	}

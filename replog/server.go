@@ -52,11 +52,11 @@ func (s *server) Deliver(stream api.Replica_DeliverServer) error {
 	}
 }
 
-// admit checks the first message of a stream. It refuses a sender that requires a feature unknown to this release, or
-// that has another tick, and shows the reason in Status.
+// admit checks the first message of a stream. It refuses a sender that is too old, that requires a feature unknown to this release,
+// or that has another tick, and shows the reason in Status.
 func (s *server) admit(ctx context.Context, first *api.Message) error {
 	sender := fmt.Sprintf("the replica at %.100q", first.GetAddr())
-	if err := features.Replicas.Check(first.GetFeatures(), sender, "upgrade this master"); err != nil {
+	if err := features.Replicas.CheckPeer(first.GetFeatures(), sender, "upgrade this master"); err != nil {
 		_ = s.l.do(ctx, func(lp *loop) { lp.reportProblem(errs.Text(err)) })
 		return err
 	}

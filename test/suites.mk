@@ -83,7 +83,7 @@ soak: build ## play a month of three teams with an upgrade and faults, then look
 			-samples $(CURDIR)/bin/soak-$$seed.tsv | tee bin/soak-$$seed.log; \
 	done
 
-upgrade: build ## upgrade a busy cluster from the latest release, one machine at a time, and roll it back
+upgrade: build ## upgrade a busy cluster from the latest release, one machine at a time, and check that a rollback is refused
 	@test/deps.sh native
 	release=$$(test/last-release.sh) && \
 	$(SUITE) ./test/chaos/faults -run TestLastRelease -release "$$release"

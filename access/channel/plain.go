@@ -15,7 +15,7 @@ import (
 
 var errPlain = errors.New("a client without TLS was refused")
 
-// plainRefused is the answer to clients that must use TLS and did not. The commands of 0.1.0 recognize its first four words.
+// plainRefused is the answer to clients that must use TLS and did not.
 const plainRefused = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n" +
 	reasons.Header + ": " + string(reasons.TLSRequired) + "\r\n\r\n" +
 	"this port needs TLS: use https:// (with mezzo's commands, run `mezzo login`), or let this network in with --allow_plaintext\n"

@@ -167,8 +167,7 @@ func (v *View) AllTeams() access.Teams {
 	return all
 }
 
-// reuseOf returns the name of the Account that holds a TeamGeneration. Nobody can log in under it. It is an Account because a master
-// of 0.1.0 keeps those and sends them to agents, while a new field would keep that master from changing any login.
+// reuseOf returns the name of the Account that holds a TeamGeneration. Nobody can log in under it.
 func reuseOf(principal string) string { return principal + " reused" }
 
 // TeamGeneration tells the team with a principal from the removed teams of its name. It is 0 for the first one, and for a login.

@@ -75,7 +75,7 @@ func (a *API) ChangeTeam(w http.ResponseWriter, r *http.Request) {
 }
 
 // forgetRemoved removes the webhooks, events and ended jobs of a removed team before its name is used again. The removal leaves
-// them if a master of 0.1.0 has performed it, or if a member has added them in its last moment.
+// them if a member has added them in its last moment.
 func (a *API) forgetRemoved(ctx context.Context, team string) error {
 	if !slices.Contains(a.store.state().RemovedTeams, team) {
 		return nil

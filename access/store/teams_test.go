@@ -35,7 +35,7 @@ func startWith(t *testing.T, changes ...directory.Change) *Store {
 	return st
 }
 
-// TestReusedTeamStartsClean checks that the webhooks and summaries that a leader of 0.1.0 has left don't reach a new team of that name.
+// TestReusedTeamStartsClean checks that the webhooks and summaries that remain after a removal don't reach a new team of that name.
 func TestReusedTeamStartsClean(t *testing.T) {
 	st := startWith(t, directory.AddTeam("old"), directory.RemoveTeam("old"))
 	g, left := newGuard(t, st, ""), &leftovers{}

@@ -17,7 +17,7 @@ import (
 type ticketClaims struct {
 	jwt.RegisteredClaims
 	Repository string   `json:"repository"`
-	Holders    []string `json:"holders,omitempty"` // release 0.1.0 neither sets nor checks it
+	Holders    []string `json:"holders,omitempty"`
 }
 
 // SignTicket returns a ticket that opens one repository of snapshots, on the machines with these IDs, until the given time.

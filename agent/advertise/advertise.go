@@ -6,7 +6,7 @@
 //	--advertise_ip, once on a card       that address. After the card has lost it: the card's new address if that reaches
 //	                                     the master, and otherwise it is missing
 //
-// The last line is for the settings of release 0.1.0, whose `mezzo join` wrote down the address of most machines, also one from DHCP.
+// The last line is for a machine whose settings name an address that it has got from DHCP.
 package advertise
 
 import (

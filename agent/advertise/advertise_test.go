@@ -24,7 +24,7 @@ func TestStories(t *testing.T) {
 			cards eth0=10.0.0.5; check; want 10.0.0.5; cards eth0=10.0.0.6; check; want 10.0.0.6`,
 		"a gap": `cards eth0=10.0.0.5; start; connect 10.0.0.1; cards; check; want 10.0.0.5`,
 		"NAT":   `cards eth0=10.0.0.5; start advertise_ip=203.0.113.5; connect 10.0.0.1; check; want 203.0.113.5`,
-		"an address that 0.1.0 wrote down": `cards eth0=10.0.0.5; start advertise_ip=10.0.0.5
+		"an address from DHCP in the settings": `cards eth0=10.0.0.5; start advertise_ip=10.0.0.5
 			cards eth0=10.0.0.6; start advertise_ip=10.0.0.5; connect 10.0.0.1; want 10.0.0.6
 			cards eth0=10.0.0.6 eth0=10.0.0.5; check; want 10.0.0.5
 			start advertise_ip=203.0.113.5; connect 10.0.0.1; want 203.0.113.5`,

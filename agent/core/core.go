@@ -12,7 +12,6 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
 	"mezzo/api/bounds"
-	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/ledger"
 	"mezzo/api/link"
@@ -63,10 +62,8 @@ type Core struct {
 	agent    *v1.AgentInfo  // the agent's description, with operations applied to its resources; replaced, never changed
 	master   *v1.MasterInfo // the last master that welcomed the agent; nil before the first
 	attached bool           // there is a stream to the master. While false, nothing is sent.
-	// killsUnhealthy is set if the last leader lacks features.HealthVerdicts.
-	killsUnhealthy bool
-	stopping       *stopping // nil until the agent begins to shut down
-	rebooted       bool      // true only during a Recover that follows a reboot
+	stopping *stopping      // nil until the agent begins to shut down
+	rebooted bool           // true only during a Recover that follows a reboot
 
 	// Every framework is in exactly one of these lists.
 	frameworks []*framework // frameworks with live tasks or executors, in order of arrival
@@ -316,18 +313,11 @@ func (c *Core) attach(w *link.Welcome) {
 	c.agent = proto.CloneOf(c.agent)
 	c.agent.Id = w.GetAgentId()
 	c.master, c.attached = w.GetMaster(), true
-	hadOldLeader := c.killsUnhealthy
-	c.killsUnhealthy = !w.GetFeatures().Understands(features.HealthVerdicts)
-	upgraded := hadOldLeader && !c.killsUnhealthy
 	for _, e := range c.live {
 		e.stream.Rewind()
 		e.touch(c)
-		switch {
-		case e.life.State() != task.Running:
-		case e.hasOtherIP(c.cfg.IP): // frameworks route traffic by the IP in the newest status
+		if e.life.State() == task.Running && e.hasOtherIP(c.cfg.IP) { // frameworks route traffic by the IP in the newest status
 			c.stepTask(e, task.StatusChanged{Reason: v1.TaskStatus_REASON_AGENT_REREGISTERED, Message: "The agent has a new IP address"})
-		case upgraded && e.container.ports.served != "": // A leader of 0.1.0 has not stored the ports that the next update must serve.
-			c.stepTask(e, task.StatusChanged{})
 		}
 	}
 	c.operations.Rewind()

@@ -77,7 +77,7 @@ func (w *portWatch) restore(newest *v1.TaskStatus) {
 	l := newest.GetLabels()
 	w.missing, w.reason = labels.Value(l, labels.NotListening), labels.ReasonOf(newest)
 	w.served = labels.PortList(labels.Value(l, labels.Listening))
-	if newest.GetState() == v1.TaskState_TASK_RUNNING { // A task that an agent of 0.1.0 has started keeps its traffic.
+	if newest.GetState() == v1.TaskState_TASK_RUNNING { // Before that, the task awaits all ports of its launch.
 		w.awaited = labels.PortList(labels.Value(l, labels.AwaitPorts))
 	}
 }

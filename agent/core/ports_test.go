@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/api/link"
@@ -124,20 +123,5 @@ func TestPortOfAMoment(t *testing.T) {
 	w.served = ""
 	if got := endpointOf(c); got.Ready || got.Fallback {
 		t.Errorf("a task that serves no port is %+v", got)
-	}
-}
-
-// TestPortsAfterUpgrade checks that the first leader that can store a task's ports hears of them, and only that one.
-func TestPortsAfterUpgrade(t *testing.T) {
-	c := newTestCore()
-	e := runPublishing(c, "shop") // under a leader of 0.1.0
-	c.Step(epoch, PortsChecked{Container: e.container.id, Served: []int{80}})
-	for _, want := range []bool{true, false} {
-		before := e.statuses[len(e.statuses)-1]
-		c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a").Proto(), Features: features.Link.Handshake("test")}})
-		c.Step(epoch, Detached{})
-		if after := e.statuses[len(e.statuses)-1]; (after != before) != want || labels.Value(after.GetLabels(), labels.Listening) != "80" {
-			t.Errorf("want a new status: %t; the last one is %v", want, after)
-		}
 	}
 }

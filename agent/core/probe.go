@@ -4,7 +4,6 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
 	"mezzo/agent/probe"
-	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 )
 
@@ -56,8 +55,6 @@ func (c *Core) handleProbeResult(ev Probed) {
 	case update == nil: // nothing to report
 	case update.Kill:
 		c.stepTask(e, task.Kill{End: task.End{Reason: update.Reason.Enum(), Message: update.Message}})
-	case c.killsUnhealthy && e.probes.Loss() == labels.RetriesUsed && e.container.shimFault == "":
-		c.stepTask(e, task.Kill{End: e.unhealthyEnd("Killed because")})
 	default:
 		// The framework needs only the newest result, so drop a TASK_RUNNING that is still waiting
 		// unsent at the end of the queue.

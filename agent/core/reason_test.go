@@ -11,10 +11,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
 	"mezzo/api/reasons"
-	"mezzo/api/reasons/oldpeer"
 )
 
-// TestReasonOfFailedLaunch checks that the status has the error's code, and the words that a scheduler of 0.1.0 looks for.
+// TestReasonOfFailedLaunch checks that the status has the error's code.
 func TestReasonOfFailedLaunch(t *testing.T) {
 	c := newTestCore()
 	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a").Proto()}})
@@ -26,7 +25,7 @@ func TestReasonOfFailedLaunch(t *testing.T) {
 	c.Step(epoch, LaunchFailed{Container: e.container.id, Err: fmt.Errorf("join: %w", request.UnavailableError(errs.Unsupported))})
 	s := e.statuses[len(e.statuses)-1]
 	code := reasons.Code(labels.Value(s.GetLabels(), labels.Reason))
-	if code != reasons.NoClusterNetwork || oldpeer.LaunchFailure(s.GetMessage()) != code {
+	if code != reasons.NoClusterNetwork {
 		t.Errorf("got %v", s)
 	}
 }

@@ -151,7 +151,7 @@ func TestGaps(t *testing.T) {
 		m.run(1, 400*time.Second)
 		m.expect("31 cpu 400.5/2000.0 mem 0.0/4000.0 gpus 1000.0 unmeasured 1000.0")
 	})
-	t.Run("the past of a container of 0.1.0 is not today's", func(t *testing.T) {
+	t.Run("the past of a container without a record is not today's", func(t *testing.T) {
 		m := newMachine(t)
 		m.Adopt(m.now, "c", twoCPUs)
 		m.run(11, 1000*time.Hour)

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -87,6 +88,12 @@ func (s *Store) setDisk(revision uint64) {
 	}
 }
 
+// HasDiskID reports whether a Store has given the disk of a work_dir its ID.
+func HasDiskID(workDir string) bool {
+	_, err := os.Lstat(filepath.Join(workdir.NamedRoot(workDir), diskFile))
+	return err == nil
+}
+
 // loadDiskID returns the ID of the disk, and creates it at the first call.
 func loadDiskID(workDir string) (string, error) {
 	var disk struct {
@@ -138,8 +145,8 @@ func (s *Store) listCopies() ([]volumes.Copy, error) {
 	return all, nil
 }
 
-// revisionOf returns a hash of the copies, or 0 for none. Unlike a counter, it can't repeat with other copies after a restart, a rollback
-// to release 0.1.0, or a change by hand.
+// revisionOf returns a hash of the copies, or 0 for none. Unlike a counter, it can't repeat with other copies after a restart or a change
+// by hand.
 func revisionOf(copies []volumes.Copy) uint64 {
 	if len(copies) == 0 {
 		return 0

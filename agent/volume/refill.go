@@ -34,7 +34,7 @@ import (
 //  2. Mark the record as unconfirmed, exchange the two directories, and write the new record.
 //
 // After a crash the volume has all old or all new files, and the next launch finds out which by their content. A move and a restore
-// bring no record, and neither does release 0.1.0. The launch then compares the volume with the bundles that it names.
+// bring no record. The launch then compares the volume with the bundles that it names.
 
 // seedFile is in the directory of a copy, and has a seedRecord.
 const seedFile = "seed.json"

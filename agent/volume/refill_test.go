@@ -174,7 +174,7 @@ func TestRefillNeedsOrderAndSoleUse(t *testing.T) {
 	v.launch("three", reasons.VolumeInUse, "two")
 }
 
-// TestRefillWithoutRecord has the volume as release 0.1.0, a move or a restore leaves it.
+// TestRefillWithoutRecord has the volume as a move or a restore leaves it.
 func TestRefillWithoutRecord(t *testing.T) {
 	v := newSeeded(t)
 	must(t, os.Remove(filepath.Join(v.Dir, seedFile)))

@@ -43,7 +43,7 @@ type Store struct {
 	namedMu sync.Mutex
 }
 
-// Open returns the Store of a work_dir. It completes the Installs that a crash has interrupted, and gives each copy an ID.
+// Open returns the Store of a work_dir. It completes the Installs that a crash has interrupted.
 func Open(cfg Config) *Store {
 	s := &Store{cfg: cfg, inventory: inventory{stale: make(chan struct{}, 1)}}
 	s.refills.lanes = lanes.New(1)
@@ -60,7 +60,6 @@ func Open(cfg Config) *Store {
 			cfg.Log.Error("can't complete the restore or the move of a volume", "path", v.Dir, "err", err)
 		}
 	}
-	s.migrate()
 	s.rescan()
 	return s
 }

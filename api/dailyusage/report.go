@@ -63,7 +63,7 @@ type GapReason string
 // The reasons for a gap.
 const (
 	Silent   GapReason = "silent"    // the agent has not reported; the gap closes if it does
-	OldAgent GapReason = "old_agent" // the agent's release does not add up usage
+	OldAgent GapReason = "old_agent" // the agent's release did not add up usage; only stored gaps have this reason
 	Lost     GapReason = "lost"      // the sums are lost, as after a restore from a backup
 )
 

@@ -30,20 +30,9 @@ const (
 const LeaderName = "leader.mesos"
 
 // The revisions of mezzo's own API. A client checks the revision before a request that an earlier master would misunderstand.
-// Release 0.1.0 has revision 0.
 const (
-	// RemovalRules is the revision from which a master protects secrets and images that are in use, and removes machines.
-	RemovalRules = 1
-	// DataClaims is the revision from which a master asks before a plan changes data, and keeps deleted volumes for some days.
-	DataClaims = 2
-	// JobDeadlines is the revision from which a drain can let jobs finish.
-	JobDeadlines = 3
-	// Releases is the revision from which a master numbers the releases of projects, and rolls them back whole.
-	Releases = 4
-	// RegistryLogins is the revision from which services and jobs pull their images with their team's login for the registry.
-	RegistryLogins = 5
-	// ProjectInputs is the revision from which a submission may name variables, the sources of builds, and external networks.
-	ProjectInputs = 6
+	// OldestRevision is that of release 0.2.0, the oldest whose masters this release's clients work with.
+	OldestRevision = 6
 	// TaskStreams is the revision from which a one-off job may have a stream.
 	TaskStreams = 7
 	// APIRevision is the revision of this release.
@@ -55,7 +44,7 @@ type Cluster struct {
 	Name    string   `json:"name,omitempty"` // the masters' --cluster
 	Masters []string `json:"masters"`        // "host:port" of the voting masters, the one that answers first
 	Leads   bool     `json:"leads"`          // the master that answers is the leader, so its answer is current
-	// APIRevision is the revision of mezzo's own API that the answering master serves. Release 0.1.0 leaves it out.
+	// APIRevision is the revision of mezzo's own API that the answering master serves.
 	APIRevision int `json:"api_revision,omitempty"`
 	// Authority has the root certificates in PEM: two during a rotation, none in a cluster without TLS.
 	Authority string `json:"authority,omitempty"`

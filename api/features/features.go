@@ -7,8 +7,7 @@
 //	err := features.AgentFiles.Check(set, source, advice) // before anything is read or changed
 //
 // To add a feature, add it to one of the formats below. Mark it Required if an earlier release that
-// ignores it would do harm. The release that introduces a required feature may only read it; the
-// next release starts to use it. See docs/design/010-versions.md for the reasons.
+// ignores it would do harm. See docs/operation/upgrades.md for what an operator sees.
 //
 //mezzo:pure package
 package features
@@ -34,29 +33,34 @@ type Feature struct {
 type Format struct{ known []Feature }
 
 // UpdateRecords is in use while an agent's checkpoint has a long queue of unacknowledged updates, each in a record of its
-// own. An agent that ignored those records would lose the updates. The first release knows this feature.
+// own. An agent that ignored those records would lose the updates.
 const UpdateRecords = "update-records"
 
-// DiskReports is the message link.Disk, which an agent sends only to a master that understands it.
-const DiskReports = "disk-reports"
+// DiskReports and HealthVerdicts are always in use. A master must still list them in its handshake: otherwise an agent of 0.2.0 stops
+// sending the message link.Disk, and kills unhealthy tasks by itself instead of reporting them to the scheduler.
+const (
+	DiskReports    = "disk-reports"
+	HealthVerdicts = "health-verdicts"
+)
 
-// HealthVerdicts means that the master's scheduler replaces the unhealthy tasks that have the label labels.ReportUnhealthy. Under
-// any other leader, the agent kills them itself.
-const HealthVerdicts = "health-verdicts"
-
-// VolumeAliases is in use while a volume of the tenant has a further name. Release 0.1.0 would start its services empty.
+// VolumeAliases is in use while a volume of the tenant has a further name. A master that ignored it would start the services empty.
 const VolumeAliases = "volume-aliases"
 
-// The formats. The first release defines their original form.
+// Release03 marks the files that release 0.3.0 has used, so that 0.2.0 refuses them: an agent's files, a replica's log directory, and
+// the registry in a backup. Each daemon marks only its own files. The mark never enters the replicated log of a running cluster or a
+// handshake, so the machines that still run 0.2.0 keep working during a rolling upgrade, and can still lead.
+const Release03 = "release-0.3"
+
+// The formats.
 var (
 	// AgentFiles is an agent's work_dir/meta: tasks.db and identity.json.
-	AgentFiles = newFormat(Feature{Name: UpdateRecords, Required: true})
-	// Registry is the masters' registry, in the replicated log.
-	Registry = newFormat()
+	AgentFiles = newFormat(Feature{Name: UpdateRecords, Required: true}, Feature{Name: Release03, Required: true})
+	// Registry is the masters' registry, in the replicated log and in backups.
+	Registry = newFormat(Feature{Name: Release03, Required: true})
 	// Services is the state of one tenant's services, in the replicated log.
 	Services = newFormat(Feature{Name: VolumeAliases, Required: true})
 	// Log is the directory of a replica of the replicated log.
-	Log = newFormat()
+	Log = newFormat(Feature{Name: Release03, Required: true})
 	// Replicas is the protocol between replicas of the log.
 	Replicas = newFormat()
 	// Link is the protocol between an agent and the master.

@@ -30,7 +30,7 @@ const (
 type Set struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The program that wrote the file or opened the connection, such as
-	// "mezzo 0.1.0 (v0.1.0)". It is informational only.
+	// "mezzo 0.3.0 (v0.3.0)". A peer whose release is too old is refused.
 	Release string `protobuf:"bytes,1,opt,name=release,proto3" json:"release,omitempty"`
 	// Features in use that a reader must understand. A reader that does not know one of
 	// them must stop before it changes anything.

@@ -60,3 +60,22 @@ func TestSets(t *testing.T) {
 		t.Errorf("Handshake = %v, want it to understand c and not x", s)
 	}
 }
+
+// TestCheckPeer checks which releases this one works with.
+func TestCheckPeer(t *testing.T) {
+	for release, refused := range map[string]bool{"mezzo 0.1.0 (v0.1.0)": true, "mezzo 0.2.0 (v0.2.0)": false, "mezzo 0.10.0": false} {
+		err := Link.CheckPeer(&Set{Release: release}, "the agent", "upgrade")
+		if errors.Is(err, errs.Unsupported) != refused || refused && !strings.Contains(err.Error(), "to 0.2.0 first") {
+			t.Errorf("%s: got %v, want a refusal: %t", release, err, refused)
+		}
+	}
+}
+
+// TestHandshakeForPreviousRelease checks what a peer of 0.2.0 needs: no required feature, and the names that its agents look for.
+func TestHandshakeForPreviousRelease(t *testing.T) {
+	link := Link.Handshake("test")
+	if len(link.GetRequired())+len(Replicas.Handshake("test").GetRequired()) > 0 ||
+		!link.Understands("disk-reports") || !link.Understands("health-verdicts") {
+		t.Errorf("got %v", link)
+	}
+}

@@ -194,7 +194,6 @@ type Output struct {
 	Cut *bool `protobuf:"varint,2,opt,name=cut" json:"cut,omitempty"`
 	// For each of the last lines of tail, its place among the last lines of both
 	// streams. It is set only if the task wrote to both, and did not finish.
-	// Agents of 0.1.0 never set it.
 	Ranks         []uint32 `protobuf:"varint,3,rep,packed,name=ranks" json:"ranks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

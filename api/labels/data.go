@@ -9,7 +9,7 @@ import (
 	"mezzo/api/volumes"
 )
 
-// Data is a label of a task. Its value is the JSON of a DataClaims. An agent of release 0.1.0 ignores it.
+// Data is a label of a task. Its value is the JSON of a DataClaims.
 const Data = "mezzo.data"
 
 // DataClaims names the data that a task must get.

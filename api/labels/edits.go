@@ -12,7 +12,7 @@ import (
 
 // Refill is a label of a task. It orders the agent to replace the files of each named volume that an earlier bundle has filled, if
 // they are unchanged. Its value is the JSON of a list of such earlier bundles, which the agent tries for a volume whose bundle it does
-// not know. An agent of release 0.1.0 ignores it.
+// not know.
 const Refill = "mezzo.refill"
 
 // MaxEarlierBundles limits the list in Refill.

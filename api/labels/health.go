@@ -18,7 +18,7 @@ const Forever = 100 * 365 * 24 * time.Hour
 const KeepUnhealthy = "mezzo.keep_unhealthy"
 
 // ReportUnhealthy is a label of a service's task with a health check. Its value is "true". Once the check has passed, the agent
-// only reports failures, with the label HealthLost, and the scheduler decides on the kill. An agent of 0.1.0 ignores the label.
+// only reports failures, with the label HealthLost, and the scheduler decides on the kill.
 const ReportUnhealthy = "mezzo.report_unhealthy"
 
 // HealthLost is a status label for tasks with the label ReportUnhealthy. It means that the check has passed before, and fails now.

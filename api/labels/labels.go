@@ -97,7 +97,7 @@ const Run = "mezzo.run"
 func IsJob(l *v1.Labels) bool { return has(l, OneOff) || has(l, Run) }
 
 // GraceAtLimit is a label of a task with a max_completion_time. Its value is "true". At that time the task gets its stop signal
-// and its grace period, instead of SIGKILL. It fails all the same. An agent of 0.1.0 ignores the label.
+// and its grace period, instead of SIGKILL. It fails all the same.
 const GraceAtLimit = "mezzo.grace_at_limit"
 
 // ServiceOf returns the project and the service or job of a task with this name and these labels, or empty strings.

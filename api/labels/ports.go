@@ -7,12 +7,11 @@ import (
 )
 
 // Listening is a label of the statuses of a service's running task. Its value is a PortList of the targets of its published TCP
-// ports on which it listened when it last had any. An agent of 0.1.0 never sets it.
+// ports on which it listened when it last had any.
 const Listening = "mezzo.listening"
 
 // AwaitPorts is a label of a service's task. Its value is a PortList of targets of its published TCP ports. The task gets no traffic
-// until it has listened on all of them. Until then, its statuses have the same label with those that are left. An agent of 0.1.0
-// ignores the label.
+// until it has listened on all of them. Until then, its statuses have the same label with those that are left.
 const AwaitPorts = "mezzo.await_ports"
 
 // MaxPorts limits a PortList.

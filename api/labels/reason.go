@@ -1,12 +1,10 @@
 package labels
 
 import (
-	"cmp"
 	"slices"
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/reasons"
-	"mezzo/api/reasons/oldpeer"
 )
 
 // Reason is a label of a status for which Mesos's reasons are too coarse. Its value is a reasons.Code.
@@ -41,10 +39,5 @@ func addToStatus(s *v1.TaskStatus, key, value string) {
 	s.Labels = &v1.Labels{Labels: append(slices.Clip(s.GetLabels().GetLabels()), &v1.Label{Key: &key, Value: &value})}
 }
 
-// ReasonOf returns the reason code of a status, also of one from release 0.1.0, or "".
-func ReasonOf(s *v1.TaskStatus) reasons.Code {
-	if code := Value(s.GetLabels(), Reason); code != "" {
-		return reasons.Code(code)
-	}
-	return cmp.Or(oldpeer.ClosedPort(Value(s.GetLabels(), NotListening)), oldpeer.LaunchFailure(s.GetMessage()))
-}
+// ReasonOf returns the reason code of a status, or "".
+func ReasonOf(s *v1.TaskStatus) reasons.Code { return reasons.Code(Value(s.GetLabels(), Reason)) }

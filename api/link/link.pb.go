@@ -828,7 +828,7 @@ type Hello struct {
 	UptimeMillis int64 `protobuf:"varint,44,opt,name=uptime_millis,json=uptimeMillis,proto3" json:"uptime_millis,omitempty"`
 	// What is wrong with the agent; empty if it is healthy.
 	Conditions []*condition.Condition `protobuf:"bytes,60,rep,name=conditions,proto3" json:"conditions,omitempty"`
-	// Unset if the agent is of release 0.1.0.
+	// Unset while the agent can't read or create the ID of its disk.
 	Disk *Disk `protobuf:"bytes,70,opt,name=disk,proto3" json:"disk,omitempty"`
 	// The version of the Access that the agent has saved; 0 if it has none.
 	AccessVersion uint64 `protobuf:"varint,100,opt,name=access_version,json=accessVersion,proto3" json:"access_version,omitempty"`
@@ -839,7 +839,7 @@ type Hello struct {
 	MachineNetworks []*routes.Prefix `protobuf:"bytes,161,rep,name=machine_networks,json=machineNetworks,proto3" json:"machine_networks,omitempty"`
 	// Unset if the agent can't have the cluster network at all.
 	Tunnel *routes.Tunnel `protobuf:"bytes,162,opt,name=tunnel,proto3" json:"tunnel,omitempty"`
-	// The platform of the images that the agent runs, such as "linux/amd64". Empty if the agent is of release 0.1.0.
+	// The platform of the images that the agent runs, such as "linux/amd64".
 	Platform      string `protobuf:"bytes,170,opt,name=platform,proto3" json:"platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -244,7 +244,7 @@ var parameters = map[string]parameter{
 	"repository": {"string", "the name of the image or bundle"},
 	"reference":  {"string", "a tag, or a digest to remove all its tags"},
 
-	"upload.force":   {"bool", "remove it although a service needs it; a master without an api_revision in /cluster always does"},
+	"upload.force":   {"bool", "remove it although a service needs it"},
 	"machine":        {"string", "a host name, an IP address, the address of a master, or the whole ID of an agent"},
 	"keep_master":    {"bool", "remove only the agent, because the machine stays a master"},
 	"lose_snapshots": {"bool", "remove the machine although it has the only copy of some snapshots"},

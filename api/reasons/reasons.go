@@ -34,7 +34,6 @@ const (
 	VolumeWritten Code = "volume_written" // edits did not arrive, because a task has changed the volume since a bundle filled it
 	VolumeDiffers Code = "volume_differs" // edits did not arrive, because the volume has the files of no known bundle
 	VolumeInUse   Code = "volume_in_use"  // edits did not arrive, because another container had the volume
-	FilledOnce    Code = "filled_once"    // edits did not arrive, because release 0.1.0 has started the task
 
 	NoRoom      Code = "no_room"      // a job lacks only an offer that is large enough
 	AgentSilent Code = "agent_silent" // the agent of a job's task does not answer

@@ -366,7 +366,7 @@ type StatusReply struct {
 	Problem       string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"` // why the replica can't work; empty if it is healthy
 	Since         uint64                 `protobuf:"varint,13,opt,name=since,proto3" json:"since,omitempty"`    // position of the entry that set members
 	Ballot        uint64                 `protobuf:"varint,14,opt,name=ballot,proto3" json:"ballot,omitempty"`  // the ballot at which the replica leads; 0: it does not lead
-	Release       string                 `protobuf:"bytes,15,opt,name=release,proto3" json:"release,omitempty"` // the replica's program, such as "mezzo 0.1.0 (v0.1.0)"
+	Release       string                 `protobuf:"bytes,15,opt,name=release,proto3" json:"release,omitempty"` // the replica's program, such as "mezzo 0.3.0 (v0.3.0)"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -10,7 +10,7 @@ import "time"
 //	PUT    BlobsAt/NAME?blob=ID    stores or replaces it, atomically and durably
 //	DELETE BlobsAt/NAME?blob=ID    deletes it, if it exists
 //	DELETE BlobsAt/NAME?all=true   deletes the repository
-//	GET    BlobsAt/volumes/TEAM    the names of the team's volumes that have a repository; release 0.1.0 refuses it
+//	GET    BlobsAt/volumes/TEAM    the names of the team's volumes that have a repository
 //
 // An agent without room answers 429, and a busy one 503.
 const BlobsAt = "/repositories"

@@ -5,7 +5,7 @@ import "net/netip"
 // Listing is the JSON of the masters' /network: the part of the cluster network that the caller may see.
 type Listing struct {
 	Range        netip.Prefix    `json:"range"`
-	Used         []netip.Prefix  `json:"used"` // the parts of Range that agents route; a master of release 0.1.0 lists none
+	Used         []netip.Prefix  `json:"used"` // the parts of Range that agents route
 	ServiceRange netip.Prefix    `json:"service_range"`
 	MaxSubnets   int             `json:"max_subnets"`
 	Encryption   string          `json:"encryption"` // of the traffic between agents: "on", "off", "unavailable" or "undecided"

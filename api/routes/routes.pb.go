@@ -1252,8 +1252,7 @@ type Update struct {
 	More bool `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`
 	// All agents that need them have applied the Reports up to this number, or are silent.
 	Confirmed uint64 `protobuf:"varint,6,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
-	// The parts of the plan's range that have a subnet or a service, which are all that agents route. It comes with plan. If it is
-	// empty, as from release 0.1.0, agents route the whole range.
+	// The parts of the plan's range that have a subnet or a service, which are all that agents route. It comes with plan.
 	Used          []*Prefix `protobuf:"bytes,7,rep,name=used,proto3" json:"used,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -76,7 +76,7 @@ type Snapshot struct {
 	Manual bool `json:"manual,omitempty"`
 	Former bool `json:"former,omitempty"`
 	Spared bool `json:"spared,omitempty"`
-	// Unproven is set if it is from release 0.1.0, and only its name ties it to the volume. Retention keeps it, too.
+	// Unproven is set if it has no data ID, so that only its name ties it to the volume. Retention keeps it, too.
 	Unproven bool `json:"unproven,omitempty"`
 	// Discarded is set if a restore has gone back to an earlier snapshot. A recovery never chooses it.
 	Discarded bool `json:"discarded,omitempty"`

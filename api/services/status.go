@@ -277,7 +277,7 @@ type Volume struct {
 	// External means that the project has declared the volume external. `mezzo down --volumes` keeps it.
 	External bool `json:"external,omitempty"`
 	// Owned means that the project has created the volume, and that its latest file declares it as its own. Only such a volume
-	// goes with `mezzo down --volumes`. For a volume of release 0.1.0 it is set by the next `mezzo up`.
+	// goes with `mezzo down --volumes`.
 	Owned bool `json:"owned,omitempty"`
 	// Directory is the relative directory that it stands for, such as "./data". `mezzo down --volumes` keeps such a volume.
 	Directory string `json:"directory,omitempty"`

@@ -135,8 +135,8 @@ func (v TransferVolume) Confirmation(team string) string {
 
 // OldCopy is a copy of a volume that no service gets. It stays until a user removes it, or until it Expires.
 type OldCopy struct {
-	Name string   `json:"name"`           // "VOLUME@NUMBER"; only "VOLUME" for the kind Unclaimed
-	Kind CopyKind `json:"kind,omitempty"` // a master of release 0.1.0 leaves it empty for Replaced
+	Name string   `json:"name"` // "VOLUME@NUMBER"; only "VOLUME" for the kind Unclaimed
+	Kind CopyKind `json:"kind,omitempty"`
 	// Team and Project are set in Volumes.Copies. Project is empty if it is unknown.
 	Team     string           `json:"team,omitempty"`
 	Project  string           `json:"project,omitempty"`

@@ -107,8 +107,8 @@ const (
 
 // OldCopy is a copy of a volume that no service gets. An agent keeps it until a user removes it, or until it Expires.
 type OldCopy struct {
-	Name     string     `json:"name"`           // "VOLUME@NUMBER"; an unclaimed copy may have the name of its volume
-	Kind     CopyKind   `json:"kind,omitempty"` // a master of release 0.1.0 leaves it empty for CopyReplaced
+	Name     string     `json:"name"` // "VOLUME@NUMBER"; an unclaimed copy may have the name of its volume
+	Kind     CopyKind   `json:"kind,omitempty"`
 	Agent    string     `json:"agent"`
 	Host     string     `json:"host"`
 	Data     VolumeData `json:"data,omitzero"`

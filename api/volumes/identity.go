@@ -9,8 +9,7 @@ import (
 
 // Identity says which data a copy of a volume has. An agent stores it beside the files. docs/design/085-data.md gives the reasons.
 type Identity struct {
-	// ID is random, and is the same for all copies and snapshots of the data. It is empty if it is unknown, as for data that
-	// release 0.1.0 has made.
+	// ID is random, and is the same for all copies and snapshots of the data. It is empty if it is unknown.
 	ID string `json:"id,omitempty"`
 	// Generation tells the copies with one ID apart. It is 0 for the first, and each Install makes it higher.
 	Generation int64 `json:"generation,omitempty"`

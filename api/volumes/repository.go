@@ -17,13 +17,14 @@ type Store struct {
 // Place names an agent, and the disk with its volumes. An agent gets a new ID in a maintenance, and keeps that disk.
 type Place struct {
 	Agent string `json:"agent,omitempty"` // its ID
-	// Disk is the random ID that the agent has stored beside its volumes. It is empty for an agent or a record of release 0.1.0.
+	// Disk is the random ID that the agent has stored beside its volumes. It is empty while it is unknown: an offer, for
+	// example, does not name the disk.
 	Disk string `json:"disk,omitempty"`
 	Host string `json:"host,omitempty"`
 	Port int32  `json:"port,omitempty"`
 }
 
-// Is reports whether two places have the same disk. Host and Port decide only if release 0.1.0 has left the disk of one unknown.
+// Is reports whether two places have the same disk. Host and Port decide only if the disk of one is unknown.
 func (p Place) Is(other Place) bool {
 	switch {
 	case p.Agent == "":

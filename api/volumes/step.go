@@ -83,7 +83,7 @@ type Take struct {
 	Hooks    []Hook        `json:"hooks,omitempty"`     // for Frozen
 	// ReadBack reads all that the step has uploaded from the repository, before it reports success.
 	ReadBack bool `json:"read_back,omitempty"`
-	// Descents is empty, or has an entry for each volume, which its snapshot stores. An agent of release 0.1.0 ignores it.
+	// Descents is empty, or has an entry for each volume, which its snapshot stores.
 	Descents []Descent `json:"descents,omitempty"`
 }
 
@@ -116,7 +116,7 @@ type Install struct {
 	ID string `json:"id,omitempty"`
 	// Aside, in place of Snapshot, is the Aside.Name of a former copy of the volume. The step returns to that copy.
 	Aside string `json:"aside,omitempty"`
-	// Alias is stored with the new copy. An agent of release 0.1.0 ignores it.
+	// Alias is stored with the new copy.
 	Alias Alias `json:"alias,omitzero"`
 }
 
@@ -129,7 +129,6 @@ type Retire struct {
 }
 
 // Purge deletes the copy that a Retire has set aside, and succeeds if there is none. It never touches the volume that has the name now.
-// An agent of release 0.1.0 refuses it.
 type Purge struct{ Retire }
 
 // Discard removes the incoming copy of a volume.
@@ -160,7 +159,7 @@ type Erase struct {
 }
 
 // CopySnapshots adds snapshots to another repository, which it creates if necessary. They keep their IDs. Its Report has those that it
-// has read back from there, and lacks those that are missing or damaged in the source. An agent of release 0.1.0 refuses it.
+// has read back from there, and lacks those that are missing or damaged in the source.
 type CopySnapshots struct {
 	From      Repository `json:"from"`
 	To        Repository `json:"to"`
@@ -218,7 +217,7 @@ type Snapshot struct {
 	Unreadable bool `json:"unreadable,omitempty"`
 }
 
-// Descent places a snapshot in the history of its volume. The manifests of release 0.1.0 have none.
+// Descent places a snapshot in the history of its volume.
 type Descent struct {
 	// Alias is the name under which a file has mounted the volume, if that was not its own.
 	Alias  string `json:"alias,omitempty"`

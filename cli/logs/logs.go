@@ -188,7 +188,7 @@ func (l *logPrinter) endedWithName(ctx context.Context, principal, name string, 
 // withoutOtherElements removes the tasks of other jobs from all if t belongs to an array or a gang, whose elements share one name.
 func withoutOtherElements(all []views.Task, t *views.Task) []views.Task {
 	element, _ := services.JobOf(t.ID)
-	// A record of release 0.1.0 lacks OneOff, so the ID must decide. That of a replica ends with 12 hex digits, which exceed MaxIndex.
+	// A task without labels lacks OneOff, so the ID must decide. That of a replica ends with 12 hex digits, which exceed MaxIndex.
 	if _, index, ok := services.SplitElementID(element); !t.BuiltIn || !ok || index > services.MaxIndex {
 		return all
 	}

@@ -43,9 +43,6 @@ func (l *logPrinter) replicasSince(ctx context.Context, s resolve.Selection, beg
 			t := services.Task{ID: x.ID, Slot: x.Slot, AgentID: x.Agent, Host: x.Host, Ended: x.Ended}
 			t.State = "TASK_" + strings.ToUpper(string(x.State))
 			r := s.ReplicaOf(service.Name, t)
-			if x.Project == "" { // a record of release 0.1.0 lacks the replica's number
-				r.Label = service.Name
-			}
 			if x.Framework == s.Project.FrameworkID && (s.Slot < 0 || s.Slot == t.Slot) && x.State != views.TaskError {
 				past = append(past, r)
 			}

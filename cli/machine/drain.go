@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"mezzo/api/discovery"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
@@ -95,7 +94,7 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 		if err != nil {
 			return err
 		}
-		plan, err := r.plan(ctx, targets)
+		plan, err := r.op.Services().DrainPlan(ctx, targets, r.grace, r.jobs)
 		switch {
 		case err != nil && (*dryRun || ctx.Err() != nil || errors.Is(err, errs.Forbidden)):
 			return err
@@ -134,30 +133,6 @@ type drainer struct {
 	jobsChosen bool
 	// unplanned is set if the masters gave no plan.
 	unplanned bool
-}
-
-// plan returns the plan of the drain. An earlier leader kills jobs at once, and does not say which tasks are jobs. So with such a
-// leader, each task that ends counts as a killed job, and the user has not agreed to that.
-func (r *drainer) plan(ctx context.Context, targets []string) (*services.DrainPlan, error) {
-	plan, err := r.op.Services().DrainPlan(ctx, targets, r.grace, r.jobs)
-	if err != nil {
-		return nil, err
-	}
-	cluster, _, err := r.op.Client.Cluster(ctx)
-	if err != nil || cluster.APIRevision >= discovery.JobDeadlines {
-		return plan, err
-	}
-	plan.JobsKilled = plan.HiddenDown
-	for _, t := range plan.Tasks {
-		if t.Outcome == services.DrainEnds {
-			plan.JobsKilled++
-		}
-	}
-	if r.jobs > 0 {
-		r.op.Progress("the leader runs an earlier release, which kills jobs at once; to let them finish, use `mezzo agents deactivate`")
-		r.jobs, r.jobsChosen = 0, false
-	}
-	return plan, nil
 }
 
 // drain drains all agents at the same time, so that no replica moves twice, and prints their states.

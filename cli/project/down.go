@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mezzo/api/discovery"
 	"mezzo/api/errs"
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -143,7 +142,6 @@ type deletion struct {
 	how     volume.Removal
 
 	wanted    bool              // prepare has succeeded
-	undoable  bool              // the leader keeps deleted volumes, and knows their owners
 	file      *compose.Result   // the project's Compose file; nil if there is none here
 	confirmed []services.Volume // what the user has agreed to; nil if the command has not asked
 }
@@ -161,11 +159,11 @@ func (x *deletion) prepare(ctx context.Context, load compose.Options, ask bool) 
 		return fmt.Errorf("nothing has changed: the Compose file may protect some volumes, but it can't be loaded: %w\n"+
 			"Fix it, or run `mezzo down %s --volumes` in a directory without it", err, x.project)
 	}
-	cluster, revision, err := cmdutil.DescribeCluster(ctx, x.op)
+	cluster, err := cmdutil.DescribeCluster(ctx, x.op)
 	if err != nil {
 		return err
 	}
-	x.wanted, x.undoable = true, revision >= discovery.DataClaims
+	x.wanted = true
 	doomed := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return !x.deletes(v) })
 	if ask {
 		x.confirmed = append([]services.Volume{}, doomed...)
@@ -220,7 +218,7 @@ func (x *deletion) deletes(v services.Volume) bool {
 	foreign := func(c services.VolumeClaim) bool { return c.Project != x.project && !c.Down }
 	created := v.Project == x.project && v.Owned && !v.External
 	kept := v.Directory != "" || slices.ContainsFunc(v.Claims, foreign)
-	if !x.wanted || !x.undoable || !created || kept {
+	if !x.wanted || !created || kept {
 		return false
 	}
 	if x.file == nil {
@@ -273,8 +271,6 @@ func (x *deletion) finish(ctx context.Context) error {
 	case x.wanted && len(list.Volumes) == 0:
 		x.op.Progress("project %s has no volumes to delete", x.project)
 	case len(kept) == 0 || !x.wanted:
-	case !x.undoable:
-		x.op.Progress("the masters run an earlier release, which does not know the owner of a volume; there, a deletion can't be undone")
 	case slices.ContainsFunc(list.Volumes, isUnexpected):
 		x.op.Progress("--volumes deletes only what the project has created, and what both its last `mezzo up` and its file declare")
 	}

@@ -1,7 +1,6 @@
 package project
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/api/reasons/oldpeer"
 	"mezzo/api/routes"
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -40,7 +38,7 @@ func warnOfFirewalls(ctx context.Context, op *cmdutil.Operator, w io.Writer, pla
 func portsOf(team, project string, s *spec.Service, published []routes.ListedPort) (ports []routes.ListedPort) {
 	holder := fmt.Sprintf("service %q", project+"/"+s.Name)
 	for _, p := range published {
-		if p.Team == team && strings.EqualFold(cmp.Or(p.Service, oldpeer.PortService(p.Holder)), project+"/"+s.Name) {
+		if p.Team == team && strings.EqualFold(p.Service, project+"/"+s.Name) {
 			ports = append(ports, p)
 		}
 	}

@@ -247,7 +247,7 @@ func pullFailure(job *services.OneOff) error {
 		why = cause
 	}
 	if job.State == "finished" {
-		why = "the agent is too old to report a digest"
+		why = "the agent has reported no digest"
 	}
 	return fmt.Errorf("%s (on %s)", output.OneLine(cmp.Or(why, job.State)), cmp.Or(job.Host, "no agent"))
 }

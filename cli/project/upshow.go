@@ -29,7 +29,7 @@ func (u *upper) showInputs(ctx context.Context) error {
 	if u.terse {
 		return nil
 	}
-	cluster, _, err := cmdutil.DescribeCluster(ctx, u.op)
+	cluster, err := cmdutil.DescribeCluster(ctx, u.op)
 	if err != nil {
 		return err
 	}

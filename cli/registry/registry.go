@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mezzo/api/discovery"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/registrylogin"
@@ -56,12 +55,9 @@ pull. When it expires, agents still start the images that they have pulled for t
 		if err != nil {
 			return err
 		}
-		cluster, revision, err := cmdutil.DescribeCluster(ctx, op)
+		cluster, err := cmdutil.DescribeCluster(ctx, op)
 		if err != nil {
 			return err
-		}
-		if revision < discovery.RegistryLogins {
-			return fmt.Errorf("%s runs an earlier release, which would not use the login; upgrade the masters first", cluster)
 		}
 		l, origin, err := from.read(d, registry)
 		if err != nil {

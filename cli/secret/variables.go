@@ -13,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mezzo/api/discovery"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/secrets"
 	"mezzo/api/services/spec"
@@ -91,11 +90,9 @@ func (v projectVariables) store(ctx context.Context, values map[string]string) e
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	cluster, revision, err := cmdutil.DescribeCluster(ctx, v.op)
+	cluster, err := cmdutil.DescribeCluster(ctx, v.op)
 	if err != nil {
 		return err
-	} else if revision < discovery.ProjectInputs {
-		return fmt.Errorf("%s runs an earlier release, which has no variables; upgrade the masters first", cluster)
 	}
 	for i, name := range names {
 		put := &master.Call_PutSecret{Name: new(spec.VariableSecret(v.project, name)), Value: append([]byte{}, values[name]...)}

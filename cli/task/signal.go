@@ -108,11 +108,7 @@ func signalTask(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, id, s
 	if err != nil {
 		return nil, err
 	}
-	switch err := agent.SignalTask(ctx, container, signal); {
-	case errors.Is(err, errs.Unsupported):
-		return nil, fmt.Errorf("signal task %s: its agent %s runs an earlier release; upgrade it, or use `mezzo exec %s kill -%s 1`",
-			output.OneLine(t.ID), output.OneLine(t.Host), output.ShellWord(t.ID), output.ShellWord(signal))
-	case err != nil:
+	if err := agent.SignalTask(ctx, container, signal); err != nil {
 		return nil, fmt.Errorf("signal task %s: %w", output.OneLine(t.ID), err)
 	}
 	return t, nil

@@ -65,7 +65,7 @@ func archivePath(v backup.Volume) string { return backup.VolumePath + "?" + v.Qu
 // files, so it removes control characters.
 func adviseArchive(err error) error {
 	if client.ReasonOf(err) == reasons.UnknownPath {
-		return errors.New("this needs a direct connection to the agent, and an agent of this release")
+		return errors.New("this needs a direct connection to the agent")
 	}
 	if text := err.Error(); text != output.OneLine(text) {
 		return output.Untrusted(err)

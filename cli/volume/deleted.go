@@ -174,7 +174,7 @@ VOLUME stands for all deleted copies with that name. In a terminal, the command 
 			for _, old := range copies {
 				rows = append(rows, [2]string{output.OneLine(old.Name), Whereabouts(old.Host, old.Bytes)})
 			}
-			cluster, _, err := cmdutil.DescribeCluster(ctx, op)
+			cluster, err := cmdutil.DescribeCluster(ctx, op)
 			if err != nil {
 				return err
 			}

@@ -218,9 +218,9 @@ func printSnapshots(d cmdutil.Deps, op *cmdutil.Operator, v *services.VolumeSnap
 	for _, s := range v.Snapshots {
 		notes := []string{
 			output.OrEmpty(s.Manual, "manual"), output.OrEmpty(s.Former && s.Data.ID != "", "of an earlier volume"),
-			output.OrEmpty(s.Former && s.Data.ID == "", "of an earlier volume, or of release 0.1.0"),
+			output.OrEmpty(s.Former && s.Data.ID == "", "without a data ID, and probably of an earlier volume"),
 			output.OrEmpty(s.Discarded, "discarded by a restore"), output.OrEmpty(s.Spared, "kept until the policy is set again"),
-			output.OrEmpty(s.Unproven && !s.Former, "of release 0.1.0, and perhaps of an earlier volume"),
+			output.OrEmpty(s.Unproven && !s.Former, "without a data ID, and perhaps of an earlier volume"),
 			output.OrEmpty(s.Unreachable, "can't be reached"),
 			output.OrEmpty(s.SameMachine, "on the volume's own machine"), output.Clip(s.Error, 80),
 		}

@@ -18,10 +18,8 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	"mezzo/api/discovery"
 	"mezzo/api/errs"
 	"mezzo/api/uploads"
-	"mezzo/client/internal/revision"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
@@ -167,28 +165,16 @@ func (c *Client) List(ctx context.Context) (list uploads.List, err error) {
 }
 
 // Remove removes a tag, or all tags of a digest. The content goes with it, unless something else refers to it.
-// Without force, it fails if a service needs one of the tags, or if the leader is too old to check that.
+// Without force, it fails if a service needs one of the tags.
 func (c *Client) Remove(ctx context.Context, img uploads.Image, force bool) (removed uploads.Removed, err error) {
 	err = c.atLeader(ctx, func(l leader) error {
 		r := httpcall.Request{Method: http.MethodDelete, Path: manifestPath(img.Name, img.Reference())}
 		if force {
 			r.Query = url.Values{"force": {"true"}}
-		} else if err := l.requireRemovalRules(ctx); err != nil {
-			return err
 		}
 		return l.decode(ctx, r, &removed)
 	})
 	return removed, err
-}
-
-func (l leader) requireRemovalRules(ctx context.Context) error {
-	ctx, cancel := httpcall.WithTimeout(ctx)
-	defer cancel()
-	err := revision.Require(ctx, l.HTTP, l.addr, discovery.RemovalRules, revision.Unprotected)
-	if err == nil || errors.Is(err, errs.Unsupported) {
-		return err
-	}
-	return l.explain(ctx, err)
 }
 
 // Resolve returns the digest that the tag of an uploaded image stands for.

@@ -137,9 +137,6 @@ func (p *peer) list(ctx context.Context, prefix string) (all []api.Blob, err err
 
 func (p *peer) index(ctx context.Context) (names []string, err error) {
 	err = p.call(ctx, httpcall.Request{}, "prefix", "", &names)
-	if e, ok := errors.AsType[*Error](err); ok && e.failure == volumes.Other {
-		return nil, failure(volumes.Other, "%v; if that agent has release 0.1.0, upgrade it, or scan for each volume by its name", err)
-	}
 	return names, err
 }
 

@@ -31,7 +31,6 @@ const (
 	// maxSilence is how long an agent may take to answer, or to go on with the earlier output.
 	maxSilence = 30 * time.Second
 	// maxQuiet is how long a live log may lack a heartbeat before Follow asks again, to find out whether the agent is still there.
-	// That is no error, because an agent of 0.1.0 sends one only every 15 seconds.
 	maxQuiet = 2 * liveness.Suspect
 	// maxEventBytes limits the JSON of one event. An agent sends less than 800 KiB.
 	maxEventBytes = 1 << 20
@@ -55,8 +54,6 @@ type Log struct {
 	Since          time.Time // earlier lines are left out; may be zero
 	// Prefix, unless nil, is called for each line, and returns the text to put before it. It gets the time of arrival, or zero if unknown.
 	Prefix func(time.Time) string
-	// MaxSortedBytes limits the output that waits in memory if the agent does not order it; see sorter. 0 means 256 MiB.
-	MaxSortedBytes int
 
 	// AfterAttempt, if not nil, gets the result of each attempt of Follow to reach the agent, and liveness.ErrSilent
 	// while an answer is late. It may change Agent.
@@ -68,9 +65,8 @@ type Log struct {
 	hasOutput bool    // the agent has sent output
 	hasGap    bool    // see HasGap
 	caughtUp  bool    // the earlier output is copied
-	cursor    string  // of the last event that was copied, or that waits in sorter
+	cursor    string  // of the last event that was copied
 	midLine   [2]bool // for stdout and stderr: the output so far does not end with a newline
-	sorter    sorter
 }
 
 // WriteError means that this process's output can't be written. Retrying does not help.
@@ -200,7 +196,7 @@ func (l *Log) request(ctx context.Context, follow bool) error {
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
 			return fmt.Errorf("the agent at %s has sent no log: %w", l.Agent, err)
 		}
-		if err := l.handle(ctx, &e); err != nil {
+		if err := l.handle(&e); err != nil {
 			return err
 		}
 		if e.Live {
@@ -222,7 +218,7 @@ func (l *Log) request(ctx context.Context, follow bool) error {
 }
 
 // handle copies the output of an event.
-func (l *Log) handle(ctx context.Context, e *web.LogEvent) error {
+func (l *Log) handle(e *web.LogEvent) error {
 	switch {
 	case e.Error != "":
 		return &client.Error{Status: e.Status, Message: e.Error}
@@ -230,17 +226,12 @@ func (l *Log) handle(ctx context.Context, e *web.LogEvent) error {
 		return ErrRemoved
 	case e.Stream != "" && e.Cursor == "": // the last output in the history, which Removed follows
 		return nil
+	case e.Stream != "" && !e.Ordered:
+		return &client.Error{Status: http.StatusNotImplemented, Message: "the agent at " + l.Agent + " runs a release before 0.2.0; upgrade it"}
 	case e.Stream != "":
-		if l.hasOutput = true; !e.Ordered {
-			return l.handleUnordered(ctx, e)
-		}
+		l.hasOutput = true
 	}
 	l.cursor = cmp.Or(e.Cursor, l.cursor)
-	if e.Stream != "" || e.Live || e.End {
-		if err := l.sorter.release(l); err != nil {
-			return err
-		}
-	}
 	l.caughtUp = l.caughtUp || e.Live || e.End
 	if e.Gap {
 		if err := l.noteGap(); err != nil {

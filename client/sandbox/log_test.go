@@ -21,7 +21,7 @@ import (
 
 // newLog returns a Log whose agent answers with the events that serve returns. The address "silent" never answers, and "closed" fails.
 // The result has the output, with "!" before each write to stderr.
-func newLog(serve func(q url.Values) []web.LogEvent, files map[string]string) (*Log, *strings.Builder) {
+func newLog(serve func(q url.Values) []web.LogEvent) (*Log, *strings.Builder) {
 	agent := httpcall.Transport(func(r *http.Request) (*http.Response, error) {
 		w, q := httptest.NewRecorder(), r.URL.Query()
 		switch {
@@ -30,9 +30,6 @@ func newLog(serve func(q url.Values) []web.LogEvent, files map[string]string) (*
 			fallthrough
 		case r.URL.Host == "closed":
 			return nil, io.EOF
-		case q.Has("download"):
-			file, offset := positionIn(q.Get("cursor"), "stdout")
-			w.WriteString(files[file][offset:])
 		default:
 			for _, e := range serve(q) {
 				_ = json.NewEncoder(w).Encode(e) // a recorder never fails
@@ -67,7 +64,7 @@ func TestOutputOfMovedAgent(t *testing.T) {
 			defer cancel()
 			l, out := newLog(func(url.Values) []web.LogEvent {
 				return []web.LogEvent{ordered("stdout", "last words", "1"), {End: true}}
-			}, nil)
+			})
 			l.Agent = old
 			l.AfterAttempt = func(context.Context, error) { l.Agent = "new" }
 			if err := l.Follow(ctx, closedChannel()); err != nil || out.String() != "last words" {
@@ -96,7 +93,7 @@ func TestBrokenConnections(t *testing.T) {
 				return nil
 			}
 			return []web.LogEvent{ordered("stdout", "d\n", "4"), {End: true}}
-		}, nil)
+		})
 		l.Tail, l.Prefix = new(int64(5)), func(time.Time) string { return ">" }
 		err := errors.Join(l.Drain(t.Context()), l.Follow(t.Context(), ended))
 		if got := fmt.Sprint(requests); err != nil || out.String() != ">a\xff!>b\nc\n>d\n" || got != "[/5/ 1/5/ 2//1 3//1 3//]" {
@@ -132,49 +129,9 @@ func TestQuietLog(t *testing.T) {
 func TestRemovedSandbox(t *testing.T) {
 	l, out := newLog(func(url.Values) []web.LogEvent {
 		return []web.LogEvent{{Stream: "stdout", Text: "from the history"}, {End: true, Removed: true}}
-	}, nil)
+	})
 	if err := l.Drain(t.Context()); !errors.Is(err, errs.NotFound) || out.Len() > 0 || l.HasOutput() {
 		t.Errorf("got %q, %v", out, err)
-	}
-}
-
-// TestAgentOfRelease010 checks that the order, the tail, the times and the exact bytes need no new agent.
-func TestAgentOfRelease010(t *testing.T) {
-	files := map[string]string{"o": "2\n3 \xff\xfe\n5 \xff\n", "e": "1\n4\n"}
-	at := func(millis ...int64) (times []web.LogTime) {
-		for line, m := range millis {
-			times = append(times, web.LogTime{Line: line, UnixMillis: m})
-		}
-		return times
-	}
-	serve := func(url.Values) []web.LogEvent {
-		return []web.LogEvent{
-			{Stream: "stdout", Text: "2\n3 \ufffd\ufffd\n5", Times: at(2, 3, 5), Cursor: "o_8~e_0"},
-			{Stream: "stderr", Text: "1\n4\n", Times: at(1, 4), Cursor: "o_8~e_4"},
-			{Stream: "stdout", Text: " \ufffd\n", Times: at(6), Cursor: "o_11~e_4"},
-			{End: true, Cursor: "o_11~e_4"},
-		}
-	}
-	l, out := newLog(func(url.Values) []web.LogEvent {
-		return []web.LogEvent{{Stream: "stdout", Text: "a\nb\nc\nd\ne", Cursor: "o_9~e_0"}, {Live: true}, {End: true}}
-	}, nil)
-	if l.Tail = new(int64(2)); l.Drain(t.Context()) != nil || out.String() != "d\ne" {
-		t.Errorf("the tail of lines with one time is %q", out)
-	}
-	for want, change := range map[string]func(*Log){
-		"!1\n2\n3 \xff\xfe\n!4\n5 \xff\n": func(*Log) {},
-		"!4\n5 \xff\n":                    func(l *Log) { l.Tail = new(int64(2)) },
-		"":                                func(l *Log) { l.Tail = new(int64(0)) },
-		"5:5 \xff\n": func(l *Log) {
-			l.Since, l.Prefix = time.UnixMilli(5), func(at time.Time) string { return fmt.Sprint(at.UnixMilli(), ":") }
-		},
-		"2\n3 \xff\xfe\n5!1\n4\n \xff\n": func(l *Log) { l.MaxSortedBytes = 1 }, // too much to sort, but nothing is lost
-	} {
-		l, out := newLog(serve, files)
-		change(l)
-		if err := l.Drain(t.Context()); err != nil || out.String() != want {
-			t.Errorf("got %q, %v; want %q", out, err, want)
-		}
 	}
 }
 
@@ -184,7 +141,7 @@ func TestGap(t *testing.T) {
 	after.Gap = true
 	l, out := newLog(func(url.Values) []web.LogEvent {
 		return []web.LogEvent{ordered("stdout", "a\nb", "1"), after, {End: true}}
-	}, nil)
+	})
 	if err := l.Drain(t.Context()); err != nil || !l.HasGap() || out.String() != "a\nb!\n"+web.GapNote+"c\n" {
 		t.Errorf("got %q, %v; HasGap: %t", out, err, l.HasGap())
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -198,4 +199,9 @@ func (s *session) call(ctx context.Context, master *mesoshttp.Server, name strin
 
 // isAboutStream reports whether a call was refused because the master has lost the subscription, for
 // example when it was elected again. The status alone doesn't tell that from a missing permission.
-func isAboutStream(e *RefusedError) bool { return e.Reason == reasons.NotSubscribed }
+// A master of Mesos sends no reason code.
+//
+//mezzo:readstext of Mesos's master
+func isAboutStream(e *RefusedError) bool {
+	return e.Reason == reasons.NotSubscribed || e.Status == http.StatusForbidden && strings.HasSuffix(e.Message, "is not subscribed")
+}

@@ -218,7 +218,7 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 	s.Bytes(&c.MaxDiskSetAside, "max_disk_set_aside",
 		"The most disk space that the agent preallocates, so that tasks with a disk size can write on a full disk. "+
 			"0 means 512MB, which is also the maximum.")
-	s.Bytes(new(int64), "disk_holdback", "Ignored, so that the settings of release 0.1.0 stay valid.")
+	s.Bytes(new(int64), "disk_holdback", "Ignored. A daemon that has this setting still starts.")
 	s.Duration(&c.ExecutorRegistrationTimeout, "executor_registration_timeout",
 		"How long an executor may take to subscribe after its container started.")
 	s.Duration(&c.ExecutorReregistrationTimeout, "executor_reregistration_timeout",

@@ -45,7 +45,7 @@ func restoreBackup(ctx context.Context, o cluster.RestoreOptions, open func() (i
 		WorkDir: o.WorkDir, Identity: identityDir(o.WorkDir, authority.Master),
 		Log: filepath.Join(o.WorkDir, "log"), Uploads: filepath.Join(o.WorkDir, "uploads"),
 	}
-	return backup.Restore(target, versionInfo().GetGitTag(), open, func(m api.Manifest) error {
+	return backup.Restore(target, open, func(m api.Manifest) error {
 		if o.Force {
 			return nil
 		}

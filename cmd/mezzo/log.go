@@ -360,7 +360,7 @@ docs/operation/replog.md shows all steps.`,
 			if err := workformat.Check(filepath.Join(logDir(o.dir), "..")); err != nil {
 				return err
 			}
-			r, err := replog.Recover(logDir(o.dir), versionInfo().GetGitTag(), acceptLoss)
+			r, err := replog.Recover(logDir(o.dir), acceptLoss)
 			if err != nil {
 				return err
 			}

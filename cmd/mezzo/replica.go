@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"net"
 	"os"
@@ -18,11 +19,13 @@ import (
 	"mezzo/access/authority"
 	"mezzo/api/errs"
 	"mezzo/client/election"
+	"mezzo/components/services"
 	"mezzo/internal/flags"
 	"mezzo/internal/liveness"
 	"mezzo/master"
 	"mezzo/master/ensemble"
 	"mezzo/replog"
+	"mezzo/replog/state"
 )
 
 // replicaConfig contains the flags for the replicated log: how this master's replica finds the others.
@@ -170,11 +173,20 @@ func (r *replicaConfig) open(
 	if r.quorum > 0 {
 		cfg.Quorum, cfg.Voters = r.quorum, 2*r.quorum-1 // 2 of 3, 3 of 5, …
 	}
-	gitTag := versionInfo().GetGitTag()
-	l, err := replog.Open(cfg, replog.Deps{Log: log.With("component", "log"), Dial: dial, Release: gitTag, Fatal: func(err error) {
-		log.Error("the replicated log's disk failed; exiting to avoid acknowledging writes that were not saved", "err", err)
-		os.Exit(1)
-	}})
+	l, err := replog.Open(cfg, replog.Deps{
+		Log: log.With("component", "log"), Dial: dial, Release: versionInfo().GetGitTag(),
+		BeforeUpgrade: func(entries iter.Seq2[replog.Entry, error]) error {
+			values, err := state.Replay(entries, servicesPrefix)
+			if err != nil {
+				return err
+			}
+			return services.CheckUpgrade(values, servicesPrefix)
+		},
+		Fatal: func(err error) {
+			log.Error("the replicated log's disk failed; exiting to avoid acknowledging writes that were not saved", "err", err)
+			os.Exit(1)
+		},
+	})
 	if err != nil {
 		return nil, err
 	}

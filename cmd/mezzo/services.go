@@ -19,6 +19,9 @@ import (
 	"mezzo/master/httpapi"
 )
 
+// servicesPrefix begins the names of the variables in which the scheduler of services stores its records.
+const servicesPrefix = ensemble.ComponentPrefix + "services/"
+
 // servicesFeature is the scheduler for services, beside a master.
 type servicesFeature struct {
 	cfg       services.Config
@@ -46,7 +49,7 @@ func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll
 	f.cfg.Roles = cfg.Roles
 	repositories := addRepositories(u, addBackup(u, f, ens, d), ens, d)
 	deps := services.Deps{
-		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "services/", Release: d.Version.GetGitTag(), HasVault: d.SealKey != nil,
+		Log: d.Log, Ensemble: ens, Prefix: servicesPrefix, Release: d.Version.GetGitTag(), HasVault: d.SealKey != nil,
 		Restored: func() (paused, last time.Time) {
 			return backup.Paused(ens.State()).Time(), backup.LastRestore(ens.State())
 		},

@@ -51,7 +51,7 @@ func CheckWorkDir(dir string) error {
 // twice, and changes nothing until the first pass has found it intact and allow has accepted it. After a crash, call it again.
 //
 // Errors: errs.Corrupt; errs.Unsupported for a backup or a work_dir in another format; errs.Exists if t has a master's state.
-func Restore(t Target, release string, open func() (io.ReadCloser, error), allow func(api.Manifest) error) (api.Restore, error) {
+func Restore(t Target, open func() (io.ReadCloser, error), allow func(api.Manifest) error) (api.Restore, error) {
 	contents, err := read(open, nil)
 	if err == nil {
 		_, err = prepare(contents, time.Now())
@@ -80,7 +80,7 @@ func Restore(t Target, release string, open func() (io.ReadCloser, error), allow
 	if err := t.removeLeftovers(); err != nil {
 		return api.Restore{}, err
 	}
-	record, err := t.stage(release, open)
+	record, err := t.stage(open)
 	if err == nil {
 		err = t.checkEmpty() // a master may have started meanwhile
 	}
@@ -178,7 +178,7 @@ func (t Target) removeLeftovers() (err error) {
 }
 
 // stage writes the master's state into the staging directory.
-func (t Target) stage(release string, open func() (io.ReadCloser, error)) (api.Restore, error) {
+func (t Target) stage(open func() (io.ReadCloser, error)) (api.Restore, error) {
 	var blobDir string
 	contents, err := read(open, func(sum string, content io.Reader) (err error) {
 		blobDir, err = uploads.Seed(t.staged(t.Uploads), sum, content)
@@ -197,7 +197,7 @@ func (t Target) stage(release string, open func() (io.ReadCloser, error)) (api.R
 	if err != nil {
 		return api.Restore{}, err
 	}
-	return p.record, replog.Create(t.staged(t.Log), release, (contents.Position/positionGap+1)*positionGap, p.entries)
+	return p.record, replog.Create(t.staged(t.Log), (contents.Position/positionGap+1)*positionGap, p.entries)
 }
 
 // move puts the staged directories in place.

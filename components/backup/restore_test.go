@@ -17,6 +17,7 @@ import (
 	"mezzo/access/enroll"
 	api "mezzo/api/backup"
 	"mezzo/api/errs"
+	"mezzo/api/features"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/maintenance"
 	pb "mezzo/api/registry"
@@ -62,7 +63,7 @@ func newTarget(t *testing.T) Target {
 
 // restore restores the first file, and reads the last one in the second pass.
 func restore(to Target, files ...[]byte) (api.Restore, error) {
-	return Restore(to, "test", func() (io.ReadCloser, error) {
+	return Restore(to, func() (io.ReadCloser, error) {
 		f := files[0]
 		files = files[len(files)-1:]
 		return io.NopCloser(bytes.NewReader(f)), nil
@@ -160,3 +161,21 @@ func TestRestoreFollowsNoLink(t *testing.T) {
 
 // tomorrow is the expiry of the join tokens in these tests.
 var tomorrow = time.Now().Add(authority.TokenLife)
+
+// TestMarkRelease checks that the previous release would refuse a backup, which still lists the features of its registry.
+func TestMarkRelease(t *testing.T) {
+	own := registry.Features(&features.Set{Optional: []string{"x"}})
+	for _, variables := range [][]state.Variable{nil, {state.Restore(own.Name, 5, own.Value)}} {
+		optional := len(variables)
+		marked, got := must(markRelease(variables, "test")), registry.NewState()
+		if err := got.Add(registry.Change{Name: marked[0].Name(), Value: marked[0].Value()}); err != nil || len(marked) != 1 {
+			t.Fatalf("got %v, %v", marked, err)
+		}
+		if (&features.Format{}).Check(got.Features, "the backup", "") == nil || len(got.Features.GetOptional()) != optional {
+			t.Errorf("got %v", got.Features)
+		}
+		if left := registry.NewSaved(got, "test").Features(); len(left.GetRequired()) > 0 {
+			t.Errorf("after a restore, the first leader keeps %v", left)
+		}
+	}
+}

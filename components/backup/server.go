@@ -69,13 +69,13 @@ func Paused(s *state.State) *api.Restore {
 }
 
 // lastRestoreName is the name of the variable with the result of LastRestore. It is outside the registry (see
-// ensemble.ComponentPrefix), and masters of release 0.1.0 neither read nor change it.
+// ensemble.ComponentPrefix).
 const lastRestoreName = "registry.backup/restored"
 
 func encodeTime(t time.Time) []byte { return t.UTC().AppendFormat(nil, time.RFC3339Nano) }
 
 // LastRestore returns when the pause after the cluster's last restore ended, or the zero time if there was no restore. During the
-// pause, or if a master of release 0.1.0 has ended it, the result is the time of the restore.
+// pause, the result is the time of the restore.
 func LastRestore(s *state.State) time.Time {
 	t, _ := time.Parse(time.RFC3339Nano, string(s.Get(lastRestoreName).Value())) // zero without the variable
 	return t

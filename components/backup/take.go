@@ -4,12 +4,15 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
 	api "mezzo/api/backup"
+	"mezzo/api/features"
 	"mezzo/components/uploads"
 	"mezzo/internal/deadline"
 	"mezzo/internal/liveness"
+	"mezzo/master/registry"
 	"mezzo/replog/state"
 )
 
@@ -64,6 +67,9 @@ func (s *Server) capture(ctx context.Context, term *state.Term) (c captured, err
 	if err != nil {
 		return c, err
 	}
+	if variables, err = markRelease(variables, s.deps.Release); err != nil {
+		return c, err
+	}
 	c.uploads = uploads.Listed(variables)
 	if c.release, err = s.deps.Uploads.Hold(c.uploads); err != nil {
 		return c, err
@@ -82,6 +88,24 @@ func (s *Server) capture(ctx context.Context, term *state.Term) (c captured, err
 		c.release()
 	}
 	return c, err
+}
+
+// markRelease adds features.Release03 to the registry among the variables, so that the previous release refuses to restore the backup.
+// The first leader after a restore removes the mark again.
+//
+// Errors: errs.Corrupt.
+func markRelease(variables []state.Variable, release string) ([]state.Variable, error) {
+	marked := features.Registry.Using(release, features.Release03)
+	name := registry.Features(marked).Name
+	if i := slices.IndexFunc(variables, func(v state.Variable) bool { return v.Name() == name }); i >= 0 {
+		stored := registry.NewState()
+		if err := stored.Add(registry.Change{Name: name, Value: variables[i].Value()}); err != nil {
+			return nil, err
+		}
+		marked.Required = slices.Compact(slices.Sorted(slices.Values(append(marked.Required, stored.Features.GetRequired()...))))
+		marked.Optional = stored.Features.GetOptional()
+	}
+	return apply(variables, []registry.Change{registry.Features(marked)}), nil
 }
 
 func (s *Server) write(ctx context.Context, w io.Writer, c captured) error {

@@ -42,7 +42,6 @@ type agent struct {
 	// Until is when it had nothing more to report, by the leader's clock. A change of Until alone is not saved.
 	Until   time.Time `json:"until"`
 	Running []string  `json:"running,omitempty"` // the teams with containers in that batch; at most one more than a gap can name
-	Old     bool      `json:"old,omitempty"`     // its latest answer was that of a release without sums
 	Gap     *api.Gap  `json:"gap,omitempty"`     // the period since Until in which it may have run tasks; nil while it reports
 }
 
@@ -143,12 +142,6 @@ func (b *book) merge(now, previous time.Time, id string, seen sighting, batch *a
 	isNew := b.agents[id] == nil
 	a := b.agent(id, previous)
 	lost := api.Gap{From: a.Until, To: now, Reason: api.Lost, Host: seen.host}
-	if a.Old { // it was upgraded, at some time since the previous round
-		b.miss(now, previous, id, seen, api.OldAgent)
-		b.closeGap(id)
-		a.Old = false
-		b.dirty[agentPrefix+id] = true
-	}
 	if batch.Number != a.Stored && batch.Number != a.Stored+1 { // either side has gone back to an earlier state
 		if isNew && batch.Since.Before(lost.From) && !batch.Since.IsZero() {
 			lost.From = batch.Since.UTC() // JSON can read zones and years that it can't write
@@ -195,16 +188,6 @@ func (b *book) add(day api.Day, teams api.Teams) {
 // miss notes that an agent has not reported in this round. That is a gap for the teams that may have had tasks there.
 func (b *book) miss(now, previous time.Time, id string, seen sighting, reason api.GapReason) {
 	a := b.agent(id, previous)
-	if reason == api.OldAgent && !a.Old {
-		a.Old = true
-		b.dirty[agentPrefix+id] = true
-	}
-	if a.Old {
-		reason = api.OldAgent // even while it is silent
-		if a.Gap != nil && api.DayOf(a.Gap.From) < api.DayOf(now) {
-			b.closeGap(id) // so that each day has its own teams
-		}
-	}
 	from := a.Until
 	if len(a.Running) == 0 && from.Before(previous) { // a task before that would be in a batch or in a gap
 		from = previous
@@ -213,7 +196,7 @@ func (b *book) miss(now, previous time.Time, id string, seen sighting, reason ap
 	if len(teams) == 0 && !seen.anyTeam {
 		return
 	}
-	if !seen.listed || a.Old { // from now on, only the master's own tasks prolong the gap
+	if !seen.listed { // from now on, only the master's own tasks prolong the gap
 		a.Running = nil
 	}
 	gap := api.Gap{From: from, To: now, Reason: reason, Host: seen.host}

@@ -142,17 +142,6 @@ func TestAgentDiesWithLeader(t *testing.T) {
 	l.expect("30 (any team) ? gap; silent 12:00-12:10 []")
 }
 
-func TestOldAgent(t *testing.T) {
-	l := newLeader(t)
-	l.round(interval, api.OldAgent, with("shop"))
-	l.round(interval, api.OldAgent, with())
-	l.round(24*time.Hour, api.OldAgent, with())
-	l.failOver()
-	l.round(interval, api.Silent, with("blog")) // its upgrade
-	l.round(interval, l.batch(1, "blog"), with())
-	l.expect("30 shop ? gap; 31 blog 1 gap; old_agent 12:00-12:05 [shop]; old_agent 12:10-12:15 [blog]")
-}
-
 func TestLostBatches(t *testing.T) {
 	for number, want := range map[uint64]string{
 		5: "30 (any team) ? gap; 30 shop 3 gap; lost 12:10-12:15 []", // the masters were restored from a backup

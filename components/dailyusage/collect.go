@@ -159,12 +159,9 @@ func (t *term) take(ctx context.Context, previous time.Time, seen sighting, a an
 	}
 	var isLarge bool
 	supervise.Locked(&t.mu, func() {
-		switch {
-		case a.err == nil:
+		if a.err == nil {
 			t.book.merge(a.at, previous, a.id, seen, &a.batch)
-		case httpcall.StatusOf(a.err) == http.StatusNotFound:
-			t.book.miss(a.at, previous, a.id, seen, api.OldAgent)
-		default:
+		} else {
 			t.book.miss(a.at, previous, a.id, seen, api.Silent)
 		}
 		isLarge = t.book.isLarge()

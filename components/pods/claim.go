@@ -47,7 +47,7 @@ func (n *namespace) bind(pod *object.Object) (map[string]object.Binding, error) 
 // The content of a config map may be code, which would run with storage that the driver does not mount.
 func checkAuthor(configMap, pod *history.Revision) error {
 	author := configMap.Launch
-	isTrusted, why := author.ByMember, "a leader of 0.1.0 has saved it without its author"
+	isTrusted, why := author.ByMember, "its author is unknown"
 	if author.ByDriver {
 		isTrusted, why = author.Driver != "" && author.Driver == pod.Launch.Driver, "another pod's token has written it"
 	}

@@ -10,7 +10,6 @@ import (
 
 	"mezzo/components/pods/history"
 	"mezzo/components/pods/object"
-	"mezzo/components/pods/translate"
 )
 
 // shop is a namespace whose master accepts every job. It has the claims a and b, and the claim alias for the storage of a.
@@ -142,7 +141,8 @@ func TestTokenPlantsNoCode(t *testing.T) {
 	s.must(422, own, create, podText("p", "a"))
 }
 
-// TestClaimUnderNextLeader checks that a new leader has the same pod, and that one without claims gives it no empty directory.
+// TestClaimUnderNextLeader checks that a new leader has the same pod, and that the stored pod ends with the mount that
+// a leader of 0.2.0 removes.
 func TestClaimUnderNextLeader(t *testing.T) {
 	s := openShopWithClaims(t)
 	s.must(201, "", "POST pods", podText("p", "a"))
@@ -157,10 +157,12 @@ func TestClaimUnderNextLeader(t *testing.T) {
 	if got := load(string(pod.Stored())); string(object.Encode(got)) != string(object.Encode(pod)) {
 		t.Errorf("got %s, want %s", object.Encode(got), object.Encode(pod))
 	}
-	old := load(strings.NewReplacer(`"claims"`, `"unknown"`, `"persistentVolumeClaim"`, `"unknown"`).Replace(string(pod.Stored())))
-	_, _, err := translate.Job(old.Object, translate.Context{ConfigMap: func(string) *object.Object { return nil }})
-	if err == nil || !strings.Contains(err.Error(), "0.1.0") {
-		t.Errorf("without the fields of claims, the pod gets a job: %v", err)
+	var stored history.Revision
+	if err := json.Unmarshal(pod.Stored(), &stored); err != nil {
+		t.Fatal(err)
+	}
+	if got, own := stored.Object.Spec.Containers[0].Mounts, pod.Object.Spec.Containers[0].Mounts; len(got) != len(own)+1 {
+		t.Errorf("the log has the mounts %v, want one more than %v", got, own)
 	}
 }
 
@@ -181,8 +183,8 @@ func TestEventsAndStatus(t *testing.T) {
 	}
 }
 
-// TestConfigMapOfEarlierLeader checks that a config map without an author does not count as a member's. A driver may have written it.
-func TestConfigMapOfEarlierLeader(t *testing.T) {
+// TestConfigMapWithoutAuthor checks that a config map without an author does not count as a member's. A driver may have written it.
+func TestConfigMapWithoutAuthor(t *testing.T) {
 	s := openShopWithClaims(t)
 	s.must(201, "", "POST configmaps", `{"metadata": {"name": "conf"}}`)
 	s.must(201, "", "POST pods?dryRun=All", podText("p", "a"))

@@ -105,9 +105,6 @@ func (q *request) superviseLog(ctx context.Context, pod *history.Revision, ended
 	abort()
 }
 
-// maxSortedBytes limits the output that the leader holds for one log from an agent of release 0.1.0.
-const maxSortedBytes = 2 << 20
-
 // podLog checks the parameters, and that the pod has a log. It returns that log without its writers, and the parameter limitBytes.
 func (q *request) podLog(pod *history.Revision) (l *sandbox.Log, limitBytes int64, err error) {
 	refuse := func(format string, args ...any) (*sandbox.Log, int64, error) {
@@ -118,7 +115,6 @@ func (q *request) podLog(pod *history.Revision) (l *sandbox.Log, limitBytes int6
 	}
 	l = &sandbox.Log{
 		HTTP: q.relayTo(pod.Launch.Agent), Agent: inprocess.Addr, Framework: pod.Launch.Framework, Task: translate.JobID(pod.Object),
-		MaxSortedBytes: maxSortedBytes,
 	}
 	lines, seconds, limitBytes := int64(-1), int64(-1), int64(math.MaxInt64)
 	for name, into := range map[string]*int64{"tailLines": &lines, "sinceSeconds": &seconds, "limitBytes": &limitBytes} {

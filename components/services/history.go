@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"mezzo/access"
-	"mezzo/api/reasons/oldpeer"
 	api "mezzo/api/services"
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/incidents"
@@ -167,9 +166,7 @@ func (t *term) storedEvents(scope api.Scope, wanted func(name string) bool) iter
 				continue
 			}
 			e.ID = strings.TrimPrefix(v.Name(), t.deps.Prefix)
-			if e.Severity == "" {
-				e.Severity = api.Severity(oldpeer.Severity(e.Message))
-			}
+			e.Severity = cmp.Or(e.Severity, api.SeverityInfo)
 			if !yield(e) {
 				return
 			}

@@ -55,7 +55,7 @@ type inventories struct {
 	list    *master.Response_GetAgents // the latest; it lists each entry of agents
 	asked   time.Time                  // when the request for list began
 	took    time.Duration              // of that request
-	agents  map[string]*agentInventory // by ID; none of release 0.1.0
+	agents  map[string]*agentInventory // by ID; only those whose disk is known
 	holders map[string]map[string]bool // by team: the IDs of the agents with its copies; no set is empty
 	version int                        // grows with each change of an agent's copies
 }

@@ -3,7 +3,6 @@ package services
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -84,7 +83,7 @@ func TestLowerRetentionNeedsPermission(t *testing.T) {
 			shop.term.master, shop.term.guard, shop.records = idleMaster{}, g, &records{}
 			shop.core, err = core.New(state.Config{}, map[string][]byte{
 				"protect/book/v":        []byte(`{"keep": "30", "every": "24h", "repositories": [{"store": {"s3": "s3://b"}}]}`),
-				"protect/snapshot/v/s1": []byte(`{"id": "s1", "store": "s3://b", "state": "good"}`),
+				"protect/snapshot/v/s1": []byte(`{"id": "s1", "store": "s3://b", "state": "good", "sequence": 1}`),
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -155,11 +154,10 @@ func (s countedStores) Stored(context.Context, string, volumes.Store, string) ([
 
 // TestRestoredMastersSurveyAgents checks when the masters ask the agents for snapshots before a plan, and when they doubt the result.
 func TestRestoredMastersSurveyAgents(t *testing.T) {
-	answering := &master.Response_GetAgents{Agents: []*master.Response_GetAgents_Agent{{DiskId: new("D")}, {} /* of release 0.1.0 */}}
+	answering := &master.Response_GetAgents{Agents: []*master.Response_GetAgents_Agent{{DiskId: new("D")}, {} /* without the ID of its disk */}}
 	away := &master.Response_GetAgents{UnreachableAgents: []*master.Response_GetAgents_UnreachableAgent{{Hostname: new("a")}}}
 	const day = 24 * time.Hour
 	project := map[string][]byte{"project/p": []byte(`{"name":"p"}`)}
-	ofOldRelease := map[string][]byte{"protect/search": fmt.Appendf(nil, `{"until":%q}`, time.Now().Add(day).Format(time.RFC3339))}
 	never, lately, longAgo := time.Time{}, time.Now().Add(-29*day), time.Now().Add(-31*day)
 	for name, c := range map[string]struct {
 		records       map[string][]byte
@@ -170,7 +168,6 @@ func TestRestoredMastersSurveyAgents(t *testing.T) {
 		"no restore":                    {project, never, answering, 0, 0},
 		"a restore":                     {project, lately, answering, 1, 1},
 		"a restore long ago":            {project, longAgo, answering, 0, 0},
-		"a restore by release 0.1.0":    {ofOldRelease, never, answering, 1, 1},
 		"a restore, and a lost machine": {project, lately, away, 0, 1},
 		"a team that the backup lacks":  {nil, lately, away, 0, 1},
 		"a new cluster":                 {nil, never, answering, 1, 0},
@@ -212,7 +209,7 @@ func TestSnapshotCommandsAwaitAgents(t *testing.T) {
 		var err error
 		shop.core, err = core.New(state.Config{}, map[string][]byte{
 			"protect/book/v":        []byte(`{"repositories": [{"store": {"host": "a", "port": 5051}}]}`),
-			"protect/snapshot/v/s1": []byte(`{"id": "s1", "store": "a:5051", "state": "good"}`),
+			"protect/snapshot/v/s1": []byte(`{"id": "s1", "store": "a:5051", "state": "good", "sequence": 1}`),
 		})
 		if err != nil {
 			t.Fatal(err)

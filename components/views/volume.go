@@ -57,7 +57,7 @@ func volumeOf(v *services.Volume) api.Volume {
 
 func copyOf(old *services.OldCopy) api.OldCopy {
 	return api.OldCopy{
-		Name: old.Name, Kind: api.CopyKind(cmp.Or(old.Kind, services.Replaced)), Agent: old.AgentID, Host: old.Host,
+		Name: old.Name, Kind: api.CopyKind(old.Kind), Agent: old.AgentID, Host: old.Host,
 		Data: api.VolumeData(old.Data), Bytes: float64(old.Bytes), Written: old.Written, SetAside: old.SetAside, Expires: old.Expires,
 		Newer: old.Newer, StoredName: old.StoredName,
 	}

@@ -225,7 +225,7 @@ func (s *service) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskap
 		return nil, status.Convert(err).Err()
 	}
 	if p == c.first {
-		_ = os.Remove(filepath.Join(s.host.group, c.id)) // Groups.Leave does that too, but an agent that was rolled back to 0.1.0 doesn't
+		_ = os.Remove(filepath.Join(s.host.group, c.id)) // Groups.Leave does that too, but only after the agent has removed the record
 		s.forget(c)
 	} else {
 		c.mu.Lock()

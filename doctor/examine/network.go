@@ -10,7 +10,7 @@ import (
 // tryNetwork returns what a task reaches on the machine of a running agent. After an error, it returns what is known.
 func tryNetwork(ctx context.Context, try func(context.Context) (network.Trial, error)) (*doctor.TaskNetwork, error) {
 	trial, err := try(ctx)
-	facts := &doctor.TaskNetwork{InheritedForwarding: trial.InheritedForwarding}
+	facts := &doctor.TaskNetwork{}
 	for _, a := range trial.Attempts {
 		p := doctor.TaskPath{Destination: string(a.Destination), To: a.Address.String()}
 		if a.Err != nil {

@@ -2,7 +2,6 @@ package examine
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -20,7 +19,6 @@ import (
 
 	"mezzo/api/discovery"
 	"mezzo/api/reasons"
-	"mezzo/api/reasons/oldpeer"
 	"mezzo/doctor"
 	"mezzo/internal/liveness"
 )
@@ -121,9 +119,8 @@ func ask(ctx context.Context, addr, path string, secure *tls.Config) (a answer, 
 	if date, err := http.ParseTime(resp.Header.Get("Date")); err == nil {
 		a.offset = doctor.OffsetOf(asked, date.Add(time.Second), date, time.Now())
 	}
-	body, _ := io.ReadAll(resp.Body) // its beginning is enough
-	a.role = doctor.Role(cmp.Or(resp.Header.Get(discovery.DaemonHeader), oldpeer.Daemon(string(body))))
-	a.reason = cmp.Or(reasons.Code(resp.Header.Get(reasons.Header)), oldpeer.Refusal(resp.StatusCode, string(body)))
+	a.role = doctor.Role(resp.Header.Get(discovery.DaemonHeader))
+	a.reason = reasons.Code(resp.Header.Get(reasons.Header))
 	return a, nil
 }
 

@@ -20,9 +20,6 @@ func TestListenerAt(t *testing.T) {
 		{"agent", "any text", doctor.Agent, doctor.Ours},
 		{"agent", "any text", doctor.Master, doctor.Other},
 		{"", "a wiki about our mezzo master", doctor.Master, doctor.Other},
-		// Release 0.1.0 has no header.
-		{"", "The paths of a mezzo master. All are served below /master too", doctor.Master, doctor.Ours},
-		{"", "Endpoints of this mezzo agent. Each also accepts the prefix", doctor.Agent, doctor.Ours},
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set(discovery.DaemonHeader, row.header)

@@ -23,7 +23,6 @@ import (
 	"mezzo/api/condition"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/reasons"
-	"mezzo/api/reasons/oldpeer"
 	"mezzo/api/repository"
 	"mezzo/api/routes"
 	"mezzo/api/views"
@@ -324,7 +323,7 @@ func (s *survey) findAsides(ctx context.Context) {
 	}
 	s.facts.DeadShims = slices.DeleteFunc(slices.Clone(a.Problems), func(p views.Problem) bool { return p.Kind != views.DeadShim })
 	s.facts.SetAside = slices.DeleteFunc(a.Problems, func(p views.Problem) bool {
-		return cmp.Or(p.Reason, oldpeer.Problem(p.Title)) != reasons.SetAside
+		return p.Reason != reasons.SetAside
 	})
 }
 

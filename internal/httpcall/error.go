@@ -1,7 +1,6 @@
 package httpcall
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"strings"
 
 	"mezzo/api/reasons"
-	"mezzo/api/reasons/oldpeer"
 	"mezzo/api/refusal"
 )
 
@@ -84,6 +82,6 @@ func Refused(resp *http.Response) *Error {
 	} else {
 		e.Message = strings.TrimSpace(string(body[:min(len(body), maxMessageBytes)]))
 	}
-	e.Reason = cmp.Or(reasons.Code(resp.Header.Get(reasons.Header)), oldpeer.Refusal(e.Status, e.Message))
+	e.Reason = reasons.Code(resp.Header.Get(reasons.Header))
 	return e
 }

@@ -49,7 +49,7 @@ func socketPair(t *testing.T) (own, other *os.File) {
 	return own, other
 }
 
-// TestLifetimes kills the parent of each kind of helper. The command lines have the forms of release 0.1.0.
+// TestLifetimes kills the parent of each kind of helper.
 func TestLifetimes(t *testing.T) {
 	for i, want := range []string{
 		"[test-attached] [GOMAXPROCS=1]\n",

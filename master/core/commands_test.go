@@ -249,6 +249,9 @@ func helloCommand(w *world, d *datadriven.TestData) {
 	if feature := a.text("requires", ""); feature != "" {
 		hello.Features = &features.Set{Release: "mezzo 9", Required: []string{feature}}
 	}
+	if release := a.text("release", ""); release != "" {
+		hello.Features = &features.Set{Release: "mezzo " + release}
+	}
 	if !a.has("unproven") {
 		hello.Proofs = w.proofs[a.text("proofs", name)]
 	}

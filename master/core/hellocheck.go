@@ -57,8 +57,8 @@ func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 		return nil, invalid("agent has no hostname")
 	}
 	name := fmt.Sprintf("the agent on %.100q", h.Agent.GetHostname())
-	// Reject an agent of a newer release that requires a protocol feature unknown to this master.
-	if err := features.Link.Check(h.GetFeatures(), name, "upgrade the masters first; the agent's tasks run on meanwhile"); err != nil {
+	// Reject an agent that is too old, or that requires a protocol feature unknown to this master.
+	if err := features.Link.CheckPeer(h.GetFeatures(), name, "upgrade the masters first; the agent's tasks run on meanwhile"); err != nil {
 		return nil, err
 	}
 	if err := h.parseAddress(ev.IP); err != nil {

@@ -160,7 +160,6 @@ func TestTracker(t *testing.T) {
 func TestGroupRunsCompeteAsOne(t *testing.T) {
 	for _, row := range []struct{ name, label, want string }{
 		{"any name", labels.GroupRun, "[principal p mezzo.group_run]"},
-		{"mezzo run web", "other", "[principal p mezzo.group_run]"}, // release 0.1.0
 		{"Spark", "other", "[principal p]"},
 	} {
 		d, tracker := describe("f"), newTracker(1)

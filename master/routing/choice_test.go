@@ -61,7 +61,7 @@ func TestChosenRangeStays(t *testing.T) {
 			t.Fatalf("%s, the range is %s", when, got)
 		}
 	}
-	a.networks = nil // under release 0.1.0, an agent with a subnet reports none
+	a.networks = nil // the range must stay although no agent reports this network any more
 	w.setNetworks(late, "10.200.0.0/16")
 	expect("after an agent with an overlapping route has joined")
 	w.failOver()

@@ -40,8 +40,6 @@ type forwarding struct {
 	// Default is what new devices did before, and Except has the devices that did the opposite. They are set only if Guarded is.
 	Default bool     `json:"default,omitempty"`
 	Except  []string `json:"except,omitempty"`
-	// Inherited is true if release 0.1.0 may have set ip_forward. It kept no record, so only the operator can take that back.
-	Inherited bool `json:"inherited,omitempty"`
 }
 
 // newDevices is the name under which the kernel keeps the settings for new devices.
@@ -88,23 +86,18 @@ func (f forwarding) forwardsWithoutUs(device string) bool {
 	return forwards(device) && (!f.Guarded || f.Default != slices.Contains(f.Except, device))
 }
 
-// recordForwarding returns what the table must guard, and saves that before any device is changed. afterOldRelease is true
-// while the machine has the network of release 0.1.0.
-func recordForwarding(runDir string, afterOldRelease bool) (f forwarding, err error) {
-	old := readForwarding(runDir)
-	switch {
-	case isRouter() && (old.Inherited || afterOldRelease):
-		f.Inherited = true
-	case isRouter():
+// recordForwarding returns what the table must guard, and saves that before any device is changed.
+func recordForwarding(runDir string) (f forwarding, err error) {
+	if isRouter() {
 		return f, ignoreMissing(os.Remove(recordPath(runDir)))
-	default:
-		f = forwarding{Guarded: true, Default: old.forwardsWithoutUs(newDevices)}
-		f.Except, err = ipv4Devices()
-		f.Except = slices.Compact(slices.Sorted(slices.Values(append(f.Except, old.Except...)))) // a device may come back
-		f.Except = slices.DeleteFunc(f.Except, func(name string) bool {
-			return old.forwardsWithoutUs(name) == f.Default || strings.HasPrefix(name, devicePrefix)
-		})
 	}
+	old := readForwarding(runDir)
+	f = forwarding{Guarded: true, Default: old.forwardsWithoutUs(newDevices)}
+	f.Except, err = ipv4Devices()
+	f.Except = slices.Compact(slices.Sorted(slices.Values(append(f.Except, old.Except...)))) // a device may come back
+	f.Except = slices.DeleteFunc(f.Except, func(name string) bool {
+		return old.forwardsWithoutUs(name) == f.Default || strings.HasPrefix(name, devicePrefix)
+	})
 	text, _ := json.Marshal(f) // it has only plain fields
 	if err := errors.Join(err, os.MkdirAll(runDir, 0o711)); err != nil {
 		return f, err
@@ -157,14 +150,8 @@ func RestoreForwarding(runDir string) (done []string, err error) {
 		}
 		done = append(done, "switched forwarding off on the devices that did not forward before")
 	}
-	if f.Inherited && isRouter() { // the doctor still has to warn of it
-		return []string{"left net.ipv4.ip_forward at 1, which release 0.1.0 may have set; a reboot resets it"}, nil
-	}
 	return done, ignoreMissing(os.Remove(recordPath(runDir)))
 }
-
-// InheritsForwarding reports whether the machine forwards for everyone, and release 0.1.0 may be the reason.
-func (h *Host) InheritsForwarding() bool { return h.forwarding.Inherited }
 
 // bridgedSet has each bridge that has lately passed a packet to the table, twice. The kernel fills it.
 const bridgedSet wiring.Set = "bridged"

@@ -131,7 +131,7 @@ func (h *Host) Load(all wiring.Changes) (err error) {
 	if err := h.followCard(); err != nil {
 		return err
 	}
-	if h.forwarding, err = recordForwarding(h.cfg.RunDir, hasOldTunnel()); err != nil {
+	if h.forwarding, err = recordForwarding(h.cfg.RunDir); err != nil {
 		return fmt.Errorf("record what the machine forwards: %w", err)
 	}
 	// The table would cut off another program's tunnel, so the port is claimed first. Its gate is still closed.

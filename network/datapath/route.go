@@ -67,8 +67,7 @@ func sink(blocks netip.Prefix) *netlink.Route {
 	return &netlink.Route{Dst: ipNet(blocks), Type: unix.RTN_BLACKHOLE, Priority: sinkMetric, Protocol: routeProtocol}
 }
 
-// routeUsed leads the used blocks to the tunnel, and then removes the routes of other blocks, such as those for the whole range
-// that release 0.1.0 has left.
+// routeUsed leads the used blocks to the tunnel, and then removes the routes of other blocks.
 func (h *Host) routeUsed(used routes.Blocks) error {
 	own := wiring.HostAddress(h.cfg.Subnet).AsSlice()
 	for _, blocks := range used {
@@ -104,8 +103,8 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// CheckUsed returns errs.Conflict if the machine depends on an address in the blocks that the cluster uses. A master of release
-// 0.1.0 lists the whole range. Only routes count then, as in that release, so that an upgrade takes no agent out of the network.
+// CheckUsed returns errs.Conflict if the machine depends on an address in the blocks that the cluster uses. If those blocks are the
+// whole range, only routes count.
 func CheckUsed(l wiring.Layout) (conflict error) {
 	used, isWhole := l.Used, slices.Contains(l.Used, l.Range)
 	err := sitenet.EachUse(func(u sitenet.Use) bool {

@@ -103,31 +103,13 @@ func (h *Host) buildTunnel() error {
 //
 // They are local routes, and not addresses of a device. MPI, NCCL and other programs on the host's network use any device
 // that has an address, but our rules refuse their connections through the tunnel.
-//
-// Release 0.1.0 gave the addresses to the tunnel. With them, the kernel deletes the routes to peers and tasks, so the caller
-// must restore those at once.
-func (h *Host) claimAddresses() error {
-	tunnel := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: h.tunnel, Name: tunnelDevice}}
-	old, err := dump(func() ([]netlink.Addr, error) { return h.links.AddrList(tunnel, netlink.FAMILY_V4) })
-	for _, a := range old {
-		err = errors.Join(err, h.links.AddrDel(tunnel, &a))
-	}
+func (h *Host) claimAddresses() (err error) {
 	own := wiring.HostAddress(h.cfg.Subnet)
 	for _, a := range []netip.Addr{own, h.cfg.Gateway} {
 		err = errors.Join(err, h.links.RouteReplace(&netlink.Route{Dst: single(a), LinkIndex: h.tunnel, Src: a.AsSlice(),
 			Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST, Protocol: routeProtocol}))
 	}
 	return err
-}
-
-// hasOldTunnel reports whether release 0.1.0 has built the tunnel; see claimAddresses.
-func hasOldTunnel() bool {
-	link, err := netlink.LinkByName(tunnelDevice)
-	if err != nil {
-		return false
-	}
-	addresses, _ := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(link, netlink.FAMILY_V4) })
-	return len(addresses) > 0
 }
 
 func (h *Host) portInUse() error {

@@ -57,7 +57,7 @@ func names() view.Change {
 	}
 	v := view.New()
 	plan := &routes.Plan{Range: routes.NewPrefix(netip.MustParsePrefix("10.64.0.0/10"))}
-	must(0, v.Apply(&routes.Update{Plan: plan, Parts: [][]byte{must(proto.Marshal(part))}}))
+	must(0, v.Apply(&routes.Update{Plan: plan, Used: []*routes.Prefix{plan.Range}, Parts: [][]byte{must(proto.Marshal(part))}}))
 	return v.Take()
 }
 
@@ -386,7 +386,7 @@ func newCostlySite(t *testing.T) *site {
 	}
 	v := view.New()
 	plan := &routes.Plan{Range: routes.NewPrefix(netip.MustParsePrefix("10.64.0.0/10"))}
-	must(0, v.Apply(&routes.Update{Plan: plan, Parts: [][]byte{must(proto.Marshal(part))}}))
+	must(0, v.Apply(&routes.Update{Plan: plan, Used: []*routes.Prefix{plan.Range}, Parts: [][]byte{must(proto.Marshal(part))}}))
 	udp, tcp := listen(t, "127.0.0.1")
 	s := &site{t: t, Server: New(udp[0], tcp[0], Deps{Client: func(addr netip.Addr) (zone.Client, bool) {
 		tenant := map[string]string{task: "role greedy", stranger: "role modest"}[addr.String()]

@@ -24,7 +24,7 @@ import (
 const (
 	// RouteProtocol is that of `ip route show proto 109`. /etc/iproute2/rt_protos does not assign the number.
 	RouteProtocol = 109
-	// TunnelDevice is the name of the tunnel. Under release 0.1.0, the kernel added some of its routes.
+	// TunnelDevice is the name of the tunnel.
 	TunnelDevice = "mzvx"
 )
 

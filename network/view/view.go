@@ -116,9 +116,6 @@ func usedOf(u *routes.Update) (used routes.Blocks) {
 	for _, p := range u.GetUsed() {
 		used = append(used, p.Net())
 	}
-	if used == nil { // a master of release 0.1.0
-		return routes.Blocks{u.GetPlan().GetRange().Net()}
-	}
 	return used
 }
 

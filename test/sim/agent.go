@@ -23,7 +23,6 @@ type agent struct {
 	core   *core.Core // makes all decisions
 	routes *router    // its part of the cluster network
 	uplink *attempt   // nil while it is detached
-	old    bool       // it imitates release 0.1.0; see upgrade.go
 	wake   alarm
 	steps  map[string]*step // on volumes, by ID
 
@@ -43,12 +42,9 @@ func startAgent(m *machine) {
 	scalar := func(name string, amount float64) *v1.Resource {
 		return &v1.Resource{Name: &name, Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: &amount}}
 	}
-	a := &agent{process: newProcess(m.w.clock), w: m.w, host: m, steps: map[string]*step{}, old: m.faults.old > 0}
+	a := &agent{process: newProcess(m.w.clock), w: m.w, host: m, steps: map[string]*step{}}
 	m.agent = a
 	m.seeAll()
-	if !a.old {
-		m.identifyCopies()
-	}
 	has := []*v1.Resource{scalar("cpus", machineCPUs), scalar("mem", 64<<10), scalar("disk", 1<<20)}
 	if m.w.story.hasReuser() {
 		has = append(has, resources.MustParse("ports:[31000-31007]").Proto()...)
@@ -210,9 +206,6 @@ func (a *agent) hello() *link.Hello {
 	h.Beats, h.UptimeMillis = true, a.host.uptime().Milliseconds()
 	h.Conditions = a.conditions
 	h.Disk, a.reported = a.host.describeDisk(), a.host.disk.revision
-	if a.old {
-		h.Disk, h.Features = nil, nil
-	}
 	if change := a.w.options.Hello; change != nil {
 		change(h)
 	}

@@ -297,7 +297,7 @@ func (c *checks) checkHealthy(s api.Service) {
 			ready++
 		}
 		isKnown := w.elapsed-t.began > w.options.Bounds.Ready && c.inTouch(t.container.host, w.options.Bounds.Ready)
-		if isKnown && w.site.buildOf(t).is(deaf) && t.placed > w.upgraded { // 0.1.0 lets no task wait for its ports
+		if isKnown && w.site.buildOf(t).is(deaf) {
 			w.fail(FalseHealthy, "%s is healthy, but %s has never listened on its port", s.Name, t.id)
 		}
 	}

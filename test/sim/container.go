@@ -71,9 +71,6 @@ func launch(a *agent, e core.Launch) {
 	}
 	a.host.containers = append(a.host.containers, c)
 	c.beginLease(e)
-	if a.old {
-		e.Plan.Claims = nil
-	}
 	l := launcher{c, a, e}
 	gone := func() bool {
 		return !slices.ContainsFunc(e.After, func(p core.Predecessor) bool { return a.host.container(p.Container) != nil })
@@ -184,9 +181,7 @@ func (l launcher) createVolumes() {
 		}
 		if _, exists := l.host.disk.volumes[name]; !exists {
 			data := l.effect.Plan.Claims[name].Data
-			if !l.agent.old {
-				data.ID = cmp.Or(data.ID, l.host.newDataID())
-			}
+			data.ID = cmp.Or(data.ID, l.host.newDataID())
 			l.host.disk.volumes[name] = directory{data: data}
 			l.host.volumesChanged()
 		}

@@ -78,7 +78,7 @@ func powerOff(w *world, a arguments) {
 func shutDown(w *world, a arguments) {
 	d := a.duration(1)
 	for _, m := range a.hosts(0) {
-		if m.agent != nil && !m.agent.frozen && !m.agent.old {
+		if m.agent != nil && !m.agent.frozen {
 			w.user.drains++
 			w.gangs.excused = true
 			m.agent.shutDown(func() {

@@ -32,7 +32,7 @@ func writeLate(w *world, a arguments) { w.ledger.firstWriteWithin = a.duration(0
 // delayFirstWrite decides whether a program that is about to start has a new anonymous volume, and leaves it alone for a time.
 func (l launcher) delayFirstWrite() {
 	m, within := l.host, l.host.w.ledger.firstWriteWithin
-	if _, exists := m.disk.volumes[l.volume]; exists || !l.anonymous || within == 0 || l.agent.old {
+	if _, exists := m.disk.volumes[l.volume]; exists || !l.anonymous || within == 0 {
 		return
 	}
 	l.first.pending = true

@@ -11,11 +11,10 @@ import (
 // generator invents a story.
 type generator struct {
 	random
-	story     Story
-	weights   []int         // of the operations; many are 0, so that stories differ more than their steps do
-	pace      time.Duration // the longest usual wait
-	upgradeAt int           // the number of steps from which the masters are upgraded; 0 if they are not, or have been
-	there     bool          // the last step was an await
+	story   Story
+	weights []int         // of the operations; many are 0, so that stories differ more than their steps do
+	pace    time.Duration // the longest usual wait
+	there   bool          // the last step was an await
 }
 
 // contestEvery says which seeds give a story about teams that compete. Such a story costs more than twice as much as others.
@@ -35,9 +34,6 @@ func Generate(seed uint64) Story {
 	if seed%contestEvery == 0 {
 		g.addContest()
 		return g.story
-	}
-	if g.oneIn(4) {
-		g.addOldRelease()
 	}
 	if seed%releasesEvery == 1 {
 		g.addReleases()
@@ -135,15 +131,6 @@ func (g *generator) addContest() {
 		g.add("run takes=1s cpus=4 team=green")
 		g.add("wait 2m")
 	}
-}
-
-// addOldRelease makes the story begin with release 0.1.0. Each agent is upgraded at its own time, and so are the masters.
-func (g *generator) addOldRelease() {
-	for i := range g.story.Machines {
-		g.add(fmt.Sprintf("old-agent h%d OUTAGE", i+1))
-	}
-	g.add("wait 2s")
-	g.upgradeAt = len(g.story.Steps) + 2 + g.IntN(20)
 }
 
 // addSteps adds random steps of some kinds, with a pause after each. It always uses the first kind, and only some of the others.
@@ -283,10 +270,6 @@ func (g *generator) add(usage string) {
 	step := Step(strings.Fields(placeholder.ReplaceAllStringFunc(usage, g.fill)))
 	g.story.Steps = append(g.story.Steps, step)
 	g.there = step[0] == "await"
-	if g.upgradeAt > 0 && len(g.story.Steps) >= g.upgradeAt && step[0] == "wait" {
-		g.upgradeAt = 0
-		g.add("upgrade-masters")
-	}
 }
 
 // fill returns a random value for a word in capitals of an operation's usage.

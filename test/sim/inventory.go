@@ -25,7 +25,7 @@ func (m *machine) describeDisk() *link.Disk {
 
 // reportDisk sends the revision of the inventory, unless the master has it.
 func (a *agent) reportDisk() {
-	if a.uplink != nil && !a.old && a.reported != a.host.disk.revision {
+	if a.uplink != nil && a.reported != a.host.disk.revision {
 		a.reported = a.host.disk.revision
 		a.send(&link.FromAgent{Message: &link.FromAgent_Disk{Disk: a.host.describeDisk()}})
 	}
@@ -57,7 +57,7 @@ func (t *tenant) fetchInventories(agents *operator.Response_GetAgents, wait bool
 		if t.team != mainTeam || a.GetVolumesRevision() <= t.revisions[at.Agent] || !t.asker.reaches(m) {
 			continue
 		}
-		if m.agent.old || !m.isAt(at) {
+		if !m.isAt(at) {
 			continue
 		}
 		revision, answer := m.disk.revision, event.Inventory{Agent: at, Copies: m.disk.inventory()}
@@ -80,7 +80,7 @@ func (t *tenant) fetchListings() {
 	for _, wanted := range t.core.WantedListings() {
 		at := wanted.Agent
 		m := t.w.machine(at.Host)
-		if !t.asker.reaches(m) || m.agent.old || !m.isAt(at) {
+		if !t.asker.reaches(m) || !m.isAt(at) {
 			continue
 		}
 		if t.team == mainTeam {

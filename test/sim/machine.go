@@ -34,7 +34,6 @@ type faults struct {
 	off                       int
 	masterDown, agentDown     int
 	masterFrozen, agentFrozen int
-	old                       int   // its agent is one of release 0.1.0
 	cut                       []int // by the index of the machine that its packets don't reach
 }
 
@@ -54,7 +53,7 @@ func (m *machine) follow() {
 		m.kill(m.master)
 		m.master = nil
 	}
-	if m.agent != nil && (f.off+f.agentDown > 0 || m.agent.old != (f.old > 0)) {
+	if m.agent != nil && f.off+f.agentDown > 0 {
 		m.agent.interruptCommit()
 		m.kill(m.agent.process)
 		m.agent = nil

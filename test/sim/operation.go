@@ -81,8 +81,6 @@ var operations = []operation{
 	// Faults.
 	{"stop-receiver DURATION", 0, stopReceiver},
 	{"replace HOST OUTAGE", 1, replaceMachine},
-	{"old-agent HOST OUTAGE", 0, onHosts(func(f *faults) *int { return &f.old })},
-	{"upgrade-masters", 0, upgradeMasters},
 	{"restore-masters", 0, restoreMasters},
 	{"new-id HOST DURATION", 0, renewAgent},
 	{"power-off HOST DURATION", 8, powerOff},

@@ -333,16 +333,6 @@ func (s *site) observe(p api.Project) {
 	}
 }
 
-// forgetReleases excuses what the records of 0.1.0 lack: releases, and the trials of versions.
-func (s *site) forgetReleases() {
-	s.serial++
-	s.amended = s.serial
-	clear(s.releases)
-	for _, b := range s.builds[1:] {
-		b.changedData = 0
-	}
-}
-
 // whyNotRunning returns why the programs that run are not exactly those of a release, or "". The service spared may run
 // although the release lacks it.
 func (s *site) whyNotRunning(p api.Project, d *deployment, spared string) string {

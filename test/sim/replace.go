@@ -34,26 +34,17 @@ func (m *machine) diskID() string { return fmt.Sprint(m.name, "disk", m.disks) }
 
 // isAt reports whether the masters would take the agent of m for that of a place on its host.
 func (m *machine) isAt(p volumes.Place) bool {
-	return p.Disk == "" || p.Disk == m.diskID() || m.faults.old > 0
+	return p.Disk == "" || p.Disk == m.diskID()
 }
 
-// knowsDisk reports whether the masters can tell the disk of m from a new one. After 0.1.0, they must first have learned its ID.
-// So must a new leader to which a task reports an anonymous volume.
+// knowsDisk reports whether the masters can tell the disk of m from a new one. A new leader to which a task reports an
+// anonymous volume must first have learned the ID of that disk.
 func (w *world) knowsDisk(m *machine) bool {
 	justReported := func(one *lineage) bool {
 		c := one.founder.container
 		return c.host == m && c.anonymous && one.known != 0 && w.elapsed-one.known < 3*time.Second
 	}
-	if slices.ContainsFunc(w.ledger.lineages, justReported) {
-		return false
-	}
-	if !w.story.has("old-agent", "upgrade-masters") {
-		return true
-	}
-	t := w.leader()
-	lacksID := func(v api.Volume) bool { return v.Host == m.name && v.Data.ID == "" }
-	return t != nil && !t.tenant.busy && m.faults.old == 0 && w.checks.inTouch(m, 10*time.Second) &&
-		!slices.ContainsFunc(t.tenant.core.Volumes(""), lacksID)
+	return !slices.ContainsFunc(w.ledger.lineages, justReported)
 }
 
 // replaceMachine loses a machine for good. After the duration, a new one with an empty disk has its name and its address.

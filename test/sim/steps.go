@@ -107,13 +107,6 @@ func orderStep(a *agent, work effect.Operation) *step {
 	}
 	s := &step{Step: work.Step, id: work.ID, agent: a, disk: &a.host.disk.store}
 	a.steps[work.ID] = s
-	if a.old {
-		var known bool
-		if s.Step, known = oldStep(s.Step); !known {
-			s.report = failure(volumes.Other)
-			return s
-		}
-	}
 	if s.Take != nil {
 		for _, r := range s.Take.Volumes {
 			s.read = append(s.read, s.disk.volumes[r.Volume])
@@ -149,9 +142,6 @@ func (s *step) end() {
 	}
 	if f != "" {
 		s.report = failure(f)
-	}
-	if s.agent.old {
-		oldReport(&s.report)
 	}
 	w.logf("agent %s: %s has ended %s", m.name, name, f)
 	w.ledger.checkCopies()
@@ -257,9 +247,6 @@ func (s *step) take() volumes.Failure {
 		one := &snapshot{content: s.read[i].content, live: s.Take.Consistency == volumes.Live}
 		one.Snapshot = volumes.Snapshot{Point: s.Take.Point, Time: w.now, Data: s.read[i].data}
 		one.ID = fmt.Sprintf("%012x", len(w.ledger.snapshots)+1)
-		if s.agent.old {
-			one.Data = volumes.Identity{}
-		}
 		if len(s.Take.Descents) > 0 {
 			one.Descent = s.Take.Descents[i]
 		}
@@ -300,9 +287,6 @@ func (s *step) install() volumes.Failure {
 	}
 	next.data = volumes.Identity{ID: cmp.Or(what.ID, next.data.ID, m.newDataID()), Generation: what.Generation}
 	next.snapshot, next.alias = what.Snapshot, cmp.Or(what.Alias, next.alias)
-	if s.agent.old {
-		next.data.ID, next.snapshot = "", ""
-	}
 	d.setAside(name, what.Generation)
 	delete(d.aside, what.Aside)
 	d.volumes[name], d.seen[name] = next, what.Generation

@@ -71,8 +71,6 @@ type world struct {
 	reusing bool     // a step has started the reuser
 	awaited string   // what the current step waits for; empty if nothing, or once that has happened
 	there   *machine // where that last happened
-
-	upgraded time.Duration // when the masters were last upgraded from 0.1.0; 0 if never
 }
 
 // Play runs a story. It then ends all faults, and waits until the cluster is at rest. It stops at the first violation.

@@ -5,8 +5,8 @@
 //	web ─▶ db        web  ███ stops ███
 //	                 db   ─── serves ──███████ stops ███████
 //
-// A task with data also waits for those that have none and name no dependencies, unless it depends on them. Release 0.1.0 has
-// launched all tasks without their dependencies, and many files leave out depends_on.
+// A task with data also waits for those that have none and name no dependencies, unless it depends on them. That is because many
+// Compose files leave out depends_on.
 //
 // Slow dependents must not use up a database's time. So a task waits only until its grace period just fits into the limit. It
 // waits for half of the limit in any case, or else a long grace period would end all order.

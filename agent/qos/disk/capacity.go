@@ -15,7 +15,7 @@ import (
 // blocks that only root may use.
 //
 // Only on a new work_dir is it certain that all used space is foreign, so Capacity records it then. Later calls only lower the
-// record, because the agent's reservations must still fit. Without a record, as after release 0.1.0, nothing counts as foreign.
+// record, because the agent's reservations must still fit. Without a record, nothing counts as foreign.
 //
 // Layout: work_dir/meta/disk-foreign-bytes has one decimal number.
 func Capacity(workDir string, isNew bool) (uint64, error) {

@@ -21,7 +21,7 @@ func TestCapacity(t *testing.T) {
 		}
 	}
 	disk, _ := diskspace.Of(dir)
-	expect("after an upgrade from 0.1.0", false, disk.Bytes)
+	expect("without a record", false, disk.Bytes)
 	expect("at the first start", true, disk.FreeBytes)
 	allocate(t, dir, 0, 10*mib)
 	expect("after a task has written", false, disk.FreeBytes)

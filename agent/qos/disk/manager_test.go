@@ -245,9 +245,9 @@ func TestFilesOfStepsCount(t *testing.T) {
 	testenv.Until(t, "the team holds the copy and both listings", func() bool { return m.Status().held["team:shop"].Bytes/mib == 3 })
 }
 
-// TestLeftoversOfEarlierRelease starts on the files that an agent of release 0.1.0 can leave: its preallocated file, and the marker
+// TestLeftoversOfEarlierProcess starts on the files that a killed agent can leave: its preallocated file, and the marker
 // for reservations beyond --max_disk_set_aside.
-func TestLeftoversOfEarlierRelease(t *testing.T) {
+func TestLeftoversOfEarlierProcess(t *testing.T) {
 	dir := t.TempDir()
 	if err := errors.Join(os.Mkdir(dir+"/meta", 0o700),
 		os.WriteFile(dir+"/meta/set-aside", nil, 0o600), os.WriteFile(dir+"/meta/disk-overcommitted", nil, 0o600)); err != nil {

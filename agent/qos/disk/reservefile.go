@@ -20,7 +20,7 @@ type reserveFile struct {
 	lastErr string // why it could not be resized, as last logged; empty after a success
 }
 
-// path returns the name that the file has for a moment. Release 0.1.0 used the same.
+// path returns the name that the file has for a moment.
 func (s *reserveFile) path() string { return filepath.Join(s.dir, "set-aside") }
 
 // removeLeftover removes the file of a process that has died in that moment.

@@ -11,7 +11,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/network/request"
-	"mezzo/api/reasons/oldpeer"
+	"mezzo/api/reasons"
 )
 
 func TestMissing(t *testing.T) {
@@ -29,7 +29,13 @@ func TestMissing(t *testing.T) {
 			addr, udp := strings.CutPrefix(text, "u")
 			sockets = append(sockets, Socket{Addr: netip.MustParseAddrPort(addr), UDP: udp})
 		}
-		if got, code := Missing(ports, sockets); got != want || code != oldpeer.ClosedPort(want) {
+		wantCode := reasons.NotListening
+		if want == "" {
+			wantCode = ""
+		} else if strings.Contains(want, " only ") {
+			wantCode = reasons.ListensElsewhere
+		}
+		if got, code := Missing(ports, sockets); got != want || code != wantCode {
 			t.Errorf("with %q: got %q with the code %q, want %q", open, got, code, want)
 		}
 	}

@@ -55,7 +55,7 @@ func (s *Service) Hash() string {
 	t.Mounts = slices.Clone(t.Mounts)
 	for i := range t.Mounts {
 		if t.Mounts[i].Kind == VolumeMount {
-			t.Mounts[i].Bundle = "" // as in release 0.1.0; see LacksEditsOf
+			t.Mounts[i].Bundle = "" // see LacksEditsOf
 		}
 	}
 	sum := sha256.Sum256(encode(&t))

@@ -31,8 +31,8 @@ func (c *Cluster) Select(d Deps) ([]string, error) {
 	return d.Logins.Masters(), nil
 }
 
-// DescribeCluster returns a text such as "the cluster prod at 10.0.0.1:5050", and the revision of the leader's API.
-func DescribeCluster(ctx context.Context, op *Operator) (text string, revision int, err error) {
+// DescribeCluster returns a text such as "the cluster prod at 10.0.0.1:5050".
+func DescribeCluster(ctx context.Context, op *Operator) (string, error) {
 	cluster, leader, err := op.Client.Cluster(ctx)
-	return output.OneLine("the cluster " + output.OrEmpty(cluster.Name != "", cluster.Name+" ") + "at " + leader), cluster.APIRevision, err
+	return output.OneLine("the cluster " + output.OrEmpty(cluster.Name != "", cluster.Name+" ") + "at " + leader), err
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // AgentPlatforms returns the platforms that agents report, such as "linux/amd64", with the most common one first. It returns none if
-// the user may not list the agents, or if they are of release 0.1.0.
+// the user may not list the agents.
 func (o *Operator) AgentPlatforms(ctx context.Context) ([]string, error) {
 	const sample = 1000
 	list, err := ReadList[views.Agent](ctx, o, "agents", url.Values{"current": {"true"}}, sample)

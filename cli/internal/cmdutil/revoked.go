@@ -30,7 +30,7 @@ func PrintExposure(ctx context.Context, w io.Writer, op *Operator, isMaster bool
 			"  openssl rand -hex 32 | tee mezzo.key.new | mezzo repository key --import\n"+
 			"Existing repositories keep the old key, also for new snapshots: see \"Replace the key\" in docs/operation/repository.md.")
 	default:
-		fmt.Fprintln(w, "It can't reach the snapshots on other agents any more, unless they or the leader still have release 0.1.0.\n"+
+		fmt.Fprintln(w, "It can't reach the snapshots on other agents any more.\n"+
 			"It may know the keys of teams, and so read the snapshots that it stores or has copied: see docs/operation/repository.md.")
 	}
 }

@@ -11,9 +11,6 @@ import (
 	"mezzo/internal/httpcall"
 )
 
-// Unprotected explains why a master before discovery.RemovalRules gets no removal of a secret or an image.
-const Unprotected = "can't check whether a service needs it; upgrade the masters first, or add --force"
-
 // tooOldError is the error of Require. It has the class errs.Unsupported.
 type tooOldError struct{ addr, consequence string }
 

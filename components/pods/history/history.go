@@ -47,9 +47,9 @@ type Launch struct {
 	// ByDriver is set if the creator has used a driver's token. Such a pod gets no token, which could outlive that driver.
 	// For a config map, it is set if a driver's token has ever written the data.
 	ByDriver bool `json:"by_driver,omitempty"`
-	// ByMember is set for a config map that no driver's token has created. A leader of 0.1.0 sets neither field, and drops this one.
+	// ByMember is set for a config map that no driver's token has created.
 	ByMember bool `json:"by_member,omitempty"`
-	// Driver is the UID of that driver. It is empty if several drivers have written the config map, and in records of release 0.1.0.
+	// Driver is the UID of that driver. It is empty if several drivers have written the config map.
 	Driver string `json:"driver,omitempty"`
 	// DriverJob is the ID of the job of that driver, for a pod.
 	DriverJob string `json:"driver_job,omitempty"`
@@ -80,9 +80,9 @@ func (r *Revision) Edit() *Revision {
 	return &Revision{Object: new(*r.Object), Launch: r.Launch}
 }
 
-// needsClaims is a mount without a volume, for which every release fails a pod. A leader of release 0.1.0 would take a claim for an
-// empty directory, and the pod's results would be lost. So the log has this mount in each pod with claims that has no job yet.
-const needsClaims = "for a claim, because a leader had release 0.1.0"
+// needsClaims names a placeholder mount, which is part of the stored format: each pod with claims that has no job yet is stored with it
+// as its last mount. A leader of 0.2.0 removes that pod's last mount without looking at it, so Stored must keep adding the placeholder.
+const needsClaims = "placeholder for claims"
 
 // editMounts replaces the mounts of r's pod with a changed copy, if the log has needsClaims for r.
 func (r *Revision) editMounts(edit func([]object.Mount) []object.Mount) {

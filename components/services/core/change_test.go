@@ -2,7 +2,6 @@ package core
 
 import (
 	"encoding/json"
-	"regexp"
 
 	api "mezzo/api/services"
 )
@@ -12,7 +11,6 @@ import (
 //	job_hold ID | job_release ID
 //	job_change ID JSON             JSON has the other fields of the api.OneOffChange
 //	job_versions ID                shows the versions that it keeps
-//	forget_holds                   a leader of 0.1.0 rewrites the records, and this release takes over again
 func init() {
 	addVerbs(map[string]verb{
 		"job_hold":    func(w *world, args []string) { w.changeJob(args[0], `{"hold":true}`) },
@@ -24,13 +22,6 @@ func init() {
 				w.print("%s v%d of %s: CPUs %d to %d, memory %d to %d, time %v", args[0], v.Number, v.User,
 					task.Size.CPUMilli, task.Size.CPULimitMilli, task.Size.MemMB, task.Size.MemLimitMB, task.TimeLimit.D())
 			}
-		},
-		"forget_holds": func(w *world, _ []string) {
-			field := regexp.MustCompile(`,"on_hold_by":"\w+"`)
-			for key, record := range w.records {
-				w.records[key] = field.ReplaceAll(record, nil)
-			}
-			w.failover(0)
 		},
 	})
 }

@@ -15,7 +15,6 @@ import (
 //	conf=DIGIT[:ro]    a service mounts it, with that bundle
 //	files              shows which bundle it has on agent a, and the stale mounts of all services
 //	alter HOST         a task writes to it
-//	never_refill HOST  the agent has release 0.1.0
 func init() {
 	serviceKeys["conf"] = func(s *spec.Service, value string) {
 		digit, mode, _ := strings.Cut(value, ":")
@@ -24,8 +23,7 @@ func init() {
 		})
 	}
 	addVerbs(map[string]verb{
-		"alter":        func(w *world, args []string) { w.machine(args[0]).conf.written = true },
-		"never_refill": func(w *world, args []string) { w.machine(args[0]).conf.once = true },
+		"alter": func(w *world, args []string) { w.machine(args[0]).conf.written = true },
 		"files": func(w *world, _ []string) {
 			w.print("conf has %.8s", w.machine("a").conf.bundle)
 			for _, s := range w.core.Projects(w.now, "", "")[0].Services {
@@ -39,8 +37,8 @@ func init() {
 
 // confVolume is what an agent knows about the volume "conf".
 type confVolume struct {
-	bundle        string
-	written, once bool
+	bundle  string
+	written bool
 }
 
 func (p *process) conf() string {
@@ -56,7 +54,7 @@ func (w *world) refill(p *process) {
 	if v.bundle == "" {
 		v.bundle = p.conf()
 	}
-	if p.Refill == nil || v.once {
+	if p.Refill == nil {
 		return
 	}
 	var stale []labels.StaleMount

@@ -30,7 +30,7 @@ import (
 //	up external=VOLUME SERVICE…                      the file declares that volume external
 //	notes SERVICE…                                   like up, but prints only the notes of the plan
 //	scale SERVICE N | restart, retry, rebalance, rollback, run, stop, start, down [SERVICE] | remove_volume NAME [force]
-//	owners | forget_owners                           shows who owns each volume; makes their records those of 0.1.0
+//	owners                                           shows who owns each volume
 //	pass DURATION | quietly DURATION                 quietly also forgets what has happened so far
 //	failover [OUTAGE [unheard]] [returned=HOST]      unheard: the new core decides once before a status arrives
 //	clock DURATION | blocked [REASON…] | quota NAME=LIMIT | trickle | teardown
@@ -300,11 +300,6 @@ func (w *world) play(line []string) {
 		for _, v := range w.core.Volumes("") {
 			w.print("volume: %s of %s, owned %t, external %t", v.Name, v.Project, v.Owned, v.External)
 		}
-	case "forget_owners":
-		for key, record := range w.records {
-			w.records[key] = []byte(strings.NewReplacer(`,"owned":true`, "", `,"external":true`, "").Replace(string(record)))
-		}
-		w.failover(0)
 	case "snap":
 		w.playSnapshots(words, options)
 	case "pass":
@@ -364,6 +359,7 @@ func (w *world) play(line []string) {
 		p := w.ready(first)[0]
 		s := p.status()
 		s.Labels = &v1.Labels{Labels: []*v1.Label{{Key: new(labels.NotListening), Value: new(strings.Join(words[1:], " "))}}}
+		labels.AddReason(s, portReasonOf(strings.Join(words[1:], " ")))
 		w.updates = append(w.updates, update{p.agent, s})
 	case "progress":
 		for _, p := range w.tasks {

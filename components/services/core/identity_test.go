@@ -19,26 +19,27 @@ import (
 
 // These verbs are for stories about the identity of data.
 //
-//	legacy HOST | upgrade HOST   the agent is one of 0.1.0, which has no disk ID and no inventory; it is upgraded
-//	records_of_0.1               the volumes' records lose what 0.1.0 does not know, as when such a master has led
-//	records_of_0.2               likewise for the current names of removed volumes, and for migrations
-//	backup_without_ids           like backup, but as 0.1.0 would make it
+//	no_disk_id HOST              the agent can't create the ID of its disk, so it sends no inventory
+//	forget_ids                   the volumes' records lose their data IDs
+//	backup_without_ids           like backup, as if the masters had not learned the data IDs yet
+//	records_of_0.2               the records lose the current names of removed volumes, and the migrations
 //	clone HOST NEW               a new agent has a copy of that one's disk, with its ID
 //	copies                       shows each copy that no service gets
 //	mounts                       shows the volumes of each task, and how many writes each has had
-//	features                     shows whether release 0.1.0 must refuse the records
+//	features                     shows whether the records require the feature volume-aliases
 //	undelete VOLUME [replace]
 //
 // `plan`, `submit`, `try`, `do` and `up` take data=keep+leave+share+rerun+skip, and `plan` and `submit` take dir=DIRECTORY[:instance].
 func init() {
 	addVerbs(map[string]verb{
-		"legacy":  func(w *world, args []string) { w.setLegacy(w.machine(args[0]), true) },
-		"upgrade": func(w *world, args []string) { w.setLegacy(w.machine(args[0]), false) },
-		"records_of_0.1": func(w *world, _ []string) {
+		"no_disk_id": func(w *world, args []string) {
+			w.machine(args[0]).noDiskID = true
+			w.listAgents()
+		},
+		"forget_ids": func(w *world, _ []string) {
 			for key, record := range w.records {
 				if strings.HasPrefix(key, "volume/") {
-					w.records[key] = withoutFields(record, "format", "data", "disk", "writers", "machine", "foreign", "owned", "directory",
-						"needs_no_image")
+					w.records[key] = withoutFields(record, "data", "disk")
 				}
 			}
 			w.failover(0)
@@ -48,7 +49,7 @@ func init() {
 			for key, record := range w.records {
 				w.backup[key] = record
 				if strings.HasPrefix(key, "volume/") || strings.HasPrefix(key, "protect/snapshot/") {
-					w.backup[key] = withoutFields(record, "format", "data", "disk")
+					w.backup[key] = withoutFields(record, "data", "disk")
 				}
 			}
 		},
@@ -109,13 +110,8 @@ func parseChoice(text string) api.DataChoice {
 	return api.DataChoice{Keep: has("keep"), Leave: has("leave"), Share: has("share"), Rerun: has("rerun"), Skip: has("skip")}
 }
 
-func (w *world) setLegacy(m *machine, legacy bool) {
-	m.legacy = legacy
-	w.listAgents()
-}
-
 func (m *machine) diskID() string {
-	if m.legacy {
+	if m.noDiskID {
 		return ""
 	}
 	return m.disk
@@ -128,7 +124,7 @@ func (m *machine) place() volumes.Place {
 // identity returns that of a copy. As a real agent does, the machine gives an ID to one that lacks it.
 func (w *world) identity(m *machine, name string) volumes.Identity {
 	data := m.labels[name]
-	if data.ID == "" && !m.legacy {
+	if data.ID == "" {
 		w.disks.minted++
 		data.ID = fmt.Sprint("minted", w.disks.minted)
 		m.labels[name] = data
@@ -139,7 +135,7 @@ func (w *world) identity(m *machine, name string) volumes.Identity {
 // reportInventories sends the inventory of each agent that has changed, and reports whether there was one.
 func (w *world) reportInventories() (sent bool) {
 	for _, m := range w.agents {
-		silent := m.lost || m.legacy || m.late
+		silent := m.lost || m.noDiskID || m.late
 		if silent || w.core == nil || len(m.volumes) == 0 && m.reported == "" {
 			continue
 		}
@@ -156,7 +152,7 @@ func (w *world) reportInventories() (sent bool) {
 		return sent
 	}
 	for _, wanted := range w.core.WantedListings() {
-		if m := w.machine(wanted.Agent.Host); !m.lost && !m.legacy && !m.late {
+		if m := w.machine(wanted.Agent.Host); !m.lost && !m.noDiskID && !m.late {
 			w.core.Handle(w.now, event.Listed{Agent: m.place(), Began: w.now.Add(time.Nanosecond)})
 			sent = true
 		}
@@ -185,7 +181,6 @@ func (w *world) admit(p *process, name string) bool {
 	switch claim := p.Volumes[i]; {
 	case !m.volumes[name] && claim.Existing:
 		why = "the volume is missing"
-	case m.legacy:
 	case !m.volumes[name]:
 		m.labels[name] = claim.Data
 	case claim.Data.ID != "" && claim.Data != w.identity(m, name):
@@ -193,7 +188,7 @@ func (w *world) admit(p *process, name string) bool {
 	}
 	if why != "" {
 		w.end(p, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, why)
-	} else if !m.legacy {
+	} else {
 		m.aliases[name] = cmp.Or(p.Volumes[i].Alias, m.aliases[name])
 	}
 	return why == ""

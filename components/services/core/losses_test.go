@@ -16,7 +16,6 @@ import (
 //	bucket_is_down        the survey of the bucket has failed
 //	reboot HOST [wipe]    its tasks end without a report about their volumes; it may return with another disk and ID
 //	power_fails HOST      like reboot, but the machine is lost before it makes an offer
-//	forget_unwritten      the tasks' records lack the names of their anonymous volumes without data, as in 0.1.0
 //	inventory HOST [late] its inventories don't arrive, or they do again
 func init() {
 	addVerbs(map[string]verb{
@@ -53,12 +52,6 @@ func init() {
 			w.pass(0)
 			w.setLost(m, true)
 			m.late, m.foreign = late, nil
-		},
-		"forget_unwritten": func(w *world, _ []string) {
-			for _, t := range w.core.store.Tasks {
-				t.Edit().UnwrittenVolumes = ""
-			}
-			w.wake = w.now
 		},
 		"inventory": func(w *world, args []string) {
 			w.machine(args[0]).late = len(args) > 1

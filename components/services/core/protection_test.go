@@ -116,7 +116,7 @@ func addSnapshots(l *large) {
 	for name, v := range l.store.Volumes {
 		records["protect/book/"+name] = fmt.Appendf(nil, `{"created": %q, "repositories": [{"store": {"s3": "s3://b"}}]}`,
 			v.Created.Format(time.RFC3339Nano))
-		records["protect/snapshot/"+name+"/s"] = []byte(`{"id": "s", "store": "s3://b", "state": "good"}`)
+		records["protect/snapshot/"+name+"/s"] = []byte(`{"id": "s", "store": "s3://b", "state": "good", "sequence": 1}`)
 	}
 	l.volumes.Snapshots = must(volume.NewManager(l.store, nil, records)).Snapshots
 }

@@ -3,6 +3,7 @@ package core
 import (
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"mezzo/api/labels"
@@ -39,7 +40,7 @@ type agentNotes struct {
 }
 
 func (p *process) awaitsPorts() bool {
-	return p.AwaitPorts != "" && !p.notes.listens && !p.agent.legacy
+	return p.AwaitPorts != "" && !p.notes.listens
 }
 
 // watchStart sends the notes on a task that has just started, as its image demands.
@@ -72,15 +73,27 @@ func (w *world) watchStart(p *process, image string) {
 	}
 }
 
+// portReasonOf returns the code that an agent sends with a value of the label labels.NotListening.
+func portReasonOf(text string) reasons.Code {
+	switch {
+	case text == "":
+		return ""
+	case strings.Contains(text, " only "):
+		return reasons.ListensElsewhere
+	}
+	return reasons.NotListening
+}
+
 func (p *process) describeNotes(s *v1.TaskStatus) {
 	add := func(applies bool, key, value string) {
 		if applies && p.state == v1.TaskState_TASK_RUNNING {
 			s.Labels = &v1.Labels{Labels: append(s.GetLabels().GetLabels(), &v1.Label{Key: &key, Value: &value})}
 		}
 	}
-	add(p.notes.listens && !p.agent.legacy, labels.Listening, "80")
+	add(p.notes.listens, labels.Listening, "80")
 	add(p.awaitsPorts(), labels.AwaitPorts, string(p.AwaitPorts))
 	add(p.notes.closed != "", labels.NotListening, p.notes.closed)
+	add(p.notes.closed != "", labels.Reason, string(portReasonOf(p.notes.closed)))
 	add(p.notes.checkMissing, labels.CheckReason, string(reasons.CommandNotFound))
 	if p.notes.checkMissing {
 		s.Message = new("no curl")

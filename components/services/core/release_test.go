@@ -21,9 +21,8 @@ import (
 //
 //	releases           lists those of all projects, with what a user is told about a failure
 //	kept               the images of all specs whose uploads and secrets are kept, and of those that can run without a request
-//	old_master LINE…   a master of 0.1.0 performs a line: it neither reads nor writes releases
-//	alone up …         like "given", but such a master takes the submission, so that each failed service goes back alone
-//	old_records        the records become those of 0.1.0
+//	alone up …         like "given", but the masters forget the release, so that each failed service goes back alone
+//	forget_releases    the records lose all releases
 //
 // `submit` has the option commit=DIGIT[+], and `do rollback` has release=NUMBER.
 func init() {
@@ -36,14 +35,6 @@ func init() {
 			}
 			w.print("kept: %s; in use: %s", imagesOf(w.core.Specs()), imagesOf(inUse))
 		},
-		"old_master": func(w *world, line []string) {
-			before := maps.Clone(w.records)
-			w.given(line)
-			w.forgetReleases()
-			maps.DeleteFunc(before, func(key string, _ []byte) bool { return !isOfReleases(key) })
-			maps.Copy(w.records, before)
-			w.failover(0)
-		},
 		"alone": func(w *world, line []string) {
 			shown := len(w.log)
 			w.play(slices.Insert(line, 1, "data=leave"))
@@ -53,7 +44,7 @@ func init() {
 			w.pass(time.Minute)
 			w.log = w.log[:shown]
 		},
-		"old_records": func(w *world, _ []string) {
+		"forget_releases": func(w *world, _ []string) {
 			w.forgetReleases()
 			w.failover(0)
 		},

@@ -61,7 +61,7 @@ func init() {
 			}
 		},
 		"job_mend":       func(w *world, _ []string) { w.mended = true },
-		"job_unmeasured": func(w *world, args []string) { w.machine(args[0]).legacy = true },
+		"job_unmeasured": func(w *world, args []string) { w.machine(args[0]).unmeasured = true },
 	})
 }
 
@@ -211,8 +211,8 @@ func TestRetryLeavesJobsOfFormerMembers(t *testing.T) {
 	}
 }
 
-// A leader of 0.1.0 drops the mark of a pod's job. The job must still run only once.
-func TestPodOfEarlierLeaderRunsOnce(t *testing.T) {
+// A job without either mark may be a pod's, so it must run only once.
+func TestUnmarkedJobRunsOnce(t *testing.T) {
 	w := newWorld(t, time.Unix(1e9, 0))
 	sub := &api.OneOffSubmission{ID: "pod", Terms: api.Terms{Managed: true}}
 	sub.Job = spec.OneOff{Name: "pod", Task: spec.Task{Image: spec.Image{Name: "ok:1"}}}

@@ -15,6 +15,7 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/reasons"
 	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -121,7 +122,8 @@ type machine struct {
 	disk           string
 	labels         map[string]volumes.Identity // of its copies, also the retained ones
 	aliases        map[string]volumes.Alias    // of its volumes
-	legacy         bool                        // it runs 0.1.0
+	noDiskID       bool                        // it can't create the ID of its disk
+	unmeasured     bool                        // it measures no usage
 	late           bool                        // its inventory does not arrive
 	reported       string                      // its latest inventory
 	refused        resources.Quantities
@@ -322,6 +324,9 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 	w.dropTask(p)
 	s := statusOf(p.Task, p.agent.id, state)
 	s.Reason, s.Message = &reason, &message
+	if p.agent.noNetwork && reason == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED {
+		labels.AddReason(s, reasons.NoClusterNetwork)
+	}
 	if p.sick {
 		s.Healthy = new(false)
 	}
@@ -330,7 +335,7 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 	}
 	if code, err := strconv.Atoi(strings.TrimPrefix(message, "exit ")); err == nil {
 		s.Labels = labels.WithExitCode(code)
-		if p.OneOff && !p.agent.legacy {
+		if p.OneOff && !p.agent.unmeasured {
 			labels.AddUsed(s, labels.Totals{CPU: 1500 * time.Millisecond, PeakMemBytes: 20 << 20})
 		}
 	}
@@ -339,7 +344,7 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 	} else if !p.killed {
 		w.logf("end    %s: %s", p.name(), message)
 	}
-	if (p.OneOff || p.Run != 0) && !p.agent.legacy {
+	if (p.OneOff || p.Run != 0) && !p.agent.unmeasured {
 		p.times.Ended = w.now.Add(p.agent.skew)
 		labels.AddTimes(s, p.times)
 	}

@@ -63,8 +63,7 @@ func latest(a, b time.Time) time.Time {
 	return b
 }
 
-// Record is the stored value of an event. Only incidents have more than Epoch and Event. Release 0.1.0 reads only those two, so it
-// shows no output to anybody.
+// Record is the stored value of an event. Only incidents have more than Epoch and Event.
 type Record struct {
 	Epoch string `json:"epoch"` // names the term that has published it
 	api.Event

@@ -43,7 +43,7 @@ func (c *cluster) send(t fataler, tenant, network, text string) {
 		c.view = view.New()
 	}
 	plan := &routes.Plan{Range: routes.NewPrefix(netip.MustParsePrefix("10.64.0.0/10"))}
-	if err := c.view.Apply(&routes.Update{Plan: plan, Parts: [][]byte{encoded}}); err != nil {
+	if err := c.view.Apply(&routes.Update{Plan: plan, Used: []*routes.Prefix{plan.Range}, Parts: [][]byte{encoded}}); err != nil {
 		t.Fatal(err)
 	}
 	c.Apply(c.view.Take())

@@ -6,7 +6,7 @@
 //	make faults                       all faults, and three random mixes
 //	make faults FAULT=leader          the faults whose names match
 //	make faults FAULT=mix SEEDS=1 FIRST=7   one random mix again
-//	make upgrade                      an upgrade from the latest release, and its rollback
+//	make upgrade                      an upgrade from the latest release, and the refusal of a rollback
 //
 // TestFaults has separate hosts for masters and agents, and two frameworks. TestApplication has three machines that
 // are each a master and an agent, under a Compose application, and reports what the application's users see.

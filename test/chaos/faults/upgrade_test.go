@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"crypto/sha256"
 	"flag"
 	"fmt"
 	"path/filepath"
@@ -10,9 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/features"
 	v1 "mezzo/api/mesos/v1"
 	operator "mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/quota"
+	"mezzo/replog"
 	"mezzo/test/harness/native"
 	"mezzo/test/harness/netns"
 )
@@ -23,6 +26,7 @@ var older = flag.String("release", "", "path of the older mezzo for TestLastRele
 type upgrade struct {
 	*workload
 	newer, image string
+	held         string // the ID of a job on hold
 
 	// Residents are containers that must outlive all steps. Each has a process that matches residentProcess.
 	residents []string               // the names of those that print, and have a secret
@@ -32,7 +36,8 @@ type upgrade struct {
 const residentProcess = "^sleep 4242424"
 
 // TestLastRelease follows docs/operation/upgrades.md: it upgrades a busy cluster that an older mezzo has created, one
-// machine at a time, rolls it back, and upgrades it again. No step may end a task. In each phase, each kind of volume keeps its data.
+// machine at a time, and checks that the older mezzo then refuses the state. No step may end a task.
+// In each phase, each kind of volume keeps its data.
 func TestLastRelease(t *testing.T) {
 	if *older == "" {
 		t.Skip("needs an older mezzo: run `make upgrade`")
@@ -44,50 +49,40 @@ func TestLastRelease(t *testing.T) {
 		u.Mezzo("secret", "put", "password", "--file="+u.Write("password", "opensesame"))
 		u.addResidents(*older, "first")
 		k := startKinds(u)
+		u.addData(*older)
+		ids := k.awaitIDs()
+		k.run(*older, "volumes", "rm", "spare")
+
+		// Both releases lead in turn, and each reads what the other has written.
+		first := u.Leader()
+		upgraded := netns.Without(u.Masters, first)[0]
+		u.replace(u.newer, upgraded)
+		u.letLead(upgraded)
+		k.findsData(u.newer, "a new leader among old masters")
+		u.letLead(first)
+		k.findsData(u.newer, "an old leader after a new one")
 
 		u.replaceMasters(u.newer)
-		k.findsData(u.newer, "new masters and old agents")
-		k.cannotPurge()
+		k.findsData(*older, "new masters and old agents")
 		u.replace(u.newer, u.Agents[0])
 		k.move(u.newer, u.Agents[0])
 		k.move(u.newer, u.Agents[1])
 		for _, a := range u.Agents[1:] {
 			u.replace(u.newer, a)
 		}
-		k.purge()
-		ids := k.awaitIDs()
+		u.addResidents(u.newer, "second")
 		k.findsData(u.newer, "the new release")
-		u.addData()
-		k.run(u.newer, "volumes", "rm", "spare")
 
-		for _, a := range u.Agents {
-			u.replace(*older, a)
-		}
-		k.findsData(*older, "agents that were rolled back")
-		u.replaceMasters(*older)
-		u.addResidents(*older, "third")
-		k.findsData(*older, "the old release")
+		u.refusesRollback(u.Agents[0], agentFiles)
+		u.refusesRollback(u.Leader(), u.logContents)
+		u.refusesBackup()
+		k.findsData(u.newer, "the refused rollback")
 
-		u.replaceMasters(u.newer)
-		u.replace(u.newer, u.Agents...)
-		u.newDataIsBack()
+		u.keepsData()
 		k.undeleteSpare()
 		k.keepsIDs(ids)
-		k.findsData(u.newer, "the second upgrade")
 		k.goBack()
-
 		k.rename()
-		u.replaceMasters(*older)
-		k.isRefused()
-		u.replaceMasters(u.newer)
-		k.expectSame("the return of the new masters")
-		k.dropAlias()
-
-		u.replaceMasters(*older)
-		k.findsData(*older, "old masters and new agents")
-		k.move(*older, netns.Without(u.Agents, k.holders[movingHolder].host)[0])
-		u.replaceMasters(u.newer)
-		k.findsData(u.newer, "new masters again")
 
 		k.run(u.newer, "down", "--volumes", "kinds")
 		u.removeResidents()
@@ -103,6 +98,57 @@ func (u *upgrade) replaceMasters(binary string) {
 		u.replace(binary, m)
 		u.awaitReplicas()
 	}
+}
+
+// letLead restarts the leaders until a master has won the election.
+func (u *upgrade) letLead(m *netns.Host) {
+	for u.awaitReplicas(); u.Leader() != m; u.awaitReplicas() {
+		leader := u.Leader()
+		u.replace(leader.Binary, leader)
+	}
+}
+
+// agentFiles returns the checksums of an agent's state. Tasks still write to their volumes, so those count only with their labels.
+func agentFiles(h *netns.Host) string {
+	return h.Sh("cd " + h.WorkDir() + " && find meta volumes -name data -prune -o -type f -exec sha256sum {} + | sort")
+}
+
+// logContents returns the state and a checksum of the entries of a stopped master. Its files would differ: the write-ahead log does
+// its own bookkeeping whenever it is opened.
+func (u *upgrade) logContents(h *netns.Host) string {
+	state, entries, err := replog.ReadDir(h.Path(h.WorkDir() + "/log"))
+	check(u.t, err)
+	return fmt.Sprintf("%v, %d entries, %x\n", state, len(entries), sha256.Sum256(fmt.Append(nil, entries)))
+}
+
+// refusesRollback checks that the older release exits on a host that has run the newer one, and leaves the result of state as it is.
+// It then starts the newer release again.
+func (u *upgrade) refusesRollback(h *netns.Host, state func(*netns.Host) string) {
+	h.Daemon.Signal(syscall.SIGTERM)
+	h.Daemon.Wait()
+	before, logged := state(h), len(h.Log())
+	h.Binary = *older
+	h.Start()
+	u.Until("the older release exits on "+h.Name, h.Daemon.Ended)
+	u.Expect("the log of "+h.Name, h.Log()[logged:], "requires the feature", features.Release03, "start the release that wrote it")
+	if code, after := h.Daemon.Wait(), state(h); code != 1 || after != before {
+		u.t.Errorf("the older release has exited with code %d on %s. The state was:\n%sand is now:\n%s", code, h, before, after)
+	}
+	h.Binary = u.newer
+	h.Start()
+	u.recovers("the refused rollback of " + h.Name)
+	u.checkProcesses()
+}
+
+// refusesBackup checks that the older release does not restore a backup of the newer one.
+func (u *upgrade) refusesBackup() {
+	file := filepath.Join(u.Dir, "new.backup")
+	u.retry(u.newer, "backup", "create", file)
+	p := u.Client.Spawn(*older, "backup", "restore", file, "--work-dir="+filepath.Join(u.Dir, "restored"))
+	if p.Wait() == 0 {
+		u.t.Error("the older release has restored the backup")
+	}
+	u.Expect("the restore", p.Output(), "requires the feature", features.Release03)
 }
 
 // replace restarts the daemons of hosts with another binary, and checks the whole cluster.
@@ -209,20 +255,20 @@ func (u *upgrade) visitResidents(binary string) {
 	}
 }
 
-// addData lets the newer release store services, routes, a login and a lent guarantee.
-func (u *upgrade) addData() {
-	u.addResidents(u.newer, "second")
+// addData lets a release store services, routes, a login, a lent guarantee and a job on hold.
+func (u *upgrade) addData(binary string) {
 	before := u.countResidents()
-	u.retry(u.newer, "up", "-f", u.compose("front", "ports: ['8080:80']", "sleep 4242424; true"))
-	u.retry(u.newer, "up", "-f",
+	u.retry(binary, "up", "-f", u.compose("front", "ports: ['8080:80']", "sleep 4242424; true"))
+	u.retry(binary, "up", "-f",
 		u.compose("store", "network_mode: host, volumes: ['data:/data']", "echo started >>/data/starts; sleep 4242424; true"))
 	u.awaitResidents(before + 2)
-	u.command(u.newer, "user", "add", "ann", "--no-team")
-	u.retry(u.newer, "quota", "set", "lender", "--guarantee=cpus:1", "--lend")
+	u.command(binary, "user", "add", "ann", "--no-team")
+	u.retry(binary, "quota", "set", "lender", "--guarantee=cpus:1", "--lend")
+	u.held = strings.TrimSpace(u.command(binary, "run", "--detach", "--hold", "--image="+u.image, "--", "true"))
 }
 
-// newDataIsBack checks that the older masters have preserved what addData has stored.
-func (u *upgrade) newDataIsBack() {
+// keepsData checks that the newer masters have what addData has stored.
+func (u *upgrade) keepsData() {
 	u.retry(u.newer, "up", "-f", filepath.Join(u.Dir, "front.yaml"))
 	u.retry(u.newer, "up", "-f", filepath.Join(u.Dir, "store.yaml"))
 	u.checkProcesses()
@@ -236,6 +282,8 @@ func (u *upgrade) newDataIsBack() {
 	if !slices.ContainsFunc(quotas, func(q *quota.QuotaConfig) bool { return q.GetRole() == "lender" && q.GetLending() != nil }) {
 		u.t.Errorf("the role lender no longer lends")
 	}
+	u.command(u.newer, "queue", "release", u.held)
+	u.command(u.newer, "queue", "wait", u.held)
 }
 
 func (u *upgrade) removeResidents() {

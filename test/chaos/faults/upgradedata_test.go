@@ -47,7 +47,7 @@ const (
 	movingHolder = "kinds_named.1"
 )
 
-// kinds is the project of kindsFile, which the older release creates. It has a team of its own, which alone may be refused.
+// kinds is the project of kindsFile, which the older release creates.
 // The test reads and writes the volumes through the mounts of the running tasks, so no check relies on mezzo's records.
 type kinds struct {
 	*upgrade
@@ -102,7 +102,6 @@ func startKinds(u *upgrade) *kinds {
 		k.snapshotRows[name] = h.rows
 	}
 	k.addRows()
-	k.run(*older, "volumes", "import", u.Agents[2].Name, "scrap", seed)
 	return k
 }
 
@@ -275,21 +274,6 @@ func (k *kinds) keepsIDs(before map[string]string) {
 	}
 }
 
-// cannotPurge deletes a volume on an agent of the older release, which can only set it aside.
-func (k *kinds) cannotPurge() {
-	p := k.Client.Spawn(k.commandLine(k.newer, []string{"volumes", "rm", "scrap", "--purge", "--team=" + kindsTeam})...)
-	p.Wait()
-	k.Expect("the purge", p.Output(), "upgrade it, and run `mezzo volumes purge scrap@")
-}
-
-// purge frees the room of that volume after the agent's upgrade.
-func (k *kinds) purge() {
-	k.run(k.newer, "volumes", "purge", "scrap")
-	if left := k.Agents[2].Find(k.Agents[2].WorkDir()+"/volumes/named", "-path '*/scrap*/data'"); left != "" {
-		k.t.Errorf("a purge has left %s", left)
-	}
-}
-
 // undeleteSpare checks that a deletion can still be undone.
 func (k *kinds) undeleteSpare() {
 	k.run(k.newer, "volumes", "undelete", "spare")
@@ -323,40 +307,6 @@ func (k *kinds) rename() {
 	k.expect("a rename", func(name string, want *holder, got holder) {
 		if name == movingHolder {
 			want.pid = got.pid
-		}
-	})
-}
-
-// isRefused checks that the leader refuses the team because of its alias, and only that team.
-func (k *kinds) isRefused() {
-	for _, args := range [][]string{{"up", "-f", k.file()}, {"restart", "kinds"}, {"down", "--volumes", "kinds"}} {
-		var output string
-		k.Until(fmt.Sprintf("mezzo %q names the feature", args), func() bool {
-			p := k.Client.Spawn(k.commandLine(*older, append(args, "--team="+kindsTeam))...)
-			if p.Wait() == 0 {
-				k.t.Fatalf("mezzo %q has succeeded: %s", args, p.Output())
-			}
-			output = p.Output()
-			k.Logf("mezzo %q: %s", args, output)
-			return strings.Contains(output, `requires the feature "volume-aliases"`)
-		})
-		k.Expect("the refusal", output, "team "+kindsTeam, "upgrade this master")
-	}
-	k.retry(*older, "up", "-f", filepath.Join(k.Dir, "front.yaml"))
-	k.expectSame("the refusal")
-}
-
-// dropAlias follows docs/operation/upgrades.md: it copies the data into a volume that has only the new name.
-func (k *kinds) dropAlias() {
-	k.run(k.newer, "down", "kinds/named")
-	archive := filepath.Join(k.Dir, "named.tar.gz")
-	k.run(k.newer, "volumes", "export", k.moving, archive)
-	k.run(k.newer, "volumes", "rm", k.moving)
-	k.run(k.newer, "volumes", "import", k.holders[movingHolder].host.Name, k.moving, archive)
-	k.run(k.newer, "up", "-f", k.file())
-	k.expect("the removal of the alias", func(name string, want *holder, got holder) {
-		if name == movingHolder {
-			want.pid, want.inode = got.pid, got.inode
 		}
 	})
 }

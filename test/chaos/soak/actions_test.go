@@ -26,7 +26,6 @@ type action struct {
 	still     bool // it starts and stops no task of a service
 	powersOff bool // its machine goes off
 	keepsJobs bool // it has a machine, but the tasks there keep running
-	upgrades  bool // it stops an agent of the last release
 }
 
 func anyMachine(*round) *netns.Host { return nil }
@@ -87,7 +86,7 @@ func (m *month) expectRelease(r release) {
 		}
 		return nil
 	})
-	r.number = 0 // 0.1.0 has no releases
+	r.number = 0
 	if current := m.users.project("shop").Release; current != nil {
 		r.number = current.Number
 	}
@@ -247,7 +246,7 @@ func upgradeOf(h *netns.Host, binary string) action {
 		}
 	}
 	machine := func(*round) *netns.Host { return h }
-	return action{name: "upgrade " + h.Name, run: run, machine: machine, still: true, keepsJobs: true, upgrades: true}
+	return action{name: "upgrade " + h.Name, run: run, machine: machine, still: true, keepsJobs: true}
 }
 
 // replace loses the database's machine for good. The operator recovers the database and adds a new machine, and the owners of etcd

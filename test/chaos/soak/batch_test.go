@@ -143,7 +143,6 @@ func (m *month) collectJobs() {
 		endsTasks := r.machine != nil && !r.action.keepsJobs || r.has(noLaunch, noMachine)
 		losesLaunches := r.machine != nil || m.disturbed() // which stops a whole gang
 		j.mayRepeat = j.retries && (endsTasks || j.isGang && losesLaunches)
-		j.mayRerun = r.action.upgrades
 		j.mayFail = !j.retries && (endsTasks || r.has(noPath))
 		m.must(judgeJob(j.job))
 	}

@@ -91,11 +91,11 @@ func live(t *testing.T, c *netns.Cluster, newer string, p *planner, until time.T
 	defer m.explainFailure()
 	m.play(p.with(action{name: "move in", run: (*month).moveIn}, 0))
 	defer m.users.leave()
+	m.play(p.with(action{name: "add webhooks", run: (*month).addWebhooks, still: true}, 0))
 	m.play(p.with(snapshot, 0))
 	if c.Binary != newer {
 		m.upgrade(newer, p)
 	}
-	m.play(p.with(action{name: "use the new release", run: (*month).adopt}, 0))
 	for !p.finished() || time.Now().Before(until) {
 		m.play(p.next())
 	}
@@ -259,11 +259,10 @@ func (m *month) servedWithout(lost *netns.Host, since time.Time, still bool) err
 		return m.users.served(since, rest, allUsers...)
 	}
 	state, told := m.users.service(db).State, m.notices(db)
-	upgraded := !m.hooked.IsZero() // 0.1.0 has neither the state "down" nor webhooks
-	if state == healthy || upgraded && state != down {
+	if state != down {
 		return fmt.Errorf("the database's machine is lost, and its state is %s", state)
 	}
-	if upgraded && (len(told) == 0 || !told[len(told)-1].down) {
+	if len(told) == 0 || !told[len(told)-1].down {
 		return errors.New("no message has told of the database's outage")
 	}
 	return m.users.served(since, rest, pages, keys)
@@ -400,7 +399,7 @@ func (m *month) judge() {
 	m.must(judgeVersion(requests, m.released, m.release().version))
 	for name, u := range probes {
 		m.must(judgeStatus(m.users.glancesAt(name, time.Time{}), requests, u, m.faulty))
-		if !m.hooked.IsZero() {
+		if !m.hooked.IsZero() { // it is zero in the first round
 			glances := m.users.glancesAt(name, m.hooked)
 			m.await("the chat knows about "+name, func() error { return judgeNotices(glances, m.notices(name)) })
 		}
@@ -462,10 +461,8 @@ func (m *month) moveIn() {
 	m.users = startUsers(m.t.Context(), m.Agents, m.login(m.shop), m.login(m.infra))
 }
 
-// adopt does what docs/operation/upgrades.md asks for after an upgrade, and adds the webhooks, which 0.1.0 lacks.
-func (m *month) adopt() {
-	m.deploy(m.release())
-	m.releaseEtcd()
+// addWebhooks lets each team tell the chat about its outages.
+func (m *month) addWebhooks() {
 	for _, member := range []netns.Shell{m.shop, m.infra, m.lab} {
 		m.do(member, "webhooks", "add", m.chat.Address)
 	}

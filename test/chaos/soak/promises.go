@@ -283,8 +283,6 @@ type job struct {
 	want      []string // the right results
 	mayFail   bool     // something has happened after which the docs let it fail
 	mayRepeat bool     // something has happened after which the docs let a part start again, as a new task
-	// mayRerun says that an agent of 0.1.0 has stopped. A task that it was starting can begin twice; see docs/known-issues.md.
-	mayRerun bool
 
 	succeeded bool     // as mezzo reports it
 	starts    []start  // as the tasks have reported them
@@ -302,7 +300,7 @@ func judgeJob(j job) error {
 	tasks, parts := map[string]bool{}, map[int]bool{}
 	for _, s := range j.starts {
 		switch {
-		case tasks[s.task] && !j.mayRerun:
+		case tasks[s.task]:
 			return fmt.Errorf("part %d of %s has run twice in the same task: %v", s.part, j.name, j.starts)
 		case !tasks[s.task] && parts[s.part] && !j.mayRepeat:
 			return fmt.Errorf("part %d of %s has run twice, in two tasks: %v", s.part, j.name, j.starts)

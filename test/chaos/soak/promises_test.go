@@ -126,8 +126,6 @@ func TestJudgeJob(t *testing.T) {
 		"a retry":             {again("b~2", true), ""},
 		"a needless retry":    {again("b~2", false), "twice"},
 		"a task runs twice":   {again("b", true), "twice"},
-		"0.1.0 stops":         {func(j *job) { again("b", false)(j); j.mayRerun = true }, ""},
-		"a retry then":        {func(j *job) { again("b~2", false)(j); j.mayRerun = true }, "twice"},
 		"a wrong result":      {func(j *job) { j.results[1] = "5" }, "has the results"},
 		"a missing result":    {func(j *job) { j.results = j.results[:1] }, "although"},
 		"a part has not run":  {func(j *job) { j.starts = j.starts[:1] }, "although"},

@@ -33,7 +33,6 @@ func diskEnv(args []string) []string {
 	}
 	return []string{
 		"MEZZO_GC_DISK_HEADROOM=0",
-		"MEZZO_DISK_HOLDBACK=0B",                               // for the agents of release 0.1.0, which would each take 4 GiB
 		`MEZZO_IMAGE_GC_CONFIG={"image_disk_headroom":0.0001}`, // 0 would turn the collection off
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"mezzo/test/harness/native"
 )
 
-// TestWakeupsAtRest counts how often a master and an agent wake up while their only task sleeps. For 0.1.0 it counts 17 a second or more.
+// TestWakeupsAtRest counts how often a master and an agent wake up while their only task sleeps.
 // A new periodic job should use package internal/cadence.
 func TestWakeupsAtRest(t *testing.T) {
 	const window, maxPerSecond = 4 * time.Second, 8

@@ -144,7 +144,7 @@ func TestLostAddress(t *testing.T) {
 		h2.addCards(n, "198.51.100")
 		line := joinLine(t, h1.run("mezzo init"))
 		h2.run(line)
-		h2.run("systemctl stop mezzo-agent.service; echo advertise_ip=" + h2.IP + " >>/etc/mezzo/agent.conf.d/50-cluster.conf") // as 0.1.0 did
+		h2.run("systemctl stop mezzo-agent.service; echo advertise_ip=" + h2.IP + " >>/etc/mezzo/agent.conf.d/50-cluster.conf")
 		h2.run(line)
 		h1.serve(n, h2, "ports: ['8080:8080']")
 		h2.run("systemctl stop mezzo-agent.service")

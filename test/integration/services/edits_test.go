@@ -50,7 +50,7 @@ func TestEditsArrive(t *testing.T) {
 		u.expect("echo two > conf/text; rm conf/old; mezzo up", 0, "the files have changed", "!did not arrive")
 		u.expect(both+"; mezzo exec app ls /conf", 0, "^two\ntwo\ncache\nfile.yaml\ntext\n$")
 
-		// Without its record, the volume is like one of release 0.1.0, or one that has moved.
+		// Without its record, the volume is like one that has moved.
 		u.Agents[0].Sh("rm " + u.Agents[0].WorkDir() + "/volumes/named/*/*/shop_dir.conf/seed.json")
 		u.expect("echo three > conf/text; mezzo up", 0, "!did not arrive")
 		u.expect(both, 0, "^three\nthree\n$")

@@ -859,7 +859,6 @@ export type CopyKind =
 export interface OldCopy {
   /** "VOLUME@NUMBER"; an unclaimed copy may have the name of its volume */
   name: string;
-  /** a master of release 0.1.0 leaves it empty for CopyReplaced */
   kind?: CopyKind;
   agent: string;
   host: string;

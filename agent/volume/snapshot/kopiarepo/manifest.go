@@ -30,7 +30,7 @@ const (
 	pointTag = "tag:mezzo-point"
 	sentTag  = "tag:mezzo-sent-bytes"
 	pauseTag = "tag:mezzo-pause"
-	// originTag has the JSON of an origin. The manifests of release 0.1.0 lack it.
+	// originTag has the JSON of an origin.
 	originTag = "tag:mezzo-origin"
 )
 

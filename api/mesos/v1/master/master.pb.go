@@ -4168,7 +4168,7 @@ type Response_GetAgents_Agent struct {
 	// condition. Empty while it is disconnected.
 	Conditions []*condition.Condition `protobuf:"bytes,1010,rep,name=conditions" json:"conditions,omitempty"`
 	// A mezzo extension: the ID of the disk with its named volumes, which outlives the
-	// agent's ID. An agent of release 0.1.0 has none.
+	// agent's ID. It is unset while the agent can't read or create that ID.
 	DiskId *string `protobuf:"bytes,1020,opt,name=disk_id,json=diskId" json:"disk_id,omitempty"`
 	// A mezzo extension: a number that changes with the named volumes on that disk. It is
 	// 0 if the disk has none.

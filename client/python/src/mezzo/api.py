@@ -404,7 +404,6 @@ class DoctorStuckShim(TypedDict):
 class DoctorTaskNetwork(TypedDict):
     """TaskNetwork describes the cluster network as a task on one agent sees it."""
 
-    inherited_forwarding: NotRequired[bool]
     paths: NotRequired[list[DoctorTaskPath]]
 
 
@@ -532,7 +531,7 @@ class OpenidClient(TypedDict):
     scopes: NotRequired[list[str] | None]
 
 
-ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "agent_lost", "command_not_found", "command_not_executable", "no_cluster_network", "machine_shutdown", "not_listening", "listens_elsewhere", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "filled_once", "no_room", "agent_silent", "on_hold"]'
+ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "agent_lost", "command_not_found", "command_not_executable", "no_cluster_network", "machine_shutdown", "not_listening", "listens_elsewhere", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "no_room", "agent_silent", "on_hold"]'
 
 
 class Refusal(TypedDict):

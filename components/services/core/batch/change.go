@@ -87,7 +87,7 @@ func (c *Change) checkTerms(p *proposal.Proposal, all []*job) {
 	case r.Entry.Managed && req.Retries != nil:
 		p.Refuse(errs.Invalid, "", "retries: %s is a pod, or has another owner that replaces it; it never runs twice", req.ID)
 	case r.Entry.RunsOnce() && req.Retries != nil:
-		p.Refuse(errs.Invalid, "", "retries: a leader of 0.1.0 has saved %s, so it may be a pod; submit it again", req.ID)
+		p.Refuse(errs.Invalid, "", "retries: the masters have no record of how %s was submitted, so it may be a pod; submit it again", req.ID)
 	case r.Attached && req.Retries != nil:
 		p.Refuse(errs.Invalid, "", "retries: a client follows the task of %s; submit the job again with --detach", req.ID)
 	}

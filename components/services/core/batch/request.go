@@ -301,7 +301,7 @@ func (q *Queue) Kill(now time.Time, id string, grace *spec.Duration) bool {
 	}
 	if a := q.arrays[id]; a != nil {
 		q.editArray(a).Killed = true
-		for _, o := range slices.Clone(q.jobs) { // A leader of 0.1.0 may have dropped the list of indexes.
+		for _, o := range slices.Clone(q.jobs) {
 			if o.array() == a {
 				o.kill(state.ByUser, killedByUser, grace)
 			}

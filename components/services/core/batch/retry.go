@@ -135,7 +135,7 @@ func (r *Retrier) Result() (api.Retried, error) {
 }
 
 func errNoRecipe(id string) error {
-	return fmt.Errorf("the cluster has not kept the task of %s, as for a pod, a run without --detach, or a job of release 0.1.0; "+
+	return fmt.Errorf("the cluster has not kept the task of %s, as for a pod or a run without --detach; "+
 		"submit it again: %w", id, errs.Conflict)
 }
 

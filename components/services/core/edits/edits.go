@@ -135,17 +135,10 @@ func awaitsUpdate(t *state.Task, m spec.Mount) bool {
 // Note records which files a status says that a task lacks.
 func Note(t *state.Task, status *v1.TaskStatus) {
 	text := labels.Value(status.GetLabels(), labels.Stale)
-	stale := labels.DecodeStale(text)
 	if text == "" {
-		if !state.RunsOnAgent(status) || !refills(t.Service(), t.Version) {
-			return
-		}
-		for _, m := range seeded(t.Version) {
-			if len(earlier(t.Service(), m)) > 0 {
-				stale = append(stale, labels.StaleMount{Target: m.Target, Reason: reasons.FilledOnce})
-			}
-		}
+		return
 	}
+	stale := labels.DecodeStale(text)
 	t.Update(func(r *state.TaskRecord) {
 		r.Stale = ""
 		if len(stale) > 0 {
@@ -166,7 +159,7 @@ func Show(s *state.Service) (all []api.StaleMount) {
 		}
 		for _, stale := range labels.DecodeStale(t.Stale) {
 			if !slices.ContainsFunc(all, func(m api.StaleMount) bool { return m.Target == stale.Target }) {
-				all = append(all, api.StaleMount{Target: stale.Target, Reason: stale.Reason, Message: explain(s, v, t.Host, stale)})
+				all = append(all, api.StaleMount{Target: stale.Target, Reason: stale.Reason, Message: explain(s, v, stale)})
 			}
 		}
 	}
@@ -187,7 +180,7 @@ func Show(s *state.Service) (all []api.StaleMount) {
 }
 
 // explain says why a mount lacks its files, and how to go on.
-func explain(s *state.Service, v *state.Version, host string, stale labels.StaleMount) string {
+func explain(s *state.Service, v *state.Version, stale labels.StaleMount) string {
 	name := ""
 	for _, m := range seeded(v) {
 		if m.Target == stale.Target {
@@ -202,8 +195,6 @@ func explain(s *state.Service, v *state.Version, host string, stale labels.Stale
 		return fmt.Sprintf("a task has changed its volume, which is therefore not overwritten. "+ways, name)
 	case reasons.VolumeInUse:
 		return fmt.Sprintf("another task had the volume %s. When no job uses it, run `mezzo up` for all services, and then `mezzo restart`", name)
-	case reasons.FilledOnce:
-		return fmt.Sprintf("release 0.1.0 fills a volume only once. Upgrade the masters and %s, and run `mezzo restart %s`", host, s.Name)
 	default:
 		return fmt.Sprintf("its volume has other files, which a task may have written. "+ways, name)
 	}

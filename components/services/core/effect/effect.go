@@ -160,7 +160,7 @@ type Volume struct {
 	Target string
 	// InImage is the name that the agent would give an anonymous volume, if the image must have its VOLUME; see labels.ImageVolumes.
 	InImage string
-	// Existing is set if the agent must not create it. That is all that an agent of release 0.1.0 checks.
+	// Existing is set if the agent must not create it.
 	Existing bool
 }
 

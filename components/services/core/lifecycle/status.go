@@ -11,7 +11,6 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
 	"mezzo/api/reasons"
-	"mezzo/api/reasons/oldpeer"
 	api "mezzo/api/services"
 	"mezzo/components/services/core/edits"
 	"mezzo/components/services/core/resize"
@@ -152,9 +151,6 @@ func notePorts(t *state.Task, r *state.TaskRecord, status *v1.TaskStatus) {
 	r.NotListening = readable.Cut(labels.Value(l, labels.NotListening), state.MaxMessageBytes)
 	r.PortReason = portReason(status)
 	r.Listening, r.Unopened = ports(labels.Listening), ports(labels.AwaitPorts)
-	if r.Unopened == "" && r.Listening == "" && !r.Proven { // An agent of 0.1.0 awaits nothing, and reports closed ports after 3 s.
-		r.Unopened = r.Awaits.Common(labels.ListPorts(oldpeer.ClosedPorts(r.NotListening)))
-	}
 	if r.PortReason != reasons.ListensElsewhere {
 		r.Misbound = time.Time{}
 	} else if r.Misbound.IsZero() {

@@ -63,7 +63,7 @@ func (all Ends) Of(counts *api.ArrayStatus, index int) End {
 			return e
 		}
 	}
-	if slices.Contains(counts.Failed, index) { // It has ended under a leader of 0.1.0.
+	if slices.Contains(counts.Failed, index) { // A failure without details must not count as a success.
 		return End{State: "unknown", Launched: true}
 	}
 	return End{State: api.OneOffFinished, ExitCode: new(0), Launched: true}

@@ -30,7 +30,7 @@ type Entry struct {
 	// a user's retry.
 	Preemptible bool `json:"preemptible,omitempty"`
 	Preemptions int  `json:"preemptions,omitempty"`
-	// Managed is that of the submission, and Unmanaged its opposite for a single job. A leader of 0.1.0 drops both; see RunsOnce.
+	// Managed is that of the submission, and Unmanaged its opposite for a single job. A job that a restore has found has neither.
 	Managed   bool `json:"managed,omitempty"`
 	Unmanaged bool `json:"unmanaged,omitempty"`
 	// UniqueName is that of the submission. A user's retry needs it.
@@ -50,7 +50,7 @@ func NewEntry(now time.Time, t api.Terms) Entry {
 	return e
 }
 
-// RunsOnce reports whether the job must get no retry, because it is managed, or may be a pod's job that a leader of 0.1.0 has saved.
+// RunsOnce reports whether the job must get no retry, because it is managed, or may be a pod's job that a restore has found.
 func (e *Entry) RunsOnce() bool { return e.Managed || !e.Unmanaged && e.Array == "" && e.Retries == 0 }
 
 // Check returns the problems of a submission's terms, apart from its prerequisites.

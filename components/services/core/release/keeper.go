@@ -37,7 +37,7 @@ func NewKeeper(store *state.Store, otherData func(*state.Service, *state.Version
 		if len(h.releases) > 0 {
 			last[name] = h.newest().Number
 		}
-		// A master of 0.1.0 drops Project.Release when it changes a project. The releases then lack what it has done.
+		// Releases that do not include the current one say nothing reliable about the project.
 		if h.project() == nil || h.current() == nil {
 			k.Forget(name)
 		}

@@ -208,8 +208,7 @@ func (c *change) describe() string {
 	}
 }
 
-// catchUp records the risks that the loaded releases may lack: a master of 0.1.0 launches tasks without recording them, and a
-// backup lacks all that has happened since.
+// catchUp records the risks that the loaded releases may lack: a backup lacks all that has happened since it was taken.
 func (h *history) catchUp() {
 	if r := h.current(); h.store.Paused() && r.Created.Before(h.store.Config.Restored) && !r.Unsure {
 		r.Unsure = true

@@ -31,7 +31,7 @@ func (m *Mover) itemOf(v *state.Volume) transfer.Item {
 }
 
 // isDoubtful reports whether the agent may never have created a volume, so that a move may find it missing. It is false for
-// an agent of 0.1.0 with a new ID, which may have lost the volume with its disk.
+// an agent with a new ID and an unknown disk, which may have lost the volume with its disk.
 func (m *Mover) isDoubtful(v *state.Volume) bool {
 	n := m.store.Cluster.Home(v)
 	return !v.Exists && n != nil && (n.ID == v.Agent || v.Disk != "" && v.Disk == n.Disk)
@@ -288,7 +288,7 @@ func (m *Mover) checkStore(t *transfer.Transfer, volume string) {
 	}
 	if s, _ := m.volumes.Snapshots.Newest(volume); s.Unproven {
 		t.Warnings = append(t.Warnings, fmt.Sprintf(
-			"snapshot %.12s of %s is from release 0.1.0, so it may be of an earlier volume with that name", s.ID, shown))
+			"snapshot %.12s of %s has no data ID, so it may be of an earlier volume with that name", s.ID, shown))
 	}
 	s, away := m.awayStore(volume, t.Kind == api.Recover)
 	_, presence := m.Locate(s.Store.Place())

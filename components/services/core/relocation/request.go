@@ -390,8 +390,7 @@ func (r requester) planRecover() []*transfer.Transfer {
 	switch {
 	case connected && !found:
 		r.Refuse(errs.Conflict, "", "%s is connected, so its services are not lost; `mezzo drain %[1]s` moves them. "+
-			"If it has only just stopped, try again in some seconds. "+
-			"If an agent of release 0.1.0 has a new disk, use `mezzo volumes restore VOLUME --replace`", r.Agent)
+			"If it has only just stopped, try again in some seconds", r.Agent)
 	case !r.Off && !r.DryRun:
 		r.Refuse(errs.Invalid, "", "confirm that %.100s is switched off: two writers can destroy a database", r.Agent)
 	}

@@ -27,7 +27,7 @@ type catalog struct {
 	Policy  *spec.SnapshotPolicy `json:"policy,omitempty"` // from a command
 	Keep    string               `json:"keep,omitempty"`   // what retention has last applied
 	Every   spec.Duration        `json:"every,omitempty"`  // the interval that went with Keep
-	Created time.Time            `json:"created,omitzero"` // see migrate.go
+	Created time.Time            `json:"created,omitzero"` // see identity.go
 	Since   time.Time            `json:"since,omitzero"`   // since when the volume has had both data and a schedule
 	Checked time.Time            `json:"checked,omitzero"` // when its last routine verification began
 	Soon    bool                 `json:"soon,omitempty"`   // a snapshot is due ahead of the schedule
@@ -97,9 +97,9 @@ type entry struct {
 	Verified time.Time         `json:"verified,omitzero"` // when a Verify last ended, with success or damage
 	Error    string            `json:"error,omitempty"`
 	Manual   bool              `json:"manual,omitempty"`
-	Former   bool              `json:"former,omitempty"`   // see migrate.go, and use catalog.former
+	Former   bool              `json:"former,omitempty"`   // see identity.go, and use catalog.former
 	Spared   bool              `json:"spared,omitempty"`   // see api.Snapshot
-	Unproven bool              `json:"unproven,omitempty"` // see migrate.go; it has no ID
+	Unproven bool              `json:"unproven,omitempty"` // see identity.go; it has no ID
 	Check    bool              `json:"check,omitempty"`    // a Verify is due
 	Mark     int64             `json:"mark,omitempty"`     // the state.Mark of its data, from when its step began
 }

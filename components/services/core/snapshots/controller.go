@@ -26,7 +26,7 @@ const (
 	// Prefix begins the key of each record.
 	Prefix        = "protect/"
 	defaultKey    = Prefix + "default"
-	catalogPrefix = Prefix + "book/" // the name of catalogs in 0.1.0
+	catalogPrefix = Prefix + "book/" // the stored name of catalogs
 )
 
 // Controller has the policies and the catalogs of one team. It is not safe for concurrent use.
@@ -72,7 +72,7 @@ func New(cluster Cluster, records map[string][]byte, paused bool, lastRestore ti
 		}
 	}
 	for _, cat := range c.catalogs {
-		cat.number()
+		cat.recallForks()
 	}
 	return c, nil
 }

@@ -4,9 +4,9 @@ import (
 	"mezzo/api/volumes"
 )
 
-// The records name a store by its key, which is its agent's address, as in release 0.1.0. The store itself is the disk. So a
+// The records name a store by its key, which is its agent's address. The store itself is the disk. So a
 // repository gets another key when its disk appears at another address, or when another disk takes its address. In the second case
-// it gets a negative port, at which no agent answers, also for a master of 0.1.0.
+// it gets a negative port, at which no agent answers.
 
 // answering returns the agent of a store if it answers, or nil.
 func (s *clusterView) answering(store volumes.Store) *Agent {
@@ -32,12 +32,12 @@ func (s *syncPass) followDisks(cat *catalog) {
 		if a == nil || a.Unlisted || a.Store() == r.Store {
 			continue
 		}
-		if other := cat.repository(keyOf(a.Store())); other != nil && other != r { // Release 0.1.0 has left its disk unknown.
+		if other := cat.repository(keyOf(a.Store())); other != nil && other != r { // The record of the other repository names no disk.
 			cat.setAside(other)
 		}
 		r.Listed = r.Listed && a.Agent == r.Store.Agent // The record may have lacked the disk, which may be new.
 		store := a.Store()
-		if store.Disk == "" { // The agent was rolled back to 0.1.0.
+		if store.Disk == "" { // The agent can't read the ID of its disk at the moment.
 			store.Disk = r.Store.Disk
 		}
 		cat.setStore(r, store)

@@ -51,14 +51,9 @@ func (s *syncPass) refuge(cat *catalog) (volumes.Store, bool) {
 	return volumes.Store{}, false
 }
 
-// copier returns the agent for a Copy: the target, which spares the data one hop, or else the source. An agent of release 0.1.0 has
-// no ID of its disk, and does not know the step.
+// copier returns the agent for a Copy: the target, which spares the data one hop, or else the source.
 func (s *syncPass) copier(step *volumes.CopySnapshots) *Agent {
-	from, to := s.answering(step.From.Store), s.answering(step.To.Store)
-	if to == nil || to.Disk == "" && from.Disk != "" {
-		return from
-	}
-	return to
+	return cmp.Or(s.answering(step.To.Store), s.answering(step.From.Store))
 }
 
 // endCopy records the end of a Copy.

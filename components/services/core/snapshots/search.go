@@ -19,8 +19,6 @@ const (
 
 // search is the progress of the search that all catalogs share.
 type search struct {
-	// Until is the end of a search that release 0.1.0 has begun. That release does not store the cluster's last restore.
-	Until time.Time `json:"until,omitzero"`
 	// Stores has each agent that has answered since the pause, without its ID. It only grows, because catalog.Asked is an index into it.
 	Stores []volumes.Store `json:"stores,omitempty"`
 }
@@ -35,7 +33,7 @@ func (c *Controller) setSearch(x *search) {
 }
 
 // hasBegun reports whether the search has any progress.
-func (x *search) hasBegun() bool { return len(x.Stores) > 0 || !x.Until.IsZero() }
+func (x *search) hasBegun() bool { return len(x.Stores) > 0 }
 
 // resetSearch replaces the backup's search with one that has not begun. A team with neither a search nor a catalog needs none.
 func (c *Controller) resetSearch() {
@@ -52,13 +50,7 @@ func (c *Controller) resetSearch() {
 func (c *Controller) Searching() bool { return c.paused || c.cluster.Now().Before(c.searchEnd()) }
 
 // searchEnd returns when the search ends. That is long ago if there was no restore.
-func (c *Controller) searchEnd() time.Time {
-	end := c.lastRestore.Add(searchFor)
-	if c.search != nil && c.search.Until.After(end) {
-		return c.search.Until
-	}
-	return end
-}
+func (c *Controller) searchEnd() time.Time { return c.lastRestore.Add(searchFor) }
 
 // Asked reports whether the search has added the repository of a volume on a machine.
 func (c *Controller) Asked(volume, host string) bool {

@@ -125,11 +125,7 @@ func (c *Controller) Record(id string, report volumes.Report) {
 // endTake records the snapshot of the volume with index i in a Take.
 func (cat *catalog) endTake(r *repository, st *step, i int, s volumes.Snapshot) {
 	s.Point = st.Step.Take.Point
-	if descents := st.Step.Take.Descents; i < len(descents) {
-		s.Descent = descents[i]
-	} else { // A master of release 0.1.0 has begun the step.
-		s.Descent = cat.nextDescent()
-	}
+	s.Descent = st.Step.Take.Descents[i]
 	if v := cat.volume(); v != nil && s.Data.ID == "" {
 		s.Data = v.Data
 	}

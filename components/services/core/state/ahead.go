@@ -90,7 +90,7 @@ func (sl *Slot) restoreAhead() {
 		disk = n.Disk
 	}
 	launched := uint64(0)
-	for _, key := range []string{disk, cmp.Or(sl.Agent, strconv.Itoa(sl.Number))} { // An agent of 0.1.0 has had no disk ID.
+	for _, key := range []string{disk, cmp.Or(sl.Agent, strconv.Itoa(sl.Number))} { // The key is the agent while its disk is unknown.
 		if number, ok := s.Ahead[key]; ok {
 			launched = max(launched, number)
 			delete(s.Edit().Ahead, key)

@@ -176,7 +176,6 @@ func dropOriginsAndMigrations(records map[string][]byte, project string) (deleti
 		var deleted DeletedRecord
 		switch kind, name, _ := strings.Cut(key, "/"); {
 		case kind == "volume" && json.Unmarshal(records[key], &v) == nil && v.Project == project:
-			v.upgrade()
 			keepOrigins = keepOrigins || v.Kind != HostPaths && !v.External
 			keepMigrations = keepMigrations || v.Kind != HostPaths
 		case kind == "deleted" && json.Unmarshal(records[key], &deleted) == nil:

@@ -133,9 +133,6 @@ func (j *Journal) take() (records []effect.Record) {
 
 // Encode returns the JSON of a type that has nothing that JSON can't encode.
 func Encode(v any) []byte {
-	if r, ok := v.(*ServiceRecord); ok {
-		v = r.withOldHold()
-	}
 	data, err := json.Marshal(v)
 	if err != nil {
 		panic("services/core: encode a record: " + err.Error())

@@ -41,7 +41,6 @@ func (st *Store) Load(records map[string][]byte) error {
 		s.quarantine()
 	})
 	if err == nil {
-		st.upgradeVolumes()
 		st.noteEarlierMigrations()
 	}
 	return err
@@ -99,13 +98,12 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 	case "volume":
 		r := VolumeRecord{Name: name}
 		err := json.Unmarshal(data, &r)
-		r.upgrade()
 		st.addVolume(r)
 		return err
 	case "alias":
 		var own string
 		err := json.Unmarshal(data, &own)
-		if st.Volumes[name] == nil && st.Volumes[own] == nil { // A master of 0.1.0 may have used either name since.
+		if st.Volumes[name] == nil && st.Volumes[own] == nil { // An alias must not hide a volume.
 			st.unusedAliases[name] = own
 		} else {
 			st.Journal.Put("alias/"+name, nil)
@@ -138,7 +136,13 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 	if kind == "service" {
 		r := &st.NewService(path[0], path[1]).ServiceRecord
 		err := json.Unmarshal(data, r)
-		r.upgrade()
+		if job := r.OneOff; job != nil {
+			// Release 0.2.0 stores a job on hold with itself as a further prerequisite, which would make the job wait for ever.
+			job.Entry.After = slices.DeleteFunc(job.Entry.After, func(p api.Prerequisite) bool { return p == api.Prerequisite{ID: r.Name} })
+			if len(job.Entry.After) == 0 {
+				job.Entry.After = nil
+			}
+		}
 		return err
 	}
 	if s := st.Service(path[0], path[1]); s != nil {
@@ -172,8 +176,6 @@ func (s *Service) loadPart(kind string, data []byte) error {
 		if v == nil {
 			return fmt.Errorf("version %d: %w", t.VersionNumber, errs.NotFound)
 		}
-		t.upgrade()
-		sl.upgrade(v)
 		n := s.Store.Cluster.EnsureNode(t.Agent, t.Host)
 		n.Disk, n.Port = cmp.Or(n.Disk, t.Disk), cmp.Or(n.Port, t.Port) // The master names neither while the agent is away.
 		t.attach(sl, v, n)

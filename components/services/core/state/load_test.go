@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"mezzo/api/reasons"
 	api "mezzo/api/services"
 )
 
@@ -23,7 +22,7 @@ func TestOnlyRecordsAreStored(t *testing.T) {
 	}
 }
 
-// TestStoredPhases checks each combination of flags that 0.1.0 stores, in both directions.
+// TestStoredPhases checks each combination of flags that a record stores, in both directions.
 func TestStoredPhases(t *testing.T) {
 	for _, c := range []struct {
 		outcome api.Outcome
@@ -56,51 +55,22 @@ func TestStoredPhases(t *testing.T) {
 		if got := string(Encode(&r)); got != stored+"}" {
 			t.Errorf("%s} is saved as %s", stored, got)
 		}
-		// 0.1.0 keeps "resumes" after the release, where it has no effect.
+		// "resumes" has no effect after the release.
 		if err := json.Unmarshal([]byte(stored+`,"resumes":true}`), &r); err != nil || c.phase.Released() && r.Phase != c.phase {
 			t.Errorf("with resumes, %s} has the phase %d: %v", stored, r.Phase, err)
 		}
 	}
 }
 
-// TestLoadOldRecords checks that the facts which 0.1.0 has only in names and sentences get their fields.
-func TestLoadOldRecords(t *testing.T) {
-	records := map[string][]byte{
-		"volume/p/web":  []byte(`{"name":"p/web"}`),
-		"volume/p_data": []byte(`{"name":"p_data"}`),
-		"slot/p/big/1":  []byte(`{"id":1,"tasks":[{"id":"t","version":1,"not_listening":"it listens only on port 81"}]}`),
-	}
-	for name, fields := range map[string]string{
-		"p/big":      `"frozen":"set aside: too long"`,
-		"p/restored": `"frozen":"the backup lacks it"`,
-		"/running":   `"one_off":{}`,
-		"/killed":    `"one_off":{"killed":"it was killed before it started"}`,
-		"/deserted":  `"one_off":{"killed":"its client has been away for 1m0s"}`,
-	} {
-		records["service/"+name] = []byte(`{"current":1,` + fields + `}`)
-		records["version/"+name+"/1"] = []byte(`{"number":1,"spec":{}}`)
-	}
-	st := New(Config{}, func(*Service) Controller { return nil })
-	if err := st.Load(records); err != nil {
-		t.Fatal(err)
-	}
-	killer := func(job string) Killer { return st.Service("", job).OneOff.KilledBy }
-	got := []any{
-		st.Volumes["p/web"].Kind, st.Volumes["p_data"].Kind, st.Tasks["t"].PortReason,
-		st.Service("p", "big").Quarantine, st.Service("p", "restored").Quarantine, killer("running"), killer("killed"), killer("deserted"),
-	}
-	if want := []any{HostPaths, Named, reasons.ListensElsewhere, "too long", "", Killer(""), ByUser, ByScheduler}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-func TestStoredFactsCountBeforeTexts(t *testing.T) {
+// TestHoldOfPreviousRelease loads a job on hold as release 0.2.0 stores it: with itself as its last prerequisite.
+func TestHoldOfPreviousRelease(t *testing.T) {
 	x := newTeam(t)
-	x.oneOff("j").Edit().OneOff = &OneOffRecord{Killed: "a sentence of a later release", KilledBy: ByUser}
-	x.EnsureVolume("v", "p").Edit().Kind = HostPaths
-	x = x.reload()
-	x.expect("killed by", x.Service("", "j").OneOff.KilledBy, ByUser)
-	x.expect("kind", x.Volumes["v"].Kind, HostPaths)
+	job := &OneOffRecord{}
+	job.Entry.OnHoldBy, job.Entry.After = "ann", []api.Prerequisite{{ID: "first"}, {ID: "j"}}
+	x.oneOff("j").Edit().OneOff = job
+	if got := x.reload().Service("", "j").OneOff.Entry; got.OnHoldBy != "ann" || !slices.Equal(got.After, []api.Prerequisite{{ID: "first"}}) {
+		t.Errorf("got %+v, want the hold and only the prerequisite first", got)
+	}
 }
 
 // TestFreezeKeepsQuarantine checks that the review after a restore, which repeats the reason of a frozen service, keeps its cause.

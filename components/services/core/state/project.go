@@ -18,7 +18,7 @@ import (
 type Project struct {
 	Name     string `json:"name"`
 	Revision uint64 `json:"revision"`
-	// Release is the number of the current release. It is 0 if the project has none, or a master of 0.1.0 has changed it since.
+	// Release is the number of the current release. It is 0 if the project has none.
 	Release uint64 `json:"release,omitempty"`
 
 	Services map[string]*Service `json:"-"`

@@ -122,7 +122,7 @@ func (s *Service) ExtendDeadline(d time.Duration) {
 	r.Progress = Latest(s.Store.Now.Add(min(d-r.Policy.Deadline.D(), 0)), r.Progress)
 }
 
-// storedRollout is the JSON of a Rollout. All releases since 0.1.0 read it.
+// storedRollout is the JSON of a Rollout.
 type storedRollout struct {
 	ID         uint64      `json:"id"`
 	Version    uint64      `json:"version"`

@@ -59,7 +59,7 @@ type TaskRecord struct {
 	// Kept has the names of its anonymous volumes that have data, with spaces between them. Unwritten is set if it has others.
 	Kept      string `json:"kept,omitempty"`
 	Unwritten bool   `json:"unwritten,omitempty"`
-	// UnwrittenVolumes is the JSON of a []labels.Volume with those others. Release 0.1.0 does not set it.
+	// UnwrittenVolumes is the JSON of a []labels.Volume with those others.
 	UnwrittenVolumes string `json:"unwritten_volumes,omitempty"`
 	// Disk and Port are those of its agent. Only a task with Unwritten gets them: a volume with data has them in its own record.
 	Disk string `json:"disk,omitempty"`

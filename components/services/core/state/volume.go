@@ -45,8 +45,7 @@ type VolumeRecord struct {
 	Foreign bool `json:"foreign,omitempty"`
 	// External is set if Project has declared it external. It stays set once the volume may have data.
 	External bool `json:"external,omitempty"`
-	// Owned is set if it is neither Foreign nor External, and the latest file of Project has it. A record of 0.1.0 lacks it until
-	// its project is submitted again.
+	// Owned is set if it is neither Foreign nor External, and the latest file of Project has it.
 	Owned bool `json:"owned,omitempty"`
 	// Dropped is set if no service of the latest file of Project mounts it.
 	Dropped bool `json:"dropped,omitempty"`
@@ -56,7 +55,7 @@ type VolumeRecord struct {
 	Writers []string `json:"writers,omitempty"`
 	// Follows is the user who has agreed that it moves whenever the constraints of its services rule out its agent.
 	Follows string `json:"follows,omitempty"`
-	// Format is volumeFormat, unless release 0.1.0 has written the record. See upgrade.go.
+	// Format is volumeFormat. The core refuses a record without it.
 	Format int `json:"format,omitempty"`
 
 	// Former is where a volume of host paths was before a constraint moved it. It is nil once a task has worked on the new agent.
@@ -84,7 +83,7 @@ type VolumeRecord struct {
 	// Pinned keeps it on its agent in a drain.
 	Pinned    bool          `json:"pinned,omitempty"`
 	OldCopies []api.OldCopy `json:"old_copies,omitempty"` // the oldest first; replaced, never changed in place
-	// Data is what the copy on its agent must have. Its ID is empty until that agent has reported data that release 0.1.0 has made.
+	// Data is what the copy on its agent must have. Its ID is empty while the masters have not learned it from that agent.
 	Data volumes.Identity `json:"data,omitzero"`
 	// LastGeneration is the highest that a transfer has used for it. The next one is higher, also if the clock was wrong then.
 	LastGeneration int64 `json:"generation,omitempty"`
@@ -96,6 +95,9 @@ type VolumeRecord struct {
 	// Replaced has the marks of its old copies, the oldest first. It is replaced, never changed in place.
 	Replaced []ReplacedMark `json:"replaced,omitempty"`
 }
+
+// volumeFormat marks the record of a volume that names its kind and its writers. A master of 0.2.0 converts a record without the mark.
+const volumeFormat = 1
 
 // Volume is data that binds services to one agent. Only a user's command deletes one that an agent has created.
 type Volume struct {

@@ -189,10 +189,7 @@ func (r run) beginRound() bool {
 	if s.Round == install && s.Generation == 0 {
 		s.Generation = r.nextGeneration(r.world.Generation(t))
 		for i, item := range t.Items {
-			switch {
-			case t.To.Disk == "": // An agent of 0.1.0 stores no ID.
-				t.Items[i].ID = ""
-			case item.Source != "":
+			if item.Source != "" {
 				t.Items[i].ID = r.world.NewDataID()
 			}
 		}

@@ -27,7 +27,7 @@ const (
 // The prefixes of the keys of a Tracker's records.
 const (
 	transferPrefix  = "transfer/"
-	finalizerPrefix = "chore/" // the name of finalizers in 0.1.0
+	finalizerPrefix = "chore/" // the stored name of finalizers
 )
 
 // Tracker has the transfers of one team. It is not safe for concurrent use.

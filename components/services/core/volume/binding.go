@@ -69,10 +69,7 @@ func bindFirst(v *state.Volume, t *state.Task) {
 		store.Report(api.Event{Kind: api.VolumeEvent, Scope: t.Service().Scope(), Message: fmt.Sprintf("%s is on %s", v.Title(), v.Host)})
 		store.ReviveOffers() // The other services of its group need that agent now.
 	}
-	switch isNew := !v.Exists && !v.Touched && len(v.Tasks) == 1 && !v.IsHostPaths(); {
-	case isNew && t.Node.Disk == "" && v.Data.ID != "": // An agent of 0.1.0 stores no ID.
-		v.Edit().Data = volumes.Identity{}
-	case isNew && t.Node.Disk != "" && v.Data.ID == "":
+	if isNew := !v.Exists && !v.Touched && len(v.Tasks) == 1 && !v.IsHostPaths(); isNew && v.Data.ID == "" {
 		v.Edit().Data = volumes.Identity{ID: store.NewDataID()}
 	}
 }

@@ -16,7 +16,7 @@ import (
 //	the record                   the copy                               the core
 //	has no data                  is the only one                        takes it, so that no service starts empty beside it
 //	has no data                  is one of several                      asks the user
-//	has no ID, as from 0.1.0     is on its disk                         takes the copy's identity
+//	has data, but no ID          is on its disk                         takes the copy's identity
 //	is unreported                is on its disk                         takes it
 //	has had a failed restore     is the one that this has installed     takes it
 //	has an ID                    has that ID, and a later generation    follows it: the records are from a backup

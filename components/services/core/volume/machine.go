@@ -133,7 +133,7 @@ func (x *Machines) Claim(sl *state.Slot, v *state.Version) {
 }
 
 // crowded returns an agent whose replica waits because several volumes with a name are there, or nil. One of those may be the
-// data of another machine, as after a drain in 0.1.0, so no machine gets a new volume meanwhile.
+// data of another machine, so no machine gets a new volume meanwhile.
 func (x *Machines) crowded(source string) *state.Node {
 	found := x.of(source)
 	if found.searched {

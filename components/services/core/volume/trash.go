@@ -64,9 +64,6 @@ func (m *Manager) ProposePurge(p *proposal.Proposal, name string) {
 			return
 		case n == nil:
 			p.Warn("%s is away, and deletes %s when it is back", d.Volume.Host, m.store.CurrentName(d.Name()))
-		case n.Disk == "":
-			p.Refuse(errs.Conflict, "", "%s runs release 0.1.0, which can't purge; upgrade it, and run `mezzo volumes purge %s`", n.Host, d.Name())
-			return
 		}
 		p.Do(func() { m.purge(d) })
 	}

@@ -10,7 +10,6 @@ import (
 
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
 	"mezzo/components/services/core/event"
 	"mezzo/components/services/core/state"
@@ -28,12 +27,8 @@ import (
 //	the machine is given up, by an operator or a failover               the record goes
 //	a user removes the volume                                           it goes to the trash
 
-// unknownTarget stands for the mount points of a task whose record is from release 0.1.0, and lacks UnwrittenVolumes.
+// unknownTarget stands for the mount point of an anonymous volume if its agent has reported none.
 const unknownTarget = "?"
-
-func unknownName(sl *state.Slot) string {
-	return spec.AnonymousName(spec.AnonymousPrefix(sl.Service.Project, sl.Service.Name, sl.Number), unknownTarget)
-}
 
 // unwrittenOf returns the volumes to which a task may have written unseen. Those of a global service don't count, because its replica
 // never leaves its machine.
@@ -41,9 +36,7 @@ func unwrittenOf(t *state.Task) (all []labels.Volume) {
 	if !t.Unwritten || t.Slot.Agent != "" {
 		return nil
 	}
-	if json.Unmarshal([]byte(t.UnwrittenVolumes), &all) != nil {
-		return []labels.Volume{{Name: unknownName(t.Slot)}}
-	}
+	_ = json.Unmarshal([]byte(t.UnwrittenVolumes), &all) // The core has encoded it.
 	return all
 }
 
@@ -146,7 +139,7 @@ func dropUnwritten(t *state.Task, reported []labels.Volume) {
 	for _, name := range t.Service().AnonymousVolumes()[t.Slot.Number] {
 		v := t.Store().Lookup(name)
 		isEmpty := func(r labels.Volume) bool { return r.Name == name && !r.Written }
-		if v.IsUnreported() && v.On(t.Node) && (name == unknownName(t.Slot) || slices.ContainsFunc(reported, isEmpty)) {
+		if v.IsUnreported() && v.On(t.Node) && slices.ContainsFunc(reported, isEmpty) {
 			ForgetUnreported(t.Store(), v)
 		}
 	}
@@ -189,22 +182,8 @@ func (m *Manager) Listed(ev event.Listed) {
 			continue
 		}
 		m.Compare(v)
-		if v.Target == unknownTarget {
-			m.takeSiblings(v)
-		}
 		if v.IsUnreported() {
 			ForgetUnreported(m.store, v)
-		}
-	}
-}
-
-// takeSiblings adds the anonymous volumes that the agent of v has for the same replica, also if its service is down.
-func (m *Manager) takeSiblings(v *state.Volume) {
-	stem, number := spec.AnonymousOwner(v.Name)
-	for _, name := range m.store.Inventory.Anonymous(stem)[number] {
-		isThere := func(c state.Copy) bool { return v.Place().Is(c.At) }
-		if m.isUnknown(name) && slices.ContainsFunc(m.Found(name), isThere) {
-			m.store.EnsureVolume(name, v.Project)
 		}
 	}
 }

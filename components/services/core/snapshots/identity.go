@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// This file has all that concerns snapshots and volumes without an ID. Release 0.1.0 makes those, and its masters drop the IDs from
-// each record that they save. That release goes by two fields, which the Controller therefore keeps up to date: entry.Former is set
-// unless the snapshot is of the volume whose record has catalog.Created.
+// This file decides which volume a snapshot is of while one of them lacks a data ID. The record of a volume lacks it until its agent has
+// reported the data, for example after `mezzo volumes use`. Two stored fields decide then, which the Controller always keeps up to date:
+// entry.Former is set unless the snapshot is of the volume whose record has catalog.Created.
 //
 // A snapshot without an ID that a List finds may be of any volume with that name. If the present volume has an ID, the snapshot
 // counts as former, and no recovery chooses it. Otherwise it is unproven: it gets no ID, and each plan that uses it has a warning.
@@ -19,22 +19,16 @@ func (cat *catalog) formerWithoutID(e *entry) bool {
 	return e.Former || v != nil && !v.Created.Equal(cat.Created)
 }
 
-// number gives a sequence number to the entries that lack one, and sorts the entries.
-func (cat *catalog) number() {
-	slices.SortStableFunc(cat.entries, func(x, y *entry) int { return x.Taken.Compare(y.Taken) })
-	var last int64
-	for _, e := range cat.entries {
-		if e.Sequence == 0 {
-			e.Sequence = max(last+1, e.Taken.UnixMicro())
-		}
-		last = e.Sequence
+// recallForks sorts the loaded entries, and adds the forks that they name.
+func (cat *catalog) recallForks() {
+	cat.sort()
+	for _, e := range slices.Backward(cat.entries) {
 		cat.addFork(fork{e.Fork, e.Data})
 	}
-	cat.sort()
 }
 
 // Identify gives the snapshots of the present volume the ID that this volume has got in place of none. They may have another one,
-// from before release 0.1.0 has handled the volume.
+// if a transfer to an agent without a disk ID has cost the volume its first ID under release 0.2.0.
 func (c *Controller) Identify(volume, id string) {
 	cat := c.catalogs[volume]
 	if cat == nil {
@@ -106,7 +100,7 @@ func (cat *catalog) beginVolume(v *volume) {
 	cat.save()
 }
 
-// settle brings the IDs of the entries and the fields of release 0.1.0 into line with each other.
+// settle brings the IDs of the entries and the fields Former and Created into line with each other.
 func (cat *catalog) settle(v *volume) {
 	if !v.Created.Equal(cat.Created) {
 		cat.beginVolume(v)

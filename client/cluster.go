@@ -1,0 +1,24 @@
+package client
+
+import (
+	"context"
+	"fmt"
+
+	"mezzo/api/discovery"
+	"mezzo/api/errs"
+)
+
+// Cluster returns what the leader knows about its cluster, and the leader's address.
+//
+// Errors: errs.Unsupported if the leader's release is too old for this client; those of the request.
+func (c *Client) Cluster(ctx context.Context) (cluster discovery.Cluster, leader string, err error) {
+	err = c.WithLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
+		leader = addr
+		return c.daemon(addr).Do(ctx, Request{Path: discovery.Path, MaxBytes: discovery.MaxBytes}, &cluster)
+	})
+	if err == nil && cluster.APIRevision < discovery.OldestRevision {
+		err = fmt.Errorf("the leader at %s runs a release before 0.2.0: use the mezzo command of that release, or upgrade the masters: %w",
+			leader, errs.Unsupported)
+	}
+	return cluster, leader, err
+}
