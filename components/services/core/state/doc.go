@@ -1,18 +1,63 @@
-// Package state has the model of one team's workloads, and the store that saves it. It decides neither where a task runs nor
-// what follows its end.
+// Package state defines the scheduler's in-memory model of one team's workloads, and the Store that tracks which
+// parts of the model must be saved. It decides neither where a task runs (see package placement) nor what happens
+// after a task ends (see package lifecycle and the controllers).
+//
+// The package does no I/O and reads no clock. It is part of "the core", the decision logic in package core. The
+// code around the core, "the shell", passes in events and the current time, calls Core.Flush, and carries out the
+// effects that Flush returns: it saves records in the replicated log, and then sends launches and kills to the
+// master.
+//
+// # The model
 //
 //	Store ─┬─ Project ── Service ─┬─ Version
 //	       ├─ Volume              ├─ Run (of a job)
 //	       └─ Cluster ── Node     └─ Slot ── Task
 //
-// Service, Version, Run, Slot, Task and Volume each embed a record, which is their stored part. Other packages read a record
-// directly, and change it only through Edit:
+// A [Project] is a set of services that are deployed together, usually from one Compose file. A [Service] is a
+// workload of any kind: replicated, global (one replica on each eligible agent), a job, or a one-off job from
+// `mezzo run`. Each change of a service's spec creates a [Version]. The current version is the one that the tasks
+// should run, and the stable version is the one to which a failed update rolls back. A [Slot] represents one
+// replica, and outlives the tasks that run in it. A [Task] is one Mesos task. A [Node] is an agent, and a [Volume]
+// is data on one agent's disk.
+//
+// # Records
+//
+// Service, Version, Run, Slot, Task and Volume each embed a record, which is the part that survives a failover of
+// the leading master. Other packages read a record's fields directly, but change them only through Edit:
 //
 //	sl.Edit().Busy = false
 //
-// The store then saves the record at the next Flush, and has the service's Controller reconcile it. A controller sees its own
-// changes, so those cause no second pass unless it calls MarkDirty. Each field outside a record is lost at a failover, and has one
-// package that sets it. internal/lint checks both rules.
+// Edit adds the record to the [Journal], so that the next Flush saves it. Except on a volume, Edit also marks the
+// service dirty, which makes Flush call the service's [Controller] to reconcile it. Changes made while the service
+// itself is being reconciled don't mark it dirty again; a controller that needs another pass calls
+// [Service.MarkDirty].
+//
+// A field outside a record is lost at a failover, and only one package may set it. internal/lint checks this rule
+// and the rule about Edit.
+//
+// # Example: one replica, from submission to failover
+//
+// A user runs `mezzo up` for the project "shop", whose service "web" needs one replica.
+//
+//  1. Package admission calls [Store.NewService], [Service.AddVersion] and [Service.SetCurrent]. The journal now
+//     contains the records "service/shop/web" and "version/shop/web/1", and the service is dirty.
+//  2. Flush reconciles the service. The controller adds a slot with [Service.AddSlot], and calls [Slot.SetWant] to
+//     say that the slot needs a task of version 1. [Store.AskForOffers] then asks the master for resource offers.
+//  3. An offer arrives, and [Store.AddOffers] records it. In the next Flush, package placement chooses the agent and
+//     calls [Slot.AddTask] and [Node.AddLaunch]. [Store.AnswerOffers] accepts the offer.
+//  4. [Store.TakeEffects] returns the launch together with the record "slot/shop/web/1", which contains the task.
+//     The shell saves the record before it sends the launch, so every replica that runs is on record.
+//  5. The agent reports that the task is running, and package lifecycle sets TaskRecord.Ready. When the task has
+//     stayed ready for the spec's Update.Monitor, the controller sets TaskRecord.Proven. The rollout succeeds, and
+//     version 1 becomes the stable version.
+//  6. The leading master fails. The next leader rebuilds the model with [Store.Load]. Task.Confirmed is not stored,
+//     so it is false until the master has answered the query that [Store.Subscribe] sends about each task.
+//
+// # Where to read on
+//
+// journal.go lists the stored keys, and taskstate.go defines when a task counts as ready or lost. For volumes,
+// mount.go explains per-replica names, alias.go renames, claim.go which mount gets which data, and ahead.go and
+// migration.go what the scheduler remembers so that old code does not meet new data, or the reverse.
 //
 //mezzo:pure package
 package state

@@ -14,22 +14,27 @@ import (
 	"mezzo/internal/timers"
 )
 
-// Config has the settings of a Core.
+// Config contains the settings of one team's scheduler. They are passed to New.
 type Config struct {
-	// Seed must be random, and different for each Core, because task IDs are made from it.
+	// Seed initializes the generators of task, operation and data IDs. It must be random and different for each
+	// Core, or two leaders could generate the same ID.
 	Seed uint64
-	// Role is that of the team's framework.
+	// Role is the Mesos role under which the team's framework receives offers.
 	Role string
-	// CeilingMB is the memory limit of tasks whose service names none. 0 means DefaultCeilingMB.
+	// CeilingMB is the memory limit, in MiB, of a task whose spec sets no limit. 0 means DefaultCeilingMB.
 	CeilingMB int64
-	// Lease is the lease of the tasks that need one. 0 means DefaultLease.
+	// Lease is how long a task that needs a lease may keep running while its agent has no contact with the leader.
+	// 0 means DefaultLease.
 	Lease time.Duration
-	// MemoryBytes is the team's limit of service_memory, of which its summaries take a part. 0 means no limit.
+	// MemoryBytes is the team's service_memory limit: how much of the master's memory its state may use. The
+	// summaries of finished one-off jobs take a part of it. 0 means no limit.
 	MemoryBytes int64
-	// Restored is when the records were restored from a backup, if the pause after that is not over. See package adoption.
+	// Restored is when the records were restored from a backup. It is zero unless the cluster is still in the pause
+	// that follows a restore; see Store.Paused and package adoption.
 	Restored time.Time
-	// LastRestore is when the pause after the cluster's last restore ended, or zero if there was none. It is the same for all
-	// teams, also for one that the backup lacks. It has no meaning during the pause.
+	// LastRestore is when the pause after the cluster's latest restore ended, or zero if the cluster was never
+	// restored. It is the same for all teams, including a team that is not in the backup. It is meaningless during
+	// the pause.
 	LastRestore time.Time
 }
 
@@ -38,82 +43,105 @@ const (
 	DefaultCeilingMB = 4096
 	// DefaultLease is the default of Config.Lease.
 	DefaultLease = 45 * time.Second
-	// ReconcileTime is how long after a subscription updates wait for the states of all tasks.
+	// ReconcileTime is how long after a new subscription a rolling update waits for the master to report the state
+	// of every task. After that time, the update continues with what is known.
 	ReconcileTime = 30 * time.Second
 )
 
-// PausedReason is why no task is launched during the pause after a restore.
+// PausedReason tells users why no task is launched during the pause after a restore.
 const PausedReason = "the masters were restored from a backup; tasks start again after `mezzo backup resume`"
 
-// Store has the state of one team. It is not safe for concurrent use.
+// Store is the root of one team's model. It also collects the record changes and the effects that the next Flush
+// returns. It is not safe for concurrent use.
 type Store struct {
-	Config     Config        // with its defaults
-	Now        time.Time     // of the current call
-	Subscribed time.Time     // when the subscription began; zero while there is none
-	Block      event.Blocked // the last such event
+	Config     Config        // as passed to New, with the defaults filled in
+	Now        time.Time     // the time of the event, request or Flush that is being handled; see SetNow
+	Subscribed time.Time     // when the framework's subscription at the master began; zero while there is none
+	Block      event.Blocked // the latest event.Blocked; its Reason is empty unless it forbids launches
 
-	Projects  map[string]*Project // those that have a service
-	OneOffs   *Project            // has the one-off jobs that wait or run, by ID; its name is empty
-	Tasks     map[string]*Task    // by ID: all tasks of all slots
-	Pulls     map[string]*Pull    // by the ID of their task: those that are under way
-	Volumes   map[string]*Volume  // by name
-	Trash     map[string]*Deleted // by the name of the retained copy
-	Keeping   map[*Service]bool   // the services that have a slot that keeps room
-	Wanting   map[*Service]bool   // the services that have a slot that waits for an offer
-	Cluster   Cluster
-	Inventory Inventory
+	Projects  map[string]*Project // by name; a project is deleted with its last service
+	OneOffs   *Project            // a nameless pseudo-project that contains the waiting and running one-off jobs, by ID
+	Tasks     map[string]*Task    // the tasks of all slots, by task ID
+	Pulls     map[string]*Pull    // the image pulls that are running, by the ID of the pull's task
+	Volumes   map[string]*Volume  // by the volume's own name; use Lookup for a name that may be an alias
+	Trash     map[string]*Deleted // the deleted volumes whose data is still on an agent, by Deleted.Name
+	Keeping   map[*Service]bool   // the services with a slot that keeps capacity for a replacement; see room.go
+	Wanting   map[*Service]bool   // the services with a slot that waits for an offer; see want.go
+	Cluster   Cluster             // what the scheduler knows about the agents
+	Inventory Inventory           // the copies of volumes that agents have reported
 
 	Journal    Journal        // the records that have changed since the last Flush
-	Effects    effect.Effects // collected since the last Flush; every package adds to them
-	Budget     WorkBudget     // of the current Flush or read
-	Compaction Compaction
+	Effects    effect.Effects // what the shell must do after the next Flush; any package may add to it
+	Budget     WorkBudget     // the search steps that the current Flush or read has spent
+	Compaction Compaction     // decides when to free the unused capacity of maps and slices
 
 	AgentsListed   Signal // the master has sent its list of agents
-	AgentsChanged  Signal // an agent has come, gone or changed
+	AgentsChanged  Signal // an agent has joined, left or changed
 	VolumesChanged Signal // the record of a volume has changed
-	VolumeMayLeave Signal // a volume may have to leave its agent now
-	// VolumeEmpty is called with each new volume, and again if its first task has not started. It is never nil.
+	VolumeMayLeave Signal // something has changed that may require moving a volume off its agent
+	// VolumeEmpty is a callback for a volume that is known to contain no data. It is called for each new volume,
+	// and again if the volume's first task did not start. It is never nil.
 	VolumeEmpty func(*Volume)
-	Releases    Releases // never nil
+	// Releases answers questions about the projects' releases. It is never nil.
+	Releases Releases
 
-	aliases       map[string]*Volume            // by alias
-	unusedAliases map[string]string             // the own names, by the aliases of removed volumes
-	unusedNames   map[string]string             // the current names, by the own names in unusedAliases
-	removed       map[string]bool               // by removedKey; empty after the pause
-	renumbered    map[*Slot]bool                // the slots with an entry of Numbers that differs from their own number
-	downClaims    map[string]map[string]*Claims // by project and service; no inner map is empty
-	origins       map[string][]api.Origin       // by project; they outlive it while it has volumes
-	migrations    map[string]map[string]int64   // the number of each service's last one, by project and service; see migration.go
-	lastMigration int64                         // no number of a migration is higher
-	restored      map[string]*Volume            // by name: those whose Restored.Upto is not 0
-	tags          map[tagKey]*tag
-	scouts        map[tagKey]*Task // the task that finds out the digest
-	anonymous     anonymousIndex
-	unreported    map[string]*Volume // by name: those for which IsUnreported is true
+	// aliases maps each alias of an existing volume to that volume. alias.go explains the kinds of names.
+	aliases map[string]*Volume
+	// unusedAliases maps each alias of a removed volume to that volume's own name.
+	unusedAliases map[string]string
+	// unusedNames maps each own name in unusedAliases to the removed volume's current name.
+	unusedNames map[string]string
+	// removed contains the removedKey of each service that a user has removed during the pause after a restore. It
+	// is empty outside the pause.
+	removed map[string]bool
+	// renumbered contains the slots in which an entry of SlotRecord.Numbers differs from SlotRecord.Number.
+	renumbered map[*Slot]bool
+	// downClaims stores the claims of deleted services whose data remains, by project and service. No inner map is
+	// empty.
+	downClaims map[string]map[string]*Claims
+	// origins lists the directories from which each project was submitted. An entry outlives its project while the
+	// project's volumes exist.
+	origins map[string][]api.Origin
+	// migrations stores the number of each service's latest migration, by project and service; see migration.go.
+	migrations map[string]map[string]int64
+	// lastMigration is at least as high as every migration number in use.
+	lastMigration int64
+	// restored indexes, by name, the volumes whose Restored.Upto is not 0.
+	restored map[string]*Volume
+	// tags stores the digest that each project remembers for an image tag; see image.go.
+	tags map[tagKey]*tag
+	// scouts stores, for a tag without a known digest, the task that was launched to find the digest out.
+	scouts map[tagKey]*Task
+	// anonymous indexes the names of the anonymous volumes by service and replica.
+	anonymous anonymousIndex
+	// unreported indexes, by name, the volumes for which IsUnreported is true.
+	unreported map[string]*Volume
 
 	newController func(*Service) Controller // see New
 	dirty         []*Service                // the services whose field dirty is set, in the order in which they were marked
-	reconciling   *Service                  // the service whose controller is at work, or nil
-	alarms        timers.Queue              // at most one for each service, and none for a deleted one
-	demand        demand                    // for offers
-	random        *rand.Rand                // for IDs
-	dataRandom    *rand.Rand                // for those of data
+	reconciling   *Service                  // the service that is being reconciled, or nil
+	alarms        timers.Queue              // the timers of DueOrRequeue: at most one per service, and none for a deleted one
+	demand        demand                    // what the master has been told about the need for offers
+	random        *rand.Rand                // generates task and operation IDs
+	dataRandom    *rand.Rand                // generates the IDs of volume data
 }
 
-// Signal reports a kind of change to the packages above this one.
+// Signal notifies other packages of one kind of change. They import this package, so it can't call them directly.
+// The zero value has no watchers.
 type Signal struct{ watchers []func() }
 
-// Watch makes each later Notify call f.
+// Watch registers f, which every later Notify calls.
 func (s *Signal) Watch(f func()) { s.watchers = append(s.watchers, f) }
 
-// Notify calls all watchers.
+// Notify calls the watchers synchronously, in the order in which they were registered.
 func (s *Signal) Notify() {
 	for _, f := range s.watchers {
 		f()
 	}
 }
 
-// New returns an empty store. It calls newController once for each service, when that gets its first version or is loaded.
+// New returns an empty store, which Load can fill. The store calls newController for a service when the service is
+// loaded or gets its first version, and again when it gets a version after StartOver.
 func New(cfg Config, newController func(*Service) Controller) *Store {
 	cfg.CeilingMB = cmp.Or(cfg.CeilingMB, DefaultCeilingMB)
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
@@ -151,13 +179,15 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 	}
 }
 
-// SetNow sets the time of the current call.
+// SetNow sets Store.Now. The core reads no clock, so each of its entry points passes in the time.
 func (st *Store) SetNow(now time.Time) { st.Now = now }
 
-// Paused reports whether the pause after a restore is under way.
+// Paused reports whether the cluster is in the pause between a restore from a backup and `mezzo backup resume`. The
+// records may be older than the running tasks then, so the scheduler must not act on a difference between the two.
 func (st *Store) Paused() bool { return !st.Config.Restored.IsZero() }
 
-// Blocked returns why the team may launch no task, or "".
+// Blocked returns why the team must not launch tasks, or "" if it may. The reason from an event.Blocked takes
+// precedence over PausedReason.
 func (st *Store) Blocked() string {
 	if st.Block.Reason == "" && st.Paused() {
 		return PausedReason
@@ -165,7 +195,8 @@ func (st *Store) Blocked() string {
 	return st.Block.Reason
 }
 
-// SetBlocked records whether the team may launch tasks. The deadlines of rollouts begin again.
+// SetBlocked records whether the team may launch tasks, and tells its users about a change. A change also restarts
+// the deadline of every rollout, so that the time spent blocked does not count against the rollout.
 func (st *Store) SetBlocked(ev event.Blocked) {
 	if ev == st.Block {
 		return
@@ -179,7 +210,10 @@ func (st *Store) SetBlocked(ev event.Blocked) {
 	})
 }
 
-// Subscribe records a new subscription. It asks for the state of every task, and repeats the kills, because both may have been lost.
+// Subscribe records that the framework has a new subscription at the master. Calls and status updates may have been
+// lost since the previous one, so Subscribe marks every task as unconfirmed, asks the master for its state, repeats
+// the pending kills, and cancels the image pulls. It extends the deadlines of rollouts to leave time for the
+// answers.
 func (st *Store) Subscribe() {
 	st.Subscribed = st.Now
 	st.demand.offering = true // It may be; the next Flush revives or suppresses.
@@ -205,19 +239,21 @@ func (st *Store) Subscribe() {
 	})
 }
 
-// Disconnect records the end of the subscription.
+// Disconnect records that the subscription has ended, and forgets its offers, which are no longer valid.
 func (st *Store) Disconnect() {
 	st.Subscribed = time.Time{}
 	st.Cluster.dropOffers()
 }
 
-// MarkDue marks the services dirty whose time from DueOrRequeue has come.
+// MarkDue marks dirty every service whose timer from DueOrRequeue or RequeueAt has expired.
 func (st *Store) MarkDue() { st.alarms.Fire(st.Now) }
 
 // HasDirty reports whether a service waits to be reconciled.
 func (st *Store) HasDirty() bool { return len(st.dirty) > 0 }
 
-// ReconcileDirty calls reconcile for the dirty services until none is left. Each may mark others, but only when it has changed.
+// ReconcileDirty calls reconcile for each dirty service, in the order in which they were marked, until no service
+// is dirty. reconcile may mark services dirty, but must do so only when something has changed, or the loop would
+// never end. Once the journal is full, the remaining services are left for a later Flush; see Service.Postponed.
 func (st *Store) ReconcileDirty(reconcile func(*Service)) {
 	for i := 0; i < len(st.dirty); i++ {
 		s := st.dirty[i]
@@ -232,10 +268,12 @@ func (st *Store) ReconcileDirty(reconcile func(*Service)) {
 	st.dirty = st.dirty[:0]
 }
 
-// WakeAt asks the shell for a Flush at a time, or earlier. It ignores the zero time.
+// WakeAt asks the shell to call Flush again no later than at. It ignores the zero time.
 func (st *Store) WakeAt(at time.Time) { st.Effects.Wake = timers.Earliest(st.Effects.Wake, at) }
 
-// TakeEffects returns the effects and the changed records since the last call.
+// TakeEffects returns the effects and the encoded record changes that were collected since the previous call, and
+// resets both. While the framework is subscribed, the effects also ask for a Flush when the next service's timer
+// expires.
 func (st *Store) TakeEffects() effect.Effects {
 	if st.alarms.Len() > 0 && !st.Subscribed.IsZero() {
 		st.WakeAt(st.alarms.Next())
@@ -246,7 +284,8 @@ func (st *Store) TakeEffects() effect.Effects {
 	return effects
 }
 
-// Report publishes an event for the team's users.
+// Report publishes an event for the team's users, stamped with the current time. It drops events about one-off
+// jobs.
 func (st *Store) Report(ev api.Event) {
 	if ev.Project == "" && ev.Service != "" {
 		return // One-off jobs are so many that they would push out the events of services.
@@ -259,12 +298,12 @@ func (st *Store) Report(ev api.Event) {
 	st.Effects.Events = append(events, ev)
 }
 
-// NewOperationID returns an ID for an effect.Operation.
+// NewOperationID returns a new random ID for an effect.Operation.
 func (st *Store) NewOperationID() string {
 	return fmt.Sprintf("%x-%016x", st.Now.Unix(), st.random.Uint64())
 }
 
-// NewDataID returns a value for volumes.Identity.ID.
+// NewDataID returns a new random ID for a volume's data, for use as volumes.Identity.ID.
 func (st *Store) NewDataID() string {
 	return fmt.Sprintf("%016x%016x", st.dataRandom.Uint64(), st.dataRandom.Uint64())
 }
