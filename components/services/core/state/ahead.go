@@ -9,17 +9,26 @@ import (
 	"mezzo/api/volumes"
 )
 
-// A replica is ahead if its last launch had a later version than the stable one. That version may have converted the replica's data,
-// so the fact must last as long as the data. A slot does not: a reboot ends that of a global service. Slot.Launched has the fact while
-// the replica has a slot, and ServiceRecord.Ahead has it meanwhile.
+// This file tracks which replicas are "ahead": their latest launch used a version newer than the stable one. That
+// version may have converted the replica's data to a format that the stable version can't read, so the scheduler
+// must know about it before it starts the stable version there.
+//
+// For example, an update of a database from version 3 to version 4 has reached replica 1, and is then paused.
+// Replica 1 is ahead, and replica 2 is not. If only a user may decide to roll this service back, replica 1 restarts
+// with version 4, and replica 2 with version 3.
+//
+// The fact must last as long as the data, but a slot can be deleted earlier. A reboot, for example, ends the slot
+// of a global service. So SlotRecord.Launched stores the fact while the replica has a slot, and ServiceRecord.Ahead
+// stores it while the replica has none.
 
-// aheadBytes is the size of an entry of ServiceRecord.Ahead, at most.
+// aheadBytes is an upper bound on the stored size of one entry of ServiceRecord.Ahead.
 const aheadBytes = 80
 
-// IsAhead reports whether the last launch of an active slot had a later version than the stable one.
+// IsAhead reports whether the slot is not retired, and its latest launch used a version newer than the stable one.
 func (sl *Slot) IsAhead() bool { return !sl.Retired && sl.Launched > sl.Service.StableNumber }
 
-// AheadVersion returns the version of the slot's last launch if the slot is ahead, or nil.
+// AheadVersion returns the version of the slot's latest launch. It returns nil if the slot is not ahead, or the
+// version is no longer kept.
 func (sl *Slot) AheadVersion() *Version {
 	if !sl.IsAhead() {
 		return nil
@@ -27,13 +36,14 @@ func (sl *Slot) AheadVersion() *Version {
 	return sl.Service.Version(sl.Launched)
 }
 
-// HasReplicaAhead reports whether a replica is ahead, with or without a slot.
+// HasReplicaAhead reports whether any replica is ahead, whether or not it currently has a slot.
 func (s *Service) HasReplicaAhead() bool {
 	isAhead := func(launched uint64) bool { return launched > s.StableNumber }
 	return slices.ContainsFunc(s.Slots, (*Slot).IsAhead) || slices.ContainsFunc(slices.Collect(maps.Values(s.Ahead)), isAhead)
 }
 
-// MayRestart reports whether the version is a former current one, with which a replica that is ahead may start again.
+// MayRestart reports whether the version lies between the stable and the current version, and a replica that is
+// ahead last launched it. That replica may have to restart with this version, so the version must be kept.
 func (v *Version) MayRestart() bool {
 	s := v.service
 	if !s.CanRollBack() || v.Number <= s.StableNumber || v.Number >= s.CurrentNumber {
@@ -43,7 +53,8 @@ func (v *Version) MayRestart() bool {
 	return slices.ContainsFunc(s.Slots, hasHad) || slices.Contains(slices.Collect(maps.Values(s.Ahead)), v.Number)
 }
 
-// NoteLaunch records the launch of a task of a service.
+// NoteLaunch records the version of the task t as the slot's latest launch. For a global service, it also records
+// the agent's disk.
 func (sl *Slot) NoteLaunch(t *Task) {
 	r := sl.Edit()
 	r.Launched = t.VersionNumber
@@ -52,8 +63,9 @@ func (sl *Slot) NoteLaunch(t *Task) {
 	}
 }
 
-// mayBeAhead reports whether a replica whose last launch had a version is ahead, or will be if the stable version loses its trial.
-// It is not if the service has returned from that version.
+// mayBeAhead reports whether a replica that last launched the given version number is ahead, or would be if the
+// stable version failed its running trial. It is false for a version newer than the current one, because the
+// service has rolled back from that version.
 func (s *Service) mayBeAhead(launched uint64) bool {
 	earliest := s.StableNumber
 	if stable := s.Stable(); stable != nil && stable.Trial.Running(s.Store.Now) {
@@ -62,7 +74,8 @@ func (s *Service) mayBeAhead(launched uint64) bool {
 	return earliest < launched && launched <= s.CurrentNumber
 }
 
-// saveAhead adds a slot that is about to be retired to ServiceRecord.Ahead, if it has data, and is ahead or may yet turn out to be.
+// saveAhead copies the latest launch of a slot that is about to be retired to ServiceRecord.Ahead. It does so only
+// if the replica may have written data, and is ahead or may yet turn out to be.
 func (sl *Slot) saveAhead() {
 	s := sl.Service
 	if sl.Retired || s.Removed || s.StableNumber == 0 || !s.mayBeAhead(sl.Launched) {
@@ -74,7 +87,7 @@ func (sl *Slot) saveAhead() {
 	s.putAhead(cmp.Or(sl.Disk, sl.Agent, strconv.Itoa(sl.Number)), sl.Launched)
 }
 
-// putAhead adds a replica to ServiceRecord.Ahead, or raises its version there.
+// putAhead sets a replica's entry in ServiceRecord.Ahead to launched, unless the entry is already higher.
 func (s *Service) putAhead(key string, launched uint64) {
 	r := s.Edit()
 	if r.Ahead == nil {
@@ -83,21 +96,25 @@ func (s *Service) putAhead(key string, launched uint64) {
 	r.Ahead[key] = max(r.Ahead[key], launched)
 }
 
-// restoreAhead gives a new slot the last launch of its replica.
+// restoreAhead is the reverse of saveAhead: it moves the replica's entry from ServiceRecord.Ahead into its new
+// slot.
 func (sl *Slot) restoreAhead() {
 	s, disk := sl.Service, ""
 	if n := s.Store.Cluster.Nodes[sl.Agent]; n != nil {
 		disk = n.Disk
 	}
 	launched := uint64(0)
-	for _, key := range []string{disk, cmp.Or(sl.Agent, strconv.Itoa(sl.Number))} { // The key is the agent while its disk is unknown.
+	// For a global service, the entry is under the agent's ID if the disk was unknown when it was saved.
+	for _, key := range []string{disk, cmp.Or(sl.Agent, strconv.Itoa(sl.Number))} {
 		if number, ok := s.Ahead[key]; ok {
 			launched = max(launched, number)
 			delete(s.Edit().Ahead, key)
 		}
 	}
 	if disk != "" && s.CanRollBack() {
-		for _, other := range s.Slots { // The slot of the agent's former ID may still wait for its task.
+		// If the machine has returned under a new agent ID, the slot for its former ID may still be waiting for its
+		// task.
+		for _, other := range s.Slots {
 			if other.Disk == disk && other.IsAhead() {
 				launched = max(launched, other.Launched)
 			}
@@ -109,7 +126,9 @@ func (sl *Slot) restoreAhead() {
 	}
 }
 
-// CarryAhead tells the global services that mount a volume that its data is about to be on another disk.
+// CarryAhead must be called before a machine's volume moves to another disk. For each global service that mounts
+// the volume, it passes the replica's latest launch on to the new disk, because being ahead is a fact about the
+// data.
 func (st *Store) CarryAhead(v *Volume, to volumes.Place) {
 	if !v.Machine || v.Agent == "" || v.Place().Is(to) {
 		return
@@ -124,6 +143,7 @@ func (st *Store) CarryAhead(v *Volume, to volumes.Place) {
 	})
 }
 
+// carryAhead does the work of CarryAhead for one service.
 func (s *Service) carryAhead(from, to volumes.Place) {
 	launched := max(s.Ahead[from.Disk], s.Ahead[from.Agent])
 	for _, sl := range s.Slots {
@@ -142,7 +162,7 @@ func (s *Service) carryAhead(from, to volumes.Place) {
 	s.putAhead(cmp.Or(to.Disk, to.Agent), launched)
 }
 
-// TrimAhead forgets the replicas without a slot that can't be ahead any more.
+// TrimAhead deletes the entries of ServiceRecord.Ahead whose replicas can no longer be ahead.
 func (s *Service) TrimAhead() {
 	for key, launched := range s.Ahead { // The order does not matter.
 		if !s.mayBeAhead(launched) {

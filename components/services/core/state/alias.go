@@ -13,24 +13,27 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// A volume's first name is its own name. Records, agents and repositories use that name for good. A rename adds an alias, and makes it
-// the current name, which is the only one that users see and may use. The others are former names:
+// This file implements the renaming of volumes. A rename moves no data. A volume's first name is its "own name",
+// which records, agents and snapshot repositories use forever. A rename adds an alias and makes it the "current
+// name", the only name that users see and may use. All other names are "former names". For example:
 //
 //	renamed from a to b, and then to c    own name a, aliases b and c, current name c, former names a and b
 //
-// Stored versions, tasks and snapshots may have any of the names, so Lookup and Resolve accept all. Pass each name that comes from a
-// user through OwnName, and each own name that goes to a user through CurrentName.
+// Stored versions, tasks and snapshots may contain any of the names, so Lookup and Resolve accept all of them. Pass
+// each name that comes from a user through OwnName, and each own name that is shown to a user through CurrentName.
 //
-// The names outlive the volume while that has deleted data or snapshots, which go by the own name. So a file with the current name
-// finds those, and a new volume for it gets the own name again.
+// The names outlive a removed volume for as long as its deleted data or its snapshots exist, because these are
+// filed under the own name. Such names are called "unused". In the example, a Compose file that mounts c after the
+// removal still finds the snapshots of a, and the new volume gets the own name a again.
 
 // MaxAliases limits the aliases of one volume.
 const MaxAliases = 16
 
-// Lookup returns the volume that has a name, as its own or as an alias, or nil.
+// Lookup returns the existing volume whose own name or alias is name, or nil.
 func (st *Store) Lookup(name string) *Volume { return cmp.Or(st.Volumes[name], st.aliases[name]) }
 
-// Resolve returns the own name that an alias leads to, which no volume may have now. It returns any other name as it is.
+// Resolve returns the own name to which an alias leads, even if that volume has been removed. It returns any other
+// name unchanged.
 func (st *Store) Resolve(name string) string {
 	if v := st.aliases[name]; v != nil {
 		return v.Name
@@ -38,8 +41,8 @@ func (st *Store) Resolve(name string) string {
 	return cmp.Or(st.unusedAliases[name], name)
 }
 
-// CurrentName returns the name by which users know the volume with an own name. That may also be the name of a retained copy:
-// "a@7" becomes "c@7".
+// CurrentName translates a volume's own name into the name by which users know it. It also accepts the name of a
+// retained copy: if volume a is now called c, "a@7" becomes "c@7". It returns an unknown name unchanged.
 func (st *Store) CurrentName(own string) string {
 	name, _, _ := strings.Cut(own, "@")
 	current := st.unusedNames[name]
@@ -60,9 +63,10 @@ func (st *Store) CurrentNames(own []string) (all []string) {
 	return all
 }
 
-// OwnName is the reverse of CurrentName, for a name that a user has given. It returns an unknown name as it is.
+// OwnName translates a name that a user has given into the own name. It is the reverse of CurrentName, and returns
+// an unknown name unchanged.
 //
-// Errors: errs.Conflict if it is a former name.
+// Errors: errs.Conflict if given is a former name. The message tells the user the current name.
 func (st *Store) OwnName(given string) (string, error) {
 	name, _, isCopy := strings.Cut(given, "@")
 	isStored := func(c Copy) bool { return c.Name == given }
@@ -76,7 +80,8 @@ func (st *Store) OwnName(given string) (string, error) {
 	return own, nil
 }
 
-// Rename makes one of the names that lead to a volume its current name. The volume may have been removed.
+// Rename makes name the current name of the volume to which it already leads; see AddAlias. The volume may have
+// been removed.
 func (st *Store) Rename(name string) {
 	own := st.Resolve(name)
 	switch v := st.Volumes[own]; {
@@ -90,8 +95,10 @@ func (st *Store) Rename(name string) {
 	}
 }
 
-// repairUnusedNames makes unusedNames agree with unusedAliases after a load. Release 0.2.0 stores only the latter. Its deleted
-// volumes have their current name, and for a volume that has only snapshots, an alias is more recent than the own name.
+// repairUnusedNames makes unusedNames consistent with unusedAliases after a load. Release 0.2.0 stores only the
+// aliases, so the current name of a removed volume may have to be guessed. The record of a deleted volume contains
+// its current name. For a volume of which only snapshots remain, an alias is the best guess, because it is more
+// recent than the own name.
 func (st *Store) repairUnusedNames() {
 	guessed := map[string]string{} // by own name
 	for _, alias := range sorted.Keys(st.unusedAliases) {
@@ -117,10 +124,11 @@ func (st *Store) forgetUnusedName(own string) {
 	st.Journal.Put("name/"+own, nil)
 }
 
-// HasAliases reports whether a volume has an alias, or serves a replica with another number than its own.
+// HasAliases reports whether any existing volume has an alias, or any replica of a global service mounts a volume
+// whose number differs from the replica's. If not, each mount leads to the volume that its name suggests.
 func (st *Store) HasAliases() bool { return len(st.aliases)+len(st.renumbered) > 0 }
 
-// Aliases returns all names of each volume that has an alias.
+// Aliases returns one list for each existing volume that has an alias: its own name, followed by its aliases.
 func (st *Store) Aliases() (all [][]string) {
 	for _, name := range sorted.Keys(st.aliases) {
 		if v := st.aliases[name]; v.Aliases[0] == name {
@@ -130,7 +138,8 @@ func (st *Store) Aliases() (all [][]string) {
 	return all
 }
 
-// LatestAlias returns the alias that the volume's agent stores, because other masters may not know it. It may be empty.
+// LatestAlias returns the alias that the agent should store beside the volume's data, so that masters without this
+// record can still learn the name. The result is empty if the volume has no valid alias.
 func (v *Volume) LatestAlias() (alias volumes.Alias) {
 	if len(v.Aliases) == 0 {
 		return alias
@@ -145,8 +154,8 @@ func (v *Volume) LatestAlias() (alias volumes.Alias) {
 	return alias
 }
 
-// TakeAlias renames the volume, unless it has that name already, another volume has data under the name, or v has MaxAliases.
-// It reports whether the name leads to v.
+// TakeAlias tries to rename the volume, and reports whether name leads to v afterwards. It changes nothing if name
+// already leads to v, if name leads to another volume with data, or if v already has MaxAliases aliases.
 func (v *Volume) TakeAlias(name string) bool {
 	if other := v.store.Lookup(name); other != v && !other.HasData() && len(v.Aliases) < MaxAliases {
 		v.AddAlias(name)
@@ -155,7 +164,9 @@ func (v *Volume) TakeAlias(name string) bool {
 	return v.HasName(name)
 }
 
-// AddAlias lets a name lead to the volume. A volume that has the name now must have no data, and is forgotten.
+// AddAlias makes name lead to the volume, without making it the current name. If name leads to another volume, the
+// caller must have checked that this volume contains no data: AddAlias deletes its record, and its users get v
+// instead.
 func (v *Volume) AddAlias(name string) {
 	st := v.store
 	var users []*Service
@@ -172,16 +183,18 @@ func (v *Volume) AddAlias(name string) {
 	}
 }
 
-// keepAliases keeps those of a volume that is being forgotten.
+// keepAliases preserves the aliases of a volume whose record is being deleted, as unused aliases.
 func (st *Store) keepAliases(v *Volume) {
 	for _, alias := range v.Aliases {
 		st.RecallAlias(alias, v.Name, alias == v.Mounted)
 	}
 }
 
-// RecallAlias lets an alias lead to an own name again, as the snapshots in a new cluster have it. It changes nothing if either
-// name leads elsewhere, and nothing for an anonymous volume, which an agent creates under the name of the replica. If latest is set,
-// an alias that was unknown becomes the current name.
+// RecallAlias makes alias lead to the own name again, for example when a new cluster learns of a rename from
+// snapshots. If latest is set, the recalled alias also becomes the current name.
+//
+// It changes nothing if the alias is already in use, if own is itself an alias, or if the volume has MaxAliases
+// aliases. It also ignores the names of anonymous volumes, because an agent creates these under the replica's name.
 func (st *Store) RecallAlias(alias, own string, latest bool) {
 	_, replica := spec.AnonymousOwner(alias)
 	free := st.Lookup(alias) == nil && st.Resolve(alias) == alias && st.Resolve(own) == own && alias != own
@@ -207,7 +220,8 @@ func (st *Store) RecallAlias(alias, own string, latest bool) {
 	}
 }
 
-// DropUnusedAliases forgets the selected aliases of the volumes that were removed, and returns them.
+// DropUnusedAliases deletes each alias of a removed volume for which selected returns true, and returns the deleted
+// aliases. If a removed volume thereby loses its current name, its own name becomes current again.
 func (st *Store) DropUnusedAliases(selected func(alias, own string) bool) (dropped []string) {
 	for _, alias := range sorted.Keys(st.unusedAliases) {
 		if selected(alias, st.unusedAliases[alias]) {

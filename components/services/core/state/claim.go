@@ -8,46 +8,62 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// The table of claims says which mount gets which data. It has two parts:
+// This file implements claims, which answer the question "which data does this mount get?". Package claims compares
+// the answers before and after a request, to find out whether the request would separate a service from its data.
+// The answer takes two steps:
 //
-//	mount ──▶ name    the Claims of each service: from its current version, or from a record if the service is down
-//	name  ──▶ data    the record of the volume that has the name, as its own or as an alias
+//	mount ──▶ name    by the service's Claims, which come from its current version, or from a record if it is down
+//	name  ──▶ data    by the record of the volume whose own name or alias that is
 //
-// The kinds of volumes differ only in how a mount becomes a name. A named or directory volume has it in the file, a per-replica
-// volume has the replica's number in it, and an anonymous volume gets it from the service, the replica and the mount point.
+// The kinds of volumes differ only in the first step. The Compose file gives the name of a named or directory
+// volume. The name of a per-replica volume contains the replica's number. The name of an anonymous volume is
+// derived from the service, the replica and the mount point.
+//
+// Think of the claims as a table with one row, a Claim, for each pair of a mount and a volume. For example, a
+// service with two replicas that mounts "data-{{.Task.Slot}}" at /data and "conf" at /conf has three rows: data-1
+// for replica 1, data-2 for replica 2, and conf for all replicas.
+//
+// In this file, a service is "down" if it was removed, as by `mezzo down`. That does not mean an outage.
 
-// Claims is what one service mounts. It is stored as JSON once the service is down, for as long as it has data.
+// Claims describes what one service mounts; Store.Expand turns it into rows. For an existing service it is derived
+// from the current version. When the service is deleted, its Claims are stored as JSON for as long as its data
+// exists, so that a later `mezzo up` can still tell which mount the data belonged to.
 type Claims struct {
 	Project string       `json:"project"`
 	Service string       `json:"service"`
-	Mounts  []spec.Mount `json:"mounts,omitempty"` // of all kinds, because each can hide an anonymous volume
-	// Replicas is how many replicas or completions it has. It is 0 for a global service, whose volumes belong to machines.
+	Mounts  []spec.Mount `json:"mounts,omitempty"` // all kinds of mounts, because any of them can hide an anonymous volume
+	// Replicas is the highest number of replicas or completions that the service can have. It is 0 for a global
+	// service, whose volumes belong to machines.
 	Replicas int  `json:"replicas,omitempty"`
 	Global   bool `json:"global,omitempty"`
-	// KeepsAnonymous is the result of spec.Service.KeepsVolumes.
+	// KeepsAnonymous is set if anonymous volumes belong to the replicas rather than to single tasks. See
+	// spec.Service.KeepsVolumes.
 	KeepsAnonymous bool `json:"keeps_anonymous,omitempty"`
 }
 
-// Claim is one row of the table.
+// Claim is one row of the table of claims: a mount, and the name of one volume that it gets.
 type Claim struct {
 	*Claims
-	Mount   spec.Mount // that of an image's VOLUME has only Kind and Target
-	Replica int        // the number in Name; 0 if all replicas share the volume
-	Name    string     // see Store.Lookup
+	Mount   spec.Mount // for an anonymous volume, only Kind and Target are set
+	Replica int        // the replica number that Name contains; 0 if all replicas share the volume
+	Name    string     // the volume's own name or an alias; pass it to Store.Lookup
 }
 
-// HasOwn reports whether the row's volume has data of the row's project. That includes data which the project has kept under a
-// new name while another one still used it. v may be nil.
+// HasOwn reports whether v, the volume that the row leads to, contains or awaits data of the row's project. A
+// volume of another project counts if the row reaches it through an alias: the row's project has then kept the data
+// under a new name while the other project still used it. v may be nil.
 func (c Claim) HasOwn(v *Volume) bool {
 	return v.HasOrAwaitsData() && (v.Project == c.Project || v.Name != c.Name)
 }
 
-// ClaimsOf returns the claims that a service would have with a spec and a number of replicas.
+// ClaimsOf returns the claims that a service of project would have with the spec s and the given number of
+// replicas.
 func ClaimsOf(project string, s *spec.Service, replicas int) *Claims {
 	c := &Claims{Project: project, Service: s.Name, Global: s.Global, KeepsAnonymous: s.KeepsVolumes()}
 	switch {
 	case s.Global:
-	case s.Job != nil: // Its replicas only say how many completions run at once.
+	// A job's Replicas only limits how many completions run at once.
+	case s.Job != nil:
 		c.Replicas = s.MostNumbers()
 	default:
 		c.Replicas = max(MostReplicas(s, replicas), s.MostNumbers())
@@ -58,11 +74,12 @@ func ClaimsOf(project string, s *spec.Service, replicas int) *Claims {
 	return c
 }
 
-// Claims returns those of the current version.
+// Claims returns the claims of the service's current version.
 func (s *Service) Claims() *Claims { return ClaimsOf(s.Project, s.Current.Spec, s.Replicas) }
 
-// AdoptedClaims returns those of the versions that have come after a restored backup, and mount data where the current one does not.
-// There are none once a user has submitted the service again.
+// AdoptedClaims returns the claims of the placeholder versions that are newer than a restored backup, and that
+// mount an existing volume where the current version does not. The current version's claims alone would miss that
+// data. The result is empty once a user has submitted the service again.
 func (s *Service) AdoptedClaims() (all []*Claims) {
 	if s.Frozen == "" && !s.Current.IsPlaceholder() {
 		return nil
@@ -91,8 +108,9 @@ func (s *Service) AdoptedClaims() (all []*Claims) {
 // Title returns PROJECT/SERVICE.
 func (c *Claims) Title() string { return c.Project + "/" + c.Service }
 
-// plausibleReplicas returns c.Replicas, or less if that many replicas would have more volumes than a team may have. Admission refuses
-// such a service, but stored claims, or an adopted version with the present number of replicas, have not passed it.
+// plausibleReplicas returns c.Replicas, capped so that the replicas' own volumes don't exceed MaxVolumes. This
+// bounds the work of Expand. Package admission refuses a service above that limit, but it has checked neither
+// stored claims nor an adopted version combined with the present number of replicas.
 func (c *Claims) plausibleReplicas() int {
 	own := map[string]bool{}
 	for _, m := range c.Mounts {
@@ -103,8 +121,10 @@ func (c *Claims) plausibleReplicas() int {
 	return min(c.Replicas, MaxVolumes/max(len(own), 1))
 }
 
-// Expand returns the rows of a service. They include the volumes of the replicas that it had before a scale down. A global service
-// has a row for each volume that exists, and any service has one for each anonymous volume that exists.
+// Expand returns the rows of a service's claims. A shared volume yields one row. A per-replica volume yields a row
+// for each replica, and further rows for the volumes that a scale-down has left behind, up to the first missing
+// number. For a global service, it yields a row for each number whose volume exists. Each existing anonymous volume
+// yields a row unless another mount hides it.
 func (st *Store) Expand(c *Claims) (all []Claim) {
 	replicas := c.plausibleReplicas()
 	for _, m := range c.Mounts {
@@ -136,7 +156,8 @@ func (st *Store) Expand(c *Claims) (all []Claim) {
 	return all
 }
 
-// ExpandAll is like Expand, but also has the volumes of former replicas above one that was removed. It looks at all volumes.
+// ExpandAll is like Expand, but also finds the volumes of former replicas beyond a gap in the numbers, such as
+// data-5 after data-4 was removed. It is slower, because it scans all volumes of the team.
 func (st *Store) ExpandAll(c *Claims) []Claim {
 	all := st.Expand(c)
 	for _, m := range c.Mounts {
@@ -156,12 +177,13 @@ func (st *Store) ExpandAll(c *Claims) []Claim {
 	return all
 }
 
-// IsUnnamed reports whether the file does not show that the row exists: it is an anonymous volume of a replica, or that of a machine.
+// IsUnnamed reports whether a reader of the Compose file can't see that the row exists. That is so for a replica's
+// anonymous volume, and for the volume that a global service has on one machine.
 func (c Claim) IsUnnamed() bool {
 	return c.Global && c.Replica > 0 || c.Mount.Kind == spec.AnonymousMount && c.Replica <= c.Replicas
 }
 
-// CountUnnamed returns how many of the unnamed rows of a service have data.
+// CountUnnamed returns how many of a service's rows are unnamed (see IsUnnamed) and lead to a volume with data.
 func (st *Store) CountUnnamed(c *Claims) (n int) {
 	for _, row := range st.Expand(c) {
 		if row.IsUnnamed() && st.Lookup(row.Name).HasData() {
@@ -171,7 +193,8 @@ func (st *Store) CountUnnamed(c *Claims) (n int) {
 	return n
 }
 
-// NumbersOf returns the numbers for which a per-replica volume exists, sorted.
+// NumbersOf returns the sorted replica numbers for which a volume exists. source is the name of a per-replica
+// volume, with its placeholder. NumbersOf scans all volumes and aliases of the team.
 func (st *Store) NumbersOf(source string) (numbers []int) {
 	for _, names := range []map[string]*Volume{st.Volumes, st.aliases} {
 		for name := range names {
@@ -184,7 +207,8 @@ func (st *Store) NumbersOf(source string) (numbers []int) {
 	return numbers
 }
 
-// DownClaims returns the claims of a project's services that are down, sorted by service. The caller must not change them.
+// DownClaims returns the stored claims of a project's deleted services, sorted by service name. The caller must not
+// modify them.
 func (st *Store) DownClaims(project string) (all []*Claims) {
 	for _, name := range sorted.Keys(st.downClaims[project]) {
 		all = append(all, st.downClaims[project][name])
@@ -226,7 +250,9 @@ func (st *Store) EachOwnMounts(f func(project, service string, counts map[string
 	}
 }
 
-// DownMates returns the own names of the volumes that a service which is down mounts together with a volume of its project.
+// DownMates returns the own names of the volumes that a deleted service of v's project mounted together with v.
+// These volumes must share an agent if the service is to start again. The result may contain v itself and
+// duplicates. Global services are ignored.
 func (st *Store) DownMates(v *Volume) (names []string) {
 	for _, c := range st.DownClaims(v.Project) {
 		switch number, mounted := c.numberOf(v); {
@@ -249,8 +275,9 @@ func (st *Store) DownMates(v *Volume) (names []string) {
 	return st.ResolveAll(names)
 }
 
-// NeededOnMachine reports whether a volume belongs to its machine, and a global service mounts it, also one that is down. After
-// --leave-data it is false, although a rollback could still return to the volume.
+// NeededOnMachine reports whether a volume must stay on its machine: it belongs to that machine (see
+// VolumeRecord.Machine), and a service mounts it or a removed global service still claims it. The result is false
+// after --leave-data, although a rollback could still return to the volume.
 func (st *Store) NeededOnMachine(v *Volume) bool {
 	if !v.Machine || len(v.Services) > 0 {
 		return v.Machine
@@ -259,7 +286,8 @@ func (st *Store) NeededOnMachine(v *Volume) bool {
 	return up || down
 }
 
-// MountedByGlobal reports whether global services of any project mount a volume: some that are up, and some that are or go down.
+// MountedByGlobal reports whether global services of any project mount the volume. up is set if an existing service
+// does. down is set if a service that is deleted, or is being removed, still claims it.
 func (st *Store) MountedByGlobal(v *Volume) (up, down bool) {
 	mounts := func(c *Claims) bool {
 		_, mounted := c.numberOf(v)
@@ -276,14 +304,16 @@ func (st *Store) MountedByGlobal(v *Volume) (up, down bool) {
 	return up, down
 }
 
-// LeavesMachine reports whether a volume no longer belongs to its machine once its data is at a place. A new disk at the same address
-// is the same machine.
+// LeavesMachine reports whether a volume stops belonging to its machine when its data moves to the place to. It
+// does not if the place is the same machine, or if the volume is NeededOnMachine. A new disk at the same address
+// counts as the same machine.
 func (st *Store) LeavesMachine(v *Volume, to volumes.Place) bool {
 	stays := v.Agent == "" || sameAddress(v.Place(), to) || st.Cluster.Same(v.Place(), to)
 	return !stays && !st.NeededOnMachine(v)
 }
 
-// numberOf returns Claim.Replica of the row that leads to a volume.
+// numberOf reports whether the claims include the volume v, and returns the number of the replica that mounts it,
+// or 0 if all replicas share it.
 func (c *Claims) numberOf(v *Volume) (number int, mounted bool) {
 	for _, name := range v.Names() {
 		for _, m := range c.Mounts {
@@ -305,7 +335,8 @@ func (st *Store) addDownClaims(c *Claims) {
 	st.downClaims[c.Project][c.Service] = c
 }
 
-// keepClaims saves the claims of a service that is being deleted, if its project has data there.
+// keepClaims stores the claims of a service that is being deleted, if they lead to data of its project. It merges
+// in the mounts of AdoptedClaims, so that the data of versions that a backup lacks stays claimed too.
 func (s *Service) keepClaims() {
 	if s.OneOff != nil || s.Current == nil || s.Unclaimed {
 		return
@@ -319,7 +350,8 @@ func (s *Service) keepClaims() {
 			return slices.ContainsFunc(c.Mounts, same)
 		}
 		for _, row := range s.Store.Expand(adopted) {
-			if row.Mount.Kind == spec.AnonymousMount && !isKnown(row.Mount) { // A mount of the backup must not hide it.
+			// Declare the anonymous mount, so that a mount of the backup's version does not hide the volume.
+			if row.Mount.Kind == spec.AnonymousMount && !isKnown(row.Mount) {
 				c.Mounts = append(c.Mounts, row.Mount)
 			}
 		}
@@ -331,11 +363,13 @@ func (s *Service) keepClaims() {
 	}
 }
 
+// hasOwnData reports whether any row of the claims leads to data of their project.
 func (st *Store) hasOwnData(c *Claims) bool {
 	return slices.ContainsFunc(st.Expand(c), func(row Claim) bool { return row.HasOwn(st.Lookup(row.Name)) })
 }
 
-// ClaimsOfService returns the claims of a service, also if it is down, or nil.
+// ClaimsOfService returns the claims of the named service: the claims of its current version if it is in the model,
+// and otherwise its stored claims. It returns nil if there are none.
 func (st *Store) ClaimsOfService(project, service string) *Claims {
 	if s := st.Service(project, service); s != nil {
 		return s.Claims()
@@ -343,12 +377,13 @@ func (st *Store) ClaimsOfService(project, service string) *Claims {
 	return st.downClaims[project][service]
 }
 
-// HasDownClaims reports whether a service is down, and has claims.
+// HasDownClaims reports whether claims are stored for the named service, which was deleted.
 func (st *Store) HasDownClaims(project, service string) bool {
 	return st.downClaims[project][service] != nil
 }
 
-// ReleaseEmptyClaims forgets the claims of a project's services that are down, and no longer have data of that project.
+// ReleaseEmptyClaims deletes the stored claims of a project's deleted services if they no longer lead to any data
+// of the project.
 func (st *Store) ReleaseEmptyClaims(project string) {
 	for _, c := range st.DownClaims(project) {
 		if !st.hasOwnData(c) {
@@ -357,7 +392,7 @@ func (st *Store) ReleaseEmptyClaims(project string) {
 	}
 }
 
-// ReleaseClaims forgets the claims of a service that is down, if it has some. Its data stays.
+// ReleaseClaims deletes the stored claims of a deleted service, if there are any. The volumes and their data stay.
 func (st *Store) ReleaseClaims(project, service string) {
 	if st.downClaims[project][service] == nil {
 		return
@@ -369,7 +404,9 @@ func (st *Store) ReleaseClaims(project, service string) {
 	st.Journal.Put("claims/"+project+"/"+service, nil)
 }
 
-// ClaimVolumes makes the service a user of the volumes of its current version, and of no others.
+// ClaimVolumes registers the service as a user of exactly the volumes that its current version needs, and creates
+// the volume records that are missing. A removed service uses no volumes. An Unclaimed volume joins the service's
+// project, unless the service is a one-off job.
 func (s *Service) ClaimVolumes() {
 	for _, v := range s.Volumes {
 		delete(v.Users, s)
@@ -395,23 +432,26 @@ func (s *Service) ClaimVolumes() {
 	}
 }
 
-// WritesTo reports whether the current version of a service writes to one of its volumes.
+// WritesTo reports whether the service's current version can write to the volume v, as a named or as an anonymous
+// volume.
 func (s *Service) WritesTo(v *Volume) bool {
 	anonymous := s.Current.Spec.KeepsVolumes() && s.HasAnonymous(v) && !v.HiddenBy(s.Current.Spec.Task.Mounts)
 	return anonymous || s.Current.Mounts(s.Current.Writes, v)
 }
 
-// Mounts reports whether one of some names in the version's spec leads to a volume, for any replica.
+// Mounts reports whether any of sources leads to vol, for any replica. sources are volume names as the spec gives
+// them, such as v.Volumes or v.Writes.
 func (v *Version) Mounts(sources []string, vol *Volume) bool {
 	return slices.ContainsFunc(vol.Names(), func(name string) bool {
 		return slices.ContainsFunc(sources, func(source string) bool { return source == name || spec.SlotOf(source, name) > 0 })
 	})
 }
 
-// HasAnonymous reports whether a volume is an anonymous one of the service.
+// HasAnonymous reports whether v is an anonymous volume of one of the service's replicas.
 func (s *Service) HasAnonymous(v *Volume) bool { return s.AnonymousNumber(v) > 0 }
 
-// AnonymousNumber returns the number of the service's replica that has a volume as an anonymous one, or 0.
+// AnonymousNumber returns the number of the replica that owns v as an anonymous volume, or 0 if v is not an
+// anonymous volume of this service.
 func (s *Service) AnonymousNumber(v *Volume) int {
 	for _, name := range v.Names() {
 		if stem, number := spec.AnonymousOwner(name); stem == s.Stem {

@@ -10,14 +10,19 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// A replica keeps its number for as long as it has its slot, unless package replicas changes it. A volume whose name has
-// spec.SlotPlaceholder is one volume for each number: with three replicas, "data-{{.Task.Slot}}" stands for data-1, data-2 and data-3.
-// The replica of a global service gets the volume on its agent, whatever its number: see SlotRecord.Numbers.
+// This file translates the volume names in a spec into the volumes that a particular replica mounts.
 //
-// A version has the names of the file. Slots and tasks have the own names of the volumes that these lead to.
+// A name that contains spec.SlotPlaceholder stands for one volume per replica. With three replicas,
+// "data-{{.Task.Slot}}" stands for data-1, data-2 and data-3. A replica keeps its number for as long as its slot
+// exists, unless package replicas renumbers it. The replica of a global service instead gets the volume that is on
+// its agent, whatever number that volume has; see SlotRecord.Numbers.
+//
+// A Version lists names as the Compose file gives them, so they may contain the placeholder or be aliases. The
+// methods of Slot and Task return the volumes' own names (see alias.go), which are the keys of Store.Volumes.
 
-// ForSlot returns the real names of a version's volumes for the replica with a number. For the number 0 it returns
-// those that all replicas share. The result must not be changed.
+// ForSlot replaces the placeholder in volume names with a replica's number. For the number 0, it returns only the
+// names that all replicas share. It does not resolve aliases. The result may be names itself, so the caller must
+// not modify it.
 func ForSlot(names []string, number int) []string {
 	if !slices.ContainsFunc(names, spec.PerReplica) {
 		return names
@@ -31,7 +36,7 @@ func ForSlot(names []string, number int) []string {
 	return filled
 }
 
-// ResolveAll returns the own names of the volumes that some names lead to. The result must not be changed.
+// ResolveAll applies Resolve to each name. The result may be names itself, so the caller must not modify it.
 func (st *Store) ResolveAll(names []string) []string {
 	if len(st.aliases)+len(st.unusedAliases) == 0 {
 		return names
@@ -43,8 +48,9 @@ func (st *Store) ResolveAll(names []string) []string {
 	return own
 }
 
-// Resolve returns the own names of the volumes that the slot gets for some names of a version. It leaves out the per-replica
-// volumes for which the slot of a global service has no number yet. The result must not be changed.
+// Resolve returns the own names of the volumes that this slot mounts for sources, which are names from a version's
+// spec. For a global service, it omits each per-replica volume for which the slot has no number yet. The caller
+// must not modify the result.
 func (sl *Slot) Resolve(sources []string) []string {
 	if sl.Agent == "" {
 		return sl.Service.Store.ResolveAll(ForSlot(sources, sl.Number))
@@ -56,7 +62,8 @@ func (sl *Slot) Resolve(sources []string) []string {
 	return sl.Service.Store.ResolveAll(names)
 }
 
-// SetNumber sets an entry of Numbers, which no task of the slot may depend on.
+// SetNumber records which number of the per-replica volume source the slot of a global service mounts. No existing
+// task of the slot may mount source, because a task's volumes are computed from Numbers.
 func (sl *Slot) SetNumber(source string, number int) {
 	numbers := map[string]int{}
 	maps.Copy(numbers, sl.Numbers)
@@ -65,6 +72,7 @@ func (sl *Slot) SetNumber(source string, number int) {
 	sl.indexNumbers()
 }
 
+// indexNumbers updates the slot's entry in Store.renumbered.
 func (sl *Slot) indexNumbers() {
 	delete(sl.Service.Store.renumbered, sl)
 	for _, number := range sl.Numbers {
@@ -74,7 +82,8 @@ func (sl *Slot) indexNumbers() {
 	}
 }
 
-// Unnumbered returns a per-replica volume of a version for which the slot of a global service has no number yet, or "".
+// Unnumbered returns the name of a per-replica volume of v for which the slot of a global service has no number
+// yet. It returns "" if there is none, or if the service is not global.
 func (sl *Slot) Unnumbered(v *Version) string {
 	for _, source := range v.Own {
 		if sl.Agent != "" && sl.Numbers[source] == 0 {
@@ -84,7 +93,8 @@ func (sl *Slot) Unnumbered(v *Version) string {
 	return ""
 }
 
-// ForSlots returns the real names of volumes for the replicas from 1 to count. They may repeat.
+// ForSlots concatenates the results of ForSlot for the replicas 1 to count. A shared volume appears once for each
+// replica.
 func ForSlots(names []string, count int) (all []string) {
 	for number := 1; number <= count; number++ {
 		all = append(all, ForSlot(names, number)...)
@@ -92,12 +102,13 @@ func ForSlots(names []string, count int) (all []string) {
 	return all
 }
 
-// OwnVolumes returns the names of the volumes of which each replica has its own.
+// OwnVolumes returns the names of a spec's per-replica volumes, with their placeholder.
 func OwnVolumes(s *spec.Service) []string {
 	return slices.DeleteFunc(s.Task.Volumes(), func(name string) bool { return !spec.PerReplica(name) })
 }
 
-// NumberIn returns the number of the replica that has a volume for itself with a version, or 0.
+// NumberIn returns the number of the replica that mounts vol as a per-replica volume under this version, or 0 if no
+// replica does.
 func (v *Version) NumberIn(vol *Volume) (number int) {
 	for _, own := range v.Own {
 		for _, name := range vol.Names() {
@@ -107,33 +118,36 @@ func (v *Version) NumberIn(vol *Volume) (number int) {
 	return number
 }
 
-// Volumes returns the names of the volumes that a task of a version mounts in this slot.
+// Volumes returns the own names of the volumes that a task of v would mount in this slot, including the replica's
+// anonymous volumes with data.
 func (sl *Slot) Volumes(v *Version) []string {
 	return withKept(sl.Resolve(v.Volumes), sl.Kept(v))
 }
 
-// Writes returns those of its volumes that a task of a version can change.
+// Writes is like Volumes, but returns only the volumes that the task could write to.
 func (sl *Slot) Writes(v *Version) []string {
 	return withKept(sl.Resolve(v.Writes), sl.Kept(v))
 }
 
-// Volumes returns the names of the volumes that the task mounts.
+// Volumes returns the own names of the volumes that the task mounts, including its anonymous volumes with data.
 func (t *Task) Volumes() []string {
 	return withKept(t.Slot.Resolve(t.Version.Volumes), strings.Fields(t.Kept))
 }
 
-// Writes returns those of its volumes that the task can change.
+// Writes is like Volumes, but returns only the volumes that the task can write to.
 func (t *Task) Writes() []string {
 	return withKept(t.Slot.Resolve(t.Version.Writes), strings.Fields(t.Kept))
 }
 
-// VolumesWith returns the real names of the volumes that the service needs with a version. They may repeat.
+// VolumesWith returns the own names of the volumes that all the service's replicas together need under the version
+// v. The result may contain duplicates.
 func (s *Service) VolumesWith(v *Version) []string {
 	if len(v.Own)+len(s.AnonymousVolumes()) == 0 {
 		return s.Store.ResolveAll(v.Volumes)
 	}
 	names := slices.Clip(s.Store.ResolveAll(ForSlot(v.Volumes, 0)))
-	if v.Spec.Job != nil { // It has no slots between its runs.
+	// A job has no slots between its runs, so count its completions instead.
+	if v.Spec.Job != nil {
 		return append(names, s.Store.ResolveAll(ForSlots(v.Own, v.Spec.MostNumbers()))...)
 	}
 	for _, sl := range s.wantedSlots() {
@@ -146,8 +160,10 @@ func (s *Service) VolumesWith(v *Version) []string {
 	return names
 }
 
-// wantedSlots returns the slots of a service that is not a job, without those that are retired or surplus. Surplus slots remain
-// until the service is reconciled and not halted. No limit covers the volumes that they would have with the current version.
+// wantedSlots returns the slots of a service that is not a job, leaving out retired slots and the surplus above
+// Service.Replicas. Surplus slots exist from a scale-down until the service is next reconciled while it is not
+// halted. They are left out because no limit was checked for the volumes that they would need under the current
+// version.
 func (s *Service) wantedSlots() []*Slot {
 	all := slices.DeleteFunc(slices.Clone(s.Slots), func(sl *Slot) bool { return sl.Retired })
 	if s.Current.Spec.Global || len(all) <= s.Replicas {
@@ -157,7 +173,9 @@ func (s *Service) wantedSlots() []*Slot {
 	return all[:s.Replicas]
 }
 
-// ReplicaSlots returns a slot for each replica that a service has or will have, and at least one.
+// ReplicaSlots returns slots that represent the service's replicas, so that the caller can work out which volumes
+// they mount. The result is never empty. For a job, and for a service without slots, it consists of temporary slots
+// that are not a part of the service and must not be edited.
 func (s *Service) ReplicaSlots() (all []*Slot) {
 	count := 1
 	if v := s.Current; v.Spec.Job == nil {
@@ -171,15 +189,17 @@ func (s *Service) ReplicaSlots() (all []*Slot) {
 	return all
 }
 
-// HasOwnVolumes reports whether some volumes of the service belong to single replicas.
+// HasOwnVolumes reports whether the service has per-replica or anonymous volumes, which belong to single replicas.
 func (s *Service) HasOwnVolumes() bool { return len(s.Current.Own)+len(s.AnonymousVolumes()) > 0 }
 
-// OwnVolumes returns the names of the volumes that only this replica mounts with a version.
+// OwnVolumes returns the own names of the per-replica and anonymous volumes that this slot mounts under the version
+// v.
 func (sl *Slot) OwnVolumes(v *Version) []string {
 	return withKept(sl.Resolve(v.Own), sl.Kept(v))
 }
 
-// Home returns the registered agent that has a volume of the slot's own, or nil.
+// Home returns the agent that stores the slot's per-replica or anonymous volumes. It returns nil if none of them is
+// bound to an agent, or if that agent is not registered.
 func (sl *Slot) Home(v *Version) *Node {
 	store := sl.Service.Store
 	for _, name := range sl.OwnVolumes(v) {
@@ -199,12 +219,14 @@ func WritesToPath(m spec.Mount) bool { return m.Kind == spec.HostMount && !m.Rea
 // WritesToShare reports whether a mount lets a task change shared storage.
 func WritesToShare(m spec.Mount) bool { return m.Kind == spec.ShareMount && !m.ReadOnly }
 
-// WritesToHost reports whether a service keeps data in paths of the host. With start-first, its user allows two writers.
+// WritesToHost reports whether a service counts as the sole writer of data in host paths. A global service does
+// not, and neither does a service that updates start-first, because its user thereby accepts two writers at once.
 func WritesToHost(s *spec.Service) bool {
 	return !s.Global && s.Update.Order == spec.StopFirst && slices.ContainsFunc(s.Task.Mounts, WritesToPath)
 }
 
-// SoleShare returns a share to which a service writes without expecting further writers, or "".
+// SoleShare returns the name of the first share (shared storage) to which a service writes, if the service is not
+// global and runs at most once, and so expects no second writer. Otherwise it returns "".
 func SoleShare(s *spec.Service) string {
 	if i := slices.IndexFunc(s.Task.Mounts, WritesToShare); i >= 0 && !s.Global && s.IsAtMostOnce() {
 		return s.Task.Mounts[i].Source
@@ -212,10 +234,11 @@ func SoleShare(s *spec.Service) string {
 	return ""
 }
 
-// anonymousIndex has the sorted names of the core's anonymous volumes, which may be aliases, by the stem of their service and by replica.
+// anonymousIndex lists the names of anonymous volumes, keyed first by their service's stem (see spec.AnonymousStem)
+// and then by replica number. Each list is sorted and never empty, and a name may be an alias.
 type anonymousIndex map[string]map[int][]string
 
-// add lists a volume, if it is an anonymous one.
+// add enters a name into the index. It ignores names that are not those of anonymous volumes.
 func (x anonymousIndex) add(name string) {
 	stem, number := spec.AnonymousOwner(name)
 	if number == 0 || slices.Contains(x[stem][number], name) {
@@ -239,10 +262,12 @@ func (x anonymousIndex) remove(name string) {
 	}
 }
 
-// AnonymousVolumes returns the names of the anonymous volumes that have a record, by the number of the service's replica.
+// AnonymousVolumes returns the names of the service's anonymous volumes that have a record, by replica number. The
+// caller must not modify the result.
 func (s *Service) AnonymousVolumes() map[int][]string { return s.Store.anonymous[s.Stem] }
 
-// EachAnonymous calls f for the anonymous volumes of a project's service that are on an agent, by replica.
+// EachAnonymous calls f for each anonymous volume of the named service that is bound to an agent, in the order of
+// the replica numbers. The service need not exist.
 func (st *Store) EachAnonymous(project, service string, f func(number int, v *Volume)) {
 	if len(st.anonymous) == 0 {
 		return
@@ -257,12 +282,13 @@ func (st *Store) EachAnonymous(project, service string, f func(number int, v *Vo
 	}
 }
 
-// HasAnonymous reports whether a replica of a service, which need not exist now, has data in an anonymous volume.
+// HasAnonymous reports whether any anonymous volume of the named service has a record. The service need not exist.
 func (st *Store) HasAnonymous(project, service string) bool {
 	return len(st.anonymous) > 0 && len(st.anonymous[spec.AnonymousStem(project, service)]) > 0
 }
 
-// Kept returns the anonymous volumes with data that a task of a version would get in the slot. The result must not be changed.
+// Kept returns the own names of the replica's anonymous volumes that a task of v would mount again. It omits the
+// volumes that a mount of v hides. The caller must not modify the result.
 func (sl *Slot) Kept(v *Version) []string {
 	if !v.Spec.KeepsVolumes() {
 		return nil
@@ -275,8 +301,9 @@ func (sl *Slot) Kept(v *Version) []string {
 	return all
 }
 
-// Declares reports whether a version has a mount at the mount point of an anonymous volume. The volume's Target may be cut or unknown,
-// so its name counts too.
+// Declares reports whether the version's spec has a mount at the mount point of an anonymous volume. The volume's
+// Target may be truncated or unknown, so Declares also compares the volume's names with the name that each mount
+// point would yield.
 func (v *Version) Declares(anonymous *Volume) bool {
 	s := v.service
 	prefix := spec.AnonymousPrefix(s.Project, s.Name, s.AnonymousNumber(anonymous))
@@ -285,7 +312,7 @@ func (v *Version) Declares(anonymous *Volume) bool {
 	})
 }
 
-// withKept returns the names of some volumes, followed by those of the anonymous ones that are not among them.
+// withKept returns names, followed by the elements of kept that names does not contain. It modifies neither slice.
 func withKept(names, kept []string) []string {
 	for _, name := range kept {
 		if !slices.Contains(names, name) {
@@ -295,10 +322,12 @@ func withKept(names, kept []string) []string {
 	return names
 }
 
-// HasAnonymous reports whether the task keeps anonymous volumes, with or without data.
+// HasAnonymous reports whether the task mounts anonymous volumes that belong to its replica, whether or not they
+// contain data yet.
 func (t *Task) HasAnonymous() bool { return t.Unwritten || t.Kept != "" }
 
-// SetKept changes which anonymous volumes with data the task mounts.
+// SetKept sets TaskRecord.Kept to the given anonymous volumes, and updates Volume.Tasks to match. names must be the
+// own names of existing volumes.
 func (t *Task) SetKept(names []string) {
 	store := t.Store()
 	for _, name := range t.Volumes() {

@@ -9,7 +9,7 @@ import (
 	"mezzo/api/services/spec"
 )
 
-// Phase says how far a rollout is. Package rollout moves it along these arrows:
+// Phase is the state of a rollout. Package rollout makes these transitions:
 //
 //	Waiting, Resuming ──▶ Progressing ──▶ Succeeded ◀──┐ the replicas recover
 //	  │        │            ▲  │   └────▶ Failed, Paused
@@ -22,22 +22,22 @@ type Phase uint8
 
 // The values of Phase.
 const (
-	NoRollout        Phase = iota // of a one-off job
-	Waiting                       // for its dependencies; the replicas keep the stable version
+	NoRollout        Phase = iota // the phase of a one-off job, which has no rollout
+	Waiting                       // the service waits for its dependencies; the replicas keep the stable version
 	Resuming                      // like Waiting, but the service was stopped, so no task starts
-	DependencyFailed              // like Waiting, but the user has been told that it has failed
-	ResumeFailed                  // likewise for Resuming
-	Progressing                   // the replicas change to the new version
+	DependencyFailed              // like Waiting, but the rollout has been reported to the user as failed
+	ResumeFailed                  // like Resuming, but the rollout has been reported to the user as failed
+	Progressing                   // the replicas are changing to the new version
 	Succeeded
-	Failed      // the replicas still change to the new version
-	Paused      // it has failed, and gives no more turns
-	RollingBack // it has failed, and the replicas return to the stable version
+	Failed      // the rollout has failed, but the replicas continue to change to the new version
+	Paused      // the rollout has failed, and no further replica changes
+	RollingBack // the rollout has failed, and the replicas are returning to the stable version
 	RolledBack
-	RollbackFailed // like Failed, for the return
-	RollbackPaused // like Paused, for the return
+	RollbackFailed // like Failed, but it is the rollback that has failed
+	RollbackPaused // like Paused, but it is the rollback that has failed
 )
 
-// phaseFlags is a Phase as it is stored.
+// phaseFlags is the stored form of a Phase. The table phases lists the only valid combinations.
 type phaseFlags struct {
 	outcome                         api.Outcome
 	released, back, paused, resumes bool
@@ -58,71 +58,77 @@ var phases = [...]phaseFlags{
 	RollbackPaused:   {outcome: api.GaveUp, released: true, back: true, paused: true},
 }
 
-// Outcome returns what users see of the phase.
+// Outcome returns the rollout's result as the API shows it. Several phases share one outcome.
 func (p Phase) Outcome() api.Outcome { return phases[p].outcome }
 
 // InProgress reports whether the rollout has no result yet.
 func (p Phase) InProgress() bool { return p.Outcome() == api.InProgress }
 
-// Released reports whether the wait for the dependencies is over.
+// Released reports whether the rollout has finished waiting for the service's dependencies. It is unrelated to a
+// project's releases.
 func (p Phase) Released() bool { return phases[p].released }
 
-// WentBack reports whether the rollout has failed, and has turned into a return to the stable version.
+// WentBack reports whether the rollout has failed and turned into a rollback to the stable version, whether or not
+// that rollback has finished.
 func (p Phase) WentBack() bool { return phases[p].back }
 
-// IsPaused reports whether the rollout has failed, and gives no more turns.
+// IsPaused reports whether the rollout or its rollback has failed and gives no further slot its turn.
 func (p Phase) IsPaused() bool { return phases[p].paused }
 
-// Resumes reports whether a service that was stopped waits for its dependencies.
+// Resumes reports whether the service was started after a stop, and still waits for its dependencies.
 func (p Phase) Resumes() bool { return phases[p].resumes }
 
-// Held reports whether slots keep their versions.
+// Held reports whether slots keep their versions for now, because the rollout waits for dependencies or is paused.
+// See Slot.MayChange.
 func (p Phase) Held() bool { return !p.Released() || p.IsPaused() }
 
-// Trigger says what a user has asked of a rollout.
+// Trigger is the kind of request that began a rollout.
 type Trigger uint8
 
 // The values of Trigger.
 const (
-	Deploy Trigger = iota // to run a version
-	Scale                 // only to change the number of replicas
-	Revert                // to return to an earlier version
+	Deploy Trigger = iota // run a version
+	Scale                 // only change the number of replicas
+	Revert                // roll back to an earlier version
 )
 
-// Rollout is the latest attempt to bring a service to a version.
+// Rollout is the latest attempt to bring a service's replicas to a version. Package rollout maintains it, and it is
+// stored as a part of the ServiceRecord.
 type Rollout struct {
 	Phase
-	Trigger    Trigger // why it began
-	ID         uint64  // new for each rollout, and again when it turns into a rollback
-	Version    uint64  // that the user asked for
-	Policy     spec.Update
-	Message    string // why it failed
-	Submission string // the ID of the submission that began it, if that had one
+	Trigger    Trigger     // why the rollout began
+	ID         uint64      // increases with each rollout, and again when a rollout turns into a rollback
+	Version    uint64      // the number of the version that the user asked for
+	Policy     spec.Update // the parallelism, delays and deadline that apply
+	Message    string      // why the rollout failed
+	Submission string      // the ID of the submission that began the rollout, if it had an ID
 
-	Started, Failed, Ended time.Time // zero until that has happened
-	Progress               time.Time // Policy.Deadline counts from here
-	NextTurn               time.Time // when Policy.Delay lets the next slots begin
+	Started, Failed, Ended time.Time // each is zero until that event has happened
+	Progress               time.Time // the latest progress; Policy.Deadline counts from this time
+	NextTurn               time.Time // when Policy.Delay allows the next slots to take their turn
 
-	Replaces bool // it replaces tasks of a version that has worked
-	Cramped  bool // a slot has found no room to start first
+	Replaces bool // the rollout replaces tasks of a version that has worked
+	Cramped  bool // a slot found no capacity to start its new task beside the old one
 }
 
 // Updating reports whether the rollout is replacing tasks of a version that has worked.
 func (r *Rollout) Updating() bool { return r.InProgress() && r.Replaces }
 
-// Deadline returns when the rollout fails unless it makes progress.
+// Deadline returns the time at which the rollout fails unless it makes progress before.
 func (r *Rollout) Deadline() time.Time { return r.Progress.Add(r.Policy.Deadline.D()) }
 
-// RestartDeadline lets the deadline of the rollout count from now. It costs no write: a new leader extends all deadlines.
+// RestartDeadline gives the rollout its full Policy.Deadline again, counted from now. It saves nothing, because a
+// new leader extends every deadline anyway; see Store.Subscribe.
 func (s *Service) RestartDeadline() { s.Rollout.Progress = s.Store.Now }
 
-// ExtendDeadline is like RestartDeadline, but only makes sure that the deadline is at least d away.
+// ExtendDeadline makes sure that the rollout's deadline is at least d away, or a full Policy.Deadline if that is
+// shorter. It never brings the deadline forward. Like RestartDeadline, it saves nothing.
 func (s *Service) ExtendDeadline(d time.Duration) {
 	r := &s.Rollout
 	r.Progress = Latest(s.Store.Now.Add(min(d-r.Policy.Deadline.D(), 0)), r.Progress)
 }
 
-// storedRollout is the JSON of a Rollout.
+// storedRollout is the JSON form of a Rollout, in which the phase and the trigger are spelled out as flags.
 type storedRollout struct {
 	ID         uint64      `json:"id"`
 	Version    uint64      `json:"version"`
@@ -162,7 +168,9 @@ func (r *Rollout) UnmarshalJSON(data []byte) error {
 		return err
 	}
 	*r = Rollout{
-		Phase: Paused, // Flags that name no phase must neither change a task, nor keep the team from loading.
+		// Paused is the default for flags that match no phase: it replaces no task, and the team's records still
+		// load.
+		Phase: Paused,
 		ID:    s.ID, Version: s.Version, Policy: s.Policy, Message: s.Message, Submission: s.Submission,
 		Started: s.Started, Progress: s.Progress, NextTurn: s.NextTurn, Failed: s.Failed, Ended: s.Ended,
 		Replaces: s.Replaces, Cramped: s.Cramped,

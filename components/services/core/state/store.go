@@ -79,8 +79,9 @@ type Store struct {
 	AgentsChanged  Signal // an agent has joined, left or changed
 	VolumesChanged Signal // the record of a volume has changed
 	VolumeMayLeave Signal // something has changed that may require moving a volume off its agent
-	// VolumeEmpty is a callback for a volume that is known to contain no data. It is called for each new volume,
-	// and again if the volume's first task did not start. It is never nil.
+	// VolumeEmpty is a callback for a volume that contains no data according to its record; package volume then
+	// checks the record against the Inventory. It is called for each new volume, and again if the volume's first
+	// task did not start. It is never nil.
 	VolumeEmpty func(*Volume)
 	// Releases answers questions about the projects' releases. It is never nil.
 	Releases Releases

@@ -14,47 +14,60 @@ import (
 	"mezzo/components/services/core/constraint"
 )
 
-// KeptVersions is how many versions a service keeps, besides those that it still needs.
+// KeptVersions is how many versions a service keeps for its history and for rollbacks. It keeps more only if more
+// are still needed; see TrimVersions.
 const KeptVersions = 10
 
-// VersionRecord is the stored part of a Version. Its SpecJSON never changes, and lacks Image.Resolved.
+// VersionRecord is the stored part of a Version. Change it through Version.Edit. SpecJSON never changes, so the
+// image's digest, which may be learned later, is stored in Digest rather than in the spec's Image.Resolved.
 type VersionRecord struct {
 	Number   uint64      `json:"number"`
-	Revision uint64      `json:"revision"` // of the project, when the version was made
+	Revision uint64      `json:"revision"` // the Project.Revision when the version was created
 	Created  time.Time   `json:"created"`
-	User     string      `json:"user"`           // see Author
-	Granted  storedGrant `json:"grant,omitzero"` // see Author; a placeholder has none
-	// RolledBack is when the user RolledBackBy last returned to this version.
+	User     string      `json:"user"`           // the Author.Name of the user who submitted it
+	Granted  storedGrant `json:"grant,omitzero"` // the permissions of its tasks (see Author); none for a placeholder
+	// RolledBack is when a user last rolled the service back to this version, and RolledBackBy is that user.
 	RolledBack   time.Time `json:"rolled_back,omitzero"`
 	RolledBackBy string    `json:"rolled_back_by,omitempty"`
-	// Template is equal for versions whose tasks are interchangeable. A restart makes a new one from the same spec.
+	// Template is equal for versions whose tasks are interchangeable, so that an update from one to the other
+	// replaces no task. For example, a change of only the restart policy creates a version with the same Template,
+	// whereas `mezzo restart` creates one with the same spec and a new Template.
 	Template string `json:"template"`
-	// Family is equal for versions whose tasks differ at most in their size. It is empty for a placeholder.
+	// Family is equal for versions whose tasks differ at most in their size, so that a running task can be resized
+	// from one to the other. It is empty for a placeholder.
 	Family   string          `json:"family,omitempty"`
 	SpecJSON json.RawMessage `json:"spec"`
-	Good     bool            `json:"good,omitempty"` // it has been the stable version
-	// Failure says why it has failed, in a rollout or in its Trial. It is empty if it has become the stable version since.
+	Good     bool            `json:"good,omitempty"` // it has been the stable version, and has not lost its Trial
+	// Failure explains why the version failed, in a rollout or in its Trial. It is cleared if the version later
+	// becomes the stable one.
 	Failure string `json:"failure,omitempty"`
 	Trial   Trial  `json:"trial,omitzero"`
-	// Served has the targets of its published TCP ports on which all its ready tasks have listened, when it last had any.
+	// Served lists the published TCP ports, by their target in the container, on which all ready tasks of the
+	// version listened the last time that it had ready tasks. See PortsToAwait.
 	Served labels.PortList `json:"served,omitempty"`
-	// Compared is set once it has had several such tasks. From then on, a single task adds no port to Served.
+	// Compared is set once Served was computed from several tasks. From then on, a single task can't add a port to
+	// Served, because that task may be an elected leader that opens more ports than its peers.
 	Compared bool `json:"compared,omitempty"`
-	// Digest is that of the image, if the spec names a tag. It is empty until it is known; see image.go.
+	// Digest is the digest of the image, if the spec names the image by a tag. It is empty until the digest is
+	// known; see image.go.
 	Digest string `json:"digest,omitempty"`
-	// Skipped is set if a user has chosen not to run its migration. Its replicas then count as completed.
+	// Skipped is set if the version is a migration that a user has chosen not to run. Its replicas then count as
+	// completed.
 	Skipped bool `json:"skipped,omitempty"`
-	// StandsFor is set for a placeholder, which is never launched: the hash of the version that a backup lacks. See package adoption.
+	// StandsFor is set only for a placeholder: a version that represents tasks which were found running after a
+	// restore, and whose real version is not in the backup. It is the Hash of that real version. A placeholder is
+	// never launched. See package adoption.
 	StandsFor string `json:"stands_for,omitempty"`
 }
 
-// Trial is the time after its rollout in which a version still fails if it crashes in a loop. See package rollout.
+// Trial is the period after a successful rollout during which the version still fails if its replicas crash in a
+// loop. See package rollout.
 type Trial struct {
-	ID       uint64    `json:"id"`                 // that of the rollout after which it began
+	ID       uint64    `json:"id"`                 // the ID of the rollout after which the trial began
 	Began    time.Time `json:"began"`              // zero if the version has no trial
-	Fallback uint64    `json:"fallback,omitempty"` // the number of the stable version before it, or 0
-	// Lost is set if the version has failed in it, and no user has tried it again. It then counts as failed until each of its
-	// tasks has been ready for Steady.
+	Fallback uint64    `json:"fallback,omitempty"` // the number of the previous stable version, or 0
+	// Lost is set if the version failed during the trial and no user has retried it. The version then counts as
+	// failed until each of its tasks has stayed ready for the duration Steady.
 	Lost   bool          `json:"lost,omitempty"`
 	Steady time.Duration `json:"steady,omitempty"`
 }
@@ -62,58 +75,67 @@ type Trial struct {
 // TrialTime is how long a Trial lasts.
 const TrialTime = 10 * time.Minute
 
-// Running reports whether the trial has neither ended nor been lost.
+// Running reports whether the trial is in progress: less than TrialTime has passed, and the version has not failed
+// it.
 func (t Trial) Running(now time.Time) bool { return !t.Lost && now.Before(t.Began.Add(TrialTime)) }
 
-// Version is one description of a service.
+// Version is one spec of a service, with what the scheduler has learned from running it. A service numbers its
+// versions in the order of their creation.
 type Version struct {
 	VersionRecord
-	service *Service // has it in Versions
+	service *Service // lists the version in Versions; nil for a Draft
 
-	// The other fields are derived from the spec, except Tasks.
+	// The remaining fields are not stored. prepare derives most of them from SpecJSON.
+	//
+	// Launches share Spec, so it must not be modified in place.
 	Spec        *spec.Service
-	Hash        string
-	Patterns    spec.Patterns
+	Hash        string        // the result of Spec.Hash, or StandsFor for a placeholder
+	Patterns    spec.Patterns // the compiled patterns of the placement constraints
 	Constraints constraint.Constraints
-	Excess      error          // the bound that a stored spec exceeds; see quarantine
-	Schedule    *cron.Schedule // nil unless it is a job with a schedule
-	Volumes     []string       // the names of its volumes, with HostPaths
-	HostPaths   string         // the name of the volume that represents its paths of the host; empty if they don't bind it to an agent
-	Writes      []string       // those of them that it mounts writable
-	Own         []string       // those of them that stand for one volume for each replica; see mount.go
-	Numbered    bool           // see spec.Task.Numbered
-	LocalPorts  []spec.Port
-	// Interruptible is set if a transfer may stop its tasks. A transfer waits for a command that must not run twice.
+	Excess      error          // the bound that a loaded spec exceeds, or nil; see quarantine
+	Schedule    *cron.Schedule // nil unless the spec describes a job with a schedule
+	Volumes     []string       // the names of the mounted volumes as the spec gives them, plus HostPaths
+	HostPaths   string         // the name of the volume that represents the mounted host paths, if they tie it to an agent
+	Writes      []string       // the names in Volumes that tasks can write to
+	Own         []string       // the names in Volumes that stand for a separate volume per replica; see mount.go
+	Numbered    bool           // a task depends on its replica's number; see spec.Task.Numbered
+	LocalPorts  []spec.Port    // the spec's ports that have Local set
+	// Interruptible is set if a transfer of volumes may stop the version's tasks. It is false for jobs and other
+	// one-shot commands, which must not run twice, so a transfer waits for them to end.
 	Interruptible bool
-	unreported    bool  // an agent has run a task of it without reporting the digest, so tasks don't wait for that
+	unreported    bool  // an agent ran a task without reporting the digest, so tasks no longer wait for one
 	mayRunTwice   bool  // see spec.Service.MayRunTwice
-	atMostOnce    bool  // its tasks can change their agent, but only when they are known to have ended
-	bytes         int64 // about how much memory it takes
-	Tasks         int   // the number of tasks that were launched with it and have not ended
+	atMostOnce    bool  // a task may be replaced on another agent only once it is known to have ended
+	bytes         int64 // the estimated memory that the version takes; see Footprint
+	Tasks         int   // how many tasks in slots have this version; maintained by Task's methods
 }
 
-// Edit returns the record for a change. The store saves it, and has the service reconciled.
+// Edit returns the version's record so that the caller can change it. The next Flush saves the record and
+// reconciles the service.
 func (v *Version) Edit() *VersionRecord {
 	v.service.changed(v.service.key("version", v.Number), &v.VersionRecord)
 	return &v.VersionRecord
 }
 
-// Service returns the service that has the version.
+// Service returns the service to which the version belongs.
 func (v *Version) Service() *Service { return v.service }
 
-// Draft returns a version of no service, with which package placement can judge a spec before it is submitted.
+// Draft returns a version that belongs to no service, so that package placement can check a spec before it is
+// submitted. Only Spec and Constraints are set.
 func Draft(s *spec.Service) *Version {
 	return &Version{Spec: s, Constraints: constraint.Of(&s.Placement)}
 }
 
-// prepare sets the derived fields. It compiles the patterns of a stored version; a new one has those of its submission.
+// prepare decodes SpecJSON and sets the derived fields. It compiles the constraint patterns only for a loaded
+// version; a new version already carries the patterns that were compiled for its submission.
 func (v *Version) prepare(s *Service) (err error) {
 	v.service = s
 	v.Spec = &spec.Service{}
 	if err := json.Unmarshal(v.SpecJSON, v.Spec); err != nil {
 		return err
 	}
-	v.Spec.Task.Image.Resolved = cmp.Or(v.Digest, v.Spec.Task.Image.Resolved) // a one-off job has it in its spec
+	// A one-off job stores the digest in its spec instead of in Digest.
+	v.Spec.Task.Image.Resolved = cmp.Or(v.Digest, v.Spec.Task.Image.Resolved)
 	v.Hash = cmp.Or(v.StandsFor, v.Spec.Hash())
 	if v.Patterns.ByText == nil {
 		v.Patterns = v.Spec.Placement.Patterns()
@@ -150,7 +172,7 @@ func (v *Version) prepare(s *Service) (err error) {
 	return err
 }
 
-// Checked reports whether the spec names a health check. Otherwise the image may have one.
+// Checked reports whether the spec defines a health check. If it does not, the image may still define one.
 func (v *Version) Checked() bool {
 	h := v.Spec.Task.Health
 	if h == nil {
@@ -159,21 +181,27 @@ func (v *Version) Checked() bool {
 	return len(h.Command) > 0 || h.HTTP != nil || h.TCPPort != 0
 }
 
-// Movable reports whether a task of the version can be replaced on another agent.
+// Movable reports whether a task of the version can be replaced on another agent. It can't if it mounts volumes,
+// belongs to a global service, or is a one-shot command. Task.Movable also considers anonymous volumes.
 func (v *Version) Movable() bool { return len(v.Volumes) == 0 && !v.Spec.Global && !v.Spec.OneShot() }
 
-// IsPlaceholder reports whether the version only stands for one that a restored backup lacks.
+// IsPlaceholder reports whether the version only stands in for a version that is missing from a restored backup.
+// See VersionRecord.StandsFor.
 func (v *Version) IsPlaceholder() bool { return v.StandsFor != "" }
 
-// IsCurrent reports whether the tasks of the version are interchangeable with those of its service's current version.
+// IsCurrent reports whether the version's tasks need no update, because the version has the same Template as the
+// service's current version. It need not be the current version itself.
 func (v *Version) IsCurrent() bool { return v.Template == v.service.Current.Template }
 
-// MayLaunch reports whether the version may get tasks without a command, unless a trial is lost; see Fallback.
+// MayLaunch reports whether the scheduler may launch tasks of the version without a further request from a user: it
+// is the current version, the stable version, or one for which MayRestart is true. It leaves out Service.Fallback,
+// which is launched only if a trial is lost.
 func (v *Version) MayLaunch() bool {
 	return v == v.service.Current || v.Number == v.service.StableNumber || v.MayRestart()
 }
 
-// Fallback returns the version to which the service returns if the stable one loses its running trial, or nil.
+// Fallback returns the version to which the service would roll back if the stable version failed its trial. It
+// returns nil if no trial is running or there is no such version.
 func (s *Service) Fallback() *Version {
 	if stable := s.Stable(); stable != nil && stable.Trial.Running(s.Store.Now) {
 		return s.Version(stable.Trial.Fallback)
@@ -186,22 +214,25 @@ func (s *Service) Launchable() []*Version {
 	return slices.DeleteFunc(slices.Clone(s.Versions), func(v *Version) bool { return !v.MayLaunch() })
 }
 
-// InUse reports whether the version has tasks, or may get some without a command.
+// InUse reports whether the version has tasks, or may get some without a further request from a user.
 func (v *Version) InUse() bool { return v.Tasks > 0 || v.MayLaunch() }
 
-// hasActiveRun reports whether a run of a job can still give the version tasks.
+// hasActiveRun reports whether an unfinished run of a job uses the version, and so may still launch tasks of it.
 func (v *Version) hasActiveRun() bool {
 	return slices.ContainsFunc(v.service.Runs, func(r *Run) bool { return r.Active() && r.Version == v.Number })
 }
 
-// command identifies the versions whose tasks run the same command. A resize changes the version of a running task.
+// command returns a key that is equal for versions whose tasks run the same command. It prefers Family to Template,
+// because a resize moves a running task to another version without running the command again.
 func (v *Version) command() string { return cmp.Or(v.Family, v.Template) }
 
-// KeepsData reports whether the tasks of the version write to files that outlive them.
+// KeepsData reports whether the version's tasks can write to a named volume or a host path, and so to files that
+// outlive them.
 func (v *Version) KeepsData() bool {
 	return slices.ContainsFunc(v.Spec.Task.Mounts, WritesToVolume) || slices.ContainsFunc(v.Spec.Task.Mounts, WritesToPath)
 }
 
+// scheduleOf returns a job's schedule and time zone as one comparable string, or "" if the version has no schedule.
 func scheduleOf(v *Version) string {
 	if v.Schedule == nil {
 		return ""
@@ -217,17 +248,23 @@ func (s *Service) Version(number uint64) *Version {
 	return nil
 }
 
-// Stable returns the version that a failed update returns to, or nil.
+// Stable returns the version to which a failed update rolls back, or nil if there is none.
 func (s *Service) Stable() *Version { return s.Version(s.StableNumber) }
 
-// CanRollBack reports whether the stable version is another one than the current.
+// CanRollBack reports whether there is a stable version that differs from the current version.
 func (s *Service) CanRollBack() bool { return s.StableNumber != 0 && s.StableNumber != s.CurrentNumber }
 
-// AddVersion makes the next version from the JSON of a valid spec. Its tasks are interchangeable with those of the
-// current or the stable version if it has the same task and digest, unless restart is set.
+// AddVersion creates the service's next version from data, which must be the JSON of a valid spec. digest is the
+// image's digest, or "" if it is unknown. The new version does not become current; call SetCurrent for that.
+//
+// If the new version describes the same task and image as the current version, the stable version or a running
+// placeholder, it inherits that version's Template, so the existing tasks keep running. If only the size differs
+// from the current version, it inherits the Family, so the tasks can be resized in place. With restart set, or for
+// a removed service, it inherits neither, so all tasks are replaced.
 func (s *Service) AddVersion(by Author, data []byte, digest string, patterns spec.Patterns, restart bool) *Version {
 	r := VersionRecord{Number: s.LastVersion + 1, SpecJSON: data, Digest: digest, User: by.Name, Granted: storedGrant{by.Grant}}
-	if s.Has(data) { // Any member may restart a service, and that must not change its powers.
+	// Any member of the team may restart a service, and that must not change the privileges of its tasks.
+	if s.Has(data) {
 		r.Granted = s.Current.Granted
 	}
 	v := s.addVersion(r, patterns)
@@ -247,11 +284,15 @@ func (s *Service) AddVersion(by Author, data []byte, digest string, patterns spe
 	return v
 }
 
-// AddPlaceholder adds a version that stands for one with a hash and a number. found is what a task shows of its spec.
+// AddPlaceholder adds a placeholder for a version that is missing from a restored backup. hash and number identify
+// the missing version, and found is as much of its spec as a running task reveals. The placeholder gets a higher
+// number if the service has already reached that number.
 func (s *Service) AddPlaceholder(hash string, number uint64, found *spec.Service) *Version {
 	return s.addVersion(VersionRecord{Number: max(s.LastVersion+1, number), SpecJSON: Encode(found), StandsFor: hash}, spec.Patterns{})
 }
 
+// addVersion appends a version with a Template of its own. It panics if the spec can't be decoded, because callers
+// have validated it.
 func (s *Service) addVersion(r VersionRecord, patterns spec.Patterns) *Version {
 	r.Revision, r.Created = s.Parent.Revision, s.Store.Now
 	v := &Version{VersionRecord: r, Patterns: patterns}
@@ -264,10 +305,13 @@ func (s *Service) addVersion(r VersionRecord, patterns spec.Patterns) *Version {
 	return v
 }
 
-// hasSpec reports whether the service exists, and a user has submitted its current version. s may be nil.
+// hasSpec reports whether the service exists and its current version is a real spec rather than a placeholder. s
+// may be nil.
 func (s *Service) hasSpec() bool { return s.Exists() && s.Current != nil && !s.Current.IsPlaceholder() }
 
-// Resizes reports whether the service's tasks can take the new spec without a restart. A job runs again instead. s may be nil.
+// Resizes reports whether the running tasks can adopt the spec next without a restart, because it describes the
+// same task and image apart from CPU and memory. It is always false for a job, which runs again instead. s may be
+// nil.
 func (s *Service) Resizes(next *spec.Service) bool {
 	if !s.hasSpec() || s.Current.Family == "" || next.Job != nil || s.Current.Spec.LacksEditsOf(next) {
 		return false
@@ -275,10 +319,11 @@ func (s *Service) Resizes(next *spec.Service) bool {
 	return s.Current.Spec.HashWithoutSize() == next.HashWithoutSize() && s.Current.Digest == next.Task.Image.Resolved
 }
 
-// Has reports whether data is the JSON of the current spec of s, which may be nil.
+// Has reports whether data equals the JSON of the service's current spec, byte for byte. s may be nil.
 func (s *Service) Has(data []byte) bool { return s.hasSpec() && bytes.Equal(s.Current.SpecJSON, data) }
 
-// RunningPlaceholder returns the placeholder for a hash if it has tasks, or nil.
+// RunningPlaceholder returns the placeholder that stands for the version with the given hash, or nil if no such
+// placeholder has tasks.
 func (s *Service) RunningPlaceholder(hash string) *Version {
 	if i := slices.IndexFunc(s.Versions, func(v *Version) bool { return v.StandsFor == hash && v.Tasks > 0 }); i >= 0 {
 		return s.Versions[i]
@@ -286,10 +331,12 @@ func (s *Service) RunningPlaceholder(hash string) *Version {
 	return nil
 }
 
-// TrimVersions forgets the oldest versions that nothing needs.
+// TrimVersions deletes the oldest versions until only KeptVersions remain. It skips the versions that are still
+// needed: by a task, an active run, a kept release, or a possible rollback.
 func (s *Service) TrimVersions() {
 	extra := len(s.Versions) - KeptVersions
-	if s.OneOff != nil { // It has no rollback.
+	// A one-off job can't be rolled back, so it needs no history.
+	if s.OneOff != nil {
 		extra = len(s.Versions) - 1
 	}
 	fallback := s.Fallback()
@@ -304,8 +351,9 @@ func (s *Service) TrimVersions() {
 	})
 }
 
-// Previous returns the version that a rollback without a number returns to, or nil: the latest one before the
-// current one that has worked and has another spec or image. During an update that is the stable version.
+// Previous returns the target of a rollback for which the user names no version, or nil if there is none. During an
+// update, that is the stable version. Otherwise it is the newest earlier version that has been stable, differs from
+// the current version in its spec or image, and has the same mode.
 func (s *Service) Previous() *Version {
 	if stable := s.Stable(); stable != nil && stable.Number < s.CurrentNumber {
 		return stable
@@ -320,7 +368,8 @@ func (s *Service) Previous() *Version {
 	return nil
 }
 
-// ModeOf returns the kind of a project's service, as users name it.
+// ModeOf returns the mode of a project's service, in the words that users see: "replicated", "global", "job" or
+// "global-job".
 func ModeOf(s *spec.Service) string {
 	switch {
 	case s.Job != nil && s.Global:
