@@ -15,39 +15,47 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// MaintenanceLead is how long before a machine's maintenance its replicas move.
+// MaintenanceLead is how long before a machine's scheduled maintenance its replicas begin to move away.
 const MaintenanceLead = 15 * time.Minute
 
-// Cluster is what the core knows of the agents.
+// Cluster is the scheduler's view of the agents. It is built from the master's lists of agents, from offers, and
+// from the agents that the stored tasks name. Only Abandoned and awaiting are stored.
 type Cluster struct {
-	Nodes map[string]*Node // by ID: the agents that the master lists, and those that have a task
-	list  []*Node          // the same, sorted by ID; nil if it must be made again
-	Known bool             // an Agents event has arrived
-	// gone has the IDs of the agents that an operator has removed for good, as far as the master still lists them.
+	Nodes map[string]*Node // by agent ID: the agents that the master lists or offers, or that have a task
+	list  []*Node          // caches the result of Sorted; nil if it must be rebuilt
+	Known bool             // the first list of agents has arrived
+	// gone contains the IDs of the agents that an operator has removed permanently, as far as the master still
+	// lists them.
 	gone map[string]bool
-	// knownAt is when the first one did. A new leader gets it before its subscription, and some teams never subscribe.
+	// knownAt is when the first list of agents arrived. It serves as the time at which this leader began, rather
+	// than Store.Subscribed, because the list arrives before the subscription, and some teams never subscribe.
 	knownAt time.Time
-	// awaiting is set while the record awaitingKey exists, and wasAwaiting is set if it existed when this Core started.
+	// awaiting is set while the record awaitingKey exists. wasAwaiting is set if that record existed at Load.
 	awaiting, wasAwaiting bool
-	// Largest has, for each resource, the most that one agent has.
+	// Largest contains, for each resource, the largest total of any single agent. The amounts may come from
+	// different agents.
 	Largest resources.Quantities
-	// CoreCosts has the different results of CoreCost for the listed agents that have exclusive cores, the lowest first.
+	// CoreCosts lists the distinct results of Node.CoreCost, in ascending order, for the listed agents that have
+	// exclusive cores.
 	CoreCosts []resources.Scalar
-	Offered   []*Node // the nodes that have offers
-	Silent    []*Node // the nodes whose field silence is set
-	Unheard   []*Node // the nodes that were away in the last list of agents, with a verdict other than Present; sorted by ID
-	Quota     event.Quota
-	// Allocated is that of the last event.Allocated. All teams share the map.
+	Offered   []*Node     // the agents with offers that are not answered yet
+	Silent    []*Node     // the agents whose field silence is set
+	Unheard   []*Node     // the agents that were Away and not Present in the latest list; sorted by ID
+	Quota     event.Quota // the team's limits and consumption, from the latest event.Quota
+	// Allocated is the ByAgent map of the latest event.Allocated. All teams share the map, so it must not be
+	// modified.
 	Allocated map[string]resources.Quantities
-	// Growing has the tasks whose resize waits for an offer of their agent.
+	// Growing contains the tasks whose resize waits for an offer from their agent.
 	Growing map[*Task]bool
-	// Strays has the live tasks that the records lack, by the IDs of agent and task. No set is empty.
+	// Strays contains the live tasks that belong to no slot, keyed by agent ID and then by task ID. No inner map is
+	// empty. See stray.go.
 	Strays map[string]map[string]bool
-	// Abandoned has the agent of each lost task whose volume a user has given up, by task ID. See stray.go.
+	// Abandoned maps the ID of each forgotten task that may still write to a volume to the ID of its agent. See
+	// stray.go.
 	Abandoned map[string]string
 }
 
-// NodeState says whether an agent takes tasks. Its text completes "the agent is".
+// NodeState tells whether an agent accepts tasks. Its value is a phrase that follows "the agent is" in messages.
 type NodeState string
 
 // The values of NodeState.
@@ -59,45 +67,51 @@ const (
 	Unlisted NodeState = "gone"
 )
 
-// Node is one agent.
+// Node is the scheduler's view of one agent. None of it is stored.
 type Node struct {
 	constraint.Agent
 	presence
-	silence silence // tells when the leases of its tasks end
-	Port    int32   // of its HTTP API
-	Disk    string  // see volumes.Place; it identifies the agent across IDs. Until Listed is set, it may be missing
-	Listed  bool    // the master's list of agents has had it, so Disk is known
+	silence silence // determines when the leases of the agent's tasks expire
+	Port    int32   // the port of the agent's HTTP API
+	Disk    string  // the ID of the agent's disk, which outlives the agent ID; may be empty until Listed
+	Listed  bool    // the agent has appeared in the master's list of registered agents, so Disk is known
 	State   NodeState
-	drained bool                 // the last list of agents had its drain; State may be newer
-	Total   resources.Quantities // at least what it has ever offered
+	drained bool                 // the latest list of agents showed a drain; State may be more recent
+	Total   resources.Quantities // the agent's resources according to the latest list, raised to cover later offers
 	Others  resources.Quantities // the part of Total that is reserved for other roles
-	HasGPUs bool                 // Total has some
-	// DiskMB and Closed are the results of roomFor.
+	HasGPUs bool                 // Total includes GPUs
+	// DiskMB is the disk space, in MiB, that the team's role may use on the agent. Closed is set if all the agent's
+	// CPUs, or all its disk space, are reserved for other roles. See roomFor.
 	DiskMB int64
 	Closed bool
-	// Down and Up are the start and the end of its maintenance. Down is zero if there is none, Up if it has no end.
+	// Down and Up are the start and the end of the agent's scheduled maintenance. Down is zero if none is
+	// scheduled, and Up is zero if the maintenance has no end.
 	Down, Up time.Time
-	// JobDeadline is when its drain kills the jobs that still run. It is zero unless a drain has such a deadline.
+	// JobDeadline is when the agent's drain kills the jobs that are still running. It is zero unless the agent is
+	// being drained with such a deadline.
 	JobDeadline time.Time
-	// NoNetwork says why it has no cluster network. That counts until NoNetworkUntil. Package batch sets both.
+	// NoNetwork explains why the agent has no cluster network, and is valid until NoNetworkUntil. Package batch
+	// sets both fields.
 	NoNetwork      string
 	NoNetworkUntil time.Time
 
-	Tasks map[*Task]bool       // the tenant's, also lost ones
-	Used  resources.Quantities // by these tasks
+	Tasks map[*Task]bool       // this team's tasks on the agent, including lost ones
+	Used  resources.Quantities // the sum of Task.Needs over Tasks
 
-	// offers, Launches and resizes are empty between two calls of Flush, except for new offers.
+	// AddOffers appends to offers. During a Flush, AddLaunch and AddResize append to the other three fields, and
+	// AnswerOffers then clears all four.
 	offers   []*v1.Offer
 	Launches []effect.Launch
-	launched []*Task // the task of each of Launches
+	launched []*Task // launched[i] is the task of Launches[i]
 	resizes  []effect.Resize
-	// Free holds the unused resources of the offers. Flush keeps it, to explain why a task waits.
+	// Free is what remains of the offered resources. It keeps its value after the offers are answered, so that
+	// status messages can explain why a task waits.
 	Free       resources.Quantities
-	OfferedAt  time.Time
-	OfferedMem resources.Scalar // of its latest offers
+	OfferedAt  time.Time        // when the latest offer arrived
+	OfferedMem resources.Scalar // the memory in the latest offers, before any task took from them
 }
 
-// EnsureNode returns the agent with that ID, and adds it if it is unknown.
+// EnsureNode returns the agent with the given ID. If the agent is unknown, it adds it in the state Unlisted.
 func (k *Cluster) EnsureNode(id, host string) *Node {
 	n := k.Nodes[id]
 	if n == nil {
@@ -108,7 +122,7 @@ func (k *Cluster) EnsureNode(id, host string) *Node {
 	return n
 }
 
-// Sorted returns the agents, sorted by ID. The caller must not change the result.
+// Sorted returns all agents, sorted by ID. The result is cached, so the caller must not modify it.
 func (k *Cluster) Sorted() []*Node {
 	if k.list == nil {
 		for _, id := range sorted.Keys(k.Nodes) {
@@ -118,33 +132,38 @@ func (k *Cluster) Sorted() []*Node {
 	return k.list
 }
 
-// Leaving reports whether replicas should leave the agent now.
+// Leaving reports whether replicas should move off the agent now, because it is being drained, or its maintenance
+// is under way or at most MaintenanceLead away.
 func (n *Node) Leaving(now time.Time) bool {
 	return n.State == Draining || n.Scheduled(now) && !now.Before(n.Down.Add(-MaintenanceLead))
 }
 
-// SparesJobs reports whether the agent is being drained, and its jobs may still finish.
+// SparesJobs reports whether the agent is being drained, but still lets running jobs finish because JobDeadline has
+// not passed.
 func (n *Node) SparesJobs(now time.Time) bool {
 	return n.State == Draining && now.Before(n.JobDeadline)
 }
 
-// Scheduled reports whether the agent has a maintenance that is not over.
+// Scheduled reports whether a maintenance of the agent is upcoming or under way.
 func (n *Node) Scheduled(now time.Time) bool {
 	return !n.Down.IsZero() && (n.Up.IsZero() || now.Before(n.Up))
 }
 
-// Registered reports whether the agent's attributes are known.
+// Registered reports whether the agent is registered with the master, so that its attributes are known. It may
+// still be inactive or draining.
 func (n *Node) Registered() bool { return n.State != Away && n.State != Unlisted }
 
-// TakesTasks reports whether the agent is active, and answers. n may be nil.
+// TakesTasks reports whether tasks can be launched on the agent: it is Active, and the master does not suspect it.
+// n may be nil.
 func (n *Node) TakesTasks() bool { return n != nil && n.State == Active && n.Verdict == Present }
 
-// Place returns the agent as the location of a volume.
+// Place returns the agent in the form in which volumes record their location.
 func (n *Node) Place() volumes.Place {
 	return volumes.Place{Agent: n.ID, Disk: n.Disk, Host: n.Host, Port: n.Port}
 }
 
-// describe sets the facts of the agent, and reports whether one has changed.
+// describe updates the agent from an offer or a list of agents. It reports whether something that affects placement
+// has changed: the host, zone, region, attributes, state or maintenance.
 func (n *Node) describe(a constraint.Agent, port int32, state NodeState, u *v1.Unavailability) bool {
 	samePlace := n.Host == a.Host && n.Zone == a.Zone && n.Region == a.Region
 	same := samePlace && maps.Equal(n.Attributes, a.Attributes) && n.State == state
@@ -154,7 +173,8 @@ func (n *Node) describe(a constraint.Agent, port int32, state NodeState, u *v1.U
 	return n.SetMaintenance(u) || !same
 }
 
-// SetMaintenance records the agent's maintenance, which may be nil.
+// SetMaintenance sets Down and Up from u, and reports whether they changed. A nil u means that no maintenance is
+// scheduled.
 func (n *Node) SetMaintenance(u *v1.Unavailability) (changed bool) {
 	var down, up time.Time
 	if u != nil {
@@ -168,8 +188,9 @@ func (n *Node) SetMaintenance(u *v1.Unavailability) (changed bool) {
 	return changed
 }
 
-// SetAgents replaces what the core knows of the agents. The list may be older than the latest offer or status, so
-// it never ends a task by itself.
+// SetAgents updates the Cluster from the master's list of agents, and marks dirty the services that the changes
+// affect. It forgets an agent that is no longer listed and has neither tasks nor offers. The list may be older than
+// the latest offer or status update, so SetAgents never concludes from it that a task has ended.
 func (st *Store) SetAgents(list *master.Response_GetAgents) {
 	k := &st.Cluster
 	var changed []*Node
@@ -221,7 +242,8 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		if absent[n.ID] {
 			state = Away
 		}
-		// The removal of a silent agent is no sign of life. Its tasks stay unknown until the master has answered for them.
+		// An agent that has left the list has no verdict, which would read as Present. But the removal of a silent
+		// agent is no sign of life, so keep its verdict until the master has answered for its tasks.
 		isRemoved := !listed[n] && !absent[n.ID] && len(n.offers) == 0 && n.hasUnansweredTask()
 		if !isRemoved && n.judge(st.Now, verdicts[n.ID]) {
 			changed = append(changed, n)
@@ -251,7 +273,7 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 	st.NodesChanged(changed)
 }
 
-// jobDeadline returns Node.JobDeadline for an agent.
+// jobDeadline computes Node.JobDeadline from the master's description of an agent.
 func jobDeadline(a *master.Response_GetAgents_Agent) time.Time {
 	wait := a.GetDrainInfo().GetConfig().GetJobDeadline().GetNanoseconds()
 	if wait == 0 {
@@ -260,7 +282,9 @@ func jobDeadline(a *master.Response_GetAgents_Agent) time.Time {
 	return time.Unix(0, a.GetEstimatedDrainStartTime().GetNanoseconds()+wait)
 }
 
-// NodesChanged marks the services dirty that a change of these agents concerns.
+// NodesChanged reacts to a change of the given agents. It asks the master again about the tasks whose state may now
+// be clearer, and asks for new offers. It marks dirty the services that have a task on these agents, wait for an
+// offer, are global, or have displaced replicas.
 func (st *Store) NodesChanged(nodes []*Node) {
 	if len(nodes) == 0 {
 		return
@@ -275,7 +299,8 @@ func (st *Store) NodesChanged(nodes []*Node) {
 			if t.masterKnowsMore() {
 				lost = append(lost, t.ID)
 			}
-			if t.IsOrphan() { // Its grace period may begin only now, so wait for the answer.
+			// An orphan's grace period may begin only now, so wait for the master's answer.
+			if t.IsOrphan() {
 				t.Confirmed = false
 			}
 		}
@@ -295,15 +320,17 @@ func (st *Store) NodesChanged(nodes []*Node) {
 	})
 }
 
-// masterKnowsMore reports whether a change of the task's agent can have changed the master's answer about the task.
+// masterKnowsMore reports whether it is worth asking the master about the task again after its agent has changed.
 func (t *Task) masterKnowsMore() bool {
 	returned := t.Unreachable() && t.Node.State != Away
 	judged := t.Node.Verdict == Unreachable && !t.Confirmed
-	removed := t.Node.State == Unlisted // A leader reports no end for the tasks of an agent that it has never heard from.
+	// A leader sends no final update for the tasks of an agent that it has never heard from.
+	removed := t.Node.State == Unlisted
 	return returned || judged || removed || t.IsOrphan()
 }
 
-// hasUnansweredTask reports whether the agent has a task that the master has called neither unreachable nor unknown.
+// hasUnansweredTask reports whether the agent has a task that the master has reported neither as unreachable nor as
+// unknown.
 func (n *Node) hasUnansweredTask() bool {
 	for t := range n.Tasks {
 		if !t.Unreachable() && !t.IsOrphan() {
@@ -313,7 +340,8 @@ func (n *Node) hasUnansweredTask() bool {
 	return false
 }
 
-// noteDrain records whether a list of agents has a drain of the agent. If the drain was cancelled, its notices no longer count.
+// noteDrain records whether the latest list of agents shows a drain of the agent. If a drain was cancelled, it
+// clears Task.Drained, because the announced kills will not happen.
 func (n *Node) noteDrain(drained bool) {
 	if n.drained && !drained {
 		for t := range n.Tasks {
@@ -323,7 +351,8 @@ func (n *Node) noteDrain(drained bool) {
 	n.drained = drained
 }
 
-// SetDraining records that an agent is drained.
+// SetDraining records that an agent is being drained, when a status update reveals that before the next list of
+// agents does.
 func (st *Store) SetDraining(n *Node) {
 	if n.State != Draining {
 		n.State = Draining
@@ -331,7 +360,8 @@ func (st *Store) SetDraining(n *Node) {
 	}
 }
 
-// OverQuota returns the first of some resources that the team's quota has no room for, or "".
+// OverQuota returns the name of the first resource in needs that would exceed the team's quota, or "" if all of
+// them fit.
 func (k *Cluster) OverQuota(needs resources.Quantities) (name string) {
 	for _, q := range needs {
 		if limit, ok := k.Quota.Limit[q.Name]; ok && k.Quota.Consumed[q.Name]+q.Amount > limit {
@@ -341,7 +371,8 @@ func (k *Cluster) OverQuota(needs resources.Quantities) (name string) {
 	return ""
 }
 
-// ReservedForOther reports whether a resource is reserved for a role that is neither this one nor above it.
+// ReservedForOther reports whether the resource r is unavailable to role, because it is reserved for a role that is
+// neither role itself nor one of its ancestors.
 func ReservedForOther(role string, r *v1.Resource) bool {
 	owner := r.GetRole()
 	if stack := r.GetReservations(); len(stack) > 0 {
@@ -350,6 +381,7 @@ func ReservedForOther(role string, r *v1.Resource) bool {
 	return owner != "*" && owner != "" && !resources.Within(role, owner)
 }
 
+// reservedForOthers sums the resources in total that are reserved for other roles.
 func reservedForOthers(role string, total []*v1.Resource) resources.Quantities {
 	var others []*v1.Resource
 	for _, r := range total {
@@ -360,7 +392,8 @@ func reservedForOthers(role string, total []*v1.Resource) resources.Quantities {
 	return Plain(others)
 }
 
-// roomFor returns the disk of an agent that a role may use. closed is set if all its CPUs, or all its disk, are reserved for others.
+// roomFor returns how much of an agent's disk space role may use, in MiB. closed is set if all the agent's CPUs, or
+// all its disk space, are reserved for other roles.
 func roomFor(role string, total []*v1.Resource) (diskMB int64, closed bool) {
 	open, reserved := map[string]float64{}, map[string]bool{}
 	for _, r := range total {

@@ -5,24 +5,26 @@ import (
 	"slices"
 )
 
-// A map or a slice keeps its room when elements leave it, and Footprint counts only the elements. A team could fill and empty
-// the lists of thousands of services and volumes, one after the other, and pay for none of them. So the core counts what it
-// removes, and copies all its lists once about half of their elements are gone. The amortized cost per removal is constant.
+// Go's maps and slices keep their capacity when elements are removed, but Footprint counts only the elements. A
+// team could fill and empty the maps and slices of thousands of services and volumes, one after another, and hold
+// memory that it is not charged for. The store therefore counts removals, and copies all these collections once
+// about half of their elements are gone. The amortized cost per removal is constant.
 
-// minRemovals is the least number of removals after which the core copies its lists.
+// minRemovals is the minimum number of removals between two compactions.
 const minRemovals = 500
 
-// Compaction says when the core must copy its lists again.
+// Compaction counts removals, to decide when the model's maps and slices must be copied again.
 type Compaction struct {
-	kept    int // the elements in all lists, at the last copy
-	removed int // about how many have left them since
+	kept    int // the number of collections and their elements at the last compaction
+	removed int // about how many elements were removed since then
 }
 
-// Removed counts elements that have left a list.
+// Removed records that n elements were removed from the model's maps or slices.
 func (x *Compaction) Removed(n int) { x.removed += n }
 
-// CompactIfDue frees the unused room of the core's lists. It replaces them, so callers must not keep a reference to one.
-// It then calls others, which does the same for the lists of other packages.
+// CompactIfDue frees the unused capacity of the model's maps and slices, if enough elements were removed since the
+// last time. It replaces the collections with copies, so no caller may keep a reference to one across the call. It
+// also calls others, which must do the same for the collections of other packages.
 func (st *Store) CompactIfDue(others func(*Compaction)) {
 	x := &st.Compaction
 	if x.removed < minRemovals+x.kept/2 {
@@ -71,7 +73,8 @@ func (st *Store) CompactIfDue(others func(*Compaction)) {
 	ShrinkSlice(x, &st.dirty)
 }
 
-// ShrinkMap replaces a map with a copy that has no unused room. maps.Clone would keep that room.
+// ShrinkMap replaces *m with a copy without unused capacity, and counts its elements in x. maps.Clone would keep
+// the capacity.
 func ShrinkMap[K comparable, V any](x *Compaction, m *map[K]V) {
 	x.kept += 1 + len(*m)
 	if *m != nil {
@@ -81,7 +84,7 @@ func ShrinkMap[K comparable, V any](x *Compaction, m *map[K]V) {
 	}
 }
 
-// ShrinkSlice is like ShrinkMap for a slice.
+// ShrinkSlice is like ShrinkMap for a slice, but copies the slice only if more than half of its capacity is unused.
 func ShrinkSlice[T any](x *Compaction, s *[]T) {
 	x.kept += 1 + len(*s)
 	if cap(*s) > 2*len(*s) {

@@ -9,14 +9,16 @@ import (
 	"mezzo/components/services/core/sizing"
 )
 
-// A task with exclusive cores also takes the CPUs that these cores are, and agents differ in how many that is. So the size of a task
-// that has no agent yet counts sizing.CoreMilli for each core, which is the least that one costs. Node.Charge adds the rest for an agent.
-// The size of a launched task has the whole amount.
+// A task with exclusive cores also consumes the "cpus" that these cores represent, and that amount differs between
+// agents, for example with the number of threads per core. Until a task has an agent, its size therefore counts
+// sizing.CoreMilli per core, the lowest possible cost. Node.Charge adds the remainder for a particular agent. The
+// size of a launched task includes the full cost.
 
-// maxCoreCost bounds what an agent may claim, so that no product overflows.
+// maxCoreCost caps the cost that an agent can advertise for a core, so that multiplying it can't overflow.
 const maxCoreCost = 1000 * sizing.CoreMilli
 
-// CoreCost returns the CPUs that one exclusive core of the agent costs.
+// CoreCost returns the amount of "cpus" that one exclusive core consumes on this agent, according to the agent's
+// attribute. The result lies between sizing.CoreMilli and maxCoreCost.
 func (n *Node) CoreCost() resources.Scalar {
 	cpus, err := strconv.ParseFloat(n.Attributes[resources.CoreCostAttribute], 64)
 	if err != nil || math.IsNaN(cpus) {
@@ -25,7 +27,8 @@ func (n *Node) CoreCost() resources.Scalar {
 	return resources.Scalar(min(max(math.Round(1000*cpus), sizing.CoreMilli), maxCoreCost))
 }
 
-// Charge returns what tasks that have no agent yet would take on this one.
+// Charge returns what needs, the resources of tasks that have no agent yet, would amount to on this agent, given
+// its CoreCost.
 func (n *Node) Charge(needs resources.Quantities) resources.Quantities {
 	if needs.Get(resources.ExclusiveCores) == 0 {
 		return needs
@@ -33,7 +36,7 @@ func (n *Node) Charge(needs resources.Quantities) resources.Quantities {
 	return WithCoreCost(needs, n.CoreCost())
 }
 
-// LeastCharge is like Charge, for an agent with the cheapest cores.
+// LeastCharge is like Node.Charge for the agent with the cheapest cores.
 func (k *Cluster) LeastCharge(needs resources.Quantities) resources.Quantities {
 	if len(k.CoreCosts) == 0 {
 		return needs
@@ -41,7 +44,7 @@ func (k *Cluster) LeastCharge(needs resources.Quantities) resources.Quantities {
 	return WithCoreCost(needs, k.CoreCosts[0])
 }
 
-// WithCoreCost is like Charge, for any agent whose cores have that cost.
+// WithCoreCost is like Node.Charge for an agent whose CoreCost is cost.
 func WithCoreCost(needs resources.Quantities, cost resources.Scalar) resources.Quantities {
 	more := needs.Get(resources.ExclusiveCores) / 1000 * (cost - sizing.CoreMilli)
 	if more == 0 {

@@ -8,27 +8,30 @@ import (
 	"mezzo/api/services/spec"
 )
 
-// DependencyStatus is how far a service is, for those that depend on it.
+// DependencyStatus describes a service's progress to the services that depend on it. Started, Healthy and Completed
+// correspond to the conditions of depends_on in a Compose file.
 type DependencyStatus struct {
 	Started, Healthy, Completed bool
-	Working                     bool      // its rollout is in progress
-	Failed                      time.Time // when its rollout failed; zero if it has not
-	Down                        bool      // it has failed for good
-	Presence                    Presence  // a change wakes the replicas that wait after a reboot
+	Working                     bool      // the service's rollout is in progress
+	Failed                      time.Time // when the rollout failed; zero if it has not
+	Down                        bool      // the service has failed and will not recover by itself
+	Presence                    Presence  // included so that a change wakes the dependents that wait after a reboot
 }
 
-// Presence says how far the furthest task of a service is.
+// Presence tells how far a task, or the most advanced task of a service, has got in starting. Higher values are
+// further along.
 type Presence int
 
 // The values of Presence.
 const (
-	NoTask       Presence = iota // that this leader can confirm
-	TaskLaunched                 // one is about to run
+	NoTask       Presence = iota // there is no task that this leader can confirm
+	TaskLaunched                 // a task is launched, but is not running yet
 	TaskRuns
 	TaskReady
 )
 
-// Presence returns how far the task is. One that this leader has not heard of may have ended in a power loss.
+// Presence returns how far the task has got in starting. A task that is ending or out of contact counts as NoTask.
+// So does a task that this leader has not heard of yet, because it may have ended in a power failure.
 func (t *Task) Presence() Presence {
 	switch {
 	case !t.Stays() || !t.InContact() || t.Unheard():
@@ -43,7 +46,8 @@ func (t *Task) Presence() Presence {
 	return TaskLaunched
 }
 
-// Presence returns how far the furthest of the service's tasks is that counts returns true for. If counts is nil, all count.
+// Presence returns the highest Presence among the service's tasks for which counts returns true. If counts is nil,
+// all tasks count.
 func (s *Service) Presence(counts func(*Task) bool) (furthest Presence) {
 	for _, sl := range s.Slots {
 		for _, t := range sl.Tasks {
@@ -58,7 +62,8 @@ func (s *Service) Presence(counts func(*Task) bool) (furthest Presence) {
 	return furthest
 }
 
-// meets reports whether a service with this status is as far as a dependent needs it.
+// meets reports whether a service with this status satisfies a dependent's condition. A completed service satisfies
+// every condition.
 func (d DependencyStatus) meets(until spec.Until) bool {
 	switch until {
 	case spec.Started:
@@ -70,7 +75,10 @@ func (d DependencyStatus) meets(until spec.Until) bool {
 	}
 }
 
-// Dependency returns the first dependency that the service waits for, or nil.
+// Dependency returns the dependency that keeps the service from starting, with the status of the service that it
+// names. d is nil if there is nothing to wait for. If a required dependency has failed, Dependency returns that
+// one, with failed set. Otherwise it returns the first dependency that is not met yet. An optional dependency is
+// ignored if it is missing or has failed.
 func (s *Service) Dependency() (d *spec.Dependency, on DependencyStatus, failed bool) {
 	for i := range s.Current.Spec.DependsOn {
 		next := &s.Current.Spec.DependsOn[i]
@@ -83,7 +91,9 @@ func (s *Service) Dependency() (d *spec.Dependency, on DependencyStatus, failed 
 		}
 		its := other.DependencyStatus
 		met := its.meets(next.Until)
-		// If both were changed together, the new version may need the other's new version.
+		// A dependency whose rollout failed after this rollout began was probably changed together with this
+		// service. This service's new version may then need the dependency's new version, so the old version does
+		// not satisfy it.
 		failedTogether := !its.Failed.Before(s.Rollout.Started)
 		lacksNewVersion := !met || other.Rollout.WentBack() || other.Rollout.IsPaused()
 		broken := its.Down || failedTogether && lacksNewVersion
@@ -102,7 +112,8 @@ func (s *Service) DependsOn(other *Service) bool {
 	return slices.ContainsFunc(s.Current.Spec.DependsOn, func(d spec.Dependency) bool { return d.Service == other.Name })
 }
 
-// AllDependencies returns the names of the services that the current version needs, also through others. The nearest come first.
+// AllDependencies returns the names of up to limit services on which the current version depends, directly or
+// indirectly. Direct dependencies come first.
 func (s *Service) AllDependencies(limit int) (names []string) {
 	add := func(from *Service) {
 		for _, d := range from.Current.Spec.DependsOn {
@@ -129,7 +140,8 @@ func (s *Service) SetWaiting(waits bool) {
 	}
 }
 
-// SetDependencyStatus records how far the service is. A change marks the waiting services of its project dirty.
+// SetDependencyStatus publishes the service's progress. If the status has changed, it marks dirty all services of
+// the project that wait for dependencies.
 func (s *Service) SetDependencyStatus(status DependencyStatus) {
 	if status != s.DependencyStatus {
 		s.DependencyStatus = status

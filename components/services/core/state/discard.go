@@ -12,20 +12,21 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// Discard is the removal of a project, or of one-off jobs, from the records of a team whose scheduler is suspended. It is computed
-// from the records alone, without a Store, because loading or reconciling them may be what exhausts the master. All volumes and
-// snapshots stay.
+// Discard is a plan to remove a project, or one-off jobs, from the records of a team whose scheduler is suspended.
+// It is computed from the raw records, without a Store, because loading or reconciling the records may be the very
+// thing that exhausts the master. All volumes and snapshots are kept.
 //
-// Save Marks, then kill Tasks, and then save Steps in order. The records can be loaded after each step. A scheduler that finds only
-// some of them done completes the removal, and so does a second Discard.
+// To carry out the plan, save Marks, then kill Tasks, and then save Steps in order. The records stay loadable after
+// each step. If the process is interrupted after Marks, either the team's scheduler or a second Discard completes
+// the removal.
 type Discard struct {
 	Services []string          // the names of the project's services, sorted
-	Marks    [][]effect.Record // mark each service as removed, so that nothing starts its tasks again
+	Marks    [][]effect.Record // mark each service as removed, so that nothing restarts its tasks
 	Tasks    []string          // the IDs of the tasks that may still run
-	Steps    [][]effect.Record // each must be saved in one transaction
+	Steps    [][]effect.Record // delete the records; each step must be saved in one transaction
 }
 
-// StoredProjects returns the names of the projects in some records, sorted.
+// StoredProjects returns the sorted names of the projects that have a service among the given records.
 func StoredProjects(records map[string][]byte) []string {
 	names := map[string]bool{}
 	for key := range records {
@@ -36,7 +37,8 @@ func StoredProjects(records map[string][]byte) []string {
 	return sorted.Keys(names)
 }
 
-// PlanDiscard returns the removal of a project. It also removes records that it can't decode.
+// PlanDiscard plans the removal of a project from the given records. The plan also deletes the project's records
+// that can't be decoded.
 func PlanDiscard(now time.Time, records map[string][]byte, project string) (d Discard) {
 	keys := map[[2]string][]string{} // of the project's records, by their kind and service
 	var history, volumes []string    // the keys of the project's releases, and of all volumes
@@ -134,8 +136,9 @@ func (d *Discard) deleteEach(keys []string) {
 	}
 }
 
-// deleteSlot removes a slot. If its tasks may write to data, they become abandoned, which keeps new writers off their agents until
-// they are known to have ended.
+// deleteSlot adds a step that deletes a slot's record, and adds the slot's tasks to d.Tasks. If mayWrite is set,
+// the same step saves the tasks as abandoned, which keeps new writers off their agents until they are known to have
+// ended.
 func (d *Discard) deleteSlot(key string, data []byte, mayWrite bool) {
 	var r SlotRecord
 	_ = json.Unmarshal(data, &r) // The scheduler kills the tasks of a damaged slot as strays.
@@ -149,8 +152,8 @@ func (d *Discard) deleteSlot(key string, data []byte, mayWrite bool) {
 	d.Steps = append(d.Steps, step)
 }
 
-// forgetWriters ends the consent that the project's services have to share volumes, as Service.MarkRemoved does. It reports whether
-// the project has a volume.
+// forgetWriters adds steps that remove the project's services from the Writers of every volume, as
+// Service.MarkRemoved does. keys are the keys of all volume records. It reports whether the project owns a volume.
 func (d *Discard) forgetWriters(records map[string][]byte, keys []string, project string) (hasVolumes bool) {
 	isOurs := func(title string) bool { return strings.HasPrefix(title, project+"/") }
 	for _, key := range keys {

@@ -7,24 +7,25 @@ import (
 	"mezzo/api/services/spec"
 )
 
-// MaxActiveRuns limits the runs of one job that overlap.
+// MaxActiveRuns limits how many runs of one job may be active at the same time.
 const MaxActiveRuns = 20
 
-// The limits of one tenant.
+// These limits apply to each team.
 const (
 	MaxServices = 5000
 	MaxVolumes  = 5000
 	MaxReplicas = spec.MaxReplicas
-	// MaxUses limits the pairs of a replica and a volume of its own in one request. MaxVolumes does not, because services can
-	// mount the same volumes.
+	// MaxUses limits the number of pairs of a replica and a per-replica volume in one request. MaxVolumes does not
+	// bound that number, because several services can mount the same volumes.
 	MaxUses = 10 * MaxVolumes
 	// MaxMountsOfOwn limits the mounts of one per-replica volume in all services of a team, also those that are down. Each stands for
 	// a Claim of every such volume that exists, however few replicas its service has.
 	MaxMountsOfOwn = 32
 )
 
-// globalReplicas is the least that a global service counts against MaxReplicas. Agents can join later, and the core
-// of a new tenant does not know them yet.
+// globalReplicas is the minimum number of replicas that a global service counts against MaxReplicas. The present
+// number of agents is not enough, because agents can join later, and a new team's scheduler does not know the
+// agents yet.
 const globalReplicas = 1000
 
 // Estimates for Footprint, in bytes. TestFootprintCoversTheHeap checks them.
@@ -39,15 +40,17 @@ const (
 	mountBytes    = 32  // for each pair of a task and a volume
 )
 
-// RecordBytes estimates the memory that the shell and the log need for a record. A team pays that in addition to Footprint. It also
-// covers the core's decoded copy of the record, so a team uses at most about twice the memory that it is charged for.
+// RecordBytes estimates the memory, in bytes, that the shell and the replicated log need for one record. A team is
+// charged for this in addition to Footprint. The charge also stands for the decoded copy of the record in the
+// model, so a team uses at most about twice the memory that it is charged for.
 func RecordBytes(key string, value []byte) int {
 	const entries = 256
 	return entries + len(key) + len(value)
 }
 
-// VersionBytes estimates the memory of a version whose spec has that many bytes of JSON. Work counts as bytes too, so that the
-// limit on a tenant's memory also bounds the time to load it.
+// VersionBytes estimates the memory of a version from the length of its spec's JSON and from its compiled patterns.
+// The work of compiling the patterns is charged as bytes too, so that the limit on a team's memory also bounds the
+// time needed to load the team.
 func VersionBytes(specBytes int, p spec.Patterns) int64 {
 	return int64(decodedFactor*specBytes + pattern.SizeBytes*p.Cost.Size + p.Cost.Work)
 }
@@ -57,8 +60,9 @@ func SpecBytes(specJSON []byte, p spec.Patterns) int64 {
 	return VersionBytes(len(specJSON), p) + elementBytes*int64(bytes.Count(specJSON, []byte(",")))
 }
 
-// volumeUses returns the most pairs of a replica and a volume that the core lists for a service, with any of its kept versions. One
-// short mount can stand for a volume of each replica, so the size of a spec does not bound this.
+// volumeUses returns the highest number of pairs of a replica and a volume that any kept version of the service
+// needs. The size of the spec does not bound this number, because one short mount can stand for a volume per
+// replica.
 func (s *Service) volumeUses() (most int) {
 	for _, v := range s.Versions {
 		lists := 1
@@ -70,8 +74,8 @@ func (s *Service) volumeUses() (most int) {
 	return most
 }
 
-// Footprint estimates the bytes of memory that RecordBytes does not cover. It includes the slots and the uses of volumes that the
-// kept versions may need.
+// Footprint estimates the team's memory, in bytes, beyond what RecordBytes covers. It charges in advance for the
+// slots and the uses of volumes that the kept versions may need later.
 func (st *Store) Footprint() (bytes int64) {
 	for _, s := range st.OneOffs.Services {
 		bytes += slotBytes + s.Current.bytes + useBytes*int64(len(s.Current.Volumes))
@@ -94,7 +98,8 @@ func (st *Store) Footprint() (bytes int64) {
 	return bytes
 }
 
-// MostReplicas returns how many replicas a spec can have without a further request, if it has some now.
+// MostReplicas returns the highest number of replicas that a spec can reach without a further request from a user:
+// the maximum of Autoscale if that is set, and otherwise now, the present number.
 func MostReplicas(s *spec.Service, now int) int {
 	if s.Autoscale != nil {
 		return s.Autoscale.Max
@@ -102,7 +107,8 @@ func MostReplicas(s *spec.Service, now int) int {
 	return now
 }
 
-// MostNumbers returns the highest number that the replicas of a spec are expected to have.
+// MostNumbers returns the highest replica number that a spec is expected to use. For a global service, that is the
+// number of known agents.
 func (k *Cluster) MostNumbers(s *spec.Service) int {
 	if s.Global {
 		return len(k.Nodes)
@@ -110,7 +116,8 @@ func (k *Cluster) MostNumbers(s *spec.Service) int {
 	return s.MostNumbers()
 }
 
-// MostSlots returns how many slots a spec can have at once, if it has that number of replicas now.
+// MostSlots returns how many slots a spec can need at the same time, given its present number of replicas. A global
+// service counts at least globalReplicas, and a job that allows overlapping runs counts MaxActiveRuns runs.
 func (k *Cluster) MostSlots(s *spec.Service, replicas int) int {
 	n := MostReplicas(s, replicas)
 	if s.Global {
@@ -122,7 +129,8 @@ func (k *Cluster) MostSlots(s *spec.Service, replicas int) int {
 	return n
 }
 
-// Allowance returns how many slots a service can have without a further request.
+// Allowance returns how many slots the service can reach without a further request from a user. That number counts
+// against the team's MaxReplicas.
 func (s *Service) Allowance() int {
 	if s.Removed {
 		return 0
@@ -130,8 +138,9 @@ func (s *Service) Allowance() int {
 	return s.AllowanceWith(s.Current.Spec, s.Replicas)
 }
 
-// AllowanceWith returns the allowance if next were the current version. Runs keep their slots through an update, and a failed
-// update returns to the replicas of the stable version.
+// AllowanceWith returns the Allowance that the service would have if next were its current spec, with the given
+// number of replicas. The result can exceed what next needs, because a job's active runs keep their slots through
+// an update, and a failed update returns to the stable version's number of replicas.
 func (s *Service) AllowanceWith(next *spec.Service, replicas int) int {
 	n := s.Store.Cluster.MostSlots(next, replicas)
 	if next.Job != nil {

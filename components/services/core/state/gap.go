@@ -9,12 +9,13 @@ import (
 	"mezzo/components/services/core/restart"
 )
 
-// Gap is a time in which a service that has been ready has no ready replica. It is zero at all other times. It is stored, so that
-// a failover neither ends an outage nor restarts its clock. Package workload keeps it.
+// Gap is a period in which a service that was ready before has no ready replica. The zero value means that there is
+// no gap. It is stored, so that a failover neither ends an outage nor resets its duration. Package workload
+// maintains it.
 type Gap struct {
-	Since   time.Time `json:"since,omitzero"`    // zero while the service should not run
-	Planned bool      `json:"planned,omitempty"` // a user or the scheduler has caused it, as with `stop` or a stop-first update
-	Down    bool      `json:"down,omitempty"`    // it has become an outage
+	Since   time.Time `json:"since,omitzero"`    // when the gap began; zero while the service is not meant to run
+	Planned bool      `json:"planned,omitempty"` // caused on purpose, as by `mezzo stop` or a stop-first update
+	Down    bool      `json:"down,omitempty"`    // the gap now counts as an outage
 }
 
 var endings = map[restart.Cause]string{
@@ -28,7 +29,8 @@ var endings = map[restart.Cause]string{
 	restart.Vanished:     "was lost with its machine",
 }
 
-// SetEnding records TaskRecord.Ending. Call it after SetEnd.
+// SetEnding sets TaskRecord.Ending to a phrase that describes why the task ended. Call it after SetEnd, because it
+// reads the final state.
 func (t *Task) SetEnding(cause restart.Cause) {
 	switch t.Ending = endings[cause]; {
 	case t.Shim == labels.DeadShim:

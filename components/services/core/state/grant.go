@@ -12,12 +12,13 @@ import (
 // Author is the user who makes a request.
 type Author struct {
 	Name string
-	// Grant has the user's permissions. A version keeps the grant of the user that submitted its spec, and all its tasks
-	// get that one. So the service does not depend on the user's login, and other members can't use it for another spec.
+	// Grant describes the user's permissions. A version stores the grant of the user who submitted its spec, and
+	// all its tasks run with that grant. The service therefore keeps working if the user's account is removed, and
+	// other members of the team can't borrow the grant for a different spec.
 	Grant *grant.Grant
 }
 
-// storedGrant is a grant in a record. Its JSON is that of its protobuf encoding.
+// storedGrant wraps a grant for storage in a record. Its JSON is the grant's protobuf encoding, as a base64 string.
 type storedGrant struct{ Grant *grant.Grant }
 
 // MarshalJSON implements json.Marshaler.
@@ -39,22 +40,23 @@ func (g *storedGrant) UnmarshalJSON(text []byte) error {
 // Grant returns the permissions of the version's tasks. The caller must not change them.
 func (v *VersionRecord) Grant() *grant.Grant { return v.Granted.Grant }
 
-// WidenGrant gives the version the grant g if that allows at least as much. So a version that has failed for lack of a
-// permission works once its submitter has that permission, and submits it again. g may be nil.
+// WidenGrant replaces the version's grant with g, if g allows at least as much. A version that failed for lack of a
+// permission thus works once its submitter has gained that permission and submits it again. g may be nil.
 func (v *Version) WidenGrant(g *grant.Grant) {
 	if g != nil && g.Covers(v.Grant()) {
 		v.Edit().Granted.Grant = g
 	}
 }
 
-// Granted is a version of a service, with the grant of its tasks.
+// Granted pairs the spec of one version with the grant under which its tasks run.
 type Granted struct {
 	Project string
-	Spec    *spec.Service // must not be changed; a version always has the same pointer
+	Spec    *spec.Service // read-only; the pointer stays the same until the version learns its digest
 	Grant   *grant.Grant
 }
 
-// InUse returns the versions that have tasks, or that can get some without a request.
+// InUse returns the spec and the grant of every version that has tasks, or may get some without a further request
+// from a user.
 func (st *Store) InUse() (all []Granted) {
 	st.EachServiceAndOneOff(func(s *Service) {
 		for _, v := range s.Versions {

@@ -13,24 +13,31 @@ import (
 	"mezzo/internal/timers"
 )
 
-// A version stores the digest of its image, so that all replicas and every rollback run the same bytes. Only agents talk to
-// registries, with the team's login and within its rules. So the core learns a digest from the status of a task.
+// This file pins image tags to digests. A version stores the digest of its image, so that all replicas and every
+// rollback run the same bytes even if the tag moves. Only agents talk to registries, with the team's credentials
+// and under its rules, so the scheduler learns a digest from a task's status update.
 //
-// Each project remembers the digest of its tags, as Docker's store of images does on one machine. A new version takes its
-// digest from there. If the project has none yet, one task starts with the tag, as a scout, and the others wait for its report.
-// A one-off job with api.Pull replaces the remembered digest, which the next submission then rolls out.
+// Each project remembers the digests of its tags, as Docker's image store does on one machine, and a new version
+// takes its digest from there. If the project knows none yet, one task, the "scout", is launched with the tag, and
+// the other tasks wait for its report. For example, of three new replicas of nginx:latest, one starts first, and
+// the other two then start with the digest that it reported.
+//
+// A one-off job with api.Pull replaces the remembered digest, and the next submission rolls out the new image.
 
 const (
-	// maxTags limits the tags that a tenant's projects remember. Beyond that the oldest is forgotten, which matters only after a `down`.
+	// maxTags limits how many tags all projects of a team remember. Beyond it, the oldest tag is forgotten. That
+	// matters only after a `mezzo down`, because existing versions store their own digests.
 	maxTags = 2000
-	// scoutTime is how long other tasks wait for a scout. A service's task that then gets another image is replaced.
+	// scoutTime is how long other tasks wait for a scout before they too are launched with the tag. If a service's
+	// task then gets a different image, it is replaced.
 	scoutTime = 2 * time.Minute
 )
 
-// tagKey names a tag of a project.
+// tagKey identifies an image name, with its tag, within a project.
 type tagKey struct{ Project, Name string }
 
-// tag is the digest that a project has for a tag in a registry. It is stored as JSON, and outlives the project.
+// tag records the digest to which a project has pinned an image tag. It is stored as JSON, and outlives the
+// project.
 type tag struct {
 	Project string    `json:"project"`
 	Name    string    `json:"name"`
@@ -38,6 +45,7 @@ type tag struct {
 	Since   time.Time `json:"since"`
 }
 
+// record returns the key under which the tag is stored.
 func (k tagKey) record() string {
 	return fmt.Sprintf("tag/%s/%x", k.Project, sha256.Sum256([]byte(k.Name)))
 }
@@ -50,7 +58,8 @@ func (st *Store) DigestOfTag(project, image string) string {
 	return ""
 }
 
-// RememberTag records the digest of a project's tag. The masters know the tags of uploads themselves.
+// RememberTag pins a project's image tag to a digest, and forgets the oldest tag if there are more than maxTags. It
+// ignores uploaded images, because the masters already know their tags.
 func (st *Store) RememberTag(project, image, digest string) {
 	k := tagKey{project, image}
 	if old := st.tags[k]; uploads.IsImage(k.Name) || old != nil && old.Digest == digest {
@@ -85,18 +94,19 @@ func (v *Version) SetDigest(digest string) {
 	v.Spec = &resolved
 }
 
-// mayHave reports whether the tasks of v count as having the image with a digest. A placeholder may lack its own.
+// mayHave reports whether the version's tasks count as running the image with the given digest. For a placeholder,
+// an unknown digest on either side counts as a match.
 func (v *Version) mayHave(digest string) bool {
 	unknown := v.Digest == "" || digest == ""
 	return v.Digest == digest || v.IsPlaceholder() && unknown
 }
 
-// Unresolved reports whether the next task of a version would be launched with a tag.
+// Unresolved reports whether the version names its image by a tag, and still expects a task to report the digest.
 func (v *Version) Unresolved() bool {
 	return v.Digest == "" && v.Spec.Task.Image.HasTag() && !v.unreported
 }
 
-// ScoutFor returns the task whose report a version waits for, or nil if it may launch tasks.
+// ScoutFor returns the scout whose report the tasks of v must wait for, or nil if they need not wait.
 func (s *Service) ScoutFor(v *Version) *Task {
 	if s.OneOff != nil || !v.Unresolved() {
 		return nil
@@ -108,7 +118,8 @@ func (s *Service) ScoutFor(v *Version) *Task {
 	return t
 }
 
-// awaitsScout reports whether the service must not launch a task of a version yet. It is then reconciled again in time.
+// awaitsScout reports whether tasks of v must wait for a scout. If so, it schedules a reconciliation to check
+// again.
 func (s *Service) awaitsScout(v *Version) bool {
 	t := s.ScoutFor(v)
 	if t != nil {
@@ -117,7 +128,8 @@ func (s *Service) awaitsScout(v *Version) bool {
 	return t != nil
 }
 
-// StartScouting makes a new task the scout for its tag, if its version has no digest.
+// StartScouting makes a new task the scout for its image tag, if its version is Unresolved. The task of a one-off
+// job is never a scout.
 func (t *Task) StartScouting() {
 	if s := t.Service(); s.OneOff == nil && t.Version.Unresolved() {
 		t.Edit().ByTag = true
@@ -125,7 +137,8 @@ func (t *Task) StartScouting() {
 	}
 }
 
-// endScouting lets the tasks that wait for t go on.
+// endScouting ends t's role as a scout, if it has that role, and marks dirty the project's services that use the
+// same image.
 func (t *Task) endScouting() {
 	s := t.Service()
 	if k := (tagKey{s.Project, t.Version.Spec.Task.Image.Name}); s.Store.scouts[k] == t {
@@ -138,7 +151,7 @@ func (t *Task) endScouting() {
 	}
 }
 
-// DigestIn returns the digest that a status reports, or "".
+// DigestIn returns the image digest that a status update reports, or "" if it reports no valid digest.
 func DigestIn(status *v1.TaskStatus) string {
 	text := labels.Value(status.GetLabels(), labels.Image)
 	if text == "" {
@@ -148,12 +161,15 @@ func DigestIn(status *v1.TaskStatus) string {
 	return d.String()
 }
 
-// mayReportSoon reports whether a scout is worth waiting for.
+// mayReportSoon reports whether a scout is still worth waiting for: it is not stopping, its agent answers, and it
+// was launched less than scoutTime ago.
 func (t *Task) mayReportSoon() bool {
 	return !t.Stopping && t.InContact() && t.Launched.Add(scoutTime).After(t.Store().Now)
 }
 
-// ImageReported records the digest that a task launched with a tag has got. It is empty if the agent reports none.
+// ImageReported handles the digest that the agent reports for a task that was launched with a tag. The version
+// adopts the digest unless it already has one. An empty digest means that the agent reports none, and the version's
+// tasks then stop waiting for one.
 func (t *Task) ImageReported(digest string) {
 	t.endScouting()
 	if digest == "" {
@@ -164,7 +180,9 @@ func (t *Task) ImageReported(digest string) {
 	t.Edit().ByTag = false
 }
 
-// LearnDigest gives a digest to the version, and to the project's other versions in use that lack one for the same tag.
+// LearnDigest sets the digest of the version, and of each other version in the project that is in use, names the
+// same tag and has no digest yet. The project also remembers the digest if it knew none for the tag, or if the
+// image is always pulled.
 func (v *Version) LearnDigest(digest string) {
 	s, image := v.service, v.Spec.Task.Image
 	if s.Store.DigestOfTag(s.Project, image.Name) == "" || image.AlwaysPull {
@@ -179,9 +197,11 @@ func (v *Version) LearnDigest(digest string) {
 	}
 }
 
-// acceptsDigestOf reports whether the version lacks a digest, and can take the one that an agent has found for an image.
+// acceptsDigestOf reports whether the version has no digest yet, and can adopt the digest that an agent found for
+// the given image.
 func (v *Version) acceptsDigestOf(found spec.Image) bool {
 	own := v.Spec.Task.Image
-	freshEnough := found.AlwaysPull || !own.AlwaysPull // The agent's copy does not satisfy a version that must ask the registry.
+	// A version that must ask the registry can't adopt a digest that may come from the agent's local copy.
+	freshEnough := found.AlwaysPull || !own.AlwaysPull
 	return v.Digest == "" && own.Name == found.Name && freshEnough
 }

@@ -7,18 +7,19 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// Inventory has the copies of the team's volumes that agents have reported. It is not stored, and may be older than the records.
-// The zero value is empty.
+// Inventory indexes the copies of the team's volumes that agents have reported on their disks. It is not stored,
+// and may be older than the volumes' records. The zero value is empty.
 type Inventory struct {
-	byAgent map[string][]Copy // no list is empty
+	byAgent map[string][]Copy // by agent ID; no list is empty
 	byName  map[string][]Copy // by the name of the volume; sorted by agent and name
-	// anonymous has the keys of byName that are names of anonymous volumes.
+	// anonymous indexes the keys of byName that are names of anonymous volumes.
 	anonymous anonymousIndex
-	// dropped has the copies that are known to be gone, until a report of their agent lacks them.
+	// dropped lists, by agent ID, the copies that are known to be gone but may still appear in a late report. An
+	// entry is removed by the first report that omits the copy.
 	dropped map[string][]Copy
 }
 
-// Copy is a directory on an agent.
+// Copy is one copy of a volume's data: a directory on the agent At.
 type Copy struct {
 	volumes.Copy
 	At volumes.Place
@@ -30,7 +31,7 @@ func (c Copy) Retained() bool {
 	return retained
 }
 
-// Volume returns the name of the volume that it is a copy of.
+// Volume returns the name of the volume to which the copy belongs, without the suffix of a retained copy.
 func (c Copy) Volume() string {
 	name, _, _ := volumes.ParseAside(c.Name)
 	return name
@@ -38,7 +39,8 @@ func (c Copy) Volume() string {
 
 func (c Copy) is(other Copy) bool { return c.Name == other.Name && c.Data == other.Data }
 
-// Set replaces what an agent holds. It also replaces what the same disk has reported under an earlier ID.
+// Set replaces an agent's copies with the ones that it has just reported, except for copies that Drop has declared
+// gone. It also discards what the same disk reported under an earlier agent ID.
 func (x *Inventory) Set(at volumes.Place, reported []volumes.Copy) {
 	for _, id := range sorted.Keys(x.byAgent) {
 		if x.byAgent[id][0].At.Is(at) {
@@ -58,7 +60,8 @@ func (x *Inventory) Set(at volumes.Place, reported []volumes.Copy) {
 	x.add(at.Agent, all)
 }
 
-// Drop records that an agent no longer has a copy, although a report that is under way may still list it.
+// Drop records that the named copy is gone from an agent. Set then ignores the copy in reports that were already on
+// their way.
 func (x *Inventory) Drop(at volumes.Place, name string) {
 	volume, _, _ := volumes.ParseAside(name)
 	i := slices.IndexFunc(x.byName[volume], func(c Copy) bool { return c.Name == name && c.At.Is(at) })
@@ -103,16 +106,19 @@ func (x *Inventory) remove(agent string) {
 	delete(x.byAgent, agent)
 }
 
-// Of returns all copies that have the name of a volume. The caller must not change the result.
+// Of returns all copies of the named volume on all agents, including retained copies. The caller must not modify
+// the result.
 func (x *Inventory) Of(volume string) []Copy { return x.byName[volume] }
 
 // Names returns the names of the volumes that have a copy, sorted.
 func (x *Inventory) Names() []string { return sorted.Keys(x.byName) }
 
-// Anonymous returns the names of a service's anonymous volumes that have a copy, by replica. The caller must not change the result.
+// Anonymous returns the names of the anonymous volumes that have a copy, by replica number, for the service with
+// the given stem. The caller must not modify the result.
 func (x *Inventory) Anonymous(stem string) map[int][]string { return x.anonymous[stem] }
 
-// Live returns the copy on a disk that a task would mount under a name.
+// Live returns the copy that a task on the agent at would get if it mounted the named volume, and reports whether
+// there is one. A retained copy never qualifies.
 func (x *Inventory) Live(volume string, at volumes.Place) (Copy, bool) {
 	for _, c := range x.byName[volume] {
 		if c.Name == volume && at.Is(c.At) {

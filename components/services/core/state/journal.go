@@ -12,41 +12,49 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// The state is stored in small records, so that a change of one task does not write its whole service:
+// The model is stored as many small records, so that a change to one task does not rewrite its whole service. The
+// keys are:
 //
-//	project/PROJECT
-//	origin/PROJECT                  see Origins
+//	project/PROJECT                 a Project
+//	origin/PROJECT                  the directories from which it was submitted; see Origins
 //	release/…, shelf/…              see package release
-//	service/PROJECT/SERVICE
-//	version/PROJECT/SERVICE/NUMBER
-//	slot/PROJECT/SERVICE/ID         with its tasks; a slot that never had one is not stored
-//	run/PROJECT/SERVICE/NUMBER
-//	volume/NAME
-//	deleted/NAME@GENERATION         a removed volume whose data is kept
-//	alias/NAME                      the own name of a removed volume
-//	claims/PROJECT/SERVICE          of a service that is down
-//	tag/PROJECT/HASH                the digest of an image
-//	result/ID                       of a one-off job; until its end it is a service whose PROJECT is empty
+//	service/PROJECT/SERVICE         a ServiceRecord
+//	version/PROJECT/SERVICE/NUMBER  a VersionRecord
+//	slot/PROJECT/SERVICE/ID         a SlotRecord with its tasks; a slot that was never edited is not stored
+//	run/PROJECT/SERVICE/NUMBER      a RunRecord
+//	removed/PROJECT/SERVICE         when a service was removed in the pause after a restore; see removedKey
+//	migration/PROJECT/SERVICE       the number of the service's latest migration; see migration.go
+//	volume/NAME                     a VolumeRecord, under the volume's own name
+//	deleted/NAME@GENERATION         a DeletedRecord: a removed volume whose data is kept
+//	alias/NAME                      the own name to which an alias of a removed volume leads
+//	name/NAME                       the current name of a removed volume, under its own name
+//	claims/PROJECT/SERVICE          the Claims of a deleted service whose data remains
+//	tag/PROJECT/HASH                the digest of an image tag; HASH is the SHA-256 of the image's name
+//	result/ID                       a finished one-off job; until then the job is a service whose PROJECT is empty
 //	summary/ID, summaries/gaps      see package summary
 //	array/ID                        see package queue
-//	abandoned/TASK                  the ID of its agent
+//	abandoned/TASK                  the ID of an abandoned task's agent; see stray.go
 //	protect/…                       see package snapshots
 //	transfer/ID, chore/ID           see package transfer
 //	awaiting/agents                 see noteAwaited
 //
-// A record is the JSON of the exported fields of its type. Those may be added, but must never change their meaning.
+// A record's value is the JSON of its type. A new release may add fields, but must never change the meaning of a
+// field, because it loads the records of the release before it.
 
-// MaxChangedSlots limits the slots that one Flush changes, so that its records fit into one entry of the log.
+// MaxChangedSlots is about how many slots one Flush may change, so that its records fit into one entry of the
+// replicated log. See Journal.Full.
 const MaxChangedSlots = 5000
 
-// Journal collects the records that have changed.
+// Journal collects the records that have changed since the last Flush. The zero value is empty.
 type Journal struct {
-	changed     map[string]any // by key; nil deletes the record. The values are encoded when they are taken.
-	bytes       int            // about their size; see sizeOf
-	launchBytes int            // about the size of the tasks that the shell launches after saving these records
+	changed     map[string]any // by key; a nil value deletes the record, and take encodes the others
+	bytes       int            // the estimated size of the changed records; see sizeOf
+	launchBytes int            // the estimated size of the launches that the shell sends after saving the records
 }
 
-// Put saves the JSON that value has at the next Flush. nil deletes the record. Other packages use it only for their own records.
+// Put schedules value to be saved under key, or the record to be deleted if value is nil. The value is encoded only
+// at the end of the next Flush, so changes that are made through a pointer after Put are saved too; the Edit
+// methods rely on this. Other packages may call Put only for their own records.
 func (j *Journal) Put(key string, value any) {
 	if j.changed == nil {
 		j.changed = map[string]any{}
@@ -58,16 +66,18 @@ func (j *Journal) Put(key string, value any) {
 	}
 }
 
-// Full reports whether further changes must wait for the next Flush, so that the records fit into one entry of the log, and
-// the launches into the leader's memory.
+// Full reports whether further changes should wait for the next Flush, so that the records fit into one entry of
+// the replicated log, and the launches into the leader's memory. Put does not enforce this limit; loops check it
+// through Service.Postponed.
 func (j *Journal) Full() bool {
 	return j.bytes >= MaxChangedSlots*recordBytes || j.launchBytes >= maxLaunchBytes
 }
 
-// maxLaunchBytes limits the launches of one Flush. Replicas share their spec, but the shell makes a copy of it for each task.
+// maxLaunchBytes limits the total size of the launches of one Flush. Replicas share one spec in the model, but the
+// shell copies the spec for each task.
 const maxLaunchBytes = 16 << 20
 
-// AddLaunch counts the launch of a task of a version.
+// AddLaunch counts the launch l of a task of v towards the limit of Full.
 func (j *Journal) AddLaunch(v *Version, l *effect.Launch) {
 	j.launchBytes += len(v.SpecJSON)
 	for _, name := range slices.Concat(l.ProjectNames, l.DependsOn) {
@@ -75,13 +85,14 @@ func (j *Journal) AddLaunch(v *Version, l *effect.Launch) {
 	}
 }
 
-// recordBytes is about the most that a slot, a service or one attempt of a run takes in the log.
+// recordBytes is a rough upper bound on the stored size of a slot, a service, or one attempt of a run.
 const recordBytes = 1500
 
-// mountRecordBytes is what a mount takes in a record, apart from its texts.
+// mountRecordBytes is the stored size of a mount, excluding its source, subpath and target.
 const mountRecordBytes = 80
 
-// The record of an array may list an index three times. Each way in which its elements have ended takes endRecordBytes.
+// These constants estimate the stored size of an array of one-off jobs. Its record may list the index of each
+// element three times, and needs endRecordBytes for each distinct way in which elements have ended.
 const (
 	elementRecordBytes = 3 * len("9999999,")
 	endRecordBytes     = 150
@@ -118,6 +129,7 @@ func sizeOf(value any) int {
 	return recordBytes
 }
 
+// take encodes the changed records, returns them sorted by key, and empties the journal.
 func (j *Journal) take() (records []effect.Record) {
 	records = slices.Grow(records, len(j.changed))
 	for _, key := range sorted.Keys(j.changed) {
@@ -131,7 +143,7 @@ func (j *Journal) take() (records []effect.Record) {
 	return records
 }
 
-// Encode returns the JSON of a type that has nothing that JSON can't encode.
+// Encode returns the JSON of v. It panics on an error, so use it only for types that can always be encoded.
 func Encode(v any) []byte {
 	data, err := json.Marshal(v)
 	if err != nil {

@@ -13,13 +13,14 @@ import (
 	api "mezzo/api/services"
 )
 
-// Load fills an empty store from its records. It ignores those of other packages.
+// Load rebuilds the model from the saved records, which are given by key. The store must be empty. Load ignores the
+// records that belong to other packages.
 //
 // Errors: errs.Corrupt.
 func (st *Store) Load(records map[string][]byte) error {
 	st.Cluster.awaiting = records[awaitingKey] != nil
 	st.Cluster.wasAwaiting = st.Cluster.awaiting
-	// Each kind refers only to the kinds before it.
+	// The order matters: each kind of record refers only to the kinds before it.
 	err := EachRecord(records, st.loadRecord,
 		"abandoned", "removed", "tag", "origin", "project", "volume", "alias", "name", "deleted", "claims", "migration",
 		"service", "version", "run", "slot")
@@ -46,9 +47,10 @@ func (st *Store) Load(records map[string][]byte) error {
 	return err
 }
 
-// EachRecord calls load for the records whose key is KIND/NAME, in the order of kinds and then of names.
+// EachRecord calls load for each record whose key has the form KIND/NAME, with KIND among kinds. It goes through
+// the kinds in the given order, and through the names of one kind in sorted order. It stops at the first error.
 //
-// Errors: errs.Corrupt, with the first error of load.
+// Errors: errs.Corrupt, which wraps the error from load.
 func EachRecord(records map[string][]byte, load func(kind, name string, data []byte) error, kinds ...string) error {
 	keys := map[string][]string{}
 	for key := range records {
@@ -67,6 +69,7 @@ func EachRecord(records map[string][]byte, load func(kind, name string, data []b
 	return nil
 }
 
+// loadRecord decodes one record and adds it to the model. name is the record's key without the kind.
 func (st *Store) loadRecord(kind, name string, data []byte) error {
 	switch kind {
 	case "abandoned":
@@ -151,7 +154,8 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 	return fmt.Errorf("its service: %w", errs.NotFound)
 }
 
-// loadPart adds a version, a run or a slot.
+// loadPart decodes a version, a run or a slot, and adds it to the service. A slot's versions must be loaded before
+// the slot.
 func (s *Service) loadPart(kind string, data []byte) error {
 	switch kind {
 	case "version":
@@ -177,14 +181,17 @@ func (s *Service) loadPart(kind string, data []byte) error {
 			return fmt.Errorf("version %d: %w", t.VersionNumber, errs.NotFound)
 		}
 		n := s.Store.Cluster.EnsureNode(t.Agent, t.Host)
-		n.Disk, n.Port = cmp.Or(n.Disk, t.Disk), cmp.Or(n.Port, t.Port) // The master names neither while the agent is away.
+		// The master reports neither the disk nor the port of an agent that is away, so fall back on the task's
+		// record.
+		n.Disk, n.Port = cmp.Or(n.Disk, t.Disk), cmp.Or(n.Port, t.Port)
 		t.attach(sl, v, n)
 	}
 	return nil
 }
 
-// quarantine freezes a loaded service if it would launch tasks of a version that exceeds a bound. A release with wider bounds has
-// stored that version. The service keeps its tasks and volumes until it is submitted again or removed.
+// quarantine freezes a loaded service if it would launch tasks of a version that exceeds one of the bounds on
+// specs. Such a version was stored by a release of mezzo with wider bounds. The service keeps its tasks and volumes
+// until a user submits it again or removes it.
 //
 // One-off jobs are skipped: they have no patterns, and the master itself refuses a task that exceeds a bound.
 func (s *Service) quarantine() {

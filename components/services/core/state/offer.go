@@ -16,27 +16,32 @@ import (
 )
 
 const (
-	// reviveInterval is the least time between two REVIVE calls, since each makes the master offer all agents again.
+	// reviveInterval is the minimum time between two REVIVE calls, because each call makes the master offer all
+	// agents again.
 	reviveInterval = 200 * time.Millisecond
-	// hurriedInterval, for each agent, replaces it if that is shorter and a person may be waiting.
+	// hurriedInterval times the number of agents is used instead after HurryOffers, if the product is shorter.
 	hurriedInterval = 200 * time.Microsecond
 )
 
-// demand is what the core has told the master about its need for offers.
+// demand tracks what the scheduler has told the master about its need for offers. In Mesos, SUPPRESS stops the
+// offers to a framework, and REVIVE resumes them, including the resources that the framework has declined.
 type demand struct {
 	offering bool      // the framework is not suppressed
 	stale    bool      // an offer that was declined may be useful now
-	revived  time.Time // of the last REVIVE
-	hurried  bool      // a person may have begun to wait since then
+	revived  time.Time // when the latest REVIVE was sent
+	hurried  bool      // HurryOffers was called since then
 }
 
-// ReviveOffers records that an offer that was declined may be useful now.
+// ReviveOffers notes that an offer that was declined earlier may be useful now. It is cheap to call: AskForOffers
+// sends the REVIVE, and only if something waits for an offer.
 func (st *Store) ReviveOffers() { st.demand.stale = true }
 
-// HurryOffers shortens the wait before the next REVIVE, because a person may be waiting.
+// HurryOffers shortens the wait before the next REVIVE, because a user may be waiting for the result.
 func (st *Store) HurryOffers() { st.demand.hurried = true }
 
-// AskForOffers revives or suppresses the framework. needed is set if something other than a slot or a resize waits for an offer.
+// AskForOffers suppresses offers if nothing waits for one. Otherwise it revives them if they were suppressed or
+// ReviveOffers was called, subject to reviveInterval. needed is set if something other than a slot or a resize,
+// such as a transfer, waits for an offer.
 func (st *Store) AskForOffers(needed bool) {
 	d := &st.demand
 	next := d.revived.Add(reviveInterval)
@@ -56,7 +61,8 @@ func (st *Store) AskForOffers(needed bool) {
 	}
 }
 
-// AddOffers keeps offers until AnswerOffers.
+// AddOffers records offers, which the next Flush uses and answers with AnswerOffers. An offer also updates what is
+// known about its agent, and shows that the agent is active.
 func (st *Store) AddOffers(offers []*v1.Offer) {
 	k := &st.Cluster
 	var changed []*Node
@@ -85,7 +91,7 @@ func (st *Store) AddOffers(offers []*v1.Offer) {
 	st.NodesChanged(changed)
 }
 
-// Rescind forgets the offer with an ID.
+// Rescind forgets an offer that the master has withdrawn. It ignores an unknown ID.
 func (k *Cluster) Rescind(id string) {
 	for i, n := range k.Offered {
 		at := slices.IndexFunc(n.offers, func(o *v1.Offer) bool { return o.GetId().GetValue() == id })
@@ -101,6 +107,7 @@ func (k *Cluster) Rescind(id string) {
 	}
 }
 
+// dropOffers forgets all offers, and the launches and resizes that were planned with them.
 func (k *Cluster) dropOffers() {
 	for _, n := range k.Offered {
 		n.offers, n.Launches, n.launched, n.resizes = nil, nil, nil, nil
@@ -108,18 +115,19 @@ func (k *Cluster) dropOffers() {
 	k.Offered = nil
 }
 
-// HasOffers reports whether the agent is on offer.
+// HasOffers reports whether there are unanswered offers for the agent.
 func (n *Node) HasOffers() bool { return len(n.offers) > 0 }
 
-// Offers reports whether the agent's offers have room for some resources.
+// Offers reports whether the unused part of the agent's offers covers needs.
 func (n *Node) Offers(needs resources.Quantities) bool {
 	return n.HasOffers() && n.Free.Contains(needs)
 }
 
-// Take keeps some of the agent's offered resources from all later tasks of this Flush.
+// Take subtracts q from the agent's offered resources, so that no later task of this Flush can use them.
 func (n *Node) Take(q resources.Quantities) { n.Free = n.Free.Minus(q) }
 
-// AddLaunch launches a task with the agent's offers. The caller may complete the result until the next launch.
+// AddLaunch plans the launch of t with the agent's offers, which must cover t.Needs. The caller may fill in the
+// returned launch, but the pointer is valid only until the next AddLaunch on this agent.
 func (n *Node) AddLaunch(t *Task) *effect.Launch {
 	v := t.Version
 	n.Take(t.Needs)
@@ -131,13 +139,15 @@ func (n *Node) AddLaunch(t *Task) *effect.Launch {
 	return &n.Launches[len(n.Launches)-1]
 }
 
-// AddResize lets a task grow by gain, with the agent's offers.
+// AddResize plans the resize r, and takes the additional resources, gain, from the agent's offers.
 func (n *Node) AddResize(r effect.Resize, gain resources.Quantities) {
 	n.Take(gain)
 	n.resizes = append(n.resizes, r)
 }
 
-// AnswerOffers accepts the offers of the agents that have got launches or resizes, and declines the others. marked is as in Accept.
+// AnswerOffers answers every pending offer, so that the scheduler holds none between two calls of Flush. It accepts
+// the offers of each agent with planned launches or resizes, and declines the others. marked becomes
+// effect.Accept.Marked. It panics if the launches don't fit into the offers, which would be a bug in the caller.
 func (st *Store) AnswerOffers(marked bool) {
 	k, declined := &st.Cluster, &st.Effects.Decline
 	if marked {
@@ -172,14 +182,17 @@ func (st *Store) AnswerOffers(marked bool) {
 	k.dropOffers()
 }
 
-// The core counts revocable CPUs and memory under these names, which no resource of an agent can have.
+// The scheduler counts revocable CPUs and memory as separate resources under these names, which no resource of an
+// agent can have.
 const (
 	RevocablePrefix = "revocable "
 	RevocableCPUs   = RevocablePrefix + "cpus"
 	RevocableMem    = RevocablePrefix + "mem"
 )
 
-// Plain sums the resources that tasks can take: scalars that are not volumes. Of revocable ones, only CPUs and memory count.
+// Plain sums, by name, the resources in list that tasks can use: scalars that are neither shared nor carry disk
+// information, as persistent volumes do. Revocable CPUs and memory are counted as RevocableCPUs and RevocableMem,
+// and other revocable resources are ignored.
 func Plain(list []*v1.Resource) (sum resources.Quantities) {
 	for _, r := range list {
 		amount := resources.Scalar(math.Round(r.GetScalar().GetValue() * 1000))
@@ -192,7 +205,7 @@ func Plain(list []*v1.Resource) (sum resources.Quantities) {
 	return sum
 }
 
-// pooled returns one offer with the resources of all offers of the agent.
+// pooled merges the agent's offers into one, with the revocable resources renamed by renameRevocable.
 func (n *Node) pooled() *v1.Offer {
 	all := &v1.Offer{}
 	for _, o := range n.offers {
@@ -203,7 +216,8 @@ func (n *Node) pooled() *v1.Offer {
 	return all
 }
 
-// renameRevocable returns revocable CPUs or memory as a plain resource with RevocablePrefix, and any other resource as it is.
+// renameRevocable turns revocable CPUs or memory into a copy that is not revocable and whose name begins with
+// RevocablePrefix. It returns any other resource unchanged.
 func renameRevocable(r *v1.Resource) *v1.Resource {
 	if r.Revocable != nil && (r.GetName() == "cpus" || r.GetName() == "mem") {
 		r = proto.CloneOf(r)

@@ -7,13 +7,18 @@ import (
 	api "mezzo/api/services"
 )
 
-// No rollback repeats a command. A migration that has run would run again on the data that its failed successor has
-// changed. This holds for each task of a spec.Service.OneShot, and for any other task that has completed for good.
+// This file makes sure that no rollback repeats a command. Suppose that migration 1 has succeeded, and migration 2
+// fails halfway. A plain rollback would run migration 1 again, on data that migration 2 has changed. The rule
+// covers every task for which spec.Service.OneShot is true, and any other task that has completed and is not
+// restarted.
 //
-// The scheduler can't know whether `restart: "no"` describes a command or a server, so such a service has the slots of a
-// server, and `up` does not wait for its end. Each slot remembers how the versions have ended in it.
+// The scheduler can't know whether `restart: "no"` describes a command or a server. Such a service therefore gets
+// slots like a server, and `mezzo up` does not wait for it to exit. Each slot remembers, in SlotRecord.Ran, how
+// each version's command ended in it.
 
-// Remember records how the command of a replica's task has ended.
+// Remember records the outcome of the task's command in SlotRecord.Ran, and a success also in
+// ServiceRecord.LastCompleted. It drops the entries of versions that are no longer kept. It does nothing for jobs,
+// which keep their own results, or for a retired slot.
 func (t *Task) Remember(outcome api.Outcome) {
 	s := t.Service()
 	if t.Slot.Run != 0 || t.Slot.Retired || s.OneOff != nil {
@@ -38,8 +43,11 @@ func (sl *Slot) hasFailedForGood() bool {
 	return sl.Done == api.GaveUp && slices.ContainsFunc(sl.Service.Versions, failed)
 }
 
-// EarlierEnd returns Slot.Done for a slot that returns to a version. asked is set if a user has named this rollback: then a
-// task that an update has stopped starts again, because it is probably a server.
+// EarlierEnd returns the value of Slot.Done for a slot that rolls back to v: the outcome with which v's command
+// ended in this slot, or "" if a task of v may run.
+//
+// A command that the scheduler stopped before it ended is a special case. If a user asked for the rollback (asked
+// is set), it starts again, because it is probably a server. In an automatic rollback it counts as failed.
 func (sl *Slot) EarlierEnd(v *Version, asked bool) api.Outcome {
 	outcome := sl.Ran[v.command()]
 	runs := slices.ContainsFunc(sl.Tasks, func(t *Task) bool { return t.Version.command() == v.command() && !t.Stopping })
@@ -52,7 +60,8 @@ func (sl *Slot) EarlierEnd(v *Version, asked bool) api.Outcome {
 	return outcome
 }
 
-// HasRun reports whether a return to a version would start no task.
+// HasRun reports whether a rollback to v would start no task, because v is a job without a schedule, or its command
+// has already ended in every active slot. asked is as for EarlierEnd.
 func (s *Service) HasRun(v *Version, asked bool) bool {
 	if v.Spec.Job != nil {
 		return v.Schedule == nil
@@ -60,7 +69,8 @@ func (s *Service) HasRun(v *Version, asked bool) bool {
 	return s.HasActiveSlot() && !slices.ContainsFunc(s.Slots, func(sl *Slot) bool { return !sl.Retired && sl.EarlierEnd(v, asked) == "" })
 }
 
-// HasCompleted reports whether the service or one of its slots remembers that the command of the version has succeeded for good.
+// HasCompleted reports whether the service or any of its slots remembers that the version's command has succeeded
+// and is not to be restarted.
 func (v *Version) HasCompleted() bool {
 	remembers := func(sl *Slot) bool { return sl.Ran[v.command()] == api.Succeeded }
 	return v.service.LastCompleted == v.command() || slices.ContainsFunc(v.service.Slots, remembers)

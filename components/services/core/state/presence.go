@@ -7,43 +7,47 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
-// The master judges silent agents (package master/presence), and this file records its verdicts. They are not stored in a
-// task's record, because the next leader knows the verdicts too.
+// The master decides what an agent's silence means (see package master/presence), and this file records its
+// verdicts. They are not stored in the tasks' records, because the next leader gets them from its own master. An
+// agent that falls silent and returns passes through these stages:
 //
-//	suspect   the agent gets no task, and its tasks count as unknown
-//	lost      its tasks also count as lost, and so are replaced, if they may run twice
-//	back      after some minutes without a loss, the replicas that have left it spread again
+//	suspect   the agent gets no new task, and the state of its tasks counts as unknown
+//	lost      its tasks that may run twice also count as lost, and so are replaced
+//	back      once it has stayed for some minutes, the replicas that left it are spread out again
 
-// Verdict is the master's judgement of an agent.
+// Verdict is the master's judgement of whether an agent is alive. The values are ordered by severity, so they can
+// be compared with < and >=.
 type Verdict int
 
 // The values of Verdict.
 const (
-	Present Verdict = iota
-	Suspect
-	Missing // the master considers the agent lost
-	Unreachable
+	Present     Verdict = iota // the master has no doubt about the agent
+	Suspect                    // the agent has been silent for a short time
+	Missing                    // the master considers the agent lost
+	Unreachable                // the agent has been silent for the whole agent timeout
 )
 
-// An agent is steady when it has been back for steadyTime. That time doubles with each loss that follows soon after the
-// last, up to maxDoublings times.
+// An agent that was missing counts as steady again when it has been back for steadyTime. That time doubles, up to
+// maxDoublings times, with each loss that follows soon after the previous one, so that replicas don't keep moving
+// to a flapping agent.
 const (
 	steadyTime   = 5 * time.Minute
 	maxDoublings = 4
 )
 
-// presence is what the core knows of an agent's silences.
+// presence records the master's verdict on an agent, and how often the agent has been missing.
 type presence struct {
 	Verdict Verdict
-	// ShutDown is set while it is silent after an orderly shutdown of its machine.
+	// ShutDown is set while the agent is silent after an orderly shutdown of its machine.
 	ShutDown bool
-	// CutOff is set while it stays Suspect only because other agents fell silent with it. Only the events depend on that.
+	// CutOff is set while the agent stays Suspect, rather than Missing, only because other agents fell silent at
+	// the same time. It affects only the events that users see.
 	CutOff bool
-	back   time.Time // when it last stopped being missing, or when the core first heard of it
-	losses int       // in a row: each came before it had been back for twice its steadyTime
+	back   time.Time // when the agent last stopped being missing, or was first heard of
+	losses int       // consecutive losses; the count restarts after twice the time needed to be steady
 }
 
-// verdictsOf returns the verdicts other than present, by agent ID.
+// verdictsOf returns the verdicts in a list of agents, by agent ID. It omits Present, which is the zero value.
 func verdictsOf(list *master.Response_GetAgents) map[string]Verdict {
 	all := map[string]Verdict{}
 	for _, a := range list.GetSuspectAgents() {
@@ -57,7 +61,7 @@ func verdictsOf(list *master.Response_GetAgents) map[string]Verdict {
 	return all
 }
 
-// shutDownOf returns the IDs of the agents that are silent after a shutdown.
+// shutDownOf maps the ID of each silent agent to whether its machine was shut down in an orderly way.
 func shutDownOf(list *master.Response_GetAgents) map[string]bool {
 	all := map[string]bool{}
 	for _, a := range list.GetSuspectAgents() {
@@ -69,7 +73,7 @@ func shutDownOf(list *master.Response_GetAgents) map[string]bool {
 	return all
 }
 
-// cutOffOf returns the IDs of the agents that are cut off.
+// cutOffOf maps the ID of each suspect agent to the value for presence.CutOff.
 func cutOffOf(list *master.Response_GetAgents) map[string]bool {
 	all := map[string]bool{}
 	for _, a := range list.GetSuspectAgents() {
@@ -78,11 +82,13 @@ func cutOffOf(list *master.Response_GetAgents) map[string]bool {
 	return all
 }
 
-// awaitingKey names a record that exists while the leader waits for an agent with tasks, and has not judged it yet.
+// awaitingKey is the key of a record that exists while a new leader waits for an agent with tasks to reconnect, and
+// has no verdict on that agent yet.
 const awaitingKey = "awaiting/agents"
 
-// noteAwaited keeps the record awaitingKey. If the last leader has left it, the agents that are still missing count as
-// suspect at once. Otherwise each of a series of brief leaders would show the tasks of a dead machine as ready.
+// noteAwaited creates or deletes the record awaitingKey. If the previous leader left the record behind, it changes
+// verdicts so that the agents that have still not reconnected are Suspect at once. Otherwise, in a series of
+// short-lived leaders, each would start waiting anew, and the tasks of a dead machine would keep appearing ready.
 func (st *Store) noteAwaited(list *master.Response_GetAgents, verdicts map[string]Verdict) {
 	k, awaiting := &st.Cluster, false
 	for _, info := range list.GetRecoveredAgents() {
@@ -101,7 +107,7 @@ func (st *Store) noteAwaited(list *master.Response_GetAgents, verdicts map[strin
 	k.awaiting = awaiting
 }
 
-// judge records a verdict, and reports whether it is new.
+// judge records a verdict, keeps the count of losses, and reports whether the verdict has changed.
 func (p *presence) judge(now time.Time, v Verdict) bool {
 	before := p.Verdict
 	p.Verdict = v
@@ -117,10 +123,10 @@ func (p *presence) judge(now time.Time, v Verdict) bool {
 	return v != before
 }
 
-// Back returns when the agent last stopped being missing, or when the core first heard of it.
+// Back returns when the agent last stopped being missing, or when this leader first heard of it.
 func (p *presence) Back() time.Time { return p.back }
 
-// SteadyAt returns the time from which replicas may move back to the agent.
+// SteadyAt returns when the agent will have been back for long enough that replicas may return to it.
 func (p *presence) SteadyAt() time.Time {
 	return p.back.Add(steadyTime << min(max(p.losses-1, 0), maxDoublings))
 }
@@ -128,29 +134,34 @@ func (p *presence) SteadyAt() time.Time {
 // Flaps reports whether the agent has gone missing repeatedly, and is not steady yet.
 func (p *presence) Flaps(now time.Time) bool { return p.losses > 1 && now.Before(p.SteadyAt()) }
 
-// Unsure reports whether an agent may be back in a moment, as after an election.
+// Unsure reports whether some agent is away but not yet considered lost, so that it may reconnect at any moment.
+// That is normal just after an election.
 func (k *Cluster) Unsure() bool {
 	return slices.ContainsFunc(k.Sorted(), func(n *Node) bool { return n.State == Away && n.Verdict < Missing })
 }
 
-// reconnectTime is how long a new leader gives the agents to reconnect. It is shorter than the time for which a client retries.
+// reconnectTime is how long a new leader gives the agents to reconnect before it answers requests without them. It
+// is shorter than the time for which a client retries, so that the client gets an answer.
 const reconnectTime = 20 * time.Second
 
-// AwaitedText is the refusal of a request whose answer depends on an agent while AwaitsAgents is true. Its class is errs.Unavailable.
+// AwaitedText is the message with which to refuse a request that depends on an agent while AwaitsAgents is true.
+// Wrap it with errs.Unavailable.
 const AwaitedText = "the leading master still waits for some agents; try again"
 
-// AwaitsAgents reports whether the leader is so new that it does not know yet which agents are there.
+// AwaitsAgents reports whether the leader is too new to know which agents are alive. Either it has no list of
+// agents yet, or the first list is less than reconnectTime old and some agent may still reconnect.
 func (k *Cluster) AwaitsAgents(now time.Time) bool {
 	return !k.Known || now.Sub(k.knownAt) < reconnectTime && k.Unsure()
 }
 
-// silence is one silence of an agent. It is zero while the agent is present.
+// silence identifies one uninterrupted period in which an agent does not answer. It is zero while the agent
+// answers.
 type silence struct {
-	mark int64     // from the master
-	seen time.Time // when the core first got that mark
+	mark int64     // the master's SilentSince; used only to tell one silence from the next
+	seen time.Time // when this leader first saw that mark; leases count from here
 }
 
-// noteSilences records the marks of the silent agents.
+// noteSilences updates each agent's silence, and Cluster.Silent, from a list of agents.
 func (st *Store) noteSilences(list *master.Response_GetAgents) {
 	marks := map[string]int64{}
 	for _, a := range list.GetSuspectAgents() {

@@ -14,15 +14,15 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// Project is a named set of services. It is stored as JSON.
+// Project is a named set of services that are deployed together. Its tagged fields are stored as JSON.
 type Project struct {
 	Name     string `json:"name"`
-	Revision uint64 `json:"revision"`
+	Revision uint64 `json:"revision"` // counts the changes of the project; see NextRevision
 	// Release is the number of the current release. It is 0 if the project has none.
 	Release uint64 `json:"release,omitempty"`
 
-	Services map[string]*Service `json:"-"`
-	Waiting  map[*Service]bool   `json:"-"` // those that wait for their dependencies
+	Services map[string]*Service `json:"-"` // by name; includes services that are being removed
+	Waiting  map[*Service]bool   `json:"-"` // the services that wait for their dependencies; see SetWaiting
 }
 
 // ensureProject returns the project with a name, and adds it if it is unknown. The empty name stands for Store.OneOffs.
@@ -36,7 +36,8 @@ func (st *Store) ensureProject(name string) *Project {
 	return st.Projects[name]
 }
 
-// NextRevision raises the revision of a project, which it adds if needed, and returns the new one.
+// NextRevision increments and saves the revision of the named project, and returns the new value. It creates the
+// project if necessary.
 func (st *Store) NextRevision(name string) uint64 {
 	p := st.ensureProject(name)
 	p.Revision++
@@ -44,7 +45,8 @@ func (st *Store) NextRevision(name string) uint64 {
 	return p.Revision
 }
 
-// EachService calls f for all services, sorted by project and name.
+// EachService calls f for each service of each project, sorted by project and name. That includes services that are
+// being removed, but not one-off jobs.
 func (st *Store) EachService(f func(*Service)) {
 	for _, name := range sorted.Keys(st.Projects) {
 		for _, s := range st.Projects[name].Sorted() {
@@ -81,8 +83,12 @@ func CompareServices(a, b *Service) int {
 	return cmp.Or(cmp.Compare(a.Project, b.Project), cmp.Compare(a.Name, b.Name))
 }
 
-// NamesFor returns Launch.ProjectNames for a task of p. The cluster network knows a service only from its first task on. Until
-// then, its name must not lead to a service of another project in a shared network.
+// NamesFor returns Launch.ProjectNames for a task of p: the network aliases of the project's services in the
+// networks that t joins, sorted and limited to request.MaxProjectNames. It returns nil unless t joins a network
+// that other projects may share.
+//
+// The cluster network learns of a service only with its first task. Without this list, the name "db" could resolve
+// to another project's service in a shared network until this project's "db" has started.
 func (p *Project) NamesFor(t *spec.Task) (names []string) {
 	isShared := func(n spec.Network) bool { return !strings.HasPrefix(n.Name, p.Name+"_") }
 	if p.Name == "" || !slices.ContainsFunc(t.Networks, isShared) {
@@ -100,14 +106,17 @@ func (p *Project) NamesFor(t *spec.Task) (names []string) {
 	}
 	slices.Sort(names)
 	names = slices.Compact(names)
-	return slices.Clone(names[:min(len(names), request.MaxProjectNames)]) // A launch must not keep the rest in memory.
+	// Clone, so that the launch does not keep the truncated part of the slice in memory.
+	return slices.Clone(names[:min(len(names), request.MaxProjectNames)])
 }
 
-// Origins returns the directories from which a project was submitted, the first one first. The caller must not change them.
+// Origins returns the directories from which a project was submitted, the oldest first. The caller must not modify
+// the result.
 func (st *Store) Origins(project string) []api.Origin { return st.origins[project] }
 
-// ProjectsFrom returns the projects that were submitted from the directory of an origin, or from the same place in a clone of its
-// repository. It maps each to whether a user has named it apart from its file.
+// ProjectsFrom finds the projects that were submitted from the same directory as o, or from the same path in
+// another clone of its repository. The result maps each project's name to whether it is an instance, that is,
+// whether a user gave it another name than its Compose file implies.
 func (st *Store) ProjectsFrom(o *api.Origin) (instance map[string]bool) {
 	instance = map[string]bool{}
 	for project, origins := range st.origins {
@@ -121,7 +130,8 @@ func (st *Store) ProjectsFrom(o *api.Origin) (instance map[string]bool) {
 	return instance
 }
 
-// AddOrigin records where an accepted submission came from. o may be nil.
+// AddOrigin records the directory from which an accepted submission came. Beyond api.MaxOrigins, it keeps the first
+// origin and the latest ones. o may be nil.
 func (st *Store) AddOrigin(project string, o *api.Origin) {
 	known := st.origins[project]
 	if o == nil || st.Projects[project] == nil || slices.Contains(known, *o) {
@@ -141,7 +151,8 @@ func (st *Store) AddOrigin(project string, o *api.Origin) {
 	st.Journal.Put("origin/"+project, next)
 }
 
-// DropOrigins forgets the origins of a project if it has neither a service nor a volume.
+// DropOrigins deletes a project's origins once the project has no services and no volumes left. Host paths and
+// external volumes don't count.
 func (st *Store) DropOrigins(project string) {
 	if st.origins[project] == nil || st.Projects[project] != nil {
 		return

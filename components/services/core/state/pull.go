@@ -19,26 +19,27 @@ func PullNeeds() resources.Quantities {
 	}
 }
 
-// Pull gets an image onto an agent before an update or a move stops a task. A bad image name then stops nothing, and the
-// download is not part of the outage.
+// Pull downloads an image to an agent before an update or a move stops the old task. A wrong image name then stops
+// nothing, and the download does not add to the downtime. The download runs as a small task of its own.
 //
-// It is not stored: a new leader kills the task, like any that it does not know, and pulls again.
+// A Pull is not stored. A new leader kills its task as a stray, and pulls again.
 type Pull struct {
-	Slot    *Slot     // whose next task needs the image
-	Version *Version  // has the image
+	Slot    *Slot     // the slot whose next task needs the image
+	Version *Version  // the version that names the image
 	Old     *Task     // the task that waits for the pull; nil for a move
-	Since   time.Time // since when it has wanted an offer
-	// Ended tells its owner of the end of its task. cause is Succeeded if the agent has the image, whose digest may be empty.
+	Since   time.Time // when the pull began to wait for an offer
+	// Ended is called when the pull's task ends. cause is Succeeded if the image is now on the agent. digest is the
+	// image's digest, and may be empty even then.
 	Ended func(t *Task, cause restart.Cause, digest string)
 
-	Task *Task // nil unless it is under way; no slot has it
-	Done bool  // nothing waits for it any more
+	Task *Task // the running pull task, or nil; it is not in Slot.Tasks
+	Done bool  // nothing waits for the pull any more; see Finish
 }
 
 // Waits reports whether the pull needs an offer.
 func (u *Pull) Waits() bool { return u.Task == nil && !u.Done }
 
-// Launch starts the task of the pull, with the spec of v. The agent's offers must have room for PullNeeds.
+// Launch starts the task that pulls the image of v on the agent n. The agent's offers must cover PullNeeds.
 func (u *Pull) Launch(v *Version, n *Node) {
 	sl, s := u.Slot, u.Slot.Service
 	t := &Task{Slot: sl, Version: v, Node: n, Needs: PullNeeds(), TaskRecord: TaskRecord{
@@ -50,7 +51,8 @@ func (u *Pull) Launch(v *Version, n *Node) {
 	n.AddLaunch(t).Pull = true
 }
 
-// End records the end of the pull's task, and tells its owner.
+// End records that the pull's task has ended, and calls Ended. It does not set Done: the owner of the pull decides
+// whether to try again or to call Finish.
 func (u *Pull) End(last v1.TaskState, message string, cause restart.Cause, digest string) {
 	t := u.Task
 	u.Task = nil
@@ -61,10 +63,10 @@ func (u *Pull) End(last v1.TaskState, message string, cause restart.Cause, diges
 	u.Ended(t, cause, digest)
 }
 
-// Finish ends the wait for the pull, with or without the image.
+// Finish marks the pull as no longer awaited, whether or not it has succeeded.
 func (u *Pull) Finish() { u.Done = true }
 
-// Cancel kills the pull's task, if it has one. Its owner hears nothing more.
+// Cancel kills the pull's task, if one is running. Ended is not called for that task.
 func (u *Pull) Cancel() {
 	if t := u.Task; t != nil {
 		delete(t.Store().Pulls, t.ID)

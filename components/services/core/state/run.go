@@ -7,18 +7,21 @@ import (
 	api "mezzo/api/services"
 )
 
-// JobRecord is the stored state of a job.
+// JobRecord is the part of a ServiceRecord that only a project's job uses.
 type JobRecord struct {
-	LastRun uint64 `json:"last_run,omitempty"`
-	// Template is that of the latest run. A job without a schedule runs when the current version has another one.
+	LastRun uint64 `json:"last_run,omitempty"` // the number of the latest run
+	// Template is the VersionRecord.Template of the latest run. A job without a schedule starts a new run when its
+	// current version has a different Template.
 	Template string `json:"template,omitempty"`
-	// Settled is set from a rollback to a version that has succeeded until the next run. The runs before it no longer count.
+	// Settled is set from a rollback to a version that has already succeeded until the next run. While it is set,
+	// the results of the earlier runs don't determine the job's state; see DecisiveRun.
 	Settled bool `json:"settled,omitempty"`
-	// Scheduled is the latest time of the schedule that has been handled. It never goes back, even if the clock does.
+	// Scheduled is the latest time in the job's schedule that has been handled. It never decreases, even if the
+	// clock is set back, so no scheduled time starts two runs.
 	Scheduled time.Time `json:"scheduled,omitzero"`
 }
 
-// Run is one execution of a job.
+// Run is one execution of a job. It consists of one or more completions, each of which gets a slot.
 type Run struct {
 	RunRecord
 	service *Service
@@ -33,28 +36,31 @@ type RunRecord struct {
 	Scheduled time.Time   `json:"scheduled,omitzero"`
 	Started   time.Time   `json:"started"`
 	Ended     time.Time   `json:"ended,omitzero"`
-	// Exited is the latest end of one of its tasks, by the report of the task's agent if there is one.
+	// Exited is the latest time at which a task of the run ended, according to the task's agent if that reported a
+	// time.
 	Exited time.Time `json:"exited,omitzero"`
-	// Begun counts the completions that have got a slot. A global job gives each agent its slot at once.
+	// Begun counts the completions that have been given a slot. A global job creates the slots for all agents at
+	// once.
 	Begun     int       `json:"begun,omitempty"`
 	Succeeded int       `json:"succeeded,omitempty"`
 	Failed    int       `json:"failed,omitempty"`
 	Attempts  []Attempt `json:"attempts,omitempty"` // the latest tasks that ended
-	// Interrupted is set if it has failed only because a user has stopped or removed its job.
+	// Interrupted is set if the run failed only because a user stopped or removed the job.
 	Interrupted bool `json:"interrupted,omitempty"`
-	// After a restore, StandsFor is the number that the lost masters gave an adopted run, and Unseen is set if the backup lacks
-	// the end of a task.
+	// StandsFor and Unseen are set only after a restore from a backup. StandsFor is the number that an adopted run
+	// had under the lost masters. Unseen is set if the backup does not record how one of the run's tasks ended.
 	StandsFor uint64 `json:"stands_for,omitempty"`
 	Unseen    bool   `json:"unseen,omitempty"`
 }
 
-// Attempt is an ended task of a run.
+// Attempt records a task of a run that has ended.
 type Attempt struct {
 	Slot int `json:"slot"`
 	TaskRecord
 }
 
-// Edit returns the record for a change. The store saves it, and has the job reconciled.
+// Edit returns the run's record so that the caller can change it. The next Flush saves the record and reconciles
+// the job.
 func (r *Run) Edit() *RunRecord {
 	r.service.changed(r.service.key("run", r.Number), &r.RunRecord)
 	return &r.RunRecord
@@ -74,7 +80,8 @@ func (s *Service) LastRun() *Run {
 	return s.Runs[len(s.Runs)-1]
 }
 
-// DecisiveRun returns the run whose result is the state of a job: the newest, or nil if a rollback has settled the job since.
+// DecisiveRun returns the run whose result determines the job's state. That is the newest run, or nil if there is
+// none or a rollback has settled the job since; see JobRecord.Settled.
 func (s *Service) DecisiveRun() *Run {
 	if s.Job.Settled {
 		return nil
@@ -87,7 +94,8 @@ func (s *Service) ActiveRuns() []*Run {
 	return slices.DeleteFunc(slices.Clone(s.Runs), func(r *Run) bool { return !r.Active() })
 }
 
-// AddRun adds an active run of the current version. scheduled is zero unless the schedule has asked for it.
+// AddRun begins a new run of the current version. scheduled is the time in the job's schedule that caused the run,
+// or zero if something else did.
 func (s *Service) AddRun(scheduled time.Time) *Run {
 	s.Edit().Job.LastRun++
 	s.Job.Settled = false
@@ -97,7 +105,7 @@ func (s *Service) AddRun(scheduled time.Time) *Run {
 	return r
 }
 
-// DeleteRuns forgets the runs for which selected returns true. It asks about the oldest first.
+// DeleteRuns deletes the runs for which selected returns true. It calls selected for the oldest run first.
 func (s *Service) DeleteRuns(selected func(*Run) bool) {
 	s.Runs = slices.DeleteFunc(s.Runs, func(r *Run) bool {
 		if !selected(r) {

@@ -13,7 +13,8 @@ import (
 	"mezzo/components/services/core/sizing"
 )
 
-// Size returns the size of the service's next task of a version.
+// Size returns the size for the service's next task of version v. The amounts that the spec leaves open are chosen
+// from the measured usage in Profile, bounded by the largest agent and by one replica's share of the team's quota.
 func (s *Service) Size(v *Version) sizing.Size {
 	k := &s.Store.Cluster
 	most := func(name string) int64 {
@@ -27,7 +28,9 @@ func (s *Service) Size(v *Version) sizing.Size {
 	return s.Profile.Choose(v.Spec, sizing.Bounds{CeilingMB: s.Store.Config.CeilingMB, CPUMilli: most("cpus"), MemMB: most("mem") / 1000})
 }
 
-// LeastSize returns size, with its automatic parts lowered to what the slot's last task had.
+// LeastSize returns the size to fall back on if size does not fit anywhere. It lowers each automatically chosen
+// reservation to that of the slot's last task, or to the default if there was no task. Amounts that the spec of v
+// sets stay as they are.
 func (sl *Slot) LeastSize(v *Version, size sizing.Size) sizing.Size {
 	asked := &v.Spec.Task.Size
 	if asked.CPUMilli+asked.Cores() == 0 {
@@ -39,7 +42,7 @@ func (sl *Slot) LeastSize(v *Version, size sizing.Size) sizing.Size {
 	return size
 }
 
-// Needs returns the resources that a task of a version and size takes from an offer.
+// Needs returns the resources that a task of this version and the given size takes from an offer, sorted by name.
 func (v *Version) Needs(size sizing.Size) resources.Quantities {
 	q := resources.Quantities{{Name: "cpus", Amount: resources.Scalar(size.CPUMilli)}}
 	if v.Spec.Task.Size.Revocable && size.Lent != sizing.LentMem {
@@ -59,7 +62,8 @@ func (v *Version) Needs(size sizing.Size) resources.Quantities {
 	return q
 }
 
-// ShowSize returns a size as users see it. asked is that of the spec.
+// ShowSize converts a size to the form that the API shows. asked is the size in the spec, which tells whether the
+// amounts were chosen automatically.
 func ShowSize(size sizing.Size, asked *spec.Size) api.Size {
 	return api.Size{
 		CPUs: float64(size.CPUMilli) / 1000, MemMB: float64(size.MemMB),
@@ -76,14 +80,17 @@ func AmountText(name string, amount resources.Scalar) string {
 	return fmt.Sprintf("%v %s", amount, name)
 }
 
-// ObserveUsage adds a sample to the service's profile. It saves the profile only now and then, and needs no reconciliation.
+// ObserveUsage adds a measurement of a task's CPU usage (in thousandths of a CPU) and memory usage (in MiB) to the
+// service's Profile. To keep measurements cheap, it saves the record only when Profile.Observe asks for that, and
+// does not mark the service dirty.
 func (s *Service) ObserveUsage(cpuMilli, memMB float64) {
 	if s.Profile.Observe(s.Store.Now, cpuMilli, memMB) {
 		s.Store.Journal.Put(s.recordKey, &s.ServiceRecord)
 	}
 }
 
-// HasSizeOf reports whether the task has every amount that a version names.
+// HasSizeOf reports whether the task's size matches the CPU and memory amounts in the spec of v. An amount that the
+// spec leaves to automatic sizing always matches.
 func (t *Task) HasSizeOf(v *Version) bool {
 	asked, wanted := &v.Spec.Task.Size, t.Size
 	wanted.CPUMilli, wanted.CPULimitMilli = cmp.Or(asked.CPUMilli, t.Size.CPUMilli), asked.CPULimitMilli
@@ -91,7 +98,7 @@ func (t *Task) HasSizeOf(v *Version) bool {
 	return wanted == t.Size
 }
 
-// SetSize records the size that the task has now.
+// SetSize records the task's new size after a resize, and updates Task.Needs and the agent's Used to match.
 func (t *Task) SetSize(size sizing.Size) {
 	needs := t.Version.Needs(size)
 	t.Node.Used = t.Node.Used.Minus(t.Needs).Add(needs)
@@ -100,7 +107,8 @@ func (t *Task) SetSize(size sizing.Size) {
 	t.Slot.Reserved = size
 }
 
-// SetVersion moves a running task to a version that differs only in its size. The task must prove itself again.
+// SetVersion reassigns a running task to the version v, which must differ from the task's version only in its size.
+// The task must then stay ready for Update.Monitor again before it counts as proven.
 func (t *Task) SetVersion(v *Version) {
 	t.Version.Tasks--
 	v.Tasks++
@@ -110,14 +118,15 @@ func (t *Task) SetVersion(v *Version) {
 	t.Service().MarkDirty()
 }
 
-// Resize is the attempt to give a task a size.
+// Resize tracks an attempt to change the size of a running task. Package resize maintains it, and it is not stored.
 type Resize struct {
 	To       sizing.Size
-	Since    time.Time // when it began, or will go on after a refusal
-	Sent     time.Time // of the request that has no answer yet; zero if there is none
+	Since    time.Time // when the attempt began, or when it continues after a refusal
+	Sent     time.Time // when the unanswered request was sent; zero if there is none
 	Refusals int
-	Failure  string // why the core has given up; empty if it has not
-	// TooLarge is set if only the lower memory limit is still missing. The agent sets that limit once the task uses less.
+	Failure  string // why the scheduler gave up; empty if it has not
+	// TooLarge is set if the resize is complete except for a lower memory limit, which the task's usage exceeds.
+	// The agent applies that limit once the task uses less.
 	TooLarge bool
 }
 
@@ -127,10 +136,12 @@ func (t *Task) DropResize() {
 	delete(t.Store().Cluster.Growing, t)
 }
 
-// IsTooLarge reports whether the task keeps a memory limit because it uses more than its new one.
+// IsTooLarge reports whether the task keeps its old memory limit because it uses more memory than the new limit
+// allows.
 func (t *Task) IsTooLarge() bool { return t.Resize != nil && t.Resize.TooLarge }
 
-// WhyTooLarge describes a task for which IsTooLarge is true.
+// WhyTooLarge explains to users why the task keeps its old memory limit, and what they can do. Call it only if
+// IsTooLarge is true.
 func (t *Task) WhyTooLarge() string {
 	return fmt.Sprintf("uses more than %s, and keeps its old memory limit until it uses less; `mezzo restart` applies the new one now",
 		readable.MiB(float64(t.Resize.To.MemLimitMB)))

@@ -6,12 +6,18 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// A stray is a live task that no slot has. The core forgets a lost task when a user gives up its volume, and if its agent
-// returns, the task is a stray. After a new subscription, an offer may arrive before the status that reveals that. So the store
-// saves the ID of such an abandoned task, and new writers stay off its agent until it has ended.
+// A stray is a live task that belongs to no slot. It is dangerous if it writes to a volume, so the scheduler starts
+// no new writer on an agent with a stray.
+//
+// For example, an agent becomes unreachable, and a user gives up the volume of its task. The scheduler forgets the
+// task. If the agent then returns, the task is a stray. After a new subscription, the agent's offer may arrive
+// before the status update that reveals the stray. The store therefore saves the ID of each task that it forgets in
+// this way, as an "abandoned" task, and treats the agent as having a stray until that task is known to have ended.
 
-// UpdateStray handles a status of a task that the records lack. It kills the task, unless it may have to adopt it, and
-// keeps new writers off its agent until it has ended.
+// UpdateStray handles a status update for a task that is not in the records. If the task is live, UpdateStray
+// records it as a stray and kills it. During the pause after a restore it kills only abandoned tasks, because any
+// other task may be newer than the backup and have to be adopted. If the task is not live, its agent is free for
+// new writers again; an abandoned task must be known to have ended for that, and not merely be lost.
 func (st *Store) UpdateStray(status *v1.TaskStatus) {
 	ref := effect.TaskRef{Task: status.GetTaskId().GetValue(), Agent: status.GetAgentId().GetValue()}
 	k, state := &st.Cluster, status.GetState()
@@ -37,7 +43,7 @@ func (st *Store) UpdateStray(status *v1.TaskStatus) {
 	}
 }
 
-// DropStray forgets a stray.
+// DropStray removes a task from Cluster.Strays, without killing it.
 func (k *Cluster) DropStray(ref effect.TaskRef) {
 	delete(k.Strays[ref.Agent], ref.Task)
 	if len(k.Strays[ref.Agent]) == 0 {
@@ -45,7 +51,7 @@ func (k *Cluster) DropStray(ref effect.TaskRef) {
 	}
 }
 
-// HasStray reports whether an agent runs, or may run, a task that no slot has.
+// HasStray reports whether the agent with the given ID runs a stray, or may still run an abandoned task.
 func (k *Cluster) HasStray(agent string) bool {
 	for _, other := range k.Abandoned {
 		if other == agent {
@@ -55,21 +61,23 @@ func (k *Cluster) HasStray(agent string) bool {
 	return len(k.Strays[agent]) > 0
 }
 
-// Abandon forgets a lost task that may still write to a volume.
+// Abandon forgets a lost task that may still write to a volume, and remembers only its ID and its agent; see
+// RememberAbandoned.
 func (t *Task) Abandon() {
 	t.Forget()
 	t.RememberAbandoned()
 }
 
-// RememberAbandoned keeps new writers off the task's agent until the task is known to have ended.
+// RememberAbandoned saves the task as abandoned, which keeps new writers off its agent until the task is known to
+// have ended.
 func (t *Task) RememberAbandoned() {
 	store := t.Store()
 	store.Cluster.Abandoned[t.ID] = t.Agent
 	store.Journal.Put("abandoned/"+t.ID, t.Agent)
 }
 
-// ReleaseAbandoned forgets all abandoned tasks, because the framework ends. Agents keep new writers away from the tasks of a
-// removed framework.
+// ReleaseAbandoned forgets all abandoned tasks. It is called when the team's framework is about to be removed. That
+// is safe, because agents themselves keep new writers away from the tasks of a removed framework.
 func (st *Store) ReleaseAbandoned() {
 	for _, id := range sorted.Keys(st.Cluster.Abandoned) {
 		st.forgetAbandoned(id)
@@ -82,7 +90,8 @@ func (st *Store) forgetAbandoned(id string) {
 	st.ReviveOffers()
 }
 
-// askAboutAbandoned asks the master about the abandoned tasks of the selected agents.
+// askAboutAbandoned asks the master for the state of each abandoned task on an agent for which selected returns
+// true.
 func (st *Store) askAboutAbandoned(selected func(agent string) bool) {
 	for _, id := range sorted.Keys(st.Cluster.Abandoned) {
 		if agent := st.Cluster.Abandoned[id]; selected(agent) {

@@ -8,7 +8,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// NoteTimes sets t.Times from a status of the task. After an outage, a status arrives long after the events that it reports.
+// NoteTimes sets t.Times from the times that a status update reports, or clears it if the update reports none. The
+// time at which the update arrives can't serve instead, because after an outage that is long after the events.
 func (t *Task) NoteTimes(status *v1.TaskStatus) {
 	t.Times = labels.Times{}
 	reported, ok := labels.TimesOf(status.GetLabels())
@@ -21,10 +22,12 @@ func (t *Task) NoteTimes(status *v1.TaskStatus) {
 	t.Times = onOwnClock(reported, t.Launched, t.Store().Now)
 }
 
-// onOwnClock converts an agent's times to the leader's clock. The results are in order, and lie between launched and now.
+// onOwnClock converts an agent's times to the leader's clock. The results are in order, and lie between launched
+// and now.
 //
-// If the agent's times fit between these two, they are kept. Otherwise the clocks disagree, and only the agent's durations count,
-// from the launch on. If the agent's clock was set back in between, the result is zero.
+// If the agent's times already lie in that interval, they are kept. Otherwise the two clocks disagree, and only the
+// agent's durations are used, counted from launched. If the agent's clock was set back while the task ran, so that
+// its times are out of order, the result is zero.
 func onOwnClock(agent labels.Times, launched, now time.Time) labels.Times {
 	last := cmp.Or(agent.Ended, agent.Started, agent.Arrived)
 	if last.Before(agent.Arrived) {

@@ -7,34 +7,36 @@ import (
 	"mezzo/components/services/core/sizing"
 )
 
-// UnplacedTime is how long a slot waits for an offer before the core assumes that there is no room.
+// UnplacedTime is how long a slot waits for a suitable offer before the scheduler assumes that the cluster has no
+// capacity for it.
 const UnplacedTime = 5 * time.Second
 
-// WantKind is the reason why a slot needs an offer. Lower kinds are served first.
+// WantKind is the reason why a slot needs an offer. It is also a priority: lower kinds are served first.
 type WantKind int
 
 // The values of WantKind.
 const (
 	WantNothing WantKind = iota
-	WantResume           // it has stopped its task in order to replace it
-	WantFill             // it has no task
-	WantSurge            // it starts a task beside the old one
-	WantPull             // it pulls the new image before it stops the old task
-	WantRoom             // it stops the old task as soon as an offer shows that the new one has room
+	WantResume           // the slot has stopped its task for an update or a move, and needs the replacement
+	WantFill             // the slot has no task that stays
+	WantSurge            // the slot starts a new task beside the old one
+	WantPull             // the slot pulls the new image before it stops the old task
+	WantRoom             // the slot stops the old task as soon as an offer shows that the new one will fit
 )
 
-// Want describes the task that a slot waits for.
+// Want describes the task for which a slot needs an offer. The controller sets it with SetWant, and package
+// placement matches it with offers. It is not stored, because each reconciliation computes it again.
 type Want struct {
 	Kind      WantKind
 	Version   *Version
 	Size      sizing.Size
 	Old       *Task // the task to replace; set for WantSurge, WantPull and WantRoom
 	Move      bool  // Old must leave its agent
-	Elsewhere bool  // for WantPull: another agent than that of Old will do
-	WithData  bool  // for WantRoom: a transfer brings the volumes, so their agent does not matter
+	Elsewhere bool  // for WantPull: the pull may run on an agent other than Old's
+	WithData  bool  // for WantRoom: a transfer will bring the volumes, so their present agent does not matter
 }
 
-// Fill returns the Want of a slot without a task, for a task of a version.
+// Fill returns the Want of an empty slot that needs a task of version v.
 func (s *Service) Fill(v *Version) Want { return Want{Kind: WantFill, Version: v, Size: s.Size(v)} }
 
 // Wants reports whether the slot waits for an offer.
@@ -43,8 +45,11 @@ func (sl *Slot) Wants() bool { return sl.Want.Kind != WantNothing }
 // ClearWant ends the slot's wait for an offer.
 func (sl *Slot) ClearWant() { sl.Want = Want{} }
 
-// SetWant records what the slot waits for, and asks for offers if that is new. A replica with an automatic size that finds no room
-// for it makes do with the size of its last task.
+// SetWant records which task the slot waits for, and asks for new offers if that has changed. It clears the want
+// instead if the task must not be launched now; see mayLaunch.
+//
+// If a task with an automatic size has found no capacity for UnplacedTime, SetWant lowers the size to that of the
+// slot's last task (see LeastSize), so that a grown estimate does not keep the replica from starting.
 func (sl *Slot) SetWant(w Want) {
 	s := sl.Service
 	if w.Kind == WantNothing || !s.mayLaunch(w) {
@@ -64,8 +69,9 @@ func (sl *Slot) SetWant(w Want) {
 	sl.Want = w
 }
 
-// SetAwaitsData records whether a transfer keeps the slot from starting its task. That is no lack of room, so the wait for an
-// offer counts only from the end of that time. A slot that was unplaced before stays so.
+// SetAwaitsData records whether a transfer of volumes keeps the slot from starting its task. That is not a lack of
+// capacity, so UnplacedTime counts only from the end of the transfer. A slot that was already unplaced stays
+// unplaced.
 func (sl *Slot) SetAwaitsData(awaits bool) {
 	if sl.awaitsData {
 		sl.Since = sl.Service.Store.Now
@@ -73,11 +79,14 @@ func (sl *Slot) SetAwaitsData(awaits bool) {
 	sl.awaitsData = awaits && !sl.Unplaced()
 }
 
-// sameTask reports whether a wait for other continues the wait for w.
+// sameTask reports whether other asks for essentially the same task as w, so that Slot.Since need not be reset.
 func (w *Want) sameTask(other Want) bool {
 	return w.Version.Template == other.Version.Template && (w.Old == nil) == (other.Old == nil)
 }
 
+// mayLaunch reports whether the task that w describes may be launched now. It may not if the service is blocked, if
+// the version is a placeholder, or if another task is still finding out the image's digest. A pull need not wait
+// for the digest.
 func (s *Service) mayLaunch(w Want) bool {
 	if s.Blocked() != "" || w.Version.IsPlaceholder() {
 		return false
@@ -85,7 +94,8 @@ func (s *Service) mayLaunch(w Want) bool {
 	return w.Kind == WantPull || !s.awaitsScout(w.Version)
 }
 
-// Unplaced reports whether the slot has no task, and has waited so long that there seems to be no room.
+// Unplaced reports whether an empty slot has waited for UnplacedTime, so that the cluster seems to have no capacity
+// for it. If the slot has waited less, the service is reconciled again when that time is up.
 func (sl *Slot) Unplaced() bool {
 	return sl.Want.Kind == WantFill && sl.Service.DueOrRequeue(sl.Since.Add(UnplacedTime))
 }
@@ -99,7 +109,7 @@ func (s *Service) NoteWants() {
 	}
 }
 
-// WantingServices returns the members of Wanting that belong to a project, sorted.
+// WantingServices returns the services that wait for an offer, sorted, without the one-off jobs.
 func (st *Store) WantingServices() (all []*Service) {
 	for s := range st.Wanting {
 		if s.Parent != st.OneOffs {
@@ -110,13 +120,14 @@ func (st *Store) WantingServices() (all []*Service) {
 	return all
 }
 
-// impatient is the value of Service.patience after that time.
+// impatient is the special value of Service.patience that marks the end of the wait for a better agent.
 var impatient = time.Unix(0, 0)
 
-// Patient reports whether the service's replicas may still pass up an offer for a better agent.
+// Patient reports whether the service's replicas may still decline a usable offer in the hope of a better agent.
 func (s *Service) Patient() bool { return s.patience != impatient }
 
-// PassUpOffers lets the service be patient for d, unless its wait has begun already.
+// PassUpOffers begins a period of length d during which the service may wait for a better agent. It does nothing if
+// that period has already begun or ended.
 func (s *Service) PassUpOffers(d time.Duration) {
 	if s.patience.IsZero() {
 		s.patience = s.Store.Now.Add(d)
@@ -124,7 +135,8 @@ func (s *Service) PassUpOffers(d time.Duration) {
 	}
 }
 
-// ExpirePatience asks for the declined offers again, once the time from PassUpOffers is over.
+// ExpirePatience ends the period that PassUpOffers began, if its time is up, and asks the master to offer the
+// declined resources again.
 func (s *Service) ExpirePatience() {
 	if !s.patience.IsZero() && s.Patient() && s.DueOrRequeue(s.patience) {
 		s.patience = impatient
