@@ -16,8 +16,8 @@ type JobRecord struct {
 	// Settled is set from a rollback to a version that has already succeeded until the next run. While it is set,
 	// the results of the earlier runs don't determine the job's state; see DecisiveRun.
 	Settled bool `json:"settled,omitempty"`
-	// Scheduled is the latest time in the job's schedule that has been handled. It never decreases, even if the
-	// clock is set back, so no scheduled time starts two runs.
+	// Scheduled is the latest time in the job's schedule that has been handled. It does not decrease when the clock
+	// is set back, so no scheduled time starts two runs. A change of the schedule resets it to the current time.
 	Scheduled time.Time `json:"scheduled,omitzero"`
 }
 

@@ -24,8 +24,8 @@ type SlotRecord struct {
 	// Tasks lists the slot's tasks, the oldest first. There can be several, as when a replacement starts beside an
 	// old or a lost task. To change the list, assign a new slice, so that a loop over it may forget tasks.
 	Tasks []*Task `json:"tasks,omitempty"`
-	// Last is a copy of the record of the latest task that ended. A task that the scheduler stopped on purpose does
-	// not replace the record of one that ended by itself.
+	// Last is a copy of the record of the latest task that ended. A task that the scheduler stopped on purpose is
+	// usually left out, so that it does not hide an earlier failure from users.
 	Last *TaskRecord `json:"last,omitempty"`
 	// Left is the ID of the agent on which the slot lost a task. Package replicas clears it when the replicas have
 	// been spread over the agents again.

@@ -37,7 +37,7 @@ type VersionRecord struct {
 	// from one to the other. It is empty for a placeholder.
 	Family   string          `json:"family,omitempty"`
 	SpecJSON json.RawMessage `json:"spec"`
-	Good     bool            `json:"good,omitempty"` // it has been the stable version, and has not lost its Trial
+	Good     bool            `json:"good,omitempty"` // it has been the stable version; cleared if its Trial or its release fails
 	// Failure explains why the version failed, in a rollout or in its Trial. It is cleared if the version later
 	// becomes the stable one.
 	Failure string `json:"failure,omitempty"`
