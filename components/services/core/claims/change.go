@@ -14,46 +14,59 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// Planner compares claims for one team.
+// Planner works out what requests would do to the data of one team. It keeps no state of its own.
 type Planner struct {
+	// the team's volumes, with their snapshots and transfers
 	Volumes *volume.Manager
-	Mover   *relocation.Mover
+	// starts the restores and undeletes to which a user agrees
+	Mover *relocation.Mover
 }
 
-// Request describes the services of a project after a request.
+// Request describes how a submitted file, a rollback or a scale command would change the services of one
+// project.
 type Request struct {
-	Next []*spec.Service // the services that get a spec
-	// File is nil for a command, which leaves all other services in the file.
+	Next []*spec.Service // the new specs; a service without one keeps its spec, unless it is removed
+	// File is the submitted project file. It is nil for a command such as a rollback or a scale, and every
+	// service of the project then counts as still being in the file.
 	File *api.Submission
-	// WholeRelease is set for the rollback of a project, whose services have been in one file. Removed has those that it takes down.
+	// WholeRelease is set for the rollback of a whole project. The services of a release once came from one
+	// file, so they may write to the same volume without a question. Removed contains the names of the services
+	// that the rollback removes from the project.
 	WholeRelease bool
 	Removed      map[string]bool
-	// Returns has the services that a rollback gives an earlier version, each with release.Kept.Unnamed. Their volumes have existed.
+	// Returns contains each service that a rollback returns to an earlier version. The value is
+	// release.Kept.Unnamed: how many volumes with data the service had then that its spec does not show (see
+	// state.Claim.IsUnnamed). The volumes of these services existed before, so a missing volume means lost
+	// data, and not a first start.
 	Returns map[string]int
 }
 
-// Change is the difference that one request makes.
+// Change is the comparison of the claims before and after one request. Planner.Compare creates it, and it lives
+// only as long as the request's Proposal. The comparison does not modify the store: it adds questions, warnings
+// and refusals to the Proposal, and steps that run only if the Proposal is applied.
 type Change struct {
 	Planner
 	*proposal.Proposal
 	Request
 
-	// Rerun and Skip have the migrations that restored data lacks, by the user's answer.
+	// Rerun and Skip contain the migrations, by service name, that restored data lacks and that the user has
+	// chosen to run again or to skip. The caller carries out that choice. Both are nil if the file mounts no
+	// restored data.
 	Rerun, Skip map[string]bool
 
-	incoming    map[string]state.Restored // the data that the request restores, by the own name of its volume
-	after       []*state.Claims           // of Next, in that order
-	claimsAfter map[string]*state.Claims  // the same, by name
-	specs       map[string]*spec.Service  // Next, by name
-	aliases     map[string]*state.Volume  // those that the request adds
-	renamed     map[string]string         // the current names after the request, by the own names of the volumes that it renames
-	mounts      map[*state.Volume]string  // a name by which the project's file mounts each volume afterwards
-	asked       map[string]bool           // the names for which there is a question about their data
-	posed       map[string]bool           // the paths that have had their question, or need none
-	rivals      map[*state.Service]bool   // the writers about which compareWritersOf has asked
+	incoming    map[string]state.Restored // the data that the request restores, by the volume's own name
+	after       []*state.Claims           // the claims of the services in Next, in the same order
+	claimsAfter map[string]*state.Claims  // the elements of after, by service name
+	specs       map[string]*spec.Service  // the elements of Next, by service name
+	aliases     map[string]*state.Volume  // the aliases that the request adds, and the volume of each
+	renamed     map[string]string         // the new current name of each renamed volume, by its own name
+	mounts      map[*state.Volume]string  // each volume that the file mounts afterwards, with one name that it uses
+	asked       map[string]bool           // the volume names that need no further question about missing data
+	posed       map[string]bool           // the mount points that paths.go has already asked about or checked
+	rivals      map[*state.Service]bool   // the existing writers that compareWritersOf has asked about
 	globals     []*state.Service          // all global services of the team; nil until servicesOf needs them
-	sought      string                    // a name without data whose snapshots the masters still look for, if there is one
-	later       []func()                  // the steps that need the services
+	sought      string                    // an empty volume whose snapshots the masters still search for, or ""
+	later       []func()                  // the steps that must run after the services have changed; see Finish
 }
 
 // newChange returns a Change that has compared nothing yet.
@@ -70,12 +83,16 @@ func (pl Planner) newChange(p *proposal.Proposal, r Request) *Change {
 	return c
 }
 
-// Compare adds the questions of a request to its proposal, and the steps that must come before the changes of services. Call
-// Finish after those. It does nothing for a request that is refused already: that may exceed a limit, and the comparison takes memory
-// for each volume of each replica.
+// Compare works out what a request would do to data. It adds the resulting questions, warnings and refusals to
+// p, together with the steps that must run before the services change, such as the rename of a volume. The
+// caller then adds its own steps, which change the services, and finally calls Change.Finish.
+//
+// Compare does nothing if p is already refused. The request may have been refused for exceeding a limit, and
+// the comparison needs memory for every volume of every replica.
 func (pl Planner) Compare(p *proposal.Proposal, r Request) *Change {
 	c := pl.newChange(p, r)
-	if c.checkOwnMounts(); p.Refused() {
+	c.checkOwnMounts()
+	if p.Refused() {
 		return c
 	}
 	c.findMounts()
@@ -129,7 +146,8 @@ func (c *Change) checkOwnMounts() {
 	}
 }
 
-// Finish adds the steps that follow the changes of services.
+// Finish adds the steps that must run after the services have changed, such as starting a restore or recording
+// the writers of a volume. Call it once, after adding the steps that change the services.
 func (c *Change) Finish() {
 	for _, step := range c.later {
 		c.Do(step)
@@ -138,17 +156,20 @@ func (c *Change) Finish() {
 
 func (c *Change) project() string { return c.Plan.Project }
 
-// lookup is like Store.Lookup after the request.
+// lookup returns the volume that a name will refer to after the request, or nil. Unlike Store.Lookup, it sees
+// the aliases that the request adds.
 func (c *Change) lookup(name string) *state.Volume {
 	return cmp.Or(c.aliases[name], c.Store.Lookup(name))
 }
 
-// inFile reports whether the project's file has a service, also if the request leaves it as it is.
+// inFile reports whether a service is in the project's file after the request, either with a new spec or
+// unchanged (Submission.Keep). For a request without a file, it is always true.
 func (c *Change) inFile(name string) bool {
 	return c.specs[name] != nil || c.File == nil || slices.Contains(c.File.Keep, name)
 }
 
-// stays reports whether a service keeps its present claims.
+// stays reports whether a service keeps its present claims, because the request neither gives it a spec nor
+// removes it. A service that is missing from the file stays unless the user passes --prune.
 func (c *Change) stays(s *state.Service) bool {
 	if s.Project != c.project() || s.OneOff != nil {
 		return true
@@ -156,7 +177,8 @@ func (c *Change) stays(s *state.Service) bool {
 	return c.specs[s.Name] == nil && !c.Removed[s.Name] && (c.inFile(s.Name) || !c.File.Prune)
 }
 
-// isUnchanged reports whether a service exists, and keeps its task, its number of replicas and its constraints.
+// isUnchanged reports whether a service exists and keeps its task, mounts and constraints, and gains no
+// replicas. The request then can't separate the service from its data.
 func (c *Change) isUnchanged(next *spec.Service) bool {
 	s := c.Store.Service(c.project(), next.Name)
 	if !s.Exists() || s.Current.IsPlaceholder() || s.Current.Hash != next.Hash() ||
@@ -167,11 +189,15 @@ func (c *Change) isUnchanged(next *spec.Service) bool {
 	return sameMounts(before, after) && after.Replicas <= before.Replicas
 }
 
+// sameMounts reports whether two sets of claims give each replica the same volumes at the same mount points. It
+// ignores the number of replicas.
 func sameMounts(a, b *state.Claims) bool {
 	return slices.Equal(a.Mounts, b.Mounts) && a.KeepsAnonymous == b.KeepsAnonymous && a.Global == b.Global
 }
 
-// rows returns the rows of one of c.after, with the anonymous volumes that the request gives it.
+// rows returns the rows that a service will have after the request. claims is an element of c.after. In
+// addition to the rows of Store.Expand, the result includes the volumes that the service gets only through a
+// new alias: anonymous volumes, and per-replica volumes with a number above its replica count.
 func (c *Change) rows(claims *state.Claims) []state.Claim {
 	all := slices.DeleteFunc(c.Store.Expand(claims), c.dropsMount)
 	stem := ""
@@ -190,8 +216,10 @@ func (c *Change) rows(claims *state.Claims) []state.Claim {
 	return all
 }
 
-// dropsMount reports whether the request takes the mount point of a row's anonymous volume out of its service. The core then does
-// not assume that the image has a VOLUME there.
+// dropsMount reports whether a row is an anonymous volume whose mount point the service's spec declares now,
+// but no longer after the request. Normally we assume that an anonymous volume comes from a VOLUME of the
+// image, and so survives a change of the spec. That assumption is not safe if the spec itself declared the
+// mount.
 func (c *Change) dropsMount(row state.Claim) bool {
 	after := c.claimsAfter[row.Service]
 	if row.Mount.Kind != spec.AnonymousMount || after == nil {
@@ -204,7 +232,7 @@ func (c *Change) dropsMount(row state.Claim) bool {
 	return !declares(after) && declares(c.Store.ClaimsOfService(c.project(), row.Service))
 }
 
-// keptClaims returns those of the file's services that the request leaves as they are.
+// keptClaims returns the claims of the services that mount volumes, remain in the file, and get no new spec.
 func (c *Change) keptClaims() (all []*state.Claims) {
 	if project := c.Store.Projects[c.project()]; project != nil {
 		for _, s := range project.Sorted() {
@@ -216,12 +244,13 @@ func (c *Change) keptClaims() (all []*state.Claims) {
 	return all
 }
 
-// findMounts fills c.mounts. It refuses a file that has two names for one volume, because its user takes them for two.
+// findMounts fills c.mounts with the volumes that the project mounts after the request. It refuses a file that
+// mounts one volume under two names, because the file's author probably believes that they are two volumes.
 func (c *Change) findMounts() {
 	c.mounts = map[*state.Volume]string{}
 	byOwnName := map[string]string{}
 	for i, claims := range slices.Concat(c.after, c.keptClaims()) {
-		submitted := c.File != nil && i < len(c.after) // A stored version may have any name.
+		submitted := c.File != nil && i < len(c.after) // A stored version may still use a former name.
 		for _, row := range c.rows(claims) {
 			own := c.resolve(row.Name)
 			if other := byOwnName[own]; other != "" && other != row.Name && submitted && !c.Refused() {
@@ -234,7 +263,8 @@ func (c *Change) findMounts() {
 	delete(c.mounts, nil)
 }
 
-// resolve is like Store.Resolve after the request.
+// resolve returns the own name of the volume that a name will refer to after the request. Unlike Store.Resolve,
+// it sees the aliases that the request adds.
 func (c *Change) resolve(name string) string {
 	if v := c.aliases[name]; v != nil {
 		return v.Name
@@ -242,7 +272,9 @@ func (c *Change) resolve(name string) string {
 	return c.Store.Resolve(name)
 }
 
-// declareExternal adds the external volumes that the core does not know. No launch will create them.
+// declareExternal adds a record for each unknown volume that the file declares as external. The record says
+// that the volume exists, so that no launch creates it empty. If the file stops declaring a volume external
+// before its data has appeared, a launch may create the volume again.
 func (c *Change) declareExternal() {
 	project := &c.File.Project
 	for _, declared := range project.Volumes {
@@ -262,15 +294,17 @@ func (c *Change) declareExternal() {
 	}
 }
 
-// isAwaited reports whether a volume should get its data from elsewhere, and has not. v may be nil.
+// isAwaited reports whether a volume is waiting for data from elsewhere, such as a restore or an external
+// volume that no task has used yet. A launch must not create an awaited volume. v may be nil.
 func isAwaited(v *state.Volume) bool { return v != nil && v.Exists && !v.Touched }
 
-// isAwaitedAsExternal reports whether the project has declared the volume external, and its data has not come. v may be nil.
+// isAwaitedAsExternal reports whether a volume is awaited because the project declared it external. v may be
+// nil.
 func isAwaitedAsExternal(v *state.Volume, project string) bool {
 	return isAwaited(v) && v.External && v.Project == project
 }
 
-// startEmpty lets a launch create a volume that was awaited.
+// startEmpty stops waiting for the data of an awaited volume, so that the next launch creates the volume empty.
 func startEmpty(v *state.Volume) {
 	r := v.Edit()
 	r.Exists, r.External, r.Foreign = false, false, false
@@ -279,7 +313,10 @@ func startEmpty(v *state.Volume) {
 	v.MarkUsersDirty()
 }
 
-// RecordFile stores what a file that was just submitted says about the volumes of its project.
+// RecordFile updates the records of a project's volumes from a file that was just applied: whether the file
+// still mounts each volume (Dropped), whether the project owns it or it is external, which directory it came
+// from, and whether it still belongs to a machine. It also forgets the migrations of services that are neither
+// in the file nor in the cluster.
 func RecordFile(store *state.Store, sub *api.Submission) {
 	project, keep := &sub.Project, sub.Keep
 	store.ForgetMigrations(project.Name, func(service string) bool {
@@ -336,14 +373,18 @@ func RecordFile(store *state.Store, sub *api.Submission) {
 	}
 }
 
-// staysWithMachine reports whether a volume still belongs to its machine although a service that is not global mounts it. A writer
-// takes it over from a global service that is down.
+// staysWithMachine reports whether a volume still belongs to its machine although a non-global service mounts
+// it. It does while a global service mounts it too. If that global service has been removed, a non-global
+// writer takes the volume over, but a reader does not.
 func staysWithMachine(store *state.Store, v *state.Volume, written bool) bool {
 	up, down := store.MountedByGlobal(v)
 	return up || down && !written
 }
 
-// Scale is like Compare and Finish for a service that only gets another number of replicas. Call it before that change is added.
+// Scale adds the questions about data for a change of a service's replica count. It asks before a second
+// replica would write to the files of the first. If a service without autoscaling grows, it also runs Compare
+// and Finish, because the volumes of the new replicas may have snapshots or be on unsuitable agents. Call Scale
+// before adding the step that changes the count.
 func (pl Planner) Scale(p *proposal.Proposal, s *state.Service, replicas int) {
 	askToScale(p, s, replicas)
 	if replicas > s.Replicas && s.Current.Spec.Autoscale == nil {

@@ -14,9 +14,11 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// checkHomes checks that each replica of a service can run where its data is, and offers to move data that is in the wrong place.
+// checkHomes checks that each replica of a service can run on the agent that stores its volumes (their home).
+// It refuses the request if the volumes of one replica are on different agents. If the new spec rules out their
+// agent, it offers to move them.
 func (c *Change) checkHomes(next *spec.Service) {
-	if next.Global { // It leaves the agents that fail a constraint.
+	if next.Global { // A global service simply stops running on the agents that fail a constraint.
 		return
 	}
 	claims := c.claimsAfter[next.Name]
@@ -35,7 +37,7 @@ func (c *Change) checkHomes(next *spec.Service) {
 		if number > 0 {
 			all = slices.Concat(byReplica[0], all)
 		}
-		if number > 0 && len(byReplica[0]) > 0 { // The shared ones have had their turn.
+		if number > 0 && len(byReplica[0]) > 0 { // The home of the shared volumes was checked as number 0.
 			checkTogether(c.Proposal, next, all)
 		} else if unmet := checkHome(c.Proposal, draft, all); unmet.Rejects() {
 			c.askToMove(draft, all[0], unmet)
@@ -43,7 +45,8 @@ func (c *Change) checkHomes(next *spec.Service) {
 	}
 }
 
-// checkTogether refuses volumes of one task that are on different agents.
+// checkTogether reports whether the volumes of one task are all on the same agent, and refuses the request if
+// not. all must not be empty.
 func checkTogether(p *proposal.Proposal, next *spec.Service, all []*state.Volume) bool {
 	for _, v := range all[1:] {
 		if first := all[0]; !p.Store.Cluster.Same(first.Place(), v.Place()) {
@@ -55,7 +58,9 @@ func checkTogether(p *proposal.Proposal, next *spec.Service, all []*state.Volume
 	return true
 }
 
-// checkHome returns why a task can't run on the agent of its volumes, of which there is at least one.
+// checkHome returns why a task of draft can't run on the agent that stores its volumes. all must not be empty.
+// The result is the zero Reason if the task can run there, but also in two cases that checkHome handles itself:
+// it refuses volumes that are on different agents, and only warns if the agent is away.
 func checkHome(p *proposal.Proposal, draft *state.Version, all []*state.Volume) placement.Reason {
 	n := p.Store.Cluster.Home(all[0])
 	switch {
@@ -68,6 +73,7 @@ func checkHome(p *proposal.Proposal, draft *state.Version, all []*state.Volume) 
 	return placement.Reason{}
 }
 
+// refuseHome refuses the request because the service can't run on the agent of its volume v.
 func refuseHome(p *proposal.Proposal, next *spec.Service, v *state.Volume, unmet placement.Reason) {
 	advice := "move the volume, or change the agent's settings"
 	if unmet.Code == placement.Constraint {
@@ -76,7 +82,9 @@ func refuseHome(p *proposal.Proposal, next *spec.Service, v *state.Volume, unmet
 	p.Refuse(errs.Conflict, next.Name, "its %s is on %s, which %s; %s", v.Title(), v.Host, unmet.Text, advice)
 }
 
-// askToMove offers to move a volume to an agent that suits a version.
+// askToMove offers to move a volume to an agent on which draft can run. It refuses the request instead if no
+// registered agent is eligible, or if the service writes to a host path, which can't move. Consent only sets
+// Volume.Follows; package relocation starts the move later.
 func (c *Change) askToMove(draft *state.Version, v *state.Volume, unmet placement.Reason) {
 	suits := func(n *state.Node) bool { return n.Registered() && placement.Eligible(draft, n) }
 	writesToHost := slices.ContainsFunc(draft.Spec.Task.Mounts, state.WritesToPath)

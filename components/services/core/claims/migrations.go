@@ -9,8 +9,9 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// askAboutMigrations asks about each migration of a file that the file's data lacks since a restore. It also asks if the file has
-// changed that service, because a new image usually contains the migration that was the reason for the restore.
+// askAboutMigrations asks whether to rerun or skip each migration in the file that restored data lacks, because
+// the data was saved before the migration ran. It asks even if the file changes the migration's service: a new
+// image usually still contains the migration that made the restore necessary.
 func (c *Change) askAboutMigrations() {
 	if c.Choice.Rerun && c.Choice.Skip {
 		c.Refuse(errs.Invalid, "", "pass only one of %s and %s", api.RerunFlag, api.SkipFlag)
@@ -43,10 +44,11 @@ func (c *Change) askAboutMigrations() {
 	}
 }
 
-// askAboutMigration asks about a service if the data of a volume lacks its migration, and reports whether it does.
+// askAboutMigration reports whether the restored data of a volume lacks the migration that a service performs.
+// If so, it asks, and records the answer in c.Rerun or c.Skip. volume is an own name.
 func (c *Change) askAboutMigration(service, volume string, data state.Restored) bool {
 	lacks, certain := c.Store.Lacks(data, c.project(), service)
-	if former := c.Store.ProjectOf(volume); !lacks && former != c.project() && c.renamed[volume] != "" { // The project gets a new name.
+	if former := c.Store.ProjectOf(volume); !lacks && former != c.project() && c.renamed[volume] != "" { // The project is being renamed.
 		lacks, certain = c.Store.Lacks(data, former, service)
 	}
 	if !lacks {

@@ -12,16 +12,19 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// loss is a row with data that does not survive a request as it is.
+// loss describes a mount whose data a request may take away or replace.
 type loss struct {
-	was  state.Claim
+	// the row before the request
+	was state.Claim
+	// the volume of that row, which contains or awaits data
 	data *state.Volume
-	// heirs has the rows that take its place. There is none if its mount point goes away, and there are several if the request
-	// adds several services that may be its service under a new name.
+	// heirs contains the rows that replace was after the request. It is empty if the mount point disappears. It
+	// contains several rows if the request adds several services, any of which could be the old service under a
+	// new name.
 	heirs []state.Claim
 }
 
-// where names the volume and its machine.
+// where describes the lost volume for a question, such as "volume shop_data on n1".
 func (l loss) where() string {
 	switch v := l.data; {
 	case !v.HasData():
@@ -33,15 +36,16 @@ func (l loss) where() string {
 	}
 }
 
-// compareMounts asks about each mount point whose data changes.
+// compareMounts asks about each mount point that would lose its data or get other data. It first collects all
+// losses, because keeping the data may be offered only if old volumes and new names match one to one.
 func (c *Change) compareMounts() {
 	var all []loss
 	for _, before := range c.changedClaims() {
 		all = append(all, c.lossesOf(before)...)
 	}
 	all = append(all, c.lossesOfOtherProjects()...)
-	rivals := map[string]map[*state.Volume]bool{} // by a new name: the data that it could mean
-	names := map[*state.Volume]map[string]bool{}  // by data: the new names that could mean it
+	rivals := map[string]map[*state.Volume]bool{} // for each new name, the old volumes that it could stand for
+	names := map[*state.Volume]map[string]bool{}  // for each old volume, the new names that could stand for it
 	for _, l := range all {
 		for _, heir := range l.heirs {
 			if rivals[heir.Name] == nil {
@@ -58,7 +62,7 @@ func (c *Change) compareMounts() {
 		data *state.Volume
 		heir string
 	}
-	seen := map[question]bool{} // Several services may have had the volume, and one question for each new name is enough.
+	seen := map[question]bool{} // Services may share a volume; one question for each new name is enough.
 	for _, l := range all {
 		if len(l.heirs) > 0 && !seen[question{l.data, l.heirs[0].Name}] {
 			seen[question{l.data, l.heirs[0].Name}] = true
@@ -76,7 +80,9 @@ func (c *Change) compareMounts() {
 	}
 }
 
-// changedClaims returns the present claims of the project's services that get other mounts, or that the file lacks.
+// changedClaims returns the present claims that could lose data: the claims of services whose mounts change,
+// and of services that are missing from the file. It includes the services that a rollback removes only if
+// bringsBackData is true.
 func (c *Change) changedClaims() (all []*state.Claims) {
 	replaces := len(c.Removed) > 0 && c.bringsBackData()
 	for _, before := range c.claimsOf(c.project()) {
@@ -88,7 +94,8 @@ func (c *Change) changedClaims() (all []*state.Claims) {
 	return all
 }
 
-// claimsOf returns the claims of a project's services, also of those that are down.
+// claimsOf returns the present claims of a project's services, including the services that have been removed
+// but still claim data.
 func (c *Change) claimsOf(project string) (all []*state.Claims) {
 	if p := c.Store.Projects[project]; p != nil {
 		for _, s := range p.Sorted() {
@@ -103,7 +110,9 @@ func (c *Change) claimsOf(project string) (all []*state.Claims) {
 	return all
 }
 
-// lossesOf returns the losses of one of changedClaims.
+// lossesOf returns the rows of one service whose data would be replaced or left behind. before is an element of
+// changedClaims. For a row that is no such loss, lossesOf itself asks or warns about the lesser changes: a new
+// mount that covers part of the data, a new mount point, or a possible rename of the service.
 func (c *Change) lossesOf(before *state.Claims) (all []loss) {
 	s, next := c.Store.Service(before.Project, before.Service), c.specs[before.Service]
 	for _, was := range c.Store.ExpandAll(before) {
@@ -139,14 +148,16 @@ func (c *Change) lossesOf(before *state.Claims) (all []loss) {
 	return all
 }
 
-// heirAt returns the row that a mount of a service has for the replica of an earlier row. A shared volume counts as that of replica 1.
+// heirAt returns the row that the mount m of a service produces for the same replica as the earlier row was. It
+// returns false if m gives that replica no lasting volume. A volume that all replicas share counts as the
+// volume of replica 1, so it can succeed the per-replica volume of replica 1, and the other way round.
 func heirAt(claims *state.Claims, m spec.Mount, was state.Claim) (state.Claim, bool) {
 	heir := state.Claim{Claims: claims, Mount: m, Replica: max(was.Replica, 1)}
 	switch {
 	case m.Kind == spec.AnonymousMount && claims.KeepsAnonymous:
 		prefix := spec.AnonymousPrefix(claims.Project, claims.Service, heir.Replica)
 		heir.Name = spec.AnonymousName(prefix, m.Target)
-		if was.Mount.Kind == spec.AnonymousMount { // Its Target may be cut or unknown.
+		if was.Mount.Kind == spec.AnonymousMount { // Its Target may be truncated or unknown, so reuse the end of its name.
 			heir.Name = prefix + strings.TrimPrefix(was.Name, spec.AnonymousPrefix(was.Project, was.Service, was.Replica))
 		}
 	case m.Kind != spec.VolumeMount:
@@ -161,8 +172,9 @@ func heirAt(claims *state.Claims, m spec.Mount, was state.Claim) (state.Claim, b
 	return heir, true
 }
 
-// heirIn returns the row of a service that has the mount point of an earlier row, if there is one. With image set, it assumes that
-// the service's image has the same VOLUME.
+// heirIn returns the row of a service that is at the same mount point as the earlier row was. The result has at
+// most one element. If image is set and was is an anonymous volume, heirIn assumes that the service's image
+// declares the same VOLUME, so the spec need not declare the mount point.
 func heirIn(claims *state.Claims, was state.Claim, image bool) []state.Claim {
 	m := spec.Mount{Kind: spec.AnonymousMount, Target: was.Mount.Target}
 	if i := slices.IndexFunc(claims.Mounts, func(other spec.Mount) bool { return other.Target == m.Target }); i >= 0 {
@@ -177,8 +189,11 @@ func heirIn(claims *state.Claims, was state.Claim, image bool) []state.Claim {
 	return nil
 }
 
-// heirInSameService returns the row that takes the place of one of a service's rows: that with its mount point, or else the
-// service's only new mount if the data would be left behind, or else a new mount above or below it.
+// heirInSameService returns the row, if any, that replaces the row was in the new spec of the same service. In
+// order of preference, the heir is:
+//  1. the row at the same mount point;
+//  2. the service's only new volume mount, if it is empty and nothing in the file mounts the old data any more;
+//  3. a new mount of another volume above or below the old mount point.
 func (c *Change) heirInSameService(was state.Claim, next *spec.Service) []state.Claim {
 	claims := c.claimsAfter[next.Name]
 	if heirs := heirIn(claims, was, !c.dropsMount(was)); len(heirs) > 0 {
@@ -203,8 +218,10 @@ func (c *Change) heirInSameService(was state.Claim, next *spec.Service) []state.
 	return nil
 }
 
-// heirsInNewServices returns the rows without data that new services have at the mount point of an earlier row. gone is set if
-// the file lacks that row's service, so that a new one may have its image.
+// heirsInNewServices returns the empty volumes that new services mount at the mount point of the earlier row
+// was. Any of these services could be the old service under a new name. gone is set if the old service gets no
+// new spec; a new service may then use its image, with the same VOLUMEs. Named volumes take precedence over
+// anonymous ones.
 func (c *Change) heirsInNewServices(was state.Claim, gone bool) (all []state.Claim) {
 	for _, claims := range c.after {
 		if c.isNew(claims.Service) {
@@ -219,13 +236,16 @@ func (c *Change) heirsInNewServices(was state.Claim, gone bool) (all []state.Cla
 	return slices.CompactFunc(all, func(a, b state.Claim) bool { return a.Name == b.Name })
 }
 
-// isNew reports whether the project has no claims of a service.
+// isNew reports whether a service is new to the project: it does not exist, and no removed service with that
+// name still claims data.
 func (c *Change) isNew(service string) bool {
 	return c.Store.Service(c.project(), service) == nil && !c.Store.HasDownClaims(c.project(), service)
 }
 
-// lossesOfOtherProjects returns the losses of a project that was submitted from the same directory, and may be this one under
-// its earlier name. A user who has named either project apart from the file wants both, and gets only a warning.
+// lossesOfOtherProjects detects the rename of a whole project. If a new project is submitted from the same
+// directory as an existing one, it returns the other project's volumes whose counterparts here would start
+// empty. If the user named either project explicitly, and not through the file, two instances are intended, and
+// lossesOfOtherProjects only warns.
 func (c *Change) lossesOfOtherProjects() (all []loss) {
 	if c.File == nil || c.File.Origin == nil || len(c.claimsOf(c.project())) > 0 {
 		return nil
@@ -254,7 +274,9 @@ func (c *Change) lossesOfOtherProjects() (all []loss) {
 	return all
 }
 
-// ask adds the question about a loss. certain is set if its one heir has no other predecessor.
+// ask asks the question about a loss, and adds the steps for the user's answer: a rename for --keep-data, or
+// the release of the claim for --leave-data. certain is set if the loss has exactly one heir, and the old
+// volume and the heir's name match nothing else.
 func (c *Change) ask(l loss, certain bool) {
 	where := l.where()
 	q := api.DataQuestion{Kind: api.LeavesData, Service: l.was.Service, Volume: l.data.Name, Leave: "leave that data where it is"}
@@ -299,10 +321,13 @@ func (c *Change) ask(l loss, certain bool) {
 	}
 }
 
-// maxTargetBytes is the longest mount point of an anonymous volume that an agent certainly reports uncut.
+// maxTargetBytes is the longest mount point of an anonymous volume that an agent is sure to report without
+// truncating it.
 const maxTargetBytes = 90
 
-// offerAlias returns DataQuestion.Keep for a loss whose heir has no data. If there is no offer, it adds the reason to text.
+// offerAlias decides whether an empty heir may take over the lost data by a rename. If so, keep is the text of
+// that offer, for DataQuestion.Keep. Otherwise keep is empty. The second result is text, the wording of the
+// question, usually extended by the user's next step if there is no offer.
 func (c *Change) offerAlias(l loss, certain bool, text string) (keep, _ string) {
 	heir := l.heirs[0]
 	switch {
@@ -329,13 +354,15 @@ func (c *Change) offerAlias(l loss, certain bool, text string) (keep, _ string) 
 	return "give the data to " + c.title(heir), text
 }
 
-// keepsAnonymous reports whether a row is an anonymous volume that its replica still has after the request, even without the mount.
+// keepsAnonymous reports whether a row is an anonymous volume that still belongs to its replica after the
+// request, even if the replica no longer mounts it.
 func (c *Change) keepsAnonymous(row state.Claim) bool {
 	after := c.claimsAfter[row.Service]
 	return row.Mount.Kind == spec.AnonymousMount && row.Project == c.project() && after != nil && after.KeepsAnonymous
 }
 
-// title returns how a question names the holder of a row, such as "db", "db.2" or "shop/db".
+// title returns the name of a row's service or replica for a question: "db", "db.2" for one of several
+// replicas, or "shop/db" for a service of another project.
 func (c *Change) title(row state.Claim) string {
 	name := row.Service
 	if row.Project != c.project() {
@@ -347,8 +374,9 @@ func (c *Change) title(row state.Claim) string {
 	return name
 }
 
-// leave records that a user has given up the claim on some data. The volume of a machine stays that, because a rollback or another
-// service may still need it there.
+// leave adds the step that gives up the claim on the lost data, so that later requests don't ask again. It
+// deletes no data, and leaves the claims of other projects alone. A volume that belongs to a machine continues
+// to do so, because a rollback or another service may still need it there.
 func (c *Change) leave(l loss) {
 	dropped := c.dropsMount(l.was)
 	c.Do(func() {
@@ -367,7 +395,9 @@ func (c *Change) leave(l loss) {
 	})
 }
 
-// releaseReplaced forgets the claims of the services that the file lacks, and that are down or going, if it mounts all their data.
+// releaseReplaced releases the claims of each service that is missing from the file, and is removed or about to
+// be, provided that the file's services mount all of its data. No data is left behind then, so no question is
+// needed.
 func (c *Change) releaseReplaced() {
 	for _, before := range c.claimsOf(c.project()) {
 		s := c.Store.Service(before.Project, before.Service)

@@ -12,21 +12,25 @@ import (
 	"mezzo/components/services/core/state"
 )
 
-// A volume has one name for users; see state/alias.go. Somebody who writes a former name may mean a new volume, such as a staging
-// copy, and would get the data of production. So a new file may have a former name only to rename the volume back.
+// This file handles renames. Users know a volume by exactly one name, its current name; see state/alias.go.
+// Somebody who writes a former name into a file may want a new volume, such as a staging copy, and would
+// silently get the production data. So a submitted file may use a former name only to rename the volume back,
+// with the user's consent.
 
-// nameAfter returns the current name that the volume with an own name has after the request.
+// nameAfter translates a volume's own name to the name that users will see after the request.
 func (c *Change) nameAfter(own string) string {
 	return cmp.Or(c.renamed[own], c.Store.CurrentName(own))
 }
 
-// Ask is like Proposal.Ask for a question that has the own name of its volume.
+// Ask adds a question to the proposal, and returns the text of the answer that the user's flags select, or ""
+// if the question is unanswered. q.Volume must be an own name; Ask replaces it with the name that users see.
 func (c *Change) Ask(q api.DataQuestion) (answer string) {
 	q.Volume = c.nameAfter(q.Volume)
 	return c.Proposal.Ask(q)
 }
 
-// askAboutFormerNames refuses each former name in a file, or asks whether the file renames that volume back.
+// askAboutFormerNames asks, for each former name that the file mounts, whether to rename the volume back to
+// that name. It refuses the request if whyNoRename forbids the rename.
 func (c *Change) askAboutFormerNames() {
 	seen := map[string]bool{}
 	for _, claims := range c.after {
@@ -48,7 +52,7 @@ func (c *Change) askAboutFormerNames() {
 			}
 			q := api.DataQuestion{Kind: api.FormerName, Service: row.Service, Volume: own, Text: text}
 			q.Keep = "rename the volume back to " + row.Name + ", with its data"
-			if !v.HasOrAwaitsData() { // It has been removed. Another question is about its deleted data and its snapshots.
+			if !v.HasOrAwaitsData() { // The volume was removed. askAboutSnapshots asks about its deleted data and snapshots.
 				q.Leave = "use the name " + row.Name + " again"
 			}
 			if c.Ask(q) != "" {
@@ -58,7 +62,9 @@ func (c *Change) askAboutFormerNames() {
 	}
 }
 
-// whyNoRename returns why the file must not give a volume the name of a row, or "". v is nil if the volume has been removed.
+// whyNoRename returns why the file must not rename the volume v back to the name in row, or "" if it may. The
+// rename must not take the volume away from another project, or from a service that keeps using the current
+// name. v is nil if the volume has been removed.
 func (c *Change) whyNoRename(row state.Claim, v *state.Volume) string {
 	isExternal := func(declared spec.Volume) bool { return declared.External && declared.Name == row.Mount.Source }
 	switch {
@@ -79,7 +85,8 @@ func (c *Change) whyNoRename(row state.Claim, v *state.Volume) string {
 	return ""
 }
 
-// rename gives the volume with an own name the name of a row. That is one of its former names, or a name without data.
+// rename adds the step that makes heir.Name the current name of the volume whose own name is own. heir.Name
+// must be a former name of that volume, or a name without data.
 func (c *Change) rename(own string, heir state.Claim) {
 	before := c.nameAfter(own)
 	c.renamed[own] = heir.Name
@@ -94,7 +101,8 @@ func (c *Change) rename(own string, heir state.Claim) {
 	})
 }
 
-// giveName lets the name of a row lead to a volume. The volume joins the row's project, unless another project still uses it.
+// giveName makes heir.Name refer to the volume v, as an alias if v does not have that name yet. If v belongs to
+// another project and no service mounts it any more, v joins the request's project.
 func (c *Change) giveName(v *state.Volume, heir state.Claim) {
 	v.ClearUnreported()
 	if !v.HasName(heir.Name) {
@@ -111,8 +119,9 @@ func (c *Change) giveName(v *state.Volume, heir state.Claim) {
 	}
 }
 
-// RefuseFormerNames refuses a new one-off job that mounts a volume by a former name. A job that is made from a service may have the
-// names of that service's current version, which is a stored release.
+// RefuseFormerNames refuses a new one-off job that mounts a volume by a former name. A job that is based on a
+// service may use the names in that service's current version, because a stored version can be older than the
+// rename.
 func RefuseFormerNames(p *proposal.Proposal, job *spec.OneOff, next *spec.Service) {
 	var stored []string
 	if s := p.Store.Service(job.Project, job.Service); s.Exists() {

@@ -11,15 +11,17 @@ import (
 	"mezzo/components/services/core/state"
 )
 
-// The core does not know where a program looks for its data. So a plan asks whenever a path that has shown some data no longer does,
-// also if the service keeps the volume. These questions offer no way to keep the data, because that would be a guess.
+// This file asks about changes of paths. mezzo does not know where a program looks for its data, so it asks
+// whenever a path that used to show some data no longer does, even if the service keeps the volume. These
+// questions don't offer --keep-data, because any repair would be a guess.
 
 // isBelow reports whether the mount point of m lies inside that of parent.
 func isBelow(m, parent spec.Mount) bool {
 	return parent.Target != "" && strings.HasPrefix(m.Target, parent.Target+"/")
 }
 
-// askOnce asks a question about a path of a service, unless it has been asked for another replica. It reports whether the user agrees.
+// askOnce asks a question about the path target of a service, and reports whether the user agrees. It adds the
+// question only once, although all replicas of the service raise it.
 func (c *Change) askOnce(q api.DataQuestion, target string) bool {
 	key := q.Service + " " + target
 	if c.posed[key] {
@@ -29,7 +31,9 @@ func (c *Change) askOnce(q api.DataQuestion, target string) bool {
 	return c.Ask(q) != ""
 }
 
-// askIfCovered asks about each new mount below a row that keeps its data. Configuration, which is read-only, needs no question.
+// askIfCovered asks about each new mount that hides a part of a writable volume which the service keeps. For
+// example, a new volume at /data/db hides the directory db of the volume at /data. Read-only mounts and bundles
+// are configuration, and need no question. Nor does a mount of the very directory that it covers.
 func (c *Change) askIfCovered(l loss) {
 	was := l.was
 	key := "below " + was.Title() + " " + was.Mount.Target
@@ -56,8 +60,9 @@ func (c *Change) askIfCovered(l loss) {
 	}
 }
 
-// askIfMoved asks if the data of a row gets another mount point, and reports whether it does. next is the new spec of the row's
-// service. If it is nil, any new service may be that one.
+// askIfMoved reports whether the service would get the same volume at a different mount point, and asks if so.
+// next is the new spec of the row's service. If next is nil, askIfMoved checks all new services, because any of
+// them could be the old service under a new name.
 func (c *Change) askIfMoved(l loss, next *spec.Service) (moved bool) {
 	for _, claims := range c.after {
 		if next != nil && claims.Service != next.Name || next == nil && !c.isNew(claims.Service) {
@@ -83,7 +88,9 @@ func (c *Change) askIfMoved(l loss, next *spec.Service) (moved bool) {
 	return moved
 }
 
-// askIfRenamed asks if a new service with an empty volume may be that of a row, which this file is the first to lack.
+// askIfRenamed asks whether a new service with an empty volume is really the service of the lost row under a
+// new name. It covers the case in which the mount point changed too, so that no heir was found. It asks only
+// for the first file that no longer mounts the data.
 func (c *Change) askIfRenamed(l loss) {
 	isEmpty := func(m spec.Mount) bool {
 		return state.WritesToVolume(m) && !c.lookup(spec.ForSlot(m.Source, 1)).HasData()

@@ -10,9 +10,10 @@ import (
 
 // bringsBackData reports whether the request lets a service write to a volume that no service mounts now.
 //
-// A rollback that only removes a service is like `mezzo down`: the service keeps its claims, and the next `up` gives it the same data.
-// But if the rollback also brings back another volume, that volume may replace the data of the removed service, as when a release
-// has renamed both a database and its volume. The rollback then asks about the removed service, as `mezzo up --prune` would.
+// A rollback that only removes a service is like `mezzo down`: the service keeps its claims, and the next
+// `mezzo up` gives it the same data, so no question is needed. But a rollback that also brings back another
+// volume may be replacing the data of the removed service. That happens if the release renamed both a database
+// and its volume. The rollback then asks about the removed service, as `mezzo up --prune` would.
 func (c *Change) bringsBackData() bool {
 	isUnused := func(row state.Claim) bool {
 		v := c.lookup(row.Name)
@@ -21,8 +22,12 @@ func (c *Change) bringsBackData() bool {
 	return slices.ContainsFunc(c.after, func(claims *state.Claims) bool { return slices.ContainsFunc(c.rows(claims), isUnused) })
 }
 
-// OtherData returns how the rollback of a failed update would change which data a service gets, or "" if it would not.
-// The text is that of the first question which `mezzo rollback` would ask about the service's mounts. It changes nothing.
+// OtherData returns how a rollback of the service s to the version to would change which data the service gets,
+// or "" if it would not. Package release uses it to decide whether a failed update may be rolled back
+// automatically; see the package documentation.
+//
+// The text is the first question that `mezzo rollback` would ask about the service's mounts. OtherData compares
+// only the mounts, and not snapshots, writers or constraints. It changes nothing.
 func (pl Planner) OtherData(s *state.Service, to *state.Version) string {
 	next := *to.Spec
 	next.Replicas = s.ReplicasWith(to)

@@ -14,8 +14,16 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// askAboutSnapshots asks about each name without data that the request begins to mount, if it has snapshots. It notes the other
-// earlier data that such a name has.
+// askAboutSnapshots keeps a service from silently starting empty when earlier data can be brought back. For
+// each volume without data that the request begins to mount, the first matching case applies:
+//   - Agents already store a volume with that name: the plan says so, and warns if there are several.
+//   - The masters are still searching for snapshots: the request is refused for now, unless the user chooses to
+//     start empty.
+//   - Snapshots exist, a restore is pending, or a rollback needs a removed volume: askToRestore asks.
+//   - A snapshot store can't be read: the user must agree to start empty.
+//   - Only a deleted volume exists: the plan mentions `mezzo volumes undelete`.
+//
+// An orphan is a volume name without data that has snapshots, or whose snapshots are being searched for.
 func (c *Change) askAboutSnapshots() {
 	deleted := map[string]*state.Deleted{}
 	for _, d := range c.Store.Trash { // The order does not matter.
@@ -29,8 +37,8 @@ func (c *Change) askAboutSnapshots() {
 	names := slices.Concat(orphans, sorted.Keys(sources))
 	// The snapshots of an unknown volume may show that it has one of these names as an alias.
 	searching := slices.ContainsFunc(c.Volumes.Snapshots.Sought(), func(name string) bool { return !c.Store.HasVolume(name) })
-	mounted := map[string]bool{} // the names without data
-	var empty []state.Claim      // the rows that have no earlier data
+	mounted := map[string]bool{} // the names without data that the request mounts
+	var empty []state.Claim      // the rows for which no earlier data is known
 	for _, claims := range c.after {
 		unnamed, returns := c.Returns[claims.Service]
 		for _, row := range c.emptyRows(claims, names) {
@@ -77,13 +85,16 @@ func (c *Change) askAboutSnapshots() {
 	c.askAboutOrphans(slices.DeleteFunc(orphans, func(name string) bool { return mounted[name] }), empty)
 }
 
-// whySought returns the refusal of a request that would create a volume while the masters look for its snapshots.
+// whySought returns the message that refuses a request which would create a volume while the masters are still
+// searching for its snapshots.
 func whySought(volume string) string {
 	return fmt.Sprintf("the masters still look for snapshots of %s; try again in a moment, or pass %s to start empty",
 		volume, api.LeaveDataFlag)
 }
 
-// askAboutUnnamed asks if a service returns with fewer unnamed volumes than it had; see state.Claim.IsUnnamed.
+// askAboutUnnamed asks if a rollback would give a service fewer unnamed volumes with data than it had in that
+// version, because a user has removed some. had is the earlier count, without the volumes that get a question
+// of their own. See state.Claim.IsUnnamed.
 func (c *Change) askAboutUnnamed(claims *state.Claims, had int) {
 	if had <= 0 {
 		return
@@ -97,8 +108,10 @@ func (c *Change) askAboutUnnamed(claims *state.Claims, had int) {
 	}
 }
 
-// anonymousAliases returns those of some volumes that a renamed service has kept as anonymous ones, by that alias. An agent creates an
-// anonymous volume under the name of its replica, so the snapshot is restored under the alias.
+// anonymousAliases finds the orphans that a renamed service took over as anonymous volumes. It returns a map
+// from the anonymous name, which is an alias in the snapshots, to the orphan's name. An agent always creates an
+// anonymous volume under the name that is derived from its replica, so the snapshot must be restored under the
+// alias.
 func (c *Change) anonymousAliases(orphans []string) map[string]string {
 	sources := map[string]string{}
 	for _, name := range orphans {
@@ -111,8 +124,10 @@ func (c *Change) anonymousAliases(orphans []string) map[string]string {
 	return sources
 }
 
-// askAboutOrphans asks if a new project starts with empty volumes, and others that look like its own have only snapshots from another
-// cluster. That cluster may have been lost between a rename and the next snapshot. It only warns of a volume that a user has removed.
+// askAboutOrphans catches a rename that the snapshots don't record, because a cluster was lost between the
+// rename and the next snapshot. It asks if a new project would start with empty volumes, while another name
+// with the project's prefix has snapshots that only another cluster can have taken. If this cluster once had
+// that volume, a user has removed it, and askAboutOrphans only warns.
 func (c *Change) askAboutOrphans(orphans []string, empty []state.Claim) {
 	if len(orphans) == 0 || len(c.claimsOf(c.project())) > 0 {
 		return
@@ -142,13 +157,14 @@ func (c *Change) askAboutOrphans(orphans []string, empty []state.Claim) {
 	}
 }
 
-// askToStartEmpty adds a question that has no way to keep the data.
+// askToStartEmpty adds a question whose only answer is --leave-data.
 func (c *Change) askToStartEmpty(service, volume, text string) {
 	c.Ask(api.DataQuestion{Kind: api.StartsEmpty, Service: service, Volume: volume, Text: text, Leave: "start empty"})
 }
 
-// emptyRows returns the rows without data that a service gains, or for which it still waits. orphans has the names that have
-// snapshots and no data. They stand for the anonymous volumes and those of machines, which the file alone does not show.
+// emptyRows returns the rows without data that a service gains through the request, or whose data it still
+// awaits. The spec alone does not show anonymous volumes and the volumes of a global service's machines, so
+// emptyRows looks for them among orphans, the names that have snapshots but no data.
 func (c *Change) emptyRows(claims *state.Claims, orphans []string) []state.Claim {
 	all := c.Store.Expand(claims)
 	if len(orphans) > 0 {
@@ -178,8 +194,13 @@ func (c *Change) emptyRows(claims *state.Claims, orphans []string) []state.Claim
 	})
 }
 
-// askToRestore asks about a row that has had data, and has none. source is the name that its snapshots have. deleted is the latest
-// deleted volume with the row's name, or nil. why ends the question's sentence.
+// askToRestore asks what to do about a volume that once had data and is now empty. For --keep-data it prefers
+// to undelete the deleted volume, which is newer than any snapshot, if that volume's agent answers. Otherwise
+// it offers the latest usable snapshot (snapshots.Controller.Newest). For a global service it only names the
+// command that restores a snapshot, because the user must choose the machine.
+//
+// source is the volume name under which the snapshots are stored. deleted is the most recently deleted volume
+// with the row's name, or nil. why completes the sentence of the question.
 func (c *Change) askToRestore(row state.Claim, source string, deleted *state.Deleted, why string) {
 	c.asked[row.Name] = true
 	q := api.DataQuestion{Kind: api.StartsEmpty, Service: row.Service, Volume: row.Name, Leave: "start empty"}
@@ -187,7 +208,7 @@ func (c *Change) askToRestore(row state.Claim, source string, deleted *state.Del
 	q.Text = fmt.Sprintf("%s would start EMPTY in volume %s, %s", c.title(row), shown, why)
 	request := api.TransferRequest{Kind: api.Restore, Volume: source}
 	mark := state.UnknownMark
-	var keeper *state.Node // the registered agent that has the deleted volume; its machine may have failed since
+	var keeper *state.Node // the registered agent that stores the deleted volume; it may have stopped answering
 	if deleted != nil {
 		keeper = c.Store.Cluster.Find(deleted.Volume.Place())
 	}
@@ -202,7 +223,7 @@ func (c *Change) askToRestore(row state.Claim, source string, deleted *state.Del
 		q.Text += fmt.Sprintf(". To keep the data, first run `mezzo volumes restore %s --agent AGENT`", shown)
 	case usable:
 		mark = state.Mark(c.Volumes.Snapshots.MarkOf(source, latest.ID))
-		q.Volume = source // The user must be allowed to read it.
+		q.Volume = source // The user needs permission to read the source.
 		q.Keep = fmt.Sprintf("restore snapshot %.12s of %s", latest.ID, latest.Time.UTC().Format(time.DateTime))
 	default:
 		q.Text += fmt.Sprintf(". None of them can be read now; see `mezzo volumes snapshots %s`", shownSource)
@@ -216,11 +237,11 @@ func (c *Change) askToRestore(row state.Claim, source string, deleted *state.Del
 			shown, deleted.Earlier())
 	}
 	answer := c.Ask(q)
-	if answer != "" && answer == q.Keep && keeper != nil && keeper.Verdict == state.Suspect { // It has later data than any snapshot.
+	if answer != "" && answer == q.Keep && keeper != nil && keeper.Verdict == state.Suspect { // Its copy is newer than any snapshot.
 		c.Refuse(errs.Unavailable, row.Service, "%s has the deleted volume %s, and has just stopped answering; "+
 			"try again in a moment, or take the snapshot with `mezzo volumes restore %[2]s`", keeper.Host, shown)
 	}
-	if answer != q.Leave && c.Store.Cluster.AwaitsAgents(c.Store.Now) { // One of them may have later data, or be needed for the transfer.
+	if answer != q.Leave && c.Store.Cluster.AwaitsAgents(c.Store.Now) { // A reconnecting agent may store newer data, or be needed.
 		c.Refuse(errs.Unavailable, row.Service, "%s", state.AwaitedText)
 	}
 	switch answer {
@@ -228,7 +249,7 @@ func (c *Change) askToRestore(row state.Claim, source string, deleted *state.Del
 	case q.Keep:
 		restored := c.Store.RestoredNow(mark, "")
 		c.incoming[row.Name] = restored
-		c.Do(func() { // No task starts empty then, also if the transfer fails.
+		c.Do(func() { // Marking the volume as awaited keeps tasks from starting empty, even if the transfer fails.
 			v := c.Store.EnsureVolume(row.Name, c.project())
 			v.SetRestored(restored)
 			v.Edit().Exists = true

@@ -17,7 +17,9 @@ import (
 
 const shareText = "let them write to it together"
 
-// compareWriters asks about each volume that would have writers which the file does not name together, and records the writers.
+// compareWriters asks before a volume gets a second writer, because two processes that write to the same files
+// can destroy a database. Services that one file names together need no question: their author intends the
+// sharing. compareWriters also adds the steps that record the permitted writers.
 func (c *Change) compareWriters() {
 	byVolume := map[string][]string{} // the titles of the services in c.after that write to each volume
 	for _, claims := range c.after {
@@ -36,9 +38,10 @@ func (c *Change) compareWriters() {
 	}
 }
 
-// compareFutureWriters asks if a service begins to write to the per-replica volumes of another one, and none of them exists yet.
+// compareFutureWriters asks if a service begins to write to the per-replica volumes of a service outside the
+// file. It compares the name patterns, so it finds the conflict even before any of the volumes exists.
 func (c *Change) compareFutureWriters() {
-	added := map[string][]string{} // by the name with the placeholder: the services that begin to write to it
+	added := map[string][]string{} // for each name pattern, the services that begin to write to it
 	for _, next := range c.Next {
 		s := c.Store.Service(c.project(), next.Name)
 		for _, m := range next.Task.Mounts {
@@ -64,7 +67,9 @@ func (c *Change) compareFutureWriters() {
 	})
 }
 
-// askToShare asks if a service may write to the per-replica volumes of another one, unless compareWritersOf has asked about that.
+// askToShare asks whether service may write to the per-replica volumes of other, whose name pattern is source.
+// With consent, the two services become companions, and are not asked about again. It does not repeat a
+// question of compareWritersOf.
 func (c *Change) askToShare(service, source string, other *state.Service) {
 	title := c.project() + "/" + service
 	if c.rivals[other] || slices.Contains(other.Companions, title) || c.Ask(c.secondWriter(source, title, other)) == "" {
@@ -76,13 +81,17 @@ func (c *Change) askToShare(service, source string, other *state.Service) {
 	})
 }
 
+// addCompanion records that s may share its per-replica volumes with the service title, unless s has reached
+// maxCompanions.
 func addCompanion(s *state.Service, title string) {
 	if !slices.Contains(s.Companions, title) && len(s.Companions) < maxCompanions {
 		s.Edit().Companions = append(slices.Clip(s.Companions), title)
 	}
 }
 
-// compareWritersOf compares the writers of one volume. next has those that get a spec.
+// compareWritersOf asks if the volume with the own name name gets a new writer beside an existing one that is
+// neither in the same file nor a companion. Unless that question stays unanswered, it records the new set in
+// Volume.Writers. next contains the titles ("project/service") of the writers that get a new spec.
 func (c *Change) compareWritersOf(name string, next []string) {
 	v, all := c.Store.Volumes[name], slices.Clone(next)
 	if v != nil {
@@ -127,7 +136,8 @@ func (c *Change) compareWritersOf(name string, next []string) {
 	})
 }
 
-// servicesOf returns the services that may mount a volume. A global service is no user of it while its machine is away or drained.
+// servicesOf returns the services that may mount a volume. For a machine's volume it adds all global services,
+// because v.Services omits a global service while that machine is away or drained.
 func (c *Change) servicesOf(v *state.Volume) []*state.Service {
 	all := state.SortedServices(v.Services)
 	if !v.Machine {
@@ -149,6 +159,7 @@ func (c *Change) servicesOf(v *state.Volume) []*state.Service {
 	return all
 }
 
+// secondWriter returns the question whether the service title may write to the volume name beside other.
 func (c *Change) secondWriter(name, title string, other *state.Service) api.DataQuestion {
 	service := strings.TrimPrefix(title, c.project()+"/")
 	advice := fmt.Sprintf("If %s takes its place, run `mezzo down %s` first", service, other.Title())
@@ -162,7 +173,8 @@ func (c *Change) secondWriter(name, title string, other *state.Service) api.Data
 	}
 }
 
-// warnOfJobs warns if a service that starts must wait for a one-off job that writes to its volume.
+// warnOfJobs warns if the new tasks of a service will have to wait for a one-off job that writes to the volume.
+// next is as for compareWritersOf.
 func (c *Change) warnOfJobs(v *state.Volume, next []string) {
 	if len(v.Users) == len(v.Services) {
 		return
@@ -176,7 +188,9 @@ func (c *Change) warnOfJobs(v *state.Volume, next []string) {
 	}
 }
 
-// askAboutJoiners asks if a service gets the command of a one-off job that writes beside it. See Joins: that job is no longer a guest.
+// askAboutJoiners asks if a service's new command equals the command of a one-off job that writes to the same
+// volume. Joins admitted that job only because it ran a different command. After the request, the same program
+// would run twice on one set of files.
 func (c *Change) askAboutJoiners(v *state.Volume, next []string) {
 	if len(v.Users) == len(v.Services) {
 		return
@@ -205,7 +219,9 @@ func sameCommand(a, b *spec.Service) bool {
 	return slices.Equal(a.Task.Command, b.Task.Command) && slices.Equal(a.Task.Entrypoint, b.Task.Entrypoint)
 }
 
-// recordCompanions stores which services of the file write to the same per-replica volumes.
+// recordCompanions adds the steps that store, for each service of the file, which other services of the file
+// write to the same per-replica volumes. These companions may also share the volumes of replicas that are
+// created later.
 func (c *Change) recordCompanions() {
 	bySource := map[string][]string{}
 	sources := func(claims *state.Claims) (all []string) {
@@ -235,10 +251,12 @@ func (c *Change) recordCompanions() {
 	}
 }
 
-// maxCompanions limits Service.Companions. Further ones get only the volumes that exist at the submission.
+// maxCompanions limits the length of Service.Companions. Further services may share only the volumes that exist
+// when the file is submitted.
 const maxCompanions = 20
 
-// askToScale asks before a service gets a second replica that would write to the same files as the first.
+// askToScale asks before a service gets a second replica that would write to the same files as the first. It
+// does not ask if the service's spec already allows several replicas.
 func askToScale(p *proposal.Proposal, s *state.Service, replicas int) {
 	if replicas < 2 || s.Replicas > 1 || state.MostReplicas(s.Current.Spec, s.Current.Spec.Replicas) > 1 {
 		return
@@ -255,8 +273,10 @@ func askToScale(p *proposal.Proposal, s *state.Service, replicas int) {
 	}
 }
 
-// CheckOneOff checks that a one-off job can run where its volumes are, and asks if it would be a second writer.
-// id is that of the job or its array.
+// CheckOneOff adds the checks of data for a new one-off job to p. It refuses a job that can't run on the agent
+// of its volumes, or that would create an empty volume where `mezzo up` could keep earlier data. It asks if the
+// job would be a second writer of a volume. id is the ID of the job or of its array, and next is the job's
+// spec.
 func (pl Planner) CheckOneOff(p *proposal.Proposal, id string, job *spec.OneOff, next *spec.Service) {
 	if job.Project != "" && job.Service != "" && !p.Choice.Leave {
 		pl.checkNewNames(p, job, next)
@@ -281,7 +301,8 @@ func (pl Planner) CheckOneOff(p *proposal.Proposal, id string, job *spec.OneOff,
 	}
 }
 
-// CheckHome checks that a one-off job can run where its volumes are.
+// CheckHome refuses a one-off job whose volumes are on different agents, or on an agent where the job can't
+// run. It only warns if that agent is away.
 func (Planner) CheckHome(p *proposal.Proposal, next *spec.Service) {
 	var placed []*state.Volume
 	for _, name := range state.ForSlot(next.Task.Volumes(), 1) {
@@ -296,8 +317,10 @@ func (Planner) CheckHome(p *proposal.Proposal, next *spec.Service) {
 	}
 }
 
-// checkNewNames refuses a job that is made from a file, if it would create a volume about which the plan of that file would ask.
-// The plan could then no longer keep the data under that name.
+// checkNewNames refuses a job that is based on a service in a file, if the job would create an empty volume
+// that `mezzo up` would ask about. Once the job had put data under the new name, `mezzo up --keep-data` could
+// no longer give that name to the old volume. checkNewNames finds out by comparing the job as if it were that
+// service, in a proposal that it discards.
 func (pl Planner) checkNewNames(p *proposal.Proposal, job *spec.OneOff, next *spec.Service) {
 	if !slices.ContainsFunc(next.Task.Volumes(), func(name string) bool { return !p.Store.Lookup(spec.ForSlot(name, 1)).HasData() }) {
 		return
@@ -322,9 +345,10 @@ func (pl Planner) checkNewNames(p *proposal.Proposal, job *spec.OneOff, next *sp
 	}
 }
 
-// Joins returns the volumes to which a one-off job may write beside any other writer, without its user's consent. Those are the ones
-// to which a running service of its project writes, if the job runs a command of its own, as `mezzo exec` could. On any other volume,
-// a service that starts later waits for the job.
+// Joins returns the own names of the volumes that a one-off job may write to beside other writers, without the
+// user's consent. These are the volumes that an active workload of the job's project already writes to,
+// provided that the job runs a command of its own, and not the command of its long-running service. `mezzo
+// exec` could do the same. On any other volume, a service that starts later waits for the job to end.
 func Joins(store *state.Store, job *spec.OneOff, next *spec.Service) (names []string) {
 	if job.Project == "" || !volume.HasCommand(&next.Task) {
 		return nil
@@ -346,8 +370,10 @@ func Joins(store *state.Store, job *spec.OneOff, next *spec.Service) (names []st
 	return names
 }
 
-// activeWriter returns a workload that writes to a volume, or will, and beside which a one-off job with a spec may not.
-// It leaves out the elements of array, which a retry joins: they were accepted together. array may be empty.
+// activeWriter returns a service or job that writes, or is about to write, to the volume v, and so conflicts
+// with a one-off job whose spec is next. It returns nil if there is none, and the first in sorted order if
+// there are several. It ignores the jobs of the job array whose ID is array, because a retry rejoins jobs that
+// were accepted together. array may be empty.
 func activeWriter(v *state.Volume, next *spec.Service, array string) (first *state.Service) {
 	for s := range v.Users {
 		if array != "" && s.OneOff != nil && s.OneOff.Entry.Array == array {
