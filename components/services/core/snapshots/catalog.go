@@ -13,107 +13,127 @@ import (
 	"mezzo/internal/liveness/backoff"
 )
 
-// The bounds of the catalogs. A full one refuses new snapshots, and deletes none.
+// The limits of the catalogs. When a limit is reached, new snapshots are refused; no snapshot is deleted to
+// make space.
 const (
-	maxManual        = 30     // snapshots of one volume that a user has asked for
-	MaxSnapshots     = 250    // of one volume; more than spec.MaxKept and maxManual together, for those of former volumes
+	maxManual        = 30     // manual snapshots of one volume
+	MaxSnapshots     = 250    // snapshots in one catalog; exceeds spec.MaxKept plus maxManual, to allow for former volumes
 	maxTeamSnapshots = 50_000 // snapshots of one team
 	maxCatalogs      = 10_000 // volumes of one team that have a policy or snapshots, removed ones included
 	maxErrorBytes    = 500
 )
 
-// catalog is what the Controller knows of one volume's name.
+// catalog is everything that the Controller knows about the snapshots of one volume name. It outlives the
+// volume, so it can contain snapshots of several volumes that had the name one after the other. The exported
+// fields are stored: call save after changing them. Entries and steps are stored as separate records.
 type catalog struct {
-	Policy  *spec.SnapshotPolicy `json:"policy,omitempty"` // from a command
-	Keep    string               `json:"keep,omitempty"`   // what retention has last applied
-	Every   spec.Duration        `json:"every,omitempty"`  // the interval that went with Keep
-	Created time.Time            `json:"created,omitzero"` // see identity.go
-	Since   time.Time            `json:"since,omitzero"`   // since when the volume has had both data and a schedule
-	Checked time.Time            `json:"checked,omitzero"` // when its last routine verification began
-	Soon    bool                 `json:"soon,omitempty"`   // a snapshot is due ahead of the schedule
-	Scan    bool                 `json:"scan,omitempty"`   // any store may have snapshots that the catalog lacks
-	Trouble trouble              `json:"trouble,omitzero"` // of taking snapshots
+	Policy  *spec.SnapshotPolicy `json:"policy,omitempty"` // set by a command; overrides files and the team's default
+	Keep    string               `json:"keep,omitempty"`   // the retention rule that was last applied, such as "24h"
+	Every   spec.Duration        `json:"every,omitempty"`  // the snapshot interval when Keep was applied
+	Created time.Time            `json:"created,omitzero"` // creation time of the volume's record; see identity.go
+	Since   time.Time            `json:"since,omitzero"`   // since when the volume has both data and a schedule, or zero
+	Checked time.Time            `json:"checked,omitzero"` // when routine verifications were last planned
+	Soon    bool                 `json:"soon,omitempty"`   // the next snapshot is due now, ahead of the schedule
+	Scan    bool                 `json:"scan,omitempty"`   // the masters were restored, so scan when the pause ends
+	Trouble trouble              `json:"trouble,omitzero"` // the recent failures to take a snapshot
 
-	Forks   []fork   `json:"forks,omitempty"`   // the newest first; see descent.go
-	Renames []rename `json:"renames,omitempty"` // the oldest first; see Identify
+	Forks   []fork   `json:"forks,omitempty"`   // the volume's restores, newest first; see descent.go
+	Renames []rename `json:"renames,omitempty"` // changes of the data ID, oldest first; see Identify
 
-	// Searches is set while the catalog takes part in the search after a restore. It has added the first Asked of search.Stores.
+	// Searches is set while the catalog takes part in the search after a restore of the masters; see search.go.
+	// Asked is how many of search.Stores, from the start, the catalog has added to Repositories.
 	Searches bool `json:"searches,omitempty"`
 	Asked    int  `json:"asked,omitempty"`
 
-	// Repositories has all repositories that may exist. Current is the key of the store for new snapshots, which may have none yet.
+	// Repositories lists every repository that may exist; each entry belongs to one of them. Current is the key
+	// of the store for new snapshots, in which no repository need exist yet.
 	Repositories []*repository `json:"repositories,omitempty"`
 	Current      string        `json:"current,omitempty"`
-	// Avoid has the time until which new snapshots should not go to a store, by its key.
+	// Avoid maps the key of a store that has failed to the time until which other stores are preferred.
 	Avoid    map[string]time.Time `json:"avoid,omitempty"`
-	Requests []*request           `json:"requests,omitempty"` // the oldest first
+	Requests []*request           `json:"requests,omitempty"` // users' commands, oldest first; at most maxRequests
 
-	controller *Controller // has it in catalogs
-	name       string      // of the volume
-	entries    []*entry    // by Sequence, the newest first
-	step       *step       // nil unless one runs
+	controller *Controller // the owner, whose map catalogs contains this catalog
+	name       string      // the volume's own name
+	entries    []*entry    // the snapshots, sorted by Sequence, newest first
+	step       *step       // the running step, or nil
 
-	retained string    // the Keep that retention has applied since the entries last changed
-	missed   time.Time // since when the agent of Current is silent or inactive
-	tookLast bool      // its last step was a Take, so upkeep comes next
-	late     bool      // an event has reported that it is overdue
+	retained string    // the rule that retention last applied; saveEntry clears it, so that retention runs again
+	missed   time.Time // since when the agent of Current has been silent or inactive, or zero
+	tookLast bool      // the last step was a Take, so upkeep goes before the next scheduled one
+	late     bool      // the snapshot is overdue, and an event has reported that
 }
 
-// repository is the repository of a catalog in one store.
+// repository is what a catalog knows about its volume's repository in one store. The snapshots of a repository
+// share data, so damage to one snapshot can affect the others.
 type repository struct {
 	Store volumes.Store `json:"store"`
-	// Listed is set while no List is needed. The catalog then has an entry for each of its snapshots, unless Partial is set.
+	// Listed is set while the catalog is believed to match the repository; clearing it requests a List step.
+	// While it is set, the catalog contains an entry for each snapshot in the repository, unless Partial is
+	// set.
 	Listed bool `json:"listed,omitempty"`
-	// Partial is set if the last List has found snapshots for which the catalog had no room.
+	// Partial is set if the last List found more snapshots than the catalog's limits allow.
 	Partial bool `json:"partial,omitempty"`
-	// Owed is set from the search after a restore until a List has succeeded. No outage makes the catalog forget the repository then.
+	// Owed is set by the search after a restore of the masters, until a List succeeds or the search ends. While
+	// it is set, the catalog keeps the repository however long its store is unreachable.
 	Owed bool `json:"owed,omitempty"`
-	// Awaited is like Owed for a repository that its store has named. It ends at that time at the latest.
+	// Awaited has the same effect as Owed, until the given time or a successful List. It is set when a store
+	// reports that it contains this repository; see Controller.Found.
 	Awaited time.Time `json:"awaited,omitzero"`
-	// Erasures counts the Erases that have failed.
+	// Erasures counts the failed Erase steps.
 	Erasures int `json:"erasures,omitempty"`
-	// Sought is set from a scan until the next List has ended, with any result.
+	// Sought is set from the start of a scan until the next List ends, successfully or not. Recoveries wait for
+	// that List; see Controller.Scans.
 	Sought bool `json:"sought,omitempty"`
-	// Damages counts how often damage was found since a new snapshot was last verified. A new snapshot can share damaged data
-	// with an old one, and its read-back covers only what it has added.
+	// Damages counts how often damage was found since the newest snapshot last passed a verification. While it
+	// is positive, new snapshots begin as unverified: a new snapshot can share damaged data with an old one,
+	// and the read-back of a Take covers only the data that the Take added.
 	Damages int     `json:"damages,omitempty"`
-	Trouble trouble `json:"trouble,omitzero"` // of its upkeep
-	Moving  trouble `json:"moving,omitzero"`  // of the move of its snapshots off a drained agent
+	Trouble trouble `json:"trouble,omitzero"` // the recent failures of List, Verify, Prune and Erase steps
+	Moving  trouble `json:"moving,omitzero"`  // the recent failures to copy its snapshots off a drained agent
 
-	doubted bool      // a Prune has met damage, and no List has shown yet that the Prune still deleted its snapshots
-	seen    time.Time // when a Take or a List has last succeeded, or else when this leader first looked at it
+	doubted bool      // a Prune found damage, and no List has confirmed yet that it still deleted its snapshots
+	seen    time.Time // when a Take or List last succeeded, or else when this leader first considered the repository
 }
 
 // expected reports whether the repository may have snapshots that the catalog lacks, so that no failure makes the catalog forget it.
 func (r *repository) expected(now time.Time) bool { return r.Owed || now.Before(r.Awaited) }
 
-// entry is one snapshot.
+// entry is the stored record of one snapshot. Call catalog.saveEntry after changing it.
 type entry struct {
 	volumes.Snapshot
-	Store    string            `json:"store"`          // the key
-	Taken    time.Time         `json:"taken"`          // when its step began, by the leader's clock
-	Dated    time.Time         `json:"dated,omitzero"` // what Taken was before the clock was set back; retention goes by it
+	Store    string            `json:"store"`          // the key of its store; see keyOf
+	Taken    time.Time         `json:"taken"`          // when its Take began, by the leader's clock; if a List found it, its Time
+	Dated    time.Time         `json:"dated,omitzero"` // Taken before the clock was set back; retention prefers it
 	State    api.SnapshotState `json:"state"`
 	Verified time.Time         `json:"verified,omitzero"` // when a Verify last ended, with success or damage
-	Error    string            `json:"error,omitempty"`
-	Manual   bool              `json:"manual,omitempty"`
-	Former   bool              `json:"former,omitempty"`   // see identity.go, and use catalog.former
-	Spared   bool              `json:"spared,omitempty"`   // see api.Snapshot
-	Unproven bool              `json:"unproven,omitempty"` // see identity.go; it has no ID
-	Check    bool              `json:"check,omitempty"`    // a Verify is due
-	Mark     int64             `json:"mark,omitempty"`     // the state.Mark of its data, from when its step began
+	// describes the damage, if State is Damaged
+	Error string `json:"error,omitempty"`
+	// a user asked for it, so retention never deletes it
+	Manual   bool  `json:"manual,omitempty"`
+	Former   bool  `json:"former,omitempty"`   // see identity.go; read it through catalog.former
+	Spared   bool  `json:"spared,omitempty"`   // exempt from retention; see catalog.spare
+	Unproven bool  `json:"unproven,omitempty"` // it lacks a data ID, so its volume is uncertain; see identity.go
+	Check    bool  `json:"check,omitempty"`    // a Verify is due
+	Mark     int64 `json:"mark,omitempty"`     // the state.Mark of the data when the Take began
 }
 
-// usable reports whether a restore may try the snapshot. A restore checks all that it reads.
+// usable reports whether a restore may try the snapshot. An unverified snapshot qualifies, because a restore
+// checks everything that it reads.
 func (e *entry) usable() bool { return e.State == api.Good || e.State == api.Unverified }
 
-// trouble describes the failures since the last success.
+// trouble describes the consecutive failures of one kind of work, and the backoff before the next attempt. The
+// zero value means that the last attempt succeeded.
 type trouble struct {
+	// the kind of the latest failure
 	Failure volumes.Failure `json:"failure,omitempty"`
-	Error   string          `json:"error,omitempty"`
-	Time    time.Time       `json:"time,omitzero"`
-	Count   int             `json:"count,omitempty"`
-	Retry   time.Time       `json:"retry,omitzero"` // no step is tried before
+	// its message, at most maxErrorBytes long
+	Error string `json:"error,omitempty"`
+	// when it happened
+	Time time.Time `json:"time,omitzero"`
+	// failures since the last success
+	Count int       `json:"count,omitempty"`
+	Retry time.Time `json:"retry,omitzero"` // the earliest time of the next attempt
 }
 
 // The wait after a failure doubles from firstRetry to lastRetry.
@@ -122,17 +142,19 @@ const (
 	lastRetry  = time.Hour
 )
 
-// add records a failure. The next try is at most `most` later.
+// add records a failure, and schedules the next attempt with exponential backoff. The delay is at most `most`.
 func (t *trouble) add(now time.Time, failure volumes.Failure, text string, most time.Duration) {
 	t.Count++
 	t.Failure, t.Error, t.Time = failure, readable.Cut(text, maxErrorBytes), now
 	t.Retry = now.Add(backoff.Policy{Min: firstRetry, Max: min(most, lastRetry)}.Ceiling(t.Count))
 }
 
-// waits reports whether the next try must wait. After the clock was set back, it need not.
+// waits reports whether the next attempt must still wait. If the clock was set back to before the failure, it
+// need not wait.
 func (t *trouble) waits(now time.Time) bool { return now.Before(t.Retry) && !now.Before(t.Time) }
 
-// catalog returns the catalog of a volume, and adds it if there is none.
+// catalog returns the catalog of a volume, and creates and saves it if there is none. The caller enforces
+// maxCatalogs.
 func (c *Controller) catalog(name string) *catalog {
 	if c.catalogs[name] == nil {
 		cat := &catalog{controller: c, name: name}
@@ -147,7 +169,8 @@ func (c *Controller) catalog(name string) *catalog {
 
 func (cat *catalog) now() time.Time { return cat.controller.cluster.Now() }
 
-// currentName returns the name of the volume for messages and for the rules of files.
+// currentName returns the name by which users know the volume. Messages and the policies in files use that
+// name.
 func (cat *catalog) currentName() string { return cat.controller.cluster.CurrentName(cat.name) }
 
 func (cat *catalog) save() { cat.controller.cluster.Save(catalogPrefix+cat.name, cat) }
@@ -164,7 +187,7 @@ func (cat *catalog) report(severity api.Severity, format string, args ...any) {
 	cat.controller.cluster.Report(e, cat.name)
 }
 
-// drop removes a catalog that has no entries.
+// drop deletes the catalog, and cancels its step. The catalog must not contain entries.
 func (cat *catalog) drop() {
 	if cat.step != nil {
 		cat.controller.cancel(cat.step)
@@ -199,7 +222,7 @@ func (cat *catalog) entry(id string) *entry {
 	return cat.first(func(e *entry) bool { return e.ID == id })
 }
 
-// in returns the entries of a repository.
+// in returns the entries whose snapshots are in the repository r, newest first.
 func (cat *catalog) in(r *repository) []*entry {
 	key := keyOf(r.Store)
 	return cat.all(func(e *entry) bool { return e.Store == key })
@@ -234,7 +257,8 @@ func (cat *catalog) repository(key string) *repository {
 	return nil
 }
 
-// addRepository adds the repository in a store, unless the catalog has it.
+// addRepository adds a repository in store to the catalog, unless there is one already. A new repository is not
+// Listed, so upkeep will list it.
 func (cat *catalog) addRepository(store volumes.Store) {
 	if cat.repository(keyOf(store)) == nil {
 		cat.Repositories = append(cat.Repositories, &repository{Store: store})
@@ -242,7 +266,7 @@ func (cat *catalog) addRepository(store volumes.Store) {
 	}
 }
 
-// dropRepository forgets a repository with its entries.
+// dropRepository removes a repository and its entries from the catalog. It deletes nothing in the store.
 func (cat *catalog) dropRepository(r *repository) {
 	for _, e := range cat.in(r) {
 		cat.dropEntry(e)
@@ -251,7 +275,10 @@ func (cat *catalog) dropRepository(r *repository) {
 	cat.save()
 }
 
-// markDamaged records damage, and marks the other snapshots of the repository as unverified, because they share data.
+// markDamaged records that a snapshot is damaged, and reports it. If the snapshot was good until now, the
+// repository's other good snapshots become unverified, because they may share the damaged data. For newly found
+// damage, the store becomes a second choice, and if it is the current store, a new snapshot is due at once.
+// Repeated damage delays that snapshot by a backoff.
 func (cat *catalog) markDamaged(e *entry, why string) {
 	if e.State == api.Deleting {
 		return
@@ -285,5 +312,5 @@ func (cat *catalog) markDamaged(e *entry, why string) {
 	cat.save()
 }
 
-// short returns the beginning of a snapshot's ID, as people see it.
+// short returns the first 12 characters of a snapshot's ID, which is what messages show.
 func short(id string) string { return id[:min(len(id), 12)] }

@@ -7,61 +7,68 @@ import (
 	"mezzo/api/volumes"
 )
 
-// Cluster is what a Controller needs of the core.
+// Cluster is the Controller's only access to the rest of the scheduler: it provides the time and the facts, and
+// collects records to save and steps to start. All volume names are own names, unless stated otherwise.
 type Cluster interface {
 	Now() time.Time
 	Facts() Facts
-	// HasService reports whether a service exists. An empty service stands for any of the project.
+	// HasService reports whether a service exists. If service is empty, it reports whether the project contains
+	// any service.
 	HasService(project, service string) bool
-	// CurrentName returns the name by which users and their files know a volume. It is the volume's own, unless that was renamed.
+	// CurrentName returns the name by which users and their files know a volume. It differs from the own name
+	// only after a rename.
 	CurrentName(volume string) string
-	// FoundAlias reports that a snapshot in a repository has an alias of a volume. latest is set if the newest snapshot has it.
+	// FoundAlias reports that a List found a snapshot in which the volume is known by an alias. latest is set
+	// if the volume's newest snapshot records that alias.
 	FoundAlias(alias, volume string, latest bool)
 	// Mark returns the state.Mark for a snapshot of a volume that begins now.
 	Mark(volume string) int64
-	// Hooks returns the hooks of the running tasks that write to some of the volumes.
+	// Hooks returns the snapshot hooks of the running tasks that write to any of the named volumes.
 	Hooks(names []string) []volumes.Hook
 	NewStepID() string
 
-	// Save stores the JSON that value has at the next commit. nil deletes the record. Each key begins with Prefix.
+	// Save stores value as JSON with the next commit. The value is encoded at that commit, so it includes later
+	// changes. A nil value deletes the record. Every key begins with Prefix.
 	Save(key string, value any)
-	// Full reports whether further changes should wait for the next commit.
+	// Full reports whether the pending commit is so large that further changes should wait for the next one.
 	Full() bool
-	// Start begins a step after the next commit, and Cancel ends one.
+	// Start asks an agent to perform a step, after the next commit. The result arrives through
+	// Controller.Record. Cancel stops asking, but the step may still take effect.
 	Start(id string, on volumes.Place, step volumes.Step)
 	Cancel(id string)
 	Report(e api.Event, volume string)
 }
 
-// Facts describes the team's volumes and the agents.
+// Facts describes the team's volumes and the cluster's agents at one moment.
 type Facts struct {
 	Volumes []Volume // sorted by name
 	Agents  []Agent  // the registered ones, sorted by ID
-	// Together has the names of the volumes of each task, and of each replica that has no task now.
+	// Together lists the volumes that should be snapshotted at the same instant. It contains one list of names
+	// for each task, and for each replica that currently lacks a task.
 	Together [][]string
 }
 
 // Volume is a named volume of the team.
 type Volume struct {
 	Name, Project string
-	Created       time.Time        // of its record; only migrate.go reads it
-	Data          volumes.Identity // its ID is empty while it is unknown
-	Home          volumes.Place    // its agent; empty until it is placed
-	HasData       bool             // its agent has it, no restore has failed halfway, and no other agent has a copy that may be newer
-	Starting      bool             // a writer that has a hook is not ready yet, but may soon be
+	Created       time.Time        // when its record was created; tells volumes apart without a data ID
+	Data          volumes.Identity // identifies the contents; Data.ID is empty while unknown
+	Home          volumes.Place    // the agent that stores it; empty until it is placed
+	HasData       bool             // its agent stores it, no restore failed halfway, and no other agent's copy may be newer
+	Starting      bool             // a writer with a snapshot hook is not ready yet, so scheduled snapshots wait
 }
 
 // Agent is a registered agent.
 type Agent struct {
 	volumes.Place
 	Zone      string
-	Answers   bool  // the master does not suspect it
-	Open      bool  // not all of it is reserved for others
+	Answers   bool  // the master does not suspect that it has failed
+	Open      bool  // the team may use it: it is not fully reserved for others
 	Accepts   bool  // it is active, and no drain or maintenance is near
 	Inactive  bool  // it is deactivated, sick or disconnected, as it is during its restart; Accepts is then false
-	Drained   bool  // a user drains it, so the snapshots that it stores leave
-	Unlisted  bool  // the master's list has not had it yet, so Place lacks its disk
-	DiskBytes int64 // that are not reserved for others
+	Drained   bool  // a user is draining it, so the snapshots that it stores must move away
+	Unlisted  bool  // it has not appeared in the master's agent list yet, so Place lacks the disk ID
+	DiskBytes int64 // its disk space that is not reserved for others
 }
 
 // usable reports whether the agent can perform steps for any volume of the team.

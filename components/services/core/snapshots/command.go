@@ -12,7 +12,8 @@ import (
 	"mezzo/api/services/spec"
 )
 
-// Concerned returns the names of the volumes whose data, tasks or snapshots a command can affect.
+// Concerned returns the names of the volumes whose data, tasks or snapshots a command can affect. These are the
+// volumes that it names, and all volumes that are snapshotted together with them.
 func (c *Controller) Concerned(cmd api.SnapshotCommand) (names []string) {
 	s := c.view()
 	if cmd.All && len(cmd.Volumes) == 0 {
@@ -32,10 +33,12 @@ func (c *Controller) Concerned(cmd api.SnapshotCommand) (names []string) {
 	return names
 }
 
-// Command checks a command, and applies it. It returns what was done, as a phrase that " by USER" can follow. That is empty
-// for a repetition. The caller has checked the syntax of the volumes' names.
+// Command validates a user's command, and applies it. It returns what was done, as a phrase to which the caller
+// can append " by USER", such as "snapshot of shop_data requested". The phrase is empty if the command repeats
+// a request with the same ID. A command that needs an agent completes later; Catalogue shows its progress. The
+// caller must have checked the syntax of the volume names.
 //
-// Errors: errs.Invalid; errs.NotFound; errs.Conflict; errs.Exhausted. Nothing has changed then.
+// Errors: errs.Invalid; errs.NotFound; errs.Conflict; errs.Exhausted. After an error, nothing has changed.
 func (c *Controller) Command(cmd api.SnapshotCommand) (done string, err error) {
 	c.seen = nil
 	switch {
@@ -79,17 +82,18 @@ func policyOf(cmd api.SnapshotCommand) *spec.SnapshotPolicy {
 	return p
 }
 
-// policyAfter returns the catalog's Policy after a command that names its volume.
+// policyAfter returns the value that catalog.Policy gets from a command that names the catalog's volume.
 func (cat *catalog) policyAfter(cmd api.SnapshotCommand) *spec.SnapshotPolicy {
 	p := policyOf(cmd)
 	keepsDefault := cmd.Policy == nil || cmd.Policy.Keep == ""
-	if isOn(p) && keepsDefault { // A default must not delete what an earlier policy has kept.
+	if isOn(p) && keepsDefault { // The default retention must not delete what an earlier policy kept.
 		p.Keep = cmp.Or(cat.Keep, p.Keep)
 	}
 	return p
 }
 
-// ShortenedByCommand returns the volumes that would lose snapshots sooner after a command that changes policies.
+// ShortenedByCommand returns the sorted names of the volumes whose snapshots would be deleted sooner after a
+// command that changes policies. Such a command amounts to a deletion. ShortenedByCommand changes nothing.
 func (c *Controller) ShortenedByCommand(cmd api.SnapshotCommand) []string {
 	if policyOf(cmd).Check() != nil { // Command refuses it.
 		return nil
@@ -110,6 +114,7 @@ func (c *Controller) ShortenedByCommand(cmd api.SnapshotCommand) []string {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
+// setPolicy handles the verbs protect, unprotect and reset, for the named volumes or for the team's default.
 func (c *Controller) setPolicy(cmd api.SnapshotCommand) (done string, err error) {
 	p, result := policyOf(cmd), "reset"
 	if p != nil {
@@ -143,7 +148,7 @@ func (c *Controller) setPolicy(cmd api.SnapshotCommand) (done string, err error)
 		cat := c.catalog(name)
 		shown = append(shown, cat.currentName())
 		cat.Policy = cat.policyAfter(cmd)
-		cat.Trouble.Retry = time.Time{} // A longer pause may be what it needed.
+		cat.Trouble.Retry = time.Time{} // Retry at once: a longer MaxPause may be the fix.
 		cat.save()
 	}
 	return fmt.Sprintf("snapshots of %.300s %s", strings.Join(shown, ", "), result), nil
@@ -152,7 +157,8 @@ func (c *Controller) setPolicy(cmd api.SnapshotCommand) (done string, err error)
 var errTooManyCatalogs = fmt.Errorf("at most %d volumes of a team can have snapshots; remove those of old volumes with "+
 	"`mezzo volumes snapshots rm`: %w", maxCatalogs, errs.Exhausted)
 
-// ask handles the verbs that add a request.
+// ask handles the verbs that need an agent: snapshot, scan, verify and remove. It adds a request to the
+// volume's catalog, which later sync passes carry out.
 func (c *Controller) ask(cmd api.SnapshotCommand) (done string, err error) {
 	if cmd.Verb == api.ScanSnapshots && cmd.All {
 		return c.checkScanAll(cmd)
@@ -189,6 +195,7 @@ func (c *Controller) ask(cmd api.SnapshotCommand) (done string, err error) {
 	return done, nil
 }
 
+// checkTake returns an error if a manual snapshot of the volume can't be taken now.
 func (c *Controller) checkTake(name string) error {
 	v := c.view().volumes[name]
 	if v == nil {
@@ -200,7 +207,8 @@ func (c *Controller) checkTake(name string) error {
 	return nil
 }
 
-// checkScanAll checks a scan for all volumes. The caller lists the stores, and passes the names to Found.
+// checkScanAll validates a scan for all volumes. The Controller does not start that scan itself: the caller
+// asks the stores for their volume names, and passes them to Found.
 func (c *Controller) checkScanAll(cmd api.SnapshotCommand) (done string, err error) {
 	switch {
 	case len(cmd.Volumes) > 0:
@@ -211,6 +219,8 @@ func (c *Controller) checkScanAll(cmd api.SnapshotCommand) (done string, err err
 	return "scan for the snapshots of all volumes requested", nil
 }
 
+// beginScan starts a scan for the snapshots of one volume. If host is not empty, it looks for new repositories
+// only on that host.
 func (c *Controller) beginScan(name, host string) error {
 	fits := func(a Agent) bool { return a.Answers && (host == "" || a.Host == host) }
 	if !slices.ContainsFunc(c.view().agents, fits) {
@@ -249,7 +259,7 @@ func (c *Controller) noSnapshots(name string) error {
 		"and `mezzo volumes snapshots scan` finds others: %w", c.cluster.CurrentName(name), errs.NotFound)
 }
 
-// find returns the entry whose ID begins with a text.
+// find returns the entry with the given ID, or else the only entry whose ID begins with id.
 func (cat *catalog) find(id string) (*entry, error) {
 	if e := cat.entry(id); e != nil {
 		return e, nil
@@ -265,6 +275,8 @@ func (cat *catalog) find(id string) (*entry, error) {
 	return nil, fmt.Errorf("%d snapshots of %s begin with %.70q; give more of the ID: %w", len(found), cat.currentName(), id, errs.Invalid)
 }
 
+// beginVerify marks the snapshots that a command selects for verification. By default it selects only the
+// newest.
 func (c *Controller) beginVerify(name string, cmd api.SnapshotCommand) error {
 	entries, err := c.selected(name, cmd)
 	if err != nil {
@@ -289,6 +301,8 @@ func (c *Controller) beginVerify(name string, cmd api.SnapshotCommand) error {
 	return nil
 }
 
+// beginRemove marks the snapshots that a command selects for deletion. With cmd.Force, it drops the entries of
+// snapshots that are unreachable or whose deletion keeps failing, and leaves their data in the store.
 func (c *Controller) beginRemove(name string, cmd api.SnapshotCommand) (done string, err error) {
 	if !cmd.All && len(cmd.Snapshots) == 0 {
 		return "", fmt.Errorf("name some snapshots, or ask for all: %w", errs.Invalid)

@@ -14,7 +14,7 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// The records. Each is the JSON of the exported fields of its type:
+// The keys of the Controller's records. Each record is the JSON of the exported fields of its type:
 //
 //	protect/default               the team's policy
 //	protect/rule/KEY              a policy from a file
@@ -29,34 +29,41 @@ const (
 	catalogPrefix = Prefix + "book/" // the stored name of catalogs
 )
 
-// Controller has the policies and the catalogs of one team. It is not safe for concurrent use.
+// Controller manages the snapshot policies and catalogs of one team. The caller reports commands, step results
+// and changes of the cluster, and then calls Flush, which starts the steps that are due. A Controller is not
+// safe for concurrent use.
 type Controller struct {
-	cluster   Cluster // the core
-	paused    bool    // the masters were restored from a backup, and the pause after that is not over
+	cluster   Cluster // the rest of the scheduler
+	paused    bool    // the masters were restored from a backup, and `mezzo backup resume` has not run yet
 	suspended bool    // see Suspend
 	bucket    string  // see SetBucket
-	// lastRestore is when the pause after the cluster's last restore ended, or zero.
+	// lastRestore is when the pause after the latest restore of the masters ended. It is zero if they were
+	// never restored.
 	lastRestore time.Time
-	// Unsurveyed says why the masters don't know which volumes a store has. The shell sets it while it makes a plan.
+	// Unsurveyed explains why the masters don't know which volumes have snapshots in some store, or is empty.
+	// The shell (the code that does the scheduler's I/O) sets it while it plans a request, and package claims
+	// reads it.
 	Unsurveyed string
 
-	fallback *spec.SnapshotPolicy // the team's default, or nil
+	fallback *spec.SnapshotPolicy // the team's default policy, or nil
+	// rules contains the policies that come from project files.
 	rules    ruleSet
-	catalogs map[string]*catalog // by the volume's name
-	entries  int                 // in all catalogs
-	steps    map[string]*step    // those that run, by ID
-	holds    map[string][]string // the names of volumes, by owner; see Hold
+	catalogs map[string]*catalog // by the volume's own name
+	entries  int                 // the total number of entries in all catalogs
+	steps    map[string]*step    // the running steps, by ID
+	holds    map[string][]string // the names of the held volumes, by owner; see Hold
 	search   *search             // nil unless some catalogs take part in the search after a restore
 
-	seen    *clusterView // nil if the cluster has changed since it was made
+	seen    *clusterView // caches the result of view; nil if it must be rebuilt
 	changed bool         // the cluster has changed since the last sync pass
 	synced  time.Time    // when the last sync pass ran; zero makes the next Flush run one
 	wake    time.Time    // when the next sync pass is due; zero: never
-	resumed bool         // the steps of the last leader were started again
+	resumed bool         // the steps that the previous leader saved have been started again
 }
 
-// New returns a Controller with the state of records, of which it reads those with Prefix. paused and lastRestore are as in
-// the Controller.
+// New returns a Controller that continues from the stored records. It ignores keys that don't begin with
+// Prefix. paused is set if the masters were restored from a backup and have not been resumed; no step starts
+// then. lastRestore is when the latest such pause ended, or zero.
 //
 // Errors: errs.Corrupt.
 func New(cluster Cluster, records map[string][]byte, paused bool, lastRestore time.Time) (*Controller, error) {
@@ -77,6 +84,7 @@ func New(cluster Cluster, records map[string][]byte, paused bool, lastRestore ti
 	return c, nil
 }
 
+// load decodes one record. path is its key without Prefix.
 func (c *Controller) load(path string, data []byte) error {
 	kind, name, _ := strings.Cut(path, "/")
 	switch kind {
@@ -115,7 +123,8 @@ func (c *Controller) load(path string, data []byte) error {
 	return nil
 }
 
-// SetBucket sets where new snapshots go: to "s3://BUCKET/PREFIX", or to other agents if s3 is empty.
+// SetBucket sets where new snapshots go: to the bucket s3, written as "s3://BUCKET/PREFIX", or to the disks of
+// agents if s3 is empty. Existing snapshots stay where they are.
 func (c *Controller) SetBucket(s3 string) {
 	c.bucket = s3
 	c.Changed()
@@ -124,23 +133,27 @@ func (c *Controller) SetBucket(s3 string) {
 // Bucket returns the argument of SetBucket.
 func (c *Controller) Bucket() string { return c.bucket }
 
-// Suspend makes the Controller start no step from now on, as a copy for a dry run should.
+// Suspend makes Flush do nothing from now on, so that no step starts. It is meant for the copy of a Controller
+// that a dry run uses.
 func (c *Controller) Suspend() { c.suspended = true }
 
-// Changed makes the Controller read the Facts again. Call it when they may have changed.
+// Changed tells the Controller that the Facts may have changed. Flush then runs a sync pass, but no sooner than
+// syncInterval after the previous one.
 func (c *Controller) Changed() {
 	c.seen = nil
 	c.changed = true
 }
 
-// hurry makes the next Flush run a sync pass.
+// hurry makes the next Flush run a sync pass with fresh Facts, without waiting for syncInterval.
 func (c *Controller) hurry() {
 	c.seen = nil
 	c.synced = time.Time{}
 }
 
-// Hold stops steps, retention and deletions for some volumes, until Release is called for the same owner. It replaces the
-// owner's earlier hold. A new Controller has no holds.
+// Hold cancels the running steps of the named volumes, and suspends their snapshots, retention and deletions
+// until Release is called with the same owner. A transfer uses it so that the snapshot which it is reading
+// can't be deleted. Hold replaces the owner's previous hold. Holds are not stored, so the owner must repeat
+// them for a new Controller.
 func (c *Controller) Hold(owner string, names ...string) {
 	if slices.Equal(c.holds[owner], names) {
 		return
@@ -154,7 +167,7 @@ func (c *Controller) Hold(owner string, names ...string) {
 	c.hurry()
 }
 
-// Release undoes Hold.
+// Release ends the hold of an owner, if there is one.
 func (c *Controller) Release(owner string) {
 	if _, ok := c.holds[owner]; ok {
 		delete(c.holds, owner)
@@ -162,7 +175,8 @@ func (c *Controller) Release(owner string) {
 	}
 }
 
-// Soon asks for a snapshot ahead of the schedule, if the volume has a schedule.
+// Soon makes a volume's next scheduled snapshot due now, and ends any backoff after a failure. A volume without
+// a schedule gets no snapshot from it.
 func (c *Controller) Soon(volume string) {
 	if cat := c.catalogs[volume]; cat != nil {
 		cat.Soon = true
@@ -172,8 +186,8 @@ func (c *Controller) Soon(volume string) {
 	}
 }
 
-// Retry ends the waits after failed snapshots of a project's volumes, or of all if project is empty. A user may have mended
-// their hook or their policy.
+// Retry ends the backoff after failed snapshots for the volumes of a project, or for all volumes if project is
+// empty. Call it when a user may have fixed a hook or a policy.
 func (c *Controller) Retry(project string) {
 	for name, cat := range c.catalogs {
 		if cat.Trouble.Retry.IsZero() {
@@ -186,7 +200,8 @@ func (c *Controller) Retry(project string) {
 	}
 }
 
-// MarkDamaged records that a snapshot could not be read.
+// MarkDamaged records that a snapshot could not be read, for example by a restore. Newest then skips that
+// snapshot. An unknown snapshot is ignored.
 func (c *Controller) MarkDamaged(volume, id, why string) {
 	if cat := c.catalogs[volume]; cat != nil && cat.entry(id) != nil {
 		cat.markDamaged(cat.entry(id), why)
@@ -200,12 +215,14 @@ func (c *Controller) Footprint() int64 {
 	return each * int64(c.entries+len(c.catalogs)+len(c.rules.byKey))
 }
 
-// Owned returns the names of the volumes that have snapshots, or whose last ones are still being deleted.
+// Owned returns the sorted names of the volumes that have snapshots, including removed volumes and snapshots
+// that are still being deleted.
 func (c *Controller) Owned() []string {
 	return slices.DeleteFunc(sorted.Keys(c.catalogs), func(name string) bool { return len(c.catalogs[name].entries) == 0 })
 }
 
-// Forget removes all records of a team that has neither volumes nor snapshots.
+// Forget deletes all of the Controller's records. Call it only for a team that has neither volumes nor
+// snapshots.
 func (c *Controller) Forget() {
 	c.setDefault(nil)
 	c.setSearch(nil)
@@ -217,23 +234,26 @@ func (c *Controller) Forget() {
 	}
 }
 
-// clusterView is the Facts with their indexes, and what follows from them.
+// clusterView is one reading of the Facts, with indexes and with each volume's policy and group worked out.
 type clusterView struct {
+	// volumes contains the team's volumes, by own name.
 	volumes map[string]*volume
 	names   []string          // the keys of volumes, sorted
 	agents  []Agent           // sorted by ID
-	byStore map[string]*Agent // by the key of their store
-	byDisk  map[string]*Agent // by the ID of their disk, if they have one
-	held    map[string]bool   // by the volume's name
+	byStore map[string]*Agent // the agents, by the key of their store
+	byDisk  map[string]*Agent // the agents that report a disk ID, by that ID
+	held    map[string]bool   // the names of the volumes that are held; see Hold
 	ruled   map[*rule]bool    // the rules that match a volume
 }
 
-// volume is a Volume with its policy.
+// volume is a Volume together with the policy that applies to it.
 type volume struct {
 	Volume
-	policy *spec.SnapshotPolicy // nil if it has none
+	policy *spec.SnapshotPolicy // nil if no policy applies
+	// source says where policy comes from.
 	source api.PolicySource
-	// group has the volumes that are one point in time with this one, itself included, sorted by name. They all have data.
+	// group contains the volumes that are snapshotted at the same instant as this volume, including itself,
+	// sorted by name. In a group of more than one volume, all have data and are on the same agent.
 	group []*volume
 }
 
@@ -243,7 +263,7 @@ func (v *volume) scheduled() bool { return v != nil && isOn(v.policy) }
 // active reports whether the volume has both a schedule and data. v may be nil.
 func (v *volume) active() bool { return v.scheduled() && v.HasData }
 
-// view returns what is known of the cluster now.
+// view returns the current clusterView. It reads the Facts again only if c.seen was cleared.
 func (c *Controller) view() *clusterView {
 	if c.seen != nil {
 		return c.seen
@@ -279,7 +299,9 @@ func (c *Controller) view() *clusterView {
 	return s
 }
 
-// group sets the groups of the volumes. A volume without a policy gets the policy of its group.
+// group partitions the volumes into groups, by union-find: volumes that one task mounts belong together, and so
+// do, transitively, the volumes of tasks that share a volume. A volume without data, or whose snapshots are
+// turned off, stays alone. A volume without a policy inherits the most frequent schedule of its group.
 func (s *clusterView) group(together [][]string, catalogs map[string]*catalog) {
 	parent := map[*volume]*volume{}
 	root := func(v *volume) *volume {
@@ -317,9 +339,9 @@ func (s *clusterView) group(together [][]string, catalogs map[string]*catalog) {
 		r := root(v)
 		v.group = r.group
 		if p := leader[r]; v.policy == nil && p != nil {
-			// Failover loses writes, so each volume must opt in for itself.
+			// Failover is not inherited: it loses writes, so each volume must opt in.
 			v.policy, v.source = &spec.SnapshotPolicy{Every: p.Every, Keep: p.Keep, MaxPause: p.MaxPause}, api.FromTask
-			// A mount needs no permission to delete, so it must not lower the numbers of retention.
+			// Mounting a volume needs no permission to delete snapshots, so it must not shorten retention.
 			if cat := catalogs[v.Name]; cat != nil && cat.Keep != "" && cat.shortenedBy(p.Keep, cat.Every) {
 				v.policy.Keep = cat.Keep
 			}

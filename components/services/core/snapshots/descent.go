@@ -7,31 +7,37 @@ import (
 	"mezzo/api/volumes"
 )
 
-// A catalog has the snapshots of one name, and so perhaps of several volumes. The ID of the data says which volume a snapshot is of.
+// This file tracks which snapshots a volume's present data descends from. A catalog belongs to a name, so it
+// may contain snapshots of several volumes. The data ID of a snapshot says which volume it was taken of.
 //
-// The snapshots of one volume form a tree, because a restore goes back to an earlier one. The parents alone don't describe that
-// tree, because retention deletes snapshots from its middle. So each snapshot has a sequence number, and each restore is a fork
-// that skips a range of numbers, as a timeline does in PostgreSQL:
+// The snapshots of one volume form a tree, because a restore goes back to an earlier snapshot and continues
+// from there. Parent links alone can't describe that tree, because retention deletes snapshots from its middle.
+// So each snapshot gets a sequence number, and each restore is recorded as a fork that skips a range of
+// numbers, like a timeline in PostgreSQL:
 //
 //	1 ── 2 ── 3 ── 4        a restore of 2 makes the fork {From: 2, To: 5}
 //	      ╲
 //	       (5) ── 6 ── 7    the data descends from 7, 6, 2 and 1; the snapshots 3 and 4 are discarded
 //
-// A move makes no fork. Each snapshot stores the latest fork before it, and the volume's alias, so a List brings both to a new cluster.
-// Until a snapshot has them, the repositories would mislead that cluster. So one is due at once, also without a schedule.
+// A move creates no fork. Each snapshot records the latest fork before it and the volume's alias, so a new
+// cluster learns both by listing the repositories. Until a snapshot records a new fork or alias, that cluster
+// would restore discarded data or use the old name. Such a snapshot is therefore due at once, even if the
+// volume has no schedule.
 
 const (
-	maxForks    = 32      // of one catalog; it forgets the oldest
+	maxForks    = 32      // forks in one catalog; the oldest is forgotten first
 	maxSequence = 1 << 53 // JavaScript can't represent higher numbers
 )
 
-// fork is a restore or a return.
+// fork records that a volume's data went back to an earlier state, through a restore or a return to an old
+// copy. The snapshots with numbers above From and below To are discarded.
 type fork struct {
 	volumes.Fork
-	Data volumes.Identity `json:"data,omitzero"` // of the copy that it has made
+	Data volumes.Identity `json:"data,omitzero"` // identifies the data that the restore produced
 }
 
-// concerns reports whether the fork may be in the history of the data with an ID.
+// concerns reports whether the fork may be part of the history of the data with the given ID. An unknown ID on
+// either side counts as a match.
 func (f fork) concerns(id string) bool { return f.Data.ID == id || f.Data.ID == "" || id == "" }
 
 // validDescent reports whether the numbers and names of a snapshot that an agent has reported are within their bounds.
@@ -41,7 +47,8 @@ func validDescent(s volumes.Snapshot) bool {
 		slices.Min(numbers) >= 0 && slices.Max(numbers) < maxSequence
 }
 
-// addFork adds a fork, unless it is empty or the catalog has it.
+// addFork inserts a fork into cat.Forks, and reports whether it did. It skips a fork that is empty, already
+// known, or older than all forks of a full list. The caller must save the catalog.
 func (cat *catalog) addFork(f fork) (added bool) {
 	at, known := slices.BinarySearchFunc(cat.Forks, f, func(x, y fork) int { return cmp.Compare(y.To, x.To) })
 	if known || f.To == 0 || at >= maxForks {
@@ -51,7 +58,9 @@ func (cat *catalog) addFork(f fork) (added bool) {
 	return true
 }
 
-// nextSequence returns a number above all that the catalog knows. The clock only makes it likely to be above the unknown ones too.
+// nextSequence returns a sequence number above all numbers in the catalog. It starts from the time in
+// microseconds, so that the number is probably also above those of snapshots that the catalog does not know.
+// The order of the known snapshots never depends on the clock.
 func (cat *catalog) nextSequence() int64 {
 	next := cat.now().UnixMicro()
 	if len(cat.entries) > 0 {
@@ -63,7 +72,8 @@ func (cat *catalog) nextSequence() int64 {
 	return next
 }
 
-// nextDescent returns the place of a new snapshot in the history of the present volume.
+// nextDescent returns the history that a new snapshot of the present volume records: its sequence number, its
+// parent, the latest fork, and the volume's current name if it was renamed.
 func (cat *catalog) nextDescent() volumes.Descent {
 	d, id := volumes.Descent{Sequence: cat.nextSequence()}, cat.presentID()
 	if name := cat.currentName(); name != cat.name {
@@ -78,7 +88,8 @@ func (cat *catalog) nextDescent() volumes.Descent {
 	return d
 }
 
-// lacksFork reports whether other masters would restore a snapshot that the present volume has discarded.
+// lacksFork reports whether the latest restore discarded the newest snapshot, and no snapshot records that yet.
+// Masters that know only the repositories would then restore the discarded data.
 func (cat *catalog) lacksFork() bool {
 	if len(cat.Forks) == 0 || cat.volume() == nil {
 		return false
@@ -87,7 +98,9 @@ func (cat *catalog) lacksFork() bool {
 	return newest != nil && newest.Sequence < cat.Forks[0].To && cat.Forks[0].concerns(cat.presentID()) && !cat.ancestor(newest)
 }
 
-// lacksAlias reports whether the volume has snapshots from which other masters would not learn its current name. v may be nil.
+// lacksAlias reports whether the newest snapshot that the volume descends from records another name than the
+// current one. Masters that know only the repositories would then miss the rename. It is false if v is nil, or
+// if its snapshots are turned off.
 func (cat *catalog) lacksAlias(v *volume) bool {
 	alias := cat.currentName()
 	if v == nil || isOff(v.policy) {
@@ -97,11 +110,13 @@ func (cat *catalog) lacksAlias(v *volume) bool {
 	return newest != nil && cmp.Or(newest.Alias, cat.name) != alias
 }
 
-// misleads reports whether the repositories need a new snapshot to describe the volume rightly. v may be nil.
+// misleads reports whether the repositories are out of date about a restore or a rename, so that a snapshot is
+// needed now. v may be nil.
 func (cat *catalog) misleads(v *volume) bool { return cat.lacksFork() || cat.lacksAlias(v) }
 
-// LacksFork reports whether no snapshot has recorded a volume's latest restore yet, although that has discarded later ones. failure
-// is the error of the last try.
+// LacksFork reports whether a volume's latest restore discarded newer snapshots, and no snapshot records that
+// yet. If the masters were lost now, a new cluster would restore the discarded data. failure is the error of
+// the last attempt to take that snapshot, or "".
 func (c *Controller) LacksFork(volume string) (lacks bool, failure string) {
 	if cat := c.catalogs[volume]; cat != nil && cat.lacksFork() {
 		return true, cat.Trouble.Error
@@ -109,7 +124,8 @@ func (c *Controller) LacksFork(volume string) (lacks bool, failure string) {
 	return false, ""
 }
 
-// presentID returns the ID of the volume that has the catalog's name, or else of the last one that had it. It is empty if it is unknown.
+// presentID returns the data ID of the volume that currently has the catalog's name or, if that volume was
+// removed, of the last volume with the name. It returns "" if the ID is unknown.
 func (cat *catalog) presentID() string {
 	if v := cat.volume(); v != nil {
 		return v.Data.ID
@@ -120,7 +136,8 @@ func (cat *catalog) presentID() string {
 	return ""
 }
 
-// former reports whether a snapshot is not known to be of the present volume.
+// former reports whether a snapshot was taken of an earlier volume with the same name, or at least is not known
+// to be of the present one. Data IDs decide if both are known; otherwise see identity.go.
 func (cat *catalog) former(e *entry) bool {
 	if id := cat.presentID(); id != "" && e.Data.ID != "" {
 		return e.Data.ID != id
@@ -128,9 +145,10 @@ func (cat *catalog) former(e *entry) bool {
 	return cat.formerWithoutID(e)
 }
 
-// discarded reports whether the latest data with a snapshot's ID does not descend from that snapshot.
+// discarded reports whether a restore has cut a snapshot out of its volume's history. It walks through the
+// forks from the newest to the oldest, and skips those that lie on a discarded branch themselves.
 func (cat *catalog) discarded(e *entry) bool {
-	reach := int64(maxSequence) // the data descends from nothing between this number and the forks that were passed
+	reach := int64(maxSequence) // the data may descend from numbers up to reach; each fork on its path lowers it
 	for _, f := range cat.Forks {
 		if f.To <= reach && f.concerns(e.Data.ID) {
 			if e.Sequence >= f.To {
@@ -142,13 +160,16 @@ func (cat *catalog) discarded(e *entry) bool {
 	return e.Sequence > reach
 }
 
-// ancestor reports whether the present volume descends from a snapshot.
+// ancestor reports whether the present volume's data descends from a snapshot: the snapshot is neither former
+// nor discarded.
 func (cat *catalog) ancestor(e *entry) bool { return !cat.former(e) && !cat.discarded(e) }
 
-// Installed records that a transfer other than a move has given a volume new data. The Facts must show the volume's new identity.
-// source is the ID of a snapshot, the name of a retained copy, or "" for an empty start.
+// Installed records that a restore, a recovery or a return has replaced a volume's data, so that Newest no
+// longer chooses snapshots that the new data does not descend from. Don't call it for a move, which keeps the
+// history. The Facts must already show the volume's new identity. source is the ID of the restored snapshot,
+// the name of the old copy for a return, or "" for an empty start.
 //
-// After a return, the volume descends from what it descended from when that copy was set aside.
+// After a return, the volume descends from the same snapshots as when that copy was set aside.
 func (c *Controller) Installed(volume, source string) {
 	cat := c.catalogs[volume]
 	if cat == nil {
@@ -167,7 +188,7 @@ func (c *Controller) Installed(volume, source string) {
 	case restored != nil:
 		f.From = restored.Sequence
 		cat.adoptRestored(v, restored)
-	default: // It is empty, or has the snapshot of another name.
+	default: // The volume starts empty, or from a snapshot of another volume.
 		cat.beginVolume(v)
 		if source == "" || v.Data.ID == "" {
 			return
@@ -178,7 +199,8 @@ func (c *Controller) Installed(volume, source string) {
 	cat.save()
 }
 
-// lastBefore returns the highest number of the snapshots and forks of the generations before one.
+// lastBefore returns the highest sequence number among the snapshots and forks whose data is of an earlier
+// generation than the given one, or 0 if there are none.
 func (cat *catalog) lastBefore(generation int64) (last int64) {
 	if e := cat.first(func(e *entry) bool { return e.Data.Generation < generation }); e != nil {
 		last = e.Sequence

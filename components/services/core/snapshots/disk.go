@@ -4,11 +4,13 @@ import (
 	"mezzo/api/volumes"
 )
 
-// The records name a store by its key, which is its agent's address. The store itself is the disk. So a
-// repository gets another key when its disk appears at another address, or when another disk takes its address. In the second case
-// it gets a negative port, at which no agent answers.
+// This file follows disks that change their address. The records identify an agent's store by its key, which is
+// the agent's address, but the snapshots are really on a disk. So a repository gets a new key when its disk
+// appears at another address, or when another disk takes over its address. In the second case the new key
+// contains a negative port, at which no agent can answer.
 
-// answering returns the agent of a store if it answers, or nil.
+// answering returns the agent that serves a store, or nil if that agent does not answer. It looks for the
+// store's disk first, and then for its address.
 func (s *clusterView) answering(store volumes.Store) *Agent {
 	a := s.byDisk[store.Disk]
 	if a == nil {
@@ -20,7 +22,7 @@ func (s *clusterView) answering(store volumes.Store) *Agent {
 	return nil
 }
 
-// followDisks gives each repository of a catalog the place of the agent that has its disk now.
+// followDisks updates the store of each of a catalog's repositories to the address at which its disk is now.
 func (s *syncPass) followDisks(cat *catalog) {
 	for _, r := range cat.Repositories {
 		if a := s.byStore[keyOf(r.Store)]; a != nil && !a.Is(r.Store.Place()) {
@@ -44,7 +46,8 @@ func (s *syncPass) followDisks(cat *catalog) {
 	}
 }
 
-// setAside frees the key of a repository whose disk is no longer at its address.
+// setAside gives a repository whose disk has left its address an unused key with a negative port. The old key
+// is then free for the disk that is at that address now.
 func (cat *catalog) setAside(r *repository) {
 	store := r.Store
 	for store.Port = -1; cat.repository(keyOf(store)) != nil; {
@@ -53,7 +56,8 @@ func (cat *catalog) setAside(r *repository) {
 	cat.setStore(r, store)
 }
 
-// setStore changes the store of a repository. No other repository may have its key.
+// setStore changes the store of a repository. If the key changes, it also updates the entries, and cancels the
+// catalog's step. No other repository of the catalog may use the new key.
 func (cat *catalog) setStore(r *repository, store volumes.Store) {
 	if r.Store == store {
 		return
@@ -71,8 +75,9 @@ func (cat *catalog) setStore(r *repository, store volumes.Store) {
 	cat.save()
 }
 
-// sameMachine reports whether a store would be lost with a volume, which may be nil. That is so for the volume's disk, and for
-// another agent on its host. It is not so for a new machine that has taken over the address.
+// sameMachine reports whether the store s would be lost together with the volume v, because it is on the
+// volume's disk or belongs to another agent on the same host. It is false for a bucket, for a different disk
+// that only shares the address, and if v is nil.
 func sameMachine(s volumes.Store, v *volume) bool {
 	if v == nil || s.S3 != "" {
 		return false

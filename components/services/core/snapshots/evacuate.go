@@ -10,13 +10,16 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// A drain moves the snapshots that its agent stores, because the machine may never return. A maintenance keeps the disk, and moves none.
+// This file moves snapshots off a drained agent, because that machine may never return. A maintenance keeps the
+// disk, so it moves no snapshots.
 //
-// One Copy adds them to the volume's repository in another store, and reads them back. Their entries then name that store, and the
-// ordinary upkeep erases the repository that they have left. They never go to their volume's own machine: that would leave a single
-// copy of everything, although the drained machine may be back in some minutes.
+// One Copy step adds the snapshots to the volume's repository in another store, and reads them back. Their
+// entries then point to the new store, and ordinary upkeep erases the old repository. Snapshots never move to
+// their volume's own machine: that would put all copies of the data on one machine, although the drained
+// machine may be back within minutes.
 
-// moveStep returns the Copy that takes the snapshots of a repository off a drained agent, if it has some and a store can take them.
+// moveStep returns the Copy step that takes a repository's usable snapshots off a drained agent. It returns the
+// zero Step if there is nothing to move, no store to move to, or the copy must wait.
 func (s *syncPass) moveStep(cat *catalog, r *repository) (step volumes.Step) {
 	if a := s.answering(r.Store); a == nil || !a.Drained || !s.hasRoomForUpkeep(a) || s.waitFor(&r.Moving) {
 		return step
@@ -34,12 +37,14 @@ func (s *syncPass) moveStep(cat *catalog, r *repository) (step volumes.Step) {
 	return step
 }
 
-// movable returns the entries of a repository that are worth a copy.
+// movable returns the entries of a repository that are worth copying: all but the damaged ones and the ones
+// being deleted.
 func (cat *catalog) movable(r *repository) []*entry {
 	return slices.DeleteFunc(cat.in(r), func(e *entry) bool { return !e.usable() })
 }
 
-// refuge returns the store for the snapshots that leave a drained agent. It returns false if there is none.
+// refuge returns the store for snapshots that must leave a drained agent: the bucket if one is set, or else the
+// best agent that is neither being drained nor on the volume's machine. It returns false if there is none.
 func (s *syncPass) refuge(cat *catalog) (volumes.Store, bool) {
 	if s.controller.bucket != "" {
 		return volumes.Store{S3: s.controller.bucket}, true
@@ -51,15 +56,17 @@ func (s *syncPass) refuge(cat *catalog) (volumes.Store, bool) {
 	return volumes.Store{}, false
 }
 
-// copier returns the agent for a Copy: the target, which spares the data one hop, or else the source.
+// copier returns the agent that performs a Copy. It prefers the target, so that the data crosses the network
+// only once. If the target is a bucket, the source performs the Copy.
 func (s *syncPass) copier(step *volumes.CopySnapshots) *Agent {
 	return cmp.Or(s.answering(step.To.Store), s.answering(step.From.Store))
 }
 
-// endCopy records the end of a Copy.
+// endCopy records the result of a Copy. The entries of the copied snapshots move to the new store. If the Copy
+// succeeded but left out a snapshot, that snapshot could not be read, and is marked as damaged.
 func (cat *catalog) endCopy(step *volumes.CopySnapshots, report volumes.Report) {
 	from, to := cat.repository(keyOf(step.From.Store)), cat.repository(keyOf(step.To.Store))
-	from.Listed, to.Listed = false, false // Each may have snapshots whose entries name the other; see invariant 3.
+	from.Listed, to.Listed = false, false // Each may now contain snapshots whose entries point to the other; see invariant 3.
 	defer cat.save()
 	if report.Failure != "" {
 		text := fmt.Sprintf("can't move the snapshots of %s from %s to %s: %s",
@@ -94,13 +101,14 @@ func (cat *catalog) endCopy(step *volumes.CopySnapshots, report volumes.Report) 
 // Stored describes the snapshots of one volume that an agent stores.
 type Stored struct {
 	Volume string
-	On     volumes.Place // as the caller has named the agent
+	On     volumes.Place // the element of StoredOn's argument that matches the agent
 	To     string        // the host or the bucket to which a drain moves them; empty if they stay
 	Why    string        // why they stay, or why the last try has failed
 }
 
-// StoredOn returns the volumes, also removed ones, that have usable snapshots on some agents, and what a drain of all these agents
-// does to the snapshots. Of an agent that is away, the ID is enough.
+// StoredOn returns the volumes, including removed ones, that have usable snapshots on the given agents, and
+// where a drain of all these agents would move the snapshots. For an agent that is away, the Place needs only
+// the agent's ID. StoredOn starts nothing.
 func (c *Controller) StoredOn(agents []volumes.Place) (all []Stored) {
 	c.seen = nil
 	defer func() { c.seen = nil }() // This view pretends that the agents are drained.

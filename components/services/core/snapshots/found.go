@@ -7,10 +7,11 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// Found adds the repositories that a store has for some volumes, which need not exist. The Controller then lists those that it has
-// not known or could not open, and with again all of them. Scans reports that until it is done.
+// Found records that a store contains repositories for the named volumes, which need not exist in this cluster.
+// The Controller then lists each repository that is new to it or that it could not read before. If again is
+// set, it lists all of them. Scans reports true for a volume until its List has ended.
 //
-// Errors: errs.Exhausted if it has had to leave some out.
+// Errors: errs.Exhausted if the team's limit of catalogs made it skip some names.
 func (c *Controller) Found(store volumes.Store, names []string, again bool) (err error) {
 	for _, name := range names {
 		if c.catalogs[name] == nil && len(c.catalogs) >= maxCatalogs {
@@ -29,7 +30,8 @@ func (c *Controller) Found(store volumes.Store, names []string, again bool) (err
 	return err
 }
 
-// Unlisted returns why the catalogs may lack all snapshots of some repositories, as with a wrong key. It returns the first few reasons.
+// Unlisted returns why some repositories could not be listed, for example because of a wrong key, so that the
+// catalogs may lack all of their snapshots. It returns at most five reasons.
 func (c *Controller) Unlisted() (reasons []string) {
 	const most = 5
 	for _, name := range sorted.Keys(c.catalogs) {
@@ -43,7 +45,8 @@ func (c *Controller) Unlisted() (reasons []string) {
 	return reasons
 }
 
-// WhyUnlisted is like Unlisted for one volume, and returns one reason or "". It ignores a repository on the volume's own machine.
+// WhyUnlisted returns why a repository of one volume could not be listed, or "". The volume may then have
+// snapshots that its catalog lacks. A repository on the volume's own machine is ignored.
 func (c *Controller) WhyUnlisted(volume string) string {
 	if cat := c.catalogs[volume]; cat != nil {
 		for _, r := range cat.Repositories {
@@ -55,7 +58,8 @@ func (c *Controller) WhyUnlisted(volume string) string {
 	return ""
 }
 
-// whyUnlisted returns why the catalog can't list a repository of which it has no snapshot, or "".
+// whyUnlisted returns why a repository could not be listed, or "". It also returns "" if the catalog knows any
+// snapshot in that repository.
 func (cat *catalog) whyUnlisted(r *repository) string {
 	switch {
 	case r.Listed || len(cat.in(r)) > 0:
@@ -66,7 +70,8 @@ func (cat *catalog) whyUnlisted(r *repository) string {
 	return r.Trouble.Error
 }
 
-// OnlyFound reports whether a name has snapshots, and these masters have never had a volume with that name.
+// OnlyFound reports whether a name has snapshots although these masters have never known a volume with that
+// name. The snapshots were then found in a store, as after the loss of a cluster.
 func (c *Controller) OnlyFound(volume string) bool {
 	return c.Has(volume) && c.catalogs[volume].Created.IsZero()
 }

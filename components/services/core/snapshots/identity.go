@@ -5,21 +5,24 @@ import (
 	"time"
 )
 
-// This file decides which volume a snapshot is of while one of them lacks a data ID. The record of a volume lacks it until its agent has
-// reported the data, for example after `mezzo volumes use`. Two stored fields decide then, which the Controller always keeps up to date:
-// entry.Former is set unless the snapshot is of the volume whose record has catalog.Created.
+// This file decides which volume a snapshot was taken of when the snapshot or the volume lacks a data ID. A
+// volume's record lacks the ID until its agent has reported the data, for example after `mezzo volumes use`.
+// Two stored fields decide in that case, and the Controller always keeps them up to date: catalog.Created
+// identifies a volume by the creation time of its record, and entry.Former is set on every snapshot that is not
+// of that volume.
 //
-// A snapshot without an ID that a List finds may be of any volume with that name. If the present volume has an ID, the snapshot
-// counts as former, and no recovery chooses it. Otherwise it is unproven: it gets no ID, and each plan that uses it has a warning.
-// Retention keeps it in both cases. Only a restore makes it a snapshot of the present volume.
+// If a List finds a snapshot without an ID, the snapshot may be of any volume that ever had the name. If the
+// present volume has an ID, the snapshot counts as former, and no recovery chooses it. Otherwise the snapshot
+// is unproven: it is given no ID, and a plan that chooses it shows a warning. Retention keeps the snapshot in
+// both cases. Only restoring it makes it a snapshot of the present volume.
 
-// formerWithoutID is catalog.former if the snapshot or the volume lacks an ID.
+// formerWithoutID is the part of catalog.former that applies when the snapshot or the volume lacks a data ID.
 func (cat *catalog) formerWithoutID(e *entry) bool {
 	v := cat.volume()
 	return e.Former || v != nil && !v.Created.Equal(cat.Created)
 }
 
-// recallForks sorts the loaded entries, and adds the forks that they name.
+// recallForks sorts the entries after loading, and adds the forks that they record to the catalog.
 func (cat *catalog) recallForks() {
 	cat.sort()
 	for _, e := range slices.Backward(cat.entries) {
@@ -27,8 +30,10 @@ func (cat *catalog) recallForks() {
 	}
 }
 
-// Identify gives the snapshots of the present volume the ID that this volume has got in place of none. They may have another one,
-// if a transfer to an agent without a disk ID has cost the volume its first ID under release 0.2.0.
+// Identify records that a volume whose data ID was unknown now has the ID id, and gives that ID to the volume's
+// snapshots, except for unproven ones. The snapshots may already carry a different ID: under release 0.2.0, a
+// transfer to an agent without a disk ID made a volume lose its ID. Identify stores such a change as a rename,
+// so that it also applies to snapshots that a List finds later.
 func (c *Controller) Identify(volume, id string) {
 	cat := c.catalogs[volume]
 	if cat == nil {
@@ -56,16 +61,17 @@ func (c *Controller) Identify(volume, id string) {
 	cat.save()
 }
 
-// rename says that some data has another ID than the manifests of its earlier snapshots have.
+// rename records that a volume's data ID changed from From to To, while the manifests of its earlier snapshots
+// still contain From. It is unrelated to the renaming of volumes.
 type rename struct {
 	From string `json:"from"`
 	To   string `json:"to"`
 }
 
-// maxRenames limits the renames of a catalog, which forgets the oldest.
+// maxRenames limits the length of catalog.Renames. The oldest rename is forgotten first.
 const maxRenames = 8
 
-// renamed returns the present ID of the data that has had an ID.
+// renamed translates a data ID from a snapshot's manifest to the ID by which that data is known now.
 func (cat *catalog) renamed(id string) string {
 	for _, r := range cat.Renames {
 		if id == r.From {
@@ -75,7 +81,8 @@ func (cat *catalog) renamed(id string) string {
 	return id
 }
 
-// adoptRestored makes a snapshot that a volume was restored from one of that volume, with the ID that the restore has chosen.
+// adoptRestored makes the snapshot that v was restored from count as a snapshot of v, even if it was former or
+// unproven. The snapshot gets the data ID that the restore gave to v.
 func (cat *catalog) adoptRestored(v *volume, restored *entry) {
 	if cat.formerWithoutID(restored) {
 		cat.beginVolume(v)
@@ -87,7 +94,8 @@ func (cat *catalog) adoptRestored(v *volume, restored *entry) {
 	cat.saveEntry(restored)
 }
 
-// beginVolume records that another volume has the catalog's name now. Only an ID can then make a snapshot its own.
+// beginVolume records that the catalog's name now belongs to a different volume, v. All existing snapshots
+// become former, and only a matching data ID can make them snapshots of v again. A running Take is cancelled.
 func (cat *catalog) beginVolume(v *volume) {
 	if cat.taking() {
 		cat.controller.cancel(cat.step)
@@ -100,7 +108,8 @@ func (cat *catalog) beginVolume(v *volume) {
 	cat.save()
 }
 
-// settle brings the IDs of the entries and the fields Former and Created into line with each other.
+// settle makes catalog.Created, and the Former flag and data ID of each entry, agree with the present volume v.
+// Afterwards, entry.Former equals the result of catalog.former.
 func (cat *catalog) settle(v *volume) {
 	if !v.Created.Equal(cat.Created) {
 		cat.beginVolume(v)

@@ -10,22 +10,23 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// MaxRules limits the policies that the files of one team may have.
+// MaxRules limits the number of snapshot policies in the files of one team.
 const MaxRules = 10_000
 
-// anonymousMark begins the key of the rule for a service's anonymous volumes. No volume can have such a name, so no other
-// service can replace that rule.
+// anonymousMark begins the key of the rule for a service's anonymous volumes. It is not valid in a volume name,
+// so no other service can replace that rule by mounting a volume with a matching name.
 const anonymousMark = "anonymous/"
 
-// rule is a policy from a project's file. Its key is the name of a volume, a name with spec.SlotPlaceholder, or anonymousMark
-// and the spec.AnonymousStem of a service.
+// rule is a snapshot policy from a project's file. Its key says which volumes it applies to, and is one of: a
+// volume name; a pattern with spec.SlotPlaceholder, for per-replica volumes; or anonymousMark followed by a
+// service's spec.AnonymousStem.
 type rule struct {
 	Project string              `json:"project"`
-	Service string              `json:"service,omitempty"` // set if the policy is that of a service, and not of the volume
+	Service string              `json:"service,omitempty"` // set if the file declares the policy on a service, not on the volume
 	Policy  spec.SnapshotPolicy `json:"policy"`
 }
 
-// ruleSet finds the rule of a volume.
+// ruleSet contains a team's rules, indexed so that match can find the rule for a volume.
 type ruleSet struct {
 	byKey    map[string]*rule
 	patterns []string // the keys with spec.SlotPlaceholder, sorted
@@ -47,7 +48,8 @@ func (rs *ruleSet) put(key string, r *rule) {
 	}
 }
 
-// match returns the rule of a volume, or nil.
+// match returns the rule for the volume with the given current name, or nil. A rule for the exact name wins
+// over a pattern.
 func (rs *ruleSet) match(volume string) *rule {
 	if r := rs.byKey[volume]; r != nil {
 		return r
@@ -83,7 +85,9 @@ func (c *Controller) setDefault(p *spec.SnapshotPolicy) {
 	c.hurry()
 }
 
-// Policy returns the policy that a command, a file or the team gives to a volume, or nil. The caller must not change it.
+// Policy returns the snapshot policy of a volume and its source, or nil. A command's policy overrides a file's,
+// which overrides the team's default. The result does not include a policy that the volume only inherits from
+// its group; Protection shows that. The caller must not modify the policy.
 func (c *Controller) Policy(volume string) (*spec.SnapshotPolicy, api.PolicySource) {
 	var own *spec.SnapshotPolicy
 	if cat := c.catalogs[volume]; cat != nil {
@@ -96,7 +100,8 @@ func (c *Controller) Policy(volume string) (*spec.SnapshotPolicy, api.PolicySour
 func isOn(p *spec.SnapshotPolicy) bool  { return p != nil && !p.Off }
 func isOff(p *spec.SnapshotPolicy) bool { return p != nil && p.Off }
 
-// winner returns the policy in force, given those of a command, a file and the team. Each may be nil.
+// winner returns the policy in force: the command's policy own, or else the file's rule r, or else the team's
+// default fallback. Each may be nil.
 func winner(own *spec.SnapshotPolicy, r *rule, fallback *spec.SnapshotPolicy) (*spec.SnapshotPolicy, api.PolicySource) {
 	switch {
 	case own != nil:
@@ -109,17 +114,18 @@ func winner(own *spec.SnapshotPolicy, r *rule, fallback *spec.SnapshotPolicy) (*
 	return nil, ""
 }
 
-// FilePlan is what a project's file changes in the policies.
+// FilePlan describes how submitting a project's file would change the snapshot policies.
 type FilePlan struct {
 	Differences []api.Difference
 	Warnings    []string
-	Rules       int    // how many the team has afterwards
-	Apply       func() // nil if nothing changes
+	Rules       int    // the number of the team's rules afterwards; see MaxRules
+	Apply       func() // makes the changes; nil if there are none
 
 	changes map[string]*rule // by key; nil removes a rule
 }
 
-// ShortenedByFile returns the volumes that would lose snapshots sooner with the policies in a submitted project.
+// ShortenedByFile returns the sorted names of the volumes whose snapshots would be deleted sooner under the
+// policies of a submitted project. It changes nothing.
 func (c *Controller) ShortenedByFile(p *spec.Project) []string {
 	rules := ruleSet{byKey: maps.Clone(c.rules.byKey), patterns: slices.Clone(c.rules.patterns)}
 	for key, r := range c.PlanFile(p).changes {
@@ -131,8 +137,10 @@ func (c *Controller) ShortenedByFile(p *spec.Project) []string {
 	})
 }
 
-// PlanFile compares the policies in a submitted project with those in force. It leaves alone the volumes that the
-// project's services don't mount, and those to which another project or a service outside the submission gives a policy.
+// PlanFile compares the snapshot policies of a submitted project with the rules in force. Nothing changes until
+// the caller calls the plan's Apply. The plan covers only volumes that the project's services mount. It keeps a
+// rule that comes from another project, or from a service outside the submission, unless the file declares a
+// policy on the volume itself.
 func (c *Controller) PlanFile(p *spec.Project) FilePlan {
 	wanted, titles := rulesOf(p)
 	plan, changes := FilePlan{Rules: len(c.rules.byKey)}, map[string]*rule{}
@@ -183,7 +191,9 @@ func sameRule(x, y *rule) bool {
 	return *x == *y
 }
 
-// rulesOf returns the rule, or nil, for each key that a project's services use, and the names under which a plan shows the keys.
+// rulesOf returns the rule for each key that a project's services use, or nil for a key without a policy. A
+// policy on a volume overrides the policies of the services that mount it. titles contains the label under
+// which a plan shows each key.
 func rulesOf(p *spec.Project) (rules map[string]*rule, titles map[string]string) {
 	rules, titles = map[string]*rule{}, map[string]string{}
 	for i := range p.Services {
@@ -235,7 +245,8 @@ func (c *Controller) overridden(rules map[string]*rule) (warnings []string) {
 	return warnings
 }
 
-// dropRules removes the rules that match no volume, and never will.
+// dropRules removes the rules that match no volume. It keeps a rule for per-replica or anonymous volumes while
+// its service or project exists, because a new replica may still create such a volume.
 func (c *Controller) dropRules(s *clusterView) {
 	for _, key := range sorted.Keys(c.rules.byKey) {
 		r := c.rules.byKey[key]

@@ -10,18 +10,20 @@ import (
 )
 
 const (
-	// maxRequests limits the requests of a catalog. One that has ended stays for keepRequestFor, so that its client sees the result.
+	// maxRequests limits the requests of one catalog. An ended request is kept for keepRequestFor, so that its
+	// client can read the result, unless a new request needs its place.
 	maxRequests    = 8
 	keepRequestFor = 10 * time.Minute
 )
 
-// request is a command that needs an agent. Its Error may be set before it has ended.
+// request tracks a user's command that needs an agent: a snapshot, a scan, a verification or a removal. Its
+// Error may be set before it has ended, when a part of the work has failed.
 type request struct {
 	api.SnapshotRequest
 	Time time.Time `json:"time"` // when it was made; after its end, when it ended
 }
 
-// open returns the requests with a verb that have not ended. The empty verb stands for all.
+// open returns the requests with the given verb that have not ended, or all such requests if verb is empty.
 func (cat *catalog) open(verb api.SnapshotVerb) (all []*request) {
 	for _, q := range cat.Requests {
 		if !q.Ended && (verb == "" || q.Verb == verb) {
@@ -34,7 +36,8 @@ func (cat *catalog) open(verb api.SnapshotVerb) (all []*request) {
 // snapshotAsked reports whether a user waits for a snapshot.
 func (cat *catalog) snapshotAsked() bool { return len(cat.open(api.TakeSnapshot)) > 0 }
 
-// addRequest adds a request, which gets a new try at once. The catalog must have fewer than maxRequests open ones.
+// addRequest adds a request, and ends the backoff of the repositories, so that the work is attempted at once.
+// The catalog must contain fewer than maxRequests open requests.
 func (cat *catalog) addRequest(id string, verb api.SnapshotVerb) {
 	if len(cat.Requests) >= maxRequests {
 		at := slices.IndexFunc(cat.Requests, func(q *request) bool { return q.Ended })
@@ -58,7 +61,9 @@ func (cat *catalog) endRequests(verb api.SnapshotVerb, failure string) {
 	}
 }
 
-// reconcileRequests ends the requests that have nothing left to wait for, and forgets old ones.
+// reconcileRequests ends the requests whose work is complete or can't go on, and forgets ended requests after
+// keepRequestFor. A request for a snapshot fails here only if its Take still can't begin after the time
+// patience; normally Record ends it.
 func (s *syncPass) reconcileRequests(cat *catalog) {
 	for _, q := range cat.open("") {
 		if q.Verb == api.TakeSnapshot {
@@ -76,7 +81,8 @@ func (s *syncPass) reconcileRequests(cat *catalog) {
 	}
 }
 
-// progressOf reports whether some repository still works on the requests with a verb. obstacle is why some repository can't.
+// progressOf reports whether any repository is still working on the requests with the given verb. If a
+// repository has work left that it can't do now, obstacle says why.
 func (s *syncPass) progressOf(cat *catalog, verb api.SnapshotVerb) (waits bool, obstacle string) {
 	for _, r := range cat.Repositories {
 		entries := cat.in(r)
@@ -86,7 +92,7 @@ func (s *syncPass) progressOf(cat *catalog, verb api.SnapshotVerb) (waits bool, 
 			left = slices.ContainsFunc(entries, func(e *entry) bool { return e.Check })
 		case api.ScanSnapshots:
 			left = !r.Listed
-		default: // The last snapshot is gone only with its repository, unless that is in use.
+		default: // Removing the last snapshot includes erasing its repository, unless the repository is in use.
 			erasing := len(entries) == 0 && (!r.Listed || s.deleteStep(cat, r) != volumes.Step{})
 			left = s.controller.reachable(r.Store) && (len(cat.deletions(r)) > 0 || erasing)
 		}

@@ -10,16 +10,19 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// A damaged snapshot stays for a while, so that people see it.
+// Retention keeps a damaged snapshot for keepDamagedFor, so that users notice it, and normally no more than
+// keptDamaged of them for each volume. See retain for the exceptions.
 const (
 	keepDamagedFor = 7 * 24 * time.Hour
 	keptDamaged    = 5
 )
 
-// kept reports for each of some times, which are sorted from the newest, whether retention keeps that snapshot.
+// kept applies a retention rule to the times of snapshots, which must be sorted newest first. Element i of the
+// result is true if the snapshot at times[i] is kept. The newest snapshot is always kept.
 //
-// "24h" keeps the last snapshot of each of the last 24 hours that have one, and so on, in UTC. Periods without a snapshot
-// don't count. So an outage of any length expires nothing, and each new snapshot pushes out at most one for each unit.
+// For example, "24h" keeps the last snapshot of each of the 24 most recent hours that contain a snapshot. Days,
+// weeks and months work the same way, in UTC. Periods without a snapshot don't count, so an outage of any
+// length expires nothing, and each new snapshot pushes out at most one old snapshot for each unit.
 func kept(keep spec.Keep, times []time.Time) []bool {
 	result := make([]bool, len(times))
 	for _, unit := range []struct {
@@ -44,14 +47,18 @@ func kept(keep spec.Keep, times []time.Time) []bool {
 	return result
 }
 
-// retain marks the snapshots for deletion that a policy no longer wants.
+// retain applies the retention rule of a policy: it marks the good, scheduled snapshots that the rule does not
+// keep for deletion, and expires damaged ones. Whatever the rule says, it keeps snapshots that await
+// verification, and three good snapshots that the volume descends from, which are often the same one: the
+// newest, the newest on another machine, and the newest on another machine that can be reached.
 func (cat *catalog) retain(p *spec.SnapshotPolicy) {
 	keep, err := spec.ParseKeep(p.Keep)
-	if cat.retained == p.Keep && cat.Every == p.Every || err != nil { // Only a later release could have stored such a text.
+	if cat.retained == p.Keep && cat.Every == p.Every || err != nil { // Only a later release stores a rule that we can't parse.
 		return
 	}
 	good := cat.all(func(e *entry) bool { return scheduled(e) && e.State == api.Good })
-	// The snapshots that record restores don't count before the schedule has gone on. A user may be trying one snapshot after the other.
+	// The snapshots that only record restores don't count until the schedule has continued. Otherwise a user
+	// who tries one snapshot after another would push out the older snapshots.
 	for len(good) > 1 && good[1].Sequence < good[0].Fork.To {
 		good = good[1:]
 	}
@@ -59,7 +66,8 @@ func (cat *catalog) retain(p *spec.SnapshotPolicy) {
 	for i, e := range good {
 		times[i] = cmp.Or(e.Dated, e.Taken)
 	}
-	// Snapshots on the volume's own machine must not push out the last one elsewhere, even while its store is silent.
+	// Snapshots on the volume's own machine must not push out the last snapshot elsewhere, even while the store
+	// of that snapshot does not answer.
 	v := cat.volume()
 	elsewhere := cat.first(func(e *entry) bool {
 		return cat.ancestor(e) && e.State == api.Good && !sameMachine(cat.repository(e.Store).Store, v)
@@ -73,7 +81,8 @@ func (cat *catalog) retain(p *spec.SnapshotPolicy) {
 			cat.markDeleting(e)
 		}
 	}
-	// Most files of a damaged snapshot may still be readable with kopia, so only a newer good one replaces it.
+	// Most files of a damaged snapshot may still be readable with kopia, so it expires only once a newer good
+	// snapshot exists. Snapshots taken after the damage was found are deleted anyway if there are too many.
 	for i, e := range cat.all(func(e *entry) bool { return scheduled(e) && e.State == api.Damaged }) {
 		replaced := safe != nil && safe.Sequence > e.Sequence
 		expired := replaced && cat.now().Sub(e.Verified) > keepDamagedFor
@@ -89,11 +98,13 @@ func (cat *catalog) retain(p *spec.SnapshotPolicy) {
 	}
 }
 
-// scheduled reports whether retention applies to a snapshot. It needs a catalog that is settled.
+// scheduled reports whether retention may delete a snapshot. It reads entry.Former, so catalog.settle must have
+// run.
 func scheduled(e *entry) bool { return !e.Manual && !e.Former && !e.Spared && !e.Unproven }
 
-// spare exempts the scheduled snapshots from retention, or ends that. After a restore of the masters, the policy that the backup
-// has may keep fewer of them than the one that a user has set last.
+// spare exempts the catalog's existing scheduled snapshots from retention, or ends that exemption. It is needed
+// after a restore of the masters: the policy in the backup may keep fewer snapshots than a policy that a user
+// set after the backup.
 func (cat *catalog) spare(spared bool) {
 	for _, e := range cat.entries {
 		if e.Spared != spared && !e.Manual && wanted(e) {
@@ -103,7 +114,8 @@ func (cat *catalog) spare(spared bool) {
 	}
 }
 
-// released returns the catalogs whose spared snapshots a command hands back to retention, because it confirms their policy.
+// released returns the catalogs whose spared snapshots become subject to retention again, because the command
+// confirms their policy.
 func (c *Controller) released(cmd api.SnapshotCommand) (all []*catalog) {
 	for _, name := range sorted.Keys(c.catalogs) {
 		cat := c.catalogs[name]
@@ -116,7 +128,8 @@ func (c *Controller) released(cmd api.SnapshotCommand) (all []*catalog) {
 	return all
 }
 
-// series is one number of a policy's Keep: count snapshots, which are spacing apart.
+// series is one term of a retention rule: count snapshots that are spacing apart. For example, "24h" is 24
+// snapshots an hour apart, if the schedule is at least hourly.
 type series struct {
 	count   int
 	spacing time.Duration
@@ -124,7 +137,8 @@ type series struct {
 
 func (s series) span() time.Duration { return time.Duration(s.count) * s.spacing }
 
-// seriesOf returns one series for each unit. ok is false if keep can't be read.
+// seriesOf splits a retention rule into one series for each unit, given the snapshot interval every. ok is
+// false if keep can't be parsed.
 func seriesOf(keep string, every spec.Duration) (all []series, ok bool) {
 	const day = 24 * time.Hour
 	n, err := spec.ParseKeep(keep)
@@ -135,8 +149,10 @@ func seriesOf(keep string, every spec.Duration) (all []series, ok bool) {
 	return all, err == nil
 }
 
-// shortenedBy reports whether a schedule would delete snapshots sooner than the one that retention has last applied. A lower
-// number does that. So does a shorter interval: "30" covers a month with a snapshot each day, and half an hour with one each minute.
+// shortenedBy reports whether a new rule and interval would delete snapshots sooner than the ones that
+// retention last applied. A lower count does, and so can a shorter interval: "30" covers a month with daily
+// snapshots, but only half an hour with one snapshot a minute. If the previous rule is unknown, the answer is
+// true.
 func (cat *catalog) shortenedBy(keep string, every spec.Duration) bool {
 	before, known := seriesOf(cat.Keep, cat.Every)
 	after, _ := seriesOf(keep, every)
@@ -149,7 +165,8 @@ func (cat *catalog) shortenedBy(keep string, every spec.Duration) bool {
 	return !known
 }
 
-// shortened returns the volumes that would lose snapshots sooner if next returned their policies. The names are sorted.
+// shortened returns the sorted names of the volumes whose snapshots would be deleted sooner if each catalog got
+// the policy that next returns for it.
 func (c *Controller) shortened(next func(*catalog) *spec.SnapshotPolicy) (names []string) {
 	for _, name := range sorted.Keys(c.catalogs) {
 		cat := c.catalogs[name]

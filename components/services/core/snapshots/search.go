@@ -7,8 +7,9 @@ import (
 	"mezzo/api/volumes"
 )
 
-// After a restore of the masters, any agent may have snapshots that the catalog lacks. The first scan asks only some of the
-// agents that answer at that moment. The search asks all the others, each one when it answers.
+// This file implements the search after a restore of the masters. The backup is older than the stores, so any
+// agent may store snapshots that the catalogs lack. The first scan asks only up to maxScanned of the agents
+// that answer at that moment. The search then asks every other agent, as soon as it answers.
 
 const (
 	searchKey = Prefix + "search"
@@ -19,7 +20,8 @@ const (
 
 // search is the progress of the search that all catalogs share.
 type search struct {
-	// Stores has each agent that has answered since the pause, without its ID. It only grows, because catalog.Asked is an index into it.
+	// Stores lists the address of each agent that has answered since the pause ended. It is append-only,
+	// because catalog.Asked is an index into it.
 	Stores []volumes.Store `json:"stores,omitempty"`
 }
 
@@ -35,7 +37,8 @@ func (c *Controller) setSearch(x *search) {
 // hasBegun reports whether the search has any progress.
 func (x *search) hasBegun() bool { return len(x.Stores) > 0 }
 
-// resetSearch replaces the backup's search with one that has not begun. A team with neither a search nor a catalog needs none.
+// resetSearch replaces any search that came with the backup by one that has not begun. It starts no search for
+// a team that has neither a search nor a catalog.
 func (c *Controller) resetSearch() {
 	needsNew := len(c.catalogs) > 0
 	if c.search != nil {
@@ -46,13 +49,15 @@ func (c *Controller) resetSearch() {
 	}
 }
 
-// Searching reports whether the masters were restored lately, so that a machine may have snapshots that the catalogs lack.
+// Searching reports whether the masters were restored from a backup and are still paused, or resumed less than
+// 30 days ago. A machine may then store snapshots that the catalogs lack.
 func (c *Controller) Searching() bool { return c.paused || c.cluster.Now().Before(c.searchEnd()) }
 
 // searchEnd returns when the search ends. That is long ago if there was no restore.
 func (c *Controller) searchEnd() time.Time { return c.lastRestore.Add(searchFor) }
 
-// Asked reports whether the search has added the repository of a volume on a machine.
+// Asked reports whether the search after a restore of the masters has reached the given host for a volume. The
+// List on that host may not have ended yet.
 func (c *Controller) Asked(volume, host string) bool {
 	cat := c.catalogs[volume]
 	if cat == nil || c.search == nil {
@@ -61,7 +66,8 @@ func (c *Controller) Asked(volume, host string) bool {
 	return slices.ContainsFunc(c.search.Stores[:min(cat.Asked, len(c.search.Stores))], func(s volumes.Store) bool { return s.Host == host })
 }
 
-// extendSearch adds the agents that answer for the first time, or ends the search.
+// extendSearch adds the agents that answer for the first time to the search, or ends the search once its time
+// is over.
 func (s *syncPass) extendSearch() {
 	c, x := s.controller, s.controller.search
 	if x == nil {
@@ -87,7 +93,8 @@ func (s *syncPass) extendSearch() {
 	}
 }
 
-// continueSearch makes a catalog list its repository on the next agents of the search, up to maxScanned at a time.
+// continueSearch makes a catalog list its repository on the next agents of the search, in batches of at most
+// maxScanned. If the search has ended, it clears the catalog's part in it.
 func (s *syncPass) continueSearch(cat *catalog) {
 	x := s.controller.search
 	if !cat.Searches {
@@ -108,7 +115,7 @@ func (s *syncPass) continueSearch(cat *catalog) {
 	for end := min(len(x.Stores), cat.Asked+maxScanned); cat.Asked < end; cat.Asked++ {
 		cat.addRepository(x.Stores[cat.Asked])
 		r := cat.repository(keyOf(x.Stores[cat.Asked]))
-		// In a large cluster, recoveries must not wait until all agents were asked.
+		// Recoveries wait only for the first batch, because asking all agents of a large cluster takes long.
 		r.Listed, r.Owed, r.Sought = false, true, r.Sought || cat.Asked < maxScanned
 		cat.save()
 	}

@@ -13,18 +13,20 @@ import (
 	"mezzo/api/volumes"
 )
 
-// step is a step that an agent performs. The catalogs of all its repositories point to it.
+// step is an operation that an agent is performing. It is stored before the agent is asked, so that a new
+// leader can start it again with the same ID. The catalog of each volume in the step points to it.
 type step struct {
 	Agent   volumes.Place `json:"agent"`
 	Step    volumes.Step  `json:"step"`
 	Started time.Time     `json:"started"`
-	Marks   []int64       `json:"marks,omitempty"` // of a Take: entry.Mark for each of its volumes
+	Marks   []int64       `json:"marks,omitempty"` // for a Take: entry.Mark for each volume, in the Take's order
 
 	id       string
-	progress volumes.Report // the latest one
+	progress volumes.Report // the latest progress report; not stored
 }
 
-// manualMark begins the Point of a snapshot that a user has asked for, so that a scan recognizes it as manual.
+// manualMark begins the Point of a manual snapshot. The Point is stored in the repository, so a catalog that is
+// rebuilt by a scan still knows that retention must keep the snapshot.
 const manualMark = "manual-"
 
 func pointOf(stepID string, manual bool) string {
@@ -34,6 +36,7 @@ func pointOf(stepID string, manual bool) string {
 	return stepID
 }
 
+// start saves a new step, makes it the running step of its catalogs, and asks the agent a to perform it.
 func (s *syncPass) start(id string, a *Agent, what volumes.Step) {
 	c, st := s.controller, &step{id: id, Agent: a.Place, Step: what, Started: s.now}
 	c.steps[id] = st
@@ -50,7 +53,7 @@ func (s *syncPass) start(id string, a *Agent, what volumes.Step) {
 	c.cluster.Start(id, a.Place, what)
 }
 
-// forget removes a step that is over.
+// forget deletes the record of a step, which frees its catalogs for the next step.
 func (c *Controller) forget(st *step) {
 	delete(c.steps, st.id)
 	c.cluster.Save(Prefix+"step/"+st.id, nil)
@@ -59,7 +62,8 @@ func (c *Controller) forget(st *step) {
 	}
 }
 
-// cancel ends a step, which may still take effect. A later sync pass starts another if that is still needed.
+// cancel abandons a step. The agent may still complete it, so the step's repositories must be listed again. A
+// later sync pass starts a new step if the work is still needed.
 func (c *Controller) cancel(st *step) {
 	c.forget(st)
 	c.cluster.Cancel(st.id)
@@ -73,7 +77,8 @@ func (c *Controller) cancel(st *step) {
 	}
 }
 
-// Record records the progress or the end of a step. It ignores steps that the Controller did not start.
+// Record processes an agent's report about a step: its progress, or its result. A malformed result counts as a
+// failure. Record ignores steps that the Controller does not know, such as cancelled ones.
 func (c *Controller) Record(id string, report volumes.Report) {
 	st := c.steps[id]
 	if st == nil {
@@ -110,7 +115,7 @@ func (c *Controller) Record(id string, report volumes.Report) {
 		case report.Failure == "":
 			cat.endTake(r, st, i, report.Snapshots[i])
 		default:
-			r.Listed = false // The snapshot may be there all the same.
+			r.Listed = false // The snapshot may have been written despite the failure.
 			cat.failTake(report.Failure, report.Error)
 		}
 		for _, q := range cat.open(api.TakeSnapshot) {
@@ -122,7 +127,8 @@ func (c *Controller) Record(id string, report volumes.Report) {
 	}
 }
 
-// endTake records the snapshot of the volume with index i in a Take.
+// endTake adds the snapshot s that a successful Take made of its volume number i. The Point and the history
+// come from the step, and not from the agent's report.
 func (cat *catalog) endTake(r *repository, st *step, i int, s volumes.Snapshot) {
 	s.Point = st.Step.Take.Point
 	s.Descent = st.Step.Take.Descents[i]
@@ -155,7 +161,8 @@ func (cat *catalog) endTake(r *repository, st *step, i int, s volumes.Snapshot) 
 		s.Pause.Round(time.Millisecond))
 }
 
-// markLost handles a repository that a Take has not found, and has made again. A List then drops the snapshots that it has lost.
+// markLost handles a repository that had disappeared, so that a Take created it again. Its earlier snapshots
+// become unverified, and the next List drops the entries of those that are gone.
 func (cat *catalog) markLost(r *repository) {
 	for _, e := range cat.in(r) {
 		r.Listed = false
@@ -166,6 +173,8 @@ func (cat *catalog) markLost(r *repository) {
 	}
 }
 
+// failTake records a failed snapshot, and delays the next attempt by at most the schedule's interval. If the
+// store is to blame, other stores are preferred for a while.
 func (cat *catalog) failTake(failure volumes.Failure, text string) {
 	most := lastRetry
 	if v := cat.volume(); v.scheduled() {
@@ -183,7 +192,7 @@ func (cat *catalog) failTake(failure volumes.Failure, text string) {
 	cat.save()
 }
 
-// endUpkeep records the end of any step but a Take.
+// endUpkeep records the result of a List, Verify, Prune or Erase step.
 func (cat *catalog) endUpkeep(r *repository, step volumes.Step, report volumes.Report) {
 	missing := report.Failure == volumes.Missing
 	r.Sought = r.Sought && step.List == nil
@@ -213,12 +222,15 @@ func (cat *catalog) endUpkeep(r *repository, step volumes.Step, report volumes.R
 	}
 }
 
-// mayDoubt reports whether the damage that a Prune has met may be in a snapshot that the repository keeps.
+// mayDoubt reports whether the damage that a Prune found may be in a snapshot that the repository keeps, and
+// doubt has not already been called for it.
 func (cat *catalog) mayDoubt(r *repository) bool {
 	return !r.doubted && (r.Partial || slices.ContainsFunc(cat.in(r), wanted))
 }
 
-// doubt handles a Prune that could not free room, because a kept snapshot is damaged. The Prune has usually done its deletions.
+// doubt handles a Prune that could not free disk space, because a kept snapshot is damaged. The Prune has
+// usually still deleted its snapshots, which a List will show. Unless a damaged snapshot is already known, all
+// good snapshots are verified to find it.
 func (cat *catalog) doubt(r *repository) {
 	r.doubted, r.Listed = true, false
 	if slices.ContainsFunc(cat.in(r), func(e *entry) bool { return e.State == api.Damaged }) {
@@ -227,7 +239,7 @@ func (cat *catalog) doubt(r *repository) {
 	cat.check(r, api.Good)
 }
 
-// check marks for verification the snapshots of a repository that are in a state.
+// check requests the verification of each snapshot in the repository r that is in the given state.
 func (cat *catalog) check(r *repository, state api.SnapshotState) {
 	for _, e := range cat.in(r) {
 		if e.State == state {
@@ -237,6 +249,8 @@ func (cat *catalog) check(r *repository, state api.SnapshotState) {
 	}
 }
 
+// failUpkeep records a failed List, Verify, Prune or Erase step, and delays the next one. After five failures
+// it forgets a repository in which no snapshot is known or expected.
 func (cat *catalog) failUpkeep(r *repository, step volumes.Step, report volumes.Report) {
 	verb, doing := api.RemoveSnapshots, "delete"
 	if step.Verify != nil {
@@ -262,7 +276,8 @@ func (cat *catalog) failUpkeep(r *repository, step volumes.Step, report volumes.
 	}
 }
 
-// endVerify records the result of a verification. damage is empty if all was read.
+// endVerify records the result of a Verify step. damage describes the problem, and is empty if the whole
+// snapshot could be read.
 func (cat *catalog) endVerify(r *repository, id, damage string) {
 	e := cat.entry(id)
 	if e == nil || !wanted(e) {
@@ -281,11 +296,13 @@ func (cat *catalog) endVerify(r *repository, id, damage string) {
 	cat.saveEntry(e)
 	if cat.in(r)[0] == e && r.Damages > 0 {
 		r.Damages = 0
-		cat.check(r, api.Damaged) // The new snapshot has uploaded the damaged data again, if the volume still had it.
+		cat.check(r, api.Damaged) // The new snapshot may have repaired them by uploading the same data again.
 	}
 }
 
-// reconcile makes the entries of a repository equal to the snapshots that it has.
+// reconcile updates the catalog from the result of a List: it drops the entries of snapshots that the
+// repository no longer contains, and adds entries for unknown snapshots, as far as the limits allow. The entry
+// of a damaged snapshot stays, unless the repository is empty.
 func (cat *catalog) reconcile(r *repository, found []volumes.Snapshot) {
 	has := map[string]bool{}
 	for _, s := range found {
@@ -300,7 +317,7 @@ func (cat *catalog) reconcile(r *repository, found []volumes.Snapshot) {
 			cat.dropEntry(e)
 		}
 	}
-	// A new snapshot must still fit. The next List finds the others.
+	// Leave space in the catalog for new snapshots. A later List adds the snapshots that are skipped now.
 	r.Partial = false
 	for _, s := range found {
 		switch {
@@ -314,7 +331,8 @@ func (cat *catalog) reconcile(r *repository, found []volumes.Snapshot) {
 				aliases = append(aliases, s.Alias)
 			}
 		}
-		// The entry stays, because a Prune frees no room until it gets this ID or can read the snapshot again.
+		// An unreadable snapshot keeps its entry, because a Prune frees no disk space until it is told to
+		// delete this ID, or can read the snapshot again.
 		e := cat.entry(s.ID)
 		isHere := e != nil && e.Store == keyOf(r.Store)
 		if isHere && s.Unreadable && e.State != api.Damaged {
@@ -334,7 +352,8 @@ func (cat *catalog) reconcile(r *repository, found []volumes.Snapshot) {
 	}
 }
 
-// addFound adds a snapshot that a List has found.
+// addFound adds an unverified entry for a snapshot that a List found, and decides whether it belongs to the
+// present volume; see identity.go. A snapshot without a sequence number gets one from its time.
 func (cat *catalog) addFound(r *repository, s volumes.Snapshot) {
 	e := &entry{
 		Snapshot: s, Store: keyOf(r.Store), Taken: s.Time, State: api.Unverified,
@@ -351,7 +370,8 @@ func (cat *catalog) addFound(r *repository, s volumes.Snapshot) {
 	cat.addEntry(e)
 }
 
-// nearlyFull reports whether the catalog has no room for the snapshots that a List finds.
+// nearlyFull reports whether the catalog should stop adding snapshots that a List finds, so that new snapshots
+// still fit.
 func (cat *catalog) nearlyFull() bool {
 	return len(cat.entries) >= MaxSnapshots-maxManual || cat.controller.entries >= maxTeamSnapshots
 }

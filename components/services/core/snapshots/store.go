@@ -14,13 +14,15 @@ import (
 const (
 	// patience is how long a store may be silent or inactive before snapshots go elsewhere. An agent's restart or an election takes less.
 	patience = time.Minute
-	// avoidFor is how long a store that was full, damaged or out of reach is only a second choice.
+	// avoidFor is how long other stores are preferred to a store that was full, damaged or unreachable.
 	avoidFor = 6 * time.Hour
-	// leastBytes is the least that a repository counts against the room of its agent, so that new ones spread.
+	// leastBytes is the minimum size at which a repository counts against its agent's disk space, so that new,
+	// empty repositories spread over the agents.
 	leastBytes = 1 << 30
 )
 
-// keyOf returns the name of a store in the records. See disk.go.
+// keyOf returns the key that identifies a store in the records: the bucket's URL, or the agent's "host:port".
+// See disk.go.
 func keyOf(s volumes.Store) string {
 	if s.S3 != "" {
 		return s.S3
@@ -28,22 +30,26 @@ func keyOf(s volumes.Store) string {
 	return s.Host + ":" + strconv.Itoa(int(s.Port))
 }
 
-// where names a store for people.
+// where returns the name of a store for messages: the bucket's URL, or the agent's host.
 func where(s volumes.Store) string { return cmp.Or(s.S3, s.Host) }
 
-// reachable reports whether steps can try a store. The masters keep the credentials of earlier buckets.
+// reachable reports whether it is worth trying a step on a store. An agent must answer. A bucket always counts
+// as reachable, even one that is no longer configured, because the masters keep the credentials of earlier
+// buckets.
 func (c *Controller) reachable(s volumes.Store) bool {
 	return s.S3 != "" || c.view().answering(s) != nil
 }
 
-// reachable reports whether a restore can get at a snapshot. An earlier bucket that fails may be gone, or forgotten.
+// reachable reports whether a restore can expect to read a snapshot. It is stricter than Controller.reachable:
+// an earlier bucket counts as unreachable while its steps fail, because the bucket may be gone, or its
+// credentials forgotten.
 func (cat *catalog) reachable(e *entry) bool {
 	r := cat.repository(e.Store)
 	earlier := r.Store.S3 != "" && r.Store.S3 != cat.controller.bucket
 	return cat.controller.reachable(r.Store) && (!earlier || r.Trouble.Count == 0)
 }
 
-// safe reports whether a snapshot would survive the loss of its volume's machine.
+// safe reports whether a snapshot is reachable, and would survive the loss of its volume's machine.
 func (cat *catalog) safe(e *entry) bool {
 	return cat.reachable(e) && !sameMachine(cat.repository(e.Store).Store, cat.volume())
 }
@@ -55,14 +61,15 @@ func (cat *catalog) avoid(key string) {
 	cat.Avoid[key] = cat.now().Add(avoidFor)
 }
 
-// rank orders the agents as stores for a volume. The lowest is the best.
+// rank says how suitable an agent is as the store for a volume. Lower is better.
 type rank int
 
 const (
+	// fit is the rank of an agent on another machine against which nothing speaks.
 	fit     rank = iota
-	avoided      // see avoidFor
-	leaving      // it is drained or deactivated
-	own          // it is the volume's agent, so its snapshots help only against mistakes
+	avoided      // it failed recently as this volume's store; see avoidFor
+	leaving      // it is drained, deactivated or close to a maintenance
+	own          // it stores the volume, so its snapshots protect only against mistakes
 	unfit
 )
 
@@ -82,8 +89,9 @@ func (cat *catalog) rank(a *Agent, v *volume) rank {
 	return fit
 }
 
-// chooseStore returns the store for the next snapshot of a volume whose agent answers. It returns false while the
-// present one is silent or inactive, and may yet return.
+// chooseStore returns the store for the next snapshot of a volume, and records it in cat.Current. The volume's
+// agent must answer. The store is the bucket if one is set, or else an agent. chooseStore returns false while
+// it waits for the current store's agent to come back.
 func (s *syncPass) chooseStore(cat *catalog, v *volume) (store volumes.Store, ok bool) {
 	if s.controller.bucket != "" {
 		store = volumes.Store{S3: s.controller.bucket}
@@ -105,6 +113,9 @@ func (s *syncPass) chooseStore(cat *catalog, v *volume) (store volumes.Store, ok
 	return store, true
 }
 
+// chooseAgent returns the agent that should store a volume's next snapshot. It keeps the current agent while
+// that is fit, and uses the volume's own agent only as a last resort. It returns nil for up to patience after
+// the current agent became silent or inactive.
 func (s *syncPass) chooseAgent(cat *catalog, v *volume) *Agent {
 	current := s.byStore[cat.Current]
 	inactive := current != nil && current.Inactive
@@ -122,7 +133,9 @@ func (s *syncPass) chooseAgent(cat *catalog, v *volume) *Agent {
 	return cmp.Or(s.bestAgent(cat, v, own), s.answering(v.Home.Store()))
 }
 
-// bestAgent returns the best store for a volume among the agents whose rank is below a limit, or nil.
+// bestAgent returns the best store for a volume among the agents whose rank is better than limit, or nil. It
+// prefers, in this order: a better rank, the current store, the store of another volume of the group, another
+// zone than the volume's, an existing repository, and more disk space. A hash breaks ties.
 func (s *syncPass) bestAgent(cat *catalog, v *volume, limit rank) (best *Agent) {
 	current, home := s.byStore[cat.Current], cmp.Or(s.answering(v.Home.Store()), &Agent{})
 	// A later merit decides only between agents that are equal in all earlier ones.
@@ -147,7 +160,8 @@ func (s *syncPass) bestAgent(cat *catalog, v *volume, limit rank) (best *Agent) 
 	return best
 }
 
-// stored returns about how many bytes the team has in each store, by its key.
+// stored estimates how many bytes the team keeps in each store, by the store's key. It counts each volume's
+// newest snapshot against the volume's current store.
 func (s *syncPass) stored() map[string]int64 {
 	if s.bytes == nil {
 		s.bytes = map[string]int64{}

@@ -15,21 +15,25 @@ import (
 )
 
 const (
-	// syncInterval is the least time between two sync passes for changes of the cluster.
+	// syncInterval is the minimum time between a sync pass and the next one that Controller.Changed causes.
 	syncInterval = time.Second
 	// With at most fewCatalogs catalogs, a sync pass runs at once after the end of each step.
 	fewCatalogs = 50
-	// maxSteps limits the steps of one team, and maxStepsOnAgent those on one agent. At most half of them are upkeep.
+	// maxSteps limits the running steps of one team, and maxStepsOnAgent limits the team's steps on one agent.
+	// Upkeep may use at most half of each, so that it can't block snapshots.
 	maxSteps        = 16
 	maxStepsOnAgent = 2
 	// maxGroup limits the volumes of one Take, and maxHooks its hooks.
 	maxGroup = 64
 	maxHooks = 64
-	// leastSlack is the least time by which a snapshot may be late before it is overdue.
+	// leastSlack is the minimum time by which a snapshot must be late to count as overdue, however short its
+	// interval.
 	leastSlack = 2 * time.Minute
 )
 
-// Flush starts the steps that are due, and returns when it wants to be called again. Zero means never. The agents must be known.
+// Flush runs a sync pass if one is due, which starts the steps that are needed. It returns when to call Flush
+// again if nothing else happens; the zero time means that no call is needed. Call it only once the Facts list
+// the cluster's agents.
 func (c *Controller) Flush() (wake time.Time) {
 	if c.suspended || c.idle() {
 		return time.Time{}
@@ -50,24 +54,26 @@ func (c *Controller) Flush() (wake time.Time) {
 	return c.wake
 }
 
-// idle reports whether a sync pass has nothing to do. After a restore, even a volume without a policy may have snapshots.
+// idle reports whether a sync pass would have nothing to do, because the team uses no snapshots. A paused team
+// with volumes is never idle: after a restore of the masters, even a volume without a policy may have
+// snapshots.
 func (c *Controller) idle() bool {
 	unused := c.fallback == nil && len(c.rules.byKey)+len(c.catalogs) == 0
 	return unused && c.search == nil && (!c.paused || len(c.view().names) == 0)
 }
 
-// syncPass is one visit of all catalogs.
+// syncPass is the temporary state of one visit to all catalogs.
 type syncPass struct {
 	*clusterView
 	controller *Controller
 	now        time.Time
 	wake       time.Time // the earliest time at which something is due
 
-	load, upkeeps map[string]int   // the running steps, and those other than Takes, by agent ID; "" has the sums
+	load, upkeeps map[string]int   // running steps, and running steps other than Takes, by agent ID; the key "" holds the totals
 	bytes         map[string]int64 // see stored
 }
 
-// waitUntil reports whether a time is still to come, and then asks for a sync pass at that time.
+// waitUntil reports whether t is in the future. If so, it schedules a sync pass for t.
 func (s *syncPass) waitUntil(t time.Time) bool {
 	if !t.After(s.now) {
 		return false
@@ -76,8 +82,12 @@ func (s *syncPass) waitUntil(t time.Time) bool {
 	return true
 }
 
+// waitFor reports whether the backoff after a failure is still running. If so, it schedules a sync pass for its
+// end.
 func (s *syncPass) waitFor(t *trouble) bool { return t.waits(s.now) && s.waitUntil(t.Retry) }
 
+// run performs the sync pass. It updates the catalogs, restarts the steps of the previous leader, starts the
+// snapshots that are due and then the upkeep, and drops catalogs that are no longer needed.
 func (s *syncPass) run() {
 	c := s.controller
 	for _, name := range s.names {
@@ -129,7 +139,8 @@ func (s *syncPass) run() {
 	}
 }
 
-// mustPause reports whether the commit is full, and then asks for another sync pass at once.
+// mustPause reports whether the pass must stop because the pending commit is full. If so, it schedules another
+// pass at once.
 func (s *syncPass) mustPause() bool {
 	if s.controller.cluster.Full() {
 		s.wake = s.now
@@ -137,8 +148,10 @@ func (s *syncPass) mustPause() bool {
 	return s.controller.cluster.Full()
 }
 
-// distrust prepares for the end of the pause after a restore. The lost masters went on after the backup, so the backup's
-// steps are over, and any store may have more snapshots, or fewer.
+// distrust replaces the sync pass while the cluster is paused after a restore of the masters. The lost masters
+// kept working after the backup, so the steps in the backup are obsolete, and any store may contain more or
+// fewer snapshots than the catalogs say. distrust cancels the steps, spares the known snapshots from retention,
+// and arranges a scan for when the pause ends.
 func (s *syncPass) distrust() {
 	c := s.controller
 	for _, id := range sorted.Keys(c.steps) {
@@ -155,7 +168,8 @@ func (s *syncPass) distrust() {
 	}
 }
 
-// blank reports whether the catalog has nothing but a policy.
+// blank reports whether the catalog contains no repository and no request, and no step, scan or search is
+// pending for it.
 func (cat *catalog) blank() bool {
 	busy := cat.Scan || cat.Searches || cat.step != nil
 	return len(cat.Repositories)+len(cat.Requests) == 0 && !busy
@@ -164,7 +178,8 @@ func (cat *catalog) blank() bool {
 // taking reports whether a snapshot of the volume is under way.
 func (cat *catalog) taking() bool { return cat.step != nil && cat.step.Step.Take != nil }
 
-// review brings a catalog up to date with its volume and the agents.
+// review brings a catalog up to date with its volume and the agents, applies retention, and reports an overdue
+// snapshot. It starts no step.
 func (s *syncPass) review(cat *catalog) {
 	v := s.volumes[cat.name]
 	if v != nil {
@@ -199,7 +214,8 @@ func (s *syncPass) review(cat *catalog) {
 	s.continueSearch(cat)
 	s.followDisks(cat)
 	for _, r := range cat.Repositories {
-		if r.Store.S3 != "" && keyOf(r.Store) == cat.Current && r.Store.S3 != s.controller.bucket { // It may have been forgotten too.
+		// If the bucket was replaced, its credentials may have been forgotten too, so list it again.
+		if r.Store.S3 != "" && keyOf(r.Store) == cat.Current && r.Store.S3 != s.controller.bucket {
 			cat.Current, r.Listed = "", false
 			cat.save()
 		}
@@ -216,10 +232,12 @@ func (s *syncPass) review(cat *catalog) {
 	}
 }
 
-// dueAt returns when the next scheduled snapshot is due. That is at once if the current store has none.
+// dueAt returns when a volume's next scheduled snapshot is due. The result is in the past if cat.Soon is set,
+// or if the current store contains no usable snapshot that the volume descends from.
 //
-// The times of a schedule are Every apart, at an offset that follows from the name of the group. So the snapshots of many
-// volumes spread, and a late one does not shift those after it.
+// Scheduled times lie on a fixed grid, Every apart, at an offset that is a hash of the group's first name. The
+// snapshots of many volumes therefore spread over the interval, and a late snapshot does not shift the
+// following ones. The result is the first grid time that is more than half an interval after the last snapshot.
 func (cat *catalog) dueAt(v *volume) time.Time {
 	last := cat.first(func(e *entry) bool { return e.usable() && !e.Former && !cat.discarded(e) && e.Store == cat.Current })
 	if last == nil || cat.Soon {
@@ -230,7 +248,8 @@ func (cat *catalog) dueAt(v *volume) time.Time {
 	return last.Taken.Add(every/2 - offset).Truncate(every).Add(every + offset)
 }
 
-// overdueAt returns when the volume will have missed a whole interval.
+// overdueAt returns when a volume's snapshot counts as overdue: one interval, but at least leastSlack, after it
+// should have been taken.
 func (cat *catalog) overdueAt(v *volume) time.Time {
 	every := v.policy.Every.D()
 	due := cat.Since
@@ -240,13 +259,14 @@ func (cat *catalog) overdueAt(v *volume) time.Time {
 	return due.Add(max(every, leastSlack))
 }
 
-// due is a group that wants a snapshot.
+// due is a group of volumes that needs a snapshot now.
 type due struct {
 	group []*volume
-	since time.Time // zero if a user waits
+	since time.Time // when the snapshot became due; zero if a user asked for it
 }
 
-// dueGroups returns the groups that want a snapshot now, the most urgent first.
+// dueGroups returns the groups that need a snapshot now: manual requests first, and then the longest waiting. A
+// group appears once for each of its volumes that is due.
 func (s *syncPass) dueGroups(names []string) (all []due) {
 	for _, name := range names {
 		cat, v := s.controller.catalogs[name], s.volumes[name]
@@ -279,12 +299,14 @@ func (s *syncPass) readable(v *volume) bool {
 	return v != nil && v.HasData && s.answering(v.Home.Store()) != nil
 }
 
-// busy reports whether no step may begin for a volume; see invariant 1.
+// busy reports whether a volume is held or a step is running for it, so that no other step may begin; see
+// invariant 1.
 func (s *syncPass) busy(name string) bool {
 	cat := s.controller.catalogs[name]
 	return s.held[name] || cat != nil && cat.step != nil
 }
 
+// count adds a running step to the load of its agent and of the team.
 func (s *syncPass) count(st *step) {
 	for _, key := range []string{"", st.Agent.Agent} {
 		s.load[key]++
@@ -292,11 +314,14 @@ func (s *syncPass) count(st *step) {
 	}
 }
 
+// hasRoom reports whether the limits on running steps allow another step on an agent.
 func (s *syncPass) hasRoom(a *Agent) bool {
 	return s.load[""] < maxSteps && s.load[a.Agent] < maxStepsOnAgent
 }
 
-// take begins a snapshot of a group, unless one of its volumes is busy.
+// take starts one Take for all volumes of a group, unless a volume is busy, a store is not ready, or too many
+// steps are running. A scheduled snapshot also waits for the backoff after a failure, and for writers whose
+// hooks can't run yet. The Take uses the shortest MaxPause of the group.
 func (s *syncPass) take(group []*volume) {
 	c, home := s.controller, s.answering(group[0].Home.Store())
 	if !s.hasRoom(home) {
@@ -356,7 +381,8 @@ func (s *syncPass) take(group []*volume) {
 	s.start(id, home, volumes.Step{Take: take})
 }
 
-// whyNoTake returns which bound a snapshot of a group would exceed, or "".
+// whyNoTake returns which limit a new snapshot of a group would exceed, or "". hooks is the number of hooks
+// that it would run.
 func (c *Controller) whyNoTake(group []*volume, manual bool, hooks int) string {
 	const remove = "; remove some with `mezzo volumes snapshots rm`"
 	isManual := func(e *entry) bool { return e.Manual && !e.Former && wanted(e) }

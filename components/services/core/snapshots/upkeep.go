@@ -10,19 +10,23 @@ import (
 )
 
 const (
-	// The newest snapshot of a volume is read back as a whole once in checkNewest, and each other one once in checkOthers.
+	// The newest snapshot of a volume is verified about once every checkNewest, and each older snapshot once
+	// every checkOthers.
 	checkNewest = 24 * time.Hour
 	checkOthers = 30 * 24 * time.Hour
-	// relistAfter is how long a protected volume relies on a repository without a sign that it still exists. It is longer than an
-	// hour, so that hourly snapshots need no further step.
+	// relistAfter is how long a repository of a scheduled volume may go without a successful Take or List
+	// before it is listed, to check that it still exists. It is longer than an hour, so that hourly snapshots
+	// need no extra step.
 	relistAfter = 70 * time.Minute
 	// maxScanned limits the agents that one scan asks.
 	maxScanned = 64
-	// maxIdle limits the repositories of a catalog that are out of reach, and have no snapshot that is wanted.
+	// maxIdle limits how many unreachable repositories a catalog remembers only in order to delete their
+	// snapshots later.
 	maxIdle = 4
 )
 
-// upkeep begins a catalog's next List, Copy, Verify, Prune or Erase, if one is due.
+// upkeep starts at most one step for a catalog. In order of priority, that is a List, a Copy, a Verify, or a
+// Prune or Erase.
 func (s *syncPass) upkeep(cat *catalog) {
 	kinds := []func(*catalog, *repository) volumes.Step{listStep, s.moveStep, verifyStep, s.deleteStep}
 	switch {
@@ -31,7 +35,7 @@ func (s *syncPass) upkeep(cat *catalog) {
 		s.planList(cat)
 		s.forgetIdle(cat)
 	case cat.step == nil && !s.readable(s.volumes[cat.name]) && s.controller.Scans(cat.name):
-		kinds = kinds[:1] // Only a recovery can end a restore in place on a lost machine, and it waits for the scan.
+		kinds = kinds[:1] // Allow a List despite the hold: only a recovery ends a restore on a lost machine, and it awaits the scan.
 	default:
 		return
 	}
@@ -80,7 +84,8 @@ func (s *syncPass) planChecks(cat *catalog) {
 	cat.save()
 }
 
-// planList has the repository of a protected volume listed again, because somebody may have deleted it.
+// planList requests a List of a scheduled volume's current repository after relistAfter, because somebody may
+// have deleted the repository.
 func (s *syncPass) planList(cat *catalog) {
 	r := cat.repository(cat.Current)
 	if r == nil || !r.Listed || !s.volumes[cat.name].active() {
@@ -95,7 +100,8 @@ func (s *syncPass) planList(cat *catalog) {
 	}
 }
 
-// forgetIdle forgets unreachable repositories that have no wanted snapshot. It keeps up to maxIdle, unless they are empty.
+// forgetIdle forgets the unreachable repositories that are empty, and all but maxIdle of those that contain
+// only snapshots which are being deleted. It keeps repositories in which unknown snapshots are expected.
 func (s *syncPass) forgetIdle(cat *catalog) {
 	idle := 0
 	for _, r := range slices.Backward(slices.Clone(cat.Repositories)) {
@@ -112,9 +118,11 @@ func (s *syncPass) forgetIdle(cat *catalog) {
 	}
 }
 
+// wanted reports whether a snapshot is meant to stay, which is so in every state but Deleting.
 func wanted(e *entry) bool { return e.State != api.Deleting }
 
-// worker returns the agent for a step on a repository, or nil. It prefers the volume's agent, which has the data anyway.
+// worker returns the agent that performs a step on a repository, or nil. It prefers the volume's agent, which
+// can see the data anyway, then the agent of the store, and then any usable agent with few steps.
 func (s *syncPass) worker(cat *catalog, r *repository) *Agent {
 	if v := s.volumes[cat.name]; v != nil && s.answering(v.Home.Store()) != nil {
 		return s.answering(v.Home.Store())
@@ -138,8 +146,9 @@ func (cat *catalog) address(r *repository) volumes.Repository {
 	return volumes.Repository{Store: r.Store, Volume: cat.name}
 }
 
+// listStep returns a List if the repository needs one, or else the zero Step.
 func listStep(cat *catalog, r *repository) (step volumes.Step) {
-	// A damaged list must not keep the known snapshots from being verified or deleted.
+	// A List that fails because of damage must not keep the known snapshots from being verified or deleted.
 	busy := r.Trouble.Failure == volumes.Damaged && (verifyStep(cat, r).Verify != nil || len(cat.deletions(r)) > 0)
 	if !r.Listed && !busy {
 		step.List = &volumes.List{In: cat.address(r)}
@@ -147,6 +156,8 @@ func listStep(cat *catalog, r *repository) (step volumes.Step) {
 	return step
 }
 
+// verifyStep returns a Verify of the newest snapshot that is marked for it, or else of the newest unverified
+// snapshot. It returns the zero Step if there is neither.
 func verifyStep(cat *catalog, r *repository) (step volumes.Step) {
 	key := keyOf(r.Store)
 	e := cmp.Or(cat.first(func(e *entry) bool { return e.Store == key && e.Check }),
@@ -157,7 +168,7 @@ func verifyStep(cat *catalog, r *repository) (step volumes.Step) {
 	return step
 }
 
-// deletions returns the IDs of the snapshots that a repository should lose.
+// deletions returns the IDs of the repository's snapshots that are marked for deletion.
 func (cat *catalog) deletions(r *repository) (ids []string) {
 	for _, e := range cat.in(r) {
 		if !wanted(e) {
@@ -167,11 +178,13 @@ func (cat *catalog) deletions(r *repository) (ids []string) {
 	return ids
 }
 
+// deleteStep returns an Erase if the whole repository can go (see invariant 3), a Prune if some of its
+// snapshots are marked for deletion, or else the zero Step.
 func (s *syncPass) deleteStep(cat *catalog, r *repository) (step volumes.Step) {
 	entries, ids := cat.in(r), cat.deletions(r)
 	inUse := keyOf(r.Store) == cat.Current && (s.volumes[cat.name].scheduled() || cat.snapshotAsked())
 	unused := len(entries) == 0 && !inUse
-	ruined := len(ids) > 0 && len(ids) == len(entries) && r.Trouble.Failure == volumes.Damaged // No Prune can mend that.
+	ruined := len(ids) > 0 && len(ids) == len(entries) && r.Trouble.Failure == volumes.Damaged // No Prune can fix that.
 	switch known := r.Listed && !r.Partial; {
 	case known && (unused || ruined):
 		step.Erase = &volumes.Erase{Repository: cat.address(r)}
@@ -181,8 +194,8 @@ func (s *syncPass) deleteStep(cat *catalog, r *repository) (step volumes.Step) {
 	return step
 }
 
-// scan makes the catalog list its repositories again, and look for others: in the bucket and on the agents, or only on those
-// with a host name.
+// scan makes the catalog list all of its repositories again, and look for new ones in the bucket and on up to
+// maxScanned agents. If host is not empty, it looks for new repositories only on that host.
 func (cat *catalog) scan(host string) {
 	c := cat.controller
 	if c.bucket != "" && host == "" {

@@ -12,6 +12,7 @@ import (
 	"mezzo/internal/sorted"
 )
 
+// show returns an entry as the API presents it.
 func (cat *catalog) show(e *entry) api.Snapshot {
 	store := cat.repository(e.Store).Store
 	if a := cat.controller.view().answering(store); a != nil {
@@ -24,8 +25,13 @@ func (cat *catalog) show(e *entry) api.Snapshot {
 	}
 }
 
-// Newest returns the latest snapshot that a volume descends from, is not known to be damaged, and whose store can be reached. If
-// there is none, it returns such a snapshot of an earlier volume with the name. It never returns a discarded one.
+// Newest returns the "latest" snapshot of a volume, which a restore uses unless the user names another. That is
+// the snapshot with the highest sequence number that the present volume descends from, that is neither damaged
+// nor being deleted, and whose store can be reached. If there is none, Newest falls back to a snapshot of a
+// former volume with the same name, and the result's Former is set. It never returns a snapshot that a restore
+// has discarded. The package documentation gives an example.
+//
+// Newest returns false if no snapshot qualifies. While Scans is true, a newer snapshot may still be found.
 func (c *Controller) Newest(volume string) (api.Snapshot, bool) {
 	if cat := c.catalogs[volume]; cat != nil {
 		fits := func(e *entry) bool { return e.usable() && cat.reachable(e) && !cat.discarded(e) }
@@ -36,8 +42,9 @@ func (c *Controller) Newest(volume string) (api.Snapshot, bool) {
 	return api.Snapshot{}, false
 }
 
-// TakenAt returns when a snapshot of a volume began by the leader's clock, which its agent can't falsify. The result is zero if
-// the snapshot is unknown.
+// TakenAt returns when a snapshot began, or the zero time if the snapshot is unknown. The time comes from the
+// leader's clock, which an agent can't falsify. Only for a snapshot that a List found is it the time that the
+// agent recorded.
 func (c *Controller) TakenAt(volume, id string) time.Time {
 	if cat := c.catalogs[volume]; cat != nil {
 		if e := cat.entry(id); e != nil {
@@ -47,7 +54,8 @@ func (c *Controller) TakenAt(volume, id string) time.Time {
 	return time.Time{}
 }
 
-// MarkOf returns the state.Mark of a snapshot. It is 0 if that is unknown.
+// MarkOf returns the state.Mark of a snapshot, which tells which migrations its data may lack. It returns 0 if
+// the mark is unknown.
 func (c *Controller) MarkOf(volume, id string) int64 {
 	if cat := c.catalogs[volume]; cat != nil {
 		if e := cat.entry(id); e != nil {
@@ -57,7 +65,8 @@ func (c *Controller) MarkOf(volume, id string) int64 {
 	return 0
 }
 
-// Scans reports whether a scan is under way, so that Newest may soon have a newer result.
+// Scans reports whether the Controller is still looking for snapshots of a volume in reachable stores, so that
+// Newest may soon return a newer one. It is false while the cluster is paused.
 func (c *Controller) Scans(volume string) bool {
 	cat := c.catalogs[volume]
 	if cat == nil || c.paused {
@@ -72,7 +81,8 @@ func (c *Controller) Sought() []string {
 	return slices.DeleteFunc(sorted.Keys(c.catalogs), func(name string) bool { return !c.Scans(name) })
 }
 
-// Find returns the snapshot of a volume whose ID begins with a text, in any state.
+// Find returns the snapshot of a volume whose ID is id or begins with id. Unlike Newest, it also returns
+// damaged, unreachable and discarded snapshots.
 //
 // Errors: errs.NotFound; errs.Invalid if several match.
 func (c *Controller) Find(volume, id string) (api.Snapshot, error) {
@@ -87,7 +97,8 @@ func (c *Controller) Find(volume, id string) (api.Snapshot, error) {
 	return cat.show(e), nil
 }
 
-// AtPoint returns the snapshots of one point in time that are not being deleted, sorted by volume.
+// AtPoint returns the snapshots that one Take made of a group, sorted by volume. point is their common Point.
+// It omits snapshots that are being deleted.
 func (c *Controller) AtPoint(point string) (all []api.Snapshot) {
 	for _, name := range sorted.Keys(c.catalogs) {
 		cat := c.catalogs[name]
@@ -98,7 +109,7 @@ func (c *Controller) AtPoint(point string) (all []api.Snapshot) {
 	return all
 }
 
-// Has reports whether a volume has snapshots.
+// Has reports whether the catalog of a volume contains any snapshot, even one that can't be restored.
 func (c *Controller) Has(volume string) bool {
 	return c.catalogs[volume] != nil && len(c.catalogs[volume].entries) > 0
 }
@@ -114,7 +125,8 @@ func (c *Controller) Snapshots(volume string) []api.Snapshot {
 	return all
 }
 
-// Catalogue returns the policies and snapshots of some volumes, or of all if names is empty. The result has no Team.
+// Catalogue returns the policies, snapshots and requests of the named volumes, or of all volumes if names is
+// empty. The caller fills in the result's Team.
 func (c *Controller) Catalogue(names ...string) api.Catalogue {
 	c.seen = nil
 	s, out := c.view(), api.Catalogue{Default: c.fallback, Volumes: []api.VolumeSnapshots{}}
@@ -136,7 +148,9 @@ func (c *Controller) Catalogue(names ...string) api.Catalogue {
 	return out
 }
 
-// Protection returns the state of a volume's protection.
+// Protection returns how well snapshots protect a volume: its policy, its last good snapshot, the running step,
+// the latest failure, and a verdict. The verdict considers only snapshots; relocation.Mover.CheckRecoveries
+// also checks that a recovery would succeed.
 func (c *Controller) Protection(name string) api.Protection {
 	v := c.view().volumes[name]
 	cat := cmp.Or(c.catalogs[name], &catalog{controller: c, name: name})
@@ -189,8 +203,10 @@ func nameOf(s volumes.Step) string {
 	return "delete"
 }
 
-// judge returns the state of a volume, which may be nil. newest is its newest good snapshot, and safe is the newest that
-// is also safe. Both may be nil.
+// judge returns the protection state of a volume, and a message that explains it. A volume is Protected if it
+// has a schedule and a safe snapshot that is not overdue. newest is the newest good snapshot that the volume
+// descends from, and safe is the newest such snapshot for which catalog.safe is true. v, safe and newest may
+// each be nil.
 func (cat *catalog) judge(v *volume, safe, newest *entry) (api.ProtectionState, string) {
 	switch {
 	case v == nil:
