@@ -15,22 +15,25 @@ import (
 	"mezzo/internal/timers"
 )
 
-// Before a transfer stops a service, it makes sure that the service can start on the target: an offer proves that there is room,
-// and the target pulls the images. None of this is stored. A new Core does it again.
+// This file prepares the target of a transfer. Before a transfer stops a service, it makes sure that the
+// service can start on the target: a resource offer proves that the target has enough free capacity, and the
+// target pulls the images. None of this state is stored, so a new leader repeats the preparation.
 
 const (
-	// proofTime is how long a transfer waits for an offer with room.
+	// proofTime is how long a transfer waits for an offer with enough free resources, for its services or for
+	// an image pull.
 	proofTime = 10 * time.Second
-	// proofLasts is how long such an offer counts as proof.
+	// proofLasts is how long such an offer counts as proof that the target has capacity.
 	proofLasts = 30 * time.Second
 )
 
-// arrival prepares the target of one transfer.
+// arrival is the state of the preparation of one transfer's target.
 type arrival struct {
-	asked    time.Time     // when it began to wait for an offer; zero if it does not wait
-	proven   time.Time     // when an offer of the transfer's target last had room
-	target   *state.Node   // nil until the phase Placing is over
-	pulls    []*state.Pull // one for each service
+	asked  time.Time     // when the transfer began to wait for an offer; zero while it does not wait
+	proven time.Time     // when an offer from the target last showed enough free resources
+	target *state.Node   // nil until the phase Placing is over
+	pulls  []*state.Pull // one image pull for each service that the transfer stops
+	// failures contains the error message of each pull that failed.
 	failures map[*state.Pull]string
 }
 
@@ -51,14 +54,16 @@ func (m *Mover) dropArrival(t *transfer.Transfer) {
 	}
 }
 
-// DropArrivals forgets all proofs and pulls, because their offers and launches may have been lost.
+// DropArrivals cancels the image pulls of all transfers, and forgets their proofs of capacity. Call it when
+// offers and launches may have been lost. The transfers then prepare their targets again.
 func (m *Mover) DropArrivals() {
 	for _, t := range m.volumes.Transfers.Active() {
 		m.dropArrival(t)
 	}
 }
 
-// WantsOffers reports whether a transfer waits for an offer.
+// WantsOffers reports whether any transfer is waiting for a resource offer, to prove capacity or to pull an
+// image.
 func (m *Mover) WantsOffers() bool {
 	for _, a := range m.arrivals {
 		if !a.asked.IsZero() || slices.ContainsFunc(a.pulls, (*state.Pull).Waits) {
@@ -68,7 +73,7 @@ func (m *Mover) WantsOffers() bool {
 	return false
 }
 
-// wake returns when a wait for an offer ends, or zero.
+// wake returns the next time at which one of the arrival's waits for an offer times out, or zero.
 func (a *arrival) wake(now time.Time) (at time.Time) {
 	var ends []time.Time
 	if !a.asked.IsZero() {
@@ -87,7 +92,13 @@ func (a *arrival) wake(now time.Time) (at time.Time) {
 	return at
 }
 
-// Prove implements transfer.World.
+// Prove implements transfer.World. It returns a target on which the transfer's services can start, or why there
+// is none, which aborts the transfer. Both results are empty while it waits, for an offer or for a new leader
+// to learn the agents.
+//
+// If the services need resources, a recent offer must normally show that they are free. Prove waits
+// placement.PatienceTime for the best candidate before it accepts another, and gives up after proofTime. Once
+// the phase Placing is over, it considers only t.To.
 func (m *Mover) Prove(t *transfer.Transfer) (to volumes.Place, why string) {
 	g, a := m.groupOf(t.Names()...), m.arrivalOf(t)
 	targets, why := g.targets(t)
@@ -98,7 +109,8 @@ func (m *Mover) Prove(t *transfer.Transfer) (to volumes.Place, why string) {
 	if why != "" {
 		return to, why
 	}
-	// An offer does not name the disk, which the volume must get with its new place.
+	// The volume's new place must include the disk ID, which only the master's agent list provides, and not an
+	// offer.
 	if targets = slices.DeleteFunc(targets, func(n *state.Node) bool { return !n.Listed }); len(targets) == 0 {
 		a.asked = time.Time{}
 		return to, ""
@@ -130,7 +142,7 @@ func (m *Mover) Prove(t *transfer.Transfer) (to volumes.Place, why string) {
 	}
 	switch open := slices.IndexFunc(targets, func(n *state.Node) bool { return !n.Closed }); {
 	case open >= 0 && m.store.Cluster.OverQuota(targets[open].Charge(needs)) != "":
-		// No offer can show the room that the stopped tasks will free.
+		// The team is at its quota, so no offer can show the resources that stopping the tasks will free.
 		return choose(targets[open])
 	case waited >= proofTime:
 		return to, fmt.Sprintf("no offer of %s has had %v free; other teams use or reserve the room", targets[0].Host, targets[0].Charge(needs))
@@ -138,7 +150,9 @@ func (m *Mover) Prove(t *transfer.Transfer) (to volumes.Place, why string) {
 	return to, ""
 }
 
-// pullImages requests a pull on the target for each service that a transfer will stop. It returns why a pull has failed, or "".
+// pullImages requests an image pull on the target for each service that the transfer will stop, to shorten the
+// downtime. It returns why a pull failed, which aborts the transfer, or "". A pull that gets no offer in time
+// is skipped.
 func (m *Mover) pullImages(t *transfer.Transfer, g *group) string {
 	if t.Phase != api.Copying && t.Phase != api.Preparing || t.InPlace() || m.undeletesOnLeaving(t) {
 		return ""
@@ -157,13 +171,14 @@ func (m *Mover) pullImages(t *transfer.Transfer, g *group) string {
 			return fmt.Sprintf("%s can't get the image of %s: %s", t.To.Host, u.Slot.Service.Title(), a.failures[u])
 		}
 		if u.Waits() && (m.store.Now.Sub(u.Since) >= proofTime || m.store.Cluster.OverQuota(state.PullNeeds()) != "") {
-			u.Finish() // The new task pulls it then.
+			u.Finish() // The new task will pull the image itself.
 		}
 	}
 	return ""
 }
 
-// addPull makes the arrival the owner of a pull. It repeats one that the cluster has dropped.
+// addPull adds a pull to the arrival, and arranges to record its result. If the cluster drops the pull's task,
+// the pull stays unfinished, and is launched again.
 func (a *arrival) addPull(u *state.Pull) {
 	a.pulls = append(a.pulls, u)
 	u.Ended = func(t *state.Task, cause restart.Cause, _ string) {
@@ -177,7 +192,7 @@ func (a *arrival) addPull(u *state.Pull) {
 	}
 }
 
-// UseOffers launches the pulls that have room in the offers.
+// UseOffers launches each waiting image pull whose target currently offers enough resources.
 func (m *Mover) UseOffers() {
 	for _, t := range m.volumes.Transfers.Active() {
 		a := m.arrivals[t]
@@ -192,7 +207,7 @@ func (m *Mover) UseOffers() {
 	}
 }
 
-// pullText returns which pull the arrival waits for, or "".
+// pullText returns a status message about the first unfinished pull, or "" if all are done.
 func (a *arrival) pullText(host string) string {
 	if i := slices.IndexFunc(a.pulls, func(u *state.Pull) bool { return !u.Done }); i >= 0 {
 		return fmt.Sprintf("waits until %s has the image of %s", host, a.pulls[i].Slot.Service.Title())

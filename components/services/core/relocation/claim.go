@@ -11,19 +11,23 @@ import (
 	"mezzo/internal/timers"
 )
 
-// This file has the transfers to which a user has agreed in the plan of a project.
+// This file starts the transfers to which a user has agreed by answering a question of package claims with
+// --keep-data.
 
-// followInterval is the time between two tries to move a volume that follows the constraints of its services.
+// followInterval is the time between two attempts to move a volume whose agent no longer suits its services.
 const followInterval = 30 * time.Second
 
-// Bring starts a restore or an undelete of a volume that has no data, unless that of another volume has included it.
+// Bring starts the restore or undelete to which a user has agreed for a volume without data. It does nothing if
+// the volume has data by now, or if a transfer already covers it, such as the restore of another volume of its
+// group. The other volumes from the same instant are restored too, but only if all of them are waiting for
+// data. Bring checks no permissions, and reports a failure as an event.
 func (m *Mover) Bring(req api.TransferRequest, user string) {
 	if name := m.heirOf(req.Volume); m.volumes.Transfers.Open(name) != nil || m.store.Lookup(name).HasData() {
 		return
 	}
 	anyone := func(string) error { return nil }
 	if latest, ok := m.volumes.Snapshots.Newest(req.Volume); ok {
-		for _, other := range m.volumes.Snapshots.AtPoint(latest.Point) { // The user has agreed only for the volumes that wait.
+		for _, other := range m.volumes.Snapshots.AtPoint(latest.Point) { // The user agreed only for volumes that await data.
 			v := m.store.Volumes[m.heirOf(other.Volume)]
 			req.Alone = req.Alone || v == nil || !v.Exists || v.HasData() || m.volumes.Transfers.Open(v.Name) != nil
 			req.Alone = req.Alone || whyNotImplied(other, latest) != ""
@@ -34,8 +38,9 @@ func (m *Mover) Bring(req api.TransferRequest, user string) {
 	}
 }
 
-// heirOf returns the volume that gets the snapshots of a name. That is the name itself, unless no volume has it, and a renamed service
-// waits for that data as an anonymous volume.
+// heirOf returns the name of the volume into which the snapshots of name are restored. Normally that is name
+// itself. But if no volume has that name, and a renamed service awaits the data as an anonymous volume, it is
+// the name of that anonymous volume.
 func (m *Mover) heirOf(name string) string {
 	if m.store.HasVolume(name) {
 		return name
@@ -48,8 +53,9 @@ func (m *Mover) heirOf(name string) string {
 	return name
 }
 
-// followConstraints moves the volumes that follow their services, if a current version rules out their agent. That also takes a
-// volume back after a rollback. It returns when to call it again, or zero.
+// followConstraints starts a move for each volume whose agent is ruled out by the current version of one of its
+// services, provided that a user has agreed to such moves (Volume.Follows). The same rule moves the volume back
+// after a rollback. It returns when to call it again, or zero.
 func (m *Mover) followConstraints() time.Time {
 	if m.follow.IsZero() || m.follow.After(m.store.Now) {
 		return m.follow

@@ -10,11 +10,14 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// AnswerInverse accepts an inverse offer if the core will move all its tasks off the agent.
+// AnswerInverse answers the master's inverse offers, which ask the scheduler to vacate an agent. For a
+// maintenance, it records the schedule, and accepts only if makesWay is true for all of the team's tasks on
+// that agent. It declines all other inverse offers, unless they name no resources and concern an unknown agent.
 func (m *Mover) AnswerInverse(offers []*v1.InverseOffer) {
 	var changed []*state.Node
 	for _, o := range offers {
-		// One that names resources is no maintenance: it announces a preemption, after which the core replaces the task.
+		// An inverse offer that names resources announces a preemption, and not a maintenance. The scheduler
+		// replaces the task afterwards.
 		leaves := len(o.GetResources()) == 0
 		if n := m.store.Cluster.Nodes[o.GetAgentId().GetValue()]; n != nil && leaves {
 			if n.SetMaintenance(o.GetUnavailability()) {
@@ -33,7 +36,8 @@ func (m *Mover) AnswerInverse(offers []*v1.InverseOffer) {
 	m.store.NodesChanged(changed)
 }
 
-// makesWay reports whether a maintenance of the task's agent does the task's service no harm.
+// makesWay reports whether a task is no obstacle to the maintenance of its agent: it can be replaced elsewhere,
+// it belongs to a global service, or it can move together with its volumes.
 func (m *Mover) makesWay(t *state.Task) bool {
 	return t.Movable(t.Version) || t.Version.Spec.Global || m.leavesWithVolumes(t)
 }
@@ -47,7 +51,8 @@ func (m *Mover) leavesWithVolumes(t *state.Task) bool {
 	return m.volumes.Transfers.Open(v.Name) != nil || m.groupOf(v.Name).planEviction(v).Phase == api.Planned
 }
 
-// UsesAgents reports whether a drain of some agents concerns a task or a volume of the team.
+// UsesAgents reports whether the team has a task, a volume or a deleted volume on any of the agents with the
+// given IDs, so that draining them would affect the team.
 func (m *Mover) UsesAgents(agents []string) bool {
 	return slices.ContainsFunc(agents, func(id string) bool {
 		n := m.store.Cluster.Nodes[id]
@@ -63,7 +68,8 @@ func (m *Mover) UsesAgents(agents []string) bool {
 	}) || len(m.DeletedOn(agents)) > 0
 }
 
-// DeletedOn returns the deleted volumes on some agents, without their team. A drain does not move them.
+// DeletedOn returns the deleted volumes that the agents with the given IDs still store. A drain does not move
+// deleted volumes, so they can be undeleted only while their machine runs. The caller fills in the team.
 func (m *Mover) DeletedOn(agents []string) (all []api.DrainedVolume) {
 	for _, name := range sorted.Keys(m.store.Trash) {
 		d := m.store.Trash[name]
@@ -79,14 +85,15 @@ func (m *Mover) DeletedOn(agents []string) (all []api.DrainedVolume) {
 	return all
 }
 
-// CountVolumesOn counts the volumes whose data is on some drained agents, also deleted ones.
-// leaving and moving are as in api.DrainProgress.
+// CountVolumesOn counts volumes for api.DrainProgress. all is the number of volumes on the agents with the
+// given IDs, including deleted volumes. leaving counts the volumes that are being transferred, or that the
+// scheduler will still try to move. moving counts the volumes whose transfer is past the phase Placing.
 func (m *Mover) CountVolumesOn(agents []string) (all, leaving, moving int) {
 	for _, v := range m.store.Volumes { // The order does not matter.
 		if !transferable(v) {
 			continue
 		}
-		home := v.Agent // That of an agent that is away has not left either.
+		home := v.Agent // A volume on an agent that is away still counts.
 		if n := m.store.Cluster.Home(v); n != nil {
 			home = n.ID
 		}
@@ -95,7 +102,7 @@ func (m *Mover) CountVolumesOn(agents []string) (all, leaving, moving int) {
 		}
 		all++
 		t, s := m.volumes.Transfers.Open(v.Name), m.setbacks[v.Name]
-		willTry := s.why == "" || s.retry.After(m.store.Now) // Without a reason, the core has not seen the drain yet.
+		willTry := s.why == "" || s.retry.After(m.store.Now) // An empty reason means that no review has found an obstacle yet.
 		if t != nil || !v.Pinned && willTry {
 			leaving++
 		}

@@ -17,44 +17,55 @@ import (
 	"mezzo/internal/timers"
 )
 
-// The core starts two kinds of transfers by itself:
+// This file starts transfers without a user's request. A review looks at all volumes, and starts two kinds:
 //
-//	the agent is drained, or its maintenance is near   its volumes move
-//	the agent is lost, and its volumes have opted in   they are recovered, once each writer's lease has ended, but not after a shutdown
+//	a move       if the volume's agent is being drained, or its maintenance is near
+//	a failover   if the agent is lost, the volume has opted in, and the lease of each writer has expired
 //
-// The master's drain leaves a task with a volume to the core, unless it has a grace period. So the core must stop the task if the volume
-// can't move. turns.go says when tasks may stop.
+// A failover is an automatic recovery. It does not happen after an orderly shutdown, because that machine's
+// disk still contains newer data than any snapshot.
+//
+// The master's drain does not kill a task with a volume, unless the drain has a grace period. So the scheduler
+// itself must stop the task if the volume can't move. turns.go decides when tasks may stop.
 
 const (
-	// reviewInterval is the least time between two reviews, unless an agent has changed.
+	// reviewInterval is the minimum time between two routine reviews. A change of an agent triggers a review at
+	// once.
 	reviewInterval = time.Second
-	// MaxAutomatic is the number of active transfers at which the core starts no more by itself.
+	// MaxAutomatic is the number of a team's active transfers at which the scheduler stops starting transfers
+	// by itself, except to end an outage.
 	MaxAutomatic = 50
-	// outageReserve is how many more it starts for services that are down.
+	// outageReserve is how many transfers beyond MaxAutomatic the scheduler may start for services that have an
+	// outage.
 	outageReserve = 10
-	// drainTries is how often a move may fail before the drain stops the services. The core keeps trying after that.
+	// drainTries is the number of failed moves after which a drain stops the volume's tasks anyway. The
+	// scheduler keeps trying to move the volume.
 	drainTries = 3
-	// idleLoss is how long an agent must be lost before the core recovers a volume that has no writer there.
+	// idleLoss is how long an agent must have been lost before the failover of a volume without a writer. There
+	// is no lease to wait for in that case, and the agent may be back in a moment.
 	idleLoss = time.Minute
-	// A failover accepts a snapshot that was at most failoverIntervals of its schedule old when the machine fell silent, so that
-	// one or two failed snapshots don't prevent it. Short schedules get leastFailoverAge, because an upload can take minutes.
+	// A failover accepts a snapshot that was at most failoverIntervals snapshot intervals old when the machine
+	// fell silent, so that one or two failed snapshots don't prevent it. The limit is never below
+	// leastFailoverAge, because an upload can take minutes.
 	failoverIntervals, leastFailoverAge = 3, 15 * time.Minute
 )
 
 var setbackBackoff = backoff.Policy{Min: 10 * time.Second, Max: 10 * time.Minute}
 
-// setback is what the core knows about a volume that should leave its agent. It is not stored.
+// setback is what the scheduler remembers about a volume that should leave its agent, but is still there. It is
+// not stored, so a new leader starts counting again.
 type setback struct {
-	since    time.Time // when the core noticed that the volume should leave
-	why      string    // a sentence: why the volume is still there
-	failures int       // how many of its transfers have failed
-	retry    time.Time // when the next transfer may begin
-	// impossible is set if the last review has found no way to move it.
+	since    time.Time // when a review first found that the volume should leave
+	why      string    // why the volume is still there, as a sentence for users; empty if nothing is in the way
+	failures int       // how many of its transfers have failed since then
+	retry    time.Time // the earliest time of the next automatic transfer
+	// impossible is set if the last review could not plan any transfer for the volume.
 	impossible bool
-	shunned    map[string]bool // the IDs of the targets of the failed transfers
+	shunned    map[string]bool // the IDs of the agents to which a transfer failed; other targets are preferred
 }
 
-// noteSetback records a failed transfer, and delays the next automatic transfer of its volumes.
+// noteSetback records that a transfer failed before its commit, for each of its volumes that should leave its
+// agent. The next automatic transfer waits for a backoff, and prefers another target.
 func (m *Mover) noteSetback(t *transfer.Transfer) {
 	for _, name := range t.Names() {
 		if s, ok := m.setbacks[name]; ok && t.Committed.IsZero() {
@@ -70,7 +81,8 @@ func (m *Mover) noteSetback(t *transfer.Transfer) {
 	}
 }
 
-// reviewVolumes starts the transfers that drains, maintenance and lost agents call for.
+// reviewVolumes runs a review if one is due. The review starts the transfers that drains, maintenance and lost
+// agents require, the most urgent first, and stops the tasks on draining agents whose data can't move.
 func (m *Mover) reviewVolumes() {
 	if next := m.reviewed.Add(reviewInterval); m.watching && !m.reviewed.Equal(m.store.Now) { // Anything may have changed.
 		m.review = timers.Earliest(m.review, next)
@@ -118,7 +130,8 @@ func (m *Mover) reviewVolumes() {
 	}
 }
 
-// projectsWithMoves returns the projects with a task that still has to stop for the move of one of some volumes.
+// projectsWithMoves returns the projects in which a task with data must still stop for the move of one of the
+// volumes in due. It ignores moves that are impossible or have failed drainTries times.
 func (m *Mover) projectsWithMoves(due []*state.Volume) map[*state.Project]bool {
 	all := map[*state.Project]bool{}
 	for _, v := range due {
@@ -134,7 +147,9 @@ func (m *Mover) projectsWithMoves(due []*state.Volume) map[*state.Project]bool {
 	return all
 }
 
-// shouldLeave reports whether the core should take a volume off its agent.
+// shouldLeave reports whether the scheduler should take a volume off its agent by itself: the agent is lost and
+// the volume has opted in to failover, the agent is being drained, or its maintenance is near and a workload
+// uses the volume. For a later maintenance, shouldLeave schedules a review.
 func (m *Mover) shouldLeave(v *state.Volume) bool {
 	if !transferable(v) {
 		return false
@@ -146,16 +161,17 @@ func (m *Mover) shouldLeave(v *state.Volume) bool {
 	if lead := n.Down.Add(-state.MaintenanceLead); n.Scheduled(m.store.Now) && lead.After(m.store.Now) {
 		m.review = timers.Earliest(m.review, lead)
 	}
-	return n.Leaving(m.store.Now) && (n.State == state.Draining || len(v.Users) > 0) // A maintenance keeps the disk.
+	return n.Leaving(m.store.Now) && (n.State == state.Draining || len(v.Users) > 0) // A maintenance keeps the disk, so unused volumes stay.
 }
 
-// evacuate starts the transfer of a volume that should leave its agent, or records why it can't. It reports whether a drain
-// must stop the group's tasks without a move.
+// evacuate starts the move or failover of a volume that should leave its agent, or records why it can't. It
+// returns true if the move is impossible or has failed drainTries times, so that a drain must stop the group's
+// tasks without moving them.
 func (g *group) evacuate(v *state.Volume) (stays bool) {
 	s := g.setbacks[v.Name]
 	_, presence := g.Locate(v.Place())
 	if presence != transfer.Lost && s.failures < drainTries && !g.mayStartFor(v) {
-		return false // It must wait anyway, and a plan for each of a thousand volumes in each second would take seconds.
+		return false // It must wait anyway, and planning a thousand volumes in every review would take seconds.
 	}
 	var t *transfer.Transfer
 	if presence == transfer.Lost {
@@ -189,13 +205,15 @@ func (g *group) evacuate(v *state.Volume) (stays bool) {
 	return t.Kind == api.Move && (impossible || s.failures >= drainTries)
 }
 
-// mayStartFor reports whether the team has so few active transfers that the core may start another one for a volume.
+// mayStartFor reports whether the limits MaxAutomatic and outageReserve allow another automatic transfer, for
+// the volume v.
 func (m *Mover) mayStartFor(v *state.Volume) bool {
 	active := len(m.volumes.Transfers.Active())
 	return active < MaxAutomatic || active < MaxAutomatic+outageReserve && urgencyOf(v) == transfer.Outage
 }
 
-// planEviction plans the move of a volume's group off an agent that is drained.
+// planEviction plans a move of v's group that the scheduler, and not a user, has chosen. Unlike planMove, it
+// refuses to move a volume that is pinned, or that belongs to its machine.
 func (g *group) planEviction(v *state.Volume) *transfer.Transfer {
 	t := g.planMove(v, nil)
 	for _, member := range g.on(v.Place()) {
@@ -203,18 +221,23 @@ func (g *group) planEviction(v *state.Volume) *transfer.Transfer {
 			forbid(t, "a global service has had it, and may return to it; `mezzo volumes move %s` moves it anyway", member.CurrentName())
 		}
 		if member.Pinned {
-			t.Phase = api.Planned // This reason counts more than any other.
+			t.Phase = api.Planned // Let this reason replace any earlier one.
 			forbid(t, "a user has pinned it; `mezzo volumes unpin %s` allows the move", member.CurrentName())
 		}
 	}
 	return t
 }
 
-// planFailover plans the recovery of a volume's group without an operator. lost is when the core learned of the loss.
+// planFailover plans the automatic recovery of v's group from a lost agent. lost is when the scheduler learned
+// of the loss.
+//
+// No person confirms that the machine is off, or accepts the loss of data, so the rules are stricter than for
+// `mezzo recover`. Above all, every volume must have opted in, the snapshots must be recent and from one
+// instant, and the lease of every writer must have expired, so that no task runs twice.
 func (g *group) planFailover(v *state.Volume, lost time.Time) *transfer.Transfer {
 	t := g.planRecovery(v, false /* empty */)
 	manual := "; run `mezzo recover " + v.Host + "` once the machine is off"
-	if n := g.store.Cluster.Nodes[v.Agent]; n != nil && n.ShutDown { // Its disk has newer data than any snapshot.
+	if n := g.store.Cluster.Nodes[v.Agent]; n != nil && n.ShutDown { // Its disk contains newer data than any snapshot.
 		forbid(t, "%s was shut down, and its volumes wait for it; run `mezzo recover %[1]s` if it will not return", v.Host)
 	}
 	for _, member := range g.recoveredWith(v) {
@@ -259,8 +282,9 @@ func (g *group) planFailover(v *state.Volume, lost time.Time) *transfer.Transfer
 	return t
 }
 
-// silentSince returns since when the agent of some writers has been silent at least. lost is when this core learned of the
-// loss, which a new leader does again. The ends of the leases are stored.
+// silentSince returns a time by which the writers' agent had certainly fallen silent. lost is when this leader
+// learned of the loss, which starts over with each new leader. The ends of the writers' leases are stored, and
+// can give an earlier time.
 func silentSince(writers []*state.Task, lost time.Time) time.Time {
 	for _, t := range writers {
 		if t.IsFenced() {
@@ -270,7 +294,8 @@ func silentSince(writers []*state.Task, lost time.Time) time.Time {
 	return lost
 }
 
-// whyTooOld returns why a failover would lose more writes of a volume than its schedule lets a user expect, or "".
+// whyTooOld returns why an item's snapshot is too old for a failover, or "". The failover would then lose more
+// writes than the volume's schedule leads a user to expect. silent is when the machine fell silent.
 func (m *Mover) whyTooOld(item transfer.Item, silent time.Time) string {
 	p, _ := m.volumes.Snapshots.Policy(item.Name)
 	if p == nil || item.Snapshot == "" {
@@ -284,7 +309,7 @@ func (m *Mover) whyTooOld(item transfer.Item, silent time.Time) string {
 		cmp.Or(item.CurrentName, item.Name), spec.Duration(age.Truncate(time.Minute)).Short(), spec.Duration(limit).Short())
 }
 
-// newestOf returns the newest snapshot of each volume of a transfer that has one.
+// newestOf returns the latest snapshot of each of a transfer's volumes, and skips volumes without one.
 func (m *Mover) newestOf(t *transfer.Transfer) (all []api.Snapshot) {
 	for _, name := range t.Names() {
 		if s, ok := m.volumes.Snapshots.Newest(name); ok {
@@ -297,7 +322,9 @@ func (m *Mover) newestOf(t *transfer.Transfer) (all []api.Snapshot) {
 // WhyVolumeStays returns why a volume has not left an agent that is drained or lost, or "".
 func (m *Mover) WhyVolumeStays(v *state.Volume) string { return m.setbacks[v.Name].why }
 
-// planEach returns the open transfer, or else a plan, for the group of each selected volume.
+// planEach returns one transfer for each group that contains a selected volume: the open transfer of the same
+// kind if there is one, or else the result of plan. Each plan takes into account the resources that the earlier
+// plans need on their targets.
 func (m *Mover) planEach(selected func(*state.Volume) bool, plan func(*group, *state.Volume) *transfer.Transfer) []*transfer.Transfer {
 	var all []*transfer.Transfer
 	m.planned = map[string]*promise{}
@@ -323,5 +350,6 @@ func (m *Mover) planEach(selected func(*state.Volume) bool, plan func(*group, *s
 	return all
 }
 
-// transferable reports whether a volume is on an agent, and of a kind that can leave it.
+// transferable reports whether a volume is on an agent, and is a real volume. The record that stands for a
+// service's host paths can't be transferred.
 func transferable(v *state.Volume) bool { return v.Agent != "" && !v.IsHostPaths() }

@@ -20,18 +20,25 @@ import (
 // maxGroupVolumes limits the volumes that one transfer brings to an agent.
 const maxGroupVolumes = 64
 
-// group has volumes that must share an agent because replicas mount several of them. It also has their replicas and tasks.
+// group is a set of volumes that must be on the same agent, together with the replicas and tasks that use them.
+// For example, if db mounts the volumes a and b, and backup mounts b and c, then a, b and c form one group. A
+// group is computed on demand by groupOf, and is valid only until the store changes.
 type group struct {
 	*Mover
-	members []*state.Volume // those that are on an agent, sorted by name; some may be volumes of host paths
-	// slots has the replicas of services and jobs. One that does not exist now, as between a job's runs, gets a temporary slot.
+	members []*state.Volume // the volumes that are on an agent, sorted by name; may include records of host paths
+	// slots contains the replicas of services and jobs that mount the volumes, sorted by service and number. A
+	// replica that does not exist now, for example between the runs of a job, is represented by a temporary
+	// slot.
 	slots []*state.Slot
-	tasks []*state.Task // also of one-off jobs and lost ones, sorted by ID
-	// assumedOff is set if its machine is only assumed to be off. See protection.go.
+	tasks []*state.Task // all tasks that mount the volumes, including one-off jobs and lost tasks, sorted by ID
+	// assumedOff is set in the dry run of a recovery, which only pretends that the group's machine is off. See
+	// protection.go.
 	assumedOff bool
 }
 
-// groupOf returns the group of some volumes.
+// groupOf returns the group that contains the named volumes. It follows the links from each volume to the
+// replicas and tasks that mount it, and on to their other volumes, until it finds no more. The volumes that a
+// replica would need after a rollback belong to the group too. A one-off job does not tie its volumes together.
 func (m *Mover) groupOf(names ...string) *group {
 	g := &group{Mover: m}
 	var todo volume.NameQueue
@@ -89,7 +96,9 @@ func (m *Mover) groupOf(names ...string) *group {
 	return g
 }
 
-// volumesAfterRollback returns the named volumes of a slot with an earlier version. A job would have only that version's completions.
+// volumesAfterRollback returns the named volumes that a replica would mount under the earlier version v. If v
+// is a job with fewer completions than the slot's number, the replica would not exist, and only the shared
+// volumes count.
 func volumesAfterRollback(sl *state.Slot, v *state.Version) []string {
 	number := sl.Number
 	if v.Spec.Job != nil && number > v.Spec.MostNumbers() {
@@ -101,29 +110,30 @@ func volumesAfterRollback(sl *state.Slot, v *state.Version) []string {
 	return sl.Service.Store.ResolveAll(state.ForSlot(v.Spec.Task.Volumes(), number))
 }
 
-// absentOwner returns a temporary slot for the replica that has a volume for itself, if that replica does not exist now, as after
-// a scale down. Otherwise it returns nil.
+// absentOwner returns a temporary slot for the replica that a per-replica or anonymous volume belongs to, if
+// that replica does not exist now, for example after scaling down. Otherwise it returns nil.
 func (m *Mover) absentOwner(v *state.Volume) *state.Slot {
 	if len(v.Users) > 0 || m.store.Projects[v.Project] == nil {
 		return nil
 	}
 	for _, s := range m.store.Projects[v.Project].Sorted() {
 		number := max(s.Current.NumberIn(v), s.AnonymousNumber(v))
-		if number > 0 && !s.Removed && !s.Current.Spec.Global { // A machine's volume says so itself.
+		if number > 0 && !s.Removed && !s.Current.Spec.Global { // A global service's volume is marked by Volume.Machine.
 			return &state.Slot{Service: s, SlotRecord: state.SlotRecord{Number: number}}
 		}
 	}
 	return nil
 }
 
-// on returns the named volumes of the group that are at a place.
+// on returns the group's volumes that are on the agent at p, without the records of host paths.
 func (g *group) on(p volumes.Place) []*state.Volume {
 	return slices.DeleteFunc(slices.Clone(g.members), func(v *state.Volume) bool {
 		return v.IsHostPaths() || !g.store.Cluster.Same(v.Place(), p)
 	})
 }
 
-// recoveredWith returns v and the other volumes of the group on its agent. A recovery gives up those that are unreported.
+// recoveredWith returns v and the group's other volumes on the same agent. It omits other volumes that are
+// unreported (their agent never said whether they contain data), because a recovery gives them up.
 func (g *group) recoveredWith(v *state.Volume) []*state.Volume {
 	return slices.DeleteFunc(g.on(v.Place()), func(other *state.Volume) bool { return other != v && other.IsUnreported() })
 }
@@ -136,14 +146,16 @@ func (g *group) services() (all []*state.Service) {
 	return slices.Compact(all)
 }
 
-// runs reports whether the slot has a task when all is well.
+// runs reports whether a slot should be running a task now: it is not temporary, it has not finished or given
+// up, and its service may start tasks.
 func runs(sl *state.Slot) bool {
 	s := sl.Service
 	mayStart := !s.Halted() && s.Rollout.Released()
 	return sl.ID != 0 && sl.Done == "" && mayStart
 }
 
-// needs returns the resources that the group needs on its agent: those of its services, and of its largest job.
+// needs returns the resources that the group needs on its agent: the sum over the replicas that should run,
+// plus the needs of its largest scheduled job. Preemptible and stopped services count for nothing.
 func (g *group) needs() resources.Quantities {
 	var sum, job resources.Quantities
 	for _, sl := range g.slots {
@@ -159,7 +171,8 @@ func (g *group) needs() resources.Quantities {
 	return sum.Add(job)
 }
 
-// describe sets the Services and Stops of a new plan, which users see.
+// describe fills in the lists that a plan shows to users: the services that the transfer affects, and the
+// services that it will stop.
 func (g *group) describe(t *transfer.Transfer) {
 	for _, s := range g.services() {
 		t.Services = append(t.Services, s.Title())
@@ -171,8 +184,9 @@ func (g *group) describe(t *transfer.Transfer) {
 	}
 }
 
-// mounts reports whether a task mounts a volume of a transfer. A lost task does not count if its agent has a new ID now.
-// No task counts for a recovery.
+// mounts reports whether a task mounts one of the transfer's volumes, so that the transfer must wait for its
+// end. A lost task does not count if its agent has since registered under a new ID. No task counts for a
+// recovery, whose source machine is taken to be off.
 func (g *group) mounts(t *transfer.Transfer, task *state.Task) bool {
 	from, _ := g.Locate(t.From)
 	names := t.Names()
@@ -180,7 +194,8 @@ func (g *group) mounts(t *transfer.Transfer, task *state.Task) bool {
 	return counts && slices.ContainsFunc(task.Volumes(), func(name string) bool { return slices.Contains(names, name) })
 }
 
-// stops reports whether a transfer stops a task.
+// stops reports whether a transfer will stop a task. A task that must not run twice is not stopped; the
+// transfer waits for its end.
 func (g *group) stops(t *transfer.Transfer, task *state.Task) bool {
 	return g.mounts(t, task) && task.Version.Interruptible
 }
@@ -198,8 +213,9 @@ func (g *group) whyHeld() string {
 	return ""
 }
 
-// newDisk returns the agent that replaces the source of a recovery or a restore, if the group belongs to that machine. Otherwise it
-// returns nil.
+// newDisk returns the agent that replaces the source machine of a recovery or restore, if the group contains a
+// volume that belongs to that machine, such as the volume of a global service. The data must then go to that
+// agent. Otherwise newDisk returns nil.
 func (g *group) newDisk(t *transfer.Transfer) *state.Node {
 	ofMachine := slices.ContainsFunc(g.members, func(v *state.Volume) bool { return v.Machine })
 	if !ofMachine || t.Kind != api.Recover && t.Kind != api.Restore {
@@ -208,7 +224,8 @@ func (g *group) newDisk(t *transfer.Transfer) *state.Node {
 	return g.store.Cluster.Successor(t.From)
 }
 
-// whyBound returns why a transfer can't take the group to an agent, or "". n is nil for any other agent.
+// whyBound returns why the group is bound to its present machine, so that t can't take it to the agent n, or
+// "". Global services and writable host paths bind a group. A nil n stands for any other agent.
 func (g *group) whyBound(t *transfer.Transfer, n *state.Node) string {
 	if n != nil && n == g.newDisk(t) {
 		return ""
@@ -233,7 +250,7 @@ func (g *group) whyBound(t *transfer.Transfer, n *state.Node) string {
 			return fmt.Sprintf("%s also writes to the host's path %s, which can't move; use a volume instead, or mount it read-only",
 				s.Title(), path)
 		}
-		for _, v := range append(s.Launchable(), s.Fallback()) { // A recovery has no such choice: the path is lost with its machine.
+		for _, v := range append(s.Launchable(), s.Fallback()) { // Only a move is refused: in a recovery, the path is lost anyway.
 			if path := writtenPath(v); path != "" && t.Kind == api.Move {
 				return fmt.Sprintf("%s may still start version %d, which writes to the host's path %s; "+
 					"that ends ten minutes after its update has succeeded", s.Title(), v.Number, path)
@@ -243,7 +260,7 @@ func (g *group) whyBound(t *transfer.Transfer, n *state.Node) string {
 	return ""
 }
 
-// writtenPath returns a path of the host to which a version writes and which binds it to an agent, or "". v may be nil.
+// writtenPath returns a host path that a version writes to and that binds it to an agent, or "". v may be nil.
 func writtenPath(v *state.Version) string {
 	if v == nil || v.HostPaths == "" {
 		return ""
@@ -254,7 +271,8 @@ func writtenPath(v *state.Version) string {
 	return ""
 }
 
-// takeHostPaths binds the services that read paths of the host to the target of a transfer, which is being committed.
+// takeHostPaths rebinds the services that only read host paths to the target of a transfer, so that they can
+// start beside their volumes. Commit calls it.
 func (g *group) takeHostPaths(t *transfer.Transfer) {
 	for _, s := range g.services() {
 		v := g.store.Volumes[s.Current.HostPaths]
@@ -269,10 +287,11 @@ func (g *group) takeHostPaths(t *transfer.Transfer) {
 	}
 }
 
-// whyApart returns which volume of the group would not be on an agent after a transfer to it, or "".
+// whyApart returns why a transfer to the agent n would split the group, or "". That happens if a volume of the
+// group is neither part of the transfer nor on n already.
 func (g *group) whyApart(n *state.Node, t *transfer.Transfer) string {
 	names := t.Names()
-	mayJoin := t.Kind == api.Move && t.Stopped.IsZero() // Mover.Stop adds the further volumes of the source.
+	mayJoin := t.Kind == api.Move && t.Stopped.IsZero() // Mover.Stop will add the group's other volumes on the source.
 	for _, v := range g.members {
 		follows := slices.Contains(names, v.Name) || mayJoin && g.store.Cluster.Same(v.Place(), t.From)
 		givenUp := t.Kind == api.Recover && v.IsUnreported() && g.store.Cluster.Same(v.Place(), t.From)
@@ -283,7 +302,8 @@ func (g *group) whyApart(n *state.Node, t *transfer.Transfer) string {
 	return ""
 }
 
-// whyNever is the part of whyNotOn that follows from the specs of the services, so that no wait can change it.
+// whyNever returns why the group can't run on the agent n because of its services' specs or its other volumes,
+// or "". It is the part of whyNotOn that waiting can't change.
 func (g *group) whyNever(n *state.Node, t *transfer.Transfer) string {
 	for _, s := range g.services() {
 		if why := placement.Ineligible(s.Current, n); why.Rejects() {
@@ -293,7 +313,9 @@ func (g *group) whyNever(n *state.Node, t *transfer.Transfer) string {
 	return cmp.Or(g.whyApart(n, t), g.whyBound(t, n))
 }
 
-// whyNotOn returns why an agent can't take the group, or "". Only the dry run for a status counts what other teams use.
+// whyNotOn returns why the agent n can't be the target of t, as a short phrase, or "". needs is the result of
+// group.needs. Only the dry run of a recovery subtracts the resources that other teams use; a real transfer
+// learns them from offers, in Prove.
 func (g *group) whyNotOn(n *state.Node, t *transfer.Transfer, needs resources.Quantities) string {
 	if why := g.whyApart(n, t); why != "" {
 		return why
@@ -314,7 +336,7 @@ func (g *group) whyNotOn(n *state.Node, t *transfer.Transfer, needs resources.Qu
 		return string(n.State)
 	case n.Leaving(g.store.Now):
 		return "about to go down"
-	case n.Closed && len(needs) == 0: // Otherwise an offer must show that the team has room there.
+	case n.Closed && len(needs) == 0: // If the group needs resources, an offer will show whether the team gets them.
 		return "reserved for other roles"
 	}
 	if why := g.whyBound(t, n); why != "" {
@@ -335,7 +357,9 @@ func (g *group) whyNotOn(n *state.Node, t *transfer.Transfer, needs resources.Qu
 	return ""
 }
 
-// targets returns the agents that can take the group of a transfer, the best first, or else why none can.
+// targets returns the agents that can be the target of t, best first, or else why there is none. If the target
+// is fixed, or the phase Placing is over, the only candidate is t.To. A dry run stops at the first agent that
+// fits.
 func (g *group) targets(t *transfer.Transfer) (all []*state.Node, why string) {
 	needs := g.needs()
 	if t.Fixed || t.Phase != api.Planned && t.Phase != api.Placing {
@@ -390,7 +414,9 @@ func (g *group) visitInOrder(t *transfer.Transfer, visit func(*state.Node) bool)
 	g.spreader(t, g.needs()).Pick(func(c *placement.Candidate) bool { return visit(g.store.Cluster.Nodes[c.Agent.ID]) })
 }
 
-// spreader orders the agents as for a new replica of the group's first service.
+// spreader orders the agents as the scheduler would for a new replica of the group's first service. In
+// addition, it ranks an agent lower if a transfer of the volume to that agent has failed, if the agent stores
+// the volume's latest snapshot or a replica that belongs apart, or if other transfers are heading there.
 func (g *group) spreader(t *transfer.Transfer, needs resources.Quantities) *placement.Spreader {
 	s := &state.Service{Current: state.Draft(&spec.Service{})}
 	if len(g.slots) > 0 {
@@ -401,8 +427,8 @@ func (g *group) spreader(t *transfer.Transfer, needs resources.Quantities) *plac
 	for i, n := range g.store.Cluster.Sorted() {
 		one := &candidates[i]
 		one.Excluded = !n.Registered()
-		one.Rank[1], one.Rank[3] = 0, 0        // They depend on the offers of the moment, and the plan should come true.
-		if store.Store.Place().Is(n.Place()) { // One machine would have both the volume and its snapshots.
+		one.Rank[1], one.Rank[3] = 0, 0        // These ranks depend on momentary offers, and would make plans unreliable.
+		if store.Store.Place().Is(n.Place()) { // One machine would store both the volume and its snapshots.
 			one.Rank[1] = 1
 		}
 		one.Rank[1] += 2 * len(neighbours[n].others)
@@ -419,20 +445,23 @@ func (g *group) spreader(t *transfer.Transfer, needs resources.Quantities) *plac
 	return placement.NewSpreader(s.Current.Spec.Placement.Spread, candidates)
 }
 
-// promise has the transfers of a plan that go to one agent, and the resources that they need there.
+// promise lists the transfers of the plan being made that go to one agent, and the resources that they will
+// need there.
 type promise struct {
 	transfers []*transfer.Transfer
 	needs     resources.Quantities
 }
 
-// promise adds the group's transfer to the plan that is being made.
+// promise reserves the group's resources on the target of t, for the rest of the plan being made. Mover.planned
+// must not be nil.
 func (g *group) promise(t *transfer.Transfer) {
 	p := cmp.Or(g.planned[t.To.Agent], &promise{})
 	p.transfers, p.needs = append(p.transfers, t), p.needs.Add(g.needs())
 	g.planned[t.To.Agent] = p
 }
 
-// bound returns the active transfers before t that will bring a group to an agent. The dry run for a status ignores them.
+// bound returns the uncommitted transfers that started before t, and will bring a group to the agent n. It
+// returns nothing in the dry run of a recovery.
 func (g *group) bound(n *state.Node, t *transfer.Transfer) (all []*transfer.Transfer) {
 	if g.assumedOff {
 		return nil
@@ -448,7 +477,8 @@ func (g *group) bound(n *state.Node, t *transfer.Transfer) (all []*transfer.Tran
 	return all
 }
 
-// promised returns the resources that the transfers before t, and those of the plan, will need on an agent.
+// promised returns the resources that earlier transfers, and the other transfers of the plan being made, will
+// need on the agent n.
 func (g *group) promised(n *state.Node, t *transfer.Transfer) (sum resources.Quantities) {
 	if p := g.planned[n.ID]; p != nil {
 		sum = p.needs

@@ -9,7 +9,8 @@ import (
 	"mezzo/components/services/core/transfer"
 )
 
-// This file records which migrations the data of a transfer lacks. See state/migration.go.
+// This file records which migrations a volume's data lacks after a restore, a recovery or a return. A mark says
+// how far the team's migrations had come when a copy of the data was made; see state/migration.go.
 
 // markOf returns the mark of the data that a restore, a recovery or a return gives a volume.
 func (m *Mover) markOf(kind api.TransferKind, item transfer.Item) state.Mark {
@@ -33,12 +34,13 @@ func (m *Mover) markOf(kind api.TransferKind, item transfer.Item) state.Mark {
 	return state.UnknownMark
 }
 
-// restoredBy describes the data of an item, if it replaced that of its volume now.
+// restoredBy returns the state.Restored that a volume would get if the item's data replaced its data now.
 func (m *Mover) restoredBy(item transfer.Item) state.Restored {
 	return m.store.RestoredNow(state.Mark(item.Mark), m.store.ProjectOf(item.Source))
 }
 
-// planMarks gives the items of a planned transfer their marks, and warns of the migrations that their data lacks.
+// planMarks sets the mark of each item of a planned transfer, and adds a warning for each migration that the
+// item's data lacks.
 func (m *Mover) planMarks(t *transfer.Transfer) {
 	for i := range t.Items {
 		item := &t.Items[i]
@@ -49,7 +51,8 @@ func (m *Mover) planMarks(t *transfer.Transfer) {
 	}
 }
 
-// keepMark stores the mark of the data that a transfer is about to set aside. v may be nil.
+// keepMark stores the mark of the data that a transfer is about to set aside, so that a later return to that
+// old copy knows which migrations it lacks. v may be nil.
 func keepMark(v *state.Volume, t *transfer.Transfer) {
 	if v.HasData() {
 		earlier := v.Replaced[max(len(v.Replaced)+1-maxOldCopies, 0):]
@@ -57,10 +60,11 @@ func keepMark(v *state.Volume, t *transfer.Transfer) {
 	}
 }
 
-// noteRestored records the data that a transfer has given a volume. awaited is set if the volume had no data before.
+// noteRestored records which migrations a volume's new data lacks, and warns of them. awaited is set if the
+// volume had no data before the transfer.
 func (m *Mover) noteRestored(v *state.Volume, item transfer.Item, awaited bool) {
 	if awaited && v.Restored.Upto != 0 && v.Restored.Mark == state.Mark(item.Mark) {
-		return // The plan of a file has chosen this data, and has asked about its migrations.
+		return // Package claims chose this data for a file, and has already asked about its migrations.
 	}
 	v.SetRestored(m.restoredBy(item))
 	for _, text := range v.DescribeLacks(v.Restored, "has") {

@@ -1,5 +1,64 @@
-// Package relocation brings volumes to another agent, together with their services. It plans the moves and restores that users ask
-// for, and those that drains and lost machines call for. Package transfer decides the steps of each, and a Mover performs them.
+// Package relocation brings volumes, together with their services, to another agent or back to earlier data. A
+// volume is a directory on one agent's disk, so a service with a volume can run only where its data is. This
+// package plans the transfers that users request, and the transfers that drains, maintenance and lost machines
+// require. Package transfer is the state machine that decides each transfer's next step; a Mover connects it to
+// the team's tasks, volumes and agents.
+//
+// # Terms
+//
+// A transfer is one of four kinds:
+//   - A move copies a volume from a running agent to another, and loses no write.
+//   - A restore gives a volume the data of a snapshot.
+//   - A recovery restores the volumes of a lost machine on other agents, and loses the writes since their
+//     snapshots. A failover is a recovery that the scheduler starts by itself.
+//   - A return goes back to an old copy: data that an earlier transfer set aside on an agent. Undeleting a
+//     volume is a return too.
+//
+// A transfer always handles a group: the volumes that must share an agent, because replicas mount several of
+// them. Its commit is the single transaction that assigns the group to the target agent. A transfer is open
+// until it commits or fails. A plan is a transfer that has not started, in the phase Planned or Impossible.
+//
+// # Example: a move
+//
+// The service db runs on n1 with the volume shop_data, and a user runs `mezzo volumes move shop_data n2`.
+// Mover.Start plans the move, which then goes through these phases (api.TransferPhase):
+//  1. Placing: a resource offer proves that n2 has capacity for db (Mover.Prove).
+//  2. Copying: db keeps running while n1 sends its data to n2, in one or more passes. n2 pulls db's image.
+//  3. Preparing: the move waits for the image, for jobs that must not be interrupted, and for db's turn to stop
+//     (Mover.Waits).
+//  4. Halting, which users see as "stopping": db's task stops (Mover.Stop). The downtime begins, and no task
+//     may start with the volume.
+//  5. Finishing: a last pass sends the remaining changes.
+//  6. Installing: n2 makes the copy its volume. When n2 confirms that, the move commits (Mover.Commit).
+//  7. Resuming, which users see as "starting": db starts on n2 (Mover.Resumed). n1 sets its data aside as an
+//     old copy.
+//
+// # If the target of a move dies
+//
+// Until the commit, the volume belongs to n1, and the move only reads it. So a target that dies before the
+// commit costs no data:
+//   - During Placing, a move without a fixed target chooses another agent, if one fits. A move to an agent that
+//     the user named fails.
+//   - During Copying or Preparing, the move fails once n2 counts as lost, or sooner if its steps keep failing.
+//     db has not stopped, and keeps running on n1.
+//   - During Halting, Finishing or Installing, the move fails once n2 counts as lost or a step can't reach it.
+//     db then starts again on n1 with all its data, and the cost is the downtime. If n1 is being drained, it
+//     takes no new tasks, so db stays down until another move succeeds or the drain ends.
+//
+// A move never changes its target after Placing. A failed move leaves stored cleanup steps (finalizers), which
+// wait for n2 to return. They delete the partial copy, and set aside a copy that n2 may already have installed,
+// so that no task gets it.
+//
+// The scheduler does not repeat a move that a user requested with a command. If the move was for a drain or a
+// maintenance, the scheduler plans a new one after a backoff of up to ten minutes, and prefers another target.
+// After three failures a drain stops the service anyway, and the attempts go on.
+//
+// Nothing undoes a commit. If n2 dies afterwards, the volume is on a lost machine like any other, and db does
+// not fall back to the old copy on n1 by itself, because that copy lacks the writes made on n2. db waits for
+// n2, unless a failover or `mezzo recover` restores a snapshot. After the recovery, a user can go back to the
+// old copy with `mezzo volumes return`.
+//
+// If the leading master dies instead, the next leader loads the stored transfer, and continues it.
 //
 //mezzo:pure package
 package relocation
@@ -25,30 +84,36 @@ import (
 	"mezzo/internal/timers"
 )
 
-// maxOldCopies limits the old copies that the core remembers of a volume. Their agents still list older ones.
+// maxOldCopies limits how many old copies of one volume the scheduler remembers. Agents still list the older
+// copies that they store.
 const maxOldCopies = 20
 
-// Mover is the transfer.World of a team. None of its own state is stored.
+// Mover plans and starts the transfers of one team, and implements transfer.World for them. The transfers are
+// stored, but the Mover's own fields are not: a new leader rebuilds them. A Mover is not safe for concurrent
+// use.
 type Mover struct {
-	store   *state.Store      // of the team
-	volumes *volume.Manager   // has its transfers and snapshots
-	placer  *placement.Placer // judges the targets
+	store   *state.Store      // the team's services, tasks and volumes, and the agents
+	volumes *volume.Manager   // owns the team's transfer.Tracker and snapshots.Controller
+	placer  *placement.Placer // checks and ranks the possible targets
 
-	arrivals map[*transfer.Transfer]*arrival // of open transfers
-	// planned has the transfers of the plan that is being made, by the ID of their target, so that they don't count on the same room.
+	arrivals map[*transfer.Transfer]*arrival // the preparation of each open transfer's target; see arrival.go
+	// planned contains the transfers of the plan being made, by the ID of their target, so that two of them
+	// don't count on the same free resources. It is nil except while several transfers are planned together.
 	planned map[string]*promise
-	dryRuns dryRuns // of recoveries; see protection.go
+	dryRuns dryRuns // the dry runs of recoveries; see protection.go
 
-	// setbacks has the volumes that should leave their agent and have not, by name. See evacuate.go.
+	// setbacks contains the volumes that should leave their agent but are still there, by own name. Each review
+	// rebuilds the map; see evacuate.go.
 	setbacks map[string]setback
-	waits    map[*state.Task]wait // of the tasks that wait for their turn to stop; see turns.go
-	watching bool                 // the last review has found such a volume
-	review   time.Time            // when to look for such volumes again; zero: only after a change
+	waits    map[*state.Task]wait // the tasks that wait for their turn to stop; see turns.go
+	watching bool                 // the last review found volumes or tasks that must leave, so reviews repeat
+	review   time.Time            // when the next review is due; zero: only after a change
 	reviewed time.Time            // when the last review ran
-	follow   time.Time            // when followConstraints looks at the volumes again; zero: only after a change
+	follow   time.Time            // when followConstraints is due; zero: only after a change
 }
 
-// New returns a Mover that goes on with the transfers of records.
+// New returns a Mover that continues the transfers stored in records. It loads them into manager, and holds the
+// snapshots that they need.
 //
 // Errors: errs.Corrupt.
 func New(store *state.Store, manager *volume.Manager, placer *placement.Placer, records map[string][]byte) (*Mover, error) {
@@ -69,8 +134,12 @@ func (m *Mover) reviewSoon() {
 	m.volumes.Transfers.AgentsChanged()
 }
 
-// Advance takes the steps that are due, and returns when more will be.
-// informed must be set unless the team may have tasks about which the core can't hear now.
+// Advance starts the automatic transfers that are due, and advances all active transfers. It returns when to
+// call it again if nothing else happens; the zero time means that no call is needed.
+//
+// informed must be false while the team may have tasks whose status the scheduler can't receive. Advance then
+// does nothing, and the same holds until the agents are known. While the cluster is paused after a restore of
+// the masters, Advance aborts the active transfers, because their records may be older than the volumes.
 func (m *Mover) Advance(informed bool) (wake time.Time) {
 	if m.store.Paused() {
 		m.volumes.Transfers.Disown(m.store.Now, "the masters were restored from a backup")
@@ -89,7 +158,9 @@ func (m *Mover) Advance(informed bool) (wake time.Time) {
 	return wake
 }
 
-// holdSnapshots suspends snapshots, retention and deletions for the volumes that an open transfer reads or writes.
+// holdSnapshots suspends snapshots, retention and deletions for the volumes that an open transfer reads or
+// writes, and releases that hold once the transfer is no longer open. A move needs no hold during Placing,
+// where it may queue for a long time.
 func (m *Mover) holdSnapshots(t *transfer.Transfer) {
 	if !t.Open() {
 		m.volumes.Snapshots.Release(t.ID)
@@ -105,23 +176,33 @@ func (m *Mover) holdSnapshots(t *transfer.Transfer) {
 	m.volumes.Snapshots.Hold(t.ID, slices.Compact(slices.Sorted(slices.Values(names)))...)
 }
 
-// Save implements transfer.World, as do the next methods.
+// Save implements transfer.World. It stores a record with the scheduler's next transaction, or deletes it if
+// value is nil.
 func (m *Mover) Save(key string, value any) { m.store.Journal.Put(key, value) }
 
+// NewID implements transfer.World. It returns a unique ID for a transfer, a step or a finalizer.
 func (m *Mover) NewID() string { return m.store.NewOperationID() }
 
+// NewDataID implements transfer.World. It returns the ID for the data of a volume that is restored under
+// another name.
 func (m *Mover) NewDataID() string { return m.store.NewDataID() }
 
+// Begin implements transfer.World. It queues a step for an agent, to be sent once the pending records are
+// saved.
 func (m *Mover) Begin(id string, at volumes.Place, s volumes.Step) {
 	m.store.Effects.Operations = append(m.store.Effects.Operations, effect.Operation{ID: id, Agent: at, Step: s})
 }
 
+// Cancel implements transfer.World. It withdraws a step. A step that was already sent may still take effect.
 func (m *Mover) Cancel(id string) {
 	e := &m.store.Effects
 	e.Operations = slices.DeleteFunc(e.Operations, func(w effect.Operation) bool { return w.ID == id })
 	e.Cancel = append(e.Cancel, id)
 }
 
+// Locate implements transfer.World. It returns whether the agent at p is connected, silent (it may be back
+// soon) or lost. For a connected agent it also returns the current place, because an agent's ID and address can
+// change. An empty place counts as connected.
 func (m *Mover) Locate(p volumes.Place) (volumes.Place, transfer.Presence) {
 	k := &m.store.Cluster
 	n := cmp.Or(k.Find(p), k.Nodes[p.Agent])
@@ -140,16 +221,27 @@ func (m *Mover) Locate(p volumes.Place) (volumes.Place, transfer.Presence) {
 	return volumes.Place{Agent: n.ID, Disk: disk, Host: n.Host, Port: cmp.Or(n.Port, p.Port)}, transfer.Connected
 }
 
+// Damaged implements transfer.World. It marks a snapshot that a transfer could not read, so that the next
+// attempt chooses an older one.
 func (m *Mover) Damaged(volume, snapshot, why string) {
 	m.volumes.Snapshots.MarkDamaged(volume, snapshot, why)
 }
 
+// Deleted implements transfer.World. It records that an agent has set aside the data of a removed volume.
 func (m *Mover) Deleted(what volumes.Retire, at volumes.Place, kept *volumes.Aside) {
 	m.volumes.Deleted(what, at, kept)
 }
 
+// Purged implements transfer.World. It records that an agent has permanently deleted the data of a removed
+// volume.
 func (m *Mover) Purged(what volumes.Retire, at volumes.Place) { m.volumes.Purged(what, at) }
 
+// Check implements transfer.World. It returns why an open transfer must fail, or "". For example, a lost task
+// may still write to the volume, the drain that caused the move was cancelled, or the target can't pull an
+// image. Package transfer itself detects a lost source or target.
+//
+// Check also starts the image pulls, and extends the update deadlines of the services that the transfer keeps
+// from starting.
 func (m *Mover) Check(t *transfer.Transfer) string {
 	g := m.groupOf(t.Names()...)
 	if t.Halts() {
@@ -184,12 +276,16 @@ func (m *Mover) Check(t *transfer.Transfer) string {
 	return g.whyHeld()
 }
 
+// Runs implements transfer.World. It reports whether tasks use the volumes now, or a scheduled job may do so
+// during the copy. If not, a move needs no live passes.
 func (m *Mover) Runs(t *transfer.Transfer) bool {
 	g := m.groupOf(t.Names()...)
 	scheduled := func(sl *state.Slot) bool { return sl.Service.Current.Schedule != nil && !sl.Service.Stopped() }
 	return len(g.tasks) > 0 || slices.ContainsFunc(g.slots, scheduled)
 }
 
+// Urgency implements transfer.World. It returns the highest urgency among the transfer's volumes. A transfer
+// that a user requested is at least transfer.Wanted.
 func (m *Mover) Urgency(t *transfer.Transfer) (highest transfer.Urgency) {
 	if t.User != "" {
 		highest = transfer.Wanted
@@ -202,7 +298,8 @@ func (m *Mover) Urgency(t *transfer.Transfer) (highest transfer.Urgency) {
 	return highest
 }
 
-// urgencyOf returns how urgent a transfer of a volume is for the services that mount it.
+// urgencyOf returns how urgently a volume's services need its transfer: Outage if a long-running service should
+// run but no reachable task uses the volume, Wanted if a task uses it or a job may, and otherwise Unused.
 func urgencyOf(v *state.Volume) transfer.Urgency {
 	for t := range v.Tasks {
 		if !t.Lost() {
@@ -222,6 +319,8 @@ func urgencyOf(v *state.Volume) transfer.Urgency {
 	return urgency
 }
 
+// JobDeadline implements transfer.World. It returns until when a drain of the source agent lets jobs run, or
+// the zero time.
 func (m *Mover) JobDeadline(t *transfer.Transfer) (at time.Time) {
 	if n := m.store.Cluster.Nodes[t.From.Agent]; n != nil {
 		at = n.JobDeadline
@@ -229,6 +328,9 @@ func (m *Mover) JobDeadline(t *transfer.Transfer) (at time.Time) {
 	return at
 }
 
+// Waits implements transfer.World. It returns why the transfer must not stop its tasks yet, or "": a task that
+// can't be interrupted is still running, another replica with data is not steady (see turns.go), or the target
+// is still pulling an image.
 func (m *Mover) Waits(t *transfer.Transfer) string {
 	g := m.groupOf(t.Names()...)
 	for _, task := range g.tasks {
@@ -245,6 +347,9 @@ func (m *Mover) Waits(t *transfer.Transfer) string {
 	return ""
 }
 
+// Stop implements transfer.World. It stops the interruptible tasks that mount the transfer's volumes, and
+// reports whether all tasks that mount them have ended. It also adds to a move the volumes that have joined the
+// group since the move was planned.
 func (m *Mover) Stop(t *transfer.Transfer) (ended bool) {
 	g := m.groupOf(t.Names()...)
 	if t.Kind == api.Move { // An update may have added a volume, or a task's last status an anonymous one.
@@ -274,13 +379,17 @@ func (m *Mover) Stop(t *transfer.Transfer) (ended bool) {
 	return ended
 }
 
+// Commit implements transfer.World. It assigns all of the transfer's volumes to the target agent, in one
+// transaction. It gives up the tasks that remain on a lost source machine, and makes the next scheduled
+// snapshot of each volume due. Except for a move, it also records that the data went back in time: for the
+// history of snapshots, and for the migrations that the data lacks.
 func (m *Mover) Commit(t *transfer.Transfer) {
 	m.noteDisplacement(t)
 	g := m.groupOf(t.Names()...)
 	g.takeHostPaths(t)
 	tasks := g.tasks
 	for _, item := range t.Items {
-		for _, task := range tasks { // Only those of a lost machine are left.
+		for _, task := range tasks { // Only tasks on a lost machine can be left.
 			if m.store.Tasks[task.ID] == task && slices.Contains(task.Volumes(), item.Name) {
 				lifecycle.WriteOff(task)
 			}
@@ -337,6 +446,9 @@ func (m *Mover) Commit(t *transfer.Transfer) {
 	m.store.HurryOffers()
 }
 
+// Resumed implements transfer.World. After the commit, it returns why the group's services are not ready yet,
+// or "" if they are. failed is set if a replica has given up, or has failed at least three times. The data
+// stays on the target even then.
 func (m *Mover) Resumed(t *transfer.Transfer) (why string, failed bool) {
 	for _, sl := range m.groupOf(t.Names()...).slots {
 		s := sl.Service
@@ -351,9 +463,12 @@ func (m *Mover) Resumed(t *transfer.Transfer) (why string, failed bool) {
 	return why, false
 }
 
+// Unrecorded implements transfer.World. It returns the current name of a volume whose restore no snapshot
+// records yet, or "". failure is the error of the last attempt to take that snapshot. See
+// snapshots.Controller.LacksFork.
 func (m *Mover) Unrecorded(t *transfer.Transfer) (name, failure string) {
 	for _, item := range t.Items {
-		forks := t.Kind != api.Move && item.Snapshot != "" // An empty start begins other data.
+		forks := t.Kind != api.Move && item.Snapshot != "" // An empty start begins a new history, and is no fork.
 		if lacks, why := m.volumes.Snapshots.LacksFork(item.Name); lacks && forks {
 			return m.store.CurrentName(item.Name), why
 		}
@@ -363,6 +478,9 @@ func (m *Mover) Unrecorded(t *transfer.Transfer) (name, failure string) {
 
 var severities = map[api.TransferPhase]api.Severity{api.Done: api.SeveritySuccess, api.Aborted: api.SeverityError}
 
+// Changed implements transfer.World. It reacts to a transfer's new phase: it holds or releases the snapshots,
+// and publishes an event at the start and the end. After a failure, it lets the services start again where
+// their volumes are, and delays the next automatic transfer.
 func (m *Mover) Changed(t *transfer.Transfer) {
 	m.holdSnapshots(t)
 	if !t.Open() {
@@ -393,10 +511,13 @@ func (m *Mover) Changed(t *transfer.Transfer) {
 	}
 }
 
-// maxUnconfirmed bounds VolumeRecord.Unconfirmed. After more failures than that without a list of the agent, a user must choose the copy.
+// maxUnconfirmed limits the length of VolumeRecord.Unconfirmed. If more transfers than that fail before the
+// agent reports its volumes, a user may have to choose the right copy.
 const maxUnconfirmed = 10
 
-// noteInstall records the generation of a transfer that has failed while its agent may have replaced the data.
+// noteInstall handles a transfer that failed while it was replacing data in place, so that the agent may or may
+// not have installed the new copy. It records the copy's generation in Volume.Unconfirmed, so that the
+// scheduler recognizes the copy if the agent reports it later.
 func (m *Mover) noteInstall(t *transfer.Transfer) {
 	for _, name := range t.Names() {
 		v := m.store.Volumes[name]
@@ -413,7 +534,8 @@ func (m *Mover) noteInstall(t *transfer.Transfer) {
 	}
 }
 
-// noteGeneration records the highest generation that the agents may have seen for the volumes of a transfer.
+// noteGeneration stores, in each of a transfer's volumes, the highest generation that an agent may have seen
+// for it. The next transfer must use a higher one, even if this transfer failed.
 func (m *Mover) noteGeneration(t *transfer.Transfer) {
 	for _, name := range t.Names() {
 		if v := m.store.Volumes[name]; v != nil && v.LastGeneration < t.LastGeneration() {
@@ -422,6 +544,8 @@ func (m *Mover) noteGeneration(t *transfer.Transfer) {
 	}
 }
 
+// Generation implements transfer.World. It returns the highest generation known for any of the transfer's
+// volumes. Generations order the copies of a volume, and the new copies get a higher one.
 func (m *Mover) Generation(t *transfer.Transfer) (highest int64) {
 	for _, name := range t.Names() {
 		if v := m.store.Volumes[name]; v != nil {
@@ -432,6 +556,7 @@ func (m *Mover) Generation(t *transfer.Transfer) (highest int64) {
 	return highest
 }
 
+// markUsersDirty makes the scheduler reconsider the services that mount a volume, and asks for offers for them.
 func (m *Mover) markUsersDirty(name string) {
 	if sl := volume.SlotWithout(m.store, name); sl != nil {
 		sl.Service.MarkDirty()
@@ -452,6 +577,9 @@ func (m *Mover) report(severity api.Severity, message string, volumes ...string)
 	m.store.Report(m.store.AboutVolumes(e, volumes...))
 }
 
+// RetainCopy implements transfer.World. It records that an agent keeps old as an old copy of the volume name,
+// and tells users about it. If old.Name is empty, no copy is added. used names an old copy on that agent that
+// no longer exists, for example because a return made it the volume again; RetainCopy forgets it.
 func (m *Mover) RetainCopy(name string, old api.OldCopy, used string) {
 	if used != "" {
 		m.store.Inventory.Drop(volumes.Place{Agent: old.AgentID}, used)
@@ -480,7 +608,8 @@ func (m *Mover) RetainCopy(name string, old api.OldCopy, used string) {
 	m.report("", text, name)
 }
 
-// List returns the active transfers, and those that have ended lately, without their team.
+// List returns the active and the recently ended transfers of a project's volumes, or of all volumes if project
+// is empty. The caller fills in the team.
 func (m *Mover) List(project string) (all []api.Transfer) {
 	for _, t := range m.volumes.Transfers.All() {
 		belongs := func(name string) bool {
@@ -493,8 +622,10 @@ func (m *Mover) List(project string) (all []api.Transfer) {
 	return all
 }
 
-// HoldBack splits status updates into those that the shell may acknowledge now, and those that it must pass here again after the
-// next Flush. The master would otherwise report an agent as drained while a move still needs it.
+// HoldBack splits task status updates into the updates that the caller may acknowledge now, and the updates
+// that it must pass to HoldBack again after the scheduler's next Flush. It holds back the final status of tasks
+// on a draining agent while a move from that agent is open. The master would otherwise report the agent as
+// drained, and an operator might switch it off while the move still reads from it.
 func (m *Mover) HoldBack(updates []*v1.TaskStatus) (now, later []*v1.TaskStatus) {
 	for _, s := range updates {
 		repeats := func(other *v1.TaskStatus) bool { return string(other.GetUuid()) == string(s.GetUuid()) }
@@ -507,6 +638,7 @@ func (m *Mover) HoldBack(updates []*v1.TaskStatus) (now, later []*v1.TaskStatus)
 	return now, later
 }
 
+// holdsDrain reports whether HoldBack must delay the acknowledgement of a status update.
 func (m *Mover) holdsDrain(s *v1.TaskStatus) bool {
 	n := m.store.Cluster.Nodes[s.GetAgentId().GetValue()]
 	needsLastAck := !state.IsLive(s.GetState()) && len(s.GetUuid()) > 0
@@ -520,7 +652,9 @@ func (m *Mover) holdsDrain(s *v1.TaskStatus) bool {
 
 func (m *Mover) isMoving(volume string) bool { return m.volumes.Transfers.Open(volume) != nil }
 
-// Explain returns what a transfer does to a service, or why its volume stays. halts is set if the transfer blocks its tasks.
+// Explain returns a status message for a service: what a transfer is doing with its volumes, why a volume can't
+// leave its agent, or which replica a drain is waiting for. The message is empty if there is nothing to say.
+// halts is set if a transfer or a mixed volume keeps the service's tasks from starting.
 func (m *Mover) Explain(s *state.Service) (text string, halts bool) {
 	if s.Removed || s.Stopped() {
 		return "", false

@@ -14,14 +14,15 @@ import (
 	"mezzo/components/services/core/volume"
 )
 
-// forbid marks a planned transfer as impossible. The first reason stays.
+// forbid marks a planned transfer as impossible, with the reason for users. If the transfer is already
+// impossible, it keeps the first reason, so callers check the most important obstacle first.
 func forbid(t *transfer.Transfer, format string, args ...any) {
 	if t.Phase != api.Impossible {
 		t.Phase, t.Message, t.To = api.Impossible, fmt.Sprintf(format, args...), volumes.Place{}
 	}
 }
 
-// itemOf returns a volume as part of a move, with the size from its last snapshot.
+// itemOf returns the item that moves the volume v. Its size is an estimate, taken from the latest snapshot.
 func (m *Mover) itemOf(v *state.Volume) transfer.Item {
 	last, _ := m.volumes.Snapshots.Newest(v.Name)
 	return transfer.Item{
@@ -30,14 +31,16 @@ func (m *Mover) itemOf(v *state.Volume) transfer.Item {
 	}
 }
 
-// isDoubtful reports whether the agent may never have created a volume, so that a move may find it missing. It is false for
-// an agent with a new ID and an unknown disk, which may have lost the volume with its disk.
+// isDoubtful reports whether the volume's agent may never have created it, so that a move may find it missing
+// without having lost data. It is false if the agent has a new ID and is not known to have the same disk: a
+// missing volume could then have been lost with the old disk.
 func (m *Mover) isDoubtful(v *state.Volume) bool {
 	n := m.store.Cluster.Home(v)
 	return !v.Exists && n != nil && (n.ID == v.Agent || v.Disk != "" && v.Disk == n.Disk)
 }
 
-// restoreItem returns the item that gives a volume a snapshot. A copy under another name is other data from then on.
+// restoreItem returns the item that restores the snapshot s into the volume name. If the snapshot is of another
+// volume, the copy counts as different data, and gets a new data ID when it is installed.
 func restoreItem(name string, s api.Snapshot) transfer.Item {
 	item := transfer.Item{Store: s.Store, TransferVolume: api.TransferVolume{Name: name, Snapshot: s.ID, Time: s.Time, Bytes: s.Bytes}}
 	if s.Volume != name {
@@ -48,7 +51,10 @@ func restoreItem(name string, s api.Snapshot) transfer.Item {
 	return item
 }
 
-// complete checks a planned transfer, and chooses its target unless to is set.
+// complete finishes the plan t with the checks that all kinds of transfers share, and returns t. If to is not
+// nil, it becomes the fixed target. Otherwise complete normally picks the best agent, which is only a forecast
+// until the phase Placing is over. If the transfer can't be done, its phase is Impossible, and its Message says
+// why.
 func (g *group) complete(t *transfer.Transfer, to *state.Node) *transfer.Transfer {
 	t.From, _ = g.Locate(t.From)
 	g.describe(t)
@@ -103,7 +109,8 @@ func (g *group) complete(t *transfer.Transfer, to *state.Node) *transfer.Transfe
 	return t
 }
 
-// planMove plans the move of the group's volumes that are on the agent of v. to may be nil.
+// planMove plans the move of the group's volumes that are on v's agent. to is the target, or nil to let the
+// scheduler choose.
 func (g *group) planMove(v *state.Volume, to *state.Node) *transfer.Transfer {
 	t := &transfer.Transfer{Kind: api.Move, Phase: api.Planned, From: v.Place()}
 	for _, member := range g.on(v.Place()) {
@@ -124,8 +131,10 @@ func (g *group) planMove(v *state.Volume, to *state.Node) *transfer.Transfer {
 	return g.complete(t, to)
 }
 
-// planRecovery plans the restore of the group's volumes that are on the agent of v. With empty, a volume may lack a snapshot.
-// unanswered is as for Start.
+// planRecovery plans the recovery of the group's volumes that are on v's lost agent. Each volume gets its
+// latest snapshot, or an older one if that makes all snapshots come from one instant (see onePoint). The
+// fallback of snapshots.Controller.Newest to a former volume does not count. A volume without a snapshot makes
+// the plan impossible, unless empty is set; it then starts empty. unanswered is as for Mover.Start.
 func (g *group) planRecovery(v *state.Volume, empty bool, unanswered ...string) *transfer.Transfer {
 	t := &transfer.Transfer{Kind: api.Recover, Phase: api.Planned, From: v.Place()}
 	var found []api.Snapshot
@@ -141,7 +150,7 @@ func (g *group) planRecovery(v *state.Volume, empty bool, unanswered ...string) 
 		}
 	}
 	together := true
-	if !g.assumedOff { // It reads all catalogs, and makes no recovery impossible.
+	if !g.assumedOff { // A dry run skips onePoint, which reads all catalogs and never prevents a recovery.
 		found, together = g.onePoint(found)
 	}
 	for _, s := range found {
@@ -207,7 +216,8 @@ func describeNoRestart(s *state.Service) string {
 	return fmt.Sprintf("%s has `restart: \"no\"`, and may have run halfway; `mezzo start %[1]s` runs it again", s.Title())
 }
 
-// doubtOf returns why one of some volumes may have a snapshot that the catalogue lacks, or "". unanswered is as for Start.
+// doubtOf returns why one of the named volumes may have a snapshot that the masters don't know, or "".
+// unanswered is as for Mover.Start.
 func (m *Mover) doubtOf(names, unanswered []string) string {
 	for _, name := range names {
 		if why := cmp.Or(m.volumes.Snapshots.WhyUnlisted(name), cmp.Or(unanswered...), m.whyUnasked(name)); why != "" {
@@ -217,7 +227,8 @@ func (m *Mover) doubtOf(names, unanswered []string) string {
 	return ""
 }
 
-// whyUnasked names a machine that restored masters could not ask for the snapshots of a volume, or returns "".
+// whyUnasked returns a phrase that names a machine which the masters, since their restore from a backup, could
+// not ask for a volume's snapshots. It returns "" if there is no such machine.
 func (m *Mover) whyUnasked(name string) string {
 	v, k := m.store.Volumes[name], &m.store.Cluster
 	if v == nil || !m.volumes.Snapshots.Searching() {
@@ -244,7 +255,8 @@ func (m *Mover) anyUnreachable(name string) (api.Snapshot, bool) {
 	return api.Snapshot{}, false
 }
 
-// anyUsable returns a snapshot of one of some volumes that can be restored, even a former or a discarded one. Its ID may be empty.
+// anyUsable returns a restorable snapshot of one of the named volumes, even a former or a discarded one. If
+// there is none, the result's ID is empty.
 func (m *Mover) anyUsable(names []string) api.Snapshot {
 	for _, name := range names {
 		for _, s := range m.volumes.Snapshots.Snapshots(name) {
@@ -256,7 +268,8 @@ func (m *Mover) anyUsable(names []string) api.Snapshot {
 	return api.Snapshot{}
 }
 
-// warnOfOldCopy warns if another machine has an old copy of a volume that is newer than what a recovery gives it.
+// warnOfOldCopy warns if another machine keeps an old copy of a volume that is newer than the snapshot which
+// the recovery uses.
 func (m *Mover) warnOfOldCopy(t *transfer.Transfer, item transfer.Item) {
 	for _, old := range slices.Backward(m.store.Volumes[item.Name].OldCopies) {
 		if !old.Unused && old.Host != t.From.Host && old.Written.After(item.Time) {
@@ -268,8 +281,9 @@ func (m *Mover) warnOfOldCopy(t *transfer.Transfer, item transfer.Item) {
 	}
 }
 
-// awayStore returns the newest snapshot of a volume if its store can't be reached, so that a transfer would get older data or none.
-// It ignores the snapshots on the volume's own machine if that is lost.
+// awayStore returns the snapshot that would be a volume's latest if all stores answered. away is set if its
+// store can't be reached, so that a transfer would get older data or none. If lost is set, the volume's own
+// machine is lost, and awayStore ignores the snapshots on it.
 func (m *Mover) awayStore(volume string, lost bool) (newest api.Snapshot, away bool) {
 	for _, s := range m.volumes.Snapshots.Snapshots(volume) {
 		usable := s.State != api.Damaged && s.State != api.Deleting && !s.Former && !s.Discarded
@@ -280,7 +294,9 @@ func (m *Mover) awayStore(volume string, lost bool) (newest api.Snapshot, away b
 	return newest, false
 }
 
-// checkStore warns if a transfer can't use the newest snapshot of a volume. It forbids the transfer if a short wait may help.
+// checkStore checks that a transfer gets the best snapshot of a volume. It forbids the transfer if a short wait
+// may yield a newer snapshot: a scan is running, or the store of the newest snapshot has only just fallen
+// silent. It warns if that store is lost, or if the snapshot may be of another volume.
 func (m *Mover) checkStore(t *transfer.Transfer, volume string) {
 	shown := m.store.CurrentName(volume)
 	if m.volumes.Snapshots.Scans(volume) {
@@ -299,9 +315,14 @@ func (m *Mover) checkStore(t *transfer.Transfer, volume string) {
 	}
 }
 
-// onePoint takes the newest snapshot of each of some volumes. It returns their snapshots from the point in time of the oldest
-// one, if each volume has a snapshot from then. Otherwise it returns newest, and together is false.
-// A volume whose snapshots are turned off does not decide the point, because its last snapshot may have any age.
+// onePoint chooses snapshots from one instant for the volumes of a group, so that their data is consistent.
+// newest contains the latest snapshot of each volume. onePoint takes the instant of the oldest of these, and
+// returns each volume's snapshot from that instant. If a volume lacks a usable one, it returns newest
+// unchanged, and together is false.
+//
+// A volume whose snapshots are turned off does not determine the instant, because its last snapshot may be
+// arbitrarily old. If that volume lacks a snapshot from the instant, it alone keeps its latest one, and
+// together is false.
 func (m *Mover) onePoint(newest []api.Snapshot) (_ []api.Snapshot, together bool) {
 	isOff := func(s api.Snapshot) bool {
 		p, _ := m.volumes.Snapshots.Policy(s.Volume)

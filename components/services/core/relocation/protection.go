@@ -12,45 +12,53 @@ import (
 	"mezzo/components/services/core/transfer"
 )
 
-// A volume is protected only if `mezzo recover` would bring it back. A dry run finds that out: it calls planRecovery for each
-// volume, as if its machine were off. The volumes of one machine compete for room, as in a real recovery. A dry run ignores what
-// passes by itself, so that the status does not flap: scans, and the room that transfers under way will take.
+// This file checks that protected volumes could really be recovered. A volume counts as protected only if
+// `mezzo recover` would bring it back, so a dry run calls planRecovery for each volume, as if its machine were
+// off. The volumes of one machine compete for capacity, as in a real recovery. To keep the status from
+// flapping, a dry run ignores temporary conditions: scans, and the resources that running transfers will take.
 //
-// These dry runs happen when somebody reads the status, and each read has a budget. A small team gets a whole round for each read.
-// The round of a large team takes several reads, and its verdicts then last for restTime. A volume without one is shown as pending.
+// The dry runs happen when somebody reads the status, and each read may do a limited amount of work. A round is
+// one dry run for every volume. A small team gets a whole round with each read. A large team's round takes
+// several reads, and its verdicts are then reused for restTime. A volume without a verdict is shown as pending.
 
 const (
-	// readSteps is the budget of one read, in the steps of state.WorkBudget. A round with fewer than cheapSteps is always repeated.
+	// readSteps is the budget of one read, in the steps of state.WorkBudget. A round that took at most
+	// cheapSteps is repeated on the next read; after a costlier round, the next one waits for restTime.
 	readSteps  = state.MaxSteps / 2
 	cheapSteps = state.MaxSteps / 50
 	restTime   = 10 * time.Second
-	// The costs of a plan: for each of its volumes, for each replica of its services, and for each filter that it runs on an agent.
+	// The estimated costs of one plan, in steps: for each volume, for each replica of its services, and for
+	// each placement filter that runs on an agent.
 	volumeSteps, replicaSteps, filterSteps = 500, 5, 25
 	// With more than fewAgents agents, a dry run takes the first agent that fits instead of the best one.
 	fewAgents = 64
 )
 
-// dryRuns is the state of the rounds. None of it is stored.
+// dryRuns is the progress and the results of the dry runs of recoveries. None of it is stored.
 type dryRuns struct {
-	verdicts map[string]verdict // by the name of the volume
+	verdicts map[string]verdict // the latest result for each volume, by own name
 
 	// The fields below belong to the latest round.
-	todo    []*state.Volume     // the volumes that it has not reached, sorted by agent and name; empty after its end
-	done    map[string]bool     // the names of the volumes that it has judged
-	agent   string              // has the volume that it has reached last
-	planned map[string]*promise // see Mover.planned; for the volumes of that agent
-	next    int                 // the index of the agent at which the search for a target begins
-	steps   state.WorkBudget    // that it has taken
-	ended   time.Time
+	todo    []*state.Volume     // the volumes still to check, sorted by agent and name; empty once the round has ended
+	done    map[string]bool     // the names of the volumes that the round has checked
+	agent   string              // the ID of the agent whose volumes are being checked
+	planned map[string]*promise // the resources that this agent's volumes would take; see Mover.planned
+	next    int                 // in a large cluster, the index of the first agent to try as a target
+	steps   state.WorkBudget    // the work that the round has done so far
+	// ended is when the round ended, or zero while it runs.
+	ended time.Time
 }
 
-// verdict is the state of a volume whose snapshots are in order.
+// verdict is the result of a dry run: the protection state that a volume gets if its snapshots are in order.
 type verdict struct {
 	state   api.ProtectionState
 	message string
 }
 
-// CheckRecoveries corrects the protection of some volumes, by name, for which a recovery would fail despite their snapshots.
+// CheckRecoveries downgrades the protection of volumes whose snapshots are in order, but whose recovery would
+// fail, for example because no other agent has enough capacity. all maps own names to the results of
+// snapshots.Controller.Protection, and is modified in place. A protected volume becomes AtRisk if its dry run
+// failed, and Pending if it has had none yet or a volume of its group awaits its first snapshot.
 func (m *Mover) CheckRecoveries(all map[string]*api.Protection) {
 	advanced := false
 	for name, p := range all { // The order does not matter.
@@ -66,7 +74,8 @@ func (m *Mover) CheckRecoveries(all map[string]*api.Protection) {
 	}
 }
 
-// advanceRound goes on with the round, or begins one, until the budget of a read is spent.
+// advanceRound continues the current round of dry runs, or begins a new one, until the round ends or the budget
+// of one read is spent.
 func (m *Mover) advanceRound() {
 	r := &m.dryRuns
 	if len(r.todo) == 0 {
@@ -92,6 +101,8 @@ func (m *Mover) advanceRound() {
 	}
 }
 
+// beginRound queues all transferable volumes for a dry run. Their previous verdicts stay until the round
+// replaces them.
 func (m *Mover) beginRound() {
 	r := dryRuns{verdicts: map[string]verdict{}, done: map[string]bool{}}
 	for name, v := range m.store.Volumes {
@@ -109,7 +120,7 @@ func (m *Mover) beginRound() {
 	m.dryRuns = r
 }
 
-// checkGroup sets the verdicts of the volumes that a recovery would restore together with v.
+// checkGroup plans the recovery of v's group as a dry run, and sets the verdicts of all volumes in that plan.
 func (m *Mover) checkGroup(v *state.Volume) {
 	r, g := &m.dryRuns, m.groupOf(v.Name)
 	g.assumedOff = true
@@ -141,8 +152,9 @@ func (m *Mover) checkGroup(v *state.Volume) {
 	}
 }
 
-// whyPathIsUnknown names a path of the host that a service needs after a recovery, or returns "". The core can't look for it on other
-// machines, so it relies on the service's constraints.
+// whyPathIsUnknown returns a warning if a service reads a host path that the target of a recovery may lack, or
+// "". The scheduler can't look for the path on other machines, so it trusts any service that declares a
+// constraint.
 func (g *group) whyPathIsUnknown() string {
 	for _, s := range g.services() {
 		v := s.Current
@@ -155,7 +167,8 @@ func (g *group) whyPathIsUnknown() string {
 	return ""
 }
 
-// awaitsFirstSnapshots reports whether some volumes of a plan lack a snapshot, and all of those will soon have their first.
+// awaitsFirstSnapshots reports whether some volumes of a plan lack a snapshot, and each of these volumes is
+// only waiting for its first one.
 func (m *Mover) awaitsFirstSnapshots(t *transfer.Transfer) (awaits bool) {
 	for _, item := range t.Items {
 		if item.Snapshot == "" && m.volumes.Snapshots.Protection(item.Name).State != api.Pending {
@@ -166,7 +179,8 @@ func (m *Mover) awaitsFirstSnapshots(t *transfer.Transfer) (awaits bool) {
 	return awaits
 }
 
-// newest returns the snapshot that a recovery gives to a volume. For a status, those on the volume's machine are lost with it.
+// newest returns the latest snapshot of a volume for a recovery. A dry run pretends that the volume's machine
+// is off, so it replaces a snapshot on that machine by the last good snapshot elsewhere.
 func (g *group) newest(name string) (api.Snapshot, bool) {
 	s, ok := g.volumes.Snapshots.Newest(name)
 	if !g.assumedOff || !s.SameMachine {
@@ -178,7 +192,9 @@ func (g *group) newest(name string) (api.Snapshot, bool) {
 	return api.Snapshot{}, false
 }
 
-// visitAgents calls visit for the agents that a transfer may go to, the best first, until visit returns true.
+// visitAgents calls visit for the registered agents, best first, until visit returns true. A dry run skips the
+// agents on the volume's own machine. In a cluster with more than fewAgents agents it also skips the ranking,
+// and tries the agents in turn.
 func (g *group) visitAgents(t *transfer.Transfer, visit func(*state.Node) bool) {
 	r, nodes := &g.dryRuns, g.store.Cluster.Sorted()
 	if !g.assumedOff {

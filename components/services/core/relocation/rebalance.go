@@ -12,19 +12,22 @@ import (
 	"mezzo/components/services/core/volume"
 )
 
-// neighbours has the replicas with data on one agent that belong apart from a group.
+// neighbours lists the replicas with data on one agent that should not share a machine with a group, because
+// one failure would then stop both. See volume.BelongApart.
 type neighbours struct {
 	replicas []*state.Slot // of the group's own services
 	others   []*state.Slot // of other services
 }
 
-// compare orders agents from the better to the worse for the group.
+// compare returns a negative number if the agent with the neighbours a suits the group better than the agent
+// with b. Replicas of the group's own services count first.
 func (a neighbours) compare(b neighbours) int {
 	return cmp.Or(cmp.Compare(len(a.replicas), len(b.replicas)), cmp.Compare(len(a.others), len(b.others)))
 }
 
-// neighbours returns what each agent will have after the transfers before t, and those of the plan. The dry run for a status only
-// asks whether there is a target, and gets none.
+// neighbours returns the group's neighbours on each agent, as they will be once the transfers before t and the
+// plan being made have completed. If t is nil, all active transfers count. The dry run of a recovery gets nil,
+// because it only asks whether any target exists.
 func (g *group) neighbours(t *transfer.Transfer) map[*state.Node]neighbours {
 	if g.assumedOff {
 		return nil
@@ -78,7 +81,10 @@ func (g *group) warnOfNeighbours(t *transfer.Transfer, to *state.Node) {
 	}
 }
 
-// noteDisplacement records who has chosen the new agent of a transfer's volumes. Call it before they change their agent.
+// noteDisplacement maintains Volume.DisplacedFrom, which a rebalance uses to tell where the scheduler has put
+// volumes from where users want them. If the scheduler chose the target, it remembers the volume's original
+// agent. If a user chose the target, it clears that field. Call it before the volumes are assigned to the
+// target.
 func (m *Mover) noteDisplacement(t *transfer.Transfer) {
 	to := m.store.Cluster.Find(t.To)
 	for _, name := range t.Names() {
@@ -87,7 +93,7 @@ func (m *Mover) noteDisplacement(t *transfer.Transfer) {
 		case v == nil || t.InPlace():
 		case !chosenByUser && v.DisplacedFrom.Agent == "":
 			v.Edit().DisplacedFrom = v.Place()
-		case chosenByUser: // The user wants it beside all that is there.
+		case chosenByUser: // The user wants the volume beside the project's other volumes on that agent.
 			for _, other := range m.store.Volumes {
 				isBeside := other.Project == v.Project && to != nil && other.On(to)
 				if other.DisplacedFrom.Agent != "" && (other == v || isBeside) {
@@ -98,8 +104,10 @@ func (m *Mover) noteDisplacement(t *transfer.Transfer) {
 	}
 }
 
-// PlanSeparation plans the moves that separate the replicas with data of some services from those that belong apart from them. It
-// moves those first that drains have displaced, and no pinned volume. It returns the moves of each service.
+// PlanSeparation plans a rebalance: the moves that take replicas with data of the given services away from
+// replicas that should be on a different machine. It considers first the replicas that the scheduler has
+// displaced, for example in a drain, and never moves a pinned volume. It returns the moves by service, and
+// starts none; see StartSeparation.
 func (m *Mover) PlanSeparation(services []*state.Service) map[*state.Service][]*transfer.Transfer {
 	m.planned = map[string]*promise{}
 	defer func() { m.planned = nil }()
@@ -154,10 +162,10 @@ func (g *group) planSeparation(v *state.Volume) *transfer.Transfer {
 	return t
 }
 
-// StartSeparation starts moves that PlanSeparation has just planned for a user.
+// StartSeparation starts, on behalf of a user, moves that PlanSeparation has just returned.
 func (m *Mover) StartSeparation(moves []*transfer.Transfer, user string) {
 	for _, t := range moves {
-		t.User = cmp.Or(user, "rebalance") // Without a user, it would be the move of a drain.
+		t.User = cmp.Or(user, "rebalance") // An empty user would mark the move as caused by a drain.
 		m.volumes.Transfers.Start(m.store.Now, t)
 	}
 }

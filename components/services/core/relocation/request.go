@@ -22,7 +22,7 @@ import (
 // maxTransfers is the number of active transfers at which users can start no more moves and restores.
 const maxTransfers = 100
 
-// requester checks a request for transfers.
+// requester plans the transfers for one request, and collects refusals and notes in its Proposal.
 type requester struct {
 	*Mover
 	*proposal.Proposal
@@ -30,11 +30,17 @@ type requester struct {
 	unanswered []string // see Start
 }
 
-// Start starts the transfers of a request, or only plans them if that is a dry run. The results have no team.
-// allowed returns an error if the user must not read or write a volume. unanswered has a sentence for each store that has not
-// said which volumes it has snapshots of, so that the catalogue may lack some.
+// Start plans the move, restore, recovery, return or undelete that a user requests, and starts it unless
+// req.DryRun is set. It returns the transfers without waiting for them; the caller fills in their team. A
+// recovery returns one transfer for each group on the lost machine, some of which may be impossible. For the
+// other kinds, an impossible plan is an error, and repeating a request with the same ID returns the existing
+// transfer.
 //
-// Errors: *Refusal; that of allowed.
+// allowed must return an error if the user may not read or write a volume. unanswered contains one sentence for
+// each snapshot store that has not reported which volumes it contains, so that the masters may not know all
+// snapshots.
+//
+// Errors: *proposal.Refusal; errs.Unavailable while agents are still reconnecting; the error of allowed.
 func (m *Mover) Start(
 	now time.Time, req api.TransferRequest, user string, allowed func(volume string) error, unanswered []string,
 ) (api.Transfers, error) {
@@ -65,7 +71,8 @@ func (m *Mover) Start(
 	return m.start(now, req, user, allowed, unanswered)
 }
 
-// start is Start for a new request that has the own names of its volumes.
+// start does the work of Start for a request that is no repetition, and whose volume names are already own
+// names.
 func (m *Mover) start(
 	now time.Time, req api.TransferRequest, user string, allowed func(volume string) error, unanswered []string,
 ) (api.Transfers, error) {
@@ -111,7 +118,8 @@ func (m *Mover) start(
 	return out, err
 }
 
-// checkConfirmed refuses a request that would give a volume other data than the user has confirmed.
+// checkConfirmed refuses the request if the plan would give a volume other data than the user confirmed after a
+// dry run, for example because a newer snapshot has appeared since.
 func (r requester) checkConfirmed(plan []*transfer.Transfer) {
 	if r.Confirmed == nil {
 		return
@@ -132,6 +140,8 @@ func (r requester) checkConfirmed(plan []*transfer.Transfer) {
 // given returns the name of the request's volume as its user knows it.
 func (r requester) given() string { return r.store.CurrentName(r.Volume) }
 
+// planAll plans the transfers of the request, according to its kind. It records a refusal if the request is
+// invalid.
 func (r requester) planAll() []*transfer.Transfer {
 	var to *state.Node
 	switch {
@@ -173,7 +183,8 @@ func (r requester) planAll() []*transfer.Transfer {
 	return []*transfer.Transfer{t}
 }
 
-// target returns the registered agent that the request names, or nil.
+// target returns the registered agent that the request names by ID or host. It refuses the request and returns
+// nil unless exactly one agent matches.
 func (r requester) target() *state.Node {
 	found := slices.DeleteFunc(slices.Clone(r.store.Cluster.Sorted()), func(n *state.Node) bool {
 		return !n.Registered() || n.ID != r.Agent && n.Host != r.Agent
@@ -189,6 +200,10 @@ func (r requester) target() *state.Node {
 	return nil
 }
 
+// planRestore plans the restore of the snapshot that the request names, or else of the volume's latest snapshot
+// (snapshots.Controller.Newest). The other volumes that were snapshotted at the same instant are restored too,
+// unless the user passes --alone or --as. Existing data is replaced only with --replace. If to is nil, the
+// volume stays on its agent, provided that the agent answers. planRestore returns nil after a refusal.
 func (r requester) planRestore(to *state.Node) *transfer.Transfer {
 	s, ok := r.volumes.Snapshots.Newest(r.Volume)
 	if !ok {
@@ -261,6 +276,10 @@ func (r requester) planRestore(to *state.Node) *transfer.Transfer {
 	return r.groupOf(t.Names()...).complete(t, to)
 }
 
+// planReturn plans the return of v to the old copy that the request names, or else to the last listed copy that
+// was ever in use. The target is the agent that stores the copy; if to is not nil, only copies on its host
+// count. The group's other volumes return too, if the same transfer set copies of them aside there. planReturn
+// returns nil after a refusal.
 func (r requester) planReturn(v *state.Volume, to *state.Node) *transfer.Transfer {
 	var old *api.OldCopy
 	copies := r.retainedCopies(v.Name)
@@ -309,7 +328,8 @@ func (m *Mover) retainedCopies(name string) []api.OldCopy {
 	})
 }
 
-// planUndelete plans the return to a deleted volume.
+// planUndelete plans the return to a deleted volume: the copy that the request names, or else the most recently
+// deleted one. It returns nil after a refusal.
 func (r requester) planUndelete() *transfer.Transfer {
 	all := slices.DeleteFunc(r.store.DeletedAs(r.Volume), func(d *state.Deleted) bool {
 		return d.Purging || r.Snapshot != "" && d.Name() != r.Snapshot
@@ -353,7 +373,8 @@ func (m *Mover) undeletesOnLeaving(t *transfer.Transfer) bool {
 	return t.Kind == api.Return && m.store.Trash[t.Items[0].Snapshot] != nil && n != nil && n.Leaving(m.store.Now)
 }
 
-// oldCopyAgent returns the registered agent that has an old copy, or nil. Its ID may have changed.
+// oldCopyAgent returns the registered agent that stores an old copy, or nil. The agent's ID may have changed,
+// so it falls back to the only registered agent on the copy's host.
 func (m *Mover) oldCopyAgent(old api.OldCopy) *state.Node {
 	if n := m.store.Cluster.Nodes[old.AgentID]; n != nil && n.Registered() {
 		return n
@@ -367,6 +388,9 @@ func (m *Mover) oldCopyAgent(old api.OldCopy) *state.Node {
 	return found[0]
 }
 
+// planRecover handles `mezzo recover`. It plans a recovery for each group on the machine that the request
+// names, and gives up that machine's other tasks. Except in a dry run, the user must confirm that the machine
+// is off, because its tasks would otherwise run twice.
 func (r requester) planRecover() []*transfer.Transfer {
 	named := func(p volumes.Place) bool { return r.Agent != "" && (p.Agent == r.Agent || p.Host == r.Agent) }
 	connected := false
@@ -397,7 +421,9 @@ func (r requester) planRecover() []*transfer.Transfer {
 	return plan
 }
 
-// release gives up the binding tasks of a lost machine that have no volume there, so that they start elsewhere.
+// release gives up the tasks on a lost machine that block their replacements (see state.Task.Binding) but have
+// no volume on that machine, so that the replacements can start elsewhere. Tasks with volumes are given up when
+// their recovery commits.
 func (r requester) release(n *state.Node) {
 	var tasks []*state.Task
 	for t := range n.Tasks {
@@ -423,7 +449,8 @@ func (r requester) release(n *state.Node) {
 	r.Plan.Notes = slices.Compact(r.Plan.Notes)
 }
 
-// describeRelease returns what follows when a recovery gives up a task that has no volume with data.
+// describeRelease returns the note that tells the user what happens to a service after release gives up its
+// task.
 func describeRelease(t *state.Task) string {
 	switch s := t.Service(); {
 	case neverRestarts(t):
@@ -439,8 +466,9 @@ func describeEmptyStart(s *state.Service) string {
 	return s.Title() + " has reported no data in its anonymous volumes, and starts empty on another agent"
 }
 
-// releaseUnreported gives up the unreported volumes of some lost machines. One that must be beside another volume stays until that
-// one is recovered; see Mover.Commit.
+// releaseUnreported gives up the unreported volumes on the machines for which lost is true, and reports whether
+// there were any. An unreported volume whose group contains a volume to recover stays until that recovery
+// commits; see Mover.Commit.
 func (r requester) releaseUnreported(lost func(volumes.Place) bool) (found bool) {
 	for _, v := range r.store.UnreportedVolumes() {
 		if !lost(v.Place()) || len(r.groupOf(v.Name).recoveredWith(v)) > 1 {
@@ -448,7 +476,7 @@ func (r requester) releaseUnreported(lost func(volumes.Place) bool) (found bool)
 		}
 		found = true
 		switch users := state.SortedServices(v.Services); {
-		case len(v.Tasks)+len(volume.MissingWriters(r.store, v)) > 0: // release has the note
+		case len(v.Tasks)+len(volume.MissingWriters(r.store, v)) > 0: // release adds the note
 		case len(users) > 0:
 			r.Note("%s", describeEmptyStart(users[0]))
 		default:
@@ -459,9 +487,11 @@ func (r requester) releaseUnreported(lost func(volumes.Place) bool) (found bool)
 	return found
 }
 
-// CancelTransfer ends the open transfer with an ID, or that of a volume. allowed is as for Start.
+// CancelTransfer aborts an open transfer, and returns its final state. id is the ID of the transfer, or the
+// name of one of its volumes. A transfer can't be cancelled after its commit, or while it replaces data in
+// place on an agent that is not lost. allowed is as for Start.
 //
-// Errors: errs.NotFound; errs.Conflict; that of allowed.
+// Errors: errs.NotFound; errs.Conflict; the error of allowed.
 func (m *Mover) CancelTransfer(now time.Time, id, user string, allowed func(volume string) error) (api.Transfer, error) {
 	m.store.SetNow(now)
 	tracker := m.volumes.Transfers
@@ -488,8 +518,9 @@ func (m *Mover) CancelTransfer(now time.Time, id, user string, allowed func(volu
 	return m.volumes.ShowTransfer(t.Show()), err
 }
 
-// FindOldCopy returns the old copy that users know by a name, under its own name. Unless on is empty, the agent with that ID must
-// have it. agent is the ID of the agent that has it now, or "" if that is away.
+// FindOldCopy looks up an old copy by the name that users see. The returned copy carries the name that its
+// agent uses, which is based on the volume's own name. If on is not empty, only copies on the agent with that
+// ID count. agent is the current ID of the agent that stores the copy, or "" if that agent is away.
 func (m *Mover) FindOldCopy(name, on string) (old api.OldCopy, agent string, found bool) {
 	volume, _, _ := strings.Cut(name, "@")
 	for _, o := range slices.Concat(m.volumes.CopiesOf(m.store.Resolve(volume), nil), m.volumes.CopiesOf(volume, nil)) {

@@ -12,30 +12,36 @@ import (
 	"mezzo/internal/timers"
 )
 
-// Drains, maintenance and rebalances stop a task with data only while all other replicas with data of its project are steady. A
-// replica is not steady from the moment when the core stops its task, so the tasks take turns without a lock. That moment is
-// saved before the kill is sent, so a new leader goes on with the same turn. Volumes are still copied side by side.
+// This file makes replicas with data stop one at a time, so that a replicated database keeps its quorum. A
+// drain, a maintenance or a rebalance stops a task with data only while all other replicas with data in its
+// project are steady, which means that they have been ready for a while (see steadyFrom). A replica stops being
+// steady as soon as the scheduler decides to stop its task, so the tasks take turns without a lock. That
+// decision is saved before the kill is sent, so a new leader continues with the same turn. Volumes are still
+// copied in parallel.
 //
 //	tasks that share volumes                          stop together
 //	a task that can't leave its agent                 stops last, because it stays down
 //	several such tasks on one agent                   stop together, unless they belong apart: no wait would help them
 //	a replica that fails, or is on a lost machine     holds up the others until it is ready, or until a user stops its service
 //
-// The core waits without a limit. `mezzo drain` cancels the drain at its deadline, and the master kills a task with data only if
-// the drain has a grace period.
+// The wait for a turn has no limit of its own, although a transfer gives up after waiting for an hour. A drain
+// then plans a new one. `mezzo drain` cancels the drain at its deadline, and the master kills a task with data
+// only if the drain has a grace period.
 
-// wait records that a task with data keeps running for the sake of another replica.
+// wait records that a task with data must keep running until another replica is steady.
 type wait struct {
+	// the replica that is not steady
 	awaited *state.Slot
-	since   time.Time // not before the end of that replica's last pass
+	since   time.Time // when the wait began; it starts over while a transfer keeps the awaited replica stopped
 }
 
 func (w wait) text() string {
 	return "waits until " + volume.ReplicaName(w.awaited) + " is ready, because replicas with data stop one at a time"
 }
 
-// steadyFrom returns when a replica has been ready for Update.Monitor, and for its probation after a crash. It returns false unless this
-// leader knows that the replica is ready.
+// steadyFrom returns the time from which a replica counts as steady: when it has been ready for Update.Monitor,
+// or for its probation after a crash if that is longer. It returns false unless this leader has confirmed that
+// the replica is ready.
 func steadyFrom(sl *state.Slot) (at time.Time, ready bool) {
 	i := slices.IndexFunc(sl.Tasks, (*state.Task).ConfirmedReady)
 	if i < 0 {
@@ -44,13 +50,16 @@ func steadyFrom(sl *state.Slot) (at time.Time, ready bool) {
 	return sl.Tasks[i].Ready.Add(max(sl.Tasks[i].Spec().Update.Monitor.D(), sl.Probation)), true
 }
 
-// holdsUp reports whether a replica is a member of its project that is not steady.
+// holdsUp reports whether other replicas must wait for a replica, because it has data and should run, but is
+// not steady.
 func (m *Mover) holdsUp(sl *state.Slot) bool {
 	at, ready := steadyFrom(sl)
 	return (!ready || at.After(m.store.Now)) && volume.IsMember(sl)
 }
 
-// firstUnsteady returns a member of some services that is not steady, or nil. It leaves out the group's own and the excused ones.
+// firstUnsteady returns the first replica of the given services that holds up the group, or nil. It skips the
+// group's own replicas, and the replicas for which excused is true. If the result is ready but not steady yet,
+// it schedules a review for the time when it will be.
 func (g *group) firstUnsteady(services []*state.Service, excused func(*state.Slot) bool) *state.Slot {
 	for _, s := range services {
 		for _, sl := range s.Slots {
@@ -67,7 +76,8 @@ func (g *group) firstUnsteady(services []*state.Service, excused func(*state.Slo
 	return nil
 }
 
-// awaitTurn returns why some tasks of the group must not stop yet, or "". It records the wait for DrainWaits.
+// awaitTurn returns why the given tasks of the group must not stop yet, or "" if it is their turn. It records
+// each task's wait, which Explain and DrainWaits show.
 func (g *group) awaitTurn(tasks []*state.Task, excused func(*state.Slot) bool) string {
 	found := map[*state.Project]*state.Slot{}
 	why := ""
@@ -92,7 +102,8 @@ func (g *group) awaitTurn(tasks []*state.Task, excused func(*state.Slot) bool) s
 	return why
 }
 
-// isUnderWay reports whether a replica is down for the last pass of a transfer.
+// isUnderWay reports whether a transfer currently keeps a replica stopped, for example for the last pass of a
+// move.
 func (m *Mover) isUnderWay(sl *state.Slot) bool {
 	return slices.ContainsFunc(volume.DataOf(sl), func(v *state.Volume) bool {
 		t := m.volumes.Transfers.Open(v.Name)
@@ -100,8 +111,10 @@ func (m *Mover) isUnderWay(sl *state.Slot) bool {
 	})
 }
 
-// whyOutOfTurn returns why a transfer must not stop its tasks yet for the sake of other replicas, or "". One that a user has chosen
-// waits only for the replicas of its own services, and never with a task that is not ready: it may be the repair.
+// whyOutOfTurn returns why a transfer must wait for other replicas before it stops its tasks, or "". A move
+// that the scheduler chose waits for all replicas with data in the project. Any other transfer waits only for
+// the replicas of the same service, and not at all if its own task is not ready, because the transfer may be
+// the repair.
 func (g *group) whyOutOfTurn(t *transfer.Transfer) string {
 	none := func(*state.Slot) bool { return false }
 	tasks := slices.DeleteFunc(slices.Clone(g.tasks), func(task *state.Task) bool { return !g.stops(t, task) })
@@ -119,7 +132,8 @@ func (g *group) whyOutOfTurn(t *transfer.Transfer) string {
 	return ""
 }
 
-// boundGroups returns a group for each task with data on a draining agent that no transfer can move, such as one with paths of the host.
+// boundGroups returns a group for each task with data on a draining agent that no transfer can move, for
+// example because the task writes to host paths.
 func (m *Mover) boundGroups() (all []*group) {
 	for _, n := range m.store.Cluster.Sorted() {
 		if n.State != state.Draining {
@@ -141,11 +155,13 @@ func (m *Mover) staysOn(sl *state.Slot, n *state.Node) bool {
 	})
 }
 
-// stopDrained stops the tasks of a group that can't leave a draining agent, when it is their turn. moving has the projects in
-// which other tasks with data go first.
+// stopDrained stops the tasks of a group that can't leave a draining agent, once it is their turn. These tasks
+// stay down, so they go last: they also wait while their project is in moving, the set of projects in which
+// other tasks must still stop for a move.
 func (g *group) stopDrained(moving map[*state.Project]bool) {
 	tasks := slices.DeleteFunc(slices.Clone(g.tasks), func(t *state.Task) bool {
-		// The master does not repeat its notice for a new subscription.
+		// The master does not repeat its drain notice for a new subscription, so assume that older tasks got
+		// one.
 		hasNotice := t.Drained || t.Launched.Before(g.store.Subscribed)
 		return t.Node.State != state.Draining || !t.Version.Interruptible || !hasNotice || t.Stopping
 	})
@@ -172,12 +188,15 @@ func (m *Mover) forgetWaits() {
 	maps.DeleteFunc(m.waits, func(t *state.Task, _ wait) bool { return !m.stillWaits(t) })
 }
 
+// stillWaits reports whether a task's recorded wait still applies: the task runs on a draining agent, and the
+// awaited replica is not steady.
 func (m *Mover) stillWaits(t *state.Task) bool {
 	w, noted := m.waits[t]
 	return noted && m.store.Tasks[t.ID] == t && !t.Stopping && t.Node.State == state.Draining && m.holdsUp(w.awaited)
 }
 
-// Awaited returns the replica for whose sake a task keeps running on a draining agent, or nil.
+// Awaited returns the replica that must become steady before a task on a draining agent may stop, or nil if the
+// task is not waiting.
 func (m *Mover) Awaited(t *state.Task) *state.Slot {
 	if !m.stillWaits(t) {
 		return nil
@@ -185,7 +204,9 @@ func (m *Mover) Awaited(t *state.Task) *state.Slot {
 	return m.waits[t].awaited
 }
 
-// DrainWaits returns api.DrainProgress.Waits for some agents, without the team.
+// DrainWaits returns which replicas the drain of the agents with the given IDs is waiting for, for
+// api.DrainProgress.Waits. It lists one wait for each project, up to api.MaxDrainWaits. The caller fills in the
+// team.
 func (m *Mover) DrainWaits(now time.Time, agents []string) (all []api.DrainWait) {
 	listed := map[*state.Project]bool{}
 	for _, t := range slices.SortedFunc(maps.Keys(m.waits), state.CompareTasks) {
