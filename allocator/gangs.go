@@ -25,7 +25,7 @@ import (
 //  7. One client gets what is still held or earmarked, in gap offers: for services, for the workers of drivers, and for backfill.
 //
 // round.go has the round, and hold.go the holds. Package gang has the requests and the rules for turns.
-// docs/design/075-gathering.md has the reasons.
+// docs/design/allocation.md#capacity-for-gangs has the reasons.
 
 // Workload tells a GangScheduler about the tasks on an agent.
 type Workload interface {

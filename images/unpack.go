@@ -1,6 +1,6 @@
 package images
 
-// The Store unpacks layers itself, in one pass while they arrive (docs/design/088-pull.md):
+// The Store unpacks layers itself, in one pass while they arrive (docs/design/containers.md#pulling-images):
 //
 //  1. plan finds the layers that have a snapshot. They are always the lowest ones.
 //  2. The others are written in parallel, each to a directory of one active snapshot, the staging area.

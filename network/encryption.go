@@ -17,7 +17,7 @@ import (
 	"mezzo/network/datapath"
 )
 
-// This file has the agent's part in an encrypted cluster. See docs/design/060-encrypted-network.md.
+// This file has the agent's part in an encrypted cluster. See docs/design/network.md#encryption.
 
 // keyFile keeps the agent's private key. It is safe for concurrent use.
 type keyFile struct {

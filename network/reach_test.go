@@ -18,7 +18,7 @@ import (
 	"mezzo/network/wiring"
 )
 
-// TestWhoReachesWhat walks through the table "Who reaches what" of docs/design/025. Strict reverse path filters,
+// TestWhoReachesWhat walks through the table "Who reaches what" of docs/design/network.md. Strict reverse path filters,
 // which some distributions set, must not matter. It covers the traps 4 (the client's address) and 10 (hairpin).
 func TestWhoReachesWhat(t *testing.T) {
 	l := newLab(t, 2, func(h *host) { h.sh("sysctl -qw net.ipv4.conf.all.rp_filter=1") })

@@ -12,7 +12,7 @@ import (
 	"mezzo/network/view"
 )
 
-// These tests check that the cluster network does no harm to its machine and its site; see docs/design/097-site.md.
+// These tests check that the cluster network does no harm to its machine and its site; see docs/design/network.md#coexisting-with-the-host.
 
 // Try returns a line for each attempt.
 func (a *Agent) Try(_ int, out *string) error {

@@ -12,7 +12,7 @@ import (
 	"mezzo/network/wiring"
 )
 
-// This file keeps traffic away from tasks that can't answer. See docs/design/052-traffic.md.
+// This file keeps traffic away from tasks that can't answer. See docs/design/network.md#broken-connections.
 
 // pausePerFlow limits the time spent on reading flows. It is some twenty times what a flow costs.
 const pausePerFlow = 200 * time.Microsecond

@@ -10,7 +10,7 @@
 //	version 12  mezzo user add ann      her generation is 12; the token stays ended
 //
 // A View is the part of a State that is enough to check tokens and rules. Agents get only the View,
-// which has no hashes. docs/design/020-logins.md gives the reasons.
+// which has no hashes. docs/design/security.md#accounts-and-rules gives the reasons.
 //
 //mezzo:pure package
 package directory

@@ -5,7 +5,7 @@
 //
 // A cookie alone would not do. Browsers send it to every port of a host, and tasks may listen there. They also send
 // it with requests that other sites cause. The page's storage belongs to one origin, so neither gets the key.
-// Masters store nothing, so each of them accepts every session. See docs/design/036-sessions-and-relay.md.
+// Masters store nothing, so each of them accepts every session. See docs/design/observability.md#sessions-and-the-relay.
 package session
 
 import (

@@ -1,4 +1,4 @@
-// Package capacity divides a machine between the system and the tasks. Design note 099 has the reasons.
+// Package capacity divides a machine between the system and the tasks. docs/design/isolation.md#what-an-agent-offers has the reasons.
 //
 // The memory of a machine has four parts:
 //

@@ -101,7 +101,7 @@ func (p *Plan) volumeMount(v *v1.Volume) (m containerizer.Mount, err error) {
 // addPrivateTmp mounts a directory of the sandbox at /tmp, unless the container has an image or a
 // volume at /tmp. Many programs name their temporary files after their process ID. Each container
 // numbers its processes separately, so those names would collide in the host's /tmp. See
-// docs/design/012-private-tmp.md.
+// docs/design/containers.md#tasks-without-an-image.
 func (p *Plan) addPrivateTmp() {
 	const tmp = "/tmp"
 	if p.Spec.Image != "" || p.hasMountAt(tmp) {

@@ -3,7 +3,7 @@
 //
 // The sandboxes are the only buffer. The Forwarder follows their files, and saves its place in each. So a slow or absent collector
 // delays no task, and gets all that the files still have when it returns. After a crash of the agent it may get some lines twice.
-// See docs/design/109-evidence.md.
+// See docs/design/observability.md#task-logs.
 package logforward
 
 import (

@@ -16,5 +16,5 @@
 //  2. An agent that stops undoes nothing. Its next process takes over.
 //  3. Only the loop's goroutine touches a Container. Calls to the Runtime run in workers.
 //
-// See docs/design/080-agent.md.
+// See docs/design/containers.md#the-runner.
 package runner

@@ -15,8 +15,8 @@ import (
 	"mezzo/agent/workdir"
 )
 
-// Siblings are containers of one framework that read each other's sandboxes (docs/design/012-private-tmp.md). Each of them
-// mounts the directory "executors", so it also sees those that start later. The modes decide which sandboxes it can enter:
+// Siblings are containers of one framework that read each other's sandboxes (docs/design/containers.md#tasks-without-an-image). Each of
+// them mounts the directory "executors", so it also sees those that start later. The modes decide which sandboxes it can enter:
 //
 //	frameworks/F                    0700  keeps the host's users out
 //	frameworks/F/executors          0711

@@ -1,5 +1,5 @@
 // Package shutdown lets the init system wait until an agent has stopped its tasks, before the machine shuts down. The agent's core
-// decides how they stop. See docs/design/096-shutdown.md.
+// decides how they stop. See docs/design/machines.md#shutdown.
 //
 // Each agent listens on a unix socket, in a directory that only root can enter. A connection is the request, and needs no content.
 // The agent answers just before it exits. A connection that ends without the answer shows that the agent has died or was stopped,

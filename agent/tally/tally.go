@@ -6,7 +6,7 @@
 //
 // Pending sums are not saved. Instead, each container has a saved mark, which says up to which time and CPU counter it is
 // settled. After a crash, the next process counts on from that mark. The caller must therefore write all that one call passes to
-// Config.Save in one transaction. docs/design/094-usage.md gives the reasons.
+// Config.Save in one transaction. docs/design/observability.md#daily-usage gives the reasons.
 //
 //mezzo:pure package
 package tally

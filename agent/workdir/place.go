@@ -9,7 +9,7 @@ import (
 //
 // A copy has the same ID and certificate, so the evidence must come from outside the files. No single
 // fact is enough: a cloned disk has the same /etc/machine-id, many machines have no firmware UUID,
-// and an original may get a new address, name or network card. See docs/design/015-agent-identity.md.
+// and an original may get a new address, name or network card. See docs/design/machines.md#an-agents-identity.
 
 // Place describes a directory and the machine that it is on. Facts that are not known are empty.
 type Place struct {

@@ -20,7 +20,7 @@
 //     that web's next task need not preempt again.
 //
 // All amounts are unreserved scalars that are neither revocable nor shared. The package is pure.
-// Its caller, master/lending, collects the input and keeps the state. docs/design/033-reclaim.md
+// Its caller, master/lending, collects the input and keeps the state. docs/design/allocation.md#lending-and-preemption
 // has the reasons.
 //
 //mezzo:pure package

@@ -1,5 +1,5 @@
 // Package dailyusage has the sums of what each team has reserved and used on each day: as agents pass them to the leader (Batch),
-// and as users read them (Report). Days are in UTC. docs/design/094-usage.md gives the reasons.
+// and as users read them (Report). Days are in UTC. docs/design/observability.md#daily-usage gives the reasons.
 package dailyusage
 
 import (

@@ -1,5 +1,5 @@
 // Package discovery defines the document at a master's /cluster. It tells clients which masters the
-// cluster has, and which certificate authority vouches for them. See docs/design/024-contexts.md.
+// cluster has, and which certificate authority vouches for them. See docs/design/security.md#contexts.
 package discovery
 
 import (

@@ -5,7 +5,7 @@
 // source: grant/grant.proto
 
 // What a container may be and do. The master derives a grant from the rules, and sends it
-// with each launch. See docs/design/022-grants.md.
+// with each launch. See docs/design/security.md#grants.
 
 package grant
 

@@ -10,7 +10,7 @@ import (
 
 // Lease is a label of a command task. Its value is a duration such as "45s". The task is killed when its agent has had no
 // contact with the leading master for that long, also if the agent itself is dead. It then ends as TASK_FAILED with
-// REASON_AGENT_DISCONNECTED. See docs/design/072-leases-and-shared-storage.md.
+// REASON_AGENT_DISCONNECTED. See docs/design/volumes.md#leases.
 const Lease = "mezzo.lease"
 
 // The limits of a lease. A shorter one would not outlast an election.

@@ -1,5 +1,5 @@
 // Package reasons defines reason codes. A code travels beside a message: the message is for people and may change, and
-// programs decide by the code. A reader ignores a code that it does not know. See docs/design/084-reason-codes.md.
+// programs decide by the code. A reader ignores a code that it does not know. See docs/design/code-structure.md#reason-codes.
 //
 //mezzo:pure package
 package reasons

@@ -5,7 +5,7 @@
 // source: routes/routes.proto
 
 // The control plane of the cluster network: what masters store about it, and what they exchange with
-// agents. See docs/design/026-routes.md.
+// agents. See docs/design/network.md#distributing-routes.
 //
 // An address in the cluster network is IPv4, as a big-endian number; 0 means none.
 
@@ -26,7 +26,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Encryption indicates how packets travel between agents. See docs/design/060-encrypted-network.md.
+// Encryption indicates how packets travel between agents. See docs/design/network.md#encryption.
 type Encryption int32
 
 const (

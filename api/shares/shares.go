@@ -1,5 +1,5 @@
 // Package shares describes storage that several agents reach: an export of an NFS server, or a path that operators have
-// mounted on the agents and declared as shared. See docs/design/072-leases-and-shared-storage.md.
+// mounted on the agents and declared as shared. See docs/design/volumes.md#shared-storage.
 //
 // One name stands for a share in a service, in a task's volume, and in the rule that permits it:
 //

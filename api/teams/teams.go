@@ -1,7 +1,7 @@
 // Package teams names teams. A team owns projects, volumes, secrets, uploads and networks, and people are its members.
 //
 // Masters and agents keep these things by principal and role, as they do for any framework. The team shop has the
-// principal "team:shop", which no login can have, and the role "shop". See docs/design/043-teams.md.
+// principal "team:shop", which no login can have, and the role "shop". See docs/design/security.md#teams.
 //
 //mezzo:pure package
 package teams

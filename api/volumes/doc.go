@@ -4,7 +4,7 @@
 //	     ◀── Snapshot, status ──  keeps the catalogue  ◀─ Report ─┘
 //
 // The scheduler decides, and saves each decision first. Agents do the work, one Step at a time. Each step can be
-// repeated, so any machine may crash at any moment. docs/design/067-snapshots.md gives the reasons.
+// repeated, so any machine may crash at any moment. docs/design/volumes.md#snapshots gives the reasons.
 //
 //mezzo:pure package
 package volumes

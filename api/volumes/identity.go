@@ -7,7 +7,7 @@ import (
 	"mezzo/api/lazy"
 )
 
-// Identity says which data a copy of a volume has. An agent stores it beside the files. docs/design/085-data.md gives the reasons.
+// Identity says which data a copy of a volume has. An agent stores it beside the files. docs/design/volumes.md gives the reasons.
 type Identity struct {
 	// ID is random, and is the same for all copies and snapshots of the data. It is empty if it is unknown.
 	ID string `json:"id,omitempty"`

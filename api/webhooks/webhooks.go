@@ -1,5 +1,5 @@
 // Package webhooks has the API with which a team gets messages about its outages and failures. docs/guides/notifications.md is
-// the guide, and docs/design/108-notifications.md gives the reasons.
+// the guide, and docs/design/observability.md#outages-and-webhooks gives the reasons.
 //
 //mezzo:pure package
 package webhooks

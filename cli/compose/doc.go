@@ -7,5 +7,6 @@
 //
 // A service whose keys are all honoured behaves as under Docker Compose, except for the rows of differences.go.
 //
-// docs/design/029-compose.md gives the reasons. The tables in docs/reference/compose.md are generated from keys.go and differences.go.
+// docs/design/compose.md#translating-a-file gives the reasons. The tables in docs/reference/compose.md are generated from keys.go and
+// differences.go.
 package compose

@@ -1,7 +1,7 @@
 // Package origin decides whether two directories with the same name hold the same application, and whether a clone is stale.
 //
 // Compose names a project after its directory. That name is unique enough on one machine, but a team shares a cluster.
-// See docs/design/107-up.md.
+// See docs/design/compose.md#two-directories-with-the-same-name.
 package origin
 
 import (

@@ -8,5 +8,5 @@
 //
 // Each step compares what the machine has with what it needs, and keeps no state of its own. So a repeat changes
 // nothing, and a run that was killed is completed by the next. All checks that need no other machine come before the
-// first change. Nothing here deletes data. See docs/design/039-init-and-join.md.
+// first change. Nothing here deletes data. See docs/design/machines.md#joining-a-cluster.
 package setup

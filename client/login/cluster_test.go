@@ -1,7 +1,7 @@
 package login_test
 
 // These tests use servers with certificates from a real authority. The expected values come from
-// docs/design/024-contexts.md.
+// docs/design/security.md#contexts.
 
 import (
 	"crypto/tls"

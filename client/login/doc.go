@@ -1,5 +1,5 @@
 // Package login stores a user's logins on the local machine (Store), and adds the right one to each
-// request that a mezzo command sends (Transport). docs/design/024-contexts.md has the reasons.
+// request that a mezzo command sends (Transport). docs/design/security.md#contexts has the reasons.
 //
 // A login belongs to one cluster. Commands call it a context, and the user selects it by its name. It
 // takes one of two forms:

@@ -2,7 +2,7 @@
 //
 // It gives up soon, because the scheduler repeats a failed step, and a user may be waiting. It retries for a few seconds, and
 // waits a minute for a server that is silent. Each error has a volumes.Failure, and names the server and the fix.
-// docs/design/069-repository.md says why this is not kopia's own driver for S3.
+// docs/design/volumes.md#repositories-and-keys says why this is not kopia's own driver for S3.
 package repository
 
 import (

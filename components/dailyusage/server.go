@@ -4,7 +4,7 @@
 // stores the changed days in the log, together with the batch's number. An agent that does not answer leaves a gap. report.go
 // selects what a caller may see.
 //
-// Package mezzo/api/dailyusage has the API, and docs/design/094-usage.md gives the reasons.
+// Package mezzo/api/dailyusage has the API, and docs/design/observability.md#daily-usage gives the reasons.
 package dailyusage
 
 import (

@@ -7,7 +7,7 @@
 //	history.go     asks all agents for the tasks that ended on them
 //
 // It runs on every master, also on followers, and stores nothing itself. The master's guard and limits apply to its paths, and
-// access.MasterPaths says who may call them. See docs/design/083-lean-master.md.
+// access.MasterPaths says who may call them. See docs/design/code-structure.md#the-master-stays-small.
 package gateway
 
 import (

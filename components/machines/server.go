@@ -2,7 +2,7 @@
 //
 // A removal consists of three calls to the master's public API: for the votes, the certificates and the agents. The server makes
 // them as its caller, so the master authorizes and audits each. It stores nothing: a repeated request finds the parts that are
-// left. docs/design/051-dead-machines.md gives the reasons.
+// left. docs/design/failure-detection.md#removing-a-dead-machine gives the reasons.
 package machines
 
 import (

@@ -6,7 +6,7 @@
 //	                          runner ──▶ the master's public API, in the same process
 //
 // A namespace is a team. A request only changes objects. The namespace's runner then gives each pod a one-off job, with the
-// permissions of the pod's creator, and copies the job's state back. docs/design/078-pods.md has the reasons.
+// permissions of the pod's creator, and copies the job's state back. docs/design/jobs.md#kubernetes-pods has the reasons.
 //
 // This package is a shell: it does I/O and uses the clock. Packages object, history and translate are its cores.
 package pods

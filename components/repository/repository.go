@@ -4,7 +4,7 @@
 //	cluster's key ─ HMAC with the team's name ─▶ team's key ─▶ password of each of the team's repositories
 //	              └ passphrase of age ─────────▶ backups of the masters
 //
-// Package mezzo/api/repository has the API, and docs/design/069-repository.md gives the reasons.
+// Package mezzo/api/repository has the API, and docs/design/volumes.md#repositories-and-keys gives the reasons.
 package repository
 
 import (

@@ -9,7 +9,7 @@
 //
 // A tenant is a team. Each has its own framework, core and records, so that secrets, volumes, user
 // IDs, quota and rules apply as for any other framework. Without tenants nothing runs here.
-// docs/design/043-teams.md explains how a member's permissions reach the tasks.
+// docs/design/security.md#teams explains how a member's permissions reach the tasks.
 //
 // This package is a shell: it does I/O and uses the clock.
 package services

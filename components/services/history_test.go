@@ -10,7 +10,7 @@ import (
 	"mezzo/replog/state"
 )
 
-// TestStoredEventsAreBounded checks the limits of docs/design/043-teams.md: 200 changes of each project, and 4,000 of a team.
+// TestStoredEventsAreBounded checks the limits of docs/design/security.md#teams: 200 changes of each project, and 4,000 of a team.
 func TestStoredEventsAreBounded(t *testing.T) {
 	one := &tenant{term: &term{events: newEventLog()}, team: "shop"}
 	one.records = &records{store: agreeableStore{}, event: "event/", saved: map[string]state.Variable{}}

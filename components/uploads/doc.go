@@ -1,5 +1,5 @@
 // Package uploads stores uploaded images and bundles on the masters. Package api/uploads says how tasks name them,
-// and docs/design/031-uploads.md gives the reasons.
+// and docs/design/compose.md#uploads gives the reasons.
 //
 // The bytes are files on each master's disk, named by their digest. Package catalog records in the replicated
 // log which principal has which blob.

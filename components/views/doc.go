@@ -1,5 +1,5 @@
 // Package views serves the read API of api/views beside the leading master. docs/reference/views-api.md describes
-// the API, and docs/design/035-views.md the reasons.
+// the API, and docs/design/observability.md#the-read-api the reasons.
 //
 //	master ── snapshot ──▶ catalog ──▶ answers, encoded once ──▶ GETs and watches
 //	   └──── its HTTP API: services, EXPLAIN, GET_HISTORY ──▲

@@ -3,7 +3,7 @@
 // Each team with a webhook has a goroutine (team.go). It asks for the team's alerts every few seconds, passes them to package core,
 // stores that package's record in the log, and sends what is due (send.go). Other teams cost nothing.
 //
-// Package mezzo/api/webhooks has the API (api.go), and docs/design/108-notifications.md gives the reasons.
+// Package mezzo/api/webhooks has the API (api.go), and docs/design/observability.md#outages-and-webhooks gives the reasons.
 package webhooks
 
 import (

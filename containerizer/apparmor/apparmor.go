@@ -1,7 +1,7 @@
 // Package apparmor keeps the default AppArmor profile of containers in the kernel, and selects the profile of a container.
 //
 // Without a profile, a container's programs get the host's profiles for the same paths, and fail with "Permission denied".
-// See docs/design/102-apparmor.md.
+// See docs/design/containers.md#apparmor.
 package apparmor
 
 import (

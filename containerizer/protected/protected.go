@@ -2,7 +2,7 @@
 // groups that control those files. Only a task with a permission that is equal to root may reach them.
 //
 // The main defence is that a task can't run as one of those users, because that also covers files that are created later.
-// Hiding the paths is the second defence. See docs/design/022-grants.md.
+// Hiding the paths is the second defence. See docs/design/security.md#protecting-the-clusters-files.
 package protected
 
 import (

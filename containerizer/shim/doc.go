@@ -1,5 +1,5 @@
 // Package shim is mezzo's shim for containerd: the process that is the parent of containers, drives runc or crun for them, keeps their
-// exit codes and copies their output. It outlives the agent and containerd. See docs/design/086-shim.md.
+// exit codes and copies their output. It outlives the agent and containerd. See docs/design/containers.md#the-shim.
 //
 //	agent ──gRPC──▶ containerd ──ttrpc──▶ shim ──▶ runc or crun
 //	  │                 └─▶ bootstrap ─────▲ └───▶ up to 32 containers of one tenant

@@ -1,6 +1,6 @@
 // Package speccheck compares the final OCI spec of a container with its grant. The containerizer calls it
 // just before it hands the spec to containerd, so it does not matter which field of a task, Docker option
-// or image led to a setting. The package is pure. See docs/design/022-grants.md.
+// or image led to a setting. The package is pure. See docs/design/security.md#grants.
 //
 // Each setting of a spec is of one of three kinds:
 //   - It affects only the container. It passes.

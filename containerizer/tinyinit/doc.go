@@ -1,5 +1,5 @@
 // Package tinyinit builds the init of containers: a static executable of a few kilobytes, with one
-// thread and no Go runtime. docs/design/016-init.md explains why.
+// thread and no Go runtime. docs/design/containers.md#the-init explains why.
 //
 // The init starts a command as its child, forwards signals to it, reaps orphans, and exits with the
 // command's exit code, or with 128 plus the number of the signal that killed it. It has two uses:

@@ -1,5 +1,5 @@
 // Package cards lists the addresses of this machine's network cards, and chooses the one under which other machines reach it.
-// `mezzo init`, the master, the agent and the doctor all choose here. See docs/design/098-addresses-and-cleanup.md.
+// `mezzo init`, the master, the agent and the doctor all choose here. See docs/design/machines.md#an-agents-address.
 package cards
 
 import (

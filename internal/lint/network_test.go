@@ -33,7 +33,7 @@ var ownNetworking = []string{
 
 // TestNetworkPolicy checks that all connections come from package liveness, because the defaults of
 // net/http and gRPC wait for a silent peer for many minutes, or forever. See
-// docs/design/017-liveness.md.
+// docs/design/failure-detection.md#deadlines-for-every-call.
 func TestNetworkPolicy(t *testing.T) {
 	banned := map[string]string{}
 	for instead, names := range networkNames {

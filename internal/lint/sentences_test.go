@@ -23,7 +23,7 @@ var (
 )
 
 // TestNoDecisionReadsSentences finds code that searches a text for constant words, or an error's text for anything. It does not see
-// regular expressions, or comparisons of whole texts. See docs/design/084-reason-codes.md.
+// regular expressions, or comparisons of whole texts. See docs/design/code-structure.md#reason-codes.
 func TestNoDecisionReadsSentences(t *testing.T) {
 	fset, phrases := token.NewFileSet(), map[string]bool{} // the constants with prose, as "package.Name"
 	var files []*ast.File

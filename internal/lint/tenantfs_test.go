@@ -58,7 +58,7 @@ var ownFiles = []struct {
 }
 
 // TestTenantFiles checks that only package tenantfs mounts, walks, removes and unpacks trees of files, and that each
-// exception is needed. See docs/design/058-tenant-files.md.
+// exception is needed. See docs/design/security.md#files-of-tenants.
 func TestTenantFiles(t *testing.T) {
 	within := func(file, place string) bool { return file == place || strings.HasPrefix(file, place+"/") }
 	needed := map[string]bool{}

@@ -1,5 +1,5 @@
-// Package ownmemory decides what a master's memory may cost the other processes of its machine. docs/design/047-memory.md gives the
-// reasons.
+// Package ownmemory decides what a master's memory may cost the other processes of its machine.
+// docs/design/isolation.md#a-master-on-the-same-machine gives the reasons.
 package ownmemory
 
 import (

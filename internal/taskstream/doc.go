@@ -4,7 +4,8 @@
 //	client ◀──WebSocket──▶ agent ◀──Unix socket──▶ shim ◀──pipes──▶ task
 //
 // A Pipe is the lower layer: a byte stream in each direction, which survives broken connections and has flow control. On a Pipe, both
-// ends write records (see Record). docs/design/044-one-way-to-run.md has the reasons, and docs/reference/web-api.md the format.
+// ends write records (see Record). docs/design/jobs.md#the-stream-of-a-foreground-run has the reasons, and docs/reference/web-api.md the
+// format.
 //
 // A shim may be of an earlier release than its client, so the format must stay compatible.
 package taskstream

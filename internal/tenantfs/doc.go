@@ -18,5 +18,5 @@
 //     path of the tree itself must be the daemon's own, or be given relative to an os.Root.
 //  3. The errors of RemoveAll, Empty and Size name no file inside the tree.
 //
-// A test in internal/lint keeps other packages from calling the libraries. See docs/design/058-tenant-files.md.
+// A test in internal/lint keeps other packages from calling the libraries. See docs/design/security.md#files-of-tenants.
 package tenantfs

@@ -1,5 +1,5 @@
 // Package cores decides which physical cores a task gets for itself, and which CPUs remain for everything else. The decisions are
-// pure; sysfs.go reads their input, and package cgroups2 applies them. See docs/design/101-exclusive-cores.md.
+// pure; sysfs.go reads their input, and package cgroups2 applies them. See docs/design/isolation.md#exclusive-cores.
 //
 // For example, a machine has two NUMA nodes with two cores each, and each core has two threads, which Linux calls CPUs:
 //

@@ -1,7 +1,7 @@
 // Package devices gives GPUs and other devices to containers. Vendors describe them in files of the
 // Container Device Interface (CDI): the device files, libraries, variables and hooks that a container
 // needs. The master only counts devices. This isolator chooses which ones a container gets, and opens its
-// device cgroup for those alone. See docs/design/027-devices.md.
+// device cgroup for those alone. See docs/design/containers.md#devices.
 package devices
 
 import (

@@ -11,7 +11,7 @@ import (
 
 // This file decides whether the sender of a Hello may use the agent ID that it claims. An agent may
 // change its address, but a copy of its work_dir must not replace it. See
-// docs/design/015-agent-identity.md.
+// docs/design/machines.md#an-agents-identity.
 
 // contestTimeout is the time in which a connected agent must answer a ping, or lose its ID to a
 // claim from another address.

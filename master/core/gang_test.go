@@ -17,7 +17,7 @@ import (
 	"mezzo/master/vacancy"
 )
 
-// These tests check the promises of docs/design/075-gathering.md, with the programs of gangyard_test.go.
+// These tests check the promises of docs/design/allocation.md#four-promises, with the programs of gangyard_test.go.
 
 // randomAgents returns the CPUs of each agent, and their sum.
 func randomAgents(t *rapid.T) (cpus []int, total int) {

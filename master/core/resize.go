@@ -20,7 +20,7 @@ import (
 )
 
 // This file handles RESIZE_TASK. As with other operations, the master changes its own state at once, and the agent's
-// next Hello corrects it if the message is lost. docs/design/050-resize.md gives the reasons.
+// next Hello corrects it if the message is lost. docs/design/allocation.md#resizing-a-running-task gives the reasons.
 
 func isResize(op *v1.Offer_Operation) bool { return op.GetType() == v1.Offer_Operation_RESIZE_TASK }
 

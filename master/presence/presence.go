@@ -13,7 +13,7 @@
 // suspect agent, but clients stop waiting for it, and the events name it.
 //
 // Silence is counted in sweeps, and a sweep counts only if the master is on time. So a master's own delay makes no agent suspect.
-// docs/design/051-dead-machines.md gives the reasons.
+// docs/design/failure-detection.md#dead-machines gives the reasons.
 //
 //mezzo:pure package
 package presence

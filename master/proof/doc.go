@@ -10,7 +10,7 @@
 // The masters then keep the proof themselves, in the agent's attestation in the registry.
 // An agent that they knew before it had an attestation is believed once, and that report becomes its attestation.
 //
-// The attestation also limits the reservations that an agent may report. See docs/design/021-machines.md.
+// The attestation also limits the reservations that an agent may report. See docs/design/security.md#trusting-machines.
 //
 //mezzo:pure package
 package proof

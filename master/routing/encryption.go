@@ -12,7 +12,7 @@ import (
 	"mezzo/master/registry"
 )
 
-// This file decides whether the cluster encrypts, and passes on the agents' keys. See docs/design/060-encrypted-network.md.
+// This file decides whether the cluster encrypts, and passes on the agents' keys. See docs/design/network.md#encryption.
 
 // Encryption returns how packets travel between agents.
 func (t *Table) Encryption() routes.Encryption { return t.plan.record.GetEncryption() }

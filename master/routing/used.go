@@ -10,7 +10,7 @@ import (
 )
 
 // This file decides which blocks of the range agents route. The range is large, and a site may use parts of it without any sign
-// on a machine. So agents route only the blocks that have a subnet or a service. See docs/design/097-site.md.
+// on a machine. So agents route only the blocks that have a subnet or a service. See docs/design/network.md#coexisting-with-the-host.
 //
 // Nothing of this is stored: each leader derives it from the leases and the services.
 

@@ -5,7 +5,7 @@
 //	task ─ eth0 ═ mzt0a2a0102 ─┐            ┌─ mzvx ═ UDP 4789 ═ other agents
 //	task ─ eth0 ═ mzt0a2a0103 ─┴─ routing ──┴─ the host's devices, with NAT
 //
-// docs/design/025-cluster-network.md gives the reasons.
+// docs/design/network.md#one-agents-network gives the reasons.
 package datapath
 
 import (

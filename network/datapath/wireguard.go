@@ -2,7 +2,7 @@ package datapath
 
 // In an encrypted cluster, the tunnel's device is the kernel's WireGuard. The whole range is routed to it, and each peer's
 // subnet is tied to that peer's key. The kernel thus sends a packet only to the agent that has its destination, accepts one
-// only from the agent that has its source, and drops all others. See docs/design/060-encrypted-network.md.
+// only from the agent that has its source, and drops all others. See docs/design/network.md#encryption.
 
 import (
 	"errors"

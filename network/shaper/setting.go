@@ -24,7 +24,7 @@ const (
 	// maxRate keeps the sizes of a class's buckets within 32 bits.
 	maxRate = 400 * Gbit
 	// maxAutoRate is the speed of the fastest card that is shared without an explicit rate. All CPUs send through the one lock of
-	// the queue, so the cost grows with the speed. docs/design/100-bandwidth.md has the measurements.
+	// the queue, so the cost grows with the speed. docs/design/isolation.md#bandwidth has the measurements.
 	maxAutoRate = 10 * Gbit
 )
 

@@ -8,8 +8,8 @@
 //	  6d7b:5     snapshots                2 %   borrows last
 //	  6d7b:10…   one for each task       78 %   together, divided by weight; borrows by weight
 //
-// A BPF program finds the class of each packet (see classify.go). All of it outlives the agent. docs/design/100-bandwidth.md gives the
-// reasons.
+// A BPF program finds the class of each packet (see classify.go). All of it outlives the agent. docs/design/isolation.md#bandwidth gives
+// the reasons.
 package shaper
 
 import (

@@ -1,5 +1,5 @@
 // Package sitenet finds the IPv4 addresses that the site around a machine visibly uses, so that the cluster network can avoid them.
-// It needs no privilege, and changes nothing. docs/design/097-site.md gives the reasons.
+// It needs no privilege, and changes nothing. docs/design/network.md#coexisting-with-the-host gives the reasons.
 package sitenet
 
 import (

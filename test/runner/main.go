@@ -1,4 +1,4 @@
-// Command runner selects and runs tests for the Makefile, and summarizes their results. docs/design/046-test-tiers.md describes
+// Command runner selects and runs tests for the Makefile, and summarizes their results. docs/design/testing.md#test-tiers describes
 // how the parts fit together.
 //
 //	runner quick -rest FILE SET [FLAG…]   run a set's part of `make test` with flags of go test, and list the other tests in FILE

@@ -1,6 +1,6 @@
 // Package sim simulates a whole cluster on one goroutine. Each machine is a master and an agent. The decisions come from
 // the real cores of the master, the services and the agents, and from the agents' real views of the cluster network. The
-// clock, the network, the disks, the containers and the replicated log are models. docs/design/055-simulation.md gives the reasons.
+// clock, the network, the disks, the containers and the replicated log are models. docs/design/testing.md#the-simulation gives the reasons.
 //
 // Generate turns a seed into a Story, Play runs it and checks the cluster's promises, and Shrink shortens a story that fails:
 //

@@ -5,7 +5,7 @@
 // returns it whenever its status must be sent to the master, until Tracker.Acknowledge is called.
 //
 // The agent, not the master, is the source of truth for its reservations;
-// docs/design/009-operations.md explains why. The package is pure: mezzo/agent/core owns the Tracker
+// docs/design/allocation.md#reservations explains why. The package is pure: mezzo/agent/core owns the Tracker
 // and the agent's resources, and arranges for statuses to be sent and saved.
 //
 //mezzo:pure package

@@ -1,5 +1,5 @@
 // Package lease ends the containers whose agent has lost the masters, also if the agent is dead or frozen. See
-// docs/design/072-leases-and-shared-storage.md.
+// docs/design/volumes.md#leases.
 //
 // A lease is a deadline in a small file in memory. The agent moves it forward, and a guard enforces it:
 //

@@ -5,7 +5,7 @@
 //   - The agent writes for its tenants: images, URIs, volumes and snapshots. All that work asks Manager.Admit first (admit.go).
 //
 // Without project quotas, this protects against accidents. With them, it also protects against hostile tenants. See
-// docs/design/081-disk-manager.md.
+// docs/design/isolation.md#disk-space.
 //
 // A Manager has a goroutine of its own, so that it acts while the agent's loop waits for the full disk.
 //

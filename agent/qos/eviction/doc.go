@@ -14,7 +14,7 @@
 //  2. It evicts nothing while all tasks together leave enough memory spare (see Caps.Headroom and Caps.minCache).
 //  3. It evicts no more tasks than it needs for that.
 //
-// Source: the order follows the kubelet's, and the use of stalls follows oomd's. See docs/design/047-memory.md.
+// Source: the order follows the kubelet's, and the use of stalls follows oomd's. See docs/design/isolation.md#memory.
 //
 //mezzo:pure package
 package eviction

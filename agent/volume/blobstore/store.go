@@ -8,7 +8,7 @@
 //	partial/                      blobs that are being written, and repositories that are being deleted
 //
 // Nothing here depends on the agent's ID. Only a request deletes a blob, except that Sweep erases the repositories of abandoned moves.
-// See docs/design/069-repository.md.
+// See docs/design/volumes.md#repositories-and-keys.
 package blobstore
 
 import (

@@ -19,5 +19,5 @@
 //     first, so a snapshot never delays a launch for long.
 //  3. An After hook runs once its Before hook has begun, if necessary after the agent's restart.
 //
-// See docs/design/070-steps-on-agents.md.
+// See docs/design/volumes.md#the-worker-and-the-pause.
 package operation

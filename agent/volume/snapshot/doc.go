@@ -18,5 +18,5 @@
 //  1. Memory grows with the names in one directory, and not with the size of a volume.
 //  2. The state directories are caches. Without them, a call only reads more.
 //
-// See docs/design/068-snapshot-engine.md.
+// See docs/design/volumes.md#taking-a-snapshot.
 package snapshot

@@ -10,7 +10,7 @@ import (
 )
 
 // The cluster holds each variable of a project as a secret of the team. A request refers to it in Secret.Parts, and the leader
-// copies its value into the new version. See docs/design/107-up.md.
+// copies its value into the new version. See docs/design/compose.md#stored-variables.
 
 const variablePrefix = "var."
 

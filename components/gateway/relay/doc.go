@@ -4,5 +4,5 @@
 //	             Leader       Agents
 //
 // It only copies. The machine at the end decides what the caller may do, from the caller's own credentials, so
-// the master never lends its certificate to a request. See docs/design/036-sessions-and-relay.md.
+// the master never lends its certificate to a request. See docs/design/observability.md#sessions-and-the-relay.
 package relay

@@ -36,8 +36,8 @@
 //  3. A ready task stops for an update or a move only if its replacement is ready, or has room to start.
 //  4. The framework is suppressed unless a slot, a resize or a transfer waits for an offer.
 //
-// docs/guides/services.md describes the behaviour for users. docs/design/028-services.md gives its reasons, and
-// docs/design/079-scheduler.md those of the packages.
+// docs/guides/services.md describes the behaviour for users. docs/design/services.md gives its reasons, and
+// docs/design/code-structure.md#the-service-schedulers-packages those of the packages.
 //
 //mezzo:pure package
 package core

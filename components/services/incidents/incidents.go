@@ -1,5 +1,5 @@
 // Package incidents decides which failures of tasks, and which losses of machines, the masters store for one team. They are stored
-// among the team's events, so they outlast the machine, the leader and the service. See docs/design/109-evidence.md.
+// among the team's events, so they outlast the machine, the leader and the service. See docs/design/observability.md#stored-failures.
 //
 // A failure is stored twice: at once, together with the end of its task, and again when its agent has delivered the last output.
 // Failures that come too fast are not stored one by one. The latest of each service waits for its turn, and replaces those before

@@ -1,4 +1,5 @@
-// Package soak plays a month in the life of a cluster in half an hour, and then looks for leaks. Design note 110 has the reasons.
+// Package soak plays a month in the life of a cluster in half an hour, and then looks for leaks. docs/design/testing.md#the-soak-test has
+// the reasons.
 //
 //	make soak                           an hour; DURATION=3h makes each part longer
 //	make soak SEEDS=3                   three seeds in a row, from SEED

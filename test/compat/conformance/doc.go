@@ -13,5 +13,5 @@
 //
 //	MEZZO_BIN=$PWD/bin/mezzo go test ./test/compat/conformance -run TestMezzo -stories life
 //
-// docs/design/061-conformance.md gives the reasons.
+// docs/design/compose.md#conformance-with-docker-compose gives the reasons.
 package conformance

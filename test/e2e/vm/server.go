@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// server is a machine that looks like a server: see docs/design/095-server-vm.md. QEMU can't save the state of an NVMe disk,
+// server is a machine that looks like a server: see docs/design/testing.md#the-server-vm. QEMU can't save the state of an NVMe disk,
 // so its nodes boot.
 var server = kind{
 	name:     "server",

@@ -46,7 +46,7 @@ func TestStartupIsCheap(t *testing.T) {
 }
 
 // TestStartupAllocations limits the allocations of all packages before main runs. The libraries made 34,900 when the limits
-// were set, and mezzo's own packages 2,800; docs/design/091-idle.md says why the libraries' share stays.
+// were set, and mezzo's own packages 2,800; docs/design/machines.md#the-start-of-a-command says why the libraries' share stays.
 func TestStartupAllocations(t *testing.T) {
 	const maxOwn, maxLibraries = 3500, 36500
 	cmd := exec.CommandContext(t.Context(), native.Binary(t), "version")

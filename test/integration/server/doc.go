@@ -1,4 +1,4 @@
-// Package server tests the .deb on virtual machines that look like servers. docs/design/095-server-vm.md describes them.
+// Package server tests the .deb on virtual machines that look like servers. docs/design/testing.md#the-server-vm describes them.
 //
 //	make server-test                          builds the package, and runs all tests on a new VM
 //	make server-test KEEP=1 RUN=TestDoctor    leaves the VM running; the next run installs the new build on it

@@ -34,7 +34,7 @@ for dir in kernel vm fs; do mount --bind -o ro /proc/sys/$dir /proc/sys/$dir; do
 echo 1 >/proc/sys/net/ipv4/ip_forward; echo 0 >/proc/sys/net/ipv4/ip_forward
 ip route add default via $2`
 
-// TestNeighbours checks what tasks and the machines' other programs reach; see docs/design/097-site.md.
+// TestNeighbours checks what tasks and the machines' other programs reach; see docs/design/network.md#coexisting-with-the-host.
 func TestNeighbours(t *testing.T) {
 	testenv.NeedProgram(t, "iptables", "dbus-daemon", "busybox")
 	cache, _ := os.UserCacheDir() // the next check fails without it

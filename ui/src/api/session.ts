@@ -1,4 +1,4 @@
-// The user's login. docs/design/036 describes the protocol.
+// The user's login. docs/design/observability.md#sessions-and-the-relay describes the protocol.
 
 import { Store, useStore } from "../lib/store";
 import { get, keyName, messageOf, post, refusals, request, setKey } from "./http";

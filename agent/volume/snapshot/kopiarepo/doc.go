@@ -22,5 +22,5 @@
 //  2. Memory grows by about 50 bytes for each chunk of a repository. All else streams.
 //  3. Of several calls that write to a repository, the one that began last wins, and the others fail. See guard.go.
 //
-// See docs/design/068-snapshot-engine.md.
+// See docs/design/volumes.md#taking-a-snapshot.
 package kopiarepo

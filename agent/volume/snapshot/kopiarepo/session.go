@@ -174,7 +174,7 @@ func finishErase(ctx context.Context, r Repository) error {
 	return repository.DeleteAll(all, func(id string) error { return r.Storage.DeleteBlob(ctx, blob.ID(id)) })
 }
 
-// create makes an empty repository. docs/design/068-snapshot-engine.md explains the parameters.
+// create makes an empty repository. docs/design/volumes.md#taking-a-snapshot explains the parameters.
 func create(ctx context.Context, r Repository) error {
 	g := &guard{Storage: r.Storage, readBack: true}
 	if err := g.DeleteBlob(ctx, format.KopiaBlobCfgBlobID); err != nil { // a crash may have left it

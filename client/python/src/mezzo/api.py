@@ -2890,7 +2890,7 @@ VolumesFork = TypedDict("VolumesFork", {
 
 
 class VolumesIdentity(TypedDict):
-    """Identity says which data a copy of a volume has. An agent stores it beside the files. docs/design/085-data.md gives the reasons."""
+    """Identity says which data a copy of a volume has. An agent stores it beside the files. docs/design/volumes.md gives the reasons."""
 
     generation: NotRequired[int]
     id: NotRequired[str]

@@ -6,7 +6,7 @@
 //
 // A claim says that one mount of one replica gets the volume with a certain name. The claims of all services
 // form a table (see state.Claims), so the code calls a single claim a row. A removed service keeps its claims
-// for as long as its data exists. docs/design/085-data.md gives the reasons for this design.
+// for as long as its data exists. docs/design/volumes.md#the-identity-of-data gives the reasons for this design.
 //
 // A volume's own name is its first name, which records, agents and snapshots use forever. A rename adds an
 // alias and makes that alias the current name, which users see. All other names of the volume are former names.

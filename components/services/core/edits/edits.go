@@ -1,6 +1,7 @@
 // Package edits brings the edits of a local directory to the volume that stands for it. A mount's bundle has the directory's files.
 // The agent replaces the volume's files at a launch, if they are unchanged and no other container has them. So this package stops all
-// tasks that an edit replaces before the first new one starts, and records what the agent reports. See docs/design/085-data.md.
+// tasks that an edit replaces before the first new one starts, and records what the agent reports.
+// See docs/design/volumes.md#directories-from-the-project.
 //
 //mezzo:pure package
 package edits

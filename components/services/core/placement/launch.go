@@ -86,7 +86,7 @@ func DrainNotice(t *state.Task) time.Duration {
 //	it is part of an update, and writes nothing    twice as long as the service's slowest start, so a bad version fails soon
 //	any other task                                 until Update.Deadline
 //
-// The task always gets the time that its check allows. See docs/design/103-readiness.md.
+// The task always gets the time that its check allows. See docs/design/services.md#readiness.
 
 // startPatience returns Launch.Patience for the next task of a version.
 func startPatience(s *state.Service, v *state.Version) time.Duration {

@@ -1,6 +1,6 @@
 // Package recovery keeps the outage of one service from breaking those that depend on it. It decides whether a replica that fails its
 // health check is replaced (checks.go), and how long one waits for its dependencies after a reboot (reboot.go).
-// docs/design/104-recovery.md gives the reasons.
+// docs/design/services.md#outages-of-dependencies gives the reasons.
 //
 //mezzo:pure package
 package recovery

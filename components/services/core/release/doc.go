@@ -12,7 +12,7 @@
 // neither the release nor one of its services goes back by itself.
 //
 // This package says which versions a project returns to. Package admission checks that, and makes the change, as it does for a
-// rollback of one service. docs/design/106-releases.md has the reasons.
+// rollback of one service. docs/design/services.md#releases has the reasons.
 //
 //mezzo:pure package
 package release

@@ -1,5 +1,5 @@
 // Package summary keeps what remains of a team's one-off jobs for api.SummaryRetention: how each job, array or gang has ended, what
-// it has used, and how to run it again if it has not succeeded. See docs/design/093-results.md.
+// it has used, and how to run it again if it has not succeeded. See docs/design/jobs.md#summaries-and-retries.
 //
 // The summaries are in three lists, each with its own bounds, so that one kind of job can't push out another. A team that ends
 // 100,000 single jobs a day keeps the last 10,000 successes, and still has last week's arrays and failures.

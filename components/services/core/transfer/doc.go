@@ -16,7 +16,7 @@
 //  3. Each step can be repeated, so a new leader goes on with the stored ones.
 //  4. What remains to be done on an agent outlives its transfer as a finalizer: see finalizer.go.
 //
-// docs/design/071-transfers.md gives the reasons.
+// docs/design/volumes.md#transfers gives the reasons.
 //
 //mezzo:pure package
 package transfer
