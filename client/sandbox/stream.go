@@ -136,7 +136,7 @@ func (s *Stream) serve(ctx context.Context, begin func()) (connected bool, _ err
 		case client.ReasonOf(err) == reasons.UnknownPath:
 			problem = fmt.Errorf("the agent at %s, or the master that relays to it, runs an earlier release, "+
 				"which can't stream a task's input and output; upgrade it, or run the task detached", s.Agent)
-			if !connected { // Otherwise it was rolled back. The shim still has the stream, and a rollback must end no task.
+			if !connected { // Otherwise an older master leads for a while, during an upgrade. The shim still has the stream.
 				return false, problem
 			}
 		case !connected && !client.IsTransient(err) && status != http.StatusTooManyRequests:

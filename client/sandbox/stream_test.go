@@ -14,8 +14,8 @@ import (
 	"mezzo/internal/taskstream/streamtest"
 )
 
-// TestStreamSurvivesRollback checks that a stream waits while its agent runs a release that has no streams.
-func TestStreamSurvivesRollback(t *testing.T) {
+// TestStreamSurvivesOlderLeader checks that a stream waits while the master that relays it runs a release without streams.
+func TestStreamSurvivesOlderLeader(t *testing.T) {
 	shim := taskstream.NewPipe(taskstream.Window)
 	defer shim.Close()
 	_, _ = shim.Write(taskstream.Record(taskstream.Stdout, []byte("all")))
