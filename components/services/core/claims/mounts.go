@@ -77,6 +77,8 @@ func (c *Change) compareMounts() {
 	}
 	if c.File != nil {
 		c.releaseReplaced()
+	} else {
+		c.askAboutUnwritten()
 	}
 }
 

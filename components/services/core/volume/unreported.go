@@ -32,11 +32,18 @@ const unknownTarget = "?"
 
 // unwrittenOf returns the volumes to which a task may have written unseen. Those of a global service don't count, because its replica
 // never leaves its machine.
-func unwrittenOf(t *state.Task) (all []labels.Volume) {
-	if !t.Unwritten || t.Slot.Agent != "" {
+func unwrittenOf(t *state.Task) []labels.Volume {
+	if t.Slot.Agent != "" {
 		return nil
 	}
-	_ = json.Unmarshal([]byte(t.UnwrittenVolumes), &all) // The core has encoded it.
+	return Unwritten(t)
+}
+
+// Unwritten returns the anonymous volumes that had no data in the latest status of a task. The task may have written to them since.
+func Unwritten(t *state.Task) (all []labels.Volume) {
+	if t.Unwritten {
+		_ = json.Unmarshal([]byte(t.UnwrittenVolumes), &all) // The core has encoded it.
+	}
 	return all
 }
 
