@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/backup"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/services"
 	"mezzo/cli"
@@ -251,6 +252,21 @@ func TestFormerNames(t *testing.T) {
 	}
 	c.expect("volumes purge old", "", "volume old is now called db")
 	c.expect("volumes rm pg@7", "", "volume pg@7 is now called db@7")
+}
+
+// TestArchiveErrorsShowCurrentName checks the errors of an agent, which knows a renamed volume only by its first name.
+func TestArchiveErrorsShowCurrentName(t *testing.T) {
+	c := newDataCluster(t, strings.ReplaceAll(volumesWithCopies, "m-S1", "m-S0"))
+	c.set(master.Call_GET_STATE, strings.ReplaceAll(drainState(""), "10.0.0.1:5051", c.addr()))
+	c.server.Config.Handler.(*http.ServeMux).HandleFunc(backup.VolumePath, func(w http.ResponseWriter, r *http.Request) {
+		http.Error(w, fmt.Sprintf("volume %q is busy", backup.ParseVolume(r.URL.Query()).Name), http.StatusConflict)
+	})
+	for _, args := range [][]string{{"export", "db", "-"}, {"import", "host1", "db", t.TempDir()}} {
+		r := c.run(append([]string{"volumes"}, args...)...)
+		if got := fmt.Sprint(r.err); !strings.Contains(got, `volume "db" is busy`) || strings.Contains(got, "pg") {
+			t.Errorf("%s: got %s", args[0], got)
+		}
+	}
 }
 
 // TestRemoveNeedsTheList checks that `mezzo volumes rm` never takes a volume that the masters have not listed for one that they lack.

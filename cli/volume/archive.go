@@ -10,11 +10,13 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"mezzo/api/accounts"
 	"mezzo/api/backup"
+	"mezzo/api/errs"
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
@@ -73,6 +75,14 @@ func adviseArchive(err error) error {
 	return err
 }
 
+// showCurrentName replaces the name under which an agent stores a renamed volume in the text of that agent's error.
+func showCurrentName(err error, stored, current string) error {
+	if stored == current {
+		return err
+	}
+	return errors.New(strings.ReplaceAll(errs.Text(err), fmt.Sprintf("volume %q", stored), fmt.Sprintf("volume %q", current)))
+}
+
 func exportVolumeCommand(d cmdutil.Deps) *cobra.Command {
 	var f volumeFlags
 	var lock lockedfile.Lock
@@ -97,7 +107,7 @@ The volume of a project needs no AGENT.`,
 			return err
 		}
 		v.Live = *live
-		request := client.Request{Path: archivePath(v)}
+		request, stored := client.Request{Path: archivePath(v)}, v.Name
 		v.Name = args[len(args)-2] // The agent knows a renamed volume by its first name.
 		var size int64
 		err = lock.Write(d, path, func(w io.Writer) error {
@@ -113,7 +123,7 @@ The volume of a project needs no AGENT.`,
 			})
 		})
 		if err != nil {
-			return fmt.Errorf("volume %s was not exported: %w", v.Name, adviseArchive(err))
+			return fmt.Errorf("volume %s was not exported: %w", v.Name, showCurrentName(adviseArchive(err), stored, v.Name))
 		}
 		if o.JSON() && path != "-" {
 			return op.PrintAny(movedVolume(a, v, size))
@@ -303,12 +313,14 @@ type volumeImport struct {
 	archive io.Reader
 }
 
-// send uploads the archive. It may take any time as long as the agent is alive.
-func (i *volumeImport) send(ctx context.Context) error {
+// send uploads the archive. It may take any time as long as the agent is alive. stored is the volume's name on the agent.
+func (i *volumeImport) send(ctx context.Context, stored string) error {
+	onAgent := i.Volume
+	onAgent.Name = stored
 	if err := i.op.AgentClient(i.agent).Upload(ctx, client.Request{
-		Method: http.MethodPut, Path: archivePath(i.Volume), Header: http.Header{"Content-Type": {"application/gzip"}}, Stream: i.archive,
+		Method: http.MethodPut, Path: archivePath(onAgent), Header: http.Header{"Content-Type": {"application/gzip"}}, Stream: i.archive,
 	}); err != nil {
-		return fmt.Errorf("import volume %s: %w", i.Name, adviseArchive(err))
+		return fmt.Errorf("import volume %s: %w", i.Name, showCurrentName(adviseArchive(err), stored, i.Name))
 	}
 	return nil
 }
@@ -325,9 +337,7 @@ func (i *volumeImport) project(ctx context.Context, force bool) error {
 		return err
 	}
 	i.Role, i.Principal = plan.Team, teams.Principal(plan.Team)
-	onAgent := *i
-	onAgent.Name = stored
-	if err := onAgent.send(ctx); err != nil {
+	if err := i.send(ctx, stored); err != nil {
 		return err
 	}
 	command.DryRun = false
@@ -346,7 +356,7 @@ func (i *volumeImport) docker(ctx context.Context) error {
 	if err := resolve.CheckVolumeName(owned, i.Name); err != nil {
 		return err
 	}
-	return i.send(ctx)
+	return i.send(ctx, i.Name)
 }
 
 // persistent imports a volume, and then creates it. In this order no task finds it empty.
@@ -385,7 +395,7 @@ func (i *volumeImport) persistent(ctx context.Context, size string) error {
 }
 
 func (i *volumeImport) sendAndCreate(ctx context.Context, created *v1.Resource) error {
-	if err := i.send(ctx); err != nil {
+	if err := i.send(ctx, i.Name); err != nil {
 		return err
 	}
 	_, err := i.op.Call(ctx, &master.Call{Type: master.Call_CREATE_VOLUMES.Enum(), CreateVolumes: &master.Call_CreateVolumes{

@@ -322,7 +322,7 @@ func (w *world) show(verb string, args []string) (known bool) {
 		w.logf("[%s]", strings.Join(all, ", "))
 	case "blocks":
 		at := place(args[1])
-		w.logf("service: %q, job: %q", w.tracker.Blocks(args[0], at, false), w.tracker.Blocks(args[0], at, true))
+		w.logf("service: %q, job: %q", w.tracker.Blocks(args[0], args[0], at, false), w.tracker.Blocks(args[0], args[0], at, true))
 	case "records":
 		w.logf("records: %v", sorted.Keys(w.records))
 	case "running":

@@ -264,13 +264,14 @@ func (tr *Tracker) Open(volume string) *Transfer {
 	return nil
 }
 
-// Blocks returns why no task may start with a volume on an agent, or "". job is set if the task can't be interrupted.
-func (tr *Tracker) Blocks(volume string, at volumes.Place, job bool) string {
+// Blocks returns why no task may start with a volume on an agent, or "". shown is the name by which users know the volume. job is set if
+// the task can't be interrupted.
+func (tr *Tracker) Blocks(volume, shown string, at volumes.Place, job bool) string {
 	if t := tr.Open(volume); t != nil && t.blocks(job) {
 		return "waits for " + t.Title()
 	}
 	if tr.Retires(volume, at) {
-		return "still has an old copy of volume " + volume
+		return "still has an old copy of volume " + shown
 	}
 	return ""
 }

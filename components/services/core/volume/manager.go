@@ -62,7 +62,7 @@ func (m *Manager) Blocks(sl *state.Slot, v *state.Version, n *state.Node) string
 		return "still has a deleted volume of the replica"
 	}
 	for _, name := range sl.Volumes(v) {
-		if why := m.Transfers.Blocks(name, n.Place(), !v.Interruptible); why != "" {
+		if why := m.Transfers.Blocks(name, m.store.CurrentName(name), n.Place(), !v.Interruptible); why != "" {
 			return why
 		}
 		vol := m.store.EnsureMounted(v, name, sl.Service.Project)
