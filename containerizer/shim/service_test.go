@@ -215,7 +215,8 @@ func TestStartRunsToItsEnd(t *testing.T) {
 // TestForgottenContainer creates a container again, as containerd does if it has forgotten the first one.
 func TestForgottenContainer(t *testing.T) {
 	r := newRig(t)
-	old := r.run("c", until("never"))
+	old := r.run("c", "touch ready; "+until("never"))
+	r.await("the earlier process has read its command, which the next request overwrites", func() bool { return r.has("ready") })
 	earlier := r.containers["c"]
 	result(r.Create(r.ctx(), r.request("c", "echo new")))
 	r.await("the earlier process is gone", func() bool { return isGone(old) })
