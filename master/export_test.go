@@ -13,7 +13,7 @@ import (
 // ForgetStreams makes the shell forget the event streams of all frameworks. It simulates the moment
 // at which a stream has closed but the core does not know it yet.
 func (m *Master) ForgetStreams() {
-	m.api, _ = m.newAPI(func() httpapi.Loop { return m.loop() }) // New has checked the routes
+	_ = m.setAPI(func() httpapi.Loop { return m.loop() }) // New has checked the routes
 }
 
 // FreezeView makes readers get the current view even after the state has changed, as they do for a
@@ -21,7 +21,7 @@ func (m *Master) ForgetStreams() {
 func (m *Master) FreezeView() error {
 	v, err := m.loop().View("")
 	if err == nil {
-		m.api, err = m.newAPI(func() httpapi.Loop { return frozenLoop{m.loop(), v} })
+		err = m.setAPI(func() httpapi.Loop { return frozenLoop{m.loop(), v} })
 	}
 	return err
 }
@@ -36,7 +36,7 @@ func (l frozenLoop) View(string) (*loop.View, error) { return l.view, nil }
 
 // CountWork adds to n each request of the API to the loop whose cost depends on the size of the cluster.
 func (m *Master) CountWork(n *atomic.Int64) {
-	m.api, _ = m.newAPI(func() httpapi.Loop { return countingLoop{m.loop(), n} }) // New has checked the routes
+	_ = m.setAPI(func() httpapi.Loop { return countingLoop{m.loop(), n} }) // New has checked the routes
 }
 
 type countingLoop struct {
@@ -71,4 +71,11 @@ func (m *Master) SetStuckTimeout(d time.Duration) { m.stuckTimeout = d }
 // TakeSnapshot makes the loop copy its state, as for a reader.
 func (m *Master) TakeSnapshot() error {
 	return m.loop().Inspect("", func(c *core.Core) { c.Snapshot().Sort() })
+}
+
+// setAPI replaces the HTTP API with a new one, which gets its loop from current.
+func (m *Master) setAPI(current func() httpapi.Loop) (err error) {
+	m.api, err = m.newAPI(current)
+	m.supervisedAPI = m.deps.Supervisor.Handler("api", m.api)
+	return err
 }
