@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/agent/core"
+	"mezzo/agent/core/task"
 	"mezzo/agent/fetch"
 	plan "mezzo/agent/launch"
 	"mezzo/agent/logforward"
@@ -26,9 +27,13 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/grant"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/reach"
 	"mezzo/api/network/request"
+	"mezzo/api/reasons"
+	"mezzo/api/resources"
+	"mezzo/api/services/spec"
 	"mezzo/containerizer"
 	"mezzo/containerizer/tasknet"
 	"mezzo/internal/lanes"
@@ -223,11 +228,31 @@ func TestSandboxHook(t *testing.T) {
 	_, _, err = prepare(func(l *launch) { l.Run.Executor = ".." })
 	equal(t, "an unsafe ID fails", err != nil, true)
 
+	for _, nestedDir := range []string{"", "containers/c"} {
+		l, dir, err = prepare(func(l *launch) { l.Dir, l.Plan.ParentDirs = nestedDir, []string{"shared"} })
+		equal(t, "the directory in the group's sandbox", []any{err, exists(l.Run.Path(dir), "shared")}, []any{nil, true})
+	}
+
 	l, dir, err = prepare(func(l *launch) { l.Plan.SiblingKey = "key" })
 	must(t, err)
-	if unix.Setxattr(dir, "user.test", []byte("x"), 0) == nil && os.Geteuid() == 0 { // The key is an extended attribute.
+	if unix.Setxattr(dir, "user.test", []byte("x"), 0) != nil {
+		return // The key and the principal are extended attributes.
+	}
+	if os.Geteuid() == 0 {
 		equal(t, "the sandbox is open to its siblings", l.Plan.Spec.Siblings != "", true)
 	}
+	// The collector of sandboxes groups them by this attribute of the framework's directory.
+	tenant := func(principal string) string {
+		l, dir, err := prepare(func(l *launch) { l.Plan.Principal = principal })
+		must(t, err)
+		framework, _, _ := strings.Cut(l.Run.Path(dir), "/executors/")
+		value := make([]byte, 64)
+		n, err := unix.Getxattr(framework, "user.mezzo.principal", value)
+		must(t, err)
+		return string(value[:n])
+	}
+	ann := tenant("ann")
+	equal(t, "the same tenant as ann's", []bool{tenant("ann") == ann, tenant("bob") == ann}, []bool{true, false})
 }
 
 // fullDisk is a Disk that refuses launches, or lets the test end them.
@@ -353,6 +378,21 @@ func TestFetchHook(t *testing.T) {
 	}, nil)
 	equal(t, "a file to which a task has linked its stderr", stderr(l), "")
 
+	_, _, err = download(func(l *launch, _ *fetchHook, _ *containerizer.SandboxUser) { l.Plan.Dirs = []string{"stderr/below"} }, nil)
+	equal(t, "a directory that can't be made fails the launch", err != nil, true)
+
+	l, _, _ = download(func(l *launch, h *fetchHook, _ *containerizer.SandboxUser) {
+		h.fetcher = fetchFunc(func(fetch.Job) error { return nil })
+	}, nil)
+	l.slot.yield()
+	_, err = l.slot.slots.Enter(t.Context(), "ann")
+	must(t, err)
+	killed, kill := context.WithCancel(t.Context())
+	kill()
+	l.Plan.URIs[0].Value = new("http://h/x")
+	equal(t, "a launch that is killed while it waits for its slot again", l.Plan.Spec.PopulateSandbox(killed, containerizer.SandboxUser{}),
+		context.Canceled)
+
 	l = newLaunch(t)
 	equal(t, "without URIs", []any{fetchHook{}.prepare(l), l.Plan.Spec.PopulateSandbox == nil}, []any{nil, true})
 }
@@ -464,5 +504,124 @@ func TestVolumeHook(t *testing.T) {
 		l = newLaunch(t)
 		l.Plan = plan.Plan{NamedDir: workdir.NamedVolumesDir(m.dir, owner), NamedVolumes: []string{"lost"}, ExistingVolumes: []string{"lost"}}
 		equal(t, "a launch without the volume that it needs fails", h.prepare(l) != nil, true)
+	})
+}
+
+// TestLaunchWaitsForEarlierUsers checks the predecessorHook with the real Runner and the real store.
+func TestLaunchWaitsForEarlierUsers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
+		prepare := func(change func(*launch)) error {
+			l := newLaunch(t)
+			ctx, cancel := context.WithTimeout(l.ctx, time.Minute)
+			defer cancel()
+			l.ctx = ctx
+			change(l)
+			return only[predecessorHook](m.runner.hooks)[0].prepare(l)
+		}
+		afterOld := func(l *launch) { l.After = []core.Predecessor{{Container: "old"}} }
+		m.do(func() { m.runner.Adopt(core.Adopt{Container: "old"}) })
+		close(m.exit)
+		equal(t, "while an exited predecessor is not destroyed", prepare(afterOld), context.DeadlineExceeded)
+		m.do(func() { m.runner.Act(core.Act{Container: "old", Do: task.Destroy}) })
+		equal(t, "afterwards", prepare(afterOld), nil)
+
+		disk := resources.MustParse("disk(web):1").Proto()[0]
+		disk.Disk = &v1.Resource_DiskInfo{
+			Persistence: &v1.Resource_DiskInfo_Persistence{Id: new("wiped")},
+			Volume:      &v1.Volume{ContainerPath: new("data"), Mode: v1.Volume_RW.Enum()},
+		}
+		destroyed, err := resources.FromProto([]*v1.Resource{disk})
+		must(t, err)
+		var none resources.Resources
+		m.do(func() { m.runner.cfg.Volumes.Persistent.Update(none, none, destroyed) })
+		with := func(id string) func(*launch) {
+			return func(l *launch) {
+				l.Plan.Volumes = []plan.Volume{{Host: "/idle"}, {Host: workdir.DefaultVolume(m.dir, "web", id)}}
+			}
+		}
+		equal(t, "a volume that is not wiped yet, and another", []error{prepare(with("wiped")), prepare(with("other"))},
+			[]error{context.DeadlineExceeded, nil})
+	})
+}
+
+// volumeLaunch returns a launch with the named volume "db", and the volumeHook of a machine.
+func volumeLaunch(m *machine, id ids.ContainerID) (*launch, volumeHook) {
+	l := newLaunch(m.t)
+	l.Container, l.attaches = id, new(atomic.Bool)
+	l.Plan = plan.Plan{Role: owner.Role, Principal: owner.Principal, NamedDir: workdir.NamedVolumesDir(m.dir, owner)}
+	l.Plan.NamedVolumes = []string{"db"}
+	return l, only[volumeHook](m.runner.hooks)[0]
+}
+
+// TestRefill follows a launch whose bundle would replace the files of a volume that another container uses.
+func TestRefill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
+		withBundle := func(id ids.ContainerID, bundle string) (*launch, volumeHook, containerizer.Mount) {
+			l, h := volumeLaunch(m, id)
+			mount := containerizer.Mount{Source: plan.NamedPath(l.Plan.NamedDir, "db"), Target: "/conf", Seed: bundle}
+			l.Plan.Spec.Mounts, l.Plan.Refill = []containerizer.Mount{mount}, []string{}
+			return l, h, mount
+		}
+		first, h, mount := withBundle("first", "old")
+		must(t, h.prepare(first))
+		must(t, first.Plan.Spec.CreateVolume(mount.Source, func(dir string) error { return os.Mkdir(dir, 0o755) }))
+		must(t, first.Plan.Spec.SeedKeeper.Refill(t.Context(), mount, nil))
+		must(t, first.Plan.Spec.SeedKeeper.Filling(t.Context(), mount, mount.Source))
+		first.finish(nil)
+
+		second, h, mount := withBundle("second", "new")
+		h.mounters = func(_ context.Context, o workdir.Owner, name string) ([]volume.Mounter, error) {
+			equal(t, "the volume whose users count", []any{o, name}, []any{owner, "db"})
+			// A launch that comes now must wait for the refill, and be visible to later ones meanwhile.
+			third, h := volumeLaunch(m, "third")
+			ctx, cancel := context.WithTimeout(third.ctx, time.Minute)
+			defer cancel()
+			third.ctx = ctx
+			err := h.prepare(third)
+			equal(t, "a launch during the refill", []any{err, third.attaches.Load()}, []any{context.DeadlineExceeded, true})
+			third.finish(err)
+			return []volume.Mounter{{Container: "first"}}, nil
+		}
+		must(t, h.prepare(second))
+		must(t, second.Plan.Spec.SeedKeeper.Refill(t.Context(), mount, nil))
+		second.finish(nil)
+		equal(t, "the report", second.launched.Stale, labels.EncodeStale([]labels.StaleMount{{Target: "/conf", Reason: reasons.VolumeInUse}}))
+	})
+}
+
+// TestLockedVolumes checks the launches that wait while an operation, such as a snapshot, has locked their volumes.
+func TestLockedVolumes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
+		store := m.runner.cfg.Volumes
+		anonymous := store.Named(owner, spec.AnonymousName("web", "/cache"))
+		unlock, err := store.Lock(t.Context(), nil, anonymous.Dir, volume.NestedKey(owner.Principal))
+		must(t, err)
+
+		nested, h := volumeLaunch(m, "nested")
+		ctx, cancel := context.WithTimeout(nested.ctx, time.Minute)
+		defer cancel()
+		nested.ctx, nested.Owner.Nested = ctx, true
+		equal(t, "a nested container waits", errors.Is(h.prepare(nested), context.DeadlineExceeded), true)
+
+		m.launch("c")
+		<-time.After(time.Minute)
+		slots := only[slotHook](m.runner.hooks)[0]
+		equal(t, "the open and the active launches while one waits for its anonymous volume",
+			[]int{slots.open.Len(owner.Principal), slots.active.Len(owner.Principal)}, []int{1, 0})
+		unlock()
+		next[core.Launched](m)
+	})
+}
+
+func TestAnonymousVolumeNeedsDiskSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
+		m.diskErr = errs.Exhausted
+		m.launch("c")
+		equal(t, "the disk's refusal fails the launch", errors.Is(next[core.LaunchFailed](m).Err, errs.Exhausted), true)
+		m.wantLeft()
 	})
 }

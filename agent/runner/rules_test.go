@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -28,6 +29,7 @@ import (
 	"mezzo/images"
 	"mezzo/internal/pause"
 	"mezzo/isolator"
+	"mezzo/network"
 )
 
 // The tests in this file check the rules of the Runner itself, with a fake clock. Their expected values come from the package's comment
@@ -47,12 +49,15 @@ type bench struct {
 	launched containerizer.Launched
 	ended    containerizer.Termination
 	exit     chan struct{} // close it to end all containers
+	network  *tasknet.Namespace
 
 	mu     sync.Mutex
 	calls  []string
 	events []core.Event
 	spec   containerizer.Spec
 	limits []isolator.Limits
+
+	destroyed []ids.ContainerID // one for each call of Destroy
 }
 
 func onBench(t *testing.T, name string, test func(b *bench)) {
@@ -239,7 +244,10 @@ func (r benchRuntime) Update(ctx context.Context, _ ids.ContainerID, l isolator.
 	return r.call(ctx, "update")
 }
 
-func (r benchRuntime) Destroy(ctx context.Context, _ ids.ContainerID) error {
+func (r benchRuntime) Destroy(ctx context.Context, id ids.ContainerID) error {
+	r.mu.Lock()
+	r.destroyed = append(r.destroyed, id)
+	r.mu.Unlock()
 	return r.call(ctx, "destroy")
 }
 
@@ -247,7 +255,7 @@ func (r benchRuntime) User(ctx context.Context, _ ids.ContainerID) (string, erro
 	return "", r.call(ctx, "user")
 }
 
-func (r benchRuntime) Network(ids.ContainerID) *tasknet.Namespace { return nil }
+func (r benchRuntime) Network(ids.ContainerID) *tasknet.Namespace { return r.network }
 
 func (r benchRuntime) Recover(ctx context.Context, known []ids.ContainerID) (taken, orphans []ids.ContainerID, err error) {
 	if err := r.call(ctx, "recover"); err != nil {
@@ -270,8 +278,16 @@ func (h benchHook) prepare(l *launch) error {
 func (h benchHook) recover(known []ids.ContainerID) { h.b.note(fmt.Sprint("recover:", h.name, known)) }
 func (h benchHook) adopt(core.Adopt)                { h.b.note("adopt:" + h.name) }
 
-func (h benchHook) watch(context.Context, ids.ContainerID) { h.b.note("watch:" + h.name) }
-func (h benchHook) undo(context.Context, ids.ContainerID)  { h.b.note("undo:" + h.name) }
+func (h benchHook) watch(ctx context.Context, _ ids.ContainerID) { h.noteWith(ctx, "watch:") }
+func (h benchHook) undo(ctx context.Context, _ ids.ContainerID)  { h.noteWith(ctx, "undo:") }
+
+// noteWith writes down a call, and marks it if its context has ended. A real hook could do nothing with such a context.
+func (h benchHook) noteWith(ctx context.Context, call string) {
+	if ctx.Err() != nil {
+		call = "canceled-" + call
+	}
+	h.b.note(call + h.name)
+}
 
 func (h benchHook) exited(ctx context.Context, e *core.Exited) {
 	e.Exit.LeaseEnd += h.name
@@ -378,12 +394,19 @@ func TestFailedLaunch(t *testing.T) {
 
 func TestLaunchRetries(t *testing.T) {
 	onBench(t, "a task that has ended during a restart of containerd has started", func(b *bench) {
+		b.launched.User = "u"
 		b.fail("launch", errdefs.ErrUnavailable, fmt.Errorf("again: %w", containerizer.ErrEnded))
 		b.launch(core.Owner{})
 		b.want("prepare:a prepare:b launch Progressed")
 		equal(b.t, "the progress", last[core.Progressed](b), core.Progressed{Container: "c", What: "Waiting: unavailable"})
 		b.pass(retryPause)
 		b.want("launch end:b end:a Launched " + watching)
+		equal(b.t, "its user", last[core.Launched](b).User, "u")
+	})
+	onBench(t, "a registry that is unavailable fails the launch at once", func(b *bench) {
+		b.fail("launch", errs.Unavailable)
+		b.launch(core.Owner{Nested: true})
+		b.want("prepare:a prepare:b launch end:b end:a destroy undo:b undo:a LaunchFailed")
 	})
 	onBench(t, "containerd stays down", func(b *bench) {
 		b.fail("launch", always(errdefs.ErrUnavailable)...)
@@ -394,13 +417,14 @@ func TestLaunchRetries(t *testing.T) {
 		equal(b.t, "the error", last[core.LaunchFailed](b).Err, errdefs.ErrUnavailable)
 	})
 	onBench(t, "a stuck shim has no time limit", func(b *bench) {
-		b.fail("launch", slices.Concat([]error{errdefs.ErrUnavailable}, always(containerizer.ErrShimStuck)[:600], []error{errdefs.ErrUnavailable})...)
+		down := []error{errdefs.ErrUnavailable}
+		b.fail("launch", slices.Concat(down, always(containerizer.ErrShimStuck)[:600], down)...)
 		b.launch(core.Owner{})
 		b.pass(time.Hour)
 		last[core.Launched](b)
 	})
 	for _, err := range []error{errdefs.ErrUnavailable, containerizer.ErrShimStuck} {
-		onBench(t, "a kill ends the retries", func(b *bench) {
+		onBench(t, fmt.Sprintf("a kill ends the retries after %.11s", err), func(b *bench) {
 			b.fail("launch", always(err)...)
 			b.launch(core.Owner{})
 			b.act(task.AbortLaunch)
@@ -465,7 +489,7 @@ func TestSignals(t *testing.T) {
 		b.fail("signal9", always(errs.Unavailable)...)
 		b.act(task.SendKILL)
 		b.pass(signalTimeout)
-		if n := b.count("signal9"); n < 2 {
+		if n := b.count("signal9"); n < 2 || n > int(signalTimeout/retryPause)+1 {
 			b.t.Errorf("SIGKILL was tried %d times", n)
 		}
 		b.pass(time.Hour)
@@ -514,9 +538,11 @@ func TestLimits(t *testing.T) {
 	})
 	onBench(t, "the core learns of a failure, and of a call that hangs", func(b *bench) {
 		b.adopt(core.Owner{})
-		b.fail("update", errBroken)
-		b.do(func() { resize(b, cpus(1, 1)) })
-		equal(b.t, "the error", last[core.Resized](b).Err, errBroken)
+		for _, err := range []error{errBroken, errs.NotFound} {
+			b.fail("update", err)
+			b.do(func() { resize(b, cpus(1, 1)) })
+			equal(b.t, "the error", last[core.Resized](b).Err, err)
+		}
 		b.block("update")
 		b.do(func() { resize(b, cpus(2, 2)) })
 		b.pass(signalTimeout)
@@ -529,8 +555,8 @@ func TestLimits(t *testing.T) {
 		})
 		b.want("")
 	})
-	for owner, reports := range map[core.Owner]int{{Task: "t"}: 3, {Executor: "x"}: 1} {
-		onBench(t, "the newest limits win, and an executor's resizes share a worker", func(b *bench) {
+	for owner, reports := range map[core.Owner]int{{Task: "t"}: 3, {Executor: "x"}: 1} { // an executor's resizes share a worker
+		onBench(t, fmt.Sprint("the newest limits win with workers=", reports), func(b *bench) {
 			b.adopt(owner)
 			b.do(func() {
 				for n := range int64(3) {
@@ -587,9 +613,8 @@ func TestRemoval(t *testing.T) {
 		b.block("destroy")
 		b.act(task.Destroy)
 		b.stop()
-		if calls := b.take(); slices.Contains(calls, "undo:a") || slices.Contains(calls[1:], "destroy") {
-			b.t.Errorf("got %q", calls)
-		}
+		calls := slices.DeleteFunc(b.take(), func(call string) bool { return call == "Destroyed" }) // the loop may still take the report
+		equal(b.t, "the calls", calls, []string{"destroy"})
 	})
 	onBench(t, "an orphan does not keep the agent from starting", func(b *bench) {
 		b.fail("destroy", always(errBroken)[:DestroyTries]...)
@@ -650,5 +675,145 @@ func TestGone(t *testing.T) {
 		b.stop()
 		synctest.Wait()
 		equal(b.t, "any, after the agent has stopped", b.Gone(b.t.Context(), "other"), false)
+	})
+}
+
+// TestCoreSeesCurrentState checks that the Runner updates its containers before it tells the core. The core may launch the same ID
+// again while it handles the event, and a later update would then hit the new container.
+func TestCoreSeesCurrentState(t *testing.T) {
+	onBench(t, "", func(b *bench) {
+		var seen []string
+		b.cfg.Step = func(e core.Event) {
+			state := "forgotten"
+			if c := b.Containers()["c"]; c != nil {
+				state = fmt.Sprint("running=", c.Running)
+			}
+			seen = append(seen, reflect.TypeOf(e).Name()+" "+state)
+		}
+		b.fail("launch", errBroken)
+		b.launch(core.Owner{})
+		b.launch(core.Owner{})
+		close(b.exit)
+		synctest.Wait()
+		b.act(task.Destroy)
+		equal(b.t, "the events", seen, []string{"LaunchFailed forgotten", "Launched running=true", "Exited running=false", "Destroyed forgotten"})
+	})
+}
+
+func TestHooksShapeLaunch(t *testing.T) {
+	onBench(t, "a hook completes the spec and the report", func(b *bench) {
+		b.network = &tasknet.Namespace{Cluster: &network.Attachment{Address: netip.MustParseAddr("10.1.0.2")}}
+		b.network.Cluster.Networks = []string{"shop"}
+		b.hooks = []hook{hookFunc(func(l *launch) error {
+			l.Plan.Spec.User = "app"
+			l.progress("preparing")
+			l.atEnd(func() { l.launched.Stale = "stale" })
+			return nil
+		})}
+		b.launch(core.Owner{})
+		e := last[core.Launched](b)
+		equal(b.t, "the user, the hook's part of the report, and the networks", []any{b.spec.User, e.Stale, len(e.Networks)},
+			[]any{"app", "stale", 1})
+		equal(b.t, "the progress", last[core.Progressed](b), core.Progressed{Container: "c", What: "preparing"})
+	})
+	onBench(t, "a hook ends the launch in the Runtime and says why", func(b *bench) {
+		var cancel context.CancelFunc
+		b.hooks = []hook{hookFunc(func(l *launch) error {
+			l.ctx, cancel = context.WithCancel(l.ctx)
+			l.atEnd(func() { l.err = errs.Exhausted })
+			return nil
+		})}
+		b.block("launch")
+		b.launch(core.Owner{})
+		cancel()
+		equal(b.t, "the error", last[core.LaunchFailed](b).Err, errs.Exhausted)
+	})
+}
+
+func TestKillDuringStart(t *testing.T) {
+	onBench(t, "the cleanup is not canceled with the launch", func(b *bench) {
+		b.block("launch")
+		release := b.block("destroy")
+		b.launch(core.Owner{Nested: true})
+		b.act(task.AbortLaunch)
+		b.want("prepare:a prepare:b launch end:b end:a destroy")
+		release()
+		b.want("undo:b undo:a LaunchFailed")
+	})
+	onBench(t, "a container that has started all the same is reported and watched", func(b *bench) {
+		b.answer = func(ctx context.Context, call string) error {
+			if call == "launch" {
+				<-ctx.Done()
+			}
+			return nil
+		}
+		b.launch(core.Owner{})
+		b.act(task.AbortLaunch)
+		b.want("prepare:a prepare:b launch end:b end:a Launched " + watching)
+	})
+}
+
+// TestStoppingAgent ends the Runner's context while the loop still takes jobs, as it does for a moment when the agent stops.
+func TestStoppingAgent(t *testing.T) {
+	interruptible := func(b *bench) (interrupt context.CancelFunc) {
+		b.ctx, interrupt = context.WithCancel(b.ctx)
+		return interrupt
+	}
+	onBench(t, "an interrupted launch has not failed", func(b *bench) {
+		interrupt := interruptible(b)
+		b.block("launch")
+		b.launch(core.Owner{})
+		interrupt()
+		b.want("prepare:a prepare:b launch end:b end:a")
+	})
+	onBench(t, "an exit whose hooks were interrupted is left to the next process", func(b *bench) {
+		interrupt := interruptible(b)
+		b.block("exited:a")
+		b.adopt(core.Owner{})
+		close(b.exit)
+		b.want("exited:b exited:a")
+		interrupt()
+		b.want("")
+	})
+	onBench(t, "a worker that can't read the limits writes none", func(b *bench) {
+		b.adopt(core.Owner{Limits: isolator.Limits{CPULimitMilli: 900}})
+		b.stop()
+		b.take()
+		equal(b.t, "it fails", b.writeLimits("c", b.Containers()["c"]) != nil, true)
+		b.want("")
+	})
+}
+
+// TestOnlyProgressIsDropped checks that a busy loop holds up no download, and loses no outcome.
+func TestOnlyProgressIsDropped(t *testing.T) {
+	const many = 10_000 // more than the inbox holds
+	for name, row := range map[string]struct {
+		ask  func(*bench)
+		want string
+	}{
+		"a launch":  {func(b *bench) { b.Launch(core.Launch{Container: "other"}) }, "Launched"},
+		"a resize":  {func(b *bench) { b.loop.Go(func() { b.report(core.Resized{}) }) }, "Resized"},
+		"a removal": {func(b *bench) { b.Act(core.Act{Container: "c", Do: task.Destroy}) }, "Destroyed"},
+		"an exit":   {func(b *bench) { close(b.exit) }, "Exited"},
+	} {
+		onBench(t, name, func(b *bench) {
+			b.adopt(core.Owner{})
+			b.do(func() {
+				for range many {
+					b.ReportProgress("c", "downloading")
+				}
+				row.ask(b)
+				<-time.After(time.Second) // the worker finds the inbox full
+			})
+			b.pass(time.Second)
+			equal(b.t, "the reports", b.count(row.want), 1)
+		})
+	}
+}
+
+func TestEachOrphanIsRemoved(t *testing.T) {
+	onBench(t, "", func(b *bench) {
+		must(b.t, b.RemoveOrphans(b.t.Context(), []ids.ContainerID{"x", "y", "z"}))
+		equal(b.t, "the removals", slices.Sorted(slices.Values(b.destroyed)), []ids.ContainerID{"x", "y", "z"})
 	})
 }

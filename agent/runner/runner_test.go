@@ -24,6 +24,7 @@ import (
 	"mezzo/agent/masterlink/lease"
 	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
+	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/network/reach"
@@ -44,6 +45,8 @@ type machine struct {
 	exit    chan struct{} // close it to end all containers
 	// at is called at each of the runtimePoints of a launch, which fails with its error.
 	at func(ctx context.Context, point string) error
+	// diskErr is the result of AddVolume.
+	diskErr error
 
 	held  sync.Map                           // what the fakes have handed out, as strings
 	added atomic.Int32                       // the calls of AddVolume
@@ -57,6 +60,13 @@ func newMachine(t *testing.T) *machine {
 	return m
 }
 
+// stalledJournal never commits, so the work on a persistent volume never ends.
+type stalledJournal struct{}
+
+func (stalledJournal) SaveVolume(string, *checkpoint.Volume) {}
+func (stalledJournal) AfterCommit(func())                    {}
+func (stalledJournal) OrphanedVolumes() map[string]bool      { return nil }
+
 // start starts an agent process that knows some containers.
 func (m *machine) start(known ...ids.ContainerID) {
 	loop, log := inbox.New(func(context.Context) (string, bool) { return "", false }), slog.New(slog.DiscardHandler)
@@ -64,7 +74,8 @@ func (m *machine) start(known ...ids.ContainerID) {
 	m.must(err)
 	m.held.Delete("socket") // it has ended with the earlier process
 	store := volume.Open(volume.Config{
-		WorkDir: m.dir, Log: log, Inbox: loop, Gone: func(ctx context.Context, id ids.ContainerID) bool { return m.runner.Gone(ctx, id) },
+		WorkDir: m.dir, Log: log, Inbox: loop, Journal: stalledJournal{},
+		Gone: func(ctx context.Context, id ids.ContainerID) bool { return m.runner.Gone(ctx, id) },
 	})
 	m.runner = New(Config{
 		Generation: func(string) uint64 { return 0 },
@@ -134,7 +145,7 @@ func (m *machine) Admit(ctx context.Context, _ core.Launch) (context.Context, fu
 
 func (m *machine) AddVolume(context.Context, core.Launch, string) error {
 	m.added.Add(1)
-	return nil
+	return m.diskErr
 }
 
 var runtimePoints = []string{"pull", "anonymous volume", "created", "network", "starting", "named volume"}
@@ -228,7 +239,8 @@ func (m *machine) wantLeft(want ...string) {
 	store := m.runner.cfg.Volumes
 	ctx, cancel := context.WithTimeout(m.t.Context(), time.Millisecond)
 	defer cancel()
-	if unlock, err := store.Lock(ctx, nil, store.Named(owner, "db").Dir, store.Named(owner, spec.AnonymousName("web", "/cache")).Dir); err != nil {
+	named, anonymous := store.Named(owner, "db"), store.Named(owner, spec.AnonymousName("web", "/cache"))
+	if unlock, err := store.Lock(ctx, nil, named.Dir, anonymous.Dir); err != nil {
 		left = append(left, "lock")
 	} else {
 		unlock()

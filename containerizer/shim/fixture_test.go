@@ -7,6 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -31,7 +34,7 @@ import (
 //	ID/command    is the command of a container; the spec of an extra process is its command
 const fakeRuntime = `#!/bin/sh
 cd "${0%/*}"; root=$2 log=$4; shift 6; verb=$1
-echo "$*" >>calls
+echo "$*" >>calls; : >$log
 for id; do
 	case $previous in --pid-file) pidfile=$id;; esac
 	previous=$id
@@ -58,6 +61,8 @@ type rig struct {
 	*service
 	t   *testing.T
 	dir string
+
+	openBefore []string // see openFiles
 }
 
 func newRig(t *testing.T) *rig {
@@ -67,7 +72,7 @@ func newRig(t *testing.T) *rig {
 	check(t, err)
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	check(t, err)
-	r := &rig{t: t, dir: dir, service: &service{
+	r := &rig{t: t, dir: dir, openBefore: openFiles(), service: &service{
 		host:       &host{children: children, null: null, env: []string{"PATH=" + os.Getenv("PATH")}, group: dir + "/group"},
 		containers: map[string]*container{}, changed: make(chan struct{}, 1),
 	}}
@@ -133,6 +138,8 @@ func (r *rig) read(name string) string {
 	text, _ := os.ReadFile(r.path(name)) // empty if it is missing
 	return string(text)
 }
+
+func (r *rig) readPID(name string) int { return result(strconv.Atoi(strings.TrimSpace(r.read(name)))) }
 
 func (r *rig) has(name string) bool {
 	_, err := os.Lstat(r.path(name))
@@ -246,15 +253,31 @@ func background[T any](t *testing.T, call func() (T, error)) func() error {
 
 func isGone(pid int) bool { return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) }
 
-// wantNoFiles waits until this process has no file of the rig open.
+// ownChildren returns the PIDs of this process's children with a name.
+func ownChildren(name string) (own []int) {
+	for _, pid := range testenv.Processes(name) {
+		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // empty if it has exited
+		if strings.Contains(string(stat), fmt.Sprintf("PPid:\t%d\n", os.Getpid())) {
+			own = append(own, pid)
+		}
+	}
+	return own
+}
+
+// openFiles returns the descriptors of this process, each as "target number".
+func openFiles() (all []string) {
+	for _, fd := range result(filepath.Glob("/proc/self/fd/*")) {
+		target, _ := os.Readlink(fd) // it may be closed by now
+		all = append(all, target+" "+filepath.Base(fd))
+	}
+	return all
+}
+
+// wantNoFiles waits until this process has no file of the rig open, and no pipe, socket, epoll or terminal that is newer than the rig.
 func (r *rig) wantNoFiles() {
 	r.t.Helper()
+	ofShim := regexp.MustCompile("^(pipe:|socket:|anon_inode:.eventpoll|/dev/ptmx|" + regexp.QuoteMeta(r.dir) + "/)")
 	r.await("the shim has closed its files", func() bool {
-		for _, fd := range result(filepath.Glob("/proc/self/fd/*")) {
-			if path, _ := os.Readlink(fd); strings.HasPrefix(path, r.dir+"/") {
-				return false
-			}
-		}
-		return true
+		return !slices.ContainsFunc(openFiles(), func(f string) bool { return ofShim.MatchString(f) && !slices.Contains(r.openBefore, f) })
 	})
 }

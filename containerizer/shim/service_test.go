@@ -3,18 +3,22 @@ package shim
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	taskapi "github.com/containerd/containerd/api/runtime/task/v2"
 	"github.com/containerd/containerd/api/types"
+	"github.com/containerd/containerd/api/types/runc/options"
 	"github.com/containerd/containerd/api/types/task"
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/codes"
@@ -115,14 +119,29 @@ func TestKill(t *testing.T) {
 	same(t, "only the extra process ends", []any{r.wait("c", "x"), r.status("c", "")}, []any{uint32(137), task.Status_RUNNING})
 	same(t, "SIGTERM", []any{r.kill("c", "", syscall.SIGTERM), r.wait("c", "")}, []any{codes.OK, uint32(143)})
 
-	// A frozen process survives SIGKILL, and only the runtime can thaw it. The shim never sees this one exit.
-	pid := r.run("frozen", until("never"))
-	first := r.containers["frozen"].first
-	first.locked(func() { first.child = &child{pid: pid, exited: make(chan struct{})} })
+	// A frozen process survives SIGKILL, and only the runtime can thaw it. The shim never sees such a process exit.
+	freeze := func(p *process) {
+		frozen := &child{pid: int(p.describe().GetPid()), exited: make(chan struct{})}
+		p.locked(func() { p.child = frozen })
+		t.Cleanup(func() { frozen.exit(137) })
+	}
+	for _, id := range []string{"graceful", "frozen"} {
+		r.run(id, until("never"))
+	}
+	check(t, r.exec(&taskapi.ExecProcessRequest{ID: "graceful", ExecID: "x", Spec: extra("", until("never")).GetSpec()}))
+	freeze(r.containers["graceful"].extras["x"])
+	freeze(r.containers["frozen"].first)
+	same(t, "signals that the container survives",
+		[]codes.Code{r.kill("graceful", "", syscall.SIGCONT), r.kill("graceful", "x", syscall.SIGKILL)}, make([]codes.Code, 2))
+	<-r.brief().Done() // so that a wrong call would come before the right one
 	same(t, "SIGKILL", r.kill("frozen", "", syscall.SIGKILL), codes.OK)
 	r.awaitCall("kill frozen KILL")
-	first.child.exit(137)
-	same(t, "the runtime was asked about another container", strings.Contains(r.read("calls"), "kill c KILL"), false)
+	same(t, "the calls that kill a whole container", strings.Count(r.read("calls"), " KILL\n"), 1)
+
+	r.write("kill.hook", "exit 1")
+	same(t, "an invalid signal, and a runtime that fails", []codes.Code{
+		r.kill("graceful", "", 1000), codeOf(r.Kill(r.ctx(), &taskapi.KillRequest{ID: "graceful", All: true})),
+	}, []codes.Code{codes.Unknown, codes.Unknown})
 }
 
 func TestFailedCreate(t *testing.T) {
@@ -137,7 +156,14 @@ func TestFailedCreate(t *testing.T) {
 		"only a mezzo agent":            func(_ *rig, q *taskapi.CreateTaskRequest) { q.Stdout = "/fifo" },
 		"stdout":                        func(r *rig, _ *taskapi.CreateTaskRequest) { os.Remove(r.path("c/stdout")) },
 		"exec: .*runtime":               func(r *rig, _ *taskapi.CreateTaskRequest) { os.Remove(r.path("runtime")) },
-		"mount the root file system":    func(_ *rig, q *taskapi.CreateTaskRequest) { q.Rootfs = []*types.Mount{{Type: "unknown"}} },
+		"open .*missing/runtime":        func(r *rig, q *taskapi.CreateTaskRequest) { q.Bundle = r.path("missing") },
+		"open .*missing:":               func(r *rig, q *taskapi.CreateTaskRequest) { q.Terminal, q.Stdin = true, r.path("missing") },
+		"create failed: exit status 4$": func(r *rig, q *taskapi.CreateTaskRequest) {
+			q.Terminal, q.Stdin = true, r.path("in")
+			r.fifo("in", os.O_RDWR).Close()
+			r.write("create.hook", "exit 4")
+		},
+		"mount the root file system": func(_ *rig, q *taskapi.CreateTaskRequest) { q.Rootfs = []*types.Mount{{Type: "unknown"}} },
 	} {
 		r := newRig(t)
 		request := r.request("c", "")
@@ -166,7 +192,17 @@ func TestRootIsMounted(t *testing.T) {
 	same(t, "the directory below is visible", r.has("c/rootfs/below"), false)
 	busy := result(os.Open(r.path("c/rootfs")))
 	defer busy.Close()
+	r.write("delete.hook", "exit 1")
+	same(t, "the root of a container that may still run stays", []any{r.remove("c", ""), r.has("c/rootfs/below")}, []any{codes.Unknown, false})
+	r.write("delete.hook", "")
 	same(t, "Delete unmounts a busy root", []any{r.remove("c", ""), r.has("c/rootfs/below")}, []any{codes.OK, true})
+
+	r.write("create.hook", "exit 1")
+	same(t, "a failed Create unmounts it too", []any{codeOf(r.Create(r.ctx(), request)), r.has("c/rootfs/below")}, []any{codes.Unknown, true})
+
+	r.write("create.hook", "")
+	check(t, os.Mkdir(r.path("c/"+bootstrap.Runtime), 0o700))
+	same(t, "Create if the bootstrap's file can't be written", codeOf(r.Create(r.ctx(), request)), codes.Unknown)
 }
 
 // TestHangingCreate checks that a runtime that hangs stops no other container, and ends when its caller gives up or deletes the container.
@@ -182,6 +218,8 @@ func TestHangingCreate(t *testing.T) {
 		same(t, "Connect answers, State waits, and the shim has work",
 			[]any{codeOf(r.Connect(r.ctx(), &taskapi.ConnectRequest{ID: "c"})), codeOf(r.State(r.brief(), &taskapi.StateRequest{ID: "c"})), r.anyRuns()},
 			[]any{codes.OK, codes.DeadlineExceeded, true})
+		same(t, "Delete of an extra process leaves Create alone", codeOf(r.Delete(r.brief(), &taskapi.DeleteRequest{ID: "c", ExecID: "x"})),
+			codes.DeadlineExceeded)
 		r.run("other", "echo hello")
 		same(t, "another container", r.finish("other"), "hello\n")
 		if how == "cancel" {
@@ -204,6 +242,7 @@ func TestStartRunsToItsEnd(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	started := background(t, func() (any, error) { return r.Start(ctx, &taskapi.StartRequest{ID: "c"}) })
 	r.await("the runtime starts", func() bool { return r.has("starts") })
+	same(t, "State and Kill do not wait for Start", []any{r.status("c", ""), r.kill("c", "", 0)}, []any{task.Status_CREATED, codes.OK})
 	cancel()
 	deleted := background(t, func() (any, error) { return r.Delete(r.ctx(), &taskapi.DeleteRequest{ID: "c"}) })
 	<-r.brief().Done()
@@ -222,6 +261,11 @@ func TestForgottenContainer(t *testing.T) {
 	r.await("the earlier process is gone", func() bool { return isGone(old) })
 	r.forget(earlier)
 	same(t, "a late Delete of the earlier container", earlier.delete(earlier.first), nil)
+	r.await("the earlier output is closed", func() bool { return isClosed(earlier.output.complete) })
+	earlier.abandon()
+	calls := r.read("calls")
+	earlier.killRest(earlier.first.child)
+	same(t, "the calls after a late exit of the earlier container", r.read("calls"), calls)
 	result(r.Start(r.ctx(), &taskapi.StartRequest{ID: "c"}))
 	same(t, "the new container, and calls that would have hit it", []any{r.finish("c"), strings.Contains(r.read("calls"), "delete")},
 		[]any{"new\n", false})
@@ -235,6 +279,10 @@ func TestExtraProcess(t *testing.T) {
 	request := extra("x", "cat /proc/self/oom_score_adj; stat -Lc %u /dev/stdout; grep flags /proc/self/fdinfo/1; cat; echo err >&2; exit 5")
 	request.Stdin, request.Stdout, request.Stderr = r.path("in"), r.path("out"), r.path("err")
 	check(t, r.exec(request))
+	state := result(r.State(r.ctx(), &taskapi.StateRequest{ID: "c", ExecID: "x"}))
+	same(t, "the state, by which a new agent finds the pipes",
+		[]any{state.GetExecID(), state.GetStdin(), state.GetStdout(), state.GetStderr()},
+		[]any{"x", r.path("in"), r.path("out"), r.path("err")})
 	lines := bufio.NewReader(out)
 	same(t, "its OOM score", result(lines.ReadString('\n')), "777\n")
 	same(t, "the owner of its output", result(lines.ReadString('\n')), fmt.Sprintln(rootID(os.Getuid())))
@@ -371,6 +419,7 @@ func TestTerminals(t *testing.T) {
 	terminal := r.sendTerminal(1, true)
 	check(t, created())
 	use("", in, terminal)
+	firstIn, firstTerminal := in, terminal
 	r.await("the log has the screen", func() bool { return r.read("c/stdout") == screen })
 
 	x, in, out := extra("x", "true"), r.fifo("x.in", os.O_RDWR), r.fifo("x.out", os.O_RDONLY)
@@ -394,19 +443,16 @@ func TestTerminals(t *testing.T) {
 	result(fmt.Sscan(r.read("pid"), &pid))
 	r.await("that process is killed", func() bool { return isGone(pid) })
 	same(t, "the sockets that are left", len(result(filepath.Glob(r.path("*.tty")))), 0)
+
+	check(t, errors.Join(firstIn.Close(), firstTerminal.Close(), in.Close(), out.Close()))
+	same(t, "Delete", r.remove("c", ""), codes.OK)
+	r.wantNoFiles()
 }
 
 // TestFloodGetsLogger checks that a shim copies only a small log itself, and goes on if the logger dies.
 func TestFloodGetsLogger(t *testing.T) {
 	r := newRig(t)
-	loggers := func() (own []int) {
-		for _, pid := range testenv.Processes(logger.Name) {
-			if stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)); strings.Contains(string(stat), fmt.Sprintf("PPid:\t%d\n", os.Getpid())) {
-				own = append(own, pid)
-			}
-		}
-		return own
-	}
+	loggers := func() []int { return ownChildren(logger.Name) }
 	size := func(n int) func() bool { return func() bool { return len(r.read("c/stdout")) == n } }
 	r.run("c", "head -c 1000 /dev/zero; "+until("flood")+"head -c 3000000 /dev/zero; "+until("end")+"echo last words >&2")
 	r.await("the small log is written", size(1000))
@@ -446,9 +492,16 @@ func TestReaper(t *testing.T) {
 	_, err := children.adopt(early)
 	same(t, "it is adopted twice", err == nil, false)
 	done()
-	for _, pid := range []int{unclaimed, orphan()} {
-		testenv.Until(t, "an exit that nobody expects is forgotten", func() bool { _, err := children.adopt(pid); return err != nil })
+	wantForgotten := func(pid int) {
+		testenv.Until(t, "an exit that nobody expects is forgotten", func() bool {
+			children.mu.Lock()
+			defer children.mu.Unlock()
+			_, remembered := children.early[pid]
+			return !remembered
+		})
 	}
+	wantForgotten(unclaimed)
+	wantForgotten(orphan())
 	c.pid = os.Getpid()
 	alive, err := children.signal(c, 0)
 	same(t, "a signal for a process that has exited", []any{alive, err}, []any{false, nil})
@@ -469,4 +522,228 @@ func TestNullIsReadOnly(t *testing.T) {
 	if err := null.Chmod(result(null.Stat()).Mode()); err == nil && unix.MountSetattr(-1, "", 0, &unix.MountAttr{}) != unix.ENOSYS {
 		t.Error("the mode of /dev/null can be changed")
 	}
+}
+
+// TestRuntimeCalls checks what the runtime gets besides its verb.
+func TestRuntimeCalls(t *testing.T) {
+	r := newRig(t)
+	t.Setenv("NOTIFY_SOCKET", "/of/the/shim")
+	r.host.env = append(r.host.env, "MARK=set")
+	r.write("create.hook", `echo "$root $MARK $NOTIFY_SOCKET" >seen; cp c/runtime for-bootstrap`)
+	r.run("c", "")
+	same(t, "its root and its environment", r.read("seen"), r.path("state")+" set \n")
+	same(t, "the bootstrap could clean up if the shim died meanwhile", r.read("for-bootstrap") != "", true)
+	same(t, "the bundle", strings.Contains(r.read("calls"), " --bundle "+r.path("c")+" c\n"), true)
+	same(t, "the default root", result(newRuntime(r.host, &options.Options{BinaryName: "sh"}, "mezzo", "")).root, DefaultRoot+"/mezzo")
+
+	r.finish("c")
+	r.awaitCall("kill --all")
+	r.write("broken", "no program")
+	check(t, errors.Join(os.Chmod(r.path("broken"), 0o700), os.Rename(r.path("broken"), r.path("runtime"))))
+	same(t, "Delete with a runtime that can't start", r.remove("c", ""), codes.Unknown)
+}
+
+// TestOutputIsNotInherited checks that the next container of a shim gets no descriptor of another container's output.
+func TestOutputIsNotInherited(t *testing.T) {
+	h := newRig(t).host
+	piped, terminal := output{host: h}, output{host: h}
+	attached := result(newStream(*result(openTestStreams(t).New("team", "job", false /* input */))))
+	ends := result(piped.fromPipes())
+	check(t, errors.Join(attached.tap(&piped), terminal.fromTerminal(ends[0]), ends[0].Close(), ends[1].Close()))
+	own := slices.Concat(piped.sources[:], terminal.sources[:])
+	for _, fd := range slices.Concat(own, attached.sources[:]) {
+		same(t, "the flags of a descriptor", result(unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0)), unix.FD_CLOEXEC)
+	}
+	for _, fd := range own {
+		check(t, syscall.Close(fd))
+	}
+	attached.close()
+	same(t, "the descriptors that a second close would take from another container", attached.sources, [2]int{-1, -1})
+}
+
+// TestDeleteBeforeStart checks that a container whose launch is given up never runs its command.
+func TestDeleteBeforeStart(t *testing.T) {
+	r := newRig(t)
+	pid := result(r.Create(r.ctx(), r.request("c", "touch ran"))).GetPid()
+	deleted := result(r.Delete(r.ctx(), &taskapi.DeleteRequest{ID: "c"}))
+	r.await("its process is gone", func() bool { return isGone(int(pid)) })
+	same(t, "its PID, Start, and its command", []any{deleted.GetPid(), codeOf(r.Start(r.ctx(), &taskapi.StartRequest{ID: "c"})), r.has("ran")},
+		[]any{pid, codes.NotFound, false})
+}
+
+// TestCreateReplacesHangingCreate checks that a Create of a containerd that has died does not hold up the next one.
+func TestCreateReplacesHangingCreate(t *testing.T) {
+	r := newRig(t)
+	r.write("create.hook", "[ -e hangs ] || { : >hangs; "+until("never")+"}")
+	request := r.request("c", "echo second")
+	first := background(t, func() (any, error) { return r.Create(context.Background(), request) })
+	r.await("the runtime hangs", func() bool { return r.has("hangs") })
+	second := background(t, func() (any, error) { return r.Create(r.ctx(), request) })
+	same(t, "the two calls", []any{codeOf(0, first()), second()}, []any{codes.Unknown, nil})
+	result(r.Start(r.ctx(), &taskapi.StartRequest{ID: "c"}))
+	same(t, "the second container", []any{r.finish("c"), r.has("c/" + bootstrap.Runtime)}, []any{"second\n", true})
+}
+
+// TestExitTime checks that Wait, State and Delete report when the process has exited, and not when they were called.
+func TestExitTime(t *testing.T) {
+	r := newRig(t)
+	before := time.Now()
+	r.run("c", "")
+	at := result(r.Wait(r.ctx(), &taskapi.WaitRequest{ID: "c"})).GetExitedAt().AsTime()
+	same(t, "it is too early", at.Before(before.Add(-time.Hour)), false)
+	same(t, "State and Delete", []time.Time{
+		result(r.State(r.ctx(), &taskapi.StateRequest{ID: "c"})).GetExitedAt().AsTime(),
+		result(r.Delete(r.ctx(), &taskapi.DeleteRequest{ID: "c"})).GetExitedAt().AsTime(),
+	}, []time.Time{at, at})
+}
+
+// TestPipesOfExtraProcess checks that each user of a container can open /dev/stdin, /dev/stdout and /dev/stderr.
+func TestPipesOfExtraProcess(t *testing.T) {
+	r := newRig(t)
+	r.run("c", until("never"))
+	in, out := r.fifo("in", os.O_RDWR), r.fifo("out", os.O_RDONLY)
+	r.fifo("err", os.O_RDONLY)
+	request := extra("x", "stat -Lc %a:%u:%g /dev/stdin /dev/stdout /dev/stderr; cat; cat /dev/stdin")
+	request.Stdin, request.Stdout, request.Stderr = r.path("in"), r.path("out"), r.path("err")
+	check(t, r.exec(request))
+	in.Close()
+	result(r.CloseIO(r.ctx(), &taskapi.CloseIORequest{ID: "c", ExecID: "x"}))
+	same(t, "their modes and owners", string(result(io.ReadAll(out))),
+		strings.Repeat(fmt.Sprintf("666:%d:%d\n", rootID(os.Getuid()), rootID(os.Getgid())), 3))
+
+	for _, id := range []string{"stdin", "stdout", "stderr"} {
+		paths := map[string]string{"stdin": r.path("in"), "stdout": r.path("out"), "stderr": r.path("err")}
+		paths[id] = r.path("missing")
+		request := extra(id, "")
+		request.Stdin, request.Stdout, request.Stderr = paths["stdin"], paths["stdout"], paths["stderr"]
+		same(t, "Start without the pipe for "+id+" fails", r.exec(request) != nil, true)
+		same(t, "the agent sees the end of the output", len(result(io.ReadAll(out))), 0)
+	}
+	same(t, "the calls of the runtime", strings.Count(r.read("calls"), "exec "), 1)
+}
+
+// TestUnreadInput checks that the agent does not wait forever to send input to an extra process that has exited.
+func TestUnreadInput(t *testing.T) {
+	r := newRig(t)
+	r.run("c", until("never"))
+	for _, id := range []string{"written", "deleted"} {
+		r.fifo(id, os.O_RDWR).Close()
+		request := extra(id, "")
+		request.Stdin = r.path(id)
+		check(t, r.exec(request))
+		r.wait("c", id)
+		if id == "deleted" {
+			same(t, "Delete", r.remove("c", id), codes.OK)
+		}
+		r.await("the pipe has no reader", func() bool {
+			in, err := os.OpenFile(r.path(id), os.O_WRONLY|syscall.O_NONBLOCK, 0)
+			if err == nil && id == "written" {
+				_, _ = in.WriteString("unread") // the reader may just have gone
+			}
+			in.Close()
+			return errors.Is(err, syscall.ENXIO)
+		})
+	}
+}
+
+func TestDeleteEndsHangingExec(t *testing.T) {
+	r := newRig(t)
+	r.run("c", until("never"))
+	r.write("exec.hook", "touch hangs; "+until("never"))
+	result(r.Exec(r.ctx(), extra("x", "")))
+	started := background(t, func() (any, error) { return r.Start(t.Context(), &taskapi.StartRequest{ID: "c", ExecID: "x"}) })
+	r.await("the runtime hangs", func() bool { return r.has("hangs") })
+	r.kill("c", "", syscall.SIGKILL)
+	r.wait("c", "")
+	same(t, "Delete of the container, and Start", []codes.Code{r.remove("c", ""), codeOf(0, started())}, []codes.Code{codes.OK, codes.Unknown})
+}
+
+// TestOOMScore checks the score that the runtime gets before it creates an extra process.
+func TestOOMScore(t *testing.T) {
+	r := newRig(t)
+	r.run("c", "echo 777 >/proc/self/oom_score_adj; touch ready; "+until("never"))
+	r.await("the container has its OOM score", func() bool { return r.has("ready") })
+	c := r.containers["c"]
+	same(t, "a score that can't be set is an error", c.shareOOMScore(&child{pid: -1, exited: make(chan struct{})}) != nil, true)
+
+	reaped := &child{pid: -1, exited: make(chan struct{})}
+	reaped.exit(0)
+	same(t, "the PID of a runtime that has exited is left alone", c.shareOOMScore(reaped), nil)
+}
+
+func TestLeadsNamespace(t *testing.T) {
+	testenv.NeedRoot(t, "to make a PID namespace")
+	children := result(testReaper())
+	defer children.expect()()
+	attributes := &syscall.ProcAttr{Env: os.Environ(), Sys: &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}}
+	leader := result(children.adopt(result(syscall.ForkExec("/bin/sh", []string{"sh", "-c", "exec sleep 1000"}, attributes))))
+	same(t, "the first process of a namespace", leadsNamespace(leader.pid), true)
+	result(children.signal(leader, syscall.SIGKILL))
+}
+
+// TestReusedPID checks that the exit of an earlier process is not taken for that of a child with the same PID.
+func TestReusedPID(t *testing.T) {
+	children := result(testReaper())
+	defer children.expect()()
+	pid := result(syscall.ForkExec("/bin/sh", []string{"sh", "-c", "exec sleep 1000"}, &syscall.ProcAttr{Env: os.Environ()}))
+	children.mu.Lock()
+	children.early[pid] = 9
+	children.mu.Unlock()
+	children.expect()() // Another container's call ends meanwhile, which must forget nothing.
+	c := result(children.adopt(pid))
+	same(t, "it has exited", c.hasExited(), false)
+	testenv.Until(t, "the reaper rests while its children run", func() bool { return !children.reapOne() })
+	check(t, syscall.Kill(pid, syscall.SIGKILL))
+	testenv.Until(t, "it has exited", c.hasExited)
+	children.mu.Lock()
+	defer children.mu.Unlock()
+	same(t, "its code, its entry, and the earlier exit", []any{c.code, children.known[pid] != nil, children.early[pid]},
+		[]any{uint32(137), false, uint32(9)})
+}
+
+// TestLogSettings checks that the agent's settings apply in the shim and in a logger.
+func TestLogSettings(t *testing.T) {
+	r := newRig(t)
+	request := r.request("c", "head -c 100000 /dev/zero; "+until("flood")+"head -c 3000000 /dev/zero; "+until("end")+
+		"trap '' PIPE; while echo more; do [ -e runtime ] || exit; sleep 0.02; done 2>&-; exit 0")
+	request.Stdout = Log{Sandbox: r.path("c"), Rotation: logger.Rotation{MaxBytes: 50_000, Files: 2}, Cgroup: r.dir}.URI()
+	r.write("cgroup.procs", "")
+	r.createAndStart(request)
+	r.await("the log is rotated", func() bool { return r.has("c/stdout.1") })
+	r.write("flood", "")
+	r.await("a logger runs", func() bool { return len(ownChildren(logger.Name)) == 1 })
+	pid := ownChildren(logger.Name)[0]
+	args := string(result(os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))))
+	same(t, "the logger gets the cgroup", strings.HasSuffix(args, r.dir+"\x00"), true)
+	r.await("the shim has closed the files, which would keep their space after a rotation", func() bool {
+		return !slices.ContainsFunc(openFiles(), func(f string) bool { return strings.HasPrefix(f, r.path("c/std")) })
+	})
+
+	// The task has removed a file, and its logger dies. It must not wait forever for a reader.
+	check(t, errors.Join(os.Remove(r.path("c/stderr")), syscall.Kill(pid, syscall.SIGKILL)))
+	r.write("end", "")
+	r.finish("c")
+}
+
+// TestSmallWritesGetLogger checks that a container can't keep the shim busy with writes of one byte.
+func TestSmallWritesGetLogger(t *testing.T) {
+	r := newRig(t)
+	o := result(newOutput(r.host, r.request("c", "").GetStdout()))
+	ends := result(o.fromPipes())
+	go o.copy()
+	// Each byte must be in the log before the next one, or the shim would read them together. testenv.Until polls too rarely for that.
+	poll := time.NewTicker(50 * time.Microsecond)
+	defer poll.Stop()
+	for n := 1; n%100 != 0 || len(ownChildren(logger.Name)) == 0; n++ {
+		if n > 50*freeBurstBytes/minWriteBytes {
+			t.Fatalf("the shim still copies after %d writes", n)
+		}
+		result(ends[0].WriteString("x"))
+		for ctx := r.ctx(); result(os.Stat(r.path("c/stdout"))).Size() < int64(n); <-poll.C {
+			check(t, ctx.Err())
+		}
+	}
+	check(t, errors.Join(ends[0].Close(), ends[1].Close()))
+	r.await("the output is complete when the logger has exited", func() bool { return isClosed(o.complete) })
+	same(t, "the loggers", len(ownChildren(logger.Name)), 0)
 }

@@ -2,7 +2,9 @@ package shim
 
 import (
 	"errors"
+	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,9 +15,12 @@ import (
 	"time"
 
 	taskapi "github.com/containerd/containerd/api/runtime/task/v2"
+	"github.com/containerd/containerd/api/types"
 	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
 
 	"mezzo/api/errs"
+	"mezzo/containerizer/logger"
 	"mezzo/internal/taskstream"
 	"mezzo/internal/testenv"
 )
@@ -275,4 +280,327 @@ func TestEndedStreamsAreLimited(t *testing.T) {
 		_, err := streams.New("hog", "more", false /* input */)
 		return err == nil
 	})
+}
+
+// attached returns the request for a container "c" with a stream, and that stream's settings. change may alter them.
+func (r *rig) attached(command string, change func(*Stream)) (*taskapi.CreateTaskRequest, *Stream) {
+	config := result(openTestStreams(r.t).New("team", "job", false /* input */))
+	if change != nil {
+		change(config)
+	}
+	request := r.request("c", command)
+	request.Stdout = Log{Sandbox: r.path("c"), Stream: config}.URI()
+	return request, config
+}
+
+func withInput(s *Stream) { s.Input = true }
+
+// client is the client of a stream. It collects the output in the background.
+type client struct {
+	*taskstream.Pipe
+	r            *rig
+	disconnected chan struct{}
+
+	mu     sync.Mutex
+	output map[taskstream.Kind]string
+	ended  chan struct{} // closed when err is set
+	err    error         // nil after the end of the output
+}
+
+func (r *rig) connect(config *Stream) *client {
+	c := &client{
+		Pipe: taskstream.NewPipe(floodBytes), r: r, output: map[taskstream.Kind]string{},
+		disconnected: make(chan struct{}), ended: make(chan struct{}),
+	}
+	r.t.Cleanup(c.Close)
+	conn := result(dialStream(config.Socket))
+	go func() {
+		defer close(c.disconnected)
+		_ = c.Serve(conn)
+	}()
+	go func() {
+		defer close(c.ended)
+		c.err = taskstream.ReadRecords(c, func(kind taskstream.Kind, data []byte) error {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.output[kind] += string(data)
+			return nil
+		})
+	}()
+	r.await("the shim greets the client", func() bool { frames, _ := c.Activity(); return frames > 0 })
+	return c
+}
+
+func (c *client) send(kind taskstream.Kind, data string) {
+	result(c.Write(taskstream.Record(kind, []byte(data))))
+}
+
+func (c *client) got(kind taskstream.Kind) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.output[kind]
+}
+
+// complete waits until the stream ends, and reports whether the client was told that it has all output.
+func (c *client) complete() bool {
+	c.r.await("the client's output ends", func() bool { return isClosed(c.ended) })
+	return c.err == nil
+}
+
+func (r *rig) createAndStart(request *taskapi.CreateTaskRequest) {
+	result(r.Create(r.ctx(), request))
+	result(r.Start(r.ctx(), &taskapi.StartRequest{ID: request.GetID()}))
+}
+
+// TestAttachedContainer follows a container and its client from the start until the client has left.
+func TestAttachedContainer(t *testing.T) {
+	r := newRig(t)
+	request, config := r.attached("stat -Lc %a:%u /dev/stdin; cat; cat /dev/stdin; echo err >&2", func(s *Stream) {
+		s.Input, s.Preface = true, []byte("preface\n")
+	})
+	r.createAndStart(request)
+	c := r.connect(config)
+	c.send(taskstream.Stdin, "one ")
+	c.send(taskstream.Resize, "short")
+	c.send(taskstream.Resize, "x")
+	c.send(99, "of a later release")
+
+	probe := result(dialStream(config.Socket)) // as by a new agent
+	check(t, probe.(*net.UnixConn).CloseWrite())
+	same(t, "the answer to a connection that sends nothing", string(result(io.ReadAll(probe))), "")
+	probe.Close()
+	same(t, "that connection has replaced the client's", isClosed(c.disconnected), false)
+
+	c.send(taskstream.Stdin, "two")
+	c.CloseWrite()
+	stdout := fmt.Sprintf("666:%d\none two", rootID(os.Getuid()))
+	same(t, "the log", []string{r.finish("c"), r.read("c/stderr")}, []string{stdout, "err\n"})
+	same(t, "the client's output", []any{c.complete(), c.got(taskstream.Stdout), c.got(taskstream.Stderr)},
+		[]any{true, stdout, "preface\nerr\n"})
+	same(t, "Delete, and the streams that keep the shim alive", []any{r.remove("c", ""), r.host.streams.Load()}, []any{codes.OK, int32(1)})
+	c.Close()
+	r.await("the stream no longer keeps the shim alive", func() bool { return r.host.streams.Load() == 0 })
+	r.wantNoFiles()
+}
+
+// TestEndOfOutput checks when a client learns that it has all output.
+func TestEndOfOutput(t *testing.T) {
+	t.Run("not before the exit", func(t *testing.T) {
+		r := newRig(t)
+		request, config := r.attached("cat; exec >&- 2>&-; "+until("end"), nil) // without input, cat reads /dev/null
+		r.createAndStart(request)
+		c := r.connect(config)
+		r.await("the log is complete", func() bool { return isClosed(r.containers["c"].output.complete) })
+		<-r.brief().Done()
+		same(t, "the output has ended", isClosed(c.ended), false)
+		r.write("end", "")
+		same(t, "the output is complete", c.complete(), true)
+	})
+	t.Run("not before the last writer has gone", func(t *testing.T) {
+		r := newRig(t)
+		request, config := r.attached("("+until("end")+"echo last words) &", nil)
+		r.createAndStart(request)
+		c := r.connect(config)
+		r.wait("c", "")
+		r.containers["c"].abandon()
+		<-r.brief().Done()
+		r.write("end", "")
+		same(t, "the output", []any{c.complete(), c.got(taskstream.Stdout)}, []any{true, "last words\n"})
+	})
+	t.Run("never if the command has not begun", func(t *testing.T) {
+		r := newRig(t)
+		request, config := r.attached("", nil)
+		result(r.Create(r.ctx(), request))
+		c := r.connect(config)
+		same(t, "Delete, and the output is complete", []any{r.remove("c", ""), c.complete()}, []any{codes.OK, false})
+	})
+	t.Run("also if the command exits before Start returns", func(t *testing.T) {
+		r := newRig(t)
+		request, config := r.attached("", nil)
+		result(r.Create(r.ctx(), request))
+		c := r.connect(config)
+		r.write("start.hook", "echo >$id/gate; "+until("go")+"exit 0")
+		started := background(t, func() (any, error) { return r.Start(r.ctx(), &taskapi.StartRequest{ID: "c"}) })
+		r.finish("c")
+		<-r.brief().Done()
+		r.write("go", "")
+		same(t, "Start, and the output is complete", []any{started(), c.complete()}, []any{nil, true})
+	})
+}
+
+// TestOutputThatNeverEnds lets a process outside the container keep its pipes open. That holds up neither Delete nor the client
+// forever, and the client must not take its output for complete. The test sleeps for lastOutputTimeout.
+func TestOutputThatNeverEnds(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	request, config := r.attached("sleep 1000 & echo $! >c/holder", nil)
+	r.createAndStart(request)
+	r.run("plain", "sleep 1000 & echo $! >plain/holder")
+	for _, id := range []string{"c", "plain"} {
+		r.wait(id, "")
+		defer syscall.Kill(r.readPID(id+"/holder"), syscall.SIGKILL)
+	}
+	c, plain := r.connect(config), r.containers["plain"]
+	r.containers["c"].abandon()
+	deleted := background(t, func() (any, error) { return r.Delete(r.ctx(), &taskapi.DeleteRequest{ID: "plain"}) })
+	same(t, "Delete, and the output is complete", []any{deleted(), c.complete()}, []any{nil, false})
+	r.await("the stream has ended", func() bool { return r.host.streams.Load() == 0 })
+	r.await("the log is closed", func() bool { return isClosed(plain.output.complete) })
+}
+
+// TestIncompleteInput checks that a container never takes a part of its input for the whole.
+func TestIncompleteInput(t *testing.T) {
+	for name, leave := range map[string]func(*client){
+		"the client leaves": (*client).Close,
+		"the input ends within a record": func(c *client) {
+			result(c.Write(taskstream.Record(taskstream.Stdin, []byte("cut"))[:4]))
+			c.CloseWrite()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			request, config := r.attached("exec cat", withInput)
+			r.createAndStart(request)
+			c := r.connect(config)
+			c.send(taskstream.Stdin, "part")
+			r.await("the container reads", func() bool { return r.read("c/stdout") == "part" })
+			leave(c)
+			same(t, "Wait", codeOf(r.Wait(r.brief(), &taskapi.WaitRequest{ID: "c"})), codes.DeadlineExceeded)
+		})
+	}
+	t.Run("the client never comes", func(t *testing.T) {
+		r := newRig(t)
+		request, _ := r.attached("", func(s *Stream) { s.Input, s.Patience = true, looks*time.Millisecond })
+		result(r.Create(r.ctx(), request))
+		r.finish("c")
+		same(t, "the exit code, and the reason in the log", []any{r.wait("c", ""), strings.Contains(r.read("c/stderr"), "has been silent")},
+			[]any{uint32(137), true})
+		r.await("the holder of stdin has ended", func() bool { return len(ownChildren(logger.HolderName)) == 0 })
+	})
+}
+
+func TestKillDoesNotWaitForLog(t *testing.T) {
+	t.Parallel()
+	unread, log, err := os.Pipe()
+	check(t, err)
+	defer unread.Close()
+	defer log.Close()
+	check(t, control(log, func(fd int) error {
+		for {
+			if _, err := unix.Write(fd, make([]byte, 4<<10)); err != nil {
+				return nil // the pipe is full
+			}
+		}
+	}))
+	var killed atomic.Bool
+	go (&stream{toLog: [2]*os.File{1: log}}).killFor(streamTarget{kill: func() { killed.Store(true) }})
+	testenv.Until(t, "the container is killed", killed.Load)
+}
+
+// TestAttachedTerminal checks that a client sets the size of a terminal, and types only if it was asked to.
+func TestAttachedTerminal(t *testing.T) {
+	for _, input := range []bool{true, false} {
+		r := newRig(t)
+		request, config := r.attached(until("never"), func(s *Stream) { s.Input = input })
+		request.Terminal = true
+		created := background(t, func() (any, error) { return r.Create(r.ctx(), request) })
+		terminal := r.sendTerminal(1, true)
+		check(t, created())
+		c := r.connect(config)
+		c.send(taskstream.Stdin, "typed\n")
+		c.send(taskstream.Resize, "\x00\x50\x00\x18")
+		c.send(99, "size") // a record of a later release
+		c.CloseWrite()
+		<-r.brief().Done()
+		r.await("the terminal has 80 columns and 24 rows", func() (has bool) {
+			check(t, control(terminal, func(fd int) error {
+				has = *result(unix.IoctlGetWinsize(fd, unix.TIOCGWINSZ)) == unix.Winsize{Row: 24, Col: 80}
+				return nil
+			}))
+			return has
+		})
+		screen := ""
+		if input {
+			screen = "typed\r\n"
+			r.await("the echo", func() bool { return c.got(taskstream.Stdout) == screen })
+		}
+		result(terminal.WriteString("shown")) // The end of the input has not closed the terminal.
+		r.await("the output", func() bool { return strings.Contains(c.got(taskstream.Stdout), "shown") })
+		same(t, "the screen", c.got(taskstream.Stdout), screen+"shown")
+	}
+}
+
+func TestFailedCreateWithStream(t *testing.T) {
+	r := newRig(t)
+	request, config := r.attached("", withInput)
+	r.write("create.hook", "exit 1")
+	same(t, "Create", codeOf(r.Create(r.ctx(), request)), codes.Unknown)
+	same(t, "the sockets and the streams that are left",
+		[]any{len(result(os.ReadDir(filepath.Dir(config.Socket)))), r.host.streams.Load()}, []any{0, int32(0)})
+	r.await("the holder of stdin has ended", func() bool { return len(ownChildren(logger.HolderName)) == 0 })
+
+	r.write("create.hook", "")
+	request, _ = r.attached("", nil)
+	request.Rootfs = []*types.Mount{{Type: "unknown"}}
+	same(t, "Create without a root file system", codeOf(r.Create(r.ctx(), request)), codes.Unknown)
+	for _, socket := range []string{r.path("missing/s/socket"), r.path("missing/socket")} { // the shim can't listen, or can't rename
+		request, _ = r.attached("", func(s *Stream) { s.Socket = socket })
+		same(t, "Create with the socket "+socket, []any{codeOf(r.Create(r.ctx(), request)), r.has("socket")}, []any{codes.Unknown, false})
+	}
+	r.wantNoFiles()
+}
+
+// TestStreamsDirectory checks that a client reaches only the stream that it names, and what happens to the sockets of dead shims.
+func TestStreamsDirectory(t *testing.T) {
+	streams := openTestStreams(t)
+	dir := streams.dir.Name()
+	listen := func(tenant, name string) *stream {
+		s := result(newStream(*result(streams.New(tenant, name, false /* input */))))
+		t.Cleanup(s.close)
+		return s
+	}
+	die := func(s *stream) {
+		s.markEnded()
+		syscall.ForkLock.RLock() // A child that is being started would have the socket too.
+		defer syscall.ForkLock.RUnlock()
+		check(t, s.listener.Close())
+	}
+	same(t, "the mode of the directory", result(os.Stat(dir)).Mode().Perm(), os.FileMode(0o700))
+
+	job := listen("ann", "job")
+	listen("ann", "other")
+	for _, name := range []string{"jo", "ann", "*", ""} {
+		_, err := streams.Dial(name)
+		same(t, "the stream "+name+" is missing", errors.Is(err, errs.NotFound), true)
+	}
+	earlier := job.Socket[:len(job.Socket)-8] + "00000000" // an earlier attempt at the same container, which Dial finds first
+	die(result(newStream(Stream{Socket: earlier})))
+	conn := result(streams.Dial("job"))
+	defer conn.Close()
+	check(t, job.listener.SetDeadline(time.Now().Add(time.Minute)))
+	check(t, result(job.listener.Accept()).Close())
+	same(t, "the files after Dial", len(result(os.ReadDir(dir))), 2)
+
+	die(listen("bob", "dead"))
+	check(t, os.Symlink("missing", filepath.Join(dir, "orphan"+endedSuffix)))
+	check(t, result(OpenStreams(dir)).dir.Close())
+	probe := result(job.listener.Accept())
+	defer probe.Close()
+	check(t, probe.SetDeadline(time.Now().Add(time.Minute)))
+	same(t, "what the agent's check sends before it hangs up", len(result(io.ReadAll(probe))), 0)
+	same(t, "the files after a restart of the agent", len(result(os.ReadDir(dir))), 2)
+
+	for range MaxEndedStreams {
+		listen("ann", "running")
+	}
+	listen("ann", "running streams have no limit")
+
+	job.close()
+	check(t, background(t, func() (any, error) { job.accept(); return nil, nil })()) // it ends with its stream
+
+	check(t, os.RemoveAll(dir))
+	_, newErr := streams.New("ann", "job", false /* input */)
+	_, dialErr := streams.Dial("job")
+	same(t, "without the directory: New fails, the stream is known to be gone, and the agent counts as running",
+		[]bool{newErr != nil, errors.Is(dialErr, errs.NotFound), agentRuns(dir)}, []bool{true, false, true})
 }
