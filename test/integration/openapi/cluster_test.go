@@ -211,9 +211,12 @@ func (c *checker) useStream(cluster *native.Cluster) {
 		cluster.Image, taskstream.Digest("key")))
 	c.succeed("GET /services/one-offs/watch?id=piped&attach=true")
 	var job services.OneOff
-	if err := json.Unmarshal(c.expect(http.StatusOK, "GET /services/one-offs?id=piped", ""), &job); err != nil {
-		c.t.Fatal(err)
-	}
+	testenv.Until(c.t, "the task has started, and so has its stream", func() bool {
+		if err := json.Unmarshal(c.expect(http.StatusOK, "GET /services/one-offs?id=piped", ""), &job); err != nil {
+			c.t.Fatal(err)
+		}
+		return !job.Started.IsZero()
+	})
 	for _, way := range []string{"", "/relay/" + job.AgentID} {
 		get := "GET " + way + "/task/stream?task=piped&framework=" + job.FrameworkID
 		c.expect(http.StatusConflict, get, "", web.StreamKeyHeader, "another key")
