@@ -24,11 +24,11 @@ import (
 func newLog(serve func(q url.Values) []web.LogEvent) (*Log, *strings.Builder) {
 	agent := httpcall.Transport(func(r *http.Request) (*http.Response, error) {
 		w, q := httptest.NewRecorder(), r.URL.Query()
-		switch {
-		case r.URL.Host == "silent":
+		switch r.URL.Host {
+		case "silent":
 			<-r.Context().Done()
 			fallthrough
-		case r.URL.Host == "closed":
+		case "closed":
 			return nil, io.EOF
 		default:
 			for _, e := range serve(q) {
