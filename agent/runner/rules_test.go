@@ -185,6 +185,8 @@ func (b *bench) count(name string) int {
 func last[E core.Event](b *bench) E {
 	b.t.Helper()
 	synctest.Wait()
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	for _, e := range slices.Backward(b.events) {
 		if e, ok := e.(E); ok {
 			return e
