@@ -86,6 +86,7 @@ export interface Replica {
   state: string;
   ready: boolean;
   moving?: boolean;
+  health_unknown?: boolean;
   message?: string;
   restarts?: number;
   started?: string;
