@@ -26,7 +26,7 @@ func TestRealHelp(t *testing.T) {
 		"quota":     {".SH NAME\nmezzo\\-quota \\- Show quota\n", ".TP\n\\fBmezzo\\-quota\\-set\\fR(1)\nSet the guarantee"},
 		"quota set": {".SH SYNOPSIS\n.nf\nmezzo quota set ROLE", ".SH EXAMPLES\n.nf\nmezzo quota set eng \\-\\-guarantee=\\(aq", `\[u2026]`},
 		"agent":     {".TP\n\\fB\\-\\-port=VALUE (default: 5051)\\fR\nPort to listen on."},
-		"run":       {".nf\n  125  the task could not run\n"},
+		"run":       {".nf\n  125  the task could not run, or some of its output was lost\n"},
 	} {
 		page, err := os.ReadFile(filepath.Join(dir, "mezzo-"+strings.ReplaceAll(command, " ", "-")+".1"))
 		if err != nil {
