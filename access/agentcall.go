@@ -35,8 +35,13 @@ type ParentContainer struct {
 // files and, if it runs as root or an equally powerful user, to the host's root user. All other kinds of access need a
 // permission.
 func (parent ParentContainer) hasHostAccess(n Need) bool {
-	onHostFiles := parent.User != "" && !parent.Image // User is empty if the container is unknown
-	return onHostFiles && (n.Object.Value == HostFiles || n.Object.Value == HostRoot && (isRoot(parent.User) || parent.EqualsRoot))
+	if parent.User == "" || parent.Image { // User is empty if the container is unknown
+		return false
+	}
+	if n.Object.Value == HostRoot {
+		return isRoot(parent.User) || parent.EqualsRoot
+	}
+	return n.Object.Value == HostFiles
 }
 
 // agentCall computes the permissions that one type of call to an agent needs.

@@ -45,8 +45,11 @@ func IsStarting(s *v1.TaskStatus) bool { return Value(s.GetLabels(), HealthStart
 // ShownHealth returns the health to show to users: s.Healthy, or nil if s is nil or has the label HealthStarting or Shim. A task
 // that passes its check, but has a closed port, is not shown as healthy either.
 func ShownHealth(s *v1.TaskStatus) *bool {
+	if s == nil || IsStarting(s) || ShimFaultOf(s) != "" {
+		return nil
+	}
 	hasClosedPort := Value(s.GetLabels(), NotListening) != "" || Value(s.GetLabels(), AwaitPorts) != ""
-	if s == nil || IsStarting(s) || ShimFaultOf(s) != "" || s.GetHealthy() && hasClosedPort {
+	if s.GetHealthy() && hasClosedPort {
 		return nil
 	}
 	return s.Healthy
