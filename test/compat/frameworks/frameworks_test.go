@@ -74,7 +74,7 @@ func TestChronos(t *testing.T) {
 	s := newJVMSite(t, "chronos")
 	port := testenv.FreePort()
 	s.replace("h1:2181", daemons.StartZooKeeper(t), "4400", port)
-	s.asRoot("mkdir /srv/chronos /srv/out; cd " + home + "; cp -rL first classes lib /srv/chronos")
+	s.asRoot("mkdir /srv/out; cp -rL " + home + " /srv/chronos")
 
 	chronos := s.serve(s.example("start"))
 	s.until("Chronos leads", func() bool {

@@ -38,7 +38,7 @@ func installation(t *testing.T, variable, name string) string {
 	t.Helper()
 	dir := os.Getenv(variable)
 	if dir == "" {
-		t.Skipf("%s is not set: install the framework as in docs/frameworks/%s.md, and set it to that directory", variable, name)
+		t.Skipf("%s is not set: set it to an installation as docs/frameworks/%s.md describes it", variable, name)
 	}
 	testenv.NeedRoot(t, "runs the framework as another user")
 	return dir
