@@ -183,14 +183,10 @@ func (k *Keeper) Propose(p *proposal.Proposal, source api.Source, acceptsMigrati
 		}
 	}
 	h := k.projects[p.Plan.Project]
+	if h != nil && !acceptsMigrations {
+		h.withdrawConsent(p)
+	}
 	if len(r.Changes) == 0 {
-		// A file that only drops the consent makes no release, but the current one can still fail.
-		if h != nil && h.current().AcceptsMigrations && !acceptsMigrations {
-			p.Do(func() {
-				h.current().AcceptsMigrations = false
-				h.save(h.current())
-			})
-		}
 		return
 	}
 	slices.SortFunc(r.Changes, func(a, b change) int { return cmp.Compare(a.Service, b.Service) })

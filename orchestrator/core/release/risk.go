@@ -7,6 +7,7 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/orchestrator/core/proposal"
 	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/state"
 )
@@ -178,8 +179,8 @@ func (k *Keeper) whyUnsafe(s *state.Service, to *state.Version) string {
 			break
 		}
 		c := r.change(s.Name)
-		if c != nil && h.whyBlocks(r, c) != "" {
-			return h.whyBlocks(r, c)
+		if c != nil && whyBlocks(r, c) != "" {
+			return whyBlocks(r, c)
 		}
 		if why := h.whyIrreversible(r); why != "" && !unmoved {
 			return why
@@ -208,7 +209,7 @@ func (h *history) whyPulled(s *state.Service, to *Kept) string {
 // whyIrreversible returns what a return to the release's base would not undo, or "".
 func (h *history) whyIrreversible(r *record) string {
 	for i := range r.Changes {
-		if why := h.whyBlocks(r, &r.Changes[i]); why != "" {
+		if why := whyBlocks(r, &r.Changes[i]); why != "" {
 			return why
 		}
 	}
@@ -219,11 +220,11 @@ func (h *history) whyIrreversible(r *record) string {
 }
 
 // whyBlocks returns why one change of a release forbids an automatic rollback, or "".
-func (h *history) whyBlocks(r *record, c *change) string {
+func whyBlocks(r *record, c *change) string {
 	switch {
 	case !c.Started:
 		return ""
-	case c.Risk != migration || !h.acceptsMigrations(r):
+	case c.Risk != migration || !r.AcceptsMigrations:
 		return c.Risk.describe(c.Service)
 	case c.OnData != "":
 		return c.OnData.describe(c.Service)
@@ -233,10 +234,17 @@ func (h *history) whyBlocks(r *record, c *change) string {
 	return ""
 }
 
-// acceptsMigrations reports whether users have agreed to an automatic rollback across the completed migrations of a release. Both
-// its own file and the latest one must say so.
-func (h *history) acceptsMigrations(r *record) bool {
-	return r.AcceptsMigrations && h.current().AcceptsMigrations
+// withdrawConsent adds steps to the submission of a file that does not accept migrations. They clear the consent of all kept
+// releases, because a rollback can make any of them the current one again, and it may then still fail.
+func (h *history) withdrawConsent(p *proposal.Proposal) {
+	for _, r := range h.releases {
+		if r.AcceptsMigrations {
+			p.Do(func() {
+				r.AcceptsMigrations = false
+				h.save(r)
+			})
+		}
+	}
 }
 
 // mayStopBlocking reports whether a change of some releases forbids an automatic rollback, but may soon allow it: a migration that
@@ -244,7 +252,7 @@ func (h *history) acceptsMigrations(r *record) bool {
 func (h *history) mayStopBlocking(releases []*record, failed *state.Service) bool {
 	for _, r := range releases {
 		for _, c := range r.Changes {
-			isOpen := c.Risk == maybeMigration || c.Risk == migration && h.acceptsMigrations(r)
+			isOpen := c.Risk == maybeMigration || c.Risk == migration && r.AcceptsMigrations
 			if !isOpen || c.Completed || c.OnData != "" {
 				continue
 			}
