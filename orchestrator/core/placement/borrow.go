@@ -3,6 +3,7 @@ package placement
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/api/mesos/resources"
 	"mezzo/orchestrator/core/sizing"
@@ -14,7 +15,7 @@ import (
 //
 //  1. a reservation that causes no preemption
 //  2. borrowed CPUs and memory
-//  3. any reservation; but a job that has not been preempted yet does not displace a borrower of its team that has run for long
+//  3. any reservation, except one that would displace an old borrower of its own team; see sparing
 func (x *search) chooseOrBorrow(sl *state.Slot) (*state.Node, sizing.Size) {
 	mayGrow, w := x.turns.mayGrow(sl), sl.Want
 	if w.Borrowing == state.NoBorrowing {
@@ -32,14 +33,24 @@ func (x *search) chooseOrBorrow(sl *state.Slot) (*state.Node, sizing.Size) {
 	if n := x.choose(sl, w.Borrowed(), mayGrow); n != nil && x.MayBorrow(sl) && !x.awaitsReservation(sl) {
 		return n, w.Borrowed().Size
 	}
-	if w.Borrowing == state.MayBorrow {
-		w.Spares = state.SparesOld
-	}
+	w.Spares = x.sparing(sl)
 	n := x.choose(sl, w, mayGrow)
 	if n == nil && w.Version.Spec.Task.Size.DiskMB > 0 {
 		x.reviveIfSplit(w.Borrowed())
 	}
 	return n, w.Size
+}
+
+// maxSparing limits how long a job waits for its team's old borrowers, which may never end.
+const maxSparing = 24 * time.Hour
+
+// sparing returns the borrowers that a preemptible job leaves alone even if it has to wait for that. A job that has been preempted
+// itself, or has waited for maxSparing, takes any reservation.
+func (p *Placer) sparing(sl *state.Slot) state.Sparing {
+	if sl.Want.Borrowing == state.MayBorrow && p.store.Now.Sub(sl.Since) < maxSparing {
+		return state.SparesOld
+	}
+	return state.SparesNone
 }
 
 // reviveIfSplit asks for new offers for a borrower that also needs regular resources, such as disk space, if an agent has offered

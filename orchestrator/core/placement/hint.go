@@ -39,10 +39,25 @@ func (p *Placer) whyNotBorrowing(sl *state.Slot) string {
 		return "it can't borrow, because no agent has idle memory, or their oversubscription is off"
 	case sl.Want.Borrowing == state.BorrowsAgain && !p.MayBorrow(sl):
 		return "it was preempted, so it waits for a reservation"
+	case p.waitsForOldBorrower(sl):
+		return "it would preempt a job of its team that has borrowed for over an hour; with --preemptible=false it starts anyway"
 	case !p.couldBorrow(sl):
 		return "no agent has enough idle capacity for its team to borrow"
 	}
 	return ""
+}
+
+// waitsForOldBorrower reports whether a suitable agent seems to have a reservation for the job, which the job leaves to an old borrower.
+func (p *Placer) waitsForOldBorrower(sl *state.Slot) bool {
+	needs, spares := sl.Want.Version.Needs(sl.Want.Size), p.sparing(sl)
+	return slices.ContainsFunc(p.store.Cluster.Sorted(), func(n *state.Node) bool {
+		p.store.Budget.Add(1)
+		if !n.TakesTasks() || !p.seemsUnreserved(n, needs) {
+			return false
+		}
+		p.store.Budget.Add(len(n.Tasks))
+		return !n.Spares(spares, needs) && !p.Check(sl, sl.Want, n).Rejects()
+	})
 }
 
 // couldBorrow reports whether a suitable agent has recently offered enough revocable resources for what a slot wants.
