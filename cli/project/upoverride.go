@@ -19,14 +19,12 @@ func (u *upper) askAboutOverride(ctx context.Context, plan *services.Plan) error
 		return nil
 	}
 	main, override := output.ShellWord(u.file.Files[0]), output.ShellWord(u.file.Override)
-	command := "up"
-	if u.terse {
-		command = "run …"
-	}
-	ways := fmt.Sprintf("`mezzo -f %s %s` leaves it out, and `mezzo -f %[1]s -f %[3]s %[2]s` deploys it", main, command, override)
+	// The message names only flags. A whole command would lack the user's -p, --context and services, and could deploy another project.
+	ways := fmt.Sprintf("repeat your command with `-f %s` after `mezzo` to leave that file out, or with `-f %[1]s -f %s` to deploy it",
+		main, override)
 	if u.d.Keyboard == nil {
-		return errors.New("nothing has changed: the plan includes " + override + ", which may have settings for development. " +
-			ways + output.OrEmpty(!u.terse, ", as does --yes"))
+		return errors.New("nothing has changed: the plan includes " + override + ", which may have settings for development; " +
+			ways + output.OrEmpty(!u.terse, ", as --yes does"))
 	}
 	if err := cmdutil.AskYes(ctx, u.d, "The plan includes "+override+", which may have settings for development. Deploy it?"); err != nil {
 		return fmt.Errorf("%w; %s", err, ways)

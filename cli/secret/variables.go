@@ -98,14 +98,22 @@ func (k kinds) isPlain(name, value string) bool {
 	return k.exposures[name].Place != "" && !compose.LooksSecret(name, value)
 }
 
+// checkLocal returns an error if the Compose file uses a variable to choose local files. Each `mezzo up` would refuse the stored value.
+func (k kinds) checkLocal(name string) error {
+	if e := k.exposures[name]; e.Local {
+		return fmt.Errorf("%s can choose files of this machine in %s, so the cluster can't hold it; keep it in .env", name, output.OneLine(e.Place))
+	}
+	return nil
+}
+
 // variable is the new content of a variable.
 type variable struct {
 	value string
 	plain bool
 }
 
-// store stores some variables, and says what follows.
-func (v projectVariables) store(ctx context.Context, all map[string]variable) error {
+// store stores some variables, and says what follows. leftOut names the variables of an env file that can't be stored.
+func (v projectVariables) store(ctx context.Context, all map[string]variable, leftOut []string) error {
 	names, plain := sorted.Keys(all), []string{}
 	for _, name := range names {
 		checkValue := secrets.CheckValue
@@ -130,7 +138,7 @@ func (v projectVariables) store(ctx context.Context, all map[string]variable) er
 		}
 	}
 	if v.json {
-		return v.op.PrintAny(map[string]any{"project": v.project, "stored": names, "plain": plain})
+		return v.op.PrintAny(map[string]any{"project": v.project, "stored": names, "plain": plain, "left_out": leftOut})
 	}
 	v.op.Progress("stored %s for project %s in %s; `mezzo up` applies the change", output.Abridged(names, 5), v.project, cluster)
 	if len(plain) > 0 {
@@ -159,6 +167,13 @@ such as image, ports or command, and it does not look like a password. --plain o
 		if err := v.check(name); err != nil {
 			return err
 		}
+		k, err := v.kinds(ctx)
+		if err != nil {
+			return err
+		}
+		if err := k.checkLocal(name); err != nil {
+			return err
+		}
 		if !isArgument {
 			typed, err := readSecret(d, "")
 			if err != nil && !errors.Is(err, errEmpty) {
@@ -167,20 +182,16 @@ such as image, ports or command, and it does not look like a password. --plain o
 			value = strings.TrimSuffix(strings.TrimSuffix(string(typed), "\n"), "\r")
 		}
 		if !cmd.Flags().Changed("plain") {
-			k, err := v.kinds(ctx)
-			if err != nil {
-				return err
-			}
 			*plain = k.isPlain(name, value)
 		}
 		switch {
 		case isArgument && !*plain:
-			return fmt.Errorf("all users of a machine can see an argument; run `mezzo variables set %s`, and type the value. "+
+			return fmt.Errorf("all users of a machine can see an argument; pass only %s, and type the value. "+
 				"If it is no secret, add --plain", name)
 		case value == "": // a pipeline's own variable is probably not set
-			return fmt.Errorf("the value is empty; if you mean that, run `echo %s= | mezzo variables import -`", name)
+			return fmt.Errorf("the value is empty; if you mean that, run `echo %s= | mezzo variables import -p %s -`", name, v.project)
 		}
-		return v.store(ctx, map[string]variable{name: {value, *plain}})
+		return v.store(ctx, map[string]variable{name: {value, *plain}}, []string{})
 	})
 }
 
@@ -204,25 +215,25 @@ as a secret, or if it chooses files of this machine, as in volumes or env_file.`
 		if err != nil {
 			return err
 		}
-		all := map[string]variable{}
+		all, leftOut := map[string]variable{}, []string{}
 		for _, name := range sorted.Keys(values) {
 			plain, place := k.isPlain(name, values[name]), output.OneLine(k.exposures[name].Place)
-			switch err := v.check(name); {
-			case err != nil:
-				v.op.Progress("left out: %v", err)
-			case k.exposures[name].Local:
-				v.op.Progress("left out: %s can choose files of this machine in %s; keep it in a file", name, place)
-			case place != "" && !plain:
-				v.op.Progress("left out: %s can't be a secret, because %s would show it; if it is none, run `mezzo variables set --plain %[1]s`",
-					name, place)
-			default:
-				all[name] = variable{values[name], plain}
+			err := cmp.Or(v.check(name), k.checkLocal(name))
+			if err == nil && place != "" && !plain {
+				err = fmt.Errorf("%s can't be a secret, because %s would show it; if it is none, run `mezzo variables set -p %s --plain %[1]s`",
+					name, place, v.project)
 			}
+			if err != nil {
+				v.op.Progress("left out: %v", err)
+				leftOut = append(leftOut, name)
+				continue
+			}
+			all[name] = variable{values[name], plain}
 		}
 		if len(all) == 0 {
 			return fmt.Errorf("%s has no variable to store", args[0])
 		}
-		return v.store(ctx, all)
+		return v.store(ctx, all, leftOut)
 	})
 }
 

@@ -73,7 +73,7 @@ func TestProduction(t *testing.T) {
 		}
 		registry.Push(t, "db:published", image)
 		u.expect("mezzo up; mezzo services", 0, "nothing has changed: the plan includes compose.override.yaml", "!shop/web")
-		u.expect("echo no | script -qec 'mezzo up' /dev/null", 1, `compose.override.yaml.* Deploy it\?`, "`mezzo -f compose.yaml up` leaves it out")
+		u.expect("echo no | script -qec 'mezzo up' /dev/null", 1, `compose.override.yaml.* Deploy it\?`, "with `-f compose.yaml` after `mezzo` to leave")
 		u.expect("mezzo run --no-deps -q db true", 0, "using compose.override.yaml too")
 		u.expect("mezzo -f compose.yaml up --plan", 0, "not using compose.override.yaml")
 		u.expect("mezzo up --yes", 0, `Using the cluster .*, with compose.yaml, compose.override.yaml, \.env\n`, "!Differs|Adapted|run twice",
@@ -108,6 +108,10 @@ func (u *terminal) storeVariables() {
 		"image: 127.0.0.1:5000/db:published -> 127.0.0.1:5000/db:next")
 	u.expect(ann+"TAG=next mezzo up --strict", 1, "the cluster's value counts")
 	u.expect(ann+"mezzo variables set PASSWORD=visible", 1, "can see an argument")
+	u.expect(ann+`echo 'services: {db: {env_file: "${DIR}/env"}}' >local.yaml; mezzo variables set -f compose.yaml -f local.yaml --plain DIR=x`,
+		1, "DIR can choose files of this machine")
+	u.expect(ann+"printf 'DIR=x\\nMOOD=good\\n' | mezzo variables import -f compose.yaml -f local.yaml -o json - && rm local.yaml", 0,
+		`"left_out": \[\s*"DIR"`)
 	u.expect(ann+"mezzo secret ls -o json", 0, "!swordfish|c3dvcmRmaXNo")
 	u.expect(ann+"mezzo restart db", 0, "a restart keeps the old env.URL of db; `mezzo up`")
 	u.expect("mezzo exec db sh -c 'echo $URL'", 0, "^db://shop:hunter2@db\n$")
