@@ -144,8 +144,8 @@ func New(cfg Config, d Deps) (*Network, error) {
 	return n, nil
 }
 
-// Apply makes a change of the view take effect, and returns when the kernel and the HTTPS proxy have it. It only notes the change
-// if the network has not been started. After an error, the network keeps trying.
+// Apply makes a change of the view take effect, and returns when the kernel and the HTTPS proxy have it. It waits at most three
+// seconds for the proxy. It only notes the change if the network has not been started. After an error, the network keeps trying.
 func (n *Network) Apply(c view.Change) error {
 	n.mu.Lock()
 	if n.closed {

@@ -104,7 +104,7 @@ func (n *Network) forProxy() proxy.Network {
 // SyncSites stores the table of sites, unless it is nil, and returns the state of the HTTPS proxy once that uses the table. A table
 // without sites ends the proxy, and deletes the keys. Call it after Recover.
 //
-// Errors: errs.Invalid.
+// Errors: those of proxy.Keeper.Store.
 func (n *Network) SyncSites(table *ingress.Table) (ingress.Report, error) {
 	keeper := n.ports.sites.keeper
 	// In `mezzo local`, several agents share a machine, and only the one with the cluster network can serve sites.

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"mezzo/api/wire/ingress"
 	"mezzo/api/wire/reach"
@@ -81,6 +82,14 @@ func (h *host) reboot() {
 	}
 	testenv.Until(h.t, "the ports are free", func() bool { return h.listening() == "" })
 	h.sh("nft delete table inet mezzo; ip link delete mzvx")
+	h.start()
+}
+
+// upgrade starts the agent again, from another file.
+func (h *host) upgrade() {
+	h.kill()
+	h.program = filepath.Join(h.t.TempDir(), "upgraded")
+	h.sh("cp /proc/%d/exe %s", os.Getpid(), h.program)
 	h.start()
 }
 
@@ -269,10 +278,7 @@ func TestProxyOutlivesItsAgent(t *testing.T) {
 		expectSocket("after a restart")
 	}
 
-	h.kill()
-	h.program = filepath.Join(t.TempDir(), "upgraded")
-	h.sh("cp /proc/%d/exe %s", os.Getpid(), h.program)
-	h.start()
+	h.upgrade()
 	second := h.awaitServing()
 	if second.Process == first.Process || len(h.proxies()) != 2 {
 		t.Errorf("after an upgrade, the processes are %v", h.proxies())
@@ -296,6 +302,73 @@ func TestProxyOutlivesItsAgent(t *testing.T) {
 	h.kill()
 	if existed := must(proxy.Remove(ProxyDir(h.cfg.Dir))); !existed || h.listening() != "" {
 		t.Error("the cleanup has left the proxy")
+	}
+}
+
+func TestFrozenProxy(t *testing.T) {
+	l := newLab(t, 1, func(h *host) { h.cfg.Period = time.Hour }) // so the agent replaces no frozen process
+	h := l.hosts[0]
+	a, b := h.web("a"), h.web("b")
+	l.site(a)
+	h.serveShop()
+	h.awaitServing()
+	socket, _, err := l.outsider.open(h.address, "Connection: Upgrade\r\nUpgrade: websocket\r\n")
+	check(t, err)
+	defer socket.Close()
+	first := h.proxies()[0]
+	freeze := func() {
+		check(t, syscall.Kill(first, syscall.SIGSTOP))
+		testenv.Until(t, "all threads have stopped", func() bool {
+			return h.sh("awk '/^State/ {print $2}' /proc/%d/task/*/status | sort -u", first) == "T"
+		})
+	}
+
+	freeze()
+	if r := h.sync(nil); r.Serving {
+		t.Errorf("a frozen proxy reports %+v", r)
+	}
+	h.awaitProblem("does not answer")
+	l.site(b)
+	check(t, syscall.Kill(first, syscall.SIGCONT))
+	h.awaitNoProblem()
+	l.outsider.expectPage(h.address, "b sees 192.0.2.99")
+
+	// The WebSocket keeps the first process running after an upgrade. While that is frozen, its successor still gets each change.
+	h.upgrade()
+	h.awaitServing()
+	freeze()
+	for _, backend := range []*node{a, b, a} {
+		l.site(backend)
+		l.outsider.expectPage(h.address, backend.name+" sees 192.0.2.99")
+	}
+	h.awaitServing()
+	check(t, syscall.Kill(first, syscall.SIGCONT))
+	fmt.Fprint(socket, "thawed")
+	if got := ask(socket, testenv.Timeout); got != "thawed" {
+		t.Errorf("the WebSocket says %q", got)
+	}
+}
+
+func TestSitesOnAFullDisk(t *testing.T) {
+	l := newLab(t, 1, func(h *host) { h.cfg.Dir = testenv.SmallDisk(t, 16) })
+	h := l.hosts[0]
+	l.site(h.web("near"))
+	h.serveShop()
+	h.sync(proxytest.Table(proxytest.Site(shop.Name, shop.Principal))) // visitors don't trust this certificate
+	h.awaitServing()
+
+	free := testenv.FillDisk(t, h.cfg.Dir)
+	renewed := proxytest.Table(shop)
+	h.sync(renewed)
+	h.awaitServing()
+	l.outsider.expectPage(h.address, "near sees 192.0.2.99")
+	h.awaitProblem("can't store the sites' certificates (no space left on device)")
+
+	free()
+	h.awaitNoProblem()
+	h.reboot()
+	if r := h.awaitServing(); r.Version != renewed.Version {
+		t.Errorf("the table was not written again: %+v", r)
 	}
 }
 

@@ -20,6 +20,8 @@ const (
 	connectionCost = 64 << 10 // the buffers of TLS and HTTP, and the goroutines
 	requestCost    = 96 << 10 // the buffers for copying, and the connection to the backend
 	fieldCost      = 256      // one header field in all maps that hold it, besides its text
+	// trailersCost is for the most trailer fields that an HTTP/2 request can have. Each counts at least 32 bytes against the limit.
+	trailersCost = maxHeaderBytes / 32 * fieldCost
 	// unparsedFactor applies to the bytes that a visitor sends between requests. They may be a header with thousands of tiny fields.
 	unparsedFactor = 16
 )

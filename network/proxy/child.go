@@ -32,9 +32,11 @@ type child struct {
 	link    net.Conn      // carries orders and statuses
 	answers chan []byte   // the lines from link; it is closed before ended
 	ended   chan struct{} // is closed when link has ended, which shows the end of the process
+	wake    func()        // makes the keeper begin a round; it does not block
 
-	isCurrent bool   // it runs this agent's program, and has the listening sockets; otherwise it is to drain
-	version   string // of the last table that this agent has sent it
+	late      chan error // nil unless send has stopped waiting for an answer; it then gets the result of that call
+	isCurrent bool       // it runs this agent's program, and has the listening sockets; otherwise it is to drain
+	version   string     // of the last table that this agent has sent it
 }
 
 // inDir calls f with a short path of a file, because the address of a unix socket has at most 107 bytes.
@@ -48,7 +50,7 @@ func inDir(path string, f func(short string) error) error {
 }
 
 // start starts a process on the listening sockets. Its control socket is in dir.
-func start(ctx context.Context, log *slog.Logger, dir string, l *listeners, onEnd func()) (*child, error) {
+func start(ctx context.Context, log *slog.Logger, dir string, l *listeners, wake func()) (*child, error) {
 	path := filepath.Join(dir, rand.Text()+socketSuffix)
 	link, err := kind.Start(ctx, log, func() ([]*os.File, error) {
 		_ = os.Remove(path) // an earlier attempt may have left it
@@ -67,7 +69,7 @@ func start(ctx context.Context, log *slog.Logger, dir string, l *listeners, onEn
 	var c *child
 	if err == nil {
 		_ = link.Close()
-		c, err = attach(path, onEnd)
+		c, err = attach(path, wake)
 	}
 	if err != nil {
 		_ = os.Remove(path) // this ends the process, if it runs
@@ -93,14 +95,14 @@ func duplicate(fd int) (*os.File, error) {
 }
 
 // attachAll returns the processes that have a control socket in dir. It deletes the other sockets.
-func attachAll(dir string, onEnd func()) (all []*child) {
+func attachAll(dir string, wake func()) (all []*child) {
 	entries, _ := os.ReadDir(dir) // it is missing while there are no sites
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
 		if filepath.Ext(path) != socketSuffix {
 			continue
 		}
-		if c, err := attach(path, onEnd); err == nil {
+		if c, err := attach(path, wake); err == nil {
 			all = append(all, c)
 		} else {
 			_ = os.Remove(path)
@@ -109,9 +111,9 @@ func attachAll(dir string, onEnd func()) (all []*child) {
 	return all
 }
 
-// attach connects to a process, even to a frozen one. It calls onEnd when the connection has ended.
-func attach(socket string, onEnd func()) (*child, error) {
-	c := &child{socket: socket, answers: make(chan []byte, 1), ended: make(chan struct{})}
+// attach connects to a process, even to a frozen one. It calls wake when the connection has ended, and when a late answer arrives.
+func attach(socket string, wake func()) (*child, error) {
+	c := &child{socket: socket, answers: make(chan []byte, 1), ended: make(chan struct{}), wake: wake}
 	err := inDir(socket, func(short string) (err error) {
 		c.link, err = liveness.Dial(context.Background(), "unix", short)
 		return err
@@ -137,7 +139,7 @@ func attach(socket string, onEnd func()) (*child, error) {
 		}
 		close(c.answers)
 		close(c.ended)
-		onEnd()
+		wake()
 	}()
 	return c, nil
 }
@@ -147,6 +149,49 @@ func (c *child) runsThisProgram() bool {
 	own, ownErr := os.Stat("/proc/self/exe")
 	its, itsErr := os.Stat(fmt.Sprintf("/proc/%d/exe", c.pid))
 	return ownErr == nil && itsErr == nil && os.SameFile(own, its)
+}
+
+var errLate = errors.New("its process does not answer; the agent replaces it unless it recovers within seconds")
+
+// send is like call, but returns errLate if the process has not answered within wait. The call then goes on in the background, and
+// until it ends, send returns errLate at once. So a frozen process delays only one change. o must have a table, which send leaves out
+// if the process has it already.
+func (c *child) send(ctx context.Context, o order, wait, patience time.Duration) (status, error) {
+	if c.late != nil {
+		select {
+		case err := <-c.late:
+			c.late = nil
+			if err != nil {
+				return status{}, err
+			}
+		default:
+			return status{}, errLate
+		}
+	}
+	if o.Table.Version == c.version {
+		o.Table = nil
+	} else {
+		c.version = o.Table.Version
+	}
+	var s status
+	result := make(chan error, 1)
+	go func() {
+		var err error
+		s, err = c.call(ctx, o, patience)
+		result <- err
+	}()
+	select {
+	case err := <-result:
+		return s, err
+	case <-time.After(wait):
+	}
+	late := make(chan error, 1)
+	c.late = late
+	go func() {
+		late <- <-result
+		c.wake()
+	}()
+	return status{}, errLate
 }
 
 // call sends an order, and returns when the process has applied it. After an error, the caller must call kill or release.

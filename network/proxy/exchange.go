@@ -146,12 +146,14 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 		}
 		var response *http.Response
 		response, err = a.send(transport, out, b)
-		switch {
-		case err == nil || out.Context().Err() != nil:
+		if err == nil || out.Context().Err() != nil || x.upload.isBroken() { // the backend is not to blame for its visitor
 			return response, err
-		case errors.Is(err, errDial):
+		}
+		isUnreached := errors.Is(err, errDial)
+		if isUnreached || a.conn != nil { // otherwise the transport has rejected the request
 			b.avoid()
-		case !repeatable:
+		}
+		if !isUnreached && !repeatable {
 			return nil, err
 		}
 	}
@@ -192,13 +194,13 @@ func (x *exchange) hasUnreadBody() bool {
 }
 
 func (x *exchange) fail(_ http.ResponseWriter, _ *http.Request, err error) {
-	switch uploadErr := x.upload.result(); {
+	switch {
 	case x.in.Context().Err() != nil:
 		x.site.count(statusVisitorGone)
 		panic(http.ErrAbortHandler) // a visitor that has only closed its sending side must not get an empty 200
 	case errors.Is(err, errNoBackend):
 		x.answer(http.StatusServiceUnavailable)
-	case uploadErr != nil && !errors.Is(uploadErr, io.EOF):
+	case x.upload.isBroken():
 		x.answer(http.StatusBadRequest)
 	default:
 		x.answer(http.StatusBadGateway)
@@ -242,6 +244,12 @@ func (u *upload) result() error {
 		return nil
 	}
 	return *u.err.Load()
+}
+
+// isBroken reports whether the visitor has stalled, or has sent a malformed or incomplete body. u may be nil.
+func (u *upload) isBroken() bool {
+	err := u.result()
+	return err != nil && !errors.Is(err, io.EOF)
 }
 
 // attempt sends a request to one backend. The transport's dialer finds it in its context.

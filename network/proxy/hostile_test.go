@@ -89,6 +89,29 @@ func TestUnfinishedResponsesStayCharged(t *testing.T) {
 			}
 		})
 	}
+	t.Run("after a malformed frame with a high stream number", func(t *testing.T) {
+		r := newRig(t)
+		v := dialHTTP2(r.secure)
+		defer v.conn.Close()
+		v.get(1001, "Capital", "x")
+		for i := range uint32(streams) {
+			v.get(2*i+1, "te", "x")
+			v.awaitHeaders()
+		}
+		if held := r.budget.held.Load(); held < streams*requestCost {
+			t.Errorf("only %d bytes are charged", held)
+		}
+	})
+	t.Run("trailers are announced", func(t *testing.T) {
+		r := newRig(t)
+		v := dialHTTP2(r.secure)
+		defer v.conn.Close()
+		v.get(1, "trailer", "sum")
+		v.awaitHeaders()
+		if held := r.budget.held.Load(); held < 2000*fieldCost { // that many empty fields fit into the limit
+			t.Errorf("only %d bytes are charged", held)
+		}
+	})
 	t.Run("an HTTP/1 body never arrives", func(t *testing.T) {
 		r := newRig(t)
 		request := "POST / HTTP/1.1\nHost: shop.test\nContent-Length: 1\n" + strings.Repeat("a:\n", 10_000) + "\n"
@@ -118,6 +141,9 @@ func TestFinishedResponsesAreRefunded(t *testing.T) {
 		v := r.visitor(shop, http2)
 		for range 5 {
 			r.want(v.get("/")+v.post(strings.NewReader("!")), "200 ok200 ok!")
+			request := must(http.NewRequest(http.MethodPost, v.site, io.MultiReader(strings.NewReader("!"))))
+			request.Trailer = http.Header{"Sum": {"1"}}
+			r.want(summary(v.Do(request)), "200 ok!")
 		}
 	}
 	testenv.Until(t, "only the connections are charged", func() bool {

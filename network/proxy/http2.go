@@ -2,8 +2,10 @@ package proxy
 
 import (
 	"crypto/tls"
+	"encoding/binary"
 	"net"
 	"net/http"
+	"slices"
 )
 
 // serveHTTP2 serves a connection whose TLS handshake has chosen HTTP/2, and returns when it has ended. The server h takes it for
@@ -42,6 +44,11 @@ type frames struct {
 	header [9]byte // of the next frame
 	filled int     // the bytes of header that have arrived
 	block  int     // the bytes in the frames of a request's header, until the last of those frames
+
+	isTrailer bool // the last HEADERS frame has begun the trailers of a request
+	// withBody lists the latest streams whose request has a body, and so may have trailers. Comparing with the highest stream would not
+	// do: package http ignores the number of a malformed frame, so later requests with lower numbers would pass for trailers.
+	withBody []uint32
 }
 
 // Read implements net.Conn.
@@ -60,15 +67,30 @@ func (f *frames) Read(p []byte) (int, error) {
 
 // beginFrame interprets a complete f.header, as in section 4.1 of RFC 9113.
 func (f *frames) beginFrame() {
-	const typeHeaders, typeContinuation, flagEndHeaders = 0x1, 0x9, 0x4
+	const typeHeaders, typeContinuation, flagEndStream, flagEndHeaders = 0x1, 0x9, 0x1, 0x4
 	length, frameType, flags := int(f.header[0])<<16|int(f.header[1])<<8|int(f.header[2]), f.header[3], f.header[4]
 	f.skip, f.filled = length, 0
-	if frameType != typeHeaders && frameType != typeContinuation {
+	if frameType == typeHeaders {
+		f.beginHeaders(binary.BigEndian.Uint32(f.header[5:])&^(1<<31), flags&flagEndStream == 0)
+	}
+	if frameType != typeHeaders && frameType != typeContinuation || f.isTrailer { // costOf allows for trailers
 		return
 	}
 	f.block = min(f.block+length, maxHeaderBytes)
 	if flags&flagEndHeaders != 0 {
 		f.visitor.expect(int64(requestCost + unparsedFactor*f.block))
 		f.block = 0
+	}
+}
+
+// beginHeaders notes whether a HEADERS frame begins a request or its trailers.
+func (f *frames) beginHeaders(stream uint32, hasBody bool) {
+	i := slices.Index(f.withBody, stream)
+	f.isTrailer = i >= 0
+	switch {
+	case f.isTrailer:
+		f.withBody = slices.Delete(f.withBody, i, i+1)
+	case hasBody:
+		f.withBody = append(f.withBody[max(0, len(f.withBody)+1-maxStreams):], stream)
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"mezzo/api/mezzo/sites"
 	"mezzo/api/wire/ingress"
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 	"mezzo/internal/tenantfs"
 )
@@ -36,6 +37,8 @@ const heldByProxy, heldByOther = "proxy", "other"
 const (
 	// syncTimeout bounds the wait for a process. The master does not wait longer for an agent's acknowledgement either.
 	syncTimeout = 3 * time.Second
+	// drainingTimeout bounds the wait for a process that is being replaced. It is shorter, so that Sync still sees the round end.
+	drainingTimeout = liveness.Suspect
 	// periodsFree is how long the ports must stay free after another program had them, because that program may be restarting.
 	periodsFree = 3
 	// bootPatience is how long after a boot that program may take to start.
@@ -51,7 +54,7 @@ type Config struct {
 	Log    *slog.Logger
 	// Network returns the current state of the cluster network. The routes of the previous call stay in use until the next call.
 	Network func() Network
-	// Problem gets the reason why the proxy does not serve, or nil, after each check.
+	// Problem gets the reason why the proxy does not serve, or why the table is not on the disk, or nil, after each check.
 	Problem func(error)
 }
 
@@ -69,7 +72,8 @@ type Keeper struct {
 	cfg     Config                        // never changes
 	wake    chan struct{}                 // has a value if Run must begin a round
 	holds   atomic.Bool                   // see HoldsPorts
-	table   atomic.Pointer[ingress.Table] // as stored; never nil
+	table   atomic.Pointer[ingress.Table] // the latest; never nil
+	unsaved atomic.Pointer[failedWrite]   // nil while tableFile matches table
 	storing sync.Mutex                    // orders the changes of table and of the files
 
 	mu     sync.Mutex     // guards the next two
@@ -82,6 +86,12 @@ type Keeper struct {
 	holder    string     // the content of holderFile
 	freeSince time.Time  // since when the ports have been free; zero unless holder is heldByOther
 	lastStart time.Time  // of a process
+}
+
+// failedWrite describes the last attempt to write tableFile.
+type failedWrite struct {
+	at  time.Time
+	err error // for operators
 }
 
 // NewKeeper reads the stored table. It changes nothing on the machine.
@@ -107,26 +117,56 @@ func (k *Keeper) HasSites() bool { return len(k.table.Load().Sites) > 0 }
 // HoldsPorts reports whether the proxy has Ports, or had them before a reboot and is about to open them again.
 func (k *Keeper) HoldsPorts() bool { return k.holds.Load() }
 
-// Store replaces the table, which the caller must not change afterwards. The next round applies it.
+// Store replaces the table, which the caller must not change afterwards. The next round applies it, even if the disk is full: the
+// keeper then reports a problem, and repeats the write. That loses nothing, because the leader keeps checking the agent's version
+// while there are sites. The leader stops after a table without sites, so Store accepts that only once the file is gone.
 //
-// Errors: errs.Invalid.
+// Errors: errs.Invalid; those of removing the file.
 func (k *Keeper) Store(t *ingress.Table) error {
 	if err := check(t); err != nil {
 		return err
 	}
 	k.storing.Lock()
 	defer k.storing.Unlock()
-	var err error
 	if len(t.Sites) > 0 {
-		data, _ := json.Marshal(t) // it has only strings
-		err = cmp.Or(os.MkdirAll(k.cfg.Dir, 0o700), atomicfile.Write(k.path(tableFile), data, 0o600))
+		k.save(t)
 	} else if k.HasSites() {
-		err = atomicfile.Remove(k.path(tableFile))
-	}
-	if err != nil {
-		return fmt.Errorf("store the table of sites: %w", err)
+		if err := atomicfile.Remove(k.path(tableFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("remove the table of sites: %w", err)
+		}
+		k.unsaved.Store(nil)
 	}
 	k.table.Store(t)
+	return nil
+}
+
+// save writes a table with sites, and notes the result in k.unsaved. The caller holds k.storing.
+func (k *Keeper) save(t *ingress.Table) {
+	data, _ := json.Marshal(t) // it has only strings
+	err := cmp.Or(os.MkdirAll(k.cfg.Dir, 0o700), atomicfile.Write(k.path(tableFile), data, 0o600))
+	if err == nil {
+		k.unsaved.Store(nil)
+		return
+	}
+	if cause, ok := errors.AsType[unix.Errno](err); ok { // without the random name of the temporary file, so the problem stays the same
+		err = cause
+	}
+	k.unsaved.Store(&failedWrite{time.Now(), fmt.Errorf("the agent can't store the sites' certificates (%w), so after a restart it "+
+		"needs the leader to serve the current ones: free some space on the disk of its work_dir, or repair that disk", err)})
+}
+
+// saveAgain repeats a failed write of the table, at most once in a period. It returns an error while the table is not on the disk.
+func (k *Keeper) saveAgain() error {
+	if last := k.unsaved.Load(); last != nil && time.Since(last.at) >= k.cfg.Period {
+		k.storing.Lock()
+		defer k.storing.Unlock()
+		if k.unsaved.Load() == last { // otherwise Store has replaced the table meanwhile
+			k.save(k.table.Load())
+		}
+	}
+	if last := k.unsaved.Load(); last != nil {
+		return last.err
+	}
 	return nil
 }
 
@@ -156,19 +196,22 @@ func (k *Keeper) Wake() {
 }
 
 // Sync waits until the proxy uses the current table and routes, but for at most three seconds, and returns the proxy's state.
+// If that time runs out, the state is unknown, so the proxy does not count as serving.
 func (k *Keeper) Sync() ingress.Report {
 	k.mu.Lock()
 	done := k.next
 	k.mu.Unlock()
 	k.Wake()
+	isKnown := false
 	select {
 	case <-done:
+		isKnown = true
 	case <-time.After(syncTimeout):
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	r, version := k.report, k.table.Load().Version
-	r.Serving = r.Serving && r.Version == version
+	r.Serving = isKnown && r.Serving && r.Version == version
 	r.Version = version
 	return r
 }
@@ -248,14 +291,9 @@ func (k *Keeper) round(ctx context.Context) ingress.Report {
 	if network.Unready == nil {
 		err = k.ensureProcess(ctx, network.Rival)
 	}
-	send := func(c *child, drain bool) (status, error) {
-		o := order{Routes: network.Routes, Drain: drain}
-		if c.version != t.Version {
-			o.Table = t
-		}
-		c.version = t.Version
-		s, err := c.call(ctx, o, periodsSilent*k.cfg.Period)
-		if err != nil && ctx.Err() == nil {
+	send := func(c *child, drain bool, wait time.Duration) (status, error) {
+		s, err := c.send(ctx, order{Table: t, Routes: network.Routes, Drain: drain}, wait, periodsSilent*k.cfg.Period)
+		if err != nil && !errors.Is(err, errLate) && ctx.Err() == nil {
 			k.discard(c, err)
 			k.Wake()
 		}
@@ -263,13 +301,13 @@ func (k *Keeper) round(ctx context.Context) ingress.Report {
 	}
 	if c := k.current(); c != nil {
 		var s status
-		s, err = send(c, false)
+		s, err = send(c, false, syncTimeout)
 		report.Process, report.Requests = s.Process, s.Requests
 		report.Serving = err == nil
 	}
 	for _, c := range slices.Clone(k.children) {
 		if !c.isCurrent { // it keeps accepting visitors until its successor does
-			_, _ = send(c, report.Serving) // after an error it is discarded
+			_, _ = send(c, report.Serving, drainingTimeout) // after an error it is late, or discarded
 		}
 	}
 	if ctx.Err() != nil {
@@ -278,7 +316,7 @@ func (k *Keeper) round(ctx context.Context) ingress.Report {
 	if err != nil {
 		err = fmt.Errorf("the HTTPS proxy does not serve the sites: %w", err)
 	}
-	k.cfg.Problem(err)
+	k.cfg.Problem(cmp.Or(err, k.saveAgain()))
 	if problem := cmp.Or(err, network.Unready); problem != nil {
 		report.Problem = errs.Text(problem)
 	}

@@ -215,10 +215,13 @@ func costOf(r *http.Request) int64 {
 			bytes += fieldCost + len(name) + len(value)
 		}
 	}
-	switch {
-	case r.ProtoMajor == 1:
+	if r.ProtoMajor == 1 {
 		return int64(bytes)
-	case r.ContentLength < 0:
+	}
+	if len(r.Trailer) > 0 { // package http keeps trailers only if the request announces some
+		bytes += trailersCost
+	}
+	if r.ContentLength < 0 {
 		return int64(bytes + streamWindow)
 	}
 	return int64(bytes) + min(r.ContentLength, streamWindow)

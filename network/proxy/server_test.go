@@ -323,12 +323,34 @@ func TestRetries(t *testing.T) {
 	}
 	r.route(shop, good, crashing)
 	r.want(v.get("/")+v.get("/"), "200 got200 got")
+	r.want(fmt.Sprint(r.avoided(shop)), fmt.Sprint([]netip.AddrPort{crashing}))
+	r.route(shop, good) // the proxy forgets the crashes
+	r.route(shop, good, crashing)
 	crashes.Store(0)
 	answers := []string{v.post(nil), v.post(nil)}
 	slices.Sort(answers)
 	r.want(fmt.Sprint(answers, crashes.Load()), "[200 got 502 502 Bad Gateway] 1") // a POST must not run twice
+	r.want(fmt.Sprint(r.avoided(shop)), fmt.Sprint([]netip.AddrPort{crashing}))
 	r.route(shop, refusing)
 	r.want(v.get("/"), "502 502 Bad Gateway")
+}
+
+// avoided returns the backends of a site that the proxy has ever avoided. Unlike isAvoided, that does not depend on the time.
+func (r *rig) avoided(s ingress.Site) (all []netip.AddrPort) {
+	for _, b := range r.table.Load().sites[s.Name].backends {
+		if b.avoidUntil.Load() != 0 {
+			all = append(all, netip.MustParseAddrPort(b.address))
+		}
+	}
+	return all
+}
+
+func TestBrokenUploadIsNotTheBackendsFault(t *testing.T) {
+	r := newRig(t)
+	r.route(shop, r.backend(says("got ")))
+	request := "POST / HTTP/1.1\nHost: shop.test\nTransfer-Encoding: chunked\n\n1\na\nno chunk\n"
+	r.want(summary(send(r.dial(shop), request)), "400 400 Bad Request")
+	r.want(fmt.Sprint(r.avoided(shop)), "[]")
 }
 
 func TestHostileBackend(t *testing.T) {

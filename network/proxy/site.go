@@ -13,7 +13,7 @@ import (
 	"mezzo/api/wire/ingress"
 )
 
-// avoidFor is how long a backend comes last after a failed attempt to connect. While the agent is down, nothing else removes it.
+// avoidFor is how long a backend comes last after it has failed to respond. While the agent is down, nothing else removes it.
 const avoidFor = 5 * time.Second
 
 // site is a host name of one owner. A name that changes its owner becomes another site.
