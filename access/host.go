@@ -95,11 +95,16 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 	return append(needs, shared...)
 }
 
-// NetworkUse returns the permission that a task or a standalone container needs for the network that it asks for. A
+// NetworkUse returns the permissions that a task or a standalone container needs for the networks that it asks for. A
 // nested container needs none, because it shares the network of its parent.
 func NetworkUse(r request.Request) (needs []Need) {
 	for _, f := range NetworkFeatures(r) {
 		needs = append(needs, Need{Action: UseHost, Object: Object{Value: f}})
+	}
+	for _, n := range r.CNI {
+		if n.Name != "mesos-bridge" { // Its meaning depends on the agent, which checks the permission itself.
+			needs = append(needs, Need{Action: UseHost, Object: Object{Value: grant.NetworkPrefix + n.Name}})
+		}
 	}
 	return needs
 }

@@ -108,22 +108,21 @@ func TestHostUse(t *testing.T) {
 }
 
 // TestLaunch checks that Launch requires permission for every user that a task's command, executor
-// or checks run as. For each command, want lists its user followed by its host access. For example,
-// "root root files" is three permissions: to run tasks as the user root, to be root on the host, and
-// to see the host's files.
+// or checks run as. want lists the host access, and then the users. For example, "root files network root" is four permissions: to be
+// root on the host, to see the host's files, to use its network, and to run tasks as the user root.
 func TestLaunch(t *testing.T) {
 	const image = ` container { type: DOCKER docker { image: "x" } }`
 	for _, row := range []struct{ user, task, want string }{
-		{"joe", `command { }` + image, ""},
-		{"joe", `command { user: "00" }` + image, "root"},
-		{"joe", `command { user: "ann" }` + image, "ann"},
-		{"", `command { }` + image, ""},
-		{"joe", `command { user: "ann:staff" }` + image, "ann"},
-		{"root", `command { user: "joe" }`, "joe files"},
-		{"joe", `command { } health_check { type: COMMAND command { value: "id" } }`, "joe files"},
-		{"joe", `command { } health_check { type: COMMAND command { value: "id" user: "root" } }`, "joe files root root files"},
-		{"joe", `command { } check { type: COMMAND command { command { value: "id" user: "root" } } }` + image, "root"},
-		{"joe", `executor { executor_id { value: "e" } command { user: "root" } }`, "root root files"},
+		{"joe", `command { }` + image, "network"},
+		{"joe", `command { user: "00" }` + image, "network root"},
+		{"joe", `command { user: "ann" }` + image, "network ann"},
+		{"", `command { }` + image, "network"},
+		{"joe", `command { user: "ann:staff" }` + image, "network ann"},
+		{"root", `command { user: "joe" }`, "files network joe"},
+		{"joe", `command { } health_check { type: COMMAND command { value: "id" } }`, "files network joe"},
+		{"joe", `command { } health_check { type: COMMAND command { value: "id" user: "root" } }`, "files root files network joe root"},
+		{"joe", `command { } check { type: COMMAND command { command { value: "id" user: "root" } } }` + image, "network root"},
+		{"joe", `executor { executor_id { value: "e" } command { user: "root" } }`, "root files network root"},
 	} {
 		task := &v1.TaskInfo{}
 		if err := (prototext.UnmarshalOptions{AllowPartial: true}).Unmarshal([]byte(row.task), task); err != nil {
@@ -133,7 +132,7 @@ func TestLaunch(t *testing.T) {
 		for _, n := range access.Launch(&v1.FrameworkInfo{User: &row.user}, task, nil) {
 			got = append(got, n.Object.Value)
 		}
-		if strings.Join(got, " ") != strings.TrimSpace(row.want+" network") { // none of them asks for another
+		if strings.Join(got, " ") != row.want {
 			t.Errorf("%s %s: %q, want %q", row.user, row.task, got, row.want)
 		}
 	}

@@ -163,19 +163,21 @@ func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo, group *v1.ExecutorInfo) (needs 
 			commands = append(commands, check)
 		}
 	}
+	var users []Need
 	for _, c := range commands {
 		user := cmp.Or(c.GetUser(), f.GetUser())
 		if c.GetUser() != "" || !hasImage(container) {
-			needs = append(needs, Need{Action: RunTasks, Object: Object{Value: canonicalUser(user), Owner: f.GetPrincipal()}})
+			users = append(users, Need{Action: RunTasks, Object: Object{Value: canonicalUser(user), Owner: f.GetPrincipal()}})
 		}
 		needs = append(needs, HostUse(user, c, container)...)
-	}
-	if len(uploads.Refs(container)) > 0 {
-		needs = append(needs, Uploads(UseUploads, f.GetPrincipal()))
 	}
 	executor := cmp.Or(group, t.GetExecutor())
 	if network, err := request.OfTask(t, executor); err == nil { // the master refuses an invalid task, and says why
 		needs = append(needs, NetworkUse(network)...)
+	}
+	needs = append(needs, users...) // after the host, so that a refusal suggests an image before a rule for root
+	if len(uploads.Refs(container)) > 0 {
+		needs = append(needs, Uploads(UseUploads, f.GetPrincipal()))
 	}
 	return append(needs, Publish(t, executor)...)
 }

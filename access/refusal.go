@@ -2,6 +2,7 @@ package access
 
 import (
 	"fmt"
+	"slices"
 
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/wire/grant"
@@ -37,6 +38,43 @@ func (d Decision) Refusal() string {
 		reason = "this login is not a member of team " + d.team()
 	}
 	return fmt.Sprintf("%s may not %s: %s%s", d.caller, plain, reason, d.remedy())
+}
+
+// maxRefused is how many features of the host, and how many other permissions, Refusals names at most.
+const maxRefused = 12
+
+// Refusals returns the messages for the permissions in needs that c lacks, in the order of needs. All features of the host share one
+// message, so that the caller can change its task, or an admin can allow it, in one step.
+func (p *Policy) Refusals(c Caller, needs []Need) (messages []string) {
+	host := grant.HostRefusal{Caller: c.String(), Principal: c.nameInRules()}
+	hostIndex := 0 // where the message about the host belongs
+	for _, n := range needs {
+		switch d := p.Decide(c, n); {
+		case d.Allowed:
+		case n.Action != UseHost:
+			if len(messages) < maxRefused {
+				messages = appendNew(messages, d.Refusal())
+			}
+		case len(host.Features) < maxRefused:
+			if host.Features == nil {
+				hostIndex = len(messages)
+			}
+			host.Features = appendNew(host.Features, n.Object.Value)
+			host.Reasons = appendNew(host.Reasons, d.reason())
+		}
+	}
+	if host.Features == nil {
+		return messages
+	}
+	return slices.Insert(messages, hostIndex, host.String())
+}
+
+// appendNew appends s unless the list contains it.
+func appendNew(list []string, s string) []string {
+	if slices.Contains(list, s) {
+		return list
+	}
+	return append(list, s)
 }
 
 // team returns the team that owns the object, if the caller may learn that.

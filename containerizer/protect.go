@@ -60,6 +60,7 @@ func (c *Containerizer) admitFetcher(s *Spec, acct account) (hidden []string, er
 //
 // Errors: errs.Forbidden.
 func (c *Containerizer) checkExposure(g *grant.Grant, feature, verb string, f *os.File) error {
+	const change = "use another path"
 	if g.Allows(feature) {
 		return nil
 	}
@@ -73,7 +74,7 @@ func (c *Containerizer) checkExposure(g *grant.Grant, feature, verb string, f *o
 		return err
 	}
 	if named, err := os.Stat(path); err != nil || !os.SameFile(opened, named) {
-		return g.CheckHost(feature, fmt.Sprintf("it %s a file outside the host's directories", verb))
+		return g.CheckHostAdvising(feature, fmt.Sprintf("it %s a file outside the host's directories", verb), change)
 	}
 	set, err := c.protected.Find()
 	if err != nil {
@@ -84,7 +85,7 @@ func (c *Containerizer) checkExposure(g *grant.Grant, feature, verb string, f *o
 	if err != nil || exposed == "" {
 		return err
 	}
-	return g.CheckHost(feature, fmt.Sprintf("it %s %.200q, which exposes %s", verb, path, exposed))
+	return g.CheckHostAdvising(feature, fmt.Sprintf("it %s %.200q, which exposes %s", verb, path, exposed), change)
 }
 
 // hideProtected hides paths from a container without an image. It masks most of them. A directory that contains the sandbox gets an

@@ -306,11 +306,9 @@ func (g *Guard) Allow(w http.ResponseWriter, r *http.Request, needs ...access.Ne
 		g.Unauthorized(w, r, err)
 		return false
 	}
-	for _, n := range needs {
-		if decision := policy.Decide(c, n); !decision.Allowed {
-			g.refuse(w, r, c, http.StatusForbidden, decision.Refusal())
-			return false
-		}
+	if refusals := policy.Refusals(c, needs); len(refusals) > 0 {
+		g.refuse(w, r, c, http.StatusForbidden, refusals[0]) // the others could describe an object that the caller may not see
+		return false
 	}
 	return true
 }

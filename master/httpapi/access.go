@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -174,22 +175,21 @@ func (h *schedulerAPI) maySendCall(
 		return nil, true
 	}
 	forbidden = map[proto.Message]string{}
-	forbid := func(part proto.Message, needs []access.Need) {
-		for _, n := range needs {
-			if d := policy.Decide(caller, n); !d.Allowed {
-				forbidden[part] = d.String() + d.Fix()
-				return
-			}
-		}
-	}
 	info := &v1.FrameworkInfo{Principal: &framework.principal, User: &framework.user}
 	for _, op := range call.GetAccept().GetOperations() {
-		forbid(op, access.Operation(op, framework.principal))
+		for _, n := range access.Operation(op, framework.principal) {
+			if d := policy.Decide(caller, n); !d.Allowed {
+				forbidden[op] = d.String() + d.Fix()
+				break
+			}
+		}
 		if err := access.CheckClaims(framework.ownerFor(caller), op); err != nil {
 			forbidden[op] = errs.Text(err)
 		}
 		for _, t := range slices.Concat(op.GetLaunch().GetTaskInfos(), op.GetLaunchGroup().GetTaskGroup().GetTasks()) {
-			forbid(t, access.Launch(info, t, op.GetLaunchGroup().GetExecutor()))
+			if refusals := policy.Refusals(caller, access.Launch(info, t, op.GetLaunchGroup().GetExecutor())); len(refusals) > 0 {
+				forbidden[t] = strings.Join(refusals, "; also, ")
+			}
 		}
 	}
 	return forbidden, true

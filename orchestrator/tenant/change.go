@@ -188,9 +188,8 @@ func (t *tenant) review(
 		for _, problem := range taskinfo.Problems(err) {
 			found.add(s.Name, problem)
 		}
-		needs := access.Launch(framework, info, nil)
-		for _, n := range needs {
-			found.add(s.Name, t.require(c, n))
+		for _, refusal := range policy.Refusals(c, access.Launch(framework, info, nil)) {
+			found.add(s.Name, fmt.Errorf("%s: %w", refusal, errs.Forbidden))
 		}
 		for _, secret := range secrets.All(info) {
 			found.add(s.Name, t.reviewSecret(ctx, c, secret.GetReference(), values, &vault))

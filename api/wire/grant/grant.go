@@ -38,7 +38,7 @@ const MasterUser = "mezzo"
 // EqualsRoot reports whether a rule that allows an action on an object lets a caller become root on the agents, and so read the
 // cluster's keys. An empty object stands for all objects. docs/operation/threat-model.md gives the reasons.
 func EqualsRoot(action, object string) bool {
-	if action == "use_host" {
+	if action == useHost {
 		return slices.Contains([]string{"", Root, Paths, Capabilities, Privileged}, object)
 	}
 	return action == "manage_access" || action == "manage_authority"
@@ -90,15 +90,22 @@ func (g *Grant) Allows(feature string) bool {
 // CheckHost returns an error unless g allows a feature of the host. use is a clause that says what needs
 // the feature, such as "it mounts /etc".
 //
-// Errors: errs.Forbidden; the text names the rule and the fix.
-func (g *Grant) CheckHost(feature, use string) error {
+// Errors: errs.Forbidden, with the text of a HostRefusal.
+func (g *Grant) CheckHost(feature, use string) error { return g.CheckHostAdvising(feature, use, "") }
+
+// CheckHostAdvising is CheckHost for a use that the feature's usual advice does not fit. change says how a task avoids that use.
+func (g *Grant) CheckHostAdvising(feature, use, change string) error {
 	if err := g.CheckPresent(); err != nil {
 		return err
 	}
-	if reason, denied := g.hostDenial(feature); denied {
-		return g.GetHost().refusal("features", feature, reason, use)
+	reason, denied := g.hostDenial(feature)
+	if !denied {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("%s: %w", HostRefusal{
+		Caller: g.GetHost().GetCaller(), Principal: g.GetHost().GetPrincipal(),
+		Features: []string{feature}, Reasons: []string{reason}, Use: use, Change: change,
+	}, errs.Forbidden)
 }
 
 // hostDenial reports whether g denies a feature, and why.
@@ -134,12 +141,12 @@ func (g *Grant) CheckUser(u User, use string) error {
 		for _, d := range p.GetDenied() {
 			for _, name := range d.GetObjects() {
 				if isTrusted(name) || slices.Contains(u.Untrusted, name) {
-					return p.refusal("users", name, d.GetReason(), use)
+					return p.userRefusal(name, d.GetReason(), use)
 				}
 			}
 		}
 		if !p.GetOthersAllowed() && !slices.ContainsFunc(p.GetAllowed(), isTrusted) {
-			return p.refusal("users", trusted[0], p.GetOthersReason(), use)
+			return p.userRefusal(trusted[0], p.GetOthersReason(), use)
 		}
 	}
 	return nil
@@ -149,25 +156,6 @@ func (g *Grant) CheckUser(u User, use string) error {
 func (g *Grant) AllowsAllUsers() bool {
 	restricts := func(p *Permission) bool { return !p.GetOthersAllowed() || len(p.GetDenied()) > 0 }
 	return g != nil && !slices.ContainsFunc(g.GetUsers(), restricts)
-}
-
-// refusal returns the error for a denied object. Its beginning is worded like access.Decision.
-func (p *Permission) refusal(field, object, reason, use string) error {
-	return fmt.Errorf("%s may not %s for %s %.100q: %s (%s)%s: %w",
-		p.GetCaller(), p.GetAction(), field, object, reason, use, Fix(p.GetPrincipal(), p.GetAction(), object), errs.Forbidden)
-}
-
-// Fix returns the end of a refusal's message, with the command that allows what was refused. It is empty
-// without a principal, because a rule can't name such a caller.
-func Fix(principal, action, object string) string {
-	if principal == "" {
-		return ""
-	}
-	fix := fmt.Sprintf("; to allow it, an admin runs: mezzo acl allow %s %s %s", ShellWord(principal), action, ShellWord(object))
-	if EqualsRoot(action, object) {
-		return "; that permission is equal to root on every agent" + fix
-	}
-	return fix
 }
 
 // ShellWord returns a name as one word of a command. A tenant chooses the name of its user, and an admin

@@ -112,7 +112,7 @@ func TestClosedCluster(t *testing.T) {
 	}
 
 	// Unlike the admin, a tenant needs an ACL rule to use the host or another role, or to set quota.
-	web.Fails(t, `web may not use_host for features "root"`, "run", "--host-files", "--", "id")
+	web.Fails(t, `give the task an image, because web may not use_host for features "files", "root"`, "run", "--host-files", "--", "id")
 	web.Fails(t, `web may not use_host for features "paths"`, "run", "--image=file://"+archive, "-v", "/etc:/mnt", "--", "id")
 	ann.Succeeds(t, "uid=0", "run", "--host-files", "--", "id")
 	ads.Fails(t, `ads may not use_host for features "archives"`, "run", "--image=file://"+archive, "--", "id")
