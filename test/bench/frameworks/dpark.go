@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 )
@@ -24,45 +23,18 @@ type dpark struct {
 // libDir returns the directory of the interpreter's shared library, for LD_LIBRARY_PATH.
 func (d *dpark) libDir() string { return filepath.Join(filepath.Dir(filepath.Dir(d.python)), "lib") }
 
-// newDPark copies a Python 3.6 installation to dir, and adds DPark and the job's script. The last
-// DPark release supports no later Python. The copy is needed because pyenv often installs Python in
-// a home directory that other users can't read.
+// newDPark copies the installation in MEZZO_TEST_DPARK to dir, and adds the job's script. The copy is needed because the installation
+// may be in a home directory that other users can't read.
 func newDPark(ctx context.Context, dir string) (*dpark, error) {
-	const findPython = `for p in python3.6 "${PYENV_ROOT:-$HOME/.pyenv}"/versions/3.6.*/bin/python3.6; ` +
-		`do "$p" -c 'import sys; print(sys.prefix)' 2>/dev/null && exit; done`
-	out, err := exec.CommandContext(ctx, "sh", "-c", findPython).Output()
-	prefix := strings.TrimSpace(string(out))
-	if err != nil || prefix == "" {
-		return nil, errors.New("there is no Python 3.6")
-	}
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return nil, err
-	}
-	// Install the packages once, into a cache that later runs reuse.
-	// pymesos 0.3.9 is the last version that is compatible with DPark. Cython 3 can't build DPark.
-	cached := filepath.Join(cache, "mezzo", "test", "dpark-0.5.0")
-	if _, err := os.Stat(cached); err != nil {
-		tmp, err := os.MkdirTemp(filepath.Dir(cached), "packages")
-		if err != nil {
-			return nil, err
-		}
-		defer os.RemoveAll(tmp)
-		pip := "PYTHONPATH=" + tmp + " " + prefix + "/bin/python3.6 -m pip install --quiet --target=" + tmp + " "
-		if err := runQuietly(ctx, "sh", "-ec", pip+"cython==0.29.37 wheel; "+pip+"dpark==0.5.0 pymesos==0.3.9"); err != nil {
-			return nil, err
-		}
-		if err := os.Rename(tmp, cached); err != nil {
-			return nil, err
-		}
+	prefix := os.Getenv("MEZZO_TEST_DPARK")
+	if prefix == "" {
+		return nil, errors.New("MEZZO_TEST_DPARK is not set: set it to an installation as docs/frameworks/dpark.md describes it")
 	}
 	d := &dpark{
 		python: filepath.Join(dir, "python", "bin", "python3.6"), script: filepath.Join(dir, "squares.py"), home: filepath.Join(dir, "home"),
 	}
-	packages := filepath.Join(dir, "python", "lib", "python3.6", "site-packages")
-	err = runQuietly(ctx, "sh", "-ec", strings.Join([]string{
-		fmt.Sprintf("cp -r %s %s/python", prefix, dir),
-		fmt.Sprintf("cp -r %s/. %s", cached, packages),
+	err := runQuietly(ctx, "sh", "-ec", strings.Join([]string{
+		fmt.Sprintf("cp -r %s/. %s/python", prefix, dir),
 		fmt.Sprintf("cp %s/squares.py %s", sourceDir, dir),
 		fmt.Sprintf("mkdir %s", d.home),
 		fmt.Sprintf("chown %d %s", nobody, d.home),

@@ -60,7 +60,7 @@ type kit struct {
 	mpiProgram  string   // the compiled jobs/steps.c
 	classpath   string   // of jobs/Counting.java
 	image       string   // the archive of the service's image
-	dpark       *dpark   // nil if DPark can't be installed
+	dpark       *dpark   // nil without an installation of DPark
 }
 
 // prepare downloads the jobs' dependencies, and compiles their programs into dir.
