@@ -17,8 +17,8 @@ import (
 	"mezzo/client/scheduler"
 )
 
-// This example is a complete framework. It runs one command on the first offer that is large enough,
-// and tears itself down when the task has ended, successfully or not.
+// This example runs one command on the first offer that is large enough, and tears its framework down when the task has ended,
+// successfully or not. docs/frameworks/writing.md shows a framework that also logs in, and survives its own crash.
 func Example() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
@@ -85,5 +85,10 @@ func helloTask(o *v1.Offer, res []*v1.Resource) *v1.TaskInfo {
 		AgentId:   o.GetAgentId(),
 		Resources: res,
 		Command:   &v1.CommandInfo{Value: proto.String("echo hello")},
+		Container: &v1.ContainerInfo{ // with an image and the cluster network, the task needs no host permission
+			Type:         v1.ContainerInfo_DOCKER.Enum(),
+			Docker:       &v1.ContainerInfo_DockerInfo{Image: proto.String("busybox"), Network: v1.ContainerInfo_DockerInfo_USER.Enum()},
+			NetworkInfos: []*v1.NetworkInfo{{Name: proto.String("mezzo")}},
+		},
 	}
 }

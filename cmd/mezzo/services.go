@@ -11,6 +11,7 @@ import (
 	"mezzo/api/mezzo/sites"
 	"mezzo/backup"
 	"mezzo/gateway/dailyusage"
+	"mezzo/gateway/frameworkstate"
 	"mezzo/gateway/machines"
 	"mezzo/internal/flags"
 	"mezzo/master"
@@ -34,6 +35,7 @@ type servicesFeature struct {
 	machines  *machines.Server        // likewise
 	usage     *dailyusage.Server      // likewise
 	webhooks  *webhooks.Server        // likewise
+	states    *frameworkstate.Server  // likewise
 
 	certificates certificatesFeature
 }
@@ -51,7 +53,7 @@ func (f *servicesFeature) add(s *flags.Set) {
 }
 
 // start creates the scheduler, and adds its routes and its component to d, with those for backups, repositories, pods, machines,
-// daily usage, certificates and webhooks. u must have been started. m is nil if the master has no certificate.
+// the state of frameworks, daily usage, certificates and webhooks. u must have been started. m is nil if the master has no certificate.
 func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll.Machine, ens *ensemble.Ensemble, d *master.Deps) {
 	f.cfg.Roles = cfg.Roles
 	repositories := addRepositories(u, addBackup(u, f, ens, d), ens, d)
@@ -81,6 +83,7 @@ func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll
 	d.Metrics = withComponentMetrics(d.Metrics, d.Supervisor, f.cfg.Suspended)
 	f.pods = addPods(ens, s, d)
 	f.machines = addMachines(d)
+	f.states = addFrameworkState(ens, d)
 	f.usage = addDailyUsage(ens, deps.AgentTLS, d)
 	f.webhooks = addWebhooks(cfg.Cluster, s, f.certificates.server, ens, d)
 }
@@ -91,6 +94,7 @@ func (f *servicesFeature) attach(m *master.Master) {
 	f.scheduler.Attach(m)
 	f.pods.Attach(m)
 	f.machines.Master = m
+	f.states.Master = m
 	f.usage.Attach(m)
 	f.webhooks.Attach(m)
 	f.certificates.master = m

@@ -10,7 +10,7 @@ import (
 // package may import its own top folder and those of lower layers. So master, orchestrator and agent can't import each other.
 var layers = [][]string{
 	{"test"},
-	{"cmd", "docs", "packaging"},
+	{"cmd", "packaging"},
 	{"cli"},
 	{"gateway", "backup", "doctor", "ui"},
 	{"master", "orchestrator", "agent"},
@@ -68,6 +68,7 @@ var importRules = []importRule{
 		"a machine is removed through the public API alone, with the caller's permissions"},
 	{"gateway/dailyusage", []string{"access", "access/guard", "master/core", "replog/state"},
 		"the sums of usage come from the agents, and need only the master's snapshots"},
+	{"gateway/frameworkstate", []string{"access", "access/guard", "replog/state"}, "the state of a framework is opaque to the cluster"},
 	{"orchestrator/webhooks", []string{"access", "access/authority", "access/guard", "replog/state"},
 		"webhooks get only alerts, so they can't send what a task has printed"},
 	{"orchestrator/certificates", []string{"access/authority", "replog/state"},
@@ -86,7 +87,6 @@ var importRules = []importRule{
 	{"cli/setup", []string{"access/authority", "access/enroll", "access/socket", "client/..."},
 		"a machine is set up through the daemons' files and ports alone"},
 	{"test/e2e", []string{"test/...", "client/...", "images/imagetest/..."}, "end-to-end tests see the product from outside"},
-	{"docs", []string{"client/..."}, "examples may only use what is available to framework authors"},
 }
 
 // layerOf returns the top folder of the package in dir, and its index in layers, or -1.

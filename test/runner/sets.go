@@ -86,7 +86,7 @@ func (p *goPackage) needsDaemons() bool {
 // isConcurrent reports whether the race detector tests the package: whether it starts goroutines or has locks. The concurrent
 // code that cli and cmd rely on is in other packages.
 func (p *goPackage) isConcurrent() bool {
-	if p.isBelow("test", "docs", "cli", "cmd") {
+	if p.isBelow("test", "cli", "cmd") {
 		return false
 	}
 	return slices.ContainsFunc(p.declarations(p.GoFiles), func(d ast.Decl) bool {

@@ -61,6 +61,7 @@ var table = index(map[string][]row{
 	"repository.":         repositoryRows,
 	"webhooks.":           webhooksRows,
 	"sites.":              sitesRows,
+	"frameworkstate.":     {{text(Long), "State.Value"}},
 	"enroll.":             enrollRows,
 	"authority.":          authorityRows,
 	"doctor.":             {{list(64), "TrialStep.SendTo"}},

@@ -23,6 +23,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mezzo/accounts"
+	"mezzo/api/mezzo/frameworkstate"
 	"mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/sites"
@@ -42,7 +43,7 @@ var (
 		services.Submission{}, services.Command{}, services.OneOffSubmission{}, services.OneOffKill{}, accounts.UserChange{},
 		accounts.TeamChange{}, accounts.PasswordChange{}, accounts.RuleChange{}, accounts.Question{}, web.Login{},
 		repository.Change{}, repository.KeyRequest{}, webhooks.Addition{}, webhooks.Selection{}, sites.Upload{}, sites.Release{},
-		enroll.CertRequest{}, enroll.TrustRequest{}, doctor.TrialStep{},
+		enroll.CertRequest{}, enroll.TrustRequest{}, doctor.TrialStep{}, frameworkstate.State{},
 	}
 )
 

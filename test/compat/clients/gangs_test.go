@@ -42,7 +42,7 @@ type plainEvent struct {
 	}
 }
 
-// plainFramework runs one gang with nothing but HTTP and JSON, as docs/frameworks/writing.md describes. The cluster has one agent.
+// plainFramework runs one gang with nothing but HTTP and JSON, as docs/reference/scheduler-api.md describes. The cluster has one agent.
 type plainFramework struct {
 	t                  *testing.T
 	url, role, command string

@@ -56,6 +56,8 @@ func TestAnswers(t *testing.T) {
 	c.useStream(cluster)
 	c.useViews(task)
 	c.useAgent(task)
+	c.succeed("GET /framework-state")
+	c.expect(http.StatusOK, "PUT /framework-state", `{"version": 0, "value": {"tasks": []}}`)
 	c.succeed("GET /daily-usage")
 	c.succeed("GET /daily-usage?format=csv")
 	c.succeed("GET /machines/removal?machine=" + task.Agent)

@@ -456,6 +456,13 @@ class ExportTargets(TypedDict):
     targets: NotRequired[list[str] | None]
 
 
+class FrameworkstateState(TypedDict):
+    """State is the value that one account has stored."""
+
+    value: Any
+    version: int
+
+
 class HistoryLine(TypedDict):
     """Line is one line of a task's output."""
 
@@ -3247,6 +3254,16 @@ class Operations:
         """Connect from a master or an agent to each host:port."""
         request = Request("POST", "/debug/probe", body=body)
         return cast('list[DoctorPath]', self.transport.json(request))
+
+    def get_framework_state(self) -> FrameworkstateState:
+        """Get the state that the caller's framework has stored."""
+        request = Request("GET", "/framework-state")
+        return cast('FrameworkstateState', self.transport.json(request))
+
+    def put_framework_state(self, body: FrameworkstateState) -> FrameworkstateState:
+        """Replace that state, unless it has changed."""
+        request = Request("PUT", "/framework-state", body=body)
+        return cast('FrameworkstateState', self.transport.json(request))
 
     def get_limits(self) -> LedgerReport:
         """List what accounts use of the limits of the masters."""
