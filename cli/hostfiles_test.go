@@ -32,6 +32,7 @@ func TestRunWithoutImage(t *testing.T) {
 		{[]string{"--host-files", "--entrypoint=ls", "x"}, []string{"--entrypoint can't be combined with --host-files"}},
 		{[]string{"--pull=often", "busybox"}, []string{"want missing or always"}},
 		{[]string{"-w", "srv", "busybox"}, []string{"want an absolute path"}},
+		{[]string{"-w", "srv", "--host-files", "ls"}, []string{"want an absolute path"}},
 		{[]string{"--host-files"}, []string{"nothing to run"}},
 		// pod (group_test.go) is a task group in which no task has an image.
 		{[]string{"--group=" + writeGroup(t, pod)}, []string{

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -71,7 +72,7 @@ func (e *containerdEngine) exec(
 	p := &containerdProcess{
 		e: e, container: rec.id, id: newExecID(), started: make(chan struct{}), removedCh: make(chan struct{}),
 	}
-	if procSpec.Args[0] == tasktool.Path {
+	if slices.Contains(procSpec.Args, tasktool.Path) { // it is not the first word after dockerrun.InDirectory
 		if err := e.cfg.installTool(e.cfg.initDir(rec.id)); err != nil {
 			return nil, err
 		}

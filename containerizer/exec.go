@@ -1,6 +1,7 @@
 package containerizer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -15,7 +16,9 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
+	"mezzo/api/mesos/labels"
 	"mezzo/api/wire/grant"
+	"mezzo/containerizer/dockerrun"
 	"mezzo/internal/pause"
 	"mezzo/isolator/freezer"
 )
@@ -203,9 +206,6 @@ func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, er
 		p.Args = append(p.Args, s.Args[1:]...) // Args[0] is the program's name, which Value replaces
 	}
 	p.Env = mergeEnv(first.Env, s.Env)
-	if s.WorkingDir != "" {
-		p.Cwd = path.Clean(s.WorkingDir)
-	}
 	if s.User != "" {
 		acct := superuser
 		if needsLookup(s.User) { // false for the usual spellings of root
@@ -230,6 +230,24 @@ func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, er
 		p.ConsoleSize = &specs.Box{Height: uint(s.TTY.Rows), Width: uint(s.TTY.Columns)}
 	}
 	return &p, nil
+}
+
+// setWorkingDir makes p, the result of s.process, start in s.WorkingDir or else in the working directory of its task. Without an
+// image, the process enters that directory by itself, with the permissions of its user; see dockerrun.InDirectory.
+func (s *ExecSpec) setWorkingDir(p *specs.Process, hasImage bool) {
+	if hasImage {
+		p.Cwd = path.Clean(cmp.Or(s.WorkingDir, p.Cwd))
+		return
+	}
+	dir := s.WorkingDir
+	for _, kv := range p.Env {
+		if ofTask, ok := strings.CutPrefix(kv, labels.ExecWorkingDir+"="); ok {
+			dir = cmp.Or(dir, ofTask)
+		}
+	}
+	if dir != "" {
+		p.Args = dockerrun.InDirectory(dir, p.Args)
+	}
 }
 
 // mergeEnv merges two lists of KEY=VALUE pairs. If a key is in both, the value in overrides wins.

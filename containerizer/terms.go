@@ -225,8 +225,10 @@ func (c *Containerizer) authorizedProcess(s *ExecSpec, o *specs.Spec, pid uint32
 	if err != nil {
 		return nil, err
 	}
+	image := speccheck.HasImage(o)
+	s.setWorkingDir(p, image)
 	var accounts speccheck.Accounts
-	if image := speccheck.HasImage(o); s.User != "" && speccheck.NeedsAccounts(s.Grant, image) {
+	if s.User != "" && speccheck.NeedsAccounts(s.Grant, image) {
 		passwd, _, err := readAccounts(fmt.Sprintf("/proc/%d/root", pid))
 		if err != nil {
 			return nil, fmt.Errorf("read the container's accounts: %w", err)

@@ -45,7 +45,7 @@ var dockerFlags = []struct{ name, short, help string }{
 	{"workdir", "w", "`directory` in which the command starts (default: the image's)"},
 }
 
-// imageOptions is the part of a taskSpec that applies only to a task with an image.
+// imageOptions is the part of a taskSpec that applies only to a task with an image, except for --workdir.
 type imageOptions struct {
 	entrypoint *string             // --entrypoint; nil: the image's
 	pull       string              // --pull
@@ -85,7 +85,9 @@ func flagValues(v pflag.Value) []string {
 func imageFlags() []string {
 	names := []string{"entrypoint", "pull", "pull-secret"}
 	for _, flag := range dockerFlags {
-		names = append(names, flag.name)
+		if flag.name != "workdir" {
+			names = append(names, flag.name)
+		}
 	}
 	return names
 }
@@ -102,7 +104,15 @@ func (s *taskSpec) applyImage(t *spec.Task) error {
 	if s.user != "" {
 		add("user", s.user)
 	}
+	for _, dir := range s.docker["workdir"] {
+		if !path.IsAbs(dir) {
+			problems = append(problems, fmt.Errorf("--workdir %q: want an absolute path", dir))
+		}
+	}
 	if s.image == "" {
+		for _, dir := range s.docker["workdir"] {
+			add("workdir", dir)
+		}
 		t.HostFiles, t.Command = true, s.command
 		return errors.Join(problems...)
 	}
@@ -118,9 +128,6 @@ func (s *taskSpec) applyImage(t *spec.Task) error {
 	}
 	for _, flag := range dockerFlags {
 		for _, value := range s.docker[flag.name] {
-			if flag.name == "workdir" && !path.IsAbs(value) {
-				problems = append(problems, fmt.Errorf("--workdir %q: want an absolute path", value))
-			}
 			add(flag.name, value)
 		}
 	}

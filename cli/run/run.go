@@ -41,7 +41,7 @@ If an image has the same name as a service, add its tag.
 
 With --host-files there is no image: the command sees the files of the agent on which it
 runs, and runs as the agent's user, usually root, unless you set --user. It has its own
-/tmp; use -v /tmp:/tmp for the agent's.
+/tmp; use -v /tmp:/tmp for the agent's. The directory of --workdir must exist on the agent.
 
 The task is a job of your team, and runs at most once. It has the volumes, the network, the
 options and the size of a service: unless you name a size, it reserves what the other jobs

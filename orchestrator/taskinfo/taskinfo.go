@@ -115,8 +115,7 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 		info.Container.Hostname = &name
 	}
 	if t.HostFiles {
-		info.Container.Type, info.Container.Docker = v1.ContainerInfo_MESOS.Enum(), nil
-		info.Command.Value = &slices.Concat(t.Command, []string{""})[0]
+		runOnHostFiles(info, t)
 	}
 	if size := t.Terminal; size != nil {
 		info.Container.TtyInfo = &v1.TTYInfo{WindowSize: &v1.TTYInfo_WindowSize{Rows: new(uint32(size.Rows)), Columns: new(uint32(size.Columns))}}
@@ -126,6 +125,22 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 	}
 	problems = append(problems, l.applyNetwork(info), cmp.Or(bounds.CheckTask(info), bounds.CheckFields(info)))
 	return info, errors.Join(problems...)
+}
+
+// runOnHostFiles turns info into a task without an image. Such a task has no options of docker run, so its command line enters the
+// working directory. That also works on an agent of 0.2.0.
+func runOnHostFiles(info *v1.TaskInfo, t *spec.Task) {
+	info.Container.Type, info.Container.Docker = v1.ContainerInfo_MESOS.Enum(), nil
+	c := info.Command
+	for _, o := range slices.Backward(t.Options) {
+		if o.Key == "workdir" {
+			c.Arguments = dockerrun.InDirectory(o.Value, c.Arguments)
+			forSessions := &v1.Environment_Variable{Name: new(ownlabels.ExecWorkingDir), Value: &o.Value}
+			c.Environment.Variables = append(c.Environment.Variables, forSessions)
+			break
+		}
+	}
+	c.Value = &slices.Concat(c.Arguments, []string{""})[0]
 }
 
 // SetLogin gives a task the login for the registry of its image.

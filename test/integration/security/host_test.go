@@ -47,6 +47,8 @@ func TestLimitedHostPermissions(t *testing.T) {
 			ann.Fails(onHost(user, "true"), needsRoot)
 		}
 
+		checkWorkingDir(a, ann)
+
 		// A master with its own user and work_dir starts after the agent, and after a task of that user.
 		ann.Succeeds("mezzo run -d --name early --host-files --user svc -- sleep 1000")
 		n.Until("the task runs", func() bool { return a.Processes("^sleep 1000") != "" })
@@ -81,4 +83,25 @@ func TestLimitedHostPermissions(t *testing.T) {
 		ann.Succeeds("mezzo run -v /mnt/data:/data "+n.Busybox()+" cat /data/file", "public")
 		ann.Fails("mezzo run -v /mnt/srv:/data "+n.Busybox()+" true", "exposes /srv/master")
 	})
+}
+
+// checkWorkingDir checks that a task without an image, and its sessions, enter a working directory only as far as their user may, and
+// create none. The runtime would do both as root.
+func checkWorkingDir(a *netns.Host, ann netns.Shell) {
+	a.Sh("mkdir -p /srv/closed/open '/srv/a=b c'; chmod 700 /srv/closed; ln -s /bin/pwd '/srv/a=b c/x=y'")
+	const run = "mezzo run -q --host-files --user nobody "
+	ann.Succeeds(run+"-w /srv -w /srv/data -e a.b=kept -- cat file /proc/self/environ", "public", "a.b=kept")
+	ann.Succeeds(run+"-w '/srv/a=b c' -- ./x=y", "/srv/a=b c\n")
+	ann.Succeeds(run+"-w /srv/data -- missing; test $? = 127", "missing")
+	ann.Succeeds(run+"-w /srv/new -- true; test $? = 125", "cannot change directory to", "/srv/new", "No such file")
+	ann.Fails(run+"-w /srv/closed/open -- true", "Permission denied")
+
+	ann.Succeeds(run + "-d --wait=1h --name there -w /srv/data -- sleep 1002")
+	ann.Succeeds("mezzo exec there pwd", "/srv/data\n")
+	ann.Succeeds("mezzo exec -w /srv there pwd", "/srv\n")
+	ann.Succeeds("mezzo cp there:file copy && cat copy", "public")
+	ann.Fails("mezzo exec -w /srv/closed/open there true", "Permission denied")
+	ann.Fails("mezzo exec -w /srv/new there true", "No such file")
+	ann.Succeeds("mezzo kill there")
+	a.Sh("test ! -e /srv/new")
 }

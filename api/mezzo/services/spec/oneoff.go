@@ -122,10 +122,12 @@ func (c *checker) checkOneOff(t *Task) {
 		c.require(p.Published != 0, "ports", "name the port on which to publish %d", p.Target)
 	}
 	if t.HostFiles {
-		other := slices.IndexFunc(t.Options, func(o Option) bool { return o.Key != "user" })
+		other := slices.IndexFunc(t.Options, func(o Option) bool { return o.Key != "user" && o.Key != "workdir" })
 		if other >= 0 {
 			c.require(false, "options", "%.40s needs an image", t.Options[other].Key)
 		}
+		relative := slices.ContainsFunc(t.Options, func(o Option) bool { return o.Key == "workdir" && !strings.HasPrefix(o.Value, "/") })
+		c.require(!relative, "options", "workdir must be an absolute path")
 		c.require(len(t.Command) > 0, "command", "a task without an image needs one")
 		anonymous := slices.ContainsFunc(t.Mounts, func(m Mount) bool { return m.Kind == AnonymousMount })
 		c.require(t.Image == Image{} && len(t.Entrypoint) == 0 && !anonymous && t.NetworkMode != NoNetwork, "host_files",

@@ -55,7 +55,7 @@ type Task struct {
 
 	// The remaining fields are only for a OneOff.
 
-	// HostFiles runs Command on the agent's own files. The task then has no Image, and no option but "user".
+	// HostFiles runs Command on the agent's own files. The task then has no Image, and only the options "user" and "workdir".
 	HostFiles bool `json:"host_files,omitempty"`
 	// TimeLimit is how long the task may run before it gets its stop signal and StopGrace. It has then failed. 0 means no limit.
 	TimeLimit Duration `json:"time_limit,omitempty"`
