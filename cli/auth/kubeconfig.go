@@ -3,6 +3,7 @@ package auth
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"os"
@@ -19,7 +20,8 @@ import (
 const kubeconfigLong = `Print a kubeconfig, with which Spark, Airflow and kubectl run pods as jobs of your team.
 
 The file has no secret: its clients run this command to get the token of your current login. With --token
-it has that token itself, for a machine without mezzo. The token expires with your login.
+it has that token itself, for a machine without mezzo, and for Nextflow. The token expires with your login.
+After mezzo login --keep-secret, the token contains the account's secret, and does not expire.
 
 The file names one master, which forwards to the leader. To outlast that master, give --server a name
 that leads to all of them. mezzo has only pods, config maps and headless services, so Helm and operators
@@ -47,7 +49,10 @@ func KubeconfigCommand(d cmdutil.Deps) *cobra.Command {
 		}
 		l := op.Logins.InUse()
 		if *credential {
-			status := kubeFields{"token": l.Token, "expirationTimestamp": l.Expires.UTC()}
+			status := kubeFields{"token": kubeToken(l)}
+			if !l.Expires.IsZero() {
+				status["expirationTimestamp"] = l.Expires.UTC()
+			}
 			return op.PrintAny(kubeFields{"apiVersion": execVersion, "kind": "ExecCredential", "status": status})
 		}
 		if team == "" || strings.Contains(team, "/") {
@@ -56,6 +61,11 @@ func KubeconfigCommand(d cmdutil.Deps) *cobra.Command {
 		leader, err := leaderAddress(ctx, op, l)
 		if err != nil {
 			return err
+		}
+		if l.KeepsSecret() {
+			if err := requireSecretTokens(ctx, op); err != nil {
+				return err
+			}
 		}
 		user, err := kubeUser(l, team, *embed)
 		if err != nil {
@@ -83,17 +93,37 @@ func leaderAddress(ctx context.Context, op *cmdutil.Operator, l login.Login) (st
 
 const execVersion = "client.authentication.k8s.io/v1"
 
+// kubeToken returns the bearer token with which Kubernetes's clients log in as l, or "" if the cluster has no tokens.
+func kubeToken(l login.Login) string {
+	if l.KeepsSecret() {
+		return services.SecretTokenPrefix + base64.StdEncoding.EncodeToString([]byte(l.Principal+":"+l.Secret))
+	}
+	return l.Token
+}
+
+// requireSecretTokens returns an error if the leader would refuse a token that contains a secret.
+func requireSecretTokens(ctx context.Context, op *cmdutil.Operator) error {
+	var cluster discovery.Cluster
+	err := op.Exchange(ctx, discovery.Path, nil, &cluster)
+	if err == nil && cluster.APIRevision < discovery.SecretTokens {
+		return errors.New("the leader runs an earlier release, which takes no secret as a token; upgrade the masters, " +
+			"or log in without --keep-secret")
+	}
+	return err
+}
+
 // kubeUser returns how the clients of a kubeconfig log in.
 func kubeUser(l login.Login, team string, embed bool) (kubeFields, error) {
+	token := kubeToken(l)
 	switch {
-	case l.Token == "" && l.Secret == "":
+	case token == "" && l.Secret == "":
 		return kubeFields{}, nil
-	case l.Token == "" && !embed:
+	case token == "" && !embed:
 		return nil, errors.New("this cluster has no tokens; add --token to put your password into the file")
-	case l.Token == "":
+	case token == "":
 		return kubeFields{"username": l.Principal, "password": l.Secret}, nil
 	case embed:
-		return kubeFields{"token": l.Token}, nil
+		return kubeFields{"token": token}, nil
 	}
 	program, err := os.Executable()
 	if err != nil {

@@ -29,11 +29,16 @@ see mezzo context. Without --master, this command logs in to the current context
 
 The secret is read from the terminal, or from the first line of standard input. The first time,
 give the certificate of the cluster's authority with --ca-cert, or compare the fingerprint that is
-shown with the one that ` + "`sudo mezzo authority`" + ` prints on a master.`
+shown with the one that ` + "`sudo mezzo authority`" + ` prints on a master.
+
+For a program that runs for days, such as a pipeline, use an account of its own, and --keep-secret.
+That login lasts until an admin locks the account, or until its secret changes. It does not replace
+your current context if you give it another name with --context.`
 
 const loginExample = `  mezzo login --master=master:5050 ann
   mezzo login
   mezzo login --master=master:5050 --ca-cert=authority.crt ci < secret
+  mezzo login --master=master:5050 --context=pipelines --keep-secret ann-pipelines
   mezzo login --master=master:5050 --sso
   mezzo login --master=master:5050 --cert=ann.crt --key=ann.key`
 
@@ -59,8 +64,9 @@ func LoginCommand(d cmdutil.Deps) *cobra.Command {
 	c.Flags().StringVar(&l.idToken, "id-token", "", "`file` with an ID token of the cluster's OpenID Connect provider, for scripts")
 	c.Flags().StringVar(&l.cert, "cert", "", "`file` with your certificate, instead of a secret")
 	c.Flags().StringVar(&l.key, "key", "", "`file` with the private key of --cert")
+	c.Flags().BoolVar(&l.keepSecret, "keep-secret", false, "store the secret instead of a token, so that the login does not expire")
 	c.MarkFlagsRequiredTogether("cert", "key")
-	c.MarkFlagsMutuallyExclusive("sso", "id-token", "cert")
+	c.MarkFlagsMutuallyExclusive("sso", "id-token", "cert", "keep-secret")
 	return c
 }
 
@@ -124,6 +130,7 @@ type loginFlow struct {
 	principal     string // the argument; may be empty
 	authorityFile string // --ca-cert
 	plaintext     bool   // --plaintext
+	keepSecret    bool   // --keep-secret
 
 	// Flags that select an alternative to logging in with a principal and a secret.
 	sso                bool
@@ -155,7 +162,9 @@ func (l *loginFlow) run(ctx context.Context, flags cmdutil.ClusterFlags) error {
 			stored.Name = all.FreeName(clusterName, l.masters[0])
 		}
 		// As for other commands, the name of an existing context selects it only for this command.
-		if all.Find(l.target.Context) == nil {
+		// A program's new context leaves the person's current context alone too.
+		forProgram := l.keepSecret && l.target.Context != "" && all.Current != ""
+		if all.Find(l.target.Context) == nil && !forProgram {
 			all.Current = stored.Name
 		}
 		current = all.Current == stored.Name

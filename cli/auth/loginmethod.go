@@ -44,10 +44,16 @@ func (l *loginFlow) withSecret(ctx context.Context, stored *login.Login) (err er
 		return err
 	}
 	// The form is empty because the transport sends the secret, with basic authentication.
+	secret := stored.Secret
 	status, err := l.getToken(ctx, stored, "/login", url.Values{})
 	if status == http.StatusBadRequest { // the secret is valid, but the cluster issues no tokens, so keep the secret
 		stored.Expires = time.Time{}
 		return nil
+	}
+	if l.keepSecret {
+		stored.Secret = secret
+		stored.Token = ""
+		stored.Expires = time.Time{}
 	}
 	return err
 }

@@ -218,7 +218,11 @@ Unless you are an admin, the command first asks for your current secret, or read
 		}
 		done := "changed the secret of " + change.Name
 		if change.Name == me.Principal {
-			done = "changed your secret; log in again with `mezzo login " + change.Name + "`"
+			command := "mezzo login " + change.Name
+			if l := op.Logins.InUse(); l.KeepsSecret() {
+				command += " --context=" + l.Name + " --keep-secret"
+			}
+			done = "changed your secret; log in again with `" + command + "`"
 		}
 		return report(d, op, o, answer, done)
 	})

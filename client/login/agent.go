@@ -14,7 +14,7 @@ import (
 	"mezzo/internal/liveness"
 )
 
-// An agent could be compromised, so it never receives the user's own token. Instead, the session
+// An agent could be compromised, so it never receives the user's own token or secret. Instead, the session
 // asks a master for a token that is valid only on that agent.
 
 // agentToken is a token for one agent.
@@ -30,7 +30,7 @@ func (s *session) sendToAgent(r *http.Request, now time.Time) (*http.Response, e
 		return s.local.transport.RoundTrip(r)
 	}
 	// /health needs no token, so checking an agent does not depend on the masters.
-	if s.Token != "" && r.Header.Get("Authorization") == "" && r.URL.Path != "/health" {
+	if (s.Token != "" || s.Secret != "") && r.Header.Get("Authorization") == "" && r.URL.Path != "/health" {
 		token, err := s.tokenFor(r.Context(), r.URL.Host, now)
 		if err != nil {
 			return nil, fmt.Errorf("get a token for agent %s: %w", r.URL.Host, err)
@@ -64,19 +64,20 @@ func (s *session) tokenFor(ctx context.Context, host string, now time.Time) (tex
 	})
 }
 
-// requestToken exchanges the user's token, at the given master, for one that is valid only on host.
+// requestToken exchanges the user's token or secret, at the given master, for a token that is valid only on host.
 func (s *session) requestToken(ctx context.Context, master, host string) (text string, expires time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, localTimeout)
 	defer cancel()
 	agent := url.URL{Host: host}
 	query := url.Values{"host": {agent.Hostname()}, "port": {agent.Port()}}
-	r := httpcall.Request{
-		Method: http.MethodPost, Path: "/login/agent", Query: query, Header: http.Header{"Authorization": {"Bearer " + s.Token}},
-		MaxBytes: maxTokenBytes,
-	}
+	r := httpcall.Request{Method: http.MethodPost, Path: "/login/agent", Query: query, MaxBytes: maxTokenBytes}
+	send := httpcall.Transport(func(r *http.Request) (*http.Response, error) {
+		s.addCredentials(r)
+		return s.sendToMaster(r)
+	})
 	var answer accounts.Token
 	// sendToMaster switches to https, unless it uses a local socket.
-	err = httpcall.Decode(ctx, httpcall.Direct(httpcall.Transport(s.sendToMaster)), "http://"+master, r, &answer)
+	err = httpcall.Decode(ctx, httpcall.Direct(send), "http://"+master, r, &answer)
 	// The refusal is not wrapped, because the caller would take it for that of the agent.
 	switch e, refused := errors.AsType[*httpcall.Error](err); {
 	case refused && e.Status == http.StatusUnauthorized:

@@ -31,7 +31,7 @@ type Login struct {
 	Token     string    `json:"token,omitempty"`
 	Expires   time.Time `json:"expires,omitzero"` // when Token expires
 	// Secret is the principal's password for HTTP Basic authentication. It is set only if there is
-	// no Token. After `mezzo logout` neither is set.
+	// no Token: the cluster issues none, or the user has asked to keep the secret. After `mezzo logout` neither is set.
 	Secret string `json:"secret,omitempty"`
 }
 
@@ -39,6 +39,9 @@ type Login struct {
 func (l *Login) Valid(now time.Time) bool {
 	return l.Secret != "" || l.Token != "" && !now.After(l.Expires)
 }
+
+// KeepsSecret reports whether l has a secret although its cluster issues tokens, as after `mezzo login --keep-secret`.
+func (l *Login) KeepsSecret() bool { return l.Secret != "" && l.Authority != "" }
 
 // ClusterRoots returns the certificates in Authority that the cluster created for itself.
 func (l *Login) ClusterRoots() []*x509.Certificate {

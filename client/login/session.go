@@ -142,7 +142,7 @@ func (t *Transport) save(s *session, address string, c *discovery.Cluster) {
 	}
 	_ = t.Store.Update(func(all *Contexts) error {
 		l := all.Find(s.Name)
-		if l == nil || l.Token != s.Token { // the user has logged in or out meanwhile, maybe at another cluster
+		if l == nil || l.Token != s.Token || l.Secret != s.Secret { // the user has logged in or out meanwhile, maybe at another cluster
 			return errs.Conflict
 		}
 		l.Learn(address, c)

@@ -159,6 +159,9 @@ func (t *Transport) required(l *Login, why string) *RequiredError {
 	case all == nil || l.Name != all.Current:
 		e.Command += " --context=" + l.Name
 	}
+	if l != nil && l.KeepsSecret() {
+		e.Command += " --keep-secret"
+	}
 	return e
 }
 

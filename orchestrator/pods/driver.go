@@ -12,6 +12,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/teams"
 	"mezzo/orchestrator/pods/history"
@@ -65,7 +66,15 @@ func (s *Server) Front(w http.ResponseWriter, r *http.Request) *http.Request {
 		}
 	}
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	if !strings.EqualFold(scheme, "Bearer") || !strings.HasPrefix(token, tokenPrefix) {
+	if !strings.EqualFold(scheme, "Bearer") {
+		return r
+	}
+	if credentials, ok := strings.CutPrefix(token, services.SecretTokenPrefix); ok {
+		r = r.Clone(r.Context())
+		r.Header.Set("Authorization", "Basic "+credentials) // so the guard checks and throttles it like any password
+		return r
+	}
+	if !strings.HasPrefix(token, tokenPrefix) {
 		return r
 	}
 	// Unless the token is valid, the request is anonymous. A follower then forwards it with its token.

@@ -45,6 +45,8 @@ const (
 	ImagePlatforms = 7
 	// ReleaseChecks is the revision from which a project may set accepts_migrations, and a task ready_ports.
 	ReleaseChecks = 7
+	// SecretTokens is the revision from which the API for pods accepts a secret as a bearer token.
+	SecretTokens = 7
 	// APIRevision is the revision of this release.
 	APIRevision = TaskStreams
 )

@@ -169,7 +169,8 @@ def _credentials(login: Login, address: str) -> dict[str, str]:
 
 
 def _renewal(login: Login) -> str:
-    return f"mezzo login --context={login.context}" if login.context else f"mezzo login --master={','.join(login.masters)}"
+    keep = " --keep-secret" if login.secret and login.authority else ""
+    return f"mezzo login --context={login.context}{keep}" if login.context else f"mezzo login --master={','.join(login.masters)}"
 
 
 def _message(body: bytes) -> str:
