@@ -101,7 +101,8 @@ func (k kinds) isPlain(name, value string) bool {
 // checkLocal returns an error if the Compose file uses a variable to choose local files. Each `mezzo up` would refuse the stored value.
 func (k kinds) checkLocal(name string) error {
 	if e := k.exposures[name]; e.Local {
-		return fmt.Errorf("%s can choose files of this machine in %s, so the cluster can't hold it; keep it in .env", name, output.OneLine(e.Place))
+		return fmt.Errorf("%s can choose files of this machine in %s, so the cluster can't hold it; keep it in .env",
+			name, output.OneLine(e.Place))
 	}
 	return nil
 }
@@ -220,7 +221,7 @@ as a secret, or if it chooses files of this machine, as in volumes or env_file.`
 			plain, place := k.isPlain(name, values[name]), output.OneLine(k.exposures[name].Place)
 			err := cmp.Or(v.check(name), k.checkLocal(name))
 			if err == nil && place != "" && !plain {
-				err = fmt.Errorf("%s can't be a secret, because %s would show it; if it is none, run `mezzo variables set -p %s --plain %[1]s`",
+				err = fmt.Errorf("%s can't be a secret, because %s would show it; if it is none, run `mezzo variables set --plain %[1]s -p %[3]s`",
 					name, place, v.project)
 			}
 			if err != nil {
