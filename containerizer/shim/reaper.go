@@ -121,8 +121,13 @@ func (r *reaper) adopt(pid int) (*child, error) {
 
 // start starts a child. fds become its descriptors from 0 on.
 func (r *reaper) start(program string, args, env []string, fds []uintptr) (*child, error) {
+	return r.startWith(false /* smallPages */, program, args, env, fds)
+}
+
+// startWith is like start. With smallPages, the child gets no transparent huge pages.
+func (r *reaper) startWith(smallPages bool, program string, args, env []string, fds []uintptr) (*child, error) {
 	defer r.expect()()
-	pid, err := syscall.ForkExec(program, args, &syscall.ProcAttr{Env: env, Files: fds})
+	pid, err := fork(smallPages, func() (int, error) { return syscall.ForkExec(program, args, &syscall.ProcAttr{Env: env, Files: fds}) })
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", program, err)
 	}

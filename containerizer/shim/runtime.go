@@ -29,6 +29,8 @@ type ociRuntime struct {
 	root    string // the directory of its state
 	bundle  string
 	calls   atomic.Int64 // numbers the files of each call
+
+	smallPages bool // the container's processes get no transparent huge pages; see isKilledFirst
 }
 
 func newRuntime(h *host, o *options.Options, namespace, bundle string) (*ociRuntime, error) {
@@ -36,7 +38,8 @@ func newRuntime(h *host, o *options.Options, namespace, bundle string) (*ociRunt
 	if err != nil {
 		return nil, err
 	}
-	return &ociRuntime{host: h, program: program, root: filepath.Join(cmp.Or(o.GetRoot(), DefaultRoot), namespace), bundle: bundle}, nil
+	root := filepath.Join(cmp.Or(o.GetRoot(), DefaultRoot), namespace)
+	return &ociRuntime{host: h, program: program, root: root, bundle: bundle, smallPages: isKilledFirst(bundle)}, nil
 }
 
 // call is one run of the runtime.
@@ -66,7 +69,7 @@ func (r *ociRuntime) run(c call) error {
 		}
 	}
 	args := slices.Concat([]string{r.program, "--root", r.root, "--log", log, "--log-format", "json"}, c.args)
-	process, err := r.children.start(r.program, args, r.env, fds)
+	process, err := r.children.startWith(r.smallPages, r.program, args, r.env, fds)
 	if err != nil {
 		return err
 	}

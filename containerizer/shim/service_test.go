@@ -658,6 +658,25 @@ func TestDeleteEndsHangingExec(t *testing.T) {
 	same(t, "Delete of the container, and Start", []codes.Code{r.remove("c", ""), codeOf(0, started())}, []codes.Code{codes.OK, codes.Unknown})
 }
 
+// TestBorrowerGetsSmallPages checks the first and an extra process of a borrower, and that the shim's next container is unaffected.
+func TestBorrowerGetsSmallPages(t *testing.T) {
+	if status, _ := os.ReadFile("/proc/self/status"); !strings.Contains(string(status), "THP_enabled:\t1") {
+		t.Skip("this process has no transparent huge pages")
+	}
+	r := newRig(t)
+	for _, tc := range []struct{ id, score, want string }{{"borrower", "1000", "0"}, {"owner", "999", "1"}} {
+		check(t, os.Mkdir(r.path(tc.id), 0o700))
+		r.write(tc.id+"/config.json", `{"process": {"oomScoreAdj": `+tc.score+`}}`)
+		report := "grep THP_enabled /proc/self/status >>" + tc.id + "/thp; "
+		r.run(tc.id, report+until("never"))
+		request := extra("x", report)
+		request.ID = tc.id
+		check(t, r.exec(request))
+		r.await("both processes have reported", func() bool { return r.has(tc.id+"/thp") && strings.Count(r.read(tc.id+"/thp"), "\n") == 2 })
+		same(t, "the setting of the "+tc.id, r.read(tc.id+"/thp"), strings.Repeat("THP_enabled:\t"+tc.want+"\n", 2))
+	}
+}
+
 // TestOOMScore checks the score that the runtime gets before it creates an extra process.
 func TestOOMScore(t *testing.T) {
 	r := newRig(t)

@@ -25,10 +25,10 @@ func TestBorrowerIsolation(t *testing.T) {
 		"deploy: {resources: {reservations: {cpus: '0.01'}}}",
 	}, "-d")
 	defer s.mezzo(t, "down", "borrower")
-	got := s.sh(t, "cd "+s.cgroup(t, s.awaitApp(t, "borrower"))+
-		"; cat cpu.idle memory.low io.weight; for p in $(cat ctr/cgroup.procs); do cat /proc/$p/oom_score_adj; done | sort -u")
-	if want := "1\n0\ndefault 1\n1000"; got != want {
-		t.Errorf("cpu.idle, memory.low, io.weight and the OOM scores are %q, want %q", got, want)
+	got := s.sh(t, "cd "+s.cgroup(t, s.awaitApp(t, "borrower"))+"; cat cpu.idle memory.low io.weight; "+
+		"for p in $(cat ctr/cgroup.procs); do cat /proc/$p/oom_score_adj; grep THP_enabled /proc/$p/status; done | sort -u")
+	if want := "1\n0\ndefault 1\n1000\nTHP_enabled:\t0"; got != want {
+		t.Errorf("cpu.idle, memory.low, io.weight, the OOM scores and the settings for huge pages are %q, want %q", got, want)
 	}
 	// With the daemons' weight, borrowers would make owners wait for the daemons.
 	if got := s.sh(t, "cat /sys/fs/cgroup/mezzo.slice/mezzo-tasks.service/cpu.weight"); got != "1000" {
