@@ -89,6 +89,11 @@ func (p *Plan) resolveAliases() error {
 		if dir, ok := relativeTo(p.Spec.Sandbox, m.Source); ok && dir != "" {
 			p.Dirs = append(p.Dirs, path.Join(dir, m.Subpath))
 			m.Source, m.Subpath = path.Join(m.Source, m.Subpath), ""
+		} else if dir, ok := relativeTo(p.groupSandbox, m.Source); ok && p.groupSandbox != "" {
+			// No task can replace a directory directly in the group's sandbox, but a task can plant a symlink below one.
+			// The containerizer follows no symlink of a Subpath out of its Source.
+			top, rest, _ := strings.Cut(dir, "/")
+			m.Source, m.Subpath = path.Join(p.groupSandbox, top), path.Join(rest, m.Subpath)
 		}
 	}
 	return nil

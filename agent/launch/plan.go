@@ -88,7 +88,7 @@ type Plan struct {
 	Dirs []string              // directories to create in the sandbox, relative to it
 	URIs []*v1.CommandInfo_URI // files to fetch into the sandbox. The caller checks them.
 
-	ParentDirs   []string // directories to create in the sandbox of the task's group
+	ParentDirs   []string // directories to create in the sandbox of the task's group, relative to it
 	Volumes      []Volume // persistent volumes whose directories must exist
 	NamedVolumes []string // named volumes that must exist before the launch
 	NamedDir     string   // directory of the named volumes; empty if the container can't have any

@@ -134,6 +134,9 @@ func formatPlan(p Plan, env bool) string {
 	}
 	for _, m := range s.Mounts {
 		fmt.Fprintf(&out, "mount %s at %s ro=%v", m.Source, m.Target, m.ReadOnly)
+		if m.Subpath != "" {
+			fmt.Fprintf(&out, " subpath=%s", m.Subpath)
+		}
 		if m.CreateSource {
 			fmt.Fprintf(&out, " created, filled from the image: %v", m.CopyFromImage)
 		}

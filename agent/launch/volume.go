@@ -50,29 +50,7 @@ func (p *Plan) volumeMount(v *v1.Volume) (m containerizer.Mount, err error) {
 	}
 	if src := v.GetSource(); src.GetType() == v1.Volume_Source_SANDBOX_PATH &&
 		src.GetSandboxPath().GetType() == v1.Volume_Source_SandboxPath_PARENT {
-		// The volume is a directory in the sandbox of the task's group.
-		if p.groupSandbox == "" {
-			return m, unsupported("source.sandbox_path.type PARENT: the task has no parent")
-		}
-		inParent, err := cleanRelative("source.sandbox_path.path", src.GetSandboxPath().GetPath())
-		m.Source = filepath.Join(p.groupSandbox, inParent)
-		if err != nil {
-			return m, err
-		}
-		if strings.Contains(inParent, "/") {
-			if top, _, _ := strings.Cut(inParent, "/"); top != workdir.Tasks && redirect(m, m.Source, p.groupMounts)[0].Persistent {
-				return m, nil // resolveAliases replaces the source
-			}
-			// A task could plant a symlink along a deeper path and redirect the next task's mount.
-			return m, unsupported("source.sandbox_path.path %q: tasks can share only a directory directly in the group's sandbox", inParent)
-		}
-		if inParent == workdir.Tasks {
-			// This directory holds the sandboxes of the group's tasks. A task could replace one with a
-			// symlink, which the agent would follow as root.
-			return m, invalid("source.sandbox_path.path %q holds the sandboxes of the group: choose another name", inParent)
-		}
-		p.ParentDirs = append(p.ParentDirs, inParent)
-		return m, nil
+		return p.parentMount(m, src.GetSandboxPath().GetPath())
 	}
 	if src := v.GetSource(); src.GetType() == v1.Volume_Source_DOCKER_VOLUME && v.HostPath == nil && shares.IsVolume(src.GetDockerVolume()) {
 		share, err := shares.Of(src.GetDockerVolume())
@@ -95,6 +73,35 @@ func (p *Plan) volumeMount(v *v1.Volume) (m containerizer.Mount, err error) {
 	m.CopyFromImage = p.docker != nil && slices.ContainsFunc(p.docker.Volumes, func(o dockerrun.Volume) bool {
 		return o.Target == v.GetContainerPath() && !o.NoCopy // docker fills an anonymous volume like a named one
 	})
+	return m, nil
+}
+
+// maxParentDepth bounds the directories that the agent creates for one volume in a group's sandbox.
+const maxParentDepth = 16
+
+// parentMount completes m for a volume that is a directory in the sandbox of the task's group, and records in p that the
+// directory must be created. dir may have several elements, as in Marathon's "volumes/NAME".
+func (p *Plan) parentMount(m containerizer.Mount, dir string) (containerizer.Mount, error) {
+	if p.groupSandbox == "" {
+		return m, unsupported("source.sandbox_path.type PARENT: the task has no parent")
+	}
+	dir, err := cleanRelative("source.sandbox_path.path", dir)
+	if err != nil {
+		return m, err
+	}
+	m.Source = filepath.Join(p.groupSandbox, dir)
+	top, _, isDeep := strings.Cut(dir, "/")
+	switch {
+	case top == workdir.Tasks:
+		// This directory holds the sandboxes of the group's tasks. A task could replace one with a
+		// symlink, which the agent would follow as root.
+		return m, invalid("source.sandbox_path.path %q holds the sandboxes of the group: choose another name", top)
+	case isDeep && redirect(m, m.Source, p.groupMounts)[0].Persistent:
+		return m, nil // resolveAliases replaces the source
+	case strings.Count(dir, "/") >= maxParentDepth:
+		return m, invalid("source.sandbox_path.path has more than %d elements: choose a shorter path", maxParentDepth)
+	}
+	p.ParentDirs = append(p.ParentDirs, dir)
 	return m, nil
 }
 

@@ -117,3 +117,32 @@ func TestLinkOfEarlierTask(t *testing.T) {
 		t.Errorf("the agent followed the link: %v, %v", st.Mode(), err)
 	}
 }
+
+// TestMakeShared checks that a group's tasks can write to deep shared directories, and that their symlinks lead the agent nowhere.
+func TestMakeShared(t *testing.T) {
+	work, task := t.TempDir(), run
+	task.Task = "one"
+	group := run.Path(work)
+	if _, err := Make(work, task, nil, []string{"volumes/a/b", "volumes/a_b"}); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range []string{"volumes", "volumes/a", "volumes/a/b", "volumes/a_b"} {
+		if st, err := os.Lstat(filepath.Join(group, dir)); err != nil || st.Mode() != fs.ModeDir|sharedMode {
+			t.Errorf("%s: got %v, %v; want a world-writable directory", dir, st, err)
+		}
+	}
+	victim := task.Path(work)
+	for name, target := range map[string]string{"relative": "../tasks/one", "absolute": victim} {
+		if err := os.Symlink(target, filepath.Join(group, "volumes", name)); err != nil {
+			t.Fatal(err)
+		}
+		_, _ = Make(work, task, nil, []string{"volumes/" + name}) // the containerizer refuses to mount it
+		if _, err := Make(work, task, nil, []string{"volumes/" + name + "/x"}); err == nil {
+			t.Errorf("Make has followed the %s symlink", name)
+		}
+	}
+	entries, _ := os.ReadDir(victim)
+	if st, err := os.Stat(victim); err != nil || st.Mode().Perm() != runMode || len(entries) > 0 {
+		t.Errorf("the symlinks' target has changed: %v, %v, %v", st, entries, err)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"mezzo/agent/workdir"
 	"mezzo/internal/atomicfile"
@@ -143,12 +144,12 @@ func ShareIfPristine(dir string) error {
 	return os.Chmod(dir, sharedMode)
 }
 
-// makeShared creates world-writable directories in the sandbox of the task group r. Each name in
-// sharedDirs must be a single path element, as mezzo/agent/launch ensures, because a task could plant a
-// symlink along a deeper path.
+// makeShared creates world-writable directories in the sandbox of the task group r. sharedDirs
+// are clean paths, relative to that sandbox.
 func makeShared(root *os.Root, r workdir.Run, sharedDirs []string) error {
 	for _, d := range sharedDirs {
-		dir := filepath.Join(r.Runs(), string(r.Container), d) // r.Dir() could be a task's sandbox instead of the group's
+		top, rest, isDeep := strings.Cut(d, "/")
+		dir := filepath.Join(r.Runs(), string(r.Container), top) // r.Dir() could be a task's sandbox instead of the group's
 		if err := root.MkdirAll(filepath.Dir(dir), dirMode); err != nil {
 			return err
 		}
@@ -156,6 +157,34 @@ func makeShared(root *os.Root, r workdir.Run, sharedDirs []string) error {
 			return err
 		}
 		if err := ShareIfPristine(filepath.Join(root.Name(), dir)); err != nil {
+			return err
+		}
+		if !isDeep {
+			continue
+		}
+		if err := makeSharedBelow(root, dir, rest); err != nil {
+			return fmt.Errorf("create %q in the sandbox of the group: %w", d, err)
+		}
+	}
+	return nil
+}
+
+// makeSharedBelow creates the missing directories of the path rest in top, and makes them world-writable. Running tasks
+// can write to top, so it follows no symlink that leads out of top, and changes no file that exists.
+func makeSharedBelow(root *os.Root, top, rest string) error {
+	topRoot, err := root.OpenRoot(top)
+	if err != nil {
+		return err
+	}
+	defer topRoot.Close()
+	dir := ""
+	for name := range strings.SplitSeq(rest, "/") {
+		dir = filepath.Join(dir, name)
+		err := topRoot.Mkdir(dir, pristine.Mode)
+		if err == nil {
+			err = topRoot.Chmod(dir, sharedMode)
+		}
+		if err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/workdir"
@@ -49,7 +50,9 @@ func (m *Manager) ensureGroupProject(c NewContainer, tenant string) (space.Proje
 		return 0, err
 	}
 	for _, name := range c.SharedDirs { // this launch may have created the directory while another launch gave the group its project
-		dir := filepath.Join(c.GroupSandbox, name)
+		// A deeper directory gets the project of the topmost one. Its own path may contain a task's symlink.
+		top, _, _ := strings.Cut(name, "/")
+		dir := filepath.Join(c.GroupSandbox, top)
 		_, assignErr := m.assignOnce(dir, 0, func() (space.Project, error) { return id, m.cfg.Projects.Assign(dir, id) })
 		err = errors.Join(err, assignErr)
 	}

@@ -51,7 +51,7 @@ type NewContainer struct {
 	Volumes    []string // as in Target
 
 	GroupSandbox string   // the sandbox of its task group; empty if it is not directly in one
-	SharedDirs   []string // the names of the directories in GroupSandbox that it mounts
+	SharedDirs   []string // the directories that it mounts, relative to GroupSandbox
 }
 
 // Prepare gives the directories of a container their projects, and waits until those have their quotas. It can be called again for
