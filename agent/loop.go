@@ -61,6 +61,7 @@ type loop struct {
 	volumes    *volume.Store         // all volumes
 	diskReport *diskReport           // tells the master which disk has them
 	volumeOps  *operation.Manager    // snapshots, restores and moves of named volumes; it has locks of its own
+	bridge     *bridgeReport         // tells the master whether the site has the CNI network mesos-bridge
 	conditions *conditions           // whether the agent is sick
 	records    *recorder             // records of ended tasks
 	calls      *calls                // calls of the operator API that wait for the core's answer
@@ -113,6 +114,7 @@ func (l *loop) run(ctx context.Context) error {
 			sample = cadence.After(l.cfg.UsageInterval)
 			l.pulse.Beat()
 			l.usage.sample()
+			l.bridge.check()
 		case <-l.disk.due:
 			l.pulse.Beat()
 			l.disk.refresh(l.core.View())

@@ -48,6 +48,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules,
 	l.tally = openTally(l)
 	l.conditions = newConditions(l)
 	l.routes = newRouter(l, d)
+	l.bridge = &bridgeReport{Inbox: l.Inbox, master: l.master, lacksCNI: d.LacksCNI}
 	l.sandboxes = newCollector(l, d)
 	l.executors = newExecutors(l)
 	l.checks = newChecks(l, d)

@@ -69,6 +69,7 @@ func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
 		h.Generation = l.home.generation
 		h.MachineNetworks = l.routes.machineNetworks()
 		h.Tunnel = l.routes.tunnel(h)
+		h.LacksMesosBridge = l.bridge.forHello()
 	}
 	return h, err
 }

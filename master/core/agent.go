@@ -78,6 +78,8 @@ type agent struct {
 	Agent
 	// work contains the agent's tasks and executors.
 	work workload.Agent
+	// lacksMesosBridge is true if the agent has reported that it has no CNI network named request.MesosBridge.
+	lacksMesosBridge bool
 	// endedFrameworks lists the frameworks that the agent reported in its last Hello although the
 	// master had already removed them. A new framework of another principal may reuse such an ID,
 	// and must not receive messages meant for its predecessor. So for these IDs, the master forwards

@@ -50,6 +50,7 @@ func (l *launch) claim(r resources.Resources) error {
 func (c *Core) launchTask(acc *acceptance, info *v1.TaskInfo) {
 	validation.InferHealthCheck(info) // Old frameworks omit the health check's type.
 	l := &launch{infos: []*v1.TaskInfo{info}, executor: info.Executor}
+	acc.resolveMesosBridge(l)
 	if err := acc.checkLaunch(c, l); err != nil {
 		refusal := taskError(v1.TaskStatus_REASON_TASK_INVALID, errs.Text(err))
 		refusal.Code = reasons.Of(err)
@@ -71,6 +72,7 @@ func (c *Core) launchGroup(acc *acceptance, op *v1.Offer_Operation_LaunchGroup) 
 	l := &launch{infos: op.GetTaskGroup().GetTasks(), executor: op.GetExecutor(), inGroup: true}
 	err := checkGroup(op)
 	if err == nil {
+		acc.resolveMesosBridge(l)
 		err = acc.checkLaunch(c, l)
 	}
 	if err != nil {

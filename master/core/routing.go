@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"mezzo/api/mesos/ids"
+	"mezzo/api/mesos/network/request"
 	"mezzo/api/wire/link"
 	"mezzo/api/wire/routes"
 	"mezzo/master/registry"
@@ -40,6 +41,7 @@ func (c *Core) restoreRoutes(stored *registry.State) *routing.Table {
 
 // connectRoutes passes an agent's Hello on, once the master has reconciled the agent's tasks.
 func (c *Core) connectRoutes(a *agent, h *hello) {
+	a.lacksMesosBridge = h.GetLacksMesosBridge()
 	described := routing.Agent{
 		ID: a.ID, Info: a.Info, IP: a.IP, Port: uint16(a.url.GetAddress().GetPort()),
 		Resume: h.GetRoutes(), Tunnel: h.GetTunnel(), Networks: h.GetMachineNetworks(), IsLive: a.runs,
@@ -82,6 +84,15 @@ func (c *Core) describeLaunch(a *agent, o *routes.Owner) (l routing.Launch, foun
 	return l, true
 }
 
+// resolveMesosBridge makes l join the cluster network instead of mesos-bridge, unless its agent has a CNI network of that name.
+// It changes the descriptions of the tasks, so that all later readers agree on their network, even after the agent's CNI
+// networks have changed.
+func (acc *acceptance) resolveMesosBridge(l *launch) {
+	if acc.agent.lacksMesosBridge {
+		request.ReplaceMesosBridge(l.executor, l.infos)
+	}
+}
+
 // checkRoutes sets what l needs of the cluster network, or returns why it can't have that.
 func (acc *acceptance) checkRoutes(l *launch) (err error) {
 	described := routing.Launch{
@@ -95,6 +106,9 @@ func (acc *acceptance) checkRoutes(l *launch) (err error) {
 }
 
 func (c *Core) reportRoutes(a *agent, r *routes.Report) {
+	if r != nil && r.LacksMesosBridge != nil {
+		a.lacksMesosBridge = r.GetLacksMesosBridge()
+	}
 	if refused := c.routes.Report(c.now, a.ID, r); refused > 0 {
 		c.trace(Warn, "an agent reports addresses that are not its own", "agent_id", string(a.ID), "count", strconv.Itoa(refused))
 	}

@@ -19,6 +19,12 @@ import (
 // mesosPortMapper is the plugin that came with Mesos. It runs another plugin, its delegate, and then maps ports.
 const mesosPortMapper = "mesos-cni-port-mapper"
 
+// Lacks reports whether no file describes a network. It returns false if the directory can't be read, or has two such files.
+func (n *Networks) Lacks(name string) bool {
+	_, err := n.find(name)
+	return errors.Is(err, errs.NotFound)
+}
+
 // find returns the configuration of a network. Like Mesos, it reads every file of the directory, and
 // goes by the name inside. A broken file affects no other network.
 //

@@ -839,6 +839,9 @@ type Hello struct {
 	MachineNetworks []*routes.Prefix `protobuf:"bytes,161,rep,name=machine_networks,json=machineNetworks,proto3" json:"machine_networks,omitempty"`
 	// Unset if the agent can't have the cluster network at all.
 	Tunnel *routes.Tunnel `protobuf:"bytes,162,opt,name=tunnel,proto3" json:"tunnel,omitempty"`
+	// The agent has no CNI network named mesos-bridge, so the master replaces that name with mezzo in launches. An agent
+	// of 0.2.0 never sets it.
+	LacksMesosBridge bool `protobuf:"varint,163,opt,name=lacks_mesos_bridge,json=lacksMesosBridge,proto3" json:"lacks_mesos_bridge,omitempty"`
 	// The platform of the images that the agent runs, such as "linux/amd64".
 	Platform      string `protobuf:"bytes,170,opt,name=platform,proto3" json:"platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1006,6 +1009,13 @@ func (x *Hello) GetTunnel() *routes.Tunnel {
 		return x.Tunnel
 	}
 	return nil
+}
+
+func (x *Hello) GetLacksMesosBridge() bool {
+	if x != nil {
+		return x.LacksMesosBridge
+	}
+	return false
 }
 
 func (x *Hello) GetPlatform() string {
@@ -3020,7 +3030,7 @@ const file_wire_link_link_proto_rawDesc = "" +
 	"\arenewed\x18+ \x01(\v2\x16.mezzo.link.v1.RenewedH\x00R\arenewed\x12/\n" +
 	"\x06access\x18d \x01(\v2\x15.mezzo.link.v1.AccessH\x00R\x06access\x122\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.UpdateH\x00R\x06routesB\t\n" +
-	"\amessage\"\xfb\x06\n" +
+	"\amessage\"\xaa\a\n" +
 	"\x05Hello\x12)\n" +
 	"\x05agent\x18\x01 \x01(\v2\x13.mesos.v1.AgentInfoR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -3048,7 +3058,8 @@ const file_wire_link_link_proto_rawDesc = "" +
 	"\x0eaccess_version\x18d \x01(\x04R\raccessVersion\x120\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.ResumeR\x06routes\x12C\n" +
 	"\x10machine_networks\x18\xa1\x01 \x03(\v2\x17.mezzo.routes.v1.PrefixR\x0fmachineNetworks\x120\n" +
-	"\x06tunnel\x18\xa2\x01 \x01(\v2\x17.mezzo.routes.v1.TunnelR\x06tunnel\x12\x1b\n" +
+	"\x06tunnel\x18\xa2\x01 \x01(\v2\x17.mezzo.routes.v1.TunnelR\x06tunnel\x12-\n" +
+	"\x12lacks_mesos_bridge\x18\xa3\x01 \x01(\bR\x10lacksMesosBridge\x12\x1b\n" +
 	"\bplatform\x18\xaa\x01 \x01(\tR\bplatform\"K\n" +
 	"\tHelloPart\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.mezzo.link.v1.HelloR\x05hello\x12\x12\n" +

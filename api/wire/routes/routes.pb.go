@@ -1428,9 +1428,11 @@ type Report struct {
 	// The number of an Update that the agent has applied.
 	Applied uint64 `protobuf:"varint,3,opt,name=applied,proto3" json:"applied,omitempty"`
 	// If set, it replaces the agent's earlier problems. A new stream begins without any.
-	Problems      *Problems `protobuf:"bytes,4,opt,name=problems,proto3" json:"problems,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Problems *Problems `protobuf:"bytes,4,opt,name=problems,proto3" json:"problems,omitempty"`
+	// If set, it replaces the field of the same name in the agent's Hello.
+	LacksMesosBridge *bool `protobuf:"varint,5,opt,name=lacks_mesos_bridge,json=lacksMesosBridge,proto3,oneof" json:"lacks_mesos_bridge,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Report) Reset() {
@@ -1489,6 +1491,13 @@ func (x *Report) GetProblems() *Problems {
 		return x.Problems
 	}
 	return nil
+}
+
+func (x *Report) GetLacksMesosBridge() bool {
+	if x != nil && x.LacksMesosBridge != nil {
+		return *x.LacksMesosBridge
+	}
+	return false
 }
 
 // Problems lists what is wrong with the cluster network on an agent, the faults of the whole machine first.
@@ -1926,12 +1935,14 @@ const file_wire_routes_routes_proto_rawDesc = "" +
 	"\x05owner\x18\x01 \x01(\v2\x16.mezzo.routes.v1.OwnerR\x05owner\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\aR\aaddress\x12\x14\n" +
 	"\x05ready\x18\x03 \x01(\bR\x05ready\x12\x1a\n" +
-	"\bfallback\x18\x04 \x01(\bR\bfallback\"\xa1\x01\n" +
+	"\bfallback\x18\x04 \x01(\bR\bfallback\"\xeb\x01\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x06locals\x18\x02 \x03(\v2\x16.mezzo.routes.v1.LocalR\x06locals\x12\x18\n" +
 	"\aapplied\x18\x03 \x01(\x04R\aapplied\x125\n" +
-	"\bproblems\x18\x04 \x01(\v2\x19.mezzo.routes.v1.ProblemsR\bproblems\"t\n" +
+	"\bproblems\x18\x04 \x01(\v2\x19.mezzo.routes.v1.ProblemsR\bproblems\x121\n" +
+	"\x12lacks_mesos_bridge\x18\x05 \x01(\bH\x00R\x10lacksMesosBridge\x88\x01\x01B\x15\n" +
+	"\x13_lacks_mesos_bridge\"t\n" +
 	"\bProblems\x124\n" +
 	"\bproblems\x18\x01 \x03(\v2\x18.mezzo.routes.v1.ProblemR\bproblems\x122\n" +
 	"\x06closed\x18\x02 \x03(\v2\x1a.mezzo.routes.v1.PortRangeR\x06closed\"G\n" +
@@ -2044,6 +2055,7 @@ func file_wire_routes_routes_proto_init() {
 	if File_wire_routes_routes_proto != nil {
 		return
 	}
+	file_wire_routes_routes_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -4,7 +4,7 @@
 //
 // A framework asks with these fields:
 //
-//	network_infos[].name            mezzo, mezzo/NAME, or the name of a CNI network
+//	network_infos[].name            mezzo, mezzo/NAME, or the name of a CNI network; see also MesosBridge
 //	network_infos[].labels          mezzo.alias=NAME
 //	network_infos[].port_mappings   ports of the task's own agent
 //	docker.network                  BRIDGE is mezzo; USER takes the names from network_infos

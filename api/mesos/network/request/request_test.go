@@ -158,3 +158,32 @@ func FuzzRoundTrip(f *testing.F) {
 		}
 	})
 }
+
+// TestReplaceMesosBridge checks what a launch asks for on an agent that has no CNI network mesos-bridge.
+func TestReplaceMesosBridge(t *testing.T) {
+	const bridge = `network_infos{name:"mesos-bridge" port_mappings{host_port:31000 container_port:80}} `
+	for _, row := range []struct{ task, executor, want string }{
+		{task: mesos(bridge), want: "mezzo mapped=31000:80"},
+		{executor: mesos(bridge), want: "mezzo mapped=31000:80"},
+		{task: docker("network:USER", bridge), want: "mezzo mapped=31000:80"},
+		{task: mesos(bridge + `network_infos{name:"lab"}`), want: "mezzo cni:lab[][] mapped=31000:80"},
+		{task: docker("network:HOST", bridge), want: "host"},
+		// Nobody has checked the permission for this port, because the task was invalid.
+		{task: mesos(bridge) + labels(label("mezzo.publish", "80:80")), want: "invalid"},
+		{task: labels(label("mezzo.publish", "80:80")), executor: mesos(bridge), want: "invalid"},
+	} {
+		task := parse(t, row.task)
+		var executor *v1.ExecutorInfo
+		if row.executor != "" {
+			executor = &v1.ExecutorInfo{Type: v1.ExecutorInfo_DEFAULT.Enum(), Container: parse(t, row.executor).GetContainer()}
+		}
+		request.ReplaceMesosBridge(executor, []*v1.TaskInfo{task})
+		got := "invalid"
+		if r, err := request.OfTask(task, executor); err == nil {
+			got = describe(r)
+		}
+		if got != row.want {
+			t.Errorf("task %s, executor %s: got %q, want %q", row.task, row.executor, got, row.want)
+		}
+	}
+}
