@@ -287,7 +287,9 @@ What to do:
 		{"explain|spark|--role=web", `framework "spark": is not subscribed in role "web"; its roles are eng, ops`},
 		{"explain|spark|--agent=host3", `agent "host3": no such agent; did you mean host1?`},
 	})
-	c.wantCalls()
+	// Only the master knows whether it has refused these roles.
+	c.wantCalls(`type: EXPLAIN explain { framework_id { value: "m-0001" } role: "egn" }`,
+		`type: EXPLAIN explain { framework_id { value: "m-0001" } role: "web" }`)
 	c.refuse[master.Call_EXPLAIN] = "rejected"
 	c.wantErrors([][2]string{{"explain|spark", "explain framework m-0001: rejected"}})
 }

@@ -28,7 +28,8 @@ const explainLong = `Show why a framework gets no offers.
 For each role of the framework, this shows the role's share of the cluster, which roles
 are served first, and why agents are not offered: the first reason for each agent, and
 the number of agents with that reason. If agents have no free resources, it lists the
-frameworks that use them.
+frameworks that use them. For a role that the master has refused, it shows the rule
+that allows the role.
 
 FRAMEWORK is an ID, the beginning of an ID, a name, or a task that mezzo run has not
 launched yet. AGENT is an ID, the beginning of an ID, or a host name.`
@@ -63,11 +64,6 @@ func ExplainCommand(d cmdutil.Deps) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if role != "" {
-			if err := checkSubscribed(f.Roles, args[0], role); err != nil {
-				return err
-			}
-		}
 		query := url.Values{"id": {f.ID}, "role": {role}}
 		if agent != "" {
 			a, err := resolve.FindAgent(ctx, op, agent)
@@ -77,6 +73,12 @@ func ExplainCommand(d cmdutil.Deps) *cobra.Command {
 			query.Set("agent", a.ID)
 		}
 		answer, err := cmdutil.View[views.Explanation](ctx, op, "explain", query)
+		isRole := func(s views.Standing) bool { return s.Role == role }
+		if role != "" && (err != nil || !slices.ContainsFunc(answer.Standings, isRole)) { // a refused role is not among f.Roles
+			if err := checkSubscribed(f.Roles, args[0], role); err != nil {
+				return err
+			}
+		}
 		if err != nil {
 			return fmt.Errorf("explain framework %s: %w", f.ID, err)
 		}
@@ -162,6 +164,10 @@ func (x explanation) printRole(b *bytes.Buffer, s views.Standing) {
 	// The master gives a reason for every agent, so no reasons means no agents.
 	if len(s.Reasons) == 0 {
 		fmt.Fprintf(b, "It gets nothing: %s\n", shortage.NoAgent)
+		return
+	}
+	if r := s.Reasons[0]; r.Why == shortage.RoleRefused { // it applies to all agents, and is too long for a table
+		fmt.Fprintln(b, output.OneLine(r.Detail))
 		return
 	}
 	t := output.NewTable(b, "AGENTS", "REASON", "DETAIL", "FOR EXAMPLE")

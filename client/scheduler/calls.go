@@ -169,6 +169,9 @@ func (c *Client) RequestGangs(ctx context.Context, gangs ...*wire.Call_Request_G
 
 // UpdateFramework changes the framework's info, suppressed roles and offer constraints. The client
 // fills in the framework ID, and sends the new values whenever it resubscribes.
+//
+// Errors: *RefusedError with the status 403, if a role is refused. The master then applies the rest, and adds that role
+// once it is allowed. This lasts only for the current subscription, so repeat the call in the next one.
 func (c *Client) UpdateFramework(ctx context.Context, u *wire.Call_UpdateFramework) error {
 	u = proto.CloneOf(u)
 	if u.GetFrameworkInfo() != nil {

@@ -18,11 +18,16 @@ import (
 func (c *Core) schedulerCall(ev SchedulerCall) error {
 	call := ev.Call
 	if call.GetType() == scheduler.Call_SUBSCRIBE {
-		if err := c.checkFirstRoles(ev); err != nil {
+		d, err := c.describeSubscription(ev)
+		if err != nil {
+			c.emit(CloseFramework{ev.Stream})
+			return err
+		}
+		if err := c.checkFirstRoles(ev, d); err != nil {
 			c.failStream(ev.Stream, errs.Text(err))
 			return nil
 		}
-		c.subscribe(ev.Stream, ev.describe(call.GetSubscribe()))
+		c.subscribe(ev.Stream, d)
 		return nil
 	}
 	id := ids.FrameworkID(call.GetFrameworkId().GetValue())
@@ -80,10 +85,7 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 		decline := call.GetDeclineInverseOffers()
 		c.answerInverseOffers(f, allocator.InverseOfferStatus_DECLINE, decline.GetInverseOfferIds(), decline.GetFilters())
 	case scheduler.Call_UPDATE_FRAMEWORK:
-		if err := c.checkNewRoles(ev, call.GetUpdateFramework().GetFrameworkInfo(), f.Roles()); err != nil {
-			return err
-		}
-		return c.updateFramework(f, ev.describe(call.GetUpdateFramework()))
+		return c.updateFramework(f, ev)
 	default:
 		return fmt.Errorf("call %v: %w", call.GetType(), errs.Unsupported)
 	}
@@ -114,13 +116,20 @@ func (c *Core) dropCall(l Level, f *framework.Member, why string, pairs ...strin
 
 // setSuppressed handles the calls SUPPRESS and REVIVE. SUPPRESS stops offers for the
 // given roles, or for all roles if the list is empty. REVIVE resumes them and clears the framework's
-// refusals. If any role is not one of the framework's, the whole call has no effect, as in Mesos.
-func (c *Core) setSuppressed(f *framework.Member, roles []string, suppress bool) {
+// refusals. If any role is not one of the framework's, the whole call has no effect, as in Mesos. A refused role
+// counts as the framework's.
+func (c *Core) setSuppressed(f *framework.Member, named []string, suppress bool) {
+	roles := f.WithoutRefused(named)
+	if len(named) > 0 && len(roles) == 0 { // An empty list would mean all roles.
+		f.SuppressWanted(named, suppress)
+		return
+	}
 	if err := c.alloc.Suppress(f.ID, roles, suppress); err != nil {
 		c.dropCall(Warn, f, "role is not one of the framework's", "err", errs.Text(err))
 		return
 	}
 	f.Suppress(roles, suppress)
+	f.SuppressWanted(named, suppress)
 	if !suppress {
 		c.inverse.AskAgain(f.ID)  // REVIVE also clears the refusals of inverse offers.
 		c.cycle.RequestAll(c.now) // Schedule an allocation cycle over all agents.

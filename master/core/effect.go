@@ -47,6 +47,8 @@ type (
 		// User is set in replies to a SchedulerCall. It is the user that the framework's tasks run
 		// as, which is fixed by the first SUBSCRIBE and not changed by later ones.
 		User string
+		// RolesRefused is set in replies to a SchedulerCall and to ReviewRoles, if the framework waits for refused roles.
+		RolesRefused bool
 	}
 
 	// Store writes changes to the registry atomically. No later effect, of this or any following

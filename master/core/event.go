@@ -52,11 +52,22 @@ type (
 		// CheckQuota returns an error if the caller of a SUBSCRIBE or an ACCEPT would evade a quota by using a role. It is
 		// pure, and may be nil.
 		CheckQuota func(role string, isLimited func(role string) bool) error
+		// CheckRole returns an error if the rules don't let the caller of a SUBSCRIBE or an UPDATE_FRAMEWORK use a role. It is
+		// pure, and may be nil.
+		CheckRole func(role string) error
 		// Unchecked is true if the shell no longer knows Stream and therefore could not authorize
 		// the call. The core rejects such a call even if it has not yet received StreamClosed.
 		Unchecked bool
 
 		prepared
+	}
+
+	// ReviewRoles checks the refused roles of the framework on Stream again, with the current rules. The functions are
+	// as in SchedulerCall. The core answers with a Reply.
+	ReviewRoles struct {
+		Stream     StreamID
+		CheckRole  func(role string) error
+		CheckQuota func(role string, isLimited func(role string) bool) error
 	}
 
 	// StreamClosed reports that a framework closed its stream, or can't be reached.
@@ -177,10 +188,12 @@ func (e SchedulerCall) apply(c *Core) {
 	reply := Reply{Err: c.schedulerCall(e)}
 	if f := c.frameworks.On(e.Stream); f != nil {
 		reply.User = f.Info.GetUser()
+		reply.RolesRefused = len(f.Wanted.Refused) > 0
 	}
 	c.emit(reply)
 }
 
+func (e ReviewRoles) apply(c *Core)  { c.emit(Reply{RolesRefused: c.reviewRoles(e)}) }
 func (e StreamClosed) apply(c *Core) { c.streamClosed(e.Stream) }
 
 func (e AgentHello) apply(c *Core)        { c.agentHello(e) }

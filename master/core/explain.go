@@ -25,7 +25,7 @@ type Explanation struct {
 	Name        string
 	OffersHeld  int                     // number of its outstanding offers
 	OldestOffer time.Time               // zero if it has none
-	Standings   []allocator.Explanation // the allocator's explanation for each role
+	Standings   []allocator.Explanation // one for each role; the refused roles come first
 	// Holders lists the frameworks that occupy full agents, sorted by the number of such agents in
 	// descending order. It is set only if Standings gives full agents as one of the reasons.
 	Holders []Holder
@@ -57,16 +57,19 @@ func (c *Core) explain(ev Explain) (*Explanation, error) {
 			return nil, fmt.Errorf("explain: %w", err)
 		}
 	}
-	standings, err := c.alloc.Explain(c.now, ev.Framework, ev.Role, ev.Agent)
-	if err != nil {
-		return nil, err
+	refused := c.explainRefused(f, ev)
+	var standings []allocator.Explanation
+	if ev.Role == "" || len(refused) == 0 { // The allocator does not know a refused role.
+		var err error
+		if standings, err = c.alloc.Explain(c.now, ev.Framework, ev.Role, ev.Agent); err != nil {
+			return nil, err
+		}
 	}
 	out := &Explanation{
 		Framework:   f.ID,
 		Name:        f.Info.GetName(),
 		OffersHeld:  f.Offers.Len(),
 		OldestOffer: f.Offers.Oldest(),
-		Standings:   standings,
 	}
 	nothingLeft := false
 	for i := range standings {
@@ -77,6 +80,7 @@ func (c *Core) explain(ev Explain) (*Explanation, error) {
 		c.reclaimer.Explain(c.now, s, ev.Agent)
 		s.Reasons = s.Reasons[:min(len(s.Reasons), maxReasons)]
 	}
+	out.Standings = slices.Concat(refused, standings)
 	if nothingLeft {
 		out.Holders = c.holders(ev.Agent)
 	}

@@ -58,19 +58,12 @@ func (c *Core) checkQuota(ev SchedulerCall, role string) error {
 
 // checkFirstRoles is checkQuota for the roles of a new framework. A framework that has an ID may subscribe in any case,
 // because it would otherwise lose its tasks, and a limit never ends a task. Its launches are refused instead.
-func (c *Core) checkFirstRoles(ev SchedulerCall) error {
-	info := ev.Call.GetSubscribe().GetFrameworkInfo()
-	if info.GetId().GetValue() != "" {
+func (c *Core) checkFirstRoles(ev SchedulerCall, d framework.Description) error {
+	if d.ID() != "" {
 		return nil
 	}
-	return c.checkNewRoles(ev, info, nil)
-}
-
-// checkNewRoles is checkQuota for the roles in info that the framework does not have yet.
-func (c *Core) checkNewRoles(ev SchedulerCall, info *v1.FrameworkInfo, has []string) error {
-	old := setOf(has)
-	for _, role := range (&framework.Framework{Info: info}).Roles() {
-		if err := c.checkQuota(ev, role); err != nil && !old[role] {
+	for _, role := range d.Roles() {
+		if err := c.checkQuota(ev, role); err != nil {
 			return err
 		}
 	}

@@ -205,17 +205,6 @@ func (c *Core) applyDescription(f *framework.Member, d framework.Description) {
 	must(c.alloc.UpdateFramework(f.ForAllocator(c.cfg.ShareByUser)))
 }
 
-// updateFramework performs UPDATE_FRAMEWORK.
-func (c *Core) updateFramework(f *framework.Member, d framework.Description) error {
-	if err := c.frameworks.CheckUpdate(f, d); err != nil {
-		return err
-	}
-	c.applyDescription(f, d)
-	c.notifyFramework(f, false)
-	c.cycle.RequestAll(c.now)
-	return nil
-}
-
 // LiveTasks returns the tasks that may be running in the wanted frameworks, with only their names, users, labels and containers.
 func (c *Core) LiveTasks(wanted func(*v1.FrameworkInfo) bool) (all []*v1.Task) {
 	for _, f := range c.frameworks.Sorted() {

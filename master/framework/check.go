@@ -26,7 +26,14 @@ type Description struct {
 	Suppressed  []string // the roles for which it wants no offers
 	Constraints *scheduler.OfferConstraints
 	Compiled    map[string]*constraint.Constraint // the result of constraint.Compile for Constraints
+	Refused     []Refusal                         // the roles of Info that it may not use, in their order; at most MaxRefused
 }
+
+// ID returns the framework's ID, or "" if it has none yet.
+func (d Description) ID() ids.FrameworkID { return ids.FrameworkID(d.Info.GetId().GetValue()) }
+
+// Roles returns the roles that the framework asks for.
+func (d Description) Roles() []string { return rolesOf(d.Info) }
 
 // check validates d. allowsRole reports whether a role may be used in this cluster, and allowsRoot
 // is whether frameworks may run as root.
@@ -91,8 +98,8 @@ func CheckInfo(info *v1.FrameworkInfo) error {
 func (d Description) checkRoles(allows func(string) bool) error {
 	roles := rolesOf(d.Info)
 	for _, role := range roles {
-		if !allows(role) {
-			return invalid("role %q is not one of the master's --roles", role)
+		if !allows(role) && !d.refuses(role) {
+			return UnlistedRole(role)
 		}
 	}
 	hasRole := setOf(roles)
@@ -107,6 +114,11 @@ func (d Description) checkRoles(allows func(string) bool) error {
 		}
 	}
 	return nil
+}
+
+// UnlistedRole returns the error for a role that the cluster does not allow.
+func UnlistedRole(role string) error {
+	return invalid("role %q is not one of the master's --roles", role)
 }
 
 // checkImmutable returns an error if info changes the framework's principal, user or checkpoint setting.

@@ -58,6 +58,8 @@ type Member struct {
 	Offers offer.List
 	// compiled is the compiled form of Constraints, by role.
 	compiled map[string]*constraint.Constraint
+	// Wanted is the latest description that it has sent, if that has refused roles. Otherwise it is the zero value.
+	Wanted Description
 
 	// Inherited is set if this master learned of the framework from the registry or an agent. Such a
 	// framework may have tasks on agents that have not reregistered yet. Unlike Recovered, Inherited

@@ -106,7 +106,7 @@ func (t *Tracker) CheckSubscribe(d Description) (*Member, error) {
 		return nil, invalid("another member of the team has subscribed this framework")
 	}
 	if f != nil {
-		return f, t.checkGrowth(f.cost, costOf(d))
+		return f, t.checkGrowth(f.cost, f.costAfter(d))
 	}
 	return nil, nil
 }
@@ -176,8 +176,13 @@ func (t *Tracker) Disconnect(now time.Time, f *Member) {
 	t.changed[f.ID] = true
 }
 
-// Describe replaces the description of a framework. Its user and checkpoint never change.
-func (t *Tracker) Describe(f *Member, d Description) {
+// Describe replaces the description of a framework, which does not get the refused roles. Its user and checkpoint never change.
+func (t *Tracker) Describe(f *Member, wanted Description) {
+	d := f.granted(wanted)
+	f.Wanted = Description{}
+	if len(wanted.Refused) > 0 {
+		f.Wanted = wanted
+	}
 	info := proto.CloneOf(d.Info)
 	info.User, info.Checkpoint = f.Info.User, f.Info.Checkpoint
 	f.Info = info
@@ -185,7 +190,7 @@ func (t *Tracker) Describe(f *Member, d Description) {
 	f.Constraints, f.compiled = d.Constraints, d.Compiled
 	f.Suppressed = distinct(d.Suppressed)
 	f.Work.Describe(info)
-	t.charge(f, costOf(Description{Info: info, Constraints: d.Constraints, Compiled: d.Compiled}))
+	t.charge(f, f.costAfter(wanted))
 	t.changed[f.ID] = true
 }
 
@@ -200,7 +205,7 @@ func (t *Tracker) CheckUpdate(f *Member, d Description) error {
 	if err := f.checkImmutable(d.Info); err != nil {
 		return err
 	}
-	return t.checkGrowth(f.cost, costOf(d))
+	return t.checkGrowth(f.cost, f.costAfter(d))
 }
 
 // Complete marks a disconnected framework as completed, with now as the time of its removal. If that exceeds
@@ -213,6 +218,7 @@ func (t *Tracker) Complete(now time.Time, f *Member) (forgotten *Member) {
 	t.ChargeRequests(f, 0)
 	t.charge(f, cost{})
 	f.compiled = nil
+	f.Wanted = Description{}
 	t.completed.Put(f.ID, f)
 	if t.completed.Len() <= t.cfg.MaxCompleted {
 		return nil

@@ -112,6 +112,7 @@ func (c *clusterLookup) inspect(read func(*core.Core)) {
 type subscriber struct {
 	principal, user string
 	member          string // the login that has subscribed a team's framework; empty for other frameworks
+	reviewRoles     func() // starts to wait for the framework's refused roles; see newRoleReview
 }
 
 // maySubscribe reports whether the caller of r may subscribe a framework. If not, it writes the
@@ -123,7 +124,7 @@ func (h *schedulerAPI) maySubscribe(w http.ResponseWriter, r *http.Request, info
 	}
 	caller := guard.Caller(r.Context())
 	if teams.Of(info.GetPrincipal()) != "" && !caller.IsTeam() {
-		return h.mayActForTeam(w, r, info) && h.guard.Allow(w, r, access.Subscription(info)...)
+		return h.mayActForTeam(w, r, info) && h.mayUseRoles(w, r, info)
 	}
 	if caller.Principal != "" {
 		if info.GetPrincipal() != "" && info.GetPrincipal() != caller.Principal {
@@ -137,7 +138,7 @@ func (h *schedulerAPI) maySubscribe(w http.ResponseWriter, r *http.Request, info
 	if caller.User != "" && info.GetPrincipal() == "" {
 		info.Principal = &caller.User
 	}
-	return h.guard.Allow(w, r, access.Subscription(info)...)
+	return h.mayUseRoles(w, r, info)
 }
 
 // maySendCall reports, in ok, whether the caller of r may send a call on behalf of a subscribed
@@ -165,7 +166,7 @@ func (h *schedulerAPI) maySendCall(
 		if info != nil && info.GetPrincipal() == "" && caller.User != "" {
 			info.Principal = &framework.principal // a trusted local user keeps the current owner
 		}
-		return nil, h.guard.Allow(w, r, access.Subscription(info)...)
+		return nil, h.guard.Allow(w, r) // checks only the login; the core checks each role
 	}
 	policy := h.guard.Policy()
 	// Only ACCEPT needs further checks: the ACLs must allow each part, and reservations and volumes

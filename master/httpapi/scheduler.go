@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -96,9 +97,13 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		if call.GetType() == scheduler.Call_ACCEPT {
 			event.Grant, event.Grants = policy.Grant(caller), guard.Grants(r.Context())
 		}
-		event.CheckQuota = h.quotaCheck(r)
+		event.CheckQuota, event.CheckRole = h.quotaCheck(r), h.roleCheck(r)
 		event.MeasureTasks()
 		err = h.loop().Call(h.calls.limiter.ledger.Account(f.principal), event, values)
+	}
+	if err != nil && call.GetType() == scheduler.Call_UPDATE_FRAMEWORK { // the core may have kept refused roles
+		h.auditForbidden(r, err)
+		f.reviewRoles()
 	}
 	if err != nil {
 		Fail(w, err)
@@ -173,15 +178,23 @@ func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, event c
 	events := h.toFrameworks.NewQueueOf(account)
 	defer events.Abort(nil)
 	event.Stream = id
-	event.CheckQuota = h.quotaCheck(r)
+	event.CheckQuota, event.CheckRole = h.quotaCheck(r), h.roleCheck(r)
 	reply, unsubscribe, err := h.loop().Subscribe(account, event, events)
 	if err != nil {
+		h.auditForbidden(r, err)
 		Fail(w, err)
 		return
 	}
 	// Take the user from the core's reply, not from info: a framework that resubscribes keeps its
 	// original user, and its tasks must be authorized as that user.
-	h.calls.subscribers.Store(id, newSubscriber(info, reply.User))
+	framework := newSubscriber(info, reply.User)
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	framework.reviewRoles = h.newRoleReview(ctx, r, account, id)
+	if reply.RolesRefused {
+		framework.reviewRoles()
+	}
+	h.calls.subscribers.Store(id, framework)
 	defer h.calls.subscribers.Delete(id)
 	h.audit(r, fmt.Sprintf("SUBSCRIBE of framework %.100q", info.GetName()), nil)
 	inFlight.Done()

@@ -64,9 +64,11 @@ type SchedulerDriver struct {
 	client    *scheduler.Client // set by connect on the call goroutine; nil until then
 	sub       *subscription     // tracks whether client is subscribed
 
-	// pendingUpdate is the newest UPDATE_FRAMEWORK call if no master has answered it, and otherwise
-	// nil. It is sent after the next HEARTBEAT or SUBSCRIBED. The call goroutine owns it.
+	// pendingUpdate is the newest UPDATE_FRAMEWORK call if no master has accepted it, and otherwise nil. It is sent
+	// after each SUBSCRIBED, because a new subscription makes the master forget the roles that it has refused. Unless
+	// updateRefused is set, it is also sent after each HEARTBEAT. The call goroutine owns both fields.
 	pendingUpdate *wire.Call_UpdateFramework
+	updateRefused bool
 
 	mu         sync.Mutex
 	registered bool // Registered was called
@@ -233,7 +235,7 @@ func (d *SchedulerDriver) handler() scheduler.Handler {
 		Disconnected: d.onDisconnected,
 		Event: func(_ context.Context, ev *wire.Event) error {
 			if ev.GetType() == wire.Event_HEARTBEAT {
-				d.call(d.sendPendingUpdate)
+				d.call(d.retryPendingUpdate)
 			}
 			return nil
 		},

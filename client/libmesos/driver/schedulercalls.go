@@ -144,18 +144,27 @@ func (d *SchedulerDriver) Update(framework *v1.FrameworkInfo, suppressed []strin
 	})
 }
 
-// sendPendingUpdate sends d.pendingUpdate, and keeps it for another attempt if the master is
-// unavailable. It must be called on the call goroutine.
+// sendPendingUpdate sends d.pendingUpdate, and keeps it for another attempt unless the master
+// accepts it. It must be called on the call goroutine.
 func (d *SchedulerDriver) sendPendingUpdate(ctx context.Context) {
 	client := d.subscribedClient()
 	if client == nil || d.pendingUpdate == nil {
 		return
 	}
 	err := client.UpdateFramework(ctx, d.pendingUpdate)
-	if !errors.Is(err, errs.Unavailable) {
+	if err == nil {
 		d.pendingUpdate = nil
 	}
+	d.updateRefused = err != nil && !errors.Is(err, errs.Unavailable)
 	d.logCallError("UPDATE_FRAMEWORK", err)
+}
+
+// retryPendingUpdate is sendPendingUpdate, unless the master has refused the update. The master itself adds a refused role once it
+// is allowed.
+func (d *SchedulerDriver) retryPendingUpdate(ctx context.Context) {
+	if !d.updateRefused {
+		d.sendPendingUpdate(ctx)
+	}
 }
 
 // amendPendingUpdate applies a Suppress or Revive to the unsent Update, if there is one. An Update

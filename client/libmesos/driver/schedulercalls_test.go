@@ -108,3 +108,23 @@ func TestUpdateWithoutSubscription(t *testing.T) {
 		t.Errorf("got %v, want the new name, with b and c suppressed", u)
 	}
 }
+
+// TestRefusedUpdate checks that the driver survives a refused role, subscribes again without it, and then asks for it again.
+func TestRefusedUpdate(t *testing.T) {
+	d, master, events := startSubscribed(t)
+	var updates atomic.Int32
+	master.Refuse(func(c *wire.Call) (int, string) {
+		if c.GetType() == wire.Call_UPDATE_FRAMEWORK && updates.Add(1) == 1 {
+			return http.StatusForbidden, "f may not use the role b"
+		}
+		return 0, "" // accept the call
+	})
+	d.Update(&v1.FrameworkInfo{Name: proto.String("f"), Roles: []string{"b"}}, nil, nil)
+	d.Request(nil)
+	master.Next(wire.Call_REQUEST) // the driver sends its calls in order
+	events <- nil                  // ends the stream
+	testenv.Until(t, "the driver repeats the update", func() bool { return updates.Load() == 2 })
+	if got := master.Subscribed()[1].GetSubscribe().GetFrameworkInfo().GetRoles(); !slices.Equal(got, []string{"a"}) {
+		t.Errorf("the driver has subscribed with the roles %q, want a", got)
+	}
+}

@@ -91,6 +91,9 @@ func (c *Catalog) showStanding(s *master.Response_Explain_Standing, overQuota bo
 		Summary: shortage.Standing(s.GetRole(), s.GetDominant(), s.GetUsed(), s.GetTotal(), s.GetBefore()),
 	}
 	for _, r := range s.GetReasons() {
+		if r.GetWhy() == shortage.RoleRefused {
+			out.Summary = fmt.Sprintf("Role %s is refused, so it gets no offers.", s.GetRole())
+		}
 		shown := api.Reason{
 			Why: r.GetWhy(), Detail: r.GetDetail(), Agents: int(r.GetAgents()),
 			Example: c.agentRef(r.GetExample()), Until: timeOfInfo(r.GetUntil()),

@@ -11,6 +11,9 @@ import (
 // QuotaLimit is the kind of reason that a quota limit causes.
 const QuotaLimit = "quota limit"
 
+// RoleRefused is the kind of reason for a role that a framework has asked for, but may not use.
+const RoleRefused = "role refused"
+
 // Cause returns the kind of reason that lies behind a reason in the answer to EXPLAIN. A quota limit makes offers
 // smaller, and the framework then declines them again and again. The cause is the limit in that case. overQuota
 // is whether the framework's waiting tasks exceed a limit, and atLimit is the field of the answer.
@@ -28,6 +31,7 @@ func Advice(cause string) string { return advice[cause] }
 // constants in allocator/explain.go.
 var advice = map[string]string{
 	"framework disconnected":  "start it, or look at its log",
+	RoleRefused:               "once the role is allowed, the framework gets it within seconds, and needs no restart",
 	"suppressed":              "the framework asked for no offers; it gets some again after it sends REVIVE",
 	"agent held":              "`mezzo agents` shows why; an operator ends a deactivation or a drain with `mezzo agents reactivate`",
 	"other region":            "the framework lacks the capability REGION_AWARE",
