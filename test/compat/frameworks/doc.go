@@ -1,4 +1,4 @@
-// Package frameworks runs Hadoop, Storm, Chronos, DPark and Toil on a closed cluster, with the commands of their pages in
+// Package frameworks runs Marathon, Hadoop, Storm, Chronos, DPark and Toil on a closed cluster, with the commands of their pages in
 // docs/frameworks, and checks their results.
 //
 // No registry has these programs ready to run. So each test takes an installation from a variable, such as
