@@ -93,7 +93,7 @@ type Deps struct {
 	BundleUse  disk.Cache        // likewise, for its uploaded files
 	EqualsRoot func(string) bool // as in httpapi.Config; may be nil
 	Network    Network           // gets the changes of the cluster network; may be nil
-	LacksCNI   func(string) bool // reports whether the site has no CNI network of this name; may be nil
+	LacksCNI   func(string) bool // reports whether the site has no CNI network of this name; nil if it has none at all
 	Detector   election.Detector // finds the leading master
 	Flags      map[string]string // as shown by /flags
 	Version    *v1.VersionInfo   // this program's build; its version is "x.y.z"

@@ -14,7 +14,7 @@ import (
 type bridgeReport struct {
 	*inbox.Inbox
 	master   *uplink           // messages to the master
-	lacksCNI func(string) bool // reads files, so it must not run on the loop; may be nil
+	lacksCNI func(string) bool // reads files, so it must not run on the loop; nil if the agent has no CNI networks
 
 	reported atomic.Bool // the value in the latest Hello or report
 	reading  atomic.Bool // a worker of check is running
@@ -22,7 +22,7 @@ type bridgeReport struct {
 
 // forHello returns the value for a Hello. It must not run on the loop.
 func (b *bridgeReport) forHello() bool {
-	lacks := b.lacksCNI != nil && b.lacksCNI(request.MesosBridge)
+	lacks := b.lacksCNI == nil || b.lacksCNI(request.MesosBridge)
 	b.reported.Store(lacks)
 	return lacks
 }

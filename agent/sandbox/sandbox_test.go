@@ -2,10 +2,12 @@ package sandbox
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"mezzo/agent/workdir"
@@ -144,5 +146,28 @@ func TestMakeShared(t *testing.T) {
 	entries, _ := os.ReadDir(victim)
 	if st, err := os.Stat(victim); err != nil || st.Mode().Perm() != runMode || len(entries) > 0 {
 		t.Errorf("the symlinks' target has changed: %v, %v, %v", st, entries, err)
+	}
+}
+
+// TestMakeSharedTogether launches the tasks of many groups at the same time. Each task must find its directories writable.
+func TestMakeSharedTogether(t *testing.T) {
+	work := t.TempDir()
+	for i := range 200 {
+		group := run
+		group.Container = ids.ContainerID(fmt.Sprint("c", i))
+		var launches sync.WaitGroup
+		for _, name := range []ids.TaskID{"one", "two", "three", "four"} {
+			launches.Go(func() {
+				task := group
+				task.Task = name
+				_, err := Make(work, task, nil, []string{"volumes/v"})
+				for _, dir := range []string{"volumes", "volumes/v"} {
+					if st, _ := os.Stat(filepath.Join(group.Path(work), dir)); err != nil || st.Mode() != fs.ModeDir|sharedMode {
+						t.Errorf("%s is not world-writable: %v", dir, err)
+					}
+				}
+			})
+		}
+		launches.Wait()
 	}
 }

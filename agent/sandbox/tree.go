@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"mezzo/agent/workdir"
 	"mezzo/internal/atomicfile"
@@ -144,9 +145,18 @@ func ShareIfPristine(dir string) error {
 	return os.Chmod(dir, sharedMode)
 }
 
+// sharing serializes makeShared. A directory gets its mode in several steps, and another task of the group must not fill or use it
+// in between.
+var sharing sync.Mutex
+
 // makeShared creates world-writable directories in the sandbox of the task group r. sharedDirs
 // are clean paths, relative to that sandbox.
 func makeShared(root *os.Root, r workdir.Run, sharedDirs []string) error {
+	if len(sharedDirs) == 0 {
+		return nil
+	}
+	sharing.Lock()
+	defer sharing.Unlock()
 	for _, d := range sharedDirs {
 		top, rest, isDeep := strings.Cut(d, "/")
 		dir := filepath.Join(r.Runs(), string(r.Container), top) // r.Dir() could be a task's sandbox instead of the group's

@@ -346,7 +346,10 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		Detector: d.detector, Flags: d.flags, Version: versionInfo(), ListenLocal: adminListener(d.adminUID),
 		Network: cluster, SetMasters: cluster.SetMasters, ClusterRange: cluster.Range, Restrict: cluster.Restrict, Debug: d.debug,
 		EqualsRoot: containers.EqualsRoot, ImageUse: m.images.DiskUse, BundleUse: containers.BundleUse, Address: d.address,
-		SyncSites: cluster.SyncSites, LacksCNI: plugins.Lacks,
+		SyncSites: cluster.SyncSites,
+	}
+	if m.cfg.network.cni.ConfigDir != "" {
+		deps.LacksCNI = plugins.Lacks
 	}
 	if limits != nil {
 		deps.Pool, deps.Protect = limits, m.protect

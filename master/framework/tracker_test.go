@@ -170,3 +170,26 @@ func TestGroupRunsCompeteAsOne(t *testing.T) {
 		}
 	}
 }
+
+// TestRefusedRolesAreCharged checks that an account pays for the description that the master keeps for refused roles, and only while
+// the master keeps it.
+func TestRefusedRolesAreCharged(t *testing.T) {
+	d, tracker := describe("f"), newTracker(1)
+	f := framework.New(time.Unix(1, 0), d, workload.New(workload.Config{}).AddFramework(d.Info))
+	tracker.Add(f)
+	memory := tracker.Accounts().Of(ledger.Memory)
+	before := memory.Held("p")
+
+	const size = 10_000
+	large := describe("f")
+	large.Info.Role, large.Info.WebuiUrl = new("x"), new(strings.Repeat("u", size))
+	large.Refused = []framework.Refusal{{Role: "x", Why: strings.Repeat("w", size)}}
+	tracker.Describe(f, large)
+	if added := memory.Held("p") - before; added < 2*size {
+		t.Errorf("the account pays %d bytes for the refused update, want at least %d", added, 2*size)
+	}
+	tracker.Describe(f, d)
+	if after := memory.Held("p"); after != before {
+		t.Errorf("the account pays %d bytes after the next update, want %d", after, before)
+	}
+}

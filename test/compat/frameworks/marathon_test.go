@@ -71,7 +71,8 @@ func (m *marathon) follow(block string) string {
 
 // start starts Marathon as nobody, and waits until it has registered.
 func (m *marathon) start() {
-	script := strings.Replace(m.local.Replace(m.example("start")), "bin/marathon", "exec bin/marathon", 1)
+	// If an app loses two instances at once, Marathon may replace the second one only at its periodic check, by default after 5 minutes.
+	script := strings.Replace(m.local.Replace(m.example("start")), "bin/marathon", "exec bin/marathon --scale_apps_interval 10000", 1)
 	p := m.Client.Spawn("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "env", "JAVA_TOOL_OPTIONS="+cheapJVM,
 		"sh", "-ec", script)
 	m.process = p

@@ -28,11 +28,7 @@ type likeMarathon struct {
 // ephemeral volumes below volumes/, and adds roles while it runs.
 func TestMarathonHabits(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
-		n.Client.Run("mkdir", n.Dir+"/cni")
-		cluster := netns.StartCluster(n, netns.Options{
-			Masters: 1, Agents: 1, MasterFlags: []string{"--allocation_interval=50ms"},
-			AgentFlags: []string{"--network_cni_config_dir=" + n.Dir + "/cni", "--network_cni_plugins_dir=" + n.Dir + "/cni"},
-		})
+		cluster := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1, MasterFlags: []string{"--allocation_interval=50ms"}})
 		m := &likeMarathon{oneAgent: &oneAgent{Cluster: cluster, t: t, agent: cluster.Agents[0]}}
 		m.secret = strings.TrimSpace(m.Mezzo("user", "add", "marathon", "--access=framework"))
 		m.Mezzo("image", "push", "--login=marathon", strings.TrimPrefix(n.Busybox(), "file://"), "busybox")
@@ -46,7 +42,8 @@ func TestMarathonHabits(t *testing.T) {
 
 func marathonInfo(id *v1.FrameworkID, roles ...string) *v1.FrameworkInfo {
 	info := schedulertest.Info("marathon", v1.FrameworkInfo_Capability_MULTI_ROLE)
-	info.Id, info.Roles, info.FailoverTimeout = id, roles, new(3600.0)
+	info.Id, info.Roles = id, roles
+	info.Checkpoint, info.FailoverTimeout = new(true), new(3600.0)
 	return info
 }
 
@@ -128,16 +125,25 @@ func (m *likeMarathon) podSharesVolumes() {
 	m.expect("thief", v1.TaskState_TASK_FAILED, "leads out of its volume")
 }
 
-// siteHasItsOwnBridge adds a CNI network mesos-bridge to the running agent. The login lacks the permission for it.
+// siteHasItsOwnBridge gives the agent a directory for CNI networks, and then adds mesos-bridge to it. The login lacks the
+// permission for that network.
 func (m *likeMarathon) siteHasItsOwnBridge() {
-	m.Write("cni/bridge.conf", `{"name": "mesos-bridge", "cniVersion": "1.0.0", "type": "bridge"}`)
 	tries := 0
-	m.Until("a task asks for the CNI network", func() bool {
-		tries++
-		name := fmt.Sprint("try", tries)
-		m.perform(`type: LAUNCH launch { task_infos { ` + imageTask(name, "1000", "true", `network_infos { name: "mesos-bridge" }`) + ` } }`)
-		return strings.Contains(m.AwaitFirst(m.t, name, v1.TaskState_TASK_FINISHED).GetMessage(), "use_host network:mesos-bridge")
-	})
+	launchUntil := func(message string) { // the master learns of each change a moment later
+		m.Until("a task ends with "+message, func() bool {
+			tries++
+			name := fmt.Sprint("try", tries)
+			m.perform(`type: LAUNCH launch { task_infos { ` + imageTask(name, "1000", "true", `network_infos { name: "mesos-bridge" }`) + ` } }`)
+			return strings.Contains(m.AwaitFirst(m.t, name, v1.TaskState_TASK_FINISHED).GetMessage(), message)
+		})
+	}
+	dir := m.Dir + "/cni"
+	m.agent.Run("mkdir", dir)
+	m.agent.Kill()
+	m.agent.StartWith("--network_cni_config_dir="+dir, "--network_cni_plugins_dir="+dir)
+	launchUntil("exited with status 0")
+	m.Write("cni/bridge.conf", `{"name": "mesos-bridge", "cniVersion": "1.0.0", "type": "bridge"}`)
+	launchUntil("use_host network:mesos-bridge")
 	m.awaitPage(m.Network.Client, "http://"+m.agent.IP+":31001/", "from the app")
 }
 
