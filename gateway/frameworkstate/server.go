@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+	"unicode/utf8"
 
 	"mezzo/access"
 	"mezzo/access/guard"
@@ -79,7 +80,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, store state.Store
 	var next api.State
 	decoder := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	decoder.DisallowUnknownFields()
-	if decoder.Decode(&next) != nil || bounds.CheckValue(&next) != nil || next.Value == nil {
+	// encoding/json accepts invalid UTF-8, which other clients could not read back.
+	if decoder.Decode(&next) != nil || bounds.CheckValue(&next) != nil || next.Value == nil || !utf8.Valid(next.Value) {
 		return fmt.Errorf(`expecting {"version": NUMBER, "value": JSON}, with a value of at most 1 MiB: %w`, errs.Invalid)
 	}
 	writes, account, now := s.Master.Ledger().Meter(ledger.LogWrites), guard.Account(r.Context()), time.Now()

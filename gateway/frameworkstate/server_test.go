@@ -68,6 +68,7 @@ func TestServer(t *testing.T) {
 		{one, "PUT", `{"version":0,"value":{"a":"<"}}`, 200, `{"version":1,"value":{"a":"<"}}`},
 		{one, "PUT", `{"version":0,"value":2}`, 409, "version 1, not 0"},
 		{one, "PUT", `{"version":1}`, 400, "expecting"},
+		{one, "PUT", `{"version":1,"value":"` + "\xff" + `"}`, 400, "expecting"},
 		{one, "DELETE", "", 405, ""},
 		{one, "GET", "", 200, `{"version":1,"value":{"a":"<"}}`},
 		{other, "GET", "", 200, `{"version":0,"value":null}`},
