@@ -102,7 +102,7 @@ func NetworkUse(r request.Request) (needs []Need) {
 		needs = append(needs, Need{Action: UseHost, Object: Object{Value: f}})
 	}
 	for _, n := range r.CNI {
-		if n.Name != "mesos-bridge" { // Its meaning depends on the agent, which checks the permission itself.
+		if n.Name != request.MesosBridge { // Its meaning depends on the agent, which checks the permission itself.
 			needs = append(needs, Need{Action: UseHost, Object: Object{Value: grant.NetworkPrefix + n.Name}})
 		}
 	}
