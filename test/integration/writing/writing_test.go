@@ -50,6 +50,7 @@ func TestWritingAFramework(t *testing.T) {
 			s.checkFailures(program)
 		}
 		s.checkRefusal()
+		s.checkRemovedAgent()
 	})
 }
 
@@ -96,9 +97,7 @@ func newSite(t *testing.T, n *netns.Network) *site {
 	text, err := os.ReadFile(s.dir + "/secret")
 	check(t, err)
 	secret := strings.TrimSpace(string(text))
-	n.Client.Shell().With("HOME=" + n.Dir + "/home/batch").Succeeds(fmt.Sprintf(
-		"echo %s | mezzo login --master=%s --ca_cert=authority.crt batch && mezzo image push %s busybox",
-		secret, s.MasterList, strings.TrimPrefix(n.Busybox(), "file://")))
+	n.Client.Shell().Succeeds(testenv.Example(t, page, "upload", "busybox.tar", strings.TrimPrefix(n.Busybox(), "file://")))
 	s.store = client.New(client.Config{
 		Masters: client.Addresses(strings.Split(s.MasterList, ",")),
 		HTTP:    mesoshttp.NewHTTP(s.TLS, &v1.Credential{Principal: new("batch"), Secret: &secret}),
@@ -157,9 +156,9 @@ func (s *site) followPage() {
 	if removed := s.Get(operator.Call_GET_FRAMEWORKS).GetGetFrameworks().GetCompletedFrameworks(); len(removed) != 3 {
 		s.t.Errorf("%d of the 3 runs have removed their framework", len(removed))
 	}
-	curl := s.start(testenv.Example(s.t, page, "state", "h1:5050", s.followers()[0]))
+	curl := s.start(testenv.Example(s.t, page, "state", "h1:5050", s.followers()[0]) + testenv.Example(s.t, page, "clear"))
 	curl.Wait()
-	s.Expect("the stored state", curl.Output(), `"echo four":\{"state":"TASK_FINISHED"`)
+	s.Expect("the stored state", curl.Output(), `"echo four":\{"state":"TASK_FINISHED".*"value":null\}$`)
 }
 
 // storedState is the state that both programs store.
@@ -226,6 +225,7 @@ func (s *site) checkResume(program string) {
 	leader.Kill()
 	s.gate.open(prefix + "late")
 	s.expect(survivor, 0, output)
+	s.Expect("the log after the leader's death", survivor.Output(), "trying again|no subscription")
 	leader.Start()
 
 	if runs := s.gate.takeRuns(); !maps.Equal(runs, want) {
@@ -268,6 +268,33 @@ func (s *site) checkRefusal() {
 	s.expect(p, 1, "TASK_ERROR id\n")
 	s.Expect("the refusal", p.Output(),
 		`TASK_ERROR give the task an image, .* "root" is equal to root .* mezzo acl allow batch use_host files network root$`)
+}
+
+// checkRemovedAgent checks that both programs notice when an admin removes the unreachable agent of a task that the leader does not
+// know, as after a failover. The leader sends no update about such a task. This check leaves the cluster without an agent.
+func (s *site) checkRemovedAgent() {
+	agent := s.Get(operator.Call_GET_AGENTS).GetGetAgents().GetAgents()[0].GetAgentInfo().GetId().GetValue()
+	s.Mezzo("authority", "revoke", s.Agents[0].Name) // This makes the agent unreachable at once.
+	s.Agents[0].Kill()
+
+	// The programs wait at the same time, so the Python program gets a directory and an account of its own.
+	other := s.t.TempDir()
+	s.Client.Shell().Succeeds("set -e; cd " + other + "\n" + testenv.Example(s.t, page, "admit", "batch", "other"))
+	python := s.Write("other.py", testenv.Example(s.t, page, "batch.py", `LOGIN = "batch"`, `LOGIN = "other"`))
+	store := fmt.Sprintf(`state -X PUT -d "$(state | sed 's/"value":.*/"value":%s}/')" >/dev/null`,
+		`{"framework_id":"","tasks":{"lost":{"state":"TASK_RUNNING","id":"lost","agent":"`+agent+`"}}}`)
+	var programs []*netns.Process
+	for _, p := range []struct{ dir, account, program string }{{s.dir, "batch", "batch/batch"}, {other, "other", "python3 " + python}} {
+		state := testenv.Example(s.t, page, "state", "h1:5050", s.followers()[0], "batch", p.account)
+		programs = append(programs, s.start(fmt.Sprintf("cd %s\n{ %s\n} >/dev/null\n%s\nexec %s lost", p.dir, state, store, p.program)))
+	}
+	for _, p := range programs {
+		s.Until("the task is unreachable", func() bool { return strings.Contains(p.Output(), "lost TASK_UNREACHABLE") })
+	}
+	s.Mezzo("agents", "rm", "--yes", s.Agents[0].Name)
+	for _, p := range programs {
+		s.expect(p, 1, "TASK_GONE_BY_OPERATOR lost\n")
+	}
 }
 
 // gate counts the runs of commands, and keeps each running until the test opens the gate for it. A command requests /NAME.
