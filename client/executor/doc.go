@@ -31,5 +31,5 @@
 // including from a Handler's functions.
 //
 // pending.go decides what is sent again, without I/O or a clock. The rest of the package is
-// the shell around it (see docs/glossary.md).
+// the shell around it (see docs/architecture.md).
 package executor

@@ -1,5 +1,5 @@
 // Package timers implements a timer queue without a clock or goroutines. The caller passes in the
-// current time and calls Fire, so that deterministic code (a core, see docs/glossary.md) can use it.
+// current time and calls Fire, so that deterministic code (a core, see docs/architecture.md) can use it.
 package timers
 
 import (

@@ -1,4 +1,4 @@
-// Package trace represents log lines as values. A core (a package without I/O, see docs/glossary.md)
+// Package trace represents log lines as values. A core (a package without I/O, see docs/architecture.md)
 // can't use a logger, so it emits a Line, and the shell around it calls Line.Log.
 package trace
 
