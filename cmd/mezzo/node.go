@@ -89,7 +89,8 @@ func (c *nodeConfig) add(s *flags.Set) {
 			"one. Change this only while no task runs.")
 	s.String(&c.runtime, "oci_runtime",
 		"Program that starts containers: runc, crun (which is faster), or the path of either. auto takes crun if version 1.28 "+
-			"or later is installed, and otherwise runc. Running containers keep the one that started them.")
+			"or later is installed and AppArmor has no profile for it, and otherwise runc. Running containers keep the one that "+
+			"started them.")
 	s.Var("user_namespaces",
 		"Whether to map root in containers with an image to an unprivileged host user: auto (if the machine "+
 			"supports it), required (otherwise the agent does not start) or off (the default in open clusters).",

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/containerizer/apparmor"
 )
 
 // The runtimes that mezzo supports. The containerizer inspects a container's first process through /proc, so
@@ -29,17 +30,22 @@ const (
 // Auto lets Choose pick the runtime.
 const Auto = "auto"
 
-// Choose returns the program to pass to Find. For Auto, that is crun if it is installed, fits this machine and has no known
-// security hole, and otherwise runc. Any other setting is returned as it is.
+// Choose returns the program to pass to Find. For Auto, that is crun if it is installed, fits this machine, has no known
+// security hole and does not stack an AppArmor profile, and otherwise runc. Any other setting is returned as it is.
 func Choose(ctx context.Context, setting string) string {
 	if setting != Auto {
 		return setting
 	}
 	r, err := Find(ctx, Crun)
-	if err == nil && r.Name == Crun && r.numbers(3) != nil && r.Warning() == "" {
+	if err == nil && r.isSafeCrun(HostProfile) {
 		return Crun
 	}
 	return Runc
+}
+
+// isSafeCrun reports whether r is a crun that is known to cause no harm, so that Auto may choose it.
+func (r Runtime) isSafeCrun(profile CrunProfile) bool {
+	return r.Name == Crun && r.numbers(3) != nil && r.Warning() == "" && !r.StacksAppArmor(profile)
 }
 
 // Runtime describes an installed OCI runtime. The zero value is a runc of unknown version in containerd's PATH.
@@ -165,10 +171,27 @@ func (r Runtime) IgnoresZeroOOMScore() bool { return r.Name == Crun && r.before(
 // Source: crun's NEWS for 1.7 and 1.14.
 func (r Runtime) RecompilesSeccomp() bool { return r.Name == Crun && r.before(1, 14, 0) }
 
-// StacksAppArmor reports whether r, if it has an AppArmor profile itself, leaves that on a container beside the container's own.
+// CrunProfile locates the profile "crun", which comes with AppArmor on Debian 13 and Ubuntu 24.04.
+type CrunProfile struct {
+	Kernel  apparmor.Kernel // where the profile may be loaded
+	Program string          // the path to which the profile attaches; a crun at another path runs without it
+}
+
+// HostProfile is the CrunProfile of this machine.
+var HostProfile = CrunProfile{Kernel: apparmor.Host, Program: "/usr/bin/crun"}
+
+// StacksAppArmor reports whether r runs under an AppArmor profile, and leaves that profile on a container beside the container's own.
+// The host's profiles then attach to a task's programs by their paths, and those programs fail with "Permission denied".
+// Only root can list the kernel's profiles, so other users always get false.
 //
 // Source: crun's issue 1385, fixed in 1.14.
-func (r Runtime) StacksAppArmor() bool { return r.Name == Crun && !r.before(1, 14, 0) }
+func (r Runtime) StacksAppArmor(profile CrunProfile) bool {
+	if r.Name != Crun || r.before(1, 14, 0) {
+		return false
+	}
+	program, _ := filepath.EvalSymlinks(r.Path) // Find reports a missing program
+	return program == profile.Program && profile.Kernel.Has(Crun)
+}
 
 // Warning describes a known security hole of r; it is empty if there is none. Distributions may have fixed the
 // hole without changing the version.

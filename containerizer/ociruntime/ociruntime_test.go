@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"mezzo/api/errs"
+	"mezzo/containerizer/apparmor"
 )
 
 // The outputs of --version in this file have the form of Debian's packages.
@@ -84,6 +85,37 @@ func TestChoose(t *testing.T) {
 		}
 		if got := Choose(t.Context(), Runc); got != Runc {
 			t.Errorf("with crun %q, the setting runc became %s", version, got)
+		}
+	}
+}
+
+// TestAutoAvoidsStackedProfile checks that the default is never a crun that would pass its AppArmor profile on to tasks.
+func TestAutoAvoidsStackedProfile(t *testing.T) {
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	packaged, link, static := dir+"/packaged", dir+"/link", dir+"/static"
+	loaded := dir + "/with/policy/profiles/crun.7"
+	if err := errors.Join(
+		os.WriteFile(packaged, nil, 0o700), os.Symlink(packaged, link), os.WriteFile(static, nil, 0o700),
+		os.MkdirAll(loaded, 0o700), os.WriteFile(loaded+"/name", []byte("crun\n"), 0o600),
+	); err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct {
+		name, path, kernel string
+		want               bool
+	}{
+		{"the distribution's crun", packaged, "with", false},
+		{"a link to it, as /bin/crun is", link, "with", false},
+		{"a crun at another path", static, "with", true},
+		{"a kernel without the profile", packaged, "without", true},
+	} {
+		r := Runtime{Name: Crun, Version: "1.28", Path: tt.path}
+		profile := CrunProfile{Kernel: apparmor.Kernel(filepath.Join(dir, tt.kernel)), Program: packaged}
+		if got := r.isSafeCrun(profile); got != tt.want {
+			t.Errorf("%s: auto chooses it: %t, want %t", tt.name, got, tt.want)
 		}
 	}
 }

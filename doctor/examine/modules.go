@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"os"
 	"os/exec"
-	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
@@ -13,9 +12,6 @@ import (
 	"mezzo/containerizer/settings"
 	"mezzo/doctor"
 )
-
-// profiledCrun is the path to which AppArmor's own profile "crun" attaches. A crun at another path has no profile.
-const profiledCrun = "/usr/bin/crun"
 
 // examineModules returns the facts about the kernel's security modules. running means that the agent runs.
 func examineModules(runtime ociruntime.Runtime, running bool) *doctor.SecurityModules {
@@ -31,8 +27,7 @@ func examineModules(runtime ociruntime.Runtime, running bool) *doctor.SecurityMo
 	m.NoParser = err != nil
 	if running && os.Geteuid() == 0 {
 		m.Loaded = new(apparmor.Host.Has(settings.DefaultAppArmor))
-		program, _ := filepath.EvalSymlinks(runtime.Path) // the runtime's own finding reports a missing one
-		m.Stacked = runtime.StacksAppArmor() && program == profiledCrun && apparmor.Host.Has(ociruntime.Crun)
+		m.Stacked = runtime.StacksAppArmor(ociruntime.HostProfile)
 	}
 	return m
 }
