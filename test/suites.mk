@@ -1,5 +1,5 @@
 # The targets that each run one suite or tool, outside the tiers.
-.PHONY: release-check install-test server-test reboot-test platform-test frameworks framework-tests mixed vagrant-test conformance shop faults leaks soak upgrade bench sim properties mutate fuzz
+.PHONY: release-check install-test smallest-test server-test reboot-test platform-test frameworks framework-tests mixed vagrant-test conformance shop faults leaks soak upgrade bench sim properties mutate fuzz
 
 SUITE := MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test -v -count=1 -timeout 0
 
@@ -13,6 +13,13 @@ install-test: ## follow docs/operation/install.md on three fresh VMs; DEB=FILE u
 	rc=0; MEZZO_E2E_REQUIRED=1 go test ./test/integration/install -v -count=1 -timeout 0 -run 'TestInstall//$(FAULT)' \
 		-deb $(or $(abspath $(DEB)),$$PWD/dist/*_amd64.deb) -steps '$(STEPS)' || rc=$$?; \
 	$(if $(KEEP)$(STEPS),,go run ./test/e2e/vm down;) exit $$rc
+
+smallest-test: ## follow docs/operation/requirements.md on a fresh VM with 1 CPU and 1 GiB of memory; DEB=FILE uses a ready package
+	$(if $(DEB),,$(MAKE) --no-print-directory build && TEST_DEB=bin/mezzo.deb packaging/dist.sh)
+	test/e2e/vm/host-deps.sh
+	go run ./test/e2e/vm up -fresh -cpus 1 -memory 1024
+	rc=0; $(MAKE) --no-print-directory install-test DEB=$(or $(DEB),bin/mezzo.deb) STEPS=prepare,install,smallest || rc=$$?; \
+	$(if $(KEEP),,go run ./test/e2e/vm down;) exit $$rc
 
 server-test: ## test the .deb on NODES (1) VMs that look like servers; RUN=PATTERN, DEB=FILE, CPUS (8), MEMORY (2048); KEEP=1 keeps them for the next run
 	$(if $(DEB),,$(MAKE) --no-print-directory build && TEST_DEB=bin/mezzo.deb packaging/dist.sh)

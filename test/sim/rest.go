@@ -29,7 +29,7 @@ func (w *world) awaitRest() {
 				return
 			}
 		}
-		if w.backups.restores > 0 && slices.ContainsFunc(w.machines, (*machine).awaitsSubnet) { // see docs/known-issues.md
+		if w.backups.restores > 0 && slices.ContainsFunc(w.machines, (*machine).awaitsSubnet) { // see docs/design/rare-bugs.md
 			bound = w.options.Bounds.Rest + view.SubnetPatience
 		}
 		if w.elapsed-healed > bound {

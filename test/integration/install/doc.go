@@ -5,6 +5,7 @@
 //	make install-test DEB=FILE KEEP=1          uses a ready package, and leaves the VMs running
 //	make install-test DEB=FILE STEPS=reboot    runs some steps on those VMs, and leaves them running
 //	make install-test DEB=FILE STEPS=doctor FAULT=limits
+//	make smallest-test                         follows docs/operation/requirements.md on one VM with 1 CPU and 1 GiB
 //	go run ./test/e2e/vm run n1                opens a shell on the machine that the page calls h1
 //	go run ./test/e2e/vm down
 //

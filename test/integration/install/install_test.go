@@ -34,6 +34,7 @@ func TestInstall(t *testing.T) {
 	steps := map[string]func(*testing.T){
 		"prepare": s.prepare, "install": s.install, "join": s.join, "masters": s.masters, "up": s.up, "reboot": s.reboot,
 		"restore": s.restore, "doctor": s.doctor, "restart": s.restart, "watchdog": s.watchdog, "remove": s.remove,
+		"smallest": s.smallest, // needs another machine, so only `make smallest-test` runs it
 	}
 	all := "prepare,install,join,masters,up,reboot,restore,doctor,restart,watchdog,remove"
 	names := strings.Split(all, ",")

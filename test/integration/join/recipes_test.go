@@ -39,8 +39,8 @@ func TestRecipes(t *testing.T) {
 				r.unused[recipes+filepath.Base(page)+" "+name] = true
 			}
 		}
-		// The reboot needs the shop of the staging copy.
-		for _, follow := range []func(){r.passwords, r.staging, r.outage, r.logs, r.reboot, r.autoscaling} {
+		// The reboot needs the shop of the staging copy, and the pipeline needs the blog of the migration.
+		for _, follow := range []func(){r.passwords, r.staging, r.outage, r.logs, r.reboot, r.autoscaling, r.migration, r.pipeline} {
 			follow()
 		}
 		if len(r.unused) > 0 {
@@ -87,10 +87,16 @@ func (r *reader) open(name string, files ...string) machine {
 }
 
 // play runs each command of a block once. It returns the output of the last one.
-func (r *reader) play(name string) (out string) {
+func (r *reader) play(name string) string {
+	r.t.Helper()
+	return r.playWithCode(name, 0)
+}
+
+// playWithCode is play for commands that must end with the given exit code.
+func (r *reader) playWithCode(name string, code int) (out string) {
 	r.t.Helper()
 	for _, s := range parseSession(r.block(name)) {
-		out = r.hosts[s.host].says(s.command, 0, "")
+		out = r.hosts[s.host].says(s.command, code, "")
 		if line := s.missing(out); line != "" {
 			r.t.Errorf("%s shows a line that %q has not printed:\n%s", r.page, s.command, line)
 		}
