@@ -13,7 +13,7 @@ import (
 	"mezzo/test/harness/netns"
 )
 
-// TestPermissions follows "Let tasks reach their machine" in docs/guides/network.md, and "Limits and logins" in docs/operation/quota.md.
+// TestPermissions follows "Let tasks reach their machine" in docs/guides/network.md, and "Limits and accounts" in docs/operation/quota.md.
 func TestPermissions(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		cluster := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1, MasterFlags: []string{"--allocation_interval=50ms"}})
