@@ -15,10 +15,10 @@ install-test: ## follow docs/operation/install.md on three fresh VMs; DEB=FILE u
 	$(if $(KEEP)$(STEPS),,go run ./test/e2e/vm down;) exit $$rc
 
 smallest-test: ## follow docs/operation/requirements.md on a fresh VM with 1 CPU and 1 GiB of memory; DEB=FILE uses a ready package
-	$(if $(DEB),,$(MAKE) --no-print-directory build && TEST_DEB=bin/mezzo.deb packaging/dist.sh)
+	$(if $(DEB),,$(MAKE) --no-print-directory build && TEST_DEB=bin/mezzo_test_amd64.deb packaging/dist.sh)
 	test/e2e/vm/host-deps.sh
 	go run ./test/e2e/vm up -fresh -cpus 1 -memory 1024
-	rc=0; $(MAKE) --no-print-directory install-test DEB=$(or $(DEB),bin/mezzo.deb) STEPS=prepare,install,smallest || rc=$$?; \
+	rc=0; $(MAKE) --no-print-directory install-test DEB=$(or $(DEB),bin/mezzo_test_amd64.deb) STEPS=prepare,install,smallest || rc=$$?; \
 	$(if $(KEEP),,go run ./test/e2e/vm down;) exit $$rc
 
 server-test: ## test the .deb on NODES (1) VMs that look like servers; RUN=PATTERN, DEB=FILE, CPUS (8), MEMORY (2048); KEEP=1 keeps them for the next run
