@@ -26,9 +26,9 @@ type Route struct {
 	OnFollowers bool
 	// Forwarded makes a follower forward the requests to the leader, for clients that drop their login on a redirect.
 	Forwarded bool
-	// Front, unless nil, gets each request first, on every master and before the guard. It returns the request to go on with,
-	// or nil if it has answered. No login or rate limit applies yet, so Front must be cheap.
-	Front func(http.ResponseWriter, *http.Request) *http.Request
+	// Front, unless nil, gets each request first, on every master and before the guard. It returns the writer and the request to
+	// go on with; the request is nil if it has answered. No login or rate limit applies yet, so Front must be cheap.
+	Front func(http.ResponseWriter, *http.Request) (http.ResponseWriter, *http.Request)
 	// Bounded lets requests begin without a turn. Set it only if every answer is short, or is copied through a small buffer.
 	Bounded bool
 	// Handler serves the requests. It learns who calls from guard.Caller. It must bound the large bodies that it keeps.

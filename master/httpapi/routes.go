@@ -121,7 +121,7 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 		httpserve.MarkOwn(w)
 	}
 	if mounted, _, _ := httpserve.Find(s.mounted, path); mounted.Front != nil {
-		if r = mounted.Front(w, r); r == nil {
+		if w, r = mounted.Front(w, r); r == nil {
 			return
 		}
 	}

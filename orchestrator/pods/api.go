@@ -51,7 +51,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		s.guard.AuditRefusal(r, status.Message)
 	}
-	answer(w, status.Code, object.Encode(status))
+	answer(w, status.Code, encodeRefusal(r, *status))
 }
 
 // statusOf returns an error in Kubernetes's form.

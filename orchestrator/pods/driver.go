@@ -54,17 +54,22 @@ type driverLogin struct {
 
 type driverKey struct{}
 
-// Front prepares a request before the master's guard sees it. It returns nil if it has answered the request.
-func (s *Server) Front(w http.ResponseWriter, r *http.Request) *http.Request {
+// Front prepares a request and its answer before the master's guard sees them. It returns no request if it has answered.
+func (s *Server) Front(w http.ResponseWriter, r *http.Request) (http.ResponseWriter, *http.Request) {
 	if r.Method == http.MethodGet && r.URL.Query().Has("watch") {
 		if r.Header.Get("Upgrade") != "" {
 			w.WriteHeader(http.StatusOK) // Spark's client tries a WebSocket first. After this status it watches over plain HTTP.
-			return nil
+			return w, nil
 		}
 		if r.Header.Get("Origin") != "" {
 			r = asPlainWatch(r)
 		}
 	}
+	return &statusWriter{ResponseWriter: w, request: r}, s.readToken(r)
+}
+
+// readToken returns r as the guard must see it if r has one of the two kinds of token that only this API accepts.
+func (s *Server) readToken(r *http.Request) *http.Request {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {
 		return r

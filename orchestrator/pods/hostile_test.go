@@ -50,7 +50,8 @@ func (n *namespace) put(r *history.Revision) {
 
 // serve passes a request to the API as the master does.
 func (n *namespace) serve(w http.ResponseWriter, r *http.Request) {
-	n.term.guard.Serve(w, n.term.Front(w, r), access.Path{Area: access.Public}, n.term.ServeHTTP)
+	w, r = n.term.Front(w, r)
+	n.term.guard.Serve(w, r, access.Path{Area: access.Public}, n.term.ServeHTTP)
 }
 
 func newRequest(ctx context.Context, method, path, body string) *http.Request {

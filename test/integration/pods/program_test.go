@@ -9,7 +9,7 @@ import (
 )
 
 // TestLoginOfProgram checks that the commands and the kubeconfigs of `mezzo login --keep-secret` depend on no token that could
-// expire, and that a lock or a new secret ends them.
+// expire, and that a lock or a new secret ends them. It also checks what such a program is told while no master leads.
 func TestLoginOfProgram(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		s := startSite(t, n, netns.Options{})
@@ -53,5 +53,11 @@ func TestLoginOfProgram(t *testing.T) {
 		s.Mezzo("user", "passwd", "robot")
 		byCommand.must(401, "GET pods", "")
 		s.Until("the watch has ended", watch.hasEnded)
+
+		// Nextflow outlasts an election only if the refusal's body has the code 500.
+		for _, m := range netns.Without(s.Masters, follower) {
+			m.Kill()
+		}
+		embedded.await(503, "pods", `no master leads at this moment; try again in a second","reason":"ServiceUnavailable","code":500`)
 	})
 }
