@@ -32,7 +32,9 @@ func TestNextflow(t *testing.T) {
 		l.save("nextflow.config", l.example("nextflow.config", "ubuntu:24.04", labImage)+l.example("reserved"))
 		l.save("main.nf", l.example("main.nf"))
 
-		n.Expect("Nextflow's log", l.runThroughPreemption()+l.succeeds("cat .nextflow.log"), "Execution is retried")
+		// By default, Nextflow gives up after 4 retries.
+		outlastsDefault := func(*netns.Process) bool { return strings.Contains(l.succeeds("cat .nextflow.log"), "(attempt=5)") }
+		n.Expect("Nextflow's log", l.runThroughFailures(outlastsDefault)+l.succeeds("cat .nextflow.log"), "Execution is retried")
 		if jobs := l.Mezzo("queue", "history", "--team=lab", "-o", "json"); strings.Count(jobs, `"preemptible"`) != strings.Count(jobs, `"id"`)-1 {
 			t.Errorf("all jobs but that of TOTAL must be preemptible:\n%s", jobs)
 		}
@@ -54,7 +56,7 @@ func TestSnakemake(t *testing.T) {
 			l.save(name, l.example(name))
 		}
 
-		l.runThroughPreemption()
+		l.runThroughFailures(func(p *netns.Process) bool { return strings.Contains(p.Output(), "no master answers") })
 		l.runUntilInterrupted()
 		job := l.runUntilRevoked("no longer accepts your login")
 
@@ -72,8 +74,8 @@ func TestSnakemake(t *testing.T) {
 		l.checkResults()
 		n.Expect("the command's output", l.succeeds(l.example("host-command")), fmt.Sprintf(`\A%d results/total$`, len(l.counts)))
 
-		l.Masters[0].Kill()
-		n.Expect("the state without a master", l.succeeds("profile/status "+job), `\Arunning$`)
+		l.Mezzo("team", "leave", "lab", labAccount)
+		l.succeeds("! profile/status " + job) // otherwise Snakemake would wait forever
 	})
 }
 
@@ -237,9 +239,9 @@ func (l *lab) startTrapped() (pipeline *netns.Process, job string) {
 	return pipeline, job
 }
 
-// runThroughPreemption checks that the pipeline gives the right results without any token, although a job is preempted. It returns
-// the pipeline's output.
-func (l *lab) runThroughPreemption() string {
+// runThroughFailures checks that the pipeline gives the right results without any token, although a job is preempted, and the master
+// is down until missed returns true. It returns the pipeline's output.
+func (l *lab) runThroughFailures(missed func(pipeline *netns.Process) bool) string {
 	// A lock ends an account's tokens for good, as 12 hours would.
 	l.succeeds("mezzo logout")
 	l.asAdmin("mezzo user lock ann; mezzo user lock " + labAccount + "; mezzo user unlock " + labAccount)
@@ -251,6 +253,10 @@ func (l *lab) runThroughPreemption() string {
 	l.Mezzo("run", "--team=web", "-d", "--name=owner", "--array=2", "--cpus=4", "--mem=64", l.Busybox(), "sleep", "100000")
 	preempted := regexp.MustCompile("task_id=" + job + " .*REASON_CONTAINER_PREEMPTED")
 	l.until(pipeline, "the job is preempted", func() bool { return preempted.MatchString(l.Masters[0].Log()) })
+	l.Masters[0].Kill() // the owner has all CPUs, so the pipeline can't end meanwhile
+	l.until(pipeline, "it has missed the master", func() bool { return missed(pipeline) })
+	l.Masters[0].Start()
+	l.Leader()
 	l.asAdmin("mezzo queue kill --team=web owner; mezzo quota rm web")
 	l.awaitSuccess(pipeline)
 	l.checkResults()
