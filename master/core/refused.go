@@ -117,7 +117,7 @@ func (c *Core) explainRefused(f *framework.Member, ev Explain) (standings []allo
 		agents = 1
 	}
 	for _, r := range f.Wanted.Refused {
-		if ev.Role == "" || ev.Role == r.Role {
+		if (ev.Role == "" || ev.Role == r.Role) && f.WaitsFor(r.Role) {
 			reason := allocator.Reason{Why: shortage.RoleRefused, Detail: r.Why, Agents: agents}
 			standings = append(standings, allocator.Explanation{Role: r.Role, Reasons: []allocator.Reason{reason}})
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"mezzo/api/errs"
+	"mezzo/api/mesos/resources/shortage"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/master/core"
@@ -97,4 +98,21 @@ func TestRefusedRoles(t *testing.T) {
 	expect("after a subscription with a refused role", "[b] suppressed []")
 	allow("z")
 	expect("after its rule", "[b z] suppressed []")
+
+	// The framework keeps its roles while an update waits as a whole, even those that it may no longer use.
+	allowed = nil
+	refuses(update("b", "waiting"), "allow b")
+	send(stream, scheduler.Call_SUPPRESS, &scheduler.Call{Suppress: &scheduler.Call_Suppress{Roles: []string{"b"}}})
+	expect("after SUPPRESS of a role whose rule was removed", "[b z] suppressed [b]")
+	for role, want := range map[string]bool{"b": false, "waiting": true} {
+		w.out.Reset()
+		for _, e := range w.step(core.Explain{Framework: "chosen", Role: role}) {
+			if r, ok := e.(core.Reply); ok && r.Err == nil {
+				w.printExplanation(r.Explanation)
+			}
+		}
+		if got := w.out.String(); strings.Contains(got, shortage.RoleRefused) != want {
+			t.Errorf("role %s: the explanation is %q, want refused=%t", role, got, want)
+		}
+	}
 }

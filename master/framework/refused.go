@@ -72,9 +72,15 @@ func (f *Member) costAfter(d Description) cost {
 	return c
 }
 
+// WaitsFor reports whether f lacks a role because it is refused. f may still have a refused role: if its rule was removed, and
+// an update has only refused roles, f keeps its current roles.
+func (f *Member) WaitsFor(role string) bool {
+	return f.Wanted.refuses(role) && !slices.Contains(f.Roles(), role)
+}
+
 // WithoutRefused returns a copy of roles that lacks the roles that f is waiting for.
 func (f *Member) WithoutRefused(roles []string) []string {
-	return slices.DeleteFunc(slices.Clone(roles), f.Wanted.refuses)
+	return slices.DeleteFunc(slices.Clone(roles), f.WaitsFor)
 }
 
 // SuppressWanted is Suppress for f.Wanted, so that a refused role starts as the framework has last asked.
