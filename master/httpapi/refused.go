@@ -18,9 +18,14 @@ import (
 	"mezzo/master/core"
 )
 
-// roleReviewInterval is the time between two checks of a framework's refused roles. The master polls, because a change of the
-// rules, of a team, of the ACL file or of a quota can each allow a role.
-const roleReviewInterval = time.Second
+const (
+	// roleReviewInterval is how often the master looks for a change of the rules or teams, on behalf of a framework with refused
+	// roles. After a change, the core checks those roles again.
+	roleReviewInterval = time.Second
+	// maxRoleReviewInterval is how often the core checks them without such a change, because a quota can also allow a role.
+	// It is longer, because a tenant can have thousands of refused roles, and all tenants share the core's goroutine.
+	maxRoleReviewInterval = 15 * time.Second
+)
 
 // mayUseRoles reports whether the caller of r may subscribe with the roles in info. If not, it writes the error response. If the
 // framework has an ID, one allowed role is enough here, and the core decides about the others.
@@ -55,9 +60,19 @@ func (h *schedulerAPI) auditForbidden(r *http.Request, err error) {
 // ctx ends. r is the SUBSCRIBE request. Any goroutine may call the function, which does not block.
 func (h *schedulerAPI) newRoleReview(ctx context.Context, r *http.Request, account string, stream core.StreamID) (start func()) {
 	wake := make(chan struct{}, 1)
+	var reviewedPolicy *access.Policy // the policy at the latest review
+	var reviewedAt time.Time
 	isDone := func() bool {
+		policy := h.guard.Policy()
+		if policy == reviewedPolicy && time.Since(reviewedAt) < maxRoleReviewInterval {
+			return false
+		}
 		reply, err := h.loop().Ask(account, core.ReviewRoles{Stream: stream, CheckRole: h.roleCheck(r), CheckQuota: h.quotaCheck(r)})
-		return err == nil && !reply.RolesRefused
+		if err != nil {
+			return false
+		}
+		reviewedPolicy, reviewedAt = policy, time.Now()
+		return !reply.RolesRefused
 	}
 	run := func() {
 		for ctx.Err() == nil {
