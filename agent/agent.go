@@ -465,7 +465,7 @@ func (a *Agent) dropSites() {
 		return
 	}
 	if _, err := a.server.SyncSites(&ingress.Table{}); err != nil {
-		a.log.Warn("can't end the HTTPS proxy; run `mezzo cleanup`", "err", err)
+		a.log.Warn("can't end the HTTPS proxy; run `mezzo admin cleanup`", "err", err)
 	}
 }
 

@@ -150,7 +150,7 @@ func (r *round) judge(w *waiter) []gang.Site {
 		left := allowance.Left(r.lasting.Names.Find(q.Name), 0 /* depth */)
 		if left < q.Amount {
 			w.SetStatus(gang.Forbidden, "it needs %v %s, but quotas leave role %q only %v beside services and reservations; "+
-				"see `mezzo quota ls`", q.Amount, q.Name, w.Role, max(left, 0))
+				"see `mezzo roles quota ls`", q.Amount, q.Name, w.Role, max(left, 0))
 			r.EndTurn(r.now, w)
 			return nil
 		} else if left-own.Get(q.Name) < q.Amount {

@@ -42,7 +42,7 @@ const (
 // Errors: errs.Conflict.
 func CheckWorkDir(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, stagingName)); err == nil {
-		return fmt.Errorf("a restore into %s has not finished: run `mezzo backup restore` again: %w", dir, errs.Conflict)
+		return fmt.Errorf("a restore into %s has not finished: run `mezzo admin backup restore` again: %w", dir, errs.Conflict)
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (s *Server) Run(ctx context.Context, _ *v1.MasterInfo) error {
 		<-ctx.Done()
 		return nil
 	}
-	s.deps.Log.Warn("the masters were restored from a backup; services launch no task until you run `mezzo backup resume`")
+	s.deps.Log.Warn("the masters were restored from a backup; services launch no task until you run `mezzo admin backup resume`")
 	if _, err := s.deps.Ensemble.State().Next(ctx, v.Name(), v.Version()); err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ const rotatingAuthority = `{"type":"GET_AUTHORITY","get_authority":{"step":"intr
  "machines":[{"id":"u7","kind":"master","name":"h1:5050","last_seen":{"nanoseconds":1799999998000000000},"behind":false},
  {"id":"kx","kind":"agent","name":"host4","behind":true},{"id":"zz","kind":"agent","name":"host5","behind":true,"revoked":true}]}}`
 
-// TestAuthority checks the output of `mezzo authority` while a rotation waits for a machine, while
+// TestAuthority checks the output of `mezzo admin authority` while a rotation waits for a machine, while
 // it waits for the notice period, and when there is no rotation.
 func TestAuthority(t *testing.T) {
 	c := newCluster(t)
@@ -37,7 +37,7 @@ host4    agent   BEHIND   -     kx
 host5    agent   REVOKED  -     zz
 
 The authority is being rotated: machines learn to trust the new one.
-The next step waits for host4. If they never come back, leave them behind: mezzo authority rotate --skip-silent
+The next step waits for host4. If they never come back, leave them behind: mezzo admin authority rotate --skip-silent
 `
 	if got.stdout != want {
 		t.Errorf("%s\nwant\n%s", got.stdout, want)
@@ -56,13 +56,13 @@ The next step waits for host4. If they never come back, leave them behind: mezzo
 	}
 }
 
-// TestAuthorityChanges checks the calls that `mezzo authority revoke` and `rotate` send, and that
+// TestAuthorityChanges checks the calls that `mezzo admin authority revoke` and `rotate` send, and that
 // invalid arguments send none.
 func TestAuthorityChanges(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_REVOKE_MACHINE, `{"type":"REVOKE_MACHINE","revoke_machine":{"machine":{"id":"u7","kind":"master","name":"h1:5050"}}}`)
 	if got := c.run("authority", "revoke", "h1:5050"); !strings.Contains(got.stdout, "master h1:5050 is revoked\n") ||
-		!strings.Contains(got.stdout, "mezzo authority rotate --notice=0s") {
+		!strings.Contains(got.stdout, "mezzo admin authority rotate --notice=0s") {
 		t.Errorf("revoke: %+v", got)
 	}
 	c.wantCalls(`type: REVOKE_MACHINE revoke_machine { machine: "h1:5050" }`)

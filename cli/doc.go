@@ -19,17 +19,17 @@
 //	127  the command does not exist
 //	130  the user interrupted it
 //
-// This package has the root command, with the help and the style of all commands. Each noun has a package:
+// This package has the root command, with the help, the style and the old spellings of all commands. Each noun has a package:
 //
 //	project    up, down, stop, start, pull, services, jobs, scale, restart, releases, rollback
 //	run        run, mpirun, queue
 //	task       ps, top, exec, attach, cp, port-forward, kill
 //	volume     volumes, recover
 //	machine    agents, drain
-//	role       roles, quota, weights
-//	framework  frameworks, explain
-//	cluster    authority, backup, doctor, limits, network, profile, repository, ui
-//	auth       login, logout, context, user, team, whoami, acl, kubeconfig
+//	role       roles with quota and weights, team usage
+//	framework  frameworks with explain
+//	cluster    doctor, network, ui, and admin with authority, backup, limits, profile and repository
+//	auth       login, logout, context with kubeconfig, user, team, whoami, acl
 //
 // The packages describe, image, logs, registry and secret each have the command of that name. What they share is below internal:
 // cmdutil builds a command and its client, resolve finds the object that a user means, and output formats it.
@@ -40,8 +40,8 @@
 //	kill                    KILL_TASK             master /api/v1   (only in mezzo)
 //	agents de-, reactivate  DEACTIVATE_AGENT, …   master /api/v1
 //	drain                   DRAIN_AGENT           master /api/v1
-//	weights                 …_WEIGHTS             master /api/v1
-//	quota set, rm           UPDATE_QUOTA          master /api/v1
+//	roles weights           …_WEIGHTS             master /api/v1
+//	roles quota set, rm     UPDATE_QUOTA          master /api/v1
 //	run, mpirun             /services/one-offs    master           (only in mezzo)
 //	logs, run               /state, /files        agent
 //	exec, attach, run -i    …_CONTAINER_…         agent /api/v1

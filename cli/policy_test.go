@@ -90,7 +90,7 @@ eng   cpus:2     cpus:4 gpus:0 mem:2GiB  cpus:2.125 mem:512MiB
 	if r := c.run("quota", "ls", "-o", "json"); !strings.HasPrefix(r.stdout, "[\n") {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
-	if r := c.run("quota"); r.err != nil || !strings.Contains(r.stdout, "mezzo quota set eng --limit=") {
+	if r := c.run("quota"); r.err != nil || !strings.Contains(r.stdout, "mezzo roles quota set eng --limit=") {
 		t.Errorf("without a subcommand: %v\n%s", r.err, r.stdout)
 	}
 	c.wantCalls()
@@ -118,7 +118,7 @@ new   -          -      -
 	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "eng" } }`)
 
 	c.wantErrors([][2]string{
-		{"quota|set|eng", "set --guarantee, --limit or both; see `mezzo quota set --help`"},
+		{"quota|set|eng", "set --guarantee, --limit or both; see `mezzo roles quota set --help`"},
 		{"quota|set|--limit=cpus:1", "missing ROLE: `mezzo roles` lists them"},
 		{"quota|set|eng|ops|--limit=cpus:1", `unexpected argument "ops"`},
 		{"quota|set|eng|--limit=20", `--limit: "20": want NAME:AMOUNT, as in 'cpus:10;mem:1GiB'`},
@@ -127,12 +127,12 @@ new   -          -      -
 		{"quota|set|eng|--limit=cpus:-1", "--limit: cpus: value -1 is negative"},
 		{"quota|set|eng|--guarantee=mem:NaN", "--guarantee: mem: value NaN is not a finite number"},
 		{"quota|set|eng|--guarantee=cpus:1;cpus:2", "--guarantee: cpus is specified more than once"},
-		{"quota|get|egn", `role "egn": has no quota; did you mean eng? ` + "`mezzo quota ls` lists all"},
-		{"quota|get|*", "`mezzo quota ls` lists all roles with a quota"},
+		{"quota|get|egn", `role "egn": has no quota; did you mean eng? ` + "`mezzo roles quota ls` lists all"},
+		{"quota|get|*", "`mezzo roles quota ls` lists all roles with a quota"},
 		{"quota|rm|eng|web", `role "web": has no quota`},
 		{"quota|rm", "missing ROLE"},
-		{"quota|sett", "no command `mezzo quota sett`; did you mean `mezzo quota set`?"},
-		{"quota|x", "no command `mezzo quota x`; available commands are get, ls, rm, set: see `mezzo quota --help`"},
+		{"quota|sett", "no command `mezzo roles quota sett`; did you mean `mezzo roles quota set`?"},
+		{"quota|x", "no command `mezzo roles quota x`; available commands are get, ls, rm, set: see `mezzo roles quota --help`"},
 	})
 	c.wantCalls()
 
@@ -167,7 +167,7 @@ eng   2.5
 	}
 	c.refuse[master.Call_UPDATE_WEIGHTS] = "weight is zero"
 	c.wantErrors([][2]string{
-		{"weights|set", "missing ROLE=WEIGHT: `mezzo weights ls` lists them"},
+		{"weights|set", "missing ROLE=WEIGHT: `mezzo roles weights ls` lists them"},
 		{"weights|set|eng", `set weight: "eng": want ROLE=WEIGHT, as in eng=2.5`},
 		{"weights|set|eng=much", `set weight: "eng=much": want ROLE=WEIGHT`},
 		{"weights|set|eng=0|ops=1", "set weight of eng, ops: weight is zero"},
@@ -212,7 +212,7 @@ mezzo run web  ACTIVE  *        0     0B   0         0       -                  
 `)
 }
 
-// TestExplain checks how `mezzo explain` groups, sorts and truncates reasons, that it tolerates an
+// TestExplain checks how `mezzo frameworks explain` groups, sorts and truncates reasons, that it tolerates an
 // unknown kind of reason, and how it resolves its arguments.
 func TestExplain(t *testing.T) {
 	c := policyCluster(t)
@@ -265,7 +265,7 @@ hog             3       3       16m     0      m-0007
 spark (itself)  1       0       -       2      m-0001
 
 What to do:
-  quota limit: `+"an operator can raise it with `mezzo quota set ROLE --limit=…`; `mezzo quota ls` shows all"+`
+  quota limit: `+"an operator can raise it with `mezzo roles quota set ROLE --limit=…`; `mezzo roles quota ls` shows all"+`
   offer constraints: the framework set them itself, and only the framework can change them
   refused: the framework declined an offer of this agent, usually because too little was free; it gets the next offer when the refusal ends
   nothing left: add agents or end tasks; the master's --offer_timeout rescinds offers that a framework does not answer
@@ -294,7 +294,7 @@ What to do:
 	c.wantErrors([][2]string{{"explain|spark", "explain framework m-0001: rejected"}})
 }
 
-// TestExplainEmpty checks that, in a cluster without agents, `mezzo explain` shows how to add one.
+// TestExplainEmpty checks that, in a cluster without agents, `mezzo frameworks explain` shows how to add one.
 func TestExplainEmpty(t *testing.T) {
 	c := policyCluster(t)
 	c.set(master.Call_EXPLAIN,

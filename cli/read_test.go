@@ -403,7 +403,7 @@ func TestBadFlags(t *testing.T) {
 		{[]string{"ps", "--master=:1"}, "bad host"},
 		{[]string{"ps", "--master=zk://user:secret@h:x/mesos"}, `"zk://***@h:x/mesos": server 1: port must be`},
 		{[]string{"ps", "-o", "yaml"}, "want table or json"},
-		{[]string{"roles", "x"}, `unexpected argument "x"; usage: mezzo roles`},
+		{[]string{"roles", "x"}, "no command `mezzo roles x`"},
 		{[]string{"top", "--interval=1ms"}, "at least 100ms"},
 		{[]string{"logs"}, "missing TASK: `mezzo ps` lists them"},
 		{[]string{"kill"}, "missing TASK"},

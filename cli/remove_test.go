@@ -147,7 +147,7 @@ func TestRemovedMasterKnewTheAuthority(t *testing.T) {
 		c := newDeadMachine(t)
 		c.set(master.Call_REVOKE_MACHINE, `{"type":"REVOKE_MACHINE","revoke_machine":{"machine":{"id":"c9"}}}`)
 		r := executeWith(t, cli.Deps{}, strings.Fields("agents rm 127.0.0.9 --yes --lose-snapshots --master="+c.addr+" "+flags)...)
-		const advice = "mezzo authority rotate --notice=0s"
+		const advice = "mezzo admin authority rotate --notice=0s"
 		if r.err != nil || !strings.Contains(r.stdout+r.stderr, advice) || flags != "" && strings.Contains(r.stdout, advice) {
 			t.Errorf("%q: got %+v", flags, r)
 		}

@@ -52,13 +52,13 @@ func TestKeyIsKeptOnlyAfterItWasWritten(t *testing.T) {
 // TestRevocationNamesTheCredentials checks that an admin learns what a revocation can't end, and the commands that end it.
 func TestRevocationNamesTheCredentials(t *testing.T) {
 	const keys, earlier = `"keys":[{"fingerprint":"5a"}]`, `"earlier":[{"url":"s3://old","endpoint":"https://a"}]`
-	const setOld = "  mezzo repository set s3://old --endpoint=https://a --access-key=NEW\n"
+	const setOld = "  mezzo admin repository set s3://old --endpoint=https://a --access-key=NEW\n"
 	for _, c := range []struct{ kind, status, flags, want string }{
 		{"agent", `{"bucket":{"url":"s3://new","region":"r"},` + earlier + `}`, "",
-			setOld + "  mezzo repository set s3://new --region=r --access-key=NEW\n"},
-		{"agent", `{` + earlier + `}`, "--output=json", setOld + "  mezzo repository unset\n"},
+			setOld + "  mezzo admin repository set s3://new --region=r --access-key=NEW\n"},
+		{"agent", `{` + earlier + `}`, "--output=json", setOld + "  mezzo admin repository unset\n"},
 		{"agent", `{` + keys + `}`, "", "is revoked\nIt can't reach the snapshots on other agents"},
-		{"master", `{` + keys + `}`, "", "mezzo repository key --import"},
+		{"master", `{` + keys + `}`, "", "mezzo admin repository key --import"},
 		{"agent", `broken`, "", "Can't tell where snapshots go"},
 	} {
 		cluster, mux := newCluster(t), http.NewServeMux()

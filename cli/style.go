@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,10 +20,10 @@ import (
 //
 // A command needs no code for this. TestStyle in cmd/mezzo checks it, and the rules that no code can apply.
 
-// listers names the nouns that have no subcommand `ls` of their own, each with the subcommand that lists.
+// listers names the nouns, with their parents, that have no subcommand `ls` of their own, each with the subcommand that lists.
 // That is "" if the noun itself lists.
 var listers = map[string]string{
-	"services": "", "jobs": "", "ps": "", "volumes": "", "agents": "", "frameworks": "", "roles": "", "authority": "",
+	"services": "", "jobs": "", "ps": "", "volumes": "", "agents": "", "frameworks": "", "roles": "", "admin authority": "",
 	"network": "services", "queue": "", "releases": "",
 }
 
@@ -35,8 +36,8 @@ var aliases = map[string][]string{
 	"variables":           {"env"},
 	"top":                 {"stats"},
 	"agents":              {"nodes", "node"},
-	"registry":            {"registries"},
-	"registry rm":         {"logout"},
+	"image registry":      {"registries"},
+	"image registry rm":   {"logout"},
 	"describe":            {"inspect"},
 	"frameworks teardown": {"rm"},
 }
@@ -45,6 +46,9 @@ var aliases = map[string][]string{
 // Call it after adding them.
 func Root(root *cobra.Command) {
 	for _, c := range root.Commands() {
+		for _, sub := range c.Commands() {
+			makeNoun(sub)
+		}
 		makeNoun(c)
 	}
 	for _, c := range root.Commands() {
@@ -59,7 +63,7 @@ func Root(root *cobra.Command) {
 func makeNoun(c *cobra.Command) {
 	lister := cmdutil.Subcommand(c, "ls")
 	if lister == nil {
-		name, isNoun := listers[c.Name()]
+		name, isNoun := listers[cmdutil.CommandName(c)]
 		if !isNoun {
 			return
 		}
@@ -68,14 +72,14 @@ func makeNoun(c *cobra.Command) {
 		}
 		_, arguments, _ := strings.Cut(lister.Use, " ")
 		ls := &cobra.Command{
-			Use: strings.TrimSpace("ls " + arguments), Short: "The same as `mezzo " + c.Name() + "` alone", Long: lister.Long,
+			Use: strings.TrimSpace("ls " + arguments), Short: "The same as `" + c.CommandPath() + "` alone", Long: lister.Long,
 			Args: lister.Args, ValidArgsFunction: lister.ValidArgsFunction,
 		}
 		runLike(ls, lister)
 		c.AddCommand(ls)
 	}
 	if ls := cmdutil.Subcommand(c, "ls"); ls.Example == "" {
-		ls.Example = fmt.Sprintf("  mezzo %s ls\n  mezzo %[1]s ls -o json", c.Name())
+		ls.Example = fmt.Sprintf("  %s ls\n  %[1]s ls -o json", c.CommandPath())
 	}
 	if c.Flags().Lookup("output") == nil { // it would only print its help
 		c.Args = cmdutil.NoArgs
@@ -113,6 +117,7 @@ func applyStyle(c *cobra.Command) {
 	own, hasOneHelp := c.Flags().GetNormalizeFunc(), c.Flags().Lookup(cmdutil.HelpAllFlag) == nil
 	c.Flags().SetNormalizeFunc(func(f *pflag.FlagSet, name string) pflag.NormalizedName {
 		name = strings.ReplaceAll(name, "_", "-")
+		name = cmp.Or(renamedFlags[name], name)
 		if name == cmdutil.HelpAllFlag && hasOneHelp {
 			name = "help"
 		}
@@ -131,7 +136,7 @@ func Redirect(c *cobra.Command, args []string) []string {
 	case c.Name() == "agent" && cmdutil.Subcommand(cmdutil.Subcommand(c.Root(), "agents"), args[0]) != nil:
 		return slices.Concat([]string{"agents"}, args)
 	case c.Name() == "master" && slices.Contains([]string{"ls", "list", "status"}, args[0]):
-		return slices.Concat([]string{"replog", "status"}, args[1:])
+		return slices.Concat([]string{"admin", "replog", "status"}, args[1:])
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ const (
 	fixSnapshot    = "Then run `mezzo volumes snapshot VOLUME --team TEAM`."
 	fixVolumeError = "Remove the cause that the message names; see docs/guides/snapshots.md. " + fixSnapshot
 	fixOwnMachine  = "If the team can use no other machine, an admin can start or add one, or set a bucket with " +
-		"`mezzo repository set`. " + fixSnapshot
+		"`mezzo admin repository set`. " + fixSnapshot
 )
 
 // kinds has the consequence and the fix of each finding, by ID.
@@ -174,7 +174,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Check the machine's clock first. Replace a file of --cert or --ca_cert. For an agent's node.crt, run `sudo mezzo join` again."},
 	"cert.expiring": {
 		"When it has expired, other machines and clients refuse to connect.",
-		"For node.crt, the daemon's log shows why it can't renew it. For authority.crt, an admin runs `mezzo authority rotate`. " +
+		"For node.crt, the daemon's log shows why it can't renew it. For authority.crt, an admin runs `mezzo admin authority rotate`. " +
 			"Replace a file of --cert or --ca_cert."},
 	"access.open": {
 		"Anyone who can reach the port may be able to run programs as root.",
@@ -221,7 +221,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Do what the agent's message says. `mezzo network problems` shows whether it has helped."},
 	"volume.unprotected": {
 		"If its machine or its disk dies, the data is lost.",
-		"Run `mezzo volumes protect --all --team TEAM`. For disposable data, `mezzo volumes unprotect VOLUME` ends this warning."},
+		"Run `mezzo volumes protect --all --team TEAM`. For disposable data, `mezzo volumes protect --off VOLUME` ends this warning."},
 	"volume.overdue": {
 		"If its machine dies, you lose more data than its schedule allows.",
 		fixVolumeError},
@@ -245,10 +245,10 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Replace or remove it, as the message says. docs/reference/limits.md lists the bounds."},
 	"repository.key": {
 		"If all masters are lost, nobody can read a snapshot, nor a scheduled backup of the masters.",
-		"As an admin, run `mezzo repository key --all`, and keep its output outside the cluster, such as in a password manager."},
+		"As an admin, run `mezzo admin repository key --all`, and keep its output outside the cluster, such as in a password manager."},
 	"repository.backup": {
 		"If all masters are lost, so are the changes of services, logins and secrets since the last backup that survives.",
-		"Do what the message says. `mezzo repository show` lists the backups."},
+		"Do what the message says. `mezzo admin repository show` lists the backups."},
 	"agent.absent": {
 		"Its tasks may still run, but frameworks will replace them, and it gets no new ones.",
 		"Run `sudo mezzo doctor` on that machine. If the machine is lost for good, an admin runs `mezzo agents rm MACHINE`."},
@@ -267,7 +267,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 			"If its machine is lost for good, an admin runs `mezzo agents rm MACHINE`, and joins a new one."},
 	"replica.refused": {
 		"The master with that certificate takes no part in the cluster. The others may be working well.",
-		"Run `sudo mezzo authority` on a machine that refuses. If it lists the certificate as revoked, as after the machine's removal, " +
+		"Run `sudo mezzo admin authority` on a machine that refuses. If it lists the certificate as revoked, as after the machine's removal, " +
 			"switch that master's machine off, or join it again as docs/operation/join.md describes."},
 	"replica.lagging": {
 		"If another master fails, changes wait until this one has caught up.",

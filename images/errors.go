@@ -97,7 +97,7 @@ func explainStatus(code int) (sentence string, class error) {
 	case code == http.StatusNotFound:
 		return missingSentence, errs.NotFound
 	case code == http.StatusTooManyRequests:
-		return "the registry's pull limit is reached; wait, or log in with `mezzo registry login`", errs.Unavailable
+		return "the registry's pull limit is reached; wait, or log in with `mezzo image registry login`", errs.Unavailable
 	case code >= 500:
 		return overloadedSentence, errs.Unavailable
 	default:

@@ -182,7 +182,7 @@ func TestPrivateImage(t *testing.T) {
 			"without a login":   {ensure(byDigest, bob), ensure(byDigest, elsewhere)},
 		} {
 			for _, err := range errs {
-				if text := fmt.Sprint(err); !strings.Contains(text, want) || !strings.Contains(text, "`mezzo registry login "+reg.Host+"`") {
+				if text := fmt.Sprint(err); !strings.Contains(text, want) || !strings.Contains(text, "`mezzo image registry login "+reg.Host+"`") {
 					t.Errorf("got %v, want %q and the command", err, want)
 				}
 			}

@@ -127,7 +127,7 @@ func (p *pull) explainDenial(err error) error {
 	if p.loggedIn.Load() {
 		text = refused
 	}
-	return fmt.Errorf("%s with `mezzo registry login %s`: %w", text, registryOf(p.ref), errs.Invalid)
+	return fmt.Errorf("%s with `mezzo image registry login %s`: %w", text, registryOf(p.ref), errs.Invalid)
 }
 
 // resolve asks the registry for the index or manifest that the reference names.

@@ -49,7 +49,7 @@ type serverFailure struct {
 func (f serverFailure) explained(ref Ref) error {
 	if f.Status == http.StatusTooManyRequests && ref.upload == (uploads.Image{}) {
 		registry, _, _ := strings.Cut(ref.name, "/")
-		return fmt.Errorf("the registry's pull limit is reached; wait, log in with `mezzo registry login %s`, "+
+		return fmt.Errorf("the registry's pull limit is reached; wait, log in with `mezzo image registry login %s`, "+
 			"or ask an admin for a mirror (--registry_hosts_dir): %s: %w", registry, f.name, f.Failure)
 	}
 	sentence := unreachableSentence

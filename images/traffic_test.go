@@ -165,7 +165,7 @@ func TestPullLimit(t *testing.T) {
 		}}.start(t, reg)
 		_, err := newStore(t, daemon.Client(), images.Config{}).Ensure(t.Context(), host+"/app:1", images.IfAbsent, nobody, nil)
 		got := fmt.Sprint(err)
-		if !strings.Contains(got, want) || !strings.Contains(got, "`mezzo registry login "+host+"`") || !strings.Contains(got, "mirror") ||
+		if !strings.Contains(got, want) || !strings.Contains(got, "`mezzo image registry login "+host+"`") || !strings.Contains(got, "mirror") ||
 			strings.ContainsAny(got, "\x1b\n<") || len(got) > 1000 {
 			t.Errorf("got %.2000q, want %s", got, want)
 		}

@@ -116,7 +116,7 @@ func machineOf(ctx context.Context) authority.Machine {
 	}
 	a, direct := addr.(channel.Addr)
 	if !direct {
-		a = channel.From(ctx) // net/http serves this connection, such as that of `mezzo replog`
+		a = channel.From(ctx) // net/http serves this connection, such as that of `mezzo admin replog`
 	}
 	return a.Machine
 }

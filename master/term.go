@@ -134,7 +134,7 @@ func (m *Master) resignIfStuck(ctx context.Context, l *loop.Loop, t Term) {
 		l.Abandon()
 		t.Resign()
 		// This comes last, because the loop may be stuck in a write to the log.
-		m.log.Error("master resigns, because its loop is stuck: save `mezzo profile goroutine "+m.advertised+"` for a bug report, "+
+		m.log.Error("master resigns, because its loop is stuck: save `mezzo admin profile goroutine "+m.advertised+"` for a bug report, "+
 			"and restart this master", "for", m.stuckTimeout)
 		m.stuckTimeout *= 2 // if the loop was only slow, the next term may repeat its step
 		return

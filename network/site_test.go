@@ -143,7 +143,7 @@ func TestHardeningKeepsTheGuard(t *testing.T) {
 
 	h.kill()
 	h.sh(harden)
-	check(t, h.Do(func() error { // as `mezzo cleanup` does before it removes the table
+	check(t, h.Do(func() error { // as `mezzo admin cleanup` does before it removes the table
 		_, err := datapath.RestoreForwarding(h.cfg.Dir)
 		return err
 	}))

@@ -125,16 +125,16 @@ func coreOf(cfg Config, d Deps, w *wal.WAL, report *wal.Report) (*paxos.Core, er
 	}
 	if m := state.Members; len(m.Members) > cfg.Voters && !cfg.Grow {
 		return nil, fmt.Errorf("this master was started for %d masters (quorum %d), "+
-			"but its log has %d members (quorum %d); name all of them, or remove some with `mezzo replog rm`, "+
-			"or, if they are lost for good, use `mezzo replog recover`: %w",
+			"but its log has %d members (quorum %d); name all of them, or remove some with `mezzo admin replog rm`, "+
+			"or, if they are lost for good, use `mezzo admin replog recover`: %w",
 			cfg.Voters, cfg.Voters/2+1, len(m.Members), m.Quorum(), errs.Conflict)
 	}
 	var random [24]byte                             // 16 bytes for the ID of a new ensemble, 8 for the seed
 	_, _ = rand.Read(random[:])                     // never fails
-	_, initialized := report.State[kindInitialized] // written by `mezzo replog initialize`
+	_, initialized := report.State[kindInitialized] // written by `mezzo admin replog initialize`
 	if state.Ensemble == (paxos.ID{}) && !cfg.Bootstrap && !initialized {
 		d.Log.Warn("the log is empty, and this master may not create one: "+
-			"it waits for a master that has the log, or for `mezzo replog initialize` on all masters",
+			"it waits for a master that has the log, or for `mezzo admin replog initialize` on all masters",
 			"dir", cfg.Dir)
 	}
 	peers := newCandidates(cfg).peers(cfg.Addr)

@@ -1,6 +1,6 @@
 package replog
 
-// This file contains offline operations on the directory of a stopped replica, for `mezzo replog`.
+// This file contains offline operations on the directory of a stopped replica, for `mezzo admin replog`.
 
 import (
 	"cmp"

@@ -74,7 +74,7 @@ func (a *Authority) Rotate(now time.Time, notice time.Duration, skip bool) (*Aut
 	if a.Step() != Stable {
 		next.notice, next.skipping = min(notice, a.notice), skip || a.skipping
 		if next.notice == a.notice && next.skipping == a.skipping {
-			return nil, fmt.Errorf("the authority is being rotated already; `mezzo authority` shows what it waits for: %w", errs.Conflict)
+			return nil, fmt.Errorf("the authority is being rotated already; `mezzo admin authority` shows what it waits for: %w", errs.Conflict)
 		}
 		return next, nil
 	}

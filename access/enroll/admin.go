@@ -82,7 +82,7 @@ func (g *Registrar) RemoveMaster(ctx context.Context, address string) error {
 		return m.Kind != authority.Master || m.Name != address || m.Revoked && !m.member
 	})
 	if len(all) == 0 {
-		return fmt.Errorf("no master at %q has a vote or a certificate; `mezzo replog status` lists them: %w", address, errs.NotFound)
+		return fmt.Errorf("no master at %q has a vote or a certificate; `mezzo admin replog status` lists them: %w", address, errs.NotFound)
 	}
 	return g.revoke(ctx, all...)
 }
@@ -142,13 +142,13 @@ func findMachine(all []MachineState, name string) (MachineState, error) {
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return MachineState{}, fmt.Errorf("%d machines match %q; name one by its ID, which `mezzo authority` shows: %w",
+		return MachineState{}, fmt.Errorf("%d machines match %q; name one by its ID, which `mezzo admin authority` shows: %w",
 			len(found), name, errs.Conflict)
 	case slices.ContainsFunc(all, func(s MachineState) bool { return s.Revoked && (s.ID == name || s.Name == name) }):
 		return MachineState{}, fmt.Errorf("%s is already revoked: %w", name, errs.Conflict)
 	case idPattern().MatchString(name):
 		return MachineState{Machine: authority.Machine{ID: name}}, nil
 	}
-	return MachineState{}, fmt.Errorf("no machine %q is known; `mezzo authority` lists them, and others can be revoked by their whole ID: %w",
-		name, errs.NotFound)
+	return MachineState{}, fmt.Errorf("no machine %q is known; `mezzo admin authority` lists them, "+
+		"and others can be revoked by their whole ID: %w", name, errs.NotFound)
 }

@@ -92,11 +92,11 @@ func TestNameInUse(t *testing.T) {
 		return w.Body.String()
 	}
 	for _, name := range []string{"host1", "HOST1."} {
-		if got := join(name, "192.0.2.7"); !strings.Contains(got, "run `mezzo authority revoke one`") {
+		if got := join(name, "192.0.2.7"); !strings.Contains(got, "run `mezzo admin authority revoke one`") {
 			t.Errorf("joining as %s from another host: got %q, want a refusal", name, got)
 		}
 	}
-	if got := join("host4", "192.0.2.7"); !strings.Contains(got, "run `mezzo authority revoke away`") {
+	if got := join("host4", "192.0.2.7"); !strings.Contains(got, "run `mezzo admin authority revoke away`") {
 		t.Errorf("joining under the name of an agent in maintenance: got %q, want a refusal", got)
 	}
 	if got := join("host1", "192.0.2.1") + join("host3", "192.0.2.7"); got != "" {

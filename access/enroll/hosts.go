@@ -75,7 +75,7 @@ func (g *Registrar) checkNames(ctx context.Context, id string, names []string, r
 		}
 		for _, m := range holders {
 			if normalizeHost(m.Name) == normalizeHost(name) && normalizeHost(m.IP) != normalizeHost(clientIP) {
-				return fmt.Errorf("the name %s is in use by machine %s at %s; if this machine replaces it, run `mezzo authority revoke %s`; "+
+				return fmt.Errorf("the name %s is in use by machine %s at %s; if this machine replaces it, run `mezzo admin authority revoke %s`; "+
 					"otherwise give this agent another --hostname: %w", name, m.ID, m.IP, m.ID, errs.Invalid)
 			}
 		}

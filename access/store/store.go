@@ -276,7 +276,7 @@ func (st *Store) change(ctx context.Context, c directory.Change) error {
 }
 
 // commit applies a change, writes the result to the log, and puts it in force. It also writes an
-// unchanged State if the log lacks it, as after `mezzo replog initialize`.
+// unchanged State if the log lacks it, as after `mezzo admin replog initialize`.
 func (st *Store) commit(ctx context.Context, c directory.Change) error {
 	st.changeMu.Lock()
 	defer st.changeMu.Unlock()

@@ -9,7 +9,7 @@ import (
 
 // usageBatch serves dailyusage.BatchPath.
 func (s *Server) usageBatch(w http.ResponseWriter, r *http.Request) {
-	if !s.allowMaster(w, r, "mezzo usage") {
+	if !s.allowMaster(w, r, "mezzo team usage") {
 		return
 	}
 	stored, err := strconv.ParseUint(r.URL.Query().Get("stored"), 10, 63)

@@ -1,7 +1,7 @@
 package repository
 
 // This file stores a backup of the masters on a schedule. Each is one file, encrypted with the cluster's key as the passphrase
-// of age, so `mezzo backup restore` reads it as it is. The masters delete only files that they have a record of. So a new, empty
+// of age, so `mezzo admin backup restore` reads it as it is. The masters delete only files that they have a record of. So a new, empty
 // cluster with the same bucket never displaces the backups of a lost one.
 
 import (
@@ -181,7 +181,7 @@ func (s *Server) backUp(ctx context.Context) error {
 	return cmp.Or(err, errNoAgent)
 }
 
-var errNoAgent = errors.New("no agent is connected: an admin can start one, or use S3 with `mezzo repository set`")
+var errNoAgent = errors.New("no agent is connected: an admin can start one, or use S3 with `mezzo admin repository set`")
 
 // preferred returns the agents to try: first those without a master, and among equals the one with the last backup.
 func preferred(agents []Agent, good []backup) []Agent {

@@ -105,7 +105,7 @@ func (s *settings) set(b api.Setting) error {
 	case i >= 0:
 		s.Buckets[i] = b
 	case len(s.Buckets) >= maxBuckets:
-		return fmt.Errorf("the masters know %d buckets: drop one with `mezzo repository forget`: %w", maxBuckets, errs.Conflict)
+		return fmt.Errorf("the masters know %d buckets: drop one with `mezzo admin repository forget`: %w", maxBuckets, errs.Conflict)
 	default:
 		s.Buckets = append(s.Buckets, b)
 	}
@@ -116,10 +116,10 @@ func (s *settings) set(b api.Setting) error {
 func (s *settings) forget(url string) error {
 	i := s.bucket(url)
 	if i < 0 {
-		return fmt.Errorf("the masters know no bucket %.300q: `mezzo repository show` lists them: %w", url, errs.NotFound)
+		return fmt.Errorf("the masters know no bucket %.300q: `mezzo admin repository show` lists them: %w", url, errs.NotFound)
 	}
 	if url == s.Current {
-		return fmt.Errorf("%s gets the new snapshots: run `mezzo repository unset` first, or set another bucket: %w", url, errs.Conflict)
+		return fmt.Errorf("%s gets the new snapshots: run `mezzo admin repository unset` first, or set another bucket: %w", url, errs.Conflict)
 	}
 	s.Buckets = slices.Delete(s.Buckets, i, i+1)
 	s.Backups = slices.DeleteFunc(s.Backups, func(b backup) bool { return b.Store.S3 == url })
@@ -140,7 +140,7 @@ func (s *settings) adopt(text string, now time.Time) error {
 func (s *settings) confirm(fingerprint string, now time.Time) error {
 	i := slices.IndexFunc(s.Keys, func(k key) bool { return api.Fingerprint(k.Text) == fingerprint })
 	if i < 0 {
-		return fmt.Errorf("the cluster has no key with the fingerprint %.100q: `mezzo repository show` lists them: %w",
+		return fmt.Errorf("the cluster has no key with the fingerprint %.100q: `mezzo admin repository show` lists them: %w",
 			fingerprint, errs.NotFound)
 	}
 	s.Keys[i].Kept = cmp.Or(s.Keys[i].Kept, now)

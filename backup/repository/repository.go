@@ -156,7 +156,7 @@ func (s *Server) reach(ctx context.Context, all *settings, name api.Name, url, a
 	}
 	i := all.bucket(url)
 	if i < 0 {
-		return a, fmt.Errorf("the masters have no credentials for %.300s: an admin can add them with `mezzo repository set`: %w",
+		return a, fmt.Errorf("the masters have no credentials for %.300s: an admin can add them with `mezzo admin repository set`: %w",
 			url, errs.NotFound)
 	}
 	return bucketAccess(all.Buckets[i], name.String()), nil

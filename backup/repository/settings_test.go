@@ -79,7 +79,7 @@ func TestKeys(t *testing.T) {
 	s.ensureKey(true /* forMove */)
 	expect("after a move", "")
 	first := s.reveal(api.KeyRequest{Team: "shop"})
-	expect("a team's key is not enough", "`mezzo repository key`")
+	expect("a team's key is not enough", "`mezzo admin repository key`")
 	kept := strings.Repeat("5a", api.KeyBytes)
 	if err := errors.Join(change(&s, api.Change{Import: kept}), change(&s, api.Change{Import: kept})); err != nil {
 		t.Fatal(err)

@@ -58,7 +58,7 @@ func (s *settings) keyWarnings() []api.Warning {
 		return []api.Warning{{
 			Kind:    api.KeyWarning,
 			Message: "only the masters have the earlier key " + api.Fingerprint(s.Keys[i].Text) + ", which older snapshots need",
-			Fix:     "an admin must run `mezzo repository key --all`, and keep the keys outside the cluster",
+			Fix:     "an admin must run `mezzo admin repository key --all`, and keep the keys outside the cluster",
 		}}
 	}
 	return nil
@@ -77,13 +77,14 @@ func (s *settings) backupWarnings(now time.Time, away bool) []api.Warning {
 	case s.Error != "":
 		w.Message, w.Fix = "the backup of the masters has failed, and "+last, s.Error
 	case min(now.Sub(since), now.Sub(s.Scheduled)) > 2*s.every()+time.Minute:
-		w.Message, w.Fix = "the backup of the masters is overdue, and "+last, "an admin can check `mezzo backup status`, and the leader's log"
+		w.Message = "the backup of the masters is overdue, and " + last
+		w.Fix = "an admin can check `mezzo admin backup status`, and the leader's log"
 	case away:
 		w.Message = "the newest backup of the masters is on " + good[0].Store.Host + ", which does not answer"
 		w.Fix = "start that agent, or wait two minutes for the next backup, which goes to another one"
 	case len(good) > 0 && good[0].Exposed:
 		w.Message = "the backup of the masters is on " + good[0].Store.Host + ", the machine of the only master"
-		w.Fix = "an admin can add an agent on another machine, or use S3 with `mezzo repository set`"
+		w.Fix = "an admin can add an agent on another machine, or use S3 with `mezzo admin repository set`"
 	default:
 		return nil
 	}

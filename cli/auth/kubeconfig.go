@@ -27,13 +27,13 @@ The file names one master, which forwards to the leader. To outlast that master,
 that leads to all of them. mezzo has only pods, config maps and headless services, so Helm and operators
 don't work; see docs/guides/pods.md.`
 
-const kubeconfigExample = `  mezzo kubeconfig > mezzo.kubeconfig
-  mezzo kubeconfig --team=shop --token --server=masters.example:5050`
+const kubeconfigExample = `  mezzo context kubeconfig > mezzo.kubeconfig
+  mezzo context kubeconfig --team=shop --token --server=masters.example:5050`
 
 // kubeFields is a JSON object in a kubeconfig, which clients read as YAML.
 type kubeFields = map[string]any
 
-// KubeconfigCommand returns `mezzo kubeconfig`.
+// KubeconfigCommand returns `mezzo context kubeconfig`.
 func KubeconfigCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "kubeconfig", Short: "Print a kubeconfig for Spark, Airflow and kubectl", Long: kubeconfigLong, Example: kubeconfigExample,

@@ -29,7 +29,7 @@ see mezzo context. Without --master, this command logs in to the current context
 
 The secret is read from the terminal, or from the first line of standard input. The first time,
 give the certificate of the cluster's authority with --ca-cert, or compare the fingerprint that is
-shown with the one that ` + "`sudo mezzo authority`" + ` prints on a master.
+shown with the one that ` + "`sudo mezzo admin authority`" + ` prints on a master.
 
 For a program that runs for days, such as a pipeline, use an account of its own, and --keep-secret.
 That login lasts until an admin locks the account, or until its secret changes. It does not replace

@@ -20,7 +20,7 @@ const missingTeam = "TEAM: `mezzo team ls` lists them"
 // TeamCommand returns `mezzo team`, whose subcommands manage teams and their members.
 func TeamCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
-		Use: "team", Short: "List teams, choose yours, and manage their members",
+		Use: "team", Short: "List teams, choose yours, and manage their members, usage reports and webhooks",
 		Long: `Projects, volumes, secrets, uploaded images and networks belong to a team. All its members see and
 change the same ones, and no other team can use them. A new cluster has the team "default".
 
@@ -113,7 +113,7 @@ func nameWebhooksOf(ctx context.Context, op *cmdutil.Operator, team string, logi
 	for _, h := range list.Webhooks {
 		if slices.Contains(logins, h.User) {
 			op.Progress("the webhook %s, which %s has added, still gets the messages of the team %s; if it is private, run "+
-				"`mezzo webhooks rm %[1]s --team %[3]s`", output.OneLine(h.Name), output.OneLine(h.User), output.OneLine(team))
+				"`mezzo team webhooks rm %[1]s --team %[3]s`", output.OneLine(h.Name), output.OneLine(h.User), output.OneLine(team))
 		}
 	}
 }

@@ -37,7 +37,7 @@ func TestRemovalNamesWebhooks(t *testing.T) {
 		cmd.AddCommand(TeamCommand(d), UserCommand(d))
 		cmd.SetArgs(append(strings.Fields(line), "--master="+server.Listener.Addr().String()))
 		err := cmd.ExecuteContext(t.Context())
-		if got := said.String(); err != nil || !strings.Contains(got, "`mezzo webhooks rm phone --team shop`") || strings.Contains(got, "chat") {
+		if got := said.String(); err != nil || !strings.Contains(got, "`mezzo team webhooks rm phone --team shop`") || strings.Contains(got, "chat") {
 			t.Errorf("%s: got %v and %q, want only the webhook phone", line, err, got)
 		}
 	}

@@ -21,7 +21,7 @@ import (
 	"mezzo/cli/internal/output"
 )
 
-// AuthorityCommand returns `mezzo authority` and its subcommands. The authority is the cluster's
+// AuthorityCommand returns `mezzo admin authority` and its subcommands. The authority is the cluster's
 // certificate authority (CA), which signs the certificates of masters and agents.
 func AuthorityCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
@@ -32,7 +32,7 @@ that have one. Only admins may use these commands.
 
 STATE is VALID, or REVOKED if masters and agents refuse the machine. While the authority is
 rotated, it is BEHIND for machines that the rotation waits for.`,
-		Example: "  mezzo authority\n" + authorityRevokeExample + "\n" + authorityRotateExample,
+		Example: "  mezzo admin authority\n" + authorityRevokeExample + "\n" + authorityRotateExample,
 		Args:    cmdutil.NoArgs,
 	}
 	cmd.AddCommand(authorityRotateCommand(d), authorityRevokeCommand(d))
@@ -92,7 +92,7 @@ func printAuthority(d cmdutil.Deps, a *master.Response_GetAuthority) error {
 		fmt.Fprintf(d.Stdout, "The next step is at %s, so that clients have time to get the new certificate.\n", next.Local().Format("Mon 15:04"))
 	case len(behind) > 0:
 		fmt.Fprintf(d.Stdout, "The next step waits for %s. "+
-			"If they never come back, leave them behind: mezzo authority rotate --skip-silent\n",
+			"If they never come back, leave them behind: mezzo admin authority rotate --skip-silent\n",
 			strings.Join(behind[:min(len(behind), maxBehind)], ", "))
 	}
 	return nil
@@ -111,10 +111,10 @@ before stay valid until they expire, and you can give identity/authority.crt, wh
 authorities, to programs that check the masters' certificates. If somebody has stolen the
 authority's key, use --notice=0s.
 
-The rotation also waits for machines that are switched off. ` + "`mezzo authority`" + ` shows them.`
+The rotation also waits for machines that are switched off. ` + "`mezzo admin authority`" + ` shows them.`
 
-const authorityRotateExample = `  mezzo authority rotate
-  mezzo authority rotate --notice=0s --skip-silent`
+const authorityRotateExample = `  mezzo admin authority rotate
+  mezzo admin authority rotate --notice=0s --skip-silent`
 
 func authorityRotateCommand(d cmdutil.Deps) *cobra.Command {
 	var skipSilent bool
@@ -137,12 +137,12 @@ func authorityRotateCommand(d cmdutil.Deps) *cobra.Command {
 		if err != nil || o.JSON() {
 			return err
 		}
-		fmt.Fprintln(d.Stdout, "the rotation has begun; `mezzo authority` shows its progress")
+		fmt.Fprintln(d.Stdout, "the rotation has begun; `mezzo admin authority` shows its progress")
 		return nil
 	})
 }
 
-const authorityRevokeExample = `  mezzo authority revoke host7`
+const authorityRevokeExample = `  mezzo admin authority revoke host7`
 
 func authorityRevokeCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
@@ -157,13 +157,13 @@ bucket on S3, so the command prints those steps.
 
 The machine can join again only with a join token. If it may have seen one, replace it with
 ` + "`mezzo token rotate`" + `. A master also knows the key of the authority: after the theft of a
-master, use ` + "`mezzo authority rotate --notice=0s`" + `.
+master, use ` + "`mezzo admin authority rotate --notice=0s`" + `.
 
 MACHINE is the host name of an agent, the address of a master, or the ID that
-` + "`mezzo authority`" + ` shows, or its beginning. A machine that is no longer listed can be revoked
+` + "`mezzo admin authority`" + ` shows, or its beginning. A machine that is no longer listed can be revoked
 by its whole ID, which is the common name (CN) in its certificate.`,
 		Example:           authorityRevokeExample,
-		Args:              cmdutil.ArgCount("MACHINE: `mezzo authority` lists them", 1, 1),
+		Args:              cmdutil.ArgCount("MACHINE: `mezzo admin authority` lists them", 1, 1),
 		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, certifiedMachines),
 	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {

@@ -22,7 +22,7 @@ import (
 	"mezzo/internal/pause"
 )
 
-// RestoreOptions are the flags of `mezzo backup restore`.
+// RestoreOptions are the flags of `mezzo admin backup restore`.
 type RestoreOptions struct {
 	WorkDir string
 	Force   bool // restore although a master of the backup answers
@@ -33,17 +33,17 @@ type Restorer func(ctx context.Context, o RestoreOptions, open func() (io.ReadCl
 
 const missingBackup = "FILE: the backup"
 
-// BackupCommand returns `mezzo backup`.
+// BackupCommand returns `mezzo admin backup`.
 func BackupCommand(d cmdutil.Deps, restore Restorer) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
 		Use:   "backup",
 		Short: "Back up the masters, or restore them",
 		Long: `Back up all that the masters hold, and restore it after they are all lost. Tasks keep running
 through both. A backup does not have the data of volumes: see mezzo volumes protect.
-mezzo repository backups takes backups on a schedule.`,
-		Example: `  mezzo backup create mezzo.backup
-  sudo mezzo backup restore mezzo.backup     # on a new master, before it starts
-  sudo mezzo backup resume                   # once it runs`,
+mezzo admin repository backups takes backups on a schedule.`,
+		Example: `  mezzo admin backup create mezzo.backup
+  sudo mezzo admin backup restore mezzo.backup     # on a new master, before it starts
+  sudo mezzo admin backup resume                   # once it runs`,
 	}, backupCreateCommand(d), backupVerifyCommand(d), backupRestoreCommand(d, restore), backupStatusCommand(d), backupResumeCommand(d))
 }
 
@@ -56,8 +56,9 @@ func backupCreateCommand(d cmdutil.Deps) *cobra.Command {
 cluster's keys. The file appears when it is complete and checked. FILE may be -.
 
 Anyone who can read the backup controls the cluster, so encrypt it.`,
-		Example: "  mezzo backup create mezzo.backup --passphrase-file=passphrase\n  mezzo backup create mezzo.backup --recipient=age1…",
-		Args:    cmdutil.ArgCount(missingBackup, 1, 1),
+		Example: "  mezzo admin backup create mezzo.backup --passphrase-file=passphrase\n" +
+			"  mezzo admin backup create mezzo.backup --recipient=age1…",
+		Args: cmdutil.ArgCount(missingBackup, 1, 1),
 	}
 	lock.AddWriteFlags(cmd)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
@@ -114,7 +115,7 @@ func backupVerifyCommand(d cmdutil.Deps) *cobra.Command {
 		Use:     "verify FILE",
 		Short:   "Check a backup, and describe it",
 		Long:    "Read a whole backup and compare it with its checksums. This needs no cluster. FILE may be -.",
-		Example: "  mezzo backup verify mezzo.backup --passphrase-file=passphrase",
+		Example: "  mezzo admin backup verify mezzo.backup --passphrase-file=passphrase",
 		Args:    cmdutil.ArgCount(missingBackup, 1, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := o.Check(); err != nil {
@@ -148,8 +149,8 @@ func backupRestoreCommand(d cmdutil.Deps, restore Restorer) *cobra.Command {
 only if all masters are lost. A damaged backup is refused before anything is written.
 
 The restored master adopts the running agents and their tasks. Services launch nothing until you run
-mezzo backup resume. The lost masters can't return, and both join tokens are new.`,
-		Example: "  sudo mezzo backup restore mezzo.backup --passphrase-file=passphrase",
+mezzo admin backup resume. The lost masters can't return, and both join tokens are new.`,
+		Example: "  sudo mezzo admin backup restore mezzo.backup --passphrase-file=passphrase",
 		Args:    cmdutil.ArgCount(missingBackup, 1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.Check(); err != nil {
@@ -190,8 +191,8 @@ mezzo backup resume. The lost masters can't return, and both join tokens are new
 const afterRestore = `
 Next:
   1. Start the master on this machine, at an address that the agents know.
-  2. Run ` + "`sudo mezzo backup status`" + ` to see what has changed since the backup.
-  3. Repeat your changes of logins, rules, secrets, quota and services. Then run ` + "`sudo mezzo backup resume`" + `.
+  2. Run ` + "`sudo mezzo admin backup status`" + ` to see what has changed since the backup.
+  3. Repeat your changes of logins, rules, secrets, quota and services. Then run ` + "`sudo mezzo admin backup resume`" + `.
   4. Add further masters, each with an empty work_dir: ` + "`sudo mezzo token master`" + ` prints the command.
 `
 
@@ -219,8 +220,8 @@ func backupStatusCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.OperatorCommand(d, &cobra.Command{
 		Use:     "status",
 		Short:   "Show what has changed since the backup that was restored",
-		Long:    "Show whether the cluster is paused after a restore, and what mezzo backup resume would do.",
-		Example: "  mezzo backup status",
+		Long:    "Show whether the cluster is paused after a restore, and what mezzo admin backup resume would do.",
+		Example: "  mezzo admin backup status",
 		Args:    cmdutil.NoArgs,
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
 		status, err := askResume(ctx, op, "?dry_run=true")
@@ -239,7 +240,7 @@ func backupResumeCommand(d cmdutil.Deps) *cobra.Command {
 joined later are back too: once the pause is over, services stop the tasks that they have no record of.
 
 A service that runs another version than the backup's keeps its tasks, and waits for mezzo up.`,
-		Example: "  mezzo backup resume\n  mezzo backup resume --force     # some agents will not return",
+		Example: "  mezzo admin backup resume\n  mezzo admin backup resume --force     # some agents will not return",
 		Args:    cmdutil.NoArgs,
 	}
 	force := cmd.Flags().Bool("force", false, "go on without the agents that have not returned")
@@ -299,7 +300,7 @@ func printBackupStatus(op *cmdutil.Operator, o *cmdutil.Options, s backup.Status
 	}
 	end := "\nThe pause is over. Check that no removed login has returned, and take a new backup.\n"
 	if s.Paused {
-		end = "\nThe cluster is paused: services launch no task until you run `mezzo backup resume`.\n"
+		end = "\nThe cluster is paused: services launch no task until you run `mezzo admin backup resume`.\n"
 	}
 	end += "Retention spares the snapshots from before the restore, because the backup's policies may be outdated.\n" +
 		"Check each policy with `mezzo volumes snapshots`, and confirm it with `mezzo volumes protect VOLUME`.\n"

@@ -1,3 +1,3 @@
-// Package cluster has the commands about the cluster as a whole: `mezzo authority`, `backup`, `doctor`, `limits`, `network`,
+// Package cluster has the commands about the cluster as a whole: `mezzo admin authority`, `backup`, `doctor`, `limits`, `network`,
 // `profile`, `repository` and `ui`.
 package cluster

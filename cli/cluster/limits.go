@@ -14,7 +14,7 @@ import (
 	"mezzo/client"
 )
 
-// LimitsCommand returns `mezzo limits`, which shows what accounts use of the masters.
+// LimitsCommand returns `mezzo admin limits`, which shows what accounts use of the masters.
 func LimitsCommand(d cmdutil.Deps) *cobra.Command {
 	const long = `All that the masters keep or do for a team, or for a login that is no member, is charged
 to its account. You see your own accounts, and an admin sees all. A limit that an account
@@ -25,7 +25,7 @@ An admin changes the limits with the masters' --account_limits: see docs/referen
 		Use:     "ls",
 		Short:   "List what each account uses, and its limits",
 		Long:    long,
-		Example: "  mezzo limits ls",
+		Example: "  mezzo admin limits ls",
 		Args:    cmdutil.NoArgs,
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
 		var report ledger.Report
@@ -45,7 +45,7 @@ An admin changes the limits with the masters' --account_limits: see docs/referen
 		Use:     "limits",
 		Short:   "Show what teams and logins use of the masters",
 		Long:    long,
-		Example: "  mezzo limits ls",
+		Example: "  mezzo admin limits ls",
 	}, list)
 }
 

@@ -21,7 +21,7 @@ import (
 
 var profileKinds = []string{"cpu", "heap", "allocs", "goroutine"}
 
-// ProfileCommand returns `mezzo profile`, which saves a profile of a running master or agent.
+// ProfileCommand returns `mezzo admin profile`, which saves a profile of a running master or agent.
 func ProfileCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "profile cpu|heap|allocs|goroutine [AGENT|MASTER:PORT]",
@@ -35,7 +35,7 @@ AGENT or MASTER:PORT, it is that of the leading master.
   goroutine  what each goroutine does now
 
 A profile contains names of functions and numbers, but no secrets.`,
-		Example: "  mezzo profile cpu --seconds 30\n  mezzo profile heap n2\n  mezzo profile goroutine h2:5050 --text -f -",
+		Example: "  mezzo admin profile cpu --seconds 30\n  mezzo admin profile heap n2\n  mezzo admin profile goroutine h2:5050 --text -f -",
 		Args:    cmdutil.ArgCount("the kind of profile: cpu, heap, allocs or goroutine", 1, 2), ValidArgs: profileKinds,
 	}
 	seconds := cmd.Flags().Int("seconds", 10, "length of a CPU profile, at most 120")

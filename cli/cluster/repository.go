@@ -21,7 +21,7 @@ import (
 	"mezzo/cli/internal/output"
 )
 
-// RepositoryCommand returns `mezzo repository` and its subcommands.
+// RepositoryCommand returns `mezzo admin repository` and its subcommands.
 func RepositoryCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "repository",
@@ -29,14 +29,14 @@ func RepositoryCommand(d cmdutil.Deps) *cobra.Command {
 		Long: `Show where the snapshots of volumes go: to a bucket on S3, or else to other agents.
 
 All snapshots are encrypted. Keep their key outside the cluster, or they are lost with the masters.`,
-		Example: `  mezzo repository key > mezzo.key
-  mezzo repository set s3://backups/mezzo --endpoint=https://s3.example.com --access-key=mezzo
-  mezzo repository backups --every=6h`,
+		Example: `  mezzo admin repository key > mezzo.key
+  mezzo admin repository set s3://backups/mezzo --endpoint=https://s3.example.com --access-key=mezzo
+  mezzo admin repository backups --every=6h`,
 		Args: cmdutil.NoArgs,
 	}
 	show := &cobra.Command{
 		Use: "show", Short: "Show where snapshots go, their key's state, and the backups of the masters", Args: cmdutil.NoArgs,
-		Aliases: []string{"status"}, Example: "  mezzo repository show",
+		Aliases: []string{"status"}, Example: "  mezzo admin repository show",
 	}
 	run := func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
 		status, err := op.Client.Repository(ctx)
@@ -82,7 +82,7 @@ func printRepository(d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, s
 		field("Earlier:", "in %s", describe(b))
 	}
 	if len(s.Keys) == 0 {
-		field("Key:", "none yet; `mezzo repository key` or the first snapshot creates it")
+		field("Key:", "none yet; `mezzo admin repository key` or the first snapshot creates it")
 	}
 	for i, k := range s.Keys {
 		state := "NOT KEPT"
@@ -94,7 +94,7 @@ func printRepository(d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, s
 	switch b := s.Backups; {
 	case b == nil:
 	case b.EverySeconds == 0:
-		field("Masters:", "no scheduled backups; `mezzo repository backups --every=6h` starts them")
+		field("Masters:", "no scheduled backups; `mezzo admin repository backups --every=6h` starts them")
 	case len(b.Stored) == 0 && b.Error == "":
 		field("Masters:", "a backup every %s, of which %d stay; the first is under way", shortDuration(b.EverySeconds), b.Keep)
 	default:
@@ -133,8 +133,8 @@ The leading master first writes, reads and deletes an object there. All agents m
 
 The secret key comes from --secret-key-file, from AWS_SECRET_ACCESS_KEY, or from the standard input.
 To replace the credentials, run this command again. Snapshots in earlier places stay readable.`,
-		Example: `  mezzo repository set s3://backups/mezzo --region=eu-west-1 --access-key=AKIA…
-  mezzo repository set s3://backups --endpoint=https://s3.example.com --access-key=mezzo --secret-key-file=secret`,
+		Example: `  mezzo admin repository set s3://backups/mezzo --region=eu-west-1 --access-key=AKIA…
+  mezzo admin repository set s3://backups --endpoint=https://s3.example.com --access-key=mezzo --secret-key-file=secret`,
 		Args: cmdutil.ArgCount("s3://BUCKET[/PREFIX]: where snapshots go", 1, 1),
 	}
 	var s repository.Setting
@@ -188,7 +188,7 @@ func repositoryUnsetCommand(d cmdutil.Deps) *cobra.Command {
 	return repositoryChange(d, &cobra.Command{
 		Use: "unset", Short: "Send new snapshots to other agents again", Args: cmdutil.NoArgs,
 		Long:    "Send new snapshots to other agents. Those in the bucket stay readable.",
-		Example: "  mezzo repository unset",
+		Example: "  mezzo admin repository unset",
 	}, func([]string) (repository.Change, error) { return repository.Change{Unset: true}, nil })
 }
 
@@ -197,7 +197,7 @@ func repositoryForgetCommand(d cmdutil.Deps) *cobra.Command {
 		Use: "forget s3://BUCKET[/PREFIX]", Short: "Delete the credentials of an earlier bucket",
 		Long: `Delete the credentials of a bucket that gets no new snapshots. Its objects stay, but the cluster
 can't restore or delete them until you set the bucket again.`,
-		Example: "  mezzo repository forget s3://backups/mezzo",
+		Example: "  mezzo admin repository forget s3://backups/mezzo",
 		Args:    cmdutil.ArgCount("s3://BUCKET[/PREFIX]: an earlier bucket", 1, 1),
 	}, func(args []string) (repository.Change, error) { return repository.Change{Forget: args[0]}, nil })
 }
@@ -213,9 +213,9 @@ With --team, print the key of that team's snapshots, which its members may get t
 
 --import reads a kept key from the standard input, and makes it the cluster's key. The cluster
 keeps the earlier key too, for the snapshots that need it.`,
-		Example: `  mezzo repository key > mezzo.key
-  mezzo repository key --team=shop
-  mezzo repository key --import < mezzo.key`,
+		Example: `  mezzo admin repository key > mezzo.key
+  mezzo admin repository key --team=shop
+  mezzo admin repository key --import < mezzo.key`,
 		Args: cmdutil.NoArgs,
 	}
 	all := cmd.Flags().BoolP("all", "a", false, "also print the keys from before an import, one on each line")
@@ -292,11 +292,12 @@ func repositoryBackupsCommand(d cmdutil.Deps) *cobra.Command {
 		Use:   "backups",
 		Short: "Back up the masters on a schedule",
 		Long: `Store a backup of the masters on a schedule, in the bucket or else on an agent. The
-first one begins now. Each is one file, which mezzo backup restore opens with the cluster's key.
+first one begins now. Each is one file, which mezzo admin backup restore opens with the cluster's key.
 
-mezzo repository show lists the backups. With --off they stay, but no new one is taken.`,
-		Example: "  mezzo repository backups --every=6h\n  mezzo repository backups --every=24h --keep=30\n  mezzo repository backups --off",
-		Args:    cmdutil.NoArgs,
+mezzo admin repository show lists the backups. With --off they stay, but no new one is taken.`,
+		Example: "  mezzo admin repository backups --every=6h\n  mezzo admin repository backups --every=24h --keep=30\n" +
+			"  mezzo admin repository backups --off",
+		Args: cmdutil.NoArgs,
 	}
 	every := cmd.Flags().Duration("every", 0, "time between two backups")
 	keep := cmd.Flags().Int("keep", 0, fmt.Sprintf("`number` of backups that stay (default: as before, at first %d)", repository.DefaultKeep))
@@ -305,7 +306,7 @@ mezzo repository show lists the backups. With --off they stay, but no new one is
 	return repositoryChange(d, cmd, func([]string) (c repository.Change, err error) {
 		switch {
 		case !*off && *every < time.Second:
-			return c, errors.New("add --every with a time such as 6h, or --off; `mezzo repository show` lists the backups")
+			return c, errors.New("add --every with a time such as 6h, or --off; `mezzo admin repository show` lists the backups")
 		case cmd.Flags().Changed("keep") && *keep < 1:
 			return c, errors.New("--keep must be at least 1")
 		}

@@ -153,7 +153,7 @@ func TestReference(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("\n## Differences from Docker Compose\n\nWhat a file does under Docker Compose is the specification. " +
 		"Apart from the keys that are adapted or refused, only these things differ. " +
-		"`mezzo up --verbose` prints the rows that apply to your file, also with `--check` or `--plan`.\n")
+		"`mezzo up --verbose` prints the rows that apply to your file, also with `--check` or `--dry-run`.\n")
 	for _, why := range []reason{ofCluster, onPurpose} {
 		fmt.Fprintf(&b, "\n### %s\n\n| name | Docker Compose | mezzo | what you can do |\n|---|---|---|---|\n", why)
 		for _, d := range differences {

@@ -34,11 +34,11 @@ that allows the role.
 FRAMEWORK is an ID, the beginning of an ID, a name, or a task that mezzo run has not
 launched yet. AGENT is an ID, the beginning of an ID, or a host name.`
 
-const explainExample = `  mezzo explain spark
-  mezzo explain spark --role=eng/web
+const explainExample = `  mezzo frameworks explain spark
+  mezzo frameworks explain spark --role=eng/web
   mezzo explain 4f2c81d0 --agent=host1`
 
-// ExplainCommand returns `mezzo explain`.
+// ExplainCommand returns `mezzo frameworks explain`.
 func ExplainCommand(d cmdutil.Deps) *cobra.Command {
 	var role, agent string
 	cmd := &cobra.Command{

@@ -34,7 +34,7 @@ CPUS and MEM are allocated to the framework's tasks. OFFERS is the number of off
 the framework has neither accepted nor declined, and OFFERED their resources: no other
 framework can use them meanwhile. OLDEST is the age of the oldest such offer.
 
-If a framework gets no offers, mezzo explain shows why.`,
+If a framework gets no offers, mezzo frameworks explain shows why.`,
 		Example: `  mezzo frameworks --all
   mezzo describe framework spark
   mezzo frameworks teardown spark`,

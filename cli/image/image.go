@@ -27,7 +27,7 @@ import (
 func Command(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
 		Use:   "image",
-		Short: "Upload images and files, to run them without a registry",
+		Short: "Upload images and files, or log in to a private registry",
 		Long: `Upload images and files to the masters, to run them without a registry.
 
 An upload belongs to a team, whose tasks name the image as upload://NAME:TAG.`,

@@ -88,7 +88,7 @@ type remover struct {
 // explainNoQuorum extends the error for a cluster without a leader: it explains why that prevents a removal.
 func explainNoQuorum(err error) error {
 	if e, ok := errors.AsType[*client.NoLeaderError](err); ok && e.Search != nil && e.Search.Up > 0 {
-		return fmt.Errorf("%w. A removal needs a quorum; if too many masters are lost for good, see `mezzo replog recover --help`", err)
+		return fmt.Errorf("%w. A removal needs a quorum; if too many masters are lost for good, see `mezzo admin replog recover --help`", err)
 	}
 	return err
 }
@@ -189,7 +189,7 @@ func printNextSteps(w io.Writer, p *machines.Plan) {
 	n, silent := p.RemainingVoters()
 	switch isVoteFree := len(r.Masters) > 0 && n%2 == 0; {
 	case isVoteFree && p.Standby:
-		fmt.Fprintln(w, "A standby master now gets the free vote. Check that with `mezzo replog status`.")
+		fmt.Fprintln(w, "A standby master now gets the free vote. Check that with `mezzo admin replog status`.")
 	case isVoteFree:
 		fmt.Fprintf(w, "%d masters remain, and %d of them must run. Join another: `sudo mezzo token master` prints the command.\n", n, n/2+1)
 	}

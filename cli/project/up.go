@@ -52,9 +52,9 @@ const upExample = `  mezzo up
   mezzo up --pull                # with the newest image of each tag, also as the base of a build
   mezzo up --build               # build although the sources are the same
   mezzo up --no-deps web         # only web
-  mezzo up --plan                # what would change
+  mezzo up --dry-run             # what would change
   mezzo up --keep-data           # after you have renamed a volume, a service or the project
-  mezzo up --strict --plan --exit-code   # for a pipeline: 0 no changes, 2 changes, 1 an error
+  mezzo up --strict --dry-run --exit-code   # for a pipeline: 0 no changes, 2 changes, 1 an error
   mezzo up -f compose.yaml -f production.yaml --team web`
 
 // UpCommand returns `mezzo up`.
@@ -71,8 +71,8 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 	cmdutil.AddProjectFlags(f, &load)
 	noDeps := f.Bool("no-deps", false, "with SERVICE: leave the services that it depends on as they are, and don't wait for them")
 	f.BoolVar(&check, "check", false, "only check the file; this needs no cluster")
-	f.BoolVar(&u.planOnly, "plan", false, "only show what would change; this may build images, but uploads nothing")
-	f.BoolVar(&u.exitCode, "exit-code", false, "with --plan: exit with 2 if something would change, or if the plan has a question")
+	f.BoolVar(&u.planOnly, "dry-run", false, "only show what would change; this may build images, but uploads nothing")
+	f.BoolVar(&u.exitCode, "exit-code", false, "with --dry-run: exit with 2 if something would change, or if the plan has a question")
 	f.BoolVar(&load.Strict, "strict", false, "fail if a variable without a default is not set or is empty, or if a secret would change")
 	f.BoolVar(&u.yes, "yes", false, "change secrets, and deploy an override file, without asking")
 	f.BoolVar(&u.verbose, "verbose", false, "also print the adapted keys, and how a cluster differs from Docker Compose")
@@ -83,7 +83,7 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 	AddMigrationFlags(f, &u.consent.flags)
 	cmdutil.AcceptFlags(cmd, "wait") // it does that by default
 	u.wait = addWaitFlags(cmd)
-	cmd.MarkFlagsMutuallyExclusive("check", "plan")
+	cmd.MarkFlagsMutuallyExclusive("check", "dry-run")
 	cmd.MarkFlagsMutuallyExclusive("build", "no-build")
 	var o cmdutil.Options
 	o.AddFlags(cmd, d)
@@ -92,7 +92,7 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 			return err
 		}
 		if u.exitCode && !u.planOnly {
-			return errors.New("--exit-code needs --plan")
+			return errors.New("--exit-code needs --dry-run")
 		}
 		if load, err = d.ComposeOptions(load); err != nil {
 			return err
@@ -241,7 +241,7 @@ func changesAnything(plan *services.Plan) bool {
 	return !isIdle(plan) || len(plan.Snapshots)+len(plan.Questions) > 0
 }
 
-// codeChanges is the exit code of `mezzo up --plan --exit-code` for a plan that changes something. Errors have the code 1.
+// codeChanges is the exit code of `mezzo up --dry-run --exit-code` for a plan that changes something. Errors have the code 1.
 const codeChanges = 2
 
 // submit prints the plan, gets the answers to its questions and, unless u.planOnly, carries out exactly that plan. If another

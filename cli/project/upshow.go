@@ -88,6 +88,6 @@ func (u *upper) showNotes(plan *services.Plan) {
 		return actions[n.Service] == services.Create || actions[n.Service] == services.Update
 	})
 	if creates && slices.ContainsFunc(u.file.Notes, func(n compose.Note) bool { return n.Outcome == compose.Adapted && !n.Warning }) {
-		u.op.Progress("`mezzo up --plan --verbose` lists what differs from Docker Compose")
+		u.op.Progress("`mezzo up --dry-run --verbose` lists what differs from Docker Compose")
 	}
 }

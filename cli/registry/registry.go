@@ -1,4 +1,4 @@
-// Package registry has `mezzo registry`, which manages a team's logins for image registries. They are secrets; see package
+// Package registry has `mezzo image registry`, which manages a team's logins for image registries. They are secrets; see package
 // registrylogin.
 package registry
 
@@ -19,14 +19,14 @@ import (
 	"mezzo/cli/internal/output"
 )
 
-// Command returns `mezzo registry`.
+// Command returns `mezzo image registry`.
 func Command(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
 		Use:   "registry",
 		Short: "Give your team a login for private images",
 		Long: `Give your team a login for a registry. Its services, its jobs and ` + "`mezzo run`" + ` then pull private images
 from there. The masters store the login as a secret, and no command prints it.`,
-		Example: "  mezzo registry login ghcr.io\n  mezzo registry ls\n  mezzo registry rm ghcr.io",
+		Example: "  mezzo image registry login ghcr.io\n  mezzo image registry ls\n  mezzo image registry rm ghcr.io",
 	}, loginCommand(d), listCommand(d), removeCommand(d))
 }
 
@@ -41,9 +41,9 @@ credential helper. With --username, it reads a password or token from the termin
 
 Any member of the team can give the login to a task and so read it, so prefer a token that may only
 pull. When it expires, agents still start the images that they have pulled for the team.`,
-		Example: `  docker login ghcr.io && mezzo registry login ghcr.io
-  echo "$TOKEN" | mezzo registry login ghcr.io --username deploy --password-stdin
-  mezzo registry login docker.io --authfile - < config.json`,
+		Example: `  docker login ghcr.io && mezzo image registry login ghcr.io
+  echo "$TOKEN" | mezzo image registry login ghcr.io --username deploy --password-stdin
+  mezzo image registry login docker.io --authfile - < config.json`,
 		Args: cmdutil.ArgCount("REGISTRY, such as ghcr.io or docker.io", 1, 1),
 	}
 	var from source
@@ -118,7 +118,7 @@ func removeCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rm REGISTRY", Short: "Remove your team's login for a registry",
 		Long:    "Remove your team's login for a registry. Agents still start the images that they have pulled for the team.",
-		Example: "  mezzo registry rm ghcr.io", Args: cmdutil.ArgCount("REGISTRY: `mezzo registry ls` lists them", 1, 1),
+		Example: "  mezzo image registry rm ghcr.io", Args: cmdutil.ArgCount("REGISTRY: `mezzo image registry ls` lists them", 1, 1),
 	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, _ *cmdutil.Options, args []string) error {
 		registry, err := registrylogin.Parse(args[0])
@@ -128,7 +128,7 @@ func removeCommand(d cmdutil.Deps) *cobra.Command {
 		remove := &master.Call_RemoveSecret{Name: new(registrylogin.SecretName(registry))}
 		_, err = op.Call(ctx, &master.Call{Type: master.Call_REMOVE_SECRET.Enum(), RemoveSecret: remove})
 		if errors.Is(err, errs.NotFound) {
-			return fmt.Errorf("your team has no login for %s; `mezzo registry ls` lists its registries", registry)
+			return fmt.Errorf("your team has no login for %s; `mezzo image registry ls` lists its registries", registry)
 		}
 		return err
 	})

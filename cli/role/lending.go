@@ -16,7 +16,7 @@ import (
 	"mezzo/cli/internal/output"
 )
 
-// lendingFlags are the flags of `mezzo quota set` with which a role lends its guarantee.
+// lendingFlags are the flags of `mezzo roles quota set` with which a role lends its guarantee.
 type lendingFlags struct {
 	lend         bool
 	reclaimAfter time.Duration

@@ -15,7 +15,7 @@ import (
 	"mezzo/cli/internal/output"
 )
 
-// listOversized is `mezzo usage --oversized`.
+// listOversized is `mezzo team usage --oversized`.
 func listOversized(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options) error {
 	list, err := op.Services().Oversized(ctx, cmp.Or(o.Team, services.AllTeams))
 	switch {

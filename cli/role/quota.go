@@ -22,14 +22,14 @@ import (
 	"mezzo/internal/spell"
 )
 
-// QuotaCommand returns `mezzo quota`. Its subcommands read quotas from /views/roles
+// QuotaCommand returns `mezzo roles quota`. Its subcommands read quotas from /views/roles
 // and change them with UPDATE_QUOTA.
 func QuotaCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
 		Use:     "quota",
 		Short:   "Show and change the guarantees and limits of roles",
 		Long:    "Show and change the guarantees and limits of roles. They apply to a role together with all\nroles below it.",
-		Example: quotaSetExample + "\n  mezzo quota ls\n  mezzo quota rm eng",
+		Example: quotaSetExample + "\n  mezzo roles quota ls\n  mezzo roles quota rm eng",
 	}, quotaListCommand(d), quotaGetCommand(d), quotaSetCommand(d), quotaRemoveCommand(d))
 }
 
@@ -51,11 +51,11 @@ task that does not fit into its own role's guarantee counts as borrowed.
 
 mem and disk are in MiB, or have a unit. Put quotes around amounts with a semicolon.`
 
-const quotaSetExample = `  mezzo quota set eng --guarantee='cpus:10;mem:1024' --limit=cpus:20
-  mezzo quota set eng --limit='cpus:20;mem:64GiB'
-  mezzo quota set eng --guarantee='cpus:10;mem:32GiB' --lend --reclaim-after=1m
-  mezzo quota set eng --lend=false
-  mezzo quota set eng --guarantee=''`
+const quotaSetExample = `  mezzo roles quota set eng --guarantee='cpus:10;mem:1024' --limit=cpus:20
+  mezzo roles quota set eng --limit='cpus:20;mem:64GiB'
+  mezzo roles quota set eng --guarantee='cpus:10;mem:32GiB' --lend --reclaim-after=1m
+  mezzo roles quota set eng --lend=false
+  mezzo roles quota set eng --guarantee=''`
 
 func quotaSetCommand(d cmdutil.Deps) *cobra.Command {
 	var guarantee, limit string
@@ -142,7 +142,7 @@ func quotaGetCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.OperatorCommand(d, &cobra.Command{
 		Use:               "get ROLE",
 		Short:             "Show the quota of a role and how much it uses",
-		Example:           "  mezzo quota get eng",
+		Example:           "  mezzo roles quota get eng",
 		Args:              cmdutil.ArgCount(cmdutil.MissingRole, 1, 1),
 		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, quotaRoles),
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
@@ -171,7 +171,7 @@ func quotaRemoveCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.OperatorCommand(d, &cobra.Command{
 		Use:               "rm ROLE...",
 		Short:             "Remove the quota of roles",
-		Example:           "  mezzo quota rm eng",
+		Example:           "  mezzo roles quota rm eng",
 		Args:              cmdutil.ArgCount(cmdutil.MissingRole, 1, math.MaxInt),
 		ValidArgsFunction: cmdutil.CompleteArguments(d, math.MaxInt, quotaRoles),
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
@@ -265,10 +265,10 @@ func noQuotaError(name string, quotas []*roleQuota) error {
 		names = append(names, q.Role)
 	}
 	if guess := spell.Closest(name, names); guess != "" {
-		return &cmdutil.GuessError{Err: fmt.Errorf("role %q: has no quota; %s`mezzo quota ls` lists all",
+		return &cmdutil.GuessError{Err: fmt.Errorf("role %q: has no quota; %s`mezzo roles quota ls` lists all",
 			name, cmdutil.DidYouMean(guess)), Guess: guess}
 	}
-	return fmt.Errorf("role %q: has no quota; `mezzo quota ls` lists all roles with a quota", name)
+	return fmt.Errorf("role %q: has no quota; `mezzo roles quota ls` lists all roles with a quota", name)
 }
 
 // quotaRoles is a completer for the roles that have a quota.

@@ -28,7 +28,7 @@ func quotaOfRole(r *views.Role) *roleQuota {
 func Command(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "roles",
-		Short: "List roles with their weight, share, quota and resources",
+		Short: "List roles with their share and resources; set their quotas and weights",
 		Long: `List roles with their weight, share, quota and resources.
 
 SHARE is the role's largest share of any resource of the cluster. Among roles with the
@@ -36,8 +36,8 @@ same parent, the one with the smallest share for its weight gets the next offer.
 is what counts against the role's guarantee and limit. SHARE and CONSUMED include the
 roles below; ALLOCATED, OFFERED and RESERVED do not.
 
-If roles lend or borrow, a second table shows how much: see mezzo quota set --help.`,
-		Example: "  mezzo roles",
+If roles lend or borrow, a second table shows how much: see mezzo roles quota set --help.`,
+		Example: "  mezzo roles\n  mezzo roles quota set eng --guarantee=cpus:10\n  mezzo roles weights set eng=2",
 		Args:    cmdutil.NoArgs,
 	}
 	var rows cmdutil.ListFlags

@@ -17,7 +17,7 @@ import (
 	"mezzo/cli/internal/output"
 )
 
-// UsageCommand returns `mezzo usage`, which shows what teams have reserved and used on each day.
+// UsageCommand returns `mezzo team usage`, which shows what teams have reserved and used on each day.
 func UsageCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "usage",
@@ -36,10 +36,10 @@ release 0.2.0 counted only in part.
 
 --oversized instead lists the services and jobs that reserve at least twice what they need,
 the largest waste first, each with a suggested size.`,
-		Example: `  mezzo usage
-  mezzo usage --oversized
-  mezzo usage --team shop --from 2026-01-01
-  mezzo usage --from 2026-11-01 --to 2026-11-30 -o csv > november.csv`,
+		Example: `  mezzo team usage
+  mezzo team usage --oversized
+  mezzo team usage --team shop --from 2026-01-01
+  mezzo team usage --from 2026-11-01 --to 2026-11-30 -o csv > november.csv`,
 		Args:        cmdutil.NoArgs,
 		Annotations: map[string]string{cmdutil.FormatAnnotation: "csv"},
 	}
@@ -140,7 +140,7 @@ func printGaps(d cmdutil.Deps, r *dailyusage.Report) error {
 		fmt.Fprintf(&b, "Gap from %s to %s UTC: %s %s.\n", g.From.UTC().Format(layout), g.To.UTC().Format(layout), who, gapTexts[g.Reason])
 	}
 	if len(r.Gaps) > shown {
-		b.WriteString("`mezzo usage -o json` lists the earlier gaps.\n")
+		b.WriteString("`mezzo team usage -o json` lists the earlier gaps.\n")
 	}
 	if d.Now().Sub(r.AsOf) > time.Minute {
 		fmt.Fprintf(&b, "Usage after %s UTC is not in this report yet.\n", r.AsOf.UTC().Format(layout))

@@ -18,14 +18,14 @@ import (
 	"mezzo/cli/internal/resolve"
 )
 
-// WeightsCommand returns `mezzo weights`, whose subcommands list and set the fair-share weights of
+// WeightsCommand returns `mezzo roles weights`, whose subcommands list and set the fair-share weights of
 // roles.
 func WeightsCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
 		Use:     "weights",
 		Short:   "Show and change the weights of roles",
 		Long:    weightsLong,
-		Example: weightsExample + "\n  mezzo weights ls",
+		Example: weightsExample + "\n  mezzo roles weights ls",
 	}, weightsListCommand(d), weightsSetCommand(d))
 }
 
@@ -33,7 +33,7 @@ const weightsLong = `A role with weight 2 gets twice the share of a role with we
 Roles have weight 1 unless you set another. Weights start at 0.001 and have up to three
 decimals. A change applies to new offers; running tasks and outstanding offers stay.`
 
-const weightsExample = `  mezzo weights set eng=2.5 ops=0.5`
+const weightsExample = `  mezzo roles weights set eng=2.5 ops=0.5`
 
 func weightsSetCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{

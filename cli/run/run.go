@@ -18,94 +18,6 @@ import (
 	"mezzo/cli/internal/resolve"
 )
 
-const runLong = `Run a command in a container, somewhere in the cluster, and wait until it ends.
-
-The task's stdout and stderr appear on yours. If you read slowly, the task waits.
-The exit code is the task's, or:
-  125  the task could not run, or some of its output was lost
-  126  the command exists but can't be executed
-  127  the command does not exist
-  130  you interrupted the task
-
-Ctrl-C ends the task: SIGTERM first, SIGKILL after its grace period. A second Ctrl-C
-kills it at once.
-
-As with docker run, flags go before the image. The words after the image replace its CMD,
-and are passed to its ENTRYPOINT if it has one. The command starts in the image's WORKDIR.
-
-With a SERVICE of the Compose file in this directory, the task has that service's image,
-variables, secrets, volumes and networks, as with docker compose run. It has neither its
-ports nor its names. The services that it depends on start first, and the task gets your
-input and your terminal. PROJECT/SERVICE needs no file, and uses the running version.
-If an image has the same name as a service, add its tag.
-
-With --host-files there is no image: the command sees the files of the agent on which it
-runs, and runs as the agent's user, usually root, unless you set --user. It has its own
-/tmp; use -v /tmp:/tmp for the agent's. The directory of --workdir must exist on the agent.
-
-The task is a job of your team, and runs at most once. It has the volumes, the network, the
-options and the size of a service: unless you name a size, it reserves what the other jobs
-of its name have used, or at first 0.1 CPUs and 256MiB. It may use any idle CPU and 4GiB or more.
-It survives a failover of the master. If no master leads for --master-timeout,
-the command exits with 125. --retries repeats it after a failure.
---array, --after and --priority queue many jobs, and mezzo queue lists them. A job with
---preemptible or --retries can start sooner, on idle capacity that it may have to give back.
-
-With --gang, several ranks start together or not at all, and if one fails, all stop. Each
-has $MEZZO_RANK, $MEZZO_RANKS, $MEZZO_PEERS and the variables that torchrun reads. With
---detach, a gang starts again after a drain or a preemption, even without --retries.
-
-The task has an address of its own, and your team's other tasks in its network reach it by
-its --service or --name. With --network shop_default it reaches the services of project shop.
--v shop_data:/data mounts that project's volume, and runs the task on the volume's agent.
-
-With -it the task gets a terminal. All keys go to the task, Ctrl-C too.
-
-With --detach, the command prints the task's ID when the task runs, or after --wait if it
-still waits for room. The cluster keeps the task either way: use mezzo ps, logs and kill.
-Without --detach, the cluster kills the task a minute after it has lost this command.
-
-With -o json, the states of the task go to stderr, one JSON object per line. So do
-warnings, as {"warning": TEXT}. With --detach, the last state goes to stdout instead of
-the ID.`
-
-// runMore is the part of the help that needs the words of Mesos.
-const runMore = `Each task has a sandbox: a directory on its agent, at $MESOS_SANDBOX, that keeps its output.
-Without a WORKDIR the command starts in /; with --uri, or with --image and a command, in the
-sandbox. A --secret without a PATH is the file $MESOS_SANDBOX/secrets/NAME.
-
-With --group, the tasks of a file run together on one agent, in the foreground. Each line of output starts
-with the name of its task. The exit code is that of the first task that fails. The file
-is a TaskGroupInfo of the Mesos API:
-
-  {"tasks": [
-    {"name": "web", "command": {"value": "httpd -f"}, "container": {"type": "MESOS",
-     "mesos": {"image": {"type": "DOCKER", "docker": {"name": "busybox:1.36"}}}}},
-    {"name": "log", "command": {"value": "while :; do date; sleep 1; done"}, "container": {"type": "MESOS",
-     "mesos": {"image": {"type": "DOCKER", "docker": {"name": "busybox:1.36"}}}},
-     "resources": [{"name": "mem", "type": "SCALAR", "scalar": {"value": 16}}]}]}`
-
-const runExample = `  mezzo run busybox:1.36 echo hello
-  mezzo run web ./manage.py migrate
-  mezzo run --no-deps db psql -h db < dump.sql
-  mezzo run --cpus 0.5 --mem 64 --name app file:///images/app.tar
-  mezzo run --pull always --entrypoint nginx nginx:latest -v
-  mezzo run --host-files --cpus 2 --cpu-limit 4 --mem 1GiB -- make test
-  mezzo run -it busybox:1.36 sh
-  mezzo run -i busybox:1.36 wc -l < names.txt
-  mezzo run -d --name web --health-http 80/index.html nginx:1.27
-  mezzo run --secret db-password=MYSQL_ROOT_PASSWORD mysql:8
-  mezzo run --bundle ./conf:/etc/web upload://web:1.2
-  mezzo run -d --mem 256 -v cache:/data redis:7
-  mezzo run -v shop_data:/data:ro busybox:1.36 tar cz /data > data.tar.gz
-  mezzo run -d -p 8080:80 --service web nginx:1.27
-  mezzo run --network shop_default busybox:1.36 wget -qO- http://web
-  mezzo run --cores 4 upload://solver
-  mezzo run --gpus 1 ubuntu:24.04 nvidia-smi
-  mezzo run -d --array 100 --parallel 10 --retries 2 upload://render
-  mezzo run --gang 4 --gpus 1 upload://train torchrun train.py
-  mezzo run --group pod.json`
-
 // Command returns `mezzo run`, which runs the task or task group that the flags describe.
 func Command(d cmdutil.Deps) *cobra.Command {
 	var s runSpec
@@ -156,14 +68,14 @@ func Command(d cmdutil.Deps) *cobra.Command {
 		"`URI` to fetch into the sandbox before the command starts; archives are unpacked. Add #sha256:HEX to\n"+
 			"check the content. Can be repeated")
 	f.StringVarP(&s.user, "user", "u", "", "user to run as, `name or uid[:gid]` (default: the image's)")
-	f.StringVar(&s.groupFile, "group", "", "run the task group in this JSON `file` on one agent; --help-all shows the format")
+	f.StringVar(&s.groupFile, "group", "", "run the task group in this JSON `file` on one agent; the format is shown above")
 	f.DurationVar(&s.grace, "kill-grace", 0, "time between SIGTERM and SIGKILL when the task is killed (default 3s)")
 	f.DurationVar(&s.timeout, "timeout", 0, "kill the task after it has run for this long (default: never)")
 	s.health.addFlags(f)
 	f.BoolVarP(&s.interactive, "stdin", "i", false, "connect your stdin to the command")
 	f.BoolVarP(&s.tty, "tty", "t", false, "give the task a terminal and connect yours to it")
 	f.BoolVarP(&s.detach, "detach", "d", false, "print the task's ID and leave the task running")
-	f.DurationVar(&s.wait, "wait", defaultWait, "with --detach: `time` after which to return although the task still waits for room")
+	f.DurationVar(&s.wait, "wait", defaultWait, "with --detach: `time` after which to return although the task still waits for capacity")
 	f.DurationVar(&s.masterTimeout, "master-timeout", cmdutil.DefaultMasterTimeout,
 		"give up if the run loses the leading master and finds none for this `time`; 0 waits forever")
 	f.BoolVarP(&s.quiet, "quiet", "q", false, "print only the task's output, and problems")
@@ -172,7 +84,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 	cmd.Flags().Bool("build", false, "build the image of SERVICE, even if its sources are the same or it can be pulled")
 	cmdutil.AcceptFlags(cmd, "remove-orphans")
 	f.SetNormalizeFunc(runFlagNames)
-	cmdutil.AddMoreHelp(cmd, runMore, "uri")
+	cmdutil.SplitHelp(cmd, commonFlags, cmdutil.FullHelp{Long: runFullLong, Example: runFullExample, Groups: flagGroups})
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: cmdutil.FlagError(c, err)}
 	})

@@ -8,7 +8,7 @@ import (
 // Replica is what one master reports about the replicated log.
 type Replica struct {
 	Addr     string
-	Role     string   // as in `mezzo replog status`: "leads", "follows", "learns", "empty" or "unreachable"
+	Role     string   // as in `mezzo admin replog status`: "leads", "follows", "learns", "empty" or "unreachable"
 	End      uint64   // the position after the last entry that it has
 	Voters   []string // the masters that vote
 	Learners []string // the masters that copy the log without a vote; only the leader knows them

@@ -181,7 +181,8 @@ func (r *run) checkNotRevoked(ctx context.Context, d *daemon) error {
 	if d.kind == authority.Master {
 		dir = d.flag("work_dir") // its log has lost its vote too
 	}
-	return fmt.Errorf("the masters refuse this %s's certificate; `sudo mezzo authority` on a master shows whether it was revoked. To join "+
+	return fmt.Errorf("the masters refuse this %s's certificate; "+
+		"`sudo mezzo admin authority` on a master shows whether it was revoked. To join "+
 		"with a new one, run `systemctl stop %s`, move %s away, and run this command again: %w", d.kind, Unit(d.kind), dir, errs.Conflict)
 }
 

@@ -37,11 +37,11 @@ func adoptVolumesCommand(d cmdutil.Deps) *cobra.Command {
 	var load compose.Options
 	cmd := &cobra.Command{
 		Use: "adopt AGENT", Short: "Copy the data of a project from Docker Compose", Long: adoptLong,
-		Example: "  mezzo volumes adopt host1 --plan\n  docker compose stop && mezzo volumes adopt host1 && mezzo up",
+		Example: "  mezzo volumes adopt host1 --dry-run\n  docker compose stop && mezzo volumes adopt host1 && mezzo up",
 		Args:    cmdutil.ArgCount(cmdutil.MissingAgent, 1, 1),
 	}
 	cmdutil.AddProjectFlags(cmd.Flags(), &load)
-	planOnly := cmd.Flags().Bool("plan", false, "only list what would be copied; the containers may still run")
+	planOnly := cmd.Flags().Bool("dry-run", false, "only list what would be copied; the containers may still run")
 	resume := cmd.Flags().Bool("skip-existing", false, "leave the volumes that the cluster has as they are, to go on after a failure")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		a, err := resolve.FindAgent(ctx, op, args[0])

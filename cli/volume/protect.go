@@ -17,13 +17,12 @@ import (
 	"mezzo/cli/internal/output"
 )
 
-const precedenceHelp = `A command for one volume overrides its Compose file, and the file overrides the team's default.`
-
 // policyFlags are the flags of `mezzo volumes protect`.
 type policyFlags struct {
 	set                   *pflag.FlagSet
 	every, keep, maxPause string
-	failover, all, reset  bool
+	failover, all         bool
+	reset, off            bool
 }
 
 // change returns a policy with the flags that are set, and the rest from old, which may be nil.
@@ -56,18 +55,22 @@ func (f *policyFlags) change(old *spec.SnapshotPolicy) (p spec.SnapshotPolicy, e
 func protectCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "protect [VOLUME...]",
-		Short: "Take snapshots of volumes on a schedule",
+		Short: "Take snapshots of volumes on a schedule, or stop that",
 		Long: `Take snapshots of volumes on a schedule, while their services run. The first one is taken at once.
 They go to the cluster's bucket, or else to another machine. A flag that you leave out keeps its present value.
 
 --all sets the default for all volumes of your team, also for future ones.
-` + precedenceHelp + `
+A command for one volume overrides its Compose file, and the file overrides the team's default.
+
+--off stops the scheduled snapshots. Existing snapshots stay until you remove them with mezzo volumes snapshots rm.
+With --all, it removes only the team's default.
 
 --keep 3,24h,7d,4w keeps the last 3 snapshots, and the last one of each of 24 hours, 7 days and 4 weeks
 that have one; mo stands for months. docs/guides/snapshots.md has the details.`,
 		Example: `  mezzo volumes protect shop_data
   mezzo volumes protect shop_data --every 15m --keep 8,24h,7d,6mo
   mezzo volumes protect --all --every 1d
+  mezzo volumes protect --off shop_cache
   mezzo volumes protect --reset shop_data`,
 		Args: cobra.ArbitraryArgs,
 	}
@@ -77,9 +80,10 @@ that have one; mo stands for months. docs/guides/snapshots.md has the details.`,
 	f.set.StringVar(&f.keep, "keep", spec.DefaultKeep, "`list` of the snapshots that retention keeps")
 	f.set.StringVar(&f.maxPause, "max-pause", spec.DefaultMaxPause.Short(), "longest `time` for which a snapshot may freeze the writers")
 	f.set.BoolVar(&f.failover, "failover", false, "restore the volume elsewhere when its machine is lost; the latest writes are lost then")
-	f.set.BoolVar(&f.reset, "reset", false, "undo protect and unprotect, so that the file or the team's default applies again")
+	f.set.BoolVar(&f.off, "off", false, "stop the scheduled snapshots")
+	f.set.BoolVar(&f.reset, "reset", false, "undo this command, so that the file or the team's default applies again")
 	for _, name := range []string{"every", "keep", "max-pause", "failover"} {
-		cmd.MarkFlagsMutuallyExclusive("reset", name)
+		cmd.MarkFlagsMutuallyExclusive("reset", "off", name)
 	}
 	cmd.ValidArgsFunction = cmdutil.CompleteArguments(d, spec.MaxVolumes, catalogueNames)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
@@ -89,12 +93,9 @@ that have one; mo stands for months. docs/guides/snapshots.md has the details.`,
 		if err := checkVolumesOrAll(f.all, args); err != nil {
 			return err
 		}
-		commands := []services.SnapshotCommand{{Verb: services.ResetPolicy, Volumes: args, All: f.all}}
-		if !f.reset {
-			var err error
-			if commands, err = f.commands(ctx, op, args); err != nil {
-				return err
-			}
+		commands, err := f.commands(ctx, op, args)
+		if err != nil {
+			return err
 		}
 		return setPolicies(ctx, d, op, o, commands)
 	})
@@ -109,6 +110,12 @@ func checkVolumesOrAll(all bool, names []string) error {
 
 // commands returns one command for each policy that the volumes get.
 func (f *policyFlags) commands(ctx context.Context, op *cmdutil.Operator, names []string) (all []services.SnapshotCommand, err error) {
+	switch {
+	case f.reset:
+		return []services.SnapshotCommand{{Verb: services.ResetPolicy, Volumes: names, All: f.all}}, nil
+	case f.off:
+		return []services.SnapshotCommand{{Verb: services.Unprotect, Volumes: names, All: f.all}}, nil
+	}
 	catalogue, err := op.Services().Snapshots(ctx, "", "")
 	if err != nil {
 		return nil, err
@@ -142,27 +149,6 @@ func (f *policyFlags) commands(ctx context.Context, op *cmdutil.Operator, names 
 		}
 	}
 	return all, nil
-}
-
-func unprotectCommand(d cmdutil.Deps) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "unprotect [VOLUME...]",
-		Short: "Stop the scheduled snapshots of volumes",
-		Long: `Stop the scheduled snapshots of volumes. Their snapshots stay until you remove them with mezzo volumes snapshots rm.
-
---all removes only the team's default.
-` + precedenceHelp,
-		Example: "  mezzo volumes unprotect shop_cache\n  mezzo volumes unprotect --all",
-		Args:    cobra.ArbitraryArgs,
-	}
-	all := cmd.Flags().BoolP("all", "a", false, "remove the default of the team")
-	cmd.ValidArgsFunction = cmdutil.CompleteArguments(d, spec.MaxVolumes, catalogueNames)
-	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		if err := checkVolumesOrAll(*all, args); err != nil {
-			return err
-		}
-		return setPolicies(ctx, d, op, o, []services.SnapshotCommand{{Verb: services.Unprotect, Volumes: args, All: *all}})
-	})
 }
 
 // setPolicies sends commands, and prints the policies that are in force afterwards.

@@ -27,7 +27,7 @@ func snapshotCommands(d cmdutil.Deps) []*cobra.Command {
 	list := listSnapshotsCommand(d, "snapshots")
 	list.Short = "List, verify, find or remove snapshots"
 	list.AddCommand(listSnapshotsCommand(d, "ls"), verifySnapshotsCommand(d), removeSnapshotsCommand(d), scanSnapshotsCommand(d))
-	return []*cobra.Command{protectCommand(d), unprotectCommand(d), takeSnapshotCommand(d), list}
+	return []*cobra.Command{protectCommand(d), takeSnapshotCommand(d), list}
 }
 
 // catalogueNames completes the names of the volumes that exist, or have snapshots.

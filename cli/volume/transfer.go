@@ -25,7 +25,7 @@ import (
 func transferCommands(d cmdutil.Deps) []*cobra.Command {
 	return []*cobra.Command{
 		moveVolumeCommand(d), restoreVolumeCommand(d), returnVolumeCommand(d), listTransfersCommand(d), cancelTransferCommand(d),
-		pinVolumeCommand(d, true), pinVolumeCommand(d, false),
+		pinVolumeCommand(d),
 	}
 }
 
@@ -216,22 +216,21 @@ A drain starts its move again. To prevent that, use ` + "`mezzo volumes pin`" + 
 	})
 }
 
-func pinVolumeCommand(d cmdutil.Deps, pin bool) *cobra.Command {
-	verb, done := services.PinVolume, "stays on its agent in a drain, and its services stop then"
+func pinVolumeCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "pin VOLUME...",
-		Short: "Keep volumes on their agents in a drain",
+		Short: "Keep volumes on their agents in a drain, or let them move again",
 		Long: `Keep volumes on their agents in a drain or a maintenance, for example because they are too large to copy.
 Their services are down until the agent is back. ` + "`mezzo volumes move`" + ` still moves them.`,
-		Example: "  mezzo volumes pin archive_data",
+		Example: "  mezzo volumes pin archive_data\n  mezzo volumes pin --off archive_data",
 		Args:    cmdutil.ArgCount(missingVolume, 1, math.MaxInt),
 	}
-	if !pin {
-		verb, done = services.UnpinVolume, "moves when its agent is drained"
-		cmd.Use, cmd.Short, cmd.Long = "unpin VOLUME...", "Let pinned volumes move in a drain again", ""
-		cmd.Example = "  mezzo volumes unpin archive_data"
-	}
+	off := cmd.Flags().Bool("off", false, "unpin the volumes, so that a drain moves them again")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, _ *cmdutil.Options, args []string) error {
+		verb, done := services.PinVolume, "stays on its agent in a drain, and its services stop then"
+		if *off {
+			verb, done = services.UnpinVolume, "moves when its agent is drained"
+		}
 		for _, name := range args {
 			if _, err := op.Services().Do(ctx, services.Command{Verb: verb, Volume: name}); err != nil {
 				return err

@@ -1,4 +1,4 @@
-// Package webhook has `mezzo webhooks`.
+// Package webhook has `mezzo team webhooks`.
 package webhook
 
 import (
@@ -17,20 +17,20 @@ import (
 	"mezzo/cli/internal/output"
 )
 
-const missingName = "NAME: `mezzo webhooks` lists them"
+const missingName = "NAME: `mezzo team webhooks` lists them"
 
-const addExample = `  mezzo webhooks add https://hooks.slack.com/services/T00/B00/XXXX
-  mezzo webhooks add https://ntfy.sh/shop-7f3a9c --name phone
-  mezzo webhooks add --format heartbeat < heartbeat-url.txt`
+const addExample = `  mezzo team webhooks add https://hooks.slack.com/services/T00/B00/XXXX
+  mezzo team webhooks add https://ntfy.sh/shop-7f3a9c --name phone
+  mezzo team webhooks add --format heartbeat < heartbeat-url.txt`
 
-// Command returns `mezzo webhooks`.
+// Command returns `mezzo team webhooks`.
 func Command(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
 		Use:   "webhooks",
 		Short: "Get a chat message when a service is down",
 		Long: `Get a message in Slack, Mattermost or ntfy when a service of your team is down or up again, when a
 release or a job has failed, and when snapshots are overdue.`,
-		Example: addExample + "\n  mezzo webhooks ls\n  mezzo webhooks rm chat",
+		Example: addExample + "\n  mezzo team webhooks ls\n  mezzo team webhooks rm chat",
 	}, addCommand(d), listCommand(d), testCommand(d), removeCommand(d))
 }
 
@@ -91,7 +91,7 @@ func readAddress(d cmdutil.Deps, args []string) (string, error) {
 
 func listCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "ls", Short: "List your team's webhooks, with the result of their last delivery", Example: "  mezzo webhooks ls",
+		Use: "ls", Short: "List your team's webhooks, with the result of their last delivery", Example: "  mezzo team webhooks ls",
 		Args: cmdutil.NoArgs,
 	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
@@ -102,7 +102,7 @@ func listCommand(d cmdutil.Deps) *cobra.Command {
 		case o.JSON():
 			return op.PrintAny(list)
 		case len(list.Webhooks) == 0:
-			op.Progress("no webhooks; `mezzo webhooks add ADDRESS` gives your team one")
+			op.Progress("no webhooks; `mezzo team webhooks add ADDRESS` gives your team one")
 			return nil
 		}
 		t := output.NewTable(d.Stdout, "NAME", "FORMAT", "ADDED BY", "PENDING", "LAST DELIVERY", "RESULT")
@@ -119,7 +119,8 @@ func listCommand(d cmdutil.Deps) *cobra.Command {
 
 func testCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "test NAME", Short: "Send a test to a webhook", Example: "  mezzo webhooks test chat", Args: cmdutil.ArgCount(missingName, 1, 1),
+		Use: "test NAME", Short: "Send a test to a webhook", Example: "  mezzo team webhooks test chat",
+		Args: cmdutil.ArgCount(missingName, 1, 1),
 	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		list, err := op.Client.TestWebhook(ctx, webhooks.Selection{Name: args[0]})
@@ -136,7 +137,7 @@ func testCommand(d cmdutil.Deps) *cobra.Command {
 
 func removeCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rm NAME", Short: "Remove a webhook, with its pending messages", Example: "  mezzo webhooks rm chat",
+		Use: "rm NAME", Short: "Remove a webhook, with its pending messages", Example: "  mezzo team webhooks rm chat",
 		Args: cmdutil.ArgCount(missingName, 1, 1),
 	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {

@@ -96,7 +96,7 @@ func (p *peer) send(ctx context.Context, r httpcall.Request, parameter, value st
 			p.url.Host, err)
 	case errors.Is(err, errs.Exhausted):
 		return nil, failure(volumes.Full, "%s is full: %.500v; keep fewer snapshots, "+
-			"or ask an admin to free disk space there or to use S3 (`mezzo repository set`)",
+			"or ask an admin to free disk space there or to use S3 (`mezzo admin repository set`)",
 			p, err)
 	}
 	return nil, failure(volumes.Other, "%s has refused a request: %.500v", p, err)

@@ -70,7 +70,7 @@ func (b *bucket) String() string { return fmt.Sprintf("the bucket %s at %s", b.n
 
 func (b *bucket) broken(cause error) *Error {
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](cause); ok {
-		return unreachable(b, cause, "an admin can renew its certificate, or name its authority with `mezzo repository set --ca`")
+		return unreachable(b, cause, "an admin can renew its certificate, or name its authority with `mezzo admin repository set --ca`")
 	}
 	return unreachable(b, cause, "check that the server runs and has room, and that all masters and agents can connect to it")
 }
@@ -86,7 +86,7 @@ func (b *bucket) explain(err error) error {
 	case !answered:
 		return b.broken(err)
 	case answer.Code == "NoSuchBucket":
-		return failure(volumes.Other, "%s does not exist: an admin can create it, or name another one with `mezzo repository set`", b)
+		return failure(volumes.Other, "%s does not exist: an admin can create it, or name another one with `mezzo admin repository set`", b)
 	case answer.Code == "NoSuchKey":
 		return blob.ErrBlobNotFound
 	case status == http.StatusRequestedRangeNotSatisfiable:
@@ -100,7 +100,7 @@ func (b *bucket) explain(err error) error {
 		return failure(volumes.Other, "%s has refused a request (%s): set the clocks of that server and of this machine", b, said)
 	}
 	return failure(volumes.Other, "%s has refused a request (%s): an admin can correct its credentials, region and endpoint with "+
-		"`mezzo repository set`; they must allow to list, read, write and delete objects", b, said)
+		"`mezzo admin repository set`; they must allow to list, read, write and delete objects", b, said)
 }
 
 func (b *bucket) get(ctx context.Context, id string, offset, length int64) (io.ReadCloser, error) {

@@ -188,7 +188,7 @@ func TestFailuresOfS3(t *testing.T) {
 	}{
 		{507, "XMinioStorageFull", volumes.Full, "more room"},
 		{403, "QuotaExceeded", volumes.Full, "more room"},
-		{403, "SignatureDoesNotMatch", volumes.Other, "mezzo repository set"},
+		{403, "SignatureDoesNotMatch", volumes.Other, "mezzo admin repository set"},
 		{404, "NoSuchBucket", volumes.Other, "create it"},
 		{503, "SlowDown", volumes.Unreachable, "check that the server runs"},
 	} {

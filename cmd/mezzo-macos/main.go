@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,28 +20,33 @@ import (
 // The linker sets version to that of cmd/mezzo.
 var version = "unknown"
 
-// linuxOnly lists the commands of cmd/mezzo that are left out.
-var linuxOnly = []string{"master", "agent", "local", "init", "join", "token", "config", "doctor", "replog", "state"}
-
 func main() { os.Exit(run(os.Args[1:], program.Connect())) }
 
 func run(args []string, d cli.Deps) int {
 	return program.Run(args, d.Stderr, func(project cli.ProjectFlags) *cobra.Command {
 		d.Project = project
 		d = program.WithLogins(d, nil /* findSocket */)
-		further := []*cobra.Command{cluster.BackupCommand(d, refuseRestore)}
-		for _, name := range linuxOnly {
-			further = append(further, &cobra.Command{
-				Use: name, Short: "Only on Linux", DisableFlagParsing: true, Args: cobra.ArbitraryArgs,
-				RunE: func(*cobra.Command, []string) error { return needsLinux(name) },
-			})
-		}
-		return program.Root(d, version, further...)
+		top := linuxOnly("master", "agent", "local", "init", "join", "token", "config", "doctor")
+		admin := append(linuxOnly("replog", "state"), cluster.BackupCommand(d, refuseRestore))
+		return program.Root(d, version, top, admin)
 	})
 }
 
+// linuxOnly returns a placeholder for each of these commands of cmd/mezzo, which says that the command needs Linux.
+func linuxOnly(names ...string) (commands []*cobra.Command) {
+	for _, name := range names {
+		commands = append(commands, &cobra.Command{
+			Use: name, Short: "Only on Linux", DisableFlagParsing: true, Args: cobra.ArbitraryArgs,
+			RunE: func(c *cobra.Command, _ []string) error {
+				return needsLinux(strings.TrimPrefix(c.CommandPath(), "mezzo "))
+			},
+		})
+	}
+	return commands
+}
+
 func refuseRestore(context.Context, cluster.RestoreOptions, func() (io.ReadCloser, error)) (backup.Restore, error) {
-	return backup.Restore{}, needsLinux("backup restore")
+	return backup.Restore{}, needsLinux("admin backup restore")
 }
 
 func needsLinux(command string) error {

@@ -68,7 +68,7 @@ func newAgent(p process, name string) *service {
 		"Directory for sandboxes, and for the state that outlives the agent's process.")
 	s.flags.String(&cfg.Recover, "recover",
 		"What to do with tasks that an earlier agent process left running: reconnect lets them continue, "+
-			"cleanup kills them and then ends the agent. shutdown stops them as `mezzo prepare-shutdown` does. "+
+			"cleanup kills them and then ends the agent. shutdown stops them as `mezzo admin prepare-shutdown` does. "+
 			"moved declares that --work_dir was moved here from another "+
 			"machine, whose tasks have stopped, and then ends the agent.")
 	s.flags.Bool(&cfg.Strict, "strict",

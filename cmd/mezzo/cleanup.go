@@ -72,7 +72,7 @@ var cleanupNeeds = map[string][]string{
 	"files":    {"cpusets", "forwarding"}, // a second attempt needs their records
 }
 
-// cleanup is one run of `mezzo cleanup`.
+// cleanup is one run of `mezzo admin cleanup`.
 type cleanup struct {
 	config        string        // the agent's --config
 	mayStopTasks  bool          // --stop-tasks
@@ -89,7 +89,7 @@ type cleanupResult struct {
 	Error string   `json:"error,omitempty"`
 }
 
-// cleanupCommand returns `mezzo cleanup`.
+// cleanupCommand returns `mezzo admin cleanup`.
 func cleanupCommand(p process) *cobra.Command {
 	var c cleanup
 	var output string
@@ -99,7 +99,7 @@ func cleanupCommand(p process) *cobra.Command {
 			"settings of the kernel, the disks and systemd. A setting that someone else has changed since stays as it is.\n\n" +
 			"Stop the master and the agent first. Volumes, the cluster's state and the files in " + setup.ConfigDir + " stay, so an\n" +
 			"agent that starts again takes its old place. Removing the package runs this command.",
-		Example: "  sudo systemctl stop mezzo-agent mezzo-master && sudo mezzo cleanup\n  sudo mezzo cleanup --stop-tasks",
+		Example: "  sudo systemctl stop mezzo-agent mezzo-master && sudo mezzo admin cleanup\n  sudo mezzo admin cleanup --stop-tasks",
 	}
 	f := command.Flags()
 	f.BoolVar(&c.mayStopTasks, "stop-tasks", false, "stop the tasks that still run, each with its stop signal")

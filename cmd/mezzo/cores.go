@@ -29,7 +29,7 @@ func (m *machine) offerCores(ctx context.Context, workDir string, limits *cgroup
 	return found
 }
 
-// releaseDaemons is the step of `mezzo cleanup` that lets the daemons, such as the system's containerd, use all their CPUs again.
+// releaseDaemons is the step of `mezzo admin cleanup` that lets the daemons, such as the system's containerd, use all their CPUs again.
 func releaseDaemons(ctx context.Context) (done []string, err error) {
 	agents, _ := filepath.Glob(filepath.Join(coresDir, "*")) // the pattern is valid
 	for _, dir := range agents {

@@ -23,7 +23,7 @@ import (
 	"mezzo/replog/paxos"
 )
 
-// logOptions holds the flags shared by the subcommands of `mezzo replog` and `mezzo state`. They read
+// logOptions holds the flags shared by the subcommands of `mezzo admin replog` and `mezzo admin state`. They read
 // the replicated log either from running masters (--master) or from a stopped master's directory
 // (--dir).
 type logOptions struct {
@@ -96,7 +96,7 @@ type runningLog interface {
 	changeMembership(ctx context.Context, addr string, add bool) error
 }
 
-// replicaStatus is what `mezzo replog status` shows for a replica.
+// replicaStatus is what `mezzo admin replog status` shows for a replica.
 type replicaStatus struct {
 	Addr     string   `json:"addr"`               // the replica's address, or its directory if it does not run
 	Role     string   `json:"role"`               // its role in the log, or "not running" or "unreachable"
@@ -113,7 +113,7 @@ type replicaStatus struct {
 	Problem  string   `json:"problem,omitempty"`  // what is wrong with it; empty if nothing is
 }
 
-// logCommand returns `mezzo replog`, with which operators inspect and repair the masters' replicated
+// logCommand returns `mezzo admin replog`, with which operators inspect and repair the masters' replicated
 // log; see docs/operation/replog.md.
 func logCommand(p process, d cli.Deps) *cobra.Command {
 	c := &cobra.Command{
@@ -122,7 +122,7 @@ func logCommand(p process, d cli.Deps) *cobra.Command {
 		Long: `The masters store the state of the cluster in a replicated log. Each master has a
 copy in its work_dir. These commands read the log of running masters (--master), or
 the directory of a stopped master (--dir).`,
-		Example: "  mezzo replog status\n  mezzo replog rm h3:5050",
+		Example: "  mezzo admin replog status\n  mezzo admin replog rm h3:5050",
 	}
 	c.AddCommand(logStatus(p, d), logRead(p, d), logVerify(p), logDump(p), logInitialize(p), logRecover(p))
 	c.AddCommand(logMember(p, d, true), logMember(p, d, false)) // add, rm
@@ -133,7 +133,7 @@ func logStatus(p process, d cli.Deps) *cobra.Command {
 	o := &logOptions{p: p, deps: &d}
 	c := &cobra.Command{
 		Use: "status", Short: "Show the state of each replica, and which master leads", Args: cobra.NoArgs,
-		Example: "  mezzo replog status --master=h1:5050,h2:5050,h3:5050\n  mezzo replog status --dir=/var/lib/mezzo/master",
+		Example: "  mezzo admin replog status --master=h1:5050,h2:5050,h3:5050\n  mezzo admin replog status --dir=/var/lib/mezzo/master",
 		RunE: func(c *cobra.Command, _ []string) error {
 			asJSON, err := o.wantJSON()
 			if err != nil {
@@ -204,7 +204,7 @@ func logRead(p process, d cli.Deps) *cobra.Command {
 	var from, to uint64
 	c := &cobra.Command{
 		Use: "read", Short: "Print the entries of the log", Args: cobra.NoArgs,
-		Example: "  mezzo replog read --from=100 --to=200",
+		Example: "  mezzo admin replog read --from=100 --to=200",
 		RunE: func(c *cobra.Command, _ []string) error {
 			asJSON, err := o.wantJSON()
 			if err != nil {
@@ -230,7 +230,7 @@ func logRead(p process, d cli.Deps) *cobra.Command {
 	return c
 }
 
-// logMember returns `mezzo replog add` if isAdd is true, and `mezzo replog rm` otherwise.
+// logMember returns `mezzo admin replog add` if isAdd is true, and `mezzo admin replog rm` otherwise.
 func logMember(p process, d cli.Deps, isAdd bool) *cobra.Command {
 	o := &logOptions{p: p, deps: &d}
 	c := &cobra.Command{
@@ -239,7 +239,7 @@ func logMember(p process, d cli.Deps, isAdd bool) *cobra.Command {
 certificate. A new master that waits for a vote then gets it. docs/operation/replog.md shows all steps.
 
 In a closed cluster, log in as an admin, or run this as root on a master's machine.`,
-		Example: "  mezzo replog rm h3:5050 --master=h1:5050,h2:5050",
+		Example: "  mezzo admin replog rm h3:5050 --master=h1:5050,h2:5050",
 	}
 	if isAdd {
 		c.Use = "add ADDR"
@@ -247,7 +247,7 @@ In a closed cluster, log in as an admin, or run this as root on a master's machi
 		c.Long = `A new master gets a free vote automatically, a few seconds after it joined, if it has a
 certificate of the cluster or is in the leader's --masters. Use this command for the
 others: masters that replace one in an open cluster.`
-		c.Example = "  mezzo replog add h3:5050 --master=h1:5050,h2:5050"
+		c.Example = "  mezzo admin replog add h3:5050 --master=h1:5050,h2:5050"
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		source, err := o.source()
@@ -270,7 +270,7 @@ func logVerify(p process) *cobra.Command {
 	o := &logOptions{p: p}
 	c := &cobra.Command{
 		Use: "verify", Short: "Check the log of a stopped master: read all of it and compare checksums", Args: cobra.NoArgs,
-		Example: "  mezzo replog verify --dir=/var/lib/mezzo/master",
+		Example: "  mezzo admin replog verify --dir=/var/lib/mezzo/master",
 		RunE: func(*cobra.Command, []string) error {
 			r, err := replog.Verify(logDir(o.dir))
 			if err != nil {
@@ -298,7 +298,7 @@ func logDump(p process) *cobra.Command {
 	o := &logOptions{p: p}
 	c := &cobra.Command{
 		Use: "dump", Short: "Print all records in the directory of a stopped master, outdated ones too", Args: cobra.NoArgs,
-		Example: "  mezzo replog dump --dir=/var/lib/mezzo/master",
+		Example: "  mezzo admin replog dump --dir=/var/lib/mezzo/master",
 		RunE: func(*cobra.Command, []string) error {
 			var writeErr error
 			err := replog.Dump(logDir(o.dir), func(line string) {
@@ -321,7 +321,7 @@ func logInitialize(p process) *cobra.Command {
 		Long: `Run this once on each master of a new cluster. The masters create a log when all of
 them are initialized and have none. A master that later loses its directory does not
 create a new, empty log by mistake.`,
-		Example: "  mezzo replog initialize --dir=/var/lib/mezzo/master",
+		Example: "  mezzo admin replog initialize --dir=/var/lib/mezzo/master",
 		RunE: func(*cobra.Command, []string) error {
 			dir := o.dir // either a work_dir or the log directory in it
 			if filepath.Base(dir) != "log" {
@@ -355,7 +355,7 @@ damaged, acknowledged entries may be missing, and you need --accept-loss.
 
 The other replicas lose their vote. To join again, each needs an empty directory.
 docs/operation/replog.md shows all steps.`,
-		Example: "  mezzo replog recover --dir=/var/lib/mezzo/master",
+		Example: "  mezzo admin replog recover --dir=/var/lib/mezzo/master",
 		RunE: func(*cobra.Command, []string) error {
 			if err := workformat.Check(filepath.Join(logDir(o.dir), "..")); err != nil {
 				return err

@@ -58,7 +58,7 @@ func expectUsesContext(t *testing.T, addr string, lines ...string) {
 	}
 }
 
-// TestLog checks `mezzo replog` and `mezzo state` against a running master, and then `mezzo replog`
+// TestLog checks `mezzo admin replog` and `mezzo admin state` against a running master, and then `mezzo admin replog`
 // against the directory of the stopped master.
 func TestLog(t *testing.T) {
 	addr, port := freeAddr(t)
@@ -112,7 +112,7 @@ func TestLog(t *testing.T) {
 }
 
 // TestLogInitialize checks that a master with --no-log_auto_initialize creates a log only after
-// `mezzo replog initialize`, and that the command rejects an existing log.
+// `mezzo admin replog initialize`, and that the command rejects an existing log.
 func TestLogInitialize(t *testing.T) {
 	addr, port := freeAddr(t)
 	dir := t.TempDir()
@@ -121,7 +121,7 @@ func TestLogInitialize(t *testing.T) {
 		"--masters=" + addr, "--no-log_auto_initialize",
 	}
 	r := startDaemon(t, nil, args...)
-	r.waitForLog(t, "mezzo replog initialize") // the master waits, and suggests this command
+	r.waitForLog(t, "mezzo admin replog initialize") // the master waits, and suggests this command
 	if code := r.stop(t); code != 0 {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}

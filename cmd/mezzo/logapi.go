@@ -1,7 +1,7 @@
 package main
 
 // Closed masters serve the log's gRPC service only to each other. For people who are logged in, each master
-// therefore carries out `mezzo replog status`, `add` and `rm` itself, behind paths of its HTTP API.
+// therefore carries out `mezzo admin replog status`, `add` and `rm` itself, behind paths of its HTTP API.
 
 import (
 	"context"
@@ -35,7 +35,7 @@ const (
 	logMembersPath = "/log/members" // POST ?add=ADDR or ?remove=ADDR changes the voters
 )
 
-// logRoutes returns the paths for `mezzo replog` of a master. Followers serve them too, because the status is
+// logRoutes returns the paths for `mezzo admin replog` of a master. Followers serve them too, because the status is
 // needed most while no master leads.
 func logRoutes(e *ensemble.Ensemble, credentials []grpc.DialOption, d *master.Deps) []httpapi.Route {
 	l := onlineLog{addrs: []string{e.Addr()}, credentials: credentials}

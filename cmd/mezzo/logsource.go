@@ -75,7 +75,7 @@ func (l offlineLog) status(context.Context) ([]replicaStatus, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The disk may hold entries beyond the saved state.Chosen. Include them, because `mezzo replog
+	// The disk may hold entries beyond the saved state.Chosen. Include them, because `mezzo admin replog
 	// recover` would keep them all.
 	end := state.Chosen
 	if r.Positions > 0 { // there are entries, and r.Last is the highest position
@@ -336,7 +336,7 @@ func (l onlineLog) findLeader(ctx context.Context) string {
 func (l onlineLog) changeMembership(ctx context.Context, addr string, add bool) error {
 	leader := l.findLeader(ctx)
 	if leader == "" {
-		return fmt.Errorf("none of %s leads: start more masters, or see `mezzo replog recover --help` if too many are lost for good: %w",
+		return fmt.Errorf("none of %s leads: start more masters, or see `mezzo admin replog recover --help` if too many are lost for good: %w",
 			strings.Join(l.addrs, ", "), errs.Unavailable)
 	}
 	if !add {
@@ -378,7 +378,7 @@ func (l onlineLog) checkQuorumWithout(ctx context.Context, leader, addr string) 
 	return nil
 }
 
-// entryView is how `mezzo replog read` shows an entry.
+// entryView is how `mezzo admin replog read` shows an entry.
 type entryView struct {
 	Position uint64   `json:"position"`
 	Ballot   uint64   `json:"ballot"`

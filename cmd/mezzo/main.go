@@ -84,13 +84,16 @@ func rootCommand(p process) *cobra.Command {
 		Membership: func() cli.Membership { return membership(p) },
 	}
 	d = program.WithLogins(d, socket.Find)
-	return program.Root(d, versionText(),
-		doctorCommand(p, d), cluster.BackupCommand(d, restoreBackup), logCommand(p, d), stateCommand(p, d),
-		tokenCommand(p, d), initCommand(p), joinCommand(p), configCommand(p, d), prepareShutdownCommand(p), cleanupCommand(p),
+	top := []*cobra.Command{
+		doctorCommand(p, d), tokenCommand(p, d), initCommand(p), joinCommand(p), configCommand(p, d),
 		newMaster(p, "mezzo master").command("master", "Run a master"),
 		newAgent(p, "mezzo agent").command("agent", "Run an agent"),
 		newLocal(p, "mezzo local").command("local", "Start a cluster on this machine, to try mezzo"),
-	)
+	}
+	admin := []*cobra.Command{
+		cluster.BackupCommand(d, restoreBackup), logCommand(p, d), stateCommand(p, d), prepareShutdownCommand(p), cleanupCommand(p),
+	}
+	return program.Root(d, versionText(), top, admin)
 }
 
 // lookupEnv returns the value of a variable in environ, or "" if it is not set. If the variable

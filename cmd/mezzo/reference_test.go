@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/access/authority"
+	"mezzo/cli"
 	"mezzo/internal/flags"
 	"mezzo/internal/testenv"
 )
@@ -22,13 +23,18 @@ var update = flag.Bool("update", false, "write docs/reference/commands.md and do
 func TestCommandReference(t *testing.T) {
 	root := rootCommand(process{args: []string{"mezzo"}})
 	var b strings.Builder
-	for _, group := range append(root.Groups(), &cobra.Group{Title: "Others"}) {
+	for _, group := range root.Groups() {
 		fmt.Fprintf(&b, "\n## %s\n\n| command | what it does |\n|---|---|\n", strings.TrimSuffix(group.Title, ":"))
 		for _, c := range root.Commands() {
 			if c.GroupID == group.ID {
 				b.WriteString(commandRows(c))
 			}
 		}
+	}
+	// These rows have no backticks, because internal/lint takes each row that begins with one for a command.
+	b.WriteString("\n## Old spellings\n\nThese spellings still work, and so does `--plan` for `--dry-run`.\n\n| old | current |\n|---|---|\n")
+	for _, old := range slices.Sorted(maps.Keys(cli.Renamed)) {
+		b.WriteString(testenv.TableRow(old, "`"+cli.Renamed[old]+"`"))
 	}
 	testenv.Generated(t, "../../docs/reference/commands.md", "./cmd/mezzo", b.String()+"\n", *update)
 }

@@ -78,7 +78,7 @@ func replicaFlags(s *flags.Set, r *replicaConfig) {
 			"`mezzo join` turn this off, so that a master that has lost its disk does not start a second cluster.")
 	s.Bool(&r.initialize, "log_auto_initialize",
 		"Create a new replicated log when all masters start without one. With --no-log_auto_initialize, run "+
-			"`mezzo replog initialize` on each master first.")
+			"`mezzo admin replog initialize` on each master first.")
 }
 
 // registryFlags adds the flags for the registry, the masters' persistent state. Most of them control

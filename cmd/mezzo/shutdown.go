@@ -19,7 +19,7 @@ import (
 // shutdownDir has the sockets of package shutdown.
 var shutdownDir = filepath.Join(daemon.RunDir, "shutdown")
 
-// prepareShutdownCommand returns `mezzo prepare-shutdown`.
+// prepareShutdownCommand returns `mezzo admin prepare-shutdown`.
 func prepareShutdownCommand(p process) *cobra.Command {
 	return &cobra.Command{
 		Use: "prepare-shutdown -- AGENT_FLAG…", Short: "Stop this machine's tasks in order; systemd does this at each shutdown",
@@ -32,10 +32,10 @@ If no agent runs, the command starts one for this purpose, with the flags after 
 With the package, ` + "`reboot` and `poweroff`" + ` run this command. With another init system, run it before
 the network, the file systems and a local master stop. To empty a machine that stays on, use
 ` + "`mezzo drain`.",
-		Example: "  sudo mezzo prepare-shutdown -- --config=/etc/mezzo/agent.conf",
+		Example: "  sudo mezzo admin prepare-shutdown -- --config=/etc/mezzo/agent.conf",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return fmt.Errorf("add the agent's flags, as in `mezzo prepare-shutdown -- --config=/etc/mezzo/agent.conf`: %w", errs.Invalid)
+				return fmt.Errorf("add the agent's flags, as in `mezzo admin prepare-shutdown -- --config=/etc/mezzo/agent.conf`: %w", errs.Invalid)
 			}
 			return nil
 		},

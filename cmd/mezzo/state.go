@@ -19,7 +19,7 @@ import (
 	"mezzo/replog/paxos"
 )
 
-// stateCommand returns `mezzo state`, a read-only view of the variables (named, versioned values) in
+// stateCommand returns `mezzo admin state`, a read-only view of the variables (named, versioned values) in
 // the replicated log.
 func stateCommand(p process, d cli.Deps) *cobra.Command {
 	c := &cobra.Command{
@@ -29,7 +29,7 @@ func stateCommand(p process, d cli.Deps) *cobra.Command {
 registry/agent/…, registry/framework/…, registry/role/…, registry/maintenance, and those
 of frameworks. Read them from running masters (--master), or from the directory of a
 stopped master (--dir).`,
-		Example: "  sudo mezzo state\n  sudo mezzo state get registry/maintenance",
+		Example: "  sudo mezzo admin state\n  sudo mezzo admin state get registry/maintenance",
 	}
 	c.AddCommand(stateList(p, d), stateGet(p, d))
 	return c
@@ -76,7 +76,7 @@ func readVariables(ctx context.Context, source logSource, stderr io.Writer) (map
 	})
 	if len(skipped) > 0 {
 		fmt.Fprintf(stderr, "mezzo: warning: entries from position %d on are left out, because this master had not recorded them as final; "+
-			"`mezzo replog read` shows them\n", skipped[0])
+			"`mezzo admin replog read` shows them\n", skipped[0])
 	}
 	return all, err
 }
@@ -85,7 +85,7 @@ func stateList(p process, d cli.Deps) *cobra.Command {
 	o := &logOptions{p: p, deps: &d}
 	c := &cobra.Command{
 		Use: "ls [PREFIX]", Short: "List all variables, or those with a prefix", Args: cobra.MaximumNArgs(1),
-		Example: "  mezzo state ls registry/agent/",
+		Example: "  mezzo admin state ls registry/agent/",
 		RunE: func(c *cobra.Command, args []string) error {
 			asJSON, err := o.wantJSON()
 			if err != nil {
@@ -127,7 +127,7 @@ func stateGet(p process, d cli.Deps) *cobra.Command {
 	c := &cobra.Command{
 		Use: "get NAME", Short: "Print the value of a variable", Args: cobra.ExactArgs(1),
 		Long:    "Print the value of a variable: as JSON if it belongs to the registry, otherwise unchanged.",
-		Example: "  mezzo state get registry/maintenance",
+		Example: "  mezzo admin state get registry/maintenance",
 		RunE: func(c *cobra.Command, args []string) error {
 			source, err := o.source()
 			if err != nil {
@@ -139,7 +139,7 @@ func stateGet(p process, d cli.Deps) *cobra.Command {
 			}
 			v, ok := all[args[0]]
 			if !ok {
-				return fmt.Errorf("there is no variable %q: `mezzo state ls` lists them: %w", args[0], errs.NotFound)
+				return fmt.Errorf("there is no variable %q: `mezzo admin state ls` lists them: %w", args[0], errs.NotFound)
 			}
 			text := v.value
 			if v.Name == registry.AccessName {

@@ -27,7 +27,7 @@ var borrowedFlags = []string{
 
 // withoutJSON are the commands that print no result, only a confirmation or a file.
 var withoutJSON = []string{
-	"login", "logout", "context use", "context rename", "context rm", "context ca", "team use", "token", "prepare-shutdown",
+	"login", "logout", "context use", "context rename", "context rm", "context ca", "team use", "token", "admin prepare-shutdown",
 }
 
 // walkCommands calls visit for each command below c, with a name such as "quota set".
@@ -50,7 +50,7 @@ func TestStyle(t *testing.T) {
 	root := rootCommand(process{})
 	walkCommands(root, func(name string, c *cobra.Command) {
 		var problems []string
-		if c.Parent() == root && c.GroupID == "" && name != "version" {
+		if c.Parent() == root && c.GroupID == "" {
 			problems = append(problems, "add it to a section of allCommands in cli/help.go")
 		}
 		if !c.DisableFlagParsing { // daemons have Mesos's flags
@@ -81,7 +81,7 @@ func nameProblems(c *cobra.Command) (problems []string) {
 	if isTop && strings.HasPrefix(c.Short, "List") && find(c, "ls") == nil {
 		problems = append(problems, "it lists, but not with ls: add it to listers in cli/style.go")
 	}
-	if isTop && find(c, "ls") != nil && c.Flags().Lookup("output") == nil {
+	if find(c, "ls") != nil && c.Flags().Lookup("output") == nil {
 		problems = append(problems, "it does not list when it stands alone")
 	}
 	return problems
@@ -130,7 +130,10 @@ func exampleProblems(c *cobra.Command) (problems []string) {
 
 // TestNounsList checks that all spellings of a noun's list do the same. Here they all ask a master that is down.
 func TestNounsList(t *testing.T) {
-	for _, noun := range strings.Fields("service job task volume secret image network user acl quota weight role framework node") {
+	for _, noun := range []string{
+		"service", "job", "task", "volume", "secret", "image", "network", "user", "acl", "role", "framework", "node",
+		"role quota", "role weight", "team webhook", "quota", "weight", "webhook",
+	} {
 		for _, form := range []string{noun, noun + "s", noun + " ls", noun + "s ls", noun + " list"} {
 			code, out := output("mezzo " + form + " -o json --master=127.0.0.1:1")
 			if code != 1 || !strings.Contains(out, "no master answers at 127.0.0.1:1") {
@@ -155,5 +158,54 @@ func TestHelpFitsOneScreen(t *testing.T) {
 		if !slices.Contains(names, m[1]) {
 			t.Errorf("the help of mezzo local shows --%s, which is no flag", m[1])
 		}
+	}
+}
+
+// TestAllCommandsFitOneScreen checks the size of `mezzo --help-all`, and that it lists only commands that exist.
+func TestAllCommandsFitOneScreen(t *testing.T) {
+	_, out := output("mezzo --help-all")
+	lines := strings.Split(strings.TrimSpace(out), "\n")
+	if len(lines) > 45 || slices.ContainsFunc(lines, func(l string) bool { return len(l) > 100 }) {
+		t.Errorf("it prints %d lines, or long ones; put a rare command below a noun, such as admin:\n%s", len(lines), out)
+	}
+	root := rootCommand(process{})
+	want := []string{"completion"}
+	for _, c := range root.Commands() {
+		want = append(want, c.Name())
+	}
+	var got []string
+	for _, m := range regexp.MustCompile(`(?m)^  ([a-z, -]+?)  +[A-Z]`).FindAllStringSubmatch(out, -1) {
+		got = append(got, strings.Split(m[1], ", ")...)
+	}
+	slices.Sort(got)
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Errorf("it lists\n%q, want\n%q", got, want)
+	}
+}
+
+// TestRunHelp checks that `mezzo run --help` lists twenty flags, and that --help-all lists each flag once.
+func TestRunHelp(t *testing.T) {
+	flagsIn := func(line string) (names []string) {
+		_, help := output(line)
+		for _, m := range regexp.MustCompile(`(?m)^  (?:-\w, |    )--(\S+)`).FindAllStringSubmatch(help, -1) {
+			names = append(names, m[1])
+		}
+		slices.Sort(names)
+		return names
+	}
+	if common := flagsIn("mezzo run --help"); len(common) != 20 {
+		t.Errorf("--help lists %d flags, want 20: %q", len(common), common)
+	}
+	c, _, _ := rootCommand(process{}).Find([]string{"run"})
+	c.InitDefaultHelpFlag()
+	var want []string
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			want = append(want, f.Name)
+		}
+	})
+	if got := flagsIn("mezzo run --help-all"); !slices.Equal(got, want) {
+		t.Errorf("--help-all lists\n%q, want\n%q", got, want)
 	}
 }

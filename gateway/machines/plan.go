@@ -31,7 +31,7 @@ type members struct {
 	certificates []*master.Response_GetAuthority_Machine // empty in an open cluster
 }
 
-// logReplica is a row of `mezzo replog status`.
+// logReplica is a row of `mezzo admin replog status`.
 type logReplica struct {
 	Addr, Role string
 	Voters     []string // as this replica knows them

@@ -39,7 +39,7 @@ func (m *remover) plan(ctx context.Context, now time.Time) (*plan, error) {
 	}
 	p := all.find(m.ref, m.keepMaster)
 	if p.Removal.IsEmpty() && !p.revoked {
-		return nil, fmt.Errorf("machine %q: no such machine; `mezzo agents` and `mezzo replog status` list them: %w", m.ref, errs.NotFound)
+		return nil, fmt.Errorf("machine %q: no such machine; `mezzo agents` and `mezzo admin replog status` list them: %w", m.ref, errs.NotFound)
 	}
 	p.Removal.Removed = p.Removal.IsEmpty()
 	if p.CheckDead() == nil {
@@ -62,7 +62,8 @@ func (m *remover) readMembers(ctx context.Context) (*members, error) {
 		return nil, err
 	}
 	if !slices.ContainsFunc(replicas, func(x logReplica) bool { return x.Role == "leads" }) {
-		return nil, errors.New("no master leads the replicated log, and a removal needs a quorum; check `mezzo replog status`, and try again")
+		return nil, errors.New("no master leads the replicated log, and a removal needs a quorum; " +
+			"check `mezzo admin replog status`, and try again")
 	}
 	agents, err := client.List[views.Agent](ctx, m.client, "agents", nil, client.Everything)
 	if err != nil {

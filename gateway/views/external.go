@@ -227,7 +227,7 @@ func (t *term) fetchVolumes() (all []api.Volume, bytes int) {
 // mastersBytes stands for the cost of asking the other masters, which makes their states valid for five more seconds.
 const mastersBytes = int(5 * time.Second / sourceReusePerByte)
 
-// replica is a row of `mezzo replog status`.
+// replica is a row of `mezzo admin replog status`.
 type replica struct {
 	Addr, Role, Member, Release, Problem string
 

@@ -1,4 +1,4 @@
-// Package hostchange changes settings of the machine, and notes their earlier values, so that `mezzo cleanup` can restore them.
+// Package hostchange changes settings of the machine, and notes their earlier values, so that `mezzo admin cleanup` can restore them.
 //
 //	hostchange.Host.Write("/proc/sys/fs/aio-max-nr", "1048576")
 //	hostchange.Host.SetProperties(ctx, "system.slice", "MemoryMin=134217728")

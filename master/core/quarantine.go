@@ -57,12 +57,12 @@ func quarantinedFramework(f *framework.Framework) []Quarantined {
 }
 
 func quarantinedQuota(role string) []Quarantined {
-	return quarantinedRole("the quota", role, "An operator can remove it with `mezzo quota rm ROLE`; "+
-		"`mezzo quota ls -o json` prints the whole name")
+	return quarantinedRole("the quota", role, "An operator can remove it with `mezzo roles quota rm ROLE`; "+
+		"`mezzo roles quota ls -o json` prints the whole name")
 }
 
 func quarantinedWeights(weights map[string]policy.Weight) (all []Quarantined) {
-	const fix = "An operator can remove it with `mezzo weights set ROLE=1`; `mezzo weights ls -o json` prints the whole name"
+	const fix = "An operator can remove it with `mezzo roles weights set ROLE=1`; `mezzo roles weights ls -o json` prints the whole name"
 	for _, role := range sorted.Keys(weights) {
 		all = append(all, quarantinedRole("the weight", role, fix)...)
 	}

@@ -78,7 +78,7 @@ func (r *Roster) CheckName(machine string, info *v1.AgentInfo, isOwnHost func(ip
 			return nil
 		case r.IsRevoked(a.Machine):
 		case !isOwnHost(a.IP) || a.Info.GetPort() == info.GetPort():
-			err = fmt.Errorf("the name %s is in use by machine %s at %s; if this machine replaces it, run `mezzo authority revoke %s`; "+
+			err = fmt.Errorf("the name %s is in use by machine %s at %s; if this machine replaces it, run `mezzo admin authority revoke %s`; "+
 				"otherwise give this agent another --hostname: %w", a.Info.GetHostname(), a.Machine, a.IP, a.Machine, errs.Conflict)
 		}
 	}

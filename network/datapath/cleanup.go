@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file removes the network from a machine on which no agent runs, for `mezzo cleanup`. Each function returns a sentence
+// This file removes the network from a machine on which no agent runs, for `mezzo admin cleanup`. Each function returns a sentence
 // for each thing that it has done.
 
 // RemoveDevices deletes the devices of all tasks, the tunnel, and our routes.

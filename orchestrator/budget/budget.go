@@ -1,5 +1,5 @@
 // Package budget limits what each account may cost the orchestrator: CPU time, writes to the replicated log, memory and open
-// streams. The operator sets the limits, and `mezzo limits ls` shows them. An account is a user or a team.
+// streams. The operator sets the limits, and `mezzo admin limits ls` shows them. An account is a user or a team.
 //
 // Time is charged after the work, because nothing can interrupt a scheduling step. For example, a team whose steps have used up
 // its scheduler_time gets a positive Delay, and its loop (package tenant) schedules nothing for that long. The HTTP handlers

@@ -57,7 +57,7 @@ func (r *runner) showUnknown(name, why string) {
 	})
 }
 
-const lagReason = "the team's scheduler is busy, or rests; see `mezzo limits ls`"
+const lagReason = "the team's scheduler is busy, or rests; see `mezzo admin limits ls`"
 
 // watchScheduler shows running pods as Unknown while the team's scheduler lags by unknownAfter or more. It returns when ctx ends.
 // The goroutine of run can't notice the lag: a lagging scheduler sends no events, and may answer no request.

@@ -165,7 +165,7 @@ func (set *Set) Wait() {
 	select {
 	case <-ended:
 	case <-time.After(endPatience):
-		set.deps.Log.Warn("the scheduler of a team is still busy after the end of the term; `mezzo profile` shows with what")
+		set.deps.Log.Warn("the scheduler of a team is still busy after the end of the term; `mezzo admin profile` shows with what")
 	}
 }
 

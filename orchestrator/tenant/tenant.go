@@ -306,7 +306,7 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 		return nil, ErrNotLeading
 	case r := <-t.requests:
 		stopWaiting()
-		t.observeBucket() // a snapshot that follows `mezzo repository set` must go to that bucket
+		t.observeBucket() // a snapshot that follows `mezzo admin repository set` must go to that bucket
 		t.observeInventories()
 		return r, nil
 	case <-rested:

@@ -187,7 +187,8 @@ func (t *tenant) projectsOf(scope api.Scope) []api.Project {
 // markUnknown changes the state of a service whose tasks may have failed meanwhile, as for tasks on a silent agent.
 func markUnknown(s *api.Service) {
 	s.Ready = 0
-	s.Message = "its state is unknown: the team has used up its scheduler_time or log_writes, so its scheduler rests; see `mezzo limits ls`"
+	s.Message = "its state is unknown: the team has used up its scheduler_time or log_writes, so its scheduler rests; " +
+		"see `mezzo admin limits ls`"
 	if s.State == api.Healthy || s.State == api.Running || s.State == api.Scheduled {
 		s.State = api.Degraded
 	}

@@ -243,7 +243,7 @@ func (t *term) serveSelection(w http.ResponseWriter, r *http.Request, path strin
 		return err
 	}
 	// The error does not quote the name, because a user may have given the address instead.
-	missing := fmt.Errorf("team %s has no webhook of that name; `mezzo webhooks` lists them: %w", name, errs.NotFound)
+	missing := fmt.Errorf("team %s has no webhook of that name; `mezzo team webhooks` lists them: %w", name, errs.NotFound)
 	one := t.find(name)
 	if one == nil {
 		return missing

@@ -8,7 +8,7 @@ import (
 
 // page is the help of one command, divided into the sections of a manual page.
 type page struct {
-	command     []string // such as {"mezzo", "quota", "set"}
+	command     []string // such as {"mezzo", "team", "add"}
 	summary     string   // its line in the help of the command above
 	usage       []string
 	description []string // lines; an empty one ends a paragraph
@@ -53,7 +53,7 @@ func parse(command []string, summary, help string) page {
 			p.usage = append(p.usage, strings.TrimSpace(line))
 		case heading == "Aliases:":
 			p.description = append(p.description, "", "Names of this command: "+strings.TrimSpace(line)+".")
-		case strings.HasSuffix(heading, "Flags:"):
+		case strings.HasSuffix(strings.ToLower(heading), "flags:"):
 			p.addOption(line, isDaemon)
 		default:
 			if m := subcommandPattern.FindStringSubmatch(line); m != nil && m[1] != "help" {

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,7 +15,7 @@ import (
 // TestRealHelp writes the pages of the built program. Each flag that a help text lists must be an option of its page.
 func TestRealHelp(t *testing.T) {
 	program, dir := native.Binary(t), t.TempDir()
-	if err := write(program, dir, []string{"quota"}, "Show quota"); err != nil {
+	if err := write(program, dir, []string{"roles", "quota"}, "Show quota"); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"agent", "run", "completion"} {
@@ -23,10 +24,12 @@ func TestRealHelp(t *testing.T) {
 		}
 	}
 	for command, parts := range map[string][]string{
-		"quota":     {".SH NAME\nmezzo\\-quota \\- Show quota\n", ".TP\n\\fBmezzo\\-quota\\-set\\fR(1)\nSet the guarantee"},
-		"quota set": {".SH SYNOPSIS\n.nf\nmezzo quota set ROLE", ".SH EXAMPLES\n.nf\nmezzo quota set eng \\-\\-guarantee=\\(aq", `\[u2026]`},
-		"agent":     {".TP\n\\fB\\-\\-port=VALUE (default: 5051)\\fR\nPort to listen on."},
-		"run":       {".nf\n  125  the task could not run, or some of its output was lost\n"},
+		"roles quota": {".SH NAME\nmezzo\\-roles\\-quota \\- Show quota\n", ".TP\n\\fBmezzo\\-roles\\-quota\\-set\\fR(1)\nSet the guarantee"},
+		"roles quota set": {
+			".SH SYNOPSIS\n.nf\nmezzo roles quota set ROLE", ".SH EXAMPLES\n.nf\nmezzo roles quota set eng \\-\\-guarantee=\\(aq", `\[u2026]`,
+		},
+		"agent": {".TP\n\\fB\\-\\-port=VALUE (default: 5051)\\fR\nPort to listen on."},
+		"run":   {".nf\n  125  the task could not run, or some of its output was lost\n"},
 	} {
 		page, err := os.ReadFile(filepath.Join(dir, "mezzo-"+strings.ReplaceAll(command, " ", "-")+".1"))
 		if err != nil {
@@ -49,5 +52,13 @@ func TestRealHelp(t *testing.T) {
 		if options := strings.Count(string(page), ".TP\n\\fB\\-"); options != len(flags) || options == 0 {
 			t.Errorf("the page of %s has %d options, but its help has these flags: %q", command, options, flags)
 		}
+	}
+}
+
+// TestTopCommands checks that a command gets a page with its own summary, although it shares a line of the help with another.
+func TestTopCommands(t *testing.T) {
+	commands, err := topCommands(native.Binary(t))
+	if want := (item{"ps", "List tasks"}); err != nil || !slices.Contains(commands, want) {
+		t.Errorf("got %q, %v; want %q among them", commands, err, want)
 	}
 }

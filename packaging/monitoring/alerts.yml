@@ -9,14 +9,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No master leads."
-          description: "Tasks keep running, but none can start. Run `mezzo replog status`."
+          description: "Tasks keep running, but none can start. Run `mezzo admin replog status`."
       - alert: MezzoMasterDown
         expr: up{job="mezzo-master"} == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Master {{ $labels.instance }} can't be scraped."
-          description: "The cluster needs a majority of its masters. Run `mezzo replog status`."
+          description: "The cluster needs a majority of its masters. Run `mezzo admin replog status`."
       - alert: MezzoComponentFails
         expr: increase(mezzo_component_failures_total[15m]) > 0
         labels: {severity: critical}
@@ -41,7 +41,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The replica of the log on {{ $labels.instance }} has a problem."
-          description: "`mezzo replog status` names it, and docs/operation/replog.md has the repair."
+          description: "`mezzo admin replog status` names it, and docs/operation/replog.md has the repair."
       - alert: MezzoLogLags
         expr: max by (replica) (mezzo_log_replica_lag_entries) > 100
         for: 5m
@@ -73,7 +73,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The cluster's authority expires within 180 days."
-          description: "Run `mezzo authority rotate`."
+          description: "Run `mezzo admin authority rotate`."
       - alert: MezzoAgentDown
         expr: up{job="mezzo-agent"} == 0
         for: 5m
@@ -175,7 +175,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Volume {{ $labels.volume }} of team {{ $labels.team }} gets no snapshots."
-          description: "`mezzo volumes protect VOLUME` starts them. If its data is disposable, `mezzo volumes unprotect VOLUME` ends this alert."
+          description: "`mezzo volumes protect VOLUME` starts them. If its data is disposable, `mezzo volumes protect --off VOLUME` ends this alert."
       - alert: MezzoSnapshotOverdue
         expr: max by (team, volume) (mezzo_volume_protection{state=~"overdue|at_risk|unknown"}) == 1
         for: 10m

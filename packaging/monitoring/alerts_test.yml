@@ -15,7 +15,7 @@ tests:
           - exp_labels: {severity: "critical"}
             exp_annotations:
               summary: "No master leads."
-              description: "Tasks keep running, but none can start. Run `mezzo replog status`."
+              description: "Tasks keep running, but none can start. Run `mezzo admin replog status`."
   - interval: 1m
     input_series:
       - series: 'up{instance="good",job="mezzo-master"}'
@@ -30,7 +30,7 @@ tests:
           - exp_labels: {instance: "bad", job: "mezzo-master", severity: "warning"}
             exp_annotations:
               summary: "Master bad can't be scraped."
-              description: "The cluster needs a majority of its masters. Run `mezzo replog status`."
+              description: "The cluster needs a majority of its masters. Run `mezzo admin replog status`."
   - interval: 1m
     input_series:
       - series: 'mezzo_master_elected{instance="m1"}'
@@ -60,7 +60,7 @@ tests:
           - exp_labels: {instance: "bad", severity: "critical"}
             exp_annotations:
               summary: "The replica of the log on bad has a problem."
-              description: "`mezzo replog status` names it, and docs/operation/replog.md has the repair."
+              description: "`mezzo admin replog status` names it, and docs/operation/replog.md has the repair."
   - interval: 1m
     input_series:
       - series: 'mezzo_log_replica_lag_entries{replica="m2"}'
@@ -124,7 +124,7 @@ tests:
           - exp_labels: {severity: "warning"}
             exp_annotations:
               summary: "The cluster's authority expires within 180 days."
-              description: "Run `mezzo authority rotate`."
+              description: "Run `mezzo admin authority rotate`."
   - interval: 1m
     input_series:
       - series: 'up{instance="good",job="mezzo-agent"}'
@@ -399,7 +399,7 @@ tests:
           - exp_labels: {team: "eng", volume: "data", severity: "warning"}
             exp_annotations:
               summary: "Volume data of team eng gets no snapshots."
-              description: "`mezzo volumes protect VOLUME` starts them. If its data is disposable, `mezzo volumes unprotect VOLUME` ends this alert."
+              description: "`mezzo volumes protect VOLUME` starts them. If its data is disposable, `mezzo volumes protect --off VOLUME` ends this alert."
   - interval: 1m
     input_series:
       - series: 'mezzo_volume_protection{team="eng",volume="data",state="overdue"}'

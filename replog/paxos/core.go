@@ -101,7 +101,7 @@ type Core struct {
 	// an unrelated ensemble. If half of the voters did so recently, this replica probably has the
 	// wrong directory, and must not lead.
 	foreignPeers map[string]uint64
-	// replaced is set permanently when this replica learns that `mezzo replog recover` has made a new
+	// replaced is set permanently when this replica learns that `mezzo admin replog recover` has made a new
 	// ensemble without it. The replica then stops taking part in the protocol.
 	replaced bool
 }

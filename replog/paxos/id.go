@@ -13,7 +13,7 @@ func (id ID) String() string { return hex.EncodeToString(id[:]) }
 
 // familyBytes is the length of the first of the three parts of an ensemble's ID:
 //
-//	family      8 bytes  stays the same when `mezzo replog recover` makes a new ensemble from a replica
+//	family      8 bytes  stays the same when `mezzo admin replog recover` makes a new ensemble from a replica
 //	generation  2 bytes  grows by one with each such recovery
 //	random      6 bytes  differs if two replicas of one ensemble are recovered separately
 const familyBytes = 8

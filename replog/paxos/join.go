@@ -44,7 +44,7 @@ func (c *Core) join(ensemble ID, m Membership) {
 // refuse reports a message from an incompatible replica to the shell. The sender is in another
 // ensemble, or is configured with another number of voters. refuse also records any evidence that
 // this replica, rather than the sender, is in the wrong ensemble. An ensemble "replaces" another if
-// `mezzo replog recover` made it from the other.
+// `mezzo admin replog recover` made it from the other.
 func (c *Core) refuse(m Message) {
 	c.out.Refused = append(c.out.Refused, m)
 	switch {

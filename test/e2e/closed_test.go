@@ -49,7 +49,7 @@ func TestClosedCluster(t *testing.T) {
 	c.awaitOutput("not valid any more", "mezzo agent --master=$MEZZO_MASTER --port=5062 --work_dir=other "+firstJoinFlag)
 
 	t.Log("the authority is rotated")
-	c.checkCertificateReplaced(func() { c.do("mezzo authority rotate --notice=0s") })
+	c.checkCertificateReplaced(func() { c.do("mezzo admin authority rotate --notice=0s") })
 	// During the rotation the agent trusts the old and the new root certificate. Wait until one is left.
 	c.awaitOutput("roots: 1", "echo roots: $(grep -c BEGIN agent/identity/authority.crt)")
 
@@ -70,7 +70,7 @@ func TestClosedCluster(t *testing.T) {
 	if err := c.callAsThief(); err != nil {
 		t.Fatalf("before it is revoked: %v", err)
 	}
-	c.do("mezzo authority revoke stolen")
+	c.do("mezzo admin authority revoke stolen")
 	if c.callAsThief() == nil {
 		t.Error("the master still accepts the revoked certificate")
 	}

@@ -15,7 +15,7 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestDailyUsage compares `mezzo usage` with the kernel's counters, for a long task that outlives a kill -9 of master and agent, and for
+// TestDailyUsage compares `mezzo team usage` with the kernel's counters, for a long task that outlives a kill -9 of master and agent, and for
 // several tasks that end at once.
 //
 // The expected values come from a shell on the node, which knows nothing of mezzo's samples. The cgroup above all tasks keeps the CPU
@@ -123,7 +123,7 @@ func (s *suite) dailyUsage(t *testing.T, team string) (total dailyusage.Row) {
 	testenv.Until(t, "the leader has asked the agent", func() bool {
 		r, report := s.mezzo(t, "usage", "--team="+team, "-o", "json"), dailyusage.Report{}
 		if r.code != 0 || json.Unmarshal([]byte(r.stdout), &report) != nil {
-			t.Logf("mezzo usage: code %d\n%s%s", r.code, r.stdout, r.stderr)
+			t.Logf("mezzo team usage: code %d\n%s%s", r.code, r.stdout, r.stderr)
 			return false
 		}
 		if first.IsZero() {

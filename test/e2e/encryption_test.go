@@ -133,7 +133,7 @@ func TestEncryptedCluster(t *testing.T) {
 	server := c.do("mezzo network addresses | awk '/server/ { print $1 }'")
 	askAsRoot := "timeout 9 busybox wget -qO- http://" + server + "/ || echo cut off"
 	other.awaitOutput(secret, askAsRoot)
-	c.do("mezzo authority revoke clients")
+	c.do("mezzo admin authority revoke clients")
 	other.awaitOutput("cut off", askAsRoot)
 	c.awaitOutput(secret, askAsRoot)
 	c.do("mezzo kill server")

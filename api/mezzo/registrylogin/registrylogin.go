@@ -1,5 +1,5 @@
 // Package registrylogin names the secrets with a team's logins for image registries. A team has at most one for each registry.
-// `mezzo registry login` stores it, and the scheduler gives it to each task whose image is there, unless the task names another.
+// `mezzo image registry login` stores it, and the scheduler gives it to each task whose image is there, unless the task names another.
 // Its value has the format of Docker's config.json.
 //
 //mezzo:pure package

@@ -40,7 +40,7 @@ const (
 func KeyNotKept() Warning {
 	return Warning{
 		Kind: KeyWarning, Message: "only the masters have the key for snapshots, so all snapshots would be lost with them",
-		Fix: "an admin must run `mezzo repository key`, and keep the key outside the cluster",
+		Fix: "an admin must run `mezzo admin repository key`, and keep the key outside the cluster",
 	}
 }
 

@@ -16,7 +16,7 @@ const KeyBytes = 32
 // CheckKey returns an errs.Invalid unless a text is a key. The error does not repeat the text.
 func CheckKey(key string) error {
 	if len(key) != 2*KeyBytes || strings.Trim(key, "0123456789abcdef") != "" {
-		return fmt.Errorf("that is not a cluster's key: want the %d characters that `mezzo repository key` has printed: %w",
+		return fmt.Errorf("that is not a cluster's key: want the %d characters that `mezzo admin repository key` has printed: %w",
 			2*KeyBytes, errs.Invalid)
 	}
 	return nil

@@ -63,7 +63,7 @@ const (
 type Master struct {
 	Address   string    `json:"address"`
 	Leads     bool      `json:"leads"`
-	State     string    `json:"state"`            // "leader", "unknown", or its role in mezzo replog status, such as "unreachable"
+	State     string    `json:"state"`            // "leader", "unknown", or its role in mezzo admin replog status, such as "unreachable"
 	Elected   time.Time `json:"elected,omitzero"` // only for the leader
 	Version   string    `json:"version,omitempty"`
 	Position  uint64    `json:"position,omitempty"` // the end of its copy of the log

@@ -48,7 +48,7 @@ type FrameworkDetail struct {
 	May             []Permission `json:"may"`    // of MayTeardown
 }
 
-// Explanation is the answer to GET /views/explain: why a framework gets no offers, as mezzo explain shows it.
+// Explanation is the answer to GET /views/explain: why a framework gets no offers, as mezzo frameworks explain shows it.
 type Explanation struct {
 	Summary   string     `json:"summary"`            // a sentence about its offers
 	Waiting   string     `json:"waiting,omitempty"`  // what its first waiting task, or its first request, waits for

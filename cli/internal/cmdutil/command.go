@@ -118,7 +118,7 @@ const (
 	MissingAgent     = "AGENT: `mezzo agents` lists them"
 	MissingFramework = "FRAMEWORK: `mezzo frameworks` lists them"
 	MissingRole      = "ROLE: `mezzo roles` lists them"
-	MissingWeight    = "ROLE=WEIGHT: `mezzo weights ls` lists them"
+	MissingWeight    = "ROLE=WEIGHT: `mezzo roles weights ls` lists them"
 )
 
 // ArgCount returns a validator that accepts between minArgs and maxArgs arguments. If there are too

@@ -14,7 +14,8 @@ import (
 // readOnlyCommands change nothing in the cluster, so a wrong guess costs their user nothing. No other command suggests a
 // name: a user who followed "did you mean h1?" would drain a healthy machine.
 var readOnlyCommands = []string{
-	"ps", "top", "describe", "logs", "explain", "jobs", "jobs ls", "services events", "quota get", "volumes export", "port-forward", "profile",
+	"ps", "top", "describe", "logs", "frameworks explain", "jobs", "jobs ls", "services events", "roles quota get", "volumes export",
+	"port-forward", "admin profile",
 }
 
 // GuessError is an error whose text suggests a name.

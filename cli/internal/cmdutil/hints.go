@@ -32,8 +32,9 @@ const (
 	pauseHint = "`mezzo stop` stops services and keeps their data, and `mezzo start` starts them again; " +
 		"a frozen task would fail its health check"
 	shellHint    = "`mezzo exec -it TASK sh` opens a shell in a task"
-	mastersHint  = "`mezzo replog status` lists the masters for an operator"
+	mastersHint  = "`mezzo admin replog status` lists the masters for an operator"
 	rollbackHint = "`mezzo rollback PROJECT` returns to the last release that has worked"
+	dryRunHint   = "`mezzo up --dry-run` shows what a Compose file would change"
 	teamHint     = "projects belong to teams: `mezzo user --help` shows how to join one"
 )
 
@@ -43,14 +44,14 @@ var CommandHints = map[string]string{
 	"pods": listHint, "pod": listHint, "container": listHint, "containers": listHint, "alloc": listHint, "machines": listHint,
 	"project": listHint, "projects": listHint, "deployment": listHint, "deployments": listHint, "svc": listHint,
 	"server": mastersHint, "masters": mastersHint,
-	"log":    "`mezzo logs NAME` prints the output of a service or a task; the command replog is about the masters' replicated log",
+	"log":    "`mezzo logs NAME` prints the output of a service or a task; the command admin replog is about the masters' replicated log",
 	"events": eventsHint, "history": eventsHint,
 	"image pull": ImageHint, "push": uploadHint, "build": uploadHint,
 	"rm": removeHint, "delete": removeHint, "remove": removeHint, "prune": removeHint, "system": removeHint, "purge": removeHint,
 	"services rm": removeHint, "jobs rm": removeHint, "ps rm": removeHint,
 	"create": upHint, "apply": upHint, "deploy": upHint, "rollout": upHint, "update": upHint,
 	"compose": upHint, "stack": upHint, "services create": upHint, "services update": upHint,
-	"plan": "`mezzo up --plan` shows what a Compose file would change", "diff": "`mezzo up --plan` shows what a Compose file would change",
+	"plan": dryRunHint, "diff": dryRunHint,
 	"rollout undo": rollbackHint, "undo": rollbackHint, "revert": rollbackHint,
 	"rollout history": "`mezzo releases` lists the releases of a project",
 	"pause":           pauseHint, "unpause": pauseHint,
@@ -212,7 +213,7 @@ func wantedValue(f *pflag.Flag) string {
 	return ""
 }
 
-// CommandName returns the name of c with those of its parents, such as "quota set".
+// CommandName returns the name of c with those of its parents, such as "team add".
 func CommandName(c *cobra.Command) string {
 	return strings.TrimPrefix(c.CommandPath(), c.Root().Name()+" ")
 }
@@ -226,21 +227,3 @@ func Subcommand(c *cobra.Command, name string) *cobra.Command {
 	}
 	return nil
 }
-
-// AddMoreHelp gives c the flag --help-all, which prints its help with a further text, and with flags that --help leaves out.
-func AddMoreHelp(c *cobra.Command, text string, flags ...string) {
-	hide := func(hidden bool) {
-		for _, name := range flags {
-			c.Flags().Lookup(name).Hidden = hidden
-		}
-	}
-	hide(true)
-	c.Flags().BoolFunc(HelpAllFlag, "print this help with the details and flags that few need", func(string) error {
-		hide(false)
-		c.Long += "\n\n" + text
-		return c.Flags().Set("help", "true")
-	})
-}
-
-// HelpAllFlag prints all commands or flags, where --help prints only the most important.
-const HelpAllFlag = "help-all"

@@ -77,7 +77,7 @@ func (o *Operator) Advise(err error) error {
 	case !ok || e.Search == nil:
 		return o.AdviseLogin(err)
 	case e.Search.Up > 0:
-		return fmt.Errorf("%w: a majority of the masters must be running; an operator sees their states with `mezzo replog status`", err)
+		return fmt.Errorf("%w: a majority of the masters must be running; an operator sees their states with `mezzo admin replog status`", err)
 	case e.Search.Silent:
 		return fmt.Errorf("%w: check --master, the network, and the masters' machines. %s", err, tasksKeepRunning)
 	}

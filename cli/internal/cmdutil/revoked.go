@@ -14,11 +14,11 @@ import (
 // which agent has got which keys, so the text assumes the worst.
 func PrintExposure(ctx context.Context, w io.Writer, op *Operator, isMaster bool) {
 	if isMaster { // until the rotation, a thief can sign tickets and logins, and so get each new key
-		fmt.Fprintln(w, "It knew the authority's key. If it was stolen, first replace the authority: mezzo authority rotate --notice=0s")
+		fmt.Fprintln(w, "It knew the authority's key. If it was stolen, first replace the authority: mezzo admin authority rotate --notice=0s")
 	}
 	status, err := op.Client.Repository(ctx)
 	if err != nil {
-		fmt.Fprintf(w, "Can't tell where snapshots go: %s\nIf the machine was stolen, and `mezzo repository show` lists a bucket, "+
+		fmt.Fprintf(w, "Can't tell where snapshots go: %s\nIf the machine was stolen, and `mezzo admin repository show` lists a bucket, "+
 			"replace its credentials.\n", output.OneLine(errs.Text(err)))
 		return
 	}
@@ -27,7 +27,7 @@ func PrintExposure(ctx context.Context, w io.Writer, op *Operator, isMaster bool
 	case len(status.Keys) == 0:
 	case isMaster:
 		fmt.Fprintln(w, "It knew the key for all snapshots, and for the masters' backups. If it was stolen, replace that key:\n"+
-			"  openssl rand -hex 32 | tee mezzo.key.new | mezzo repository key --import\n"+
+			"  openssl rand -hex 32 | tee mezzo.key.new | mezzo admin repository key --import\n"+
 			"Existing repositories keep the old key, also for new snapshots: see \"Replace the key\" in docs/operation/repository.md.")
 	default:
 		fmt.Fprintln(w, "It can't reach the snapshots on other agents any more.\n"+
@@ -35,7 +35,7 @@ func PrintExposure(ctx context.Context, w io.Writer, op *Operator, isMaster bool
 	}
 }
 
-// printBucketSteps prints how to replace the credentials of all buckets. Each `mezzo repository set` also sends new snapshots to its
+// printBucketSteps prints how to replace the credentials of all buckets. Each `mezzo admin repository set` also sends new snapshots to its
 // bucket, so the last command brings back the present setting.
 func printBucketSteps(w io.Writer, status repository.Status) {
 	if status.Bucket == nil && len(status.Earlier) == 0 {
@@ -43,7 +43,7 @@ func printBucketSteps(w io.Writer, status repository.Status) {
 	}
 	set := func(b repository.Bucket) {
 		flags := output.OrEmpty(b.Endpoint != "", " --endpoint="+b.Endpoint) + output.OrEmpty(b.Region != "", " --region="+b.Region)
-		fmt.Fprintf(w, "  mezzo repository set %s --access-key=NEW\n", output.OneLine(b.URL+flags))
+		fmt.Fprintf(w, "  mezzo admin repository set %s --access-key=NEW\n", output.OneLine(b.URL+flags))
 	}
 	fmt.Fprintln(w, "It may know the credentials for S3, and can then STILL read, change and delete what is there, also new snapshots.\n"+
 		"If it was stolen, delete those credentials on the S3 server now, create new ones, and run:")
@@ -53,6 +53,6 @@ func printBucketSteps(w io.Writer, status repository.Status) {
 	if status.Bucket != nil {
 		set(*status.Bucket)
 	} else {
-		fmt.Fprintln(w, "  mezzo repository unset")
+		fmt.Fprintln(w, "  mezzo admin repository unset")
 	}
 }

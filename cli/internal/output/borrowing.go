@@ -30,5 +30,6 @@ func PreemptionsText(agents ...views.Agent) string {
 		return ""
 	}
 	lost := time.Duration(all.CPUSeconds * float64(time.Second)).Round(100 * time.Millisecond)
-	return fmt.Sprintf("%s in the last hour cost %v of CPU time; `mezzo usage` has each day's total", Pluralize(all.Tasks, "preemption"), lost)
+	return fmt.Sprintf("%s in the last hour cost %v of CPU time; `mezzo team usage` has each day's total",
+		Pluralize(all.Tasks, "preemption"), lost)
 }

@@ -61,7 +61,7 @@ func Run(args []string, stderr io.Writer, newRoot func(cli.ProjectFlags) *cobra.
 	project, args, err := cli.CutProjectFlags(args)
 	if err == nil {
 		root := newRoot(project)
-		root.SetArgs(append([]string{}, args...)) // for nil, cobra would read os.Args
+		root.SetArgs(append([]string{}, cli.Respell(root, args)...)) // for nil, cobra would read os.Args
 		err = root.ExecuteContext(context.Background())
 	}
 	var exit *cli.ExitError
@@ -89,28 +89,15 @@ func isBrokenPipe(err error) bool {
 	return errors.As(err, &file) && errors.Is(file, syscall.EPIPE)
 }
 
-// Root returns the tree of the commands that work on every system, and of further ones.
-func Root(d cli.Deps, version string, further ...*cobra.Command) *cobra.Command {
+// Root returns the tree of the commands that work on every system, and of further ones: top at the top level, and admin below
+// `mezzo admin`.
+func Root(d cli.Deps, version string, top, admin []*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "mezzo",
 		Short: "A cluster manager for containers",
-		Long: `mezzo runs containers on a cluster of machines. Masters decide where each task runs,
-and an agent on each machine runs it.
-
-To try it, start a cluster on this machine:
-  sudo mezzo local
-
-Then run a container from another terminal:
-  mezzo run busybox echo hello
-
-Or run the services of a Compose file:
-  mezzo up
-
--f FILE, -p PROJECT, --profile and --env-file before any command choose the project:
-  mezzo -f prod.yaml logs web
-
-A noun works in singular and plural, and lists when it stands alone or with ls:
-mezzo volumes, mezzo volume ls. Only agent and master are the daemons.`,
+		Long: "mezzo runs containers on a cluster of machines. To try it, run `sudo mezzo local`, then `mezzo up`.\n" +
+			"`mezzo COMMAND --help` explains a command, with its subcommands and examples.\n" +
+			"A noun, such as volumes or team, lists when it stands alone or with ls, in singular and plural.",
 		Version:       version,
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -118,7 +105,7 @@ mezzo volumes, mezzo volume ls. Only agent and master are the daemons.`,
 	root.SetOut(d.Stdout)
 	root.SetErr(d.Stderr)
 	root.SetVersionTemplate("mezzo {{.Version}}\n")
-	root.AddCommand(slices.Concat(cli.Commands(d), further)...)
+	root.AddCommand(slices.Concat(cli.Commands(d, admin...), top)...)
 	root.AddCommand(aclCommand(d), versionCommand(d, version))
 	cli.Root(root) // must follow all AddCommand calls
 	return root

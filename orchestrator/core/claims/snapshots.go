@@ -53,7 +53,7 @@ func (c *Change) askAboutSnapshots() {
 			found := c.Volumes.Found(row.Name)
 			doubt := cmp.Or(c.Volumes.Snapshots.WhyUnlisted(row.Name), c.Volumes.Snapshots.Unsurveyed)
 			if c.Store.Paused() {
-				doubt = "the restored masters look for them only after an admin has run `mezzo backup resume`"
+				doubt = "the restored masters look for them only after an admin has run `mezzo admin backup resume`"
 			}
 			switch d := deleted[row.Name]; {
 			case answered || c.asked[row.Name] || c.Volumes.Transfers.Open(row.Name) != nil:

@@ -222,7 +222,7 @@ func (g *group) planEviction(v *state.Volume) *transfer.Transfer {
 		}
 		if member.Pinned {
 			t.Phase = api.Planned // Let this reason replace any earlier one.
-			forbid(t, "a user has pinned it; `mezzo volumes unpin %s` allows the move", member.CurrentName())
+			forbid(t, "a user has pinned it; `mezzo volumes pin --off %s` allows the move", member.CurrentName())
 		}
 	}
 	return t

@@ -34,7 +34,7 @@ const (
 // safe for concurrent use.
 type Controller struct {
 	cluster   Cluster // the rest of the scheduler
-	paused    bool    // the masters were restored from a backup, and `mezzo backup resume` has not run yet
+	paused    bool    // the masters were restored from a backup, and `mezzo admin backup resume` has not run yet
 	suspended bool    // see Suspend
 	bucket    string  // see SetBucket
 	// lastRestore is when the pause after the latest restore of the masters ended. It is zero if they were

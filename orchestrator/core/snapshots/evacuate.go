@@ -132,7 +132,7 @@ func (c *Controller) StoredOn(agents []volumes.Place) (all []Stored) {
 			case !c.reachable(r.Store):
 				one.Why = where(r.Store) + " does not answer"
 			case !ok:
-				one.Why = "no other machine can store them apart from their volume; an admin can add one, or run `mezzo repository set`"
+				one.Why = "no other machine can store them apart from their volume; an admin can add one, or run `mezzo admin repository set`"
 			default:
 				one.To = where(to)
 			}

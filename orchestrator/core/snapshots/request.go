@@ -127,4 +127,4 @@ func (c *Controller) whyNotNow(name string) string {
 	return ""
 }
 
-const pausedText = "the masters were restored from a backup; snapshots go on after an admin has run `mezzo backup resume`"
+const pausedText = "the masters were restored from a backup; snapshots go on after an admin has run `mezzo admin backup resume`"

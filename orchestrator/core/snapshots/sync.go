@@ -389,7 +389,7 @@ func (c *Controller) whyNoTake(group []*volume, manual bool, hooks int) string {
 	switch {
 	case len(group) > maxGroup:
 		return fmt.Sprintf("its tasks tie %d volumes together, and one snapshot can have %d; "+
-			"leave out the shared ones with `mezzo volumes unprotect`", len(group), maxGroup)
+			"leave out the shared ones with `mezzo volumes protect --off`", len(group), maxGroup)
 	case hooks > maxHooks:
 		return fmt.Sprintf("%d of its writers have a hook, and one snapshot can run %d; remove a snapshot_hook", hooks, maxHooks)
 	case c.entries+len(group) > maxTeamSnapshots:

@@ -251,7 +251,7 @@ func (cat *catalog) judge(v *volume, safe, newest *entry) (api.ProtectionState, 
 	if cat.controller.bucket != "" || slices.ContainsFunc(cat.controller.view().agents, better) {
 		return api.AtRisk, exposed + cmp.Or(why, "the next one goes elsewhere")
 	}
-	return api.AtRisk, exposed + "an admin can add a machine, or run `mezzo repository set`"
+	return api.AtRisk, exposed + "an admin can add a machine, or run `mezzo admin repository set`"
 }
 
 func age(now time.Time, e *entry) string {

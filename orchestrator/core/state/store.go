@@ -49,7 +49,7 @@ const (
 )
 
 // PausedReason tells users why no task is launched during the pause after a restore.
-const PausedReason = "the masters were restored from a backup; tasks start again after an admin has run `mezzo backup resume`"
+const PausedReason = "the masters were restored from a backup; tasks start again after an admin has run `mezzo admin backup resume`"
 
 // Store is the root of one team's model. It also collects the record changes and the effects that the next Flush
 // returns. It is not safe for concurrent use.
@@ -187,7 +187,7 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 // SetNow sets Store.Now. The core reads no clock, so each of its entry points passes in the time.
 func (st *Store) SetNow(now time.Time) { st.Now = now }
 
-// Paused reports whether the cluster is in the pause between a restore from a backup and `mezzo backup resume`. The
+// Paused reports whether the cluster is in the pause between a restore from a backup and `mezzo admin backup resume`. The
 // records may be older than the running tasks then, so the scheduler must not act on a difference between the two.
 func (st *Store) Paused() bool { return !st.Config.Restored.IsZero() }
 

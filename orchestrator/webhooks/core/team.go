@@ -50,10 +50,11 @@ func (t *Team) Hook(name string) *Hook {
 func (t *Team) CheckRoom(name string) error {
 	switch {
 	case t.Hook(name) != nil:
-		return fmt.Errorf("the team has a webhook %s: remove it with `mezzo webhooks rm %[1]s`, or choose another --name: %w",
+		return fmt.Errorf("the team has a webhook %s: remove it with `mezzo team webhooks rm %[1]s`, or choose another --name: %w",
 			name, errs.Conflict)
 	case len(t.Hooks) >= api.MaxPerTeam:
-		return fmt.Errorf("the team has %d webhooks, which is the most: remove one with `mezzo webhooks rm`: %w", len(t.Hooks), errs.Conflict)
+		return fmt.Errorf("the team has %d webhooks, which is the most: remove one with `mezzo team webhooks rm`: %w",
+			len(t.Hooks), errs.Conflict)
 	}
 	return nil
 }

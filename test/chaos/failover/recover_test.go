@@ -55,7 +55,7 @@ func TestRecoverLog(t *testing.T) {
 	procs[1].Kill()
 	testenv.Until(t, "the survivor steps down", func() bool { return daemons.Get(addrs[0], "/state", nil) == http.StatusServiceUnavailable })
 	if out, err := daemons.RunMezzo(t, "replog", "rm", addrs[1], "--master="+addrs[0]); err == nil || !strings.Contains(out, "replog recover") {
-		t.Errorf("mezzo replog rm without a leader: %v, %s", err, out)
+		t.Errorf("mezzo admin replog rm without a leader: %v, %s", err, out)
 	}
 
 	// Recovery must fail while master 0 is running, and succeed once it is stopped.
@@ -117,7 +117,7 @@ func TestUnknownReplica(t *testing.T) {
 	})
 	if out, err := daemons.RunMezzo(t, "replog", "add", addrs[1], "--master="+addrs[0]); err == nil ||
 		!strings.Contains(out, "too many members") {
-		t.Errorf("mezzo replog add for the unknown master: %v, %s", err, out)
+		t.Errorf("mezzo admin replog add for the unknown master: %v, %s", err, out)
 	}
 	// If the second master had become a voter, the first would now lack a quorum.
 	unknown.Kill()

@@ -61,10 +61,10 @@ func TestLogin(t *testing.T) {
 			t.Errorf("a remote master is down, and the advice is: %s", out)
 		}
 
-		// The fingerprint to confirm is the one that `mezzo authority` prints.
+		// The fingerprint to confirm is the one that `mezzo admin authority` prints.
 		_, fingerprint, _ := strings.Cut(ann.Fails(secret+"mezzo login --master=m1:5050 test", "--ca-cert"), "fingerprint\n")
 		if out := c.Mezzo("authority"); !strings.Contains(out, strings.Fields(fingerprint)[0]) {
-			t.Errorf("mezzo login shows %s, but mezzo authority shows:\n%s", fingerprint, out)
+			t.Errorf("mezzo login shows %s, but mezzo admin authority shows:\n%s", fingerprint, out)
 		}
 		ann.Succeeds(secret+"mezzo login --master=m1:5050 --ca-cert="+caFile+" test", "logged in as test", "context is m1")
 		n.Until("the context lists all masters", func() bool {

@@ -16,7 +16,7 @@ import (
 //	agents   the leader lists all agents as active
 //	offers   both frameworks have received offers
 //	state    the state client has stored a value
-//	command  `mezzo quota set`, started now, has succeeded
+//	command  `mezzo roles quota set`, started now, has succeeded
 //	tasks    a new task has started on each agent
 func (w *workload) recovers(after string) {
 	w.t.Helper()

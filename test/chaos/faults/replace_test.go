@@ -55,7 +55,7 @@ func replaceMaster(t *testing.T, c *netns.Cluster, old *netns.Host, name string)
 		out := admin.Succeeds(steps[3])
 		return netns.ThreeVoters(out) && !strings.Contains(out, old.IP+":")
 	})
-	if out := admin.Succeeds("mezzo authority"); !regexp.MustCompile(regexp.QuoteMeta(old.IP) + `:5050 +master +REVOKED`).MatchString(out) {
+	if out := admin.Succeeds("mezzo admin authority"); !regexp.MustCompile(regexp.QuoteMeta(old.IP) + `:5050 +master +REVOKED`).MatchString(out) {
 		t.Errorf("%s is not revoked:\n%s", old, out)
 	}
 	return fresh
@@ -69,31 +69,31 @@ func TestReplaceMasters(t *testing.T) {
 		c := netns.StartCluster(n, netns.Options{Agents: 1})
 		admin, agent, first := c.Client.Shell(), c.Agents[0], slices.Clone(c.Masters)
 		admin.Succeeds("mezzo run -d --wait=1h --name=web --host-files -- sleep 1000")
-		agent.Shell().Fails("mezzo replog status --master="+c.MasterList, "mezzo login")
-		agent.Shell().Fails("mezzo state ls --master="+c.MasterList, "as root on a master's machine")
+		agent.Shell().Fails("mezzo admin replog status --master="+c.MasterList, "mezzo login")
+		agent.Shell().Fails("mezzo admin state ls --master="+c.MasterList, "as root on a master's machine")
 
 		// The replica on m1 is listed once, although it is asked under another address.
 		asMaster := func(m *netns.Host) string { return "export MEZZO_IDENTITY=" + m.WorkDir() + "/identity; " }
 		n.Until("the three masters are well", func() bool {
-			return netns.ThreeVoters(admin.Succeeds("mezzo replog status"))
+			return netns.ThreeVoters(admin.Succeeds("mezzo admin replog status"))
 		})
-		status := asMaster(first[0]) + "mezzo replog status --master=m1:5050"
+		status := asMaster(first[0]) + "mezzo admin replog status --master=m1:5050"
 		if out := first[0].Shell().Succeeds(status); strings.Count(out, ":5050  ") != 3 {
 			t.Errorf("the status does not have three rows:\n%s", out)
 		}
 		n.Until("the leader knows all masters", func() bool {
-			return len(regexp.MustCompile(`master +VALID +\S+ +\S{26}`).FindAllString(admin.Succeeds("mezzo authority"), -1)) == 3
+			return len(regexp.MustCompile(`master +VALID +\S+ +\S{26}`).FindAllString(admin.Succeeds("mezzo admin authority"), -1)) == 3
 		})
 
 		leader := c.Leader()
 		followers := netns.Without(first, leader)
 		followers[0].PowerOff()
-		admin.Fails("mezzo replog rm "+followers[1].IP+":5050", "there would be no quorum")
+		admin.Fails("mezzo admin replog rm "+followers[1].IP+":5050", "there would be no quorum")
 		for i, old := range []*netns.Host{followers[0], leader, followers[1]} {
 			replaceMaster(t, c, old, fmt.Sprint("m", 4+i))
 		}
 		n.Until("a removed master is locked out", func() bool {
-			_, ok := leader.Shell().Run(asMaster(leader) + "mezzo state ls --master=" + c.Masters[0].IP + ":5050")
+			_, ok := leader.Shell().Run(asMaster(leader) + "mezzo admin state ls --master=" + c.Masters[0].IP + ":5050")
 			return !ok
 		})
 
@@ -116,7 +116,7 @@ func TestReplaceMasters(t *testing.T) {
 		join := regexp.MustCompile(`--master=\S+ --join=\S+`).FindString(admin.Succeeds("mezzo token rotate agent"))
 		other := n.AddHost("a2", 64).Shell()
 		other.Fails("mezzo agent --isolation=none --hostname=a1 --work_dir="+other.Host.WorkDir()+" "+join, "the name a1 is in use")
-		admin.Succeeds("mezzo authority revoke a1")
+		admin.Succeeds("mezzo admin authority revoke a1")
 		n.Until("the agent is unreachable", func() bool { return len(c.Get(operator.Call_GET_AGENTS).GetGetAgents().GetAgents()) == 0 })
 	})
 }

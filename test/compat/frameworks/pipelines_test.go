@@ -257,7 +257,7 @@ func (l *lab) runThroughFailures(missed func(pipeline *netns.Process) bool) stri
 	l.until(pipeline, "it has missed the master", func() bool { return missed(pipeline) })
 	l.Masters[0].Start()
 	l.Leader()
-	l.asAdmin("mezzo queue kill --team=web owner; mezzo quota rm web")
+	l.asAdmin("mezzo queue kill --team=web owner; mezzo roles quota rm web")
 	l.awaitSuccess(pipeline)
 	l.checkResults()
 	return pipeline.Output()

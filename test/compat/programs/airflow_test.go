@@ -113,7 +113,7 @@ func TestPodOperator(t *testing.T) {
 		m := s.addTeam("etl", apps.Image(t, apps.Airflow))
 		m.Shell = m.With("KUBECONFIG=mezzo.kubeconfig")
 		dag := s.Write("hello.py", m.example("airflow", "operator.py", "busybox", m.image))
-		m.Succeeds(fmt.Sprintf("mezzo kubeconfig > $KUBECONFIG && %s create cm dags --from-file=%s --dry-run=client -o json | "+
+		m.Succeeds(fmt.Sprintf("mezzo context kubeconfig > $KUBECONFIG && %s create cm dags --from-file=%s --dry-run=client -o json | "+
 			"%[1]s apply -f - -f %[3]s", kubectl, dag, s.Write("worker.yaml", fmt.Sprintf(operatorPod, m.image))))
 		s.until("the worker has ended", func() bool { return strings.Contains(m.Succeeds(kubectl+" get po worker -o json"), `"terminated"`) })
 		output := m.Succeeds(kubectl + " logs worker")

@@ -84,7 +84,7 @@ spec:
 func (m *team) startAirflow(w work) {
 	pod := m.site.Write("pod.yaml", fmt.Sprintf(airflowPod, m.image, w.cpus, m.gateURL(), w.tasks))
 	script := m.site.Write("start.sh", m.example("airflow", "start.sh", "=etl", "="+m.Name))
-	m.Succeeds(fmt.Sprintf(`mezzo kubeconfig --token --server=%s | sed 's|"token": *"[^"]*"|"username": %q, "password": %q|' | `+
+	m.Succeeds(fmt.Sprintf(`mezzo context kubeconfig --token --server=%s | sed 's|"token": *"[^"]*"|"username": %q, "password": %q|' | `+
 		"mezzo secret put kubeconfig", leader, m.Name, m.Secret))
 	m.start("mezzo run -d --name airflow -p 8080:8080 --secret kubeconfig:/etc/kubeconfig -e KUBECONFIG=/etc/kubeconfig "+
 		"--bundle jobs/airflow:/jobs --bundle %s:/etc/pod.yaml --bundle %s:/etc/start.sh %s bash /jobs/start.sh %s %s %d && %s",

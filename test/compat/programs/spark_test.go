@@ -53,7 +53,7 @@ func TestSparkClusterMode(t *testing.T) {
 // startSparkCluster submits Spark's driver in cluster mode, through the master at an address.
 func (m *team) startSparkCluster(master string, w work) {
 	m.writeSparkConf()
-	m.start("set -e; mezzo kubeconfig --server=%s >$HOME/kubeconfig; %s; "+
+	m.start("set -e; mezzo context kubeconfig --server=%s >$HOME/kubeconfig; %s; "+
 		"KUBECONFIG=$HOME/kubeconfig spark-submit --master k8s://https://%[1]s/kubernetes --deploy-mode cluster "+
 		"--properties-file spark.conf --name squares %[3]s %s/files/on_spark.py %s",
 		master, workloads.SparkVariables(m.site.t), workloads.SparkFlags(w.workers, w.cpus), m.site.gate.URL, m.arguments(w))

@@ -118,7 +118,7 @@ var (
 	threeVoters = regexp.MustCompile(`any 2 of \S+, \S+, \S+ form a quorum`)
 )
 
-// ThreeVoters reports whether the output of `mezzo replog status` shows three masters that are well, and vote.
+// ThreeVoters reports whether the output of `mezzo admin replog status` shows three masters that are well, and vote.
 func ThreeVoters(status string) bool {
 	return len(wellReplica.FindAllString(status, -1)) == 3 && threeVoters.MatchString(status)
 }

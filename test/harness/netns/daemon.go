@@ -98,7 +98,7 @@ func (h *Host) ThawMaster() {
 	h.Master.Signal(syscall.SIGCONT)
 }
 
-// ShutDown does what systemd does at a shutdown: it runs `mezzo prepare-shutdown` for the agent of the last Start, stops the
+// ShutDown does what systemd does at a shutdown: it runs `mezzo admin prepare-shutdown` for the agent of the last Start, stops the
 // master of StartMaster, writes the caches to the disk, and turns the host off.
 func (h *Host) ShutDown() {
 	h.net.Logf("FAULT %s shuts down", h)

@@ -46,12 +46,12 @@ func TestScheduledBackupOnAnAgent(t *testing.T) {
 		c := start(t, n, netns.Options{Masters: 1, Agents: 1})
 		agent, member := c.Agents[0], c.AddTeam(n.Client, "shop")
 		c.Mezzo("team", "add", "other")
-		member.Fails("mezzo repository key", "add --team")
-		member.Fails("mezzo repository key --team=other")
-		member.Fails("mezzo repository backups --every=1h")
-		member.Fails("echo secret | mezzo repository set s3://mine --access-key=a --endpoint=http://127.0.0.1:1", "may not")
-		teamKey := member.Succeeds("mezzo repository key --team=shop")
-		member.Succeeds("mezzo repository show", "on other agents", "NOT KEPT", "an admin must run `mezzo repository key`")
+		member.Fails("mezzo admin repository key", "add --team")
+		member.Fails("mezzo admin repository key --team=other")
+		member.Fails("mezzo admin repository backups --every=1h")
+		member.Fails("echo secret | mezzo admin repository set s3://mine --access-key=a --endpoint=http://127.0.0.1:1", "may not")
+		teamKey := member.Succeeds("mezzo admin repository key --team=shop")
+		member.Succeeds("mezzo admin repository show", "on other agents", "NOT KEPT", "an admin must run `mezzo admin repository key`")
 		c.expect(c.SpawnMezzo("doctor"), false, "repository.key")
 		p := c.SpawnMezzo("repository", "key")
 		c.expect(p, true, "keep this key outside")
@@ -83,10 +83,10 @@ func TestScheduledBackupOnAnAgent(t *testing.T) {
 
 		c.Logf("another key brings a new backup, which replaces the first")
 		kept := strings.Repeat("5a", repository.KeyBytes)
-		n.Client.Shell().Succeeds("echo "+kept+" | mezzo repository key --import", "Old key:")
+		n.Client.Shell().Succeeds("echo "+kept+" | mezzo admin repository key --import", "Old key:")
 		c.expect(c.SpawnMezzo("repository", "key", "--all"), true, kept+"\n"+key)
 		c.expect(c.SpawnMezzo("repository", "key"), true, kept, "add --all")
-		member.Succeeds("mezzo repository key --team=shop 2>&1", "add --all")
+		member.Succeeds("mezzo admin repository key --team=shop 2>&1", "add --all")
 		second := c.awaitBackups("one backup is left", func(b repository.Backups) bool {
 			return len(b.Stored) == 1 && b.Stored[0].Where != first.Where
 		}).Stored[0]
@@ -107,14 +107,14 @@ func TestScheduledBackupOnS3(t *testing.T) {
 		c, server := start(t, n, netns.Options{Masters: 1, Agents: 1}), s3.Real(t, n.Client.IP)
 		admin := n.Client.Shell()
 		set := func(secret, bucket string) string {
-			return fmt.Sprintf("echo %s | mezzo repository set s3://%s --endpoint=%s --access-key=%s", secret, bucket, server.Endpoint, s3.AccessKey)
+			return fmt.Sprintf("echo %s | mezzo admin repository set s3://%s --endpoint=%s --access-key=%s", secret, bucket, server.Endpoint, s3.AccessKey)
 		}
 		admin.Fails(set("wrong", s3.Bucket), "nothing was changed", "credentials")
 		admin.Fails(set(s3.SecretKey, "absent"), "does not exist")
-		admin.Succeeds("mezzo repository show", "on other agents")
-		admin.Succeeds(set(s3.SecretKey, s3.Bucket+"/c1"), "in s3://snapshots/c1 at", "mezzo repository key")
+		admin.Succeeds("mezzo admin repository show", "on other agents")
+		admin.Succeeds(set(s3.SecretKey, s3.Bucket+"/c1"), "in s3://snapshots/c1 at", "mezzo admin repository key")
 		c.Masters[0].Sh(fmt.Sprintf("! grep -rqF %s %s", s3.SecretKey, c.Masters[0].WorkDir()))
-		if out := admin.Succeeds("mezzo repository show -o json") + c.Masters[0].Log(); strings.Contains(out, s3.SecretKey) {
+		if out := admin.Succeeds("mezzo admin repository show -o json") + c.Masters[0].Log(); strings.Contains(out, s3.SecretKey) {
 			t.Error("the secret key is shown or logged")
 		}
 		c.Mezzo("image", "push", c.busybox, "tools")
@@ -125,11 +125,11 @@ func TestScheduledBackupOnS3(t *testing.T) {
 			_, err := os.Stat(fileOf(first))
 			return err != nil
 		})
-		key := admin.Succeeds("mezzo repository key 2>/dev/null")
-		admin.Succeeds("mezzo repository backups --off")
+		key := admin.Succeeds("mezzo admin repository key 2>/dev/null")
+		admin.Succeeds("mezzo admin repository backups --off")
 		last := c.awaitBackups("two backups stay", func(b repository.Backups) bool { return len(b.Stored) >= 2 }).Stored[0]
 		c.loseMaster(fileOf(last), key)
 		admin.Succeeds("mezzo image ls", "tools")
-		admin.Succeeds("mezzo repository", "in s3://snapshots/c1 at")
+		admin.Succeeds("mezzo admin repository", "in s3://snapshots/c1 at")
 	})
 }

@@ -65,7 +65,7 @@ func rowOf(table, name string) string {
 }
 
 // TestOperatorCommands checks that changes to quota, weights and agents take effect in subsequent
-// offers, and that `mezzo explain` reports why a framework gets no offers. The subtests run in order
+// offers, and that `mezzo frameworks explain` reports why a framework gets no offers. The subtests run in order
 // on one cluster of four agents with 4 CPUs each.
 func TestOperatorCommands(t *testing.T) {
 	testenv.Story(t)
@@ -142,7 +142,7 @@ func groupOfOne(t *testing.T, name string, cpus int) string {
 	return "--group=" + file
 }
 
-// testExplainQuotaLimit checks that `mezzo explain` names the quota limit that blocks a task, and
+// testExplainQuotaLimit checks that `mezzo frameworks explain` names the quota limit that blocks a task, and
 // that the task runs once the limit is raised.
 func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 	mustRun(t, c, "team", "add", "eng")
@@ -154,7 +154,7 @@ func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 		return strings.Contains(explanation, "quota limit")
 	})
 	for _, want := range []string{
-		"is ACTIVE and holds no offers", "Role eng has nothing", "mezzo quota set ROLE --limit",
+		"is ACTIVE and holds no offers", "Role eng has nothing", "mezzo roles quota set ROLE --limit",
 		`role "eng" has reached its limit of cpus: 0 of 0`,
 	} {
 		if !strings.Contains(explanation, want) {
@@ -169,7 +169,7 @@ func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 		t.Errorf("misspelt: %s", r.stderr)
 	}
 
-	// Lift the memory limit by omitting it. The framework gets no offers without CPUs, and `mezzo explain`
+	// Lift the memory limit by omitting it. The framework gets no offers without CPUs, and `mezzo frameworks explain`
 	// must still name the CPU limit as the cause.
 	mustRun(t, c, "quota", "set", "eng", "--limit=cpus:0")
 	explanation = mustRun(t, c, "explain", "mezzo run starving")
@@ -183,7 +183,7 @@ func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 	mustRun(t, c, "quota", "rm", "eng")
 }
 
-// testExplainRefusal checks that `mezzo explain` reports a framework's own refusals. The framework
+// testExplainRefusal checks that `mezzo frameworks explain` reports a framework's own refusals. The framework
 // declines every offer, because its task needs 64 CPUs.
 func testExplainRefusal(t *testing.T, c *native.Cluster) {
 	proc := start(t, c, "run", "--host-files", groupOfOne(t, "picky", 64))

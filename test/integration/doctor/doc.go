@@ -1,3 +1,3 @@
-// Package doctor tests `mezzo doctor` and `mezzo profile` on a closed cluster of test/harness/netns, in which it breaks things on
+// Package doctor tests `mezzo doctor` and `mezzo admin profile` on a closed cluster of test/harness/netns, in which it breaks things on
 // purpose. The faults that take long to find are in `make test-long`.
 package doctor

@@ -49,7 +49,7 @@ func (m machine) eventually(n *netns.Network, script, want string) {
 	})
 }
 
-// TestAddresses follows two machines, each with a private card, a public one and Docker's bridge, from `mezzo init` to `mezzo cleanup`.
+// TestAddresses follows two machines, each with a private card, a public one and Docker's bridge, from `mezzo init` to `mezzo admin cleanup`.
 func TestAddresses(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		h1, h2 := newMachine(t, n, "h1"), newMachine(t, n, "h2")
@@ -88,10 +88,10 @@ func TestAddresses(t *testing.T) {
 		h1.eventually(n, "mezzo agents | grep -cw ACTIVE", "2")
 		n.Until("the service answers again", func() bool { return answers(h1.IP) })
 
-		h2.says("mezzo cleanup", 1, "stop it first")
+		h2.says("mezzo admin cleanup", 1, "stop it first")
 		h2.run("systemctl stop mezzo-agent.service")
-		h2.says("mezzo cleanup", 1, "add --stop-tasks")
-		h2.says("mezzo cleanup --stop-tasks", 0, "stopped the agent's tasks")
+		h2.says("mezzo admin cleanup", 1, "add --stop-tasks")
+		h2.says("mezzo admin cleanup --stop-tasks", 0, "stopped the agent's tasks")
 		n.Until("mezzo's processes have ended", func() bool { return h2.Processes("mezzo|containerd|httpd") == "" })
 		if after := h2.hostState(); after != before {
 			t.Errorf("before mezzo, h2 had\n%s\nand now it has\n%s", before, after)
@@ -99,7 +99,7 @@ func TestAddresses(t *testing.T) {
 		if left := slices.DeleteFunc(h2.mounts(), func(m string) bool { return slices.Contains(mounts, m) }); len(left) > 0 {
 			t.Errorf("h2 still has the mounts %q", left)
 		}
-		h2.says("mezzo cleanup", 0, "Nothing was changed.")
+		h2.says("mezzo admin cleanup", 0, "Nothing was changed.")
 	})
 }
 

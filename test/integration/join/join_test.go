@@ -140,7 +140,7 @@ func TestGrow(t *testing.T) {
 func replaceMasters(t *testing.T, n *netns.Network, h1, h2, h4 machine) {
 	asMaster := joinLine(t, h2.run("mezzo token master"))
 	h4.says(asMaster, 0, "This machine is a standby master")
-	h2.run("mezzo replog rm " + h1.IP + ":5050")
+	h2.run("mezzo admin replog rm " + h1.IP + ":5050")
 	n.Until("h4 votes", func() bool { return strings.Contains(h4.run(asMaster), "any 2 of them keep it running") })
 
 	h2.run("systemctl stop mezzo-master.service; rm -r /var/lib/mezzo/master")
@@ -160,16 +160,16 @@ func TestRestoreOnNewMachine(t *testing.T) {
 		h1, h2 := newMachine(t, n, "h1"), newMachine(t, n, "h2")
 		h2.run(joinLine(t, h1.run("mezzo init")) + " --set agent.resources=cpus:2000")
 		backup := filepath.Join(n.Dir, "mezzo.backup")
-		h1.run("mezzo backup create " + backup + "; mezzo run --detach --name sleeper --host-files --cpus 900 -- sleep 7777")
+		h1.run("mezzo admin backup create " + backup + "; mezzo run --detach --name sleeper --host-files --cpus 900 -- sleep 7777")
 		n.Until("the task runs", func() bool { return h2.Processes("^sleep 7777") != "" })
 		task := h2.Processes("^sleep 7777")
 		h1.run("systemctl stop mezzo-master.service; systemctl stop mezzo-agent.service; rm -r /var/lib/mezzo /etc/mezzo/*.conf.d")
 
-		h1.says("mezzo backup restore "+backup, 0, "Restored")
+		h1.says("mezzo admin backup restore "+backup, 0, "Restored")
 		h1.says("mezzo init --no-agent", 0, "The cluster runs")
-		h1.says("mezzo authority revoke h1", 0, "agent h1 is revoked")
+		h1.says("mezzo admin authority revoke h1", 0, "agent h1 is revoked")
 		h1.says("mezzo init", 0, "The cluster runs")
-		h1.says("mezzo backup resume", 0, "The pause is over")
+		h1.says("mezzo admin backup resume", 0, "The pause is over")
 		n.Until("the master knows the task", func() bool { return strings.Contains(h1.run("mezzo ps"), "sleeper") })
 		if now := h2.Processes("^sleep 7777"); now != task {
 			t.Errorf("the task was %q, and is %q", task, now)

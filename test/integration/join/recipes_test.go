@@ -74,7 +74,7 @@ func startReader(t *testing.T, n *netns.Network) *reader {
 }
 
 func (r *reader) awaitCluster() {
-	r.await(r.h1, "mezzo replog status; mezzo agents", map[string]int{" leads ": 1, " follows ": 2, `\bACTIVE`: 3})
+	r.await(r.h1, "mezzo admin replog status; mezzo agents", map[string]int{" leads ": 1, " follows ": 2, `\bACTIVE`: 3})
 }
 
 // open turns to a recipe. ann works in a directory with its name, and saves the page's files there.
@@ -252,7 +252,7 @@ func (r *reader) reboot() {
 	reboot()
 	checkOrders()
 	r.boot(h2)
-	r.await(r.h1, "mezzo replog status; mezzo agents", map[string]int{" leads ": 1, " follows ": 2, " DRAINED ": 1})
+	r.await(r.h1, "mezzo admin replog status; mezzo agents", map[string]int{" leads ": 1, " follows ": 2, " DRAINED ": 1})
 	r.play("reactivate")
 	check()
 }

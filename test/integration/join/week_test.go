@@ -391,7 +391,7 @@ func (w *week) replace() {
 	w.joinMaster("h5")
 	check()
 	w.siteIsWhole()
-	w.ann.in("shop").says("mezzo up --plan --exit-code", 0, "no changes")
+	w.ann.in("shop").says("mezzo up --dry-run --exit-code", 0, "no changes")
 	w.job("", "plan", 0, "no changes")
 }
 

@@ -159,7 +159,7 @@ func (m *likeMarathon) roleIsRefused() {
 	refusedThenAllowed := func(role string) {
 		rule := "acl allow marathon register_frameworks " + role
 		m.Until("the refusal is explained", func() bool {
-			out, _ := m.Network.Client.Shell().Run("mezzo explain marathon")
+			out, _ := m.Network.Client.Shell().Run("mezzo frameworks explain marathon")
 			return strings.Contains(out, "mezzo "+rule)
 		})
 		m.Expect("the role's explanation", m.Mezzo("explain", "marathon", "--role="+role), "^Role "+role+" is refused", rule)

@@ -54,7 +54,7 @@ func (c *oneAgent) machineIsClosed(ann netns.Shell) {
 	ann.Succeeds(get+"http://"+c.agent.IP+":8080/hosts", "localhost")
 	ann.Succeeds("mezzo exec inside -- sh -ec 'nc " + c.agent.IP + " 5051 -e true; nc leader.mesos 5050 -e true'")
 	c.Write("compose.yaml", fmt.Sprintf("name: p\nservices:\n  s: {image: '%s', extra_hosts: ['db:host-gateway']}\n", c.busybox))
-	ann.Succeeds("mezzo up --plan", "mezzo acl allow team:ann reach_addresses host:PORT")
+	ann.Succeeds("mezzo up --dry-run", "mezzo acl allow team:ann reach_addresses host:PORT")
 
 	admin := c.Client.Shell()
 	admin.Fails("mezzo acl allow ann reach_addresses host:9002", "write team:ann")

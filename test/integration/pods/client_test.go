@@ -25,10 +25,10 @@ type kube struct {
 	tls                      *tls.Config
 }
 
-// fromKubeconfig returns the client that `mezzo kubeconfig` describes to a user. It runs the file's command for the token.
+// fromKubeconfig returns the client that `mezzo context kubeconfig` describes to a user. It runs the file's command for the token.
 func fromKubeconfig(t *testing.T, user netns.Shell, flags string) kube {
 	t.Helper()
-	config := parse(t, user.Succeeds("mezzo kubeconfig "+flags))
+	config := parse(t, user.Succeeds("mezzo context kubeconfig "+flags))
 	k := kube{t: t, server: config.text("clusters.0.cluster.server"), namespace: config.text("contexts.0.context.namespace")}
 	var authority []byte
 	if err := json.Unmarshal([]byte(strconv.Quote(config.text("clusters.0.cluster.certificate-authority-data"))), &authority); err != nil {

@@ -258,7 +258,7 @@ func lastCalls() []call {
 
 func useKubectl(t *testing.T, n *netns.Network, member netns.Shell) {
 	n.Busybox()
-	member.Succeeds("mezzo image push busybox.tar box:1 && mezzo kubeconfig > mezzo.kubeconfig")
+	member.Succeeds("mezzo image push busybox.tar box:1 && mezzo context kubeconfig > mezzo.kubeconfig")
 	member = member.With("KUBECONFIG=mezzo.kubeconfig")
 	const upload = `[{"op": "replace", "path": "/spec/containers/0/image", "value": "upload://box:1"}]` // --image refuses that name
 	member.Succeeds("kubectl run hello --image=box --restart=Never --override-type=json --overrides='" + upload + "' -- echo hello, world")

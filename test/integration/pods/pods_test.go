@@ -204,7 +204,7 @@ func (s *site) keepOut(driver kube) {
 	}
 	s.lab.must(200, "GET pods", "", `"items":[]`)
 	fromKubeconfig(s.t, s.Leader().Shell(), "--team=shop").must(200, "GET pods/driver", "") // root on a master has no stored login
-	config := netns.Without(s.Masters, s.Leader())[0].Shell().Succeeds("mezzo kubeconfig --team=shop")
+	config := netns.Without(s.Masters, s.Leader())[0].Shell().Succeeds("mezzo context kubeconfig --team=shop")
 	if !strings.Contains(config, `"https://`+s.Leader().IP+":5050/") {
 		s.t.Errorf("root on a follower gets a kubeconfig that does not name the leader:\n%s", config)
 	}

@@ -24,7 +24,7 @@ func TestLoginOfProgram(t *testing.T) {
 		robot, follower := ann.With("MEZZO_CONTEXT=pipelines"), netns.Without(s.Masters, s.Leader())[0]
 		embedded := fromKubeconfig(t, robot, "--token --server="+follower.IP+":5050")
 		byCommand := fromKubeconfig(t, robot, "")
-		if credential := robot.Succeeds("mezzo kubeconfig --credential"); strings.Contains(credential, "expiration") {
+		if credential := robot.Succeeds("mezzo context kubeconfig --credential"); strings.Contains(credential, "expiration") {
 			t.Errorf("the credential expires: %s", credential)
 		}
 

@@ -125,13 +125,13 @@ func TestSecrets(t *testing.T) {
 	registry.Misbehave(imagetest.Fault{})
 	otherImage := registry.Push(t, "web/other:1", image)
 	registry.Misbehave(imagetest.Fault{User: "web", Password: fileSecret})
-	if out, err := root.Output(t, "run", otherImage, "true"); !strings.Contains(fmt.Sprint(out, err), "mezzo registry login "+registry.Host) {
+	if out, err := root.Output(t, "run", otherImage, "true"); !strings.Contains(fmt.Sprint(out, err), "mezzo image registry login "+registry.Host) {
 		t.Errorf("without a login: %v, %s", err, out)
 	}
 	mezzo(fileSecret+"\n", "registry", "login", registry.Host, "--username=web", "--password-stdin")
 	mezzo("", "run", otherImage, "true")
 	if out := mezzo("", "registry", "ls"); !strings.Contains(out, registry.Host) {
-		t.Errorf("mezzo registry ls: %s", out)
+		t.Errorf("mezzo image registry ls: %s", out)
 	}
 	mezzo("", "registry", "rm", registry.Host)
 	mezzo("", "run", otherImage, "true")

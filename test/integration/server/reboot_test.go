@@ -138,7 +138,7 @@ func TestRebootInTurn(t *testing.T) {
 func (s *site) awaitShop(t *testing.T) {
 	t.Helper()
 	s.await(t, s.n1, fmt.Sprintf(`test $(mezzo services | tee /dev/stderr | grep -c 'shop.* healthy') = 2
-		test $(mezzo replog status | tee /dev/stderr | grep -cwE 'leads|follows') = %d`, len(s.Nodes)))
+		test $(mezzo admin replog status | tee /dev/stderr | grep -cwE 'leads|follows') = %d`, len(s.Nodes)))
 	for _, n := range s.Nodes {
 		s.Until(t, "the port of "+n.Name+" answers", func() error { return s.ask(n) })
 	}

@@ -95,7 +95,7 @@ func TestCommands(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		u.expect("mezzo up --plan --verbose", 0, `\+ web +create`, `becomes the volume shop_dir.data`)
+		u.expect("mezzo up --dry-run --verbose", 0, `\+ web +create`, `becomes the volume shop_dir.data`)
 		u.expect("mezzo services", 0, "no services")
 		u.expect("mezzo up", 0, `migrate: completed`, `shop/web +healthy +2/2 +1 .* a1:8080->80`, `shop/report +scheduled`, "!hunter2")
 		u.expect("mezzo up", 0, "no changes")
@@ -117,7 +117,7 @@ func (u *terminal) otherDirectories() {
 		u.expect("cd ../other/shop; mezzo "+command, 1, from, "`-p shop`")
 	}
 	u.expect("cd ../other/shop; mezzo -p shop start web", 0)
-	u.expect("cd ../other/shop; mezzo up --plan -p shop", 0, "warning: "+from, `~ web`)
+	u.expect("cd ../other/shop; mezzo up --dry-run -p shop", 0, "warning: "+from, `~ web`)
 	u.expect("cd ../ann/shop; mezzo up", 0, "warning: "+from, "no changes")
 	u.expect("cd ../ann/shop; mezzo up", 0, "!comes from")
 }
@@ -161,7 +161,7 @@ func (u *terminal) change() {
 	u.expect("mezzo logs store", 0, "^start 2\n$")
 	u.expect("DATA=./data/store mezzo up", 1, "store would start EMPTY")
 	u.expect("PORT=5050 mezzo up", 1, "port 5050/tcp is reserved for the masters", "!Plan for")
-	u.expect("PORT=31005 mezzo up --plan", 1, "agents offer to other tasks, 31000 to 32000")
+	u.expect("PORT=31005 mezzo up --dry-run", 1, "agents offer to other tasks, 31000 to 32000")
 	u.expect("mezzo down web", 1, "run `mezzo down shop/web`")
 	u.expect("mezzo down shop/web", 0, "web: removed")
 	if code := follower.Wait(); code != 0 {
@@ -219,7 +219,7 @@ func (u *terminal) secondAgent() {
 	if !strings.Contains(problem, `failed: command "htpd" is not in`) {
 		u.t.Errorf("the cause should follow at once, without a container's ID:\n%s", problem)
 	}
-	u.expect("mezzo up --plan --prune -f edge.yaml", 0, "no changes", "!Warning")
+	u.expect("mezzo up --dry-run --prune -f edge.yaml", 0, "no changes", "!Warning")
 	u.expect("mezzo kill site", 1, "`mezzo stop edge/site` stops it")
 	u.expect("mezzo kill site.1", 0, `edge\.site\.1\.\w+\s+KILLED`)
 	u.expect("mezzo down -d edge", 0)

@@ -93,7 +93,7 @@ func (u *terminal) adopt() {
 		"chmod 600 pg/base/table pg/wal && mkfifo old/pipe && touch running", 0)
 	u.expect("mezzo up --check", 0, `mezzo volumes import AGENT shop_dir.pg \./pg`)
 	u.expect("mezzo up", 1, "mezzo volumes adopt", "!into an image", "!Plan for")
-	u.expect("mezzo volumes adopt a1 --plan", 0, "/data of shop-db-1 -> shop_data", "not copied: volume shop_media")
+	u.expect("mezzo volumes adopt a1 --dry-run", 0, "/data of shop-db-1 -> shop_data", "not copied: volume shop_media")
 	u.expect("mezzo volumes adopt a1", 1, "docker compose stop")
 	u.expect("rm running; touch broken; mezzo volumes adopt a1", 1, "the engine has died")
 	u.expect("rm broken; mezzo volumes adopt a1", 1, "nothing was copied", "shop_data", "!shop_dir.pg")

@@ -61,14 +61,14 @@ func TestLending(t *testing.T) {
 			})
 		}
 
-		u.expect("mezzo quota set web --lend", 1, "has no guarantee to lend")
-		u.expect("mezzo quota set web --guarantee='cpus:6;mem:4096' --lend", 0, `web +30s`)
-		u.expect("mezzo quota set web --reclaim-after=2s", 0, `web +2s`)
-		u.expect("mezzo quota set batch --guarantee='cpus:2;mem:1024'", 0, "!RECLAIMS")
+		u.expect("mezzo roles quota set web --lend", 1, "has no guarantee to lend")
+		u.expect("mezzo roles quota set web --guarantee='cpus:6;mem:4096' --lend", 0, `web +30s`)
+		u.expect("mezzo roles quota set web --reclaim-after=2s", 0, `web +2s`)
+		u.expect("mezzo roles quota set batch --guarantee='cpus:2;mem:1024'", 0, "!RECLAIMS")
 		u.Masters[0].Kill()
 		u.Masters[0].Start(u.MasterArgs...)
 		u.Until("the agent is back", func() bool { return u.Active(u.Agents...) })
-		u.expect("mezzo quota set web --limit=cpus:7", 0, `web +2s`)
+		u.expect("mezzo roles quota set web --limit=cpus:7", 0, `web +2s`)
 
 		batch := team("batch", "command command command stubborn")
 		await(batch, "t4 TASK_RUNNING")

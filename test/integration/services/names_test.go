@@ -66,7 +66,7 @@ func TestNames(t *testing.T) {
 
 		const warning = `port 5432/tcp of service "shop/two" passes the firewall of a2:`
 		u.Until("the agent has read its firewall", func() bool {
-			p := u.start("mezzo up --plan")
+			p := u.start("mezzo up --dry-run")
 			return p.Wait() == 0 && strings.Contains(p.Output(), warning)
 		})
 		u.expect("mezzo doctor; true", 0, warning)

@@ -32,8 +32,8 @@ func TestRemoveDeadMachine(t *testing.T) {
 			t.Helper()
 			c.Until(line+" prints "+pattern, func() bool { out, _ := admin.Run(line); return regexp.MustCompile(pattern).MatchString(out) })
 		}
-		until("mezzo authority", `(?s)(master +VALID +\S+ +\S{26}.*){3}`)
-		until("mezzo replog status", `any 2 of \S+, \S+, \S+ form`)
+		until("mezzo admin authority", `(?s)(master +VALID +\S+ +\S{26}.*){3}`)
+		until("mezzo admin replog status", `any 2 of \S+, \S+, \S+ form`)
 		dead := c.Leader() // so that the next leader never hears of its tasks
 		dead.Spawn(slices.Concat([]string{n.Binary}, c.AgentArgs, []string{"--ip=" + dead.IP, "--work_dir=" + dead.Disk + "/agent"})...)
 		until("mezzo agents", dead.Name+` .* ACTIVE`)
@@ -60,16 +60,16 @@ func TestRemoveDeadMachine(t *testing.T) {
 		admin.Fails("mezzo up", "db is down")
 		n.Expect("the preview", admin.Fails(remove, "nothing has changed"), `master +`+dead.IP+`:5050, with its vote`, `agent +`+dead.Name,
 			`certificate +\S{26}`, `volume +shop_data of team default, used by shop/db`, `task +shop/db`)
-		admin.Succeeds("mezzo replog status", dead.IP)
+		admin.Succeeds("mezzo admin replog status", dead.IP)
 		admin.Fails("mezzo doctor cluster", "run `mezzo agents rm MACHINE`")
 
 		// A removal that was interrupted has taken only some of its steps.
-		admin.Succeeds("mezzo authority revoke " + dead.Name)
+		admin.Succeeds("mezzo admin authority revoke " + dead.Name)
 		admin.Succeeds(remove+" --yes", dead.Name+" is removed", "2 masters remain", "mezzo volumes rm")
 		admin.Succeeds(remove, dead.Name+" is removed")
-		n.Expect("the certificates", admin.Succeeds("mezzo authority"), dead.IP+`:5050 +master +REVOKED`,
+		n.Expect("the certificates", admin.Succeeds("mezzo admin authority"), dead.IP+`:5050 +master +REVOKED`,
 			dead.Name+` +agent +REVOKED`, `a1 +agent +VALID`)
-		for _, line := range []string{"mezzo agents", "mezzo replog status", "mezzo ps", "mezzo doctor cluster"} {
+		for _, line := range []string{"mezzo agents", "mezzo admin replog status", "mezzo ps", "mezzo doctor cluster"} {
 			out, _ := admin.Run(line)
 			out = strings.ReplaceAll(out, "is on "+dead.Name, "") // the volume
 			if regexp.MustCompile(`\b(` + dead.Name + `|` + dead.IP + `)\b`).MatchString(out) {

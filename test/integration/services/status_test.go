@@ -44,7 +44,7 @@ func TestStatusTellsTheTruth(t *testing.T) {
 		// The slow image has the same layer. The agent must have that first, or the team's other pulls would wait for it too.
 		broken.Succeeds("mezzo image push busybox.tar && mezzo run upload://busybox true")
 		finishPull := startSlowPull(t, c)
-		broken.Succeeds("mezzo up --plan", "nowhere fits no agent")
+		broken.Succeeds("mezzo up --dry-run", "nowhere fits no agent")
 		broken.Succeeds("mezzo up -d && mezzo jobs run -d stuck")
 		until(list, `app/crash +failing +\d/1 +1 +\S+ +- +[3-9] `)
 		until(list, `app/web +degraded .*nothing listens on port 80, only on 8000`)

@@ -164,7 +164,7 @@ func (c *company) addSecondTeam(shop string) {
 	c.op.Succeeds(t, "--all` lists those of team default", "services")
 	c.listOneTeam()
 	c.op.Typing("other").Must(t, "secret", "put", "key")
-	c.op.Succeeds(t, "team default has a project shop too", "up", "--plan", shop)
+	c.op.Succeeds(t, "team default has a project shop too", "up", "--dry-run", shop)
 	c.showTeamOfTasks(bob)
 	c.root.Must(t, "team", "join", "payments", "ci")
 	c.until(c.ci, "uses the team payments", "team", "use", "payments")

@@ -145,7 +145,7 @@ func TestOwnership(t *testing.T) {
 
 		shop.Succeeds(up(n, "shop/proxy", "proxy", ownProxy))
 		blog.Fails(up(n, "blog", "blog", https("blog.localhost", 1)), "port 443 is published by another team")
-		admin.Succeeds(up(n, "shop", "first", https(host, 1))+" --team shop --prune --plan", "+ web")
+		admin.Succeeds(up(n, "shop", "first", https(host, 1))+" --team shop --prune --dry-run", "+ web")
 		admin.Succeeds("mezzo sites --all", "no sites")
 		admin.Succeeds(up(n, "shop", "first", https(host, 1)) + " --team shop --prune")
 		v.await(t, "first")
@@ -177,7 +177,7 @@ func TestOwnership(t *testing.T) {
 		}
 
 		chat := workloads.StartChat(n)
-		blog.Succeeds("mezzo webhooks add " + chat.Address)
+		blog.Succeeds("mezzo team webhooks add " + chat.Address)
 		blog.Succeeds("mezzo sites certificate "+host+" chain.pem key.pem", "does not renew")
 		chat.Await("The certificate of " + host + " is valid only until")
 

@@ -24,7 +24,7 @@ func TestDatabaseWithS3(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		s := startSite(t, n, netns.Options{})
 		s.Client.Shell().With("MEZZO_MASTER=" + s.MasterList).Succeeds(fmt.Sprintf(
-			"echo %s | mezzo repository set s3://%s/site --endpoint=%s --access-key=%s",
+			"echo %s | mezzo admin repository set s3://%s/site --endpoint=%s --access-key=%s",
 			s3.SecretKey, s3.Bucket, s3.Real(t, n.Client.IP).Endpoint, s3.AccessKey))
 		outlivesTwoMachines(s, image)
 		s.member.Succeeds("mezzo volumes snapshots", "s3://"+s3.Bucket)

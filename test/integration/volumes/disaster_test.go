@@ -63,7 +63,7 @@ func TestMastersAreLost(t *testing.T) {
 			a.PowerOff()
 		}
 		fresh.member.Fails("mezzo volumes snapshots scan shop_data", "key")
-		n.Client.Shell().Succeeds("mezzo repository key --import <" + key)
+		n.Client.Shell().Succeeds("mezzo admin repository key --import <" + key)
 		fresh.member.Succeeds("mezzo volumes snapshots scan", "shop_data")
 		fresh.member.Succeeds("mezzo volumes restore --all", last.ID[:12])
 		fresh.up("shop", fmt.Sprintf(ledgerFile, s.Busybox(), "{x-mezzo: {snapshots: 1h}}"))

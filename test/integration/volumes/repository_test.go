@@ -29,7 +29,7 @@ func TestSnapshotsAfterRevocation(t *testing.T) {
 		}
 		stolen := s.Agents[slices.IndexFunc(s.Agents, func(h *netns.Host) bool { return len(blobsOf(h)) > 0 })]
 		before := blobsOf(stolen)
-		n.Client.Shell().Succeeds("mezzo authority revoke "+stolen.Name, "It can't reach the snapshots on other agents")
+		n.Client.Shell().Succeeds("mezzo admin authority revoke "+stolen.Name, "It can't reach the snapshots on other agents")
 		s.await("mezzo volumes snapshot shop_data")
 		if after := blobsOf(stolen); !slices.Equal(before, after) {
 			t.Errorf("the revoked agent had the blobs %q, and has %q", before, after)
@@ -74,7 +74,7 @@ func TestEarlierSnapshotsStayReadable(t *testing.T) {
 		s.await(verify)
 
 		s.Logf("new snapshots go to a bucket")
-		admin.Succeeds(fmt.Sprintf("echo %s | mezzo repository set s3://%s/c1 --endpoint=%s --access-key=%s",
+		admin.Succeeds(fmt.Sprintf("echo %s | mezzo admin repository set s3://%s/c1 --endpoint=%s --access-key=%s",
 			s3.SecretKey, s3.Bucket, server.Endpoint, s3.AccessKey))
 		s.member.Succeeds(take, "s3://snapshots/c1")
 		if _, err := os.Stat(filepath.Join(server.Dir, "c1/volumes/shop/shop_data/kopia.repository")); err != nil {
@@ -82,7 +82,7 @@ func TestEarlierSnapshotsStayReadable(t *testing.T) {
 		}
 
 		s.Logf("the cluster gets another key, and uses its agents again")
-		admin.Succeeds("echo " + strings.Repeat("5a", repository.KeyBytes) + " | mezzo repository key --import && mezzo repository unset")
+		admin.Succeeds("echo " + strings.Repeat("5a", repository.KeyBytes) + " | mezzo admin repository key --import && mezzo admin repository unset")
 		s.member.Succeeds(take, "is in h")
 		s.member.Succeeds(verify)
 		s.Logf("%s", s.member.Succeeds("mezzo volumes snapshots shop_data", "s3://snapshots/c1", keeper.Name))

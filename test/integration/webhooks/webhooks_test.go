@@ -20,18 +20,18 @@ func TestFailures(t *testing.T) {
 		chat := workloads.StartChat(n)
 		shop, other := c.AddTeam(n.Client, "shop"), c.AddTeam(n.Client, "other")
 		c.Mezzo("acl", "allow", "shop", "use_host", "archives")
-		said := shop.Fails("mezzo webhooks add http://"+c.Masters[0].IP+":5050/"+workloads.ChatToken, "master's machine", "mezzo acl allow team:shop")
-		said += shop.Fails("mezzo webhooks add http://"+c.Agents[0].IP+":5051/"+workloads.ChatToken, "agent's machine", "mezzo acl allow team:shop")
-		said += shop.Succeeds("echo "+chat.Address+" | mezzo webhooks add", "has the webhook chat")
-		said += shop.Fails("mezzo webhooks add "+chat.Address+"2", "has a webhook chat")
+		said := shop.Fails("mezzo team webhooks add http://"+c.Masters[0].IP+":5050/"+workloads.ChatToken, "master's machine", "mezzo acl allow team:shop")
+		said += shop.Fails("mezzo team webhooks add http://"+c.Agents[0].IP+":5051/"+workloads.ChatToken, "agent's machine", "mezzo acl allow team:shop")
+		said += shop.Succeeds("echo "+chat.Address+" | mezzo team webhooks add", "has the webhook chat")
+		said += shop.Fails("mezzo team webhooks add "+chat.Address+"2", "has a webhook chat")
 		n.Expect("the test", chat.All(), `team shop\nThis is a test`)
-		other.Fails("mezzo webhooks ls --team shop", "no team named shop")
-		other.Fails("mezzo webhooks rm chat", "no webhook of that name")
+		other.Fails("mezzo team webhooks ls --team shop", "no team named shop")
+		other.Fails("mezzo team webhooks rm chat", "no webhook of that name")
 
 		chat.IsDown.Store(true)
 		shop.Succeeds("mezzo run -d --name frames --array 3 " + n.Busybox() + " sh -c 'echo PRIVATE; exit 3'")
 		n.Until("the list has the failure", func() bool {
-			list := shop.Succeeds("mezzo webhooks")
+			list := shop.Succeeds("mezzo team webhooks")
 			said += list
 			return strings.Contains(list, "failed: the receiver answers with status 502")
 		})
@@ -50,13 +50,13 @@ services:
 		n.Expect("the messages", chat.All(), `Release 1 .*: web: its task on a1 exited with code 4\. Next: `)
 
 		stored := c.Masters[0].Sh("grep -rl " + workloads.ChatToken + " " + c.Masters[0].WorkDir() + " || true")
-		said += shop.Succeeds("mezzo webhooks ls -o json") + c.Masters[0].Log()
+		said += shop.Succeeds("mezzo team webhooks ls -o json") + c.Masters[0].Log()
 		if strings.Contains(said, workloads.ChatToken) || strings.Contains(said, "the answer\n") || stored != "" || strings.Contains(chat.All(), "PRIVATE") {
 			t.Errorf("a secret is in the files %q, in a message, or in:\n%s", stored, said)
 		}
-		shop.Succeeds("mezzo webhooks test chat && mezzo webhooks rm chat && mezzo webhooks", "no webhooks")
+		shop.Succeeds("mezzo team webhooks test chat && mezzo team webhooks rm chat && mezzo team webhooks", "no webhooks")
 
-		other.Succeeds("mezzo webhooks add " + chat.Address)
+		other.Succeeds("mezzo team webhooks add " + chat.Address)
 		c.Mezzo("user", "rm", "other")
 		c.Mezzo("team", "rm", "other")
 		c.Mezzo("team", "add", "other", "--reuse")
@@ -84,7 +84,7 @@ services:
 volumes: {data: {}}
 `, n.Busybox(), leader.Name))
 		shop.Succeeds("mezzo up -f " + file)
-		shop.Succeeds("mezzo webhooks add " + chat.Address)
+		shop.Succeeds("mezzo team webhooks add " + chat.Address)
 		for c.Leader() != leader { // On a busy machine, the lead may have moved.
 			other := c.Leader()
 			other.Master.Signal(syscall.SIGKILL)

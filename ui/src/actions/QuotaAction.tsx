@@ -74,8 +74,8 @@ function QuotaForm({ role, old, onClose }: { role: RoleDetail; old: Config; onCl
   const run = () => operatorCall("update_quota", { force, quota_configs: [config] });
   const command =
     removed && changes.length
-      ? commandLine(["quota", "rm"], [role.name])
-      : commandLine(["quota", "set"], [role.name], {
+      ? commandLine(["roles", "quota", "rm"], [role.name])
+      : commandLine(["roles", "quota", "set"], [role.name], {
           guarantee: amountsText(next.guarantees),
           limit: amountsText(next.limits),
           lend: lendChanges && (lend || "false"),

@@ -1,4 +1,4 @@
-// Amounts of a quota, written as `mezzo quota set` takes them.
+// Amounts of a quota, written as `mezzo roles quota set` takes them.
 
 export type Amounts = Record<string, number>;
 

@@ -206,7 +206,7 @@ export type Permission =
 export interface Master {
   address: string;
   leads: boolean;
-  /** "leader", "unknown", or its role in mezzo replog status, such as "unreachable" */
+  /** "leader", "unknown", or its role in mezzo admin replog status, such as "unreachable" */
   state: string;
   /** only for the leader */
   elected?: string;
@@ -437,7 +437,7 @@ export interface FrameworkDetail extends Framework {
   may: Permission[];
 }
 
-/** Explanation is the answer to GET /views/explain: why a framework gets no offers, as mezzo explain shows it. */
+/** Explanation is the answer to GET /views/explain: why a framework gets no offers, as mezzo frameworks explain shows it. */
 export interface Explanation {
   /** a sentence about its offers */
   summary: string;

@@ -25,7 +25,7 @@ export function App() {
       {problem ? (
         <Page title="Waiting for a master">
           <Empty title={problem}>
-            The page keeps trying. An operator sees which masters are up, and which one leads, with <code>mezzo replog status</code>.
+            The page keeps trying. An operator sees which masters are up, and which one leads, with <code>mezzo admin replog status</code>.
           </Empty>
         </Page>
       ) : (

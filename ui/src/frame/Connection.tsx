@@ -24,7 +24,7 @@ export function ConnectionBanner() {
         <div class="toolbar">
           <span>
             {capital(current.error.message).replace(/\.?$/, ".")} The page keeps trying. If this lasts, open it at another master, or ask an
-            operator to run <code>mezzo replog status</code>.
+            operator to run <code>mezzo admin replog status</code>.
           </span>
           <button type="button" class="end" onClick={() => reconnect()}>
             Try now

@@ -12,7 +12,7 @@ const holderColumns: Column<Holder>[] = [
   { title: "Unanswered offers", kind: "number", cell: (h) => count(h.offers) },
 ];
 
-/** Explanation says why a framework gets no more offers, as `mezzo explain` does. brief leaves out what it waits for. */
+/** Explanation says why a framework gets no more offers, as `mezzo frameworks explain` does. brief leaves out what it waits for. */
 export function Explanation({ framework, brief }: { framework: string; brief?: boolean }) {
   const live = useLive<Answer>("views/explain", { id: framework });
   return (

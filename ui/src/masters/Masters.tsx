@@ -37,7 +37,7 @@ function MasterList({ all }: { all: Master[] }) {
       <Table label="masters" columns={columns} rows={all} rowKey={(m) => m.address} rowHref={(m) => to.master(m.address)} />
       <div class="toolbar">
         <span class="muted">An operator sees more about the replicated log with:</span>
-        <Command text="mezzo replog status" />
+        <Command text="mezzo admin replog status" />
       </div>
     </Page>
   );

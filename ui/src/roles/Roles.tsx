@@ -30,7 +30,7 @@ export function Roles({ path }: SectionProps) {
         rowKey={(r) => r.name}
         rowHref={(r) => to.role(r.name)}
         empty={
-          <Empty title={`No ${word} uses the cluster`} command="mezzo quota --help">
+          <Empty title={`No ${word} uses the cluster`} command="mezzo roles quota --help">
             A {word} appears here when it runs something, or when it gets a quota or a weight.
           </Empty>
         }

@@ -560,7 +560,7 @@ class RefusalProblem(TypedDict):
 
 
 class ReplicaStatus(TypedDict):
-    """replicaStatus is what `mezzo replog status` shows for a replica."""
+    """replicaStatus is what `mezzo admin replog status` shows for a replica."""
 
     addr: str
     begin: int
@@ -2387,7 +2387,7 @@ class ViewsExecutorList(TypedDict):
 
 
 class ViewsExplanation(TypedDict):
-    """Explanation is the answer to GET /views/explain: why a framework gets no offers, as mezzo explain shows it."""
+    """Explanation is the answer to GET /views/explain: why a framework gets no offers, as mezzo frameworks explain shows it."""
 
     advice: list[ViewsLabel]
     holders: list[ViewsHolder]

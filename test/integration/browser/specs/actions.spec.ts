@@ -39,7 +39,7 @@ test("an admin sets a quota, tears down a framework, and drains an agent", async
   const stop = await framework("bob", name);
   await logIn(page, "test");
   await open(page, "Roles", "bob");
-  await act(page, "Set quota", "mezzo quota set bob", (dialog) => dialog.getByLabel("cpus limit").fill("7.5"));
+  await act(page, "Set quota", "mezzo roles quota set bob", (dialog) => dialog.getByLabel("cpus limit").fill("7.5"));
   expect(await mezzo("test", "quota", "ls")).toContain("7.5");
   await mezzo("test", "quota", "rm", "bob");
 

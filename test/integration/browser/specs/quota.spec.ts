@@ -4,7 +4,7 @@ test("a new limit keeps the rest of a quota, and the command has all of it", asy
   const role = unique("team");
   await mezzo("test", "quota", "set", role, "--guarantee=cpus:0.5", "--lend", "--reclaim-after=77s");
   await logIn(page, "test", `${await follower()}#/roles/${role}`); // the navigation calls them roles or teams
-  await act(page, "Set quota", `mezzo quota set ${role} --guarantee=cpus:0.5 --limit='cpus:2;mem:1536MiB'`, async (dialog) => {
+  await act(page, "Set quota", `mezzo roles quota set ${role} --guarantee=cpus:0.5 --limit='cpus:2;mem:1536MiB'`, async (dialog) => {
     await dialog.getByLabel("cpus limit").fill("0.25");
     await expect(dialog).toContainText("exceeds its limit");
     await expect(button(dialog, "Set quota")).toBeDisabled();

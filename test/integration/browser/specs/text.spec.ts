@@ -23,7 +23,7 @@ test("a real shell passes hostile names to mezzo unchanged", () => {
   expect(received(commandLine(["quota"], ["a"], { limit: "", force: true, to: undefined }))).toEqual(["quota", "a", "--limit=", "--force"]);
 });
 
-test("amounts have the units of mezzo quota set", () => {
+test("amounts have the units of mezzo roles quota set", () => {
   expect(["512", "1.5G", "2 GiB", "1tb", "512k"].map((text) => parseAmount("mem", text))).toEqual([512, 1536, 2048, 1 << 20, 0.5]);
   for (const text of ["2G", "-1", "1e9", "", "1,5"]) expect(parseAmount("cpus", text), text).toBeNaN();
   for (const value of [0, 0.5, 1536, 2048]) expect(parseAmount("mem", amountText("mem", value))).toBe(value);
