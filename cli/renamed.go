@@ -5,30 +5,12 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"mezzo/cli/internal/cmdutil"
 )
 
-// Renamed maps the old spelling of a command to its current one. Scripts and systemd units use the old spellings, so they
-// keep working, but the help does not list them. Subcommands follow their parent: `quota set` is `roles quota set`.
-var Renamed = map[string]string{
-	"authority":         "admin authority",
-	"backup":            "admin backup",
-	"cleanup":           "admin cleanup",
-	"explain":           "frameworks explain",
-	"kubeconfig":        "context kubeconfig",
-	"limits":            "admin limits",
-	"prepare-shutdown":  "admin prepare-shutdown",
-	"profile":           "admin profile",
-	"quota":             "roles quota",
-	"registry":          "image registry",
-	"replog":            "admin replog",
-	"repository":        "admin repository",
-	"state":             "admin state",
-	"usage":             "team usage",
-	"volumes unpin":     "volumes pin --off",
-	"volumes unprotect": "volumes protect --off",
-	"webhooks":          "team webhooks",
-	"weights":           "roles weights",
-}
+// Renamed maps the old spelling of a command to its current one.
+var Renamed = cmdutil.Renamed
 
 // renamedFlags maps the old name of a flag to its current one, in all commands.
 var renamedFlags = map[string]string{"plan": "dry-run"}
@@ -39,7 +21,9 @@ func Respell(root *cobra.Command, args []string) []string {
 	switch {
 	case len(args) < 2:
 	case args[0] == "help":
-		return slices.Concat(args[:1], Respell(root, args[1:]))
+		// A current spelling may contain a flag, which the help command lacks.
+		current := slices.Concat(args[:1], Respell(root, args[1:]))
+		return slices.DeleteFunc(current, func(word string) bool { return strings.HasPrefix(word, "--") && !slices.Contains(args, word) })
 	case args[0] == cobra.ShellCompRequestCmd || args[0] == cobra.ShellCompNoDescRequestCmd:
 		last := len(args) - 1 // the user is still typing this word
 		return slices.Concat(args[:1], Respell(root, args[1:last]), args[last:])

@@ -36,7 +36,7 @@ launched yet. AGENT is an ID, the beginning of an ID, or a host name.`
 
 const explainExample = `  mezzo frameworks explain spark
   mezzo frameworks explain spark --role=eng/web
-  mezzo explain 4f2c81d0 --agent=host1`
+  mezzo frameworks explain 4f2c81d0 --agent=host1`
 
 // ExplainCommand returns `mezzo frameworks explain`.
 func ExplainCommand(d cmdutil.Deps) *cobra.Command {

@@ -52,6 +52,7 @@ func TestQuotedCommandsExist(t *testing.T) {
 	root := rootCommand(process{args: []string{"mezzo"}})
 	root.InitDefaultCompletionCmd()
 	quoted := regexp.MustCompile("`(?:sudo )?mezzo ([a-z][a-z-]*)( [^`\n]*)?`")
+	subcommand := regexp.MustCompile(`^ [a-z][a-z-]*`)
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -65,6 +66,10 @@ func TestQuotedCommandsExist(t *testing.T) {
 		for _, m := range quoted.FindAllSubmatch(text, -1) {
 			if c, _, _ := root.Find(cli.Respell(root, []string{string(m[1])})); c == root {
 				t.Errorf("%s quotes `mezzo %s`, which is no command", path, m[1])
+			} else if next := subcommand.Find(m[2]); string(m[1]) == "admin" && next != nil {
+				if sub, _, _ := c.Find(strings.Fields(string(next))); sub == c {
+					t.Errorf("%s quotes `mezzo admin%s`, which is no command", path, next)
+				}
 			}
 		}
 		return err

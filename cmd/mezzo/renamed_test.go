@@ -61,6 +61,7 @@ func TestRespell(t *testing.T) {
 		"volume --team=a unprotect -a":        "volumes protect --off --team=a -a",
 		"volumes unpin data":                  "volumes pin --off data",
 		"help backup create":                  "help admin backup create",
+		"help volumes unpin":                  "help volumes pin",
 		"__complete quota se":                 "__complete roles quota se",
 		"__complete quota":                    "__complete quota",
 		"run backup":                          "run backup",
@@ -70,6 +71,21 @@ func TestRespell(t *testing.T) {
 	} {
 		if got := cli.Respell(rootCommand(process{}), strings.Fields(line)); !slices.Equal(got, strings.Fields(want)) {
 			t.Errorf("%s: got %q, want %s", line, got, want)
+		}
+	}
+}
+
+// TestTyposOfOldSpellings checks that a mistyped old command leads to its current spelling, and not to its opposite.
+func TestTyposOfOldSpellings(t *testing.T) {
+	for line, want := range map[string]string{
+		"volumes unprotec x": "`mezzo volumes protect --off`",
+		"bakup":              "`mezzo admin backup`",
+		"get quota":          "`mezzo roles quota`",
+		"image login":        "`mezzo image registry login REGISTRY`",
+	} {
+		c, rest, _ := rootCommand(process{}).Find(strings.Fields(line))
+		if err := c.ValidateArgs(rest); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want a hint at %s", line, err, want)
 		}
 	}
 }

@@ -62,6 +62,7 @@ var CommandHints = map[string]string{
 		"for Mesos's maintenance schedule, use the API: see docs/operation/maintenance.md",
 	"port": portsHint, "ports": portsHint, "expose": portsHint, "proxy": portsHint,
 	"sh": shellHint, "ssh": shellHint, "namespace": teamHint, "namespaces": teamHint,
+	"image login":    "`mezzo image registry login REGISTRY` stores your team's credentials for a registry",
 	"volumes create": "a volume is created when a service or `mezzo run -v NAME:/path` first uses it",
 	"network create": "a network is created when a Compose file first names it",
 	"secret create":  "`mezzo secret put NAME` stores a secret",
@@ -79,6 +80,9 @@ func UnknownCommand(root *cobra.Command, args []string) error {
 		if c := Subcommand(root, args[1]); c != nil && !c.DisableFlagParsing { // never advise starting a daemon
 			return fmt.Errorf("there is no command %q; did you mean `mezzo %s`?", args[0], c.Name())
 		}
+		if current := Renamed[args[1]]; current != "" {
+			return fmt.Errorf("there is no command %q; did you mean `mezzo %s`?", args[0], current)
+		}
 	}
 	if text := CommandHints[strings.Join(args[:min(len(args), 2)], " ")]; text != "" {
 		return fmt.Errorf("there is no command %q: %s", args[0], text)
@@ -86,14 +90,14 @@ func UnknownCommand(root *cobra.Command, args []string) error {
 	if text := CommandHints[args[0]]; text != "" {
 		return fmt.Errorf("there is no command %q: %s", args[0], text)
 	}
-	var known []string
+	known := oldSubcommands(root)
 	for _, c := range root.Commands() {
 		if !c.Hidden {
 			known = append(append(known, c.Name()), c.Aliases...)
 		}
 	}
 	if guess := spell.OneTypo(args[0], known); guess != "" {
-		return fmt.Errorf("there is no command %q; did you mean `mezzo %s`?", args[0], guess)
+		return fmt.Errorf("there is no command %q; did you mean `%s`?", args[0], currentSpelling(root, guess))
 	}
 	return fmt.Errorf("there is no command %q; `mezzo --help-all` lists them", args[0])
 }
