@@ -102,6 +102,22 @@ func TestUnfinishedResponsesStayCharged(t *testing.T) {
 			t.Errorf("only %d bytes are charged", held)
 		}
 	})
+	t.Run("a request poses as the trailers of a malformed frame", func(t *testing.T) {
+		r := newRig(t)
+		v := dialHTTP2(r.secure)
+		defer v.conn.Close()
+		for i := range uint32(streams) {
+			must(0, v.encoder.WriteField(hpack.HeaderField{Name: "Capital", Value: "x"}))
+			must(0, v.WriteHeaders(http2.HeadersFrameParam{StreamID: 2*i + 1, BlockFragment: v.block.Next(v.block.Len()), EndHeaders: true}))
+			for must(v.ReadFrame()).Header().Type != http2.FrameRSTStream { // A later reset would end the request.
+			}
+			v.get(2*i+1, "a", strings.Repeat("X", 40<<10), "b", strings.Repeat("X", 40<<10))
+			v.awaitHeaders()
+		}
+		if held := r.budget.held.Load(); held < streams<<20 {
+			t.Errorf("only %d bytes are charged", held)
+		}
+	})
 	t.Run("trailers are announced", func(t *testing.T) {
 		r := newRig(t)
 		v := dialHTTP2(r.secure)

@@ -73,15 +73,22 @@ func (f *frames) beginFrame() {
 	if frameType == typeHeaders {
 		f.beginHeaders(binary.BigEndian.Uint32(f.header[5:])&^(1<<31), flags&flagEndStream == 0)
 	}
-	if frameType != typeHeaders && frameType != typeContinuation || f.isTrailer { // costOf allows for trailers
+	if frameType != typeHeaders && frameType != typeContinuation {
 		return
 	}
 	f.block = min(f.block+length, maxHeaderBytes)
-	if flags&flagEndHeaders != 0 {
-		f.visitor.expect(int64(requestCost + unparsedFactor*f.block))
-		f.block = 0
+	if flags&flagEndHeaders == 0 {
+		return
 	}
+	if !f.isTrailer || f.block > maxFreeTrailerBytes { // costOf allows for trailers
+		f.visitor.expect(int64(requestCost + unparsedFactor*f.block))
+	}
+	f.block = 0
 }
+
+// maxFreeTrailerBytes is the size above which trailers are charged as a request. They may really be one: package http ignores a
+// malformed frame, and lets the visitor use its stream again. Up to this size, the charge for the malformed frame covers that request.
+const maxFreeTrailerBytes = 1 << 10
 
 // beginHeaders notes whether a HEADERS frame begins a request or its trailers.
 func (f *frames) beginHeaders(stream uint32, hasBody bool) {
