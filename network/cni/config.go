@@ -19,10 +19,14 @@ import (
 // mesosPortMapper is the plugin that came with Mesos. It runs another plugin, its delegate, and then maps ports.
 const mesosPortMapper = "mesos-cni-port-mapper"
 
-// Lacks reports whether no file describes a network. It returns false if the directory can't be read, or has two such files.
+// errMaybeBroken is errs.NotFound for a network that a broken file may be meant to describe.
+var errMaybeBroken = fmt.Errorf("%w", errs.NotFound)
+
+// Lacks reports whether certainly no file describes a network. It returns false if the directory can't be read, contains a broken
+// file, or has two files for that network.
 func (n *Networks) Lacks(name string) bool {
 	_, err := n.find(name)
-	return errors.Is(err, errs.NotFound)
+	return errors.Is(err, errs.NotFound) && !errors.Is(err, errMaybeBroken)
 }
 
 // find returns the configuration of a network. Like Mesos, it reads every file of the directory, and
@@ -57,7 +61,11 @@ func (n *Networks) find(name string) (*libcni.NetworkConfigList, error) {
 		}
 	}
 	if found == nil || len(found.Plugins) == 0 {
-		return nil, fmt.Errorf("this agent has no CNI network %.100q: add its file to %s%s: %w", name, n.cfg.ConfigDir, broken, errs.NotFound)
+		cause := errMaybeBroken
+		if found == nil && broken == "" {
+			cause = errs.NotFound
+		}
+		return nil, fmt.Errorf("this agent has no CNI network %.100q: add its file to %s%s: %w", name, n.cfg.ConfigDir, broken, cause)
 	}
 	return found, nil
 }
