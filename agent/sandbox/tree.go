@@ -180,7 +180,8 @@ func makeShared(root *os.Root, r workdir.Run, sharedDirs []string) error {
 }
 
 // makeSharedBelow creates the missing directories of the path rest in top, and makes them world-writable. Running tasks
-// can write to top, so it follows no symlink that leads out of top, and changes no file that exists.
+// can write to top, so it follows no symlink that leads out of top. It skips what exists, but a task that swaps a new
+// directory for a symlink can have the mode applied to another of the group's files in top.
 func makeSharedBelow(root *os.Root, top, rest string) error {
 	topRoot, err := root.OpenRoot(top)
 	if err != nil {
