@@ -44,7 +44,7 @@ func TestRoleReviewPace(t *testing.T) {
 		h := &schedulerAPI{guard: g, loop: func() Loop { return l }}
 		expect := func(after time.Duration, when string, want int32) {
 			t.Helper()
-			time.Sleep(after) // on the fake clock of synctest
+			<-time.After(after) // on the fake clock of synctest
 			synctest.Wait()
 			if got := l.reviews.Swap(0); got != want {
 				t.Errorf("%s: got %d reviews, want %d", when, got, want)
