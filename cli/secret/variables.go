@@ -190,7 +190,7 @@ such as image, ports or command, and it does not look like a password. --plain o
 			return fmt.Errorf("all users of a machine can see an argument; pass only %s, and type the value. "+
 				"If it is no secret, add --plain", name)
 		case value == "": // a pipeline's own variable is probably not set
-			return fmt.Errorf("the value is empty; if you mean that, run `echo %s= | mezzo variables import -p %s -`", name, v.project)
+			return fmt.Errorf("the value is empty; if you mean that, run `echo %s= | mezzo variables import -` with the same flags", name)
 		}
 		return v.store(ctx, map[string]variable{name: {value, *plain}}, []string{})
 	})
@@ -221,8 +221,8 @@ as a secret, or if it chooses files of this machine, as in volumes or env_file.`
 			plain, place := k.isPlain(name, values[name]), output.OneLine(k.exposures[name].Place)
 			err := cmp.Or(v.check(name), k.checkLocal(name))
 			if err == nil && place != "" && !plain {
-				err = fmt.Errorf("%s can't be a secret, because %s would show it; if it is none, run `mezzo variables set --plain %[1]s -p %[3]s`",
-					name, place, v.project)
+				err = fmt.Errorf("%s can't be a secret, because %s would show it; if it is none, run `mezzo variables set --plain %[1]s` "+
+					"with the same flags", name, place)
 			}
 			if err != nil {
 				v.op.Progress("left out: %v", err)
