@@ -124,8 +124,8 @@ mezzo does not renew your certificate, so run it again before the expiry.`,
 func releaseCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "release NAME", Short: "Free a reserved host name for other teams", Args: cmdutil.ArgCount(missingName, 1, 1),
-		Long: `Free a reserved host name for other teams, and delete its certificate. That needs an admin, or a
-member of the team whom the rules for publish_hosts allow every name.
+		Long: `Free a reserved host name for other teams, and delete its certificate. An operator must also
+be allowed to manage the services of the team that owns the name.
 
 A team keeps a name for a week after its last use. A name that a service still uses can't be released.`,
 		Example: "  mezzo sites release shop.example.com",
