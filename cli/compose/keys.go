@@ -102,7 +102,7 @@ var serviceRules = []rule{
 	{"volumes.bind.recursive", Refused, "mounts below the path are always included; remove it"},
 	{"volumes.volume.labels", Adapted, noLabels},
 	{"volumes.image", Refused, "images can't be mounted; copy the files into the service's image"},
-	{"configs configs.source configs.target configs.mode", Honoured, "a read-only file; a change to it is a new version"},
+	{"configs configs.source configs.target configs.mode", Honoured, "a read-only file; a change to it is a new release"},
 	{"secrets secrets.source secrets.target", Honoured, "a file in memory, by default in `/run/secrets`"},
 	{"configs.uid configs.gid secrets.uid secrets.gid secrets.mode", Honoured,
 		"also for a `file`, for which Docker Compose ignores them. The file stays read-only. A config may then have up to 64 KiB"},

@@ -183,7 +183,7 @@ func (s *service) mountLocal(m spec.Mount, name string) {
 		s.adapt("volumes", "%s is uploaded and read-only; if the program writes to it, mount its directory", shown)
 	case file || root == "":
 		s.uploads = append(s.uploads, upload{key: "volumes", target: m.Target, path: name})
-		s.adapt("volumes", "%s is uploaded; a change to it is a new version", shown)
+		s.adapt("volumes", "%s is uploaded; a change to it is a new release", shown)
 	default:
 		s.mountDirectory(m, name, root)
 	}

@@ -28,7 +28,7 @@ func (x *describer) namedService(ctx context.Context, ref string) error {
 	return x.service(ctx, s)
 }
 
-// service describes a service with its replicas and versions, or lists the services of a project.
+// service describes a service with its replicas and releases, or lists the services of a project.
 func (x *describer) service(ctx context.Context, sel resolve.Selection) error {
 	if err := resolve.AddJobTasks(ctx, x.op, sel.Project); err != nil {
 		return err
@@ -81,11 +81,14 @@ func (x *describer) service(ctx context.Context, sel resolve.Selection) error {
 	}
 	out.addFact("Blocked", sel.Project.Blocked)
 	if !s.IsJob() {
-		out.addFact("Replicas", fmt.Sprintf("%d of %d ready, %d in version %d", s.Ready, s.Desired, s.UpToDate, s.Version))
+		out.addFact("Replicas", fmt.Sprintf("%d of %d ready, %d up to date", s.Ready, s.Desired, s.UpToDate))
 	}
 	if r := s.Rollout; r != nil {
-		out.addFact("Last rollout",
-			strings.TrimSuffix(fmt.Sprintf("version %d, %s: %s", r.Version, output.StateText(r.Outcome), r.Message), ": "))
+		text := strings.TrimSuffix(output.StateText(r.Outcome)+": "+r.Message, ": ")
+		if r.Release != 0 {
+			text = fmt.Sprintf("release %d, %s", r.Release, text)
+		}
+		out.addFact("Last rollout", text)
 	}
 	out.addFact("Next run", output.OptionalTime(s.NextRun))
 	out.addFact("Image", strings.TrimSuffix(s.Image+"@"+s.Digest, "@"))
@@ -115,7 +118,7 @@ func (x *describer) service(ctx context.Context, sel resolve.Selection) error {
 	if len(s.Tasks) > 0 {
 		out.texts = append(out.texts, [2]string{"Tasks", x.replicaTable(s)})
 	}
-	out.texts = append(out.texts, [2]string{"Versions", x.versionTable(versions.Versions)})
+	out.texts = append(out.texts, [2]string{"Releases", x.releaseTable(versions.Versions)})
 	if len(changes.Events) > 0 {
 		out.texts = append(out.texts, [2]string{"Changes", changeTable(changes.Events)})
 	}
@@ -199,13 +202,13 @@ func addSpecFacts(out *description, s *spec.Service) {
 func (x *describer) replicaTable(s *services.Service) string {
 	const maxRows = 50
 	var b bytes.Buffer
-	t := output.NewTable(&b, "REPLICA", "VERSION", "STATE", "HOST", "ADDRESS", "AGE", "RESTARTS", "TASK", "MESSAGE")
+	t := output.NewTable(&b, "REPLICA", "RELEASE", "STATE", "HOST", "ADDRESS", "AGE", "RESTARTS", "TASK", "MESSAGE")
 	for _, task := range s.Tasks[:min(len(s.Tasks), maxRows)] {
 		state := strings.TrimPrefix(task.State, "TASK_")
 		if task.Ready {
 			state = "READY"
 		}
-		t.Row(resolve.ReplicaName(s.Name, task), strconv.FormatUint(task.Version, 10), state, task.Host, task.Address,
+		t.Row(resolve.ReplicaName(s.Name, task), output.ReleaseText(task.Release), state, task.Host, task.Address,
 			readable.Age(x.d.Now(), task.Started), strconv.Itoa(task.Restarts), task.ID, task.Message)
 	}
 	_ = t.Flush() // a buffer accepts all writes
@@ -215,27 +218,26 @@ func (x *describer) replicaTable(s *services.Service) string {
 	return b.String()
 }
 
-func (x *describer) versionTable(versions []services.Version) string {
+func (x *describer) releaseTable(versions []services.Version) string {
 	var b bytes.Buffer
-	t := output.NewTable(&b, "VERSION", "AGE", "BY", "IMAGE", "RELEASE")
-	for _, v := range versions {
-		number, image := strconv.FormatUint(v.Number, 10), v.Spec.Task.Image
+	t := output.NewTable(&b, "RELEASE", "AGE", "BY", "IMAGE", "COMMIT")
+	for i, v := range versions {
+		number, image := output.ReleaseText(v.Release), v.Spec.Task.Image
+		if v.Release != 0 && slices.ContainsFunc(versions[i+1:], func(older services.Version) bool { return older.Release == v.Release }) {
+			number += ", restarted"
+		}
 		if v.Current {
 			number += " (current)"
 		}
 		if v.Failed {
 			number += " (failed)"
 		}
-		release := ""
-		if v.Release != 0 {
-			release = strings.TrimSuffix(fmt.Sprintf("%d, commit %s", v.Release, v.Source.Short()), ", commit ")
-		}
 		by := v.User
 		if v.RolledBackBy != "" {
 			by += fmt.Sprintf("; %s rolled back to it %s", v.RolledBackBy, readable.Ago(x.d.Now(), v.RolledBack))
 		}
 		t.Row(number, readable.Age(x.d.Now(), v.Created), by,
-			output.ShortImage(strings.TrimSuffix(image.Name+"@"+image.Digest+image.Resolved, "@")), release)
+			output.ShortImage(strings.TrimSuffix(image.Name+"@"+image.Digest+image.Resolved, "@")), v.Source.Short())
 	}
 	_ = t.Flush() // a buffer accepts all writes
 	return b.String()
@@ -253,10 +255,10 @@ func changeTable(changes []services.Event) string {
 
 func failureTable(failures []services.Failure) string {
 	var b bytes.Buffer
-	t := output.NewTable(&b, "TIME", "REPLICA", "VERSION", "MESSAGE")
+	t := output.NewTable(&b, "TIME", "REPLICA", "RELEASE", "MESSAGE")
 	for _, f := range failures {
 		replica := resolve.ReplicaName(f.Service, services.Task{Slot: f.Slot})
-		t.Row(output.TimestampText(f.Time), replica, strconv.FormatUint(f.Version, 10), f.Message)
+		t.Row(output.TimestampText(f.Time), replica, output.ReleaseText(f.Release), f.Message)
 	}
 	_ = t.Flush() // a buffer accepts all writes
 	return b.String()

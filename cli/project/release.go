@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -103,7 +104,7 @@ func failureText(r *services.Release) string {
 
 // RollbackCommand returns `mezzo rollback`.
 func RollbackCommand(d cmdutil.Deps) *cobra.Command {
-	var number uint64
+	var number, to uint64
 	cmd := &cobra.Command{
 		Use:   "rollback [PROJECT|SERVICE]",
 		Short: "Return a project, or one service, to an earlier release",
@@ -111,16 +112,19 @@ func RollbackCommand(d cmdutil.Deps) *cobra.Command {
 uploaded files back. Services that were added since are removed, and removed ones return. No job
 runs again, no volume is deleted, and data stays as it is. ` + "`mezzo releases` lists the releases." + `
 If a service would get other data, such as its earlier volume, the command asks first.
-If a failed release has gone back by itself, it changes nothing unless you add --to.
+If a failed release has gone back by itself, it changes nothing unless you add --release.
 
-With SERVICE, only that service returns to an earlier version; ` + "`mezzo describe SERVICE` lists them.",
-		Example: `  mezzo rollback                 # the project of the Compose file in this directory
+With SERVICE, only that service is rolled back; ` + "`mezzo describe SERVICE` lists its releases.",
+		Example: `  mezzo rollback                       # the project of the Compose file in this directory
   mezzo rollback shop
-  mezzo rollback shop --to 12    # to release 12
-  mezzo rollback shop/web --to 3 # only web, to its version 3`,
+  mezzo rollback shop --release 12     # to release 12
+  mezzo rollback shop/web --release 12 # only web, as it was in release 12`,
 		Args: cmdutil.ArgCount("", 0, 1),
 	}
-	cmd.Flags().Uint64Var(&number, "to", 0, "the `number` of the release, or of the service's version (default: the last that has worked)")
+	cmd.Flags().Uint64Var(&number, "release", 0, "the `number` of the release (default: the last that has worked)")
+	cmd.Flags().Uint64Var(&to, "to", 0, "the old spelling of --release; for a service, the internal `number` of a version")
+	_ = cmd.Flags().MarkHidden("to") // the flag exists
+	cmd.MarkFlagsMutuallyExclusive("release", "to")
 	var data services.DataChoice
 	AddDataFlags(cmd.Flags(), &data)
 	return changeCommand(d, cmd, func(c *resolve.Catalog, args []string) ([]services.Command, error) {
@@ -130,12 +134,15 @@ With SERVICE, only that service returns to an earlier version; ` + "`mezzo descr
 			return nil, err
 		}
 		if s.Service == nil {
-			return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: number, Data: data}}, nil
+			return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: cmp.Or(number, to), Data: data}}, nil
 		}
 		if s.Project.Name != ref && slices.ContainsFunc(c.Projects, func(p services.Project) bool { return p.Name == ref }) {
 			return nil, fmt.Errorf("%s is both a project and a service; write %[1]s/ for the project, or %s", ref, s)
 		}
-		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Version: number, Data: data}}, nil
+		if to != 0 {
+			fmt.Fprintln(d.Stderr, "mezzo: warning: for a service, --to takes an internal version number; to name a release, use --release")
+		}
+		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: number, Version: to, Data: data}}, nil
 	})
 }
 
@@ -176,7 +183,7 @@ func (r *rollout) judgeReturn(ctx context.Context, failed *services.Release) (do
 	name, what := f.Service, "failed"
 	if s := r.service(f.Service); s != nil {
 		if s.Rollout != nil && s.Rollout.Outcome == services.RolledBack {
-			what = fmt.Sprintf("version %d failed, and was rolled back", s.Rollout.Version)
+			what = fmt.Sprintf("release %d failed, and was rolled back", failed.Number)
 		}
 		if i := slices.IndexFunc(s.Tasks, func(t services.Task) bool { return t.ID == f.Task }); i >= 0 {
 			name = resolve.ReplicaName(s.Name, s.Tasks[i])

@@ -304,13 +304,13 @@ func judgeChange(c services.Change, s *services.Service) (verdict, string) {
 	case s.State == services.RollingBack || ours && s.Rollout.Outcome == services.InProgress:
 		return pending, text
 	case ours && s.Rollout.Outcome == services.RolledBack:
-		return failed, fmt.Sprintf("version %d failed, and was rolled back: %s", s.Rollout.Version, output.OneLine(s.Rollout.Message))
+		return failed, "the rollout failed, and this service was rolled back: " + output.OneLine(s.Rollout.Message)
 	case ours && s.Rollout.Outcome == services.GaveUp:
-		return failed, fmt.Sprintf("version %d failed: %s", s.Rollout.Version, output.OneLine(cmp.Or(s.Rollout.Message, steadyMessage(s))))
+		return failed, "the rollout failed: " + output.OneLine(cmp.Or(s.Rollout.Message, steadyMessage(s)))
 	case ours && s.Rollout.Version > c.Version:
-		return failed, fmt.Sprintf("another request has replaced version %d with %d", c.Version, s.Rollout.Version)
+		return failed, "another request has replaced this update"
 	case c.Action == services.Update && s.Rollout != nil && s.Rollout.Version == s.Version && s.Version < c.Version:
-		return failed, fmt.Sprintf("a rollback has replaced version %d with %d", c.Version, s.Version)
+		return failed, "a rollback has replaced this update"
 	case s.State == services.Failed || isCrashing(s) && s.Ready < s.Desired:
 		return failed, text
 	case ours && !s.NextRun.IsZero(): // the command does not wait for a scheduled run

@@ -20,7 +20,7 @@ func ServicesCommand(d cmdutil.Deps) *cobra.Command {
 		Short: "List your services, with their health and addresses",
 		Long: `List your team's services and jobs, with their health and the addresses of their published ports.
 A second table shows their sites, with certificates and requests.
-` + "`mezzo describe SERVICE` shows the replicas and versions of one.",
+` + "`mezzo describe SERVICE` shows the replicas and releases of one.",
 		Example: `  mezzo services
   mezzo services shop -o json
   mezzo services --all           # those of all teams that you may see`,

@@ -20,7 +20,7 @@ func StopCommand(d cmdutil.Deps) *cobra.Command {
 		Use:   "stop [SERVICE|PROJECT]...",
 		Short: "Stop services, and keep them for mezzo start",
 		Long: `Stop the tasks of services, and wait until they have ended. The services keep their volumes,
-versions, ports and replicas, and jobs skip their schedules. A service stops after those
+releases, ports and replicas, and jobs skip their schedules. A service stops after those
 that depend on it. Files outside of volumes are lost.
 
 mezzo start starts them again, and so do up, restart, scale and rollback.
@@ -87,7 +87,7 @@ func StartCommand(d cmdutil.Deps) *cobra.Command {
 		Use:   "start [SERVICE|PROJECT]...",
 		Short: "Start stopped services again",
 		Long: `Start stopped services and those that they depend on, and wait until they are healthy. Each
-gets the version and the replicas that it had. A job that has succeeded does not run again.`,
+gets the release and the replicas that it had. A job that has succeeded does not run again.`,
 		Example: `  mezzo start                    # all services of the Compose file in this directory
   mezzo start web`,
 	}, forEach(services.Start))

@@ -56,8 +56,8 @@ func printPlan(w io.Writer, plan *services.Plan) {
 			continue
 		}
 		action := string(c.Action)
-		if c.Action == services.Update || c.Action == services.Resize {
-			action += fmt.Sprintf(" to version %d", c.Version)
+		if c.Release != 0 && (c.Action == services.Update || c.Action == services.Resize) {
+			action += fmt.Sprintf(" to release %d", c.Release)
 		}
 		rows = append(rows, [2]string{signs[c.Action] + " " + output.OneLine(c.Service), action})
 		var secrets []string // the server knows only that at least one of them differs

@@ -34,7 +34,7 @@ A plain variable is a setting that is no secret, such as the tag of an image. A 
 in keys such as image, ports and command, and your team can list its value.
 
 ` + "`mezzo up`" + ` prefers both kinds to your environment and to all env files. It copies their values into the
-new version, so a change reaches the services with the next ` + "`mezzo up`" + `, and a rollback undoes it.
+new release, so a change reaches the services with the next ` + "`mezzo up`" + `, and a rollback undoes it.
 
 The project is that of the Compose file in this directory, or the one that -p names.`,
 		Example: "  mezzo variables import .env\n  mezzo variables set DB_PASSWORD\n  mezzo variables ls\n  mezzo variables rm DB_PASSWORD",

@@ -32,7 +32,9 @@ func TestCommandReference(t *testing.T) {
 		}
 	}
 	// These rows have no backticks, because internal/lint takes each row that begins with one for a command.
-	b.WriteString("\n## Old spellings\n\nThese spellings still work, and so does `--plan` for `--dry-run`.\n\n| old | current |\n|---|---|\n")
+	b.WriteString("\n## Old spellings\n\nThese spellings still work, and so does `--plan` for `--dry-run`. " +
+		"`rollback --to` is now `--release`; for a single service, `--to` still takes the `version` of the JSON API.\n\n" +
+		"| old | current |\n|---|---|\n")
 	for _, old := range slices.Sorted(maps.Keys(cli.Renamed)) {
 		b.WriteString(testenv.TableRow(old, "`"+cli.Renamed[old]+"`"))
 	}

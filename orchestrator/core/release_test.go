@@ -23,6 +23,8 @@ import (
 //	kept               the images of all specs whose uploads and secrets are kept, and of those that can run without a request
 //	alone up …         like "given", but the masters forget the release, so that each failed service goes back alone
 //	forget_releases    the records lose all releases
+//	unnumber           the versions lose their release numbers, as if 0.2.0 had stored them
+//	numbers            shows the version and the release of each service, of its rollout and of its tasks
 //
 // `submit` has the option commit=DIGIT[+], and `do rollback` has release=NUMBER.
 func init() {
@@ -43,6 +45,20 @@ func init() {
 			w.failover(0)
 			w.pass(time.Minute)
 			w.log = w.log[:shown]
+		},
+		"unnumber": func(w *world, _ []string) {
+			for key, value := range w.records {
+				if strings.HasPrefix(key, "version/") {
+					w.records[key] = regexp.MustCompile(`,"release":\d+`).ReplaceAll(value, nil)
+				}
+			}
+			w.failover(0)
+		},
+		"numbers": func(w *world, _ []string) {
+			for _, s := range w.core.Projects(w.now, "p", "")[0].Services {
+				w.print("%s", w.fields(s, []string{"Name", "Version", "Release", "Rollout.Release"}))
+				printEach(w, "  task", s.Tasks, []string{"Ready", "Version", "Release"})
+			}
 		},
 		"forget_releases": func(w *world, _ []string) {
 			w.forgetReleases()

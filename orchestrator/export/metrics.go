@@ -44,7 +44,8 @@ var gauges = []gauge{
 		return int64(m.NotListening)
 	}},
 	{"service_restarts", "restarts of the present replicas", false, func(m *measured) int64 { return int64(m.Restarts) }},
-	{"service_version", "the version that the tasks should have", false, func(m *measured) int64 { return int64(m.Version) }},
+	{"service_release", "the release that the tasks should have, or 0", false, func(m *measured) int64 { return int64(m.Release) }},
+	{"service_version", "the API's version number, which counts restarts too", false, func(m *measured) int64 { return int64(m.Version) }},
 	{"service_rollout_failed", "1 if the latest start or update has failed or was rolled back", false, func(m *measured) int64 {
 		return flag(m.Rollout != nil && (m.Rollout.Outcome == api.GaveUp || m.Rollout.Outcome == api.RolledBack))
 	}},

@@ -69,30 +69,36 @@ func describeChange(verb api.Verb, c api.Change) string {
 	switch d := c.Differences; {
 	case c.Action == api.Remove:
 		return "removed"
+	case verb == api.Rollback && c.Release == 0:
+		return "rolled back"
 	case verb == api.Rollback:
-		return fmt.Sprintf("rolled back to version %d", c.Version)
+		return fmt.Sprintf("rolled back to release %d", c.Release)
 	case c.Action == api.StopTasks:
 		return "stopped"
 	case c.Action == api.StartTasks:
 		return "started"
 	case c.Action == api.Create:
-		return fmt.Sprintf("created as version %d", c.Version)
+		return fmt.Sprintf("created in release %d", c.Release)
 	case c.Action == api.Adjust && len(d) == 1 && d[0].Field == "replicas":
 		return fmt.Sprintf("scaled from %s to %s", d[0].Old, d[0].New)
 	case c.Action == api.Resize:
-		return fmt.Sprintf("resized as version %d", c.Version)
+		return fmt.Sprintf("resized in release %d", c.Release)
 	case len(d) > 0:
-		return fmt.Sprintf("updated to version %d", c.Version)
+		return fmt.Sprintf("updated to release %d", c.Release)
+	case c.Action == api.Update && c.Release == 0:
+		return "restarted"
 	case c.Action == api.Update:
-		return fmt.Sprintf("restarted as version %d", c.Version)
+		return fmt.Sprintf("restarted in release %d", c.Release)
 	case verb == api.RunNow || verb == api.Restart:
 		return "run"
 	case verb == api.Rebalance:
 		return "rebalanced"
 	case verb == api.Retry:
 		return "tried again"
+	case c.Release == 0:
+		return "submitted"
 	}
-	return fmt.Sprintf("submitted as version %d", c.Version)
+	return fmt.Sprintf("submitted in release %d", c.Release)
 }
 
 // causesFirst returns the events of one commit: what users have done, and then its effects. A change is recorded after the core

@@ -63,8 +63,8 @@ func TestStoredEventsAreBounded(t *testing.T) {
 // TestDescribeAdjustment checks that only a retry is recorded as "tried again". A submitted file that merely matches an earlier
 // `mezzo scale` is also an adjustment, but is not a retry.
 func TestDescribeAdjustment(t *testing.T) {
-	for verb, want := range map[api.Verb]string{api.Retry: "tried again", "": "submitted as version 2"} {
-		if got := describeChange(verb, api.Change{Action: api.Adjust, Version: 2}); got != want {
+	for verb, want := range map[api.Verb]string{api.Retry: "tried again", "": "submitted in release 3"} {
+		if got := describeChange(verb, api.Change{Action: api.Adjust, Version: 2, Release: 3}); got != want {
 			t.Errorf("verb %q: got %q, want %q", verb, got, want)
 		}
 	}

@@ -14,6 +14,7 @@ type Event struct {
 	User    string `json:"user,omitempty"` // the login that has made the change; only for a ChangeEvent
 	Task    string `json:"task,omitempty"` // the ID of the task, if the event is about one; a one-off job has no Project
 	Version uint64 `json:"version,omitempty"`
+	Release uint64 `json:"release,omitempty"` // Task.Release, in a TaskEvent
 	Message string `json:"message,omitempty"` // a sentence for people
 	// Failure is set if the task has failed. It counts the failures of the service, from 1. Slot and Host are then set too.
 	Failure uint64 `json:"failure,omitempty"`

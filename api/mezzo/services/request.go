@@ -54,7 +54,7 @@ const (
 	Restart      Verb = "restart"       // replaces the tasks in turns, as an update does
 	Retry        Verb = "retry"         // ends the back-off of failed tasks
 	Rebalance    Verb = "rebalance"     // moves replicas until they are spread evenly
-	Rollback     Verb = "rollback"      // returns a service to an earlier version, or a project to an earlier release
+	Rollback     Verb = "rollback"      // returns a project, or one service, to an earlier release
 	Stop         Verb = "stop"          // stops the tasks, and keeps all else
 	Start        Verb = "start"         // starts stopped services, and those that they depend on
 	Down         Verb = "down"          // stops and removes services; their volumes stay
@@ -71,8 +71,8 @@ type Command struct {
 	Scope
 	Verb     Verb   `json:"verb"`
 	Replicas *int   `json:"replicas,omitempty"` // for Scale
-	Version  uint64 `json:"version,omitempty"`  // for Rollback of one service; 0: the version before the current one
-	Release  uint64 `json:"release,omitempty"`  // for Rollback of a project; 0: the last release before the current one that has worked
+	Version  uint64 `json:"version,omitempty"`  // for Rollback of one service, in place of Release
+	Release  uint64 `json:"release,omitempty"`  // for Rollback of a project or a service; 0: the last earlier one that has worked
 	Volume   string `json:"volume,omitempty"`   // for the verbs of volumes: Volume.Name; for RemoveVolume also OldCopy.Name
 	Agent    string `json:"agent,omitempty"`    // for UseVolume: the ID of a registered agent; for an old copy: optionally that of its agent
 	// Force lets RemoveVolume and UseVolume give up a volume although its agent can't be reached. The data stays on that agent.
@@ -134,6 +134,7 @@ type Change struct {
 	Service     string       `json:"service"`
 	Action      Action       `json:"action"`
 	Version     uint64       `json:"version,omitempty"` // the service's version after the change
+	Release     uint64       `json:"release,omitempty"` // the release that it deploys or returns to; 0 if none, as for a restart
 	Differences []Difference `json:"differences,omitempty"`
 	Notes       []string     `json:"notes,omitempty"` // how it will be done, such as "stops first: it has a volume"
 }

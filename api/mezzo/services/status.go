@@ -62,6 +62,8 @@ type Service struct {
 	Digest  string `json:"digest,omitempty"` // of the image that the tag stands for in Version; empty until a task has reported it
 	Version uint64 `json:"version"`          // the version that the tasks should have
 	State   State  `json:"state"`
+	// Release is the release that introduced Version, or 0 if that is unknown. Show this number to people, and not Version.
+	Release uint64 `json:"release,omitempty"`
 	// Message explains the state, such as why a task can't be placed, by reason and number of agents.
 	Message string `json:"message,omitempty"`
 	// Reason is the code for Message, if it has one. Detail is then the cause alone: how the last task has failed for
@@ -164,7 +166,8 @@ const (
 
 // Rollout describes how a service got, or failed to get, one version.
 type Rollout struct {
-	Version uint64    `json:"version"` // Change.Version of the request that began it
+	Version uint64    `json:"version"`           // Change.Version of the request that began it
+	Release uint64    `json:"release,omitempty"` // Change.Release of that request
 	Outcome Outcome   `json:"outcome"`
 	Message string    `json:"message,omitempty"` // why it failed
 	Started time.Time `json:"started,omitzero"`
@@ -189,6 +192,7 @@ type Task struct {
 	ID       string    `json:"id"`
 	Slot     int       `json:"slot"` // the number of the replica
 	Version  uint64    `json:"version"`
+	Release  uint64    `json:"release,omitempty"` // the release that introduced Version; 0 if unknown
 	AgentID  string    `json:"agent_id,omitempty"`
 	Host     string    `json:"host,omitempty"`
 	Address  string    `json:"address,omitempty"`   // its IP address
@@ -217,7 +221,8 @@ type Version struct {
 	Current bool      `json:"current,omitempty"`
 	// FewerUsers is set if a rule keeps its tasks from running as some user that the caller's tasks may run as.
 	FewerUsers bool `json:"fewer_users,omitempty"`
-	// Release is the number of the release that has brought it, and Source is that release's. They are not set if no kept one has.
+	// Release is the release that introduced this description, or 0 if that is unknown. A restart makes a version with the same
+	// Release. Source is that release's, and is not set once the release is no longer kept.
 	Release uint64 `json:"release,omitempty"`
 	Source  Source `json:"source,omitzero"`
 	// Failed is set if the version has a Failure, or if that release has failed, and no other has worked with this version.

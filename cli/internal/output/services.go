@@ -16,7 +16,7 @@ import (
 // PrintServices prints the table of `mezzo services`. It has the columns for restarts and messages only if there are any.
 // Services that are down come first, and are red if colour is set. A table of their sites follows, if they have any.
 func PrintServices(out io.Writer, projects []services.Project, owners, colour bool) error {
-	header := []string{"TEAM", "SERVICE", "STATE", "READY", "VERSION", "IMAGE", "ADDRESS", "RESTARTS", "MESSAGE"}
+	header := []string{"TEAM", "SERVICE", "STATE", "READY", "RELEASE", "IMAGE", "ADDRESS", "RESTARTS", "MESSAGE"}
 	hidden := map[string]bool{"TEAM": !owners, "RESTARTS": true, "MESSAGE": true}
 	var down, others [][]string
 	var allSites []sites.Site
@@ -35,7 +35,7 @@ func PrintServices(out io.Writer, projects []services.Project, owners, colour bo
 				rows = &down
 			}
 			*rows = append(*rows, []string{
-				p.Team, p.Name + "/" + s.Name, StateText(s.State), ready, strconv.FormatUint(s.Version, 10),
+				p.Team, p.Name + "/" + s.Name, StateText(s.State), ready, ReleaseText(s.Release),
 				ShortImage(s.Image), Abridged(Addresses(s), 3), strconv.Itoa(s.Restarts), messageOf(s),
 			})
 		}
@@ -98,4 +98,12 @@ func Addresses(s *services.Service) (list []string) {
 		list = append(list, port)
 	}
 	return list
+}
+
+// ReleaseText returns the number of a release for a table, or "-" if the release is unknown.
+func ReleaseText(number uint64) string {
+	if number == 0 {
+		return "-"
+	}
+	return strconv.FormatUint(number, 10)
 }

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -50,7 +51,7 @@ func (pl *Planner) restoreScale(s *state.Service, replicas int) {
 	}
 }
 
-// proposeRollback returns a project to an earlier release, or one of its services to an earlier version.
+// proposeRollback returns a project, or one of its services, to an earlier release.
 func (pl *Planner) proposeRollback(p *proposal.Proposal, cmd api.Command) {
 	if cmd.Service == "" {
 		if way := pl.releases.ProposeReturn(p, cmd.Release); way != nil {
@@ -62,19 +63,24 @@ func (pl *Planner) proposeRollback(p *proposal.Proposal, cmd api.Command) {
 	v := s.Previous()
 	if cmd.Version != 0 {
 		v = s.Version(cmd.Version)
+	} else if cmd.Release != 0 {
+		v = pl.releases.VersionIn(cmd.Release, s)
 	}
 	switch {
-	case cmd.Release != 0:
-		p.Refuse(errs.Invalid, s.Name, "a release is that of a whole project; name no service, or name a version")
+	case cmd.Release != 0 && cmd.Version != 0:
+		p.Refuse(errs.Invalid, s.Name, "name a release or a version, but not both")
 	case v != nil && v.Excess != nil:
-		p.Refuse(errs.Invalid, s.Name, "version %d exceeds a bound: %s", v.Number, errs.Text(v.Excess))
+		p.Refuse(errs.Invalid, s.Name, "its earlier configuration exceeds a bound: %s", errs.Text(v.Excess))
 	case v != nil && !v.IsPlaceholder() && state.ModeOf(v.Spec) == state.ModeOf(s.Current.Spec):
-		pl.proposeReturn(p, &release.Return{Project: s.Project, Versions: []*release.Kept{release.Keep(v)}})
+		number := cmp.Or(cmd.Release, v.Release())
+		pl.proposeReturn(p, &release.Return{Project: s.Project, Release: number, Versions: []*release.Kept{release.Keep(v)}})
 		pl.releases.ProposeChoice(p, v)
+	case cmd.Release != 0:
+		p.Refuse(errs.NotFound, s.Name, "it can't be rolled back to release %d; `mezzo describe %s` lists its releases", cmd.Release, s.Title())
 	case cmd.Version != 0:
-		p.Refuse(errs.NotFound, s.Name, "version %d is not kept; `mezzo describe` lists the versions", cmd.Version)
+		p.Refuse(errs.NotFound, s.Name, "version %d is not kept; name a release from `mezzo describe %s`", cmd.Version, s.Title())
 	default:
-		p.Refuse(errs.Conflict, "", "there is no earlier version that has worked")
+		p.Refuse(errs.Conflict, "", "there is no earlier release that has worked")
 	}
 }
 
@@ -151,13 +157,13 @@ func returnService(p *proposal.Proposal, way *release.Return, k *release.Kept) {
 	name, v := k.Spec.Name, k.Version
 	s := p.Store.Service(way.Project, name)
 	if v != nil && v.Excess != nil {
-		p.Refuse(errs.Invalid, name, "version %d exceeds a bound: %s", v.Number, errs.Text(v.Excess))
+		p.Refuse(errs.Invalid, name, "its earlier configuration exceeds a bound: %s", errs.Text(v.Excess))
 	}
 	CheckService(p, k.Spec, s)
 	earlier := &state.Granted{Project: way.Project, Spec: k.Spec, Grant: k.Grant()}
 	p.Rewrites = append(p.Rewrites, proposal.Rewrite{Service: name, Earlier: earlier})
 
-	change := api.Change{Service: name, Action: api.Create, Version: 1}
+	change := api.Change{Service: name, Action: api.Create, Version: 1, Release: way.Release}
 	if v != nil {
 		change.Version = v.Number
 	} else if s != nil {
@@ -190,24 +196,24 @@ func returnService(p *proposal.Proposal, way *release.Return, k *release.Kept) {
 		if s == nil {
 			s = p.Store.NewService(way.Project, name)
 		}
-		revert(s, way.VersionOf(s, k), way.Why, p.Author.Name)
+		revert(s, way.VersionOf(s, k), way, p.Author.Name)
 		if stops {
 			workload.Stop(s)
 		}
 	})
 }
 
-// revert begins the return of a service. why is empty if a user has asked for it.
-func revert(s *state.Service, v *state.Version, why, user string) {
+// revert begins the return of a service. user counts only if way.Why is empty.
+func revert(s *state.Service, v *state.Version, way *release.Return, user string) {
 	if s.Removed {
 		s.StartOver()
 	}
-	if why == "" {
+	if way.Why == "" {
 		r := v.Edit()
 		r.RolledBack, r.RolledBackBy = s.Store.Now, user
-		rollout.Revert(s, v)
+		rollout.Revert(s, v, way.Release)
 	} else {
-		rollout.Undo(s, v)
+		rollout.Undo(s, v, way.Release)
 	}
 	if v.Spec.Job != nil {
 		jobs.Settle(s)

@@ -269,6 +269,9 @@ func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, fol
 		if !same {
 			v.Edit().IsPreemptible = wanted.preemptible.stored()
 		}
+		if !same || workload.HasFailed(s) && !v.Good { // A release that retries a failed spec takes the place of the failed release.
+			v.Edit().Introduced = p.Plan.Release
+		}
 		works := !workload.HasFailed(s) && s.FreezeReason == "" && !s.Stopped()
 		if v == s.Current && replicas != s.Replicas && works {
 			rollout.BeginScaling(s)
@@ -276,7 +279,7 @@ func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, fol
 			if len(v.Own) > 0 { // The rollout claims the volumes of all replicas, and an earlier scale may have added many.
 				s.Edit().Replicas = min(s.Replicas, replicas)
 			}
-			rollout.Begin(s, v, v.Spec.Update)
+			rollout.Deploy(s, v, p.Plan.Release)
 		}
 		r := s.Edit()
 		r.Replicas, r.Rollout.Submission = replicas, p.Submission
@@ -321,7 +324,8 @@ func countAsCompleted(s *state.Service) {
 
 // addRepetition adds the change of a service whose submission has arrived twice.
 func addRepetition(p *proposal.Proposal, s *state.Service) {
-	p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Rollout.Version, Notes: []string{"was submitted already"}}, nil)
+	r, notes := &s.Rollout, []string{"was submitted already"}
+	p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: r.Version, Release: r.Release, Notes: notes}, nil)
 }
 
 // editsNote says in a plan how the edits of a writable directory arrive.
@@ -355,8 +359,9 @@ func create(p *proposal.Proposal, project string, wanted nextVersion) {
 	}
 	v := s.AddVersion(p.Author, wanted.data, next.Task.Image.Resolved, next.Placement.Patterns(), false)
 	v.Edit().IsPreemptible = wanted.preemptible.stored()
+	v.Edit().Introduced = p.Plan.Release
 	s.StartOver()
-	rollout.Begin(s, v, v.Spec.Update)
+	rollout.Deploy(s, v, p.Plan.Release)
 	s.Edit().Rollout.Submission = p.Submission
 }
 

@@ -1,6 +1,7 @@
 package release
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -69,6 +70,29 @@ func (h *history) versionIn(r *record, service string) *Kept {
 	return nil
 }
 
+// numberVersions finds the releases of the versions that 0.2.0 has stored without one. A version belongs to the oldest kept release
+// that names it. A restart that no release names belongs to the release of the version that it has restarted.
+//
+// It saves nothing, because all specs of a team may not fit into one entry of the log. The next leader repeats the work.
+func (h *history) numberVersions() {
+	for _, r := range h.releases {
+		for _, m := range r.Members {
+			if v := h.version(m.Service, m.versionID); v != nil && v.Version != nil {
+				v.Version.InferRelease(r.Number)
+			}
+		}
+	}
+	for _, s := range h.project().Sorted() {
+		for i, v := range s.Versions {
+			for _, earlier := range slices.Backward(s.Versions[:i]) {
+				if v.Release() == 0 && !v.IsPlaceholder() && bytes.Equal(earlier.SpecJSON, v.SpecJSON) {
+					v.InferRelease(earlier.Release())
+				}
+			}
+		}
+	}
+}
+
 // needs reports whether a rollback may return to a version.
 func (h *history) needs(service string, id versionID) bool {
 	if c := h.current().change(service); c != nil && c.Before == id {
@@ -97,6 +121,7 @@ func (h *history) unshelve(s *state.Service, k *Kept) *state.Version {
 	for _, r := range h.releases {
 		if m := r.member(s.Name); m != nil && m.versionID == old {
 			m.versionID, m.Rollout = idOf(&v.VersionRecord), 0
+			v.InferRelease(r.Number)
 			h.save(r)
 		}
 		if c := r.change(s.Name); c != nil && c.Before == old {

@@ -49,6 +49,9 @@ func NewKeeper(store *state.Store, otherData func(*state.Service, *state.Version
 			k.describeRunning(store.Projects[name], last[name]+1)
 		}
 	}
+	for _, h := range k.projects {
+		h.numberVersions()
+	}
 	return k, nil
 }
 
@@ -195,6 +198,11 @@ func (k *Keeper) Propose(p *proposal.Proposal, source api.Source, acceptsMigrati
 		p.Plan.Replaces = new(h.show(h.current()))
 	}
 	p.Plan.Release = r.Number
+	for i := range p.Plan.Changes {
+		if c := &p.Plan.Changes[i]; r.change(c.Service) != nil {
+			c.Release = r.Number
+		}
+	}
 	p.Do(func() {
 		r.Created, r.User = k.store.Now, p.Author.Name
 		k.begin(k.store.Projects[p.Plan.Project], r)

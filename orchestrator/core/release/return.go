@@ -18,6 +18,7 @@ import (
 // Return is the way back to earlier versions.
 type Return struct {
 	Project  string
+	Release  uint64           // the number of the earlier release; 0 if it is unknown
 	Versions []*Kept          // what services return to, sorted by service; a service that is missing comes back
 	Removed  []*state.Service // the services that the earlier release lacks, sorted
 	// Spared has the services that the earlier release lacks too, but that keep running because they may be setting up their data.
@@ -95,6 +96,18 @@ func (r *Return) Finish(user string) {
 	h.trim()
 }
 
+// VersionIn returns the version that a service had in a release, or nil if the service no longer has it. If the release itself is
+// no longer kept, the result is the version that it introduced.
+func (k *Keeper) VersionIn(number uint64, s *state.Service) *state.Version {
+	if h := k.projects[s.Project]; h != nil && h.find(number) != nil {
+		return cmp.Or(h.versionIn(h.find(number), s.Name), &Kept{}).Version
+	}
+	if i := slices.IndexFunc(s.Versions, func(v *state.Version) bool { return v.Release() == number }); i >= 0 {
+		return s.Versions[i]
+	}
+	return nil
+}
+
 // ProposeChoice adds a step to a user's rollback of one service, which marks the releases whose change of that service it undoes.
 func (k *Keeper) ProposeChoice(p *proposal.Proposal, v *state.Version) {
 	if s := v.Service(); k.projects[s.Project] != nil {
@@ -134,7 +147,7 @@ func (k *Keeper) ProposeReturn(p *proposal.Proposal, number uint64) *Return {
 	switch {
 	case number == 0 && h != nil && h.hasGoneBack(): // The user wants what has happened already.
 		if to != nil {
-			list = fmt.Sprintf("to go further back, add `--to %d`", to.Number)
+			list = fmt.Sprintf("to go further back, add `--release %d`", to.Number)
 		}
 		p.Refuse(errs.Conflict, "", "nothing has changed, because release %d has failed and gone back by itself: %s; %s",
 			h.newest().Number, h.describeReturn(), list)
@@ -150,11 +163,11 @@ func (k *Keeper) ProposeReturn(p *proposal.Proposal, number uint64) *Return {
 	if p.Refused() {
 		return nil
 	}
-	way := &Return{Project: h.name, history: h, to: to}
+	way := &Return{Project: h.name, Release: to.Number, history: h, to: to}
 	for _, m := range to.Members {
 		switch v, s := h.version(m.Service, m.versionID), h.store.Service(h.name, m.Service); {
 		case v == nil:
-			p.Refuse(errs.NotFound, m.Service, "its version of release %d is not kept; run `mezzo up` with that release's files", to.Number)
+			p.Refuse(errs.NotFound, m.Service, "its configuration in release %d is not kept; run `mezzo up` with that release's files", to.Number)
 		case s.Exists() && v.matches(s.Current):
 			p.Add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.CurrentNumber}, nil)
 		default:
@@ -233,7 +246,7 @@ func scalesBefore(releases []*record) map[string]int {
 //
 // Errors: why a person must decide.
 func (h *history) undo(undone []*record, base *record, why string) (*Return, error) {
-	way := &Return{Project: h.name, Why: why, history: h, to: base, Scales: scalesBefore(undone)}
+	way := &Return{Project: h.name, Release: base.Number, Why: why, history: h, to: base, Scales: scalesBefore(undone)}
 	changes, current, wentBack := changesOf(undone), h.current(), false
 	var settingUp error
 	for _, name := range sorted.Keys(changes) {
@@ -255,7 +268,7 @@ func (h *history) undo(undone []*record, base *record, why string) (*Return, err
 		case c.Added:
 			way.Removed = append(way.Removed, s)
 		case before == nil:
-			return nil, fmt.Errorf("%s has no earlier version that has worked", name)
+			return nil, fmt.Errorf("%s has no earlier release that has worked", name)
 		case s.Exists() && h.whyPulled(s, before) != "":
 			return nil, errors.New(h.whyPulled(s, before))
 		default:
@@ -263,7 +276,7 @@ func (h *history) undo(undone []*record, base *record, why string) (*Return, err
 		}
 	}
 	if len(way.Versions)+len(way.Removed) == 0 && !wentBack {
-		return nil, cmp.Or(settingUp, fmt.Errorf("release %d has the same versions", base.Number))
+		return nil, cmp.Or(settingUp, fmt.Errorf("release %d has the same configuration", base.Number))
 	}
 	return way, nil
 }

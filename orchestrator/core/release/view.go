@@ -38,11 +38,16 @@ func (k *Keeper) Describe(p *api.Project) {
 	}
 }
 
-// DescribeVersions says which release has brought each version of a service, and marks those that have failed.
+// DescribeVersions adds the source of its release to each version of a service, and marks those that have failed.
 func (k *Keeper) DescribeVersions(project, service string, versions []api.Version) {
 	h := k.projects[project]
 	if h == nil {
 		return
+	}
+	for i := range versions {
+		if r := h.find(versions[i].Release); r != nil {
+			versions[i].Source = r.Source
+		}
 	}
 	worked := map[uint64]bool{}
 	for _, r := range slices.Backward(h.releases) {
@@ -53,7 +58,6 @@ func (k *Keeper) DescribeVersions(project, service string, versions []api.Versio
 		v := &versions[slices.IndexFunc(versions, func(v api.Version) bool { return v.Number == kept.Number })]
 		worked[v.Number] = worked[v.Number] || r.Outcome == api.Succeeded
 		if c := r.change(service); c != nil && c.Before != idOf(kept.VersionRecord) {
-			v.Release, v.Source = r.Number, r.Source
 			v.Failed = v.Failed || r.Outcome == api.RolledBack && !worked[v.Number]
 		}
 	}
@@ -190,7 +194,7 @@ func (h *history) describeMixture(r *record) string {
 		}
 	}
 	add(ours, fmt.Sprintf("on release %d", r.Number))
-	add(earlier, "on the earlier version")
+	add(earlier, "on the earlier release")
 	add(both, "on both")
 	add(removed, "removed")
 	if len(parts) == 0 {

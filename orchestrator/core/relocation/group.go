@@ -252,8 +252,8 @@ func (g *group) whyBound(t *transfer.Transfer, n *state.Node) string {
 		}
 		for _, v := range append(s.Launchable(), s.Fallback()) { // Only a move is refused: in a recovery, the path is lost anyway.
 			if path := writtenPath(v); path != "" && t.Kind == api.Move {
-				return fmt.Sprintf("%s may still start version %d, which writes to the host's path %s; "+
-					"that ends ten minutes after its update has succeeded", s.Title(), v.Number, path)
+				return fmt.Sprintf("%s may still start a task that writes to the host's path %s; "+
+					"that ends ten minutes after its update has succeeded", s.Title(), path)
 			}
 		}
 	}

@@ -117,7 +117,7 @@ func failUpdate(s *state.Service, why string) {
 	case r.Policy.OnFailure != spec.Rollback || !s.CanRollBack():
 		finish(s, state.Paused, why+"; the update is paused: run "+command+", or `mezzo up` to go on")
 	case s.Current.Spec.OneShot() && s.HasRun(s.Stable(), false /* asked */): // It stays failed, as a job does.
-		Fail(s, fmt.Sprintf("%s; there is no rollback, because version %d must not run twice", why, s.StableNumber))
+		Fail(s, why+"; there is no rollback, because the earlier command must not run twice")
 	case s.MayBeSettingUp():
 		finish(s, state.Paused, why+"; the update is paused, because a rollback could leave incomplete data: wait, or run "+command)
 	case s.Store.Releases.WhyNoReturn(s, s.Stable()) != "":

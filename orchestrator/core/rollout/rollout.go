@@ -16,26 +16,33 @@ import (
 	"mezzo/orchestrator/core/state"
 )
 
-// Begin starts a rollout of a version. It also starts a stopped service.
-func Begin(s *state.Service, v *state.Version, policy spec.Update) { begin(s, v, policy, state.Deploy) }
+// Deploy starts the rollout of a version as a part of the release with that number. It also starts a stopped service.
+func Deploy(s *state.Service, v *state.Version, release uint64) {
+	begin(s, v, v.Spec.Update, state.Deploy, release)
+}
+
+// Begin is like Deploy for a rollout that is not a release, such as a restart.
+func Begin(s *state.Service, v *state.Version, policy spec.Update) {
+	begin(s, v, policy, state.Deploy, 0)
+}
 
 // BeginScaling starts a rollout that only changes the number of replicas.
-func BeginScaling(s *state.Service) { begin(s, s.Current, s.Current.Spec.Update, state.Scale) }
+func BeginScaling(s *state.Service) { begin(s, s.Current, s.Current.Spec.Update, state.Scale, 0) }
 
-// Revert starts the return to an earlier version, also after StartOver. It waits for no dependency.
-func Revert(s *state.Service, v *state.Version) {
-	begin(s, v, cmp.Or(s.Current, v).Spec.Rollback, state.Revert)
+// Revert starts the return to the version of an earlier release, also after StartOver. It waits for no dependency.
+func Revert(s *state.Service, v *state.Version, release uint64) {
+	begin(s, v, cmp.Or(s.Current, v).Spec.Rollback, state.Revert, release)
 	Release(s)
 }
 
 // Undo is like Revert, for a service whose release has failed. The version that it leaves no longer counts as one that has worked.
-func Undo(s *state.Service, v *state.Version) {
+func Undo(s *state.Service, v *state.Version, release uint64) {
 	if s.Current != nil {
 		s.Current.Edit().Good = false
 	}
 	s.Edit().StableNumber = v.Number
 	trial := v.Trial // No user has chosen the version, so it can still fail.
-	Revert(s, v)
+	Revert(s, v, release)
 	v.Edit().Trial = trial
 }
 
@@ -53,7 +60,7 @@ func MayFail(s *state.Service) bool {
 	return s.Rollout.InProgress() || s.Current.Trial.Running(s.Store.Now)
 }
 
-func begin(s *state.Service, v *state.Version, policy spec.Update, trigger state.Trigger) {
+func begin(s *state.Service, v *state.Version, policy spec.Update, trigger state.Trigger, release uint64) {
 	r, now := s.Edit(), s.Store.Now
 	if supersedesBackup(s, v) { // as in Service.Freeze
 		r.StableNumber = 0
@@ -65,7 +72,7 @@ func begin(s *state.Service, v *state.Version, policy spec.Update, trigger state
 	}
 	EndStop(s)
 	r.Rollout = state.Rollout{
-		Phase: phase, Trigger: trigger, ID: r.Rollout.ID + 1, Version: v.Number, Policy: policy,
+		Phase: phase, Trigger: trigger, ID: r.Rollout.ID + 1, Version: v.Number, Release: release, Policy: policy,
 		Started: now, Progress: now, Replaces: replaces(s, v),
 	}
 	if trigger == state.Deploy && !v.Good {
@@ -76,8 +83,16 @@ func begin(s *state.Service, v *state.Version, policy spec.Update, trigger state
 		v.Edit().Trial = state.Trial{}
 	}
 	if trigger != state.Scale {
-		s.Report(api.RolloutEvent, "rollout of version %d begins", v.Number)
+		s.Report(api.RolloutEvent, "%s begins", title(&r.Rollout))
 	}
+}
+
+// title names a rollout in its events.
+func title(r *state.Rollout) string {
+	if r.Release == 0 {
+		return "rollout"
+	}
+	return fmt.Sprint("rollout of release ", r.Release)
 }
 
 // noteMinRun sets the MinRun of a version that is about to become the current one. Nothing in a Compose file without `restart`
@@ -241,7 +256,7 @@ func Fail(s *state.Service, why string) {
 // rollBack turns a failed rollout into a return to the stable version.
 func rollBack(s *state.Service, why string) {
 	r, now := &s.Edit().Rollout, s.Store.Now
-	s.ReportAs(api.SeverityError, api.RolloutEvent, "version %d failed, returning to version %d: %s", s.CurrentNumber, s.StableNumber, why)
+	s.ReportAs(api.SeverityError, api.RolloutEvent, "%s failed, rolling back: %s", title(r), why)
 	r.ID++
 	r.Phase, r.Message = state.RollingBack, why
 	r.Policy = s.Current.Spec.Rollback
@@ -258,17 +273,17 @@ func finish(s *state.Service, phase state.Phase, message string) {
 	s.TrimVersions()
 	switch {
 	case phase == state.RolledBack && n.Slots > 0 && n.Completed == n.Slots:
-		s.Report(api.RolloutEvent, "version %d is back; it has completed, and does not run again", s.CurrentNumber)
+		s.Report(api.RolloutEvent, "rollback has succeeded; the earlier command has completed, and does not run again")
 	case phase == state.RolledBack:
-		s.Report(api.RolloutEvent, "version %d runs again", s.CurrentNumber)
+		s.Report(api.RolloutEvent, "rollback has succeeded")
 	case phase == state.Succeeded && r.Trigger == state.Scale:
 		s.ReportAs(api.SeveritySuccess, api.RolloutEvent, "scaling to %s has succeeded", state.ReplicasText(s.Replicas))
 	case phase == state.Succeeded:
-		s.ReportAs(api.SeveritySuccess, api.RolloutEvent, "rollout of version %d has succeeded", r.Version)
+		s.ReportAs(api.SeveritySuccess, api.RolloutEvent, "%s has succeeded", title(r))
 	case r.Trigger == state.Scale:
 		s.ReportAs(api.SeverityError, api.RolloutEvent, "scaling to %s has failed: %s", state.ReplicasText(s.Replicas), message)
 	default:
 		r.Failed = s.Store.Now
-		s.ReportAs(api.SeverityError, api.RolloutEvent, "rollout of version %d has failed: %s", r.Version, message)
+		s.ReportAs(api.SeverityError, api.RolloutEvent, "%s has failed: %s", title(r), message)
 	}
 }

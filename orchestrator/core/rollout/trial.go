@@ -102,6 +102,9 @@ func judgeTrial(s *state.Service) {
 	record, own := s.Edit(), v.Edit()
 	own.Good, own.Trial.Lost, own.Trial.Steady = false, true, steadyAfter(longest)
 	r = &record.Rollout
+	if r.Version != v.Number || r.Trigger == state.Scale { // Another rollout has come in between.
+		r.Release = v.Release()
+	}
 	r.Phase, r.Trigger, r.Version = state.Progressing, state.Deploy, v.Number
 	r.Policy, r.Replaces, r.Ended = v.Spec.Update, v.Trial.Fallback != 0, time.Time{}
 	if fallback := s.Version(v.Trial.Fallback); fallback != nil && canReturn(s, fallback) {

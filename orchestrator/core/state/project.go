@@ -20,6 +20,9 @@ type Project struct {
 	Revision uint64 `json:"revision"` // counts the changes of the project; see NextRevision
 	// Release is the number of the current release. It is 0 if the project has none.
 	Release uint64 `json:"release,omitempty"`
+	// ReleasesSince is the Revision at which `mezzo down` last deleted the releases. Their numbers then begin at 1 again, so the
+	// release numbers in older versions, which remain while their tasks stop, no longer apply.
+	ReleasesSince uint64 `json:"releases_since,omitempty"`
 
 	Services map[string]*Service `json:"-"` // by name; includes services that are being removed
 	Waiting  map[*Service]bool   `json:"-"` // the services that wait for their dependencies; see SetWaiting

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"cmp"
+
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/restart"
 )
@@ -33,11 +35,26 @@ func (noReleases) TaskLaunched(*Task)                    {}
 func (noReleases) TaskEnded(*Task, restart.Cause)        {}
 func (noReleases) WhyNoReturn(*Service, *Version) string { return "" }
 
-// SetRelease records the number of the project's current release.
+// SetRelease records the number of the project's current release. 0 means that its releases were deleted.
 func (st *Store) SetRelease(p *Project, number uint64) {
 	p.Release = number
+	if number == 0 {
+		p.ReleasesSince = p.Revision
+	}
 	st.Journal.Put("project/"+p.Name, p)
 }
+
+// Release returns the number by which users know the version: that of the release which introduced its spec. It returns 0 if
+// that release is unknown, or if v is nil.
+func (v *Version) Release() uint64 {
+	if v == nil || v.service.OneOff != nil || v.Revision < v.service.Parent.ReleasesSince {
+		return 0
+	}
+	return cmp.Or(v.Introduced, v.inferred)
+}
+
+// InferRelease gives a release number to a version that has none yet. The number is not stored.
+func (v *Version) InferRelease(number uint64) { v.inferred = cmp.Or(v.inferred, number) }
 
 // RestoreVersion adds a version from the record r, which comes from an earlier, deleted service of the same name.
 // The version gets a new number and Template, and no trial, but keeps its author and grant.

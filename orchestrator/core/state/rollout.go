@@ -96,9 +96,12 @@ const (
 // stored as a part of the ServiceRecord.
 type Rollout struct {
 	Phase
-	Trigger    Trigger     // why the rollout began
-	ID         uint64      // increases with each rollout, and again when a rollout turns into a rollback
-	Version    uint64      // the number of the version that the user asked for
+	Trigger Trigger // why the rollout began
+	ID      uint64  // increases with each rollout, and again when a rollout turns into a rollback
+	Version uint64  // the number of the version that the user asked for
+	// Release is the release that the rollout deploys or returns to. It is 0 for other rollouts, such as a restart. It can differ
+	// from the version's release, as when `mezzo up` starts a stopped service.
+	Release    uint64
 	Policy     spec.Update // the parallelism, delays and deadline that apply
 	Message    string      // why the rollout failed
 	Submission string      // the ID of the submission that began the rollout, if it had an ID
@@ -132,6 +135,7 @@ func (s *Service) ExtendDeadline(d time.Duration) {
 type storedRollout struct {
 	ID         uint64      `json:"id"`
 	Version    uint64      `json:"version"`
+	Release    uint64      `json:"release,omitempty"`
 	Policy     spec.Update `json:"policy"`
 	Outcome    api.Outcome `json:"outcome"`
 	Message    string      `json:"message,omitempty"`
@@ -154,7 +158,7 @@ type storedRollout struct {
 // MarshalJSON implements json.Marshaler.
 func (r *Rollout) MarshalJSON() ([]byte, error) {
 	return json.Marshal(&storedRollout{
-		ID: r.ID, Version: r.Version, Policy: r.Policy, Message: r.Message, Submission: r.Submission,
+		ID: r.ID, Version: r.Version, Release: r.Release, Policy: r.Policy, Message: r.Message, Submission: r.Submission,
 		Started: r.Started, Progress: r.Progress, NextTurn: r.NextTurn, Failed: r.Failed, Ended: r.Ended,
 		Outcome: r.Outcome(), Released: r.Released(), Back: r.WentBack(), Paused: r.IsPaused(), Resumes: r.Resumes(),
 		Scales: r.Trigger == Scale, Returns: r.Trigger == Revert, Replaces: r.Replaces, Cramped: r.Cramped,
@@ -171,7 +175,7 @@ func (r *Rollout) UnmarshalJSON(data []byte) error {
 		// Paused is the default for flags that match no phase: it replaces no task, and the team's records still
 		// load.
 		Phase: Paused,
-		ID:    s.ID, Version: s.Version, Policy: s.Policy, Message: s.Message, Submission: s.Submission,
+		ID:    s.ID, Version: s.Version, Release: s.Release, Policy: s.Policy, Message: s.Message, Submission: s.Submission,
 		Started: s.Started, Progress: s.Progress, NextTurn: s.NextTurn, Failed: s.Failed, Ended: s.Ended,
 		Replaces: s.Replaces, Cramped: s.Cramped,
 	}

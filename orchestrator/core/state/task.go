@@ -369,7 +369,7 @@ func (t *Task) WasStoppedAsFailed() bool {
 // ReportAs is like Report, but sets the event's severity. An empty severity means api.SeverityInfo.
 func (t *Task) ReportAs(severity api.Severity, message string) {
 	t.Store().Report(api.Event{
-		Kind: api.TaskEvent, Scope: t.Service().Scope(), Task: t.ID, Version: t.VersionNumber,
+		Kind: api.TaskEvent, Scope: t.Service().Scope(), Task: t.ID, Version: t.VersionNumber, Release: t.Version.Release(),
 		Severity: severity, Message: "task on " + t.Host + " " + message,
 	})
 }

@@ -26,6 +26,9 @@ type VersionRecord struct {
 	Created  time.Time   `json:"created"`
 	User     string      `json:"user"`           // the Author.Name of the user who submitted it
 	Granted  storedGrant `json:"grant,omitzero"` // the permissions of its tasks (see Author); none for a placeholder
+	// Introduced is the number of the release that introduced the spec. A restart inherits it. It is 0 for a one-off job and a
+	// placeholder, and in records of 0.2.0. Read it through Version.Release.
+	Introduced uint64 `json:"release,omitempty"`
 	// RolledBack is when a user last rolled the service back to this version, and RolledBackBy is that user.
 	RolledBack   time.Time `json:"rolled_back,omitzero"`
 	RolledBackBy string    `json:"rolled_back_by,omitempty"`
@@ -86,7 +89,7 @@ const TrialTime = 10 * time.Minute
 func (t Trial) Running(now time.Time) bool { return !t.Lost && now.Before(t.Began.Add(TrialTime)) }
 
 // Version is one spec of a service, with what the scheduler has learned from running it. A service numbers its
-// versions in the order of their creation.
+// versions in the order of their creation. Those numbers are internal: messages name releases instead.
 type Version struct {
 	VersionRecord
 	service *Service // lists the version in Versions; nil for a Draft
@@ -109,12 +112,13 @@ type Version struct {
 	// Interruptible is set if a transfer of volumes may stop the version's tasks. It is false for jobs and other
 	// one-shot commands, which must not run twice, so a transfer waits for them to end.
 	Interruptible bool
-	unreported    bool  // an agent ran a task without reporting the digest, so tasks no longer wait for one
-	mayRunTwice   bool  // see spec.Service.MayRunTwice
-	atMostOnce    bool  // a task may be replaced on another agent only once it is known to have ended
-	largeTmpfs    bool  // the tasks can't borrow; see hasLargeTmpfs
-	bytes         int64 // the estimated memory that the version takes; see Footprint
-	Tasks         int   // how many tasks in slots have this version; maintained by Task's methods
+	unreported    bool   // an agent ran a task without reporting the digest, so tasks no longer wait for one
+	mayRunTwice   bool   // see spec.Service.MayRunTwice
+	atMostOnce    bool   // a task may be replaced on another agent only once it is known to have ended
+	largeTmpfs    bool   // the tasks can't borrow; see hasLargeTmpfs
+	inferred      uint64 // replaces a missing Introduced; see InferRelease
+	bytes         int64  // the estimated memory that the version takes; see Footprint
+	Tasks         int    // how many tasks in slots have this version; maintained by Task's methods
 }
 
 // Edit returns the version's record so that the caller can change it. The next Flush saves the record and
@@ -274,6 +278,7 @@ func (s *Service) AddVersion(by Author, data []byte, digest string, patterns spe
 	// Any member of the team may restart a service, and that must not change the privileges of its tasks.
 	if s.Has(data) {
 		r.Granted, r.IsPreemptible = s.Current.Granted, s.Current.IsPreemptible
+		r.Introduced = s.Current.Release()
 	}
 	v := s.addVersion(r, patterns)
 	v.Family = v.Template

@@ -247,7 +247,7 @@ func (f *findings) explainRest(s *state.Service, placer *placement.Placer) Messa
 	case f.slots == 0 && needsAgents:
 		return Message{Text: "no agent can run it: " + placer.Explain(&state.Slot{Service: s, Want: s.Fill(s.Current)}).Text}
 	case f.incomplete() && s.Rollout.InProgress() && !isJob:
-		return say("version %d runs in %d of %s", s.CurrentNumber, f.complete, state.ReplicasText(f.slots))
+		return say("the rollout has reached %d of %s", f.complete, state.ReplicasText(f.slots))
 	case f.pausing != nil:
 		return say("task on %s has exited with 0; the next one starts in %s", f.pausing.Last.Host, timeUntil(s, f.pausing.NotBefore))
 	case f.tooLarge != nil:

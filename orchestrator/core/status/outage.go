@@ -2,7 +2,6 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	api "mezzo/api/mezzo/services"
@@ -132,5 +131,5 @@ func RolloutCause(s *state.Service) string {
 	case last != nil:
 		return endText(last)
 	}
-	return fmt.Sprintf("version %d has not become ready", r.Version)
+	return "its new tasks have not become ready"
 }

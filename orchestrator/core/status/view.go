@@ -57,7 +57,7 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 		Desired: s.Replicas, Size: state.ShowSize(s.Size(v), &v.Spec.Task.Size),
 		Rollout: &api.Rollout{Version: r.Version, Outcome: r.Outcome(), Message: r.Message, Started: r.Started, Ended: r.Ended},
 	}
-	out.Digest = v.Digest
+	out.Digest, out.Release, out.Rollout.Release = v.Digest, v.Release(), r.Release
 	if out.Size.Cores > 0 {
 		out.Size.CPUs = s.Store.Cluster.LeastCharge(v.Needs(s.Size(v))).Get("cpus").Float()
 	}
@@ -100,7 +100,7 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 	out.Outage, out.FailedRun = rep.showOutage(s), showFailedRun(s)
 	for _, sl := range s.Slots {
 		if sl.Last != nil && !sl.Retired {
-			out.Tasks = append(out.Tasks, showRecord(sl.Last, sl.Number, sl.Restarts))
+			out.Tasks = append(out.Tasks, showRecord(s, sl.Last, sl.Number, sl.Restarts))
 		}
 		fails := !sl.Retired && failing(sl, rep.store.Now) || InCrashLoop(sl)
 		if fails && !s.Stopped() {
@@ -116,7 +116,7 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 			shown.Moving = t.Available() && (rebalances || rep.mover.Separates(t))
 			current := t.Version.Template == v.Template
 			if current {
-				shown.Version = s.CurrentNumber
+				shown.Version, shown.Release = s.CurrentNumber, out.Release
 			}
 			out.Tasks = append(out.Tasks, shown)
 			if shown.State == v1.TaskState_TASK_RUNNING.String() {
@@ -165,16 +165,17 @@ func ShowPorts(ports []spec.Port) (texts []string) {
 	return texts
 }
 
-func showRecord(t *state.TaskRecord, slot, restarts int) api.Task {
+func showRecord(s *state.Service, t *state.TaskRecord, slot, restarts int) api.Task {
 	return api.Task{
 		ID: t.ID, Slot: slot, Version: t.VersionNumber, AgentID: t.Agent, Host: t.Host, Address: t.Address, State: t.State.String(),
 		Ready: t.Serving(), Message: t.Message, Restarts: restarts, Started: t.Launched, Ended: t.Ended,
+		Release: s.Version(t.VersionNumber).Release(),
 	}
 }
 
 // showTask is like showRecord, but does not report a state that can't be confirmed.
 func showTask(t *state.Task, slot, restarts int) api.Task {
-	out := showRecord(&t.TaskRecord, slot, restarts)
+	out := showRecord(t.Service(), &t.TaskRecord, slot, restarts)
 	if t.Silent() {
 		out.State, out.Message = v1.TaskState_TASK_UNKNOWN.String(), "its agent does not answer"
 		out.Ready, out.WasReady = false, out.Ready
@@ -196,7 +197,7 @@ func (rep *Reporter) Versions(project, service string) (all []api.Version) {
 				shown.Task.Size.Revocable = false
 			}
 			all = append(all, api.Version{
-				Number: v.Number, Created: v.Created, User: v.User, Current: v == s.Current, Spec: shown,
+				Number: v.Number, Release: v.Release(), Created: v.Created, User: v.User, Current: v == s.Current, Spec: shown,
 				Failed: v.Failure != "", Failure: v.Failure, RolledBack: v.RolledBack, RolledBackBy: v.RolledBackBy,
 			})
 		}
@@ -213,7 +214,7 @@ func (rep *Reporter) Runs(project, service string) (all []api.Run) {
 				Scheduled: r.Scheduled, Started: r.Started, Ended: r.Ended, Succeeded: r.Succeeded, Failed: r.Failed,
 			}
 			for _, a := range r.Attempts {
-				out.Tasks = append(out.Tasks, showRecord(&a.TaskRecord, a.Slot, 0))
+				out.Tasks = append(out.Tasks, showRecord(s, &a.TaskRecord, a.Slot, 0))
 			}
 			for _, sl := range s.Slots {
 				if sl.Run == r.Number && len(sl.Tasks) > 0 {

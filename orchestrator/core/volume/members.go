@@ -71,8 +71,8 @@ func NewOwnVolumes(p *proposal.Proposal, s *state.Service, next *spec.Service, r
 			return 0
 		}
 		if len(stable)*count > spec.MaxVolumes {
-			p.Refuse(errs.Exhausted, next.Name, "its replicas would have %d volumes after a return to version %d, and the limit is %d; "+
-				"add the replicas after the update has succeeded", len(stable)*count, s.StableNumber, spec.MaxVolumes)
+			p.Refuse(errs.Exhausted, next.Name, "its replicas would have %d volumes after a rollback, and the limit is %d; "+
+				"add the replicas after the update has succeeded", len(stable)*count, spec.MaxVolumes)
 			return 0
 		}
 	}

@@ -122,7 +122,7 @@ func TestBadReleases(t *testing.T) {
 			if r.late {
 				c.Until(r.name+" has failed", func() bool {
 					report = c.Mezzo("services", "events", r.name+"/web")
-					return strings.Contains(report, "version 2 failed")
+					return strings.Contains(report, "release 2 failed")
 				})
 			}
 			n.Expect("the report on "+r.name, report, r.cause)

@@ -112,7 +112,7 @@ command: "sh -c 'echo start >>/posts/log; exec sleep 3600'"}}}`
 		c.expect(c.SpawnMezzo("team", "ls"), true, "default .*ann", "payments +no +ann\n")
 		c.expect(c.SpawnMezzo("secret", "ls", "--all"), true, "default +key", "payments +card")
 		c.expect(c.SpawnMezzo("services", "events", "shop"), true,
-			"(?s)shop/db: created as version 1 by "+netns.Principal+".*shop/db: rollout of version 1 begins")
+			"(?s)shop/db: created in release 1 by "+netns.Principal+".*shop/db: rollout of release 1 begins")
 		c.expect(c.SpawnMezzo("quota", "ls"), true, "eng")
 		c.expect(c.SpawnMezzo("restart", "shop/worker"), false, "mezzo up")
 

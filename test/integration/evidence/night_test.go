@@ -137,7 +137,7 @@ func TestNight(t *testing.T) {
 		story := ann.Succeeds("mezzo services events --since 12h shop")
 		t.Log("\n" + story)
 		crash := `shop/db: task on ` + dead.Name + ` failed: .*status 3.*\n +\| trace%d\n +\| bye%[1]d\n`
-		c.Expect("the story", story, `(?s)created as version 1 by ann.*rolled back to version \d by ann.*`+
+		c.Expect("the story", story, `(?s)created in release 1 by ann.*rolled back to release \d by ann.*`+
 			fmt.Sprintf(crash, 1)+`.*`+fmt.Sprintf(crash, 2)+`.*`+fmt.Sprintf(crash, 3)+
 			`.*gap: the leader has changed.*machine `+dead.Name+` is lost: it does not answer; it had tasks of db, web`)
 

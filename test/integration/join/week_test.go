@@ -244,7 +244,7 @@ func (w *week) addColleague() {
 	database := w.processes("^postgres$")
 	shop.run("sed -i s/Hello/Welcome/ web.pl")
 	w.greeting = "Welcome"
-	w.do(shop, "up", `shop/web: .*version 2.* by ann`)
+	w.do(shop, "up", `shop/web: .*release 2.* by ann`)
 	w.visit(shop, plainVisit)
 	if now := w.processes("^postgres$"); now != database {
 		w.t.Errorf("the database was %q before the update of web, and is %q", database, now)

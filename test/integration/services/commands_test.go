@@ -142,10 +142,10 @@ func (u *terminal) look() {
 func (u *terminal) change() {
 	follower := u.start("exec mezzo logs -f web")
 	u.Until("the follower has started", func() bool { return strings.Contains(follower.Output(), "mood good") })
-	u.expect("MOOD=better mezzo up", 0, `3 unchanged`, `~ web +update to version 2`, `env.MOOD: the secret has another`,
+	u.expect("MOOD=better mezzo up", 0, `3 unchanged`, `~ web +update to release 2`, `env.MOOD: the secret has another`,
 		"!better|PASSWORD")
 	u.Until("the follower shows the new replicas", func() bool { return strings.Count(follower.Output(), "mood better") == 2 })
-	u.expect("MOOD=bad mezzo up", 1, "version 3 failed, and was rolled back", `(?s)last output of web\.\d:\s+mood bad`, `web +healthy +2/2 +2`)
+	u.expect("MOOD=bad mezzo up", 1, "release 3 failed, and was rolled back", `(?s)last output of web\.\d:\s+mood bad`, `web +healthy +2/2 +2`)
 	u.expect("mezzo rollback web", 0, `web +healthy +2/2 +1`)
 	u.expect("mezzo scale web=1 wbe=1", 1, `"wbe": no such service`, "!did you mean")
 	var scaled struct {
@@ -157,7 +157,10 @@ func (u *terminal) change() {
 	if err := json.Unmarshal([]byte(out), &scaled); err != nil || fmt.Sprint(scaled) != "{{[{[{2 1}]}]}}" {
 		u.t.Errorf("got %v, %v; want one change from 2 replicas to 1", scaled, err)
 	}
-	u.expect("mezzo restart store", 0, `store +healthy +1/1 +2`)
+	u.expect("mezzo restart store", 0, `store +healthy +1/1 +1 `)
+	u.expect("mezzo describe store", 0, `1, restarted \(current\)`, "!(?i)version")
+	u.expect("mezzo rollback store --release 9", 1, "can't be rolled back to release 9")
+	u.expect("mezzo rollback store --to 2", 0, `~ store +adjust`, "use --release") // The restart has made version 2.
 	u.expect("mezzo logs store", 0, "^start 2\n$")
 	u.expect("DATA=./data/store mezzo up", 1, "store would start EMPTY")
 	u.expect("PORT=5050 mezzo up", 1, "port 5050/tcp is reserved for the masters", "!Plan for")

@@ -246,7 +246,7 @@ func (l *life) revoke() {
 	for i := 0; err == nil && i < len(changes.Events); i++ {
 		got = append(got, changes.Events[i].Message+" by "+changes.Events[i].User)
 	}
-	for _, want := range []string{"created as version 1 by ann", "rolled back to version 1 by ann", "scaled from 2 to 3 by ann"} {
+	for _, want := range []string{"created in release 1 by ann", "rolled back to release 1 by ann", "scaled from 2 to 3 by ann"} {
 		if !slices.Contains(got, want) {
 			l.t.Errorf("got the changes %q, %v; want %q among them", got, err, want)
 		}

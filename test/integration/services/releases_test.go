@@ -61,7 +61,7 @@ func TestReleases(t *testing.T) {
 	})
 
 	c.ci.Must(t, up("three", "web:"+idle)...)
-	c.ci.Fails(t, "release 2 has failed", "rollback", "shop", "--to=2")
+	c.ci.Fails(t, "release 2 has failed", "rollback", "shop", "--release=2")
 	c.ci.Must(t, "rollback", "shop")
 	sees("web", "one")
 	sees("old", "one")

@@ -100,7 +100,7 @@ func (r *resizing) resizeService() {
 	}
 	up(128)
 	process := r.process("sleep 100001")
-	r.Expect("the plan", up(256), `~ db +resize to version 2`, `shop/db +healthy +1/1 +2 `)
+	r.Expect("the plan", up(256), `~ db +resize to release 2`, `shop/db +healthy +1/1 +2 `)
 	r.awaitBoth("db", 256, process)
 	r.Expect("the task's view", r.Mezzo("ps", "-o", "json"), fmt.Sprintf(`"mem_bytes": ?%d\b`, 256<<20))
 

@@ -360,8 +360,8 @@ func (c *company) removePerson() {
 	c.until(c.root, "opensesame", "exec", "shop/web", "--", "sh", "-c", "test ! -e /tmp/old && cat /run/secrets/key")
 	events := c.root.Must(t, "services", "events")
 	for _, want := range []string{
-		"shop/web: created as version 1 by ci", "shop/web: restarted as version 2 by ann", "shop/web: scaled from 1 to 0 by root",
-		"tools/runner: rolled back to version", "tools/runner: removed by ci", ": run with the image upload://once by root", ": killed by ci",
+		"shop/web: created in release 1 by ci", "shop/web: restarted by ann", "shop/web: scaled from 1 to 0 by root",
+		"tools/runner: rolled back to release", "tools/runner: removed by ci", ": run with the image upload://once by root", ": killed by ci",
 	} {
 		if !strings.Contains(events, want) {
 			t.Errorf("after a restart, the events lack %q:\n%s", want, events)

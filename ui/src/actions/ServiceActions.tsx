@@ -57,23 +57,23 @@ export function ServiceActions({ subject }: { subject: Subject }) {
   );
 }
 
-/** RollbackAction returns to a version. Without one, the master chooses the last one that has worked. */
-export function RollbackAction({ subject, version }: { subject: Subject; version?: number }) {
+/** RollbackAction returns one service to a release. Without one, the master chooses the last one that has worked. */
+export function RollbackAction({ subject, release }: { subject: Subject; release?: number }) {
   const me = useManager(subject);
   if (!me) return null;
   return (
-    <Action label={version ? `Roll back to ${version}` : "Roll back"}>
+    <Action label={release ? `Roll back to ${release}` : "Roll back"}>
       {(close) => (
         <Planned
           {...{ subject, me }}
           label="Roll back"
-          command={{ verb: "rollback", version }}
+          command={{ verb: "rollback", release }}
           words={["rollback"]}
           name={fullName(subject)}
-          flags={{ to: version }}
+          flags={{ release }}
           onClose={close}
         >
-          <p>It returns to the image, variables and uploaded files of an earlier version. Data in volumes stays as it is.</p>
+          <p>It returns to the image, variables and uploaded files of an earlier release. Data in volumes stays as it is.</p>
         </Planned>
       )}
     </Action>
@@ -94,7 +94,7 @@ export function ReleaseRollbackAction({ project, release }: { project: Project; 
           command={{ verb: "rollback", release }}
           words={["rollback"]}
           name={`${project.name}/`}
-          flags={{ to: release }}
+          flags={{ release }}
           onClose={close}
         >
           <p>All services return to release {release}. No job runs again, no volume is deleted, and data stays as it is.</p>
@@ -187,8 +187,9 @@ function Planned({ subject, me, label, command, words, name, flags, onClose, chi
 }
 
 function PlannedChange({ change, returns }: { change: Change; returns: boolean }) {
-  const version = returns ? `returns to version ${change.version}` : change.action === "update" && `gets version ${change.version}`;
-  const notes = [change.action === "remove" ? "is removed" : version, ...(change.notes ?? [])].filter(Boolean);
+  const target = change.release ? `release ${change.release}` : "an earlier release";
+  const effect = returns ? `returns to ${target}` : change.action === "update" && "gets new tasks";
+  const notes = [change.action === "remove" ? "is removed" : effect, ...(change.notes ?? [])].filter(Boolean);
   return (
     <>
       {notes.length > 0 && (

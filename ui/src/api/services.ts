@@ -40,6 +40,7 @@ export interface Service {
   mode: "replicated" | "global" | "job" | "global-job";
   image: string;
   version: number;
+  release?: number;
   state: string;
   message?: string;
   desired: number;
@@ -72,6 +73,7 @@ export type Outcome = "in_progress" | "succeeded" | "rolled_back" | "failed" | "
 
 export interface Rollout {
   version: number;
+  release?: number;
   outcome: Outcome;
   message?: string;
   started?: string;
@@ -91,6 +93,7 @@ export interface Replica {
   id: string;
   slot: number;
   version: number;
+  release?: number;
   agent_id?: string;
   host?: string;
   address?: string;
@@ -182,7 +185,6 @@ export interface Failure extends ServiceEvent {
 export interface Command {
   verb: "scale" | "restart" | "retry" | "rollback" | "run";
   replicas?: number;
-  version?: number;
   release?: number;
 }
 
@@ -196,7 +198,7 @@ export interface Plan {
 export interface Change {
   service: string;
   action: "unchanged" | "create" | "update" | "resize" | "adjust" | "remove";
-  version?: number;
+  release?: number;
   differences?: Difference[];
   notes?: string[];
 }

@@ -53,7 +53,7 @@ function Parts({ scope, project }: { scope: Scope; project: Project }) {
       cell: (service) => (isJob(service) ? <span class="muted">job</span> : readyText(service)),
     },
     { title: "Address", cell: (service) => <Addresses service={service} /> },
-    { title: "Version", wide: true, cell: (service) => <Author service={service} version={versions?.get(service.name)} /> },
+    { title: "Release", wide: true, cell: (service) => <Author service={service} version={versions?.get(service.name)} /> },
     ...useUsageColumns(scope, (service: Service) => keyOf(project.team, project.name, service.name)),
   ];
   return (
@@ -127,7 +127,7 @@ function Author({ service, version }: { service: Service; version?: Version }) {
   const known = version?.number === service.version ? version : undefined;
   return (
     <>
-      {service.version}
+      {service.release ?? none}
       {known && ` by ${known.user}`}
       <span class="row-note">
         {known?.rolled_back && `${known.rolled_back_by} rolled back `}

@@ -38,7 +38,7 @@ export function Replicas({ subject: { scope, project, service, readable } }: { s
       ),
     },
     { title: "State", cell: (task) => <ReplicaStatus task={task} stalled={!!measured.get(task.id)?.stall} /> },
-    { title: "Version", kind: "number", wide: true, cell: (task) => task.version },
+    { title: "Release", kind: "number", wide: true, cell: (task) => task.release ?? "unknown" },
     { title: "Agent", wide: true, cell: (task) => task.agent_id && <a href={to.agent(task.agent_id)}>{task.host}</a> },
     { title: "CPUs used / allocated", kind: "usage", wide: true, cell: bar("cpus") },
     { title: "Memory used / allocated", kind: "usage", wide: true, cell: bar("mem_bytes") },

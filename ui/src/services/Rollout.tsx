@@ -19,15 +19,14 @@ export function Rollout({ subject: { project, service, spec } }: { subject: Subj
   const live = (service.tasks ?? []).filter((task) => !hasEnded(task.state));
   const replaces = live.some((task) => task.version !== version);
   const updating = state !== "rolling_back" && (replaces || state === "updating");
-  const verb = state === "rolling_back" ? "Rolling back to" : updating ? "Updating to" : "Starting";
+  const target = rollout?.release ? `${updating ? " to" : ""} release ${rollout.release}` : "";
+  const title = state === "rolling_back" ? "Rolling back" : `${updating ? "Updating" : "Starting"}${target}`;
   const kindOf = (task: Replica) => (task.version !== version ? "old" : task.ready ? "ready" : "starting");
   const policy = spec?.update;
   return (
     <section class="rollout card stack" aria-label="Rollout">
       <div class="toolbar">
-        <h2>
-          {verb} version {version}
-        </h2>
+        <h2>{title}</h2>
         <span class="muted">
           began <Age at={rollout?.started} ago />
         </span>
@@ -35,7 +34,7 @@ export function Rollout({ subject: { project, service, spec } }: { subject: Subj
           {count(service.up_to_date)} of {count(desired)} ready
         </b>
       </div>
-      <progress aria-label="Replicas that are ready in this version" max={desired || 1} value={service.up_to_date} />
+      <progress aria-label="Replicas that are ready and up to date" max={desired || 1} value={service.up_to_date} />
       <ul class="tiles">
         {live.slice(0, maxTiles).map((task) => (
           <li key={task.id} class={`tile-${kindOf(task)}`}>
@@ -43,7 +42,7 @@ export function Rollout({ subject: { project, service, spec } }: { subject: Subj
               <b>
                 {service.name}.{task.slot}
               </b>{" "}
-              <span class="muted">v{task.version}</span>
+              <span class="muted">{task.version === version ? "new" : "old"}</span>
               <Status state={kindOf(task)} label={task.ready ? "ready" : task.state === "TASK_RUNNING" ? "not ready" : words(task.state)} />
             </a>
           </li>

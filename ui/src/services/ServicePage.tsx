@@ -45,7 +45,7 @@ export function ServicePage({ scope, tab }: { scope: Scope; tab: string }) {
 const tabs = [
   { id: "", label: "Overview" },
   { id: "logs", label: "Logs" },
-  { id: "versions", label: "Versions" },
+  { id: "versions", label: "Releases" },
   { id: "tasks", label: "Tasks" },
 ];
 
@@ -67,7 +67,7 @@ function Parts({ subject, tab }: { subject: Subject; tab: string }) {
               Next run <Age at={service.next_run} /> ·{" "}
             </>
           )}
-          Version {service.version}
+          Release {service.release ?? "unknown"}
         </>
       }
       actions={<ServiceActions subject={subject} />}

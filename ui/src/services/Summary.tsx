@@ -76,7 +76,9 @@ function Why({ subject: { project, service, readable } }: { subject: Subject }) 
         </Notice>
       )}
       {undone && rollout?.message && (
-        <Notice title={`Version ${rollout.version} failed, and ${state === "rolling_back" ? "is being" : "was"} rolled back`}>
+        <Notice
+          title={`The rollout${rollout.release ? ` of release ${rollout.release}` : ""} failed, and this service ${state === "rolling_back" ? "is being" : "was"} rolled back`}
+        >
           <Prose text={capital(rollout.message)} />
           {log}
         </Notice>

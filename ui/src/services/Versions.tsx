@@ -19,15 +19,15 @@ export function Versions({ subject }: { subject: Subject }) {
       <label class="check">
         Compare each with
         <select value={against} onChange={(event) => setChosen(event.currentTarget.value)}>
-          <option value="">the version before it</option>
-          {subject.versions.map(({ number }) => (
-            <option key={number} value={number}>
-              version {number}
+          <option value="">the one before it</option>
+          {subject.versions.map((version) => (
+            <option key={version.number} value={version.number}>
+              {titleOf(subject, version)}
             </option>
           ))}
         </select>
       </label>
-      <Loaded live={live} what="versions">
+      <Loaded live={live} what="releases">
         {({ versions }) =>
           versions.map((version, i) => (
             <VersionCard key={version.number} subject={subject} version={version} base={Number(against) || versions[i + 1]?.number} />
@@ -43,18 +43,28 @@ export function Versions({ subject }: { subject: Subject }) {
   );
 }
 
+/** isRestart is true for all versions of a release but the first, because only a restart repeats a release. */
+const isRestart = ({ versions }: Subject, { number, release }: Version) =>
+  versions.some((older) => older.number < number && older.release === release);
+
+/** titleOf names a version by its release. The version's own number is internal. */
+function titleOf(subject: Subject, version: Version) {
+  if (!version.release) return "Unknown release";
+  return `Release ${version.release}${isRestart(subject, version) ? ", restarted" : ""}`;
+}
+
 function VersionCard({ subject, version, base }: { subject: Subject; version: Version; base?: number }) {
   const { rollout } = subject.service;
   const failed = rollout?.version === version.number && (rollout.outcome === "rolled_back" || rollout.outcome === "failed");
+  const mayReturn = version.release && !version.current && !failed && !version.failed && !isRestart(subject, version);
   return (
-    <section class="version card stack" aria-label={`Version ${version.number}`}>
+    <section class="version card stack" aria-label={titleOf(subject, version)}>
       <div class="toolbar">
-        <h2>Version {version.number}</h2>
+        <h2>{titleOf(subject, version)}</h2>
         {version.current && <Status state="active" label="current" />}
         {failed ? <Status state={rollout.outcome} /> : version.failed && <Status state="failed" />}
         <span class="muted">
           <Age at={version.created} ago /> by {version.user}
-          {version.release && `, in release ${version.release}`}
           {version.source?.commit && `, commit ${commitText(version.source)}`}
           {version.rolled_back && (
             <>
@@ -62,13 +72,11 @@ function VersionCard({ subject, version, base }: { subject: Subject; version: Ve
             </>
           )}
         </span>
-        <span class="end">
-          {!version.current && !failed && !version.failed && <RollbackAction subject={subject} version={version.number} />}
-        </span>
+        <span class="end">{mayReturn && <RollbackAction subject={subject} release={version.release} />}</span>
       </div>
       {version.differences && <Differences differences={version.differences} />}
       {!version.differences && base !== version.number && (
-        <p class="muted">{base ? `The same as version ${base}, as after a restart.` : "The oldest version that is kept."}</p>
+        <p class="muted">{base ? "There are no differences." : "The oldest release that is kept."}</p>
       )}
       <details>
         <summary class="muted">The whole description</summary>

@@ -78,7 +78,6 @@ function Details({ task }: { task: TaskDetail }) {
         ["Image", mono(task.image)],
         ["Ran", mono(task.runs)],
         ["User", task.user],
-        ["Version", task.version || undefined],
         ["Run", task.run || undefined],
         ["Capacity", task.borrower && "borrowed, so the task can be preempted"],
         ["CPUs", cpus(allocated.cpus) + (task.cpu_limit ? `, at most ${cpus(task.cpu_limit)}` : "")],

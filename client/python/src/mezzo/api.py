@@ -836,6 +836,7 @@ class ServicesChange(TypedDict):
     action: ServicesAction
     differences: NotRequired[list[ServicesDifference]]
     notes: NotRequired[list[str]]
+    release: NotRequired[int]
     service: str
     version: NotRequired[int]
 
@@ -982,6 +983,7 @@ class ServicesEvent(TypedDict):
     kind: ServicesEventKind
     message: NotRequired[str]
     project: NotRequired[str]
+    release: NotRequired[int]
     service: NotRequired[str]
     services: NotRequired[list[str]]
     severity: NotRequired[ServicesSeverity]
@@ -1025,6 +1027,7 @@ class ServicesFailure(TypedDict):
     no_output: NotRequired[ServicesNoOutput]
     output: NotRequired[list[HistoryLine]]
     project: NotRequired[str]
+    release: NotRequired[int]
     service: NotRequired[str]
     services: NotRequired[list[str]]
     severity: NotRequired[ServicesSeverity]
@@ -1373,6 +1376,7 @@ class ServicesRollout(TypedDict):
     ended: NotRequired[str]
     message: NotRequired[str]
     outcome: ServicesOutcome
+    release: NotRequired[int]
     started: NotRequired[str]
     version: int
 
@@ -1422,6 +1426,7 @@ class ServicesService(TypedDict):
     ready: int
     reason: NotRequired[ReasonsCode]
     recommended: NotRequired[ServicesSize]
+    release: NotRequired[int]
     restarts: NotRequired[int]
     rollout: NotRequired[ServicesRollout]
     running: int
@@ -1568,6 +1573,7 @@ class ServicesTask(TypedDict):
     message: NotRequired[str]
     moving: NotRequired[bool]
     ready: bool
+    release: NotRequired[int]
     restarts: NotRequired[int]
     slot: int
     started: NotRequired[str]

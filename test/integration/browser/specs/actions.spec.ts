@@ -18,7 +18,7 @@ test("a tenant scales, restarts and rolls back a service, and runs a job", async
   await open(page, "Services", project);
   const main = page.getByRole("main");
   await up("goodbye");
-  await expect(main).toContainText("1 of 1 ready · Version 2");
+  await expect(main).toContainText("1 of 1 ready · Release 2");
   await act(page, "Roll back", `mezzo rollback ${project}/api`, (dialog) => expect(dialog).toContainText("goodbye"));
   await expect.poll(() => mezzo("bob", "logs", `${project}/api`).catch(String)).toMatch(/hello$/);
   await act(page, "Scale", `mezzo scale ${project}/api=2`, (dialog) => dialog.getByLabel("Replicas").fill("2"));

@@ -39,7 +39,7 @@ test("a service has logs and versions, in the dark and on a phone", async ({ pag
   await tab(page, "Logs");
   await expect(page.getByRole("log")).toContainText("web is ready");
   await accessible(page);
-  await tab(page, "Versions");
+  await tab(page, "Releases");
   await accessible(page);
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(390);
 });

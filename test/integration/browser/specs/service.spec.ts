@@ -30,21 +30,21 @@ test("a service shows its update as it goes, the difference, and the logs of bot
   await expect(log).toContainText(/I am blue.*I am green/s);
   await tab(page, "Overview");
   const rollout = page.getByRole("region", { name: "Rollout" });
-  await expect(rollout).toContainText("Updating to version 2");
-  await expect(rollout).toContainText(/v1.*v2|v2.*v1/s);
+  await expect(rollout).toContainText("Updating to release 2");
+  await expect(rollout).toContainText(/api\.\d+ old.*api\.\d+ new|api\.\d+ new.*api\.\d+ old/s);
   await accessible(page);
 
-  await tab(page, "Versions");
-  const second = page.getByRole("region", { name: "Version 2" });
+  await tab(page, "Releases");
+  const second = page.getByRole("region", { name: "Release 2" });
   await expect(second.getByRole("deletion").filter({ hasText: "blue" })).toBeVisible();
   await expect(second.getByRole("insertion").filter({ hasText: "green" })).toBeVisible();
   await button(page, "Roll back to 1").click();
   const dialog = page.getByRole("dialog");
-  await expect(dialog).toContainText(`mezzo rollback ${project}/api --to=1`);
+  await expect(dialog).toContainText(`mezzo rollback ${project}/api --release=1`);
   await expect(dialog.getByRole("insertion").filter({ hasText: "blue" })).toBeVisible();
   await expect(second).toContainText("current"); // the plan has changed nothing
   await button(dialog, "Roll back").click();
-  await expect(page.getByRole("region", { name: "Version 1" })).toContainText("current");
+  await expect(page.getByRole("region", { name: "Release 1" })).toContainText("current");
   await mezzo("bob", "down", "-d", project);
 });
 
@@ -66,7 +66,7 @@ test("a project lists its releases, and offers to go back only to one that has w
   await expect(button(page, "Roll back to 2")).toHaveCount(0);
   await button(page, "Roll back to 1").click();
   const dialog = page.getByRole("dialog");
-  await expect(dialog).toContainText("api returns to version 1");
+  await expect(dialog).toContainText("api returns to release 1");
   await button(dialog, "Roll back").click();
   await expect(main).toContainText("1 (current)");
   await expect(main.getByRole("row").filter({ hasText: "undone" })).toHaveCount(1);

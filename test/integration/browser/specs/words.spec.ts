@@ -36,7 +36,7 @@ test("a person with an application meets no word of Mesos", async ({ page }) => 
   await button(page, "Close").click();
 
   const places: [list: string, row: string, ...tabs: string[]][] = [
-    ["Services", "shop/web", "Logs", "Versions"],
+    ["Services", "shop/web", "Logs", "Releases"],
     ["Jobs", "shop/report"],
     ["Queue", waiting],
     ["Tasks", "web", "Logs", "Files"],
