@@ -12,8 +12,8 @@ import (
 	"mezzo/network/wiring"
 )
 
-// addresses is the agent's pool, with a file that remembers the order of use across restarts: eight bytes
-// for each address. The file is only a hint. The containers' records say which addresses are in use.
+// addresses is the agent's pool, with a file that remembers the order of use and the reservations across restarts. The file
+// contains the stamps of all addresses, and then their tags, in eight bytes each. The containers' records say which addresses are in use.
 type addresses struct {
 	subnet netip.Prefix
 	pool   *wiring.Pool
@@ -25,12 +25,15 @@ func openAddresses(dir string, subnet netip.Prefix, endpoints map[string]*Attach
 	if err != nil {
 		return nil, err
 	}
-	saved, _ := io.ReadAll(io.LimitReader(file, 8<<(32-subnet.Bits())))
+	saved, _ := io.ReadAll(io.LimitReader(file, 16<<(32-subnet.Bits())))
 	var stamps []uint64
 	for b := range slices.Chunk(saved[:len(saved)&^7], 8) {
 		stamps = append(stamps, binary.LittleEndian.Uint64(b))
 	}
 	a := &addresses{subnet: subnet, pool: wiring.NewPool(subnet, stamps), file: file}
+	for i, address := a.count(), subnet.Addr(); i < len(stamps); i, address = i+1, address.Next() {
+		a.pool.Reserve(address, wiring.Tag(stamps[i]))
+	}
 	for _, e := range endpoints {
 		if subnet.Contains(e.Address) {
 			a.pool.Take(e.Address)
@@ -42,8 +45,8 @@ func openAddresses(dir string, subnet netip.Prefix, endpoints map[string]*Attach
 
 // take returns an address without tracked flows, which would lead one tenant's packets to the next. Deleting
 // flows is slow, so it is done for all free addresses at once.
-func (a *addresses) take() (netip.Addr, error) {
-	next, clean, err := a.pool.Next()
+func (a *addresses) take(owner wiring.Tag) (netip.Addr, error) {
+	next, clean, err := a.pool.Next(owner)
 	if err != nil {
 		return next, err
 	}
@@ -51,6 +54,9 @@ func (a *addresses) take() (netip.Addr, error) {
 		if err := a.sweep(); err != nil {
 			return netip.Addr{}, err
 		}
+	}
+	if a.pool.ReservedFor(next) != owner {
+		a.setReservation(next, 0)
 	}
 	a.pool.Take(next)
 	a.save(next)
@@ -76,4 +82,24 @@ func (a *addresses) release(address netip.Addr) {
 func (a *addresses) save(address netip.Addr) {
 	index, stamp := a.pool.Stamp(address)
 	_, _ = a.file.WriteAt(binary.LittleEndian.AppendUint64(nil, stamp), 8*int64(index))
+}
+
+// count returns the number of addresses in the subnet.
+func (a *addresses) count() int { return 1 << (32 - a.subnet.Bits()) }
+
+// reserve reserves the addresses of the backends that are in the subnet.
+func (a *addresses) reserve(backends []netip.AddrPort, owner wiring.Tag) {
+	for _, b := range backends {
+		if a.subnet.Contains(b.Addr()) {
+			a.setReservation(b.Addr(), owner)
+		}
+	}
+}
+
+func (a *addresses) setReservation(address netip.Addr, owner wiring.Tag) {
+	if a.pool.ReservedFor(address) != owner {
+		a.pool.Reserve(address, owner)
+		index, _ := a.pool.Stamp(address)
+		_, _ = a.file.WriteAt(binary.LittleEndian.AppendUint64(nil, uint64(owner)), 8*int64(a.count()+index))
+	}
 }

@@ -96,7 +96,7 @@ func (n *Network) connect(e Endpoint) (*Attachment, error) {
 	if err := n.checkAddresses(e.Tenant); err != nil {
 		return nil, err
 	}
-	address, err := n.kernel.addresses.take()
+	address, err := n.kernel.addresses.take(wiring.TagOfTenant(e.Tenant))
 	if err != nil {
 		return nil, err
 	}

@@ -104,6 +104,7 @@ func (n *Network) start() (err error) {
 	if err := n.detachStrays(); err != nil {
 		return err
 	}
+	n.ports.reserveUDP(k.addresses)
 	n.ports.bindAll(n.plan, k.host.Forwards)
 	n.restrict(k)
 	if err := n.load(k); err != nil {

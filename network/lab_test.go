@@ -21,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/mesos/network/request"
 	"mezzo/api/wire/routes"
 	"mezzo/internal/testenv"
 	"mezzo/network/nettest"
@@ -327,6 +328,7 @@ func (l *lab) publish(number uint16, backends ...*node) {
 		p := view.Port{PortID: view.PortID{Number: number, UDP: udp}, Holder: `service "web"`}
 		for _, b := range backends {
 			p.Backends = append(p.Backends, netip.AddrPortFrom(b.address, 80))
+			_, p.Principal = request.SplitTenant(l.members[b.address].Tenant)
 		}
 		l.ports[p.PortID] = p
 		l.tell(view.Change{Ports: []view.Port{p}})

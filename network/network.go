@@ -212,6 +212,9 @@ func (n *Network) apply(c view.Change, sitesChanged bool) (err error) {
 		}
 		return err
 	}
+	if len(c.Ports) > 0 {
+		n.ports.reserveUDP(n.kernel.addresses)
+	}
 	n.ports.bindNew(n.plan)
 	err = errors.Join(err, n.commit())
 	n.names.apply(c) // last, so that no name leads to an address that the kernel does not know yet

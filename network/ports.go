@@ -101,6 +101,8 @@ func (p *ports) publish(plan *wiring.Plan, c view.Change) {
 	for _, port := range c.RemovedPorts {
 		if port.Host == "" {
 			p.drop(plan, claimID{Frontend: frontend(port.IP, port.Number, port.UDP)})
+		} else {
+			plan.SetOwner(port, "", nil) // sites.replan has set it
 		}
 	}
 	if !c.All {
@@ -134,6 +136,9 @@ func (p *ports) remove(plan *wiring.Plan, a *Attachment) {
 func (p *ports) drop(plan *wiring.Plan, id claimID) {
 	if p.claims[id] != nil {
 		p.unbind(plan, id)
+		if plan != nil {
+			plan.SetOwner(id, "", nil)
+		}
 		delete(p.claims, id)
 		p.problems.setPort(id, nil)
 	}
@@ -146,12 +151,22 @@ func (p *ports) route(plan *wiring.Plan, id claimID) {
 		for _, b := range c.backends {
 			plan.Expose(id.Protocol, b)
 		}
+		plan.SetOwner(id, c.principal, c.backends)
 	}
 	if c.relay != nil {
 		c.relay.SetTarget(c.target(plan))
 	}
 	if c.forwarded && id.hasNAT() {
 		plan.SetFrontend(id.Frontend, c.backends)
+	}
+}
+
+// reserveUDP reserves the addresses of the local backends of published UDP ports for their principals; see wiring.Pool.Reserve.
+func (p *ports) reserveUDP(a *addresses) {
+	for id, c := range p.claims {
+		if id.isUDP() && id.endpoint == "" && !id.Addr.IsValid() {
+			a.reserve(c.backends, wiring.TagOf(c.principal))
+		}
 	}
 }
 

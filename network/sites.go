@@ -53,6 +53,7 @@ func (s *sites) replan(plan *wiring.Plan) {
 	reachable := slices.Concat(s.inUse[:]...)
 	for _, port := range s.ports {
 		reachable = append(reachable, port.Backends...)
+		plan.SetOwner(port.PortID, port.Principal, port.Backends)
 		for _, b := range port.Backends {
 			plan.Expose(wiring.TCP, b)
 		}

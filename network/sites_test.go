@@ -96,8 +96,10 @@ func (h *host) upgrade() {
 func (n *node) listening() string { return n.sh("ss -Hlnt '( sport = :80 or sport = :443 )'") }
 
 // web starts a task with a web server on port 8000, which also echoes what a WebSocket sends.
-func (h *host) web(name string) *node {
-	n := h.task(name, "* ann", "a")
+func (h *host) web(name string) *node { return h.webOf(name, "* ann") }
+
+func (h *host) webOf(name, tenant string) *node {
+	n := h.task(name, tenant, "a")
 	var l net.Listener
 	check(h.t, n.Do(func() (err error) {
 		l, err = net.Listen("tcp4", ":8000")
@@ -215,6 +217,67 @@ func TestSites(t *testing.T) {
 		_, err := os.Stat(ProxyDir(h1.cfg.Dir))
 		return err != nil && h1.listening() == "" && len(h1.proxies()) == 0
 	})
+}
+
+// TestStaleTCPRoutes gives the address and the ports of a backend to another team, while a dead agent still routes to them.
+func TestStaleTCPRoutes(t *testing.T) {
+	l := newLab(t, 2, func(h *host) { h.place.Subnet = netip.PrefixFrom(h.place.Subnet.Addr(), 30) })
+	h1, h2 := l.hosts[0], l.hosts[1]
+	old, kept := h2.web("old"), h2.web("kept")
+	l.site(old, kept)
+	l.publish(8080, old)
+	h1.serveShop()
+	h1.awaitServing()
+	h1.kill()
+	l.outsider.expect("192.0.2.1:8080", "old sees 10.42.1.3")
+
+	l.site(kept)
+	l.publish(8080)
+	h2.end(old)
+	thief := h2.webOf("thief", "* bob")
+	if thief.address != old.address {
+		t.Fatalf("got %s, want %s", thief, old)
+	}
+	l.publish(9090, thief)
+	l.tell(view.Change{Ports: []view.Port{{
+		PortID: view.PortID{Number: 443, Host: "bob.test"}, Principal: "bob", Backends: []netip.AddrPort{netip.AddrPortFrom(thief.address, 8000)},
+	}}})
+	for range 2 {
+		l.outsider.expectPage(h1.address, "kept sees 192.0.2.99")
+	}
+	if got := l.outsider.get("tcp", "192.0.2.1:8080"); got != "refused" {
+		t.Errorf("the stale published port: got %q, want a refusal", got)
+	}
+	h1.start()
+	l.outsider.expect("192.0.2.1:9090", "thief sees 10.42.1.3")
+}
+
+// TestUntaggedConnection checks that an agent of 0.2.0, which sends no tags, can still forward a published port.
+func TestUntaggedConnection(t *testing.T) {
+	l := newLab(t, 2, unowned)
+	l.publish(8080, l.hosts[1].web("web"))
+	l.hosts[0].without("name the backend's owner")
+	l.outsider.expect("192.0.2.1:8080", "web sees 10.42.1.255")
+}
+
+// TestStaleUDPRoutes lets a team start one task after another, to get the address to which a dead agent still forwards a UDP port.
+func TestStaleUDPRoutes(t *testing.T) {
+	l := newLab(t, 2, func(h *host) { h.place.Subnet = netip.PrefixFrom(h.place.Subnet.Addr(), 30) })
+	h1, h2 := l.hosts[0], l.hosts[1]
+	old := h2.task("old", "* ann", "a")
+	l.publish(8080, old)
+	h1.kill()
+	l.publish(8080)
+	h2.end(old)
+	h2.kill()
+	h2.start()
+	for range 2 {
+		thief := h2.task("thief", "* bob", "a")
+		l.publish(9090, thief)
+		l.outsider.cannotReach(thief, "192.0.2.1:8080")
+		l.publish(9090)
+		h2.end(thief)
+	}
 }
 
 func TestSiteSurvivesADeadMachine(t *testing.T) {

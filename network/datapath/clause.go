@@ -37,7 +37,7 @@ type field struct {
 	// kind is the number of the type in the nft program, which needs it to print sets.
 	kind uint32
 	load func(register uint32) clause
-	// typeOf describes the field to the nft program, for maps with a random number in their key. That has no type.
+	// typeOf describes the field to the nft program, for sets and maps with a plain number, which has no type.
 	typeOf []byte
 }
 
@@ -90,6 +90,9 @@ func random(limit uint32) field {
 	}, describe(exprNumgen, native(unix.NFT_NG_RANDOM), native(limit), native(0))}
 }
 
+// Positions in a TCP header, in bytes.
+const tcpAckOffset, tcpChecksumOffset = 8, 16
+
 // metaInDeviceKind is NFT_META_IIFKIND, which the library lacks.
 const metaInDeviceKind = 26
 
@@ -106,6 +109,7 @@ var (
 	port          = header(expr.PayloadBaseTransportHeader, 2, 2, typePort, describe(exprPayload, native(11), native(2)))    // th dport
 	sourcePort    = header(expr.PayloadBaseTransportHeader, 0, 2, typePort, nil)
 	tcpFlags      = header(expr.PayloadBaseTransportHeader, 13, 1, 0, nil)
+	tcpAck        = header(expr.PayloadBaseTransportHeader, tcpAckOffset, 4, typeInteger, describe(exprPayload, native(8), native(4)))
 	icmpType      = header(expr.PayloadBaseTransportHeader, 0, 1, 0, nil)
 	flowDirection = tracked(expr.CtKeyDIRECTION)
 	flowState     = tracked(expr.CtKeySTATE)
@@ -226,6 +230,14 @@ func constant(register uint32, value []byte) clause {
 // setPriority sets the packet's priority to what value loads.
 func setPriority(value clause) clause {
 	return slices.Concat(value, encode(&expr.Meta{Key: expr.MetaKeyPRIORITY, SourceRegister: true, Register: first}))
+}
+
+// setTCPAck sets the segment's acknowledgement number to what value loads.
+func setTCPAck(value clause) clause {
+	return slices.Concat(value, encode(&expr.Payload{
+		OperationType: expr.PayloadWrite, SourceRegister: first, Base: expr.PayloadBaseTransportHeader, Offset: tcpAckOffset, Len: tcpAck.size,
+		CsumType: expr.CsumTypeInet, CsumOffset: tcpChecksumOffset,
+	}))
 }
 
 // translate changes an address to the loaded one, and the port to that in portRegister unless this is 0.

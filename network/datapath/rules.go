@@ -60,6 +60,8 @@ func buildRules(cfg Config, cgroup, otherCards clause, f forwarding) []message {
 	r.set(wiring.Admits, key{source, priority}, nil)
 	r.set(wiring.Hairpin, key{source, destination}, nil)
 	r.set(wiring.Exposed, key{destination, protocol, port}, nil)
+	r.set(wiring.LocalOwners, key{destination, tcpAck}, nil)
+	r.set(wiring.BackendOwners, key{destination}, key{tcpAck})
 	r.set(wiring.Proxied, key{destination, port}, nil)
 	r.set(wiring.ProxyPorts, key{port}, nil)
 	r.set(wiring.Reserved, key{destination}, nil)
@@ -277,8 +279,11 @@ func (r *ruleset) forwarding() {
 	r.chain("to_task")
 	r.rule("", admitted(destination, source), r.accept)
 	r.rule("root on another agent", r.fromTunnel, r.isHostAddress(source), r.accept)
-	r.rule("published port of another agent", r.fromTunnel, source.masked(r.hostBits(), expr.CmpOpEq, r.hostBits()),
-		key{destination, protocol, port}.in(wiring.Exposed), r.accept)
+	forwarded := slices.Concat(r.fromTunnel, source.masked(r.hostBits(), expr.CmpOpEq, r.hostBits()))
+	// See wiring.Tag. An agent of 0.2.0 leaves the number at 0.
+	r.rule("meant for another owner", forwarded, protocol.is(unix.IPPROTO_TCP), tcpAck.isNot(native(0)...),
+		key{destination, tcpAck}.notIn(wiring.LocalOwners), goTo("refuse"))
+	r.rule("published port of another agent", forwarded, key{destination, protocol, port}.in(wiring.Exposed), r.accept)
 	r.rule("the address had another task", r.forgotten, goTo("refuse"))
 	r.rule("", r.drop)
 	r.chain("to_tunnel")
@@ -343,6 +348,9 @@ func (r *ruleset) leaving() {
 	r.hook("approve", "filter", unix.NF_INET_POST_ROUTING, sourceNAT+1)
 	r.rule("the agent pings these", outDevice.named(tunnelDevice), flowDirection.is(original), r.noteCalled(unix.NFT_DYNSET_OP_ADD))
 	r.rule("the route came before the block", outDevice.named(tunnelDevice), destination.isUnused(), r.drop)
+	// TCP ignores the acknowledgement number of a connection's first segment, so that field can carry the wiring.Tag.
+	r.rule("name the backend's owner", source.is(wiring.EntryAddress(r.Subnet).AsSlice()...), protocol.is(unix.IPPROTO_TCP),
+		tcpFlags.masked([]byte{flagSYN | flagACK}, expr.CmpOpEq, []byte{flagSYN}), setTCPAck(key{destination}.mapped(wiring.BackendOwners)))
 	r.rule("", r.toOurs, setPriority(constant(first, native(approved))), r.accept)
 	r.rule("another route leads past the tunnel", destination.isUsed(), outDevice.isNot([]byte("lo\x00")...), r.drop)
 }
@@ -359,9 +367,11 @@ func (r *ruleset) set(name wiring.Set, k, value key, more ...[]byte) {
 	}
 	var hints []byte // for the nft program
 	switch {
-	case k[len(k)-1].kind == typeInteger:
+	case k[len(k)-1].kind == typeInteger || name == wiring.BackendOwners:
 		hints = userdata.Append(hints, userdata.NFTNL_UDATA_SET_KEY_TYPEOF, k.typeOf())
-		hints = userdata.Append(hints, userdata.NFTNL_UDATA_SET_DATA_TYPEOF, value.typeOf())
+		if value != nil {
+			hints = userdata.Append(hints, userdata.NFTNL_UDATA_SET_DATA_TYPEOF, value.typeOf())
+		}
 	case name == wiring.Classes || name == wiring.Payers:
 		const hostByteOrder = 1
 		hints = userdata.AppendUint32(hints, userdata.NFTNL_UDATA_SET_DATABYTEORDER, hostByteOrder)

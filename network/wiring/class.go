@@ -64,6 +64,7 @@ func (p *Plan) setTask(a netip.Addr, m *Member, local bool) {
 	p.elements.put(Classes, addressField(a), numberField(next.number))
 	if local {
 		next.local[a] = true
+		p.elements.put(LocalOwners, addressField(a)+TagOfTenant(next.Tenant).field(), "")
 		p.admitAll(a, next, true)
 	}
 }
@@ -90,6 +91,7 @@ func (p *Plan) leave(a netip.Addr, c *class) {
 	p.elements.remove(Classes, addressField(a))
 	if c.local[a] {
 		delete(c.local, a)
+		p.elements.remove(LocalOwners, addressField(a)+TagOfTenant(c.Tenant).field())
 		p.admitAll(a, c, false)
 	}
 	c.tasks--

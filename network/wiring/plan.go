@@ -24,6 +24,9 @@ type Plan struct {
 	callers   map[Frontend][]netip.Addr     // the only tasks that may use a service; none of the lists is empty
 	stale     map[Frontend]bool             // frontends whose UDP flows may lead to the wrong place
 
+	owned       map[any][]netip.AddrPort // the backends of each route, as SetOwner got them; none of the lists is empty
+	routeCounts map[netip.Addr]int       // how often each address occurs in owned
+
 	peers        map[netip.Prefix]Peer   // the other agents, by subnet
 	changedPeers map[netip.Prefix]Peer   // as peers, since the last call of Changes
 	machines     map[netip.Addr]int      // the number of subnets that each machine of peers has
@@ -45,6 +48,7 @@ func New(layout Layout) *Plan {
 		classes: map[string]map[string]*class{}, tasks: map[netip.Addr]*class{}, frontends: map[Frontend][]netip.AddrPort{},
 		peers: map[netip.Prefix]Peer{}, machines: map[netip.Addr]int{}, exposed: map[netip.Addr][]string{},
 		offered: map[Frontend][]netip.AddrPort{}, callers: map[Frontend][]netip.Addr{}, doubts: map[netip.Prefix]int{},
+		owned: map[any][]netip.AddrPort{}, routeCounts: map[netip.Addr]int{},
 	}
 	p.layout.Used = nil
 	p.SetUsed(layout.Used)

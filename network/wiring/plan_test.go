@@ -200,7 +200,7 @@ func TestPoolReusesLate(t *testing.T) {
 	p.Swept()
 	take := func(n int) (story string) {
 		for range n {
-			a, clean, err := p.Next()
+			a, clean, err := p.Next(TagOf("ann"))
 			if errors.Is(err, errs.Exhausted) {
 				return story + "exhausted"
 			}
@@ -218,6 +218,20 @@ func TestPoolReusesLate(t *testing.T) {
 	p = NewPool(subnet, p.stamps)
 	if got := take(6); got != "2:false 4:false 5:false 6:false 3:false 1:false " {
 		t.Errorf("after a restart: got %s", got)
+	}
+}
+
+func TestRestartsReserveFewAddresses(t *testing.T) {
+	p, ann, used := NewPool(testLayout.Subnet, nil), TagOf("ann"), map[netip.Addr]bool{}
+	for range p.Size() {
+		a, _, _ := p.Next(ann)
+		p.Take(a)
+		p.Reserve(a, ann)
+		p.Release(a)
+		used[a] = true
+	}
+	if len(used) != maxIdleReserved {
+		t.Errorf("%d addresses are reserved, want %d", len(used), maxIdleReserved)
 	}
 }
 

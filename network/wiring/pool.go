@@ -1,6 +1,7 @@
 package wiring
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -17,13 +18,18 @@ type Pool struct {
 	stamps []uint64 // the clock when the address was last taken or released
 	busy   []bool
 	clean  []bool // the kernel tracks no flow of an earlier task with this address
+	owners []Tag  // the principal for which the address is reserved, or 0
 }
+
+// maxIdleReserved is the number of free, reserved addresses at which a principal starts to reuse them. Otherwise a service that
+// keeps restarting would reserve the whole subnet.
+const maxIdleReserved = 32
 
 // NewPool returns a pool in which all addresses are free. stamps are the results of Stamp before a
 // restart, by index; any may be missing.
 func NewPool(subnet netip.Prefix, stamps []uint64) *Pool {
 	n := size(subnet)
-	p := &Pool{subnet: subnet, stamps: make([]uint64, n), busy: make([]bool, n), clean: make([]bool, n)}
+	p := &Pool{subnet: subnet, stamps: make([]uint64, n), busy: make([]bool, n), clean: make([]bool, n), owners: make([]Tag, n)}
 	copy(p.stamps, stamps)
 	p.clock = slices.Max(p.stamps)
 	return p
@@ -32,16 +38,37 @@ func NewPool(subnet netip.Prefix, stamps []uint64) *Pool {
 // Size returns the number of addresses for tasks.
 func (p *Pool) Size() int { return len(p.busy) - 2 }
 
-// Next returns the address for the next task. If clean is false, the caller must first delete the flows
+// Reserve keeps an address of the subnet for one principal, even after its task has ended; 0 ends the reservation. Other principals
+// get the address only if no other is free. That protects published UDP ports from stale routes, because a datagram carries no Tag.
+func (p *Pool) Reserve(a netip.Addr, owner Tag) { p.owners[p.index(a)] = owner }
+
+// ReservedFor returns the principal for which an address of the subnet is reserved, or 0.
+func (p *Pool) ReservedFor(a netip.Addr) Tag { return p.owners[p.index(a)] }
+
+// oldest returns the index of the address that has been free for longest, or 0, and the number of free addresses. It considers only
+// the addresses whose reservation matches.
+func (p *Pool) oldest(matches func(Tag) bool) (best, count int) {
+	for i := 1; i < len(p.busy)-1; i++ { // without HostAddress and EntryAddress
+		if p.busy[i] || !matches(p.owners[i]) {
+			continue
+		}
+		if count++; best == 0 || p.stamps[i] < p.stamps[best] {
+			best = i
+		}
+	}
+	return best, count
+}
+
+// Next returns the address for the next task of a principal. If clean is false, the caller must first delete the flows
 // of all free addresses, and call Swept.
 //
 // Errors: errs.Exhausted.
-func (p *Pool) Next() (a netip.Addr, clean bool, err error) {
-	best := 0
-	for i := 1; i < len(p.busy)-1; i++ { // without HostAddress and EntryAddress
-		if !p.busy[i] && (best == 0 || p.stamps[i] < p.stamps[best]) {
-			best = i
-		}
+func (p *Pool) Next(owner Tag) (a netip.Addr, clean bool, err error) {
+	best, reserved := p.oldest(func(t Tag) bool { return t == owner })
+	if reserved < maxIdleReserved {
+		allowed, _ := p.oldest(func(t Tag) bool { return t == owner || t == 0 })
+		lastResort, _ := p.oldest(func(Tag) bool { return true })
+		best = cmp.Or(allowed, lastResort)
 	}
 	if best == 0 {
 		return a, false, fmt.Errorf("all %d addresses of this agent's subnet %s are in use: run the task on another agent, "+
