@@ -100,7 +100,7 @@ func (o *Options) translate(ctx context.Context, files []types.ConfigFile, vars 
 	r.Place.Named, r.Place.Instance = o.names(vars, files), o.namesApart(vars)
 	t := &translator{reporter: reporter{result: r}, dir: dir, vars: vars, named: o.Services}
 	t.uses = sync.OnceValue(func() []use { return t.findUses(ctx, *o, files) })
-	if t.refuseStoredUses(*o) {
+	if t.refuseStoredUses(ctx, *o, files) {
 		return r, nil
 	}
 	if err := t.load(ctx, *o, files); err != nil {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"mezzo/api/lazy"
@@ -113,7 +115,7 @@ func (r *Result) FromCluster(service, field string) bool {
 
 // refuseStoredUses refuses each use of a secret variable outside of a secret, and each use of any stored variable that chooses
 // local files or variables. It reports whether there was one.
-func (t *translator) refuseStoredUses(o Options) bool {
+func (t *translator) refuseStoredUses(ctx context.Context, o Options, files []types.ConfigFile) bool {
 	if len(t.vars.stored) == 0 {
 		return false
 	}
@@ -124,8 +126,11 @@ func (t *translator) refuseStoredUses(o Options) bool {
 	}
 	marked.useStored(t.vars.project, all)
 	_ = marked.readEnvFiles(o, t.dir) // translate has read the same files
+	included := t.traceIncludes(ctx, o, files, marked)
 	for _, u := range t.uses() {
-		for _, name := range marked.storedIn(marked.values[u.variable]) {
+		names := slices.Concat(marked.storedIn(marked.values[u.variable]), sorted.Keys(included[u.variable]))
+		slices.Sort(names)
+		for _, name := range slices.Compact(names) {
 			r := reporter{t.result, u.service}
 			if u.local {
 				r.refuse(u.key, "%s comes from the cluster, and must not choose files or variables of your machine; "+
@@ -136,6 +141,40 @@ func (t *translator) refuseStoredUses(o Options) bool {
 		}
 	}
 	return t.result.Count(Refused) > 0
+}
+
+// traceIncludes returns, for each variable that the env file of an included project defines, the stored variables in its value. Only
+// compose-go reads those files, so traceIncludes loads the project with the placeholders of marked, and watches the lookups.
+func (t *translator) traceIncludes(ctx context.Context, o Options, files []types.ConfigFile, marked *variables) map[string]map[string]bool {
+	found := map[string]map[string]bool{}
+	// load calls sources for the value of each such variable. It reports whether the files have loaded.
+	load := func(environment types.Mapping, sources func(value string) []string) bool {
+		substitute := func(text string, lookup template.Mapping) (string, error) {
+			return template.Substitute(text, func(variable string) (string, bool) {
+				if value, ok := t.vars.values[variable]; ok {
+					return value, true
+				}
+				value, ok := lookup(variable)
+				if !ok || variable == "COMPOSE_PROJECT_NAME" { // compose-go sets that one itself
+					return value, ok
+				}
+				for _, name := range sources(value) {
+					if found[variable] == nil {
+						found[variable] = map[string]bool{}
+					}
+					found[variable][name] = true
+					value = strings.ReplaceAll(value, placeholder(name), t.vars.stored[name]) // the key may need a number
+				}
+				return value, true
+			})
+		}
+		details := types.ConfigDetails{WorkingDir: t.dir, ConfigFiles: files, Environment: environment.Clone()}
+		return t.firstModel(ctx, o, details, func(l *loader.Options) { l.Interpolate.Substitute = substitute }) != nil
+	}
+	if !load(marked.values, marked.storedIn) { // The files may need the real values. Any plain variable may then be in any value.
+		load(t.vars.values, func(string) []string { return sorted.Keys(t.vars.plain) })
+	}
+	return found
 }
 
 func (r reporter) refuseStored(key, name string) {
