@@ -146,14 +146,19 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 		}
 		var response *http.Response
 		response, err = a.send(transport, out, b)
-		if err == nil || out.Context().Err() != nil || x.upload.isBroken() { // the backend is not to blame for its visitor
-			return response, err
-		}
-		isUnreached := errors.Is(err, errDial)
-		if isUnreached || a.conn != nil { // otherwise the transport has rejected the request
+		switch {
+		case err == nil:
+			// Only now is it clear that the earlier backends are to blame, and not the request. Otherwise a visitor could steer
+			// the site's traffic with a URL on which the application drops the connection.
+			for _, failed := range tried[:len(tried)-1] {
+				failed.avoid()
+			}
+			return response, nil
+		case out.Context().Err() != nil || x.upload.isBroken(): // the backend is not to blame for its visitor
+			return nil, err
+		case errors.Is(err, errDial):
 			b.avoid()
-		}
-		if !isUnreached && !repeatable {
+		case !repeatable:
 			return nil, err
 		}
 	}

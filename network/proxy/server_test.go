@@ -330,7 +330,6 @@ func TestRetries(t *testing.T) {
 	answers := []string{v.post(nil), v.post(nil)}
 	slices.Sort(answers)
 	r.want(fmt.Sprint(answers, crashes.Load()), "[200 got 502 502 Bad Gateway] 1") // a POST must not run twice
-	r.want(fmt.Sprint(r.avoided(shop)), fmt.Sprint([]netip.AddrPort{crashing}))
 	r.route(shop, refusing)
 	r.want(v.get("/"), "502 502 Bad Gateway")
 }
@@ -343,6 +342,17 @@ func (r *rig) avoided(s ingress.Site) (all []netip.AddrPort) {
 		}
 	}
 	return all
+}
+
+// TestVisitorCannotSteerTraffic sends requests on which every replica drops the connection.
+func TestVisitorCannotSteerTraffic(t *testing.T) {
+	r := newRig(t)
+	drop := func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+	r.route(shop, r.backend(drop), r.backend(drop))
+	v := r.visitor(shop, false)
+	r.want(v.post(nil), "502 502 Bad Gateway")
+	r.want(v.get("/"), "502 502 Bad Gateway")
+	r.want(fmt.Sprint(r.avoided(shop)), "[]")
 }
 
 func TestBrokenUploadIsNotTheBackendsFault(t *testing.T) {
