@@ -48,7 +48,8 @@ type Helper struct {
 	Name        string // as ps shows it
 	Description string // of a Scoped helper, as systemctl shows it
 	Lifetime    Lifetime
-	Procs       int // its GOMAXPROCS
+	Procs       int      // its GOMAXPROCS
+	Properties  []string // of a Scoped helper's systemd scope, such as "CPUWeight=200"
 }
 
 // systemd-run can't set a program's name. So the name of a Scoped helper is its first argument, and this variable tells it from
@@ -91,7 +92,7 @@ const stderrDelay = 5 * time.Second
 func (h Helper) command(o Options) *exec.Cmd {
 	cmd := exec.Command("/proc/self/exe")
 	if h.Lifetime == Scoped {
-		if scope := Scope(h.Description); scope != nil && !o.NoScope {
+		if scope := Scope(h.Description, h.Properties...); scope != nil && !o.NoScope {
 			cmd = exec.Command(scope[0], append(scope[1:], fmt.Sprintf("/proc/%d/exe", os.Getpid()))...)
 		}
 		cmd.Args, cmd.Env = append(cmd.Args, h.Name), []string{scopedVariable}

@@ -16,8 +16,12 @@ import (
 	"mezzo/network/wiring"
 )
 
-// kind leaves half of a large machine's CPUs to the tasks, even during a flood of handshakes.
-var kind = sidecar.Kind{Command: "https-proxy", Description: "HTTPS proxy", User: wiring.ProxyUser, Procs: max(2, runtime.NumCPU()/2)}
+// kind leaves half of a large machine's CPUs to the tasks, even during a flood of handshakes. The proxy has the same CPU weight as
+// all tasks together (see mezzo-tasks.service), so that busy tasks and borrowers can't take its half either.
+var kind = sidecar.Kind{
+	Command: "https-proxy", Description: "HTTPS proxy", User: wiring.ProxyUser, Procs: max(2, runtime.NumCPU()/2),
+	Properties: []string{"CPUWeight=1000"},
+}
 
 // The descriptors of a process. The agent of a later release takes plainFD and secureFD from it, so these numbers must not change.
 const (

@@ -20,10 +20,11 @@ import (
 
 // Kind describes one kind of process.
 type Kind struct {
-	Command     string // its only argument
-	Description string // for people, such as "standby name server"
-	User        int    // its user and group; 0 means nobody
-	Procs       int    // its GOMAXPROCS; 0 means 1
+	Command     string   // its only argument
+	Description string   // for people, such as "standby name server"
+	User        int      // its user and group; 0 means nobody
+	Procs       int      // its GOMAXPROCS; 0 means 1
+	Properties  []string // as in reexec.Helper
 }
 
 const (
@@ -43,7 +44,9 @@ const LinkFD = 3
 func (k Kind) IsThisProcess() bool { return k.helper().IsThisProcess() }
 
 func (k Kind) helper() reexec.Helper {
-	return reexec.Helper{Name: k.Command, Description: k.Description, Lifetime: reexec.Scoped, Procs: max(1, k.Procs)}
+	return reexec.Helper{
+		Name: k.Command, Description: k.Description, Lifetime: reexec.Scoped, Procs: max(1, k.Procs), Properties: k.Properties,
+	}
 }
 
 // Begin gives up all privileges, calls prepare, and sends the result to the agent. It exits after an error.
