@@ -149,6 +149,23 @@ func TestMakeShared(t *testing.T) {
 	}
 }
 
+// TestMakeSharedAfterACrash finds a directory as an agent leaves it that is killed between mkdir and chmod.
+func TestMakeSharedAfterACrash(t *testing.T) {
+	work := t.TempDir()
+	for found, want := range map[fs.FileMode]fs.FileMode{0o755: sharedMode, 0o770: 0o770} { // only a task sets 0770
+		dir := filepath.Join(run.Path(work), "volumes/a")
+		if err := errors.Join(os.MkdirAll(dir, found), os.Chmod(dir, found)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Make(work, run, nil, []string{"volumes/a"}); err != nil {
+			t.Fatal(err)
+		}
+		if st, err := os.Stat(dir); err != nil || st.Mode() != fs.ModeDir|want {
+			t.Errorf("from %v: got %v, %v; want the mode %v", found, st, err, want)
+		}
+	}
+}
+
 // TestMakeSharedTogether launches the tasks of many groups at the same time. Each task must find its directories writable.
 func TestMakeSharedTogether(t *testing.T) {
 	work := t.TempDir()

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 
 	"mezzo/agent/workdir"
 	"mezzo/internal/atomicfile"
@@ -180,7 +181,7 @@ func makeShared(root *os.Root, r workdir.Run, sharedDirs []string) error {
 }
 
 // makeSharedBelow creates the missing directories of the path rest in top, and makes them world-writable. Running tasks
-// can write to top, so it follows no symlink that leads out of top. It skips what exists, but a task that swaps a new
+// can write to top, so it follows no symlink that leads out of top. It skips what a task has changed, but a task that swaps a new
 // directory for a symlink can have the mode applied to another of the group's files in top.
 func makeSharedBelow(root *os.Root, top, rest string) error {
 	topRoot, err := root.OpenRoot(top)
@@ -192,7 +193,7 @@ func makeSharedBelow(root *os.Root, top, rest string) error {
 	for name := range strings.SplitSeq(rest, "/") {
 		dir = filepath.Join(dir, name)
 		err := topRoot.Mkdir(dir, pristine.Mode)
-		if err == nil {
+		if err == nil || isPristineIn(topRoot, dir) { // the previous agent may have died before its Chmod
 			err = topRoot.Chmod(dir, sharedMode)
 		}
 		if err != nil && !errors.Is(err, fs.ErrExist) {
@@ -200,6 +201,17 @@ func makeSharedBelow(root *os.Root, top, rest string) error {
 		}
 	}
 	return nil
+}
+
+// isPristineIn reports whether dir is a directory in root that no task has changed.
+func isPristineIn(root *os.Root, dir string) bool {
+	f, err := root.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	isNew, err := pristine.Is(fmt.Sprintf("/proc/self/fd/%d/.", f.Fd()))
+	return err == nil && isNew
 }
 
 // Make creates the sandbox of an executor or task with the given subdirectories, and returns the
