@@ -95,7 +95,7 @@ type record struct {
 	labels map[string]string // nil if the container was prepared but never created
 	state  state
 	pid    uint32 // ID of its first process on the host; 0 if absent
-	spec   []byte // the OCI spec from which it was created, in JSON; only engine.exec reads it
+	spec   []byte // the OCI spec from which it was created, in JSON; only Exec reads it
 	// shimLate is set by engine.list if the container's shim has not answered at once. state and pid then have no meaning.
 	shimLate bool
 

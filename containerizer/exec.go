@@ -19,6 +19,7 @@ import (
 	"mezzo/api/mesos/labels"
 	"mezzo/api/wire/grant"
 	"mezzo/containerizer/dockerrun"
+	"mezzo/containerizer/speccheck"
 	"mezzo/internal/pause"
 	"mezzo/isolator/freezer"
 )
@@ -37,6 +38,7 @@ type ExecSpec struct {
 	User       string   // user name or UID, optionally followed by :group or :gid
 	WorkingDir string
 	TTY        *Window // size of the process's own terminal; nil: it has none
+	Detached   bool    // nobody will see its output or its exit code
 
 	Grant *grant.Grant // limits User; without one, the process is refused
 }
@@ -113,6 +115,11 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 	if err := awaitThaw(ctx, rec); err != nil {
 		return nil, err
 	}
+	if s.Detached && s.WorkingDir != "" {
+		if err := c.tryWorkingDir(ctx, rec, s); err != nil {
+			return nil, err
+		}
+	}
 	release, err := c.execs.enter(id)
 	if err != nil {
 		return nil, err
@@ -130,6 +137,23 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 		return nil, err
 	}
 	return &countedProcess{p: p, release: release}, nil
+}
+
+// tryWorkingDir returns an error if the user of s can't enter s.WorkingDir in a container without an image. There, a process enters
+// the directory only after it has started (see setWorkingDir), so a detached process would fail unnoticed.
+func (c *Containerizer) tryWorkingDir(ctx context.Context, rec record, s *ExecSpec) error {
+	if spec, err := decodeSpec(rec.spec); err != nil || speccheck.HasImage(spec) {
+		return err
+	}
+	trial, err := c.exec(ctx, rec.id, &ExecSpec{Shell: true, Value: ":", User: s.User, WorkingDir: s.WorkingDir, Grant: s.Grant}, Streams{})
+	if err != nil {
+		return err
+	}
+	code, unknown, err := trial.Wait(ctx)
+	if err == nil && !unknown && code != 0 {
+		err = invalid("can't enter the working directory %q: check that it exists, and that the command's user may enter it", s.WorkingDir)
+	}
+	return cmp.Or(err, trial.Close(ctx))
 }
 
 // awaitThaw waits while a container is frozen for a moment, and fails if it stays frozen. A new process would hang there.

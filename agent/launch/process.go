@@ -29,6 +29,7 @@ func Process(c *v1.CommandInfo, info *v1.ContainerInfo) (containerizer.ExecSpec,
 		return containerizer.ExecSpec{}, err
 	}
 	s := containerizer.ExecSpec{Shell: c.GetShell(), Value: c.GetValue(), Args: c.GetArguments(), Env: env, User: c.GetUser()}
+	s.Detached = Detaches(c)
 	s.Env = slices.DeleteFunc(s.Env, func(pair string) bool {
 		name, value, _ := strings.Cut(pair, "=")
 		if name == labels.ExecWorkingDir {
