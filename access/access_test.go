@@ -392,7 +392,7 @@ func TestSecretDecisions(t *testing.T) {
 		// An empty name or owner is anonymous, and an empty level means that the caller has none.
 		{noRules, as("web", ""), access.UseSecrets, "web", true, "the rules are permissive"},
 		{noRules, as("web", ""), access.UseSecrets, "ann", false, "it belongs to ann"},
-		{noRules, as("web", ""), access.RemoveSecrets, "", false, "it was created without a login"},
+		{noRules, as("web", ""), access.RemoveSecrets, "", false, "it was created without an account"},
 		{noRules, as("", ""), access.PutSecrets, "", true, "the rules are permissive"},
 		{noRules, as("", ""), access.UseSecrets, "web", false, "it belongs to web"},
 		{strict, as("web", ""), access.UseSecrets, "shared", true, "allowed by rule 1 of use_secrets"},

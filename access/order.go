@@ -68,9 +68,9 @@ func (o Order) checkPrincipal() error {
 	var why string
 	switch isTeam := teams.Of(o.Principal) != ""; {
 	case isTeam && !slices.Contains([]Action{UseSecrets, ReachAddresses, PublishHosts}, o.Action):
-		why = "a team has the permissions of the member who submits a service, so name that member's login, or * for everyone"
+		why = "a team has the permissions of the member who submits a service, so name that member's account, or * for everyone"
 	case isTeam && strings.HasPrefix(o.Object, o.Principal+"/"):
-		why = "a team can always use its own secrets; name a member's login to keep that member from using them"
+		why = "a team can always use its own secrets; name a member's account to keep that member from using them"
 	case o.Action == UseVolumes && o.Object == o.Principal:
 		why = "a framework can always use the volumes that it has created; deny it create_volumes instead"
 	case o.Principal != Everyone && (strings.HasSuffix(o.Principal, "*") || strings.HasSuffix(o.Principal, "%")):

@@ -180,7 +180,7 @@ func (d Decision) describesOthers() bool {
 	return lookedUp && o.Owner != "" && o.Owner != d.caller.Principal
 }
 
-const whyOpen = "no rule matches, and the cluster is open"
+const whyOpen = "no rule matches, and the cluster is unsecured"
 
 func (d Decision) reason() string {
 	switch {
@@ -191,7 +191,7 @@ func (d Decision) reason() string {
 	case d.need.Action == ManageAccess && d.caller.isTrusted():
 		return "root on a master always may"
 	case d.need.Action == ManageAccess && d.caller.Principal == "":
-		return "this needs a login, or root on a master"
+		return "you have to log in, or be root on a master"
 	case d.rule != "" && d.Allowed:
 		return "allowed by " + d.rule
 	case d.rule != "":
@@ -214,7 +214,7 @@ func (d Decision) reason() string {
 
 func belongsTo(owner string) string {
 	if owner == "" {
-		return "it was created without a login"
+		return "it was created without an account"
 	}
 	return "it belongs to " + teams.Describe(owner)
 }

@@ -17,7 +17,7 @@ var plainActions = map[Action]string{
 	AccessSandboxes: "read the output and files of this task", AttachContainersOutput: "read the output of this task",
 	LaunchNestedSessionsAsUser: "run commands as this user", LaunchNestedSessionsUnderParent: "run commands in this task",
 	AttachContainersInput: "send input to this task",
-	ManageAccess:          "manage logins, teams and rules",
+	ManageAccess:          "manage accounts, teams and rules",
 }
 
 // Refusal returns the message for a caller that d denies: what it may not do, why, and the command with which an admin
@@ -30,12 +30,12 @@ func (d Decision) Refusal() string {
 	if team := d.team(); team != "" && !d.needsMembership() {
 		plain += " of team " + team
 	}
-	reason := "this login has the access level " + string(d.caller.Level)
+	reason := "this account has the access level " + string(d.caller.Level)
 	switch {
 	case d.rule != "":
 		reason = "denied by " + d.rule
 	case d.needsMembership():
-		reason = "this login is not a member of team " + d.team()
+		reason = "this account is not a member of team " + d.team()
 	}
 	return fmt.Sprintf("%s may not %s: %s%s", d.caller, plain, reason, d.remedy())
 }
@@ -105,7 +105,7 @@ func (d Decision) remedy() string {
 	case d.rule == "" && d.caller.Level == Viewer && Member.scope(a) == ownObjects && teams.Of(d.need.Object.Owner) != "":
 		// A rule for one action would only lead to the next refusal.
 		if d.team() == "" {
-			return intro + "mezzo user set " + login + " --access member; the login must also be in the task's team"
+			return intro + "mezzo user set " + login + " --access member; the account must also be in the task's team"
 		}
 		return intro + "mezzo user set " + login + " --access member && mezzo team join " + d.team() + " " + login
 	case d.describesOthers(): // a rule would have to name what the caller may not learn

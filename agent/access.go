@@ -58,7 +58,7 @@ func blobServer(disk *diskWatch, d Deps, g *guard.Guard) http.Handler {
 			ticket := r.Header.Get(repository.TicketHeader)
 			holders, err = token.CheckTicket(d.TokenKeys(), ticket, name.String(), d.Identity().Machine.ID, time.Now())
 		} else if g.Requires(access.Read) || g.Requires(access.Write) {
-			err = errors.New("this agent has no certificate, so it can't check who stores snapshots on it: see docs/operation/closing.md")
+			err = errors.New("this agent has no certificate, so it can't check who stores snapshots on it: see docs/operation/securing.md")
 		}
 		permit := func() error { return checkHolders(d.Identity, holders) }
 		if err = cmp.Or(err, permit()); err != nil {
@@ -118,7 +118,7 @@ func (s mirroredStream) Recv() (*link.FromMaster, error) {
 			return m, err
 		}
 		if err := s.mirror.Receive(m.GetAccess().GetView()); err != nil {
-			s.log.Error("can't use the master's logins and rules; the previous ones still apply", "err", err)
+			s.log.Error("can't use the master's accounts and rules; the previous ones still apply", "err", err)
 		}
 	}
 }

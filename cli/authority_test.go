@@ -36,7 +36,7 @@ h1:5050  master  VALID    2s    u7
 host4    agent   BEHIND   -     kx
 host5    agent   REVOKED  -     zz
 
-The authority is being rotated: machines learn to trust the new one.
+The certificate authority is being rotated: machines learn to trust the new one.
 The next step waits for host4. If they never come back, leave them behind: mezzo admin authority rotate --skip-silent
 `
 	if got.stdout != want {
@@ -74,7 +74,7 @@ func TestAuthorityChanges(t *testing.T) {
 	c.wantCalls(`type: ROTATE_AUTHORITY rotate_authority { skip_silent: false notice { seconds: 86400 } }`)
 
 	// The master rejects a second rotation with 409 Conflict.
-	c.refuse[master.Call_ROTATE_AUTHORITY] = "409 the authority is being rotated already"
+	c.refuse[master.Call_ROTATE_AUTHORITY] = "409 the certificate authority is being rotated already"
 	if got := c.run("authority", "rotate", "--notice=0s", "--skip-silent"); got.err == nil ||
 		!strings.Contains(got.err.Error(), "rotated already") {
 		t.Errorf("rotate twice: %+v", got)

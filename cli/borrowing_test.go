@@ -66,7 +66,7 @@ func TestBorrowing(t *testing.T) {
 		"describe job": {"cpus:2 mem:512MiB (borrowed)"},
 		"describe h1":  {"Reserved: cpus:3 mem:3GiB Used: cpus:1.5 mem:1GiB Borrowed: cpus:2 mem:512MiB Idle: cpus:1 mem:2GiB", cost},
 		"describe h2":  {"Idle: nothing"},
-		"describe h3":  {"Idle: the agent does not lend"},
+		"describe h3":  {"Idle: the agent lends no idle capacity"},
 	} {
 		r := c.run(strings.Fields(command)...)
 		for _, line := range lines {

@@ -18,9 +18,9 @@ func TestDrainPlan(t *testing.T) {
 	  {"team": "ann", "project": "shop", "service": "web", "name": "shop/web.2", "host": "host1", "outcome": "moves", "to": "host2"}],
 	 "volumes": [{"team": "ann", "name": "shop_data", "host": "host1", "bytes": 1048576},
 	  {"team": "ann", "name": "shop_files", "host": "host1", "stored": true}]}`
-	const shown = `TASK        TEAM  FROM   TO     OUTCOME              DETAIL
-shop/db.1   ann   host1  -      WILL BE DOWN         no room
-shop/web.2  ann   host1  host2  moves without a gap  -
+	const shown = `TASK        TEAM  FROM   TO     OUTCOME                   DETAIL
+shop/db.1   ann   host1  -      WILL BE DOWN              no room
+shop/web.2  ann   host1  host2  moves with zero downtime  -
 Tasks that you may not see: 3, of which 2 will be down or end.
 Volume shop_data of team ann (1MiB) stays on host1.
 The snapshots of volume shop_files of team ann stay on host1. No restore can use them while it is off.
@@ -129,7 +129,7 @@ func TestDrainDeadline(t *testing.T) {
 		c.drainPlan = `{"tasks": [{"team": "ann", "project": "kv", "name": "kv/c.1", "outcome": "waits", "detail": "kv/b.1 will not be ready"},
 			{"team": "ann", "project": "kv", "name": "kv/b.1", "outcome": "down", "turn": 2},
 			{"team": "ann", "project": "kv", "name": "kv/a.1", "outcome": "moves_data", "turn": 1}]}`
-		c.wantErrors([][2]string{{"drain|host1", "kv/c.1 would hold up the drain (kv/b.1 will not be ready), so nothing has changed"}})
+		c.wantErrors([][2]string{{"drain|host1", "kv/c.1 would block the drain (kv/b.1 will not be ready), so nothing has changed"}})
 		c.wantCalls()
 
 		var polls atomic.Int32

@@ -107,7 +107,7 @@ func TestRemoveMachine(t *testing.T) {
 	c.expect(cli.Deps{}, "127.0.0.8 --yes", "no such machine; `mezzo agents`", "")
 	c.expect(cli.Deps{}, "127.0.0.9 --yes", "has the only copy of some snapshots, such as those of volume shop_data", "")
 	c.expect(typing("y\n"), "127.0.0.9 --lose-snapshots", "nothing has changed", "")
-	c.expect(cli.Deps{}, "127.0.0.9 --lose-snapshots", `This removes 127.0.0.9 for good:
+	c.expect(cli.Deps{}, "127.0.0.9 --lose-snapshots", `This removes 127.0.0.9 permanently:
   master       127.0.0.9:1, with its vote
   agent        127.0.0.9 (m-S1), unreachable for 10m
   certificate  c9

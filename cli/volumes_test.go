@@ -35,7 +35,7 @@ func TestVolumeStates(t *testing.T) {
 		`good .* 2KiB +\d+\w+ ago `,
 		`late .* 1KiB +overdue \(\d+\w+ ago\) .* it is late; last error: the bucket is full`,
 		`near .* only on its own machine \(`,
-		`odd .* unknown .* pinned: it stays in a drain`,
+		`odd .* unknown .* pinned: a drain does not move it`,
 		`plain .* unprotected .* move to host2: copying \(25%\)`,
 		`host3 +plain@7 .* old copy +3KiB .* has NEWER DATA than plain`,
 	} {

@@ -82,9 +82,9 @@ func readLogin(sandbox string) ([]byte, error) {
 		case errors.Is(err, errs.NotFound):
 			continue
 		case err != nil:
-			return nil, fmt.Errorf("the fetched login for the registry: %w", err)
+			return nil, fmt.Errorf("the fetched credentials for the registry: %w", err)
 		case size > files.MaxRead:
-			return nil, invalid("the fetched login for the registry: %s must have at most %d bytes", name, files.MaxRead)
+			return nil, invalid("the fetched credentials for the registry: %s must have at most %d bytes", name, files.MaxRead)
 		}
 		return login, nil
 	}

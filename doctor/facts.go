@@ -156,10 +156,10 @@ type SharedDisk struct {
 	TasksWeight  int `json:"tasks_weight,omitempty"`
 }
 
-// Card describes whether an agent's tasks share the outgoing bandwidth of a network card.
+// Card describes whether an agent's tasks share the outgoing bandwidth of a network interface.
 type Card struct {
 	Name   string `json:"name"`
-	Rate   string `json:"rate,omitempty"`   // such as "1Gbit"; empty if the card is not shared
+	Rate   string `json:"rate,omitempty"`   // such as "1Gbit"; empty if the interface is not shared
 	Why    string `json:"why,omitempty"`    // why it is not
 	Failed bool   `json:"failed,omitempty"` // the agent's --bandwidth demands that it is
 }

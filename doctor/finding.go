@@ -82,19 +82,19 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"One task can take all CPUs and memory of the machine, and the agent lends no idle capacity.",
 		"Remove --isolation=none, and restart the agent."},
 	"memory.unprotected": {
-		"When memory runs short, a neighbour can slow down a task that stays within its reservation.",
+		"When memory runs short, a noisy neighbour can slow down a task that stays within its reservation.",
 		"Restart the agent, which sets these values, and read its log. A missing feature needs a newer kernel or the option named."},
 	"cgroups.io_weights": {
-		"One task that reads or writes much can slow down all others, and a master on the same disk.",
+		"One task with heavy disk I/O can slow down all others, and a master on the same disk.",
 		"Set --io_control=auto, and restart the agent. Its log says why it leaves a disk alone; then select the scheduler bfq yourself."},
 	"cgroups.io_multipath": {
-		"One task that reads or writes much can slow down all others, and a master on the same disk.",
+		"One task with heavy disk I/O can slow down all others, and a master on the same disk.",
 		"If `nvme list-subsys` shows one path for each disk, boot with nvme_core.multipath=N. Otherwise limit busy tasks with blkio_config."},
 	"cgroups.io_master": {
-		"Beside a task that writes much, the master waits for its log, and can lose its leadership.",
+		"Next to a task that writes heavily, the master waits for its log, and can lose its leadership.",
 		"Look for an override of IOWeight with `systemctl cat mezzo-master`. Then run `systemctl restart mezzo-master`."},
 	"bandwidth.failed": {
-		"One task that sends much can slow down all others, and the agent's own connection to the masters.",
+		"One task with heavy network traffic can slow down all others, and the agent's own connection to the masters.",
 		"Check the names in --bandwidth, restart the agent, and look for the cause in its log. It needs the modules sch_htb and cls_bpf."},
 	"containerd.missing": {
 		"The agent can't start any task.",
@@ -119,7 +119,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"runtime.vulnerable": {
 		"A hostile image can take over the machine.",
 		"Upgrade the runtime, or install crun 1.28 or later and restart the agent. https://github.com/containers/crun/releases has it " +
-			"as one static program: copy that to /usr/local/bin/crun. If your distribution has fixed these holes in its " +
+			"as one static program: copy that to /usr/local/bin/crun. If your distribution has fixed these vulnerabilities in its " +
 			"version, pass --ignore runtime.vulnerable."},
 	"userns.unavailable": {
 		"Root in a container is root on the host. If the agent started with user namespaces or requires them, tasks with an image fail.",
@@ -167,7 +167,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"clock.unsynchronized": {
 		"The clock drifts away from those of the other machines.", fixClock},
 	"clock.skew": {
-		"Logs and task times are misleading, and scheduled jobs run at the wrong time. A larger error makes logins and certificates invalid.",
+		"Logs and task times are misleading, and scheduled jobs run at the wrong time. A larger error makes tokens and certificates invalid.",
 		fixClock},
 	"cert.invalid": {
 		"Other machines and clients refuse to connect.",
@@ -178,11 +178,11 @@ var kinds = map[string]struct{ consequence, fix string }{
 			"Replace a file of --cert or --ca_cert."},
 	"access.open": {
 		"Anyone who can reach the port may be able to run programs as root.",
-		"Close the cluster as docs/operation/closing.md describes. That ends no task."},
+		"Secure the cluster as docs/operation/securing.md describes. Running tasks are not affected."},
 	"address.missing": {
-		"Nobody reaches the daemon at that address. A firewall is not the cause.",
-		"Bring its card up (`ip address`). Or repeat `sudo mezzo init` or `sudo mezzo join` with another --address; an agent also takes " +
-			"--address=auto. Behind NAT, ignore this warning if other machines reach the daemon."},
+		"The daemon is unreachable at that address. A firewall is not the cause.",
+		"Bring its network interface up (`ip address`). Or repeat `sudo mezzo init` or `sudo mezzo join` with another --address; " +
+			"an agent also takes --address=auto. Behind NAT, ignore this warning if other machines reach the daemon."},
 	"address.ipv6": {
 		"The cluster network needs IPv4 between the machines. Without it, only tasks on the host's network run: " +
 			"no service names, and no published ports.",
@@ -192,7 +192,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Stop the other program (`ss -tulpn` names it), or choose another --port or --network_tunnel_port."},
 	"port.blocked": {
 		"Between masters, a failover may fail. To a master, an agent can't follow the leader. To an agent, logs and exec fail.",
-		"Allow this TCP port in all firewalls on the way, and check the routes and the daemon's --advertise_ip. " + fixOpenPort},
+		"Allow this TCP port in all firewalls along the route, and check the routes and the daemon's --advertise_ip. " + fixOpenPort},
 	"tunnel.blocked": {
 		"Tasks on these agents can't reach each other through the cluster network.",
 		"Allow this UDP port between all agents, in both directions, in all firewalls and security groups. " + fixOpenPort},
@@ -201,7 +201,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Give all agents the same --network_tunnel_port, and restart them."},
 	"mtu.path": {
 		"Connections open and then hang, as soon as they carry more than a little data.",
-		"Give all machines and switches on the way the same MTU (`ip link`), and don't block ICMP."},
+		"Give all machines and switches along the route the same MTU (`ip link`), and don't block ICMP."},
 	"mtu.tunnel": {
 		"Connections between tasks open and then hang, as soon as they carry more than a little data.",
 		"Give all machines and switches the same MTU. Or set --network_mtu on all agents to 60 less than the smallest " +
@@ -234,27 +234,27 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"The service runs without the writes that the lost machine made after its last snapshot.",
 		"Save what you need with `mezzo volumes export HOST COPY FILE`. Then remove the copy with `mezzo volumes rm HOST COPY`."},
 	"volume.second_copy": {
-		"No service gets this copy. It may have writes that exist nowhere else, and it takes room.",
-		"Look at it with `mezzo volumes export HOST COPY FILE`. Then take it with `mezzo volumes use HOST COPY`, " +
+		"No service gets this copy. It may have writes that exist nowhere else, and it uses disk space.",
+		"Inspect it with `mezzo volumes export HOST COPY FILE`. Then switch to it with `mezzo volumes use HOST COPY`, " +
 			"or remove it with `mezzo volumes rm HOST COPY`."},
 	"daemon.component": {
-		"Running tasks stay. But while a component is down or suspended, its work is not done: a scheduler replaces no task.",
+		"Running tasks continue. But while a component is down or suspended, its work is not done: a scheduler replaces no task.",
 		"Follow the message. docs/operation/suspend.md has the steps."},
 	"record.set_aside": {
-		"An earlier release stored it, and it exceeds a bound. What runs goes on, but nothing new can use it.",
-		"Replace or remove it, as the message says. docs/reference/limits.md lists the bounds."},
+		"An earlier release stored it, and it exceeds a limit. Running tasks continue, but nothing new can use it.",
+		"Replace or remove it, as the message says. docs/reference/limits.md lists the limits."},
 	"repository.key": {
 		"If all masters are lost, nobody can read a snapshot, nor a scheduled backup of the masters.",
 		"As an admin, run `mezzo admin repository key --all`, and keep its output outside the cluster, such as in a password manager."},
 	"repository.backup": {
-		"If all masters are lost, so are the changes of services, logins and secrets since the last backup that survives.",
+		"If all masters are lost, so are the changes of services, accounts and secrets since the last backup that survives.",
 		"Do what the message says. `mezzo admin repository show` lists the backups."},
 	"agent.absent": {
 		"Its tasks may still run, but frameworks will replace them, and it gets no new ones.",
-		"Run `sudo mezzo doctor` on that machine. If the machine is lost for good, an admin runs `mezzo agents rm MACHINE`."},
+		"Run `sudo mezzo doctor` on that machine. If the machine is permanently lost, an admin runs `mezzo agents rm MACHINE`."},
 	"agent.sick": {
 		"The agent gets no new tasks.",
-		"Do what the agent's message says. The agent then heals by itself."},
+		"Do what the agent's message says. The agent then recovers automatically."},
 	"agent.none": {
 		"The cluster can't run any task.",
 		"Run `sudo mezzo token` on a master, and the command that it prints on another machine."},
@@ -264,7 +264,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"replica.down": {
 		"The cluster survives one failure fewer. If half of the masters are missing, none leads.",
 		"Start that master, or let the others reach it. " +
-			"If its machine is lost for good, an admin runs `mezzo agents rm MACHINE`, and joins a new one."},
+			"If its machine is permanently lost, an admin runs `mezzo agents rm MACHINE`, and joins a new one."},
 	"replica.refused": {
 		"The master with that certificate takes no part in the cluster. The others may be working well.",
 		"Run `sudo mezzo admin authority` on a machine that refuses. If it lists the certificate as revoked, as after the machine's removal, " +

@@ -40,7 +40,7 @@ func (j *judge) machine(name string, m Machine) {
 	if m.Open {
 		j.add(Warning, "access.open", name, string(m.Role), "the %s runs without certificates (--insecure)", m.Role)
 	} else {
-		j.saw("access", "closed")
+		j.saw("access", "secured")
 	}
 	switch {
 	case m.Synchronized == nil:

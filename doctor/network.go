@@ -21,7 +21,7 @@ func (j *judge) taskNetwork(name string, n TaskNetwork) {
 		if p.Error == "" {
 			continue
 		}
-		cause := "no rule of nftables has stopped its packets: look at `iptables-legacy -S`, at `ip rule`, and at firewalls on the way"
+		cause := "no rule of nftables has stopped its packets: look at `iptables-legacy -S`, at `ip rule`, and at firewalls along the route"
 		if p.DroppedBy != "" {
 			cause = fmt.Sprintf("%s stops its packets, with %s", cmp.Or(p.Firewall, "the machine's firewall"), p.DroppedBy)
 		}

@@ -15,7 +15,7 @@ func (j *judge) space(name string, s Space) {
 		j.add(Warning, "disk.unreliable", name, "", "the work_dir is on %s, where preallocated space promises nothing", s.Weak)
 	}
 	if s.Overcommitted {
-		j.add(Warning, "disk.overcommitted", name, "", "the disk has too little room for the reservations of the agent's tasks")
+		j.add(Warning, "disk.overcommitted", name, "", "the disk has too little space for the reservations of the agent's tasks")
 	}
 	if s.LayersAt != "" {
 		j.add(Warning, "disk.split", name, "", "%s is not on the disk of the work_dir", s.LayersAt)

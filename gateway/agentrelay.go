@@ -68,7 +68,8 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	case !known:
 		httpserve.SetReason(w, reasons.UnknownPath)
-		httpserve.Refuse(w, http.StatusNotFound, "no page at %.200s; docs/reference/web-api.md lists the paths that masters relay", r.URL.Path)
+		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %.200s; docs/reference/web-api.md lists the paths that masters relay",
+			r.URL.Path)
 		return
 	case agent.Hostname == "":
 		httpserve.Refuse(w, http.StatusNotFound, "there is no agent %.100q", id)
@@ -110,7 +111,7 @@ func (h *agentRelay) mayRelayAnonymously(w http.ResponseWriter, r *http.Request,
 	for _, a := range actions {
 		if !policy.AllowsAllObjects(c, a) {
 			h.guard.Forbid(w, r, "the agent can't identify you, so the master relays this only for callers that may %s on all objects; "+
-				"it needs your login and an agent with a certificate to decide for one task (see docs/operation/closing.md)", a)
+				"it needs your credentials and an agent with a certificate to decide for one task (see docs/operation/securing.md)", a)
 			return false
 		}
 	}

@@ -113,7 +113,7 @@ func (h *historyReader) History(ctx context.Context, call *master.Call_GetHistor
 	case h.queries.calls <- struct{}{}:
 		defer func() { <-h.queries.calls }()
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%d other GET_HISTORY calls are under way: %w", maxHistoryCalls, errs.Exhausted)
+		return nil, fmt.Errorf("%d other GET_HISTORY calls are in progress: %w", maxHistoryCalls, errs.Exhausted)
 	}
 	l := h.loop()
 	view, err := l.View(guard.Account(ctx))

@@ -51,7 +51,7 @@ func (h *logins) login(w http.ResponseWriter, r *http.Request) {
 	case caller.Principal != "" && (hasPassword || byConnection):
 		h.issueToken(w, r, caller, "", time.Now().Add(tokenLifetime))
 	default:
-		h.guard.Unauthorized(w, r, errors.New("send a principal and its secret, or a certificate that has a login"))
+		h.guard.Unauthorized(w, r, errors.New("send a principal and its secret, or a certificate that has an account"))
 	}
 }
 

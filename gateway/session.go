@@ -133,7 +133,7 @@ func (h *sessions) begin(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if len(authorization) > session.MaxBytes {
-		httpserve.Refuse(w, http.StatusBadRequest, "this login is too long for a browser: choose a shorter secret")
+		httpserve.Refuse(w, http.StatusBadRequest, "these credentials are too long for a browser: choose a shorter secret")
 		return
 	}
 	lifetime := time.Until(cmp.Or(expiryOf(authorization), time.Now().Add(tokenLifetime)))

@@ -74,7 +74,7 @@ func (s *Store) withRoom(ctx context.Context, fetch func() (Image, error)) (Imag
 		img, err := fetch()
 		if err == nil {
 			if err := s.Reclaim(ctx); err != nil { // an image that barely fits leaves nothing for its container
-				s.log.Warn("can't make room for a container", "err", err)
+				s.log.Warn("can't free disk space for a container", "err", err)
 			}
 			return img, nil
 		}
@@ -82,7 +82,7 @@ func (s *Store) withRoom(ctx context.Context, fetch func() (Image, error)) (Imag
 		full := errors.Is(err, errs.Exhausted)
 		if full && s.cfg.Headroom > 0 {
 			if err := s.makeRoom(ctx, before); err != nil {
-				s.log.Warn("can't make room for an image", "err", err)
+				s.log.Warn("can't free disk space for an image", "err", err)
 			}
 		}
 		// A removal can also take a shared layer away from an image that is being unpacked.

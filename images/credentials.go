@@ -26,7 +26,7 @@ func (c Credentials) lookup() (func(host string) (types.AuthConfig, error), erro
 	}
 	if err != nil || len(cf.AuthConfigs) == 0 {
 		const example = `{"auths": {"REGISTRY": {"username": "…", "password": "…"}}}`
-		return nil, fmt.Errorf("the login for the registry must look like %s; credential helpers are never run: %w", example, errs.Invalid)
+		return nil, fmt.Errorf("the credentials for the registry must look like %s; credential helpers are never run: %w", example, errs.Invalid)
 	}
 	return credentials.NewFileStore(cf).Get, nil
 }

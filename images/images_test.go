@@ -182,8 +182,8 @@ func TestPull(t *testing.T) {
 		}{
 			{"no such image", reg.Host + "/a/none:1", imagetest.Fault{}, errs.NotFound, "there is no such image"},
 			{"wrong architecture", foreign, imagetest.Fault{}, errs.Invalid, "built for linux/s390x"},
-			{"no credentials", ref, imagetest.Fault{User: "u", Password: "p"}, errs.Invalid, "without a login"},
-			{"forbidden", ref, imagetest.Fault{Status: 403}, errs.Invalid, "without a login"},
+			{"no credentials", ref, imagetest.Fault{User: "u", Password: "p"}, errs.Invalid, "without credentials"},
+			{"forbidden", ref, imagetest.Fault{Status: 403}, errs.Invalid, "without credentials"},
 			{"broken", ref, imagetest.Fault{Status: 500}, errs.Unavailable, "an internal problem"},
 			{"connection refused", "127.0.0.1:1/a/b:1", imagetest.Fault{}, errs.Unavailable, "cannot be reached"},
 			{"bad reference", "a/UPPER", imagetest.Fault{}, errs.Invalid, "lowercase"},

@@ -178,8 +178,8 @@ func TestPrivateImage(t *testing.T) {
 		}
 		elsewhere := images.Requester{Principal: "bob", Credentials: []byte(`{"auths": {"other.example": {"auth": "YTpi"}}}`)}
 		for want, errs := range map[string][]error{
-			"refuses the login": {always(byTag), ensure(byDigest, loginOf("bob", reg, "secret"))},
-			"without a login":   {ensure(byDigest, bob), ensure(byDigest, elsewhere)},
+			"refuses the credentials": {always(byTag), ensure(byDigest, loginOf("bob", reg, "secret"))},
+			"without credentials":     {ensure(byDigest, bob), ensure(byDigest, elsewhere)},
 		} {
 			for _, err := range errs {
 				if text := fmt.Sprint(err); !strings.Contains(text, want) || !strings.Contains(text, "`mezzo image registry login "+reg.Host+"`") {

@@ -121,8 +121,8 @@ func (p *pull) explainDenial(err error) error {
 	if !errors.Is(err, errDenied) || p.masters != nil {
 		return err
 	}
-	const refused = "the registry refuses the login, or has no such image; check the name, or store a new login"
-	const missing = "the registry denies access without a login, or has no such image; check the name, or store a login"
+	const refused = "the registry refuses the credentials, or has no such image; check the name, or store new credentials"
+	const missing = "the registry denies access without credentials, or has no such image; check the name, or store credentials"
 	text := missing
 	if p.loggedIn.Load() {
 		text = refused

@@ -23,7 +23,7 @@ func TestPage(t *testing.T) {
 			t.Errorf("%s: %q", path, body)
 		}
 	}
-	if status, body := fetch(t, m, "/"); status != http.StatusNotFound || body != "no page at /; see /help for the API\n" {
+	if status, body := fetch(t, m, "/"); status != http.StatusNotFound || body != "no endpoint at /; see /help for the API\n" {
 		t.Errorf("without a browser: %d %q", status, body)
 	}
 	if resp, _ := do(t, http.MethodPost, "http://"+m.Addr()+"/", browser, nil); resp.StatusCode != http.StatusNotFound {
@@ -56,7 +56,7 @@ func TestRelayWithoutCertificates(t *testing.T) {
 		{"ads", "a", "/task/log?task=t", "403 " + refusal + "the agent can't identify you"},
 		{"web", "w", "/task/terminal", "403 " + refusal + "the agent can't identify you"},
 		{"web", "w", "/api/v1", "403 " + refusal + "the agent can't identify you"},
-		{"web", "w", "/../state", "404 " + refusal + "no page"},
+		{"web", "w", "/../state", "404 " + refusal + "no endpoint"},
 	} {
 		resp, body := post(t, base+web.SessionPath, nil, fmt.Appendf(nil, `{"principal":%q,"secret":%q}`, row.principal, row.secret))
 		var s web.Session

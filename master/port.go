@@ -68,7 +68,8 @@ func (p *port) run(ctx context.Context) {
 	defer loopback.Wait()
 	if own, _ := netip.ParseAddrPort(p.listener.Addr().String()); own.Addr().IsGlobalUnicast() {
 		if cards.Lacks(own.Addr()) {
-			p.log.Warn("this machine does not have the address in --ip; nobody reaches the master until its card is up", "ip", own.Addr())
+			p.log.Warn("this machine does not have the address in --ip; nobody reaches the master until its network interface is up",
+				"ip", own.Addr())
 		}
 		if l, err := liveness.Listen(ctx, net.JoinHostPort("127.0.0.1", strconv.Itoa(int(own.Port())))); err == nil {
 			loopback.Go(func() { p.acceptAll(ctx, l) })

@@ -11,7 +11,7 @@ import (
 const (
 	// DoubtProblem describes a replica with paxos.State.Doubt.
 	DoubtProblem = "the end of this log is damaged and may have lost acknowledged entries, so this master can't complete " +
-		"a majority until it has caught up: start all other masters, or see `mezzo admin replog recover --help` if they are lost for good"
+		"a majority until it has caught up: start all other masters, or see `mezzo admin replog recover --help` if they are permanently lost"
 	lossProblem = "acknowledged entries may be lost: the log was damaged on a majority of the masters, and continues with " +
 		"what was left; check the disks and your latest changes, then restart this master to clear this message"
 	tornProblem = "removed an unreadable last write, taking it for one that a crash interrupted; " +

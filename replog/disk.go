@@ -126,7 +126,7 @@ func coreOf(cfg Config, d Deps, w *wal.WAL, report *wal.Report) (*paxos.Core, er
 	if m := state.Members; len(m.Members) > cfg.Voters && !cfg.Grow {
 		return nil, fmt.Errorf("this master was started for %d masters (quorum %d), "+
 			"but its log has %d members (quorum %d); name all of them, or remove some with `mezzo admin replog rm`, "+
-			"or, if they are lost for good, use `mezzo admin replog recover`: %w",
+			"or, if they are permanently lost, use `mezzo admin replog recover`: %w",
 			cfg.Voters, cfg.Voters/2+1, len(m.Members), m.Quorum(), errs.Conflict)
 	}
 	var random [24]byte                             // 16 bytes for the ID of a new ensemble, 8 for the seed

@@ -44,7 +44,7 @@ frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and co
 	client/libmesos/build.sh bin/libmesos.so
 	go run ./test/bench/frameworks $(FLAGS)
 
-framework-tests: build ## run Marathon, Hadoop, Storm, Chronos, DPark, Toil, Nextflow and Snakemake on a closed cluster; docs/frameworks/README.md names the variables for their installations
+framework-tests: build ## run Marathon, Hadoop, Storm, Chronos, DPark, Toil, Nextflow and Snakemake on a secured cluster; docs/frameworks/README.md names the variables for their installations
 	@test/deps.sh native libmesos
 	client/libmesos/build.sh bin/libmesos.so
 	MEZZO_TEST_LONG=1 MEZZO_LIBMESOS=$(CURDIR)/bin/libmesos.so $(SUITE) ./test/compat/frameworks
@@ -81,7 +81,7 @@ leaks: build ## start STARTS (500) tasks in the cluster network while their agen
 	$(SUITE) ./test/integration/network -run TestNoLeaks \
 		-starts $(or $(STARTS),500) -kill-seed $(or $(FIRST),1)
 
-soak: build ## play a month of three teams with an upgrade and faults, then look for leaks, in DURATION (1h); SEEDS (1) runs from SEED (1); ONLY=a,b names actions and faults; RATE (40)
+soak: build ## simulate a month of three teams with an upgrade and faults, then look for leaks, in DURATION (1h); SEEDS (1) runs from SEED (1); ONLY=a,b names actions and faults; RATE (40)
 	@test/deps.sh native long
 	cp --remove-destination bin/mezzo bin/mezzo-soak
 	release=$$(test/last-release.sh); first=$(or $(SEED),1); for seed in $$(seq $$first $$((first + $(or $(SEEDS),1) - 1))); do \

@@ -124,7 +124,7 @@ func (s *Store) serveMaster(w http.ResponseWriter, r *http.Request) error {
 		respondJSON(w, http.StatusOK, s.status.Load())
 		return nil
 	}
-	return fmt.Errorf("no page at this path: %w", errs.NotFound)
+	return fmt.Errorf("no endpoint at this path: %w", errs.NotFound)
 }
 
 func (s *Store) serveUnused(w http.ResponseWriter, r *http.Request) error {

@@ -65,7 +65,7 @@ func parseResource(path string) (res resource, err error) {
 		}
 		return res, err
 	}
-	return res, fmt.Errorf("no page at this path; the masters serve manifests and blobs: %w", errs.NotFound)
+	return res, fmt.Errorf("no endpoint at this path; the masters serve manifests and blobs: %w", errs.NotFound)
 }
 
 // ownerOf returns the principal in a request's OwnerHeader, or else the fallback.

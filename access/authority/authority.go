@@ -97,10 +97,10 @@ func New(now time.Time) (*Authority, error) {
 
 func newRoot(now time.Time) (r root, err error) {
 	if _, err := rand.Read(r.secret[:]); err != nil {
-		return r, fmt.Errorf("create an authority: %w", err)
+		return r, fmt.Errorf("create a certificate authority: %w", err)
 	}
 	if r.key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
-		return r, fmt.Errorf("create an authority: %w", err)
+		return r, fmt.Errorf("create a certificate authority: %w", err)
 	}
 	serial, err := newSerial()
 	if err != nil {
@@ -119,7 +119,7 @@ func newRoot(now time.Time) (r root, err error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &r.key.PublicKey, r.key)
 	if err != nil {
-		return r, fmt.Errorf("create an authority: %w", err)
+		return r, fmt.Errorf("create a certificate authority: %w", err)
 	}
 	r.certificate, err = x509.ParseCertificate(der)
 	return r, err
@@ -259,7 +259,7 @@ func (a *Authority) Token(k Kind, expires time.Time) Token {
 func (a *Authority) Admit(t Token, now time.Time) (Kind, error) {
 	want := a.Token(t.Kind, t.Expires())
 	if t.fingerprint != want.fingerprint {
-		return "", fmt.Errorf("the join token belongs to another cluster, or was issued before the authority was rotated; "+
+		return "", fmt.Errorf("the join token belongs to another cluster, or was issued before the certificate authority was rotated; "+
 			"get a new one with `mezzo token %s`: %w", t.Kind, errs.Invalid)
 	}
 	if subtle.ConstantTimeCompare(t.secret[:], want.secret[:]) != 1 {

@@ -74,7 +74,8 @@ func (a *Authority) Rotate(now time.Time, notice time.Duration, skip bool) (*Aut
 	if a.Step() != Stable {
 		next.notice, next.skipping = min(notice, a.notice), skip || a.skipping
 		if next.notice == a.notice && next.skipping == a.skipping {
-			return nil, fmt.Errorf("the authority is being rotated already; `mezzo admin authority` shows what it waits for: %w", errs.Conflict)
+			return nil, fmt.Errorf("the certificate authority is being rotated already; `mezzo admin authority` shows what it waits for: %w",
+				errs.Conflict)
 		}
 		return next, nil
 	}
@@ -223,7 +224,7 @@ func (a *Authority) Revoke(id string, now time.Time) (*Authority, error) {
 	if len(next.revoked) >= maxRevoked {
 		if now.Sub(next.revoked[0].At) <= machineLife {
 			return nil, fmt.Errorf("too many revoked machines (%d); "+
-				"rotate the join tokens and the authority instead: %w", len(next.revoked), errs.Exhausted)
+				"rotate the join tokens and the certificate authority instead: %w", len(next.revoked), errs.Exhausted)
 		}
 		next.revoked = next.revoked[1:]
 	}

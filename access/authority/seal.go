@@ -55,18 +55,18 @@ func (a *Authority) Seal(k SealKey) ([]byte, error) {
 	for _, r := range a.roots {
 		key, err := x509.MarshalECPrivateKey(r.key)
 		if err != nil {
-			return nil, fmt.Errorf("seal the authority: %w", err)
+			return nil, fmt.Errorf("seal the certificate authority: %w", err)
 		}
 		state.Roots = append(state.Roots, r.certificate.Raw)
 		secrets = append(secrets, rootSecrets{Secret: r.secret[:], Key: key})
 	}
 	public, err := json.Marshal(state)
 	if err != nil {
-		return nil, fmt.Errorf("seal the authority: %w", err)
+		return nil, fmt.Errorf("seal the certificate authority: %w", err)
 	}
 	plain, err := json.Marshal(secrets)
 	if err != nil {
-		return nil, fmt.Errorf("seal the authority: %w", err)
+		return nil, fmt.Errorf("seal the certificate authority: %w", err)
 	}
 	s := sealed{Open: public}
 	if s.Secrets, err = k.Seal(sealName(public), plain); err != nil {
@@ -127,7 +127,7 @@ var (
 )
 
 func corruptError(err error) error {
-	return fmt.Errorf("open the authority: %w: %w", err, errs.Corrupt)
+	return fmt.Errorf("open the certificate authority: %w: %w", err, errs.Corrupt)
 }
 
 func parseRoot(certificate, secret, key []byte) (r root, err error) {

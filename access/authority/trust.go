@@ -64,12 +64,12 @@ func (t Trust) parse() (roots []*x509.Certificate, err error) {
 		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
-			return nil, fmt.Errorf("the authority's certificate: %w: %w", err, errs.Invalid)
+			return nil, fmt.Errorf("the CA certificate: %w: %w", err, errs.Invalid)
 		}
 		roots = append(roots, c)
 	}
 	if len(roots) == 0 {
-		return nil, fmt.Errorf("the authority's certificate is not PEM: %w", errs.Invalid)
+		return nil, fmt.Errorf("the CA certificate is not PEM: %w", errs.Invalid)
 	}
 	if slices.ContainsFunc(t.TokenKeys, func(k ed25519.PublicKey) bool { return len(k) != ed25519.PublicKeySize }) {
 		return nil, fmt.Errorf("a token key has the wrong size: %w", errs.Invalid)

@@ -86,7 +86,7 @@ func (s *State) importLogins(before, after Files, notes *Notes) {
 	for _, name := range slices.Sorted(maps.Keys(before.Logins)) {
 		if _, kept := after.Logins[name]; !kept && s.Accounts[name].Imported != nil {
 			s.put(name, Account{Removed: File, Locked: s.Accounts[name].Locked})
-			notes.Changed = append(notes.Changed, "removed the login "+name)
+			notes.Changed = append(notes.Changed, "removed the account "+name)
 		}
 	}
 	isFirstFile := before.LoginsSum == "" // it may be a copy of any age
@@ -97,19 +97,19 @@ func (s *State) importLogins(before, after Files, notes *Notes) {
 		switch {
 		case listed && old == entry, a.Imported != nil && *a.Imported == entry:
 		case a.Removed == Command, a.Removed == File && (isFirstFile || listed):
-			notes.Ignored = append(notes.Ignored, "the login "+name+" was removed; `mezzo user add --reuse` adds it again")
+			notes.Ignored = append(notes.Ignored, "the account "+name+" was removed; `mezzo user add --reuse` adds it again")
 		case a.Login == nil:
 			a = Account{Login: &entry, Imported: &entry, Locked: a.Locked, Teams: s.FirstTeams(entry.Level)}
 			s.Accounts[name] = a
 			if known {
 				s.put(name, a)
 			}
-			notes.Changed = append(notes.Changed, "added the login "+name)
+			notes.Changed = append(notes.Changed, "added the account "+name)
 		case a.Imported == nil || !listed:
-			notes.Ignored = append(notes.Ignored, "the cluster has another login "+name+"; change it with `mezzo user`")
+			notes.Ignored = append(notes.Ignored, "the cluster has another account "+name+"; change it with `mezzo user`")
 		default:
 			s.importEdit(name, old, entry)
-			notes.Changed = append(notes.Changed, "changed the login "+name)
+			notes.Changed = append(notes.Changed, "changed the account "+name)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func CheckNewTeam(team string) Change {
 			return reservedName("a team %s was removed, and the new one would get its quota, its rules, its snapshots, "+
 				"and the logs and files of its ended tasks", team)
 		case s.Accounts[top].Removed != "":
-			return reservedName("a login %s was removed, and the team would get any quota, reservations and volumes of its role", top)
+			return reservedName("an account %s was removed, and the team would get any quota, reservations and volumes of its role", top)
 		}
 		return nil
 	}
@@ -42,10 +42,10 @@ func CheckNewLogin(name string, level access.Level) Change {
 		switch a := s.Accounts[name]; {
 		case a.Login != nil: // Add refuses it
 		case a.Removed != "":
-			return reservedName("a login %s was removed, and the new one would get its rules, and any secrets, uploads, volumes "+
+			return reservedName("an account %s was removed, and the new one would get its rules, and any secrets, uploads, volumes "+
 				"and tasks of its own", name)
 		case level == access.Framework && slices.ContainsFunc(s.RemovedTeams, sharesRole):
-			return reservedName("a team with a role of the login %s was removed, and the login would get its quota", name)
+			return reservedName("a team with a role of the account %s was removed, and the account would get its quota", name)
 		}
 		return nil
 	}

@@ -89,7 +89,7 @@ type Change func(next *State) error
 // Errors: those of the change; errs.Unsupported if a newer release wrote s.
 func (s *State) Apply(now time.Time, change Change) (*State, error) {
 	if s.newer {
-		return nil, fmt.Errorf("a newer release has stored the logins and rules: upgrade this master to change them: %w", errs.Unsupported)
+		return nil, fmt.Errorf("a newer release has stored the accounts and rules: upgrade this master to change them: %w", errs.Unsupported)
 	}
 	version := max(s.Version+1, uint64(max(0, now.UnixMilli())))
 	next := &State{
@@ -109,7 +109,7 @@ func (s *State) Apply(now time.Time, change Change) (*State, error) {
 	case s.Version != 0 && bytes.Equal(before, after):
 		return s, nil
 	case len(after) > MaxBytes && len(after) > len(before)+removalBytes:
-		return nil, fmt.Errorf("the logins and rules would take more than %d MiB: remove some: %w", MaxBytes>>20, errs.Invalid)
+		return nil, fmt.Errorf("the accounts and rules would take more than %d MiB: remove some: %w", MaxBytes>>20, errs.Invalid)
 	}
 	return next, nil
 }
@@ -152,7 +152,7 @@ func encode(v any) []byte {
 func Decode(text []byte) (*State, error) {
 	s := &State{}
 	if err := json.Unmarshal(text, s); err != nil {
-		return nil, fmt.Errorf("read the logins and rules: %w: %w", err, errs.Corrupt)
+		return nil, fmt.Errorf("read the accounts and rules: %w: %w", err, errs.Corrupt)
 	}
 	strict := json.NewDecoder(bytes.NewReader(text))
 	strict.DisallowUnknownFields()
@@ -174,14 +174,14 @@ func Add(name string, l Login) Change {
 		// A slash is forbidden because the role web/x belongs to the principal web, and a colon because it
 		// ends the name in HTTP Basic authentication.
 		if err := checkName(name); err != nil || strings.ContainsAny(name, ":/ ") {
-			return fmt.Errorf("%.40q can't be a login: use up to %d characters other than spaces, colons and slashes: %w",
+			return fmt.Errorf("%.40q can't be an account name: use up to %d characters other than spaces, colons and slashes: %w",
 				name, maxName, errs.Invalid)
 		}
 		if _, err := access.ParseLevel(string(l.Level)); err != nil {
 			return err
 		}
 		if s.Accounts[name].Login != nil {
-			return fmt.Errorf("the login %s exists already; `mezzo user passwd` and `mezzo user set` change it: %w", name, errs.Conflict)
+			return fmt.Errorf("the account %s exists already; `mezzo user passwd` and `mezzo user set` change it: %w", name, errs.Conflict)
 		}
 		s.put(name, Account{Login: &l, Locked: s.Accounts[name].Locked})
 		return s.checkRoles(name, l.Level)
@@ -201,7 +201,7 @@ func noLogin(name string) error {
 	if strings.Contains(name, "@") {
 		hint = "`mezzo user lock` locks out a person who uses single sign-on"
 	}
-	return fmt.Errorf("there is no login %.254q; %s: %w", name, hint, errs.NotFound)
+	return fmt.Errorf("there is no account %.254q; %s: %w", name, hint, errs.NotFound)
 }
 
 // Remove removes a login. No file brings it back.

@@ -48,7 +48,7 @@ func (s *State) Members(team string) []string {
 func (s *State) checkRoles(login string, level access.Level) error {
 	for _, team := range append([]string{teams.Default}, s.Teams...) {
 		if top, _, _ := strings.Cut(team, "/"); top == login && (level == access.Framework || level == "") {
-			return fmt.Errorf("the team %s and the framework's login %s would share a quota; choose another name: %w", team, login, errs.Conflict)
+			return fmt.Errorf("the team %s and the framework's account %s would share a quota; choose another name: %w", team, login, errs.Conflict)
 		}
 	}
 	return nil
@@ -110,11 +110,11 @@ func Join(team string, names ...string) Change {
 			a := s.Accounts[name]
 			switch {
 			case a.Login == nil && (checkName(name) != nil || !strings.Contains(name, "@")):
-				return fmt.Errorf("there is no login %.254q; `mezzo user add` adds one: %w", name, errs.NotFound)
+				return fmt.Errorf("there is no account %.254q; `mezzo user add` adds one: %w", name, errs.NotFound)
 			case slices.Contains(a.Teams, team):
 				continue
 			case len(a.Teams) >= maxTeamsOfLogin:
-				return fmt.Errorf("%s is in %d teams, which is the limit; `mezzo team leave` makes room: %w", name, maxTeamsOfLogin, errs.Invalid)
+				return fmt.Errorf("%s is in %d teams, which is the limit; leave one with `mezzo team leave`: %w", name, maxTeamsOfLogin, errs.Invalid)
 			}
 			a.Teams = slices.Sorted(slices.Values(append([]string{team}, a.Teams...)))
 			s.Accounts[name] = a

@@ -60,7 +60,7 @@ func (v *View) Encode() []byte { return encode(v) }
 func DecodeView(text []byte) (*View, error) {
 	v := &View{}
 	if err := json.Unmarshal(text, v); err != nil {
-		return nil, fmt.Errorf("read the logins and rules: %w: %w", err, errs.Invalid)
+		return nil, fmt.Errorf("read the accounts and rules: %w: %w", err, errs.Invalid)
 	}
 	return v, v.parseRules()
 }
@@ -95,7 +95,7 @@ func (v *View) Check(c access.Caller) error {
 	case a.Locked && !c.Local: // root on a master must be able to unlock
 		return fmt.Errorf("%s is locked out; an administrator can run `mezzo user unlock`: %w", c.Principal, errs.Invalid)
 	case c.Generation != a.Generation:
-		return fmt.Errorf("the login of %s was changed or removed; log in again with `mezzo login`: %w", c.Principal, errs.Invalid)
+		return fmt.Errorf("the account %s was changed or removed; log in again with `mezzo login`: %w", c.Principal, errs.Invalid)
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (g *Registrar) Follow(ctx context.Context, l Log) {
 		if m := g.cfg.Machine; m != nil { // this master's own identity; nil only in tests
 			// If writing the latest authority to this master's disk has failed, try again.
 			if err := m.retrySave(); err != nil {
-				g.cfg.Log.Debug("the authority still can't be saved; retrying", "err", err)
+				g.cfg.Log.Debug("the certificate authority still can't be saved; retrying", "err", err)
 			}
 		}
 		leader, isLeader := l.Leader()
@@ -98,7 +98,7 @@ func (g *Registrar) leaderTick(ctx context.Context, l Log, now time.Time) {
 		return a, nil
 	})
 	if err != nil && !errors.Is(err, errs.Unavailable) { // Unavailable: this master stopped leading
-		g.cfg.Log.Warn("the authority can't be stored in the log; retrying", "err", err)
+		g.cfg.Log.Warn("the certificate authority can't be stored in the log; retrying", "err", err)
 	}
 	g.mu.Lock()
 	checked := g.Authority()
@@ -120,15 +120,15 @@ func (g *Registrar) leaderTick(ctx context.Context, l Log, now time.Time) {
 	}
 	err = g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) {
 		if a.Version() != checked.Version() { // it may have advanced already; the next tick checks again
-			return nil, fmt.Errorf("the authority changed meanwhile: %w", errs.Conflict)
+			return nil, fmt.Errorf("the certificate authority changed meanwhile: %w", errs.Conflict)
 		}
 		return a.Advance(now), nil
 	})
 	if err != nil {
-		g.cfg.Log.Warn("the authority can't be rotated further; retrying", "err", err)
+		g.cfg.Log.Warn("the certificate authority can't be rotated further; retrying", "err", err)
 		return
 	}
-	g.cfg.Log.Info("the rotation of the authority advanced to the next step", "now", string(g.Authority().Step()))
+	g.cfg.Log.Info("the rotation of the certificate authority advanced to the next step", "now", string(g.Authority().Step()))
 }
 
 // needsRenewal reports whether this master's certificate is due for renewal, or was not signed by

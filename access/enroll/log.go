@@ -43,14 +43,14 @@ func (g *Registrar) watch(ctx context.Context, l Log) {
 		sealed, latest, err := l.Authority(ctx, version)
 		if err != nil {
 			if ctx.Err() == nil {
-				g.cfg.Log.Error("changes of the authority can't be read", "err", err)
+				g.cfg.Log.Error("changes of the certificate authority can't be read", "err", err)
 			}
 			return
 		}
 		version = latest
 		g.changeMu.Lock()
 		if err := g.applyFromLog(sealed, version); err != nil {
-			g.cfg.Log.Error("can't apply the authority from the log; "+
+			g.cfg.Log.Error("can't apply the certificate authority from the log; "+
 				"if this master has a different key, remove its identity directory and join again", "err", err)
 		}
 		g.changeMu.Unlock()
@@ -138,7 +138,7 @@ func (g *Registrar) update(ctx context.Context, f func(*authority.Authority) (*a
 			return g.setCurrent(a, sealed)
 		}
 		if !errors.Is(err, errs.Conflict) || attempt == maxConflicts {
-			return fmt.Errorf("store the authority: %w", err)
+			return fmt.Errorf("store the certificate authority: %w", err)
 		}
 		sealed, version, err = l.Authority(ctx, version)
 		if err == nil {

@@ -176,11 +176,11 @@ func (m *Machine) TokenKeys() []ed25519.PublicKey { return m.Identity().Trust().
 func (m *Machine) Authority() (a *authority.Authority, sealKey authority.SealKey, err error) {
 	sealed, err := os.ReadFile(filepath.Join(m.cfg.Dir, sealedFile))
 	if err != nil {
-		return nil, sealKey, fmt.Errorf("read the authority: %w", err)
+		return nil, sealKey, fmt.Errorf("read the certificate authority: %w", err)
 	}
 	key, err := os.ReadFile(filepath.Join(m.cfg.Dir, sealKeyFile))
 	if err != nil {
-		return nil, sealKey, fmt.Errorf("read the authority's key: %w", err)
+		return nil, sealKey, fmt.Errorf("read the CA's key: %w", err)
 	}
 	if len(key) != len(sealKey) {
 		return nil, sealKey, fmt.Errorf("%s is damaged; copy it from another master: %w", filepath.Join(m.cfg.Dir, sealKeyFile), errs.Corrupt)

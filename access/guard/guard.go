@@ -114,7 +114,7 @@ func New(cfg Config, d Deps) (*Guard, error) {
 			d.Log.Warn("other users of this machine can read the credentials; run chmod 600 on the file", "path", cfg.Credentials)
 		}
 	} else if d.Token == nil && (cfg.Login.Read || cfg.Login.Write || cfg.Login.Schedulers) {
-		return nil, fmt.Errorf("callers have to log in, but there are no logins: set credentials: %w", errs.Invalid)
+		return nil, fmt.Errorf("callers have to log in, but there are no accounts: set credentials: %w", errs.Invalid)
 	}
 	parseRules := func(text []byte) (*access.Rules, error) {
 		rules, err := access.ParseRules(text)

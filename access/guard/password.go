@@ -18,7 +18,7 @@ import (
 type ThrottledError struct{ Seconds int } // how long the caller has to wait
 
 func (e ThrottledError) Error() string {
-	return fmt.Sprintf("too many wrong logins from your address: try again in %d s", e.Seconds)
+	return fmt.Sprintf("too many failed login attempts from your address: try again in %d s", e.Seconds)
 }
 
 // throttle counts wrong secrets.

@@ -82,7 +82,7 @@ func decodeCall(w http.ResponseWriter, r *http.Request, into any) bool {
 func (a *API) hasStore(w http.ResponseWriter) bool {
 	if a.store == nil {
 		httpserve.Refuse(w, http.StatusBadRequest, "this master runs without certificates, and has only its files --credentials "+
-			"and --acls: edit those, or close the cluster as docs/operation/closing.md says")
+			"and --acls: edit those, or secure the cluster as docs/operation/securing.md says")
 	}
 	return a.store != nil
 }
@@ -139,7 +139,7 @@ func (a *API) CheckPassword(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if a.store.state().Version < q.Version {
-		respond(w, nil, fmt.Errorf("this master's logins are older than the agent's: %w", errs.Unavailable))
+		respond(w, nil, fmt.Errorf("this master's accounts are older than the agent's: %w", errs.Unavailable))
 		return
 	}
 	c, err := a.guard.CheckForAgent(r, agent, password.Question{Principal: q.Principal, Secret: string(q.Secret), From: q.From})
@@ -149,7 +149,7 @@ func (a *API) CheckPassword(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err != nil {
-		a.guard.AuditRefusal(r, fmt.Sprintf("agent %s asked about the login %.254q: %s", agent, q.Principal, errs.Text(err)))
+		a.guard.AuditRefusal(r, fmt.Sprintf("agent %s asked about the account %.254q: %s", agent, q.Principal, errs.Text(err)))
 	}
 	if throttled := (guard.ThrottledError{}); errors.As(err, &throttled) {
 		answer.WaitSeconds = throttled.Seconds

@@ -54,7 +54,7 @@ func (st *Store) CatchUp(ctx context.Context) {
 		err = st.adopt(answer.Sealed)
 	}
 	if err != nil {
-		st.cfg.Log.Debug("can't ask the leader for newer logins", "err", err)
+		st.cfg.Log.Debug("can't ask the leader for newer accounts", "err", err)
 	}
 }
 

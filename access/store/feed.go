@@ -45,7 +45,7 @@ func (f *feed) View() *directory.View { return f.current.Load() }
 // Await implements guard.Cluster.
 func (f *feed) Await(ctx context.Context) error {
 	if !await(ctx, f.ready) {
-		return fmt.Errorf("this machine has not yet got the logins and rules from the leading master; try again: %w", errs.Unavailable)
+		return fmt.Errorf("this machine has not yet got the accounts and rules from the leading master; try again: %w", errs.Unavailable)
 	}
 	return nil
 }

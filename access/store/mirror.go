@@ -66,7 +66,7 @@ func OpenMirror(cfg MirrorConfig) *Mirror {
 	if err == nil {
 		<-m.unsaved
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		cfg.Log.Warn("the agent's copy of the rules is unusable; it accepts no login until a master sends them", "err", err)
+		cfg.Log.Warn("the agent's copy of the rules is unusable; it accepts no credentials until a master sends them", "err", err)
 	}
 	return m
 }

@@ -87,7 +87,7 @@ func (a *API) ChangeRules(w http.ResponseWriter, r *http.Request) {
 // warnings says why the rules that were just added to s, all for one principal, may not do what they seem to.
 func warnings(s *directory.State, added []access.Order) (all []string) {
 	if name := added[0].Principal; name != access.Everyone && s.Accounts[name].Login == nil && teams.Of(name) == "" {
-		all = append(all, fmt.Sprintf("there is no login %s; the rule applies only to a principal with exactly this name", name))
+		all = append(all, fmt.Sprintf("there is no account %s; the rule applies only to a principal with exactly this name", name))
 	}
 	for _, o := range added {
 		if allow, deny, found := o.Overridden(s.Orders); found {
@@ -165,7 +165,7 @@ func (a *API) subject(q accounts.Question) (c access.Caller, err error) {
 	case l != nil:
 		c.Level = cmp.Or(l.Level, a.guard.DefaultLevel())
 	default:
-		err = fmt.Errorf("there is no login %.254q; name the access level to assume with --access: %w", q.Principal, errs.NotFound)
+		err = fmt.Errorf("there is no account %.254q; name the access level to assume with --access: %w", q.Principal, errs.NotFound)
 	}
 	return c, err
 }

@@ -113,7 +113,7 @@ func Open(cfg Config, l Log) (*Store, error) {
 		st.unsaved = false
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		cfg.Log.Warn("this master's copy of the logins and rules is unusable; it waits for the log's", "err", err)
+		cfg.Log.Warn("this master's copy of the accounts and rules is unusable; it waits for the log's", "err", err)
 	}
 	st.preview()
 	if st.files.areIn(st.state()) {
@@ -151,7 +151,7 @@ func (st *Store) Run(ctx context.Context) {
 		}
 		err := errors.Join(st.syncFiles(ctx), st.save())
 		if err != nil && err.Error() != lastErr && ctx.Err() == nil {
-			st.cfg.Log.Warn("the logins and rules can't be stored yet; retrying", "err", err)
+			st.cfg.Log.Warn("the accounts and rules can't be stored yet; retrying", "err", err)
 		}
 		lastErr = fmt.Sprint(err)
 		wait := time.Until(lookAt)
@@ -183,12 +183,12 @@ func (st *Store) Refresh() (logVersion uint64) {
 		err = st.adoptLocked(s, sealed)
 	}
 	if err != nil {
-		st.cfg.Log.Error("can't use the logins and rules in the log; the previous ones still apply", "err", err)
+		st.cfg.Log.Error("can't use the accounts and rules in the log; the previous ones still apply", "err", err)
 		return version
 	}
 	st.inLog = s.Version
 	if err := st.saveLocked(); err != nil {
-		st.cfg.Log.Debug("can't save the logins and rules; retrying", "err", err)
+		st.cfg.Log.Debug("can't save the accounts and rules; retrying", "err", err)
 	}
 	return version
 }
@@ -287,7 +287,7 @@ func (st *Store) commit(ctx context.Context, c directory.Change) error {
 	s, inLog := st.state(), st.versionInLog()
 	switch {
 	case inLog == unreadable:
-		return fmt.Errorf("this master can't read the logins and rules in the log; its own log says why: %w", errs.Corrupt)
+		return fmt.Errorf("this master can't read the accounts and rules in the log; its own log says why: %w", errs.Corrupt)
 	case s.Version == 0:
 		s = &directory.State{} // a preview has fast hashes, which must not be stored
 	}

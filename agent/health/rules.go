@@ -98,7 +98,7 @@ func containerdDown(r Reading, _ bool) string {
 
 func addressMissing(r Reading, _ bool) string {
 	if r.MissingAddress.IsValid() {
-		return fmt.Sprintf("the agent's settings name the address %s, which its machine does not have: bring that card up, "+
+		return fmt.Sprintf("the agent's settings name the address %s, which its machine does not have: bring that network interface up, "+
 			"or repeat `sudo mezzo join` there with another --address, or with --address=auto", r.MissingAddress)
 	}
 	return ""

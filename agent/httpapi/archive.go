@@ -47,7 +47,8 @@ func (s *Server) volumeArchive(w http.ResponseWriter, r *http.Request) {
 	// Each transfer takes a CPU, so an account gets one at a time.
 	caller := accountIn(r.Context())
 	if _, busy := s.transfers.LoadOrStore(caller, true); busy {
-		s.fail(w, r, fmt.Errorf("another export or import of yours or of your team is under way on this agent; wait for it: %w", errs.Exhausted))
+		s.fail(w, r, fmt.Errorf("another export or import of yours or of your team is in progress on this agent; wait for it: %w",
+			errs.Exhausted))
 		return
 	}
 	defer s.transfers.Delete(caller)

@@ -44,7 +44,7 @@ var metrics = []metric{
 	{"slave/conditions/containerd_down", "1 while containerd does not answer", hasCondition(health.ContainerdDown)},
 	{
 		"slave/network_problems",
-		"faults of the cluster network, such as a blocked tunnel or a published port in use; " +
+		"problems in the cluster network, such as a blocked tunnel or a published port in use; " +
 			"`mezzo network problems` and the log name them",
 		func(r *reading) float64 { return float64(r.networkProblems) },
 	},
@@ -145,7 +145,7 @@ var metrics = []metric{
 	},
 	{
 		"slave/disk_not_set_aside_bytes",
-		"part of the tasks' disk reservations for which the disk has no room",
+		"part of the tasks' disk reservations for which the disk has no space",
 		func(r *reading) float64 { return float64(r.snap.Disk.MissingBytes) },
 	},
 	{

@@ -13,7 +13,7 @@ func TestPage(t *testing.T) {
 	if body := w.Body.String(); w.Code != http.StatusOK || !strings.Contains(body, `<a href="http://m:5050/">m</a>`) {
 		t.Errorf("browser: got %d %s, want a link to the master", w.Code, body)
 	}
-	if w := do(s, http.MethodGet, "/", nil, nil); w.Code != http.StatusNotFound || w.Body.String() != "no page at /; see /help for the API\n" {
+	if w := do(s, http.MethodGet, "/", nil, nil); w.Code != http.StatusNotFound || w.Body.String() != "no endpoint at /; see /help for the API\n" {
 		t.Errorf("other client: got %d %s, want a 404 that points to /help", w.Code, w.Body)
 	}
 }

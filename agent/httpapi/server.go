@@ -212,7 +212,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if !found {
 		httpserve.SetReason(w, reasons.UnknownPath)
-		httpserve.Refuse(w, http.StatusNotFound, "no page at %s; see /help for the API", r.URL.Path)
+		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %s; see /help for the API", r.URL.Path)
 		return
 	}
 	if httpserve.IsOwnPath(path) {

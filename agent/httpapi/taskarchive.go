@@ -34,7 +34,7 @@ func (s *Server) taskArchive(w http.ResponseWriter, r *http.Request) error {
 	}
 	root, err := os.OpenRoot(t.dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the agent has removed the task's sandbox; write files that must stay to a volume: %w", errs.NotFound)
+		return fmt.Errorf("the agent has removed the task's sandbox; write files that you want to keep to a volume: %w", errs.NotFound)
 	}
 	if err != nil {
 		return err

@@ -203,7 +203,7 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 		return Plan{}, err
 	}
 	if p.Spec.Limits.Revocable && p.Spec.HasLargeTmpfs() {
-		return Plan{}, invalid("a task with revocable resources can have at most %d MiB in /dev/shm and tmpfs mounts together: "+
+		return Plan{}, invalid("a preemptible task can have at most %d MiB in /dev/shm and tmpfs mounts together: "+
 			"give them smaller sizes, or use regular resources", settings.LargeTmpfsMiB)
 	}
 	p.addPrivateTmp()

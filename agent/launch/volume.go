@@ -95,7 +95,7 @@ func (p *Plan) parentMount(m containerizer.Mount, dir string) (containerizer.Mou
 	case top == workdir.Tasks:
 		// This directory holds the sandboxes of the group's tasks. A task could replace one with a
 		// symlink, which the agent would follow as root.
-		return m, invalid("source.sandbox_path.path %q holds the sandboxes of the group: choose another name", top)
+		return m, invalid("source.sandbox_path.path %q contains the sandboxes of the group: choose another name", top)
 	case isDeep && redirect(m, m.Source, p.groupMounts)[0].Persistent:
 		return m, nil // resolveAliases replaces the source
 	case strings.Count(dir, "/") >= maxParentDepth:

@@ -34,7 +34,7 @@ func PlaceOf(dir string) (Place, error) {
 	}
 	all, err := net.Interfaces()
 	if err != nil {
-		return Place{}, fmt.Errorf("list network cards: %w", err)
+		return Place{}, fmt.Errorf("list network interfaces: %w", err)
 	}
 	// Bridges and tunnels may have the same addresses on every clone. So virtual cards count only where
 	// there are no others, as in a container.

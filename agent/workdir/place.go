@@ -38,7 +38,7 @@ func (p Place) Difference(now Place) string {
 	case p.MachineID != now.MachineID:
 		return "/etc/machine-id is different"
 	case !sameCards && !sameAddress: // some boards choose a new hardware address at each boot
-		return "the network cards are different"
+		return "the network interfaces are different"
 	case !sameInode && (p.Path != now.Path || p.Hostname != now.Hostname):
 		return "its files were copied"
 	}

@@ -56,7 +56,7 @@ func (q *Queue[C]) Observe(now time.Time, ranks int, shortfall float64) {
 	if t.progressed.IsZero() || shortfall <= t.shortfall-minProgress {
 		t.shortfall, t.progressed = shortfall, now
 	}
-	w.SetStatus(Gathering, "it has room for %d of its %d ranks, and waits for tasks to end", ranks, w.Count)
+	w.SetStatus(Gathering, "it has capacity for %d of its %d ranks, and waits for tasks to end", ranks, w.Count)
 	var extra time.Duration
 	if t.due = ranks == w.Count; t.due {
 		extra = MaxBackfill + Patience
@@ -122,11 +122,11 @@ func (q *Queue[C]) Claim(now time.Time, w *Waiter[C], isOutranked func() bool) {
 	switch t := q.turn; {
 	case q.HasTurn(w):
 	case w.Yields:
-		w.SetStatus(Queued, "the tasks in its way have not ended for a while, so it holds nothing until they do")
+		w.SetStatus(Queued, "the tasks that block it have not ended for a while, so no capacity is held for it until they do")
 	case now.Before(q.cooldowns[w.account]):
-		w.SetStatus(Queued, "its account has just had a turn to gather resources")
+		w.SetStatus(Queued, "capacity was held for its account a moment ago, so it waits for its next turn")
 	case t != nil && (!t.gang.Yields || now.Sub(t.gang.Stalled) < AnswerTime): // Those that it yields to come first.
-		w.SetStatus(Queued, "another gang has the turn to gather resources")
+		w.SetStatus(Queued, "capacity is being held for another gang first")
 	case !q.isOverdue(now, w) && isOutranked():
 		w.SetStatus(Queued, "frameworks with smaller shares are served first")
 	case t != nil:

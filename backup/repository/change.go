@@ -93,7 +93,7 @@ func (s *settings) apply(c api.Change, now time.Time) (what string, err error) {
 		s.Error = ""
 		return "switched the scheduled backups of the masters off", nil
 	}
-	return fmt.Sprintf("scheduled a backup of the masters every %v, of which %d stay", s.every(), s.Schedule.Keep), nil
+	return fmt.Sprintf("scheduled a backup of the masters every %v, of which %d are kept", s.every(), s.Schedule.Keep), nil
 }
 
 func (s *settings) set(b api.Setting) error {

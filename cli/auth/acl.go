@@ -137,7 +137,7 @@ The command asks the cluster. With --acls or --credentials, it reads only these 
 	}
 	var q accounts.Question
 	acls := cmd.Flags().String("acls", "", "`file` with the rules")
-	credentials := cmd.Flags().String("credentials", "", "`file` with the logins, for their access levels")
+	credentials := cmd.Flags().String("credentials", "", "`file` with the accounts, for their access levels")
 	cmd.Flags().StringVar(&q.Owner, "owner", "", "`principal` that created the object")
 	cmd.Flags().StringVar(&q.Access, "access", "", "access `level` to assume, as for a person who uses single sign-on")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {

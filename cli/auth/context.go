@@ -21,8 +21,8 @@ import (
 
 const contextLong = `List the clusters that you have logged in to, and choose the one that commands use.
 
-mezzo login adds a context and makes it the current one. A context has a cluster's masters,
-the certificate of its authority, your login and your team. The context "local" is the master on this
+mezzo login adds a context and makes it the current one. A context stores a cluster's masters,
+its CA certificate, your credentials and your team. The context "local" is the master on this
 machine. For a single command, use --context, or set MEZZO_CONTEXT.`
 
 const contextExample = `  mezzo context
@@ -40,7 +40,7 @@ func ContextCommand(d cmdutil.Deps) *cobra.Command {
 		contextEditCommand(d, "use CONTEXT", "staging", "Make a context the current one", cmdutil.ArgCount(missingContext, 1, 1), useContext),
 		contextEditCommand(d, "rename CONTEXT NAME", "h1 prod", "Rename a context",
 			cmdutil.ArgCount("CONTEXT and its new NAME", 2, 2), renameContext),
-		contextEditCommand(d, "rm CONTEXT...", "staging", "Forget clusters, with their logins",
+		contextEditCommand(d, "rm CONTEXT...", "staging", "Forget clusters, and your credentials for them",
 			cmdutil.ArgCount(missingContext, 1, math.MaxInt), removeContexts),
 		contextAuthorityCommand(d),
 	)
@@ -125,7 +125,7 @@ func warnOverridden(d cmdutil.Deps) {
 
 func contextAuthorityCommand(d cmdutil.Deps) *cobra.Command {
 	return &cobra.Command{
-		Use: "ca [CONTEXT]", Short: "Print the certificate of a cluster's authority, for curl and other programs",
+		Use: "ca [CONTEXT]", Short: "Print a cluster's CA certificate, for curl and other programs",
 		Example: "  mezzo context ca > authority.crt", Args: cmdutil.ArgCount(missingContext, 0, 1),
 		ValidArgsFunction: cmdutil.CompleteContexts(d),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -149,7 +149,7 @@ func contextAuthorityCommand(d cmdutil.Deps) *cobra.Command {
 				l = localLogin(cmd.Context(), d, flags)
 			}
 			if l.Authority == "" {
-				return errors.New("this context has no authority: run `mezzo login`, or copy identity/authority.crt from a master's work_dir")
+				return errors.New("this context has no CA certificate: run `mezzo login`, or copy identity/authority.crt from a master's work_dir")
 			}
 			_, err = fmt.Fprint(d.Stdout, l.Authority)
 			return err

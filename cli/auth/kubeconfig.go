@@ -19,9 +19,9 @@ import (
 
 const kubeconfigLong = `Print a kubeconfig, with which Spark, Airflow and kubectl run pods as jobs of your team.
 
-The file has no secret: its clients run this command to get the token of your current login. With --token
-it has that token itself, for a machine without mezzo, and for Nextflow. The token expires with your login.
-After mezzo login --keep-secret, the token contains the account's secret, and does not expire.
+The file contains no secret: its clients run this command to get your current token. With --token it
+contains the token, for a machine without mezzo, and for Nextflow. That token expires when yours
+does. After mezzo login --keep-secret, the token contains the account's secret, and does not expire.
 
 The file names one master, which forwards to the leader. To outlast that master, give --server a name
 that leads to all of them. mezzo has only pods, config maps and headless services, so Helm and operators

@@ -21,19 +21,19 @@ import (
 	"mezzo/internal/liveness"
 )
 
-const loginLong = `Log in to a cluster, and make it the one that later commands use. The login lasts 12 hours.
+const loginLong = `Log in to a cluster, and make it the one that later commands use. Your token is valid for 12 hours.
 
 Name one master the first time. mezzo learns the others, and remembers the cluster as a context:
 see mezzo context. Without --master, this command logs in to the current context again.
 --context names a new context, or selects an existing one.
 
 The secret is read from the terminal, or from the first line of standard input. The first time,
-give the certificate of the cluster's authority with --ca-cert, or compare the fingerprint that is
+give the cluster's CA certificate with --ca-cert, or compare the fingerprint that is
 shown with the one that ` + "`sudo mezzo admin authority`" + ` prints on a master.
 
 For a program that runs for days, such as a pipeline, use an account of its own, and --keep-secret.
-That login lasts until an admin locks the account, or until its secret changes. It does not replace
-your current context if you give it another name with --context.`
+Its credentials work until an admin locks the account, or until the secret changes. To keep your
+current context, give the program's context another name with --context.`
 
 const loginExample = `  mezzo login --master=master:5050 ann
   mezzo login
@@ -58,13 +58,13 @@ func LoginCommand(d cmdutil.Deps) *cobra.Command {
 		},
 	}
 	flags.Add(c, d)
-	c.Flags().StringVar(&l.authorityFile, "ca-cert", "", "`file` with the certificate of the cluster's authority")
+	c.Flags().StringVar(&l.authorityFile, "ca-cert", "", "`file` with the cluster's CA certificate")
 	c.Flags().BoolVar(&l.plaintext, "plaintext", false, "send the secret without encryption if the cluster has no certificates")
 	c.Flags().BoolVar(&l.sso, "sso", false, "sign in with your organization's account, in a browser on any machine")
 	c.Flags().StringVar(&l.idToken, "id-token", "", "`file` with an ID token of the cluster's OpenID Connect provider, for scripts")
 	c.Flags().StringVar(&l.cert, "cert", "", "`file` with your certificate, instead of a secret")
 	c.Flags().StringVar(&l.key, "key", "", "`file` with the private key of --cert")
-	c.Flags().BoolVar(&l.keepSecret, "keep-secret", false, "store the secret instead of a token, so that the login does not expire")
+	c.Flags().BoolVar(&l.keepSecret, "keep-secret", false, "store the secret instead of a token, so that the credentials do not expire")
 	c.MarkFlagsRequiredTogether("cert", "key")
 	c.MarkFlagsMutuallyExclusive("sso", "id-token", "cert", "keep-secret")
 	return c
@@ -74,8 +74,8 @@ func LoginCommand(d cmdutil.Deps) *cobra.Command {
 func LogoutCommand(d cmdutil.Deps) *cobra.Command {
 	var flags cmdutil.ClusterFlags
 	c := &cobra.Command{
-		Use: "logout", Short: "Forget your login to a cluster", Args: cmdutil.NoArgs,
-		Long: "Remove your token or secret for a cluster from this machine. The context stays, so that\n" +
+		Use: "logout", Short: "Log out of a cluster", Args: cmdutil.NoArgs,
+		Long: "Remove your token or secret for a cluster from this machine. The context is kept, so that\n" +
 			"`mezzo login` is enough to log in again. `mezzo context rm` removes it too.",
 		Example: "  mezzo logout\n  mezzo logout --context=staging",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -106,7 +106,7 @@ func logout(ctx context.Context, d cmdutil.Deps, target login.Target) error {
 		})
 	}
 	if found == nil || found.Token == "" && found.Secret == "" {
-		return errors.New("you are not logged in to this cluster: `mezzo context` lists your logins")
+		return errors.New("you are not logged in to this cluster: `mezzo context` lists your contexts")
 	}
 	err = d.Logins.Store.Update(func(all *login.Contexts) error {
 		l, err := all.Get(found.Name)

@@ -141,7 +141,7 @@ func (l *loginFlow) checkPlaintext(masters []string) error {
 		return nil
 	}
 	return fmt.Errorf("%s has no certificates, so that others on the network could read your secret: "+
-		"close the cluster as docs/operation/closing.md says, or add --plaintext if you trust the network: %w", l.masters[0], errs.Invalid)
+		"secure the cluster as docs/operation/securing.md says, or add --plaintext if you trust the network: %w", l.masters[0], errs.Invalid)
 }
 
 // systemRoot verifies chain against the system's trust store and returns its root, or nil if
@@ -162,12 +162,12 @@ func systemRoot(chain []*x509.Certificate) *x509.Certificate {
 // fails if there is no terminal.
 func (l *loginFlow) confirmAuthority(root *x509.Certificate) error {
 	if l.previous != nil && l.previous.Authority != "" {
-		fmt.Fprintf(l.d.Stderr, "WARNING: the authority of the context %s does not vouch for %s. Either the cluster was\n"+
+		fmt.Fprintf(l.d.Stderr, "WARNING: the CA of the context %s did not sign the certificate of %s. Either the cluster was\n"+
 			"reinstalled, or another server poses as its master.\n", l.previous.Name, l.masters[0])
 	}
-	fmt.Fprintf(l.d.Stderr, "The authority of %s has the fingerprint\n  %s\n", l.masters[0], discovery.Fingerprint(root))
+	fmt.Fprintf(l.d.Stderr, "The certificate authority of %s has the fingerprint\n  %s\n", l.masters[0], discovery.Fingerprint(root))
 	if l.d.Keyboard == nil {
-		return fmt.Errorf("can't confirm the fingerprint without a terminal: pass the authority's certificate with --ca-cert: %w", errs.Invalid)
+		return fmt.Errorf("can't confirm the fingerprint without a terminal: pass the CA certificate with --ca-cert: %w", errs.Invalid)
 	}
 	if answer, err := cmdutil.Prompt(l.d, l.stdin, "Is that right? (yes/no) ", false); err != nil || !strings.EqualFold(answer, "yes") {
 		return fmt.Errorf("not logged in: %w", errors.Join(err, errs.Invalid))

@@ -30,17 +30,17 @@ Only admins may add and remove teams and members.`,
 		Example: "  mezzo team ls\n  mezzo team add payments ann bob\n  mezzo team use payments\n  mezzo team leave payments bob",
 	}, teamListCommand(d), teamUseCommand(d),
 		teamChangeCommand(d, accounts.Add, &cobra.Command{
-			Use: "add TEAM [LOGIN...]", Short: "Add a team, with its first members", Args: cmdutil.ArgCount("TEAM", 1, math.MaxInt),
+			Use: "add TEAM [ACCOUNT...]", Short: "Add a team, with its first members", Args: cmdutil.ArgCount("TEAM", 1, math.MaxInt),
 			Example: "  mezzo team add payments ann bob\n  mezzo team add research",
 		}),
 		teamChangeCommand(d, accounts.Join, &cobra.Command{
-			Use: "join TEAM LOGIN...", Short: "Make logins members of a team", Args: cmdutil.ArgCount("TEAM or LOGIN", 2, math.MaxInt),
+			Use: "join TEAM ACCOUNT...", Short: "Make accounts members of a team", Args: cmdutil.ArgCount("TEAM or ACCOUNT", 2, math.MaxInt),
 			Example: "  mezzo team join payments ci\n  mezzo team join default ann@example.org     # uses single sign-on",
 		}),
 		teamChangeCommand(d, accounts.Leave, &cobra.Command{
-			Use: "leave TEAM LOGIN...", Short: "Remove members from a team; its services keep running",
+			Use: "leave TEAM ACCOUNT...", Short: "Remove members from a team; its services keep running",
 			Long:    "Remove members from a team. Their streams end at once, and they must log in again. The team's services keep running.",
-			Example: "  mezzo team leave payments bob", Args: cmdutil.ArgCount("TEAM or LOGIN", 2, math.MaxInt),
+			Example: "  mezzo team leave payments bob", Args: cmdutil.ArgCount("TEAM or ACCOUNT", 2, math.MaxInt),
 		}),
 		teamChangeCommand(d, accounts.Remove, &cobra.Command{
 			Use: "rm TEAM", Short: "Remove a team that owns nothing", Example: "  mezzo team rm research", Args: cmdutil.ArgCount(missingTeam, 1, 1),

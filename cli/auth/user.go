@@ -24,20 +24,20 @@ const (
 // UserCommand returns `mezzo user`, whose subcommands manage the cluster's logins.
 func UserCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
-		Use: "user", Short: "Manage the logins of people and programs",
-		Long: `Manage the logins of people and programs. A change reaches all masters and agents within seconds.
-Changing or removing a login ends its tokens and its open streams.
+		Use: "user", Short: "Manage the accounts of people and programs",
+		Long: `Manage the accounts of people and programs. A change reaches all masters and agents within seconds.
+Changing or removing an account ends its tokens and its open streams.
 
-Only admins, and root on a master, may manage logins. Everybody may change their own secret.`,
+Only admins, and root on a master, may manage accounts. Everybody may change their own secret.`,
 		Example: "  mezzo user add ann\n  mezzo user ls\n  mezzo user passwd ann\n  mezzo user rm ann",
 	}, userAddCommand(d), userListCommand(d), userPasswdCommand(d), userSetCommand(d),
-		userChangeCommand(d, accounts.Remove, "removed the login %s", &cobra.Command{
-			Use: "rm NAME", Short: "Remove a login, and end its tokens and streams",
-			Long: `Remove a login, and end its tokens and streams. It leaves its teams, whose services keep running.
+		userChangeCommand(d, accounts.Remove, "removed the account %s", &cobra.Command{
+			Use: "rm NAME", Short: "Remove an account, and end its tokens and streams",
+			Long: `Remove an account, and end its tokens and streams. It leaves its teams, whose services keep running.
 
-A program such as Spark is disconnected, and its tasks end after its failover timeout. The login's rules
-stay, and so do a program's own secrets and volumes. So the name stays reserved: only
-"mezzo user add --reuse" gives it, and all these, to a new login.`,
+A program such as Spark is disconnected, and its tasks end after its failover timeout. The account's
+rules are kept, and so are a program's own secrets and volumes. So the name stays reserved: only
+"mezzo user add --reuse" gives the name, and all of these, to a new account.`,
 			Example: "  mezzo user rm ann",
 		}),
 		userChangeCommand(d, accounts.Lock, "%s is locked out", &cobra.Command{
@@ -95,18 +95,18 @@ const secretStdinHelp = "read the secret from the terminal or a line of stdin, i
 
 func userAddCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "add NAME", Short: "Add a login, and print its secret",
-		Long: `Add a login, and print its secret. The masters store only a hash, so no command shows it again.
+		Use: "add NAME", Short: "Add an account, and print its secret",
+		Long: `Add an account, and print its secret. The masters store only a hash, so no command shows it again.
 
-The access level decides what the login may do; "mezzo acl" allows or denies more:
+The access level decides what the account may do; "mezzo acl" allows or denies more:
   viewer     see everything except the files of tasks, secrets and the masters' logs
   member     deploy, run, read logs and manage secrets, in its teams only: for developers and pipelines
   framework  for a scheduler such as Spark: run tasks of its own, and see only those
-  operator   everything except access to hosts, others' secrets, and managing logins and machines
+  operator   everything except access to hosts, others' secrets, and managing accounts and machines
   admin      everything
 
-The login joins the cluster's only team. If there are several, name one with --team, or add --no-team.
-A scheduler's login joins none unless you name one.`,
+The account joins the cluster's only team. If there are several, name one with --team, or add --no-team.
+A scheduler's account joins none unless you name one.`,
 		Example: "  mezzo user add ann\n  SECRET=$(mezzo user add ci --team payments)\n  mezzo user add spark --access framework\n" +
 			"  mezzo user add prometheus --access viewer --secret-stdin < secret.txt",
 		Args: cmdutil.ArgCount("NAME", 1, 1),
@@ -114,9 +114,9 @@ A scheduler's login joins none unless you name one.`,
 	change := accounts.UserChange{Do: accounts.Add}
 	cmd.Flags().StringVar(&change.Access, "access", "member", accessHelp)
 	cmd.Flags().BoolVar(&change.Certificate, "certificate", false,
-		"log in with a certificate of your own authority whose common name is NAME, instead of a secret")
+		"log in with a certificate from your own CA whose common name is NAME, instead of a secret")
 	chosen := cmd.Flags().Bool("secret-stdin", false, secretStdinHelp)
-	cmd.Flags().BoolVar(&change.Reuse, "reuse", false, "accept the name of a removed login; the new one gets its rules and what it owned")
+	cmd.Flags().BoolVar(&change.Reuse, "reuse", false, "accept the name of a removed account; the new one gets its rules and what it owned")
 	noTeam := cmd.Flags().Bool("no-team", false, "join no team")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
 		change.Name = args[0]
@@ -138,14 +138,14 @@ A scheduler's login joins none unless you name one.`,
 			return err
 		}
 		warnOfAdmin(d, change.Access)
-		return report(d, op, o, answer, fmt.Sprintf("added the login %s with the access level %s, %s",
+		return report(d, op, o, answer, fmt.Sprintf("added the account %s with the access level %s, %s",
 			change.Name, change.Access, teamsText(answer.Teams)))
 	})
 }
 
 func userSetCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "set NAME --access LEVEL", Short: "Change the access level of a login",
+		Use: "set NAME --access LEVEL", Short: "Change the access level of an account",
 		Example: "  mezzo user set ann --access admin", Args: cmdutil.ArgCount(missingLogin, 1, 1),
 	}
 	level := cmd.Flags().String("access", "", accessHelp)
@@ -183,9 +183,9 @@ func userChangeCommand(d cmdutil.Deps, do, done string, cmd *cobra.Command) *cob
 
 func userPasswdCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "passwd [NAME]", Short: "Replace the secret of a login, by default your own",
-		Long: `Replace the secret of a login, by default your own, and print the new one. This ends the login's tokens
-and streams, so its frameworks are disconnected.
+		Use: "passwd [NAME]", Short: "Replace the secret of an account, by default your own",
+		Long: `Replace the secret of an account, by default your own, and print the new one. This ends the
+account's tokens and streams, so its frameworks are disconnected.
 
 Unless you are an admin, the command first asks for your current secret, or reads it from a line of stdin.`,
 		Example: "  mezzo user passwd --secret-stdin     # choose your own\n  mezzo user passwd spark              # generate one",
@@ -230,7 +230,7 @@ Unless you are an admin, the command first asks for your current secret, or read
 
 func userListCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.OperatorCommand(d, &cobra.Command{
-		Use: "ls", Short: "List the logins, with their teams", Args: cmdutil.NoArgs,
+		Use: "ls", Short: "List the accounts, with their teams", Args: cmdutil.NoArgs,
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
 		var list accounts.Users
 		if err := op.Exchange(ctx, "/users", nil, &list); err != nil {
@@ -261,7 +261,7 @@ func userListCommand(d cmdutil.Deps) *cobra.Command {
 // WhoamiCommand returns `mezzo whoami`.
 func WhoamiCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.OperatorCommand(d, &cobra.Command{
-		Use: "whoami", Short: "Show your login, access level and team", Example: "  mezzo whoami", Args: cmdutil.NoArgs,
+		Use: "whoami", Short: "Show your account, access level and team", Example: "  mezzo whoami", Args: cmdutil.NoArgs,
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
 		var me accounts.Identity
 		if err := op.Exchange(ctx, "/whoami", nil, &me); err != nil {
@@ -275,7 +275,7 @@ func WhoamiCommand(d cmdutil.Deps) *cobra.Command {
 			line += ", with the access level " + output.OneLine(me.Access)
 		}
 		if me.LocalUser != "" {
-			line += " (a trusted user of the master's machine, who needs no login)"
+			line += " (a trusted user of the master's machine, who needs no account)"
 		}
 		line += ", " + teamsText(me.Teams)
 		if me.Team != "" && !slices.Equal(me.Teams, []string{me.Team}) {

@@ -26,11 +26,11 @@ import (
 func AuthorityCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "authority",
-		Short: "Show which machines belong to the cluster; revoke one; rotate the authority",
-		Long: `Show the authority that signs the certificates of the cluster's machines, and the machines
-that have one. Only admins may use these commands.
+		Short: "List the machines' certificates; revoke one; rotate the certificate authority",
+		Long: `Show the certificate authority (CA) that signs the certificates of the cluster's machines, and the
+machines that have one. Only admins may use these commands.
 
-STATE is VALID, or REVOKED if masters and agents refuse the machine. While the authority is
+STATE is VALID, or REVOKED if masters and agents refuse the machine. While the CA is
 rotated, it is BEHIND for machines that the rotation waits for.`,
 		Example: "  mezzo admin authority\n" + authorityRevokeExample + "\n" + authorityRotateExample,
 		Args:    cmdutil.NoArgs,
@@ -83,7 +83,7 @@ func printAuthority(d cmdutil.Deps, a *master.Response_GetAuthority) error {
 	if err := w.Flush(); err != nil || a.GetStep() == "stable" {
 		return err
 	}
-	fmt.Fprintf(d.Stdout, "\nThe authority is being rotated: %s.\n", map[string]string{
+	fmt.Fprintf(d.Stdout, "\nThe certificate authority is being rotated: %s.\n", map[string]string{
 		"introducing": "machines learn to trust the new one", "renewing": "machines get certificates from the new one",
 	}[a.GetStep()])
 	next := output.TimeFromInfo(a.GetNextStep())
@@ -102,14 +102,14 @@ func printAuthority(d cmdutil.Deps, a *master.Response_GetAuthority) error {
 // lists all of them.
 const maxBehind = 5
 
-const authorityRotateLong = `Replace the authority that signs the certificates of the cluster's machines. Nothing stops
-meanwhile: machines trust the old and the new authority until each of them has a new
-certificate. Then the old authority and all earlier join tokens become invalid.
+const authorityRotateLong = `Replace the certificate authority (CA) that signs the certificates of the cluster's machines.
+Nothing stops meanwhile: machines trust the old and the new CA until each of them has a new
+certificate. Then the old CA and all earlier join tokens become invalid.
 
-The rotation has two steps. Each takes at least the time of --notice, so that logins from
+The rotation has two steps. Each takes at least the time of --notice, so that tokens from
 before stay valid until they expire, and you can give identity/authority.crt, which has both
-authorities, to programs that check the masters' certificates. If somebody has stolen the
-authority's key, use --notice=0s.
+CA certificates, to programs that check the masters' certificates. If somebody has stolen the
+CA's key, use --notice=0s.
 
 The rotation also waits for machines that are switched off. ` + "`mezzo admin authority`" + ` shows them.`
 
@@ -120,7 +120,7 @@ func authorityRotateCommand(d cmdutil.Deps) *cobra.Command {
 	var skipSilent bool
 	var notice time.Duration
 	cmd := &cobra.Command{
-		Use: "rotate", Short: "Replace the authority while the cluster runs",
+		Use: "rotate", Short: "Replace the certificate authority while the cluster runs",
 		Long: authorityRotateLong, Example: authorityRotateExample, Args: cmdutil.NoArgs,
 	}
 	cmd.Flags().DurationVar(&notice, "notice", 24*time.Hour, "minimum `time` for each of the two steps")
@@ -156,7 +156,7 @@ Agents refuse it the snapshots that they store. Only you can replace the credent
 bucket on S3, so the command prints those steps.
 
 The machine can join again only with a join token. If it may have seen one, replace it with
-` + "`mezzo token rotate`" + `. A master also knows the key of the authority: after the theft of a
+` + "`mezzo token rotate`" + `. A master also knows the CA's private key: after the theft of a
 master, use ` + "`mezzo admin authority rotate --notice=0s`" + `.
 
 MACHINE is the host name of an agent, the address of a master, or the ID that

@@ -38,7 +38,7 @@ func BackupCommand(d cmdutil.Deps, restore Restorer) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
 		Use:   "backup",
 		Short: "Back up the masters, or restore them",
-		Long: `Back up all that the masters hold, and restore it after they are all lost. Tasks keep running
+		Long: `Back up the masters' state, and restore it after all masters are lost. Tasks keep running
 through both. A backup does not have the data of volumes: see mezzo volumes protect.
 mezzo admin repository backups takes backups on a schedule.`,
 		Example: `  mezzo admin backup create mezzo.backup
@@ -52,7 +52,7 @@ func backupCreateCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create FILE",
 		Short: "Write a backup of the running masters",
-		Long: `Write a backup of the masters: agents, frameworks, quota, services, logins, secrets, uploads and the
+		Long: `Write a backup of the masters: agents, frameworks, quota, services, accounts, secrets, uploads and the
 cluster's keys. The file appears when it is complete and checked. FILE may be -.
 
 Anyone who can read the backup controls the cluster, so encrypt it.`,
@@ -192,7 +192,7 @@ const afterRestore = `
 Next:
   1. Start the master on this machine, at an address that the agents know.
   2. Run ` + "`sudo mezzo admin backup status`" + ` to see what has changed since the backup.
-  3. Repeat your changes of logins, rules, secrets, quota and services. Then run ` + "`sudo mezzo admin backup resume`" + `.
+  3. Repeat your changes of accounts, rules, secrets, quota and services. Then run ` + "`sudo mezzo admin backup resume`" + `.
   4. Add further masters, each with an empty work_dir: ` + "`sudo mezzo token master`" + ` prints the command.
 `
 
@@ -298,7 +298,7 @@ func printBackupStatus(op *cmdutil.Operator, o *cmdutil.Options, s backup.Status
 			return err
 		}
 	}
-	end := "\nThe pause is over. Check that no removed login has returned, and take a new backup.\n"
+	end := "\nThe pause is over. Check that no removed account has returned, and take a new backup.\n"
 	if s.Paused {
 		end = "\nThe cluster is paused: services launch no task until you run `mezzo admin backup resume`.\n"
 	}

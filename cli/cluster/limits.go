@@ -16,7 +16,7 @@ import (
 
 // LimitsCommand returns `mezzo admin limits`, which shows what accounts use of the masters.
 func LimitsCommand(d cmdutil.Deps) *cobra.Command {
-	const long = `All that the masters keep or do for a team, or for a login that is no member, is charged
+	const long = `Everything that the masters store or do for a team, or for a user outside any team, is charged
 to its account. You see your own accounts, and an admin sees all. A limit that an account
 does not use has no row. For a limit per second, USED is the spent part of two minutes' worth.
 
@@ -43,7 +43,7 @@ An admin changes the limits with the masters' --account_limits: see docs/referen
 	})
 	return cmdutil.Group(&cobra.Command{
 		Use:     "limits",
-		Short:   "Show what teams and logins use of the masters",
+		Short:   "Show what teams and accounts use of the masters",
 		Long:    long,
 		Example: "  mezzo admin limits ls",
 	}, list)
@@ -54,7 +54,7 @@ func limitsTable(d cmdutil.Deps, report ledger.Report) error {
 	for _, u := range report.Uses {
 		amount := ledger.Unit(u.Unit).Format
 		bound := func(n *int64) string { return amount(*cmp.Or(n, new(int64(ledger.Unlimited)))) }
-		w.Row(cmp.Or(u.Account, "(no login)"), u.Limit, amount(u.Used), bound(u.Allowed), amount(u.UsedByAll), bound(u.Total))
+		w.Row(cmp.Or(u.Account, "(no account)"), u.Limit, amount(u.Used), bound(u.Allowed), amount(u.UsedByAll), bound(u.Total))
 	}
 	return w.Flush()
 }

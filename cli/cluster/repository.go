@@ -96,9 +96,9 @@ func printRepository(d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, s
 	case b.EverySeconds == 0:
 		field("Masters:", "no scheduled backups; `mezzo admin repository backups --every=6h` starts them")
 	case len(b.Stored) == 0 && b.Error == "":
-		field("Masters:", "a backup every %s, of which %d stay; the first is under way", shortDuration(b.EverySeconds), b.Keep)
+		field("Masters:", "a backup every %s, of which %d are kept; the first is in progress", shortDuration(b.EverySeconds), b.Keep)
 	default:
-		field("Masters:", "a backup every %s, of which %d stay", shortDuration(b.EverySeconds), b.Keep)
+		field("Masters:", "a backup every %s, of which %d are kept", shortDuration(b.EverySeconds), b.Keep)
 	}
 	err := printStoredBackups(d, s.Backups)
 	for _, w := range s.Warnings {
@@ -142,7 +142,7 @@ To replace the credentials, run this command again. Snapshots in earlier places 
 	cmd.Flags().StringVar(&s.Region, "region", "", "`name` of the bucket's region (default: ask the server)")
 	cmd.Flags().StringVar(&s.AccessKey, "access-key", "", "`ID` of the access key (env AWS_ACCESS_KEY_ID)")
 	secretFile := cmd.Flags().String("secret-key-file", "", "`file` with the secret key")
-	caFile := cmd.Flags().String("ca", "", "`file` with the authority of the server's certificate, in PEM")
+	caFile := cmd.Flags().String("ca", "", "`file` with the CA certificate that verifies the server, in PEM")
 	cmd.Flags().BoolVar(&s.Moved, "moved", false, "the objects of this bucket are now at another endpoint")
 	return repositoryChange(d, cmd, func(args []string) (c repository.Change, err error) {
 		s.URL, s.AccessKey = args[0], cmp.Or(s.AccessKey, d.Env("AWS_ACCESS_KEY_ID"))
@@ -195,7 +195,7 @@ func repositoryUnsetCommand(d cmdutil.Deps) *cobra.Command {
 func repositoryForgetCommand(d cmdutil.Deps) *cobra.Command {
 	return repositoryChange(d, &cobra.Command{
 		Use: "forget s3://BUCKET[/PREFIX]", Short: "Delete the credentials of an earlier bucket",
-		Long: `Delete the credentials of a bucket that gets no new snapshots. Its objects stay, but the cluster
+		Long: `Delete the credentials of a bucket that gets no new snapshots. Its objects are kept, but the cluster
 can't restore or delete them until you set the bucket again.`,
 		Example: "  mezzo admin repository forget s3://backups/mezzo",
 		Args:    cmdutil.ArgCount("s3://BUCKET[/PREFIX]: an earlier bucket", 1, 1),
@@ -294,13 +294,13 @@ func repositoryBackupsCommand(d cmdutil.Deps) *cobra.Command {
 		Long: `Store a backup of the masters on a schedule, in the bucket or else on an agent. The
 first one begins now. Each is one file, which mezzo admin backup restore opens with the cluster's key.
 
-mezzo admin repository show lists the backups. With --off they stay, but no new one is taken.`,
+mezzo admin repository show lists the backups. With --off they are kept, but no new one is taken.`,
 		Example: "  mezzo admin repository backups --every=6h\n  mezzo admin repository backups --every=24h --keep=30\n" +
 			"  mezzo admin repository backups --off",
 		Args: cmdutil.NoArgs,
 	}
 	every := cmd.Flags().Duration("every", 0, "time between two backups")
-	keep := cmd.Flags().Int("keep", 0, fmt.Sprintf("`number` of backups that stay (default: as before, at first %d)", repository.DefaultKeep))
+	keep := cmd.Flags().Int("keep", 0, fmt.Sprintf("`number` of backups to keep (default: as before, at first %d)", repository.DefaultKeep))
 	off := cmd.Flags().Bool("off", false, "take no further backups")
 	cmd.MarkFlagsMutuallyExclusive("every", "off")
 	return repositoryChange(d, cmd, func([]string) (c repository.Change, err error) {

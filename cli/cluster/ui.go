@@ -21,14 +21,14 @@ import (
 	"mezzo/internal/liveness"
 )
 
-const uiLong = `Open the cluster's web page in your browser, logged in as you are here.
+const uiLong = `Open the cluster's web UI in your browser, logged in with your current account.
 
-The command brings the page to a port of this machine, and runs until you press Ctrl-C. Your
-browser thus needs no certificate of the cluster, and the page survives the loss of a master.
-If the only master runs on this machine, the command opens its page and ends.
+The command serves the web UI on a port of this machine, and runs until you press Ctrl-C. Your
+browser thus needs no certificate of the cluster, and the web UI survives the loss of a master.
+If the only master runs on this machine, the command opens that master's web UI and exits.
 
-The address logs in one browser, within five minutes. Over ssh, the command also prints
-how to forward its port. BROWSER names the program that opens the address.`
+The link logs in one browser, and expires after five minutes. Over ssh, the command also prints
+how to forward its port. BROWSER names the program that opens the link.`
 
 const uiExample = `  mezzo ui
   mezzo ui --context=staging
@@ -41,7 +41,7 @@ const defaultUIPort = 5049
 func UICommand(d cmdutil.Deps) *cobra.Command {
 	var port uint16
 	var printOnly bool
-	cmd := &cobra.Command{Use: "ui", Short: "Open the cluster's web page, logged in", Long: uiLong, Example: uiExample, Args: cmdutil.NoArgs}
+	cmd := &cobra.Command{Use: "ui", Short: "Open the cluster's web UI, logged in", Long: uiLong, Example: uiExample, Args: cmdutil.NoArgs}
 	cmd.Flags().Uint16Var(&port, "port", 0,
 		fmt.Sprintf("`port` on this machine; 0 picks a free one (default: %d if it is free)", defaultUIPort))
 	cmd.Flags().BoolVar(&printOnly, "print", false, "only print the address, and start no browser")
@@ -69,7 +69,7 @@ func UICommand(d cmdutil.Deps) *cobra.Command {
 		if err := show(l.Addr().String()); err != nil {
 			return err
 		}
-		op.Progress("the page works until you press Ctrl-C")
+		op.Progress("the web UI works until you press Ctrl-C")
 		return tunnel.Serve(ctx, l, tunnel.Cluster{Transport: op.Logins.Anonymous(), Leader: master, NextLeader: op.Client.NextLeader})
 	})
 }

@@ -42,7 +42,7 @@ var differences = []difference{
 		id: "unhealthy-tasks", reason: ofCluster,
 		docker: "an unhealthy container keeps running, and keeps its traffic",
 		mezzo:  "a task that turns unhealthy loses its traffic and is replaced, unless all replicas fail together or a dependency is down",
-		advice: "this also holds for the image's check; `healthcheck: {disable: true}` switches that off. " +
+		advice: "this also applies to the image's check; `healthcheck: {disable: true}` switches that off. " +
 			"A [slow first start](services.md#a-slow-first-start) may finish",
 		applies: func(s *service) bool { return !s.out.OneShot() && (s.task.Health == nil || !s.task.Health.Disabled) },
 	},
@@ -111,7 +111,7 @@ var differences = []difference{
 		id: "anonymous-volumes", reason: onPurpose,
 		docker: "`down` orphans an anonymous volume, and an update keeps the old image's files in one that was never written to",
 		mezzo:  "an anonymous volume with data pins its replica and survives `down`; one without gets each new image's files",
-		advice: "the same holds for an image's VOLUME; see [Anonymous volumes](../guides/services.md#anonymous-volumes)",
+		advice: "the same applies to an image's VOLUME; see [Anonymous volumes](../guides/services.md#anonymous-volumes)",
 		applies: func(s *service) bool {
 			return s.out.KeepsVolumes() && slices.ContainsFunc(s.task.Mounts, func(m spec.Mount) bool { return m.Kind == spec.AnonymousMount })
 		},

@@ -156,7 +156,7 @@ var serviceRules = []rule{
 		"Default: `true` for most jobs with `x-mezzo.retries`"},
 	{"x-mezzo.revocable", Honoured, "the old spelling of `x-mezzo.preemptible`"},
 	{"x-mezzo.pull_secret", Honoured,
-		"the [secret](../guides/secrets.md#pull-a-private-image) with a login for the image's registry, instead of the team's"},
+		"the [secret](../guides/secrets.md#pull-a-private-image) with credentials for the image's registry, instead of the team's"},
 }
 
 func updateKeys(parent string) string {

@@ -32,7 +32,7 @@ var marathonRules = []rule{
 	{"container.volumes.external", Refused, "agents have no volume plugins; mount the storage on the agents, and use hostPath"},
 	{"container.appc container.linuxInfo container.docker.credential executor ipAddress check", Refused,
 		"not supported; remove it, or write the app as a Compose file"},
-	{"uris fetch storeUrls", Refused, "services fetch nothing; put the files into the image. For a registry's login, use pullConfig"},
+	{"uris fetch storeUrls", Refused, "services fetch nothing; put the files into the image. For a registry's credentials, use pullConfig"},
 	{"acceptedResourceRoles role", Adapted, "no effect: choose the team with `mezzo up --team`, and agents with constraints"},
 	{"backoffFactor maxLaunchDelaySeconds unreachableStrategy killSelection residency", Adapted,
 		"no effect: the scheduler's own rules apply"},

@@ -192,7 +192,7 @@ func suggestsPassword(name string) bool {
 func (v *variables) advice() string {
 	elsewhere := "in your environment, or with `mezzo variables set`"
 	if v.offline {
-		elsewhere = "or in your environment. If the cluster holds it, use `mezzo up --dry-run`: this command does not ask the cluster"
+		elsewhere = "or in your environment. If the cluster stores it, use `mezzo up --dry-run`: this command does not ask the cluster"
 	}
 	if len(v.envFiles) == 0 {
 		return "there is no file .env. Set it there, " + elsewhere

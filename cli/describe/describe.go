@@ -27,7 +27,8 @@ used and its last output. Agents keep these records for some days.
 
 NAME is an ID, the beginning of an ID, or a name. The name of an agent is its host name.
 ` + resolve.FullIDHelp + `
-If you don't say which kind you mean, tasks are searched first, then services and agents. A volume needs its kind.`
+If you don't say which kind you mean, tasks are searched first, then services and agents. For a
+volume, write "volume" before its name.`
 
 const describeExample = `  mezzo describe web
   mezzo describe web.2
@@ -351,7 +352,7 @@ func (x *describer) agent(ctx context.Context, ref string) error {
 // idleText returns what can still be borrowed from an agent, or "" if that is not known.
 func idleText(a *views.Agent) string {
 	if a.Idle == nil {
-		return output.OrEmpty(a.IsConnected(), "the agent does not lend; its log says why")
+		return output.OrEmpty(a.IsConnected(), "the agent lends no idle capacity; its log says why")
 	}
 	return cmp.Or(output.AmountsText(output.AmountsByName(*a.Idle)), "nothing")
 }

@@ -252,10 +252,10 @@ func imageListCommand(d cmdutil.Deps) *cobra.Command {
 func imageRemoveCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rm NAME[:TAG]...", Short: "Remove uploaded images and named bundles",
-		Long: `Remove the tags of uploaded images and named bundles. The content goes with its last tag, unless a
+		Long: `Remove the tags of uploaded images and named bundles. The content is deleted with its last tag, unless a
 task or a stored version of a service still refers to it. NAME@DIGEST removes all tags of that image.
 
-The command refuses to remove a tag that a service of your team names, unless you add --force.`,
+The command refuses to remove a tag that a service of your team uses, unless you add --force.`,
 		Example: "  mezzo image rm web:1.1 web:1.2",
 		Args:    cmdutil.ArgCount("NAME: `mezzo image ls` lists them", 1, math.MaxInt),
 	}
@@ -274,7 +274,7 @@ The command refuses to remove a tag that a service of your team names, unless yo
 			case err != nil:
 				return fmt.Errorf("remove %s: %w", img, err)
 			case removed.InUse:
-				op.Progress("removed %s; its content stays while a task, a service or another tag refers to it", img)
+				op.Progress("removed %s; its content is kept while a task, a service or another tag refers to it", img)
 			default:
 				op.Progress("removed %s, which frees %s", img, readable.Bytes(float64(removed.FreedBytes)))
 			}

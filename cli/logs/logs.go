@@ -30,7 +30,7 @@ with the fields stream and line.
 
 You can read the output of an ended task until its agent needs the disk space. After
 that, the last 4 KiB of each stream remain for some days. The masters keep the last lines
-of a service's latest failures, and this prints those if the machine is lost.
+of a service's latest failures, and this command prints them if the machine is lost.
 
 TASK is an ID, the beginning of an ID, or a name. If several tasks have the name, this
 prints the running one, or else the newest. --previous and --since add only tasks of the
@@ -38,13 +38,13 @@ same team.
 ` + resolve.FullIDHelp + `
 
 For SERVICEs or a PROJECT, this prints the output of all replicas, each line with the name
-of its replica, such as web.2. With --follow it goes on with the tasks that replace them.
+of its replica, such as web.2. With --follow it continues with the tasks that replace them.
 With --timestamps each line has the time at which its agent got it, and the lines of all
 replicas are merged by that time.
 Without an argument, the project is that of the Compose file in the current directory.
 
 For an array or a gang, this prints the latest task of each element, one after the other,
-each line with NAME.INDEX. That also names a single element. With --follow it goes on with
+and starts each line with NAME.INDEX. Pass NAME.INDEX to see one element. --follow continues with
 later elements and retries, until the last one has ended.`
 
 const logsExample = `  mezzo logs web
@@ -78,7 +78,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 	cmd.Flags().StringVar(&from, "since", "",
 		"print what all tasks with that name have written since a `time`, or in the last 90m, 24h or 7d")
 	cmd.Flags().BoolVarP(&l.timestamps, "timestamps", "t", false, "begin each line with its time, and merge the replicas by it")
-	cmd.Flags().BoolVar(&l.failed, "failed", false, "of an array or a gang, print only the elements that have ended without success")
+	cmd.Flags().BoolVar(&l.failed, "failed", false, "for an array or a gang, print only the elements that did not succeed")
 	cmd.Flags().BoolVar(&l.noLabels, "no-log-prefix", false, "don't begin each line with the name of its replica")
 	cmdutil.AcceptFlags(cmd, "no-color")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {

@@ -26,18 +26,18 @@ func AgentsCommand(d cmdutil.Deps) *cobra.Command {
 		Short: "List agents and their resources; keep new tasks away from some",
 		Long: `List agents with their state and resources. CPUS, MEM and DISK show what is reserved
 or offered, and the total. CORES appears while a task has exclusive cores, and HELD while a
-gang or a large job holds free capacity, and waits for more.
+gang or a large job waits for capacity, and free resources are held for it.
 
 USED, BORROWED and IDLE show CPUs and memory. USED is what the machine really uses. BORROWED
-is what preemptible jobs run on without a reservation, and IDLE is what they can still
-borrow. IDLE is "off" if the agent does not lend.
+is what preemptible jobs use without a reservation, and IDLE is what they can still
+borrow. IDLE is "off" if the agent lends no idle capacity.
 
 An agent is UNREACHABLE if it has not answered the master for some time (75 s by default).
 Its tasks may still run, and reappear when the agent returns. After another master became
 the leader, agents are RECONNECTING until they have reregistered.
 
 A sick agent shows what is wrong, such as DISK_FULL or CONTAINERD_DOWN. It gets no new tasks
-until the fault is over. SHUTTING_DOWN means that it stops its tasks for a reboot or a poweroff.`,
+until the problem is fixed. SHUTTING_DOWN means that it stops its tasks for a reboot or a poweroff.`,
 		Example: `  mezzo agents
   mezzo agents deactivate host1
   mezzo agents rm host3`,

@@ -35,7 +35,7 @@ finish, end their other tasks, and wait until that is done. Each task has its ow
 period, or 3s if it has none.
 
 Jobs that still run after --job-deadline are killed. Those that allow retries then begin
-again elsewhere, without using one up.
+again elsewhere, without using up a retry.
 
 The command first shows the scheduler's plan for each task, and asks you to confirm if a
 task will be down or end. Without a terminal, it needs --yes if a service would lose its last

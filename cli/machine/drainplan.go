@@ -19,8 +19,8 @@ import (
 
 var drainOutcomes = map[services.DrainOutcome]string{
 	services.DrainDown: "WILL BE DOWN", services.DrainEnds: "ends", services.DrainMovesData: "moves with its data, briefly down",
-	services.DrainRestarts: "restarts, briefly down", services.DrainMoves: "moves without a gap", services.DrainLeaves: "stops here",
-	services.DrainWaits: "HOLDS UP THE DRAIN", services.DrainMayKill: "MAY BE KILLED", services.DrainFinishes: "runs to its end",
+	services.DrainRestarts: "restarts, briefly down", services.DrainMoves: "moves with zero downtime", services.DrainLeaves: "stops here",
+	services.DrainWaits: "BLOCKS THE DRAIN", services.DrainMayKill: "MAY BE KILLED", services.DrainFinishes: "runs to its end",
 }
 
 // printDrainPlan shows what a drain would do. It prints nothing for agents without tasks and volumes.
@@ -97,7 +97,7 @@ func confirmDrain(ctx context.Context, d cmdutil.Deps, plan *services.DrainPlan,
 		risks = append(risks, fmt.Sprintf("%d services would be down or lose their quorum", plan.Outages))
 	}
 	if i := slices.IndexFunc(plan.Tasks, func(t services.DrainedTask) bool { return t.Outcome == services.DrainWaits }); i >= 0 {
-		risks = append(risks, output.OneLine(plan.Tasks[i].Name+" would hold up the drain ("+plan.Tasks[i].Detail+")"))
+		risks = append(risks, output.OneLine(plan.Tasks[i].Name+" would block the drain ("+plan.Tasks[i].Detail+")"))
 	}
 	if unknown := plan.Describe(); unknown != "" {
 		risks = append(risks, output.OneLine(unknown))
@@ -116,7 +116,7 @@ func confirmDrain(ctx context.Context, d cmdutil.Deps, plan *services.DrainPlan,
 	case outages != "":
 		return cmdutil.AskYes(ctx, d, outages+". Drain all the same?")
 	case d.Keyboard != nil && (plan.HiddenDown > 0 || slices.ContainsFunc(plan.Tasks, stops)):
-		return cmdutil.AskYes(ctx, d, "Some tasks will be down or end. Drain all the same?")
+		return cmdutil.AskYes(ctx, d, "Some tasks will be down or end. Drain anyway?")
 	}
 	return nil
 }

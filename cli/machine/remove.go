@@ -31,7 +31,7 @@ MACHINE is a host name, an IP address, the address of a master, or the whole ID 
 // removeMachineCommand returns `mezzo agents rm`.
 func removeMachineCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rm MACHINE", Short: "Remove a dead machine for good, with its master and its certificates", Long: removeMachineLong,
+		Use: "rm MACHINE", Short: "Remove a dead machine permanently, with its master and its certificates", Long: removeMachineLong,
 		Example: `  mezzo agents rm host3
   mezzo agents rm 10.0.0.3:5050 --yes   # also a machine that had only a master`,
 		Args:              cmdutil.ArgCount("MACHINE: `mezzo agents` lists them", 1, 1),
@@ -88,7 +88,7 @@ type remover struct {
 // explainNoQuorum extends the error for a cluster without a leader: it explains why that prevents a removal.
 func explainNoQuorum(err error) error {
 	if e, ok := errors.AsType[*client.NoLeaderError](err); ok && e.Search != nil && e.Search.Up > 0 {
-		return fmt.Errorf("%w. A removal needs a quorum; if too many masters are lost for good, see `mezzo admin replog recover --help`", err)
+		return fmt.Errorf("%w. A removal needs a quorum; if too many masters are permanently lost, see `mezzo admin replog recover --help`", err)
 	}
 	return err
 }
@@ -157,7 +157,7 @@ func printRemoval(w io.Writer, p *machines.Plan, now time.Time) {
 	for _, id := range r.Certificates {
 		parts = append(parts, [2]string{"certificate", output.OneLine(id)})
 	}
-	fmt.Fprintf(w, "This removes %s for good:\n%s", output.OneLine(r.Machine), output.Indented(parts))
+	fmt.Fprintf(w, "This removes %s permanently:\n%s", output.OneLine(r.Machine), output.Indented(parts))
 	for _, v := range r.Volumes {
 		var users []string
 		for _, user := range v.UsedBy {

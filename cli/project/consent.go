@@ -22,7 +22,7 @@ func AddDataFlags(f *pflag.FlagSet, choice *services.DataChoice) {
 	name := func(flag string) string { return strings.TrimPrefix(flag, "--") }
 	f.BoolVar(&choice.Keep, name(services.KeepDataFlag), false,
 		"if a service would start without its data: keep the data under the new name, move it, or restore it")
-	f.BoolVar(&choice.Leave, name(services.LeaveDataFlag), false, "go on without the earlier data, which stays where it is")
+	f.BoolVar(&choice.Leave, name(services.LeaveDataFlag), false, "continue without the earlier data, which stays where it is")
 	f.BoolVar(&choice.Share, name(services.ShareDataFlag), false, "let a volume have a further writer at the same time")
 }
 

@@ -30,15 +30,15 @@ func DownCommand(d cmdutil.Deps) *cobra.Command {
 	var how volume.Removal
 	cmd := &cobra.Command{
 		Use:   "down [PROJECT|PROJECT/SERVICE]",
-		Short: "Stop and remove the services of a project; volumes stay",
+		Short: "Stop and remove the services of a project; volumes are kept",
 		Long: `Stop and remove the services of a project, or one of them. Without an argument, the project is
-that of the Compose file.
+the one that the Compose file in this directory describes.
 
-Volumes stay, and the next ` + "`mezzo up`" + ` finds their data. Only --volumes deletes them: those that
+Volumes are kept, and the next ` + "`mezzo up`" + ` finds their data. Only --volumes deletes volumes, and only those that
 the project has created, and still declares as its own. As under Docker Compose, it keeps external
 volumes, and the data of a directory such as ./data. In a terminal, it asks first.
 
-For seven days, mezzo volumes undelete brings a deleted volume back. Until then it takes room.`,
+For seven days, mezzo volumes undelete can restore a deleted volume. Until then it uses disk space.`,
 		Example: `  mezzo down
   mezzo down shop/worker
   mezzo down shop --volumes      # also deletes its volumes`,
@@ -48,7 +48,7 @@ For seven days, mezzo volumes undelete brings a deleted volume back. Until then 
 	cmd.Flags().StringArrayVarP(&load.Files, "file", "f", nil, "take the project's name from this Compose `file`")
 	cmd.Flags().StringVarP(&load.Name, "project", "p", "", "`name` of the project")
 	cmd.Flags().BoolVarP(&volumes, "volumes", "v", false, "also delete the project's volumes, with their data")
-	cmd.Flags().BoolVar(&how.Purge, "purge", false, "with --volumes: free their room at once; this can't be undone")
+	cmd.Flags().BoolVar(&how.Purge, "purge", false, "with --volumes: free their disk space at once; this can't be undone")
 	cmd.Flags().BoolVar(&yes, "yes", false, "with --volumes: don't ask")
 	cmdutil.AcceptFlags(cmd, "prune") // it removes all services of the project, whatever the file has
 	cmd.Flags().SetNormalizeFunc(cmdutil.ComposeFlagNames)
@@ -58,7 +58,7 @@ For seven days, mezzo volumes undelete brings a deleted volume back. Until then 
 			return errors.New("--volumes can't be combined with --detach: a volume can be deleted only after its tasks have ended; leave out -d")
 		}
 		if how.Purge && !volumes {
-			return errors.New("--purge needs --volumes; `mezzo volumes purge` frees the room of volumes that are deleted already")
+			return errors.New("--purge needs --volumes; `mezzo volumes purge` frees the disk space of volumes that are deleted already")
 		}
 		if load, err = d.ComposeOptions(load); err != nil {
 			return err
@@ -119,7 +119,7 @@ func downSuspended(ctx context.Context, op *cmdutil.Operator, scope services.Sco
 	if asJSON {
 		return op.PrintAny(map[string]*services.Plan{"plan": plan})
 	}
-	op.Progress("removed project %s of the suspended team %s; its tasks are stopping, and its volumes stay", plan.Project, plan.Team)
+	op.Progress("removed project %s of the suspended team %s; its tasks are stopping, and its volumes are kept", plan.Project, plan.Team)
 	return nil
 }
 
@@ -177,7 +177,7 @@ func (x *deletion) prepare(ctx context.Context, load compose.Options, ask bool) 
 		rows = append(rows, [2]string{v.Name, volume.Whereabouts(v.Host, size)})
 	}
 	fmt.Fprintf(x.d.Stderr, "This deletes %s of project %s in team %s, in %s%s:\n%s", output.Counted(len(doomed), "volume"),
-		x.project, doomed[0].Team, cluster, output.OrEmpty(x.how.Purge, ", for good"), output.Indented(rows))
+		x.project, doomed[0].Team, cluster, output.OrEmpty(x.how.Purge, ", permanently"), output.Indented(rows))
 	if ask {
 		return cmdutil.AskYes(ctx, x.d, "Remove the project, and delete this data?")
 	}

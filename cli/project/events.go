@@ -27,7 +27,7 @@ func eventsCommand(d cmdutil.Deps) *cobra.Command {
 		Short: "Print what has happened to your services",
 		Long: `Print what has happened to your team's services and runs, in order: changes with their authors, rollouts,
 failures with their last lines of output, and lost machines. The masters store these, so they survive
-a failover and the loss of a machine. Only the leader's memory has the other events of tasks.
+a failover and the loss of a machine. Other task events are kept only in the leader's memory.
 A line with "gap:" says what is missing. You see output only if you may read the logs.
 
 ` + resolve.ServiceNaming,
@@ -37,7 +37,7 @@ A line with "gap:" says what is missing. You see output only if you may read the
 		Args:              cmdutil.ArgCount("", 0, 1),
 		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.ServiceNames),
 	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "go on printing new events")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new events")
 	cmd.Flags().StringVar(&from, "since", "", "print only the events since a `time`, or of the last 90m, 24h or 7d")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
 		p := eventPrinter{op: op, out: d.Stdout, asJSON: o.JSON(), shown: map[services.Scope]string{}}

@@ -28,7 +28,7 @@ const pullLong = `Ask the registries which images the tags of a Compose file sta
 the next ` + "`mezzo up`" + ` rolls out the images that have changed.
 
 A project keeps the image that it first got for a tag, so that all replicas and every rollback
-run the same bytes. An agent does the pull, with the team's login for the registry.
+run the same bytes. An agent does the pull, with the team's credentials for the registry.
 
 With SERVICE it pulls only the images of these services. It skips images that are built or uploaded.`
 
@@ -237,7 +237,8 @@ func (p puller) await(ctx context.Context, id, service string) (digest string, e
 				p.op.Progress("%s", text)
 			}
 		case time.Since(active) > pullPatience:
-			return "", fmt.Errorf("no agent that fits its constraints has answered and had room in %v; `mezzo agents` shows them", pullPatience)
+			return "", fmt.Errorf("no agent that fits its constraints has answered and had free capacity in %v; `mezzo agents` shows them",
+				pullPatience)
 		}
 		if err := pause.For(ctx, wait); err != nil {
 			return "", err

@@ -28,7 +28,7 @@ func ReleasesCommand(d cmdutil.Deps) *cobra.Command {
 		Use:   "releases [PROJECT]",
 		Short: "List the releases of a project, with their authors and commits",
 		Long: "List the releases of a project: one for each `mezzo up` that has changed it. Ten are kept.\n" +
-			"Without PROJECT, it is that of the Compose file in this directory, or else all of the team.",
+			"Without PROJECT, it uses the Compose file in this directory, or else lists the releases of all your team's projects.",
 		Example: `  mezzo releases
   mezzo releases shop -o json`,
 		Args:              cmdutil.ArgCount("", 0, 1),
@@ -71,7 +71,7 @@ func printReleases(d cmdutil.Deps, all []services.Release) error {
 		state := output.StateText(r.Outcome)
 		switch {
 		case r.Outcome == services.RolledBack:
-			state = "failed, went back"
+			state = "failed, rolled back"
 		case r.Undone:
 			state = "undone"
 		case len(r.UndoneServices) > 0:
@@ -94,7 +94,7 @@ func failureText(r *services.Release) string {
 	text := fmt.Sprintf("release %d of %s has failed because of %s", r.Number, r.Project, f.Service)
 	lines := []string{text + "; " + f.Running, "Next: " + f.Next}
 	if f.WentBackTo == 0 {
-		lines = []string{text + ". It does not go back by itself: " + f.Stays, "Now: " + f.Running, "Next: " + f.Next}
+		lines = []string{text + ". It is not rolled back automatically: " + f.Stays, "Now: " + f.Running, "Next: " + f.Next}
 	}
 	for i := range lines {
 		lines[i] = output.OneLine(lines[i])
@@ -108,11 +108,11 @@ func RollbackCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rollback [PROJECT|SERVICE]",
 		Short: "Return a project, or one service, to an earlier release",
-		Long: `Return a project to its last release that has worked: all services get their images, variables and
+		Long: `Roll a project back to its last successful release: all services get their images, variables and
 uploaded files back. Services that were added since are removed, and removed ones return. No job
 runs again, no volume is deleted, and data stays as it is. ` + "`mezzo releases` lists the releases." + `
 If a service would get other data, such as its earlier volume, the command asks first.
-If a failed release has gone back by itself, it changes nothing unless you add --release.
+If a failed release was already rolled back automatically, the command does nothing without --release.
 
 With SERVICE, only that service is rolled back; ` + "`mezzo describe SERVICE` lists its releases.",
 		Example: `  mezzo rollback                       # the project of the Compose file in this directory
@@ -172,7 +172,7 @@ func (r *rollout) awaitsVerdict() bool {
 // judgeReturn replaces judge for a release that goes back by itself. It waits until the earlier one runs again.
 func (r *rollout) judgeReturn(ctx context.Context, failed *services.Release) (done bool, err error) {
 	f := failed.Failure
-	r.show("", fmt.Sprintf("%s has failed; going back to release %d", f.Service, f.WentBackTo), true /* failure */)
+	r.show("", fmt.Sprintf("%s has failed; rolling back to release %d", f.Service, f.WentBackTo), true /* failure */)
 	returns := func(s services.Service) bool {
 		rolls := s.Rollout != nil && s.Rollout.Outcome == services.InProgress && s.State != services.Stopped && s.State != services.Stopping
 		return rolls || s.State == services.Removing
@@ -203,7 +203,7 @@ func (r *rollout) withRelease(err error) error {
 		return fmt.Errorf("%w\n%s", err, failureText(failed))
 	}
 	if err != nil && !r.crashing.IsZero() && r.failedRelease() == nil {
-		return fmt.Errorf("%w\nrelease %d can still fail, and go back by itself; `mezzo releases %s` shows it",
+		return fmt.Errorf("%w\nrelease %d can still fail, and be rolled back automatically; `mezzo releases %s` shows it",
 			err, r.plan.Release, r.plan.Project)
 	}
 	return err

@@ -22,29 +22,29 @@ import (
 )
 
 const upLong = `Run the services of a Compose file on the cluster, and keep them running. Run it again after
-a change: it updates the services that differ, and takes them all back if one fails.
+a change: it updates the services that differ, and rolls them all back if one fails.
 
 It prints the plan, then the progress until the services that it has changed are healthy,
-and their addresses. The exit code is 0 if that worked, and each of the others has a ready
+and their addresses. The exit code is 0 if that worked, and every other service has a ready
 replica. Ctrl-C only stops the waiting.
 
 Without -f it reads compose.yaml or docker-compose.yml, and their override file. It reads
 Marathon's JSON for an app too. Variables come from the cluster (see ` + "`mezzo variables`" + `), then
 from your environment, and then from .env.
 
-An override file often has settings for development, so it asks before it deploys one that no -f
-has named. Without a terminal it fails then, unless you add --yes.
+An override file often contains development settings, so the command asks before it deploys one that
+you did not name with -f. Without a terminal it fails instead, unless you add --yes.
 
 It builds an image only if its sources differ from those of the running version. A service with
 both image and build gets the published image if there is one, unless its pull_policy is build.
 
-In a terminal, it asks before it changes a secret. Without one it goes on; but with --strict it
+In a terminal, it asks before it changes a secret. Without a terminal it continues, but with --strict it
 fails, unless the new value comes from the cluster's variables. --yes agrees to the change.
 
 If a service would start without its data, if data would be left behind, or if a volume would get
-a second writer, it says so and asks. Without a terminal it fails, and names the flag that answers.
+a second writer, it asks you first. Without a terminal it fails, and names the flag that you need.
 
-With SERVICE it runs only these services and those that they depend on. The others stay as they are.`
+With SERVICE it runs only these services and those that they depend on. The others are not changed.`
 
 const upExample = `  mezzo up
   mezzo up --check               # no cluster needed: what is honoured, adapted and refused
@@ -72,12 +72,13 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 	noDeps := f.Bool("no-deps", false, "with SERVICE: leave the services that it depends on as they are, and don't wait for them")
 	f.BoolVar(&check, "check", false, "only check the file; this needs no cluster")
 	f.BoolVar(&u.planOnly, "dry-run", false, "only show what would change; this may build images, but uploads nothing")
-	f.BoolVar(&u.exitCode, "exit-code", false, "with --dry-run: exit with 2 if something would change, or if the plan has a question")
+	f.BoolVar(&u.exitCode, "exit-code", false, "with --dry-run: exit with 2 if something would change, or if the plan needs your confirmation")
 	f.BoolVar(&load.Strict, "strict", false, "fail if a variable without a default is not set or is empty, or if a secret would change")
 	f.BoolVar(&u.yes, "yes", false, "change secrets, and deploy an override file, without asking")
 	f.BoolVar(&u.verbose, "verbose", false, "also print the adapted keys, and how a cluster differs from Docker Compose")
-	f.BoolVar(&u.rebuild, "build", false, "build each image that has build, even if its sources are the same or it can be pulled")
-	f.BoolVar(&u.prune, "prune", false, "remove the project's services that the file lacks; their volumes stay")
+	f.BoolVar(&u.rebuild, "build", false, "build the image of each service with a build section, "+
+		"even if its sources are unchanged or it can be pulled")
+	f.BoolVar(&u.prune, "prune", false, "remove the project's services that are no longer in the file; their volumes are kept")
 	f.BoolVar(&u.noBuild, "no-build", false, "pull the image of services that have both image and build")
 	AddDataFlags(f, &u.consent.flags)
 	AddMigrationFlags(f, &u.consent.flags)

@@ -23,9 +23,9 @@ import (
 func Command(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
 		Use:   "registry",
-		Short: "Give your team a login for private images",
-		Long: `Give your team a login for a registry. Its services, its jobs and ` + "`mezzo run`" + ` then pull private images
-from there. The masters store the login as a secret, and no command prints it.`,
+		Short: "Give your team credentials for private images",
+		Long: `Give your team credentials for a registry. Its services, its jobs and ` + "`mezzo run`" + ` then pull private images
+from there. The masters store the credentials as a secret, and no command prints them.`,
 		Example: "  mezzo image registry login ghcr.io\n  mezzo image registry ls\n  mezzo image registry rm ghcr.io",
 	}, loginCommand(d), listCommand(d), removeCommand(d))
 }
@@ -33,14 +33,15 @@ from there. The masters store the login as a secret, and no command prints it.`,
 func loginCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "login REGISTRY",
-		Short: "Store your login for a registry as that of your team",
-		Long: `Store your login for a registry as that of your team, or replace the team's login.
+		Short: "Store credentials for a registry, for your whole team",
+		Long: `Store credentials for a registry, for your whole team. They replace any earlier ones.
 
-The command takes the login that ` + "`docker login` or `podman login`" + ` has stored on this machine, also in a
+The command takes the credentials that ` + "`docker login` or `podman login`" + ` has stored on this machine, also in a
 credential helper. With --username, it reads a password or token from the terminal or from stdin instead.
 
-Any member of the team can give the login to a task and so read it, so prefer a token that may only
-pull. When it expires, agents still start the images that they have pulled for the team.`,
+Any member of the team can give the credentials to a task and so read them, so prefer a token that
+may only pull. When the token expires, agents still start the images that they have pulled for the
+team.`,
 		Example: `  docker login ghcr.io && mezzo image registry login ghcr.io
   echo "$TOKEN" | mezzo image registry login ghcr.io --username deploy --password-stdin
   mezzo image registry login docker.io --authfile - < config.json`,
@@ -49,7 +50,7 @@ pull. When it expires, agents still start the images that they have pulled for t
 	var from source
 	cmd.Flags().StringVar(&from.user, "username", "", "log in as this `user`, and ask for the password")
 	cmd.Flags().BoolVar(&from.stdin, "password-stdin", false, "read the password of --username from stdin")
-	cmd.Flags().StringVar(&from.file, "authfile", "", "take the login from this config.json or auth.json `file`; - is stdin")
+	cmd.Flags().StringVar(&from.file, "authfile", "", "take the credentials from this config.json or auth.json `file`; - is stdin")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		registry, err := registrylogin.Parse(args[0])
 		if err != nil {
@@ -66,12 +67,12 @@ pull. When it expires, agents still start the images that they have pulled for t
 		value, _ := json.Marshal(map[string]any{"auths": map[string]login{registrylogin.ConfigKey(registry): l}}) // strings can't fail
 		put := &master.Call_PutSecret{Name: new(registrylogin.SecretName(registry)), Value: value}
 		if _, err := op.Call(ctx, &master.Call{Type: master.Call_PUT_SECRET.Enum(), PutSecret: put}); err != nil {
-			return fmt.Errorf("store the login for %s: %w", registry, err)
+			return fmt.Errorf("store the credentials for %s: %w", registry, err)
 		}
 		if o.JSON() {
 			return op.PrintAny(map[string]string{"registry": registry, "username": l.Username})
 		}
-		_, err = fmt.Fprintf(d.Stdout, "Your team now pulls from %s with the login %s, on %s.\n", registry, output.OneLine(origin), cluster)
+		_, err = fmt.Fprintf(d.Stdout, "Your team now pulls from %s as the user %s, on %s.\n", registry, output.OneLine(origin), cluster)
 		return err
 	})
 }
@@ -84,7 +85,7 @@ type row struct {
 }
 
 func listCommand(d cmdutil.Deps) *cobra.Command {
-	cmd := &cobra.Command{Use: "ls", Short: "List the registries that your team has a login for", Args: cmdutil.NoArgs}
+	cmd := &cobra.Command{Use: "ls", Short: "List the registries that your team has credentials for", Args: cmdutil.NoArgs}
 	all := cmdutil.AddAllTeamsFlag(cmd)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
 		resp, err := op.Get(ctx, master.Call_GET_SECRETS)
@@ -116,8 +117,8 @@ func listCommand(d cmdutil.Deps) *cobra.Command {
 
 func removeCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rm REGISTRY", Short: "Remove your team's login for a registry",
-		Long:    "Remove your team's login for a registry. Agents still start the images that they have pulled for the team.",
+		Use: "rm REGISTRY", Short: "Remove your team's credentials for a registry",
+		Long:    "Remove your team's credentials for a registry. Agents still start the images that they have pulled for the team.",
 		Example: "  mezzo image registry rm ghcr.io", Args: cmdutil.ArgCount("REGISTRY: `mezzo image registry ls` lists them", 1, 1),
 	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, _ *cmdutil.Options, args []string) error {
@@ -128,7 +129,7 @@ func removeCommand(d cmdutil.Deps) *cobra.Command {
 		remove := &master.Call_RemoveSecret{Name: new(registrylogin.SecretName(registry))}
 		_, err = op.Call(ctx, &master.Call{Type: master.Call_REMOVE_SECRET.Enum(), RemoveSecret: remove})
 		if errors.Is(err, errs.NotFound) {
-			return fmt.Errorf("your team has no login for %s; `mezzo image registry ls` lists its registries", registry)
+			return fmt.Errorf("your team has no credentials for %s; `mezzo image registry ls` lists its registries", registry)
 		}
 		return err
 	})

@@ -66,7 +66,7 @@ func (s source) read(d cmdutil.Deps, registry string) (l login, origin string, e
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && s.file == "":
 		case err != nil:
-			return l, "", fmt.Errorf("read the login for %s from %s: %w", registry, path, err)
+			return l, "", fmt.Errorf("read the credentials for %s from %s: %w", registry, path, err)
 		case l.isEmpty():
 		case l.Username == "":
 			return l, "from " + path, nil
@@ -74,7 +74,7 @@ func (s source) read(d cmdutil.Deps, registry string) (l login, origin string, e
 			return l, "of " + l.Username + " from " + path, nil
 		}
 	}
-	return l, "", fmt.Errorf("there is no login for %[1]s in %[2]s; run `docker login %[1]s` first, or add --username",
+	return l, "", fmt.Errorf("there are no credentials for %[1]s in %[2]s; run `docker login %[1]s` first, or add --username",
 		registry, strings.Join(paths, " or "))
 }
 

@@ -38,7 +38,7 @@ roles below it.
 
 The guarantee is kept free for the role. The limit is the most that the role may use: 0
 allows none, and unlisted resources are unlimited. A new guarantee or limit replaces the
-whole old one. If you leave one out, it stays; if you set it to '', it is removed.
+whole old one. If you leave one out, it is unchanged; if you set it to '', it is removed.
 
 Running tasks continue. Offers are rescinded if they conflict with the new quota. If the
 cluster is too small for the guarantee, or the role already uses more than the limit, the

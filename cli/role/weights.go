@@ -31,7 +31,7 @@ func WeightsCommand(d cmdutil.Deps) *cobra.Command {
 
 const weightsLong = `A role with weight 2 gets twice the share of a role with weight 1 and the same parent.
 Roles have weight 1 unless you set another. Weights start at 0.001 and have up to three
-decimals. A change applies to new offers; running tasks and outstanding offers stay.`
+decimals. A change applies to new offers; running tasks and outstanding offers are not affected.`
 
 const weightsExample = `  mezzo roles weights set eng=2.5 ops=0.5`
 

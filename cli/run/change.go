@@ -21,7 +21,7 @@ func queueHoldCommand(d cmdutil.Deps) *cobra.Command {
 		Use:   "hold JOB...",
 		Short: "Keep waiting jobs from starting until they are released",
 		Long: "Put waiting jobs on hold: they don't start until `mezzo queue release`, and other jobs pass them.\n" +
-			"The running elements of an array go on, and their retries wait. `mezzo run --hold` submits a job on hold.",
+			"The running elements of an array keep running, and their retries wait. `mezzo run --hold` submits a job on hold.",
 		Example: "  mezzo queue hold render\n  mezzo queue hold render.17",
 	}, func(context.Context, *cmdutil.Operator) (services.OneOffChange, error) {
 		return services.OneOffChange{Hold: new(true)}, nil

@@ -53,8 +53,8 @@ As with docker run, flags go before the image. The words after the image replace
 and are passed to its ENTRYPOINT if it has one. The command starts in the image's WORKDIR.
 
 With a SERVICE of the Compose file in this directory, the task has that service's image,
-variables, secrets, volumes and networks, as with docker compose run. It has neither its
-ports nor its names. The services that it depends on start first, and the task gets your
+variables, secrets, volumes and networks, as with docker compose run, but not the service's
+ports or DNS names. The services that it depends on start first, and the task gets your
 input and your terminal. PROJECT/SERVICE needs no file, and uses the running version.
 If an image has the same name as a service, add its tag.
 
@@ -62,9 +62,9 @@ With --host-files there is no image: the command sees the files of the agent on 
 runs, and runs as the agent's user, usually root, unless you set --user. It has its own
 /tmp; use -v /tmp:/tmp for the agent's. The directory of --workdir must exist on the agent.
 
-The task is a job of your team, and runs at most once. It has the volumes, the network, the
-options and the size of a service: unless you name a size, it reserves what the other jobs
-of its name have used, or at first 0.1 CPUs and 256MiB. It may use any idle CPU and 4GiB or more.
+The task is a job of your team, and runs at most once. Volumes, networks, options and sizes
+work as they do for a service. Unless you set a size, the task reserves what other jobs with
+its name have used, or at first 0.1 CPUs and 256MiB. It may use any idle CPU and 4GiB or more.
 It survives a failover of the master. If no master leads for --master-timeout,
 the command exits with 125. --retries repeats it after a failure.
 --array, --after and --priority queue many jobs, and mezzo queue lists them. A job with
@@ -82,7 +82,7 @@ With -it the task gets a terminal. All keys go to the task, Ctrl-C too.
 
 With --detach, the command prints the task's ID when the task runs, or after --wait if it
 still waits for capacity. The cluster keeps the task either way: use mezzo ps, logs and kill.
-Without --detach, the cluster kills the task a minute after it has lost this command.
+Without --detach, the cluster kills the task a minute after it loses contact with this command.
 
 With -o json, the states of the task go to stderr, one JSON object per line. So do
 warnings, as {"warning": TEXT}. With --detach, the last state goes to stdout instead of

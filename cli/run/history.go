@@ -31,7 +31,7 @@ func queueHistoryCommand(d cmdutil.Deps) *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&filter.Failed, "failed", false, "list only the jobs that have not succeeded")
 	cmd.Flags().StringVar(&since, "since", "", "list only the jobs that ended since a `time`, or in the last 90m, 24h or 7d")
-	cmd.Flags().StringVarP(&filter.User, "user", "u", "", "list only the jobs of this `login`")
+	cmd.Flags().StringVarP(&filter.User, "user", "u", "", "list only the jobs of this `account`")
 	cmd.Flags().IntVar(&filter.Limit, "limit", 100, "list at most this `number` of jobs, up to 1000")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
 		filter.Name = append(args, "")[0]

@@ -25,8 +25,8 @@ const mpirunLong = `Run an MPI program on as many agents as it needs, and wait u
 all ranks appears here. The exit code is the program's, 125 if it could not run, or 130 if
 you interrupted it.
 
-The ranks are a gang of your team: they start together when there is room for all, and
-mezzo queue shows why they wait. They are packed into as few tasks as the free room
+The ranks are a gang of your team: they start together when there is capacity for all, and
+mezzo queue shows why they wait. They are packed into as few tasks as the free capacity
 allows, because the ranks of one task talk through shared memory.
 
 You need MPICH:
@@ -94,7 +94,7 @@ func MPIRunCommand(d cmdutil.Deps) *cobra.Command {
 const packedWait = 30 * time.Second
 
 // errNoRoomToPack means that a gang was dropped after packedWait, and that none of its tasks has run.
-var errNoRoomToPack = errors.New("the packed ranks have found no room")
+var errNoRoomToPack = errors.New("the packed ranks have found no capacity")
 
 // rankSize checks s, and returns what one rank needs.
 func (s *mpiSpec) rankSize() (views.Amounts, error) {
@@ -244,7 +244,7 @@ func (s *mpiSpec) run(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator,
 	case proxies.err != nil && ctx.Err() == nil:
 		return 0, proxies.err
 	case sub.Terms.Expire > 0 && proxies.code != 0 && hasExpired(ctx, op, sub.ID):
-		r.warn("found no room for %d ranks in each task within %v; trying again with a task for each rank", each, packedWait)
+		r.warn("found no capacity for %d ranks in each task within %v; trying again with a task for each rank", each, packedWait)
 		return 0, errNoRoomToPack
 	case !program.endsAfter(ctx, output):
 		return 0, errors.New("the ranks have ended, but mpiexec still waits for them; check that the agents reach this machine (--address)")

@@ -45,7 +45,7 @@ func (q *queueFlags) add(f *pflag.FlagSet) {
 	f.StringArrayVar(&q.afterAny, "after-any", nil, "start only after the job or array with this `ID` or name has ended; can be repeated")
 	f.IntVar(&q.Retries, "retries", 0, "with --detach: after a failure, start the command again, up to this `number` of times")
 	f.BoolVar(&q.preemptible, "preemptible", false,
-		"if no reservation is free, borrow idle capacity; the task may then be preempted, and with --detach it runs again.\n"+
+		"if no capacity can be reserved, borrow idle capacity; the task may then be preempted, and with --detach it runs again.\n"+
 			"--retries implies it for most jobs, unless you add --preemptible=false")
 	f.BoolVar(&q.Hold, "hold", false, "submit the job on hold: it starts only after mezzo queue release")
 	f.DurationVar(&q.expire, "expire", 0, "drop the job if it has not started within this `time` (default: never)")
@@ -102,9 +102,9 @@ func QueueCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := cmdutil.OperatorCommand(d, &cobra.Command{
 		Use:   "queue [JOB]",
 		Short: "List the jobs of mezzo run that wait or run, and why they wait",
-		Long: "List your team's jobs of `mezzo run` that wait or run, in the order in which they get room.\n" +
+		Long: "List your team's jobs of `mezzo run` that wait or run, in the order in which they get capacity.\n" +
 			"An array or a gang is one row. Name it to list its elements or ranks, also those that have ended.\n" +
-			"Name another job to show only that, even if it has ended. `mezzo queue history` lists those that have.\n\n" + resolve.JobNaming,
+			"Name another job to show only that job, even if it has ended. `mezzo queue history` lists ended jobs.\n\n" + resolve.JobNaming,
 		Example: "  id=$(mezzo run -d --array 100 --retries 2 upload://render)\n" +
 			"  mezzo run -d --after $id upload://encode\n  mezzo queue\n  mezzo queue $id\n  mezzo queue wait $id",
 		Args: cmdutil.ArgCount("", 0, 1),
@@ -215,7 +215,7 @@ func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 		Use:   "wait JOB",
 		Short: "Wait until a job, an array or a gang has ended",
 		Long: "Wait until a job, an array or a gang has ended. The exit code is that of the job, as for `mezzo run`.\n" +
-			"For an array it is 0 if all elements have succeeded, and otherwise 1. Ctrl-C leaves the job alone.\n\n" + resolve.JobNaming,
+			"For an array it is 0 if all elements have succeeded, and otherwise 1. Ctrl-C does not stop the job.\n\n" + resolve.JobNaming,
 		Example: "  id=$(mezzo run -d --array 100 upload://render)\n  mezzo queue wait $id",
 		Args:    cmdutil.ArgCount(missingJob, 1, 1),
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {

@@ -61,7 +61,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 	s.devices.addFlags(f)
 	s.network.addFlags(f)
 	f.StringVar(&s.pullSecret, "pull-secret", "",
-		"`NAME` of a secret with a config.json for the image's registry, instead of the team's login")
+		"`NAME` of a secret with a config.json for the image's registry, instead of the team's credentials")
 	f.StringArrayVar(&s.secrets, "secret", nil,
 		"give the task a stored secret, as a file in memory or as a variable: `NAME[:PATH|=VARIABLE]`. Can be repeated")
 	f.StringArrayVar(&s.uris, "uri", nil,

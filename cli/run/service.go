@@ -40,7 +40,7 @@ func (s *serviceFlags) add(f *pflag.FlagSet) {
 	f.BoolVar(&s.noDeps, "no-deps", false, "with SERVICE: don't start the services that it depends on")
 	f.BoolVarP(&s.noTTY, "no-tty", "T", false, "with SERVICE: give the task no terminal, although you have one")
 	f.IntVar(&s.index, "index", 1, "with SERVICE: `number` of the replica whose own volumes and variables the task gets")
-	f.BoolVar(&s.ports, "service-ports", false, "with SERVICE: publish its ports; it must be down")
+	f.BoolVar(&s.ports, "service-ports", false, "with SERVICE: publish its ports; the service must not be running")
 	f.BoolVar(&s.aliases, "use-aliases", false, "with SERVICE: answer to its names in its networks")
 	project.AddDataFlags(f, &s.data)
 	project.AddMigrationFlags(f, &s.data)

@@ -46,10 +46,10 @@ func secretPutCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "put NAME",
 		Short: "Store a secret, or replace its value",
-		Long: `Store a secret, or replace its value. Tasks that run keep the old value.
+		Long: `Store a secret, or replace its value. Running tasks keep the old value.
 
 The value is typed at the terminal, or read verbatim from stdin or a file, including any trailing
-newline. It can't be an argument, because all users of a machine can see those. The maximum size is
+newline. It can't be an argument, because all users of a machine can see arguments. The maximum size is
 64 KiB.`,
 		Example: secretExample,
 		Args:    cmdutil.ArgCount("NAME", 1, 1),
@@ -140,7 +140,7 @@ func secretRemoveCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rm NAME", Short: "Remove a secret; running tasks keep it",
 		Long: "Remove a secret. Running tasks keep it.\n\n" +
-			"The command refuses to remove a secret that a service of your team names, unless you add --force.",
+			"The command refuses to remove a secret that a service of your team uses, unless you add --force.",
 		Example: "  mezzo secret rm db-password", Args: cmdutil.ArgCount(missingSecret, 1, 1),
 	}
 	owner, force := cmdutil.AddLoginFlag(cmd), cmdutil.AddForceFlag(cmd)

@@ -71,7 +71,7 @@ func (v projectVariables) check(name string) error {
 	project, _, ok := spec.ParseVariableSecret(spec.VariableSecret(v.project, name))
 	switch {
 	case compose.ChoosesFiles(name):
-		return fmt.Errorf("%.130s chooses the project or its files, so the cluster can't hold it", name)
+		return fmt.Errorf("%.130s chooses the project or its files, so the cluster can't store it", name)
 	case !ok || project != v.project:
 		return fmt.Errorf("project %.70q can't have a variable %.130q: use letters, digits and _", v.project, name)
 	}
@@ -101,7 +101,7 @@ func (k kinds) isPlain(name, value string) bool {
 // checkLocal returns an error if the Compose file uses a variable to choose local files. Each `mezzo up` would refuse the stored value.
 func (k kinds) checkLocal(name string) error {
 	if e := k.exposures[name]; e.Local {
-		return fmt.Errorf("%s can choose files of this machine in %s, so the cluster can't hold it; keep it in .env",
+		return fmt.Errorf("%s can choose files of this machine in %s, so the cluster can't store it; keep it in .env",
 			name, output.OneLine(e.Place))
 	}
 	return nil
@@ -200,10 +200,10 @@ func variablesImportCommand(d cmdutil.Deps) *cobra.Command {
 	return variablesCommand(d, &cobra.Command{
 		Use:   "import FILE",
 		Short: "Store the variables of an env file",
-		Long: `Store the variables of an env file, or of stdin for -. The project's other variables stay.
+		Long: `Store the variables of an env file, or of stdin for -. The project's other variables are kept.
 
 A variable that the Compose file uses in a key such as image, ports or command can't be secret, so it
-is stored as a plain one. It is left out instead if it looks like a password, if the cluster holds it
+is stored as a plain one. It is left out instead if it looks like a password, if the cluster stores it
 as a secret, or if it chooses files of this machine, as in volumes or env_file.`,
 		Example: "  mezzo variables import .env\n  sops -d production.env | mezzo variables import -",
 		Args:    cmdutil.ArgCount("FILE, such as .env", 1, 1),

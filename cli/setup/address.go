@@ -64,7 +64,8 @@ func (r *run) planMasterAddress(ctx context.Context, d *daemon) error {
 	if ip == AutoAddress {
 		detected := r.detect(ctx)
 		if !detected.IsValid() {
-			return fmt.Errorf("this machine has no address that others can reach: bring a card up, or name one with --address: %w", errs.Invalid)
+			return fmt.Errorf("this machine has no address that others can reach: bring a network interface up, or name one with --address: %w",
+				errs.Invalid)
 		}
 		ip = detected.String()
 	}

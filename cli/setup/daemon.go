@@ -108,7 +108,7 @@ func (d *daemon) set(setting string) error {
 func (d *daemon) checkFlags() error {
 	for _, name := range []string{"insecure", "masters", "zk"} {
 		if v := d.flag(name); v != "" && v != "false" {
-			return fmt.Errorf("%s sets %s, but this command sets up a closed cluster whose masters find each other: "+
+			return fmt.Errorf("%s sets %s, but this command sets up a secured cluster whose masters find each other: "+
 				"remove that, or start the %s as docs/operation/replog.md describes: %w", d.flags.Source(name), name, d.kind, errs.Invalid)
 		}
 	}

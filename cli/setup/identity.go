@@ -50,7 +50,7 @@ func (r *run) loadIdentity(d *daemon) (err error) {
 func (r *run) checkCluster() error {
 	m, a := r.master, r.agent
 	if _, err := os.Stat(filepath.Join(m.flag("work_dir"), "log")); err == nil && m.machine == nil && slices.Contains(r.wanted, m) {
-		return fmt.Errorf("%s has the log of a master without a certificate: close that cluster as docs/operation/closing.md describes, "+
+		return fmt.Errorf("%s has the log of a master without a certificate: secure that cluster as docs/operation/securing.md describes, "+
 			"or move the directory away: %w", m.flag("work_dir"), errs.Conflict)
 	}
 	if r.token != nil {
@@ -89,7 +89,8 @@ func (d *daemon) knows(t authority.Token) bool {
 func (r *run) otherCluster(d *daemon, than string) error {
 	return fmt.Errorf("this machine's %s belongs to another cluster than %s does; nothing was changed. To leave that cluster, "+
 		"end the machine's tasks, run `systemctl disable --now %s`, and move %s away. If the machine has only missed a "+
-		"rotation of the authority, move %s away instead: %w", d.kind, than, Unit(d.kind), d.flag("work_dir"), r.identityDir(d), errs.Conflict)
+		"rotation of the certificate authority, move %s away instead: %w",
+		d.kind, than, Unit(d.kind), d.flag("work_dir"), r.identityDir(d), errs.Conflict)
 }
 
 // names returns the names that the daemon asks for in its certificate.
@@ -125,7 +126,7 @@ func (r *run) certify(ctx context.Context, d *daemon) error {
 		return fmt.Errorf("get the %s's certificate: %w", d.kind, err)
 	}
 	if d == r.master && r.token == nil {
-		r.changed("created the cluster's authority in %s", r.identityDir(d))
+		r.changed("created the cluster's certificate authority in %s", r.identityDir(d))
 	} else {
 		r.changed("saved the %s's certificate in %s", d.kind, r.identityDir(d))
 	}

@@ -94,7 +94,7 @@ func (r *run) reachMasters(ctx context.Context) error {
 		missing = "no master answers at " + strings.Join(reasons, ", ")
 		switch {
 		case foreign == len(r.masters):
-			return "", fmt.Errorf("the token is not for the cluster at %s, or is from before its authority was replaced: "+
+			return "", fmt.Errorf("the token is not for the cluster at %s, or is from before its certificate authority was replaced: "+
 				"`sudo mezzo token` on a master prints the right command: %w", strings.Join(r.masters, ", "), errs.Invalid)
 		case r.ConnectWait > 0 && now.Sub(lastContact) >= r.ConnectWait:
 			return missing, fmt.Errorf("%s. `sudo mezzo token` on a master prints the right address. If yours is right, check that the "+

@@ -29,7 +29,7 @@ The copy runs in the task's container, as its user, and needs the same permissio
 mezzo exec. The image needs no shell and no tar. Copies belong to the user that receives them.
 Symlinks that lead out of a copy from a task are skipped, unless you pass --all-links.
 
-Of a task that has ended, only the directory with its output is left, until its agent
+After a task has ended, only the directory with its output is left, until its agent
 removes it; docs/guides/inspecting.md says how a task writes there. A relative path then
 begins at that directory. Such a copy needs the same permission as mezzo logs.
 

@@ -36,7 +36,7 @@ func KillCommand(d cmdutil.Deps) *cobra.Command {
 			"TASK is an ID, the beginning of an ID, or a name. web.2 is replica 2 of the service web, which\nreplaces the task.\n" +
 			resolve.FullIDHelp + "\n\n" +
 			"With --signal, the command only sends that signal to each program. TASK can then also be a whole\n" +
-			"service, project, array or gang. If a program ends of it, that counts like any other exit.",
+			"service, project, array or gang. If a program exits because of the signal, that counts like any other exit.",
 		Example:           "  mezzo kill web.2\n  mezzo kill --grace=1s backup\n  mezzo kill -s HUP web",
 		Args:              cmdutil.ArgCount(cmdutil.MissingTask, 1, math.MaxInt),
 		ValidArgsFunction: cmdutil.CompleteArguments(d, math.MaxInt, resolve.TaskIDs(false /* includeEnded */)),

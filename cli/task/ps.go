@@ -30,9 +30,9 @@ func PsCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ps [SERVICE|PROJECT]...",
 		Short: "List tasks",
-		Long: `List tasks. A task is WAITING until an agent has room for it; MESSAGE then
-shows why. The list has your team's tasks, and those of other schedulers that you may see.
-With a SERVICE or a PROJECT, it has only their tasks.
+		Long: `List tasks. A task is WAITING until an agent has free capacity for it; MESSAGE then
+shows why. The list contains your team's tasks, and those of other schedulers that you may see.
+With a SERVICE or a PROJECT, it contains only their tasks.
 
 --all adds the other teams that you may see, unless --team names one. It also adds the tasks
 that ended in the last day, and older ones if the master still remembers them.
@@ -44,7 +44,7 @@ mezzo describe shows how a task ended.
 states that last less than a second.
 
 -o json prints the same rows as a list of /views/tasks; with --watch, one such list of changed
-tasks on each line. Of more than 100 tasks, ps shows the waiting and the newest ones, and says
+tasks on each line. If there are more than 100 tasks, ps shows the waiting and the newest ones, and says
 on stderr how many there are.`,
 		Example: `  mezzo ps
   mezzo ps web db

@@ -36,14 +36,14 @@ func TopCommand(d cmdutil.Deps) *cobra.Command {
 		"The tasks that use the most CPU come first. As in mezzo ps, those of other teams need --all.\n\n" +
 		"In a terminal, the table refreshes until you press q or Ctrl-C. Any other key refreshes it\n" +
 		"at once.\n\n" +
-		"BORROWED is what preemptible jobs run on without a reservation, and IDLE is what they can\n" +
-		"still borrow. IDLE is \"off\" if the agent does not lend. CAPACITY marks the tasks that borrow.\n\n" +
+		"BORROWED is what preemptible jobs use without a reservation, and IDLE is what they can\n" +
+		"still borrow. IDLE is \"off\" if the agent lends no idle capacity. CAPACITY marks the tasks that borrow.\n\n" +
 		"LIMIT is the most that a task may use. THROTTLED is the part of the time in which a task\n" +
 		"wanted CPU time but was at its limit. OOM counts processes killed because the task used\n" +
 		"all its memory. PRESSURE is the part of the last 10 s in which processes waited for CPU\n" +
 		"or memory.\n\n" +
 		"DISK is the disk space that a task uses. READ/WRITE and NET IN/OUT are its bytes per second\n" +
-		"on disks and in its own network. Tasks that a neighbour slows down get a table of their own."
+		"on disks and in its own network. Tasks that a noisy neighbour slows down are listed separately."
 	var rows cmdutil.ListFlags
 	rows.Add(cmd, cmdutil.TaskRows)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {

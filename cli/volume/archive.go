@@ -39,7 +39,7 @@ const kindProject = "project"
 type volumeFlags struct{ role, principal, kind string }
 
 func (f *volumeFlags) addOwner(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.principal, "login", "", "use a volume of the `login` of a program such as Marathon, instead of a team's")
+	cmd.Flags().StringVar(&f.principal, "login", "", "use a volume of the `account` of a program such as Marathon, instead of a team's")
 	cmd.Flags().StringVar(&f.role, "role", "", "`role` of a framework's volume (default *)")
 	_ = cmd.Flags().MarkHidden("role") // `mezzo volumes` shows it, and docs/reference/volumes.md explains it
 }
@@ -440,7 +440,7 @@ func useVolumeCommand(d cmdutil.Deps) *cobra.Command {
 		Use:   "use AGENT VOLUME",
 		Short: "Make services use the copy of a volume that an agent has",
 		Long: `Make services use the copy of a volume that an agent has, as an import does. No task may use the volume.
-Other copies stay until you remove them.`,
+Other copies are kept until you remove them.`,
 		Example: "  mezzo volumes use host1 shop_data",
 		Args:    cmdutil.ArgCount("AGENT or VOLUME: `mezzo volumes` lists them", 2, 2),
 	}

@@ -133,9 +133,9 @@ func purge(ctx context.Context, op *cmdutil.Operator, copies []services.OldCopy,
 func purgeVolumeCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "purge [VOLUME|COPY]...",
-		Short: "Free the room of deleted volumes now, for good",
-		Long: `Delete the data of deleted volumes now, instead of after seven days, and wait until the room is free.
-This can't be undone. It never touches a volume that exists, or any snapshot.
+		Short: "Erase deleted volumes now, to free their disk space",
+		Long: `Delete the data of deleted volumes now, instead of after seven days, and wait until the disk space
+is free. This can't be undone. It never touches a volume that exists, or any snapshot.
 
 VOLUME stands for all deleted copies with that name. In a terminal, the command asks first.`,
 		Example: "  mezzo volumes purge shop_data\n  mezzo volumes purge --all --yes",
@@ -178,7 +178,7 @@ VOLUME stands for all deleted copies with that name. In a terminal, the command 
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(d.Stderr, "This deletes data of team %s in %s for good:\n%s", copies[0].Team, cluster, output.Indented(rows))
+			fmt.Fprintf(d.Stderr, "This deletes data of team %s in %s permanently:\n%s", copies[0].Team, cluster, output.Indented(rows))
 			if err := cmdutil.AskYes(ctx, d, "Purge it?"); err != nil {
 				return err
 			}

@@ -62,8 +62,8 @@ They go to the cluster's bucket, or else to another machine. A flag that you lea
 --all sets the default for all volumes of your team, also for future ones.
 A command for one volume overrides its Compose file, and the file overrides the team's default.
 
---off stops the scheduled snapshots. Existing snapshots stay until you remove them with mezzo volumes snapshots rm.
-With --all, it removes only the team's default.
+--off stops the scheduled snapshots. Existing snapshots are kept until you remove them with mezzo
+volumes snapshots rm. With --all, it removes only the team's default.
 
 --keep 3,24h,7d,4w keeps the last 3 snapshots, and the last one of each of 24 hours, 7 days and 4 weeks
 that have one; mo stands for months. docs/guides/snapshots.md has the details.`,

@@ -118,7 +118,7 @@ func returnVolumeCommand(d cmdutil.Deps) *cobra.Command {
 that copy on its agent. It lacks all later writes. The present data is set aside in turn.
 
 The default is the volume's newest old copy. ` + "`mezzo volumes transfers`" + ` lists them.
-To go back with all writes, use ` + "`mezzo volumes move`" + `.`,
+To move the volume back without losing any writes, use ` + "`mezzo volumes move`" + `.`,
 		Example: "  mezzo volumes return shop_data\n  mezzo volumes return shop_data@1798444800000 --yes",
 		Args:    cmdutil.ArgCount(missingVolume, 1, 2),
 	}
@@ -251,8 +251,8 @@ func listTransfersCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "transfers [VOLUME]",
 		Short: "List the moves and restores of the last day, and the old copies of volumes",
-		Long: `List the moves and restores that are under way or have ended in the last day, and the copies that they have set aside.
-An old copy takes room on its agent until ` + "`mezzo volumes rm COPY`" + ` deletes it.`,
+		Long: `List the moves and restores that are in progress or have ended in the last day, and the copies that they have set aside.
+An old copy uses disk space on its agent until ` + "`mezzo volumes rm COPY`" + ` deletes it.`,
 		Example: "  mezzo volumes transfers\n  mezzo volumes transfers shop_data -o json",
 		Args:    cmdutil.ArgCount(missingVolume, 0, 1),
 	}

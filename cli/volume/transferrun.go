@@ -139,7 +139,7 @@ func (r transferRun) printPlan(plan *services.Transfers) error {
 		case t.Phase == services.Impossible:
 			lines = append(lines, t.Message)
 		case t.Phase.Active():
-			lines = append(lines, "this is under way already")
+			lines = append(lines, "this is already in progress")
 		case stops != "" && t.Kind == services.Move:
 			lines = append(lines, stops+" runs during the copy, and stops for the last changes")
 		case stops != "" && t.Kind == services.Restore:

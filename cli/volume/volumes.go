@@ -31,14 +31,14 @@ func Command(d cmdutil.Deps) *cobra.Command {
 		Short: "List the volumes on agents; move, restore, export, remove or undelete one",
 		Long: `List the volumes on agents, with their size, the age of their last good snapshot, and the
 tasks that use them. SNAPSHOT says "unprotected", "overdue", "at risk" or "only on its own
-machine" if a volume could not be restored as it should. NOTE has errors and running moves.
+machine" if a volume could not be restored reliably. NOTE shows errors and moves in progress.
 
 Volumes come from mezzo up and mezzo run -v NAME:/path. They remain after the tasks have
-ended, until you remove them. Of an agent that is away, only the volumes of your projects
+ended, until you remove them. For a disconnected agent, only the volumes of your projects
 are listed. docs/reference/volumes.md describes the other kinds, which other schedulers create.
 
-The list also has each copy that no service gets: deleted volumes, old copies of moves and restores,
-and what an agent has beyond the masters' records. docs/guides/data.md says what to do with them.
+The list also shows copies that no service uses: deleted volumes, old copies of moves and restores,
+and data that the masters have no record of. docs/guides/data.md says what to do with them.
 
 --all adds the other teams that you may see, unless --team names one. It also asks every agent
 for the Docker volumes that belong to no project.`,
@@ -153,7 +153,7 @@ func snapshotCell(now time.Time, v *views.Volume) string {
 func volumeNote(v *views.Volume) string {
 	advice := output.OrEmpty(v.Failing(), v.Advice)
 	failure := output.OrEmpty(v.Error != "" && !strings.Contains(advice, v.Error), "last error: "+v.Error)
-	pinned := output.OrEmpty(v.Pinned, "pinned: it stays in a drain")
+	pinned := output.OrEmpty(v.Pinned, "pinned: a drain does not move it")
 	notes := []string{pinned, v.Activity, advice, failure}
 	return strings.Join(slices.DeleteFunc(notes, func(s string) bool { return s == "" }), "; ")
 }
@@ -253,22 +253,23 @@ func removeVolumeCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rm [AGENT] VOLUME",
 		Short: "Remove an unused volume, or a copy of one",
-		Long: `Remove a volume. No task may use it.
+		Long: `Remove a volume. It must not be in use by a task.
 
-The data of a project's or a run's volume stays for seven days, and mezzo volumes undelete brings it back.
---purge frees its room at once. Other volumes, and copies that no service gets, are always deleted at once.
+The data of a project's or a run's volume is kept for seven days, and mezzo volumes undelete can
+restore it. --purge frees its disk space at once. Other volumes, and copies that no service uses,
+are always deleted at once.
 
-AGENT is an ID, the beginning of an ID, or a host name. The volume of a project or a run needs none.
-If AGENT has a second copy of a volume, only that copy is deleted.`,
+AGENT is an ID, the beginning of an ID, or a host name. You can omit it for the volume of a project
+or a run. If AGENT has a second copy of a volume, only that copy is deleted.`,
 		Example: "  mezzo volumes rm shop_data\n  mezzo volumes rm shop_data --purge\n  mezzo volumes rm host1 mysql --login=marathon",
 		Args:    cmdutil.ArgCount("AGENT or VOLUME: `mezzo volumes` lists them", 1, 2),
 	}
 	f.addOwner(cmd)
 	cmd.Flags().StringVar(&f.kind, "kind", "", "`kind` of the volume, persistent or docker; needed only if both have the name")
 	var how Removal
-	cmd.Flags().BoolVar(&how.Purge, "purge", false, "free the room at once; this can't be undone")
+	cmd.Flags().BoolVar(&how.Purge, "purge", false, "free the disk space at once; this can't be undone")
 	cmd.Flags().BoolVar(&how.Force, "force", false,
-		"forget a volume whose agent is away, or delete that of a replica that is down; its tasks then start with an empty one")
+		"forget a volume whose agent is disconnected, or delete the volume of a replica that is down; its tasks then start with an empty one")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, _ *cmdutil.Options, args []string) error {
 		if len(args) == 1 {
 			return removeByName(ctx, op, args[0], how)
@@ -353,11 +354,11 @@ func removeByName(ctx context.Context, op *cmdutil.Operator, name string, how Re
 	case len(found) > 1:
 		return fmt.Errorf("volume %s exists in the teams %s and %s; choose one with --team", name, found[0].Team, found[1].Team)
 	case len(copies) > 0 && copies[0].Kind == services.Unclaimed:
-		return fmt.Errorf("%s is an unclaimed copy; `mezzo volumes rm %s %[1]s` deletes it for good", name, output.ShellWord(copies[0].Host))
+		return fmt.Errorf("%s is an unclaimed copy; `mezzo volumes rm %s %[1]s` deletes it permanently", name, output.ShellWord(copies[0].Host))
 	case len(copies) > 0:
 		return removeCopy(ctx, op, copies[0], "", how.Force)
 	case slices.ContainsFunc(deletedCopies(list), func(old services.OldCopy) bool { return isCopyOf(old, name) }):
-		return fmt.Errorf("volume %s is deleted already; `mezzo volumes purge %[1]s` frees its room", name)
+		return fmt.Errorf("volume %s is deleted already; `mezzo volumes purge %[1]s` frees its disk space", name)
 	}
 	return fmt.Errorf("your team has no volume %q; for other volumes, name the agent first. `mezzo volumes` lists all", name)
 }

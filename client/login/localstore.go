@@ -23,14 +23,14 @@ func (s Store) PutLocal(port string, l Login) error {
 	}
 	text, err := json.Marshal(l)
 	if err != nil {
-		return fmt.Errorf("store the login: %w", err)
+		return fmt.Errorf("store the credentials: %w", err)
 	}
 	path := s.localPath(port)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return fmt.Errorf("store the login: %w", err)
+		return fmt.Errorf("store the credentials: %w", err)
 	}
 	if err := atomicfile.Write(path, text, 0o600); err != nil {
-		return fmt.Errorf("store the login: %w", err)
+		return fmt.Errorf("store the credentials: %w", err)
 	}
 	return nil
 }
@@ -41,7 +41,7 @@ func (s Store) RemoveLocal(port string) error {
 		return nil
 	}
 	if err := os.Remove(s.localPath(port)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove the login: %w", err)
+		return fmt.Errorf("remove the credentials: %w", err)
 	}
 	return nil
 }

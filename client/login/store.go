@@ -21,7 +21,7 @@ import (
 type Store struct{ Path string }
 
 // errNoPath is the error for saving to a Store without a Path.
-var errNoPath = fmt.Errorf("there is no directory for logins: set HOME or XDG_CONFIG_HOME: %w", errs.Invalid)
+var errNoPath = fmt.Errorf("there is no directory for credentials: set HOME or XDG_CONFIG_HOME: %w", errs.Invalid)
 
 // DefaultPath returns the path of the logins file: below $XDG_CONFIG_HOME if that is set, and otherwise below $HOME/.config.
 // It returns "" if neither is set.
@@ -59,7 +59,7 @@ func (s Store) Load() (*Contexts, error) {
 		return c, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read logins: %w", err)
+		return nil, fmt.Errorf("read credentials: %w", err)
 	}
 	if err := json.Unmarshal(text, c); err != nil || slices.ContainsFunc(c.Logins, func(l Login) bool { return len(l.Masters) == 0 }) {
 		return nil, fmt.Errorf("%s is damaged; remove it and run `mezzo login`: %w", s.Path, errs.Corrupt)
@@ -75,7 +75,7 @@ func (s Store) Update(edit func(*Contexts) error) error {
 	}
 	unlock, err := s.lock()
 	if err != nil {
-		return fmt.Errorf("store logins: %w", err)
+		return fmt.Errorf("store credentials: %w", err)
 	}
 	defer unlock()
 	c, err := s.Load()
@@ -90,7 +90,7 @@ func (s Store) Update(edit func(*Contexts) error) error {
 		err = atomicfile.Write(s.Path, text, 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("store logins: %w", err)
+		return fmt.Errorf("store credentials: %w", err)
 	}
 	return nil
 }

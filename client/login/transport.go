@@ -139,7 +139,7 @@ func (t *Transport) Masters() []string { return t.target.Addresses(t.login()) }
 func (t *Transport) Required(why string) *RequiredError {
 	if l := t.login(); l != nil {
 		why, _, _ = strings.Cut(why, "; log in again") // the error names the exact command
-		return t.required(l, fmt.Sprintf("the cluster no longer accepts your login as %s (%s)", l.Principal, why))
+		return t.required(l, fmt.Sprintf("the cluster no longer accepts your credentials for %s (%s)", l.Principal, why))
 	}
 	if t.IsLocal() { // the master is on this machine, where root needs no login
 		return t.required(nil, "without sudo, you have to log in to this cluster")
@@ -172,7 +172,7 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if t.target.TLS && (s == nil || s.secure == nil && !s.hasSocket(r)) {
-		return nil, t.required(nil, "you have no login with a certificate authority for https://"+r.URL.Host)
+		return nil, t.required(nil, "you have no context with a certificate authority for https://"+r.URL.Host)
 	}
 	if s == nil {
 		return t.Base.RoundTrip(r)
@@ -190,7 +190,8 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	resp, err := t.sendToMaster(s, r)
 	if isUntrusted(err) && s.Name != "" {
-		const why = "the authority of the context %s does not vouch for %s; it may have been rotated, or the address belongs to another cluster"
+		const why = "the CA of the context %s did not sign the certificate of %s; it may have been rotated, " +
+			"or the address belongs to another cluster"
 		return nil, t.required(&s.Login, fmt.Sprintf(why, s.Name, r.URL.Host))
 	}
 	return resp, err
@@ -283,7 +284,7 @@ func (t *Transport) findSession(ctx context.Context, host string, stored *Login)
 	case stored == nil:
 		return nil, nil
 	case stored.Token != "":
-		return nil, t.required(stored, fmt.Sprintf("your login as %s has expired", stored.Principal))
+		return nil, t.required(stored, fmt.Sprintf("your token for %s has expired", stored.Principal))
 	case stored.Authority == "":
 		return nil, nil // a cluster without certificates may allow some calls without a login
 	}
@@ -299,7 +300,7 @@ func NewLoginTransport(l Login, verifyMaster func(tls.ConnectionState) error, ce
 	l.Name = ""
 	s, err := t.newSession(l)
 	if err != nil {
-		return nil, fmt.Errorf("want the certificate of the cluster's authority, in PEM: %w", errs.Invalid)
+		return nil, fmt.Errorf("want the cluster's CA certificate, in PEM: %w", errs.Invalid)
 	}
 	t.cluster.Store(s)
 	return t, nil

@@ -92,7 +92,7 @@ func (p *peer) send(ctx context.Context, r httpcall.Request, parameter, value st
 	case status == http.StatusRequestedRangeNotSatisfiable:
 		return nil, blob.ErrInvalidRange
 	case errors.Is(err, errs.Exhausted) && p.isForMove():
-		return nil, failure(volumes.Full, "the target agent %s is full: %.500v; free some room there, or choose another target",
+		return nil, failure(volumes.Full, "the target agent %s is full: %.500v; free some space there, or choose another target",
 			p.url.Host, err)
 	case errors.Is(err, errs.Exhausted):
 		return nil, failure(volumes.Full, "%s is full: %.500v; keep fewer snapshots, "+

@@ -70,9 +70,9 @@ func (b *bucket) String() string { return fmt.Sprintf("the bucket %s at %s", b.n
 
 func (b *bucket) broken(cause error) *Error {
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](cause); ok {
-		return unreachable(b, cause, "an admin can renew its certificate, or name its authority with `mezzo admin repository set --ca`")
+		return unreachable(b, cause, "an admin can renew its certificate, or name its CA with `mezzo admin repository set --ca`")
 	}
-	return unreachable(b, cause, "check that the server runs and has room, and that all masters and agents can connect to it")
+	return unreachable(b, cause, "check that the server runs and has free space, and that all masters and agents can connect to it")
 }
 
 // explain gives an error of the client its class. Servers differ in how they report a lack of room.
@@ -93,7 +93,7 @@ func (b *bucket) explain(err error) error {
 		return blob.ErrInvalidRange
 	case status == http.StatusInsufficientStorage, mentions("storagefull"), mentions("no space"), mentions("cap exceeded"),
 		mentions("quota") && status != http.StatusTooManyRequests:
-		return failure(volumes.Full, "%s is full (%s): give it more room, or keep fewer snapshots", b, said)
+		return failure(volumes.Full, "%s is full (%s): give it more space, or keep fewer snapshots", b, said)
 	case status >= 500 && status != http.StatusNotImplemented, status == http.StatusTooManyRequests, answer.Code == "RequestTimeout":
 		return b.broken(errors.New(said))
 	case answer.Code == "RequestTimeTooSkewed":

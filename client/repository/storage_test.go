@@ -186,8 +186,8 @@ func TestFailuresOfS3(t *testing.T) {
 		failure volumes.Failure
 		words   string
 	}{
-		{507, "XMinioStorageFull", volumes.Full, "more room"},
-		{403, "QuotaExceeded", volumes.Full, "more room"},
+		{507, "XMinioStorageFull", volumes.Full, "more space"},
+		{403, "QuotaExceeded", volumes.Full, "more space"},
 		{403, "SignatureDoesNotMatch", volumes.Other, "mezzo admin repository set"},
 		{404, "NoSuchBucket", volumes.Other, "create it"},
 		{503, "SlowDown", volumes.Unreachable, "check that the server runs"},

@@ -57,7 +57,8 @@ func newAgent(p process, name string) *service {
 			"zk://[user:password@]host:port,…/path, to find the leader through ZooKeeper. Required.",
 		func(v string) error { masters = v; return nil }, func() string { return election.Redact(masters) })
 	s.flags.String(&cfg.IP, "ip",
-		"IP address to listen on, besides 127.0.0.1. The tunnel then uses only that card. Without it, the agent listens on all addresses.")
+		"IP address to listen on, besides 127.0.0.1. The tunnel then uses only that network interface. Without it, "+
+			"the agent listens on all addresses.")
 	s.flags.Int(&cfg.Port, "port", "Port to listen on. 0 picks a free port.")
 	s.flags.String(&cfg.AdvertiseIP, "advertise_ip",
 		"IP address to advertise to masters, frameworks and browsers, if it differs from --ip. Without both, it is the one "+
@@ -79,8 +80,8 @@ func newAgent(p process, name string) *service {
 	commonAgentFlags(s.flags, &cfg)
 	guardFlags(s.flags, &cfg.Guard)
 	s.flags.Path(&cfg.Guard.Credentials, "http_credentials",
-		"File with logins that only this agent accepts, in the format of the master's --credentials. A closed "+
-			"agent needs none: it accepts the cluster's logins.")
+		"File with accounts that only this agent accepts, in the format of the master's --credentials. A secured "+
+			"agent needs none: it accepts the cluster's accounts.")
 	s.flags.Bool(&cfg.Guard.Login.Executors, "authenticate_http_executors",
 		"Require executors to authenticate, with the token in their environment variable "+
 			"MESOS_EXECUTOR_AUTHENTICATION_TOKEN.")
@@ -136,7 +137,7 @@ func newAgent(p process, name string) *service {
 		_, err = os.Stat(identityDir(cfg.WorkDir, authority.Agent))
 		if hasJoined := err == nil; secure.enabled && !hasJoined && !secure.canJoin(authority.Agent) {
 			return fmt.Errorf("this machine has not joined the cluster: add the --join=… that `sudo mezzo token agent` prints on a master. "+
-				"If the masters run open, start it with --insecure: %w", errs.Invalid)
+				"If the masters are unsecured, start it with --insecure: %w", errs.Invalid)
 		}
 		if err := workformat.Mark(cfg.WorkDir); err != nil {
 			return err

@@ -14,7 +14,7 @@ func bandwidthFlag(s *flags.Set, to *shaper.Setting) {
 	text := "off"
 	s.Var("bandwidth",
 		"Whether tasks share the outgoing bandwidth by their reservations: auto, off, or the rate of the link. auto takes the speed that "+
-			"each card reports, up to 10Gbit. A rate, such as 500Mbit, holds for all cards, and eth0:1Gbit,eth1:25Gbit only for those "+
+			"each network interface reports, up to 10Gbit. A rate, such as 500Mbit, applies to all, and eth0:1Gbit,eth1:25Gbit only to those "+
 			"named. The agent never replaces a queue of the operator. off undoes its changes. `mezzo init` and `mezzo join` set auto.",
 		func(v string) (err error) {
 			text = v

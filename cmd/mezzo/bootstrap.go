@@ -43,7 +43,7 @@ func (s *secureConfig) checkMayCreateAuthority(ctx context.Context, c *master.Co
 	if r.masters == "" {
 		if r.zk != "" && r.quorum != 1 { // several masters, but no list that determines the first
 			return fmt.Errorf("add --masters with the addresses of all masters: "+
-				"the first of them creates the cluster's authority, and the others join it (docs/operation/security.md). "+
+				"the first of them creates the cluster's certificate authority, and the others join it (docs/operation/security.md). "+
 				"To allow anyone access, as Mesos does, add --insecure: %w", errs.Invalid)
 		}
 		return nil // this is the only master
@@ -58,14 +58,15 @@ func (s *secureConfig) checkMayCreateAuthority(ctx context.Context, c *master.Co
 		}
 		switch usesTLS, reachable := probeTLS(ctx, other); {
 		case usesTLS:
-			return fmt.Errorf("the cluster already has an authority: run `sudo mezzo token master` on %s, and %w", other, errMustJoin)
+			return fmt.Errorf("the cluster already has a certificate authority: run `sudo mezzo token master` on %s, and %w", other, errMustJoin)
 		case reachable && !insecure:
 			return fmt.Errorf("master %s runs without TLS, which this master requires: "+
-				"start this master with --insecure, too, or close all masters as docs/operation/closing.md says: %w", other, errs.Invalid)
+				"start this master with --insecure, too, or secure all masters as docs/operation/securing.md says: %w", other, errs.Invalid)
 		}
 	}
 	if ownAddr != addrs[0] {
-		return fmt.Errorf("only the first master in the list, %s, creates the cluster's authority: run `sudo mezzo token master` there, and %w",
+		return fmt.Errorf("only the first master in the list, %s, creates the cluster's certificate authority: "+
+			"run `sudo mezzo token master` there, and %w",
 			addrs[0], errMustJoin)
 	}
 	return nil
@@ -110,19 +111,19 @@ func printWelcome(w io.Writer, c *master.Config, ownAddr, masters string, toJour
 			lines[i] = fmt.Sprintf("run `sudo mezzo token %s --work-dir=%s`, which prints the command for the new machine", kind, c.WorkDir)
 		}
 	}
-	_, err := fmt.Fprintf(w, `This is a new cluster. It lets in only machines that joined, and callers that log in.
+	_, err := fmt.Fprintf(w, `This is a new cluster. It accepts only machines that joined, and callers that log in.
 
 Add an agent:
   %s
 Add a master:
   %s
 A join token expires after 24 hours. For a new one, run: sudo mezzo token
-Use the cluster on this machine, where root needs no login:
+Use the cluster on this machine, where root needs no account:
   sudo mezzo ps
-Let in a colleague, who then logs in on any machine with the secret that this prints:
+Add an account for a colleague, who then logs in on any machine with the secret that this prints:
   sudo mezzo user add ann
   mezzo login --master=%s ann
-Let in a framework, and allow it more than its access level does:
+Add an account for a framework, and allow it more than its access level does:
   sudo mezzo user add spark --access framework
   sudo mezzo acl allow spark use_host files network
 

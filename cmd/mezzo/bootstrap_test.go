@@ -49,7 +49,7 @@ func TestBootstrap(t *testing.T) {
 		// but the running master has already created it.
 		{"master --masters=" + secondAddr + "," + addr, "run `sudo mezzo token master` on " + addr},
 		// Not first in the list. Nothing listens on port 1.
-		{"master --masters=127.0.0.1:1," + secondAddr, "only the first master in the list, 127.0.0.1:1, creates the cluster's authority"},
+		{"master --masters=127.0.0.1:1," + secondAddr, "only the first master in the list, 127.0.0.1:1, creates the cluster's certificate authority"},
 		// Several masters, but no list that determines the first.
 		{"master --zk=zk://127.0.0.1:1/mezzo --quorum=2", "add --masters"},
 		{"agent --master=" + addr, "`sudo mezzo token agent`"},

@@ -170,7 +170,7 @@ func configCheckCommand(p process) *cobra.Command {
 	var o configOptions
 	c := &cobra.Command{
 		Use: "check [master|agent]", Short: "Check the configuration, without starting anything",
-		Long: "Read the configuration as the daemon would, with the logins, rules and certificates that it names, and print\n" +
+		Long: "Read the configuration as the daemon would, with the accounts, rules and certificates that it names, and print\n" +
 			"each problem. The exit code is 1 if there is one. Run it before you restart a daemon.",
 		Example: "  sudo mezzo config check\n  mezzo config check agent --config=new.conf",
 		Args:    cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs),

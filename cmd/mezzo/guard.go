@@ -17,7 +17,7 @@ func guardFlags(s *flags.Set, c *guard.Config) {
 	s.Bool(&c.Login.Write, "authenticate_http_readwrite", "Require callers to log in before they change anything.")
 	s.Path(&c.Rules, "acls", "Rules (ACLs) that decide what each caller may do, in Mesos's JSON format: the path of a file, which is read "+
 		"again when it changes, or the JSON itself. Without rules, callers may do what their access level allows. "+
-		"In a closed cluster, `mezzo acl` adds rules without a file.")
+		"In a secured cluster, `mezzo acl` adds rules without a file.")
 	s.Strings(&c.Hosts, "allowed_hosts",
 		"Names by which browsers may reach this server besides its host name, its address and localhost, separated by commas.")
 	s.Bool(&c.JSONP, "allow_jsonp", "Support the parameter jsonp. Any web site that a user visits can then read what the API shows.")

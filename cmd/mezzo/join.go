@@ -52,7 +52,7 @@ func initCommand(p process) *cobra.Command {
 	var o setupOptions
 	c := &cobra.Command{
 		Use: "init", Short: "Create a cluster, with this machine as its first master and agent", Args: cobra.NoArgs,
-		Long: "Create the cluster's authority, configure and start a master and an agent on this machine, and print\n" +
+		Long: "Create the cluster's certificate authority, configure and start a master and an agent on this machine, and print\n" +
 			"the `mezzo join` command for the other machines.\n\n" + repeatHelp,
 		Example: "  sudo mezzo init\n  sudo mezzo init --address 10.0.0.1 --set master.cluster=prod --set agent.attributes=rack:r1",
 	}
@@ -264,9 +264,9 @@ func printFirstSteps(p process, r setup.Result) error {
 To add a machine that runs tasks, run there:
   %s
 The token expires after 24 hours. For a new one, run: sudo mezzo token
-%sUse the cluster on this machine, where root needs no login:
+%sUse the cluster on this machine, where root needs no account:
   sudo mezzo agents
-Let in a colleague, who then logs in on any machine with the secret that this prints:
+Add an account for a colleague, who then logs in on any machine with the secret that this prints:
   sudo mezzo user add ann
   mezzo login --master=%s ann
 `, line, moreMasters, masters)
@@ -286,7 +286,7 @@ func addressText(r setup.Result) string {
 	if a.OnlyHere {
 		text += " mezzo's own ports listen only there and on loopback.\n"
 	} else {
-		text += " mezzo's own ports listen on all cards.\n"
+		text += " mezzo's own ports listen on all network interfaces.\n"
 	}
 	if len(a.Others) == 0 {
 		return text
@@ -299,7 +299,7 @@ func addressText(r setup.Result) string {
 	for _, other := range a.Others[:min(len(a.Others), 8)] {
 		note := ""
 		if cards.IsPrivate(other.IP) {
-			note = "; private, so mezzo's ports stay off the other cards"
+			note = "; private, so mezzo's ports stay off the other network interfaces"
 		}
 		text += fmt.Sprintf("  --address %-15s  # %s%s\n", other.IP, other.Card, note)
 	}
@@ -339,5 +339,5 @@ func joinedText(r setup.Result) string {
 		return fmt.Sprintf("This machine is a master of the cluster. The voters are %s. It takes three to survive the loss of one.\n", voters)
 	}
 	return fmt.Sprintf("This machine is a master of the cluster. The voters are %s, and any %d of them keep it running.\n"+
-		"Agents have the new list. A login learns it with its next command, such as `mezzo agents`.\n", voters, len(r.Voters)/2+1)
+		"Agents have the new list. Users' contexts learn it with the next command, such as `mezzo agents`.\n", voters, len(r.Voters)/2+1)
 }

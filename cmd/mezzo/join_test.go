@@ -112,7 +112,7 @@ func TestInit(t *testing.T) {
 		"master.port=x":            "want a whole number",
 		"agent.resources=cpus:x":   `resources "cpus:x"`,
 		"agent.join=x":             "use --token",
-		"master.insecure=true":     "sets up a closed cluster",
+		"master.insecure=true":     "sets up a secured cluster",
 		"master.cluster=a\nip=1":   "line break",
 		"master.acls=/no/such":     "acls",
 		"master.work_dir=a/b":      "absolute",
@@ -123,7 +123,7 @@ func TestInit(t *testing.T) {
 	m.keeps(m.init(setup.Options{Address: "h1"}), "want the IP address")
 
 	m.write("master/identity.new/node.key", "left by a run that was killed")
-	m.changes(m.init(setup.Options{NoAgent: true, Set: []string{"master.cluster=lab #1"}}), "created the cluster's authority")
+	m.changes(m.init(setup.Options{NoAgent: true, Set: []string{"master.cluster=lab #1"}}), "created the cluster's certificate authority")
 	token := m.token(authority.Agent)
 	m.changes(m.init(setup.Options{}), "master="+m.addr)
 	m.changes(m.init(withSettings("master.cluster=prod")), "50-cluster.conf: cluster=prod (was lab #1)\n")

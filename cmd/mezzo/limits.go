@@ -43,7 +43,7 @@ func limitFlags(s *flags.Set, c *master.Config) {
 func accountLimitsFlag(s *flags.Set, c *master.Config) {
 	var given string
 	s.Var("account_limits",
-		"Limits on what one team or login may use of the masters, as \"frameworks=100,uploads@team:ml=200GB,uploads.total=1TB\". "+
+		"Limits on what one team or account may use of the masters, as \"frameworks=100,uploads@team:ml=200GB,uploads.total=1TB\". "+
 			"docs/reference/limits.md lists them, and `mezzo admin limits ls` shows their use.", func(v string) (err error) {
 			given = v
 			c.AccountLimits, err = parseAccountLimits(v)

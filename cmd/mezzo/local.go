@@ -71,7 +71,7 @@ Flags:
   --agents=N        number of agents (default: 1)
   --resources=LIST  size of each agent, with mem in MiB (default: the whole machine)
   --work_dir=DIR    where it keeps its data (default: /var/lib/mezzo/local)
-  --port=PORT       port of the API and the web page (default: 5050)
+  --port=PORT       port of the API and the web UI (default: 5050)
   --ip=IP           address to listen on (default: 127.0.0.1)
   --isolation=none  enforce no limits, for a machine without cgroups v2
   --help-all        list all flags

@@ -40,7 +40,7 @@ func (l *local) maintainLogin(ctx context.Context, r *enroll.Registrar, addr str
 		store, u, err = l.loginStore()
 	}
 	if err != nil {
-		log.Debug("failed to save a login for the local user", "err", err)
+		log.Debug("failed to save credentials for the local user", "err", err)
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -49,7 +49,7 @@ func (l *local) maintainLogin(ctx context.Context, r *enroll.Registrar, addr str
 		defer close(done)
 		for ctx.Err() == nil {
 			if err := asUser(u, func() error { return putLogin(store, r, port, u.Username) }); err != nil {
-				log.Debug("failed to save a login for the local user", "err", err)
+				log.Debug("failed to save credentials for the local user", "err", err)
 			}
 			select {
 			case <-time.After(localLoginTTL / 2):
@@ -57,7 +57,7 @@ func (l *local) maintainLogin(ctx context.Context, r *enroll.Registrar, addr str
 			}
 		}
 		if err := asUser(u, func() error { return store.RemoveLocal(port) }); err != nil {
-			log.Debug("failed to remove the local user's login", "err", err)
+			log.Debug("failed to remove the local user's credentials", "err", err)
 		}
 	}()
 	return func() {

@@ -234,11 +234,11 @@ func logRead(p process, d cli.Deps) *cobra.Command {
 func logMember(p process, d cli.Deps, isAdd bool) *cobra.Command {
 	o := &logOptions{p: p, deps: &d}
 	c := &cobra.Command{
-		Use: "rm ADDR", Short: "Remove a master for good: take its vote and revoke its certificate", Args: cobra.ExactArgs(1),
-		Long: `Remove a master that will not return. It loses its vote, and a closed cluster revokes its
+		Use: "rm ADDR", Short: "Remove a master permanently: take its vote and revoke its certificate", Args: cobra.ExactArgs(1),
+		Long: `Remove a master that will not return. It loses its vote, and a secured cluster revokes its
 certificate. A new master that waits for a vote then gets it. docs/operation/replog.md shows all steps.
 
-In a closed cluster, log in as an admin, or run this as root on a master's machine.`,
+In a secured cluster, log in as an admin, or run this as root on a master's machine.`,
 		Example: "  mezzo admin replog rm h3:5050 --master=h1:5050,h2:5050",
 	}
 	if isAdd {
@@ -246,7 +246,7 @@ In a closed cluster, log in as an admin, or run this as root on a master's machi
 		c.Short = "Give a vote to a replica that runs and has copied the log"
 		c.Long = `A new master gets a free vote automatically, a few seconds after it joined, if it has a
 certificate of the cluster or is in the leader's --masters. Use this command for the
-others: masters that replace one in an open cluster.`
+others: masters that replace one in an unsecured cluster.`
 		c.Example = "  mezzo admin replog add h3:5050 --master=h1:5050,h2:5050"
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -346,9 +346,9 @@ func logRecover(p process) *cobra.Command {
 	o := &logOptions{p: p}
 	acceptLoss := false
 	c := &cobra.Command{
-		Use: "recover", Short: "Continue with one master after the others are lost for good", Args: cobra.NoArgs,
+		Use: "recover", Short: "Continue with one master after the others are permanently lost", Args: cobra.NoArgs,
 		Long: `Make the replica in --dir the only member of the log. Use this when no master can lead
-because too many are lost for good or have a damaged log. Its master must be stopped.
+because too many are permanently lost or have a damaged log. Its master must be stopped.
 
 If the log had one or two members, nothing is lost. If it had more, or if its end is
 damaged, acknowledged entries may be missing, and you need --accept-loss.

@@ -147,7 +147,7 @@ func replicaError(addr string, err error) error {
 	case codes.Unimplemented:
 		return fmt.Errorf("%s is not a mezzo master: %w", addr, errs.Unsupported)
 	case codes.PermissionDenied:
-		return fmt.Errorf("replica %s is closed: run this as root on a master's machine. "+
+		return fmt.Errorf("replica %s requires a certificate: run this as root on a master's machine. "+
 			"If that master's --work_dir is not /var/lib/mezzo/master, "+
 			"set MEZZO_IDENTITY to the directory \"identity\" in it: %w", addr, errs.Invalid)
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
@@ -336,7 +336,7 @@ func (l onlineLog) findLeader(ctx context.Context) string {
 func (l onlineLog) changeMembership(ctx context.Context, addr string, add bool) error {
 	leader := l.findLeader(ctx)
 	if leader == "" {
-		return fmt.Errorf("none of %s leads: start more masters, or see `mezzo admin replog recover --help` if too many are lost for good: %w",
+		return fmt.Errorf("none of %s leads: start more masters, or see `mezzo admin replog recover --help` if too many are permanently lost: %w",
 			strings.Join(l.addrs, ", "), errs.Unavailable)
 	}
 	if !add {

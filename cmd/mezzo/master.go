@@ -250,9 +250,9 @@ func masterFlags(s *flags.Set, c *master.Config) {
 // loginFlags adds the authentication flags that only masters have.
 func loginFlags(s *flags.Set, c *guard.Config) {
 	s.Path(&c.Credentials, "credentials",
-		"File with the logins: either Mesos's JSON, where a login can have an access level (viewer, "+
+		"File with the accounts: either Mesos's JSON, where an account can have an access level (viewer, "+
 			"member, framework, operator or admin), or lines of a principal and a secret. The master reads it again when "+
-			"it changes. A closed cluster needs none: see `mezzo user`.")
+			"it changes. A secured cluster needs none: see `mezzo user`.")
 	s.Bool(&c.Login.Schedulers, "authenticate_http_frameworks", "Require frameworks to log in.")
 	s.Alias("authenticate_frameworks", "authenticate_http_frameworks")
 }

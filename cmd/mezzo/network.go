@@ -36,7 +36,7 @@ func (c *networkConfig) add(s *flags.Set) {
 		"MTU of tasks in the cluster network, in bytes. 0 is 60 less than that of the agent's own device, or 50 less without encryption.")
 	s.Int(&c.cluster.TunnelPort, "network_tunnel_port", "UDP port of the tunnels between agents. All agents must have the same.")
 	s.Bool(&c.offload, "network_checksum_offload",
-		"Let the network card compute the checksums of packets in unencrypted tunnels. Turn it off only if its driver gets them wrong.")
+		"Let the network interface compute the checksums of packets in unencrypted tunnels. Turn it off only if its driver gets them wrong.")
 	s.Path(&c.cni.ConfigDir, "network_cni_config_dir",
 		"Directory with a file for each of the site's own CNI networks. The network mezzo needs none.")
 	s.Var("network_cni_plugins_dir", "Directories with the plugins of these networks, separated by colons.",

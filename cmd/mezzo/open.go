@@ -24,8 +24,8 @@ type openConfig struct {
 func (c *openConfig) add(f *flags.Set, name string) {
 	c.insecure = !closedByDefault(name)
 	f.Bool(&c.insecure, "insecure",
-		"Allow access to anyone who can reach the port, as Mesos does: no logins, no certificates. --no-insecure closes a "+
-			"cluster that ran open; docs/operation/closing.md says how to do that without ending tasks.")
+		"Allow access to anyone who can reach the port, as Mesos does: no accounts, no certificates. --no-insecure secures an "+
+			"unsecured cluster; docs/operation/securing.md says how to do that without ending tasks.")
 }
 
 // closedByDefault reports whether the daemon with this name starts closed in a new work_dir. The
@@ -82,11 +82,11 @@ func (c *openConfig) warning(g guard.Config) string {
 	// All callers must log in, but machines need no certificate. Either Schedulers or Executors is
 	// enough, because a master has only the first setting and an agent only the second.
 	case g.Login.Read && g.Login.Write && (g.Login.Schedulers || g.Login.Executors):
-		return "Any machine can join this cluster as an agent: --no-insecure closes it, " +
-			"and docs/operation/closing.md says how to do that while it runs."
+		return "Any machine can join this cluster as an agent: --no-insecure secures the cluster, " +
+			"and docs/operation/securing.md says how to do that while it runs."
 	default:
 		return "Anyone who can reach this port can run programs as root on every agent: " +
-			"--no-insecure closes it, and docs/operation/closing.md says how to do that while the cluster runs."
+			"--no-insecure secures the cluster, and docs/operation/securing.md says how to do that while it runs."
 	}
 }
 

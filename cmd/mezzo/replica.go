@@ -74,7 +74,7 @@ func replicaFlags(s *flags.Set, r *replicaConfig) {
 			"cause elections. All masters need the same value.")
 	r.mayCreate = true
 	s.Bool(&r.mayCreate, "create_authority",
-		"Create the authority of a new cluster if this master has neither a certificate nor a join token. `mezzo init` and "+
+		"Create the certificate authority of a new cluster if this master has neither a certificate nor a join token. `mezzo init` and "+
 			"`mezzo join` turn this off, so that a master that has lost its disk does not start a second cluster.")
 	s.Bool(&r.initialize, "log_auto_initialize",
 		"Create a new replicated log when all masters start without one. With --no-log_auto_initialize, run "+

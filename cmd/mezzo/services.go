@@ -48,7 +48,8 @@ func (f *servicesFeature) add(s *flags.Set) {
 	s.Duration(&f.cfg.Lease, "writer_lease",
 		"Time without the masters after which a service with failover stops, from 10s to 1h. A failover waits a little longer.")
 	s.Strings(&f.cfg.Suspended, "suspend_teams",
-		"Teams whose schedulers don't run, separated by commas. Their tasks and data stay. Use it if one team's services exhaust the masters.")
+		"Teams whose schedulers don't run, separated by commas. Their tasks and data are kept. "+
+			"Use it if one team's services exhaust the masters.")
 	f.certificates.add(s)
 }
 

@@ -25,7 +25,7 @@ func prepareShutdownCommand(p process) *cobra.Command {
 		Use: "prepare-shutdown -- AGENT_FLAG…", Short: "Stop this machine's tasks in order; systemd does this at each shutdown",
 		Long: `Have this machine's agent stop its tasks and exit, and wait for that. The agent takes each task
 out of traffic, and then gives it its stop signal and its grace period, within the agent's
---shutdown_timeout. A service stops after those that depend on it. Volumes stay.
+--shutdown_timeout. A service stops after those that depend on it. Volumes are kept.
 
 If no agent runs, the command starts one for this purpose, with the flags after "--".
 

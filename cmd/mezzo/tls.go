@@ -50,7 +50,7 @@ type secureConfig struct {
 func (s *secureConfig) add(f *flags.Set) {
 	f.Secret(&s.joinToken, "join", "Join token of the cluster, needed at the first start. `mezzo token` on a master prints it.")
 	f.Bool(&s.enabled, "tls",
-		"Use certificates. Closed masters and agents always do; with --insecure, they also accept connections without one.")
+		"Use certificates. Secured masters and agents always do; with --insecure, they also accept connections without one.")
 	s.plain = channel.Loopback
 	plain := "127.0.0.0/8,::1"
 	f.Var("allow_plaintext", "Networks whose clients may use plain HTTP, as \"10.1.0.0/16,10.2.0.7\". For "+
@@ -63,9 +63,9 @@ func (s *secureConfig) add(f *flags.Set) {
 
 // addSite adds the flags for sites that have their own certificate authority.
 func (s *secureConfig) addSite(f *flags.Set) {
-	f.Path(&s.files.Authority, "ca_cert", "File with the certificate of your own authority. Callers can then log in with certificates "+
-		"that it signed, if they have a login (`mezzo user add --certificate`).")
-	f.Path(&s.files.Certificate, "cert", "File with a certificate of your own authority, which this server shows to browsers and frameworks. "+
+	f.Path(&s.files.Authority, "ca_cert", "File with the certificate of your own CA. Callers can then log in with certificates "+
+		"that it signed, if they have an account (`mezzo user add --certificate`).")
+	f.Path(&s.files.Certificate, "cert", "File with a certificate from your own CA, which this server shows to browsers and frameworks. "+
 		"It can also replace --join: see docs/operation/security.md. The server reads it again when it changes.")
 	f.Path(&s.files.Key, "key", "File with the private key of --cert.")
 }
@@ -306,8 +306,8 @@ func joinLine(kind, masters, token string) string {
 func joinToken(dir string, kind authority.Kind, ttl time.Duration) (string, error) {
 	m, err := enroll.Open(context.Background(), enroll.Config{Dir: identityDir(dir, authority.Master), Log: slog.New(slog.DiscardHandler)})
 	if errors.Is(err, errs.NotFound) || errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("%s has no authority: run this with sudo on a master, and name its --work-dir if that differs. "+
-			"An open cluster needs no token: %w", dir, errs.NotFound)
+		return "", fmt.Errorf("%s has no certificate authority: run this with sudo on a master, and name its --work-dir if that differs. "+
+			"An unsecured cluster needs no token: %w", dir, errs.NotFound)
 	}
 	if errors.Is(err, os.ErrPermission) {
 		return "", fmt.Errorf("only root can read the join tokens: use sudo: %w", errs.Invalid)

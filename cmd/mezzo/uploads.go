@@ -35,7 +35,7 @@ type uploadsFeature struct {
 // add sets the defaults of u and registers its flags.
 func (u *uploadsFeature) add(s *flags.Set) {
 	u.cfg = uploads.Default()
-	s.Bytes(&u.cfg.MinFreeBytes, "uploads_min_free", "Space that uploads must leave free on the master's disk, which also holds the log.")
+	s.Bytes(&u.cfg.MinFreeBytes, "uploads_min_free", "Space that uploads must leave free on the master's disk, which also stores the log.")
 	s.Duration(&u.cfg.GCDelay, "uploads_gc_delay", "How long to keep an upload after the last tag, task or service that referred to it.")
 	s.Hide("uploads_gc_delay") // tests of the garbage collection can't wait for an hour
 }

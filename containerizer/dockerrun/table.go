@@ -196,7 +196,7 @@ var table = []Option{
 		parse: boolean(func(o *Options, v bool) error { o.Health.FromImage = !v; return nil }),
 	},
 	{Names: []string{"oom-kill-disable"}, Text: "a task that can't be killed could stop the machine"},
-	{Names: []string{"oom-score-adj"}, Text: "the agent decides: only revocable tasks and tasks above their reservation are killed"},
+	{Names: []string{"oom-score-adj"}, Text: "the agent decides: only preemptible tasks and tasks above their reservation are killed"},
 	{Names: []string{"pid"}, Text: "each task has its own process namespace"},
 	{
 		Names: []string{"pids-limit"},

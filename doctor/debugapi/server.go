@@ -66,7 +66,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintln(w, "/debug/"+strings.Join(slices.Sorted(maps.Keys(s.routes)), "\n/debug/"))
 		return
 	case !found:
-		httpserve.Refuse(w, http.StatusNotFound, "no page at %.200s; /debug lists the paths", r.URL.Path)
+		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %.200s; /debug lists the paths", r.URL.Path)
 		return
 	case r.Method != route.method:
 		w.Header().Set("Allow", route.method)

@@ -28,7 +28,7 @@ func TestRequests(t *testing.T) {
 		{"GET", "/slave(1)/debug/log", "", 200, "a line\n"},
 		{"GET", "/debug/pprof/goroutine?debug=1", "", 200, "TestRequests"},
 		{"GET", "/debug/pprof/goroutine?debug=2", "", 400, "secrets"},
-		{"GET", "/debug/pprof/cmdline", "", 404, "no page"},
+		{"GET", "/debug/pprof/cmdline", "", 404, "no endpoint"},
 		{"GET", "/debug/pprof/profile?seconds=121", "", 400, "1 to 120"},
 		{"GET", "/debug/pprof/profile?seconds=-1", "", 400, "1 to 120"},
 		{"GET", "/debug/probe", "", 405, "POST"},

@@ -10,7 +10,7 @@ func addCards(m *doctor.Machine, s Settings) {
 	setting, _ := shaper.ParseSetting(s.Bandwidth) // `mezzo local` lacks the flag, and the error's result is "off"
 	all, err := shaper.Inspect(setting, s.WorkDir)
 	if err != nil {
-		m.Unchecked = append(m.Unchecked, "the queues of the network cards: "+err.Error())
+		m.Unchecked = append(m.Unchecked, "the queues of the network interfaces: "+err.Error())
 	}
 	for _, c := range all {
 		card := doctor.Card{Name: c.Card, Why: c.Why, Failed: c.Failed}

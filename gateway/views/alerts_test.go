@@ -42,7 +42,7 @@ func TestAlerts(t *testing.T) {
 	want := []string{
 		"bad|shop/db is down|its machine h1 does not answer|recover",
 		"good|shop/web is up again||",
-		"bad|Release 3 of shop by ann has failed, and the project has gone back to release 2|web: it exited|fix",
+		"bad|Release 3 of shop by ann has failed, and the project was rolled back to release 2|web: it exited|fix",
 		"unknown|||",
 		"good|shop/limps is up again||",
 		"good|shop/old is no longer meant to run||",

@@ -9,7 +9,7 @@ import (
 
 // The messages with which a test is left for a later tier. test/runner looks for them.
 const (
-	RestReason = "is costly or needs root, a daemon or a program, and is no story: run `make test-all`"
+	RestReason = "is costly or needs root, a daemon or a program, and is no scenario: run `make test-all`"
 	LongReason = "takes minutes: run `make test-long`"
 )
 

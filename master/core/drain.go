@@ -268,5 +268,5 @@ func (c *Core) whyDraining(a *agent) string {
 			return fmt.Sprintf("no tasks left; waiting for framework %s to acknowledge an operation: "+remedy, o.Framework, o.Framework)
 		}
 	}
-	return "no tasks left; an operation on its resources is under way"
+	return "no tasks left; an operation on its resources is in progress"
 }

@@ -37,9 +37,9 @@ func (l accessLog) Store(ctx context.Context, version uint64, sealed []byte) err
 	_, ok, err := t.Store(ctx, state.Restore(registry.AccessName, version, sealed))
 	switch {
 	case err != nil:
-		return fmt.Errorf("store the logins and rules: %w: %w", err, errs.Unavailable)
+		return fmt.Errorf("store the accounts and rules: %w: %w", err, errs.Unavailable)
 	case !ok:
-		return fmt.Errorf("the logins and rules were changed concurrently; try again: %w", errs.Unavailable)
+		return fmt.Errorf("the accounts and rules were changed concurrently; try again: %w", errs.Unavailable)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func (l enrollLog) StoreAuthority(ctx context.Context, version uint64, sealed []
 	// Restore only builds a Variable. Commit stores it if the version is still current, and reports that in ok.
 	_, ok, err := t.Commit(ctx, state.Txn{Put: []state.Variable{state.Restore(c.Name, version, c.Value)}})
 	if err == nil && !ok {
-		err = fmt.Errorf("the authority was changed concurrently: %w", errs.Conflict)
+		err = fmt.Errorf("the certificate authority was changed concurrently: %w", errs.Conflict)
 	}
 	return err
 }

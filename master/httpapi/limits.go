@@ -49,7 +49,7 @@ func newLimiter(l *ledger.Ledger, rates *v1.RateLimits) *limiter {
 		callMemory: l.Shared(ledger.CallMemory), unsent: l.Shared(ledger.Unsent),
 		historyCalls: lanes.New(laneWidth), decoders: lanes.New(laneWidth), tracker: limits.New(rates),
 		answers: &intake.Gate{Unsent: l.Shared(ledger.Unsent), Fail: Fail, ByCaller: lanes.New(maxTurns), ByRoute: lanes.New(maxTurnsOfRoute)},
-		public:  ledger.NewShared(ledger.Limit{What: "requests without a login", Each: 4096, Total: 16_384, Fix: "wait for their answers"}),
+		public:  ledger.NewShared(ledger.Limit{What: "requests without credentials", Each: 4096, Total: 16_384, Fix: "wait for their answers"}),
 	}
 }
 

@@ -114,7 +114,7 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 	}
 	// A handler also serves the subpaths of its path (exact is then false), except for /redirect.
 	if !found || !exact && strings.HasPrefix(path, "/redirect") {
-		httpserve.Refuse(w, http.StatusNotFound, "no page at %s; see /help for the API", r.URL.Path)
+		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %s; see /help for the API", r.URL.Path)
 		return
 	}
 	if httpserve.IsOwnPath(path) {
@@ -138,7 +138,7 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 // page serves the files of the web page.
 func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 	if s.deps.Page == nil {
-		httpserve.Refuse(w, http.StatusNotFound, "this master has no web page; see /help for the API")
+		httpserve.Refuse(w, http.StatusNotFound, "this master has no web UI; see /help for the API")
 		return
 	}
 	s.deps.Page.ServeHTTP(w, r)

@@ -50,7 +50,7 @@ var counters = []Metric{
 	counter("master/inverse_offers_rescinded", "inverse offers rescinded", core.InverseOffersRescinded),
 	counter("master/loan_offers_sent", "offers of lent resources that borrowers still used", core.LoanOffers),
 	counter("master/launches_deferred", "launches that had to wait for borrowed resources", core.LaunchesDeferred),
-	counter("master/launches_deferred_dropped", "deferred launches whose agent could not make room", core.LaunchesDropped),
+	counter("master/launches_deferred_dropped", "deferred launches whose agent could not free the resources", core.LaunchesDropped),
 	counter("master/tasks_preempted", "tasks that were killed because they used borrowed resources", core.TasksPreempted),
 	counter("master/dropped_messages", "calls that were dropped because they were invalid or too late", core.DroppedMessages),
 	counter("master/slave_registrations", "agents that registered for the first time", core.AgentRegistrations),

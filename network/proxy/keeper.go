@@ -366,7 +366,7 @@ func (k *Keeper) openPorts(rival string) error {
 	}
 	if err == nil && k.holder == heldByOther && !k.staysFree() {
 		l.close()
-		return errors.New("another program had port 80 or 443, and may be restarting; the proxy starts by itself if the ports stay free")
+		return errors.New("another program had port 80 or 443, and may be restarting; the proxy starts automatically if the ports stay free")
 	}
 	k.freeSince = time.Time{}
 	if err == nil {

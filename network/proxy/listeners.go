@@ -69,7 +69,7 @@ func portError(port uint16, err error) error {
 	return fmt.Errorf("open port %d: %w", port, err)
 }
 
-const conflictFix = "and the proxy starts by itself; or start this agent with --https=false, and point the names to other agents"
+const conflictFix = "and the proxy starts automatically; or start this agent with --https=false, and point the names to other agents"
 
 // takeListeners returns copies of a process's listening sockets, or nil if the process has closed them.
 func takeListeners(c *child) *listeners {

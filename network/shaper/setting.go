@@ -69,7 +69,7 @@ func ParseSetting(text string) (Setting, error) {
 		name, value, _ := strings.Cut(part, ":")
 		rate, ok := parseRate(value)
 		if !ok || name == "" || s.Named[name] != 0 {
-			return Setting{}, fmt.Errorf("want auto, off, a rate from 1Mbit to %v, or a rate for each card, as in eth0:1Gbit,eth1:25Gbit: %w",
+			return Setting{}, fmt.Errorf("want auto, off, a rate from 1Mbit to %v, or a rate for each interface, as in eth0:1Gbit,eth1:25Gbit: %w",
 				maxRate, errs.Invalid)
 		}
 		s.Named[name] = rate

@@ -182,7 +182,7 @@ func (s *Shaper) run() {
 			s.note(func() { s.rescan = true })
 		case <-s.wake:
 			if err := s.pass(); err != nil {
-				s.cfg.Log.Warn("can't share the bandwidth of a card; retrying later", "err", err)
+				s.cfg.Log.Warn("can't share the bandwidth of a network interface; retrying later", "err", err)
 				retry = time.After(retryPause)
 			}
 		}
@@ -295,9 +295,9 @@ func (s *Shaper) report(c card, rate Rate, why string) {
 	switch {
 	case s.reported[c.index] == state:
 	case rate > 0:
-		s.cfg.Log.Info("tasks share the bandwidth of this card; --bandwidth=off undoes that", "card", c.name, "rate", rate.String())
+		s.cfg.Log.Info("tasks share the bandwidth of this network interface; --bandwidth=off undoes that", "card", c.name, "rate", rate.String())
 	default:
-		s.cfg.Log.Info("one task can take all bandwidth of this card", "card", c.name, "why", why)
+		s.cfg.Log.Info("one task can take all bandwidth of this network interface", "card", c.name, "why", why)
 	}
 	s.reported[c.index] = state
 }

@@ -52,7 +52,7 @@ func TestGangRequestIsBounded(t *testing.T) {
 		w.submitJobs("g", tc.gangs+1, "gang=1 "+tc.options)
 		w.flushLater(0)
 		last := w.core.OneOffs().List(w.now, "").Jobs[tc.gangs]
-		if len(w.desk.requests) != tc.gangs || last.WaitsFor != "room, after earlier gangs of its team" {
+		if len(w.desk.requests) != tc.gangs || last.WaitsFor != "capacity, after earlier gangs of its team" {
 			t.Errorf("%+v: there are %d requests, and the last gang waits for %q", tc, len(w.desk.requests), last.WaitsFor)
 		}
 	}
@@ -193,7 +193,7 @@ func TestEvictionsAreBounded(t *testing.T) {
 // The shell may ask about a task or a request that the core has forgotten.
 func TestForgottenIDsAreHarmless(t *testing.T) {
 	w := crowd(t, 1)
-	w.handle(event.GangStatus{ID: "old#1", Message: "it gathers"})
+	w.handle(event.GangStatus{ID: "old#1", Message: "is being held for it"})
 	if grace := w.core.OneOffs().GraceOf("stray"); grace != nil {
 		t.Errorf("a stray has the grace period %v", grace)
 	}

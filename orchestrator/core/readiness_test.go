@@ -119,7 +119,7 @@ func (p *process) describeNotes(s *v1.TaskStatus) {
 
 // faultWords matches what a message says about a replica or a rollout that is not well.
 var faultWords = regexp.MustCompile(`task on \S+ (failed|was |refuses|can't|is not|is frozen|may still|has stopped|gets no)|` +
-	`health check yet \(|is unknown|for good|can't be placed|next attempt|crashed|no progress|is paused`)
+	`health check yet \(|is unknown|permanently|can't be placed|next attempt|crashed|no progress|is paused`)
 
 // checkHealthy fails if a service is called healthy together with a fault.
 func (w *world) checkHealthy() {

@@ -85,7 +85,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		action = access.ViewServices
 	}
 	if c == (access.Caller{}) && (s.guard.Requires(access.Read) || action == access.ManageServices && s.guard.Requires(access.Write)) {
-		return object.Refuse(http.StatusUnauthorized, "you have to log in: `mezzo context kubeconfig` writes a file with your login, "+
+		return object.Refuse(http.StatusUnauthorized, "you have to log in: `mezzo context kubeconfig` writes a file with your credentials, "+
 			"and a pod gets a token with serviceAccountName: %s", services.DriverAccount)
 	}
 	path := strings.TrimSuffix(strings.TrimPrefix(r.URL.Path, services.PodsPrefix), "/")

@@ -162,7 +162,7 @@ func (d *driverLogin) checkTask(t *spec.Task) error {
 // checkChange refuses a driver's change of a claim. Otherwise the driver would choose the storage of other members' pods.
 func (d *driverLogin) checkChange(next *history.Revision) error {
 	if d != nil && next != nil && next.Object.Kind == object.VolumeClaim {
-		return object.Refuse(http.StatusForbidden, "a driver's token can't create, change or delete a claim; use a member's login")
+		return object.Refuse(http.StatusForbidden, "a driver's token can't create, change or delete a claim; use a member's account")
 	}
 	return nil
 }

@@ -138,7 +138,7 @@ func (r *runner) launch(pod *history.Revision) error {
 	case err == nil:
 		return r.report(saved, job, translate.Status(saved.Object, job))
 	case code == http.StatusTooManyRequests:
-		return errors.Join(err, r.report(saved, nil, translate.Waiting("room within the team's limits; `mezzo admin limits ls` shows them")))
+		return errors.Join(err, r.report(saved, nil, translate.Waiting("capacity within the team's limits; `mezzo admin limits ls` shows them")))
 	case code/100 == 4 || code == http.StatusNotImplemented:
 		// No earlier attempt can still arrive. A submission in this term returns only with its result, an earlier leader can't
 		// write to the log, and the cluster accepts a repeated submission of a job that it has.

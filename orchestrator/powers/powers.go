@@ -266,7 +266,7 @@ func (r *Review) check(what string, reached []*Holder) error {
 		return nil
 	}
 	d, _ := r.policy.Lacks(r.caller, h.possiblePowers())
-	return fmt.Errorf("%s (%.200s has that power, and %s would affect it)%s: %w", d, h.Name, what, d.Fix(), errs.Forbidden)
+	return fmt.Errorf("%s (%.200s has that host permission, and %s would affect it)%s: %w", d, h.Name, what, d.Fix(), errs.Forbidden)
 }
 
 // firstExceeding returns the first of the reached holders that has not ended and has too many powers, or nil. An ended job is exposed
@@ -306,9 +306,10 @@ func (x *Index) Exceeding(g *grant.Grant, volumes []string) *Holder {
 	}
 	exceeds := func(n access.Need) bool { return n.Action != access.UseHost || !g.Allows(n.Object.Value) }
 	r := x.Review(nil, access.Caller{})
-	return r.firstExceeding("the retry of a job with fewer powers that writes to a volume", r.reach(nil, volumes), func(h *Holder) bool {
-		return slices.ContainsFunc(h.possiblePowers().Needs, exceeds) || !g.Covers(&grant.Grant{Users: h.Grant.GetUsers()})
-	})
+	return r.firstExceeding("the retry of a job with fewer host permissions that writes to a volume",
+		r.reach(nil, volumes), func(h *Holder) bool {
+			return slices.ContainsFunc(h.possiblePowers().Needs, exceeds) || !g.Covers(&grant.Grant{Users: h.Grant.GetUsers()})
+		})
 }
 
 // CheckInputs is like Review.Holders for the holders that use some inputs.

@@ -77,7 +77,7 @@ func (t *tenant) checkSubmittersVolumes(v state.Granted) error {
 		return err
 	}
 	if h := index.Exceeding(v.Grant, written); h != nil {
-		return fmt.Errorf("its volumes would affect %.200s, which has more powers than its submitter had; if you trust the job, "+
+		return fmt.Errorf("its volumes would affect %.200s, which has more host permissions than its submitter had; if you trust the job, "+
 			"submit it yourself: %w", h.Name, errs.Forbidden)
 	}
 	return nil

@@ -72,7 +72,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The cluster's authority expires within 180 days."
+          summary: "The cluster's CA certificate expires within 180 days."
           description: "Run `mezzo admin authority rotate`."
       - alert: MezzoAgentDown
         expr: up{job="mezzo-agent"} == 0
@@ -100,7 +100,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The cluster network has a fault on {{ $labels.instance }}."
+          summary: "The cluster network has a problem on {{ $labels.instance }}."
           description: "Run `mezzo network problems`."
       - alert: MezzoFewDescriptors
         expr: process_open_fds{job=~"mezzo-.+"} / process_max_fds > 0.8

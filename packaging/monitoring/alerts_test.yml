@@ -123,7 +123,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "warning"}
             exp_annotations:
-              summary: "The cluster's authority expires within 180 days."
+              summary: "The cluster's CA certificate expires within 180 days."
               description: "Run `mezzo admin authority rotate`."
   - interval: 1m
     input_series:
@@ -191,7 +191,7 @@ tests:
         exp_alerts:
           - exp_labels: {instance: "bad", severity: "warning"}
             exp_annotations:
-              summary: "The cluster network has a fault on bad."
+              summary: "The cluster network has a problem on bad."
               description: "Run `mezzo network problems`."
   - interval: 1m
     input_series:

@@ -1,4 +1,4 @@
-# Scrapes a closed mezzo cluster. Replace the targets. docs/operation/monitoring.md explains the two files.
+# Scrapes a secured mezzo cluster. Replace the targets. docs/operation/monitoring.md explains the two files.
 global: {scrape_interval: 15s, evaluation_interval: 15s}
 rule_files: [/usr/share/mezzo/monitoring/alerts.yml]
 alerting: {alertmanagers: [{static_configs: [{targets: ["localhost:9093"]}]}]}

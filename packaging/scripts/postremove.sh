@@ -14,7 +14,7 @@ if [ "$1" = purge ]; then
 	for file in /etc/mezzo/master.conf.d/50-cluster.conf /etc/mezzo/agent.conf.d/50-cluster.conf; do
 		[ -f $file ] || continue
 		echo "mezzo: removing $file" >&2
-		sed -n 's/^work_dir=/mezzo: its work_dir stays: /p' $file >&2
+		sed -n 's/^work_dir=/mezzo: its work_dir is kept: /p' $file >&2
 		rm -f $file
 	done
 	rmdir /etc/mezzo/master.conf.d /etc/mezzo/agent.conf.d /etc/mezzo 2>/dev/null || true # they may have the operator's files
@@ -26,4 +26,4 @@ if [ -d /run/systemd/system ]; then
 	# Without its file, this unit has no command, so its stop ends no task. It would otherwise stay active until a reboot.
 	systemctl stop mezzo-shutdown.service 2>/dev/null || true # fails if it is not active
 fi
-[ ! -d /var/lib/mezzo ] || echo "mezzo: volumes and the cluster's state stay in /var/lib/mezzo." >&2
+[ ! -d /var/lib/mezzo ] || echo "mezzo: volumes and the cluster's state are kept in /var/lib/mezzo." >&2

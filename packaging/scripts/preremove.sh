@@ -17,7 +17,7 @@ ln /usr/bin/mezzo $kept/mezzo 2>/dev/null || cp /usr/bin/mezzo $kept/mezzo
 cp -p /etc/mezzo/agent.conf $kept/agent.conf || : >$kept/agent.conf
 ln -s /etc/mezzo/agent.conf.d $kept/agent.conf.d
 cat >&2 <<END
-mezzo: running tasks stay, and a reinstalled agent takes them over. A reboot would end them without their grace periods.
+mezzo: running tasks continue, and a reinstalled agent takes them over. A reboot would end them without their grace periods.
 mezzo: to stop them and clean up, purge the package, or run:
   sudo $kept/mezzo cleanup --stop-tasks --config=$kept/agent.conf && sudo rm -r $kept
 END

@@ -72,7 +72,7 @@ func (c *Core) manageLearners() {
 // Errors returned by membership changes.
 var (
 	ErrNotLeading = errors.New("this replica does not lead")
-	ErrChanging   = errors.New("another change is under way")
+	ErrChanging   = errors.New("another change is in progress")
 	ErrUnknown    = errors.New("no such replica")
 	ErrLimit      = errors.New("membership change not allowed")
 )

@@ -206,7 +206,7 @@ func (w *WAL) doIfRoom(change func() error) error {
 	}
 	err := change()
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-		return fmt.Errorf("make room for another segment: %w: %w", err, errs.Exhausted)
+		return fmt.Errorf("free disk space for another segment: %w: %w", err, errs.Exhausted)
 	}
 	return w.do(func() error { return err })
 }

@@ -137,7 +137,7 @@ func TestIOHog(t *testing.T) {
 	testenv.Until(t, "the disk's queue is short, and top says that the hog has a cap", func() bool {
 		const longest = "for i in $(seq 20); do read r w </sys/block/nullb0/inflight; echo $w; sleep 0.05; done | sort -n | tail -n 1"
 		queue, err := strconv.Atoi(s.sh(t, longest))
-		return err == nil && queue < 8 && strings.HasPrefix(stall("hog"), "Its agent holds it to")
+		return err == nil && queue < 8 && strings.HasPrefix(stall("hog"), "Its agent throttles it to")
 	})
 	t.Log(s.mezzo(t, "top").stdout)
 	awaitWritten(written("db") + written("hog") + 10<<20)
@@ -147,7 +147,7 @@ func TestIOHog(t *testing.T) {
 		"while systemctl status mezzo-e2e-agent >/dev/null || [ $? != 4 ]; do sleep 0.2; done; "+startAgent)
 	testenv.Until(t, "top names the hog, and the cap and BFQ are off", func() bool {
 		return strings.HasSuffix(stall("db"), "because of io/hog.") && s.sh(t, "cat "+hogMax) == "" &&
-			!strings.HasPrefix(stall("hog"), "Its agent holds it to") && !strings.Contains(s.sh(t, scheduler), "[bfq]")
+			!strings.HasPrefix(stall("hog"), "Its agent throttles it to") && !strings.Contains(s.sh(t, scheduler), "[bfq]")
 	})
 	if got := s.sh(t, "cat "+limitedMax); !strings.Contains(got, "rbps=max wbps=1048576") {
 		t.Errorf("io.max is %q, want only a limit of 1 MiB/s", got)

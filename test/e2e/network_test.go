@@ -65,7 +65,7 @@ func TestNetwork(t *testing.T) {
 		if err := other.install(ctx); err != nil {
 			t.Fatal(err)
 		}
-		other.startUnit("agent", join+" --hostname=clients --resources='cpus:100'") // only it has room for the client
+		other.startUnit("agent", join+" --hostname=clients --resources='cpus:100'") // only it has capacity for the client
 		c.awaitOutput("clients", "mezzo agents")
 		other.awaitOutput("nginx", "timeout 9 busybox wget -SqO- http://127.0.0.1:8080/")
 	}

@@ -33,7 +33,7 @@ const (
 
 // The parts of a gang's reason in `mezzo queue`.
 const (
-	saysAsked     = "room for all ranks"
+	saysAsked     = "capacity for all ranks"
 	saysGathering = "waits for tasks to end"
 	saysTooLarge  = "add agents, or ask for less"
 	saysForbidden = "quotas leave role"

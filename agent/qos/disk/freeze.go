@@ -39,8 +39,8 @@ func (m *Manager) applyStates(now time.Time) {
 // frozenMessage says why a task is frozen, and how to release it.
 func frozenMessage(e *entry, d space.Decision) string {
 	if e.forShare {
-		return fmt.Sprintf("Frozen because %s. This task grew most: it uses %s in %d files, and has reserved %s. It continues by itself "+
-			"when the disk has more room: %s", overShareMessage(e.Principal, d.Held[e.Principal]), readable.Bytes(float64(e.last.total.Bytes)),
+		return fmt.Sprintf("Frozen because %s. This task grew most: it uses %s in %d files, and has reserved %s. It resumes automatically "+
+			"when the disk has more space: %s", overShareMessage(e.Principal, d.Held[e.Principal]), readable.Bytes(float64(e.last.total.Bytes)),
 			e.last.total.Files, readable.Bytes(float64(e.ReservedBytes)), shareFix)
 	}
 	room := "more inodes are"
@@ -49,7 +49,7 @@ func frozenMessage(e *entry, d space.Decision) string {
 	}
 	used := e.last.total
 	return fmt.Sprintf("Frozen because the agent's disk is nearly full, and this task grew most: it uses %s in %d files, "+
-		"and has reserved %s. It continues by itself when %s free. "+
+		"and has reserved %s. It resumes automatically when %s free. "+
 		"Or kill it, which deletes its files except volumes, and start it with a larger disk size",
 		readable.Bytes(float64(used.Bytes)), used.Files, readable.Bytes(float64(e.ReservedBytes)), room)
 }

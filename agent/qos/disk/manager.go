@@ -496,7 +496,7 @@ func (m *Manager) noteMissing() {
 		_ = os.Remove(markerPath(m.cfg.WorkDir)) // if it stays, the next process is only more careful
 		return
 	}
-	m.cfg.Log.Warn("the disk has no room for a part of the tasks' reservations: delete files, or offer less disk with --resources",
+	m.cfg.Log.Warn("the disk has no space for a part of the tasks' reservations: delete files, or offer less disk with --resources",
 		"missing_bytes", m.decision.Missing)
 	_ = os.WriteFile(markerPath(m.cfg.WorkDir), nil, 0o600) // fails only on a disk that is short anyway
 }

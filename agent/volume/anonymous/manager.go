@@ -108,7 +108,7 @@ func New(cfg Config) *Manager {
 		r, id := &record{}, ids.ContainerID(name)
 		data, err := os.ReadFile(m.file(id))
 		if err = errors.Join(err, json.Unmarshal(data, r)); err != nil {
-			cfg.Log.Warn("can't read the record of a container's anonymous volumes; they stay", "container_id", id, "err", err)
+			cfg.Log.Warn("can't read the record of a container's anonymous volumes; they are kept", "container_id", id, "err", err)
 			continue
 		}
 		m.records[id] = r

@@ -86,7 +86,7 @@ func (w *work) read(ctx context.Context, f *freeze) (snapshots []volumes.Snapsho
 		err = hookErr
 	}
 	if err := tenantfs.RemoveAll(job.ScratchDir); err != nil {
-		w.log.Warn("can't remove the scratch room of a snapshot; retrying later", "err", err)
+		w.log.Warn("can't remove the scratch space of a snapshot; retrying later", "err", err)
 	}
 	for i := range snapshots {
 		snapshots[i].Pause = f.took

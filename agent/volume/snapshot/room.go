@@ -34,7 +34,7 @@ func (r *room) reserve(bytes int64) error {
 	}
 	spare := int64(space.FreeBytes) - r.minFree.Bytes - bytes
 	if space.Bytes > 0 && spare < 0 || space.FreeInodes < uint64(r.minFree.Files) {
-		return kopiarepo.Fail(volumes.Full, "less than %s or %d inodes of the agent's disk would stay free: make room on it",
+		return kopiarepo.Fail(volumes.Full, "less than %s or %d inodes of the agent's disk would stay free: free some disk space",
 			readable.Bytes(float64(r.minFree.Bytes)), r.minFree.Files)
 	}
 	r.credit = min(max(spare, 0), checkBytes)

@@ -60,7 +60,7 @@ func TestRefusals(t *testing.T) {
 		{"team:big", 3 * mb, nil},
 		{"team:big", 4 * mb, []string{"team big", "4MiB more", "3MiB of 8MiB", "last quarter", "memory.total"}},
 		{"", 5 * mb, nil},
-		{"", 6 * mb, []string{"callers without a login", "memory.total"}},
+		{"", 6 * mb, []string{"callers without an account", "memory.total"}},
 	} {
 		err := p.Check(c.account, c.n)
 		if errors.Is(err, errs.Exhausted) != (c.want != nil) {

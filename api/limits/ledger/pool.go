@@ -107,7 +107,7 @@ type Report struct {
 
 // Use is what one account uses of one limit.
 type Use struct {
-	Account string `json:"account"` // "team:NAME", or the name of a login; empty for callers without a login
+	Account string `json:"account"` // "team:NAME", or the name of an account; empty for callers without an account
 	Limit   string `json:"limit"`   // its name in --account_limits
 	Unit    string `json:"unit"`    // "count", "bytes" or "nanoseconds"
 	Used    int64  `json:"used"`    // for a limit per second: the part of the burst that is spent

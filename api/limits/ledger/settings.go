@@ -61,7 +61,7 @@ func Defaults() []Limit {
 	return []Limit{
 		open(Limit{Kind: Requests, What: "requests in progress", Each: 10_000, Total: 50_000, Fix: "wait for their answers"}),
 		open(Limit{Kind: Streams, What: "open streams", Each: 6000, Total: 30_000, Fix: "close some"}),
-		{Kind: Watches, What: "open watches", Each: 1024, Total: 4096, Fix: "close some pages or commands"},
+		{Kind: Watches, What: "open watches", Each: 1024, Total: 4096, Fix: "close some browser tabs or commands"},
 		{Kind: Relays, What: "requests relayed to agents", Each: 1024, Total: 4096, Fix: "close some logs or terminals"},
 		open(Limit{Kind: CallMemory, What: "memory for large calls", Unit: Bytes, Each: 256 * mb, Total: 512 * mb,
 			Soft: true, Fix: "wait for their answers"}),
@@ -84,7 +84,7 @@ func Defaults() []Limit {
 		{Kind: Secrets, What: "secrets", Each: 500, Total: Unlimited, Fix: "remove some with `mezzo secret rm`"},
 		{Kind: SecretSpace, What: "space for secrets", Unit: Bytes, Each: 40 * mb, Total: 256 * mb, Fix: "remove some with `mezzo secret rm`"},
 		{Kind: Uploads, What: "space for uploads", Unit: Bytes, Each: 20 * gb, Total: 100 * gb, Fix: "remove some with `mezzo image rm`"},
-		{Kind: UploadSessions, What: "uploads under way", Each: 32, Total: 4096, Fix: "try again in a few minutes"},
+		{Kind: UploadSessions, What: "uploads in progress", Each: 32, Total: 4096, Fix: "try again in a few minutes"},
 		{Kind: ServiceMemory, What: "the leader's memory for services and jobs", Unit: Bytes, Each: 256 * mb, Total: 4 * gb,
 			Soft: true, Fix: "remove some services or replicas"},
 
@@ -132,7 +132,7 @@ func Describe(key string) (Limit, error) {
 		switch {
 		case string(l.Kind) != name:
 		case forOne && (forAll || account == ""):
-			return l, fmt.Errorf("%q: want %s@team:NAME for a team, or %[2]s@NAME for a login: %w", key, name, errs.Invalid)
+			return l, fmt.Errorf("%q: want %s@team:NAME for a team, or %[2]s@NAME for an account: %w", key, name, errs.Invalid)
 		case forAll && (l.Kind.IsRate() || l.Kind == ServiceAddresses):
 			return l, fmt.Errorf("%q: %s has no total that can be set: %w", key, name, errs.Invalid)
 		default:

@@ -19,29 +19,29 @@ package accounts
 
 // Identity describes a caller as the master sees it.
 type Identity struct {
-	Principal string `json:"principal,omitempty"`  // empty for a caller without a login or token
+	Principal string `json:"principal,omitempty"`  // empty for a caller without an account or token
 	LocalUser string `json:"local_user,omitempty"` // the account of a trusted user of the master's machine
 	Access    string `json:"access,omitempty"`     // the access level
-	Manages   bool   `json:"manages_access"`       // the caller may manage logins and rules
+	Manages   bool   `json:"manages_access"`       // the caller may manage accounts and rules
 
 	Teams  []string `json:"teams,omitempty"`   // those that the caller is a member of, sorted
 	Team   string   `json:"team,omitempty"`    // the team that the request names, or else the caller's default team
-	NoTeam string   `json:"no_team,omitempty"` // why Team is empty, with the fix; empty for a framework's login that names none
+	NoTeam string   `json:"no_team,omitempty"` // why Team is empty, with the fix; empty for a framework's account that names none
 }
 
-// Users lists the logins, and the users of single sign-on that are locked out or in a team, sorted by name.
+// Users lists the accounts, and the users of single sign-on that are locked out or in a team, sorted by name.
 type Users struct {
 	Users []User `json:"users"`
 }
 
-// User describes a login, without its secret.
+// User describes an account, without its secret.
 type User struct {
 	Name        string `json:"name"`
 	Access      string `json:"access,omitempty"`
 	Password    bool   `json:"password"`         // it can log in with a secret
-	Certificate bool   `json:"certificate"`      // it can log in with a certificate of the site's authority
+	Certificate bool   `json:"certificate"`      // it can log in with a certificate of the site's certificate authority
 	Locked      bool   `json:"locked"`           // it can't log in at all
-	Source      string `json:"source,omitempty"` // "command" or "file"; empty if there is no login
+	Source      string `json:"source,omitempty"` // "command" or "file"; empty if there is no account
 
 	Teams []string `json:"teams,omitempty"` // those that it is a member of, sorted
 }
@@ -60,7 +60,7 @@ const (
 	RemoveFile = "remove_file" // removes all rules that came from --acls
 )
 
-// UserChange changes one login.
+// UserChange changes one account.
 type UserChange struct {
 	Do     string `json:"do"` // Add, Set, Lock, Unlock or Remove
 	Name   string `json:"name"`
@@ -68,10 +68,10 @@ type UserChange struct {
 	// Secret, for Add, has at most 1024 bytes. If it is empty and Certificate is false, the master generates one.
 	Secret      string `json:"secret,omitempty"`
 	Certificate bool   `json:"certificate,omitempty"`
-	// Teams, for Add, are the teams that the login joins. If it is null, a framework's login joins none, and any other
+	// Teams, for Add, are the teams that the account joins. If it is null, a framework's account joins none, and any other
 	// joins the cluster's only team. A cluster with several teams then refuses the change.
 	Teams []string `json:"teams"`
-	// Reuse, for Add, accepts the name of a removed login or team. The new login gets what that one has left behind.
+	// Reuse, for Add, accepts the name of a removed account or team. The new account gets what that one has left behind.
 	Reuse bool `json:"reuse,omitempty"`
 }
 
@@ -83,19 +83,19 @@ type Teams struct {
 // Team describes a team.
 type Team struct {
 	Name    string   `json:"name"`
-	Members []string `json:"members"` // sorted; null unless the caller is a member, or may manage logins
+	Members []string `json:"members"` // sorted; null unless the caller is a member, or may manage accounts
 }
 
 // TeamChange adds or removes a team, or changes its members.
 type TeamChange struct {
 	Do      string   `json:"do"` // Add, Remove, Join or Leave
 	Name    string   `json:"name"`
-	Members []string `json:"members,omitempty"` // the logins that join or leave; Add takes them too
-	// Reuse, for Add, accepts the name of a removed team or login. The new team gets what that one has left behind.
+	Members []string `json:"members,omitempty"` // the accounts that join or leave; Add takes them too
+	// Reuse, for Add, accepts the name of a removed team or account. The new team gets what that one has left behind.
 	Reuse bool `json:"reuse,omitempty"`
 }
 
-// PasswordChange replaces the secret of a login.
+// PasswordChange replaces the secret of an account.
 type PasswordChange struct {
 	Name      string `json:"name"`
 	Secret    string `json:"secret,omitempty"`     // empty: the master generates one
@@ -106,7 +106,7 @@ type PasswordChange struct {
 type Secret struct {
 	Secret string `json:"secret,omitempty"`
 
-	Teams []string `json:"teams,omitempty"` // those that an added login has joined
+	Teams []string `json:"teams,omitempty"` // those that an added account has joined
 }
 
 // Rules lists the rules by action, and then in the order in which they are consulted.
@@ -144,7 +144,7 @@ type Question struct {
 	Action    string `json:"action"`
 	Object    string `json:"object,omitempty"` // empty: all objects
 	Owner     string `json:"owner,omitempty"`  // the principal that created the object
-	Access    string `json:"access,omitempty"` // the level to assume; empty: that of the principal's login
+	Access    string `json:"access,omitempty"` // the level to assume; empty: that of the principal's account
 }
 
 // Answer answers a Question.

@@ -60,7 +60,7 @@ type Cluster struct {
 	APIRevision int `json:"api_revision,omitempty"`
 	// Authority has the root certificates in PEM: two during a rotation, none in a cluster without TLS.
 	Authority string `json:"authority,omitempty"`
-	// Successors records the latest rotations of the authority, the oldest first.
+	// Successors records the latest rotations of the certificate authority, the oldest first.
 	Successors []Successor `json:"successors,omitempty"`
 }
 
@@ -78,7 +78,7 @@ const successorPrefix = "mezzo: my successor is "
 func Endorse(old crypto.Signer, root *x509.Certificate) (Successor, error) {
 	signature, err := crypto.SignMessage(old, rand.Reader, append([]byte(successorPrefix), root.Raw...), crypto.SHA256)
 	if err != nil {
-		return Successor{}, fmt.Errorf("endorse the new authority: %w", err)
+		return Successor{}, fmt.Errorf("endorse the new certificate authority: %w", err)
 	}
 	return Successor{Root: root.Raw, Signature: signature}, nil
 }

@@ -87,7 +87,7 @@ func (p *Plan) CheckSnapshots() error {
 	}
 	v := &p.Removal.Snapshots[0]
 	return fmt.Errorf("%s has the only copy of some snapshots, such as those of volume %s of team %s. To keep them, start it and run "+
-		"`mezzo drain %[1]s`, which moves them. If it is lost for good, add --lose-snapshots", p.Removal.Machine, v.Name, v.Team)
+		"`mezzo drain %[1]s`, which moves them. If it is permanently lost, add --lose-snapshots", p.Removal.Machine, v.Name, v.Team)
 }
 
 // RemainingVoters returns how many masters vote after the removal, and those of them that don't answer.

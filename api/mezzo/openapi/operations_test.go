@@ -54,7 +54,7 @@ var operations = map[string][]operation{
 		{"get_drain_progress", "GET /services/drain/progress", "Count the volumes that are still on drained agents", "drain.agent!", "",
 			"services.DrainProgress", 0},
 		{"submit_one_off", "POST /services/one-offs/submit", "Run a task once", "", "services.OneOffSubmission", "services.OneOff", 0},
-		{"kill_one_off", "POST /services/one-offs/kill", "End a one-off job for good", "", "services.OneOffKill", "services.OneOff", 0},
+		{"kill_one_off", "POST /services/one-offs/kill", "End a one-off job permanently", "", "services.OneOffKill", "services.OneOff", 0},
 		{"change_one_off", "POST /services/one-offs/change", "Hold, release or change a one-off job that waits", "",
 			"services.OneOffChange", "services.OneOff", 0},
 		{"get_one_off", "GET /services/one-offs", "Get the state of a one-off job", "id! team or_name submitted_since", "", "services.OneOff", 0},
@@ -103,15 +103,15 @@ var operations = map[string][]operation{
 		{"watch_views", "GET /views/watch", "Follow the answers to several requests", "get have", "", "lines views.Update", 0},
 	},
 	"accounts": {
-		{"whoami", "GET /whoami", "Get the caller's login and teams", "", "", "accounts.Identity", 0},
-		{"list_users", "GET /users", "List logins", "", "", "accounts.Users", 0},
-		{"change_user", "POST /users", "Add, change, lock or remove a login", "", "accounts.UserChange", "accounts.Secret", 0},
+		{"whoami", "GET /whoami", "Get the caller's account and teams", "", "", "accounts.Identity", 0},
+		{"list_users", "GET /users", "List accounts", "", "", "accounts.Users", 0},
+		{"change_user", "POST /users", "Add, change, lock or remove an account", "", "accounts.UserChange", "accounts.Secret", 0},
 		{"list_teams", "GET /teams", "List teams, with their members", "", "", "accounts.Teams", 0},
 		{"change_team", "POST /teams", "Add or remove a team, or change its members", "", "accounts.TeamChange", "accounts.Team", 0},
-		{"change_password", "POST /password", "Replace the secret of a login", "", "accounts.PasswordChange", "accounts.Secret", 0},
+		{"change_password", "POST /password", "Replace the secret of an account", "", "accounts.PasswordChange", "accounts.Secret", 0},
 		{"list_rules", "GET /acls", "List the rules", "", "", "accounts.Rules", 0},
 		{"change_rules", "POST /acls", "Add or remove rules", "", "accounts.RuleChange", "accounts.RuleAnswer", 0},
-		{"test_rules", "POST /acls/test", "Ask whether a login may do something", "", "accounts.Question", "accounts.Answer", 0},
+		{"test_rules", "POST /acls/test", "Ask whether an account may do something", "", "accounts.Question", "accounts.Answer", 0},
 	},
 	"login": {
 		{"login", "POST /login", "Exchange a secret or a certificate for a token", "", "", "accounts.Token", 0},
@@ -122,10 +122,10 @@ var operations = map[string][]operation{
 		{"begin_session", "POST /session", "Begin a browser's session", "", "web.Login", "web.Session", public},
 		{"end_session", "DELETE /session", "End a browser's session", "", "", "", noContent},
 		{"begin_sign_on", "POST /session/sso", "Begin a browser's single sign-on", "", "web.Login", "web.SignOn", public},
-		{"get_ticket", "POST /session/ticket", "Get a ticket that passes the caller's login to a browser", "", "", "web.Ticket", 0},
+		{"get_ticket", "POST /session/ticket", "Get a ticket that passes the caller's session to a browser", "", "", "web.Ticket", 0},
 	},
 	"cluster": {
-		{"discover", "GET /cluster", "Get the masters and the certificates of their authority", "", "", "discovery.Cluster", public},
+		{"discover", "GET /cluster", "Get the masters and their CA certificates", "", "", "discovery.Cluster", public},
 		{"get_description", "GET /openapi.json", "Get this description", "", "", "map[string]any", public},
 		{"get_network", "GET /network", "List the subnets, addresses and ports of the cluster network", "", "", "routes.Listing", 0},
 		{"get_limits", "GET /limits", "List what accounts use of the limits of the masters", "", "", "ledger.Report", 0},
@@ -213,7 +213,7 @@ var parameters = map[string]parameter{
 	"grace":        {"string", "the drain's max_grace_period, such as 30s"},
 
 	"job.name":        {"string", "only the jobs with this name"},
-	"job.user":        {"string", "only the jobs that this login has submitted"},
+	"job.user":        {"string", "only the jobs that this account has submitted"},
 	"job.failed":      {"bool", "only the jobs that have not succeeded"},
 	"job.since":       {"time", "leave out the jobs that ended before this time"},
 	"or_name":         {"bool", "id may also be a name, or NAME.INDEX; the status is 409 if several jobs with that name wait or run"},
@@ -290,7 +290,7 @@ var parameters = map[string]parameter{
 const introduction = `mezzo's own API. Mesos's API, at /api/v1 and its older paths, has protobuf files instead.
 
 Every master takes every request. A follower redirects most of them to the leader with the status 307, so a client must send
-its login there too. With the header Mezzo-Key, whose value may be "none", the follower forwards the request instead.
+its credentials there too. With the header Mezzo-Key, whose value may be "none", the follower forwards the request instead.
 
 Projects, volumes, secrets and uploads belong to a team. A request names it in the header Mezzo-Team, or in its field or
 parameter team. The default is the caller's only team, or else the team default.
@@ -299,10 +299,10 @@ A refusal has a status of 400 or more, and lists its problems. After a 503 with 
 Clients must ignore fields and values that they don't know.`
 
 var securitySchemes = object{
-	"secret": object{"type": "http", "scheme": "basic", "description": "The name of a login, and its secret."},
+	"secret": object{"type": "http", "scheme": "basic", "description": "The name of an account, and its secret."},
 	"token":  object{"type": "http", "scheme": "bearer", "description": "A token from /login; for an agent, from /login/agent."},
 	"certificate": object{
-		"type": "mutualTLS", "description": "A client certificate of the site's authority, for a login that allows it.",
+		"type": "mutualTLS", "description": "A client certificate from the site's CA, for an account that allows it.",
 	},
 	"session": object{
 		"type": "apiKey", "in": "header", "name": "Mezzo-Key",

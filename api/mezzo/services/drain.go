@@ -31,7 +31,7 @@ type DrainProgress struct {
 	Unknown
 	// Leaving counts the volumes of all teams that the scheduler moves, or will soon try to move.
 	Leaving int `json:"leaving"`
-	// Moving counts those of them whose move has found room, and is under way.
+	// Moving counts those of them whose move has found capacity, and is in progress.
 	Moving int `json:"moving"`
 	// Snapshots counts the volumes of all teams whose snapshots the scheduler still moves off the agents. SnapshotsFailed counts those
 	// of them whose last try has failed.

@@ -11,7 +11,7 @@ type Event struct {
 	Time time.Time `json:"time"`
 	Kind EventKind `json:"kind"`
 	Scope
-	User    string `json:"user,omitempty"` // the login that has made the change; only for a ChangeEvent
+	User    string `json:"user,omitempty"` // the account that has made the change; only for a ChangeEvent
 	Task    string `json:"task,omitempty"` // the ID of the task, if the event is about one; a one-off job has no Project
 	Version uint64 `json:"version,omitempty"`
 	Release uint64 `json:"release,omitempty"` // Task.Release, in a TaskEvent

@@ -58,7 +58,7 @@ type OneOff struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
 	Team string `json:"team,omitempty"`
-	User string `json:"user,omitempty"` // the login that submitted it
+	User string `json:"user,omitempty"` // the account that submitted it
 	// State is OneOffWaiting, or a state of the v1 API in lower case and without "TASK_", such as "running".
 	State    string `json:"state"`
 	Reason   string `json:"reason,omitempty"`  // of the last status, in lower case and without "REASON_"
@@ -115,7 +115,7 @@ const (
 )
 
 // WaitsForRoom is OneOff.WaitsFor of a job that only lacks an offer that is large enough.
-const WaitsForRoom = "room"
+const WaitsForRoom = "capacity"
 
 // Succeeded reports whether the job has ended with success.
 func (o *OneOff) Succeeded() bool { return o.State == OneOffFinished }

@@ -11,7 +11,7 @@ type Origin struct {
 	// The other fields are empty unless Dir is in a Git checkout.
 
 	Path       string `json:"path,omitempty"`        // of Dir in the checkout; "." for its top
-	Remote     string `json:"remote,omitempty"`      // such as "example.org/acme/shop", without a login; empty if there is none
+	Remote     string `json:"remote,omitempty"`      // such as "example.org/acme/shop", without credentials; empty if there is none
 	RootCommit string `json:"root_commit,omitempty"` // the first commit; empty in a shallow clone
 }
 

@@ -18,7 +18,7 @@ const (
 // MaxRestarts limits how often a job or a gang starts again, including the restarts that cost no retry.
 const MaxRestarts = 1000
 
-// Terms say when a one-off job may start, and how often. The zero value starts one task as soon as there is room.
+// Terms say when a one-off job may start, and how often. The zero value starts one task as soon as there is capacity.
 type Terms struct {
 	// Array, unless 0, submits that many jobs with the same task. These elements have the IDs ID.0, ID.1 and so on, and the
 	// other terms apply to each. The ID of the submission stands for all of them.
@@ -41,8 +41,8 @@ type Terms struct {
 	// cluster may then preempt its task. The job starts again, which costs no retry, unless it is attached or managed.
 	// If the field is not set, Retries imply it, except for a gang and for a job that is attached, managed or has writable storage.
 	Preemptible *bool `json:"preemptible,omitempty"`
-	// Driver is the ID of the team's task that submits this job as one of its workers, and can't end without them. No room is kept from the
-	// workers for a job that waits for the end of that task, or of its other workers. An unknown ID has no effect.
+	// Driver is the ID of the team's task that submits this job as one of its workers, and can't end without them. No capacity
+	// is withheld from the workers for a job that waits for the end of that task, or of its other workers. An unknown ID has no effect.
 	Driver string `json:"driver,omitempty"`
 	// Expire, unless 0, ends a job that has not been launched this long after its submission.
 	Expire spec.Duration `json:"expire,omitempty"`
@@ -84,7 +84,7 @@ type ArrayStatus struct {
 // MaxQueueShown limits Queue.Jobs.
 const MaxQueueShown = 1000
 
-// Queue lists the jobs and arrays of a team that wait or run, in the order in which they get room. For one array it lists the
+// Queue lists the jobs and arrays of a team that wait or run, in the order in which they get capacity. For one array it lists the
 // elements instead, also those that have ended.
 type Queue struct {
 	Jobs    []OneOff `json:"jobs"`

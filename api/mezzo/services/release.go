@@ -43,7 +43,7 @@ type Release struct {
 	Scope             // without Service
 	Number  uint64    `json:"number"`
 	Created time.Time `json:"created"`
-	User    string    `json:"user"` // the login that has submitted it
+	User    string    `json:"user"` // the account that has submitted it
 	Source  Source    `json:"source,omitzero"`
 	Current bool      `json:"current,omitempty"` // the project has it now
 	// Outcome is InProgress, Succeeded, Superseded, RolledBack or GaveUp. With the last two, the release has failed, and
@@ -60,7 +60,7 @@ type Release struct {
 	// Changed has the names of the first 20 services that it has added, changed or removed. MoreChanged counts the others.
 	Changed     []string `json:"changed,omitempty"`
 	MoreChanged int      `json:"more_changed,omitempty"`
-	// RolledBack is when a user last returned to this release, and RolledBackBy is that user's login.
+	// RolledBack is when a user last returned to this release, and RolledBackBy is that user's account.
 	RolledBack   time.Time       `json:"rolled_back,omitzero"`
 	RolledBackBy string          `json:"rolled_back_by,omitempty"`
 	Failure      *ReleaseFailure `json:"failure,omitempty"` // set if it has failed

@@ -60,7 +60,7 @@ const (
 	Down         Verb = "down"          // stops and removes services; their volumes stay
 	RunNow       Verb = "run"           // starts a run of a job
 	RemoveVolume Verb = "remove_volume" // removes a volume that no service uses; its data stays as a Deleted copy
-	PurgeVolume  Verb = "purge_volume"  // frees the room of the Deleted copy with a name, or of all that a volume's name has
+	PurgeVolume  Verb = "purge_volume"  // frees the disk space of the Deleted copy with a name, or of all that a volume's name has
 	UseVolume    Verb = "use_volume"    // ties a volume that no task uses to an agent that has its data, as after an import
 	PinVolume    Verb = "pin_volume"    // keeps a volume on its agent when that is drained
 	UnpinVolume  Verb = "unpin_volume"  // undoes PinVolume
@@ -122,7 +122,7 @@ const (
 	Unchanged  Action = "unchanged"
 	Create     Action = "create"
 	Update     Action = "update" // a new version replaces the tasks
-	Resize     Action = "resize" // the tasks get a new size, and are replaced only where their agent has no room
+	Resize     Action = "resize" // the tasks get a new size, and are replaced only where their agent has no free capacity
 	Adjust     Action = "adjust" // the tasks stay; their number or a policy changes
 	Remove     Action = "remove"
 	StopTasks  Action = "stop"  // the tasks end, and the service stays

@@ -78,7 +78,7 @@ type Snapshot struct {
 	Spared bool `json:"spared,omitempty"`
 	// Unproven is set if it has no data ID, so that only its name ties it to the volume. Retention keeps it, too.
 	Unproven bool `json:"unproven,omitempty"`
-	// Discarded is set if a restore has gone back to an earlier snapshot. A recovery never chooses it.
+	// Discarded is set if a restore has returned to an earlier snapshot. A recovery never chooses it.
 	Discarded bool `json:"discarded,omitempty"`
 	// Unreachable is set if its store is lost. SameMachine is set if it is on the volume's own machine. It is no protection then.
 	Unreachable bool `json:"unreachable,omitempty"`

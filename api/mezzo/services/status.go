@@ -217,7 +217,7 @@ type Versions struct {
 type Version struct {
 	Number  uint64    `json:"number"`
 	Created time.Time `json:"created"`
-	User    string    `json:"user"` // the login that has submitted it, or has restarted the service
+	User    string    `json:"user"` // the account that has submitted it, or has restarted the service
 	Current bool      `json:"current,omitempty"`
 	// FewerUsers is set if a rule keeps its tasks from running as some user that the caller's tasks may run as.
 	FewerUsers bool `json:"fewer_users,omitempty"`
@@ -229,7 +229,7 @@ type Version struct {
 	Failed bool `json:"failed,omitempty"`
 	// Failure says why the version itself has failed, in its rollout or in the ten minutes after it. It is empty after a recovery.
 	Failure string `json:"failure,omitempty"`
-	// RolledBack is when a user last returned to this version, and RolledBackBy is that user's login.
+	// RolledBack is when a user last returned to this version, and RolledBackBy is that user's account.
 	RolledBack   time.Time    `json:"rolled_back,omitzero"`
 	RolledBackBy string       `json:"rolled_back_by,omitempty"`
 	Spec         spec.Service `json:"spec"` // has the names of secrets, never their values
@@ -257,13 +257,13 @@ type Run struct {
 	Tasks     []Task    `json:"tasks,omitempty"` // the latest ones
 }
 
-// Volumes has the volumes of the selected projects, also of those that are down.
+// Volumes has the volumes of the selected projects, also of those that were removed.
 type Volumes struct {
 	Unknown
 	Volumes []Volume `json:"volumes"`
 	// Copies has the copies whose name no volume has: deleted volumes, and what agents report beyond the records.
 	Copies []OldCopy `json:"copies,omitempty"`
-	// Origins is set if the request names a project. They are kept until the project is down and has no volume.
+	// Origins is set if the request names a project. They are kept until the project is removed and has no volume.
 	Origins []Origin `json:"origins,omitempty"`
 }
 

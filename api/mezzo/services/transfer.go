@@ -68,7 +68,7 @@ type TransferPhase string
 const (
 	Planned    TransferPhase = "planned"    // it has not been started
 	Impossible TransferPhase = "impossible" // it can't be started; Transfer.Message says why
-	Placing    TransferPhase = "placing"    // it waits for its turn, and for an offer that proves that the target has room
+	Placing    TransferPhase = "placing"    // it waits for its turn, and for an offer that proves that the target has free capacity
 	Copying    TransferPhase = "copying"    // the services run
 	Preparing  TransferPhase = "preparing"  // it waits for images, jobs, or the other members of a quorum
 	Halting    TransferPhase = "stopping"   // the services stop
@@ -89,7 +89,7 @@ type Transfer struct {
 	ID    string        `json:"id,omitempty"` // empty in a plan
 	Team  string        `json:"team"`
 	Kind  TransferKind  `json:"kind"`
-	User  string        `json:"user,omitempty"` // the login that has started it; empty after a drain or an automatic failover
+	User  string        `json:"user,omitempty"` // the account that has started it; empty after a drain or an automatic failover
 	Phase TransferPhase `json:"phase"`
 	// Message says what it does or waits for, or why it has failed or is impossible.
 	Message string           `json:"message,omitempty"`
@@ -141,7 +141,7 @@ type OldCopy struct {
 	Team     string           `json:"team,omitempty"`
 	Project  string           `json:"project,omitempty"`
 	Data     volumes.Identity `json:"data,omitzero"`
-	Expires  time.Time        `json:"expires,omitzero"` // when the room of a Deleted copy is freed
+	Expires  time.Time        `json:"expires,omitzero"` // when the disk space of a Deleted copy is freed
 	AgentID  string           `json:"agent_id"`
 	Host     string           `json:"host"`
 	Bytes    int64            `json:"bytes"`

@@ -43,7 +43,7 @@ func Describe(principal string) string {
 	if team := Of(principal); team != "" {
 		return "team " + team
 	}
-	return cmp.Or(principal, "callers without a login")
+	return cmp.Or(principal, "callers without an account")
 }
 
 const maxNameBytes = 63

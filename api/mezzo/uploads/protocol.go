@@ -44,8 +44,8 @@ type List struct {
 
 // Upload is a tagged image or bundle, or an image whose tag has moved on.
 type Upload struct {
-	Team   string        `json:"team,omitempty"` // empty if it belongs to a framework's login
-	Owner  string        `json:"owner"`          // the principal of the team or of the login
+	Team   string        `json:"team,omitempty"` // empty if it belongs to a framework's account
+	Owner  string        `json:"owner"`          // the principal of the team or of the account
 	Name   string        `json:"name"`
 	Tag    string        `json:"tag,omitempty"`
 	Digest digest.Digest `json:"digest"`           // of the manifest

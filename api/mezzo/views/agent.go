@@ -73,7 +73,7 @@ func (a *Agent) IsRegistered() bool {
 	return a.State != AgentReconnecting && a.State != AgentUnreachable
 }
 
-// Condition is a fault that keeps an agent from running new tasks.
+// Condition is a problem that keeps an agent from running new tasks.
 type Condition struct {
 	Type    string    `json:"type"` // such as "DISK_FULL"
 	Message string    `json:"message"`

@@ -24,7 +24,7 @@ type Overview struct {
 
 // Caller is the answer to GET /views/me.
 type Caller struct {
-	Principal string `json:"principal,omitempty"` // empty without a login
+	Principal string `json:"principal,omitempty"` // empty without an account
 	Level     string `json:"level,omitempty"`     // viewer, member, framework, operator or admin
 	SeesAll   bool   `json:"sees_all"`            // no task or role is hidden from it
 	// HasFrameworks is true if the caller sees a framework that is not the built-in scheduler's.

@@ -50,7 +50,7 @@ type Task struct {
 	FrameworkName string `json:"framework_name"`
 	BuiltIn       bool   `json:"built_in,omitempty"`  // that is mezzo's own scheduler of services, jobs and runs
 	OneOff        bool   `json:"one_off,omitempty"`   // it is the task of a one-off job, whose ID begins its own
-	Team          string `json:"team,omitempty"`      // empty if it belongs to a framework's login
+	Team          string `json:"team,omitempty"`      // empty if it belongs to a framework's account
 	Principal     string `json:"principal,omitempty"` // of its framework
 	Role          string `json:"role"`
 	Agent         string `json:"agent,omitempty"` // the ID; empty while it waits

@@ -24,7 +24,7 @@ type Volume struct {
 	Name      string      `json:"name"`
 	State     VolumeState `json:"state"`
 	Project   string      `json:"project,omitempty"` // empty for a persistent volume, and for one that a run has created
-	Team      string      `json:"team,omitempty"`    // empty if it belongs to a framework's login
+	Team      string      `json:"team,omitempty"`    // empty if it belongs to a framework's account
 	Role      string      `json:"role"`
 	Principal string      `json:"principal,omitempty"` // of a persistent volume
 	Agent     string      `json:"agent,omitempty"`     // the ID; empty until the first task of a project's volume is placed
@@ -115,7 +115,7 @@ type OldCopy struct {
 	Bytes    float64    `json:"bytes"`            // 0 if its agent has not measured it
 	Written  time.Time  `json:"written,omitzero"` // the newest change of any of its files
 	SetAside time.Time  `json:"set_aside,omitzero"`
-	Expires  time.Time  `json:"expires,omitzero"` // when the room of a deleted copy is freed
+	Expires  time.Time  `json:"expires,omitzero"` // when the disk space of a deleted copy is freed
 	Newer    bool       `json:"newer,omitempty"`  // it is from a lost machine, and has writes that the volume lacks
 	// StoredName is the name on its agent's disk. It is only set if its volume has been renamed.
 	StoredName string `json:"stored_name,omitempty"`

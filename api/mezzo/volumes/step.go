@@ -188,7 +188,7 @@ type Failure string
 // The failures.
 const (
 	Unreachable Failure = "unreachable" // the agent or the repository did not answer
-	Full        Failure = "full"        // the repository or the agent's disk has no room
+	Full        Failure = "full"        // the repository or the agent's disk has no space
 	WrongKey    Failure = "wrong_key"
 	Damaged     Failure = "damaged"    // data in the repository is missing, or does not match its checksum
 	Missing     Failure = "missing"    // there is no such volume, incoming copy, repository or snapshot
@@ -227,7 +227,7 @@ type Descent struct {
 	Fork     Fork  `json:"fork,omitzero"` // the latest one in its history
 }
 
-// Fork says that a volume has gone back to earlier data. The snapshots whose Sequence is between the two numbers were discarded.
+// Fork says that a volume has returned to earlier data. The snapshots whose Sequence is between the two numbers were discarded.
 type Fork struct {
 	From int64 `json:"from"`
 	To   int64 `json:"to"`

@@ -58,7 +58,7 @@ type Session struct {
 	Expires       int64  `json:"expires,omitempty"` // when the session ends, in Unix seconds
 	Key           string `json:"key,omitempty"`     // only in the answer to a Login
 
-	Password bool   `json:"password"` // the cluster has logins with secrets
+	Password bool   `json:"password"` // the cluster has accounts with secrets
 	SSO      bool   `json:"sso"`      // the cluster has single sign-on
 	Cluster  string `json:"cluster"`  // its display name
 	Warning  string `json:"warning"`  // set if the cluster is open
@@ -74,7 +74,7 @@ type Login struct {
 
 	Code        string `json:"code,omitempty"`         // from the OpenID Connect provider
 	Verifier    string `json:"verifier,omitempty"`     // SignOn.Verifier
-	RedirectURI string `json:"redirect_uri,omitempty"` // the page's address; the only field for SignOnPath
+	RedirectURI string `json:"redirect_uri,omitempty"` // the web UI's address; the only field for SignOnPath
 }
 
 // SignOn begins a single sign-on. The browser keeps State and Verifier, and goes to URL.
@@ -84,9 +84,9 @@ type SignOn struct {
 	Verifier string `json:"verifier"`
 }
 
-// Ticket passes a login to a browser. It works once, within a few minutes, at the master that issued it.
+// Ticket passes a session to a browser. It works once, within a few minutes, at the master that issued it.
 type Ticket struct {
-	Ticket string `json:"ticket"` // empty if the caller has no login to pass on
+	Ticket string `json:"ticket"` // empty if the caller has no credentials to pass on
 }
 
 // Failure ends a WebSocket, whose client can't read an HTTP status, or a stream that has begun.

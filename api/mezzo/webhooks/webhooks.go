@@ -52,7 +52,7 @@ type Webhook struct {
 	Team    string    `json:"team"`
 	Name    string    `json:"name"`
 	Format  Format    `json:"format"`
-	User    string    `json:"user"` // the login that has added it
+	User    string    `json:"user"` // the account that has added it
 	Created time.Time `json:"created"`
 	Last    Delivery  `json:"last"`
 	Pending int       `json:"pending,omitempty"` // the notices that its receiver has not accepted yet

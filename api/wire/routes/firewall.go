@@ -61,6 +61,6 @@ func (l *Listing) PassedFirewalls(p ListedPort) string {
 	if len(agents) > most {
 		where += fmt.Sprintf(" and %d more", len(agents)-most)
 	}
-	return ProblemText(fmt.Sprintf("port %d/%s of %s passes the firewall of %s: it is open to all, although the rules there close it",
+	return ProblemText(fmt.Sprintf("port %d/%s of %s passes the firewall of %s: it is open to all, although the rules there block it",
 		p.Port, p.Protocol, p.Holder, where))
 }

@@ -19,7 +19,7 @@ type Listing struct {
 	Firewalls []ListedFirewall `json:"firewalls"`
 }
 
-// ListedProblem is a fault of connected agents.
+// ListedProblem is a problem of connected agents.
 type ListedProblem struct {
 	Text     string   `json:"text"`               // it names the fix
 	Agents   []string `json:"agents"`             // the host names of all agents that have it, sorted
@@ -41,7 +41,7 @@ const ForOffers = "the agents' offers"
 
 // ListedTenant names the owner of a service, an address or a port.
 type ListedTenant struct {
-	Team      string `json:"team,omitempty"` // empty if it belongs to a framework's login
+	Team      string `json:"team,omitempty"` // empty if it belongs to a framework's account
 	Principal string `json:"principal"`
 	Role      string `json:"role"`
 }

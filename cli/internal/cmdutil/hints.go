@@ -143,7 +143,7 @@ var otherFlagHints = map[string]string{
 	"stop t": graceHint, "down t": graceHint, "restart t": graceHint, "up t": graceHint,
 	"ps services": "`mezzo services` lists them", "ps format": "use -o json", "ps status": "use --filter, or --all",
 	"logs until": "use --timestamps, and cut the output", "logs index": "name the replica, as in web.2",
-	"exec privileged":         "the command has the task's powers; -u root chooses the user",
+	"exec privileged":         "the command has the task's privileges; -u root chooses the user",
 	"restart no-deps":         "only services with `restart: true` in their depends_on restart too",
 	"down rmi":                "agents remove unused images by themselves",
 	"mezzo project-directory": "change to that directory, or name its file with -f",

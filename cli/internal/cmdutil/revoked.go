@@ -14,7 +14,7 @@ import (
 // which agent has got which keys, so the text assumes the worst.
 func PrintExposure(ctx context.Context, w io.Writer, op *Operator, isMaster bool) {
 	if isMaster { // until the rotation, a thief can sign tickets and logins, and so get each new key
-		fmt.Fprintln(w, "It knew the authority's key. If it was stolen, first replace the authority: mezzo admin authority rotate --notice=0s")
+		fmt.Fprintln(w, "It knew the CA's key. If it was stolen, first replace the CA: mezzo admin authority rotate --notice=0s")
 	}
 	status, err := op.Client.Repository(ctx)
 	if err != nil {

@@ -54,7 +54,7 @@ func (o *Operator) ActForTeam(ctx context.Context, info *v1.FrameworkInfo) error
 
 // AddLoginFlag adds --login to a command for secrets or uploads. The function returns its value, or nil if it is not set.
 func AddLoginFlag(cmd *cobra.Command) func() *string {
-	name := cmd.Flags().String("login", "", "use the things of the `login` of a program such as Spark, instead of a team's")
+	name := cmd.Flags().String("login", "", "act on what belongs to the `account` of a program such as Spark, instead of to a team")
 	return func() *string {
 		if !cmd.Flags().Changed("login") {
 			return nil

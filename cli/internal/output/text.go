@@ -73,9 +73,9 @@ func Printable(line string) string {
 	}, strings.TrimRight(line, "\r\n"))
 }
 
-// OwnerText names the owner with a principal in a table: a team, or "login NAME".
+// OwnerText names the owner with a principal in a table: a team, or "account NAME".
 func OwnerText(principal string) string {
-	return cmp.Or(teams.Of(principal), "login "+cmp.Or(principal, "anonymous"))
+	return cmp.Or(teams.Of(principal), "account "+cmp.Or(principal, "anonymous"))
 }
 
 // TenantText is like OwnerText for volumes and networks, which a framework's login has in each of its roles.

@@ -98,4 +98,4 @@ func RegisteredAgent(ctx context.Context, op *cmdutil.Operator, id string) (*vie
 	}
 }
 
-const removeAdvice = "an admin can remove a machine that is lost for good with `mezzo agents rm`"
+const removeAdvice = "an admin can remove a machine that is permanently lost with `mezzo agents rm`"

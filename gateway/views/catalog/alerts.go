@@ -82,7 +82,7 @@ func (x *Service) judgeRelease() webhooks.Alert {
 		Cause: f.Service + ": " + cmp.Or(f.Brief, "it has not become ready"), Next: cmp.Or(f.Next, "run `mezzo describe "+x.Project+"`"),
 	}
 	if f.WentBackTo != 0 {
-		a.Title += fmt.Sprintf(", and the project has gone back to release %d", f.WentBackTo)
+		a.Title += fmt.Sprintf(", and the project was rolled back to release %d", f.WentBackTo)
 	} else {
 		a.Title += ", and was not rolled back"
 	}

@@ -44,7 +44,7 @@ func (m *measured) waits() (resource, words string, share float32) {
 // that may see it.
 func (t *task) stall(vis *Visibility) *api.Stall {
 	if t.live && t.used.ioCapBytes > 0 && (!t.isStalled() || t.used.stalled == contendedOf(usage.Contention_IO)) {
-		return &api.Stall{Resource: "io", Message: "Its agent holds it to " + readable.Bytes(float64(t.used.ioCapBytes)) +
+		return &api.Stall{Resource: "io", Message: "Its agent throttles it to " + readable.Bytes(float64(t.used.ioCapBytes)) +
 			"/s on a disk, because it took more than its share while others waited. Reserve more CPUs to raise its share."}
 	}
 	if !t.isStalled() {

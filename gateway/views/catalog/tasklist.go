@@ -138,7 +138,7 @@ func (c *Catalog) missingTasks() string {
 	if n := c.agentStates[string(api.AgentReconnecting)]; n > 0 {
 		return shortage.NotReregistered(n) + ", and may have more tasks."
 	}
-	const rest = ", which may have more tasks. An admin can remove a machine that is lost for good with `mezzo agents rm`."
+	const rest = ", which may have more tasks. An admin can remove a machine that is permanently lost with `mezzo agents rm`."
 	switch len(c.unheard) {
 	case 0:
 		return ""

@@ -195,7 +195,7 @@ func (r *explainer) explain(d demand) reason {
 }
 
 // roomIsHeld is the reason of a task that would fit, but for the holds of a gang.
-const roomIsHeld = "what is free is held for a gang or a large job, which waits for more: see `mezzo agents`"
+const roomIsHeld = "the free capacity is held for a gang or a large job, which waits for more: see `mezzo agents`"
 
 // keptForService is the reason of a task that would fit, but for a vacancy.
 const keptForService = "the free capacity is kept for a service whose replica restarts or is updated"

@@ -72,7 +72,7 @@ func TestTasksOfAgentLostWithLeader(t *testing.T) {
 		Agent: "n1", Launched: true,
 	}}
 	const warning = "This leader has never heard from the unreachable agent n1, which may have more tasks. " +
-		"An admin can remove a machine that is lost for good with `mezzo agents rm`."
+		"An admin can remove a machine that is permanently lost with `mezzo agents rm`."
 	equal(t, "for an admin", list(admin()), warning+"|shop/db unreachable on n1, slot 1")
 	c.pass(2 * awayWindow)
 	equal(t, "for a stranger, days later", list(tenant("bob")), warning)

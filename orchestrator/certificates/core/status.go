@@ -20,7 +20,7 @@ const (
 // Unsecured is the problem of all public names in a cluster that can't encrypt keys.
 var Unsecured = Problem{
 	"this cluster is unsecured, so it can't protect the private key of a certificate",
-	"use a name below .localhost, or ask an admin to secure the cluster (docs/operation/closing.md)",
+	"use a name below .localhost, or ask an admin to secure the cluster (docs/operation/securing.md)",
 }
 
 const waitOrUpload = "wait for the next attempt, or upload your own certificate with `mezzo sites certificate`"

@@ -332,7 +332,7 @@ func addRepetition(p *proposal.Proposal, s *state.Service) {
 const editsNote = "the edits arrive unless a task has changed the volume; its tasks stop together for that"
 
 // resizeNote says in a plan how the tasks get a new size.
-const resizeNote = "its tasks keep running; one is replaced only if its agent has no room"
+const resizeNote = "its tasks keep running; one is replaced only if its agent has no free capacity"
 
 func updateNotes(next *spec.Service, follows string) (notes []string) {
 	if follows != "" {

@@ -268,15 +268,15 @@ func (g *gangScheduler) waitsFor(first *job) string {
 	case !waits:
 		return ""
 	case a != nil && a.status != "":
-		return "room for all ranks: " + a.status
+		return "capacity for all ranks: " + a.status
 	case a != nil:
-		return "room for all ranks"
+		return "capacity for all ranks"
 	case found != nil && len(found.agents) == 0:
 		return "an agent that meets its constraints and has its shared paths"
 	case g.ahead != "":
-		return "room, after " + g.ahead + " with a higher priority"
+		return "capacity, after " + g.ahead + " with a higher priority"
 	}
-	return "room, after earlier gangs of its team"
+	return "capacity, after earlier gangs of its team"
 }
 
 // UseMarkedOffers launches gangs, fills gaps, and declines the rest. moves may launch pulls for the moves of volumes.

@@ -254,7 +254,7 @@ func (r *Retrier) revive(run rerun) error {
 		return errNoRecipe(id)
 	}
 	if change := run.recipe.ExposedBy; change != "" {
-		return fmt.Errorf("%s has or reaches powers over the host, which have not protected it since its end (%s); "+
+		return fmt.Errorf("%s has direct or indirect host permissions, which have not protected it since its end (%s); "+
 			"check its secrets, image and volumes, and submit it again: %w", id, change, errs.Conflict)
 	}
 	var certain, doubtful []int

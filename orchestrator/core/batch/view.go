@@ -114,10 +114,10 @@ func (o *job) waitsFor(first *api.OneOff) (string, reasons.Code) {
 		return placement.WithHint("an agent: "+w.Why, w.Hint), ""
 	}
 	if first != nil && first.Priority > o.OneOff.Shown.Priority {
-		return placement.WithHint("room, after "+first.ID+" with a higher priority", w.Hint), ""
+		return placement.WithHint("capacity, after "+first.ID+" with a higher priority", w.Hint), ""
 	}
 	if a := o.queue.gangs.asks[o]; a != nil && a.gathers {
-		return placement.WithHint("room, which it gathers because younger jobs have passed it", w.Hint), ""
+		return placement.WithHint("capacity, which is being held for it because newer jobs have overtaken it", w.Hint), ""
 	}
 	return cmp.Or(o.waitsForSize(), api.WaitsForRoom), reasons.NoRoom
 }
@@ -171,7 +171,7 @@ func (q *Queue) Waiting() (all []api.WaitingTask) {
 func AfterDrain(s *state.Service) (api.DrainOutcome, string) {
 	switch g := jobOf(s).gang(); {
 	case g != nil && !g.Attached && !s.Removed:
-		return api.DrainRestarts, "its whole gang stops, and begins again when there is room for all ranks"
+		return api.DrainRestarts, "its whole gang stops, and begins again when there is capacity for all ranks"
 	case s.OneOff.Shown.Retried > 0 && !s.Removed:
 		return api.DrainRestarts, "it begins again, and uses up no retry"
 	case s.OneOff.KilledBy != "":

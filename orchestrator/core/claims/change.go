@@ -140,7 +140,7 @@ func (c *Change) checkOwnMounts() {
 	})
 	for _, source := range sorted.Keys(added) {
 		if n := total[source] + added[source]; added[source] > 0 && n > state.MaxMountsOfOwn {
-			c.Refuse(errs.Exhausted, "", "the team's services, including those that are down, would have %d mounts of the volume %s, "+
+			c.Refuse(errs.Exhausted, "", "the team's services, including those that were removed, would have %d mounts of the volume %s, "+
 				"and the limit is %d; mount it less often, or give some services volumes of another name", n, source, state.MaxMountsOfOwn)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 const (
 	// lookingForRoom is the text of a wait that should be short.
-	lookingForRoom = "looking for room"
+	lookingForRoom = "looking for capacity"
 	// unexplained is the text for a waiting task once the call has spent its work budget.
 	unexplained = "too many tasks of the team wait to explain each; `mezzo describe SERVICE` explains one"
 )

@@ -135,7 +135,7 @@ func (x *search) placeTask(sl *state.Slot) {
 		n.Take(needs) // so that the next slot does not count on the same room
 		x.store.ReviveOffers()
 		sl.ClearWant()
-		sl.MakeRoom(w, n, needs, "its replacement has room")
+		sl.MakeRoom(w, n, needs, "its replacement has free capacity")
 	default:
 		x.Launch(sl, w.Version, size, n)
 	}

@@ -77,7 +77,7 @@ func Check(sub *api.OneOffSubmission) (problems []string) {
 	require(sub.Job.Task.Stream == nil || sub.Attached && t.Retries == 0, "stream: the job must be attached, and can have no retries")
 	if t.Count() > 0 {
 		last := slices.Max(append([]int{t.Count() - 1}, t.Indexes...))
-		require(len(api.ElementID(sub.ID, last)) <= spec.MaxIDBytes, "id: it leaves no room for the index; choose a shorter one")
+		require(len(api.ElementID(sub.ID, last)) <= spec.MaxIDBytes, "id: it is too long to add the index; choose a shorter one")
 	}
 	return problems
 }

@@ -203,7 +203,7 @@ func (h *history) fail(s *state.Service, goBack func(*Return) error) {
 			consent = open.flags()
 		}
 	}
-	outcome, result := api.GaveUp, "it does not go back by itself: "+f.Stays
+	outcome, result := api.GaveUp, "it is not rolled back automatically: "+f.Stays
 	if f.Stays == "" {
 		f.WentBackTo = base.Number
 		outcome, result = api.RolledBack, fmt.Sprintf("the project returns to release %d", base.Number)
@@ -249,7 +249,7 @@ func (h *history) whyStay(service string, undone []*record, base *record) string
 		case s.Rollout.Policy.OnFailure != spec.Rollback:
 			return fmt.Sprintf("the failure_action of %s is %s", s.Name, s.Rollout.Policy.OnFailure)
 		case rollout.LacksOnlyRoom(s):
-			return fmt.Sprintf("the new version of %s works, and only lacks room", s.Name)
+			return fmt.Sprintf("the new version of %s works, and only lacks capacity", s.Name)
 		}
 	}
 	if base.hasFailed() {

@@ -149,7 +149,7 @@ func (k *Keeper) ProposeReturn(p *proposal.Proposal, number uint64) *Return {
 		if to != nil {
 			list = fmt.Sprintf("to go further back, add `--release %d`", to.Number)
 		}
-		p.Refuse(errs.Conflict, "", "nothing has changed, because release %d has failed and gone back by itself: %s; %s",
+		p.Refuse(errs.Conflict, "", "nothing has changed, because release %d has failed and was rolled back automatically: %s; %s",
 			h.newest().Number, h.describeReturn(), list)
 	case to == nil && number == 0:
 		p.Refuse(errs.Conflict, "", "there is no earlier release that has worked; %s", list)

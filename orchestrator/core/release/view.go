@@ -123,7 +123,7 @@ func (h *history) show(r *record) api.Release {
 		if len(r.Consent) > 0 {
 			name, effect = name+" "+strings.Join(r.Consent, " "), "agrees to that change of data"
 		}
-		f.Next += fmt.Sprintf("; or go back to release %d with `mezzo rollback %s`, which %s", to.Number, name, effect)
+		f.Next += fmt.Sprintf("; or roll back to release %d with `mezzo rollback %s`, which %s", to.Number, name, effect)
 	}
 	return out
 }
@@ -154,7 +154,7 @@ func (h *history) describeReturn() string {
 	case len(pending) > 0:
 		return fmt.Sprintf("the project is returning to release %d", number)
 	case len(spared) > 0:
-		return fmt.Sprintf("release %d runs again, and the new %s stayed, so as not to leave incomplete data", number, list(spared))
+		return fmt.Sprintf("release %d runs again, and the new %s remained, so as not to leave incomplete data", number, list(spared))
 	default:
 		return fmt.Sprintf("release %d runs again", number)
 	}

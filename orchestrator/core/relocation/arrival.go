@@ -145,7 +145,8 @@ func (m *Mover) Prove(t *transfer.Transfer) (to volumes.Place, why string) {
 		// The team is at its quota, so no offer can show the resources that stopping the tasks will free.
 		return choose(targets[open])
 	case waited >= proofTime:
-		return to, fmt.Sprintf("no offer of %s has had %v free; other teams use or reserve the room", targets[0].Host, targets[0].Charge(needs))
+		return to, fmt.Sprintf("no offer of %s has had %v free; other teams use or reserve the capacity",
+			targets[0].Host, targets[0].Charge(needs))
 	}
 	return to, ""
 }

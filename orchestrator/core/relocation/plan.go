@@ -83,7 +83,7 @@ func (g *group) complete(t *transfer.Transfer, to *state.Node) *transfer.Transfe
 	}
 	for _, name := range t.Names() {
 		if other := g.volumes.Transfers.Open(name); other != nil && t.Kind != api.Recover {
-			forbid(t, "%s is under way; wait for it, or run `mezzo volumes cancel %s`", other.Title(), g.store.CurrentName(name))
+			forbid(t, "%s is in progress; wait for it, or run `mezzo volumes cancel %s`", other.Title(), g.store.CurrentName(name))
 		}
 	}
 	for _, task := range g.tasks {

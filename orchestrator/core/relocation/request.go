@@ -150,7 +150,7 @@ func (r requester) planAll() []*transfer.Transfer {
 	case r.Kind == api.Recover:
 		return r.planRecover()
 	case len(r.volumes.Transfers.Active()) >= maxTransfers:
-		r.Refuse(errs.Exhausted, "", "the team has %d transfers under way; wait for some of them", maxTransfers)
+		r.Refuse(errs.Exhausted, "", "the team has %d transfers in progress; wait for some of them", maxTransfers)
 	case r.Agent != "":
 		to = r.target()
 	}

@@ -24,7 +24,7 @@ func (p *pass) pullFirst(sl *state.Slot, old *state.Task, v *state.Version) (w s
 	}
 	if p.DueOrRequeue(u.Since.Add(p.roomTime())) {
 		u.Finish()
-		p.Report(api.RolloutEvent, "no room to pull the new image first; the old task on %s stops without that", old.Host)
+		p.Report(api.RolloutEvent, "no capacity to pull the new image first; the old task on %s stops without that", old.Host)
 		return state.Want{}, true
 	}
 	// Another agent can at least show that the image exists, unless it is a file of the agent.

@@ -32,7 +32,7 @@ func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.
 		}
 		if !p.Rollout.Cramped {
 			p.Edit().Rollout.Cramped = true
-			p.Report(api.RolloutEvent, "no room for a new task beside the old one; old tasks stop first where that makes room")
+			p.Report(api.RolloutEvent, "no capacity for a new task beside the old one; old tasks stop first where that frees enough")
 		}
 	}
 	if pull, done := p.pullFirst(sl, old, v); !done {

@@ -129,7 +129,7 @@ func advance(t *state.Task) {
 	case len(gain(t)) == 0:
 		store.Effects.Resize = append(store.Effects.Resize, request(t))
 	case s.DueOrRequeue(r.Since.Add(resizeTime)): // The node's total can't decide this earlier: it is too low soon after a failover.
-		fail(t, "its agent has no room, or the team's quota is used up")
+		fail(t, "its agent has no free capacity, or the team's quota is used up")
 	case !store.Cluster.Growing[t]:
 		store.Cluster.Growing[t] = true
 		store.ReviveOffers()

@@ -9,7 +9,7 @@ import (
 
 // Parts of the reasons why a service is frozen.
 const (
-	untilUp      = "; its tasks stay, but none is replaced until `mezzo up`"
+	untilUp      = "; its tasks keep running, but none is replaced until `mezzo up`"
 	OtherVersion = "it runs another version than the backup has" + untilUp
 )
 

@@ -176,7 +176,7 @@ func (c *Controller) ask(cmd api.SnapshotCommand) (done string, err error) {
 	case cat == nil && len(c.catalogs) >= maxCatalogs:
 		return "", errTooManyCatalogs
 	case cat != nil && len(cat.open("")) >= maxRequests:
-		return "", fmt.Errorf("%d commands for %s are under way; wait for them: %w", maxRequests, shown, errs.Conflict)
+		return "", fmt.Errorf("%d commands for %s are in progress; wait for them: %w", maxRequests, shown, errs.Conflict)
 	}
 	switch cmd.Verb {
 	case api.TakeSnapshot:

@@ -225,7 +225,7 @@ func (cat *catalog) judge(v *volume, safe, newest *entry) (api.ProtectionState, 
 	fresh := safe != nil && now.Sub(safe.Taken) < every+max(every, leastSlack)
 	why := cmp.Or(cat.controller.whyNotNow(cat.name), cat.Trouble.Error)
 	if why == "" && cat.controller.view().held[cat.name] {
-		why = "a move or a restore is under way"
+		why = "a move or a restore is in progress"
 	}
 	present := cat.first(func(e *entry) bool { return wanted(e) && cat.ancestor(e) })
 	predatesSchedule := newest != nil && newest == safe && newest.Taken.Before(cat.Since)
@@ -233,18 +233,18 @@ func (cat *catalog) judge(v *volume, safe, newest *entry) (api.ProtectionState, 
 	case fresh:
 		return api.Protected, ""
 	case late && newest == nil && present == nil:
-		return api.Overdue, "it has no snapshot yet: " + cmp.Or(why, "the first one is under way")
+		return api.Overdue, "it has no snapshot yet: " + cmp.Or(why, "the first one is in progress")
 	case late && newest != nil:
-		return api.Overdue, fmt.Sprintf("its last good snapshot is %s old: %s", age(now, newest), cmp.Or(why, "the next one is under way"))
+		return api.Overdue, fmt.Sprintf("its last good snapshot is %s old: %s", age(now, newest), cmp.Or(why, "the next one is in progress"))
 	case present == nil || predatesSchedule:
-		return api.Pending, cmp.Or(why, "its first snapshot on this schedule is under way")
+		return api.Pending, cmp.Or(why, "its first snapshot on this schedule is in progress")
 	case present.State != api.Good:
 		return api.AtRisk, fmt.Sprintf("its newest snapshot is %s; %s", present.State, cmp.Or(why, "mezzo verifies or replaces it"))
 	case !cat.reachable(present):
 		return api.AtRisk, fmt.Sprintf("its snapshots are in %s, which can't be reached; %s", where(cat.repository(present.Store).Store),
 			cmp.Or(why, "the next one goes elsewhere"))
 	case cat.safe(present):
-		return api.AtRisk, fmt.Sprintf("its last good snapshot is %s old: %s", age(now, present), cmp.Or(why, "the next one is under way"))
+		return api.AtRisk, fmt.Sprintf("its last good snapshot is %s old: %s", age(now, present), cmp.Or(why, "the next one is in progress"))
 	}
 	const exposed = "its snapshots are on its own machine, and would be lost with it; "
 	better := func(a Agent) bool { return cat.rank(&a, v) < own }

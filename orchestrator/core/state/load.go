@@ -216,7 +216,7 @@ func (s *Service) quarantine() {
 	}
 	if excess != nil && !s.Removed {
 		s.Quarantine = errs.Text(excess) +
-			". Its tasks stay, but none is replaced. Correct that and run `mezzo up`, or remove it with `mezzo down " + s.Title() + "`"
+			". Its tasks keep running, but none is replaced. Correct that and run `mezzo up`, or remove it with `mezzo down " + s.Title() + "`"
 		s.FreezeReason = api.SetAside + s.Quarantine
 		s.StableNumber = 0
 	}

@@ -176,7 +176,7 @@ func examine(s *state.Service) (f findings) {
 func (f *findings) explainMissingTask(s *state.Service, placer *placement.Placer) Message {
 	switch {
 	case len(f.failing) > 0 && f.failing[0].Done != "":
-		return say("%s stopped for good; %s; `mezzo restart` starts it again", state.ReplicasText(len(f.failing)), LastFailure(s))
+		return say("%s stopped permanently; %s; `mezzo restart` starts it again", state.ReplicasText(len(f.failing)), LastFailure(s))
 	case len(f.failing) > 0:
 		return retrying(s, "next attempt in "+timeUntil(s, f.failing[0].NotBefore))
 	case len(f.unplaced) > 0:
@@ -217,7 +217,7 @@ func (f *findings) explainUnreadyTask(s *state.Service) Message {
 	case isEnding(t):
 		return say("task on %s is stopping", t.Host)
 	case t.Frozen:
-		return say("task on %s is frozen, because it was filling the disk: make room, or set x-mezzo.disk", t.Host)
+		return say("task on %s is frozen, because it was filling the disk: free some disk space, or set x-mezzo.disk", t.Host)
 	case t.Defect != "":
 		return say("task on %s %s", t.Host, t.Defect)
 	case t.Runs() && t.Unopened != "" && !t.IsUnhealthy():
@@ -283,7 +283,7 @@ func LastFailure(s *state.Service) string {
 // pullText says what a pull that is not done waits for.
 func pullText(u *state.Pull) string {
 	if u.Task == nil {
-		return "waits for room to pull the new image; the old task keeps running"
+		return "waits for capacity to pull the new image; the old task keeps running"
 	}
 	return strings.TrimSuffix(fmt.Sprintf("%s pulls the new image; the old task keeps running; %s", u.Task.Host, u.Task.Progress), "; ")
 }

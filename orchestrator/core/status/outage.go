@@ -56,7 +56,7 @@ func (rep *Reporter) explainOutage(s *state.Service) (cause, next string) {
 	case !s.Rollout.Released():
 		return "it waits for a service that it depends on", ""
 	case s.Current.Spec.Global && !s.HasActiveSlot():
-		return "each agent that suits it is drained or gone", "run `mezzo agents`"
+		return "every eligible agent is drained or gone", "run `mezzo agents`"
 	}
 	return "it has no task", ""
 }

@@ -99,7 +99,7 @@ func (r run) place() bool {
 		r.abort(why)
 		return false
 	case to.Agent == "":
-		r.say("looks for room")
+		r.say("looks for capacity")
 		return false
 	}
 	t.To = to
@@ -146,7 +146,7 @@ func (r run) prepare() bool {
 		r.abort(why)
 		return false
 	case to.Agent == "":
-		r.say("looks for room")
+		r.say("looks for capacity")
 		return false
 	}
 	t.Stopped, t.Stops = r.now, nil
@@ -420,7 +420,7 @@ func (r run) finish() {
 		r.end(api.Done, "")
 	case failure != "" || r.dueOrRequeue(cmp.Or(t.Ready, r.now).Add(resumeLimit)):
 		r.end(api.Done, fmt.Sprintf("no snapshot of %s records this yet (%s); until one does, "+
-			"other masters would restore the discarded data", volume, cmp.Or(failure, "it is under way")))
+			"other masters would restore the discarded data", volume, cmp.Or(failure, "it is in progress")))
 	case t.Ready.IsZero():
 		t.Ready = r.now
 		r.say("the services are ready; a snapshot of " + volume + " records the change")

@@ -196,7 +196,7 @@ func (m *Manager) HighestGeneration(name string) (highest int64) {
 func (m *Manager) isTransferred(p *proposal.Proposal, volume string) bool {
 	t := m.Transfers.Open(volume)
 	if t != nil {
-		p.Refuse(errs.Conflict, "", "%s is under way; wait for it, or run `mezzo volumes cancel %s`", t.Title(),
+		p.Refuse(errs.Conflict, "", "%s is in progress; wait for it, or run `mezzo volumes cancel %s`", t.Title(),
 			m.store.CurrentName(volume))
 	}
 	return t != nil

@@ -93,7 +93,7 @@ func TestLogin(t *testing.T) {
 		ann.Succeeds("echo " + bobSecret + " | mezzo login --master=m2:5050 --context=bob bob")
 		ann.Succeeds("mezzo ps && mezzo context use prod")
 		c.Mezzo("user", "rm", "bob")
-		ann.Fails("mezzo ps --context=bob", "no longer accepts your login as bob", "run `mezzo login --context=bob`")
+		ann.Fails("mezzo ps --context=bob", "no longer accepts your credentials for bob", "run `mezzo login --context=bob`")
 		ann.Succeeds("mezzo context rm bob", "the current context is prod")
 
 		// The laptop misses a whole rotation. It needs a new token, but no new certificate.

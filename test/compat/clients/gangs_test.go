@@ -198,8 +198,8 @@ func TestTwoGangs(t *testing.T) {
 	two.await(1, "QUEUED")
 
 	release(0, 1, 2, 3)
-	explains("one", "room for 4 of its 6 ranks")
-	explains("two", "another gang has the turn")
+	explains("one", "capacity for 4 of its 6 ranks")
+	explains("two", "held for another gang")
 	release(4, 5, 6, 7)
 	one.await(6, "TASK_FINISHED")
 	two.await(6, "TASK_FINISHED")

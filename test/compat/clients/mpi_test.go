@@ -111,7 +111,7 @@ func TestMPIWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	stderr := bufio.NewScanner(out)
-	for stderr.Scan() && !strings.Contains(stderr.Text(), "room for all ranks") {
+	for stderr.Scan() && !strings.Contains(stderr.Text(), "capacity for all ranks") {
 		t.Log(stderr.Text())
 	}
 	run(t, c.Command(timeoutContext(t), "kill", "first"))

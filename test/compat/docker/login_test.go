@@ -42,8 +42,8 @@ func TestFetchedLogin(t *testing.T) {
 	})
 	subscribe(t, c, "you").check([]taskCase{ // The agent has the image, and must not run it for a tenant without the login.
 		{"no login", image, fetching("none", file{name: "other"}), "error: /private"},
-		{"a link to another's login", image, fetching("link", file{name: path, link: elsewhere}), "error: the fetched login"},
-		{"a linked directory", image, fetching("dir", file{name: ".docker", link: filepath.Dir(elsewhere)}), "error: the fetched login"},
+		{"a link to another's login", image, fetching("link", file{name: path, link: elsewhere}), "error: the fetched credentials"},
+		{"a linked directory", image, fetching("dir", file{name: ".docker", link: filepath.Dir(elsewhere)}), "error: the fetched credentials"},
 		{"too large", image, fetching("large", file{name: path, content: config + strings.Repeat(" ", 1<<16)}), "error: at most"},
 		{"only a helper", image, fetching("helper", file{name: path, content: `{"credsStore": "x"}`}), "error: helpers are never run"},
 		{".dockercfg", image, fetching("old", file{name: ".dockercfg", content: auths}), "app\n"},

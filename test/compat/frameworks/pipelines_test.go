@@ -58,7 +58,7 @@ func TestSnakemake(t *testing.T) {
 
 		l.runThroughFailures(func(p *netns.Process) bool { return strings.Contains(p.Output(), "no master answers") })
 		l.runUntilInterrupted()
-		job := l.runUntilRevoked("no longer accepts your login")
+		job := l.runUntilRevoked("no longer accepts your credentials")
 
 		l.Mezzo("user", "unlock", labAccount)
 		n.Expect("the state of the job that was left", l.succeeds("profile/status "+job), `\Arunning$`)

@@ -166,7 +166,7 @@ func (m *idleMeter) blame(now time.Time, pieces []piece, idle, unheld []float64)
 	for _, p := range fitting {
 		since[p.id] = cmp.Or(m.fittingSince[p.id], now)
 		switch {
-		case strings.Contains(p.why, "has just had a turn"):
+		case strings.Contains(p.why, "waits for its next turn"):
 			lost[causeCooldown] += p.size()
 		case now.Sub(since[p.id]) < latencyLimit:
 			lost[causeLatency] += p.size()

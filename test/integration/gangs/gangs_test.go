@@ -93,7 +93,7 @@ func TestGangs(t *testing.T) {
 
 		s.Logf("a gang that can't fit holds nothing; two that fit one at a time don't deadlock")
 		huge := submit(red, "--gang=7 %s", meeting(red, "huge"))
-		s.await(red, "mezzo queue", "room for all ranks: ")
+		s.await(red, "mezzo queue", "capacity for all ranks: ")
 		full := submit(blue, "--array=6 --cpus=1 --mem=32 --kill-grace=1ms %s sleep 100000", s.Busybox())
 		s.await(blue, "mezzo queue", "6 running")
 		one, two := submit(red, "--gang=4 %s", meeting(red, "one")), submit(blue, "--gang=4 %s", meeting(blue, "two"))

@@ -37,7 +37,7 @@ func TestPyTorch(t *testing.T) {
 		first := train(red, 3)
 		s.await(red, "mezzo logs "+first+".0", "halfway")
 		second := train(blue, 5)
-		s.await(blue, "mezzo queue", "room for all ranks: ")
+		s.await(blue, "mezzo queue", "capacity for all ranks: ")
 		hosts := s.running("train.py 3")
 		if early := s.running("train.py 5"); len(hosts) != 2 || len(early) > 0 {
 			t.Fatalf("the first gang runs on %v, and the second on %v; want two agents, and none", hosts, early)

@@ -206,7 +206,7 @@ func testRelay(t *testing.T, c cluster) {
 	ann.expect(t, task("file?path=x.html"), 206, "scr", "Range", "bytes=1-3")
 	ann.expect(t, task("file?path=out"), 400, "escapes")
 	ann.expect(t, task("file?path=../../../../../../../../../meta"), 404, "")
-	ann.expect(t, strings.Replace(task("log"), "task/log", "api/v1/executor", 1), 404, "no page")
+	ann.expect(t, strings.Replace(task("log"), "task/log", "api/v1/executor", 1), 404, "no endpoint")
 	for _, path := range []string{"log", "log?stream=stdout&download=1", "files", "file?path=stdout"} {
 		bob.expect(t, task(path), 404, "knows no task")
 		viewer.expect(t, task(path), 403, "may not read the output and files")

@@ -21,7 +21,7 @@ func testCommands(t *testing.T, c cluster) {
 	generated := admin.Must(t, "user", "add", "spark", "--access=framework")
 	admin.Typing("chosen-secret\n").Must(t, "user", "add", "ann", "--access=operator", "--team=default", "--secret-stdin")
 	admin.Fails(t, "exists already", "user", "add", "ann", "--no-team")
-	admin.Fails(t, "can't be a login", "user", "add", "spark/x", "--no-team")
+	admin.Fails(t, "can't be an account name", "user", "add", "spark/x", "--no-team")
 	admin.Fails(t, "mezzo user lock", "user", "rm", "bob@example.org")
 	expect(admin, `ann +operator +default +secret +command +ACTIVE`, "user", "ls")
 
@@ -40,7 +40,7 @@ func testCommands(t *testing.T, c cluster) {
 		"user add eve --access=admin", "user set ann --access=admin", "user passwd spark", "user rm spark", "user lock spark", "user ls",
 		"acl allow ann use_host", "acl rm spark use_host paths", "acl rm --file-rules", "acl ls", "acl test spark run_tasks",
 	} {
-		ann.Fails(t, "ann may not manage logins", strings.Fields(line)...)
+		ann.Fails(t, "ann may not manage accounts", strings.Fields(line)...)
 	}
 	for _, path := range []string{"/access/files", "/access/state", "/access/password"} { // only for machines, not even for admins
 		if status, text := root.send(t, c.master+path, "{}"); status != http.StatusForbidden {
@@ -83,7 +83,7 @@ func testSurprisingRules(t *testing.T, c cluster) {
 	}
 	warns("deny * update_weights prod", "")
 	admin.Fails(t, "`deny * update_weights prod`", "acl", "test", "web", "update_weights", "--access=admin")
-	warns("deny wbe update_weights", "there is no login wbe")
+	warns("deny wbe update_weights", "there is no account wbe")
 	warns("allow web update_weights prod", "")
 	warns("allow web update_weights", "`allow web update_weights` overrides `deny * update_weights prod`")
 	warns("deny web update_weights", "`allow web update_weights prod` overrides `deny web update_weights`")

@@ -93,7 +93,7 @@ func TestSeveralHosts(t *testing.T) {
 		})
 		replaced.Start(append(args, "--credentials="+old)...)
 		await("the replacement knows the imported login", []*netns.Host{replaced}, basic(netns.Principal, c.Secret), "/metrics", http.StatusOK)
-		n.Until("the replacement has reported its file", func() bool { return strings.Contains(replaced.Log(), "the login bob was removed") })
+		n.Until("the replacement has reported its file", func() bool { return strings.Contains(replaced.Log(), "the account bob was removed") })
 		await("the old file does not bring bob back", everywhere, basic("bob", "old-secret"), "/metrics", http.StatusUnauthorized)
 		checkRules(everywhere...)
 

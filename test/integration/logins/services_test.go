@@ -132,7 +132,7 @@ func TestServicesOfOthers(t *testing.T) {
 		{"ann", "/api/v1/scheduler", subscribe(`"principal":"team:shop","role":"*"`), 403, "register_frameworks"},
 		{"adam", "/api/v1/scheduler", `{"framework_id":{"value":"services-1"},` +
 			subscribe(`"principal":"team:shop","role":"shop","id":{"value":"services-1"}`)[1:], 403, "runs the team's services"},
-		{"adam", "/users", `{"do":"add","name":"team:shop","teams":[]}`, 400, "can't be a login"},
+		{"adam", "/users", `{"do":"add","name":"team:shop","teams":[]}`, 400, "can't be an account name"},
 		{"adam", "/users", `{"do":"add","name":"shop","access":"framework"}`, 409, "would share a quota"},
 		{"ann", api.SubmitPath, submission("", `, "colour": "red"`), 400, "colour"},
 		{"ann", api.SubmitPath, `{"project": {"services": [` + strings.Repeat("{},", 5000) + `{}]}}`, 413, "elements"},

@@ -122,7 +122,7 @@ func TestClosedCluster(t *testing.T) {
 	// Reading the replicated log requires a master's certificate, which only root on that
 	// master's machine can read. Its status needs only a login, and only admins may remove a master.
 	status := []string{"replog", "status", "--master=" + strings.Join(addrs, ",")}
-	ann.Fails(t, "is closed: run this as root", "replog", "read")
+	ann.Fails(t, "requires a certificate: run this as root", "replog", "read")
 	ann.Succeeds(t, "form a quorum", "replog", "status")
 	ads.Fails(t, "may not view_flags", "replog", "status")
 	ads.Fails(t, "log in as an admin", "replog", "rm", addrs[1])

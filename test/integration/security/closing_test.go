@@ -13,7 +13,7 @@ import (
 )
 
 // TestCloseOpenCluster checks that a running open (--insecure) cluster can be converted to a closed one,
-// which requires certificates and logins. It follows docs/operation/closing.md with three masters and an
+// which requires certificates and logins. It follows docs/operation/securing.md with three masters and an
 // agent. After each step the cluster must be usable, and its task must not have been restarted.
 func TestCloseOpenCluster(t *testing.T) {
 	t.Setenv("MEZZO_INSECURE", "") // keep process.start from making the processes insecure by default

@@ -92,7 +92,7 @@ func TestSiteAuthority(t *testing.T) {
 	forged := foreignCA.Issue("", "ann")
 	forged.Authority = siteCA.File // the client must still trust the masters
 	ann.Fails(t, "log in", withCert(forged, "login")...)
-	ann.Fails(t, "a certificate that has a login", withCert(siteCA.Issue("", "bob"), "login")...)
+	ann.Fails(t, "a certificate that has an account", withCert(siteCA.Issue("", "bob"), "login")...)
 	ann.Succeeds(t, "logged in as ann", withCert(siteCA.Issue("", "ann"), "login")...)
 	ann.Succeeds(t, "hello", "run", "--image=file://"+archive, "--", "echo", "hello")
 	testenv.Until(t, "the leader knows the agent's machine", func() bool {

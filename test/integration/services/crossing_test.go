@@ -88,7 +88,7 @@ func TestSiteLoginsStayInTheirTeam(t *testing.T) {
 			u.Fails(t, "is in no team named default", append([]string{attack[0], "--team=default"}, attack[1:]...)...)
 		}
 		u.Fails(t, "not a member of team default", "secret", "rm", "key", "--login=team:default")
-		u.Fails(t, "may not manage logins", "team", "join", "default", name)
+		u.Fails(t, "may not manage accounts", "team", "join", "default", name)
 	}
 	// A certificate also works without a token, at the master and at the agent.
 	files := authority.Issue("", "mal")

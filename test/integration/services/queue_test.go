@@ -100,11 +100,11 @@ func TestQueue(t *testing.T) {
 	c.root.Must(t, "run", "-dq", "--team=default", "--network=none", "--name=mighty", "--cpus=1000", "--wait=0s", "--privileged",
 		"upload://box", "true")
 	ann.Succeeds(t, "ON HOLD", "queue", "hold", "mighty")
-	ann.Fails(t, "has that power", "queue", "release", "mighty")
-	ann.Fails(t, "has that power", "queue", "change", "--cpus=1", "mighty")
+	ann.Fails(t, "has that host permission", "queue", "release", "mighty")
+	ann.Fails(t, "has that host permission", "queue", "change", "--cpus=1", "mighty")
 	c.root.Succeeds(t, "RELEASED", "queue", "release", "--team=default", "mighty")
 	ann.Must(t, "queue", "kill", "mighty")
-	ann.Fails(t, "has that power", "queue", "retry", "mighty")
+	ann.Fails(t, "has that host permission", "queue", "retry", "mighty")
 
 	// Element 3 fails once. The retry runs only that one, and then the job that was dropped.
 	odd := run(`cd /work; i=$MEZZO_ARRAY_INDEX; echo $i >>odd; test $i != 3 || ! mkdir odd-failed`,
@@ -151,5 +151,5 @@ func TestQueueMistakes(t *testing.T) {
 	if out := ann.Must(t, "queue", "kill", "train"); !strings.Contains(out, "\tKILL") {
 		t.Errorf("the kill of a gang prints %q", out)
 	}
-	c.until(ann, "waits for room: no agent fits cpus:1000", "queue")
+	c.until(ann, "waits for capacity: no agent fits cpus:1000", "queue")
 }

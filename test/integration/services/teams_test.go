@@ -134,7 +134,7 @@ func (c *company) shareOneShop(shop string) {
 	spark.Fails(t, "mezzo team join TEAM spark", "up", shop)
 	spark.Typing("its own").Must(t, "secret", "put", "key")
 	c.root.Fails(t, "would share a quota", "team", "add", "spark")
-	c.ci.Fails(t, "may not manage logins", "team", "add", "mine")
+	c.ci.Fails(t, "may not manage accounts", "team", "add", "mine")
 	c.ci.Fails(t, "may not update_quotas", "quota", "set", "default", "--limit=cpus:100")
 }
 
@@ -183,7 +183,7 @@ func (c *company) addSecondTeam(shop string) {
 	bob.Must(t, "volumes", "rm", c.agent(), "shop_data", "--purge")
 	bob.Succeeds(t, "bob", "queue", "history")
 	c.root.Must(t, "team", "rm", "payments")
-	bob.Fails(t, "(the login of bob was changed or removed): run `mezzo login`", "services")
+	bob.Fails(t, "(the account bob was changed or removed): run `mezzo login`", "services")
 	c.root.Fails(t, "would get its quota, its rules, its snapshots, and the logs", "team", "add", "payments")
 	c.root.Must(t, "team", "add", "payments", "--reuse")
 	if out := c.root.Must(t, "queue", "history", "--team=payments"); strings.Contains(out, "bob") {
@@ -214,13 +214,13 @@ func (c *company) listOneTeam() {
 	} {
 		for flags, listed := range map[string]bool{"": false, "--all": true, "--team=default": true, "--all --team=payments": false} {
 			out, said, err := c.op.Run(t, strings.Fields(command+" "+flags)...)
-			if err != nil || strings.Contains(strings.ReplaceAll(out, "login spark", ""), ofDefault) != listed {
+			if err != nil || strings.Contains(strings.ReplaceAll(out, "account spark", ""), ofDefault) != listed {
 				t.Errorf("mezzo %s %s: %v, %s; want the things of the team default in it: %v\n%s", command, flags, err, said, listed, out)
 			}
 		}
 	}
 	c.op.Succeeds(t, "team payments has none; --all lists those of other teams", "ps")
-	c.op.Succeeds(t, "login spark", "secret", "ls") // belongs to no team
+	c.op.Succeeds(t, "account spark", "secret", "ls") // belongs to no team
 }
 
 // protectPowers tries each way in which a member could get at a host path that only root's service has.

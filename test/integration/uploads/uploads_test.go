@@ -52,7 +52,7 @@ func images(ann, _ user) {
 		ann.t.Errorf("a second push should send nothing, and print only the reference:\n%s", out)
 	}
 	ann.Succeeds("mezzo image ls", "shop/web", "the uploads of team ann use")
-	ann.Succeeds("mezzo image rm shop/web:1", "its content stays")
+	ann.Succeeds("mezzo image rm shop/web:1", "its content is kept")
 	ann.Fails("mezzo run upload://shop/web:1 true", "is not among the uploads of team ann", "mezzo image")
 	ann.Fails("mezzo image rm shop/web:1", "there is no such upload")
 	ann.Fails("mezzo image push authority.crt", "not a docker or OCI archive")
@@ -217,7 +217,7 @@ func garbage(ann, _ user) {
 	if ann.has(unused) || !ann.has(running) || !ann.has(tagged) {
 		ann.t.Errorf("want only %s and %s: %+v", running, tagged, ann.list().Uploads)
 	}
-	ann.Succeeds("mezzo image rm "+running, "its content stays")
+	ann.Succeeds("mezzo image rm "+running, "its content is kept")
 	ann.Succeeds("mezzo kill keeper")
 	ann.Succeeds("mezzo image rm gc", "which frees")
 	c.Until("the removed image is gone from all masters", func() bool { return copies(c, tagged) == 0 })

@@ -78,7 +78,7 @@ func TestProtection(t *testing.T) {
 		powerful := fmt.Sprintf(cacheFile, s.Busybox(), "date >/data/dump", "cap_add: [NET_ADMIN]")
 		s.Mezzo("up", "--team=shop", "-f", s.Write("app/compose.yaml", powerful))
 		for _, command := range []string{"snapshot " + cache, "unprotect " + cache, "protect --all"} {
-			s.member.Fails("mezzo volumes "+command, "app/cache has that power")
+			s.member.Fails("mezzo volumes "+command, "app/cache has that host permission")
 		}
 		s.Mezzo("volumes", "snapshot", "--team=shop", cache)
 		s.Mezzo("exec", "--team=shop", "app/cache", "cat", "/data/dump")

@@ -61,7 +61,7 @@ const outcomes: Record<DrainedTask["outcome"], [Tone, string]> = {
   finishes: ["ok", "runs to its end"],
   moves_data: ["busy", "moves with its data, briefly down"],
   restarts: ["busy", "restarts, briefly down"],
-  moves: ["ok", "moves without a gap"],
+  moves: ["ok", "moves with zero downtime"],
   leaves: ["idle", "stops here"],
 };
 

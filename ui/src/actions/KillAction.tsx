@@ -42,7 +42,7 @@ function KillDialog({ task, onClose }: { task: TaskDetail; onClose: () => void }
   const command = commandLine(["kill"], [task.id], { grace: duration });
   return (
     <Confirm title={`Kill ${task.name || task.id}`} verb="Kill" danger command={command} run={run} onClose={onClose}>
-      <p>The task on {task.host} gets SIGTERM, and SIGKILL after its grace period. Its logs and files stay.</p>
+      <p>The task on {task.host} gets SIGTERM, and SIGKILL after its grace period. Its logs and files are kept.</p>
       <p>
         {task.run
           ? `Run ${task.run} of the job ${task.service} loses this task.`

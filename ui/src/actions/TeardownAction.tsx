@@ -13,7 +13,7 @@ export function TeardownAction({ framework }: { framework: FrameworkDetail }) {
         <Confirm title={`Tear down ${framework.name}`} verb="Tear down" danger command={command} run={run} onClose={close}>
           <p>
             The master kills its {plural(framework.tasks, "task")}, and removes the framework. It can't subscribe with this ID again. Its
-            reservations and volumes stay.
+            reservations and volumes are kept.
           </p>
         </Confirm>
       )}

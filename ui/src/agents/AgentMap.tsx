@@ -30,7 +30,7 @@ export function AgentMap({ agents }: { agents: number }) {
 export function NoAgents() {
   return (
     <Empty title="No agent has joined yet" command="mezzo agent --help">
-      Tasks run on agents. Start one on each machine. In a closed cluster it needs a join token.
+      Tasks run on agents. Start one on each machine. In a secured cluster it needs a join token.
     </Empty>
   );
 }

@@ -19,7 +19,7 @@ const columns: Column<Agent>[] = [
     ),
   },
   ...reservedColumns((a: Agent) => a.borrowed),
-  { title: "Idle", kind: "number", wide: true, cell: (a) => (a.idle ? <Pair of={a.idle} /> : <span class="muted">not lent</span>) },
+  { title: "Idle", kind: "number", wide: true, cell: (a) => (a.idle ? <Pair of={a.idle} /> : <span class="muted">lending off</span>) },
   { title: "Pressure", kind: "number", sort: "-pressure", wide: true, cell: (a) => percent(pressure(a)) },
   { title: "Tasks", kind: "number", sort: "-tasks", wide: true, cell: (a) => count(a.tasks) },
   { title: "Since", kind: "number", sort: "-since", wide: true, cell: (a) => <Age at={a.since} /> },

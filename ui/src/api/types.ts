@@ -66,7 +66,7 @@ export interface Preemptions {
   cpu_seconds: number;
 }
 
-/** Condition is a fault that keeps an agent from running new tasks. */
+/** Condition is a problem that keeps an agent from running new tasks. */
 export interface Condition {
   /** such as "DISK_FULL" */
   type: string;
@@ -165,7 +165,7 @@ export interface Overview {
 
 /** Caller is the answer to GET /views/me. */
 export interface Caller {
-  /** empty without a login */
+  /** empty without an account */
   principal?: string;
   /** viewer, member, framework, operator or admin */
   level?: string;
@@ -674,7 +674,7 @@ export interface Task {
   built_in?: boolean;
   /** it is the task of a one-off job, whose ID begins its own */
   one_off?: boolean;
-  /** empty if it belongs to a framework's login */
+  /** empty if it belongs to a framework's account */
   team?: string;
   /** of its framework */
   principal?: string;
@@ -800,7 +800,7 @@ export interface Volume {
   state: VolumeState;
   /** empty for a persistent volume, and for one that a run has created */
   project?: string;
-  /** empty if it belongs to a framework's login */
+  /** empty if it belongs to a framework's account */
   team?: string;
   role: string;
   /** of a persistent volume */
@@ -905,7 +905,7 @@ export interface OldCopy {
   /** the newest change of any of its files */
   written?: string;
   set_aside?: string;
-  /** when the room of a deleted copy is freed */
+  /** when the disk space of a deleted copy is freed */
   expires?: string;
   /** it is from a lost machine, and has writes that the volume lacks */
   newer?: boolean;

@@ -24,7 +24,7 @@ export function Capacity({ of }: { of: Sums }) {
     { title: "Reserved", kind: "number", cell: (r) => r.format(of.allocated?.[r.key]) },
     { title: "Used", kind: "number", cell: (r) => r.format(of.used?.unknown?.includes(r.key) ? undefined : of.used?.[r.key]) },
     { title: "Borrowed", kind: "number", cell: (r) => r.format(of.borrowed?.[r.key]) },
-    { title: "Idle", kind: "number", cell: (r) => (of.idle ? r.format(of.idle[r.key]) : <span class="muted">not lent</span>) },
+    { title: "Idle", kind: "number", cell: (r) => (of.idle ? r.format(of.idle[r.key]) : <span class="muted">lending off</span>) },
   ];
   return (
     <>

@@ -49,7 +49,7 @@ export function Files({ task, link }: Props) {
       {pending && <Loading what="files" />}
       {!pending && error !== undefined && <Notice title="This path can't be read">{messageOf(error)}</Notice>}
       {shown?.file && <Preview size={shown.file.size} content={shown.content} />}
-      {shown?.more && <Notice>This directory has more entries than the page lists.</Notice>}
+      {shown?.more && <Notice>This directory has more entries than the web UI can list.</Notice>}
       {shown?.files && (
         <LocalTable
           label="files"

@@ -25,7 +25,8 @@ export function App() {
       {problem ? (
         <Page title="Waiting for a master">
           <Empty title={problem}>
-            The page keeps trying. An operator sees which masters are up, and which one leads, with <code>mezzo admin replog status</code>.
+            The web UI keeps trying. An operator can see which masters are up, and which one is the leader, with{" "}
+            <code>mezzo admin replog status</code>.
           </Empty>
         </Page>
       ) : (

@@ -23,8 +23,8 @@ export function ConnectionBanner() {
       <Notice title={`This page shows the cluster as it was at ${clock(current.since / 1000)}`}>
         <div class="toolbar">
           <span>
-            {capital(current.error.message).replace(/\.?$/, ".")} The page keeps trying. If this lasts, open it at another master, or ask an
-            operator to run <code>mezzo admin replog status</code>.
+            {capital(current.error.message).replace(/\.?$/, ".")} The web UI keeps trying. If this lasts, open it at another master, or ask
+            an operator to run <code>mezzo admin replog status</code>.
           </span>
           <button type="button" class="end" onClick={() => reconnect()}>
             Try now

@@ -36,7 +36,7 @@ export function Help({ onClose }: { onClose: () => void }) {
       </div>
       <div class="toolbar">
         <p class="muted">
-          mezzo {version} · <a href="licenses.txt">Licences of the libraries in this page</a>
+          mezzo {version} · <a href="licenses.txt">Licences of the libraries in the web UI</a>
         </p>
         <button type="button" class="end" autofocus onClick={onClose}>
           Close

@@ -46,7 +46,7 @@ export function Login({ session }: { session: Session }) {
         </button>
       )}
       <div class="field login-shell">
-        <p class="muted">If your shell is logged in, this opens the page without a login:</p>
+        <p class="muted">If your shell is logged in, this command logs your browser in too:</p>
         <Command text="mezzo ui" />
       </div>
     </main>

@@ -32,7 +32,7 @@ export function Queue({ path: [team, array] }: SectionProps) {
   }
   const teams = chosen ? [chosen] : (all ?? []);
   return (
-    <Page title="Queue" summary={<Prose text="The jobs of `mezzo run` that wait or run, in the order in which they get room." />}>
+    <Page title="Queue" summary={<Prose text="The jobs of `mezzo run` that wait or run, in the order in which they get capacity." />}>
       {teams.length > maxTeams && (
         <Notice title={`These are ${maxTeams} of ${plural(teams.length, "team")}`}>Choose another one at the top of the page.</Notice>
       )}
@@ -61,7 +61,7 @@ function TeamQueue({ team, array, waiting, brief }: { team: string; array?: stri
   const reason = (job: OneOff) => {
     if (!job.waits_for) return "";
     const isOwn = ({ id }: Task) => id === job.id || id.startsWith(job.id + (job.array ? "." : "~"));
-    const cause = job.waits_for === "room" && waiting.find((task) => task.team === team && isOwn(task))?.message;
+    const cause = job.waits_for === "capacity" && waiting.find((task) => task.team === team && isOwn(task))?.message;
     return `Waits for ${job.waits_for}${cause ? `: ${cause}` : ""}`;
   };
   const exit = ({ exit_code }: OneOff) => (exit_code === undefined ? "" : `exit code ${exit_code}`);

@@ -32,7 +32,7 @@ export function QuotaTable({ quota }: { quota: Quota }) {
     ...loans.map(([title, values]): Column<string> => ({ title, kind: "number", cell: (r) => amount(r, values?.[r]) })),
     { title: "Limit", kind: "number", cell: (r) => amount(r, quota.limit[r]) },
     {
-      title: "Room below the limit",
+      title: "Remaining quota",
       kind: "number",
       cell: (r) => {
         const room = (quota.limit[r] ?? Number.POSITIVE_INFINITY) - (quota.consumed[r] ?? 0);

@@ -15,7 +15,7 @@ export function FailedRelease({ project }: { project: Project }) {
   return (
     <Notice tone={release.current ? "bad" : "warn"} title={`Release ${release.number} has failed because of ${failure.service}`}>
       <p>{failure.cause}</p>
-      {failure.stays && <p>It does not go back by itself: {failure.stays}.</p>}
+      {failure.stays && <p>It is not rolled back automatically: {failure.stays}.</p>}
       <p>Now: {failure.running}.</p>
       <p>Next: {failure.next}.</p>
     </Notice>
@@ -26,7 +26,7 @@ export function FailedRelease({ project }: { project: Project }) {
 const isGood = (release: Release) => release.outcome === "succeeded" && !release.undone && !release.undone_services;
 
 function ReleaseState({ release }: { release: Release }) {
-  if (release.outcome === "rolled_back") return <Status state="failed" label="failed, went back" />;
+  if (release.outcome === "rolled_back") return <Status state="failed" label="failed, rolled back" />;
   if (release.undone) return <Status state="undone" />;
   if (release.undone_services) return <Status state="undone" label={`undone for ${release.undone_services.join(", ")}`} />;
   return <Status state={release.outcome} />;

@@ -22,7 +22,8 @@ export function CopyNotice({ volume }: { volume: Volume }) {
   if (old.kind === "deleted") {
     return (
       <Notice title="This volume is deleted">
-        Until {dateTime(old.expires)}, {command("undelete", old.name)} brings it back. {command("purge", old.name)} frees its room now.
+        Until {dateTime(old.expires)}, {command("undelete", old.name)} brings it back. {command("purge", old.name)} frees its disk space
+        now.
       </Notice>
     );
   }
@@ -52,7 +53,7 @@ const copyColumns: Column<OldCopy>[] = [
 export function OldCopies({ volume }: { volume: Volume }) {
   if (!volume.old_copies) return null;
   return (
-    <Section title="Old copies" aside="they take room until you remove them">
+    <Section title="Old copies" aside="they use disk space until you remove them">
       <Table label="old copies" columns={copyColumns} rows={volume.old_copies} rowKey={(old) => `${old.agent} ${old.name}`} />
     </Section>
   );

@@ -95,10 +95,10 @@ func prune(ctx context.Context, r Repository, ids []string, full bool) error {
 		}
 	}
 	if len(spared) > 0 {
-		return Fail(volumes.Damaged, "no room was freed, because the snapshot %.64s can't be read: put its files back, or remove it", spared[0])
+		return Fail(volumes.Damaged, "no space was freed, because the snapshot %.64s can't be read: put its files back, or remove it", spared[0])
 	}
 	if slices.ContainsFunc(c.unreadable, func(id content.ID) bool { return !slices.Contains(lost, id) }) {
-		return Fail(volumes.Damaged, "no room was freed, because a manifest can't be read: put its files back, or use a new repository")
+		return Fail(volumes.Damaged, "no space was freed, because a manifest can't be read: put its files back, or use a new repository")
 	}
 	if err := p.markNeeded(ctx, kept); err != nil {
 		return err
@@ -182,7 +182,7 @@ func (p *pruning) markNeeded(ctx context.Context, kept []stored) (err error) {
 	m.reader = reader{session: p.session, used: func(id content.ID) error { return m.need(keyOf(id)) }}
 	for _, s := range kept {
 		if err := m.entry(ctx, s.root, 0); isDamage(err) {
-			return fmt.Errorf("no room was freed, because the snapshot %s is damaged: remove it: %w", s.ID, err)
+			return fmt.Errorf("no space was freed, because the snapshot %s is damaged: remove it: %w", s.ID, err)
 		} else if err != nil {
 			return err
 		}

@@ -123,7 +123,7 @@ func (r *Request) readInfo(name string, info *v1.NetworkInfo) error {
 		for _, a := range info.GetIpAddresses() {
 			if a.GetIpAddress() != "" || a.GetProtocol() != v1.NetworkInfo_IPv4 {
 				return unsupported("ip_addresses: the agent chooses one IPv4 address; "+
-					"use the label %s for an address that stays, or a CNI network", LabelService)
+					"use the label %s for a stable address, or a CNI network", LabelService)
 			}
 		}
 		r.Networks = append(r.Networks, Network{Name: name})

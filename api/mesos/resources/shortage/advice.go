@@ -46,7 +46,7 @@ var advice = map[string]string{
 	"earmarked":          "wait: this ends when the other framework launches, or after the master's --earmark_timeout",
 	"gathered":           "wait: this ends when the gang starts; it yields if it makes no progress for a minute",
 	"kept for a service": "wait: this ends when the replica starts, or after 5 minutes; preemptible jobs may borrow meanwhile",
-	"gang":               "a gang starts when all ranks have room; one that does not fit needs more agents or quota",
+	"gang":               "a gang starts when there is capacity for all ranks; one that does not fit needs more agents or quota",
 	"reclaiming": "wait: the tasks start when the borrowers have left; " +
 		"an operator can shorten that with `mezzo roles quota set ROLE --reclaim-after=…`",
 	"borrowed": "the role uses more than its guarantee; " +

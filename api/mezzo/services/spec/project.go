@@ -28,7 +28,7 @@ type Volume struct {
 	External bool `json:"external,omitempty"`
 	// Origin is the relative directory that the volume stands for, such as "./data". It is only shown.
 	Origin string `json:"origin,omitempty"`
-	// Snapshots protects the volume. It stays in force after the project is down.
+	// Snapshots protects the volume. It stays in force after the project is removed.
 	Snapshots *SnapshotPolicy `json:"snapshots,omitempty"`
 }
 

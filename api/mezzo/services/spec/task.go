@@ -95,7 +95,7 @@ type Image struct {
 	Resolved string `json:"resolved,omitempty"`
 	// AlwaysPull asks the registry, and not the agent's copy, while Resolved is empty. A restart empties Resolved then.
 	AlwaysPull bool `json:"always_pull,omitempty"`
-	// PullSecret names a stored secret with the login for the registry.
+	// PullSecret names a stored secret with the credentials for the registry.
 	PullSecret string `json:"pull_secret,omitempty"`
 }
 

@@ -29,7 +29,7 @@ class AccountsIdentity(TypedDict):
 
 
 class AccountsPasswordChange(TypedDict):
-    """PasswordChange replaces the secret of a login."""
+    """PasswordChange replaces the secret of an account."""
 
     name: str
     old_secret: NotRequired[str]
@@ -118,7 +118,7 @@ class AccountsToken(TypedDict):
 
 
 class AccountsUser(TypedDict):
-    """User describes a login, without its secret."""
+    """User describes an account, without its secret."""
 
     access: NotRequired[str]
     certificate: bool
@@ -130,7 +130,7 @@ class AccountsUser(TypedDict):
 
 
 class AccountsUserChange(TypedDict):
-    """UserChange changes one login."""
+    """UserChange changes one account."""
 
     access: NotRequired[str]
     certificate: NotRequired[bool]
@@ -142,7 +142,7 @@ class AccountsUserChange(TypedDict):
 
 
 class AccountsUsers(TypedDict):
-    """Users lists the logins, and the users of single sign-on that are locked out or in a team, sorted by name."""
+    """Users lists the accounts, and the users of single sign-on that are locked out or in a team, sorted by name."""
 
     users: NotRequired[list[AccountsUser] | None]
 
@@ -247,7 +247,7 @@ class DoctorAddress(TypedDict):
 
 
 class DoctorCard(TypedDict):
-    """Card describes whether an agent's tasks share the outgoing bandwidth of a network card."""
+    """Card describes whether an agent's tasks share the outgoing bandwidth of a network interface."""
 
     failed: NotRequired[bool]
     name: str
@@ -732,7 +732,7 @@ class RoutesListedPort(TypedDict):
 
 
 class RoutesListedProblem(TypedDict):
-    """ListedProblem is a fault of connected agents."""
+    """ListedProblem is a problem of connected agents."""
 
     agents: NotRequired[list[str] | None]
     port: NotRequired[int]
@@ -1303,8 +1303,8 @@ ServicesQuestionKind: TypeAlias = 'Literal["starts_empty", "leaves_data", "needs
 
 
 class ServicesQueue(TypedDict):
-    """Queue lists the jobs and arrays of a team that wait or run, in the order in which they get room. For one array it lists the elements
-    instead, also those that have ended."""
+    """Queue lists the jobs and arrays of a team that wait or run, in the order in which they get capacity. For one array it lists the
+    elements instead, also those that have ended."""
 
     jobs: NotRequired[list[ServicesOneOff] | None]
     omitted: NotRequired[int]
@@ -1583,7 +1583,7 @@ class ServicesTask(TypedDict):
 
 
 class ServicesTerms(TypedDict):
-    """Terms say when a one-off job may start, and how often. The zero value starts one task as soon as there is room."""
+    """Terms say when a one-off job may start, and how often. The zero value starts one task as soon as there is capacity."""
 
     after: NotRequired[list[ServicesPrerequisite]]
     array: NotRequired[int]
@@ -1753,7 +1753,7 @@ class ServicesVolumeSnapshots(TypedDict):
 
 
 class ServicesVolumes(TypedDict):
-    """Volumes has the volumes of the selected projects, also of those that are down."""
+    """Volumes has the volumes of the selected projects, also of those that were removed."""
 
     copies: NotRequired[list[ServicesOldCopy]]
     origins: NotRequired[list[ServicesOrigin]]
@@ -2337,7 +2337,7 @@ class ViewsCaller(TypedDict):
 
 
 class ViewsCondition(TypedDict):
-    """Condition is a fault that keeps an agent from running new tasks."""
+    """Condition is a problem that keeps an agent from running new tasks."""
 
     message: str
     since: NotRequired[str]
@@ -3146,7 +3146,7 @@ class WebSignOn(TypedDict):
 
 
 class WebTicket(TypedDict):
-    """Ticket passes a login to a browser. It works once, within a few minutes, at the master that issued it."""
+    """Ticket passes a session to a browser. It works once, within a few minutes, at the master that issued it."""
 
     ticket: str
 
@@ -3212,7 +3212,7 @@ class Operations:
         return cast('AccountsRuleAnswer', self.transport.json(request))
 
     def test_rules(self, body: AccountsQuestion) -> AccountsAnswer:
-        """Ask whether a login may do something."""
+        """Ask whether an account may do something."""
         request = Request("POST", "/acls/test", body=body)
         return cast('AccountsAnswer', self.transport.json(request))
 
@@ -3232,7 +3232,7 @@ class Operations:
         return cast('BackupStatus', self.transport.json(request))
 
     def discover(self) -> DiscoveryCluster:
-        """Get the masters and the certificates of their authority."""
+        """Get the masters and their CA certificates."""
         request = Request("GET", "/cluster")
         return cast('DiscoveryCluster', self.transport.json(request))
 
@@ -3322,7 +3322,7 @@ class Operations:
         return cast('dict[str, Any]', self.transport.json(request))
 
     def change_password(self, body: AccountsPasswordChange) -> AccountsSecret:
-        """Replace the secret of a login."""
+        """Replace the secret of an account."""
         request = Request("POST", "/password", body=body)
         return cast('AccountsSecret', self.transport.json(request))
 
@@ -3427,7 +3427,7 @@ class Operations:
         return cast('ServicesJobHistory', self.transport.json(request))
 
     def kill_one_off(self, body: ServicesOneOffKill) -> ServicesOneOff:
-        """End a one-off job for good."""
+        """End a one-off job permanently."""
         request = Request("POST", "/services/one-offs/kill", body=body)
         return cast('ServicesOneOff', self.transport.json(request))
 
@@ -3542,7 +3542,7 @@ class Operations:
         return cast('WebSignOn', self.transport.json(request))
 
     def get_ticket(self) -> WebTicket:
-        """Get a ticket that passes the caller's login to a browser."""
+        """Get a ticket that passes the caller's session to a browser."""
         request = Request("POST", "/session/ticket")
         return cast('WebTicket', self.transport.json(request))
 
@@ -3577,12 +3577,12 @@ class Operations:
         return cast('AccountsTeam', self.transport.json(request))
 
     def list_users(self) -> AccountsUsers:
-        """List logins."""
+        """List accounts."""
         request = Request("GET", "/users")
         return cast('AccountsUsers', self.transport.json(request))
 
     def change_user(self, body: AccountsUserChange) -> AccountsSecret:
-        """Add, change, lock or remove a login."""
+        """Add, change, lock or remove an account."""
         request = Request("POST", "/users", body=body)
         return cast('AccountsSecret', self.transport.json(request))
 
@@ -3732,6 +3732,6 @@ class Operations:
         return cast('WebhooksList', self.transport.json(request))
 
     def whoami(self) -> AccountsIdentity:
-        """Get the caller's login and teams."""
+        """Get the caller's account and teams."""
         request = Request("GET", "/whoami")
         return cast('AccountsIdentity', self.transport.json(request))

@@ -1,4 +1,4 @@
-"""Reads the logins that `mezzo login` has stored. The Go package client/login defines their format."""
+"""Reads the credentials that `mezzo login` has stored. The Go package client/login defines their format."""
 
 import json
 import os
@@ -52,7 +52,7 @@ def load(context: str = "", master: str = "") -> Login:
     else:
         raise LoginRequired(f"there is no context {context!r}: `mezzo context` lists them, `mezzo login --master=HOST` adds one")
     if "https://" in master and not entry.get("authority"):
-        raise LoginRequired(f"you have no login with an authority for {master}: run `mezzo login --master={master}`")
+        raise LoginRequired(f"you have no context with a certificate authority for {master}: run `mezzo login --master={master}`")
     credentials = {key: entry.get(key, "") for key in ("authority", "principal", "token", "secret")}
     return Login(masters, team=team, context=context, **credentials)
 

@@ -104,7 +104,7 @@ class Transport:
             self._leader = ""
             why = "; ".join(f"{address}: {e}" for address, e in failures.items())
             if all(isinstance(e.__cause__, ssl.SSLCertVerificationError) for e in failures.values()):
-                raise LoginRequired(f"the login's authority vouches for no master ({why}): run `{_renewal(login)}`")
+                raise LoginRequired(f"no master has a certificate from the context's CA ({why}): run `{_renewal(login)}`")
             if time.monotonic() >= deadline:
                 raise Unavailable(f"no master leads, or none can be reached: {why}")
             time.sleep(PAUSE_SECONDS)

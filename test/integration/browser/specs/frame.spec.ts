@@ -244,6 +244,6 @@ test("the overview and the list of agents show what is borrowed and idle, and wh
   await accessible(page);
   await page.goto(`${master.url}#/agents`);
   await expect(page.getByRole("row", { name: "lender" })).toContainText(/2\.5 · 512\sMiB.*0\.5 · 1\sGiB/);
-  await expect(page.getByRole("row", { name: "old" })).toContainText("not lent");
-  await expect(page.getByRole("row", { name: "busy" })).not.toContainText("not lent");
+  await expect(page.getByRole("row", { name: "old" })).toContainText("lending off");
+  await expect(page.getByRole("row", { name: "busy" })).not.toContainText("lending off");
 });

@@ -13,7 +13,7 @@ test("the queue shows places, reasons, arrays and gangs", async ({ page }) => {
   await expect(cells(array).locator(".status")).toHaveClass(/tone-warn/);
   await expect(cells(film)).toContainText(`Waits for the end of ${array}`);
   await expect(cells(film).getByRole("cell").nth(2)).toHaveText("2");
-  await expect(cells(huge)).toContainText(/Waits for room: .*(100 CPUs|cpus:100)/);
+  await expect(cells(huge)).toContainText(/Waits for capacity: .*(100 CPUs|cpus:100)/);
   await expect(cells(gang)).toContainText("gang of 2");
   await accessible(page);
 

@@ -62,7 +62,7 @@ test("a project lists its releases, and offers to go back only to one that has w
   await up(project, file("three"));
   await expect(main).toContainText("3 (current)");
   await expect(main.getByRole("row").filter({ hasText: "3 (current)" })).toContainText("succeeded"); // or it would be superseded
-  await expect(main).toContainText("failed, went back");
+  await expect(main).toContainText("failed, rolled back");
   await expect(button(page, "Roll back to 2")).toHaveCount(0);
   await button(page, "Roll back to 1").click();
   const dialog = page.getByRole("dialog");
