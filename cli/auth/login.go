@@ -163,7 +163,7 @@ func (l *loginFlow) run(ctx context.Context, flags cmdutil.ClusterFlags) error {
 		}
 		// As for other commands, the name of an existing context selects it only for this command.
 		// A program's new context leaves the person's current context alone too.
-		forProgram := l.keepSecret && l.target.Context != "" && all.Current != ""
+		forProgram := l.keepSecret && l.target.Context != ""
 		if all.Find(l.target.Context) == nil && !forProgram {
 			all.Current = stored.Name
 		}
@@ -228,9 +228,13 @@ func (l *loginFlow) selectCluster(ctx context.Context, flags cmdutil.ClusterFlag
 // authenticate proves the user's identity to a master, and sets the credentials in stored.
 func (l *loginFlow) authenticate(ctx context.Context, stored *login.Login) error {
 	withSecret := !l.sso && l.idToken == "" && l.cert == ""
-	if withSecret && l.principal == "" && stored.SSO { // as the last time
-		withSecret = false
-		l.sso = true
+	if withSecret && l.principal == "" && stored.SSO {
+		if l.keepSecret {
+			stored.Principal = "" // a user of single sign-on has no secret, so ask for the name of an account
+		} else { // as the last time
+			withSecret = false
+			l.sso = true
+		}
 	}
 	stored.SSO = l.sso
 	switch {

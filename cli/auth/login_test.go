@@ -146,3 +146,59 @@ func TestLoginWithoutName(t *testing.T) {
 		t.Errorf("got %v, want an error that shows where the name goes", err)
 	}
 }
+
+// withContext returns the dependencies of a command that reads stdin. They have one context, "prod", which is not the
+// current one. Its master accepts any credentials as those of the user ci.
+func withContext(t *testing.T, prod login.Login, stdin string, out io.Writer) (d cmdutil.Deps, master string) {
+	t.Helper()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"principal": "ci", "token": "t"}`)
+	}))
+	t.Cleanup(server.Close)
+	master = server.Listener.Addr().String()
+	prod.Name, prod.Masters = "prod", []string{master}
+	store := login.Store{Path: filepath.Join(t.TempDir(), "logins.json")}
+	if err := store.Update(func(all *login.Contexts) error { all.Put(prod); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	logins := &login.Transport{Base: &http.Transport{}, Store: store, Now: time.Now}
+	t.Cleanup(logins.CloseIdleConnections)
+	return cmdutil.Deps{
+		Stdin: strings.NewReader(stdin), Stdout: out, Stderr: out, Env: func(string) string { return "" },
+		Logins: logins, HTTP: &http.Client{Transport: logins},
+	}, master
+}
+
+// TestKeepSecret checks that --keep-secret stores a secret, even in a context that has used single sign-on, and that a
+// program's new context does not replace the local one as the current context.
+func TestKeepSecret(t *testing.T) {
+	for _, name := range []string{"prod", "pipelines"} {
+		t.Run(name, func(t *testing.T) {
+			d, master := withContext(t, login.Login{Principal: "ann@example.org", SSO: true}, "ci\nsesame\n", io.Discard)
+			cmd := LoginCommand(d)
+			cmd.SetArgs([]string{"--keep-secret", "--context=" + name, "--master=" + master})
+			if err := cmd.ExecuteContext(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			all, err := d.Logins.Store.Load()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if l := all.Find(name); l.Secret != "sesame" || l.Token != "" || l.SSO || all.Current != "" {
+				t.Errorf("stored %+v with the current context %q, want only the secret, and the local context", l, all.Current)
+			}
+		})
+	}
+}
+
+// TestPasswdNamesContext checks that the hint after a change of the secret does not lead to another cluster.
+func TestPasswdNamesContext(t *testing.T) {
+	var said strings.Builder
+	d, _ := withContext(t, login.Login{Principal: "ci", Secret: "old"}, "old\n", &said)
+	cmd := UserCommand(d)
+	cmd.SetArgs([]string{"passwd", "--context=prod"})
+	const want = "`mezzo login --context=prod ci`"
+	if err := cmd.ExecuteContext(t.Context()); err != nil || !strings.Contains(said.String(), want) {
+		t.Errorf("got %v and %q, want %s", err, said.String(), want)
+	}
+}

@@ -218,11 +218,8 @@ Unless you are an admin, the command first asks for your current secret, or read
 		}
 		done := "changed the secret of " + change.Name
 		if change.Name == me.Principal {
-			command := "mezzo login " + change.Name
-			if l := op.Logins.InUse(); l.KeepsSecret() {
-				command += " --context=" + l.Name + " --keep-secret"
-			}
-			done = "changed your secret; log in again with `" + command + "`"
+			l := op.Logins.InUse()
+			done = "changed your secret; log in again with `" + l.RenewCommand() + " " + change.Name + "`"
 		}
 		return report(d, op, o, answer, done)
 	})

@@ -81,7 +81,7 @@ func (s *session) requestToken(ctx context.Context, master, host string) (text s
 	// The refusal is not wrapped, because the caller would take it for that of the agent.
 	switch e, refused := errors.AsType[*httpcall.Error](err); {
 	case refused && e.Status == http.StatusUnauthorized:
-		err = fmt.Errorf("master %s: %s: run `mezzo login` again", master, e.Message)
+		err = fmt.Errorf("master %s: %s: run `%s`", master, withoutHint(e.Message), s.RenewCommand())
 	case refused:
 		err = fmt.Errorf("master %s: %s", master, e.Error())
 	}

@@ -209,3 +209,31 @@ func TestRecognizeAfterRotations(t *testing.T) {
 		t.Errorf("an impostor was recognized as %s", l.Name)
 	}
 }
+
+// TestHintsNameContext checks that a hint to log in again leads to the cluster that the command has used. Without --context,
+// the current context or MEZZO_CONTEXT could make the user send the secret to another cluster.
+func TestHintsNameContext(t *testing.T) {
+	master := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "the account ann was changed; log in again with `mezzo login`", http.StatusUnauthorized)
+	}))
+	t.Cleanup(master.Close)
+	store := storeWith(t, login.Login{Name: "prod", Masters: []string{address(master)}, Authority: discovery.EncodeRoots(master.Certificate())})
+	if err := store.Update(func(all *login.Contexts) error { all.Current = "prod"; return nil }); err != nil {
+		t.Fatal(err)
+	}
+	transport := &login.Transport{Base: &http.Transport{}, Store: store, Now: time.Now}
+	defer transport.CloseIdleConnections()
+	if err := transport.Select(login.Target{Context: "prod"}); err != nil {
+		t.Fatal(err)
+	}
+	resp, forAgent := transport.RoundTrip(must(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:1/files", nil)))
+	if forAgent == nil {
+		defer resp.Body.Close()
+		t.Fatal("the request to the agent has succeeded")
+	}
+	for _, hint := range []string{forAgent.Error(), transport.Required("expired").Error()} {
+		if !strings.Contains(hint, "`mezzo login --context=prod`") || strings.Contains(hint, "`mezzo login`") {
+			t.Errorf("got %q, want only a command with the context", hint)
+		}
+	}
+}

@@ -1,10 +1,12 @@
 package login
 
 import (
+	"cmp"
 	"crypto/x509"
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"mezzo/api/mezzo/discovery"
@@ -42,6 +44,19 @@ func (l *Login) Valid(now time.Time) bool {
 
 // KeepsSecret reports whether l has a secret although its cluster issues tokens, as after `mezzo login --keep-secret`.
 func (l *Login) KeepsSecret() bool { return l.Secret != "" && l.Authority != "" }
+
+// RenewCommand returns the command that logs in to l's cluster again. It always names the cluster, because a plain
+// `mezzo login` would send the secret to the cluster of the current context.
+func (l *Login) RenewCommand() string {
+	command := "mezzo login --context=" + l.Name
+	if l.Name == "" {
+		command = "mezzo login --master=" + cmp.Or(strings.Join(l.Masters, ","), "HOST:PORT")
+	}
+	if l.KeepsSecret() {
+		command += " --keep-secret"
+	}
+	return command
+}
 
 // ClusterRoots returns the certificates in Authority that the cluster created for itself.
 func (l *Login) ClusterRoots() []*x509.Certificate {

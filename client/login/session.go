@@ -36,7 +36,7 @@ func (t *Transport) newSession(l Login) (*session, error) {
 	if s.Authority != "" {
 		var ok bool
 		if s.secure, ok = t.newTLSTransports(&l); !ok {
-			return nil, fmt.Errorf("the cluster's CA certificate is damaged: run `mezzo login --ca-cert=FILE`: %w", errs.Corrupt)
+			return nil, fmt.Errorf("the cluster's CA certificate is damaged: run `%s --ca-cert=FILE`: %w", l.RenewCommand(), errs.Corrupt)
 		}
 	}
 	return s, nil

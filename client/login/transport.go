@@ -134,17 +134,22 @@ func (t *Transport) Masters() []string { return t.target.Addresses(t.login()) }
 
 // Required returns the error for a request that a master has refused for lack of a valid login. why is the
 // master's explanation.
-//
-//mezzo:readstext only to shorten it for display
 func (t *Transport) Required(why string) *RequiredError {
 	if l := t.login(); l != nil {
-		why, _, _ = strings.Cut(why, "; log in again") // the error names the exact command
-		return t.required(l, fmt.Sprintf("the cluster no longer accepts your credentials for %s (%s)", l.Principal, why))
+		return t.required(l, fmt.Sprintf("the cluster no longer accepts your credentials for %s (%s)", l.Principal, withoutHint(why)))
 	}
 	if t.IsLocal() { // the master is on this machine, where root needs no login
 		return t.required(nil, "without sudo, you have to log in to this cluster")
 	}
 	return t.required(nil, "you have to log in to this cluster")
+}
+
+// withoutHint removes the advice to log in again from a master's refusal. Only the client knows the exact command.
+//
+//mezzo:readstext only to shorten it for display
+func withoutHint(refusal string) string {
+	why, _, _ := strings.Cut(refusal, "; log in again")
+	return why
 }
 
 // required returns a RequiredError with the command that renews l, or that adds a login if l is nil.
@@ -156,7 +161,7 @@ func (t *Transport) required(l *Login, why string) *RequiredError {
 		e.Command += " --master=HOST:PORT"
 	case l == nil:
 		e.Command += " --master=" + strings.Join(t.target.Addresses(nil), ",")
-	case all == nil || l.Name != all.Current:
+	case all == nil || l.Name != all.Current || t.target.Context != "": // --context may have overridden MEZZO_CONTEXT
 		e.Command += " --context=" + l.Name
 	}
 	if l != nil && l.KeepsSecret() {
