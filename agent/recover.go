@@ -87,12 +87,13 @@ func (l *loop) recover(ctx context.Context) error {
 
 // recoverReservations restores reservations and volumes from the checkpoint, or else from their backup.
 func (l *loop) recoverReservations() error {
-	list := l.recovery.converted.GetResources()
+	list, work := l.recovery.converted.GetResources(), l.recovery.volumes
 	if l.recovery.converted == nil {
-		var err error
-		if list, err = l.volumes.Persistent.LoadBackup(); err != nil {
+		backup, err := l.volumes.Persistent.LoadBackup()
+		if err != nil {
 			return err
 		}
+		list, work = backup.GetResources(), append(backup.GetUnwiped(), work...) // a later record replaces an earlier one
 		if len(list) > 0 {
 			l.log.Warn("the checkpoint has no reservations and volumes; using their backup", "path", l.volumes.Persistent.BackupPath())
 			l.enqueue([]core.Effect{core.SaveConverted(list)})
@@ -101,7 +102,7 @@ func (l *loop) recoverReservations() error {
 	if err := l.core.RestoreReservations(list); err != nil {
 		return err
 	}
-	return l.volumes.Persistent.Recover(l.core.View().Agent.GetResources(), l.recovery.volumes)
+	return l.volumes.Persistent.Recover(l.core.View().Agent.GetResources(), work)
 }
 
 // RunningContainers returns the IDs of the containers that may still run for the agent of workDir, which must be stopped.

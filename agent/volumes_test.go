@@ -185,6 +185,12 @@ func TestMissingVolume(t *testing.T) {
 // TestInterruptedWipe checks that a wipe resumes after a restart, even with a new agent ID, and is not
 // repeated once it has ended. Meanwhile no task gets the disk, and no other disk is wiped in its place.
 func TestInterruptedWipe(t *testing.T) {
+	t.Run("identity lost", func(t *testing.T) { testInterruptedWipe(t, "meta/identity.json") })
+	t.Run("checkpoint lost", func(t *testing.T) { testInterruptedWipe(t, "meta") })
+}
+
+// testInterruptedWipe removes the path lost from the work_dir during the wipe, and again after it.
+func testInterruptedWipe(t *testing.T, lost string) {
 	d := newDatabase(t, t.TempDir())
 	d.must(os.Rename(d.dir, d.dir+".away"))
 	d.must(os.Mkdir(d.dir, 0o700))
@@ -195,13 +201,14 @@ func TestInterruptedWipe(t *testing.T) {
 	wantEqual(t, "the other disk has its data", d.hasRows(), true)
 	d.stop()
 
-	d.must(errors.Join(os.RemoveAll(d.dir), os.Rename(d.dir+".away", d.dir), os.Remove(d.agent.home.identityPath())))
+	d.must(errors.Join(os.RemoveAll(d.dir), os.Rename(d.dir+".away", d.dir), os.RemoveAll(filepath.Join(d.workDir, lost))))
 	d.start()
 	d.launch("late", v1.TaskState_TASK_RUNNING)
 	wantEqual(t, "the new volume has the old data", d.hasRows(), false)
 
 	d.write()
 	d.stop()
+	d.must(os.RemoveAll(filepath.Join(d.workDir, lost)))
 	d.start()
 	d.launch("last", v1.TaskState_TASK_RUNNING)
 	wantEqual(t, "the new volume has its own data", d.hasRows(), true)

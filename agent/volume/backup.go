@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/wire/checkpoint"
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/sorted"
 )
 
 // BackupPath returns the path of a copy of the checkpoint's record of reservations and volumes. The copy
@@ -28,7 +28,27 @@ func (s *Persistent) SaveBackup() error {
 	if _, err := os.Lstat(path); s.converted.IsEmpty() && errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	data, err := proto.MarshalOptions{AllowPartial: true}.Marshal(&checkpoint.Converted{Resources: s.converted.Proto()})
+	backup := &checkpoint.Converted{Resources: s.converted.Proto()}
+	for _, dir := range sorted.Keys(s.Unwiped()) {
+		backup.Unwiped = append(backup.Unwiped, s.all[dir].record())
+	}
+	err := writeBackup(path, backup)
+	s.backupHasNoWipes = len(backup.Unwiped) == 0 && (err == nil || s.backupHasNoWipes)
+	return err
+}
+
+// dropFinishedWipes removes the wipes that have ended from the backup. It must succeed before a new volume gets such a
+// directory, or an agent that loses its checkpoint would wipe the new volume.
+func (s *Persistent) dropFinishedWipes() error {
+	if s.backupHasNoWipes {
+		return nil
+	}
+	return s.SaveBackup()
+}
+
+// writeBackup replaces the file at path, unless it has that content already.
+func writeBackup(path string, backup *checkpoint.Converted) error {
+	data, err := proto.MarshalOptions{AllowPartial: true}.Marshal(backup)
 	if err != nil {
 		return err
 	}
@@ -41,8 +61,8 @@ func (s *Persistent) SaveBackup() error {
 	return atomicfile.Write(path, data, 0o600)
 }
 
-// LoadBackup returns the reservations and volumes in the backup; none if there is no backup.
-func (s *Persistent) LoadBackup() ([]*v1.Resource, error) {
+// LoadBackup returns the reservations, volumes and unfinished wipes in the backup; none if there is no backup.
+func (s *Persistent) LoadBackup() (*checkpoint.Converted, error) {
 	data, err := os.ReadFile(s.BackupPath())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("recover reservations and volumes: %w", err)
@@ -52,5 +72,5 @@ func (s *Persistent) LoadBackup() ([]*v1.Resource, error) {
 		return nil, fmt.Errorf("recover reservations and volumes: %w: %w; remove %q, and create the volumes again to get their data back",
 			err, errs.Corrupt, s.BackupPath())
 	}
-	return c.GetResources(), nil
+	return &c, nil
 }

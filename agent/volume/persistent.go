@@ -53,6 +53,8 @@ type Persistent struct {
 	converted resources.Resources   // all reservations and volumes
 	all       map[string]*directory // by path: volumes with unfinished work, and those that are MOUNT disks
 	polling   bool                  // a worker is going to call AwaitOrphans
+
+	backupHasNoWipes bool // the backup on disk is known to list no unfinished wipe
 }
 
 // directory is the state of a volume's directory. The first four fields are those of checkpoint.Volume.
@@ -70,6 +72,12 @@ type directory struct {
 
 func (v *directory) wholeDisk() bool {
 	return v.resource.Disk().GetSource().GetType() == v1.Resource_DiskInfo_Source_MOUNT
+}
+
+func (v *directory) record() *checkpoint.Volume {
+	return &checkpoint.Volume{
+		Resource: v.resource.Proto(), Wipe: v.wipe, Create: v.create, RootId: v.root.ID, RootIsMountPoint: v.root.MountPoint,
+	}
 }
 
 func (v *directory) begin() {
@@ -223,9 +231,7 @@ func (s *Persistent) save(v *directory) {
 	id := workdir.Volume("", v.resource) // stays the same if the work_dir moves
 	var record *checkpoint.Volume
 	if v.wipe || v.create || v.wholeDisk() && s.converted.HasVolume(v.resource) {
-		record = &checkpoint.Volume{
-			Resource: v.resource.Proto(), Wipe: v.wipe, Create: v.create, RootId: v.root.ID, RootIsMountPoint: v.root.MountPoint,
-		}
+		record = v.record()
 	}
 	v.begin()
 	s.journal.SaveVolume(id, record)
@@ -259,6 +265,7 @@ func (s *Persistent) advance(v *directory) {
 				v.end()
 				v.wipe = err != nil
 				s.finish(v, err)
+				s.journal.AfterCommit(s.backUp)
 			})
 		})
 	case v.wipe:
@@ -297,6 +304,9 @@ func (s *Persistent) remove(v *directory) error {
 
 // make creates a new volume's directory, with the data that its owner has imported for it, or notes which disk the volume is.
 func (s *Persistent) make(v *directory) (err error) {
+	if err := s.dropFinishedWipes(); err != nil {
+		return fmt.Errorf("update the backup of reservations and volumes: %w", err)
+	}
 	if v.wholeDisk() {
 		v.root, err = inode.Stat(v.path)
 		return err

@@ -831,8 +831,10 @@ func (x *Nested) GetUser() string {
 // Converted lists the resources that operations created on this agent: dynamic
 // reservations and persistent volumes.
 type Converted struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Resources     []*v1.Resource         `protobuf:"bytes,1,rep,name=resources,proto3" json:"resources,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Resources []*v1.Resource         `protobuf:"bytes,1,rep,name=resources,proto3" json:"resources,omitempty"`
+	// Only in the backup beside the volumes: the directories that still contain a destroyed volume's data.
+	Unwiped       []*Volume `protobuf:"bytes,2,rep,name=unwiped,proto3" json:"unwiped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -870,6 +872,13 @@ func (*Converted) Descriptor() ([]byte, []int) {
 func (x *Converted) GetResources() []*v1.Resource {
 	if x != nil {
 		return x.Resources
+	}
+	return nil
+}
+
+func (x *Converted) GetUnwiped() []*Volume {
+	if x != nil {
+		return x.Unwiped
 	}
 	return nil
 }
@@ -1113,9 +1122,10 @@ const file_wire_checkpoint_checkpoint_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
 	"\x05value\x18\x02 \x01(\v2\x16.mesos.v1.Value.ScalarR\x05value:\x028\x01B\x0e\n" +
 	"\f_exit_statusB\t\n" +
-	"\a_reason\"=\n" +
+	"\a_reason\"t\n" +
 	"\tConverted\x120\n" +
-	"\tresources\x18\x01 \x03(\v2\x12.mesos.v1.ResourceR\tresources\"\xac\x01\n" +
+	"\tresources\x18\x01 \x03(\v2\x12.mesos.v1.ResourceR\tresources\x125\n" +
+	"\aunwiped\x18\x02 \x03(\v2\x1b.mezzo.checkpoint.v1.VolumeR\aunwiped\"\xac\x01\n" +
 	"\x06Volume\x12.\n" +
 	"\bresource\x18\x01 \x01(\v2\x12.mesos.v1.ResourceR\bresource\x12\x12\n" +
 	"\x04wipe\x18\x02 \x01(\bR\x04wipe\x12\x16\n" +
@@ -1191,16 +1201,17 @@ var file_wire_checkpoint_checkpoint_proto_depIdxs = []int32{
 	20, // 20: mezzo.checkpoint.v1.Nested.resources:type_name -> mesos.v1.Resource
 	11, // 21: mezzo.checkpoint.v1.Nested.limits:type_name -> mezzo.checkpoint.v1.Nested.LimitsEntry
 	20, // 22: mezzo.checkpoint.v1.Converted.resources:type_name -> mesos.v1.Resource
-	20, // 23: mezzo.checkpoint.v1.Volume.resource:type_name -> mesos.v1.Resource
-	13, // 24: mezzo.checkpoint.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
-	23, // 25: mezzo.checkpoint.v1.Operation.status:type_name -> mesos.v1.OperationStatus
-	24, // 26: mezzo.checkpoint.v1.Size.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	24, // 27: mezzo.checkpoint.v1.Nested.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	28, // [28:28] is the sub-list for method output_type
-	28, // [28:28] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	8,  // 23: mezzo.checkpoint.v1.Converted.unwiped:type_name -> mezzo.checkpoint.v1.Volume
+	20, // 24: mezzo.checkpoint.v1.Volume.resource:type_name -> mesos.v1.Resource
+	13, // 25: mezzo.checkpoint.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
+	23, // 26: mezzo.checkpoint.v1.Operation.status:type_name -> mesos.v1.OperationStatus
+	24, // 27: mezzo.checkpoint.v1.Size.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	24, // 28: mezzo.checkpoint.v1.Nested.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_wire_checkpoint_checkpoint_proto_init() }
