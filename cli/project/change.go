@@ -47,6 +47,9 @@ func change(
 	if err := checkOriginOf(ctx, d, op, args, commands); err != nil {
 		return err
 	}
+	if len(commands) == 1 && commands[0].DryRun {
+		return preview(ctx, d, op, o, commands[0])
+	}
 	defer warnOfEditedVariables(ctx, d, op, commands)
 	var plans []*services.Plan // one for each run of commands on the same project
 	for _, command := range commands {
@@ -76,6 +79,23 @@ func change(
 		err = errors.Join(err, wait.finish(ctx, d, op, plan, o.JSON()))
 	}
 	return err
+}
+
+// preview prints the plan of a command that is a dry run, with its questions about data.
+func preview(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, command services.Command) error {
+	plan, err := op.Services().Do(ctx, command)
+	if err != nil {
+		return explainRefusal(err)
+	}
+	if o.JSON() {
+		return op.PrintAny(plan)
+	}
+	if plan.Replaces != nil {
+		op.Progress("this would roll %s back from release %d to release %d", plan.Project, plan.Replaces.Number, plan.Release)
+	}
+	printPlan(d.Stdout, plan)
+	(&consent{flags: command.Data}).print(d.Stdout, plan.Questions)
+	return nil
 }
 
 // send performs a command. If the master refuses it for an open question, send asks the user, and tries again.

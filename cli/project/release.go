@@ -127,6 +127,7 @@ With SERVICE, only that service is rolled back; ` + "`mezzo describe SERVICE` li
 	cmd.MarkFlagsMutuallyExclusive("release", "to")
 	var data services.DataChoice
 	AddDataFlags(cmd.Flags(), &data)
+	dryRun := cmd.Flags().Bool("dry-run", false, "only show what would change")
 	return changeCommand(d, cmd, func(c *resolve.Catalog, args []string) ([]services.Command, error) {
 		ref := strings.Join(args, "")
 		s, err := c.FindWhole(ref)
@@ -134,7 +135,7 @@ With SERVICE, only that service is rolled back; ` + "`mezzo describe SERVICE` li
 			return nil, err
 		}
 		if s.Service == nil {
-			return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: cmp.Or(number, to), Data: data}}, nil
+			return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: cmp.Or(number, to), Data: data, DryRun: *dryRun}}, nil
 		}
 		if s.Project.Name != ref && slices.ContainsFunc(c.Projects, func(p services.Project) bool { return p.Name == ref }) {
 			return nil, fmt.Errorf("%s is both a project and a service; write %[1]s/ for the project, or %s", ref, s)
@@ -142,7 +143,7 @@ With SERVICE, only that service is rolled back; ` + "`mezzo describe SERVICE` li
 		if to != 0 {
 			fmt.Fprintln(d.Stderr, "mezzo: warning: for a service, --to takes an internal version number; to name a release, use --release")
 		}
-		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: number, Version: to, Data: data}}, nil
+		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: number, Version: to, Data: data, DryRun: *dryRun}}, nil
 	})
 }
 

@@ -25,13 +25,13 @@ var flagGroups = []cmdutil.FlagGroup{
 	{Title: "Input and output flags:", Names: "detach wait stdin tty quiet output"},
 	{Title: "Resource flags:", Names: "cpus cpu-limit cores cpu-shares cpuset-cpus mem mem-limit memory-swap disk gpus device " +
 		"pids-limit ulimit"},
-	{Title: "Storage flags:", Names: "volume share-data bundle uri tmpfs shm-size read-only"},
+	{Title: "Storage flags:", Names: "volume share-data leave-data bundle uri tmpfs shm-size read-only"},
 	{Title: "Network flags:", Names: "network publish service alias hostname add-host dns dns-option dns-search"},
 	{Title: "Batch job flags:", Names: "array parallel gang per-agent retries preemptible priority after after-any hold expire"},
 	{Title: "Timeout and shutdown flags:", Names: "timeout stop-signal kill-grace master-timeout"},
 	{Title: "Health check flags:", Names: "health-cmd health-http health-tcp health-delay health-interval health-timeout " +
 		"health-grace health-failures"},
-	{Title: "Compose service flags:", Names: "build no-deps no-tty index service-ports use-aliases keep-data leave-data " +
+	{Title: "Compose service flags:", Names: "build no-deps no-tty index service-ports use-aliases keep-data " +
 		"rerun-migrations skip-migrations"},
 	{Title: "Security and isolation flags:", Names: "cap-add cap-drop privileged security-opt group-add userns ipc cgroupns sysctl"},
 }

@@ -45,7 +45,7 @@ func (s *serviceFlags) add(f *pflag.FlagSet) {
 	project.AddDataFlags(f, &s.data)
 	project.AddMigrationFlags(f, &s.data)
 	f.Lookup("keep-data").Usage = "with SERVICE: as for mezzo up, when it starts the services that it depends on"
-	f.Lookup("leave-data").Usage = "with SERVICE: as for mezzo up, for its own volumes and for the services that it depends on"
+	f.Lookup("leave-data").Usage = "start with an empty volume although earlier data exists; with SERVICE, also for its dependencies"
 }
 
 // serviceRun is the service that the first argument of `mezzo run` names.
@@ -115,7 +115,7 @@ func (s *runSpec) chooseService(ctx context.Context, d cmdutil.Deps, o *cmdutil.
 		})
 	}
 	if err != nil || s.service == nil {
-		for _, name := range []string{"no-deps", "index", "service-ports", "use-aliases", "keep-data", "leave-data"} {
+		for _, name := range []string{"no-deps", "index", "service-ports", "use-aliases", "keep-data"} {
 			if flags.Changed(name) && err == nil {
 				err = fmt.Errorf("--%s needs a service, but no Compose file in this directory has one of that name", name)
 			}

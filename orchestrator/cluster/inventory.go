@@ -55,6 +55,7 @@ type inventories struct {
 	took    time.Duration              // of that request
 	agents  map[string]*agentInventory // by ID; only those whose disk is known
 	holders map[string]map[string]bool // by team: the IDs of the agents with its copies; no set is empty
+	unread  map[string]bool            // the IDs of the agents whose copies have not been read since they registered
 	version int                        // grows with each change of an agent's copies
 }
 
@@ -77,7 +78,7 @@ func newInventories(
 ) *inventories {
 	return &inventories{
 		ctx: ctx, fetch: fetch, fetched: fetched, fetches: make(chan struct{}, maxFetches), refetches: make(chan struct{}, maxRefetches),
-		agents: map[string]*agentInventory{}, holders: map[string]map[string]bool{},
+		agents: map[string]*agentInventory{}, holders: map[string]map[string]bool{}, unread: map[string]bool{},
 	}
 }
 
@@ -104,12 +105,13 @@ func (s *inventories) update(list *master.Response_GetAgents, asked time.Time) {
 		if a.place != place {
 			a.place = place
 			s.store(a, volumes.Inventory{})
+			s.unread[place.Agent] = true
 		}
 		_, a.addr, _ = strings.Cut(listed.GetPid(), "@")
 		a.listed = listed.GetVolumesRevision()
-		switch a.listed {
-		case a.have:
-		case 0:
+		switch {
+		case a.listed == a.have && !s.unread[place.Agent]:
+		case a.listed == 0:
 			s.store(a, volumes.Inventory{})
 		default:
 			s.begin(a)
@@ -147,6 +149,7 @@ func (s *inventories) store(a *agentInventory, all volumes.Inventory) {
 		}
 		s.holders[c.Team][a.place.Agent] = true
 	}
+	delete(s.unread, a.place.Agent)
 	s.version++
 }
 
@@ -251,6 +254,7 @@ func (s *inventories) copiesOf(team string) (all []api.OldCopy) {
 type SeenInventories struct {
 	version int
 	parts   map[string]event.Inventory // by the agent's ID; none is empty
+	Unread  map[string]bool            // as in event.Unread; it is replaced, and never changed
 }
 
 // news returns the parts of a team that differ from seen, and a list of agents that has all of theirs. It brings seen up to date.
@@ -261,7 +265,7 @@ func (s *inventories) news(team string, seen *SeenInventories) (news []event.Inv
 	if seen.version == s.version {
 		return nil, now
 	}
-	next := SeenInventories{s.version, map[string]event.Inventory{}}
+	next := SeenInventories{s.version, map[string]event.Inventory{}, maps.Clone(s.unread)}
 	for id := range s.holders[team] {
 		a, before := s.agents[id], seen.parts[id]
 		next.parts[id] = event.Inventory{Agent: a.place, Copies: a.copies[team]}

@@ -60,6 +60,10 @@ func TestInventories(t *testing.T) {
 		round(map[string]uint64{"a": 0, "b": 0}, 0, 0, "")
 		holds("a", 1, db)
 		round(map[string]uint64{"a": 1, "b": 1}, 2, inventoryPatience, "a=1")
+		round(map[string]uint64{"a": 1, "b": 1, "c": 0, "d": 1}, 1, inventoryPatience, "")
+		if len(seen.Unread) != 1 || !seen.Unread["d"] {
+			t.Errorf("the unread agents are %v, want only d", seen.Unread)
+		}
 		holds("a", 2, db, other)
 		round(map[string]uint64{"a": 2, "b": 1}, 1, 0, "")
 		<-time.After(time.Minute)

@@ -139,6 +139,8 @@ func (c *Core) Handle(now time.Time, ev event.Event) {
 		c.volumes.Snapshots.SetBucket(ev.S3)
 	case event.Inventory:
 		c.volumes.SetInventory(ev.Agent, ev.Copies)
+	case event.Unread:
+		c.volumes.SetUnread(ev.Agents)
 	case event.Listed:
 		c.volumes.Listed(ev)
 	case event.OperationResult:
@@ -162,6 +164,7 @@ func (c *Core) Flush(now time.Time) effect.Effects {
 	if c.store.Cluster.Known {
 		c.store.WakeAt(c.volumes.Snapshots.Flush())
 	}
+	c.volumes.SaveUnclaimed()
 	c.queue.ExpireSummaries()
 	c.sizes.Flush()
 	effects := c.store.TakeEffects()

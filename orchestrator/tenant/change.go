@@ -59,8 +59,8 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	if err := t.useSharedPaths(ctx, s.Project.Name, s.Project.Services); err != nil {
 		return api.Plan{}, err
 	}
-	hasVolumesOnAll := func(s spec.Service) bool { return s.Global && len(s.Task.Volumes()) > 0 }
-	if t.seen.Agents == nil && slices.ContainsFunc(s.Project.Services, hasVolumesOnAll) { // The limit of volumes depends on the agents.
+	hasVolumes := func(s spec.Service) bool { return len(s.Task.Volumes()) > 0 }
+	if t.seen.Agents == nil && slices.ContainsFunc(s.Project.Services, hasVolumes) { // The checks of volumes depend on the agents.
 		now, err := t.set.deps.Observer.ReadAgents(ctx)
 		if err != nil {
 			return api.Plan{}, err

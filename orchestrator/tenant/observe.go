@@ -1,6 +1,7 @@
 package tenant
 
 import (
+	"maps"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -53,6 +54,7 @@ func (t *tenant) observeAgents(now *cluster.Observation) {
 
 // observeInventories passes to the core what is new in the team's part of the inventories.
 func (t *tenant) observeInventories() {
+	unread := t.seenCopies.Unread
 	news, now := t.set.deps.Observer.InventoryNews(t.team, &t.seenCopies)
 	if len(news) > 0 && now.Asked.After(t.seen.Asked) {
 		t.observeAgents(&now)
@@ -60,6 +62,9 @@ func (t *tenant) observeInventories() {
 	}
 	for _, part := range news {
 		t.handle(part)
+	}
+	if !maps.Equal(unread, t.seenCopies.Unread) {
+		t.handle(event.Unread{Agents: t.seenCopies.Unread})
 	}
 	for _, listed := range t.set.deps.Observer.Listings(t.core.WantedListings(), &t.seenCopies) {
 		t.handle(listed)

@@ -45,10 +45,16 @@ func (set *Set) SubmitJob(
 		}
 		return err
 	}
-	if s.Job.Service != "" && len(volumes) > 0 { // No later plan asks about a volume that the job has created.
+	needsSurvey := false // No later plan asks about a volume that the job has created.
+	err = set.with(ctx, team, func(one *tenant) error {
+		mayCreate := func(name string) bool { return s.Job.Service != "" || !one.core.HasVolume(name) }
+		if needsSurvey = slices.ContainsFunc(volumes, mayCreate); needsSurvey {
+			return nil
+		}
+		return submit(one)
+	})
+	if err == nil && needsSurvey {
 		_, err = set.planAfterSurveys(ctx, team, func(one *tenant) (api.Plan, error) { return api.Plan{}, submit(one) })
-	} else {
-		err = set.with(ctx, team, submit)
 	}
 	return job, known, err
 }

@@ -80,6 +80,7 @@ func TestLowerRetentionNeedsPermission(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			shop := newShop(t)
 			shop.set.deps.Guard, shop.records = g, &records{}
+			shop.seen.Agents = &master.Response_GetAgents{}
 			shop.core, err = core.New(state.Config{}, map[string][]byte{
 				"protect/book/v":        []byte(`{"keep": "30", "every": "24h", "repositories": [{"store": {"s3": "s3://b"}}]}`),
 				"protect/snapshot/v/s1": []byte(`{"id": "s1", "store": "s3://b", "state": "good", "sequence": 1}`),

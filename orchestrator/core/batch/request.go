@@ -271,6 +271,9 @@ func (q *Queue) noteNewVolumes(job *api.OneOff, next *spec.Service, elsewhere ma
 		if team := elsewhere[name]; team != "" {
 			note += " and empty; team " + team + " has one of that name too, and to use that one, add --team " + team
 		}
+		if snapshots := q.claims.Volumes.Snapshots; snapshots.Unsurveyed != "" || snapshots.WhyUnlisted(name) != "" {
+			note += "; it may have snapshots in a store that can't be read now"
+		}
 		job.Notes = append(job.Notes, note)
 		job.NewVolumes = append(job.NewVolumes, name)
 	}

@@ -25,6 +25,8 @@
 //	an empty volume has snapshots                           starts empty      restore or undelete it
 //	a mount point gets other data, or is removed            leaves data       (not offered)
 //	a volume changes its mount point, or is partly covered  leaves data       (not offered)
+//	a writable host path or share is replaced               leaves data       (not offered)
+//	an agent that is away has a copy of an empty volume     starts empty      (not offered)
 //	the agent of a volume fails a new constraint            needs a move      move the volume
 //	a volume gets a writer from outside the same file       second writer     (not offered)
 //	restored data is older than a migration                 lacks migration   (not offered)
@@ -67,9 +69,8 @@
 //
 // This package only decides which data a service gets. Whether the earlier version can still read that data is
 // a matter for package release, which also prevents an automatic rollback once a migration has started, or a
-// new image has started on existing data.
-// The same holds once a service has started on another host path or share. None of these changes prevents
-// `mezzo rollback`; the rollback of a whole project warns of them.
+// new image has started on existing data. Neither change prevents `mezzo rollback`; the rollback of a whole
+// project warns of them.
 //
 //mezzo:pure package
 package claims

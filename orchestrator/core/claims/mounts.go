@@ -75,6 +75,9 @@ func (c *Change) compareMounts() {
 			c.ask(l, false)
 		}
 	}
+	for _, next := range c.Next {
+		c.askAboutOutside(next)
+	}
 	if c.File != nil {
 		c.releaseReplaced()
 	} else {

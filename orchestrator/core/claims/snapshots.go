@@ -11,12 +11,14 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/internal/sorted"
+	"mezzo/orchestrator/core/proposal"
 	"mezzo/orchestrator/core/state"
 )
 
 // askAboutSnapshots keeps a service from silently starting empty when earlier data can be brought back. For
 // each volume without data that the request begins to mount, the first matching case applies:
 //   - Agents already store a volume with that name: the plan says so, and warns if there are several.
+//   - An agent that is away stores an unclaimed copy: the user must agree to start empty.
 //   - The masters are still searching for snapshots: the request is refused for now, unless the user chooses to
 //     start empty.
 //   - Snapshots exist, a restore is pending, or a rollback needs a removed volume: askToRestore asks.
@@ -34,7 +36,7 @@ func (c *Change) askAboutSnapshots() {
 	orphans := slices.Concat(c.Volumes.Snapshots.Owned(), c.Volumes.Snapshots.Sought())
 	orphans = slices.DeleteFunc(orphans, func(name string) bool { return c.lookup(name).HasData() })
 	sources := c.anonymousAliases(orphans)
-	names := slices.Concat(orphans, sorted.Keys(sources))
+	names := slices.Concat(orphans, sorted.Keys(sources), c.Volumes.UnclaimedNames())
 	// The snapshots of an unknown volume may show that it has one of these names as an alias.
 	searching := slices.ContainsFunc(c.Volumes.Snapshots.Sought(), func(name string) bool { return !c.Store.HasVolume(name) })
 	mounted := map[string]bool{} // the names without data that the request mounts
@@ -61,6 +63,9 @@ func (c *Change) askAboutSnapshots() {
 				c.Note("%s gets the data that %s has in volume %s", c.title(row), found[0].At.Host, shown)
 			case len(found) > 1:
 				c.Warn("%s will wait: several agents have a volume %s; choose one with `mezzo volumes use AGENT %[2]s`", c.title(row), shown)
+			case c.Volumes.UnseenCopy(row.Name) != "":
+				c.asked[row.Name] = true
+				c.askToStartEmpty(row.Service, row.Name, describeUnseen(c.title(row), shown, c.Volumes.UnseenCopy(row.Name)))
 			case (searching || c.Volumes.Snapshots.Scans(row.Name)) && (c.Choice.Keep || !c.Choice.Leave):
 				c.asked[row.Name], c.sought = true, shown
 				c.Refuse(errs.Unavailable, row.Service, "%s", whySought(shown))
@@ -83,6 +88,51 @@ func (c *Change) askAboutSnapshots() {
 		c.askAboutUnnamed(claims, unnamed)
 	}
 	c.askAboutOrphans(slices.DeleteFunc(orphans, func(name string) bool { return mounted[name] }), empty)
+	c.noteAbsentAgent(empty)
+}
+
+// describeUnseen returns the question about an unclaimed copy on a host from which this leader has not heard.
+func describeUnseen(who, volume, host string) string {
+	return fmt.Sprintf("%s would start EMPTY in volume %s, although %s, which is away, stores a copy. "+
+		"To keep the data, repeat the command when %[3]s is back", who, volume, host)
+}
+
+// noteAbsentAgent tells the user if volumes start empty while an agent can't be asked for copies. It is no question,
+// because nothing suggests that the agent has one, and a dead machine must not stop all new deployments.
+func (c *Change) noteAbsentAgent(empty []state.Claim) {
+	if len(empty) == 0 {
+		return
+	}
+	nodes, connected := c.Store.Cluster.Sorted(), map[string]bool{}
+	for _, n := range nodes { // A machine's former agent ID may still be listed.
+		connected[n.Host] = connected[n.Host] || n.Registered()
+	}
+	if i := slices.IndexFunc(nodes, func(n *state.Node) bool { return n.State == state.Away && !connected[n.Host] }); i >= 0 {
+		c.Note("volume %s counts as new, but %s is away, and can't be checked for a copy", c.nameAfter(empty[0].Name), nodes[i].Host)
+	}
+}
+
+// askAboutNewVolumes asks before a job that is based on no service creates a volume whose earlier data is known to exist.
+// Once the job has created the volume, no plan would ask about that data.
+func (pl Planner) askAboutNewVolumes(p *proposal.Proposal, next *spec.Service) {
+	for _, name := range state.ForSlot(next.Task.Volumes(), 1) {
+		own := p.Store.Resolve(name)
+		if p.Store.HasVolume(own) || len(pl.Volumes.Found(own)) > 0 || pl.Volumes.Transfers.Open(own) != nil {
+			continue
+		}
+		q := api.DataQuestion{Kind: api.StartsEmpty, Volume: name, Leave: "start empty"}
+		switch host := pl.Volumes.UnseenCopy(own); {
+		case host != "":
+			q.Text = describeUnseen("the job", name, host)
+			p.Ask(q)
+		case pl.Volumes.Snapshots.Has(own):
+			q.Text = fmt.Sprintf("the job would start EMPTY in volume %s, although its earlier data has snapshots. "+
+				"To keep the data, first run `mezzo volumes restore %[1]s`", name)
+			p.Ask(q)
+		case pl.Volumes.Snapshots.Scans(own):
+			p.Refuse(errs.Conflict, "", "%s", whySought(name))
+		}
+	}
 }
 
 // whySought returns the message that refuses a request which would create a volume while the masters are still

@@ -278,8 +278,12 @@ func askToScale(p *proposal.Proposal, s *state.Service, replicas int) {
 // job would be a second writer of a volume. id is the ID of the job or of its array, and next is the job's
 // spec.
 func (pl Planner) CheckOneOff(p *proposal.Proposal, id string, job *spec.OneOff, next *spec.Service) {
-	if job.Project != "" && job.Service != "" && !p.Choice.Leave {
+	switch {
+	case p.Choice.Leave:
+	case job.Project != "" && job.Service != "":
 		pl.checkNewNames(p, job, next)
+	default:
+		pl.askAboutNewVolumes(p, next)
 	}
 	pl.CheckHome(p, next)
 	if p.Choice.Share {

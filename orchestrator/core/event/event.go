@@ -110,6 +110,10 @@ type Inventory struct {
 	Copies []volumes.Copy
 }
 
+// Unread contains the IDs of all registered agents whose inventories have not been read since they registered. Send it when
+// that set changes, after the Inventory events.
+type Unread struct{ Agents map[string]bool }
+
 // Listed reports that the core has got, in Inventory events, all of the team's copies that an agent has listed for a request that
 // began at a time. An agent without such copies has needed no Inventory. Send it for the agents of Core.WantedListings.
 type Listed struct {
@@ -139,6 +143,7 @@ func (Allocated) isEvent()       {}
 func (Blocked) isEvent()         {}
 func (Refused) isEvent()         {}
 func (OperationResult) isEvent() {}
+func (Unread) isEvent()          {}
 func (Inventory) isEvent()       {}
 func (Listed) isEvent()          {}
 func (Bucket) isEvent()          {}

@@ -220,7 +220,7 @@ func (h *history) fail(s *state.Service, goBack func(*Return) error) {
 // lastTask returns the ID of the last task that has ended in the version of a service's rollout, or "".
 func lastTask(s *state.Service) (id string) {
 	var latest time.Time
-	for _, t := range endedTasks(s) {
+	for _, t := range s.EndedTasks() {
 		if t.VersionNumber == s.Rollout.Version && t.Ended.After(latest) {
 			id, latest = t.ID, t.Ended
 		}

@@ -67,8 +67,7 @@ func startsEmpty(s *state.Service) bool {
 
 func writesOutside(m spec.Mount) bool { return state.WritesToPath(m) || state.WritesToShare(m) }
 
-// switchesToPath reports whether a service writes to a host path or a share where its earlier version had other data. The claims don't
-// cover these mounts, so no question would keep a rollback from putting the service back on its old data.
+// switchesToPath reports whether a service writes to a host path or a share where its earlier version had other data.
 func switchesToPath(before, next *spec.Service) bool {
 	return slices.ContainsFunc(next.Task.Mounts, func(m spec.Mount) bool {
 		return writesOutside(m) && slices.ContainsFunc(before.Task.Mounts, func(old spec.Mount) bool {
@@ -197,7 +196,7 @@ func (k *Keeper) whyUnsafe(s *state.Service, to *state.Version) string {
 // whyPulled returns what a return to a version would not undo if a restart has pulled another image. No release has that change.
 func (h *history) whyPulled(s *state.Service, to *Kept) string {
 	named := h.versionIn(h.current(), s.Name)
-	if !named.wasPulledAgain(s) || named.matches(s.Current) || !slices.Contains(versionsRun(s), s.CurrentNumber) {
+	if !named.wasPulledAgain(s) || named.matches(s.Current) || !slices.Contains(s.VersionsRun(), s.CurrentNumber) {
 		return ""
 	}
 	if found, _ := riskOf(s, to, nil); found != "" {
@@ -334,39 +333,10 @@ func (h *history) noteRisks(s *state.Service) {
 	if !slices.ContainsFunc(h.releases, isOpen) {
 		return
 	}
-	for _, number := range versionsRun(s) {
+	for _, number := range s.VersionsRun() {
 		if c, r := h.riskTakenBy(s, s.Version(number)); c != nil && !c.Started && number >= r.member(s.Name).Version {
 			c.Started = true
 			h.save(r)
 		}
 	}
-}
-
-// versionsRun returns the numbers of the versions whose tasks may run, or are remembered to have run.
-func versionsRun(s *state.Service) (numbers []uint64) {
-	for _, t := range s.AllTasks() {
-		numbers = append(numbers, t.VersionNumber)
-	}
-	for _, t := range endedTasks(s) {
-		if !t.Running.IsZero() {
-			numbers = append(numbers, t.VersionNumber)
-		}
-	}
-	slices.Sort(numbers)
-	return slices.Compact(numbers)
-}
-
-// endedTasks returns the ended tasks that a service remembers.
-func endedTasks(s *state.Service) (all []*state.TaskRecord) {
-	for _, sl := range s.Slots {
-		if sl.Last != nil {
-			all = append(all, sl.Last)
-		}
-	}
-	if r := s.LastRun(); r != nil {
-		for i := range r.Attempts {
-			all = append(all, &r.Attempts[i].TaskRecord)
-		}
-	}
-	return all
 }

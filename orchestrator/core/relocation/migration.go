@@ -60,9 +60,13 @@ func keepMark(v *state.Volume, t *transfer.Transfer) {
 	}
 }
 
-// noteRestored records which migrations a volume's new data lacks, and warns of them. awaited is set if the
-// volume had no data before the transfer.
+// noteRestored records which migrations a volume's new data lacks, and warns of them. For a copy of another
+// replica's data, it also records which version may have written it. awaited is set if the volume had no data
+// before the transfer.
 func (m *Mover) noteRestored(v *state.Volume, item transfer.Item, awaited bool) {
+	if item.Source != "" {
+		m.store.CopyAhead(item.Source, v)
+	}
 	if awaited && v.Restored.Upto != 0 && v.Restored.Mark == state.Mark(item.Mark) {
 		return // Package claims chose this data for a file, and has already asked about its migrations.
 	}

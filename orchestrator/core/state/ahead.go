@@ -162,6 +162,47 @@ func (s *Service) carryAhead(from, to volumes.Place) {
 	s.putAhead(cmp.Or(to.Disk, to.Agent), launched)
 }
 
+// CopyAhead must be called when the volume to has got a snapshot of the volume source. If the two belong to different
+// replicas of one service, the receiving replica becomes as far ahead as the other one. The snapshot may be older than
+// that replica's update, but an update always starts the newer version on older data.
+func (st *Store) CopyAhead(source string, to *Volume) {
+	from := cmp.Or(st.Volumes[source], &Volume{VolumeRecord: VolumeRecord{Name: source}})
+	st.EachService(func(s *Service) {
+		claims := s.Claims()
+		giver, _ := claims.numberOf(from)
+		receiver, _ := claims.numberOf(to)
+		switch {
+		case s.Removed || giver == 0 || receiver == 0:
+		case claims.Global:
+			s.carryAhead(from.Place(), to.Place())
+		default:
+			s.copyAhead(giver, receiver)
+		}
+	})
+}
+
+// copyAhead does the work of CopyAhead for two replica numbers of a service that is not global.
+func (s *Service) copyAhead(from, to int) {
+	launched := s.Ahead[strconv.Itoa(from)]
+	var receiver *Slot
+	for _, sl := range s.Slots {
+		switch {
+		case sl.Retired:
+		case sl.Number == from:
+			launched = max(launched, sl.Launched)
+		case sl.Number == to:
+			receiver = sl
+		}
+	}
+	switch {
+	case !s.mayBeAhead(launched):
+	case receiver != nil:
+		receiver.Edit().Launched = max(receiver.Launched, launched)
+	default:
+		s.putAhead(strconv.Itoa(to), launched)
+	}
+}
+
 // TrimAhead deletes the entries of ServiceRecord.Ahead whose replicas can no longer be ahead.
 func (s *Service) TrimAhead() {
 	for key, launched := range s.Ahead { // The order does not matter.
@@ -169,4 +210,33 @@ func (s *Service) TrimAhead() {
 			delete(s.Edit().Ahead, key)
 		}
 	}
+}
+
+// VersionsRun returns the numbers of the versions whose tasks may run, or are remembered to have run.
+func (s *Service) VersionsRun() (numbers []uint64) {
+	for _, t := range s.AllTasks() {
+		numbers = append(numbers, t.VersionNumber)
+	}
+	for _, t := range s.EndedTasks() {
+		if !t.Running.IsZero() {
+			numbers = append(numbers, t.VersionNumber)
+		}
+	}
+	slices.Sort(numbers)
+	return slices.Compact(numbers)
+}
+
+// EndedTasks returns the ended tasks that a service remembers.
+func (s *Service) EndedTasks() (all []*TaskRecord) {
+	for _, sl := range s.Slots {
+		if sl.Last != nil {
+			all = append(all, sl.Last)
+		}
+	}
+	if r := s.LastRun(); r != nil {
+		for i := range r.Attempts {
+			all = append(all, &r.Attempts[i].TaskRecord)
+		}
+	}
+	return all
 }

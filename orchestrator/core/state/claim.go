@@ -363,8 +363,12 @@ func (s *Service) keepClaims() {
 	}
 }
 
-// hasOwnData reports whether any row of the claims leads to data of their project.
+// hasOwnData reports whether any row of the claims leads to data of their project, or the service may have written
+// to a host path.
 func (st *Store) hasOwnData(c *Claims) bool {
+	if slices.ContainsFunc(c.Mounts, WritesToPath) && st.Volumes[HostPathsName(c.Project, c.Service)].HasData() {
+		return true
+	}
 	return slices.ContainsFunc(st.Expand(c), func(row Claim) bool { return row.HasOwn(st.Lookup(row.Name)) })
 }
 

@@ -46,6 +46,10 @@ type Cluster struct {
 	// Allocated is the ByAgent map of the latest event.Allocated. All teams share the map, so it must not be
 	// modified.
 	Allocated map[string]resources.Quantities
+	// unread contains the IDs of the registered agents whose inventories this leader has not read yet.
+	unread map[string]bool
+	// expected is the first agent that is not lost and whose inventory this leader lacks, or nil.
+	expected *Node
 	// Growing contains the tasks whose resize waits for an offer from their agent.
 	Growing map[*Task]bool
 	// Strays contains the live tasks that belong to no slot, keyed by agent ID and then by task ID. No inner map is
@@ -272,6 +276,7 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		}
 	}
 	k.Unheard = slices.DeleteFunc(slices.Clone(k.Sorted()), func(n *Node) bool { return n.State != Away || n.Verdict == Present })
+	k.findExpected()
 	st.noteSilences(list)
 	st.AgentsListed.Notify()
 	if !k.Known {

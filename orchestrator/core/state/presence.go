@@ -154,6 +154,34 @@ func (k *Cluster) AwaitsAgents(now time.Time) bool {
 	return !k.Known || now.Sub(k.knownAt) < reconnectTime && k.Unsure()
 }
 
+// LacksInventory reports whether an agent may store copies of volumes that this leader has not heard of.
+func (k *Cluster) LacksInventory(n *Node) bool {
+	return n.State == Away || n.Registered() && (!n.Listed || k.unread[n.ID])
+}
+
+// AwaitedInventory returns an agent whose inventory a new leader expects at any moment, or nil. The leader waits for no
+// agent that is lost, and for none after the time until.
+func (k *Cluster) AwaitedInventory(now time.Time) (_ *Node, until time.Time) {
+	if until = k.knownAt.Add(reconnectTime); now.Before(until) {
+		return k.expected, until
+	}
+	return nil, until
+}
+
+// SetUnread records the IDs of the registered agents whose inventories this leader has not read yet.
+func (k *Cluster) SetUnread(agents map[string]bool) {
+	k.unread = agents
+	k.findExpected()
+}
+
+// findExpected updates Cluster.expected.
+func (k *Cluster) findExpected() {
+	k.expected = nil
+	if i := slices.IndexFunc(k.Sorted(), func(n *Node) bool { return n.Verdict < Missing && k.LacksInventory(n) }); i >= 0 {
+		k.expected = k.Sorted()[i]
+	}
+}
+
 // silence identifies one uninterrupted period in which an agent does not answer. It is zero while the agent
 // answers.
 type silence struct {

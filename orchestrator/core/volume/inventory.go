@@ -26,6 +26,7 @@ import (
 // SetInventory records what an agent holds.
 func (m *Manager) SetInventory(at volumes.Place, copies []volumes.Copy) {
 	m.store.Inventory.Set(at, copies)
+	m.unclaimedStale = true
 	stems := map[string]bool{} // of the anonymous volumes without a record
 	for _, c := range copies {
 		if v := m.store.Volumes[c.Name]; v != nil {

@@ -11,6 +11,7 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/mezzo/volumes"
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/snapshots"
 	"mezzo/orchestrator/core/state"
@@ -23,6 +24,10 @@ type Manager struct {
 	Transfers *transfer.Tracker // nil until LoadTransfers
 	store     *state.Store
 	writeOff  func(*state.Task) // is lifecycle.WriteOff
+
+	// unclaimed maps the name of each unclaimed copy to an agent that stores it. It is stored; see unclaimed.go.
+	unclaimed      map[string]volumes.Place
+	unclaimedStale bool // agents, inventories or volumes have changed since SaveUnclaimed
 }
 
 // NewManager returns a Manager with the policies and the snapshots of records.
@@ -36,10 +41,13 @@ func NewManager(store *state.Store, writeOff func(*state.Task), records map[stri
 	store.AgentsListed.Watch(controller.Changed)
 	store.AgentsChanged.Watch(controller.Changed)
 	store.VolumesChanged.Watch(controller.Changed)
-	m := &Manager{Snapshots: controller, store: store, writeOff: writeOff}
+	m := &Manager{Snapshots: controller, store: store, writeOff: writeOff, unclaimed: map[string]volumes.Place{}}
 	store.VolumeEmpty = m.Compare
 	store.AgentsListed.Watch(m.forgetRemovedCopies)
-	return m, nil
+	markStale := func() { m.unclaimedStale = true }
+	store.AgentsListed.Watch(markStale)
+	store.VolumesChanged.Watch(markStale)
+	return m, state.EachRecord(records, m.loadUnclaimed, unclaimedKind)
 }
 
 // LoadTransfers reads the transfers of records. world performs their steps.
@@ -84,6 +92,11 @@ func (m *Manager) Blocks(sl *state.Slot, v *state.Version, n *state.Node) string
 				name, api.LeaveDataFlag)
 		case !n.Listed && !vol.IsHostPaths():
 			return "the list of agents has not arrived yet"
+		case vol.Agent == "" && !vol.IsHostPaths():
+			if other, until := m.store.Cluster.AwaitedInventory(m.store.Now); other != nil {
+				m.store.ReviveOffersAt(until)
+				return fmt.Sprintf("%s has not reported yet whether it stores a volume %s", other.Host, name)
+			}
 		}
 		if other := rightfulWriter(sl, v, vol); other != nil {
 			return fmt.Sprintf("%s writes to volume %s now; `mezzo down %s` frees it", other.Name, name, other.Title())

@@ -176,7 +176,7 @@ func (c *Controller) TaskEnded(t *state.Task, end restart.End, _ string) {
 
 // mayHaveMigrated reports whether an ended task has run a migration. One that has ended halfway counts too, because it is a likely
 // reason for a restore. A task that is not a job's is taken for a server if it has ended halfway with a health check or a port, or
-// if it was stopped and no version of its service has ever completed.
+// if it was stopped after it had listened on a port, and no version of its service has ever completed.
 func mayHaveMigrated(t *state.Task, end restart.End) bool {
 	own := t.Spec()
 	switch {
@@ -187,7 +187,7 @@ func mayHaveMigrated(t *state.Task, end restart.End) bool {
 	}
 	isCommand := own.OneShot() && own.Task.Health == nil && len(own.Task.Ports) == 0
 	if t.Stopping { // A server may exit with 0 when it is stopped.
-		return end.Ran && isCommand && t.Service().LastCompleted != ""
+		return end.Ran && isCommand && (t.Service().LastCompleted != "" || t.Version.Served == "")
 	}
 	return end.Cause == restart.Succeeded || end.Ran && isCommand
 }

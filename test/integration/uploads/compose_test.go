@@ -60,6 +60,7 @@ func rollback(ann, _ user) {
 	if n := copies(ann.c, first.Bundle.String()); n != 3 {
 		ann.t.Errorf("%d masters have the file of the stored version", n)
 	}
+	ann.Succeeds("mezzo rollback web --dry-run", "~ web")
 	ann.Succeeds("mezzo rollback web")
 	expectData(ann, "web", "second\nport=1\n")
 	ann.Succeeds("mezzo down shop")
