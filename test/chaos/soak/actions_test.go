@@ -54,6 +54,7 @@ var (
 type release struct {
 	number          uint64 // as `mezzo releases` lists it
 	version, volume string
+	https           bool // web is a public site
 }
 
 // release returns the one that should run.
@@ -68,7 +69,11 @@ func (m *month) testdata(name string) string {
 // upShop writes the shop's files, and returns the arguments that deploy them.
 func (m *month) upShop(r release) []string {
 	m.Write("shop/.env", fmt.Sprintf("VERSION=%s\nVOLUME=%s\n", r.version, r.volume))
-	return []string{"up", "-f", m.Write("shop/compose.yaml", m.testdata("shop.yaml"))}
+	args := []string{"up", "-f", m.Write("shop/compose.yaml", m.testdata("shop.yaml"))}
+	if r.https {
+		args = append(args, "-f", m.Write("shop/https.yaml", `services: {web: {x-mezzo: {https: "`+monthHost+`:80"}}}`))
+	}
+	return args
 }
 
 // deploy deploys a good release.
@@ -136,7 +141,7 @@ func (m *month) rollback() {
 	now := m.release()
 	for _, r := range slices.Backward(m.releases) {
 		isKept := r.number > 0 && r.number+5 > now.number
-		if !isKept || r.version == now.version && r.volume == now.volume {
+		if !isKept || r.https != now.https || r.version == now.version && r.volume == now.volume {
 			continue
 		}
 		if r.volume != now.volume {
@@ -236,6 +241,7 @@ func (m *month) reboot() {
 func upgradeOf(h *netns.Host, binary string) action {
 	run := func(m *month) {
 		h.Binary = binary
+		h.AddMasterFlags(m.internet.acme.Flags()...)
 		for _, restart := range []struct {
 			old   *netns.Process
 			start func(...string)
@@ -279,6 +285,7 @@ func (m *month) replace() {
 	fresh := m.Replace(lost, fmt.Sprint("h", m.rounds), diskMiB)
 	m.note("%s takes the place of %s", fresh, lost)
 	m.users.use(m.Agents)
+	m.internet.pointTo(m.Agents)
 }
 
 // recoverDatabase runs `mezzo recover`, and tells the judges which snapshot its plan has named.

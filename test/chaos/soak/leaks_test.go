@@ -26,12 +26,13 @@ const (
 // soak is the state of the phases that look for leaks.
 type soak struct {
 	*netns.Cluster
-	t       *testing.T
-	random  *rand.Rand // only the test's goroutine uses it
-	http    *http.Client
-	image   string
-	samples *os.File
-	began   time.Time
+	t        *testing.T
+	random   *rand.Rand // only the test's goroutine uses it
+	http     *http.Client
+	internet *internet
+	image    string
+	samples  *os.File
+	began    time.Time
 
 	rounds, faults, started int                    // how many rounds, faults and operations have begun
 	chosen                  int                    // how many operations nextOperation has returned
@@ -64,8 +65,8 @@ var (
 )
 
 // lookForLeaks runs the two phases. Each lasts for some time, and in a run that is long enough for a verdict until it has its samples.
-func lookForLeaks(t *testing.T, c *netns.Cluster, each time.Duration) {
-	s := startLeaks(t, c)
+func lookForLeaks(t *testing.T, c *netns.Cluster, outside *internet, each time.Duration) {
+	s := startLeaks(t, c, outside)
 	changing, lasting := &phase{name: "changing leaders"}, &phase{name: "one leader"}
 	defer s.report(changing, lasting)
 	defer s.running.Wait()
@@ -109,7 +110,7 @@ func (s *soak) electFirstMaster() {
 	})
 }
 
-func startLeaks(t *testing.T, c *netns.Cluster) *soak {
+func startLeaks(t *testing.T, c *netns.Cluster, outside *internet) *soak {
 	samples, err := os.Create(*samplesPath)
 	check(t, err)
 	t.Cleanup(func() { check(t, samples.Close()) })
@@ -117,7 +118,7 @@ func startLeaks(t *testing.T, c *netns.Cluster) *soak {
 	s := &soak{
 		Cluster: c, t: t, random: rand.New(rand.NewPCG(*seed, 0)), image: c.Busybox(), samples: samples, version: "v0",
 		http:      mesoshttp.NewHTTP(c.TLS, &v1.Credential{Principal: new(netns.Principal), Secret: &c.Secret}),
-		witnesses: map[*netns.Host]string{}, tallies: map[string]tally{},
+		witnesses: map[*netns.Host]string{}, tallies: map[string]tally{}, internet: outside,
 	}
 	// The volume keeps the ledger on its machine. A constraint that stayed would bar a recovery, so the volume would not be protected.
 	s.constraint = "node.hostname == " + s.Agents[2].Name

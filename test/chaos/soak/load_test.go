@@ -33,6 +33,7 @@ var operations = []operation{
 	{"logs", 2, func(s *soak, _ int) error { return s.expect(0, "still here", "logs", "--tail=5", "shop/witness") }},
 	{"logs that lose their reader", 2, (*soak).followLogs},
 	{"ps", 1, func(s *soak, _ int) error { return s.expect(0, "witness", "ps", "-a") }},
+	{"visits with HTTPS", 4, (*soak).visit},
 	{"watches", 6, (*soak).watch},
 }
 

@@ -35,9 +35,10 @@ var probes = map[string]user{web: pages, db: queries, etcd: keys}
 // an action is plain code that faults interrupt.
 type month struct {
 	*netns.Cluster
-	t    *testing.T
-	gate *workloads.Gate
-	chat *workloads.Chat
+	t        *testing.T
+	gate     *workloads.Gate
+	chat     *workloads.Chat
+	internet *internet
 	// The members of the teams: shop has web and PostgreSQL, infra has etcd and arrays, and lab has Spark and gangs.
 	shop, infra, lab netns.Shell
 	admin            netns.Shell // the operator
@@ -87,8 +88,9 @@ func (r *round) has(effects ...effect) bool {
 }
 
 // live runs the month until a time, and until each kind has happened. If the cluster runs the last release, it is upgraded first.
-func live(t *testing.T, c *netns.Cluster, newer string, p *planner, until time.Time) {
+func live(t *testing.T, c *netns.Cluster, outside *internet, newer string, p *planner, until time.Time) {
 	m := &month{Cluster: c, t: t, gate: workloads.StartGate(t, c.Network, "../../compat/programs/testdata"), chat: workloads.StartChat(c.Network)}
+	m.internet = outside
 	m.upgraded = c.Binary == newer
 	defer m.explainFailure()
 	m.play(p.with(action{name: "move in", run: (*month).moveIn}, 0))
@@ -98,6 +100,7 @@ func live(t *testing.T, c *netns.Cluster, newer string, p *planner, until time.T
 	if !m.upgraded {
 		m.upgrade(newer, p)
 	}
+	m.play(p.with(action{name: "add HTTPS", run: (*month).addHTTPS}, 0))
 	for !p.finished() || time.Now().Before(until) {
 		m.play(p.next())
 	}
@@ -120,6 +123,7 @@ func (m *month) upgrade(newer string, p *planner) {
 		}
 		m.play(p.with(upgradeOf(m.Agents[i], newer), p.random.IntN(2)))
 	}
+	m.MasterArgs = slices.Concat(m.MasterArgs, m.internet.acme.Flags())
 	m.Binary, m.upgraded = newer, true
 }
 
@@ -454,7 +458,7 @@ func (m *month) moveIn() {
 	m.upload(m.lab, m.Busybox(), "busybox")
 	m.releaseEtcd()
 	m.do(m.shop, m.upShop(release{version: "v1", volume: "shop_data"})...)
-	m.releases = []release{{1, "v1", "shop_data"}}
+	m.releases = []release{{number: 1, version: "v1", volume: "shop_data"}}
 	m.replicas = 3
 	m.insist("the table exists", func() error {
 		_, err := m.sql("create table if not exists orders (id text primary key)")

@@ -23,7 +23,7 @@ func (s span) String() string { return clock(s.began) + " to " + clock(s.ended) 
 
 func clock(t time.Time) string { return t.Format("15:04:05.000") }
 
-// user is a kind of request. Each goes to a published port.
+// user is a kind of request.
 type user string
 
 const (
@@ -40,6 +40,7 @@ type request struct {
 	span
 	user    user
 	via     string // the machine whose port was asked
+	https   bool   // it went through the reverse proxy instead of the published port
 	id      string // unique; the row or the key, if it writes one
 	answer  string // of a page
 	failure string // empty after a success, and before the end
@@ -48,7 +49,11 @@ type request struct {
 func (r request) succeeded() bool { return !r.ended.IsZero() && r.failure == "" }
 
 func (r request) String() string {
-	return fmt.Sprintf("%s %s via %s, from %v: %s%s", r.user, r.id, r.via, r.span, r.answer, r.failure)
+	via := r.via
+	if r.https {
+		via += " with HTTPS"
+	}
+	return fmt.Sprintf("%s %s via %s, from %v: %s%s", r.user, r.id, via, r.span, r.answer, r.failure)
 }
 
 // outage is a time in which the docs allow some requests to fail.

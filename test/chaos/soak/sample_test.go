@@ -71,7 +71,7 @@ func (s *soak) saveHeap(path string) {
 	}
 }
 
-// readProcesses measures a host's master, agent and containerd. It adds up the others: shims, loggers and tasks.
+// readProcesses measures a host's master, agent, containerd and reverse proxy. It adds up the others: shims, loggers and tasks.
 func (s *soak) readProcesses(h *netns.Host) (readings []reading) {
 	dirs, err := filepath.Glob(h.Path("/proc/[0-9]*"))
 	check(s.t, err)
@@ -98,6 +98,9 @@ func (s *soak) readProcesses(h *netns.Host) (readings []reading) {
 		case filepath.Base(argv[0]) == "containerd":
 			add("containerd", memory, kib/1024)
 			add("containerd", descriptors, float64(len(open)))
+		case strings.Contains(string(commandLine), "https-proxy"):
+			add("proxy", memory, kib/1024)
+			add("proxy", descriptors, float64(len(open)))
 		default:
 			restMemory += kib / 1024
 			restDescriptors += float64(len(open))

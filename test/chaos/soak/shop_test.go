@@ -22,6 +22,7 @@ services:
     image: %[1]s
     command: [sh, -ec, 'test %[2]s != bad; echo %[2]s >/tmp/index.html; exec httpd -f -p 80 -h /tmp']
     ports: ["8080:80"]
+    x-mezzo: {https: "` + leaksHost + `:80"}
     healthcheck: {test: [CMD, wget, -qO-, "http://127.0.0.1"], interval: 30s, start_period: 1m, start_interval: 1s}
     deploy: {replicas: 2, update_config: {monitor: 1s}, rollback_config: {monitor: 1s}}
   witness:
@@ -129,7 +130,8 @@ func (s *soak) writeShop(version string) (path string) {
 // once, and that the hosts that never lose power still run their first witness.
 func (s *soak) checkShop() {
 	s.eventually("the shop is up", func() error { return s.expect(0, "", "up", "-f", s.writeShop(s.version)) })
-	for _, a := range s.Agents {
+	for i, a := range s.Agents {
+		s.eventually(a.Name+" serves the site", func() error { return s.visit(i) })
 		s.eventually(a.Name+" forwards to the current version", func() error { return s.askWeb(a) })
 	}
 	var file *netns.Process

@@ -58,24 +58,29 @@ func TestSoak(t *testing.T) {
 	if wants("upgrade") && *older == "" {
 		t.Fatal("the upgrade needs -release: run `make soak`")
 	}
-	testenv.NeedProgram(t, "etcd", "etcdctl")
+	testenv.NeedProgram(t, "etcd", "etcdctl", "pebble")
 	apps.Image(t, apps.Postgres)
 	if wants(spark.name) {
 		apps.Image(t, apps.Spark4)
 	}
 	netns.Run(t, func(n *netns.Network) {
 		newer, half := n.Binary, time.Now().Add(*duration/2)
+		outside, options := startInternet(t, n), machines
 		if wants("upgrade") {
-			n.Binary = *older
+			n.Binary = *older // 0.2.0 has no flags for ACME, so the upgrade adds them
+		} else {
+			options.MasterFlags = slices.Concat(options.MasterFlags, outside.acme.Flags())
 		}
 		n.UseRealDisks("ext4") // the images would take too much memory
-		c := netns.StartCluster(n, machines)
+		c := netns.StartCluster(n, options)
+		outside.pointTo(c.Agents)
 		if *only != "leaks" {
-			live(t, c, newer, newPlanner(*seed, names), half)
+			live(t, c, outside, newer, newPlanner(*seed, names), half)
 		}
 		if wants("leaks") {
-			lookForLeaks(t, c, *duration/4)
+			lookForLeaks(t, c, outside, *duration/4)
 		}
+		n.Logf("browsers have seen %d certificates, from %d orders", outside.certificates(), outside.acme.Orders())
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mezzo/api/mezzo/services"
@@ -27,12 +28,14 @@ const (
 // users send requests to the published ports of all machines, look at the status, and remember what they see. Their methods are safe for
 // concurrent use.
 type users struct {
-	running sync.WaitGroup
-	stop    context.CancelFunc
+	running  sync.WaitGroup
+	stop     context.CancelFunc
+	internet atomic.Pointer[internet] // nil until the shop is a public site
 
 	mu       sync.Mutex
 	machines []*netns.Host
 	requests []request                   // in the order of their beginnings
+	begun    map[string]int              // counts all requests, by user and machine
 	open     map[string]int              // counts the requests without an answer, by user and machine
 	glances  map[string][]glance         // by "PROJECT/SERVICE"
 	statuses map[string]services.Project // the latest of each project
@@ -40,7 +43,7 @@ type users struct {
 
 // startUsers starts the users. logins has the client of a member for each project.
 func startUsers(ctx context.Context, machines []*netns.Host, logins ...*http.Client) *users {
-	u := &users{open: map[string]int{}, glances: map[string][]glance{}, statuses: map[string]services.Project{}}
+	u := &users{begun: map[string]int{}, open: map[string]int{}, glances: map[string][]glance{}, statuses: map[string]services.Project{}}
 	u.use(machines)
 	ctx, u.stop = context.WithCancel(ctx)
 	u.running.Go(func() {
@@ -93,9 +96,11 @@ func (u *users) begin(ctx context.Context, who user, via *netns.Host) {
 	}
 	u.open[queue]++
 	r := request{span: span{began: time.Now()}, user: who, via: via.Name, id: fmt.Sprint(n)}
+	u.begun[queue]++
+	r.https = (who == pages || who == orders) && u.internet.Load() != nil && u.begun[queue]%2 == 0
 	u.requests = append(u.requests, r)
 	u.running.Go(func() {
-		answer, err := send(ctx, who, via.IP, r.id)
+		answer, err := u.send(ctx, r, via.IP)
 		if ctx.Err() != nil {
 			return
 		}
@@ -111,21 +116,27 @@ func (u *users) begin(ctx context.Context, who user, via *netns.Host) {
 	})
 }
 
-func send(ctx context.Context, who user, ip, id string) (answer []byte, err error) {
+func (u *users) send(ctx context.Context, r request, ip string) (answer []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestPatience)
 	defer cancel()
-	switch who {
+	askWeb := func(method, path string) ([]byte, error) {
+		if r.https {
+			return u.internet.Load().ask(ctx, ip, method, "https://"+monthHost+path)
+		}
+		return workloads.Ask(ctx, method, "http://"+ip+":8080"+path, nil)
+	}
+	switch r.user {
 	case pages:
-		return workloads.Ask(ctx, http.MethodGet, "http://"+ip+":8080/", nil)
+		return askWeb(http.MethodGet, "/")
 	case orders:
-		return workloads.Ask(ctx, http.MethodPost, "http://"+ip+":8080/orders/"+id, nil)
+		return askWeb(http.MethodPost, "/orders/"+r.id)
 	case queries:
 		_, err = workloads.SQL(ctx, ip, password, "select 1")
 		return nil, err
 	}
 	// etcd fails the requests that meet an election or a member's stop, and its clients repeat them.
 	for range 3 {
-		if err = workloads.PutKey(ctx, ip, id); err == nil {
+		if err = workloads.PutKey(ctx, ip, r.id); err == nil {
 			break
 		}
 	}

@@ -67,11 +67,16 @@ func callEtcd(ctx context.Context, host, method string, request, response any) e
 
 // Ask sends an HTTP request on a new connection, and returns the body of the answer. Any status but 200 is an error.
 func Ask(ctx context.Context, method, url string, body []byte) ([]byte, error) {
+	return AskWith(ctx, &http.Transport{DisableKeepAlives: true}, method, url, body)
+}
+
+// AskWith is like Ask, with the caller's transport.
+func AskWith(ctx context.Context, transport http.RoundTripper, method, url string, body []byte) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	resp, err := transport.RoundTrip(req)
 	if err != nil {
 		return nil, err
 	}
