@@ -46,11 +46,8 @@ dist: build ## build a release into dist/: packages for Linux on ARCHS (amd64 ar
 	@test/deps.sh libmesos
 	LDFLAGS='$(LDFLAGS)' MACOS='$(MACOS)' packaging/dist.sh $(ARCHS)
 
-demo: ## start a cluster, show the limits of three tasks, and deploy a Compose file; STAY=1 keeps the cluster running
-	@test/progress.sh "build mezzo" $(MAKE) --no-print-directory build
-	@test/progress.sh "build the demo" go build -o bin/demo ./test/tools/demo
-	@test/progress.sh "install packages" test/deps.sh demo
-	bin/demo $(if $(STAY),-stay)
+demo: ## let a site and a batch framework share a machine, and roll back a bad release; STAY=1 keeps the cluster running
+	@test/tools/demo/run.sh $(if $(STAY),-stay)
 
 # test/tiers.mk has the phases of the next two targets.
 test: ## run the unit tests, and one end-to-end story for each capability, also in a VM

@@ -7,7 +7,7 @@ set -eu
 
 packages() {
 	case $1 in
-	demo) echo containerd runc busybox-static ca-certificates curl iproute2 nftables procps sqlite3 ;;
+	demo) echo containerd runc busybox-static ca-certificates curl iproute2 nftables procps ;;
 	stories)
 		packages demo
 		echo python3-pip python3-six python3-http-parser # for a client library from PyPI
@@ -60,34 +60,17 @@ packages() {
 	esac
 }
 
-missing=""
+needed=""
 for group; do
-	needed=$(packages "$group") # set -e sees a failure in an assignment, but not in the list of a loop
-	for p in $needed; do
-		dpkg-query -W -f='${Status}' "$p" 2>/dev/null | grep -q 'ok installed' || missing="$missing $p"
-	done
+	needed="$needed $(packages "$group")"
 done
-unpack() {
-	case " $* " in *" native "*)
-		"$(dirname "$0")/integration/site/neighbours.sh"
-		"$(dirname "$0")/integration/evidence/rsyslog.sh"
-		;;
-	esac
-}
-if [ -z "$missing" ]; then
-	unpack "$@"
-	exit
-fi
-
-sudo=""
-[ "$(id -u)" = 0 ] || sudo=sudo
-echo "installing$missing"
-export DEBIAN_FRONTEND=noninteractive
-# Wait for the dpkg lock in case another program is installing packages.
-apt="$sudo apt-get -o DPkg::Lock::Timeout=600"
-$apt update -qq
 # On a systemd host, installing containerd also starts it as a system service. That does not
 # interfere with mezzo.
-# shellcheck disable=SC2086
-$apt install -y -qq --no-install-recommends $missing >/dev/null
-unpack "$@"
+# shellcheck disable=SC2086 # a list of words
+"$(dirname "$0")/apt-install.sh" $needed
+
+case " $* " in *" native "*)
+	"$(dirname "$0")/integration/site/neighbours.sh"
+	"$(dirname "$0")/integration/evidence/rsyslog.sh"
+	;;
+esac

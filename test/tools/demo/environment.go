@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
-
-	"mezzo/api/wire/usage"
-	"mezzo/images/imagetest"
 )
 
 // environment is where the demo's cluster runs. onHost and onVM each fill in the functions, so that
@@ -18,12 +15,12 @@ import (
 type environment struct {
 	description string // shown in the demo's output
 	bin         string // path of the mezzo binary on this machine
-	master      string // host:port
-	image       string // file:// URL of the demo's image, as the agent sees it
+	project     string // the directory with the Compose file, on this machine
+	ip          string // of the cluster's machine, for the site's visitors
 	http        *http.Client
 
-	// command is like exec.CommandContext, but ensures that the program can reach the master.
-	command func(ctx context.Context, name string, args ...string) *exec.Cmd
+	// dial connects to an address of the cluster's machine.
+	dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// start starts `mezzo local` and waits for its agent.
 	start func(context.Context) error
 	// logTail returns the last lines of the cluster's log, or an error text if the log can't be
@@ -38,52 +35,37 @@ type environment struct {
 // The ports of the master and the single agent of `mezzo local`.
 const masterPort, agentPort = "5050", "5051"
 
-// chooseEnvironment uses this machine if it can enforce limits, and a VM otherwise. If stay is set,
-// the cluster will keep running after the demo, so a VM's ports are forwarded for the user.
-func chooseEnvironment(ctx context.Context, bin string, stay bool) (*environment, error) {
+const masterAddress = "127.0.0.1:" + masterPort
+
+// newEnvironment returns the VM, or else this machine.
+func newEnvironment(bin string, vm bool) (*environment, error) {
 	bin, err := filepath.Abs(bin)
 	if err != nil {
 		return nil, err
 	}
-	if why := whyHostUnsuitable(); why != "" {
-		return onVM(ctx, bin, why, stay)
+	if vm {
+		return onVM(bin)
 	}
 	return onHost(bin)
 }
 
-// whyHostUnsuitable returns why limits can't be enforced on this machine; "" if they can.
-func whyHostUnsuitable() string {
-	if os.Getuid() != 0 {
-		return "you are not root"
-	}
-	if _, err := os.Stat("/sys/fs/cgroup/cgroup.controllers"); err != nil {
-		return "this machine has no cgroups v2, which limits need"
-	}
-	return ""
-}
-
 // localArgs returns the arguments for `mezzo local`.
-func localArgs(ip, workDir string) []string {
-	args := []string{"local", "--ip=" + ip, "--port=" + masterPort, "--agents=1", "--work_dir=" + workDir}
-	args = append(args, "--resources=mem:960") // so that the memory hog can't fill the user's machine
-	if ip != "127.0.0.1" {                     // the demo calls from outside the VM, where it would need a login
-		args = append(args, "--insecure") // safe, because only this machine's root user can reach the VM's network
+func localArgs(workDir string) []string {
+	return []string{
+		"local", "--port=" + masterPort, "--work_dir=" + workDir,
+		// By default, an agent watches a new task for a minute before it lends that task's CPUs.
+		"--slack_window=15secs", "--oversubscribed_resources_interval=2secs",
 	}
-	return args
-}
-
-// writeImage makes the demo's OCI image out of this machine's busybox.
-func writeImage(path string) error {
-	return imagetest.WriteBusybox(path, imagetest.Options{})
 }
 
 // waitForAgent waits until the agent has registered. The error refers the user to the given log file.
 func (env *environment) waitForAgent(ctx context.Context, log string) error {
-	err := pollUsage(ctx, env, func(c *usage.Cluster) error {
-		if len(c.GetAgents()) == 0 {
+	err := poll(ctx, func(ctx context.Context) error {
+		c, err := getUsage(ctx, env)
+		if err == nil && len(c.GetAgents()) == 0 {
 			return errors.New("no agent yet")
 		}
-		return nil
+		return err
 	})
 	if err != nil {
 		return fmt.Errorf("mezzo local did not come up (its log: %s): %w", log, err)
@@ -93,10 +75,10 @@ func (env *environment) waitForAgent(ctx context.Context, log string) error {
 
 // stay waits until ctx ends or `mezzo local` exits.
 func (env *environment) stay(ctx context.Context) {
-	heading("The cluster runs at http://%s until you press Ctrl-C. Try `%s top` or `%s run --image %s -- echo hi` in another terminal",
-		env.master, env.bin, env.bin, env.image)
+	heading("The cluster runs at http://%s until you press Ctrl-C. Try `%s top` or `%s run %s echo hi` in another terminal",
+		masterAddress, env.bin, env.bin, image)
 	// The ticket in this address also logs in a browser that comes through ssh or a forwarded port, which the master can't identify.
-	heading("Open its web page. This address works once, within five minutes; `%s ui` prints another", env.bin)
+	heading("Open its web UI. This address works once, within five minutes; `%s ui` prints another", env.bin)
 	if err := env.mezzo(ctx, "ui", "--print"); err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -17,22 +18,16 @@ func onHost(bin string) (*environment, error) {
 	if err != nil {
 		return nil, err
 	}
-	env := &environment{
-		description: "on this machine, which has cgroups v2", bin: bin, master: "127.0.0.1:" + masterPort,
-		image: "file://" + filepath.Join(dir, "busybox.tar"), http: http.DefaultClient, command: exec.CommandContext,
-	}
+	env := &environment{description: "on this machine", bin: bin, ip: "127.0.0.1", dial: new(net.Dialer).DialContext, http: http.DefaultClient}
 	log, err := os.Create(filepath.Join(dir, "mezzo.log"))
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.Command(bin, localArgs("127.0.0.1", filepath.Join(dir, "work"))...)
+	cmd := exec.Command(bin, localArgs(filepath.Join(dir, "work"))...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C reaches only the demo, which stops the cluster
 	var waitErr error                                     // result of cmd.Wait; set before env.ended is closed
 	env.start = func(ctx context.Context) error {
-		if err := writeImage(filepath.Join(dir, "busybox.tar")); err != nil {
-			return err
-		}
 		if err := cmd.Start(); err != nil {
 			return err
 		}

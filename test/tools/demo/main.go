@@ -1,8 +1,8 @@
-// Command demo shows how mezzo enforces limits. It launches three tasks from one OCI image:
-// one within its limits, one that uses all its CPU time, and one that needs more memory than
-// it has. Then it prints what the master knows of them, and fails if that is not as expected.
-// After that it runs a database beside hogs. Last, it deploys a Compose file, updates it, and lets a bad version roll back.
-// It runs on this machine if it has cgroups v2 and the user is root, otherwise in a VM.
+// Command demo shows why mezzo exists. It deploys a site with HTTPS that reserves most of a machine, lets a Mesos framework
+// borrow the idle capacity, and lets the site take its reservation back. It also shows a memory kill, and the rollback of
+// a bad release. The demo fails if one of these effects does not occur, or if the site fails a request.
+//
+// run.sh prepares this machine or a VM, and then starts this program. scenario.go has the steps.
 package main
 
 import (
@@ -18,17 +18,18 @@ import (
 func main() {
 	stay := flag.Bool("stay", false, "keep the cluster running afterwards, until Ctrl-C")
 	bin := flag.String("bin", "bin/mezzo", "path of the mezzo binary")
+	vm := flag.Bool("vm", false, "run the cluster in the VM that `go run ./test/e2e/vm up` has started")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, *bin, *stay); err != nil {
+	if err := run(ctx, *bin, *vm, *stay); err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, bin string, stay bool) (err error) {
-	env, err := chooseEnvironment(ctx, bin, stay)
+func run(ctx context.Context, bin string, vm, stay bool) (err error) {
+	env, err := newEnvironment(bin, vm)
 	if err != nil {
 		return err
 	}
@@ -39,18 +40,15 @@ func run(ctx context.Context, bin string, stay bool) (err error) {
 			err = cerr
 		}
 	}()
-	heading("Running %s", env.description)
+	if env.project, err = os.MkdirTemp("", "mezzo-demo-shop"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(env.project)
+	heading("`mezzo local` starts a master and an agent %s", env.description)
 	if err := env.start(ctx); err != nil {
 		return err
 	}
-	heading("mezzo local runs a master and an agent in one process, at http://%s", env.master)
-	if err = runDemo(ctx, env); err == nil {
-		err = runNeighbours(ctx, env)
-	}
-	if err == nil {
-		err = runServices(ctx, env)
-	}
-	if err != nil {
+	if err := runScenario(ctx, env); err != nil {
 		if ctx.Err() == nil {
 			heading("The demo failed. The log of `mezzo local` ends with")
 			fmt.Println(env.logTail(ctx))

@@ -1,162 +1,154 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
-	"os/exec"
+	"path/filepath"
 	"strings"
-	"time"
 
-	"mezzo/api/mesos/mesosjson"
-	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
-	"mezzo/api/wire/usage"
+	"mezzo/images/imagetest"
 )
 
-// runDemo is the script of the demo. It launches three tasks, waits until the master reports the
-// expected state and usage for each, and prints that report.
-func runDemo(ctx context.Context, env *environment) error {
-	heading("Task 1 stays within its limits: it has 0.2 CPUs and 64 MiB, and uses almost nothing")
-	if err := env.mezzo(ctx, "run", "--detach", "--name=behaved", "--image="+env.image, "--cpus=0.2", "--mem=64", "--",
-		"sh", "-c", "while :; do echo tick; sleep 1; done"); err != nil {
-		return err
-	}
-	heading("Task 2 would use a whole CPU, but is limited to 0.5")
-	if err := env.mezzo(ctx, "run", "--detach", "--name=spinning", "--image="+env.image, "--cpus=0.5", "--mem=64", "--",
-		"sh", "-c", "while :; do :; done"); err != nil {
-		return err
-	}
-	heading("Task 3 needs 256 MiB of memory, but is limited to 32: the kernel kills it, and mezzo says why")
-	err := env.mezzo(ctx, "run", "--name=greedy", "--image="+env.image, "--cpus=0.2", "--mem=32", "--",
-		"dd", "if=/dev/zero", "of=/dev/null", "bs=256M", "count=1")
-	var exit *exec.ExitError // without --detach, `mezzo run` waits for the task and fails with it
-	if err == nil {
-		return errors.New("task 3 should have failed, but did not")
-	}
-	if !errors.As(err, &exit) {
-		return err
-	}
-	heading("What the master knows about the tasks: allocated, limit, used, throttled, state")
-	if err := pollUsage(ctx, env, checkTasks); err != nil {
-		return err
-	}
-	if err := env.mezzo(ctx, "top", "--once", "--all"); err != nil {
-		return err
-	}
-	heading("What is allocated on the agent, and its total")
-	return env.mezzo(ctx, "agents")
+const (
+	image = "upload://busybox"
+	host  = "shop.localhost"
+
+	// replicaCPUShare is the share of the machine's CPUs that each of the site's two replicas reserves.
+	replicaCPUShare = 0.3
+)
+
+const composeFile = `name: shop
+services:
+  web:
+    image: ` + image + `
+    command: httpd -f -p 8000 -h /www
+    volumes: ["./www:/www:ro"]
+    x-mezzo: {https: "` + host + `:8000"}
+    deploy:
+      replicas: 2
+      resources:
+        reservations: {cpus: "%.1f", memory: 128M}
+      update_config: {monitor: 2s}
+`
+
+// searchScript is a page of the site that needs much CPU time.
+const searchScript = `#!/bin/sh
+awk 'BEGIN { while (i < 200000) i++; printf "Content-Type: text/plain\r\n\r\n%d products searched\n", i }'
+`
+
+// scenario contains what the steps of the demo share.
+type scenario struct {
+	*environment
+	cpus    float64  // of the machine
+	compose string   // the Compose file of the good release
+	visitor *visitor // nil until the site is deployed
 }
 
-// checkTasks returns nil once all three tasks show the expected state and usage. Until then, its
-// error names what is missing.
-func checkTasks(c *usage.Cluster) error {
-	byName := map[string]*usage.TaskUsage{}
-	for _, t := range c.GetTasks() {
-		byName[t.GetName()] = t
+// runScenario runs the steps of the demo on a new cluster.
+func runScenario(ctx context.Context, env *environment) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	s := &scenario{environment: env}
+	for _, step := range []func(context.Context) error{s.deploy, s.exceedMemory, s.share, s.rollBack} {
+		if err := step(ctx); err != nil {
+			return err
+		}
 	}
-	behaved := byName["behaved"]
-	spinning := byName["spinning"]
-	greedy := byName["greedy"]
-	switch {
-	case behaved.GetState() != v1.TaskState_TASK_RUNNING:
-		return fmt.Errorf("behaved is %v", behaved.GetState())
-	case spinning.GetState() != v1.TaskState_TASK_RUNNING:
-		return fmt.Errorf("spinning is %v", spinning.GetState())
-	case greedy.GetState() != v1.TaskState_TASK_FAILED:
-		return fmt.Errorf("greedy is %v", greedy.GetState())
-	case greedy.GetUsed().GetMemory().GetOomKills() == 0:
-		return errors.New("greedy has no OOM kill")
-	case spinning.GetUsed().GetCpu().GetThrottledShare() < 0.5:
-		return fmt.Errorf("spinning is throttled in %.0f %% of its periods", 100*spinning.GetUsed().GetCpu().GetThrottledShare())
+	answered, err := s.visitor.result()
+	if err != nil {
+		return err
 	}
-	// The limit is 0.5 CPUs, plus 10% tolerance. Check only the upper bound, because
-	// on a busy machine the task gets less CPU.
-	if rate := spinning.GetUsed().GetCpu().GetRateCpus(); rate > 0.55 {
-		return fmt.Errorf("spinning uses %.3f CPUs", rate)
-	}
+	heading("Through all of this, the site has answered each of its visitor's %d requests", answered)
 	return nil
 }
 
-// pollUsage polls GET_USAGE until check returns nil, for at most commandTimeout.
-func pollUsage(ctx context.Context, env *environment, check func(*usage.Cluster) error) error {
-	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
-	defer cancel()
-	tick := time.NewTicker(500 * time.Millisecond)
-	defer tick.Stop()
-	var last error // the latest error that the timeout itself did not cause
-	for {
-		c, err := getUsage(ctx, env)
-		if err == nil {
-			if err = check(c); err == nil {
-				return nil
-			}
-		}
-		if last == nil || ctx.Err() == nil {
-			last = err
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("timed out polling the master: %w", last)
-		case <-tick.C:
-		}
+// deploy starts the site, and a visitor that requests its home page until ctx ends.
+func (s *scenario) deploy(ctx context.Context) error {
+	m, err := measure(ctx, s.environment)
+	if err != nil {
+		return err
 	}
+	s.cpus = m.totalCPUs
+	s.compose = fmt.Sprintf(composeFile, replicaCPUShare*s.cpus)
+	if err := errors.Join(
+		imagetest.WriteBusybox(filepath.Join(s.project, "busybox.tar"), imagetest.Options{}),
+		s.write("compose.yaml", s.compose),
+		s.write("www/index.html", "Welcome to the shop\n"),
+		s.write("www/cgi-bin/search", searchScript),
+	); err != nil {
+		return err
+	}
+	heading("1. A site reserves %.0f %% of the CPUs for its busiest hour. One line gives it HTTPS", 200*replicaCPUShare)
+	fmt.Print("$ cat compose.yaml\n", s.compose)
+	if err := s.mezzo(ctx, "image", "push", "busybox.tar"); err != nil {
+		return err
+	}
+	if err := s.mezzo(ctx, "up"); err != nil {
+		return err
+	}
+	s.visitor, err = startVisitor(ctx, s.environment)
+	return err
 }
 
-func getUsage(ctx context.Context, env *environment) (*usage.Cluster, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+env.master+"/api/v1", strings.NewReader(`{"type":"GET_USAGE"}`))
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := env.http.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return nil, err
-	}
-	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("GET_USAGE: %s: %s", resp.Status, bytes.TrimSpace(body))
-	}
-	var r master.Response
-	if err := mesosjson.Unmarshal(body, &r); err != nil {
-		return nil, err
-	}
-	return r.GetGetUsage(), nil
+// write saves a file of the Compose project.
+func (s *scenario) write(name, content string) error {
+	path := filepath.Join(s.project, name)
+	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o755))
 }
 
-// commandTimeout limits one mezzo command, which would otherwise wait forever if the master is down.
-// It is long enough for a busy machine.
-const commandTimeout = 20 * time.Minute
-
-// mezzo prints a mezzo command line as a user would type it, and runs it against the cluster.
-func (env *environment) mezzo(ctx context.Context, args ...string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("timed out after %v", commandTimeout))
-	defer cancel()
-	shown := make([]string, len(args))
-	for i, a := range args {
-		if strings.ContainsAny(a, " ;*") {
-			a = "'" + a + "'"
+// exceedMemory runs a job that needs more memory than it has. Meanwhile, the agent learns that the site is idle.
+func (s *scenario) exceedMemory(ctx context.Context) error {
+	heading("2. A job with 32 MiB of memory tries to take 256. The kernel kills it, and mezzo says why")
+	if err := s.mezzoFails(ctx, "run", "--name=greedy", "--cpus=0.2", "--mem=32", image,
+		"dd", "if=/dev/zero", "of=/dev/null", "bs=256M", "count=1"); err != nil {
+		return err
+	}
+	return poll(ctx, func(ctx context.Context) error {
+		m, err := measure(ctx, s.environment)
+		if err == nil && m.oomKills == 0 {
+			return errors.New("the master knows of no OOM kill")
 		}
-		shown[i] = a
+		return err
+	})
+}
+
+// share lets a second framework borrow the site's reservation, and the site take it back.
+func (s *scenario) share(ctx context.Context) error {
+	heading("3. The site is nearly idle, so a Mesos framework borrows its CPUs for batch work")
+	fmt.Println("(Here the agent looks at the usage of the last 15 seconds. By default, it looks at five minutes.)")
+	if err := s.mezzo(ctx, "image", "push", "--login=root", "busybox.tar"); err != nil { // a framework can't use a team's uploads
+		return err
 	}
-	fmt.Println("$ mezzo", strings.Join(shown, " "))
-	cmd := env.command(ctx, env.bin, args...)
-	cmd.Env = append(os.Environ(), "MEZZO_MASTER="+env.master)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	err := cmd.Run()
-	if ctx.Err() != nil {
-		err = context.Cause(ctx) // the command was killed, so don't report its exit code
-	}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	b, err := startBatch(ctx, s.environment, s.cpus, fail)
 	if err != nil {
-		return fmt.Errorf("mezzo %s: %w", args[0], err)
+		return err
 	}
-	return nil
+	if err := s.chart(ctx, 7, "batch work runs", func(m measurement) bool { return m.batch.cpus > 0 }); err != nil {
+		return err
+	}
+	if err := s.mezzo(ctx, "top", "--once"); err != nil {
+		return err
+	}
+
+	heading("4. Many visitors search the site. It gets its reservation back at once, and the batch tasks wait")
+	rush, endRush := context.WithCancel(ctx)
+	defer endRush()
+	s.visitor.search(rush, 2*int(s.cpus))
+	if err := s.chart(ctx, 4, "the site has the CPUs", func(m measurement) bool { return m.site.cpus > 4*m.batch.cpus }); err != nil {
+		return err
+	}
+	return b.client.Teardown(ctx)
+}
+
+// rollBack deploys a release that can't start.
+func (s *scenario) rollBack(ctx context.Context) error {
+	heading("5. A release with a typo in its command is rolled back")
+	if err := s.write("compose.yaml", strings.Replace(s.compose, "-h /www", "-h /wwww", 1)); err != nil {
+		return err
+	}
+	return s.mezzoFails(ctx, "up")
 }
