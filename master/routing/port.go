@@ -149,7 +149,7 @@ func (c *portCheck) add(r *routes.Endpoint, held []*v1.Resource) error {
 	ps, h, own := &c.table.ports, holderOf(r), portsIn(held)
 	local, numbers := ps.local[localOwner{c.node, r.Principal()}], ps.numbers[r.Principal()]
 	for _, p := range r.GetPublished() {
-		if err := cmp.Or(c.checkReserved(p, own), c.checkRivals(h, p)); err != nil {
+		if err := cmp.Or(c.checkReserved(p, own), c.checkRivals(r, h, p)); err != nil {
 			return err
 		}
 		if p.GetLocal() && numbers[portOf(p)] == 0 {
@@ -174,17 +174,29 @@ func (c *portCheck) add(r *routes.Endpoint, held []*v1.Resource) error {
 	return ps.counts.Check(r.Principal(), int64(len(c.everywhere)))
 }
 
-// checkRivals returns an error if holder h can't have port p because another one has it.
-func (c *portCheck) checkRivals(h holder, p *routes.Published) error {
+// checkRivals returns an error if record r, whose holder is h, can't have port p because another holder has it.
+func (c *portCheck) checkRivals(r *routes.Endpoint, h holder, p *routes.Published) error {
 	for e := range c.earlier.rivals(c.node, h, p) {
 		return portConflict(p, e.record)
 	}
 	for e := range c.table.ports.rivals(c.node, h, p) {
-		if yields := e.node.isLost() || c.running && c.table.cfg.isOutdated(e.node); !yields {
+		switch {
+		case c.running && (e.node.isLost() || c.table.cfg.isOutdated(e.node)):
+		case !e.node.isLost():
 			return portConflict(p, e.record)
+		case !e.yieldsTo(r.Principal(), p):
+			return fmt.Errorf("a task on the unreachable agent %s keeps its ports for an hour, unless an admin marks that agent as gone: %w",
+				e.node.id, portConflict(p, e.record))
 		}
 	}
 	return nil
+}
+
+// yieldsTo reports whether a principal may take port p from e, whose agent is unreachable. Other principals must wait until e gets
+// no more traffic, or an outage would let them take over its clients. The orchestrator has already checked who owns a host name.
+func (e *endpoint) yieldsTo(principal string, p *routes.Published) bool {
+	isSameSite := func(q *routes.Published) bool { return q.GetHost() != "" && q.GetHost() == p.GetHost() }
+	return e.record.Principal() == principal || e.node.hidden || slices.ContainsFunc(e.record.GetPublished(), isSameSite)
 }
 
 func portConflict(p *routes.Published, rival *routes.Endpoint) error {

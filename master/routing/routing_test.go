@@ -280,9 +280,9 @@ func TestPorts(t *testing.T) {
 	w.failOver()
 	w.connect(a1)
 	w.refused(a1, "bob", "publish=8080:80", errs.Conflict, holder)
-	// A task on an unreachable agent loses its port to the next, for good.
+	// A task on an unreachable agent loses its port to its principal's next task, for good.
 	w.remove(a2, roster.Unreachable)
-	heir := w.run(a1, "bob", "heir", "publish=8080:80")
+	heir := w.run(a1, "ann", "heir", "publish=8080:80")
 	w.connect(a2)
 	w.setReady(web2, true)
 	w.settle()
@@ -291,6 +291,24 @@ func TestPorts(t *testing.T) {
 	}
 	w.end(heir) // its container is still stopping
 	w.run(a1, "ann", "next", "publish=8080:80")
+}
+
+// TestPortsOfUnreachableTasks checks that an outage does not let another principal take a port, and with it the port's clients.
+func TestPortsOfUnreachableTasks(t *testing.T) {
+	const shop, blog = services.FrameworkPrefix + "shop", services.FrameworkPrefix + "blog"
+	w := newWorld(t, 2, smallRange)
+	a1, a2 := w.agents[0], w.agents[1]
+	w.run(a2, shop, "web", "service=web publish=8080:80 site=shop.example")
+	w.remove(a2, roster.Unreachable)
+	w.refused(a1, "bob", "publish=8080:80", errs.Conflict, "unreachable")
+	w.failOver()
+	w.connect(a1)
+	for _, words := range []string{"publish=8080:80", "local=8080:80", "publish=443:80"} {
+		w.refused(a1, "bob", words, errs.Conflict, "unreachable")
+	}
+	w.run(a1, blog, "moved", "service=web site=shop.example") // the orchestrator has given the name to this team
+	w.pass(2, time.Hour)
+	w.run(a1, "bob", "heir", "publish=8080:80")
 }
 
 // TestHostNames checks that each name is a port of its own, and that names and the plain ports 80 and 443 exclude each other.
@@ -324,6 +342,7 @@ func TestHostNames(t *testing.T) {
 	}
 
 	w.remove(a2, roster.Unreachable)
+	w.pass(2, time.Hour)
 	launch(a1, "ann", "heir", "publish=443:80")
 	w.connect(a2)
 	w.settle()
