@@ -31,6 +31,7 @@ type PublicAccount struct {
 	Generation  uint64       `json:"generation,omitempty"`
 	Level       access.Level `json:"access,omitempty"`
 	Certificate bool         `json:"certificate,omitempty"`
+	HasLogin    bool         `json:"has_login,omitempty"` // it is a local account; see Account.Login
 	Locked      bool         `json:"locked,omitempty"`
 	Teams       []string     `json:"teams,omitempty"`
 }
@@ -42,7 +43,7 @@ func (s *State) View() (*View, error) {
 	v := &View{Version: s.Version, Accounts: make(map[string]PublicAccount, len(s.Accounts)), Orders: s.Orders, FileRules: s.fileRules()}
 	v.Ended, v.Teams = s.Ended, s.Teams
 	for name, a := range s.Accounts {
-		account := PublicAccount{Generation: a.Generation, Locked: a.Locked, Teams: a.Teams}
+		account := PublicAccount{Generation: a.Generation, HasLogin: a.Login != nil, Locked: a.Locked, Teams: a.Teams}
 		if a.Login != nil {
 			account.Level, account.Certificate = a.Login.Level, a.Login.Certificate
 		}

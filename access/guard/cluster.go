@@ -2,11 +2,13 @@ package guard
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 
 	"mezzo/access"
 	"mezzo/access/directory"
 	"mezzo/access/password"
+	"mezzo/api/errs"
 )
 
 // Cluster provides the logins and rules that all machines of a cluster share. Package store implements it.
@@ -91,9 +93,10 @@ func (g *Guard) checkCurrent(ctx context.Context, c access.Caller) error {
 }
 
 // Admit returns c with the current generation of its principal. It is for callers that a handler has
-// authenticated itself, such as by single sign-on.
+// authenticated itself: a trusted user of this machine (c.Local), or a person who uses single sign-on. The latter
+// must not have the name of a local account, or the provider could hand out that account's teams and frameworks.
 //
-// Errors: errs.Invalid if the principal is locked out; errs.Unavailable.
+// Errors: errs.Invalid if the principal is locked out or has such a name; errs.Unavailable.
 func (g *Guard) Admit(ctx context.Context, c access.Caller) (access.Caller, error) {
 	if g.deps.Cluster == nil {
 		return c, nil
@@ -102,6 +105,10 @@ func (g *Guard) Admit(ctx context.Context, c access.Caller) (access.Caller, erro
 		return access.Caller{}, err
 	}
 	v := g.deps.Cluster.View()
+	if !c.Local && v.Accounts[c.Principal].HasLogin {
+		return access.Caller{}, fmt.Errorf("%s is a local account, so it can't use single sign-on: log in with its secret or certificate, "+
+			"or ask an admin to remove the account with `mezzo user rm`: %w", c.Principal, errs.Invalid)
+	}
 	c.Generation = v.Accounts[c.Principal].Generation
 	return c, v.Check(c)
 }

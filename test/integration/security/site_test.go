@@ -55,6 +55,12 @@ func TestSingleSignOn(t *testing.T) {
 	ann.Fails(t, "mezzo login", "ps")
 	ann.Succeeds(t, "logged in as ann@example.org", "login", caFlag, "--sso")
 	ann.Succeeds(t, "", "ps")
+
+	// The provider can't vouch for a local account, whose teams and frameworks she would get.
+	root.Must(t, "user", "add", "ann@example.org", "--access=member")
+	ann.Fails(t, "is a local account", "login", caFlag, "--sso")
+	root.Must(t, "user", "rm", "ann@example.org")
+	ann.Succeeds(t, "logged in as ann@example.org", "login", caFlag, "--sso")
 }
 
 // withCert appends the flags that select the certificate files f to args.
