@@ -30,8 +30,8 @@ func TestRulesWithoutEffect(t *testing.T) {
 	for rule, fix := range map[string]string{
 		"deny b use_host network:host":           "the feature network",
 		"deny b use_host network:mezzo":          "need no permission",
-		"deny team:shop use_host paths":          "member's login",
-		"deny team:shop run_tasks":               "member's login",
+		"deny team:shop use_host paths":          "member's account",
+		"deny team:shop run_tasks":               "member's account",
 		"deny team:shop use_secrets team:shop/%": "its own secrets",
 		"deny b use_volumes b":                   "create_volumes",
 		"deny eng* run_tasks":                    "no wildcards",
