@@ -12,7 +12,7 @@ export CGO_ENABLED := 0
 # It saves another tenth by collecting no garbage below 1 GiB. -toolexec keeps that setting from the tests.
 export GOFLAGS += -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
 
-# npm writes this file when it has installed the libraries and tools of the web page.
+# npm writes this file when it has installed the libraries and tools of the web UI.
 UI_MODULES := ui/node_modules/.package-lock.json
 
 include test/tiers.mk test/suites.mk
@@ -27,7 +27,7 @@ build: ## build bin/mezzo, with its other names (mesos-master, mesos-agent, …)
 	go build -trimpath -ldflags '$(LDFLAGS)' -o bin/mezzo ./cmd/mezzo
 	@for n in mesos-master mesos-agent mesos-slave mesos-local; do ln -sf mezzo bin/$$n; done
 
-ui: $(UI_MODULES) ## build the web page into ui/dist, after a change in ui/; needs Node.js 20.19 or newer
+ui: $(UI_MODULES) ## build the web UI into ui/dist, after a change in ui/; needs Node.js 20.19 or newer
 	ui/build.sh
 
 $(UI_MODULES): ui/package-lock.json
@@ -50,7 +50,7 @@ demo: ## let a site and a batch framework share a machine, and roll back a bad r
 	@test/tools/demo/run.sh $(if $(STAY),-stay)
 
 # test/tiers.mk has the phases of the next two targets.
-test: ## run the unit tests, and one end-to-end story for each capability, also in a VM
+test: ## run the unit tests, and one end-to-end scenario for each capability, also in a VM
 	@rm -f bin/phases.txt bin/rest-*.txt
 	@echo "Seven phases run, partly side by side. packages, modules, build and vm-image prepare; unit, stories and vm-stories test."
 	@$(call timed,phase-unit phase-stories phase-vm-stories)
@@ -70,7 +70,7 @@ lint-go: $(GOLANGCI)
 # This benchmark is a module of its own, so a change of the main go.mod can break it unnoticed.
 	go vet -C test/bench/replog .
 
-lint-ui: $(UI_MODULES) ## check the types, the format and the lint rules of the web page
+lint-ui: $(UI_MODULES) ## check the types, the format and the lint rules of the web UI
 	cd ui && npm run --silent lint
 
 # golangci-lint is built from source, which takes two minutes the first time. The file name

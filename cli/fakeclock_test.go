@@ -44,6 +44,8 @@ func startServer(t *testing.T, h http.Handler) *httptest.Server {
 func transportFor(t *testing.T) *http.Transport {
 	transport := &http.Transport{}
 	if l, ok := memoryListeners.Load(t); ok {
+		// A read deadline of bufconn can fire after the server has cleared it, which would cancel the connection's next request.
+		transport.DisableKeepAlives = true
 		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return l.(memoryListener).DialContext(ctx) }
 	}
 	return transport

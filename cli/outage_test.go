@@ -103,19 +103,27 @@ func TestTaskOfRecoveredAgent(t *testing.T) {
 	 "get_tasks":{"completed_tasks":[
 	  {"name":"db","task_id":{"value":"db-1"},"framework_id":{"value":"fw"},"agent_id":{"value":"a2"},"state":"TASK_FAILED"}]}}}`
 	const notYet = "1 agent has not reregistered with the new leader yet"
-	c := newCluster(t)
-	c.set(master.Call_GET_STATE, recovered)
-	c.waiting.Store(&[]services.WaitingTask{waitingTask})
-	for line, want := range map[string]string{
-		"logs x": notYet, "exec x true": notYet, "kill x": notYet, "describe task x": notYet,
-		"exec db true": notYet, "exec db-1 true": "has ended", "logs web-aaaaaa": notYet,
-	} {
-		r := executeWith(t, cli.Deps{LeaderTimeout: time.Nanosecond}, append([]string{"--master=" + c.addr()}, strings.Fields(line)...)...)
-		if !strings.Contains(fmt.Sprint(r.err), want) {
-			t.Errorf("%s: got %v, want %q", line, r.err, want)
-		}
+	start := func(t *testing.T) *cluster {
+		c := newCluster(t)
+		c.set(master.Call_GET_STATE, recovered)
+		c.waiting.Store(&[]services.WaitingTask{waitingTask})
+		return c
 	}
+	// These commands try only once, so on a real clock a busy machine could make the master look silent.
+	t.Run("without waiting", withFakeClock(func(t *testing.T) {
+		c := start(t)
+		for line, want := range map[string]string{
+			"logs x": notYet, "exec x true": notYet, "kill x": notYet, "describe task x": notYet,
+			"exec db true": notYet, "exec db-1 true": "has ended", "logs web-aaaaaa": notYet,
+		} {
+			r := executeWith(t, cli.Deps{LeaderTimeout: time.Nanosecond}, append([]string{"--master=" + c.addr()}, strings.Fields(line)...)...)
+			if !strings.Contains(fmt.Sprint(r.err), want) {
+				t.Errorf("%s: got %v, want %q", line, r.err, want)
+			}
+		}
+	}))
 
+	c := start(t)
 	var polls atomic.Int64
 	addr := c.front(func(_ http.ResponseWriter, call master.Call_Type) bool {
 		if call == master.Call_GET_STATE && polls.Add(1) == 2 {

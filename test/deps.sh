@@ -1,7 +1,7 @@
 #!/bin/sh
 # deps.sh GROUP… installs the Debian packages that each group needs, unless they are already
 # installed. Groups: demo, stories (`make test`), native (all tests on this machine), gen (code generation), libmesos
-# (building libmesos.so), ui (the web page), bench (benchmarks). test/e2e/vm/host-deps.sh installs the
+# (building libmesos.so), ui (the web UI), bench (benchmarks). test/e2e/vm/host-deps.sh installs the
 # packages for running VMs.
 set -eu
 
@@ -34,7 +34,7 @@ packages() {
 		# Shows the settings of the cluster network's devices.
 		echo ethtool
 		echo dbus-daemon dbus-system-bus-common python3-dbus python3-gi gir1.2-glib-2.0 # for an unpacked firewalld
-		# The browser for the tests of the web page.
+		# The browser for the tests of the web UI.
 		echo chromium-headless-shell fonts-dejavu-core
 		# Any Node.js with npm will do, so install Debian's only if npm is missing.
 		command -v npm >/dev/null || echo nodejs npm
