@@ -71,7 +71,7 @@ func change(
 	}
 	for _, plan := range plans {
 		if plan.Replaces != nil {
-			op.Progress("returning %s from release %d to release %d", plan.Project, plan.Replaces.Number, plan.Release)
+			op.Progress("rolling %s", rollbackText(plan))
 		}
 		if !o.JSON() {
 			printPlan(d.Stdout, plan)
@@ -79,6 +79,15 @@ func change(
 		err = errors.Join(err, wait.finish(ctx, d, op, plan, o.JSON()))
 	}
 	return err
+}
+
+// rollbackText describes the rollback of a project, as a phrase that follows "roll". The target is the current release itself if
+// the rollback only restores services that have left that release.
+func rollbackText(plan *services.Plan) string {
+	if plan.Replaces.Number == plan.Release {
+		return fmt.Sprintf("all services of %s back to release %d", plan.Project, plan.Release)
+	}
+	return fmt.Sprintf("%s back from release %d to release %d", plan.Project, plan.Replaces.Number, plan.Release)
 }
 
 // preview prints the plan of a command that is a dry run, with its questions about data.
@@ -91,7 +100,7 @@ func preview(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmdut
 		return op.PrintAny(plan)
 	}
 	if plan.Replaces != nil {
-		op.Progress("this would roll %s back from release %d to release %d", plan.Project, plan.Replaces.Number, plan.Release)
+		op.Progress("this would roll %s", rollbackText(plan))
 	}
 	printPlan(d.Stdout, plan)
 	(&consent{flags: command.Data}).print(d.Stdout, plan.Questions)

@@ -51,7 +51,7 @@ func (w *waitFlags) finish(ctx context.Context, d cmdutil.Deps, op *cmdutil.Oper
 	}
 	switch {
 	case ctx.Err() != nil:
-		op.Progress("stopped waiting; the change goes on. `mezzo services %s` shows it", plan.Project)
+		op.Progress("stopped waiting, but the change continues; `mezzo services %s` shows its progress", plan.Project)
 	case asJSON:
 		return errors.Join(err, op.PrintAny(struct {
 			Plan    *services.Plan    `json:"plan"`

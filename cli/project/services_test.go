@@ -183,6 +183,14 @@ func TestRepeatedUpReportsRollback(t *testing.T) {
 	}
 }
 
+func TestRollbackText(t *testing.T) {
+	for target, want := range map[uint64]string{1: "shop back from release 3 to release 1", 3: "all services of shop back to release 3"} {
+		if got := rollbackText(&services.Plan{Project: "shop", Release: target, Replaces: &services.Release{Number: 3}}); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 // TestUpAwaitsTheResultOfACrashLoop has a service that begins to crash after its update has succeeded.
 func TestUpAwaitsTheResultOfACrashLoop(t *testing.T) {
 	plan := &services.Plan{

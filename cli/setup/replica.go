@@ -27,11 +27,11 @@ func (p *replicaProgress) missing(all []Replica) string {
 	leads := slices.IndexFunc(all, func(r Replica) bool { return r.Role == "leads" })
 	switch {
 	case own < 0 || all[own].Role == "unreachable":
-		return "the master starts"
+		return "the master is starting"
 	case all[own].Role == "empty":
 		return "the other masters must reach this one at " + p.addr
 	case leads < 0:
-		return "the masters elect a leader, which needs a majority of them"
+		return "the masters are electing a leader, which needs a majority of them"
 	}
 	leader, learns := all[leads], all[own].Role == "learns"
 	p.goal = cmp.Or(p.goal, leader.End)
@@ -43,9 +43,9 @@ func (p *replicaProgress) missing(all []Replica) string {
 	isVoteFree := len(leader.Voters)%2 == 0 && len(leader.Learners) > 0
 	switch {
 	case all[own].End < p.goal:
-		return "the master copies the log"
+		return "the master is copying the log"
 	case isVoteFree, learns && (len(leader.Learners) > 1 || !slices.Contains(leader.Learners, p.addr)):
-		return "the new masters get their votes"
+		return "the new masters are getting their votes"
 	}
 	return ""
 }

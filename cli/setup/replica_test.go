@@ -13,10 +13,10 @@ func TestReplicaProgress(t *testing.T) {
 		voters, learners string // as the leader a reports them; no voters: no leader
 		want             string
 	}{
-		{"unreachable", 0, "a", "", "starts"},
+		{"unreachable", 0, "a", "", "is starting"},
 		{"empty", 0, "a", "", "must reach this one at b"},
-		{"follows", 9, "", "", "elect a leader"},
-		{"learns", 3, "a", "b", "copies the log"},
+		{"follows", 9, "", "", "electing a leader"},
+		{"learns", 3, "a", "b", "copying the log"},
 		{"learns", 9, "a", "b", ""},     // the second master
 		{"learns", 9, "a c d", "b", ""}, // the fourth
 		{"learns", 9, "a", "b c", "votes"},

@@ -204,7 +204,7 @@ func (r *run) awaitMaster(ctx context.Context, isNew bool) error {
 	}
 	r.result.Voters = p.voters
 	if isNew && len(p.voters) > 1 { // agents that know only the first master must not lose it yet
-		fmt.Fprintln(r.Progress, "waiting: the agents learn the new masters")
+		fmt.Fprintln(r.Progress, "waiting: the agents are learning about the new masters")
 		return pause.For(ctx, announceTime)
 	}
 	return nil
@@ -216,10 +216,10 @@ func (r *run) awaitAgent(ctx context.Context) error {
 	return r.awaitDaemon(ctx, r.agent, func() (string, error) {
 		var metrics map[string]float64
 		if askAsRoot(ctx, r.agent, "/metrics/snapshot", &metrics) != nil {
-			return "the agent starts", nil
+			return "the agent is starting", nil
 		}
 		if metrics["slave/registered"] != 1 {
-			return "the agent registers with the leading master", checkKernel()
+			return "the agent is registering with the leading master", checkKernel()
 		}
 		return "", nil
 	})

@@ -22,8 +22,9 @@ func rangeText(r netip.Prefix) string {
 	if !r.IsValid() {
 		return "`sudo mezzo network subnets` shows the range from which tasks get their addresses.\n"
 	}
-	return fmt.Sprintf("Tasks get their addresses from %v, of which mezzo routes only what it uses. Until the first task, it may move\n"+
-		"to avoid a machine that joins. If your site uses that range, repeat this command with --set master.network_range=RANGE.\n", r)
+	return fmt.Sprintf("Tasks get their addresses from %v. mezzo routes only the part of that range that it uses.\n"+
+		"Until the first task starts, mezzo may choose another range to avoid a conflict with a machine that joins.\n"+
+		"If your own network uses that range, repeat this command with --set master.network_range=RANGE.\n", r)
 }
 
 // firewallText returns the commands that open some ports in firewalld or ufw, or "" for a machine that has neither. mezzo does not

@@ -104,7 +104,7 @@ func (c *Controller) publish() {
 	}
 	if word := status.Summarize(s); word != s.Reported && !isUnconfirmed(s, word) {
 		s.Reported = word
-		s.ReportAs(severities[word], api.ServiceEvent, "is %s", word)
+		s.ReportAs(severities[word], api.ServiceEvent, "is %s", strings.ReplaceAll(string(word), "_", " "))
 	}
 }
 
