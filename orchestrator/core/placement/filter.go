@@ -400,7 +400,7 @@ func (r *request) checkFree(n *state.Node) Reason {
 	}
 	switch {
 	case len(short) > 0:
-		return noRoom("too little free " + scarcest(short))
+		return noRoom("not enough free " + scarcest(short))
 	case r.store().Now.Sub(state.Latest(r.slot.Since, offeredAt)) >= state.UnplacedTime:
 		return noRoom("full, reserved for others, or over quota")
 	}

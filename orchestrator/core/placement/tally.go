@@ -12,7 +12,7 @@ import (
 // Tally counts agents by the reason why they can't run a replica.
 type Tally map[string]int
 
-// String lists the reasons, the most common first: "too little free mem (3 agents); draining (1 agent)".
+// String lists the reasons, the most common first: "not enough free mem (3 agents); draining (1 agent)".
 func (t Tally) String() string {
 	if len(t) == 0 {
 		return "the cluster has no agents"

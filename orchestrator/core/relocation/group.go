@@ -352,7 +352,7 @@ func (g *group) whyNotOn(n *state.Node, t *transfer.Transfer, needs resources.Qu
 		free = n.Total.Minus(n.Others).Minus(n.Used.Max(g.store.Cluster.Allocated[n.ID]))
 	}
 	if short := n.Charge(needs).Minus(free.Minus(n.Charge(g.promised(n, t)))); len(short) > 0 {
-		return "too little free " + short[0].Name
+		return "not enough free " + short[0].Name
 	}
 	return ""
 }
