@@ -15,7 +15,8 @@ import (
 type batch struct {
 	client      *scheduler.Client
 	machineCPUs float64
-	launched    int // the number of tasks so far; only the client's handlers use it
+	// The numbers of offers and of tasks so far. Only the client's handlers use them.
+	offered, launched int
 }
 
 // startBatch subscribes the framework through the Mesos v1 HTTP API. It calls fail if the framework or one of its tasks fails.
@@ -58,11 +59,15 @@ func (b *batch) offers(ctx context.Context, offers []*v1.Offer) error {
 	return nil
 }
 
-// taskFor returns the largest task that fits into the revocable resources of an offer, or nil.
+// taskFor returns a task for all revocable CPUs of an offer, in steps of 5 % of the machine, or nil if they are too few.
+//
+// In an emulated VM, each start of a container keeps the CPUs busy for seconds, and the agent lends less meanwhile. So the
+// framework waits for one large offer. It asks for less with each offer, because a busy machine may never have much idle capacity.
 func (b *batch) taskFor(offer *v1.Offer) *v1.TaskInfo {
-	for _, share := range []float64{0.3, 0.1} {
-		cpus := share * b.machineCPUs
-		if picked, fits := scheduler.TakeRevocable(offer, map[string]float64{"cpus": cpus, "mem": 64}); fits {
+	b.offered++
+	for percent := 90; percent >= max(15, 80-b.offered); percent -= 5 {
+		cpus := b.machineCPUs * float64(percent) / 100
+		if picked, fits := scheduler.TakeRevocable(offer, map[string]float64{"cpus": cpus, "mem": 256}); fits {
 			return b.newTask(offer.GetAgentId(), picked[0], cpus)
 		}
 	}

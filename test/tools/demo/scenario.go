@@ -127,14 +127,14 @@ func (s *scenario) share(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.chart(ctx, 7, "batch work runs", func(m measurement) bool { return m.batch.cpus > 0 }); err != nil {
+	if err := s.chart(ctx, 5, "batch work runs", func(m measurement) bool { return m.batch.cpus > 0 }); err != nil {
 		return err
 	}
 	if err := s.mezzo(ctx, "top", "--once"); err != nil {
 		return err
 	}
 
-	heading("4. Many visitors search the site. It gets its reservation back at once, and the batch tasks wait")
+	heading("4. Many visitors search the site. It gets its reservation back at once, and the batch work waits")
 	rush, endRush := context.WithCancel(ctx)
 	defer endRush()
 	s.visitor.search(rush, 2*int(s.cpus))
