@@ -66,6 +66,7 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 			return api.Plan{}, err
 		}
 		t.observeAgents(now)
+		t.observeInventories()
 	}
 	values := s.Project.Seal(t.header.Salt)
 	var plan api.Plan

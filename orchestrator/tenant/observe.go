@@ -56,14 +56,15 @@ func (t *tenant) observeAgents(now *cluster.Observation) {
 func (t *tenant) observeInventories() {
 	unread := t.seenCopies.Unread
 	news, now := t.set.deps.Observer.InventoryNews(t.team, &t.seenCopies)
-	if len(news) > 0 && now.Asked.After(t.seen.Asked) {
+	unreadChanged := !maps.Equal(unread, t.seenCopies.Unread) // also when an unread agent has left the list
+	if (len(news) > 0 || unreadChanged) && now.Asked.After(t.seen.Asked) {
 		t.observeAgents(&now)
 		t.set.deps.Observer.Hurry()
 	}
 	for _, part := range news {
 		t.handle(part)
 	}
-	if !maps.Equal(unread, t.seenCopies.Unread) {
+	if unreadChanged {
 		t.handle(event.Unread{Agents: t.seenCopies.Unread})
 	}
 	for _, listed := range t.set.deps.Observer.Listings(t.core.WantedListings(), &t.seenCopies) {

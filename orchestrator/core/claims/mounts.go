@@ -415,7 +415,7 @@ func (c *Change) releaseReplaced() {
 				v := c.Store.Lookup(row.Name)
 				return v.HasOrAwaitsData() && c.mounts[v] == ""
 			}
-			if slices.ContainsFunc(c.Store.Expand(before), unused) {
+			if slices.ContainsFunc(c.Store.Expand(before), unused) || c.leavesHostPath(before) {
 				return
 			}
 			if s != nil {

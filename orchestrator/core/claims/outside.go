@@ -32,6 +32,18 @@ func (c *Change) askAboutOutside(next *spec.Service) {
 	}
 }
 
+// leavesHostPath reports whether the service with these claims may have written to a host path that no service of the file mounts.
+func (c *Change) leavesHostPath(before *state.Claims) bool {
+	mounted := map[string]bool{}
+	for _, next := range c.Next {
+		for _, m := range next.Task.Mounts {
+			mounted[locationOf(m)] = true
+		}
+	}
+	isLeft := func(m spec.Mount) bool { return state.WritesToPath(m) && !mounted[locationOf(m)] }
+	return slices.ContainsFunc(before.Mounts, isLeft) && c.Store.Volumes[state.HostPathsName(before.Project, before.Service)].HasData()
+}
+
 // replacementOf returns the mount that shows other files than was does at the same mount point, if there is one.
 func replacementOf(was spec.Mount, mounts []spec.Mount) (spec.Mount, bool) {
 	for _, m := range mounts {
