@@ -52,8 +52,8 @@ demo: ## let a site and a batch framework share a machine, and roll back a bad r
 # test/tiers.mk has the phases of the next two targets.
 test: ## run the unit tests, and one end-to-end scenario for each capability, also in a VM
 	@rm -f bin/phases.txt bin/rest-*.txt
-	@echo "Seven phases run, partly side by side. packages, modules, build and vm-image prepare; unit, stories and vm-stories test."
-	@$(call timed,phase-unit phase-stories phase-vm-stories)
+	@echo "Seven phases run, partly side by side. packages, modules, build and vm-image prepare; unit, scenarios and vm-scenarios test."
+	@$(call timed,phase-unit phase-scenarios phase-vm-scenarios)
 
 test-all: test ## run `make test`, then all other tests but the long ones, lint, and the race detector
 	@$(call timed,phase-rest phase-vm-rest phase-race phase-lint)

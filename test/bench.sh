@@ -23,7 +23,7 @@
 #              PROFILES=DIR saves profiles of the masters in scale, services, network and page
 #   https      the HTTPS proxy beside Caddy: requests per second, latency, CPU time and memory (CADDY=/path/to/caddy, or the one
 #              in PATH; ROUNDS=5, WINDOW=1s); only if it is named
-#   isolation  PostgreSQL, a request server and the master beside seven kinds of hogs, in a VM, compared with Docker
+#   isolation  PostgreSQL, a request server and the master beside noisy neighbours, in a VM, compared with Docker
 #              (DEB=FILE for a ready package; ONLY=mezzo, HOGS=io,memory, WINDOW=20s); only if it is named
 #   oversubscription  jobs beside PostgreSQL and a web service, in a VM, compared with Nomad; about 23 minutes, and only if it is named
 #              (DEB=FILE; ONLY=mezzo; ALONE=1m WARMUP=2m PERIOD=3m JOB=2m; JOB_MIB=256; QUICK=1 only shows that it works)

@@ -1,6 +1,6 @@
 #!/bin/sh
 # deps.sh GROUP… installs the Debian packages that each group needs, unless they are already
-# installed. Groups: demo, stories (`make test`), native (all tests on this machine), gen (code generation), libmesos
+# installed. Groups: demo, scenarios (`make test`), native (all tests on this machine), gen (code generation), libmesos
 # (building libmesos.so), ui (the web UI), bench (benchmarks). test/e2e/vm/host-deps.sh installs the
 # packages for running VMs.
 set -eu
@@ -8,7 +8,7 @@ set -eu
 packages() {
 	case $1 in
 	demo) echo containerd runc busybox-static ca-certificates curl iproute2 nftables procps ;;
-	stories)
+	scenarios)
 		packages demo
 		echo python3-pip python3-six python3-http-parser # for a client library from PyPI
 		echo bsdutils                                    # its script gives commands a terminal
@@ -18,7 +18,7 @@ packages() {
 		echo bzip2 xz-utils                              # for archives that tasks fetch
 		;;
 	native)
-		packages stories
+		packages scenarios
 		echo crun golang-github-mesos-mesos-go-dev
 		# A real ZooKeeper, which runs on Java, and its client for Python.
 		echo zookeeper default-jre-headless python3-kazoo
@@ -54,7 +54,7 @@ packages() {
 	peers) packages demo && echo crun iptables libdevmapper1.02.1 ;;
 	gen) echo protobuf-compiler libprotobuf-dev ;; # the latter has google/protobuf/*.proto
 	*)
-		echo "deps.sh: no group $1; there are demo, stories, native, libmesos, ui, bench, queue, long, isolation, oversubscription, peers, vagrant and gen" >&2
+		echo "deps.sh: no group $1; there are demo, scenarios, native, libmesos, ui, bench, queue, long, isolation, oversubscription, peers, vagrant and gen" >&2
 		exit 2
 		;;
 	esac

@@ -59,7 +59,7 @@ vagrant-test: build ## run all end-to-end tests, also the long ones, on NODES (3
 	MEZZO_NODES=$(or $(NODES),3) MEZZO_TEST_LONG=1 test/e2e/vagrant/run.sh $(MAKE) e2e TIMEOUT=6h
 
 conformance: build ## run the same Compose files under real Docker Compose and mezzo, and compare what they see; VM=no leaves out the limits
-	@test/deps.sh stories
+	@test/deps.sh scenarios
 	docker=$$(test/compat/conformance/docker.sh); \
 	$(TESTENV) go test ./test/compat/conformance -vet=off -count=1 -timeout 0 -run TestDocker -docker "$$docker"
 	@git --no-pager diff --stat -- 'test/compat/conformance/testdata/*/docker.txt'

@@ -32,7 +32,7 @@ VM_DOWN = $(if $(KEEP)$(MEZZO_E2E_CLUSTER),true,go run ./test/e2e/vm down)
 
 # The phases of `make test`.
 phase-packages:
-	$(PHASE) 'test/deps.sh stories; $(if $(OWN_VM),test/e2e/vm/host-deps.sh)'
+	$(PHASE) 'test/deps.sh scenarios; $(if $(OWN_VM),test/e2e/vm/host-deps.sh)'
 phase-modules:
 	$(PHASE) 'go list -test -deps ./... >/dev/null'
 # It also builds the runner, which the next three phases would otherwise each build.
@@ -42,9 +42,9 @@ phase-vm-image: phase-packages
 	$(PHASE) '$(if $(OWN_VM),test/e2e/vm/build-image.sh,true)'
 phase-unit: phase-build phase-packages
 	$(PHASE) '$(TESTENV) nice -n 5 $(RUNNER) quick -rest bin/rest-unit.txt unit -timeout $(or $(TIMEOUT),60m)'
-phase-stories: phase-build phase-packages
-	$(PHASE) '$(TESTENV) $(RUNNER) quick -rest bin/rest-stories.txt system -timeout $(or $(TIMEOUT),60m)'
-phase-vm-stories: phase-build phase-vm-image
+phase-scenarios: phase-build phase-packages
+	$(PHASE) '$(TESTENV) $(RUNNER) quick -rest bin/rest-scenarios.txt system -timeout $(or $(TIMEOUT),60m)'
+phase-vm-scenarios: phase-build phase-vm-image
 	$(PHASE) '$(VM_UP); $(TESTENV) $(RUNNER) quick -rest bin/rest-vm.txt vm -count=1 -timeout $(or $(TIMEOUT),60m)'
 
 # The phases of `make test-all`.
@@ -56,7 +56,7 @@ phase-lint-modules:
 phase-libmesos: phase-all-packages
 	$(PHASE) 'client/libmesos/build.sh $(LIBMESOS)'
 phase-rest: phase-libmesos
-	$(PHASE) '$(TESTENV) $(RUNNER) rest bin/rest-stories.txt bin/rest-unit.txt'
+	$(PHASE) '$(TESTENV) $(RUNNER) rest bin/rest-scenarios.txt bin/rest-unit.txt'
 phase-vm-rest: phase-all-packages
 	$(PHASE) '$(VM_UP); $(TESTENV) $(RUNNER) rest bin/rest-vm.txt'
 phase-race-build: phase-all-packages

@@ -18,7 +18,7 @@ var stories sync.Map
 
 // Story marks the test as the one end-to-end story of a capability, which `make test` runs although it needs root,
 // daemons or programs. It must be the test's first statement, and test/README.md must list the test. The group
-// "stories" of test/deps.sh must have the packages that it needs.
+// "scenarios" of test/deps.sh must have the packages that it needs.
 func Story(t testing.TB) { stories.Store(t.Name(), true) }
 
 // leaveForRest skips a test that is no story in `make test`. `make test-all` then runs it.
