@@ -67,8 +67,10 @@ func TestManyKilledAtOnce(t *testing.T) {
 	}
 	awaitAll(v1.TaskState_TASK_RUNNING)
 	const shims = `pgrep -fc '^\S*containerd-shim-mezzo' || true`
-	if got, want := s.sh(t, shims), fmt.Sprint((tasks+shim.MaxContainers-1)/shim.MaxContainers); got != want {
-		t.Errorf("%s shims run, want %s", got, want)
+	// A shim that needs over a second for a ping gets no new container, so a busy machine may start a few more shims.
+	const fewest = (tasks + shim.MaxContainers - 1) / shim.MaxContainers
+	if got := parseFloat(t, s.sh(t, shims)); got < fewest || got > 2*fewest {
+		t.Errorf("%v shims run, want %d to %d", got, fewest, 2*fewest)
 	}
 	s.sh(t, "pkill -KILL -fx 'sleep 36000'")
 	awaitAll(v1.TaskState_TASK_FAILED)
