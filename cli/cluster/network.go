@@ -128,7 +128,11 @@ func printNetworkPorts(d cmdutil.Deps, l routes.Listing) error {
 		if where := cmp.Or(p.IP, p.Site); where != "" {
 			port = where + ":" + port
 		}
-		w.Row(port, strconv.Itoa(int(p.Target)), cmp.Or(p.Hostname, p.AgentID, "all"), strconv.Itoa(p.Ready), p.Holder,
+		target := strconv.Itoa(int(p.Target))
+		if p.Kept {
+			target = "-"
+		}
+		w.Row(port, target, cmp.Or(p.Hostname, p.AgentID, "all"), strconv.Itoa(p.Ready), p.Holder,
 			output.TenantText(p.Principal, p.Role))
 	}
 	return w.Flush()

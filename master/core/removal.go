@@ -49,6 +49,7 @@ func (c *Core) removeFramework(f *framework.Member) {
 		c.workload.Forget(evicted.Work)
 	}
 	c.vacancies.Unsubscribed(c.now, f.ID, true /* removed */)
+	c.routes.KeepPorts(c.now, f.Info, nil)
 	must(c.alloc.RemoveFramework(f.ID))
 	c.notify(FrameworkRemoved{f.Info})
 	c.trace(Info, "framework removed", "framework_id", string(f.ID), "name", f.Info.GetName())

@@ -14,12 +14,13 @@ import (
 )
 
 // request performs REQUEST, with which a framework announces the resources that it needs. The lists
-// replace its earlier requests, gangs and vacancies. The allocator prefers the framework for offers that satisfy a
+// replace its earlier requests, gangs, vacancies and kept ports. The allocator prefers the framework for offers that satisfy a
 // request.
 //
 // Errors: errs.Invalid for requests that no agent could ever satisfy; errs.Exhausted if the account has no memory for them.
 // Mesos differs: it ignores requests.
 func (c *Core) request(f *framework.Member, p prepared) error {
+	c.routes.KeepPorts(c.now, f.Info, p.keptPorts)
 	var bytes int64
 	for _, r := range slices.Concat(p.requests, p.vacancies) {
 		bytes += int64(r.Footprint())

@@ -35,10 +35,10 @@ type Launch struct {
 	NewExecutor bool             // the executor is not on the agent yet
 }
 
-// isOrchestrator reports whether the launch is one of the orchestrator, which alone checks who owns a host name. The master lets no
+// isOrchestrator reports whether a framework is one of the orchestrator, which alone checks who owns a host name. The master lets no
 // other caller subscribe with such an ID.
-func (l Launch) isOrchestrator() bool {
-	return strings.HasPrefix(l.Framework.GetId().GetValue(), api.FrameworkPrefix)
+func isOrchestrator(f *v1.FrameworkInfo) bool {
+	return strings.HasPrefix(f.GetId().GetValue(), api.FrameworkPrefix)
 }
 
 // Claim is what a launch needs of the cluster network. The zero value needs nothing.
@@ -66,7 +66,7 @@ func (t *Table) fillClaim(now time.Time, l Launch, c Claim) (Claim, error) {
 			return Claim{}, err
 		case len(r.Networks) == 0:
 			continue
-		case slices.ContainsFunc(r.Ports, func(p request.Port) bool { return p.Host != "" }) && !l.isOrchestrator():
+		case slices.ContainsFunc(r.Ports, func(p request.Port) bool { return p.Host != "" }) && !isOrchestrator(l.Framework):
 			return Claim{}, fmt.Errorf("only a service of `mezzo up` can have a host name; use x-mezzo.https in its file: %w", errs.Invalid)
 		}
 		record := l.taskRecord(task, r)

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -23,6 +24,7 @@ type Contents struct {
 	outsiders map[string][]string             // see Table.outsiders
 	firewalls map[string][]routes.ClosedPorts // by host name
 	reserved  *reserved
+	kept      map[portID]keeper
 }
 
 // Contents returns the current records.
@@ -44,7 +46,7 @@ func (t *Table) Contents() Contents {
 	for _, e := range t.endpoints {
 		c.endpoints = append(c.endpoints, e.record)
 	}
-	c.reserved = t.reservedPorts()
+	c.reserved, c.kept = t.reservedPorts(), maps.Clone(t.ports.kept)
 	return c
 }
 
@@ -85,7 +87,7 @@ func (c Contents) List(v Viewer) routes.Listing {
 		}
 	}
 	visible = slices.DeleteFunc(visible, (*routes.Endpoint).GetEnded)
-	l.Services, l.Ports = c.listServices(visible, v), c.listPorts(visible)
+	l.Services, l.Ports = c.listServices(visible, v), c.listPorts(visible, v)
 	l.Problems = c.listProblems(l.Ports, v)
 	l.Firewalls = c.listFirewalls()
 	l.Reserved = c.reserved.list()
@@ -155,10 +157,12 @@ func (c Contents) listServices(live []*routes.Endpoint, v Viewer) []routes.Liste
 	return listed
 }
 
-func (c Contents) listPorts(live []*routes.Endpoint) []routes.ListedPort {
+func (c Contents) listPorts(live []*routes.Endpoint, v Viewer) []routes.ListedPort {
 	listed, positions := []routes.ListedPort{}, map[routes.ListedPort]int{}
+	unused := maps.Clone(c.kept)
 	for _, e := range live {
 		for _, p := range e.GetPublished() {
+			delete(unused, portOf(p))
 			port := routes.ListedPort{
 				ListedTenant: listTenant(e.GetTenant()), Port: uint16(p.GetPort()), Protocol: portOf(p).protocol(),
 				Target: uint16(p.GetTarget()), Holder: e.Holder(), Service: e.ServiceTitle(), Site: p.GetHost(),
@@ -176,6 +180,14 @@ func (c Contents) listPorts(live []*routes.Endpoint) []routes.ListedPort {
 			if e.GetReady() && !e.GetSuspect() {
 				listed[positions[port]].Ready++
 			}
+		}
+	}
+	for id, k := range unused {
+		if team := teams.Of(k.principal); v.All(k.principal) {
+			listed = append(listed, routes.ListedPort{
+				ListedTenant: routes.ListedTenant{Team: team, Principal: k.principal, Role: team},
+				Port:         uint16(id.number), Protocol: id.protocol(), Holder: "a service without tasks", Kept: true,
+			})
 		}
 	}
 	slices.SortStableFunc(listed, func(a, b routes.ListedPort) int {

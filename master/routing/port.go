@@ -53,7 +53,8 @@ func (p portID) isProxyPort() bool { return p.host == "" && !p.udp && sites.IsPr
 // ports has the claims of published ports by the endpoints that have not ended.
 type ports struct {
 	claims
-	everywhere map[portID]int                // how many endpoints claim each port on all agents; they have the same holder
+	everywhere map[portID]int                // how many endpoints claim each port on all agents, plus 1 if it is kept; they have one holder
+	kept       map[portID]keeper             // see KeepPorts
 	local      map[localOwner]map[socket]int // how many of a principal's endpoints claim each socket on one agent alone
 	numbers    map[string]map[portID]int     // how many such claims of a principal have each port, on all agents together
 	counts     *ledger.Pool                  // the number of ports in everywhere; each costs every agent a socket
@@ -75,7 +76,7 @@ type reserved struct {
 func newPorts(accounts *ledger.Pools) ports {
 	return ports{
 		claims: newClaims(), everywhere: map[portID]int{}, local: map[localOwner]map[socket]int{},
-		numbers: map[string]map[portID]int{}, counts: accounts.Of(ledger.PublishedPorts),
+		kept: map[portID]keeper{}, numbers: map[string]map[portID]int{}, counts: accounts.Of(ledger.PublishedPorts),
 	}
 }
 
@@ -94,22 +95,28 @@ func (ps *ports) count(e *endpoint, r *routes.Endpoint, by int) {
 	if ps.numbers[owner.principal] == nil {
 		ps.numbers[owner.principal] = map[portID]int{}
 	}
-	local, numbers, before := ps.local[owner], ps.numbers[owner.principal], len(ps.everywhere)
+	local, numbers := ps.local[owner], ps.numbers[owner.principal]
 	for _, p := range r.GetPublished() {
 		if p.GetLocal() {
 			addCount(local, socketOf(p), by)
 			addCount(numbers, portOf(p), by)
 		} else {
-			addCount(ps.everywhere, portOf(p), by)
+			ps.countEverywhere(owner.principal, portOf(p), by)
 		}
 	}
-	ps.counts.Add(owner.principal, int64(len(ps.everywhere)-before))
 	if len(local) == 0 {
 		delete(ps.local, owner)
 	}
 	if len(numbers) == 0 {
 		delete(ps.numbers, owner.principal)
 	}
+}
+
+// countEverywhere adds a principal's claim of a port on all agents, or with by = -1 removes it.
+func (ps *ports) countEverywhere(principal string, id portID, by int) {
+	before := len(ps.everywhere)
+	addCount(ps.everywhere, id, by)
+	ps.counts.Add(principal, int64(len(ps.everywhere)-before))
 }
 
 // addCount changes a count, and removes it once it is 0.
@@ -189,7 +196,10 @@ func (c *portCheck) checkRivals(r *routes.Endpoint, h holder, p *routes.Publishe
 				e.node.id, portConflict(p, e.record))
 		}
 	}
-	return nil
+	if c.running {
+		return nil
+	}
+	return c.table.ports.checkKept(r.Principal(), p)
 }
 
 // yieldsTo reports whether a principal may take port p from e, whose agent is unreachable. Other principals must wait until e gets
@@ -308,6 +318,9 @@ func (t *Table) takePorts(now time.Time, n *node, r *routes.Endpoint) {
 	}
 	h := holderOf(r)
 	for _, p := range r.GetPublished() {
+		if t.ports.kept[portOf(p)].principal != r.Principal() { // the task was found running after a restore
+			t.ports.giveUp(portOf(p))
+		}
 		rivals := slices.Collect(t.ports.rivals(n, h, p))
 		slices.SortFunc(rivals, func(a, b *endpoint) int { return cmp.Compare(a.record.GetId(), b.record.GetId()) })
 		for _, e := range slices.Compact(rivals) {

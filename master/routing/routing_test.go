@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/wire/routes"
 	"mezzo/master/roster"
@@ -309,6 +310,33 @@ func TestPortsOfUnreachableTasks(t *testing.T) {
 	w.run(a1, blog, "moved", "service=web site=shop.example") // the orchestrator has given the name to this team
 	w.pass(2, time.Hour)
 	w.run(a1, "bob", "heir", "publish=8080:80")
+}
+
+// TestKeptPorts checks that nobody can take a team's port, and with it the port's clients, between two tasks of its service.
+func TestKeptPorts(t *testing.T) {
+	const shop, blog = services.FrameworkPrefix + "shop", services.FrameworkPrefix + "blog"
+	w := newWorld(t, 2, smallRange)
+	a1, a2 := w.agents[0], w.agents[1]
+	keep := func(principal string, numbers ...uint32) {
+		var ports []*v1.Port
+		for _, n := range numbers {
+			ports = append(ports, &v1.Port{Number: &n})
+		}
+		w.table.KeepPorts(w.now, &v1.FrameworkInfo{Id: &v1.FrameworkID{Value: &principal}, Principal: &principal}, ports)
+	}
+	web := w.run(a1, shop, "web", "service=web publish=8080:80")
+	keep(blog, 8080) // in vain, because a task of the shop has it
+	keep(shop, 8080, 8081)
+	keep("bob", 9000) // in vain, because bob is not the orchestrator
+	w.end(web)
+	keep(blog, 8080)
+	for _, words := range []string{"publish=8080:80", "local=8080:80"} {
+		w.refused(a2, blog, words, errs.Conflict, "even while that service has no task")
+	}
+	w.run(a2, blog, "others", "publish=8080:80/udp publish=9000:80")
+	w.run(a2, shop, "web2", "service=web publish=8080:80")
+	keep(shop, 8080)
+	w.run(a1, "bob", "heir", "publish=8081:80")
 }
 
 // TestHostNames checks that each name is a port of its own, and that names and the plain ports 80 and 443 exclude each other.

@@ -48,6 +48,7 @@ func addVerbs(more map[string]verb) {
 //	tasks SERVICE FIELD…         of each of its api.Tasks
 //	waiting FIELD… | silent FIELD…   of each api.WaitingTask of Core.Waiting or Core.SilentTasks
 //	vacancies                    shows the vacancies in the last REQUEST
+//	kept-ports                   shows the kept ports in the last REQUEST
 //	wake                         shows when the core wants its next Flush
 func init() {
 	addVerbs(map[string]verb{
@@ -57,9 +58,10 @@ func init() {
 			w.dropTask(p)
 			w.handle(event.Refused{Task: p.Task, Reason: strings.Join(args[1:], " ")})
 		},
-		"vacancies": func(w *world, _ []string) { w.print("vacancies: %v", w.vacancies) },
-		"hang":      func(w *world, args []string) { w.task(args[0]).hangs = true },
-		"trace":     func(w *world, args []string) { w.traced = args },
+		"vacancies":  func(w *world, _ []string) { w.print("vacancies: %v", w.vacancies) },
+		"kept-ports": func(w *world, _ []string) { w.print("kept ports: %v", w.keptPorts) },
+		"hang":       func(w *world, args []string) { w.task(args[0]).hangs = true },
+		"trace":      func(w *world, args []string) { w.traced = args },
 		"launched": func(w *world, args []string) {
 			p := w.task(args[0])
 			w.print("launched %s: %s", p.name(), w.fields(p.Launch, args[1:]))

@@ -46,6 +46,7 @@ import (
 //	tag     is in the registry, and runs as the image that was pushed there; see image_test.go
 type world struct {
 	vacancies map[string]resources.Quantities // of the last REQUEST
+	keptPorts []effect.Port                   // likewise
 
 	t        testing.TB
 	now      time.Time
@@ -648,7 +649,7 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 	}
 	if fx.RequestGangs {
 		w.desk.requests = fx.Gangs
-		w.vacancies = fx.Vacancies
+		w.vacancies, w.keptPorts = fx.Vacancies, fx.KeptPorts
 	}
 	answered := slices.Concat(fx.Decline, fx.DeclineMarked)
 	for _, a := range fx.Accept {

@@ -157,6 +157,13 @@ func Request(team string, e *effect.Effects) *wire.Call {
 	for _, agent := range sorted.Keys(e.Vacancies)[:min(len(e.Vacancies), maxVacancies)] {
 		r.Vacancies = append(r.Vacancies, &v1.Request{AgentId: ids.AgentID(agent).Proto(), Resources: e.Vacancies[agent].Resources().Proto()})
 	}
+	for _, p := range e.KeptPorts {
+		port := &v1.Port{Number: new(uint32(p.Number))}
+		if p.UDP {
+			port.Protocol = new("udp")
+		}
+		r.KeptPorts = append(r.KeptPorts, port)
+	}
 	return &wire.Call{Type: wire.Call_REQUEST.Enum(), Request: r}
 }
 

@@ -102,7 +102,7 @@ func (t *tenant) proxyConflict(project string, p spec.Port) error {
 }
 
 func (t *tenant) isOwnService(h routes.ListedPort) bool {
-	return h.Team == t.team && h.Role == t.team && h.Service != ""
+	return h.Team == t.team && h.Role == t.team && (h.Service != "" || h.Kept)
 }
 
 // holderOf names the holder of a port, but only if c may see it.

@@ -154,7 +154,7 @@ var schedulerRows = []row{
 	{list(1000), `Call.Request.requests Call.Request.vacancies OfferConstraints.RoleConstraints.groups
 		OfferConstraints.RoleConstraints.Group.attribute_constraints`},
 	{list(100_000), `Call.Accept.offer_ids Call.Decline.offer_ids Call.AcceptInverseOffers.inverse_offer_ids
-		Call.DeclineInverseOffers.inverse_offer_ids Call.ReconcileOperations.operations`},
+		Call.DeclineInverseOffers.inverse_offer_ids Call.ReconcileOperations.operations Call.Request.kept_ports`},
 	{list(500_000), `Call.Reconcile.tasks`},
 	{texts(maxRoles, Role), `Call.Subscribe.suppressed_roles Call.UpdateFramework.suppressed_roles Call.Revive.roles Call.Suppress.roles`},
 	{keyed(maxRoles, Role), `OfferConstraints.role_constraints`},

@@ -39,9 +39,9 @@ func (l *Listing) FirewallWarnings() (warnings []string) {
 }
 
 // PassedFirewalls returns a sentence about the agents on which a published port is open although their firewall closes it,
-// or "" if there are none. It reads only the fields Port, Protocol, IP, Site, Hostname and Holder of p.
+// or "" if there are none. It reads only the fields Port, Protocol, IP, Site, Kept, Hostname and Holder of p.
 func (l *Listing) PassedFirewalls(p ListedPort) string {
-	if ip, _ := netip.ParseAddr(p.IP); ip.IsLoopback() || p.Site != "" { // a firewall applies to the agents' reverse proxies
+	if ip, _ := netip.ParseAddr(p.IP); ip.IsLoopback() || p.Kept || p.Site != "" { // a firewall applies to the agents' reverse proxies
 		return ""
 	}
 	closes := func(c ClosedPorts) bool { return c.Protocol == p.Protocol && c.First <= p.Port && p.Port <= c.Last }

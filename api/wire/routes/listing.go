@@ -107,4 +107,5 @@ type ListedPort struct {
 	Holder   string `json:"holder"`            // as in `service "web"`
 	Service  string `json:"service,omitempty"` // the name of the holder, if that is a service
 	Ready    int    `json:"ready"`             // the number of its backends that are not suspect
+	Kept     bool   `json:"kept,omitempty"`    // its service has no task now, so Target and Service are unknown
 }

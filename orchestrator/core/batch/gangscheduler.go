@@ -41,6 +41,7 @@ type gangScheduler struct {
 	passed    map[*job]bool                   // the jobs that younger ones have passed; see Queue.place
 	requested []effect.GangRequest            // the list that the master has
 	vacancies map[string]resources.Quantities // the vacancies that the master has, by agent
+	ports     []effect.Port                   // the kept ports that the master has
 	listed    bool                            // this subscription has sent a REQUEST
 	asks      map[*job]*ask                   // by rank 0: one for each of requested
 	made      int                             // how many asks there have been
@@ -120,7 +121,7 @@ func (q *Queue) NoteGangsRefused(reason string) {
 	}
 }
 
-// Request sends a REQUEST if the gangs that may start or the replicas' vacancies have changed. It replaces both lists.
+// Request sends a REQUEST if the gangs that may start, the replicas' vacancies or the team's ports have changed. It replaces all lists.
 // Each subscription begins with one, because a new leader makes no offer until it has the vacancies of all teams.
 func (q *Queue) Request() {
 	g, fx := &q.gangs, &q.store.Effects
@@ -131,9 +132,13 @@ func (q *Queue) Request() {
 			q.store.ReviveOffers()
 		}
 	}
-	if fx.RequestGangs || !g.listed || !maps.EqualFunc(vacancies, g.vacancies, slices.Equal) {
+	if q.store.PortsChanged || !g.listed {
+		g.ports, q.store.PortsChanged = q.store.PublishedPorts(), false
+		fx.RequestGangs = true
+	}
+	if fx.RequestGangs || !maps.EqualFunc(vacancies, g.vacancies, slices.Equal) {
 		g.vacancies, g.listed = vacancies, true
-		fx.Gangs, fx.Vacancies, fx.RequestGangs = g.requested, vacancies, true
+		fx.Gangs, fx.Vacancies, fx.KeptPorts, fx.RequestGangs = g.requested, vacancies, g.ports, true
 	}
 }
 

@@ -35,9 +35,10 @@ type Effects struct {
 	Decline []string
 	// DeclineMarked declines offers for gangs and gaps, with the filter RefuseMarkedFor.
 	DeclineMarked []string
-	// Gangs and Vacancies replace the lists of the last REQUEST, if RequestGangs is set. Vacancies is by agent.
+	// Gangs, Vacancies and KeptPorts replace the lists of the last REQUEST, if RequestGangs is set. Vacancies is by agent.
 	Gangs        []GangRequest
 	Vacancies    map[string]resources.Quantities
+	KeptPorts    []Port
 	RequestGangs bool
 	// AcceptInverse and DeclineInverse answer all inverse offers, with the same filter.
 	AcceptInverse, DeclineInverse []string
@@ -170,4 +171,21 @@ type Operation struct {
 	ID    string
 	Agent volumes.Place // an agent with the same host and port stands in for one whose ID is gone
 	Step  volumes.Step
+}
+
+// Port is a port that is published on all agents.
+type Port struct {
+	Number int  `json:"number"`
+	UDP    bool `json:"udp,omitempty"`
+}
+
+// Compare orders ports by their number, and then puts TCP before UDP.
+func (p Port) Compare(q Port) int {
+	switch {
+	case p.Number != q.Number || p.UDP == q.UDP:
+		return p.Number - q.Number
+	case p.UDP:
+		return 1
+	}
+	return -1
 }

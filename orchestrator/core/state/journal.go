@@ -113,7 +113,7 @@ func sizeOf(value any) int {
 		if v.OneOff != nil {
 			return recordBytes + PrerequisiteBytes*len(v.OneOff.Entry.After)
 		}
-		return recordBytes + aheadBytes*len(v.Ahead)
+		return recordBytes + aheadBytes*len(v.Ahead) + portBytes*len(v.Published)
 	case *Claims:
 		bytes := recordBytes
 		for _, m := range v.Mounts {

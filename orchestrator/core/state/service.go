@@ -66,6 +66,8 @@ type ServiceRecord struct {
 	// per-replica volumes. They count as Volume.Writers of each of these volumes, including volumes that are
 	// created later.
 	Companions []string `json:"companions,omitempty"`
+	// Published lists, sorted, the ports on all agents that the service owns even while it has no task. See NotePublished.
+	Published []effect.Port `json:"published,omitempty"`
 
 	// OneOff is nil unless the service is a one-off job. Project is then empty, and Name is the job's ID. See
 	// package batch.

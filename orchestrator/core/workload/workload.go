@@ -73,6 +73,7 @@ func (c *Controller) Reconcile() {
 	noteGap(s)
 	s.NoteWants()
 	s.NoteRoom()
+	s.NotePublished()
 	s.ExpirePatience()
 	if s.Removed && len(s.Slots) == 0 {
 		s.Delete()

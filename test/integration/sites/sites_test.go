@@ -145,6 +145,10 @@ func TestOwnership(t *testing.T) {
 
 		shop.Succeeds(up(n, "shop/proxy", "proxy", ownProxy))
 		blog.Fails(up(n, "blog", "blog", https("blog.localhost", 1)), "port 443 is published by another team")
+		shop.Succeeds("mezzo stop shop")
+		n.Until("the proxy has no task", func() bool { return strings.Contains(admin.Succeeds("mezzo network ports --all"), "without tasks") })
+		blog.Fails(up(n, "blog", "blog", ownProxy), "port 443/tcp is published by another team")
+		shop.Succeeds("mezzo start shop")
 		admin.Succeeds(up(n, "shop", "first", https(host, 1))+" --team shop --prune --dry-run", "+ web")
 		admin.Succeeds("mezzo sites --all", "no sites")
 		admin.Succeeds(up(n, "shop", "first", https(host, 1)) + " --team shop --prune")

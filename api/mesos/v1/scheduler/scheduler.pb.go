@@ -2663,7 +2663,10 @@ type Call_Request struct {
 	Gangs []*Call_Request_Gang `protobuf:"bytes,1001,rep,name=gangs" json:"gangs,omitempty"`
 	// mezzo's own. The capacity that the framework's ended endless tasks have left, and that it wants to keep for their
 	// replacements. Each entry needs an agent. Send the list before you acknowledge the end of a task.
-	Vacancies     []*v1.Request `protobuf:"bytes,1002,rep,name=vacancies" json:"vacancies,omitempty"`
+	Vacancies []*v1.Request `protobuf:"bytes,1002,rep,name=vacancies" json:"vacancies,omitempty"`
+	// mezzo's own, and ignored unless it comes from the scheduler behind `mezzo up`. The published ports that no other principal
+	// may take, even while no task has them.
+	KeptPorts     []*v1.Port `protobuf:"bytes,1003,rep,name=kept_ports,json=keptPorts" json:"kept_ports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2715,6 +2718,13 @@ func (x *Call_Request) GetGangs() []*Call_Request_Gang {
 func (x *Call_Request) GetVacancies() []*v1.Request {
 	if x != nil {
 		return x.Vacancies
+	}
+	return nil
+}
+
+func (x *Call_Request) GetKeptPorts() []*v1.Port {
+	if x != nil {
+		return x.KeptPorts
 	}
 	return nil
 }
@@ -3314,7 +3324,7 @@ var File_mesos_v1_scheduler_scheduler_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_scheduler_scheduler_proto_rawDesc = "" +
 	"\n" +
-	"\"mesos/v1/scheduler/scheduler.proto\x12\x12mesos.v1.scheduler\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\"\xa7\x11\n" +
+	"\"mesos/v1/scheduler/scheduler.proto\x12\x12mesos.v1.scheduler\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x12mesos/v1/net.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\"\xa7\x11\n" +
 	"\x05Event\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.scheduler.Event.TypeR\x04type\x12D\n" +
 	"\n" +
@@ -3444,7 +3454,7 @@ const file_mesos_v1_scheduler_scheduler_proto_rawDesc = "" +
 	"\x15attribute_constraints\x18\x01 \x03(\v2'.mesos.v1.scheduler.AttributeConstraintR\x14attributeConstraints\x1ax\n" +
 	"\x14RoleConstraintsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12J\n" +
-	"\x05value\x18\x02 \x01(\v24.mesos.v1.scheduler.OfferConstraints.RoleConstraintsR\x05value:\x028\x01\"\x8d!\n" +
+	"\x05value\x18\x02 \x01(\v24.mesos.v1.scheduler.OfferConstraints.RoleConstraintsR\x05value:\x028\x01\"\xbd!\n" +
 	"\x04Call\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x121\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x1d.mesos.v1.scheduler.Call.TypeR\x04type\x12@\n" +
@@ -3500,11 +3510,13 @@ const file_mesos_v1_scheduler_scheduler_proto_rawDesc = "" +
 	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x125\n" +
 	"\vexecutor_id\x18\x02 \x02(\v2\x14.mesos.v1.ExecutorIDR\n" +
 	"executorId\x12\x12\n" +
-	"\x04data\x18\x03 \x02(\fR\x04data\x1a\xf1\x02\n" +
+	"\x04data\x18\x03 \x02(\fR\x04data\x1a\xa1\x03\n" +
 	"\aRequest\x12-\n" +
 	"\brequests\x18\x01 \x03(\v2\x11.mesos.v1.RequestR\brequests\x12<\n" +
 	"\x05gangs\x18\xe9\a \x03(\v2%.mesos.v1.scheduler.Call.Request.GangR\x05gangs\x120\n" +
-	"\tvacancies\x18\xea\a \x03(\v2\x11.mesos.v1.RequestR\tvacancies\x1a\xc6\x01\n" +
+	"\tvacancies\x18\xea\a \x03(\v2\x11.mesos.v1.RequestR\tvacancies\x12.\n" +
+	"\n" +
+	"kept_ports\x18\xeb\a \x03(\v2\x0e.mesos.v1.PortR\tkeptPorts\x1a\xc6\x01\n" +
 	"\x04Gang\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x14\n" +
@@ -3651,9 +3663,10 @@ var file_mesos_v1_scheduler_scheduler_proto_goTypes = []any{
 	(*v1.TaskID)(nil),                                    // 66: mesos.v1.TaskID
 	(*v1.KillPolicy)(nil),                                // 67: mesos.v1.KillPolicy
 	(*v1.Request)(nil),                                   // 68: mesos.v1.Request
-	(*v1.ResourceProviderID)(nil),                        // 69: mesos.v1.ResourceProviderID
-	(*v1.OperationID)(nil),                               // 70: mesos.v1.OperationID
-	(*v1.Resource)(nil),                                  // 71: mesos.v1.Resource
+	(*v1.Port)(nil),                                      // 69: mesos.v1.Port
+	(*v1.ResourceProviderID)(nil),                        // 70: mesos.v1.ResourceProviderID
+	(*v1.OperationID)(nil),                               // 71: mesos.v1.OperationID
+	(*v1.Resource)(nil),                                  // 72: mesos.v1.Resource
 }
 var file_mesos_v1_scheduler_scheduler_proto_depIdxs = []int32{
 	0,  // 0: mesos.v1.scheduler.Event.type:type_name -> mesos.v1.scheduler.Event.Type
@@ -3737,28 +3750,29 @@ var file_mesos_v1_scheduler_scheduler_proto_depIdxs = []int32{
 	68, // 78: mesos.v1.scheduler.Call.Request.requests:type_name -> mesos.v1.Request
 	52, // 79: mesos.v1.scheduler.Call.Request.gangs:type_name -> mesos.v1.scheduler.Call.Request.Gang
 	68, // 80: mesos.v1.scheduler.Call.Request.vacancies:type_name -> mesos.v1.Request
-	57, // 81: mesos.v1.scheduler.Call.AcceptInverseOffers.inverse_offer_ids:type_name -> mesos.v1.OfferID
-	65, // 82: mesos.v1.scheduler.Call.AcceptInverseOffers.filters:type_name -> mesos.v1.Filters
-	57, // 83: mesos.v1.scheduler.Call.DeclineInverseOffers.inverse_offer_ids:type_name -> mesos.v1.OfferID
-	65, // 84: mesos.v1.scheduler.Call.DeclineInverseOffers.filters:type_name -> mesos.v1.Filters
-	59, // 85: mesos.v1.scheduler.Call.AcknowledgeOperationStatus.agent_id:type_name -> mesos.v1.AgentID
-	69, // 86: mesos.v1.scheduler.Call.AcknowledgeOperationStatus.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
-	70, // 87: mesos.v1.scheduler.Call.AcknowledgeOperationStatus.operation_id:type_name -> mesos.v1.OperationID
-	53, // 88: mesos.v1.scheduler.Call.ReconcileOperations.operations:type_name -> mesos.v1.scheduler.Call.ReconcileOperations.Operation
-	63, // 89: mesos.v1.scheduler.Call.UpdateFramework.framework_info:type_name -> mesos.v1.FrameworkInfo
-	8,  // 90: mesos.v1.scheduler.Call.UpdateFramework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
-	66, // 91: mesos.v1.scheduler.Call.Reconcile.Task.task_id:type_name -> mesos.v1.TaskID
-	59, // 92: mesos.v1.scheduler.Call.Reconcile.Task.agent_id:type_name -> mesos.v1.AgentID
-	71, // 93: mesos.v1.scheduler.Call.Request.Gang.resources:type_name -> mesos.v1.Resource
-	59, // 94: mesos.v1.scheduler.Call.Request.Gang.agent_ids:type_name -> mesos.v1.AgentID
-	70, // 95: mesos.v1.scheduler.Call.ReconcileOperations.Operation.operation_id:type_name -> mesos.v1.OperationID
-	59, // 96: mesos.v1.scheduler.Call.ReconcileOperations.Operation.agent_id:type_name -> mesos.v1.AgentID
-	69, // 97: mesos.v1.scheduler.Call.ReconcileOperations.Operation.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
-	98, // [98:98] is the sub-list for method output_type
-	98, // [98:98] is the sub-list for method input_type
-	98, // [98:98] is the sub-list for extension type_name
-	98, // [98:98] is the sub-list for extension extendee
-	0,  // [0:98] is the sub-list for field type_name
+	69, // 81: mesos.v1.scheduler.Call.Request.kept_ports:type_name -> mesos.v1.Port
+	57, // 82: mesos.v1.scheduler.Call.AcceptInverseOffers.inverse_offer_ids:type_name -> mesos.v1.OfferID
+	65, // 83: mesos.v1.scheduler.Call.AcceptInverseOffers.filters:type_name -> mesos.v1.Filters
+	57, // 84: mesos.v1.scheduler.Call.DeclineInverseOffers.inverse_offer_ids:type_name -> mesos.v1.OfferID
+	65, // 85: mesos.v1.scheduler.Call.DeclineInverseOffers.filters:type_name -> mesos.v1.Filters
+	59, // 86: mesos.v1.scheduler.Call.AcknowledgeOperationStatus.agent_id:type_name -> mesos.v1.AgentID
+	70, // 87: mesos.v1.scheduler.Call.AcknowledgeOperationStatus.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
+	71, // 88: mesos.v1.scheduler.Call.AcknowledgeOperationStatus.operation_id:type_name -> mesos.v1.OperationID
+	53, // 89: mesos.v1.scheduler.Call.ReconcileOperations.operations:type_name -> mesos.v1.scheduler.Call.ReconcileOperations.Operation
+	63, // 90: mesos.v1.scheduler.Call.UpdateFramework.framework_info:type_name -> mesos.v1.FrameworkInfo
+	8,  // 91: mesos.v1.scheduler.Call.UpdateFramework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
+	66, // 92: mesos.v1.scheduler.Call.Reconcile.Task.task_id:type_name -> mesos.v1.TaskID
+	59, // 93: mesos.v1.scheduler.Call.Reconcile.Task.agent_id:type_name -> mesos.v1.AgentID
+	72, // 94: mesos.v1.scheduler.Call.Request.Gang.resources:type_name -> mesos.v1.Resource
+	59, // 95: mesos.v1.scheduler.Call.Request.Gang.agent_ids:type_name -> mesos.v1.AgentID
+	71, // 96: mesos.v1.scheduler.Call.ReconcileOperations.Operation.operation_id:type_name -> mesos.v1.OperationID
+	59, // 97: mesos.v1.scheduler.Call.ReconcileOperations.Operation.agent_id:type_name -> mesos.v1.AgentID
+	70, // 98: mesos.v1.scheduler.Call.ReconcileOperations.Operation.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
+	99, // [99:99] is the sub-list for method output_type
+	99, // [99:99] is the sub-list for method input_type
+	99, // [99:99] is the sub-list for extension type_name
+	99, // [99:99] is the sub-list for extension extendee
+	0,  // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_scheduler_scheduler_proto_init() }

@@ -720,6 +720,7 @@ class RoutesListedPort(TypedDict):
     holder: str
     hostname: NotRequired[str]
     ip: NotRequired[str]
+    kept: NotRequired[bool]
     port: int
     principal: str
     protocol: Literal["tcp", "udp"]
