@@ -120,11 +120,13 @@ func proposeStop(p *proposal.Proposal, selected []*state.Service) {
 	}
 }
 
-// holdMigration reports whether a service has a failed migration that a restore has undone since, and then adds a warning. That
-// migration may be the reason for the restore, so only a command that names its service runs it again.
+// holdMigration reports whether a service has a failed or stopped migration that a restore has undone since, and then adds a warning.
+// That migration may be the reason for the restore, so only a command that names its service runs it again.
 func holdMigration(p *proposal.Proposal, s *state.Service) bool {
 	why := s.WhyUnmigrated()
-	if why == "" || !workload.WouldRepeat(s) {
+	own := s.Current.Spec
+	stoppedHalfway := s.Stopped() && own.Job == nil && own.OneShot() && !hasCompleted(s) // WouldRepeat covers a stopped job
+	if why == "" || !workload.WouldRepeat(s) && !stoppedHalfway {
 		return false
 	}
 	p.Warn("%s does not run: %s%s", s.Name, why, state.LackAdvice)
