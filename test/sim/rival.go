@@ -109,11 +109,13 @@ func setQuota(w *world, a arguments) {
 	var q allocator.Quota
 	switch a.word(1) {
 	case "limit":
+		w.contest.limited[a.word(0)] = true
 		q.Limit = cpus
 	case "guarantee":
 		q.Guarantee = cpus
 	case "lend":
 		q = allocator.Quota{Guarantee: cpus, Lend: true, ReclaimAfter: 10 * time.Second}
+		w.contest.lenders[a.word(0)] = true
 		w.gangs.excused, w.gangs.lent = true, true
 	default:
 		a.invalid(errors.New("want limit, guarantee or lend"))
