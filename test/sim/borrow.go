@@ -56,10 +56,10 @@ func limitOf(q allocator.Quota) resources.Scalar {
 }
 
 // couldReserve reports whether a task would certainly get a reservation once other jobs have ended. That is certain only while the
-// cluster is calm, and all services run.
+// cluster is calm, and all services run. The scheduler may also still rely on an answer that a former quota has caused.
 func (c *contest) couldReserve(t *launched) bool {
 	m, size := c.model(), resources.Scalar(t.size.CPUMilli)
-	if m == nil || len(m.quotas) > 0 {
+	if m == nil || c.hadQuota {
 		return false
 	}
 	settled := c.w.elapsed >= c.vacantUntil && c.servicesRun()

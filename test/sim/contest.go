@@ -47,7 +47,7 @@ type contest struct {
 	greed       greed
 	served      map[string]bool         // the teams of which a task has started
 	limited     map[string]bool         // the roles that have ever had a limit
-	lenders     map[string]bool         // the roles that have ever lent a guarantee
+	hadQuota    bool                    // some role has ever had a quota
 	ends        int                     // how many tasks have ended
 	vacantUntil time.Duration           // until then the leader may keep the room of a replica for its replacement
 	doubts      map[doubt]time.Duration // when each doubt first appeared; every review since has confirmed it
@@ -60,7 +60,7 @@ type doubt struct {
 }
 
 func newContest(w *world) *contest {
-	c := &contest{w: w, served: map[string]bool{}, limited: map[string]bool{}, lenders: map[string]bool{}}
+	c := &contest{w: w, served: map[string]bool{}, limited: map[string]bool{}}
 	w.outside.every(reviewInterval, c.review)
 	return c
 }

@@ -115,12 +115,11 @@ func setQuota(w *world, a arguments) {
 		q.Guarantee = cpus
 	case "lend":
 		q = allocator.Quota{Guarantee: cpus, Lend: true, ReclaimAfter: 10 * time.Second}
-		w.contest.lenders[a.word(0)] = true
 		w.gangs.excused, w.gangs.lent = true, true
 	default:
 		a.invalid(errors.New("want limit, guarantee or lend"))
 	}
-	w.contest.begun = true
+	w.contest.begun, w.contest.hadQuota = true, true
 	if t := w.leader(); t != nil {
 		t.step(mastercore.SetQuotas{Quotas: map[string]allocator.Quota{a.word(0): q}, Force: true}, w.must)
 	}
