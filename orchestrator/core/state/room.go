@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"mezzo/api/mesos/resources"
+	v1 "mezzo/api/mesos/v1"
 )
 
 // A replica whose task ends keeps that task's capacity, its "room": after a crash until the next launch, and in an
@@ -40,19 +41,26 @@ func (sl *Slot) KeepRoomOf(t *Task) {
 	}
 }
 
-// DropRoom gives up the slot's room, unless an update may still need it.
+// DropRoom gives up the slot's room, unless an update or a launch that is still on its way may need it.
 func (sl *Slot) DropRoom() {
-	if sl.Room != nil && !sl.Busy {
+	if sl.Room != nil && !sl.Busy && !slices.ContainsFunc(sl.Tasks, sl.Room.awaits) {
 		sl.Edit().Room = nil
 	}
 }
 
-// Vacancies returns the unused room of all slots by agent, without borrowed resources.
+// awaits reports whether t was launched into the room, and its agent has not reported it yet. The master may still refuse that
+// launch, or lose it in a failover.
+func (r *Room) awaits(t *Task) bool {
+	return t.Agent == r.Agent && t.State == v1.TaskState_TASK_STAGING && !t.Stopping
+}
+
+// Vacancies returns the room of all slots that the master must keep, by agent: the unused room, and the room of launches that may
+// not have reached the master. It leaves out borrowed resources.
 func (st *Store) Vacancies() map[string]resources.Quantities {
 	var all map[string]resources.Quantities
 	for s := range st.Keeping { // The order does not affect the sums.
 		for _, sl := range s.Slots {
-			_, needs := sl.UnusedRoom()
+			_, needs := sl.roomBeside(func(t *Task) bool { return !t.Stopping && !sl.Room.awaits(t) })
 			if len(needs) == 0 || sl.Room.Needs.Get(RevocableCPUs)+sl.Room.Needs.Get(RevocableMem) > 0 {
 				continue
 			}
@@ -72,15 +80,20 @@ func (sl *Slot) keepsRoom() bool {
 }
 
 // UnusedRoom returns the agent on which the slot keeps capacity, and the part of that capacity which the slot's
-// tasks don't occupy. Tasks that are stopping count as gone. n is nil if the slot keeps no capacity, or the agent
-// is unknown.
+// tasks don't occupy. Tasks that are stopping count as gone, and so does a launch that a failover may have lost.
+// n is nil if the slot keeps no capacity, or the agent is unknown.
 func (sl *Slot) UnusedRoom() (n *Node, needs resources.Quantities) {
+	return sl.roomBeside(func(t *Task) bool { return !t.Stopping && (!t.Unheard() || !sl.Room.awaits(t)) })
+}
+
+// roomBeside is UnusedRoom, and counts only the tasks for which occupies is true.
+func (sl *Slot) roomBeside(occupies func(*Task) bool) (n *Node, needs resources.Quantities) {
 	if !sl.keepsRoom() {
 		return nil, nil
 	}
 	n, needs = sl.Service.Store.Cluster.Nodes[sl.Room.Agent], sl.Room.Needs
 	for _, t := range sl.Tasks {
-		if t.Node == n && !t.Stopping {
+		if t.Node == n && occupies(t) {
 			needs = needs.Minus(t.Needs)
 		}
 	}
