@@ -33,11 +33,16 @@ const maxSockets = 4096
 //
 // Errors: errs.Exhausted if there are too many; others if the namespace is gone.
 func Read(path string, withUDP bool) (all []Socket, err error) {
-	tables := []string{"tcp", "tcp6"}
-	if withUDP {
-		tables = append(tables, "udp", "udp6")
-	}
-	err = setns.Network(path, func() error {
+	err = setns.Network(path, func() (err error) {
+		var tables []string
+		if all, err = askForListeners(); errors.Is(err, errs.Exhausted) {
+			return err
+		} else if err != nil { // The tables are slower, and their sockets on [::] all count as serving IPv4.
+			tables = []string{"tcp", "tcp6"}
+		}
+		if withUDP {
+			tables = append(tables, "udp", "udp6")
+		}
 		for _, name := range tables {
 			f, err := os.Open("/proc/thread-self/net/" + name)
 			if errors.Is(err, fs.ErrNotExist) && strings.HasSuffix(name, "6") { // the kernel has no IPv6
@@ -53,7 +58,6 @@ func Read(path string, withUDP bool) (all []Socket, err error) {
 			}
 			all = append(all, sockets...)
 		}
-		markOnlyIPv6(all)
 		return nil
 	})
 	return all, err

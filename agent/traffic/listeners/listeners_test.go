@@ -59,6 +59,25 @@ func TestParseKernelTable(t *testing.T) {
 	}
 }
 
+// TestAskForListeners finds a real listener, and does not mistake a connection for one.
+func TestAskForListeners(t *testing.T) {
+	l, err := net.Listen("tcp4", "127.0.0.9:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	conn, err := net.Dial("tcp4", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	socketOf := func(a net.Addr) Socket { return Socket{Addr: netip.MustParseAddrPort(a.String())} }
+	got, err := askForListeners()
+	if err != nil || !slices.Contains(got, socketOf(l.Addr())) || slices.Contains(got, socketOf(conn.LocalAddr())) {
+		t.Errorf("got %v, %v; want a list with %v, and without %v", got, err, l.Addr(), conn.LocalAddr())
+	}
+}
+
 // TestOnlyIPv6 looks at real sockets. Go sets IPV6_V6ONLY for "tcp6", as nginx does.
 func TestOnlyIPv6(t *testing.T) {
 	for _, network := range []string{"tcp", "tcp6"} {
@@ -67,16 +86,10 @@ func TestOnlyIPv6(t *testing.T) {
 			t.Skip("the machine has no IPv6:", err)
 		}
 		defer l.Close()
-		table, err := os.Open("/proc/net/tcp6")
+		sockets, err := askForListeners()
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer table.Close()
-		sockets, err := parse(table, false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		markOnlyIPv6(sockets)
 		ports := []request.Port{{Target: netip.MustParseAddrPort(l.Addr().String()).Port()}}
 		text, _ := Missing(ports, sockets)
 		served, hidden := Ports(sockets)

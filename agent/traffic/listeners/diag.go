@@ -1,0 +1,73 @@
+package listeners
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+	"slices"
+	"syscall"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"mezzo/api/errs"
+)
+
+// This file asks sock_diag(7) for the listening TCP sockets. To print /proc/net/tcp, the kernel walks the hash table of all the
+// machine's connections, which takes about 4 ms with 24 GiB of memory. That file also does not show the option IPV6_V6ONLY.
+
+// Sizes and offsets in the structs inet_diag_req_v2 and inet_diag_msg.
+//
+// Source: linux/inet_diag.h.
+const (
+	requestBytes  = 56
+	statesOffset  = 4 // request: a mask of the states of TCP
+	responseBytes = 72
+	portOffset    = 4 // response: the local port, big-endian
+	addressOffset = 8 // response: the local address
+)
+
+// askForListeners returns the listening TCP sockets of the thread's network namespace.
+//
+// Errors: errs.Exhausted if there are too many; others if the kernel lacks the module tcp_diag.
+func askForListeners() (all []Socket, err error) {
+	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
+		data := make([]byte, requestBytes)
+		data[0], data[1] = family, unix.IPPROTO_TCP
+		binary.NativeEndian.PutUint32(data[statesOffset:], 1<<netlink.TCP_LISTEN)
+		request := nl.NewNetlinkRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
+		request.AddRawData(data)
+		rows := 0
+		err := request.ExecuteIter(unix.NETLINK_SOCK_DIAG, nl.SOCK_DIAG_BY_FAMILY, func(row []byte) bool {
+			if len(row) >= responseBytes {
+				all = append(all, parseListener(family, row))
+			}
+			rows++
+			return rows <= maxSockets
+		})
+		switch {
+		case rows > maxSockets:
+			return nil, fmt.Errorf("it has more than %d sockets: %w", maxSockets, errs.Exhausted)
+		case err != nil:
+			return nil, fmt.Errorf("list the listening sockets: %w", err)
+		}
+	}
+	return all, nil
+}
+
+// parseListener returns the socket in a row of sock_diag, which must have at least responseBytes.
+func parseListener(family byte, row []byte) Socket {
+	addr := netip.AddrFrom16([16]byte(row[addressOffset:])).Unmap()
+	if family == unix.AF_INET {
+		addr = netip.AddrFrom4([4]byte(row[addressOffset:]))
+	}
+	attributes, _ := nl.ParseRouteAttr(row[responseBytes:]) // After an error there are none.
+	isOnlyIPv6 := func(a syscall.NetlinkRouteAttr) bool {
+		return a.Attr.Type == netlink.INET_DIAG_SKV6ONLY && len(a.Value) > 0 && a.Value[0] != 0
+	}
+	return Socket{
+		Addr:     netip.AddrPortFrom(addr, binary.BigEndian.Uint16(row[portOffset:])),
+		OnlyIPv6: addr == netip.IPv6Unspecified() && slices.ContainsFunc(attributes, isOnlyIPv6),
+	}
+}
