@@ -304,6 +304,10 @@ func (l *ledger) saved(s *v1.TaskStatus) {
 	if t == nil || t.container == nil || !t.container.anonymous || t.abandoned || len(labels.VolumesOf(s.GetLabels())) == 0 {
 		return
 	}
+	next := l.w.checks.replicas[slotOf(t)]
+	if next != nil && next != t && next.container != nil && next.container.first.saved && !t.container.first.saved {
+		return // The task was replaced before anybody knew of its volume, so its data is a second copy.
+	}
 	if !labels.VolumesOf(s.GetLabels())[0].Written {
 		t.container.first.saved = true
 		l.expectUnreported(t.container)
