@@ -2,6 +2,7 @@ package listeners
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -31,29 +32,53 @@ const (
 // askForListeners returns the listening TCP sockets of the thread's network namespace.
 //
 // Errors: errs.Exhausted if there are too many; others if the kernel lacks the module tcp_diag.
-func askForListeners() (all []Socket, err error) {
-	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
-		data := make([]byte, requestBytes)
-		data[0], data[1] = family, unix.IPPROTO_TCP
-		binary.NativeEndian.PutUint32(data[statesOffset:], 1<<netlink.TCP_LISTEN)
-		request := nl.NewNetlinkRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
-		request.AddRawData(data)
-		rows := 0
-		err := request.ExecuteIter(unix.NETLINK_SOCK_DIAG, nl.SOCK_DIAG_BY_FAMILY, func(row []byte) bool {
-			if len(row) >= responseBytes {
-				all = append(all, parseListener(family, row))
+func askForListeners() ([]Socket, error) {
+	ipv4, err := askForFamily(unix.AF_INET)
+	if err != nil {
+		return nil, err
+	}
+	ipv6, err := askForFamily(unix.AF_INET6)
+	if err != nil {
+		return nil, err
+	}
+	return append(ipv4, ipv6...), nil
+}
+
+// askForFamily is askForListeners for one address family. It receives the rows itself, because the library's ExecuteIter always
+// reads to the end of the answer, and a task can make that as long as it likes.
+func askForFamily(family byte) (all []Socket, err error) {
+	socket, err := nl.Subscribe(unix.NETLINK_SOCK_DIAG)
+	if err != nil {
+		return nil, fmt.Errorf("open sock_diag: %w", err)
+	}
+	defer socket.Close()
+	data := make([]byte, requestBytes)
+	data[0], data[1] = family, unix.IPPROTO_TCP
+	binary.NativeEndian.PutUint32(data[statesOffset:], 1<<netlink.TCP_LISTEN)
+	request := nl.NewNetlinkRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
+	request.AddRawData(data)
+	if err := socket.Send(request); err != nil {
+		return nil, fmt.Errorf("ask sock_diag: %w", err)
+	}
+	for {
+		rows, sender, err := socket.Receive()
+		if err != nil {
+			return nil, fmt.Errorf("read from sock_diag: %w", err)
+		}
+		for _, row := range rows {
+			switch {
+			case sender.Pid != 0: // A task with NET_ADMIN can send messages too.
+				return nil, errors.New("another process than the kernel has answered for sock_diag")
+			case row.Header.Type == unix.NLMSG_DONE && len(row.Data) >= 4 && binary.NativeEndian.Uint32(row.Data) == 0:
+				return all, nil
+			case row.Header.Type != nl.SOCK_DIAG_BY_FAMILY || len(row.Data) < responseBytes:
+				return nil, fmt.Errorf("sock_diag has refused the request: %w", errs.Unsupported)
+			case len(all) == maxSockets:
+				return nil, fmt.Errorf("it has more than %d sockets: %w", maxSockets, errs.Exhausted)
 			}
-			rows++
-			return rows <= maxSockets
-		})
-		switch {
-		case rows > maxSockets:
-			return nil, fmt.Errorf("it has more than %d sockets: %w", maxSockets, errs.Exhausted)
-		case err != nil:
-			return nil, fmt.Errorf("list the listening sockets: %w", err)
+			all = append(all, parseListener(family, row.Data))
 		}
 	}
-	return all, nil
 }
 
 // parseListener returns the socket in a row of sock_diag, which must have at least responseBytes.

@@ -73,8 +73,24 @@ func TestAskForListeners(t *testing.T) {
 	defer conn.Close()
 	socketOf := func(a net.Addr) Socket { return Socket{Addr: netip.MustParseAddrPort(a.String())} }
 	got, err := askForListeners()
+	if errors.Is(err, errs.Unsupported) {
+		t.Skip("the kernel lacks tcp_diag:", err)
+	}
 	if err != nil || !slices.Contains(got, socketOf(l.Addr())) || slices.Contains(got, socketOf(conn.LocalAddr())) {
 		t.Errorf("got %v, %v; want a list with %v, and without %v", got, err, l.Addr(), conn.LocalAddr())
+	}
+}
+
+func TestAskForListenersIsBounded(t *testing.T) {
+	for n := range maxSockets + 1 {
+		l, err := net.Listen("tcp4", netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 9, byte(n >> 8), byte(n)}), 19_999).String())
+		if err != nil {
+			t.Skip("the machine does not allow so many sockets:", err)
+		}
+		defer l.Close()
+	}
+	if got, err := askForListeners(); !errors.Is(err, errs.Exhausted) && !errors.Is(err, errs.Unsupported) {
+		t.Errorf("got %d sockets and %v, want errs.Exhausted", len(got), err)
 	}
 }
 

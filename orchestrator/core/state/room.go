@@ -7,7 +7,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// A replica whose task ends keeps that task's capacity, its "room": after a crash until the next launch, and in an
+// A replica whose task ends keeps that task's capacity, its "room": after a crash until the next launch has arrived, and in an
 // update until a new task is proven. Otherwise a waiting service or job could take the freed resources, and the
 // replica would stay down. Package placement keeps the room from the team's own tasks. The master keeps it from
 // other frameworks, as long as the scheduler lists it as a vacancy.
