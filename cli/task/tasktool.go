@@ -68,7 +68,10 @@ func (t toolRun) run(ctx context.Context, talk func(stdout io.Reader, stdin io.W
 	}
 	cancel(errToolEnded)
 	if talked != nil {
-		if talkErr := <-talked; err == nil {
+		talkErr := <-talked
+		// If talk has failed by itself, that is why the program was killed, even if the program's output has ended first.
+		isCause := talkErr != nil && !errors.Is(talkErr, errToolEnded) && errors.Is(err, errToolEnded)
+		if err == nil || isCause {
 			return talkErr
 		}
 	}
