@@ -26,6 +26,11 @@ type firstWrite struct {
 // isPromised reports whether the cluster answers for the write, also without a report of it.
 func (f firstWrite) isPromised() bool { return f.saved && !f.givenUp }
 
+// hasAnnouncedVolume reports whether the scheduler has saved a status that names the task's unwritten volume. t may be nil.
+func (t *launched) hasAnnouncedVolume() bool {
+	return t != nil && t.container != nil && t.container.first.saved
+}
+
 // writeLate makes the programs that start from now on wait for up to a duration before their first write to an anonymous volume.
 func writeLate(w *world, a arguments) { w.ledger.firstWriteWithin = a.duration(0) }
 

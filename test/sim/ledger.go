@@ -304,8 +304,7 @@ func (l *ledger) saved(s *v1.TaskStatus) {
 	if t == nil || t.container == nil || !t.container.anonymous || t.abandoned || len(labels.VolumesOf(s.GetLabels())) == 0 {
 		return
 	}
-	next := l.w.checks.replicas[slotOf(t)]
-	if next != nil && next != t && next.container != nil && next.container.first.saved && !t.container.first.saved {
+	if latest := l.w.checks.replicas[slotOf(t)]; latest.hasAnnouncedVolume() && !t.hasAnnouncedVolume() {
 		return // The task was replaced before anybody knew of its volume, so its data is a second copy.
 	}
 	if !labels.VolumesOf(s.GetLabels())[0].Written {
