@@ -123,9 +123,9 @@ func (r *Roster) Register(now time.Time, id ids.AgentID, info *v1.AgentInfo) (fi
 }
 
 // Bind ties an agent to the machine ID in its certificate, so that no other machine can reregister
-// the agent. An existing binding is never replaced.
+// the agent. It replaces an earlier binding, so the caller must have checked that the machine may use the agent's ID.
 func (r *Roster) Bind(id ids.AgentID, machine string) {
-	if a := r.agents[id]; a != nil && a.Machine == "" && machine != "" {
+	if a := r.agents[id]; a != nil && machine != "" && machine != a.Machine {
 		r.change(id).Machine = machine
 		r.machines.update(id, a)
 	}
