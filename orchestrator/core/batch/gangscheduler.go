@@ -41,7 +41,6 @@ type gangScheduler struct {
 	passed    map[*job]bool                   // the jobs that younger ones have passed; see Queue.place
 	requested []effect.GangRequest            // the list that the master has
 	vacancies map[string]resources.Quantities // the vacancies that the master has, by agent
-	ports     []effect.Port                   // the kept ports that the master has
 	listed    bool                            // this subscription has sent a REQUEST
 	asks      map[*job]*ask                   // by rank 0: one for each of requested
 	made      int                             // how many asks there have been
@@ -133,12 +132,12 @@ func (q *Queue) Request() {
 		}
 	}
 	if q.store.PortsChanged || !g.listed {
-		g.ports, q.store.PortsChanged = q.store.PublishedPorts(), false
+		q.store.KeptPorts, q.store.PortsChanged = q.store.PublishedPorts(), false
 		fx.RequestGangs = true
 	}
 	if fx.RequestGangs || !maps.EqualFunc(vacancies, g.vacancies, slices.Equal) {
 		g.vacancies, g.listed = vacancies, true
-		fx.Gangs, fx.Vacancies, fx.KeptPorts, fx.RequestGangs = g.requested, vacancies, g.ports, true
+		fx.Gangs, fx.Vacancies, fx.KeptPorts, fx.RequestGangs = g.requested, vacancies, q.store.KeptPorts, true
 	}
 }
 

@@ -32,7 +32,7 @@ func (s *Service) NotePublished() {
 }
 
 // ownedPorts returns the version's ports on all agents. If no task of the version is running, it returns only the ports that the
-// service owns already.
+// team owns already. So a service takes a port over from another one that the same request removes, as in a rename.
 func (v *Version) ownedPorts() (ports []effect.Port) {
 	for _, p := range v.Spec.Task.Ports {
 		if !p.Local && p.Host == "" {
@@ -40,8 +40,9 @@ func (v *Version) ownedPorts() (ports []effect.Port) {
 		}
 	}
 	isNew := func(p effect.Port) bool {
-		_, found := slices.BinarySearchFunc(v.service.Published, p, effect.Port.Compare)
-		return !found
+		_, isOwn := slices.BinarySearchFunc(v.service.Published, p, effect.Port.Compare)
+		_, isTeams := slices.BinarySearchFunc(v.service.Store.KeptPorts, p, effect.Port.Compare)
+		return !isOwn && !isTeams
 	}
 	if slices.ContainsFunc(ports, isNew) && !v.hasRunningTask() {
 		return slices.DeleteFunc(ports, isNew)

@@ -76,7 +76,8 @@ type Store struct {
 	Budget     WorkBudget     // the search steps that the current Flush or read has spent
 	Compaction Compaction     // decides when to free the unused capacity of maps and slices
 
-	PortsChanged bool // ServiceRecord.Published has changed in some service since the last REQUEST
+	KeptPorts    []effect.Port // the ports of the last REQUEST, sorted
+	PortsChanged bool          // ServiceRecord.Published has changed in some service since the last REQUEST
 
 	AgentsListed   Signal // the master has sent its list of agents
 	AgentsChanged  Signal // an agent has joined, left or changed
