@@ -64,7 +64,7 @@ func (t *agentRoute) RoundTrip(r *http.Request) (*http.Response, error) {
 	if t.way.Load() == wayRelayed {
 		return t.relay(r)
 	}
-	resp, err := t.send(r)
+	resp, err := t.send(r.WithContext(login.ToAgent(r.Context(), t.agent)))
 	if err == nil {
 		t.way.CompareAndSwap(wayUnknown, wayDirect)
 	}

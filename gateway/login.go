@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/access"
+	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
 	"mezzo/access/openid"
@@ -67,8 +68,8 @@ const (
 // maxHostBytes is the length of the longest host name.
 const maxHostBytes = 253
 
-// loginAtAgent serves /login/agent?host=H&port=P. It gives an authenticated caller a token that only the
-// machine of the agent at host H accepts. P is needed only if several agents share the host.
+// loginAtAgent serves /login/agent?host=H&port=P&agent=ID. It gives an authenticated caller a token that only the
+// machine of the agent at host H accepts. P and ID are optional; see enroll.Registrar.MachinesAt.
 func (h *logins) loginAtAgent(w http.ResponseWriter, r *http.Request) {
 	switch caller, host := guard.Caller(r.Context()), r.URL.Query().Get("host"); {
 	case caller.Principal == "":
@@ -78,12 +79,12 @@ func (h *logins) loginAtAgent(w http.ResponseWriter, r *http.Request) {
 	case h.registrar == nil:
 		httpserve.Refuse(w, http.StatusBadRequest, noTokens)
 	default:
-		audiences, err := h.registrar.Audiences(r.Context(), host, r.URL.Query().Get("port"))
+		machines, err := h.registrar.MachinesAt(r.Context(), host, r.URL.Query().Get("port"), r.URL.Query().Get("agent"))
 		if err != nil {
 			httpapi.Fail(w, err)
 			return
 		}
-		h.issueToken(w, r, caller, host, agentTokenExpiry(r), audiences...)
+		h.issueToken(w, r, caller, host, agentTokenExpiry(r), machines...)
 	}
 }
 
@@ -149,7 +150,7 @@ func (h *logins) sign(c access.Caller, agent string, expires time.Time, machines
 }
 
 // issueToken responds with a new token for caller. If agent is not empty, the token is valid only at
-// the agent with that host name or address, on one of the given machines.
+// the agent with that host name or address, on one of the machines with the given IDs.
 func (h *logins) issueToken(
 	w http.ResponseWriter, r *http.Request, caller access.Caller, agent string, expires time.Time, machines ...string,
 ) {
@@ -157,7 +158,11 @@ func (h *logins) issueToken(
 		httpserve.Refuse(w, http.StatusBadRequest, noTokens)
 		return
 	}
-	text, err := h.sign(caller, agent, expires, machines...)
+	var audiences []string
+	for _, id := range machines {
+		audiences = append(audiences, authority.Audience(id))
+	}
+	text, err := h.sign(caller, agent, expires, audiences...)
 	if err != nil {
 		httpapi.Fail(w, err)
 		return
@@ -167,9 +172,13 @@ func (h *logins) issueToken(
 		httpapi.Fail(w, err)
 		return
 	}
-	httpapi.RespondJSON(w, r, accounts.Token{
+	answer := accounts.Token{
 		Principal: caller.Principal, Access: string(caller.Level), Token: text, Expires: expires.Unix(), Authority: trust.Roots,
-	})
+	}
+	if len(machines) == 1 {
+		answer.Machine = machines[0]
+	}
+	httpapi.RespondJSON(w, r, answer)
 }
 
 // needsNewestLogins reports whether a client logs in with r. A login that the leader has just added or changed must

@@ -15,8 +15,8 @@ import (
 	"mezzo/api/mesos/labels"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
-	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
+	"mezzo/internal/pinned"
 	"mezzo/orchestrator/budget"
 	"mezzo/orchestrator/cluster"
 	corestate "mezzo/orchestrator/core/state"
@@ -100,7 +100,7 @@ type Master interface {
 type Scheduler struct {
 	cfg   Config
 	deps  Deps
-	steps *http.Client // for steps on volumes; it keeps its connections, because it asks agents about each step again and again
+	steps *pinned.Transports // for steps on volumes; it keeps its connections, because it asks agents about each step again and again
 
 	// Attach sets these fields.
 	master  Master
@@ -114,7 +114,7 @@ type Scheduler struct {
 // New returns a Scheduler that does nothing until Run is called.
 func New(cfg Config, d Deps) *Scheduler {
 	d.Log = d.Log.With("component", "services")
-	return &Scheduler{cfg: cfg, deps: d, steps: httpcall.Direct(liveness.Transport(d.AgentTLS))}
+	return &Scheduler{cfg: cfg, deps: d, steps: pinned.New(liveness.Transport(d.AgentTLS))}
 }
 
 // Attach connects s to its master, which must not be running yet.

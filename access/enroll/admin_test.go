@@ -73,6 +73,8 @@ func TestNameInUse(t *testing.T) {
 		enroll.Member{Kind: authority.Agent, ID: "one", Name: "host1", IP: "192.0.2.1", Port: 5051},
 		enroll.Member{Kind: authority.Agent, ID: "twin-a", Name: "host2", IP: "192.0.2.2", Port: 5051},
 		enroll.Member{Kind: authority.Agent, ID: "twin-b", Name: "host2", IP: "192.0.2.2", Port: 5052},
+		enroll.Member{Kind: authority.Agent, ID: "owner", Agent: "S5", Name: "host5", IP: "192.0.2.5", Port: 5051},
+		enroll.Member{Kind: authority.Agent, ID: "thief", Agent: "S6", Name: "host6", IP: "192.0.2.5", Port: 5051},
 		enroll.Member{Kind: authority.Agent, ID: "gone", Name: "host3", IP: "192.0.2.3", Left: true},
 		enroll.Member{Kind: authority.Agent, ID: "away", Name: "host4", IP: "192.0.2.4", Left: true, Away: true})
 	join := func(name, from string) string {
@@ -103,13 +105,15 @@ func TestNameInUse(t *testing.T) {
 		t.Errorf("a second agent of a host, or the name of an agent that is gone, was refused: %s", got)
 	}
 
-	for _, row := range []struct{ host, port, want string }{
-		{"host1", "", "machine:one"}, {"192.0.2.1", "80", "machine:one"}, {"host2", "5052", "machine:twin-b"},
-		{"host2", "", ""}, {"host3", "", ""}, {"host4", "", ""},
+	for _, row := range []struct{ host, port, agent, want string }{
+		{"host1", "", "", "one"}, {"192.0.2.1", "80", "", "one"}, {"host2", "5052", "", "twin-b"},
+		{"host2", "", "", ""}, {"host3", "", "", ""}, {"host4", "", "", ""},
+		{"192.0.2.5", "5051", "", "owner thief"}, {"192.0.2.5", "5051", "S5", "owner"}, {"192.0.2.5", "5051", "S6", "thief"},
+		{"host1", "5051", "a former ID", "one"},
 	} {
-		got, err := leader.Audiences(t.Context(), row.host, row.port)
+		got, err := leader.MachinesAt(t.Context(), row.host, row.port, row.agent)
 		if strings.Join(got, " ") != row.want || (err != nil) != (row.want == "") {
-			t.Errorf("Audiences(%q, %q) = %q, %v, want %q", row.host, row.port, got, err, row.want)
+			t.Errorf("MachinesAt(%q, %q, %q) = %q, %v, want %q", row.host, row.port, row.agent, got, err, row.want)
 		}
 	}
 

@@ -83,17 +83,20 @@ func (g *Registrar) checkNames(ctx context.Context, id string, names []string, r
 	return nil
 }
 
-// Audiences returns how a token names the machine of the agent at a host name or IP address. port chooses
-// among several agents there, and may otherwise be empty. There are several results only if agents report
-// the same address and port.
+// MachinesAt returns the machine ID of the agent at a host name or IP address. If an agent there has the ID agent, the result is
+// only that agent's machine, so another agent gains nothing by claiming the address. Otherwise port chooses among several agents,
+// and there are several results if agents report the same address and port. agent and port may be empty.
 //
 // Errors: errs.Conflict if no agent is there, or port is needed; errs.Unavailable.
-func (g *Registrar) Audiences(ctx context.Context, host, port string) ([]string, error) {
+func (g *Registrar) MachinesAt(ctx context.Context, host, port, agent string) ([]string, error) {
 	agents, err := g.agentsAt(ctx, host)
 	if err != nil {
 		return nil, err
 	}
 	agents = slices.DeleteFunc(agents, func(m Member) bool { return m.Away })
+	if i := slices.IndexFunc(agents, func(m Member) bool { return m.Agent == agent }); agent != "" && i >= 0 {
+		return []string{agents[i].ID}, nil
+	}
 	if slices.ContainsFunc(agents, func(m Member) bool { return m.ID != agents[0].ID }) {
 		if port == "" {
 			return nil, fmt.Errorf("%d agents are at %q: add &port= with the port of the one that you call: %w", len(agents), host, errs.Conflict)
@@ -104,10 +107,10 @@ func (g *Registrar) Audiences(ctx context.Context, host, port string) ([]string,
 		return nil, fmt.Errorf("no agent with a certificate is registered at %q: use a name or address that `mezzo agents` shows: %w",
 			host, errs.Conflict)
 	}
-	var audiences []string
+	var machines []string
 	for _, m := range agents {
-		audiences = append(audiences, authority.Audience(m.ID))
+		machines = append(machines, m.ID)
 	}
-	slices.Sort(audiences)
-	return slices.Compact(audiences), nil
+	slices.Sort(machines)
+	return slices.Compact(machines), nil
 }

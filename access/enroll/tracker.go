@@ -13,6 +13,8 @@ import (
 type Member struct {
 	Kind authority.Kind
 	ID   string // the ID in an agent's certificate; empty for masters
+	// Agent is the ID under which an agent is registered; empty for masters.
+	Agent string
 	// Name is the host name of an agent, or the "host:port" of a master's replica of the log.
 	Name string
 	IP   string // the address with which an agent last registered

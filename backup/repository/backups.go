@@ -33,8 +33,8 @@ import (
 
 // Agent is a connected agent, which can store a backup.
 type Agent struct {
-	Store volumes.Store
-	Addr  string // "HOST:PORT"
+	Store    volumes.Store
+	Endpoint volumes.Endpoint
 	// BesideLeader and BesideMaster say that the leader, or any master, runs on the agent's machine.
 	BesideLeader, BesideMaster bool
 }
@@ -204,7 +204,7 @@ func isAt(a Agent, s volumes.Store) bool {
 }
 
 func (s *Server) openBackups(ctx context.Context, all *settings, at Agent) (*repoclient.Storage, error) {
-	a, err := s.reach(ctx, all, api.Name{Kind: api.Masters}, at.Store.S3, at.Addr, "" /* worker */)
+	a, err := s.reach(all, api.Name{Kind: api.Masters}, at.Store.S3, at.Endpoint, volumes.Endpoint{} /* worker */)
 	if err != nil {
 		return nil, err
 	}

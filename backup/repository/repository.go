@@ -35,7 +35,6 @@ type Ensemble interface {
 // Machines knows the cluster's certificates. *enroll.Registrar implements it.
 type Machines interface {
 	Authority() *authority.Authority
-	Audiences(ctx context.Context, host, port string) ([]string, error)
 }
 
 // Deps holds what the program provides to a Server.
@@ -72,12 +71,11 @@ func (s *Server) Bucket() string {
 	return all.Current
 }
 
-// Access returns the address and credentials of one repository of a team. addr is "HOST:PORT" of the agent that has the
-// repository, and empty for S3. worker is that of the agent that gets the result, whose revocation ends the ticket. The first call
-// creates the cluster's key.
+// Access returns the address and credentials of one repository of a team. store is the agent that has the repository, and empty
+// for S3. worker is the agent that gets the result, whose revocation ends the ticket. The first call creates the cluster's key.
 //
 // Errors: errs.Unavailable; errs.Invalid; errs.NotFound for a bucket that the masters have forgotten; errs.Corrupt.
-func (s *Server) Access(ctx context.Context, team string, r volumes.Repository, addr, worker string) (volumes.Access, error) {
+func (s *Server) Access(ctx context.Context, team string, r volumes.Repository, store, worker volumes.Endpoint) (volumes.Access, error) {
 	name := api.Name{Kind: api.Volumes, Team: team, Volume: r.Volume}
 	if r.Store.Scratch {
 		name.Kind = api.Moves
@@ -95,7 +93,7 @@ func (s *Server) Access(ctx context.Context, team string, r volumes.Repository, 
 	if err != nil {
 		return volumes.Access{}, err
 	}
-	a, err := s.reach(ctx, all, name, r.Store.S3, addr, worker)
+	a, err := s.reach(all, name, r.Store.S3, store, worker)
 	if err != nil {
 		return volumes.Access{}, err
 	}
@@ -107,10 +105,10 @@ func (s *Server) Access(ctx context.Context, team string, r volumes.Repository, 
 }
 
 // Stored returns the names of the team's volumes that have a repository in a store, or of the teams in a bucket if team is empty.
-// addr is as for Access. It needs no key, and creates none.
+// at is the agent that has the store, and empty for S3. It needs no key, and creates none.
 //
 // Errors: errs.Invalid; those of Access and of the store.
-func (s *Server) Stored(ctx context.Context, team string, store volumes.Store, addr string) (names []string, err error) {
+func (s *Server) Stored(ctx context.Context, team string, store volumes.Store, at volumes.Endpoint) (names []string, err error) {
 	dir := api.Name{Kind: api.Volumes, Team: team}
 	if !dir.IsIndex() {
 		return nil, fmt.Errorf("%.300q is not the name of a team: %w", team, errs.Invalid)
@@ -119,7 +117,7 @@ func (s *Server) Stored(ctx context.Context, team string, store volumes.Store, a
 	if err != nil {
 		return nil, err
 	}
-	a, err := s.reach(ctx, all, dir, store.S3, addr, "" /* worker */)
+	a, err := s.reach(all, dir, store.S3, at, volumes.Endpoint{} /* worker */)
 	if err != nil {
 		return nil, err
 	}
@@ -148,10 +146,10 @@ func (s *Server) Keyring() (text string) {
 }
 
 // reach returns the Access, without a password, for a repository in the bucket at url. If url is empty, the repository is
-// on the agent at addr. worker is as for Access, and empty if the leader keeps the result.
-func (s *Server) reach(ctx context.Context, all *settings, name api.Name, url, addr, worker string) (a volumes.Access, err error) {
+// on the agent store. worker is as for Access, and empty if the leader keeps the result.
+func (s *Server) reach(all *settings, name api.Name, url string, store, worker volumes.Endpoint) (a volumes.Access, err error) {
 	if url == "" {
-		a.Peer, err = s.peerAccess(ctx, name, addr, worker)
+		a.Peer, err = s.peerAccess(name, store, worker)
 		return a, err
 	}
 	i := all.bucket(url)
@@ -170,22 +168,26 @@ func bucketAccess(b api.Setting, dir string) volumes.Access {
 	}}
 }
 
-func (s *Server) peerAccess(ctx context.Context, name api.Name, addr, worker string) (*volumes.PeerAccess, error) {
-	machines, err := s.machinesAt(ctx, addr)
-	if err != nil {
-		return nil, err
+func (s *Server) peerAccess(name api.Name, store, worker volumes.Endpoint) (*volumes.PeerAccess, error) {
+	if _, _, err := net.SplitHostPort(store.Addr); err != nil {
+		return nil, fmt.Errorf("%.300q is not the address of an agent: %w", store.Addr, errs.Invalid)
 	}
-	location := addr + api.BlobsAt + "/" + name.String()
+	location := store.Addr + api.BlobsAt + "/" + name.String()
 	if s.deps.Machines == nil {
 		return &volumes.PeerAccess{URL: "http://" + location}, nil
 	}
+	a := s.deps.Machines.Authority()
+	if err := checkCertified(a, store); err != nil {
+		return nil, err
+	}
+	machines := []string{store.Machine}
 	var holders []string
-	if worker != "" {
-		if holders, err = s.machinesAt(ctx, worker); err != nil {
+	if worker.Addr != "" {
+		if err := checkCertified(a, worker); err != nil {
 			return nil, err
 		}
+		holders = []string{worker.Machine}
 	}
-	a := s.deps.Machines.Authority()
 	trust, err := a.Trust()
 	if err != nil {
 		return nil, err
@@ -199,24 +201,10 @@ func (s *Server) peerAccess(ctx context.Context, name api.Name, addr, worker str
 	return p, err
 }
 
-// machinesAt returns the IDs of the machines that have an agent at "HOST:PORT", and are not revoked. Only a cluster without
-// certificates has none.
-//
-// Errors: errs.Invalid; errs.Unavailable.
-func (s *Server) machinesAt(ctx context.Context, addr string) (ids []string, _ error) {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return nil, fmt.Errorf("%.300q is not the address of an agent: %w", addr, errs.Invalid)
+// checkCertified returns an errs.Unavailable if an agent has no certificate, or if its machine is revoked.
+func checkCertified(a *authority.Authority, agent volumes.Endpoint) error {
+	if agent.Machine == "" || a.Revoked(agent.Machine) {
+		return fmt.Errorf("the agent at %s has no valid certificate of this cluster: %w", agent.Addr, errs.Unavailable)
 	}
-	if s.deps.Machines == nil {
-		return nil, nil
-	}
-	audiences, err := s.deps.Machines.Audiences(ctx, host, port)
-	if err != nil { // the agent may just be registering
-		return nil, fmt.Errorf("%s: %w", errs.Text(err), errs.Unavailable)
-	}
-	for _, audience := range audiences {
-		ids = append(ids, strings.TrimPrefix(audience, authority.Audience("")))
-	}
-	return ids, nil
+	return nil
 }

@@ -57,11 +57,11 @@ func TestEarlierBucketsStayReadable(t *testing.T) {
 		}
 	}
 	name := api.Name{Kind: api.Volumes, Team: "eng/ml", Volume: "db"}
-	a, err := new(Server).reach(t.Context(), &s, name, "s3://one/a", "", "")
+	a, err := new(Server).reach(&s, name, "s3://one/a", volumes.Endpoint{}, volumes.Endpoint{})
 	if err != nil || s.Current != "" || a.S3.Endpoint != "https://new" || a.S3.Bucket != "one" || a.S3.Prefix != "a/volumes/eng~ml/db/" {
 		t.Errorf("got %+v, %v", a.S3, err)
 	}
-	if _, err := new(Server).reach(t.Context(), &s, name, "s3://two", "", ""); !errors.Is(err, errs.NotFound) {
+	if _, err := new(Server).reach(&s, name, "s3://two", volumes.Endpoint{}, volumes.Endpoint{}); !errors.Is(err, errs.NotFound) {
 		t.Errorf("a forgotten bucket: %v", err)
 	}
 }

@@ -1,7 +1,6 @@
 package repository
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -13,28 +12,25 @@ import (
 	"mezzo/api/mezzo/volumes"
 )
 
-// namedMachines gives each machine its host name as its ID. The machine "revoked" has no agent.
-type namedMachines struct{ authority *authority.Authority }
+type machines struct{ authority *authority.Authority }
 
-func (m namedMachines) Authority() *authority.Authority { return m.authority }
-
-func (namedMachines) Audiences(_ context.Context, host, _ string) ([]string, error) {
-	if host == "revoked" {
-		return nil, errs.Conflict
-	}
-	return []string{authority.Audience(host)}, nil
-}
+func (m machines) Authority() *authority.Authority { return m.authority }
 
 func TestTicketNamesItsHolder(t *testing.T) {
-	site, a := newBackupSite(t), must(authority.New(time.Now()))
-	s := New(Deps{Log: site.deps.Log, Ensemble: site.deps.Ensemble, Variable: "other", Machines: namedMachines{a}})
+	site, a := newBackupSite(t), must(must(authority.New(time.Now())).Revoke("revoked", time.Now()))
+	s := New(Deps{Log: site.deps.Log, Ensemble: site.deps.Ensemble, Variable: "other", Machines: machines{a}})
 	db := volumes.Repository{Volume: "db"}
-	ticket := must(s.Access(t.Context(), "shop", db, "store:5051", "worker:5051")).Peer.Ticket
+	on := func(machine string) volumes.Endpoint {
+		return volumes.Endpoint{Addr: "one-address:5051", Machine: machine}
+	}
+	ticket := must(s.Access(t.Context(), "shop", db, on("store"), on("worker"))).Peer.Ticket
 	holders, err := token.CheckTicket(must(a.Trust()).TokenKeys, ticket, "volumes/shop/db", "store", time.Now())
 	if err != nil || !slices.Equal(holders, []string{"worker"}) {
 		t.Errorf("the ticket's holders are %q, %v; want the worker", holders, err)
 	}
-	if _, err := s.Access(t.Context(), "shop", db, "store:5051", "revoked:5051"); !errors.Is(err, errs.Unavailable) {
-		t.Errorf("a ticket for a revoked agent: got %v, want errs.Unavailable", err)
+	for _, machine := range []string{"revoked", ""} {
+		if _, err := s.Access(t.Context(), "shop", db, on("store"), on(machine)); !errors.Is(err, errs.Unavailable) {
+			t.Errorf("a ticket for the machine %q: got %v, want errs.Unavailable", machine, err)
+		}
 	}
 }

@@ -20,7 +20,23 @@ import (
 // agentToken is a token for one agent.
 type agentToken struct {
 	text    string
+	machine string    // the machine ID of the agent; empty if the master has named none, as one of 0.2.0 does
 	renewAt time.Time // halfway through the token's lifetime
+}
+
+// toAgent is the context key that ToAgent sets.
+type toAgent struct{}
+
+// ToAgent returns a context that marks requests as meant for the agent with an ID. Their token is then valid on no other machine,
+// even if another agent claims the same address.
+func ToAgent(ctx context.Context, id string) context.Context {
+	return context.WithValue(ctx, toAgent{}, id)
+}
+
+// agentTarget names the agent that a token is for.
+type agentTarget struct {
+	id   string // may be empty
+	addr string // "name:port"
 }
 
 // sendToAgent sends r to an agent of a TLS cluster, through the agent's local socket if possible,
@@ -29,53 +45,58 @@ func (s *session) sendToAgent(r *http.Request, now time.Time) (*http.Response, e
 	if s.hasSocket(r) {
 		return s.local.transport.RoundTrip(r)
 	}
+	transport := s.secure.agents
 	// /health needs no token, so checking an agent does not depend on the masters.
 	if (s.Token != "" || s.Secret != "") && r.Header.Get("Authorization") == "" && r.URL.Path != "/health" {
-		token, err := s.tokenFor(r.Context(), r.URL.Host, now)
+		id, _ := r.Context().Value(toAgent{}).(string)
+		token, err := s.tokenFor(r.Context(), agentTarget{id, r.URL.Host}, now)
 		if err != nil {
 			return nil, fmt.Errorf("get a token for agent %s: %w", r.URL.Host, err)
 		}
-		r.Header.Set("Authorization", "Bearer "+token)
+		r.Header.Set("Authorization", "Bearer "+token.text)
+		if token.machine != "" {
+			transport = s.secure.machines.To(token.machine)
+		}
 	}
 	r.URL.Scheme = "https"
-	resp, err := s.secure.agents.RoundTrip(r)
+	resp, err := transport.RoundTrip(r)
 	if err == nil {
 		resp.Header.Del("Location") // otherwise the agent could redirect the request to a master, with the user's token
 	}
 	return resp, err
 }
 
-// tokenFor returns a token for the agent at host, "name:port". If no fresh token is cached, it asks the masters.
-func (s *session) tokenFor(ctx context.Context, host string, now time.Time) (text string, err error) {
-	if cached, ok := s.agentTokens.Load(host); ok && now.Before(cached.(agentToken).renewAt) {
-		return cached.(agentToken).text, nil
+// tokenFor returns a token for an agent. If no fresh token is cached, it asks the masters.
+func (s *session) tokenFor(ctx context.Context, to agentTarget, now time.Time) (agentToken, error) {
+	if cached, ok := s.agentTokens.Load(to); ok && now.Before(cached.(agentToken).renewAt) {
+		return cached.(agentToken), nil
 	}
 	masters := s.Masters
 	// Start with the master that responded most recently.
 	if last := s.lastMaster.Load(); last != nil {
 		masters = slices.Compact(append([]string{*last}, masters...))
 	}
-	return liveness.First(ctx, masters, func(ctx context.Context, master string) (string, error) {
-		text, expires, err := s.requestToken(ctx, master, host)
+	return liveness.First(ctx, masters, func(ctx context.Context, master string) (agentToken, error) {
+		answer, err := s.requestToken(ctx, master, to)
+		token := agentToken{text: answer.Token, machine: answer.Machine, renewAt: now.Add(time.Unix(answer.Expires, 0).Sub(now) / 2)}
 		if err == nil {
-			s.agentTokens.Store(host, agentToken{text: text, renewAt: now.Add(expires.Sub(now) / 2)})
+			s.agentTokens.Store(to, token)
 		}
-		return text, err
+		return token, err
 	})
 }
 
-// requestToken exchanges the user's token or secret, at the given master, for a token that is valid only on host.
-func (s *session) requestToken(ctx context.Context, master, host string) (text string, expires time.Time, err error) {
+// requestToken exchanges the user's token or secret, at the given master, for a token that is valid only on one agent.
+func (s *session) requestToken(ctx context.Context, master string, to agentTarget) (answer accounts.Token, err error) {
 	ctx, cancel := context.WithTimeout(ctx, localTimeout)
 	defer cancel()
-	agent := url.URL{Host: host}
-	query := url.Values{"host": {agent.Hostname()}, "port": {agent.Port()}}
+	agent := url.URL{Host: to.addr}
+	query := url.Values{"host": {agent.Hostname()}, "port": {agent.Port()}, "agent": {to.id}}
 	r := httpcall.Request{Method: http.MethodPost, Path: "/login/agent", Query: query, MaxBytes: maxTokenBytes}
 	send := httpcall.Transport(func(r *http.Request) (*http.Response, error) {
 		s.addCredentials(r)
 		return s.sendToMaster(r)
 	})
-	var answer accounts.Token
 	// sendToMaster switches to https, unless it uses a local socket.
 	err = httpcall.Decode(ctx, httpcall.Direct(send), "http://"+master, r, &answer)
 	// The refusal is not wrapped, because the caller would take it for that of the agent.
@@ -85,7 +106,7 @@ func (s *session) requestToken(ctx context.Context, master, host string) (text s
 	case refused:
 		err = fmt.Errorf("master %s: %s", master, e.Error())
 	}
-	return answer.Token, time.Unix(answer.Expires, 0), err
+	return answer, err
 }
 
 // maxTokenBytes limits the answer to a login.

@@ -22,6 +22,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/client/login"
+	"mezzo/internal/testenv"
 )
 
 // echo returns a handler that responds with the request's Authorization header. It also issues agent
@@ -208,6 +209,37 @@ func TestLocal(t *testing.T) {
 	// if its context is marked with ToMaster, or if it goes to the scheduler API.
 	wantRejected(login.ToMaster(t.Context()), t, client, agent)
 	wantRejected(t.Context(), t, client, agent+"/api/v1/scheduler")
+}
+
+// TestOtherMachineGetsNoToken lets a machine with a valid certificate for an agent's address answer there.
+// In this test, each agent's machine has the agent's ID.
+func TestOtherMachineGetsNoToken(t *testing.T) {
+	server := testenv.ServeAsMachine(t, "a", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/login/agent" {
+			_, _ = fmt.Fprintf(w, `{"token": "for %[1]s", "machine": %[1]q}`, r.FormValue("agent"))
+		} else if r.Header.Get("Authorization") == "Bearer for b" {
+			t.Error("machine a has got the token for machine b")
+		}
+	}))
+	master := testenv.ServeAsMachine(t, "master", server.Config.Handler)
+	roots := ""
+	for _, s := range []*httptest.Server{server, master} {
+		roots += string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
+	}
+	transport, err := login.NewLoginTransport(login.Login{Masters: []string{address(master)}, Authority: roots, Token: "own"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, agent := range []string{"a", "b"} {
+		r, _ := http.NewRequestWithContext(login.ToAgent(t.Context(), agent), http.MethodGet, "http://"+address(server)+"/state", nil)
+		resp, err := transport.RoundTrip(r)
+		if err == nil {
+			resp.Body.Close()
+		}
+		if (err == nil) != (agent == "a") {
+			t.Errorf("a request for agent %s at machine a: got %v", agent, err)
+		}
+	}
 }
 
 // TestNoHome checks that logins are neither read from nor written to the working directory if the

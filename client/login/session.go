@@ -14,6 +14,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/discovery"
 	"mezzo/api/wire/preface"
+	"mezzo/internal/pinned"
 )
 
 // session is the login that a Transport is using, together with its connections and cached agent
@@ -24,11 +25,14 @@ type session struct {
 	local  *sockets       // set if a server on this machine trusts this user, who needs no login
 
 	lastMaster  atomic.Pointer[string] // address of the master that answered last; nil: none has
-	agentTokens sync.Map               // agent address → agentToken, which is valid only on that agent
+	agentTokens sync.Map               // agentTarget → agentToken, which is valid only on that agent
 }
 
 // tlsTransports has the TLS transports for a cluster's agents and masters.
-type tlsTransports struct{ agents, masters *http.Transport }
+type tlsTransports struct {
+	agents, masters *http.Transport
+	machines        *pinned.Transports // like agents, for requests with a token
+}
 
 // newSession returns a session for l, with TLS if l has an authority.
 func (t *Transport) newSession(l Login) (*session, error) {
@@ -50,6 +54,7 @@ func (t *Transport) newTLSTransports(l *Login) (*tlsTransports, bool) {
 	}
 	s := &tlsTransports{agents: t.Base.Clone(), masters: t.Base.Clone()}
 	s.agents.TLSClientConfig = &tls.Config{RootCAs: poolOf(trusted.all), MinVersion: tls.VersionTLS12, NextProtos: preface.ClusterProtocols()}
+	s.machines = pinned.New(s.agents)
 	s.masters.DialTLSContext = trusted.dialer(t.certificates)
 	return s, true
 }
@@ -57,7 +62,7 @@ func (t *Transport) newTLSTransports(l *Login) (*tlsTransports, bool) {
 func (s *session) closeIdleConnections() {
 	if s != nil && s.secure != nil {
 		s.secure.masters.CloseIdleConnections()
-		s.secure.agents.CloseIdleConnections()
+		s.secure.machines.CloseIdleConnections()
 	}
 }
 

@@ -57,7 +57,8 @@ func (b backedUp) Agents() (all []repository.Agent, err error) {
 			return host == a.IP || host == own || host == a.Info.GetHostname() || net.ParseIP(a.IP).IsLoopback()
 		}
 		all = append(all, repository.Agent{
-			Store: volumes.Store{Agent: string(a.ID), Host: a.Info.GetHostname(), Port: a.Info.GetPort()}, Addr: a.Address,
+			Store:        volumes.Store{Agent: string(a.ID), Host: a.Info.GetHostname(), Port: a.Info.GetPort()},
+			Endpoint:     volumes.Endpoint{Addr: a.Address, Machine: a.Machine},
 			BesideLeader: isBeside(b.uploads.master.Advertised()), BesideMaster: slices.ContainsFunc(masters, isBeside),
 		})
 	}

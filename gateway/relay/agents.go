@@ -3,70 +3,38 @@ package relay
 import (
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"mime"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"mezzo/access/authority"
 	"mezzo/api/limits/ledger"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/web"
 	"mezzo/internal/httpserve"
-	"mezzo/internal/recent"
+	"mezzo/internal/pinned"
 )
-
-// maxMachines is the number of agents to which idle connections stay open.
-const maxMachines = 64
 
 // Agents relays requests to agents. An agent may be hostile, and its responses appear in the origin of the web page,
 // so only harmless headers and types pass. Agents is safe for concurrent use.
 type Agents struct {
-	tls      *tls.Config     // verifies that a server is an agent; nil if the master has no certificate
-	plain    *http.Transport // to agents without a certificate
-	requests *ledger.Shared  // those in progress
-
-	mu sync.Mutex
-	// secure has a transport for each recent Target.Machine, so that no connection serves two of them.
-	secure *recent.Map[string, *http.Transport]
+	plain    *http.Transport    // to agents without a certificate
+	secure   *pinned.Transports // to the others; an agent that has taken the address must not get the token of a request
+	requests *ledger.Shared     // those in progress
 }
 
 // NewAgents returns a relay that verifies agents with cfg, which is nil if the master has no certificate.
 func NewAgents(cfg *tls.Config, requests *ledger.Shared) *Agents {
-	return &Agents{tls: cfg, plain: newTransport(nil), secure: recent.NewMap[string, *http.Transport](maxMachines), requests: requests}
+	return &Agents{plain: newTransport(nil), secure: pinned.New(newTransport(cfg)), requests: requests}
 }
 
-// transportTo returns the transport for a Target.Machine. It checks the machine during the handshake, because another
-// agent that has taken the address must not get the token of a request.
+// transportTo returns the transport for a Target.Machine.
 func (a *Agents) transportTo(machine string) *http.Transport {
-	if machine == "" || a.tls == nil {
+	if machine == "" {
 		return a.plain
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	t, known := a.secure.Get(machine)
-	if known {
-		return t
-	}
-	t = newTransport(a.tls)
-	t.TLSClientConfig.VerifyConnection = func(s tls.ConnectionState) error {
-		if isAgent := a.tls.VerifyConnection; isAgent != nil {
-			if err := isAgent(s); err != nil {
-				return err
-			}
-		}
-		if m, _ := authority.MachineOf(s.PeerCertificates[0]); m.ID != machine {
-			return fmt.Errorf("%s answers there instead", m)
-		}
-		return nil
-	}
-	if evicted := a.secure.Put(machine, t); evicted != nil {
-		evicted.Value.CloseIdleConnections()
-	}
-	return t
+	return a.secure.To(machine)
 }
 
 // Target says where a request goes, and for which caller.

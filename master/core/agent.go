@@ -32,6 +32,7 @@ type Agent struct {
 	Platform     string                     // that of its images, such as "linux/amd64"; empty if it has reported none
 	Address      string                     // address of its HTTP API, as "host:port"
 	IP           string                     // IP address of its machine; empty if unknown
+	Machine      string                     // the machine ID in its certificate; empty if it has none
 	Capabilities []*v1.AgentInfo_Capability // the capabilities that the agent reported
 	Connected    bool                       // the agent has a link to this master
 	Suspect      bool                       // it has been silent for some seconds, so the states of its tasks are unknown

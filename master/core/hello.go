@@ -277,7 +277,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	c.setAddress(a, h.address)
 	a.Info, a.Version, a.IP = info, h.GetVersion(), h.ip
 	a.Release = h.GetFeatures().GetRelease()
-	a.Platform = h.GetPlatform()
+	a.Platform, a.Machine = h.GetPlatform(), h.machine
 	a.url = agentURL(&a.Agent)
 	a.Capabilities, a.Total = h.GetCapabilities(), h.total
 	a.Lends = false

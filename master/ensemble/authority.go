@@ -89,7 +89,8 @@ func (l enrollLog) Members(ctx context.Context) ([]enroll.Member, error) {
 			all = append(all, enroll.Member{
 				Kind: authority.Agent, ID: a.GetMachine(), Name: cmp.Or(a.GetInfo().GetHostname(), a.GetFormerHostname()),
 				IP: a.GetIp(), Port: int(a.GetInfo().GetPort()), Left: a.GetState() == pb.Agent_GONE,
-				Away: a.GetState() == pb.Agent_GONE && a.GetInfo() != nil, // as package roster stores it
+				Away:  a.GetState() == pb.Agent_GONE && a.GetInfo() != nil, // as package roster stores it
+				Agent: a.GetInfo().GetId().GetValue(),
 			})
 		}
 	}

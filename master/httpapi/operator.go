@@ -277,6 +277,9 @@ func showAgent(a *core.Agent) *master.Response_GetAgents_Agent {
 		Conditions:              a.Conditions,
 		Platform:                &a.Platform,
 	}
+	if a.Machine != "" {
+		shown.MachineId = &a.Machine
+	}
 	if a.Disk != nil {
 		shown.DiskId, shown.VolumesRevision = &a.Disk.Id, &a.Disk.VolumesRevision
 	}

@@ -31,6 +31,12 @@ func PlaceOf(a *master.Response_GetAgents_Agent) volumes.Place {
 	return volumes.Place{Agent: info.GetId().GetValue(), Disk: a.GetDiskId(), Host: info.GetHostname(), Port: info.GetPort()}
 }
 
+// EndpointOf returns the address of an agent, and the machine that must answer there.
+func EndpointOf(a *master.Response_GetAgents_Agent) volumes.Endpoint {
+	_, addr, _ := strings.Cut(a.GetPid(), "@")
+	return volumes.Endpoint{Addr: addr, Machine: a.GetMachineId()}
+}
+
 // ErrNotRegistered is the result of FindAgent for an ID that the master does not list as registered.
 var ErrNotRegistered = fmt.Errorf("the agent is not registered: %w", errs.Unavailable)
 
@@ -56,14 +62,14 @@ func (cl *Client) FindAgent(ctx context.Context, id string) (*master.Response_Ge
 func (cl *Client) CallAgent(
 	ctx context.Context, c access.Caller, a *master.Response_GetAgents_Agent, call *agent.Call,
 ) (*agent.Response, error) {
-	_, addr, _ := strings.Cut(a.GetPid(), "@")
-	header, err := cl.loginAtAgent(ctx, c, addr)
+	at := EndpointOf(a)
+	header, err := cl.loginAtAgent(ctx, c, PlaceOf(a).Agent, at.Addr)
 	if err != nil {
 		return nil, fmt.Errorf("log in at the agent: %s: %w", errs.Text(err), errs.Unavailable)
 	}
 	ctx, cancel := client.WithTimeout(ctx)
 	defer cancel()
-	to := client.Agent{Daemon: client.Daemon{Addr: addr, HTTP: cl.agents, TLS: cl.tls}, Header: header, MaxBytes: maxAgentBytes}
+	to := client.Agent{Daemon: client.Daemon{Addr: at.Addr, HTTP: cl.clientFor(at), TLS: cl.tls}, Header: header, MaxBytes: maxAgentBytes}
 	resp, err := to.Call(ctx, call)
 	return resp, inprocess.Plain(err)
 }
@@ -71,8 +77,8 @@ func (cl *Client) CallAgent(
 // maxAgentBytes limits the answer of an agent. The longest is the list of its 1,000 volumes.
 const maxAgentBytes = 1 << 20
 
-// loginAtAgent returns the header with a token of c that only the agent at addr accepts. It returns nil if there are no tokens.
-func (cl *Client) loginAtAgent(ctx context.Context, c access.Caller, addr string) (http.Header, error) {
+// loginAtAgent returns the header with a token of c that only the agent id at addr accepts. It returns nil if there are no tokens.
+func (cl *Client) loginAtAgent(ctx context.Context, c access.Caller, id, addr string) (http.Header, error) {
 	if !cl.tls || c.Owner() == "" {
 		return nil, nil
 	}
@@ -85,7 +91,7 @@ func (cl *Client) loginAtAgent(ctx context.Context, c access.Caller, addr string
 			return nil, err
 		}
 	}
-	text, err := cl.Own().Get(ctx, c, "/login/agent?"+url.Values{"host": {host}, "port": {port}}.Encode())
+	text, err := cl.Own().Get(ctx, c, "/login/agent?"+url.Values{"host": {host}, "port": {port}, "agent": {id}}.Encode())
 	if err != nil {
 		return nil, err
 	}
@@ -159,13 +165,13 @@ func (cl *Client) FindVolumes(
 	return asked, found, silent
 }
 
-// fetchInventory asks the agent at "HOST:PORT" for its inventory.
-func (cl *Client) fetchInventory(ctx context.Context, addr string) (all volumes.Inventory, err error) {
-	server := "http://" + addr
+// fetchInventory asks an agent for its inventory.
+func (cl *Client) fetchInventory(ctx context.Context, at volumes.Endpoint) (all volumes.Inventory, err error) {
+	server := "http://" + at.Addr
 	if cl.tls {
-		server = "https://" + addr
+		server = "https://" + at.Addr
 	}
 	request := httpcall.Request{Method: http.MethodGet, Path: volumes.InventoryPath, MaxBytes: maxInventoryBytes}
-	err = httpcall.Decode(ctx, cl.agents, server, request, &all)
+	err = httpcall.Decode(ctx, cl.clientFor(at), server, request, &all)
 	return all, err
 }

@@ -12,22 +12,25 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/codec"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/volumes"
 	"mezzo/client"
 	"mezzo/client/inprocess"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
+	"mezzo/internal/pinned"
 )
 
 // Client calls the master of this process, and agents. It is safe for concurrent use.
 type Client struct {
 	master http.Handler
 	guard  *guard.Guard
-	agents *http.Client
+	agents *pinned.Transports
 	tls    bool // the agents have certificates
 }
 
 // NewClient returns a Client for a master and its guard. agentTLS is nil in a cluster without certificates.
 func NewClient(master http.Handler, g *guard.Guard, agentTLS *tls.Config) *Client {
-	return &Client{master: master, guard: g, agents: PeerClient(agentTLS), tls: agentTLS != nil}
+	return &Client{master: master, guard: g, agents: pinned.New(peerTransport(agentTLS)), tls: agentTLS != nil}
 }
 
 // Own returns the master of this process.
@@ -68,11 +71,21 @@ func checkAlive(ctx context.Context) error {
 var Viewer = access.Caller{User: "services", Level: access.Viewer}
 
 // PeerClient returns a client for other machines of the cluster. It follows no redirects, and keeps no connections.
-func PeerClient(config *tls.Config) *http.Client {
+func PeerClient(config *tls.Config) *http.Client { return peerClient(peerTransport(config)) }
+
+// clientFor is like PeerClient for one agent. The result talks to no other machine.
+func (cl *Client) clientFor(at volumes.Endpoint) *http.Client {
+	return peerClient(cl.agents.To(at.Machine))
+}
+
+func peerTransport(config *tls.Config) *http.Transport {
 	transport := liveness.Transport(config)
 	transport.DisableKeepAlives = true
-	return &http.Client{
-		Transport: transport, Timeout: liveness.CallTimeout,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
+	return transport
+}
+
+func peerClient(transport *http.Transport) *http.Client {
+	c := httpcall.Direct(transport)
+	c.Timeout = liveness.CallTimeout
+	return c
 }

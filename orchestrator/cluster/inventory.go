@@ -45,7 +45,7 @@ const (
 type inventories struct {
 	// These fields never change.
 	ctx                context.Context // ends all fetches
-	fetch              func(ctx context.Context, addr string) (volumes.Inventory, error)
+	fetch              func(context.Context, volumes.Endpoint) (volumes.Inventory, error)
 	fetched            func(place volumes.Place, err error) // called after each fetch, without mu
 	fetches, refetches chan struct{}                        // each has a value for each running fetch
 
@@ -61,7 +61,7 @@ type inventories struct {
 
 type agentInventory struct {
 	place  volumes.Place
-	addr   string
+	at     volumes.Endpoint
 	listed uint64                    // the revision that the master has
 	have   uint64                    // the revision of copies
 	copies map[string][]volumes.Copy // by team; the lists are never changed
@@ -74,7 +74,7 @@ type agentInventory struct {
 }
 
 func newInventories(
-	ctx context.Context, fetch func(context.Context, string) (volumes.Inventory, error), fetched func(volumes.Place, error),
+	ctx context.Context, fetch func(context.Context, volumes.Endpoint) (volumes.Inventory, error), fetched func(volumes.Place, error),
 ) *inventories {
 	return &inventories{
 		ctx: ctx, fetch: fetch, fetched: fetched, fetches: make(chan struct{}, maxFetches), refetches: make(chan struct{}, maxRefetches),
@@ -107,7 +107,7 @@ func (s *inventories) update(list *master.Response_GetAgents, asked time.Time) {
 			s.store(a, volumes.Inventory{})
 			s.unread[place.Agent] = true
 		}
-		_, a.addr, _ = strings.Cut(listed.GetPid(), "@")
+		a.at = EndpointOf(listed)
 		a.listed = listed.GetVolumesRevision()
 		switch {
 		case a.listed == a.have && !s.unread[place.Agent]:
@@ -156,14 +156,14 @@ func (s *inventories) store(a *agentInventory, all volumes.Inventory) {
 // renew fetches the inventory of an agent once.
 func (s *inventories) renew(a *agentInventory) {
 	s.mu.Lock()
-	place, addr, slots := a.place, a.addr, s.fetches
+	place, at, slots := a.place, a.at, s.fetches
 	if a.failures > 0 {
 		slots = s.refetches
 	}
 	s.mu.Unlock()
 	slots <- struct{}{} // each fetch ends with s.ctx
 	ctx, cancel := context.WithTimeout(s.ctx, inventoryTimeout)
-	all, err := s.fetch(ctx, addr)
+	all, err := s.fetch(ctx, at)
 	cancel()
 	<-slots
 	err = cmp.Or(err, checkInventory(all, place))

@@ -21,9 +21,9 @@ func TestInventories(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var answers sync.Map
 		fetched := make(chan string, 100)
-		s := newInventories(t.Context(), func(ctx context.Context, addr string) (volumes.Inventory, error) {
-			fetched <- addr
-			if all, ok := answers.Load(addr); ok {
+		s := newInventories(t.Context(), func(ctx context.Context, at volumes.Endpoint) (volumes.Inventory, error) {
+			fetched <- at.Addr
+			if all, ok := answers.Load(at.Addr); ok {
 				return all.(volumes.Inventory), nil
 			}
 			<-ctx.Done()
@@ -92,7 +92,7 @@ func TestInventories(t *testing.T) {
 func TestListings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answer := volumes.Inventory{Disk: "Da"}
-		s := newInventories(t.Context(), func(context.Context, string) (volumes.Inventory, error) { return answer, nil },
+		s := newInventories(t.Context(), func(context.Context, volumes.Endpoint) (volumes.Inventory, error) { return answer, nil },
 			func(volumes.Place, error) {})
 		s.update(&master.Response_GetAgents{Agents: []*master.Response_GetAgents_Agent{
 			{AgentInfo: &v1.AgentInfo{Id: ids.AgentID("a").Proto()}, Pid: new("slave(1)@a"), DiskId: new("Da")},

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -261,10 +260,10 @@ func (m *Measurement) Quota(role string) event.Quota {
 	return q
 }
 
-// Locate returns "HOST:PORT" of a registered agent. If the ID is unknown, it takes the agent with the same disk.
+// Locate returns the endpoint of a registered agent. If the ID is unknown, it takes the agent with the same disk.
 //
 // Errors: errs.Unavailable.
-func (o *Observer) Locate(ctx context.Context, p volumes.Place) (string, error) {
+func (o *Observer) Locate(ctx context.Context, p volumes.Place) (volumes.Endpoint, error) {
 	var found *master.Response_GetAgents_Agent
 	for _, a := range o.Agents(ctx).GetAgents() {
 		at := PlaceOf(a)
@@ -273,8 +272,7 @@ func (o *Observer) Locate(ctx context.Context, p volumes.Place) (string, error) 
 		}
 	}
 	if found == nil {
-		return "", fmt.Errorf("it is not registered: %w", errs.Unavailable)
+		return volumes.Endpoint{}, fmt.Errorf("it is not registered: %w", errs.Unavailable)
 	}
-	_, addr, _ := strings.Cut(found.GetPid(), "@")
-	return addr, nil
+	return EndpointOf(found), nil
 }

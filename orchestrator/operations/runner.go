@@ -19,6 +19,7 @@ import (
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
+	"mezzo/internal/pinned"
 	"mezzo/internal/supervise"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/event"
@@ -28,19 +29,19 @@ import (
 type Repositories interface {
 	// Bucket returns the configured "s3://BUCKET/PREFIX", or "" if snapshots go to other agents.
 	Bucket() string
-	// Access opens one repository of a team. addr is "HOST:PORT" of the agent that has it, and empty for S3. worker is that
-	// of the agent that gets the result.
-	Access(ctx context.Context, team string, r volumes.Repository, addr, worker string) (volumes.Access, error)
+	// Access opens one repository of a team. store is the agent that has the repository, and empty for S3. worker is the agent that
+	// gets the result.
+	Access(ctx context.Context, team string, r volumes.Repository, store, worker volumes.Endpoint) (volumes.Access, error)
 }
 
 // Config has what a Runner needs.
 type Config struct {
 	Team         string
 	Repositories Repositories // nil if the masters can't store keys
-	HTTP         *http.Client // for agents
+	Agents       *pinned.Transports
 	TLS          bool
-	// Locate returns "HOST:PORT" of an agent. Errors: errs.Unavailable.
-	Locate func(context.Context, volumes.Place) (string, error)
+	// Locate returns the endpoint of an agent. Errors: errs.Unavailable.
+	Locate func(context.Context, volumes.Place) (volumes.Endpoint, error)
 	// Patience is how long an agent may be silent before its step fails. 0 means liveness.StallTimeout.
 	Patience time.Duration
 }
@@ -154,8 +155,8 @@ func (r *Runner) follow(ctx context.Context, s *step) {
 	<-ctx.Done()
 	if r.ctx.Err() == nil {
 		// If this fails, the agent drops the step after volumes.AbandonAfter.
-		if addr, err := r.locate(r.ctx, s.Agent); err == nil {
-			_ = r.call(r.ctx, addr, s.ID, httpcall.Request{Method: http.MethodDelete}, nil)
+		if worker, err := r.locate(r.ctx, s.Agent); err == nil {
+			_ = r.call(r.ctx, worker, s.ID, httpcall.Request{Method: http.MethodDelete}, nil)
 		}
 	}
 }
@@ -203,53 +204,53 @@ func (r *Runner) ask(ctx context.Context, w effect.Operation) (report volumes.Re
 
 var errStoreAway = errors.New("the agent with the repository is away")
 
-func (r *Runner) access(ctx context.Context, repository volumes.Repository, worker string) (volumes.Access, error) {
+func (r *Runner) access(ctx context.Context, repository volumes.Repository, worker volumes.Endpoint) (volumes.Access, error) {
 	if r.cfg.Repositories == nil {
 		return volumes.Access{}, fmt.Errorf("these masters can't store keys for snapshots; give them a --work_dir: %w", errs.Unsupported)
 	}
-	addr := ""
+	var at volumes.Endpoint
 	if store := repository.Store; store.S3 == "" {
 		var err error
-		if addr, err = r.locateStore(ctx, store); err != nil {
+		if at, err = r.locateStore(ctx, store); err != nil {
 			return volumes.Access{}, err
 		}
 	}
-	return r.cfg.Repositories.Access(ctx, r.cfg.Team, repository, addr, worker)
+	return r.cfg.Repositories.Access(ctx, r.cfg.Team, repository, at, worker)
 }
 
 // locateStore waits for the agent that has a repository, which may not have found a new leader yet.
-func (r *Runner) locateStore(ctx context.Context, store volumes.Store) (string, error) {
+func (r *Runner) locateStore(ctx context.Context, store volumes.Store) (volumes.Endpoint, error) {
 	retry := liveness.NewRetry(backoff.Cluster)
 	for began := time.Now(); ; {
-		addr, err := r.cfg.Locate(ctx, store.Place())
+		at, err := r.cfg.Locate(ctx, store.Place())
 		if err == nil {
-			return addr, nil
+			return at, nil
 		}
 		if time.Since(began) >= r.cfg.Patience {
-			return "", fmt.Errorf("%w: %s", errStoreAway, store.Host)
+			return at, fmt.Errorf("%w: %s", errStoreAway, store.Host)
 		}
 		if err := pause.For(ctx, retry.Next()); err != nil {
-			return "", err
+			return at, err
 		}
 	}
 }
 
-// locate returns "HOST:PORT" of the agent of a step.
-func (r *Runner) locate(ctx context.Context, agent volumes.Place) (string, error) {
+// locate returns the endpoint of the agent of a step.
+func (r *Runner) locate(ctx context.Context, agent volumes.Place) (volumes.Endpoint, error) {
 	ctx, cancel := httpcall.WithTimeout(ctx)
 	defer cancel()
 	return r.cfg.Locate(ctx, agent)
 }
 
-// call sends a request about the step with an ID to the agent at addr.
-func (r *Runner) call(ctx context.Context, addr, id string, request httpcall.Request, answer any) error {
+// call sends a request about the step with an ID to an agent. No other machine gets the request, which may contain keys.
+func (r *Runner) call(ctx context.Context, to volumes.Endpoint, id string, request httpcall.Request, answer any) error {
 	ctx, cancel := httpcall.WithTimeout(ctx)
 	defer cancel()
-	server := "http://" + addr
+	server := "http://" + to.Addr
 	if r.cfg.TLS {
-		server = "https://" + addr
+		server = "https://" + to.Addr
 	}
 	request.Path = volumes.StepsPath + "/" + id
 	request.MaxBytes = maxReportBytes
-	return httpcall.Decode(ctx, r.cfg.HTTP, server, request, answer)
+	return httpcall.Decode(ctx, httpcall.Direct(r.cfg.Agents.To(to.Machine)), server, request, answer)
 }

@@ -13,6 +13,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/volumes"
+	"mezzo/internal/pinned"
 	"mezzo/internal/testenv"
 	"mezzo/orchestrator/core/effect"
 )
@@ -53,29 +54,35 @@ type fakeRepositories struct{}
 
 func (fakeRepositories) Bucket() string { return "" }
 
-func (fakeRepositories) Access(_ context.Context, team string, r volumes.Repository, addr, worker string) (volumes.Access, error) {
-	return volumes.Access{Password: team + " " + r.Volume, Peer: &volumes.PeerAccess{URL: addr, Ticket: "for " + worker}}, nil
+func (fakeRepositories) Access(_ context.Context, team string, r volumes.Repository, store, worker volumes.Endpoint) (volumes.Access, error) {
+	return volumes.Access{Password: team + " " + r.Volume, Peer: &volumes.PeerAccess{URL: store.Addr, Ticket: "for " + worker.Addr}}, nil
 }
 
 // begin starts a snapshot of a volume on the agent "a" into a repository on another agent.
 func begin(t *testing.T, patience time.Duration, store string, answers ...*volumes.Report) (*Runner, *fakeAgent) {
 	agent := &fakeAgent{answers: answers}
-	server := httptest.NewServer(agent)
-	t.Cleanup(server.Close)
-	locate := func(_ context.Context, p volumes.Place) (string, error) {
+	return beginAt(t, testenv.ServeAsMachine(t, "machine-a", agent), patience, store), agent
+}
+
+// beginAt is like begin, with a server at the address of the agent "a".
+func beginAt(t *testing.T, server *httptest.Server, patience time.Duration, store string) *Runner {
+	locate := func(_ context.Context, p volumes.Place) (volumes.Endpoint, error) {
 		switch p.Agent {
 		case "a":
-			return server.Listener.Addr().String(), nil
+			return volumes.Endpoint{Addr: server.Listener.Addr().String(), Machine: "machine-a"}, nil
 		case "b":
-			return "b:5051", nil
+			return volumes.Endpoint{Addr: "b:5051", Machine: "machine-b"}, nil
 		}
-		return "", fmt.Errorf("it is not registered: %w", errs.Unavailable)
+		return volumes.Endpoint{}, fmt.Errorf("it is not registered: %w", errs.Unavailable)
 	}
-	r := New(t.Context(), Config{Team: "shop", Repositories: fakeRepositories{}, HTTP: server.Client(), Locate: locate, Patience: patience})
+	r := New(t.Context(), Config{
+		Team: "shop", Repositories: fakeRepositories{}, Locate: locate, Patience: patience,
+		Agents: pinned.New(server.Client().Transport.(*http.Transport)), TLS: true,
+	})
 	t.Cleanup(r.Close)
 	take := &volumes.Take{Volumes: []volumes.Repository{{Store: volumes.Store{Agent: store, Host: store}, Volume: "data"}}}
 	r.Perform(&effect.Effects{Operations: []effect.Operation{{ID: "1", Agent: volumes.Place{Agent: "a", Host: "a"}, Step: volumes.Step{Take: take}}}})
-	return r, agent
+	return r
 }
 
 func next(t *testing.T, r *Runner) volumes.Report {
@@ -108,6 +115,18 @@ func TestAgentKeepsReportUntilItIsSaved(t *testing.T) {
 	}
 	r.Perform(&effect.Effects{})
 	testenv.Until(t, "the agent forgets the step", agent.forgot)
+}
+
+// TestOtherMachineGetsNoKeys lets a machine with a valid certificate answer at the address of the step's agent.
+func TestOtherMachineGetsNoKeys(t *testing.T) {
+	thief := &fakeAgent{answers: []*volumes.Report{taken}}
+	report := next(t, beginAt(t, testenv.ServeAsMachine(t, "stolen", thief), time.Nanosecond, "b"))
+	if report.Failure != volumes.Unreachable || !strings.Contains(report.Error, `"stolen" answers there instead`) {
+		t.Errorf("got %+v, want a failure that names the other machine", report)
+	}
+	if len(thief.orders) > 0 {
+		t.Errorf("the other machine has got %+v", thief.orders)
+	}
 }
 
 func TestCancel(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/api/mezzo/volumes"
+	"mezzo/internal/pinned"
 	"mezzo/internal/supervise"
 	"mezzo/orchestrator/budget"
 	"mezzo/orchestrator/cluster"
@@ -53,7 +53,7 @@ type Deps struct {
 	Observer Observer
 	Events   *eventlog.Log
 	Names    *hostnames.Registry
-	Steps    *http.Client // calls agents for steps on volumes
+	Steps    *pinned.Transports // calls agents for steps on volumes
 	// Keep returns an error unless an upload exists, and protects it until Uses reports it.
 	Keep func(context.Context, uploads.Use) error
 	// Repositories has the places and keys for snapshots. It may be nil.
@@ -77,7 +77,7 @@ type Observer interface {
 	Latest() *cluster.Observation
 	ReadAgents(ctx context.Context) (*cluster.Observation, error)
 	Agents(ctx context.Context) *master.Response_GetAgents
-	Locate(ctx context.Context, p volumes.Place) (string, error)
+	Locate(ctx context.Context, p volumes.Place) (volumes.Endpoint, error)
 
 	RefreshInventories(ctx context.Context)
 	InventoryNews(team string, seen *cluster.SeenInventories) ([]event.Inventory, cluster.Observation)

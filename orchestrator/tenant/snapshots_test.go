@@ -121,7 +121,7 @@ type downBucket struct{ Repositories }
 
 func (downBucket) Bucket() string  { return "s3://b" }
 func (downBucket) Keyring() string { return "" }
-func (downBucket) Stored(context.Context, string, volumes.Store, string) ([]string, error) {
+func (downBucket) Stored(context.Context, string, volumes.Store, volumes.Endpoint) ([]string, error) {
 	return nil, errs.Unavailable
 }
 
@@ -147,7 +147,7 @@ type countedStores struct {
 }
 
 func (countedStores) Bucket() string { return "" }
-func (s countedStores) Stored(context.Context, string, volumes.Store, string) ([]string, error) {
+func (s countedStores) Stored(context.Context, string, volumes.Store, volumes.Endpoint) ([]string, error) {
 	s.asked.Add(1)
 	return nil, errs.Unavailable
 }

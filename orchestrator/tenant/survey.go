@@ -30,9 +30,9 @@ import (
 // Repositories is what a Set needs to know about the stores of snapshots.
 type Repositories interface {
 	operations.Repositories
-	// Stored returns the names of the team's volumes that have a repository in a store, or of the teams if team is empty. addr is
+	// Stored returns the names of the team's volumes that have a repository in a store, or of the teams if team is empty. at is
 	// as for Access.
-	Stored(ctx context.Context, team string, store volumes.Store, addr string) ([]string, error)
+	Stored(ctx context.Context, team string, store volumes.Store, at volumes.Endpoint) ([]string, error)
 	// Keyring returns a text that changes when an operator imports a key.
 	Keyring() string
 }
@@ -47,10 +47,10 @@ const (
 	maxUnanswered = 5 // the stores that a survey names in its warnings
 )
 
-// surveyedStore is a store with its address, which is empty for the bucket.
+// surveyedStore is a store with its endpoint, which is empty for the bucket.
 type surveyedStore struct {
 	volumes.Store
-	addr string
+	at volumes.Endpoint
 }
 
 func (s surveyedStore) String() string {
@@ -63,8 +63,8 @@ func (s surveyedStore) String() string {
 // storesOn returns the stores of the agents that match.
 func storesOn(agents *master.Response_GetAgents, match func(volumes.Place) bool) (all []surveyedStore) {
 	for _, a := range agents.GetAgents() {
-		if _, addr, _ := strings.Cut(a.GetPid(), "@"); match(cluster.PlaceOf(a)) {
-			all = append(all, surveyedStore{cluster.PlaceOf(a).Store(), addr})
+		if match(cluster.PlaceOf(a)) {
+			all = append(all, surveyedStore{cluster.PlaceOf(a).Store(), cluster.EndpointOf(a)})
 		}
 	}
 	return all
@@ -86,7 +86,7 @@ func (set *Set) survey(ctx context.Context, team string, stores []surveyedStore,
 	g := supervise.Limited(storesAtOnce)
 	for i, s := range stores {
 		g.Go(ctx, func() {
-			found[i], failures[i] = set.deps.Repositories.Stored(listing, team, s.Store, s.addr)
+			found[i], failures[i] = set.deps.Repositories.Stored(listing, team, s.Store, s.at)
 			if failures[i] != nil && listing.Err() != nil {
 				failures[i] = context.Cause(listing)
 			}
@@ -305,7 +305,7 @@ func (set *Set) scanAll(ctx context.Context, c access.Caller, team, host string,
 	if err == nil && asksBucket {
 		listing, cancel := context.WithTimeout(ctx, surveyPatience)
 		defer cancel()
-		found, _ := r.Stored(listing, "", bucket, "") // the survey has reported a bucket that is down
+		found, _ := r.Stored(listing, "", bucket, volumes.Endpoint{}) // the survey has reported a bucket that is down
 		hidden := func(other string) bool { return other == team || !set.Visible(c, other) }
 		answer.OtherTeams = slices.DeleteFunc(found, hidden)
 	}

@@ -7,4 +7,6 @@ type Token struct {
 	Token     string `json:"token"`
 	Expires   int64  `json:"expires"`   // in Unix seconds
 	Authority string `json:"authority"` // the cluster's CA certificates, in PEM
+	// Machine is set in a token for one agent. Send the token only to a server whose certificate has this common name.
+	Machine string `json:"machine,omitempty"`
 }

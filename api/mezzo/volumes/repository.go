@@ -24,6 +24,13 @@ type Place struct {
 	Port int32  `json:"port,omitempty"`
 }
 
+// Endpoint says where an agent listens, and which machine must answer there. The address alone does not identify an agent, because
+// another agent can claim or take it.
+type Endpoint struct {
+	Addr    string // "HOST:PORT"
+	Machine string // the machine ID in its certificate; empty if it has none
+}
+
 // Is reports whether two places have the same disk. Host and Port decide only if the disk of one is unknown.
 func (p Place) Is(other Place) bool {
 	switch {

@@ -4184,7 +4184,9 @@ type Response_GetAgents_Agent struct {
 	// 0 if the disk has none.
 	VolumesRevision *uint64 `protobuf:"varint,1021,opt,name=volumes_revision,json=volumesRevision" json:"volumes_revision,omitempty"`
 	// A mezzo extension: its operating system and CPU architecture, such as "linux/amd64".
-	Platform      *string `protobuf:"bytes,1022,opt,name=platform" json:"platform,omitempty"`
+	Platform *string `protobuf:"bytes,1022,opt,name=platform" json:"platform,omitempty"`
+	// A mezzo extension: the machine ID in its certificate. It is unset if the agent has none.
+	MachineId     *string `protobuf:"bytes,1023,opt,name=machine_id,json=machineId" json:"machine_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4348,6 +4350,13 @@ func (x *Response_GetAgents_Agent) GetVolumesRevision() uint64 {
 func (x *Response_GetAgents_Agent) GetPlatform() string {
 	if x != nil && x.Platform != nil {
 		return *x.Platform
+	}
+	return ""
+}
+
+func (x *Response_GetAgents_Agent) GetMachineId() string {
+	if x != nil && x.MachineId != nil {
+		return *x.MachineId
 	}
 	return ""
 }
@@ -5970,7 +5979,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rGET_AUTHORITY\x10\xf2\a\x12\x15\n" +
 	"\x10ROTATE_AUTHORITY\x10\xf3\a\x12\x13\n" +
 	"\x0eREVOKE_MACHINE\x10\xf4\a\x12\x16\n" +
-	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\x83L\n" +
+	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xa3L\n" +
 	"\bResponse\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.master.Response.TypeR\x04type\x12B\n" +
 	"\n" +
@@ -6032,14 +6041,14 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rget_executors\x18\x02 \x01(\v2&.mesos.v1.master.Response.GetExecutorsR\fgetExecutors\x12N\n" +
 	"\x0eget_frameworks\x18\x03 \x01(\v2'.mesos.v1.master.Response.GetFrameworksR\rgetFrameworks\x12B\n" +
 	"\n" +
-	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xc6\x10\n" +
+	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xe6\x10\n" +
 	"\tGetAgents\x12A\n" +
 	"\x06agents\x18\x01 \x03(\v2).mesos.v1.master.Response.GetAgents.AgentR\x06agents\x12>\n" +
 	"\x10recovered_agents\x18\x02 \x03(\v2\x13.mesos.v1.AgentInfoR\x0frecoveredAgents\x12d\n" +
 	"\x12unreachable_agents\x18\xe9\a \x03(\v24.mesos.v1.master.Response.GetAgents.UnreachableAgentR\x11unreachableAgents\x12X\n" +
 	"\x0esuspect_agents\x18\xea\a \x03(\v20.mesos.v1.master.Response.GetAgents.SuspectAgentR\rsuspectAgents\x123\n" +
 	"\vgone_agents\x18\xeb\a \x03(\v2\x11.mesos.v1.AgentIDR\n" +
-	"goneAgents\x1a\xa4\t\n" +
+	"goneAgents\x1a\xc4\t\n" +
 	"\x05Agent\x122\n" +
 	"\n" +
 	"agent_info\x18\x01 \x02(\v2\x13.mesos.v1.AgentInfoR\tagentInfo\x12\x16\n" +
@@ -6064,7 +6073,9 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"conditions\x12\x18\n" +
 	"\adisk_id\x18\xfc\a \x01(\tR\x06diskId\x12*\n" +
 	"\x10volumes_revision\x18\xfd\a \x01(\x04R\x0fvolumesRevision\x12\x1b\n" +
-	"\bplatform\x18\xfe\a \x01(\tR\bplatform\x1a\xa5\x01\n" +
+	"\bplatform\x18\xfe\a \x01(\tR\bplatform\x12\x1e\n" +
+	"\n" +
+	"machine_id\x18\xff\a \x01(\tR\tmachineId\x1a\xa5\x01\n" +
 	"\x10ResourceProvider\x12T\n" +
 	"\x16resource_provider_info\x18\x01 \x02(\v2\x1e.mesos.v1.ResourceProviderInfoR\x14resourceProviderInfo\x12;\n" +
 	"\x0ftotal_resources\x18\x02 \x03(\v2\x12.mesos.v1.ResourceR\x0etotalResources\x1a\xd9\x02\n" +

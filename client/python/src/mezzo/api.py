@@ -113,6 +113,7 @@ class AccountsToken(TypedDict):
     access: str
     authority: str
     expires: int
+    machine: NotRequired[str]
     principal: str
     token: str
 
@@ -3292,9 +3293,9 @@ class Operations:
         request = Request("POST", "/login")
         return cast('AccountsToken', self.transport.json(request))
 
-    def login_at_agent(self, host: str, *, port: int | None = None) -> AccountsToken:
+    def login_at_agent(self, host: str, *, port: int | None = None, agent: str | None = None) -> AccountsToken:
         """Get a token that only one agent accepts."""
-        request = Request("POST", "/login/agent", query={"host": host, "port": port})
+        request = Request("POST", "/login/agent", query={"host": host, "port": port, "agent": agent})
         return cast('AccountsToken', self.transport.json(request))
 
     def get_provider(self) -> OpenidClient:

@@ -1,0 +1,43 @@
+package pinned_test
+
+import (
+	"crypto/tls"
+	"errors"
+	"net/http"
+	"testing"
+
+	"mezzo/internal/pinned"
+	"mezzo/internal/testenv"
+)
+
+func get(t *testing.T, transport *http.Transport, url string) error {
+	r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+	resp, err := transport.RoundTrip(r)
+	if err != nil {
+		return err
+	}
+	return resp.Body.Close()
+}
+
+// TestOnlyTheNamedMachine also checks that an idle connection to one machine is not reused for another at the same address.
+func TestOnlyTheNamedMachine(t *testing.T) {
+	for _, id := range []string{"a", ""} {
+		server := testenv.ServeAsMachine(t, id, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		all := pinned.New(server.Client().Transport.(*http.Transport))
+		t.Cleanup(all.CloseIdleConnections)
+		for _, expected := range []string{"a", "b", "", "a"} {
+			if err := get(t, all.To(expected), server.URL); (err == nil) != (id == "a" && expected == "a") {
+				t.Errorf("expecting machine %q at machine %q: got %v", expected, id, err)
+			}
+		}
+	}
+}
+
+func TestBaseStillVerifies(t *testing.T) {
+	server, errRevoked := testenv.ServeAsMachine(t, "a", http.NotFoundHandler()), errors.New("revoked")
+	base := server.Client().Transport.(*http.Transport)
+	base.TLSClientConfig.VerifyConnection = func(tls.ConnectionState) error { return errRevoked }
+	if err := get(t, pinned.New(base).To("a"), server.URL); !errors.Is(err, errRevoked) {
+		t.Errorf("got %v, want the error of the base transport's check", err)
+	}
+}
