@@ -109,7 +109,7 @@ func TestNameInUse(t *testing.T) {
 		{"host1", "", "", "one"}, {"192.0.2.1", "80", "", "one"}, {"host2", "5052", "", "twin-b"},
 		{"host2", "", "", ""}, {"host3", "", "", ""}, {"host4", "", "", ""},
 		{"192.0.2.5", "5051", "", "owner thief"}, {"192.0.2.5", "5051", "S5", "owner"}, {"192.0.2.5", "5051", "S6", "thief"},
-		{"host1", "5051", "a former ID", "one"},
+		{"host6", "5051", "S5", ""},
 	} {
 		got, err := leader.MachinesAt(t.Context(), row.host, row.port, row.agent)
 		if strings.Join(got, " ") != row.want || (err != nil) != (row.want == "") {

@@ -83,20 +83,17 @@ func (g *Registrar) checkNames(ctx context.Context, id string, names []string, r
 	return nil
 }
 
-// MachinesAt returns the machine ID of the agent at a host name or IP address. If an agent there has the ID agent, the result is
-// only that agent's machine, so another agent gains nothing by claiming the address. Otherwise port chooses among several agents,
-// and there are several results if agents report the same address and port. agent and port may be empty.
+// MachinesAt returns the machine ID of the agent at a host name or IP address. If agent is not empty, only the agent with that ID
+// counts, so another agent gains nothing by claiming the address. Otherwise port chooses among several agents, and there are
+// several results if agents report the same address and port. port may be empty.
 //
-// Errors: errs.Conflict if no agent is there, or port is needed; errs.Unavailable.
+// Errors: errs.Conflict if no such agent is there, or port is needed; errs.Unavailable.
 func (g *Registrar) MachinesAt(ctx context.Context, host, port, agent string) ([]string, error) {
 	agents, err := g.agentsAt(ctx, host)
 	if err != nil {
 		return nil, err
 	}
-	agents = slices.DeleteFunc(agents, func(m Member) bool { return m.Away })
-	if i := slices.IndexFunc(agents, func(m Member) bool { return m.Agent == agent }); agent != "" && i >= 0 {
-		return []string{agents[i].ID}, nil
-	}
+	agents = slices.DeleteFunc(agents, func(m Member) bool { return m.Away || agent != "" && m.Agent != agent })
 	if slices.ContainsFunc(agents, func(m Member) bool { return m.ID != agents[0].ID }) {
 		if port == "" {
 			return nil, fmt.Errorf("%d agents are at %q: add &port= with the port of the one that you call: %w", len(agents), host, errs.Conflict)

@@ -14,8 +14,9 @@ import (
 const portBytes = 28
 
 // NotePublished updates ServiceRecord.Published and the store's list of owned ports. A service owns a port on all agents from the
-// moment that one of its tasks runs with that port, because only then is it certain that no other team has it. The service gives
-// the port up when it is removed, or when no version that it still runs or may launch publishes the port.
+// moment that one of its tasks runs with that port, because only then is it certain that no other team has it, or at once if
+// the team owns the port already. The service gives the port up when it is removed, or when no version that it still runs or may
+// launch publishes the port.
 // A job owns no ports, so that the jobs of two teams can use one port at different times.
 func (s *Service) NotePublished() {
 	var owned []effect.Port
