@@ -45,8 +45,8 @@ func assignPorts(p *proposal.Proposal, specs []spec.Service, others []*state.Ser
 			h := held[k]
 			clashes := h.service != nil && (!h.local || !port.Local)
 			if clashes && !publishes(p.Store.Service(p.Plan.Project, specs[i].Name), port) {
-				p.Refuse(errs.Conflict, specs[i].Name, "service %s of project %s publishes port %d already; choose another",
-					h.service.Name, h.service.Project, port.Published)
+				p.Refuse(errs.Conflict, specs[i].Name, "service %s of project %s publishes port %d already; choose another%s",
+					h.service.Name, h.service.Project, port.Published, pruneHint(p, h.service))
 			} else if h.service == nil {
 				held[k] = holder{}
 			}
@@ -119,8 +119,8 @@ func checkSites(p *proposal.Proposal, specs []spec.Service, others []*state.Serv
 			switch {
 			case publishes(p.Store.Service(p.Plan.Project, name), port):
 			case named[port.Host] != nil:
-				p.Refuse(errs.Conflict, name, "%s has the host name %s already; remove it there first, or choose another name",
-					named[port.Host].Title(), port.Host)
+				p.Refuse(errs.Conflict, name, "%s has the host name %s already; remove it there first, or choose another name%s",
+					named[port.Host].Title(), port.Host, pruneHint(p, named[port.Host]))
 			case port.Host != "" && proxy != nil:
 				p.Refuse(errs.Conflict, name, "sites need the ports 80 and 443 of all agents, but %s publishes one of them; "+
 					"docs/guides/https.md shows how to replace your own reverse proxy", proxy.Title())
@@ -130,6 +130,14 @@ func checkSites(p *proposal.Proposal, specs []spec.Service, others []*state.Serv
 			}
 		}
 	}
+}
+
+// pruneHint returns the advice for a user who may be renaming the service that holds a port or a host name.
+func pruneHint(p *proposal.Proposal, holder *state.Service) string {
+	if holder.Project != p.Plan.Project {
+		return ""
+	}
+	return ". To replace " + holder.Name + ", use `mezzo up --prune`"
 }
 
 // portsOf returns the ports of all versions with which the service may launch a task. Some may be equal.
