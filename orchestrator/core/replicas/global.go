@@ -83,8 +83,8 @@ func awaitsAgent(sl *state.Slot, n *state.Node) bool {
 	switch {
 	case sl.Room == nil || n.Verdict >= state.Missing:
 		return false
-	case n.State == state.Inactive && sl.Last != nil: // It may also be deactivated for good.
-		return !sl.Service.DueOrRequeue(state.Latest(sl.Last.Ended, sl.NotBefore).Add(agentPatience))
+	case n.State == state.Inactive: // It may also be deactivated for good.
+		return !sl.Service.DueOrRequeue(state.Latest(sl.Room.Freed, sl.NotBefore).Add(agentPatience))
 	}
 	return n.State == state.Away
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"time"
 
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
@@ -16,6 +17,7 @@ import (
 type Room struct {
 	Agent string               `json:"agent"`
 	Needs resources.Quantities `json:"needs"`
+	Freed time.Time            `json:"freed,omitzero"` // when the slot's latest task ended; zero if none has ended since the slot has the room
 }
 
 // MakeRoom stops the task w.Old, and keeps the resources needs on the agent n for its replacement. If n is the old
@@ -38,6 +40,9 @@ func (sl *Slot) KeepRoomOf(t *Task) {
 	usable := t.Node.Verdict < Missing && !t.DrainAnnounced
 	if restarts && usable && sl.Room == nil {
 		sl.Edit().Room = &Room{Agent: t.Agent, Needs: t.Needs}
+	}
+	if r := sl.Room; r != nil {
+		sl.Edit().Room = &Room{Agent: r.Agent, Needs: r.Needs, Freed: t.Store().Now}
 	}
 }
 
