@@ -119,7 +119,7 @@ func submit(w *world, s *spec.Service, a arguments) {
 		p.Volumes = append(p.Volumes, v)
 	}
 	sub := w.user.seal(p, a)
-	sub.Data.Leave = true
+	sub.Data.Leave, sub.Data.Rerun = true, true // A job with a volume counts as a migration, and a restore may have undone its work.
 	w.user.change(s.Name, "", sub.Project.Services[0].Clone(), func(c *core.Core) error {
 		_, err := c.Submit(w.now, sub, author)
 		return err
