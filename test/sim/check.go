@@ -136,7 +136,7 @@ func (t *launched) label(key string) string {
 
 // image returns the name of the task's image, without its digest.
 func (t *launched) image() string {
-	return strings.TrimSuffix(t.info.GetContainer().GetDocker().GetImage(), "@"+imageDigest)
+	return withoutDigest(t.info.GetContainer().GetDocker().GetImage())
 }
 
 // number returns a label as a number; 0 if the task lacks it.

@@ -2,10 +2,12 @@ package sim
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"mezzo/agent/core"
@@ -60,8 +62,14 @@ func (m *machine) container(id ids.ContainerID) *container {
 	return nil
 }
 
-// imageDigest is the digest of every image.
-const imageDigest = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+// digest returns the digest of the task's image. Images with different names differ, and no tag ever moves.
+func (t *launched) digest() string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(t.image()))) }
+
+// withoutDigest returns the name of an image without the digest to which it may be pinned.
+func withoutDigest(image string) string {
+	name, _, _ := strings.Cut(image, "@")
+	return name
+}
 
 // launcher takes a container through the stages of its launch, within the agent's process.
 type launcher struct {
@@ -132,7 +140,7 @@ func (l launcher) await(condition func() bool, limit time.Duration, next func())
 
 func (l launcher) fail(err error, exitCode *int) {
 	l.remove()
-	l.agent.tell(core.LaunchFailed{Container: l.id, Err: err, Late: l.leaseRunOut(), ExitCode: exitCode, ImageDigest: imageDigest})
+	l.agent.tell(core.LaunchFailed{Container: l.id, Err: err, Late: l.leaseRunOut(), ExitCode: exitCode, ImageDigest: l.task.digest()})
 }
 
 // pull prepares the volumes, and gets the image.
@@ -257,7 +265,7 @@ func (l launcher) start() {
 	c.guard()
 	w.notice("start", c.host)
 	l.agent.after(c.host.chance.between(time.Millisecond, 50*time.Millisecond), func() {
-		l.agent.tell(core.Launched{Container: c.id, PID: 1, User: "0", Networks: c.networks, ImageDigest: imageDigest, Volumes: c.reported})
+		l.agent.tell(core.Launched{Container: c.id, PID: 1, User: "0", Networks: c.networks, ImageDigest: l.task.digest(), Volumes: c.reported})
 		c.watch(l.agent)
 	})
 }

@@ -133,6 +133,9 @@ type ledger struct {
 
 	// latest has the last start in each seat of a service, by "PROJECT/SERVICE SEAT".
 	latest map[string]start
+	// leftAt has, by volume, when the user last agreed to leave its data. That also covers the later rows of tasks that were
+	// already placed.
+	leftAt map[string]time.Duration
 
 	snapshots map[string]*snapshot // all that were ever taken, by ID
 	destroyed map[string]bool      // the IDs of the agents that were lost with their disks
@@ -145,6 +148,7 @@ func newLedger(w *world) *ledger {
 	l := &ledger{
 		w: w, byName: map[string]*lineage{}, layouts: []*layout{{seats: map[string]*lineage{}}}, together: map[[2]string]bool{},
 		latest: map[string]start{}, snapshots: map[string]*snapshot{}, closed: map[string]bool{}, destroyed: map[string]bool{},
+		leftAt: map[string]time.Duration{},
 	}
 	w.outside.every(writeInterval, func() {
 		for _, c := range w.running() {
@@ -214,7 +218,7 @@ func (l *ledger) started(c *container) {
 	}
 	got.left = got.left && t.placed <= got.leftAt
 	if !c.anonymous { // No plan can ask about an anonymous volume before the report of its first write.
-		l.latest[y.title()+" "+seat] = start{y, got, l.w.elapsed}
+		l.latest[y.title()+" "+seat] = start{y, got, t.placed, l.w.elapsed}
 	} else {
 		delete(l.latest, y.title()+" "+seat)
 	}
@@ -224,6 +228,7 @@ func (l *ledger) started(c *container) {
 type start struct {
 	layout *layout
 	data   *lineage
+	placed time.Duration // when a leader first sent its task
 	at     time.Duration
 }
 
@@ -231,7 +236,10 @@ type start struct {
 // returns to an address gets a new layout. The program must find its predecessor's data, unless the user has agreed to leave that.
 func (l *ledger) checkRollback(c *container, y *layout, seat string) {
 	last, known := l.latest[y.title()+" "+seat]
-	if !known || last.data == c.content().lineage() || last.data.left || last.data.givenUp || c.task.placed < last.at {
+	if !known || last.data == c.content().lineage() || c.task.placed < last.at {
+		return
+	}
+	if last.data.left || last.data.givenUp || l.leftAt[last.data.volume] >= last.placed {
 		return
 	}
 	for earlier := last.layout.before; earlier != nil && !y.unknown; earlier = earlier.before {
@@ -349,6 +357,7 @@ func (l *ledger) answered(c *core.Core, plan api.Plan, choice api.DataChoice, la
 				l.together[[2]string{q.Volume}] = true
 			}
 		case answer == q.Leave:
+			l.leftAt[q.Volume] = l.w.elapsed
 			for _, one := range l.lineages {
 				if one.volume == q.Volume {
 					one.left, one.leftAt = true, l.w.elapsed

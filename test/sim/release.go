@@ -86,8 +86,8 @@ func (s *site) buildOf(t *launched) *build { return s.builds[t.number(labelBuild
 
 // withImage returns the build that has an image, or nil.
 func (s *site) withImage(image string) *build {
-	_, tag, _ := strings.Cut(image, ":")
-	number, _ := strconv.Atoi(strings.TrimSuffix(tag, "@"+imageDigest))
+	_, tag, _ := strings.Cut(withoutDigest(image), ":")
+	number, _ := strconv.Atoi(tag)
 	return s.builds[number]
 }
 
