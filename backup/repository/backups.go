@@ -203,7 +203,7 @@ func isAt(a Agent, s volumes.Store) bool {
 	return a.Store.Agent == s.Agent || a.Store.Host == s.Host && a.Store.Port == s.Port
 }
 
-func (s *Server) openBackups(ctx context.Context, all *settings, at Agent) (*repoclient.Storage, error) {
+func (s *Server) openBackups(all *settings, at Agent) (*repoclient.Storage, error) {
 	a, err := s.reach(all, api.Name{Kind: api.Masters}, at.Store.S3, at.Endpoint, volumes.Endpoint{} /* worker */)
 	if err != nil {
 		return nil, err
@@ -224,7 +224,7 @@ func (s *Server) backUpTo(ctx context.Context, at Agent) error {
 	if err != nil {
 		return err
 	}
-	place, failure := s.openBackups(ctx, all, at)
+	place, failure := s.openBackups(all, at)
 	if failure == nil {
 		defer place.Close(ctx)
 		b.Bytes, failure = s.store(ctx, place, b.Name, all.Keys[0].Text)
@@ -378,7 +378,7 @@ func (s *Server) deleteBackup(ctx context.Context, all *settings, b backup) erro
 		}
 		at = agents[i]
 	}
-	place, err := s.openBackups(ctx, all, at)
+	place, err := s.openBackups(all, at)
 	if err != nil {
 		return err
 	}

@@ -90,7 +90,7 @@ func newBackupSite(t *testing.T) *backupSite {
 // files returns the names of the files in the bucket, and those of the records, both sorted.
 func (s *backupSite) files() (stored, recorded []string) {
 	ctx, all := s.t.Context(), must(s.read())
-	place := must(s.openBackups(ctx, all, Agent{Store: all.Backups[0].Store}))
+	place := must(s.openBackups(all, Agent{Store: all.Backups[0].Store}))
 	defer place.Close(ctx)
 	for _, m := range must(blob.ListAllBlobs(ctx, place, "")) {
 		stored = append(stored, string(m.BlobID))
