@@ -120,9 +120,9 @@ func (y *layout) expected(seat string, placed time.Duration) *lineage {
 
 // ledger knows what programs have written, and what the user has agreed to.
 type ledger struct {
-	w        *world
-	rows     int
-	lineages []*lineage
+	w        *world              // the simulated cluster
+	rows     int                 // how many rows all programs have written
+	lineages []*lineage          // all that have ever begun
 	byName   map[string]*lineage // that which was last written under the name of a volume
 	// layouts has those of the user's file, by the label labelLayout. The first is for the services of the step "up", which never
 	// rename a volume: its seats are their names.
