@@ -154,14 +154,26 @@ func (t *tally) add(e event) {
 	}
 }
 
-// testMessage matches the first four lines of a message from a test's own file. The daemons' logs come from the harnesses' files.
-var testMessage = regexp.MustCompile(`(?m)^    \w+_test\.go:\d+:.*\n(?:        .*\n){0,3}`)
+// testMessage matches a message from a test's own file. The daemons' logs come from the harnesses' files.
+var testMessage = regexp.MustCompile(`(?m)^    \w+_test\.go:\d+:.*\n(?:        .*\n)*`)
+
+// abridge keeps the first two and the last three lines of a message. A command that has failed prints its error last.
+func abridge(message string) string {
+	lines := slices.Collect(strings.Lines(message))
+	if len(lines) > 6 {
+		lines = slices.Replace(lines, 2, len(lines)-3, "        …\n")
+	}
+	return strings.Join(lines, "")
+}
 
 // repeatMessages prints the last two messages of a failed test again if its output is longer than a screen, because the daemons'
 // logs follow them and push them out of sight.
 func (t *tally) repeatMessages(x test, text string) {
 	if messages := testMessage.FindAllString(text, -1); len(messages) > 0 && strings.Count(text, "\n") > 24 {
-		fmt.Fprintf(t.out, "the last messages of %s:\n%s", x, strings.Join(messages[max(0, len(messages)-2):], ""))
+		fmt.Fprintf(t.out, "the last messages of %s:\n", x)
+		for _, message := range messages[max(0, len(messages)-2):] {
+			fmt.Fprint(t.out, abridge(message))
+		}
 	}
 }
 

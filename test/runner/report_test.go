@@ -41,6 +41,8 @@ func TestReport(t *testing.T) {
 		{"slowest first", pass + slow + passPackage, nil, []string{"slowest tests:\n     9 s  p.TestF\n     2 s  p.TestE\n3 passed"}, ""},
 		{"failure shows its output", pass + fail, nil, []string{"FAIL p.TestC", "got 1, want 2", "1 passed, 1 failed"}, "1 failed"},
 		{"error follows a long log", failWithLog, nil, []string{"messages of p.TestC:\n    c_test.go:7: got:\n        1\nFAIL p "}, "1 failed"},
+		{"error ends a long message", strings.Replace(failWithLog, `        1\n`, strings.Repeat(`        1\n`, 9)+`        why\n`, 1), nil,
+			[]string{"messages of p.TestC:\n    c_test.go:7: got:\n        1\n        …\n        1\n        1\n        why\nFAIL p "}, "1 failed"},
 		{"package fails outside a test", pass + passPackage + broken, nil, []string{"panic: boom"}, "1 failed"},
 		{"a failed test counts once", fail + failPackage, nil, nil, "1 failed"},
 		{"a failed test and a broken package both count", fail + failPackage + broken, nil, nil, "2 failed"},
