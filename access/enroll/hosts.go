@@ -100,6 +100,10 @@ func (g *Registrar) MachinesAt(ctx context.Context, host, port, agent string) ([
 		}
 		agents = slices.DeleteFunc(agents, func(m Member) bool { return strconv.Itoa(m.Port) != port })
 	}
+	if len(agents) == 0 && agent != "" {
+		return nil, fmt.Errorf("agent %.100q is not registered with a certificate at %q: `mezzo agents` shows its address: %w",
+			agent, host, errs.Conflict)
+	}
 	if len(agents) == 0 {
 		return nil, fmt.Errorf("no agent with a certificate is registered at %q: use a name or address that `mezzo agents` shows: %w",
 			host, errs.Conflict)
