@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 
@@ -83,24 +82,9 @@ func (t trust) dialer(certificates []tls.Certificate) func(ctx context.Context, 
 
 // dialTLS connects to address. It verifies the server only with config.VerifyConnection.
 func dialTLS(ctx context.Context, address string, config *tls.Config) (net.Conn, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, liveness.CallTimeout, fmt.Errorf("%w within %v", liveness.ErrSilent, liveness.CallTimeout))
-	defer cancel()
-	plain, err := liveness.Dial(ctx, "tcp", address)
-	if err != nil {
-		return nil, err
-	}
-	config.ServerName, _, _ = net.SplitHostPort(address) // Dial has checked it
 	config.MinVersion = tls.VersionTLS12
 	config.InsecureSkipVerify = true
-	conn := tls.Client(plain, config)
-	if err := conn.HandshakeContext(ctx); err != nil {
-		_ = plain.Close()
-		if ctx.Err() != nil {
-			err = context.Cause(ctx)
-		}
-		return nil, err
-	}
-	return conn, nil
+	return liveness.DialTLS(ctx, address, config)
 }
 
 // isUntrusted reports whether a connection failed because no trusted authority has signed the server's certificate, or

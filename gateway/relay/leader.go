@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mezzo/api/mezzo/web"
+	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 	"mezzo/internal/supervise"
 )
@@ -30,6 +31,8 @@ func NewLeader(cfg *tls.Config, current func() string) *Leader {
 	l := &Leader{current: current, transport: newTransport(cfg), scheme: "https"}
 	if cfg == nil {
 		l.scheme = "http"
+	} else {
+		liveness.KeepProtocols(l.transport)
 	}
 	return l
 }

@@ -133,3 +133,18 @@ func TestNoCertificateIsLent(t *testing.T) {
 		t.Errorf("another machine at the agent's address: %d %s", w.Code, w.Body)
 	}
 }
+
+// TestWebSocketToLeaderKeepsProtocols checks the ALPN protocols, without which a leader presents its certificate from the site's CA.
+func TestWebSocketToLeaderKeepsProtocols(t *testing.T) {
+	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, r.Header.Get("Upgrade")+" over "+r.TLS.NegotiatedProtocol)
+	}))
+	defer s.Close()
+	addr := s.Listener.Addr().String()
+	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil)
+	r.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}}
+	NewLeader(&tls.Config{InsecureSkipVerify: true, NextProtos: []string{"http/1.1"}}, func() string { return addr }).Serve(w, r, addr)
+	if got, want := w.Body.String(), "websocket over http/1.1"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

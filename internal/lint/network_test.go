@@ -12,7 +12,8 @@ import (
 
 // networkNames maps what to use to the names that it replaces.
 var networkNames = map[string][]string{
-	"liveness.Dial":       {"net.Dial", "net.DialTimeout", "net.DialTCP", "net.Dialer", "tls.Dial", "tls.DialWithDialer", "tls.Dialer"},
+	"liveness.Dial":       {"net.Dial", "net.DialTimeout", "net.DialTCP", "net.Dialer"},
+	"liveness.DialTLS":    {"tls.Dial", "tls.DialWithDialer", "tls.Dialer"},
 	"liveness.Listen":     {"net.Listen", "net.ListenTCP", "net.ListenConfig", "tls.Listen", "http.ListenAndServe"},
 	"liveness.LookupHost": {"net.LookupHost", "net.LookupIP", "net.DefaultResolver"},
 	"liveness.Transport":  {"http.DefaultClient", "http.DefaultTransport", "http.Get", "http.Head", "http.Post", "http.PostForm"},

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"sync"
 
+	"mezzo/internal/liveness"
 	"mezzo/internal/recent"
 )
 
@@ -27,7 +28,7 @@ type Transports struct {
 }
 
 // New returns Transports that are copies of base, whose TLSClientConfig must verify the server's certificate chain. That
-// configuration is nil in a cluster without certificates.
+// configuration is nil in a cluster without certificates. The copies connect with liveness.DialTLS, whatever dialer base has.
 func New(base *http.Transport) *Transports {
 	return &Transports{base: base, hasTLS: base.TLSClientConfig != nil, byMachine: recent.NewMap[string, *http.Transport](maxMachines)}
 }
@@ -45,6 +46,7 @@ func (p *Transports) To(machine string) *http.Transport {
 		return t
 	}
 	t = p.base.Clone()
+	liveness.KeepProtocols(t)
 	verifyBase := t.TLSClientConfig.VerifyConnection
 	t.TLSClientConfig.VerifyConnection = func(s tls.ConnectionState) error {
 		if verifyBase != nil {

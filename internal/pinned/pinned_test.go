@@ -33,6 +33,26 @@ func TestOnlyTheNamedMachine(t *testing.T) {
 	}
 }
 
+// TestWebSocketKeepsProtocols checks the ALPN protocols, by which an agent with two certificates chooses the one with its machine ID.
+func TestWebSocketKeepsProtocols(t *testing.T) {
+	server := testenv.ServeAsMachine(t, "a", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.TLS.NegotiatedProtocol != "http/1.1" {
+			t.Error("the client has offered no ALPN protocols")
+		}
+	}))
+	base := server.Client().Transport.(*http.Transport)
+	base.TLSClientConfig.NextProtos = []string{"http/1.1"}
+	all := pinned.New(base)
+	t.Cleanup(all.CloseIdleConnections)
+	r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, nil)
+	r.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}}
+	resp, err := all.To("a").RoundTrip(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+}
+
 func TestBaseStillVerifies(t *testing.T) {
 	server, errRevoked := testenv.ServeAsMachine(t, "a", http.NotFoundHandler()), errors.New("revoked")
 	base := server.Client().Transport.(*http.Transport)

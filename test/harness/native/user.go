@@ -17,6 +17,7 @@ type User struct {
 	Home         string
 	Master       string // the value of MEZZO_MASTER
 	Unprivileged bool   // commands run as nobody
+	Relayed      bool   // commands reach agents only through the leader
 
 	input string
 }
@@ -38,6 +39,9 @@ func (u User) run(tb testing.TB, stdout, stderr io.Writer, args []string) error 
 	defer cancel()
 	cmd := exec.CommandContext(ctx, Binary(tb), args...)
 	cmd.Env = append(os.Environ(), "MEZZO_MASTER="+u.Master, "HOME="+u.Home, "XDG_CONFIG_HOME="+u.Home)
+	if u.Relayed {
+		cmd.Env = append(cmd.Env, "MEZZO_RELAY=always")
+	}
 	if u.Unprivileged {
 		cmd.Path = SharedBinary(tb)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobodyID, Gid: nobodyID}}

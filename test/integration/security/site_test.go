@@ -100,7 +100,11 @@ func TestSiteAuthority(t *testing.T) {
 	ann.Fails(t, "log in", withCert(forged, "login")...)
 	ann.Fails(t, "a certificate that has an account", withCert(siteCA.Issue("", "bob"), "login")...)
 	ann.Succeeds(t, "logged in as ann", withCert(siteCA.Issue("", "ann"), "login")...)
-	ann.Succeeds(t, "hello", "run", "--image=file://"+archive, "--", "echo", "hello")
+	// The output comes over a WebSocket. The agent has two certificates, and the command and the leader both need the cluster's.
+	for _, relayed := range []bool{true, false} {
+		ann.Relayed = relayed
+		ann.Succeeds(t, "hello", "run", "--image=file://"+archive, "--", "echo", "hello")
+	}
 	testenv.Until(t, "the leader knows the agent's machine", func() bool {
 		out, _ := ann.Output(t, "authority")
 		// Machines are listed as NAME.KIND.
