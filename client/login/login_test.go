@@ -242,6 +242,27 @@ func TestOtherMachineGetsNoToken(t *testing.T) {
 	}
 }
 
+// TestWebSocketWithoutMachineID checks that a WebSocket asks for the cluster's certificate also if no token names the agent's machine.
+func TestWebSocketWithoutMachineID(t *testing.T) {
+	server := testenv.ServeAsMachine(t, "a", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.TLS.NegotiatedProtocol == "" {
+			t.Error("the client has offered no ALPN protocols")
+		}
+	}))
+	root := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	transport, err := login.NewLoginTransport(login.Login{Masters: []string{"m:5050"}, Authority: string(root)}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address(server), nil)
+	r.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}}
+	resp, err := transport.RoundTrip(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+}
+
 // TestNoHome checks that logins are neither read from nor written to the working directory if the
 // environment names no home directory.
 func TestNoHome(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/discovery"
 	"mezzo/api/wire/preface"
+	"mezzo/internal/liveness"
 	"mezzo/internal/pinned"
 )
 
@@ -54,6 +55,7 @@ func (t *Transport) newTLSTransports(l *Login) (*tlsTransports, bool) {
 	}
 	s := &tlsTransports{agents: t.Base.Clone(), masters: t.Base.Clone()}
 	s.agents.TLSClientConfig = &tls.Config{RootCAs: poolOf(trusted.all), MinVersion: tls.VersionTLS12, NextProtos: preface.ClusterProtocols()}
+	liveness.KeepProtocols(s.agents)
 	s.machines = pinned.New(s.agents)
 	s.masters.DialTLSContext = trusted.dialer(t.certificates)
 	return s, true

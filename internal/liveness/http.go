@@ -29,7 +29,9 @@ func Transport(tlsConfig *tls.Config) *http.Transport {
 // but a master or an agent with two certificates chooses one by those protocols. t must use no proxy, and must not offer HTTP/2.
 // A clone of t needs a call of its own.
 func KeepProtocols(t *http.Transport) {
-	t.DialTLSContext = func(ctx context.Context, _, addr string) (net.Conn, error) { return DialTLS(ctx, addr, t.TLSClientConfig) }
+	t.DialTLSContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return DialTLS(ctx, addr, t.TLSClientConfig)
+	}
 }
 
 // DialTLS connects to addr, "host:port", and completes a TLS handshake with that host as the server's name, within CallTimeout.
