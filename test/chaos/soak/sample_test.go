@@ -133,6 +133,7 @@ func (s *soak) readHost(h *netns.Host) (_ []reading, files float64) {
 
 // metrics returns the text of the /metrics of a "master" or an "agent". It first asks for a heap profile, which makes the daemon
 // collect its garbage. A quiet daemon does that only every two minutes, so a whole quarter would have two values of the live heap.
+// It asks twice, because the idle buffers of a sync.Pool survive one collection.
 func (s *soak) metrics(h *netns.Host, daemon string) (text string) {
 	port := ":5050"
 	if daemon == "agent" {
@@ -146,7 +147,7 @@ func (s *soak) metrics(h *netns.Host, daemon string) (text string) {
 				return err
 			}) == nil
 		}
-		ok := read("/debug/pprof/heap", io.Discard) && read("/metrics", &body)
+		ok := read("/debug/pprof/heap", io.Discard) && read("/debug/pprof/heap", io.Discard) && read("/metrics", &body)
 		text = body.String()
 		return ok
 	})
