@@ -61,7 +61,7 @@ func TestRemoveDeadMachine(t *testing.T) {
 		n.Expect("the preview", admin.Fails(remove, "nothing has changed"), `master +`+dead.IP+`:5050, with its vote`, `agent +`+dead.Name,
 			`certificate +\S{26}`, `volume +shop_data of team default, used by shop/db`, `task +shop/db`)
 		admin.Succeeds("mezzo admin replog status", dead.IP)
-		admin.Fails("mezzo doctor cluster", "run `mezzo agents rm MACHINE`")
+		admin.Fails("mezzo doctor cluster", "runs `mezzo agents rm MACHINE`")
 
 		// A removal that was interrupted has taken only some of its steps.
 		admin.Succeeds("mezzo admin authority revoke " + dead.Name)
