@@ -49,5 +49,6 @@
 // Caches with limits, such as ended tasks and their sandboxes, would take days to fill. The test lowers
 // these limits with flags, so that the caches are full within minutes. No flag shortens the hour for which the
 // leader remembers an ended `mezzo run`. At the default rate, that adds about 100 small records between two levels,
-// which is within the tolerance of the heap. At twenty times that rate, it can look like a leak.
+// which is within the tolerance of the heap. At twenty times that rate, it can look like a leak. The leader's
+// event log and job history don't fill up in a run either. Heap profiles show that all of these together add about 1.3 MiB in 20 minutes.
 package soak
