@@ -51,4 +51,5 @@
 // leader remembers an ended `mezzo run`. At the default rate, that adds about 100 small records between two levels,
 // which is within the tolerance of the heap. At twenty times that rate, it can look like a leak. The leader's
 // event log and job history don't fill up in a run either. Heap profiles show that all of these together add about 1.3 MiB in 20 minutes.
+// The tolerance doesn't grow with DURATION, so a run of three hours can report that as a leak of the leader's heap.
 package soak
