@@ -147,7 +147,12 @@ func (s *soak) metrics(h *netns.Host, daemon string) (text string) {
 				return err
 			}) == nil
 		}
-		ok := read("/debug/pprof/heap", io.Discard) && read("/debug/pprof/heap", io.Discard) && read("/metrics", &body)
+		for range 2 {
+			if !read("/debug/pprof/heap", io.Discard) {
+				return false
+			}
+		}
+		ok := read("/metrics", &body)
 		text = body.String()
 		return ok
 	})
