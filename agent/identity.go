@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 
-	"mezzo/agent/volume"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/wire/features"
@@ -58,7 +57,7 @@ type home struct {
 	mu       sync.Mutex                 // guards the fields below
 	saved    identity                   // the identity as it is on disk
 	features *features.Set              // the format extensions that the file listed when it was loaded
-	marked   bool                       // the file on disk lists features.Release03
+	marked   bool                       // the file on disk lists features.Release04
 	members  map[string]json.RawMessage // all JSON members of the file, including those that newer agents added
 }
 
@@ -150,7 +149,7 @@ func (h *home) load() (identity, error) {
 		file.identity = identity{}
 	}
 	h.saved, h.features = file.identity, file.Features
-	h.marked = slices.Contains(file.Features.GetRequired(), features.Release03)
+	h.marked = slices.Contains(file.Features.GetRequired(), features.Release04)
 	_ = json.Unmarshal(data, &h.members) // can't fail: data was parsed as an object above
 	return file.identity, features.AgentFiles.Check(file.Features, h.identityPath(), newerFilesAdvice)
 }
@@ -159,7 +158,7 @@ func (h *home) load() (identity, error) {
 // added, by decoding the known members on top of a copy of the old ones.
 func (h *home) encode(i identity) ([]byte, error) {
 	// Merge keeps the features that only a newer release knows.
-	used := features.AgentFiles.Merge(features.AgentFiles.Using(h.release, features.Release03), h.features)
+	used := features.AgentFiles.Merge(features.AgentFiles.Using(h.release, features.Release04), h.features)
 	known, err := json.Marshal(identityFile{identity: i, Features: used})
 	if err != nil {
 		return nil, err
@@ -191,17 +190,15 @@ func (h *home) save(i identity) error {
 	return nil
 }
 
-// checkNotTooOld refuses a work_dir on which no release after 0.1.0 has started. Release 0.2.0 converts the volumes and the network at
-// its start. It does not always rewrite identity.json, but it does give the disk an ID.
+// checkNotTooOld refuses a work_dir with which no agent of the previous release has registered. That release rewrites identity.json
+// when it registers, to mark the file.
 //
 // Errors: errs.Unsupported.
 func checkNotTooOld(workDir string) error {
 	var file identityFile
-	data, _ := os.ReadFile((&home{dir: workDir}).identityPath()) // home.load reports a file that can't be read
-	if json.Unmarshal(data, &file) == nil && file.Features.IsTooOld() && !volume.HasDiskID(workDir) {
-		return features.OldState("work_dir "+workDir, "restart the tasks of this agent")
-	}
-	return nil
+	data, _ := os.ReadFile((&home{dir: workDir}).identityPath())
+	_ = json.Unmarshal(data, &file) // home.load reports a file that can't be read
+	return features.CheckWriter(file.Features.GetRelease(), "work_dir "+workDir, "let this agent register")
 }
 
 // forget deletes the identity file, so that the next process registers as a new agent.

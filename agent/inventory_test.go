@@ -24,7 +24,6 @@ import (
 
 	"mezzo/agent/checkpoint"
 	"mezzo/agent/core"
-	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/wire/features"
@@ -59,7 +58,7 @@ func (prev *stoppedAgent) setFeatures(s *features.Set) {
 	prev.rewrite(func(map[string][]byte) []checkpoint.Change { return []checkpoint.Change{{Key: featuresKey, Value: b}} })
 }
 
-// TestUpgradeOfWorkDir checks that an agent refuses a work_dir that release 0.2.0 has not converted, and that it marks any other.
+// TestUpgradeOfWorkDir checks that an agent refuses a work_dir of release 0.2.0, and that it marks one of 0.3.0.
 func TestUpgradeOfWorkDir(t *testing.T) {
 	workDir := t.TempDir()
 	h, err := openHome(workDir)
@@ -67,28 +66,27 @@ func TestUpgradeOfWorkDir(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer h.close()
-	old := `{"version":1,"agent_id":"a1","features":{"release":"mezzo 0.1.0 (v0.1.0)"}}`
+	old := `{"version":1,"agent_id":"a1","features":{"release":"mezzo 0.2.0 (v0.2.0)"}}`
 	if err := os.WriteFile(h.identityPath(), []byte(old), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := CheckWorkDir(workDir); !errors.Is(err, errs.Unsupported) || !strings.Contains(err.Error(), "Start release 0.2.0") {
+	if err := CheckWorkDir(workDir); !errors.Is(err, errs.Unsupported) || !strings.Contains(err.Error(), "Use release 0.3.0") {
 		t.Errorf("got %v, want a refusal with the next step", err)
 	}
 
-	// Release 0.2.0 gives the disk its ID, and may leave identity.json as it is.
-	root := workdir.NamedRoot(workDir)
-	if err := errors.Join(os.MkdirAll(root, 0o700), os.WriteFile(filepath.Join(root, "disk.json"), []byte(`{"id":"D"}`), 0o600)); err != nil {
+	previous := `{"version":1,"agent_id":"a1","features":{"release":"mezzo 0.3.0 (v0.3.0)","required":["release-0.3"]}}`
+	if err := os.WriteFile(h.identityPath(), []byte(previous), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	unchanged, err := h.load()
 	if err := errors.Join(err, CheckWorkDir(workDir), h.save(unchanged)); err != nil {
 		t.Fatal(err)
 	}
-	if data, _ := os.ReadFile(h.identityPath()); !strings.Contains(string(data), `"required":["release-0.3"]`) {
-		t.Errorf("release 0.2.0 would accept %s", data)
+	if data, _ := os.ReadFile(h.identityPath()); !strings.Contains(string(data), `"required":["release-0.4"]`) {
+		t.Errorf("release 0.3.0 would accept %s", data)
 	}
-	if changes := newInventory("test").changes(nil); len(changes) != 1 || !strings.Contains(string(changes[0].Value), features.Release03) {
-		t.Errorf("release 0.2.0 would accept a checkpoint with %v", changes)
+	if changes := newInventory("test").changes(nil); len(changes) != 1 || !strings.Contains(string(changes[0].Value), features.Release04) {
+		t.Errorf("release 0.3.0 would accept a checkpoint with %v", changes)
 	}
 }
 
@@ -261,7 +259,7 @@ func TestUpdateRecordsAreRequired(t *testing.T) {
 			t.Fatal(err)
 		}
 		// The mark of the release is always required, so look only at the other features.
-		others := slices.DeleteFunc(slices.Clone(j.inventory.startupSet.GetRequired()), func(name string) bool { return name == features.Release03 })
+		others := slices.DeleteFunc(slices.Clone(j.inventory.startupSet.GetRequired()), func(name string) bool { return name == features.Release04 })
 		refusal := (&features.Format{}).Check(&features.Set{Required: others}, "the file", "wait")
 		if len(r.Updates) != step.found || (refusal != nil) != (step.found > 0) {
 			t.Errorf("start %d: found %d updates, want %d; an agent without the feature gets %v", i, len(r.Updates), step.found, refusal)

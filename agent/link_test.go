@@ -328,7 +328,7 @@ func TestRedirectToLeader(t *testing.T) {
 // feature or is too old, and keeps retrying.
 func TestIncompatibleMaster(t *testing.T) {
 	checkMasterIsRefused(t, &features.Set{Release: "mezzo 9", Required: []string{"packed-tasks"}})
-	checkMasterIsRefused(t, &features.Set{Release: "mezzo 0.1.0 (v0.1.0)"})
+	checkMasterIsRefused(t, &features.Set{Release: "mezzo 0.2.0 (v0.2.0)"})
 }
 
 func checkMasterIsRefused(t *testing.T, set *features.Set) {

@@ -129,6 +129,19 @@ func TestRefusalsChangeNothing(t *testing.T) {
 	}
 }
 
+// TestReleaseOfBackup checks that a backup of the previous release can be restored, and an older one can't.
+func TestReleaseOfBackup(t *testing.T) {
+	for release, want := range map[string]error{"mezzo 0.3.0 (v0.3.0)": nil, "mezzo 0.2.0 (v0.2.0)": errs.Unsupported} {
+		var file bytes.Buffer
+		if err := api.NewWriter(&file, time.Now()).Close(api.Manifest{Taken: time.Now(), Release: release}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := restore(newTarget(t), file.Bytes()); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", release, err, want)
+		}
+	}
+}
+
 // TestInterruptedRestore stops a restore between the moves of its directories.
 func TestInterruptedRestore(t *testing.T) {
 	file, to := sample(must(authority.New(time.Now())), must(authority.NewSealKey())), newTarget(t)

@@ -17,7 +17,7 @@ func (c *Client) Cluster(ctx context.Context) (cluster discovery.Cluster, leader
 		return c.daemon(addr).Do(ctx, Request{Path: discovery.Path, MaxBytes: discovery.MaxBytes}, &cluster)
 	})
 	if err == nil && cluster.APIRevision < discovery.OldestRevision {
-		err = fmt.Errorf("the leader at %s runs a release before 0.2.0: use the mezzo command of that release, or upgrade the masters: %w",
+		err = fmt.Errorf("the leader at %s runs a release before 0.3.0: use the mezzo command of that release, or upgrade the masters: %w",
 			leader, errs.Unsupported)
 	}
 	return cluster, leader, err

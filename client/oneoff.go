@@ -3,37 +3,18 @@ package client
 import (
 	"context"
 	"errors"
-	"net/http"
 	"net/url"
 	"strconv"
 	"sync"
 	"time"
 
-	"mezzo/api/errs"
-	"mezzo/api/mezzo/discovery"
 	"mezzo/api/mezzo/services"
-	"mezzo/client/internal/revision"
 )
 
 // SubmitOneOff asks the cluster to run a task once. It returns when the job is saved, before its task has started. It can be
 // repeated with the same ID until services.OneOffRetention after the job's end, unless 10,000 more jobs end; see OneOffSince.
 func (s *Services) SubmitOneOff(ctx context.Context, sub *services.OneOffSubmission) (*services.OneOff, error) {
-	if p := sub.Terms.Preemptible; p != nil && *p { // An earlier master would only let the job fill the gaps of gangs.
-		if err := s.requirePreemptible(ctx); err != nil {
-			return nil, err
-		}
-	}
-	job, err := s.postOneOff(ctx, *sub)
-	if StatusOf(err) == http.StatusBadRequest && sub.Job.Task.Stream != nil { // An earlier master only says that it knows no such field.
-		tooOld := s.c.WithLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
-			return revision.Require(ctx, s.c.http, addr, discovery.TaskStreams,
-				"can't stream a task's input and output; upgrade the masters and agents first, or run the task detached")
-		})
-		if errors.Is(tooOld, errs.Unsupported) {
-			return nil, tooOld
-		}
-	}
-	return job, err
+	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffSubmitPath, JSON: sub, Repeatable: true})
 }
 
 // KillOneOff ends a one-off job for good. It returns when that is saved, before a running task has ended.
@@ -43,11 +24,6 @@ func (s *Services) KillOneOff(ctx context.Context, kill services.OneOffKill) (*s
 
 // ChangeOneOff holds, releases or changes a one-off job that waits. It returns when that is saved.
 func (s *Services) ChangeOneOff(ctx context.Context, change services.OneOffChange) (*services.OneOff, error) {
-	if change.Preemptible != nil {
-		if err := s.requirePreemptible(ctx); err != nil {
-			return nil, err
-		}
-	}
 	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffChangePath, JSON: change, Repeatable: true})
 }
 

@@ -9,8 +9,6 @@ import (
 
 	"mezzo/api/mesos/codec"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/api/mezzo/discovery"
-	"mezzo/client/internal/revision"
 )
 
 // operatorPath is the path of Mesos's operator API, at masters and agents.
@@ -30,12 +28,6 @@ func (c *Client) Call(ctx context.Context, call *master.Call) (*master.Response,
 	repeatable := strings.HasPrefix(t.String(), "GET_") || t == master.Call_EXPLAIN || t == master.Call_KILL_TASK
 	resp := &master.Response{}
 	err = c.WithLeader(ctx, repeatable, func(ctx context.Context, addr string) error {
-		if call.GetPutSecret().GetPlain() { // An earlier master would ignore the field, and store an ordinary secret.
-			err := revision.Require(ctx, c.http, addr, discovery.PlainVariables, "can't store a plain variable; upgrade the masters first")
-			if err != nil {
-				return err
-			}
-		}
 		answer, _, err := c.daemon(addr).Read(ctx, Request{Path: operatorPath, Header: protobufHeader, Body: body})
 		if refusal, ok := errors.AsType[*Error](err); ok && refusal.IsExplained() {
 			return err

@@ -46,7 +46,7 @@ func (s *Services) Oversized(ctx context.Context, team string) (*services.Oversi
 
 // Plan returns what Submit would change.
 func (s *Services) Plan(ctx context.Context, sub *services.Submission) (*services.Plan, error) {
-	return s.sendRelease(ctx, services.PlanPath, *sub, true /* repeatable */)
+	return fetch[services.Plan](ctx, s.c, Request{Path: services.PlanPath, JSON: sub, Repeatable: true})
 }
 
 // Submit makes sub the desired state of its project. It returns when that is saved, before the tasks have changed.
@@ -54,7 +54,7 @@ func (s *Services) Plan(ctx context.Context, sub *services.Submission) (*service
 func (s *Services) Submit(ctx context.Context, sub *services.Submission) (*services.Plan, error) {
 	named := *sub
 	named.ID = cmp.Or(sub.ID, rand.Text())
-	return s.sendRelease(ctx, services.SubmitPath, named, sub.IfRevision == nil)
+	return fetch[services.Plan](ctx, s.c, Request{Path: services.SubmitPath, JSON: &named, Repeatable: sub.IfRevision == nil})
 }
 
 // Do sends a command. It returns when the command is saved, before the tasks have changed.

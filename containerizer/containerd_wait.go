@@ -75,9 +75,6 @@ func (e *containerdEngine) labels(ctx context.Context, id ids.ContainerID) (map[
 	return c.Labels, nil
 }
 
-// containerdShim is the runtime name of containerd's own shim, which only release 0.1.0 has used.
-const containerdShim = "io.containerd.runc.v2"
-
 // inspect returns what containerd knows of a container, and the container's first process. If that
 // process was never created or its shim was lost, the process is nil and the record has the zero
 // state, absent.
@@ -86,7 +83,7 @@ func (e *containerdEngine) inspect(ctx context.Context, id ids.ContainerID) (rec
 	if err != nil {
 		return record{}, nil, fmt.Errorf("container %s: %w", id, classify(err))
 	}
-	rec := record{id: id, labels: c.Labels, spec: c.Spec.GetValue(), foreignShim: c.Runtime.Name == containerdShim}
+	rec := record{id: id, labels: c.Labels, spec: c.Spec.GetValue()}
 	if err := e.shims.Await(ctx, id); err != nil { // containerd would guess the state of a stuck shim's container, or hang
 		return record{}, nil, fmt.Errorf("container %s: %w", id, err)
 	}

@@ -281,22 +281,6 @@ func TestDestroyRetry(t *testing.T) {
 	}
 }
 
-// TestRecoverRefusesForeignShim checks that a task which release 0.1.0 has started keeps the agent from starting, and keeps running.
-func TestRecoverRefusesForeignShim(t *testing.T) {
-	c, e := newFake(t, isolatortest.NewFake("fake"))
-	if _, err := c.Launch(t.Context(), fakeSpec(t, "old")); err != nil {
-		t.Fatal(err)
-	}
-	e.containers["old"].foreignShim = true
-	takenOver, orphans, err := c.Recover(t.Context(), []ids.ContainerID{"old"})
-	if !errors.Is(err, errs.Unsupported) || len(takenOver)+len(orphans) > 0 || e.containers["old"].state != running {
-		t.Errorf("got %v, %v, %v; want a refusal, and a container that still runs", takenOver, orphans, err)
-	}
-	if _, orphans, err := c.Recover(t.Context(), nil); err != nil || len(orphans) != 1 {
-		t.Errorf("got %v, %v; want an orphan, because the agent knows no such task", orphans, err)
-	}
-}
-
 // TestRecover checks that Recover takes over exactly the known containers whose command has begun,
 // and reports all others as orphans. It launches containers and then edits their state to simulate
 // crashes at different points.

@@ -98,8 +98,6 @@ type record struct {
 	spec   []byte // the OCI spec from which it was created, in JSON; only Exec reads it
 	// shimLate is set by engine.list if the container's shim has not answered at once. state and pid then have no meaning.
 	shimLate bool
-
-	foreignShim bool // containerd's own shim runs it, instead of mezzo's
 }
 
 // state is the state of a container's first process.

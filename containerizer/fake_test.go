@@ -39,10 +39,9 @@ type fakeEngine struct {
 
 type fakeContainer struct {
 	createRequest
-	foreignShim bool
-	state       state
-	exit        exit
-	ended       chan struct{} // closed once exit is set
+	state state
+	exit  exit
+	ended chan struct{} // closed once exit is set
 }
 
 // exec runs nothing. It prints the new process's arguments, working directory and environment to
@@ -237,7 +236,7 @@ func (e *fakeEngine) list(_ context.Context, owner string) ([]record, error) {
 		if c == nil {
 			all = append(all, record{id: id}) // prepared, but never created
 		} else if c.labels[labelOwner] == owner {
-			all = append(all, record{id: id, labels: c.labels, state: c.state, foreignShim: c.foreignShim})
+			all = append(all, record{id: id, labels: c.labels, state: c.state})
 		}
 	}
 	return all, nil

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"mezzo/api/mesos/ids"
-	"mezzo/api/wire/features"
 	"mezzo/internal/tenantfs"
 	"mezzo/isolator"
 )
@@ -20,7 +19,7 @@ import (
 //   - orphans are this agent's other containers, which the caller must destroy. A known container
 //     that was created but never started is among them, and may be launched again afterwards.
 //
-// Errors: after any error, nothing was taken over; call Recover again. A result of features.OldState is final.
+// Errors: after any error, nothing was taken over; call Recover again.
 func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (takenOver, orphans []ids.ContainerID, err error) {
 	// The pipes of the previous agent's Exec calls can't be reused.
 	if err := tenantfs.RemoveAll(c.cfg.execDir()); err != nil {
@@ -37,11 +36,6 @@ func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (t
 	found, err := c.engine.list(ctx, c.cfg.StateDir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("recover containers: %w", err)
-	}
-	for _, rec := range found {
-		if rec.foreignShim && slices.Contains(known, rec.id) {
-			return nil, nil, features.OldState("container "+string(rec.id), "restart its task or drain this agent")
-		}
 	}
 	var adopted []isolator.Container // takenOver, in the form that the isolators need
 	for _, rec := range found {

@@ -135,9 +135,3 @@ func (s *Scheduler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // FollowerPaths returns the paths that every master must pass to a Scheduler, even if it does not lead.
 func FollowerPaths() []string { return httpapi.FollowerPaths() }
-
-// CheckUpgrade returns an error if the stored variables have records that are too old for this release. prefix is Deps.Prefix. See
-// tenant.CheckUpgrade.
-func CheckUpgrade(values map[string][]byte, prefix string) error {
-	return tenant.CheckUpgrade(values, prefix)
-}

@@ -3,7 +3,6 @@ package replog
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"log/slog"
 	"slices"
 	"time"
@@ -49,9 +48,6 @@ type Deps struct {
 	// Release names this program's version. It is saved in Config.Dir, together with the list of
 	// storage format features in use.
 	Release string
-	// BeforeUpgrade, unless nil, is called when this release opens Config.Dir for the first time, with the entries that are there.
-	// If it returns an error, Open fails, and the previous release can still open the directory.
-	BeforeUpgrade func(iter.Seq2[Entry, error]) error
 	// Fatal is called when the disk has failed. It must terminate the process.
 	Fatal func(error)
 	// Dial are the options for connections to other replicas. Default: no encryption.

@@ -3,14 +3,11 @@ package replog
 import (
 	"bytes"
 	"fmt"
-	"iter"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
 	"mezzo/api/wire/features"
-	"mezzo/replog/paxos"
 	"mezzo/replog/wal"
 )
 
@@ -32,22 +29,20 @@ func readFeatures(dir string, report *wal.Report) (*features.Set, error) {
 
 // declareFeatures records in the WAL which format features this release uses, so that other releases
 // can tell whether they may open the directory (see package features). From then on, the previous
-// release refuses the directory. So d.BeforeUpgrade can object first.
+// release refuses the directory.
 //
-// Errors: those of readFeatures and of d.BeforeUpgrade.
+// Errors: those of readFeatures and of features.CheckWriter.
 func declareFeatures(dir string, d Deps, w *wal.WAL, report *wal.Report) error {
 	stored, err := readFeatures(dir, report)
 	if err != nil {
 		return err
 	}
-	if d.BeforeUpgrade != nil && !slices.Contains(stored.GetRequired(), features.Release03) {
-		if err := d.BeforeUpgrade(storedEntries(w, report)); err != nil {
-			return err
-		}
+	if err := features.CheckWriter(stored.GetRelease(), "the log in "+dir, "start this master"); err != nil {
+		return err
 	}
 	// Keep declaring the features that this release does not know, because their data is still
 	// there.
-	set := features.Log.Merge(features.Log.Using(d.Release, features.Release03), stored)
+	set := features.Log.Merge(features.Log.Using(d.Release, features.Release04), stored)
 	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(set)
 	if err != nil || bytes.Equal(encoded, report.State[kindFeatures].Payload) {
 		return err
@@ -58,18 +53,4 @@ func declareFeatures(dir string, d Deps, w *wal.WAL, report *wal.Report) error {
 		return err
 	}
 	return <-written
-}
-
-// storedEntries yields the data entries of a WAL in the order of their positions, including those that are not known to be chosen.
-func storedEntries(w *wal.WAL, report *wal.Report) iter.Seq2[Entry, error] {
-	return func(yield func(Entry, error) bool) {
-		if report.Positions == 0 {
-			return
-		}
-		for r, err := range w.Records(report.First, report.Last) {
-			if (err != nil || paxos.Kind(r.Kind) == paxos.Data) && !yield(Entry{r.Position, r.Payload}, err) {
-				return
-			}
-		}
-	}
 }

@@ -2,7 +2,6 @@ package replog
 
 import (
 	"errors"
-	"iter"
 	"log/slog"
 	"strings"
 	"testing"
@@ -57,32 +56,22 @@ func TestFeaturesOfDirectory(t *testing.T) {
 	}
 }
 
-// TestUpgradeOfDirectory checks that a replica marks a directory of the previous release, unless Deps.BeforeUpgrade objects.
+// TestUpgradeOfDirectory checks that a replica replaces the mark of the previous release, and leaves an older directory as it is.
 func TestUpgradeOfDirectory(t *testing.T) {
-	dir := t.TempDir()
-	if err := Create(dir, 1, [][]byte{[]byte("one"), []byte("two")}); err != nil { // Create sets no mark
-		t.Fatal(err)
-	}
-	objection := errors.New("too old")
-	for _, step := range []struct {
-		verdict, wantErr error
-		wantEntries      string
-		wantMark         bool
+	for _, c := range []struct {
+		stored    *features.Set
+		wantErr   error
+		wantMarks string
 	}{
-		{objection, objection, "onetwo", false},
-		{nil, nil, "onetwo", true},
-		{objection, nil, "", true}, // nobody asks again
+		{&features.Set{Release: "mezzo 0.2.0 (v0.2.0)"}, errs.Unsupported, ""},
+		{&features.Set{Release: "mezzo 0.3.0 (v0.3.0)", Required: []string{"release-0.3"}}, nil, "release-0.4"},
 	} {
-		entries := ""
-		log, err := Open(Config{Dir: dir, Addr: "127.0.0.1:1"}, Deps{
-			Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) },
-			BeforeUpgrade: func(all iter.Seq2[Entry, error]) error {
-				for e := range all {
-					entries += string(e.Data)
-				}
-				return step.verdict
-			},
-		})
+		dir := t.TempDir()
+		if err := Create(dir, 1, [][]byte{[]byte("one")}); err != nil {
+			t.Fatal(err)
+		}
+		writeFeatures(t, dir, c.stored)
+		log, err := Open(Config{Dir: dir, Addr: "127.0.0.1:1"}, Deps{Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) }})
 		if err == nil {
 			err = log.Close()
 		}
@@ -91,9 +80,8 @@ func TestUpgradeOfDirectory(t *testing.T) {
 			t.Fatal(verifyErr)
 		}
 		stored, _ := readFeatures(dir, report)
-		marked := (&features.Format{}).Check(stored, dir, "") != nil // as by a release that knows no feature
-		if !errors.Is(err, step.wantErr) || entries != step.wantEntries || marked != step.wantMark {
-			t.Fatalf("got %v, the entries %q and the mark %t; want %+v", err, entries, marked, step)
+		if marks := strings.Join(stored.GetRequired(), " "); !errors.Is(err, c.wantErr) || marks != c.wantMarks {
+			t.Errorf("%v: got %v and the marks %q, want %v and %q", c.stored, err, marks, c.wantErr, c.wantMarks)
 		}
 	}
 }
@@ -113,7 +101,7 @@ func TestFeaturesOfPeers(t *testing.T) {
 		want string // a part of the error; empty for none
 	}{
 		{&features.Set{Optional: []string{"x"}, Understood: []string{"y"}}, ""},
-		{&features.Set{Release: "mezzo 0.1.0 (v0.1.0)"}, "upgrade that machine to 0.2.0 first"},
+		{&features.Set{Release: "mezzo 0.2.0 (v0.2.0)"}, "upgrade that machine to 0.3.0 first"},
 		{&features.Set{Required: []string{"packed-messages"}}, `the replica at "other:1" requires the feature "packed-messages"`},
 	} {
 		stream, err := api.NewReplicaClient(conn).Deliver(t.Context())

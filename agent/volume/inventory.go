@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -86,12 +85,6 @@ func (s *Store) setDisk(revision uint64) {
 			s.cfg.Changed()
 		}
 	}
-}
-
-// HasDiskID reports whether a Store has given the disk of a work_dir its ID.
-func HasDiskID(workDir string) bool {
-	_, err := os.Lstat(filepath.Join(workdir.NamedRoot(workDir), diskFile))
-	return err == nil
 }
 
 // loadDiskID returns the ID of the disk, and creates it at the first call.

@@ -62,11 +62,6 @@ func KubeconfigCommand(d cmdutil.Deps) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if l.KeepsSecret() {
-			if err := requireSecretTokens(ctx, op); err != nil {
-				return err
-			}
-		}
 		user, err := kubeUser(l, team, *embed)
 		if err != nil {
 			return err
@@ -99,17 +94,6 @@ func kubeToken(l login.Login) string {
 		return services.SecretTokenPrefix + base64.StdEncoding.EncodeToString([]byte(l.Principal+":"+l.Secret))
 	}
 	return l.Token
-}
-
-// requireSecretTokens returns an error if the leader would refuse a token that contains a secret.
-func requireSecretTokens(ctx context.Context, op *cmdutil.Operator) error {
-	var cluster discovery.Cluster
-	err := op.Exchange(ctx, discovery.Path, nil, &cluster)
-	if err == nil && cluster.APIRevision < discovery.SecretTokens {
-		return errors.New("the leader runs an earlier release, which takes no secret as a token; upgrade the masters, " +
-			"or log in without --keep-secret")
-	}
-	return err
 }
 
 // kubeUser returns how the clients of a kubeconfig log in.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"log/slog"
 	"net"
 	"os"
@@ -23,9 +22,7 @@ import (
 	"mezzo/internal/liveness"
 	"mezzo/master"
 	"mezzo/master/ensemble"
-	"mezzo/orchestrator"
 	"mezzo/replog"
-	"mezzo/replog/state"
 )
 
 // replicaConfig contains the flags for the replicated log: how this master's replica finds the others.
@@ -175,13 +172,6 @@ func (r *replicaConfig) open(
 	}
 	l, err := replog.Open(cfg, replog.Deps{
 		Log: log.With("component", "log"), Dial: dial, Release: versionInfo().GetGitTag(),
-		BeforeUpgrade: func(entries iter.Seq2[replog.Entry, error]) error {
-			values, err := state.Replay(entries, servicesPrefix)
-			if err != nil {
-				return err
-			}
-			return orchestrator.CheckUpgrade(values, servicesPrefix)
-		},
 		Fatal: func(err error) {
 			log.Error("the replicated log's disk failed; exiting to avoid acknowledging writes that were not saved", "err", err)
 			os.Exit(1)

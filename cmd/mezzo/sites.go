@@ -3,7 +3,6 @@ package main
 import (
 	"slices"
 
-	"mezzo/api/wire/features"
 	"mezzo/orchestrator/certificates"
 	"mezzo/orchestrator/hostnames"
 )
@@ -15,17 +14,17 @@ func (f *servicesFeature) knownMachines() ([]hostnames.Machine, error) {
 		return nil, err
 	}
 	all := []hostnames.Machine{{Title: "masters", Names: slices.Concat(f.master.Guard().Hosts(), f.site.Names())}}
-	addAgent := func(hostname, release string) {
-		all = append(all, hostnames.Machine{Title: "agent " + hostname, Names: []string{hostname}, Outdated: features.IsPrevious(release)})
+	addAgent := func(hostname string) {
+		all = append(all, hostnames.Machine{Title: "agent " + hostname, Names: []string{hostname}})
 	}
 	for i := range s.Agents {
-		addAgent(s.Agents[i].Info.GetHostname(), s.Agents[i].Release)
+		addAgent(s.Agents[i].Info.GetHostname())
 	}
 	for _, info := range s.Recovered {
-		addAgent(info.GetHostname(), "")
+		addAgent(info.GetHostname())
 	}
 	for _, a := range s.Unreachable {
-		addAgent(a.Info.GetHostname(), "")
+		addAgent(a.Info.GetHostname())
 	}
 	return all, nil
 }

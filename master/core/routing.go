@@ -1,14 +1,11 @@
 package core
 
 import (
-	"fmt"
 	"net/netip"
 	"strconv"
 
-	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/network/request"
-	"mezzo/api/wire/features"
 	"mezzo/api/wire/link"
 	"mezzo/api/wire/routes"
 	"mezzo/master/registry"
@@ -117,23 +114,9 @@ func (c *Core) reportRoutes(a *agent, r *routes.Report) {
 	}
 }
 
-// checkKnowsSites returns an error if an agent of this release must not get the cluster's routes. Release 0.2.0 takes all sites for one
-// published port, so it would send one team's visitors to another team.
-func (c *Core) checkKnowsSites(release string) error {
-	if features.IsPrevious(release) && c.routes.HasSites() {
-		return fmt.Errorf("the cluster has HTTPS sites, which an agent of %.100q can't serve: upgrade this agent: %w", release, errs.Unsupported)
-	}
-	return nil
-}
-
 func (c *Core) sendRoutes() {
 	for _, m := range c.routes.Tick(c.now) {
-		a := c.agents[m.Agent]
-		if err := c.checkKnowsSites(a.Release); err != nil && a.Connected { // it has connected while no site had a task
-			c.emit(CloseAgent{a.conn, err})
-			c.agentDisconnected(a.conn)
-		}
-		c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_Routes{Routes: m.Update}})
+		c.sendAgent(c.agents[m.Agent], &link.FromMaster{Message: &link.FromMaster_Routes{Routes: m.Update}})
 	}
 }
 

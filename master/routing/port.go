@@ -333,9 +333,6 @@ func (t *Table) takePorts(now time.Time, n *node, r *routes.Endpoint) {
 	}
 }
 
-// HasSites reports whether some task serves a host name.
-func (t *Table) HasSites() bool { return t.ports.hasSites() }
-
 // IsAgentPort reports whether a TCP destination is a port of an agent's machine that is not published there. It knows the address
 // that each agent advertises.
 func (t *Table) IsAgentPort(to netip.AddrPort) bool {

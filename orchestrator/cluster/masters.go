@@ -3,8 +3,6 @@ package cluster
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
-	"io"
 	"net"
 
 	"mezzo/api/mezzo/discovery"
@@ -14,7 +12,7 @@ import (
 	"mezzo/orchestrator/hostnames"
 )
 
-// DescribeMasters asks the masters at some addresses for their releases, and for the names in their certificates. Of a master that
+// DescribeMasters asks the masters at some addresses for the names in their certificates. Of a master that
 // does not answer, it knows only the name in its address. config is nil in a cluster without certificates.
 func DescribeMasters(ctx context.Context, addrs []string, config *tls.Config) []hostnames.Machine {
 	ctx, cancel := context.WithTimeout(ctx, liveness.Suspect)
@@ -35,9 +33,6 @@ func DescribeMasters(ctx context.Context, addrs []string, config *tls.Config) []
 				return
 			}
 			defer resp.Body.Close()
-			var answer discovery.Cluster
-			err = json.NewDecoder(io.LimitReader(resp.Body, discovery.MaxBytes)).Decode(&answer)
-			m.Outdated = err == nil && answer.APIRevision < discovery.Sites
 			if resp.TLS != nil {
 				m.Names = append(m.Names, resp.TLS.PeerCertificates[0].DNSNames...)
 			}

@@ -38,11 +38,8 @@ type Core struct {
 
 // New returns a Core with the state of records, which are the results of all Effects.Save so far, by key.
 //
-// Errors: errs.Corrupt; those of CheckRecords.
+// Errors: errs.Corrupt.
 func New(cfg state.Config, records map[string][]byte) (c *Core, err error) {
-	if err := CheckRecords(records); err != nil {
-		return nil, err
-	}
 	c = &Core{}
 	c.store = state.New(cfg, c.controllerFor)
 	if c.volumes, err = volume.NewManager(c.store, lifecycle.WriteOff, records); err != nil {

@@ -13,9 +13,8 @@ import (
 
 // Machine is a master or an agent.
 type Machine struct {
-	Title    string   // such as "agent h1"
-	Names    []string // the host names at which people and other machines reach it
-	Outdated bool     // it runs a release without sites
+	Title string   // such as "agent h1"
+	Names []string // the host names at which people and other machines reach it
 }
 
 // Check returns an error unless caller c may claim some distinct names for a team. Names that the team owns already always pass.
@@ -43,9 +42,6 @@ func (r *Registry) Check(ctx context.Context, policy *access.Policy, c access.Ca
 		}
 	}
 	for _, m := range machines {
-		if m.Outdated {
-			return fmt.Errorf("%s runs a release without x-mezzo.https; upgrade all masters and agents first: %w", m.Title, errs.Conflict)
-		}
 		for _, name := range m.Names {
 			if name = strings.ToLower(strings.TrimSuffix(name, ".")); slices.Contains(added, name) {
 				return fmt.Errorf("the host name %s belongs to the cluster's %s; choose another name: %w", name, m.Title, errs.Conflict)

@@ -144,9 +144,7 @@ func TestCheck(t *testing.T) {
 	want(t, check(access.Admin, "shop.example.com"), nil)
 	want(t, check(access.Member, "shop.example.com"), errs.Forbidden)
 	want(t, r.Claim("shop", []string{"shop.example.com"}), nil)
-	w.machines[0].Outdated = true
 	want(t, check(access.Member, "shop.example.com"), nil)
-	want(t, check(access.Admin, "new.example.com"), errs.Conflict)
 }
 
 // TestRefusedUploadReservesNoName also checks that a team keeps a name if the leader may have stored the certificate.

@@ -3,13 +3,10 @@ package state
 import (
 	"context"
 	"fmt"
-	"iter"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	api "mezzo/api/wire/replog"
-	"mezzo/replog"
 )
 
 // Snapshot returns all variables at one position of the log, ordered by name. It has every change that was finished
@@ -59,28 +56,4 @@ func Decode(entries [][]byte) (all []Variable, err error) {
 		}
 	}
 	return all, nil
-}
-
-// Replay returns the values that the variables with a prefix have after some entries of a log, by their names.
-//
-// Errors: errs.Corrupt; those of entries.
-func Replay(entries iter.Seq2[replog.Entry, error], prefix string) (map[string][]byte, error) {
-	values := map[string][]byte{}
-	for e, err := range entries {
-		changes := &api.Changes{}
-		if err == nil {
-			err = parse(e.Data, changes)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read the variables of the log: %w", err)
-		}
-		for _, c := range changes.GetChanges() {
-			if p := c.GetPut(); p == nil {
-				delete(values, c.GetDelete())
-			} else if strings.HasPrefix(p.GetName(), prefix) {
-				values[p.GetName()] = p.GetValue()
-			}
-		}
-	}
-	return values, nil
 }

@@ -84,7 +84,7 @@ const MaxDependsOn = 64
 const OneOff = "mezzo.one_off"
 
 // Stream is a label of a task whose stdin, stdout and stderr belong to one client; see web.StreamPath. Its value is the SHA-256 of that
-// client's key, in hexadecimal. An agent of 0.2.0 ignores the label.
+// client's key, in hexadecimal.
 const Stream = "mezzo.stream"
 
 // StreamInput is a label of a task with the label Stream whose client sends its stdin. Its value is "true".

@@ -31,24 +31,10 @@ const LeaderName = "leader.mesos"
 
 // The revisions of mezzo's own API. A client checks the revision before a request that an earlier master would misunderstand.
 const (
-	// OldestRevision is that of release 0.2.0, the oldest whose masters this release's clients work with.
-	OldestRevision = 6
-	// TaskStreams is the revision from which a one-off job may have a stream.
-	TaskStreams = 7
-	// PreemptibleJobs is the revision from which a preemptible job may borrow idle capacity.
-	PreemptibleJobs = 7
-	// Sites is the revision from which a service may have host names.
-	Sites = 7
-	// PlainVariables is the revision from which a stored secret may be marked as not confidential.
-	PlainVariables = 7
-	// ImagePlatforms is the revision from which a placement may list the platforms of its image.
-	ImagePlatforms = 7
-	// ReleaseChecks is the revision from which a project may set accepts_migrations, and a task ready_ports.
-	ReleaseChecks = 7
-	// SecretTokens is the revision from which the API for pods accepts a secret as a bearer token.
-	SecretTokens = 7
-	// APIRevision is the revision of this release.
-	APIRevision = TaskStreams
+	// OldestRevision is the revision of release 0.3.0, the oldest whose masters this release's clients work with.
+	OldestRevision = 7
+	// APIRevision is the revision of this release. All that this release adds to the API shares it.
+	APIRevision = 8
 )
 
 // Cluster is what one master knows about its cluster.

@@ -90,7 +90,7 @@ type PeerAccess struct {
 	// The fields below are empty in a cluster without certificates.
 
 	Roots string `json:"roots,omitempty"` // the cluster's root certificates, in PEM
-	// Machines has the ID that the agent's certificate must name. It is a list because a master of 0.2.0 may send several.
+	// Machines has the ID that the agent's certificate must name. Masters send one ID, as a list.
 	Machines []string `json:"machines,omitempty"`
 	Ticket   string   `json:"ticket,omitempty"` // opens only this repository, for a limited time
 }

@@ -36,38 +36,36 @@ type Format struct{ known []Feature }
 // own. An agent that ignored those records would lose the updates.
 const UpdateRecords = "update-records"
 
-// DiskReports and HealthVerdicts are always in use. A master must still list them in its handshake: otherwise an agent of 0.2.0 stops
-// sending the message link.Disk, and kills unhealthy tasks by itself instead of reporting them to the scheduler.
-const (
-	DiskReports    = "disk-reports"
-	HealthVerdicts = "health-verdicts"
-)
-
 // VolumeAliases is in use while a volume of the tenant has a further name. A master that ignored it would start the services empty.
 const VolumeAliases = "volume-aliases"
 
 // HostNames is in use while the tenant owns the host name of a site. A master that ignored it would publish port 443 for one service.
 const HostNames = "host-names"
 
-// Release03 marks the files that release 0.3.0 has used, so that 0.2.0 refuses them: an agent's files, a replica's log directory, and
-// the registry in a backup. Each daemon marks only its own files. The mark never enters the replicated log of a running cluster or a
-// handshake, so the machines that still run 0.2.0 keep working during a rolling upgrade, and can still lead.
-const Release03 = "release-0.3"
+// The marks of releases. Release04 marks the files that release 0.4.0 has used, so that 0.3.0 refuses them: an agent's files, a replica's
+// log directory, and the registry in a backup. Each daemon marks only its own files. The mark never enters the replicated log of a running
+// cluster or a handshake, so the machines that still run 0.3.0 keep working during a rolling upgrade, and can still lead.
+// Release 0.3.0 has marked the same files with Release03, which this release accepts and replaces.
+const (
+	Release03 = "release-0.3"
+	Release04 = "release-0.4"
+)
 
 // The formats.
 var (
 	// AgentFiles is an agent's work_dir/meta: tasks.db and identity.json.
-	AgentFiles = newFormat(Feature{Name: UpdateRecords, Required: true}, Feature{Name: Release03, Required: true})
+	AgentFiles = newFormat(Feature{Name: UpdateRecords, Required: true}, Feature{Name: Release03, Required: true},
+		Feature{Name: Release04, Required: true})
 	// Registry is the masters' registry, in the replicated log and in backups.
-	Registry = newFormat(Feature{Name: Release03, Required: true})
+	Registry = newFormat(Feature{Name: Release03, Required: true}, Feature{Name: Release04, Required: true})
 	// Services is the state of one tenant's services, in the replicated log.
 	Services = newFormat(Feature{Name: VolumeAliases, Required: true}, Feature{Name: HostNames, Required: true})
 	// Log is the directory of a replica of the replicated log.
-	Log = newFormat(Feature{Name: Release03, Required: true})
+	Log = newFormat(Feature{Name: Release03, Required: true}, Feature{Name: Release04, Required: true})
 	// Replicas is the protocol between replicas of the log.
 	Replicas = newFormat()
 	// Link is the protocol between an agent and the master.
-	Link = newFormat(Feature{Name: DiskReports}, Feature{Name: HealthVerdicts})
+	Link = newFormat()
 )
 
 // Understands reports whether the peer that sent s knows a feature. If it does not, it

@@ -63,19 +63,26 @@ func TestSets(t *testing.T) {
 
 // TestCheckPeer checks which releases this one works with.
 func TestCheckPeer(t *testing.T) {
-	for release, refused := range map[string]bool{"mezzo 0.1.0 (v0.1.0)": true, "mezzo 0.2.0 (v0.2.0)": false, "mezzo 0.10.0": false} {
+	for release, refused := range map[string]bool{
+		"mezzo 0.1.0 (v0.1.0)": true, "mezzo 0.2.0 (v0.2.0)": true, "mezzo 0.3.0 (v0.3.0)": false, "mezzo 0.20.0": false,
+	} {
 		err := Link.CheckPeer(&Set{Release: release}, "the agent", "upgrade")
-		if errors.Is(err, errs.Unsupported) != refused || refused && !strings.Contains(err.Error(), "to 0.2.0 first") {
+		if errors.Is(err, errs.Unsupported) != refused || refused && !strings.Contains(err.Error(), "to 0.3.0 first") {
 			t.Errorf("%s: got %v, want a refusal: %t", release, err, refused)
 		}
 	}
 }
 
-// TestHandshakeForPreviousRelease checks what a peer of 0.2.0 needs: no required feature, and the names that its agents look for.
-func TestHandshakeForPreviousRelease(t *testing.T) {
-	link := Link.Handshake("test")
-	if len(link.GetRequired())+len(Replicas.Handshake("test").GetRequired()) > 0 ||
-		!link.Understands("disk-reports") || !link.Understands("health-verdicts") {
-		t.Errorf("got %v", link)
+// TestPreviousRelease checks that release 0.3.0 accepts the handshakes of this release, and that this release accepts its marks.
+func TestPreviousRelease(t *testing.T) {
+	for _, protocol := range []*Format{Link, Replicas} {
+		if s := protocol.Handshake("test"); len(s.GetRequired()) > 0 {
+			t.Errorf("the handshake %v requires a feature", s)
+		}
+	}
+	for _, files := range []*Format{AgentFiles, Registry, Log} {
+		if err := files.Check(&Set{Required: []string{"release-0.3"}}, "the file", ""); err != nil {
+			t.Error(err)
+		}
 	}
 }

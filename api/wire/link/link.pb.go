@@ -839,8 +839,7 @@ type Hello struct {
 	MachineNetworks []*routes.Prefix `protobuf:"bytes,161,rep,name=machine_networks,json=machineNetworks,proto3" json:"machine_networks,omitempty"`
 	// Unset if the agent can't have the cluster network at all.
 	Tunnel *routes.Tunnel `protobuf:"bytes,162,opt,name=tunnel,proto3" json:"tunnel,omitempty"`
-	// The agent has no CNI network named mesos-bridge, so the master replaces that name with mezzo in launches. An agent
-	// of 0.2.0 never sets it.
+	// The agent has no CNI network named mesos-bridge, so the master replaces that name with mezzo in launches.
 	LacksMesosBridge bool `protobuf:"varint,163,opt,name=lacks_mesos_bridge,json=lacksMesosBridge,proto3" json:"lacks_mesos_bridge,omitempty"`
 	// The platform of the images that the agent runs, such as "linux/amd64".
 	Platform      string `protobuf:"bytes,170,opt,name=platform,proto3" json:"platform,omitempty"`
@@ -1756,7 +1755,7 @@ func (x *Conditions) GetConditions() []*condition.Condition {
 }
 
 // Disk describes the disk with the agent's named volumes. It replaces earlier reports, including the
-// Hello's. As a message of its own, it needs the feature "disk-reports".
+// Hello's.
 type Disk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in Inventory of package api/mezzo/volumes.

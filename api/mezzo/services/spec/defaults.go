@@ -51,7 +51,7 @@ func (s *Service) setPolicies() {
 		j.Completions = cmp.Or(j.Completions, s.Replicas)
 		j.History = cmp.Or(j.History, 10)
 		if j.Schedule != "" {
-			j.Schedule = SundayAsZero(j.Schedule) // so that a master of 0.2.0 can load the stored job
+			j.Schedule = SundayAsZero(j.Schedule) // as in the stored jobs, so that an unchanged file changes no job
 			j.TimeZone = cmp.Or(j.TimeZone, "UTC")
 			j.Overlap = cmp.Or(j.Overlap, Skip)
 			j.Missed = cmp.Or(j.Missed, RunOnce)

@@ -1,0 +1,78 @@
+// Package upgrade tells the leader whether all machines of its cluster run this release. A new feature that a machine of the previous
+// release would get wrong calls Gate.Require before it stores anything. See docs/design/machines.md#upgrades.
+package upgrade
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net/http"
+
+	"mezzo/api/errs"
+	"mezzo/api/mezzo/discovery"
+	"mezzo/api/wire/features"
+	"mezzo/internal/httpcall"
+	"mezzo/internal/liveness"
+	"mezzo/master/core"
+)
+
+// Gate knows where the leader finds the cluster's machines.
+type Gate struct {
+	Snapshot func() (*core.Snapshot, error) // the leader's view of the agents
+	Masters  func() []string                // "host:port" of all masters
+	TLS      *tls.Config                    // for calls to masters; nil in a cluster without certificates
+}
+
+// Require returns an error unless all masters and all registered agents are known to run this release, or a later one. feature names
+// what has to wait, such as "Unix users for accounts".
+//
+// An agent of the previous release can still join later, or return from being unreachable. So a feature that such an agent would get
+// wrong must also check features.IsPrevious where the master sends work to an agent.
+//
+// Errors: errs.Unsupported if a machine runs the previous release; errs.Unavailable if the release of a machine is not known.
+func (g Gate) Require(ctx context.Context, feature string) error {
+	outdated := func(machine string) error {
+		return fmt.Errorf("%s runs a release without %s; upgrade all masters and agents first: %w", machine, feature, errs.Unsupported)
+	}
+	unknown := func(machine, why string) error {
+		return fmt.Errorf("can't tell whether %s knows %s, because %s; try again when it is back, or remove it: %w",
+			machine, feature, why, errs.Unavailable)
+	}
+	s, err := g.Snapshot()
+	if err != nil {
+		return err
+	}
+	for i := range s.Agents {
+		if a := &s.Agents[i]; features.IsPrevious(a.Release) {
+			return outdated("agent " + a.Info.GetHostname())
+		}
+	}
+	for _, addr := range g.Masters() {
+		revision, err := g.revisionOf(ctx, addr)
+		if err != nil {
+			return unknown("master "+addr, "it does not answer ("+errs.Text(err)+")")
+		}
+		if revision < discovery.APIRevision {
+			return outdated("master " + addr)
+		}
+	}
+	if len(s.Recovered) > 0 {
+		return unknown("agent "+s.Recovered[0].GetHostname(), "it has not yet connected to this leader")
+	}
+	return nil
+}
+
+// revisionOf asks a master for the revision of its API.
+func (g Gate) revisionOf(ctx context.Context, addr string) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, liveness.Suspect)
+	defer cancel()
+	scheme := "https://"
+	if g.TLS == nil {
+		scheme = "http://"
+	}
+	client := &http.Client{Transport: liveness.Transport(g.TLS)}
+	defer client.CloseIdleConnections()
+	var c discovery.Cluster
+	err := httpcall.Decode(ctx, client, scheme+addr, httpcall.Request{Path: discovery.Path, MaxBytes: discovery.MaxBytes}, &c)
+	return c.APIRevision, err
+}
