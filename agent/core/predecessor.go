@@ -18,6 +18,9 @@ type Predecessor struct {
 
 // predecessors returns the containers that the launch of e, with the plan p, must wait for. live is in order of arrival. A task waits
 // only for earlier ones, so no two wait for each other, and a restarted agent decides the same.
+//
+// This is a fence against two writers, for the tasks that the scheduler has given up or forgotten. It decides no order: it only
+// compares the claims in the labels of the launches. orchestrator/core/order stops a replica's old task first if the claims conflict.
 func predecessors(live []*taskEntry, e *taskEntry, p *launch.Plan) (all []Predecessor) {
 	if len(p.NamedVolumes) == 0 && len(p.Claims) == 0 {
 		return nil

@@ -58,6 +58,7 @@ func init() {
 	serviceKeys["entry"] = func(s *spec.Service, value string) { s.Task.Entrypoint = []string{value} }
 	serviceKeys["fails_over"] = func(s *spec.Service, _ string) { s.Task.Failover = true }
 	serviceKeys["may_repeat"] = func(s *spec.Service, _ string) { s.AtMostOnce = new(false) }
+	serviceKeys["host_network"] = func(s *spec.Service, _ string) { s.Task.NetworkMode = spec.HostNetwork }
 	serviceKeys["publish"] = func(s *spec.Service, value string) {
 		parts := strings.Split(value, ":")
 		port := spec.Port{Published: must(strconv.Atoi(parts[0])), Target: must(strconv.Atoi(parts[1])), UDP: len(parts) > 2}

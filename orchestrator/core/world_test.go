@@ -375,6 +375,7 @@ func (w *world) launch(l effect.Launch, m *machine) {
 	if l.OneOff && !w.launchOneOff(p) {
 		return
 	}
+	w.checkWait(p)
 	beside := 0
 	for _, other := range w.tasks {
 		if other.Spec.Name != l.Spec.Name || other.Pull || l.Pull {

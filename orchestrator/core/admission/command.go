@@ -227,7 +227,7 @@ func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.S
 	for _, s := range all {
 		mayFollow := s.FreezeReason == "" && !s.Stopped() && s.WhyUnmigrated() == ""
 		if follows := restarted[s.Name]; replaced[s.Name] || follows != "" && mayFollow {
-			change := api.Change{Service: s.Name, Action: api.Update, Version: s.LastVersion + 1, Notes: updateNotes(s.Current.Spec, follows)}
+			change := api.Change{Service: s.Name, Action: api.Update, Version: s.LastVersion + 1, Notes: updateNotes(s, s.Current.Spec, follows)}
 			digest := digestAfterRestart(s.Current)
 			if s.Current.Spec.Task.Image.AlwaysPull && s.Current.Spec.Task.Image.HasTag() {
 				change.Notes = append(change.Notes, "asks the registry for the newest image")

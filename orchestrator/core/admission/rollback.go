@@ -11,6 +11,7 @@ import (
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/claims"
 	"mezzo/orchestrator/core/jobs"
+	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/proposal"
 	"mezzo/orchestrator/core/release"
 	"mezzo/orchestrator/core/rollout"
@@ -187,6 +188,8 @@ func returnService(p *proposal.Proposal, way *release.Return, k *release.Kept) {
 		change.Action, change.Notes = api.StopTasks, []string{"comes back stopped, so that its command does not run again"}
 	case remembered && s.HasRun(v, true /* asked */), k.Spec.Job != nil && k.Spec.Job.Schedule == "":
 		change.Notes = []string{"does not run again"}
+	case change.Action == api.Update:
+		change.Notes = order.Notes(s, k.Spec, s.Current.Spec.Rollback.Order)
 	}
 	if remembered && way.Why != "" && s.HasRun(v, false /* asked */) && !s.HasRun(v, true /* asked */) {
 		p.Refuse(errs.Conflict, "", "the earlier command of %s would run a second time", name)

@@ -16,6 +16,7 @@ import (
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/claims"
 	"mezzo/orchestrator/core/jobs"
+	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/proposal"
 	"mezzo/orchestrator/core/release"
@@ -223,14 +224,14 @@ func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, fol
 	switch {
 	case replaced || follows != "":
 		change.Action = api.Update
-		change.Notes = updateNotes(next, follows)
+		change.Notes = updateNotes(s, next, follows)
 		if s.Current.Spec.LacksEditsOf(next) {
 			change.Notes = append(change.Notes, editsNote)
 		}
 	case !same && s.Current.Hash != next.Hash() && s.Resizes(next):
 		change.Action, change.Notes = api.Resize, []string{resizeNote}
 		if slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool { return t.Version.Family != s.Current.Family }) {
-			change.Action, change.Notes = api.Update, updateNotes(next, "")
+			change.Action, change.Notes = api.Update, updateNotes(s, next, "")
 		}
 	case rollout.NeedsSubmission(s):
 		if same {
@@ -241,7 +242,7 @@ func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, fol
 			change.Notes = []string{"is no longer set aside"}
 		}
 		if slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool { return t.Version.Hash != next.Hash() }) {
-			change.Action = api.Update
+			change.Action, change.Notes = api.Update, append(change.Notes, order.Notes(s, next, next.Update.Order)...)
 		}
 	case !same:
 	case s.Stopped():
@@ -334,20 +335,15 @@ const editsNote = "the edits arrive unless a task has changed the volume; its ta
 // resizeNote says in a plan how the tasks get a new size.
 const resizeNote = "its tasks keep running; one is replaced only if its agent has no free capacity"
 
-func updateNotes(next *spec.Service, follows string) (notes []string) {
+// updateNotes returns what a plan says about the update of s to next. follows names the service whose update restarts s, if any.
+func updateNotes(s *state.Service, next *spec.Service, follows string) (notes []string) {
 	if follows != "" {
 		notes = append(notes, "restarts because "+follows+" does")
 	}
-	switch {
-	case next.Job != nil && next.Job.Schedule == "":
+	if next.Job != nil && next.Job.Schedule == "" {
 		notes = append(notes, "runs again")
-	case next.Job != nil:
-	case next.Update.Order == spec.StopFirst && len(next.Task.Volumes()) > 0:
-		notes = append(notes, "stops first: it has a volume")
-	case next.Update.Order == spec.StopFirst:
-		notes = append(notes, "stops first")
 	}
-	return notes
+	return append(notes, order.Notes(s, next, next.Update.Order)...)
 }
 
 // create adds a service, or revives one whose last tasks are still stopping.

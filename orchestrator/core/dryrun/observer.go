@@ -12,6 +12,7 @@ import (
 	"mezzo/api/readable"
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/batch"
+	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/transfer"
@@ -336,7 +337,7 @@ func (o *observer) jobOutcome(w *watched, ifKilled string) (api.DrainOutcome, st
 
 // whyStopsFirst returns why the core stops a task before it starts the replacement.
 func whyStopsFirst(t *state.Task) string {
-	if t.HasAnonymous() {
+	if why := order.Why(t, t.Version); why == order.Volume || why == order.Unwritten {
 		return "it stops first, because it may write to an anonymous volume"
 	}
 	return "its update order is stop-first"

@@ -8,6 +8,7 @@ import (
 	"mezzo/api/mesos/resources"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/shares"
+	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
 )
@@ -150,10 +151,11 @@ func explainPlatform(platform string) Reason {
 // request is a task that looks for an agent.
 type request struct {
 	state.Want
-	slot    *state.Slot
-	volumes *volume.Manager
-	needs   resources.Quantities // for the task, or for its whole group
-	members []*state.Service     // as from volume.Group; nil if the group has its agent already
+	slot     *state.Slot
+	volumes  *volume.Manager
+	needs    resources.Quantities // for the task, or for its whole group
+	members  []*state.Service     // as from volume.Group; nil if the group has its agent already
+	portWait *Reason              // the result of checkPorts, which is the same for all agents; nil until it is needed
 
 	withheld map[*state.Slot]resources.Quantities // see Placer
 }
@@ -179,6 +181,7 @@ var chain = []struct {
 	{suitability, (*request).checkAnswers},
 	{suitability, (*request).checkPlatformIsKnown},
 	{suitability, (*request).checkTwin},
+	{suitability, (*request).checkPorts},
 	{suitability, (*request).checkMove},
 	{suitability, (*request).checkVolumes},
 	{suitability, (*request).checkWriters},
@@ -268,6 +271,17 @@ func (r *request) checkTwin(*state.Node) Reason {
 		return conflict("task " + t.ID + " may still run on " + t.Host)
 	}
 	return Reason{}
+}
+
+// checkPorts rejects all agents while a task that is going to stop has a port that the new task publishes.
+func (r *request) checkPorts(*state.Node) Reason {
+	if r.portWait == nil {
+		r.portWait = &Reason{}
+		if t, port := order.PortHolder(r.Version); t != nil {
+			*r.portWait = conflict(fmt.Sprintf("%s has port %d until its task has stopped", t.Service().Name, port))
+		}
+	}
+	return *r.portWait
 }
 
 // checkMove rejects the agents on which a task that must move would be no better off.

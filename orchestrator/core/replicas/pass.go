@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	api "mezzo/api/mezzo/services"
-	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/edits"
+	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/recovery"
 	"mezzo/orchestrator/core/resize"
@@ -111,7 +111,7 @@ func (p *pass) classify(sl *state.Slot) (current, old *state.Task) {
 		switch {
 		case current == nil && !outdated:
 			current, extra = t, nil
-		case outdated && !t.Serving() && (!t.IsSpared() || p.stopsFirst(t, p.Current)): // A spared task may serve as a fallback.
+		case outdated && !t.Serving() && (!t.IsSpared() || order.StopsFirst(t, p.Current)): // A spared task may serve as a fallback.
 		case old == nil || t.Serving():
 			old, extra = t, old
 		}
@@ -180,7 +180,7 @@ func (p *pass) earlierEnd(sl *state.Slot, v *state.Version) api.Outcome {
 
 // fill reconciles a slot none of whose tasks stays.
 func (p *pass) fill(sl *state.Slot, v *state.Version) state.Want {
-	mustEndFirst := func(t *state.Task) bool { return !t.Lost() && p.stopsFirst(t, v) }
+	mustEndFirst := func(t *state.Task) bool { return !t.Lost() && order.StopsFirst(t, v) }
 	switch {
 	case slices.ContainsFunc(sl.Tasks, mustEndFirst) || !p.DueOrRequeue(sl.NotBefore) || !edits.MakeWay(sl, v):
 		return state.Want{}
@@ -205,7 +205,7 @@ func (p *pass) keep(sl *state.Slot, current, old *state.Task, v *state.Version) 
 	recovery.Resume(current)
 	endProbation(sl, current)
 	good := current.IsProven() && current.ConfirmedReady()
-	if old != nil && (good || p.forbidsOverlap(old, current)) {
+	if old != nil && (good || order.EndsOverlap(old, current)) {
 		old.Stop("it is replaced")
 	}
 	// A task with data waits for its turn instead.
@@ -233,10 +233,6 @@ func (p *pass) keep(sl *state.Slot, current, old *state.Task, v *state.Version) 
 	return p.move(sl, current, v)
 }
 
-func (p *pass) forbidsOverlap(old, current *state.Task) bool {
-	return old.Version.Spec.Update.Order == spec.StopFirst && p.stopsFirst(old, current.Version)
-}
-
 // needsResize reports whether a task lacks the size of its version, and can get it now. It may have used more than its new limit,
 // or an abandoned update may have resized it.
 func (p *pass) needsResize(t *state.Task) bool {
@@ -249,7 +245,7 @@ func (p *pass) move(sl *state.Slot, t *state.Task, v *state.Version) state.Want 
 	switch {
 	case len(sl.Tasks) > 1 || !p.DueOrRequeue(sl.NotBefore):
 		return state.Want{}
-	case v.Spec.Update.Order == spec.StopFirst || t.HasAnonymous():
+	case order.StopsFirst(t, v):
 		p.moves = append(p.moves, t)
 		return sl.Want // beginMoves decides.
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	api "mezzo/api/mezzo/services"
-	"mezzo/api/mezzo/services/spec"
+	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/state"
 )
@@ -16,7 +16,7 @@ const rebalanceTime = time.Minute
 // Rebalance allows tasks, as found by Placer.Unbalanced, to move to the agents in receivers for a limited time.
 func Rebalance(s *state.Service, tasks []*state.Task, receivers map[string]bool) {
 	wait := rebalanceTime
-	if s.Current.Spec.Update.Order == spec.StopFirst || slices.ContainsFunc(tasks, (*state.Task).HasAnonymous) {
+	if slices.ContainsFunc(tasks, stopsBeforeMove) {
 		wait *= time.Duration(len(tasks))
 	}
 	for _, t := range tasks {
@@ -25,6 +25,9 @@ func Rebalance(s *state.Service, tasks []*state.Task, receivers map[string]bool)
 	}
 	s.MarkDirty()
 }
+
+// stopsBeforeMove reports whether a task must end before its replacement starts on another agent.
+func stopsBeforeMove(t *state.Task) bool { return order.StopsFirst(t, t.Service().Current) }
 
 // spreadAgain moves replicas to the agents that they once had to leave, when those are steady.
 func spreadAgain(s *state.Service, placer *placement.Placer) {
@@ -48,7 +51,7 @@ func spreadAgain(s *state.Service, placer *placement.Placer) {
 		s.Displaced = s.Displaced || sl.Left != ""
 	}
 	// A move that stops first would take a working replica away.
-	if !due || s.Current.Spec.Update.Order == spec.StopFirst || slices.ContainsFunc(s.LiveTasks(), (*state.Task).HasAnonymous) {
+	if !due || slices.ContainsFunc(s.LiveTasks(), stopsBeforeMove) {
 		return
 	}
 	if tasks, receivers := placer.Unbalanced(s); len(tasks) > 0 {

@@ -5,8 +5,7 @@ import (
 	"time"
 
 	api "mezzo/api/mezzo/services"
-	"mezzo/api/mezzo/services/spec"
-	"mezzo/orchestrator/core/edits"
+	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/resize"
 	"mezzo/orchestrator/core/rollout"
 	"mezzo/orchestrator/core/state"
@@ -15,6 +14,9 @@ import (
 
 // surgeTime is how long an update waits for room beside the old task before it stops that task first.
 const surgeTime = 30 * time.Second
+
+// portPollTime is how often an update checks whether another service has given up a port that the update needs.
+const portPollTime = time.Second
 
 // replace reconciles a slot that has its turn in an update, and still has only the old task.
 func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.Want {
@@ -25,7 +27,11 @@ func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.
 	if old.Serving() && !mustLeave(old, v) && resize.TakeVersion(old, v, w.Size) { // A failing task could not prove the new size.
 		return state.Want{}
 	}
-	if !p.stopsFirst(old, v) {
+	if holder, _ := order.PortHolder(v); holder != nil { // Neither more capacity nor the end of old would help.
+		p.RequeueAt(p.Store.Now.Add(portPollTime))
+		return state.Want{}
+	}
+	if !order.StopsFirst(old, v) {
 		if !p.hasWaitedForRoom(sl, w) && !p.noAgentLeft(sl, v) {
 			p.RequeueAt(p.Store.Now.Add(p.roomTime()))
 			return w
@@ -62,19 +68,6 @@ func (p *pass) hasWaitedForRoom(sl *state.Slot, w state.Want) bool {
 func (p *pass) fitsInPlace(sl *state.Slot, w state.Want) bool {
 	n, least := w.Old.Node, w.Version.Needs(sl.LeastSize(w.Version, w.Size))
 	return n.State == state.Active && !p.placer.Check(sl, w, n).Rejects() && w.Old.Needs.Contains(n.Charge(least))
-}
-
-// stopsFirst reports whether a task must have ended before its slot starts a task of a version.
-func (p *pass) stopsFirst(t *state.Task, v *state.Version) bool {
-	order := v.Spec.Update.Order
-	if p.Rollout.InProgress() && v == p.Current {
-		order = p.Rollout.Policy.Order
-	}
-	// A rollback follows the policy of the failed version, which may not have had the host's port or device.
-	exclusive := v.Spec.Update.Order == spec.StopFirst && v.Spec.Task.Exclusive() && t.Version.Spec.Task.Exclusive()
-	writes := slices.ContainsFunc(t.Writes(), func(name string) bool { return slices.Contains(t.Slot.Volumes(v), name) })
-	sharesData := writes || t.HasAnonymous() && v.Spec.KeepsVolumes()
-	return order == spec.StopFirst || exclusive || sharesData || edits.Blocks(t, v)
 }
 
 // roomTime returns how long an update waits for room beside an old task.

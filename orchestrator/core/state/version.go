@@ -92,7 +92,7 @@ func (t Trial) Running(now time.Time) bool { return !t.Lost && now.Before(t.Bega
 // versions in the order of their creation. Those numbers are internal: messages name releases instead.
 type Version struct {
 	VersionRecord
-	service *Service // lists the version in Versions; nil for a Draft
+	service *Service // lists the version in Versions, unless it is a draft; nil after the function Draft
 
 	// The remaining fields are not stored. prepare derives most of them from SpecJSON.
 	//
@@ -137,6 +137,14 @@ func Draft(s *spec.Service) *Version {
 	return &Version{Spec: s, Constraints: constraint.Of(&s.Placement)}
 }
 
+// Draft is like the function Draft, but also sets the fields about volumes as they would be in a version of s.
+func (s *Service) Draft(next *spec.Service) *Version {
+	v := Draft(next)
+	v.service = s
+	v.deriveVolumes()
+	return v
+}
+
 // prepare decodes SpecJSON and sets the derived fields. It compiles the constraint patterns only for a loaded
 // version; a new version already carries the patterns that were compiled for its submission.
 func (v *Version) prepare(s *Service) (err error) {
@@ -153,21 +161,8 @@ func (v *Version) prepare(s *Service) (err error) {
 	}
 	v.bytes = SpecBytes(v.SpecJSON, v.Patterns)
 	v.Constraints = constraint.Compile(v.Spec.Placement.Constraints, v.Patterns)
-	v.Volumes = v.Spec.Task.Volumes()
-	v.Own = OwnVolumes(v.Spec)
+	v.deriveVolumes()
 	v.Numbered = v.Spec.Task.Numbered()
-	if project, name := s.Origin(); v.Spec.Task.HostPaths() && !v.Spec.Global && project != "" {
-		v.HostPaths = HostPathsName(project, name)
-		v.Volumes = append(v.Volumes, v.HostPaths)
-		if WritesToHost(v.Spec) {
-			v.Writes = append(v.Writes, v.HostPaths)
-		}
-	}
-	for _, m := range v.Spec.Task.Mounts {
-		if WritesToVolume(m) {
-			v.Writes = append(v.Writes, m.Source)
-		}
-	}
 	v.Interruptible = s.OneOff == nil && !v.Spec.OneShot()
 	v.mayRunTwice = v.Spec.MayRunTwice()
 	v.largeTmpfs = hasLargeTmpfs(v.Spec.Task.Options)
@@ -182,6 +177,24 @@ func (v *Version) prepare(s *Service) (err error) {
 		v.bytes += zoneBytes
 	}
 	return err
+}
+
+// deriveVolumes sets Volumes, Own, HostPaths and Writes.
+func (v *Version) deriveVolumes() {
+	v.Volumes = v.Spec.Task.Volumes()
+	v.Own = OwnVolumes(v.Spec)
+	if project, name := v.service.Origin(); v.Spec.Task.HostPaths() && !v.Spec.Global && project != "" {
+		v.HostPaths = HostPathsName(project, name)
+		v.Volumes = append(v.Volumes, v.HostPaths)
+		if WritesToHost(v.Spec) {
+			v.Writes = append(v.Writes, v.HostPaths)
+		}
+	}
+	for _, m := range v.Spec.Task.Mounts {
+		if WritesToVolume(m) {
+			v.Writes = append(v.Writes, m.Source)
+		}
+	}
 }
 
 // Checked reports whether the spec defines a health check. If it does not, the image may still define one.

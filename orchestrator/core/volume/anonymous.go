@@ -205,14 +205,8 @@ func DescribeAnonymous(p *proposal.Proposal, specs []spec.Service) {
 			p.Warn("%s has an anonymous volume without data, for which its snapshot_hook does not run; "+
 				"`mezzo restart %s` changes that", next.Name, s.Title())
 		}
-		switch {
-		case change.Action == api.Create && where != "":
+		if change.Action == api.Create && where != "" {
 			change.Notes = append(change.Notes, "gets its earlier data in "+where+"; `mezzo down --volumes` deletes that")
-		case change.Action != api.Update || next.Update.Order == spec.StopFirst:
-		case where != "":
-			change.Notes = append(change.Notes, "stops first: it keeps its data in "+where)
-		case slices.ContainsFunc(s.LiveTasks(), (*state.Task).HasAnonymous):
-			change.Notes = append(change.Notes, "stops first: it may write to an anonymous volume; "+DisposableKey+" avoids that")
 		}
 	}
 }

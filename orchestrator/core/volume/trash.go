@@ -113,6 +113,7 @@ func (m *Manager) Deleted(step volumes.Retire, at volumes.Place, kept *volumes.A
 		r := d.Edit()
 		r.Bytes, r.Written = kept.Bytes, kept.Written
 	}
+	m.store.ReviveOffers() // The volume's replica may have waited for this.
 }
 
 // Purged records that an agent no longer has the copy of a deletion.

@@ -94,7 +94,9 @@ func EarlierWriter(sl *state.Slot, v *state.Version, n *state.Node) (first *stat
 		}
 		writes := slotWrites(sl, v, vol)
 		for t := range vol.Tasks {
-			leaves := t.Slot == sl || t.Slot.Retired || !vol.Users[t.Service()]
+			// A reader need not wait for an update that has not begun, which may depend on that reader.
+			givesUp := !vol.Users[t.Service()] && (writes || t.Service().Removed || t.Service().Rollout.Released())
+			leaves := t.Slot == sl || t.Slot.Retired || givesUp
 			conflicts := leaves || writes && !mayShare(sl.Service, t.Service(), vol)
 			if conflicts && t.Node == n && slices.Contains(t.Writes(), name) {
 				first = lowerID(first, t)

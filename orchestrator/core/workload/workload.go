@@ -15,6 +15,7 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/lifecycle"
+	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/recovery"
 	"mezzo/orchestrator/core/resize"
 	"mezzo/orchestrator/core/restart"
@@ -69,6 +70,7 @@ func (c *Controller) Reconcile() {
 		c.kind.FitSlots()
 		sweep(s)
 		c.kind.Advance()
+		order.MakeWay(s)
 	}
 	noteGap(s)
 	s.NoteWants()
