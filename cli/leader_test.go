@@ -15,18 +15,8 @@ import (
 
 	"mezzo/api/mesos/v1/master"
 	"mezzo/cli"
+	"mezzo/internal/testenv"
 )
-
-// closedAddr returns an address on which nothing listens.
-func closedAddr(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
 
 // follower starts a fake non-leading master and returns its address. It rejects the given number of
 // requests with 503, as during an election, and redirects later ones to the leader.
@@ -52,7 +42,7 @@ func follower(t *testing.T, rejections int, leader string) string {
 func TestWaitsForElection(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, clusterState) // includes the running task web-2222
-	dead := closedAddr(t)
+	dead := testenv.FreeAddr()
 
 	// The command asks each master once per round, and prints progress only after more than 5 failed
 	// rounds (quietRounds). The first election takes 2 rounds, and the second 7.
@@ -73,9 +63,9 @@ func TestWaitsForElection(t *testing.T) {
 // is elected.
 func TestNoLeaderElected(t *testing.T) {
 	const forever = 1 << 30 // more requests than any command sends
-	dead := closedAddr(t)
+	dead := testenv.FreeAddr()
 	for _, tc := range []struct{ masters, want string }{
-		{dead + "," + closedAddr(t) + "," + follower(t, forever, ""),
+		{dead + "," + testenv.FreeAddr() + "," + follower(t, forever, ""),
 			"1 of 3 masters up, but no leader: a majority of the masters must be running"},
 		{follower(t, 0, dead), " up, but no leader"}, // redirected to the leader that died
 	} {
@@ -107,7 +97,7 @@ func TestConnectionBreaks(t *testing.T) {
 		conn.Close()
 	}))
 	t.Cleanup(s.Close)
-	broken, dead := s.Listener.Addr().String(), closedAddr(t)
+	broken, dead := s.Listener.Addr().String(), testenv.FreeAddr()
 	for _, tc := range []struct {
 		name    string
 		first   string // the master that is tried first; the second one works

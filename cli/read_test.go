@@ -6,7 +6,6 @@ package cli_test
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mezzo/services"
 	"mezzo/cli"
+	"mezzo/internal/testenv"
 )
 
 // clusterState is a GET_STATE response with two active tasks named "web", one of them on an
@@ -369,12 +369,7 @@ func TestCompletion(t *testing.T) {
 // TestConnectionRefused checks the commands' error message and exit code when nothing listens at the
 // master's address.
 func TestConnectionRefused(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := l.Addr().String()
-	l.Close()
+	addr := testenv.FreeAddr()
 	for _, args := range [][]string{
 		{"ps"}, {"top", "--once"}, {"agents"}, {"frameworks"}, {"roles"}, {"quota", "ls"}, {"explain", "x"},
 		{"weights", "set", "a=1"}, {"logs", "x"}, {"kill", "x"}, {"run", "--image=x"},

@@ -67,7 +67,7 @@ func TestRevocationNamesTheCredentials(t *testing.T) {
 		mux.HandleFunc("GET "+repository.Path, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.status) })
 		server := httptest.NewServer(mux)
 		r := executeWith(t, cli.Deps{}, strings.Fields("authority revoke u7 "+c.flags+" --master="+server.Listener.Addr().String())...)
-		server.Close()
+		t.Cleanup(server.Close)
 		if r.err != nil || !strings.Contains(r.stdout+r.stderr, c.want) || c.flags != "" && !json.Valid([]byte(r.stdout)) {
 			t.Errorf("%s: got %+v, want %q", c.status, r, c.want)
 		}

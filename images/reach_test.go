@@ -22,15 +22,15 @@ import (
 func TestPullReachesNoTask(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int64
-	task := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		requests.Add(1)
 		http.NotFound(w, r)
-	}))
+	})
 	listener, err := liveness.Listen(context.Background(), "127.64.0.1:0")
-	if err := errors.Join(err, task.Listener.Close()); err != nil {
+	if err != nil {
 		t.Fatal(err)
 	}
-	task.Listener = listener
+	task := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
 	task.Start()
 	defer task.Close()
 	reg := imagetest.NewRegistry(t)

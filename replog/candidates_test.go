@@ -35,7 +35,7 @@ func TestGrowByInvitation(t *testing.T) {
 	e := newEnsemble(t, 1, Config{Grow: true})
 	_, term := e.elect()
 	end := appendAll(t, term, "alone")
-	for _, addr := range freeAddrs(t, 2) {
+	for _, addr := range freeAddrs(2) {
 		e.addrs = append(e.addrs, addr)
 		e.nodes = append(e.nodes, &replica{dir: t.TempDir(), addr: addr})
 		e.start(len(e.nodes) - 1)

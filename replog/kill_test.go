@@ -91,7 +91,7 @@ type replicaProcess struct {
 func TestKill(t *testing.T) {
 	testenv.Costly(t)
 	rng := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 1))
-	addrs := freeAddrs(t, 3)
+	addrs := freeAddrs(3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	var mu sync.Mutex
 	acked := map[uint64]string{} // data of the acknowledged entries, by position; guarded by mu

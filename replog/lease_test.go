@@ -45,7 +45,7 @@ func TestChangeLease(t *testing.T) {
 func TestLeaseAfterStall(t *testing.T) {
 	t.Parallel()
 	const stallTicks = 100
-	voter, leader := newEnsemble(t, 1, Config{}).nodes[0].log, freeAddrs(t, 1)[0]
+	voter, leader := newEnsemble(t, 1, Config{}).nodes[0].log, freeAddrs(1)[0]
 	var granted uint64
 	err := errors.Join(
 		voter.do(t.Context(), func(lp *loop) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -34,17 +33,10 @@ type replica struct {
 	server    *grpc.Server
 }
 
-// freeAddrs returns n addresses that stay free while their replicas are down. They use random
-// loopback IPs, so that another program's connection can't take the port.
-func freeAddrs(t testing.TB, n int) (addrs []string) {
-	t.Helper()
+// freeAddrs returns n addresses that stay free while their replicas are down.
+func freeAddrs(n int) (addrs []string) {
 	for range n {
-		l, err := net.Listen("tcp", fmt.Sprintf("127.%d.%d.%d:0", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		addrs = append(addrs, l.Addr().String())
+		addrs = append(addrs, testenv.FreeAddr())
 	}
 	return addrs
 }
@@ -53,7 +45,7 @@ func freeAddrs(t testing.TB, n int) (addrs []string) {
 // until elect is called.
 func newEnsemble(t testing.TB, n int, cfg Config) *ensemble {
 	t.Helper()
-	e := &ensemble{t: t, addrs: freeAddrs(t, n), cfg: cfg}
+	e := &ensemble{t: t, addrs: freeAddrs(n), cfg: cfg}
 	e.cfg.Bootstrap = true
 	if e.cfg.Tick == 0 {
 		e.cfg.Tick = 100 * time.Millisecond // long enough for a leader to keep its lease on a busy machine
@@ -390,7 +382,7 @@ func TestGrow(t *testing.T) {
 	appendAll(t, term, "alone")
 
 	// Restart the replica with two empty peers. The leader promotes both.
-	e.addrs = append(e.addrs, freeAddrs(t, 2)...)
+	e.addrs = append(e.addrs, freeAddrs(2)...)
 	e.stop(0)
 	for i := 1; i < 3; i++ {
 		e.nodes = append(e.nodes, &replica{dir: t.TempDir(), addr: e.addrs[i]})

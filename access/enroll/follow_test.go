@@ -3,7 +3,6 @@ package enroll_test
 import (
 	"context"
 	"errors"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -115,7 +114,7 @@ func startMaster(t *testing.T, m *enroll.Machine, log *fakeLog) *server {
 		Authority: a, SealKey: sealKey, Machine: m, Reserved: func() []string { return nil },
 		Own: []string{"127.0.0.1"}, Interval: 100 * time.Millisecond, Log: discardLogger(),
 	})
-	l := listenOnNewAddress(t)
+	l := testenv.Listen(t) // the authority would take a master at a former address for its replacement
 	s := &server{Registrar: g, machine: m, addr: l.Addr().String()}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/join", g.Join)
@@ -136,25 +135,6 @@ func startMaster(t *testing.T, m *enroll.Machine, log *fakeLog) *server {
 	s.stop = sync.OnceFunc(func() { cancel(); h.Close(); running.Wait() })
 	t.Cleanup(s.stop)
 	return s
-}
-
-// usedAddresses contains the address of every master that this process has started.
-var usedAddresses sync.Map
-
-// listenOnNewAddress listens on an address that no earlier master has had. The kernel may hand out the port of a stopped
-// master again, and the authority would then take the new master for its replacement.
-func listenOnNewAddress(t *testing.T) net.Listener {
-	t.Helper()
-	for {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, used := usedAddresses.LoadOrStore(l.Addr().String(), true); !used {
-			return l
-		}
-		l.Close()
-	}
 }
 
 // joinCluster joins a new machine with token. For an agent, it also runs Machine.Run until the test

@@ -235,8 +235,6 @@ func TestWeb(t *testing.T) {
 // error, leaks no secret, and leaves no file in the sandbox or the cache.
 func TestWebFailures(t *testing.T) {
 	s := newTestServer(t)
-	closed := httptest.NewServer(nil)
-	closed.Close()
 	shortTimeout := newFetcher(t, Config{StallTimeout: 100 * time.Millisecond, CacheDir: t.TempDir() + "/cache"})
 	f := newFetcher(t, Config{StallTimeout: time.Minute, CacheDir: t.TempDir() + "/cache"})
 	wrongPassword := strings.Replace(s.URL, "://", "://hushme:hush1@", 1)
@@ -257,7 +255,7 @@ func TestWebFailures(t *testing.T) {
 		{f, s.URL + "/broken", errs.Unavailable, "truncated"},
 		{shortTimeout, s.URL + "/silent", errs.Unavailable, "no data received for 100ms"},
 		{shortTimeout, s.URL + "/stall?hush", errs.Unavailable, "no data received for 100ms"},
-		{f, closed.URL + "/x", errs.Unavailable, "connection refused"},
+		{f, "http://" + testenv.FreeAddr() + "/x", errs.Unavailable, "connection refused"},
 		{f, s.URL + "/good#sha256:" + strings.Repeat("0", 64), errs.Corrupt, "instead of 0000"},
 	} {
 		for _, opts := range [][]uriOption{nil, {cached}} {

@@ -102,7 +102,7 @@ func TestPool(t *testing.T) {
 		return isStandby
 	}
 
-	m := startMaster(t, "127.0.0.1:0", asMaster, false)
+	m := startMaster(t, testenv.FreeAddr(), asMaster, false)
 	end := follow(m.addr)
 	defer func() { end() }()
 	testenv.Until(t, "the agent has asked the master twice", func() bool { return m.handshakes.Load() >= 2 })

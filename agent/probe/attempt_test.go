@@ -105,10 +105,7 @@ func TestHTTP(t *testing.T) {
 
 // TestTCP checks that a TCP check succeeds while the port is open, and fails once it is closed.
 func TestTCP(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testenv.Listen(t)
 	c := &v1.CheckInfo{Type: v1.CheckInfo_TCP.Enum(), Tcp: &v1.CheckInfo_Tcp{Port: portOf(t, l.Addr().String())}}
 	h := &v1.HealthCheck{Type: v1.HealthCheck_TCP.Enum(), Tcp: &v1.HealthCheck_TCPCheckInfo{Port: c.Tcp.Port}}
 	for _, got := range []Outcome{RunCheck(t.Context(), Target{}, c), RunHealthCheck(t.Context(), Target{}, h)} {
@@ -259,7 +256,7 @@ func TestLongHeader(t *testing.T) {
 			}
 		}))
 		o := checkHTTP(t.Context(), Target{}, v1.NetworkInfo_IPv4, "", *portOf(t, server.Listener.Addr().String()), "/")
-		server.Close()
+		t.Cleanup(server.Close)
 		if o.OK || len(o.Why) > maxErrorBytes {
 			t.Errorf("%.10q: the check passes: %v, and its reason has %d bytes", header, o.OK, len(o.Why))
 		}

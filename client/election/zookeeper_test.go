@@ -31,7 +31,7 @@ const zooKeeperJar = "/usr/share/java/zookeeper.jar"
 type server struct {
 	t         testing.TB
 	dir       string
-	port      int
+	port      string
 	mainClass string
 	cmd       *exec.Cmd
 	done      chan struct{} // closed when the process has exited
@@ -53,7 +53,7 @@ func startServers(t testing.TB) []*server {
 	t.Helper()
 	peers := "initLimit=40\nsyncLimit=40\n"
 	for i := range 3 {
-		peers += fmt.Sprintf("server.%d=127.0.0.1:%d:%d\n", i+1, freePort(t), freePort(t))
+		peers += fmt.Sprintf("server.%d=%s:%s\n", i+1, testenv.FreeAddr(), testenv.FreePort())
 	}
 	var all []*server
 	for i := range 3 {
@@ -83,9 +83,9 @@ func newServer(t testing.TB, extraConfig string) *server {
 		testenv.Skip(t, "Debian's package zookeeper is not installed: run test/deps.sh native")
 	}
 	testenv.NeedProgram(t, "java")
-	s := &server{t: t, dir: t.TempDir(), port: freePort(t)}
+	s := &server{t: t, dir: t.TempDir(), port: testenv.FreePort()}
 	// A session may be as short as two ticks.
-	conf := fmt.Sprintf("tickTime=250\ndataDir=%s/data\nclientPort=%d\nclientPortAddress=127.0.0.1\n"+
+	conf := fmt.Sprintf("tickTime=250\ndataDir=%s/data\nclientPort=%s\nclientPortAddress=127.0.0.1\n"+
 		"admin.enableServer=false\nforceSync=no\n4lw.commands.whitelist=srvr\nmaxClientCnxns=0\n%s", s.dir, s.port, extraConfig)
 	if err := os.WriteFile(filepath.Join(s.dir, "zoo.cfg"), []byte(conf), 0o600); err != nil {
 		t.Fatal(err)
@@ -158,17 +158,7 @@ func (s *server) kill() {
 	<-s.done
 }
 
-func (s *server) addr() string { return fmt.Sprintf("127.0.0.1:%d", s.port) }
-
-func freePort(t testing.TB) int {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
-}
+func (s *server) addr() string { return "127.0.0.1:" + s.port }
 
 // rawClient returns a plain ZooKeeper client that bypasses the code under test.
 func (s *server) rawClient(t testing.TB) *zk.Conn {

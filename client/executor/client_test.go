@@ -29,7 +29,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
 	"mezzo/client/executor"
-	"mezzo/client/mesoshttp/clienttest"
+	"mezzo/internal/testenv"
 )
 
 // TestExecutorLifecycle checks the order of callbacks from subscription to shutdown, and the fields
@@ -298,7 +298,7 @@ func TestLostAgent(t *testing.T) {
 		{"no checkpointing, never subscribed", false, false, "is lost and the framework does not checkpoint"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			addr := clienttest.UnusedAddr(t)
+			addr := testenv.FreeAddr()
 			var a *fakeAgent
 			if tc.wasSubscribed {
 				a = newFakeAgent(t, subscribeAndHold)

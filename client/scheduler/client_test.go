@@ -30,8 +30,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/client/election"
-	"mezzo/client/mesoshttp/clienttest"
 	"mezzo/client/scheduler"
+	"mezzo/internal/testenv"
 )
 
 // TestFrameworkLifecycle checks the events and calls from subscription to teardown, in both
@@ -240,7 +240,7 @@ func TestCallRefusedDuringTeardown(t *testing.T) {
 // TestTriesNextMaster checks that the client tries the next master if the first is unreachable.
 func TestTriesNextMaster(t *testing.T) {
 	m := newFakeMaster(t, subscribeAndHold)
-	c := newClient(t, clienttest.UnusedAddr(t)+","+m.Addr(), nil)
+	c := newClient(t, testenv.FreeAddr()+","+m.Addr(), nil)
 	wait := start(t, c, scheduler.Handler{
 		Subscribed: func(ctx context.Context, _ *wire.Event_Subscribed) error { return c.Teardown(ctx) },
 	})
@@ -299,7 +299,7 @@ func TestHandlerErrorEndsRun(t *testing.T) {
 // TestDisconnectedMayEndRun checks that Disconnected can stop the retries by returning an error.
 func TestDisconnectedMayEndRun(t *testing.T) {
 	want := errors.New("no master")
-	err := start(t, newClient(t, clienttest.UnusedAddr(t), nil), scheduler.Handler{
+	err := start(t, newClient(t, testenv.FreeAddr(), nil), scheduler.Handler{
 		Disconnected: func(_ context.Context, err error) error { return errors.Join(want, err) },
 	})()
 	if !errors.Is(err, want) || !strings.Contains(err.Error(), "connection refused") {

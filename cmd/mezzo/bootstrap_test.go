@@ -29,8 +29,8 @@ func anonymousStatus(t *testing.T, addr string) int {
 // its cluster. Other masters and agents without a join token must exit with a helpful error, and
 // must not create an authority of their own.
 func TestBootstrap(t *testing.T) {
-	addr, port := freeAddr(t)
-	secondAddr, secondPort := freeAddr(t)
+	addr, port := freeAddr()
+	secondAddr, secondPort := freeAddr()
 	dir := t.TempDir()
 	first := startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+dir)
 	testenv.Until(t, "the master asks for a login", func() bool { return anonymousStatus(t, addr) == http.StatusUnauthorized })
@@ -78,7 +78,7 @@ func TestBootstrap(t *testing.T) {
 
 // TestNoTokensInJournal checks that a master does not print join tokens to the systemd journal.
 func TestNoTokensInJournal(t *testing.T) {
-	addr, port := freeAddr(t)
+	addr, port := freeAddr()
 	// systemd sets JOURNAL_STREAM when output goes to the journal. Any non-empty value will do.
 	r := startDaemon(t, []string{"JOURNAL_STREAM=8:1"}, "mezzo", "master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+t.TempDir())
 	testenv.Until(t, "the master asks for a login", func() bool { return anonymousStatus(t, addr) == http.StatusUnauthorized })
@@ -92,7 +92,7 @@ func TestNoTokensInJournal(t *testing.T) {
 // TestOpenMaster checks that a master invoked as mesos-master requires no login, and warns about
 // that in its log and on its web page.
 func TestOpenMaster(t *testing.T) {
-	addr, port := freeAddr(t)
+	addr, port := freeAddr()
 	r := startDaemon(t, nil, "mesos-master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+t.TempDir())
 	r.get(t, addr, "/state", &struct{}{}) // waits until the master serves
 	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+addr+"/session", nil)

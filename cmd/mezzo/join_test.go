@@ -31,7 +31,7 @@ type testMachine struct {
 func newTestMachine(t *testing.T, name string) testMachine {
 	m := testMachine{Machine: newSetupMachine(process{stderr: io.Discard}), t: t, dir: t.TempDir()}
 	m.ConfigDir, m.Units = m.dir, nil
-	addr, port := freeAddr(t)
+	addr, port := freeAddr()
 	m.addr = addr
 	m.write("master.conf", fmt.Sprintf("work_dir=%s/master\nip=127.0.0.1\nport=%s\n", m.dir, port))
 	m.write("agent.conf", fmt.Sprintf("work_dir=%s/agent\nip=127.0.0.1\nhostname=%s\n", m.dir, name))

@@ -61,7 +61,7 @@ func expectUsesContext(t *testing.T, addr string, lines ...string) {
 // TestLog checks `mezzo admin replog` and `mezzo admin state` against a running master, and then `mezzo admin replog`
 // against the directory of the stopped master.
 func TestLog(t *testing.T) {
-	addr, port := freeAddr(t)
+	addr, port := freeAddr()
 	dir := t.TempDir()
 	r := startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+dir)
 	r.get(t, addr, "/state", &struct{}{}) // waits until the master serves
@@ -114,7 +114,7 @@ func TestLog(t *testing.T) {
 // TestLogInitialize checks that a master with --no-log_auto_initialize creates a log only after
 // `mezzo admin replog initialize`, and that the command rejects an existing log.
 func TestLogInitialize(t *testing.T) {
-	addr, port := freeAddr(t)
+	addr, port := freeAddr()
 	dir := t.TempDir()
 	args := []string{
 		"mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port=" + port, "--work_dir=" + dir,

@@ -204,23 +204,16 @@ func (r *testDaemon) get(t *testing.T, addr, path string, into any) {
 	}
 }
 
-// freeAddr returns a loopback address whose port is currently unused, and that port.
-func freeAddr(t *testing.T) (addr, port string) {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	addr = l.Addr().String()
-	_, port, _ = net.SplitHostPort(addr)
-	return addr, port
+// freeAddr returns a loopback address for a daemon, and its port.
+func freeAddr() (addr, port string) {
+	port = testenv.FreePort()
+	return "127.0.0.1:" + port, port
 }
 
 // TestFlagSources checks that mesos-master combines flags from the command line, the environment and
 // a config file, and warns about unknown variables.
 func TestFlagSources(t *testing.T) {
-	addr, port := freeAddr(t)
+	addr, port := freeAddr()
 	file := filepath.Join(t.TempDir(), "config")
 	if err := os.WriteFile(file, []byte("cluster = from the file\nport=1\noffer_timeout=5mins\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -266,7 +259,7 @@ func TestBusyPort(t *testing.T) {
 // TestLocalWithoutAgents checks that `mezzo local --agents=0` starts, and prints its address and the
 // commands to try next.
 func TestLocalWithoutAgents(t *testing.T) {
-	addr, port := freeAddr(t)
+	addr, port := freeAddr()
 	r := startDaemon(t, nil, "mesos-local", "--port="+port, "--agents=0", "--work_dir="+t.TempDir())
 	r.get(t, addr, "/flags", &struct{}{})
 	for _, want := range []string{"mezzo is up at http://" + addr + " with 0 agent(s)", "export MEZZO_MASTER=" + addr, "mezzo run busybox"} {
@@ -283,7 +276,7 @@ func TestLocalWithoutAgents(t *testing.T) {
 // keeps running.
 func TestLocalTwice(t *testing.T) {
 	dir := t.TempDir()
-	addr, port := freeAddr(t)
+	addr, port := freeAddr()
 	first := startDaemon(t, nil, "mezzo", "local", "--port="+port, "--agents=0", "--work_dir="+dir)
 	first.get(t, addr, "/version", &struct{}{})
 	second := startDaemon(t, nil, "mezzo", "local", "--port=0", "--agents=0", "--work_dir="+dir)
@@ -323,7 +316,7 @@ func TestLocalFailsToStart(t *testing.T) {
 // TestLogFormat checks that with --log_format=json the first log line is JSON and contains the
 // flags.
 func TestLogFormat(t *testing.T) {
-	addr, port := freeAddr(t)
+	addr, port := freeAddr()
 	r := startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+t.TempDir(),
 		"--log_format=json", "--logging_level=INFO")
 	r.get(t, addr, "/flags", &struct{}{})
@@ -342,7 +335,7 @@ func TestLogFormat(t *testing.T) {
 // directory is an error, and that the API also serves an --external_log_file.
 func TestLogDir(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "logs")
-	addr, port := freeAddr(t)
+	addr, port := freeAddr()
 	r := startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+t.TempDir(), "--log_dir="+dir)
 	var part struct {
 		Data   string

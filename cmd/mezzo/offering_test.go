@@ -10,7 +10,7 @@ import (
 // TestOfferingFlags starts masters with the flags that control offers. It checks that /flags shows
 // default, explicit and empty values, and that invalid values make the master exit with an error.
 func TestOfferingFlags(t *testing.T) {
-	addr, port := freeAddr(t)
+	addr, port := freeAddr()
 	hosts := filepath.Join(t.TempDir(), "hosts")
 	if err := os.WriteFile(hosts, []byte("a1\n"), 0o600); err != nil {
 		t.Fatal(err)

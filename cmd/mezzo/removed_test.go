@@ -11,7 +11,7 @@ import (
 
 // TestRemovedSettings starts a master with removed settings in each source and in each form that 0.2.0 accepted.
 func TestRemovedSettings(t *testing.T) {
-	addr, port := freeAddr(t)
+	addr, port := freeAddr()
 	m := testMachine{t: t, dir: t.TempDir()}
 	m.write("f", "cluster=lab\nmax_usage_samples_per_second=5 # ours")
 	r := startDaemon(t, []string{"MESOS_LOG_OFFERS=true"}, "mesos-master", "--config="+m.dir+"/f", "--work_dir="+t.TempDir(),

@@ -25,11 +25,7 @@ type Proxy struct {
 // NewProxy starts a proxy to target, "host:port". It stops when the test ends.
 func NewProxy(t testing.TB, target string) *Proxy {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &Proxy{listener: l, target: target}
+	p := &Proxy{listener: Listen(t), target: target}
 	p.changed = sync.NewCond(&p.mu)
 	go p.accept()
 	t.Cleanup(p.Close)

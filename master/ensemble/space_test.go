@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"runtime"
 	"slices"
 	"strings"
@@ -36,12 +35,7 @@ type tenants struct {
 }
 
 func startTenants(t *testing.T, limits ledger.Settings) (s tenants) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.addr = l.Addr().String()
-	l.Close()
+	s.addr = testenv.FreeAddr()
 	a, err := ensemble.ReadAccess(writeAccessFile(t, "a/ "+tokenHash("hog"), "a/v/ "+tokenHash("victim")))
 	if err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/limits/ledger"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/testenv"
 	"mezzo/master"
 	"mezzo/master/ensemble"
 	"mezzo/replog"
@@ -78,16 +79,7 @@ func startMasters(t *testing.T, addrs []string, a ensemble.Access, limits ledger
 // redirect to the leader.
 func TestVariables(t *testing.T) {
 	// Find three free ports. The replicas must know all addresses before they start.
-	var addrs []string
-	for range 3 {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		addrs = append(addrs, l.Addr().String())
-		l.Close()
-	}
+	addrs := []string{testenv.FreeAddr(), testenv.FreeAddr(), testenv.FreeAddr()}
 	// The token "secret" grants cron/ and shared/, but not other/.
 	a, err := ensemble.ReadAccess(writeAccessFile(t, "# a comment", "",
 		"cron/ "+tokenHash("secret"), "shared/  "+tokenHash("secret")+" # a trailing comment", "other/ "+tokenHash("theirs")))

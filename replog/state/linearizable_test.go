@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	api "mezzo/api/wire/replog"
+	"mezzo/internal/testenv"
 	"mezzo/replog"
 )
 
@@ -167,17 +168,7 @@ const unknownVersion = 1<<64 - 1
 // Clients fetch, store and expunge through the current leader while the test restarts leaders.
 // Porcupine then checks the recorded history.
 func TestLinearizable(t *testing.T) {
-	// Find three free ports.
-	var addrs []string
-	for range 3 {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		addrs = append(addrs, l.Addr().String())
-		defer l.Close()
-		_ = l.Close()
-	}
+	addrs := []string{testenv.FreeAddr(), testenv.FreeAddr(), testenv.FreeAddr()}
 	var replicas []*testReplica
 	for _, addr := range addrs {
 		s := &testReplica{t: t, dir: t.TempDir(), addr: addr, peers: slices.Clone(addrs)}

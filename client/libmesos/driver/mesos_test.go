@@ -24,7 +24,7 @@ func (q eventQueue) Received(ev *wire.Event) error { q <- ev; return nil }
 func TestEmptySubscribe(t *testing.T) {
 	events := make(eventQueue, 1)
 	// No master is needed, because the driver rejects the call itself.
-	m := Connect(MesosConfig{Master: clienttest.UnusedAddr(t), Log: slog.New(slog.DiscardHandler)}, events)
+	m := Connect(MesosConfig{Master: testenv.FreeAddr(), Log: slog.New(slog.DiscardHandler)}, events)
 	defer m.Abort()
 	m.Send(&wire.Call{Type: wire.Call_SUBSCRIBE.Enum()})
 	testenv.Until(t, "the framework receives an event", func() bool { return len(events) > 0 })
@@ -46,7 +46,7 @@ func TestFirstMasterDown(t *testing.T) {
 	master := clienttest.New(t, "/api/v1/scheduler", func() *wire.Call { return &wire.Call{} },
 		func(s *clienttest.Stream[*wire.Call, wire.Call_Type]) { s.Hold() })
 	connected := make(connectionQueue, 1)
-	m := Connect(MesosConfig{Master: clienttest.UnusedAddr(t) + "," + master.Addr(), Log: slog.New(slog.DiscardHandler)}, connected)
+	m := Connect(MesosConfig{Master: testenv.FreeAddr() + "," + master.Addr(), Log: slog.New(slog.DiscardHandler)}, connected)
 	defer m.Abort()
 	subscribeWhenConnected(t, m, connected)
 	testenv.Until(t, "the second master receives SUBSCRIBE", func() bool { return len(master.Subscribed()) > 0 })

@@ -5,7 +5,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"mezzo/api/mesos/recordio"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/testenv"
 )
 
 // noCallbacks is a Scheduler that expects no callbacks. Error fails the test, and the other methods
@@ -50,7 +50,7 @@ func TestStopWithoutSubscription(t *testing.T) {
 			calls := make(chan string, 10)
 			gotSubscribe, stopped := make(chan struct{}, 10), make(chan struct{})
 			subscribes := 0
-			master := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			master := testenv.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.Method == http.MethodGet {
 					return // the driver probes whether this is the leader
 				}

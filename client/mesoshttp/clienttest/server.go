@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -65,7 +64,7 @@ type Stream[C Call[T], T comparable] struct {
 // newCall returns an empty call.
 func New[C Call[T], T comparable](t testing.TB, path string, newCall func() C, script ...func(*Stream[C, T])) *Server[C, T] {
 	s := &Server[C, T]{t: t, path: path, newCall: newCall, script: script, calls: make(chan C, 100)}
-	s.http = httptest.NewServer(http.HandlerFunc(s.serve))
+	s.http = testenv.NewServer(t, http.HandlerFunc(s.serve))
 	t.Cleanup(s.Die)
 	return s
 }
@@ -193,17 +192,6 @@ func (s *Stream[C, T]) Raw(text string) {
 
 // Hold blocks until the client disconnects, which keeps the stream open.
 func (s *Stream[C, T]) Hold() { <-s.ctx.Done() }
-
-// UnusedAddr returns an address on which nothing listens.
-func UnusedAddr(t testing.TB) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
 
 // Start calls run in the background. The returned function waits for its result.
 func Start(t testing.TB, run func(context.Context) error) (wait func() error) {

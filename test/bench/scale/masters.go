@@ -18,6 +18,7 @@ import (
 	"mezzo/api/mezzo/teams"
 	"mezzo/client"
 	"mezzo/client/mesoshttp"
+	"mezzo/internal/testenv"
 	"mezzo/test/bench/closed"
 )
 
@@ -42,12 +43,7 @@ func newMasters(o options, n int) (all masters, err error) {
 	}()
 	var addrs []string
 	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close() // stays open until all ports are chosen, so that they differ
-		addrs = append(addrs, l.Addr().String())
+		addrs = append(addrs, testenv.FreeAddr())
 	}
 	for _, addr := range addrs {
 		m := &master{bin: o.bin, addr: addr, allAddrs: strings.Join(addrs, ",")}

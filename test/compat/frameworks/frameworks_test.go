@@ -18,7 +18,7 @@ func TestHadoop(t *testing.T) {
 	testenv.Long(t)
 	home := installation(t, "MEZZO_TEST_HADOOP", "hadoop")
 	s := newJVMSite(t, "hadoop")
-	s.replace("h1:9001", "127.0.0.1:"+testenv.FreePort(), "h1:50030", "127.0.0.1:"+testenv.FreePort())
+	s.replace("h1:9001", testenv.FreeAddr(), "h1:50030", testenv.FreeAddr())
 	s.asRoot("mkdir /srv/hadoop; cp -rL " + home + "/bin " + home + "/lib /srv/hadoop")
 	s.write("/srv/hadoop/conf/mapred-site.xml", s.example("mapred-site.xml"))
 	want := s.writeWords()

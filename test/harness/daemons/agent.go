@@ -4,14 +4,16 @@ import (
 	"net"
 	"testing"
 
+	"mezzo/internal/testenv"
 	"mezzo/test/harness/native"
 )
 
 // AgentArgs returns the command line of an agent on this machine, with a private containerd and without resource limits.
 // masters is its --master, and work its --work_dir. flags add to the defaults, or replace them.
 func AgentArgs(masters, work string, flags ...string) []string {
-	return append([]string{"agent"}, native.WithDefaults(flags, "--master="+masters, "--work_dir="+work, "--ip=127.0.0.1", "--port=0",
-		"--isolation=none", "--containerd=private", "--resources=cpus:8;mem:4096", "--registration_backoff_factor=50ms")...)
+	return append([]string{"agent"}, native.WithDefaults(flags, "--master="+masters, "--work_dir="+work, "--ip=127.0.0.1",
+		"--port="+testenv.FreePort(), "--isolation=none", "--containerd=private", "--resources=cpus:8;mem:4096",
+		"--registration_backoff_factor=50ms")...)
 }
 
 // LaunchAgent starts an agent with AgentArgs. When the test ends, it stops the agent, its containerd and its shims.

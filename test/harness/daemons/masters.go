@@ -25,7 +25,7 @@ type Masters struct {
 // FreeAddrs returns n distinct loopback addresses, whose ports no other test uses.
 func FreeAddrs(n int) (addrs []string) {
 	for range n {
-		addrs = append(addrs, "127.0.0.1:"+testenv.FreePort())
+		addrs = append(addrs, testenv.FreeAddr())
 	}
 	return addrs
 }

@@ -117,7 +117,7 @@ func Start(t testing.TB, o Options) *Server {
 	s.DNS = conn.LocalAddr().String()
 	go func() { _ = dns.ActivateAndServe(nil, conn, dns.HandlerFunc(s.resolve)) }() // it ends with conn
 
-	api, management := "127.0.0.1:"+testenv.FreePort(), "127.0.0.1:"+testenv.FreePort()
+	api, management := testenv.FreeAddr(), testenv.FreeAddr()
 	bindings := map[string]string{}
 	if id, secret, ok := strings.Cut(o.Binding, ":"); ok {
 		bindings[id] = secret

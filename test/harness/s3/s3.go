@@ -77,12 +77,7 @@ func Install(t *testing.T) string { return testenv.Conda(t, "rclone", "rclone") 
 // Real starts `rclone serve s3` on a free port of an IP address of this network namespace.
 func Real(t *testing.T, ip string) *Server {
 	program := Install(t)
-	l, err := net.Listen("tcp", net.JoinHostPort(ip, "0"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr, root := l.Addr().String(), t.TempDir()
-	l.Close()
+	addr, root := net.JoinHostPort(ip, testenv.FreePort()), t.TempDir()
 	s := &Server{Endpoint: "http://" + addr, Dir: filepath.Join(root, Bucket)}
 	if err := os.Mkdir(s.Dir, 0o700); err != nil {
 		t.Fatal(err)

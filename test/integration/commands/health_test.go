@@ -2,7 +2,6 @@ package commands
 
 import (
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 
@@ -14,26 +13,18 @@ import (
 // the test creates the file "fail" in its sandbox. The task then breaks its own check, and must be
 // reported as unhealthy and killed. It is part of TestCommands.
 func testHealth(t *testing.T, c *native.Cluster) {
-	freePort := func() int {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		return l.Addr().(*net.TCPAddr).Port
-	}
 	// The tasks run busybox's httpd on the host's network, so they need ports that are free on the
 	// host.
-	httpPort, tcpPort := freePort(), freePort()
+	httpPort, tcpPort := testenv.FreePort(), testenv.FreePort()
 	for _, tc := range []struct{ name, flag, script string }{
 		{"command", "--health-cmd=test -e healthy", "touch healthy; until test -e fail; do sleep 0.1; done; rm healthy; sleep 1000"},
 		{
-			"http", fmt.Sprintf("--health-http=%d/page", httpPort),
-			fmt.Sprintf("echo hi > page; httpd -p %d; until test -e fail; do sleep 0.1; done; rm page; sleep 1000", httpPort),
+			"http", fmt.Sprintf("--health-http=%s/page", httpPort),
+			fmt.Sprintf("echo hi > page; httpd -p %s; until test -e fail; do sleep 0.1; done; rm page; sleep 1000", httpPort),
 		},
 		{
-			"tcp", fmt.Sprintf("--health-tcp=%d", tcpPort),
-			fmt.Sprintf("httpd -f -p %d & until test -e fail; do sleep 0.1; done; kill $!; sleep 1000", tcpPort),
+			"tcp", "--health-tcp=" + tcpPort,
+			fmt.Sprintf("httpd -f -p %s & until test -e fail; do sleep 0.1; done; kill $!; sleep 1000", tcpPort),
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
