@@ -65,6 +65,7 @@ func New(cfg state.Config, records map[string][]byte) (c *Core, err error) {
 		return nil, err
 	}
 	c.planner = admission.New(c.store, c.volumes, c.placer, c.mover, c.status, c.releases)
+	c.releases.Planner = c.planner
 	if c.store.Paused() {
 		rollout.ForbidRollbacks(c.store)
 	}
@@ -200,7 +201,7 @@ func (c *Core) schedule() {
 func (c *Core) reconcileDirty() {
 	for again := true; again; again = c.store.HasDirty() {
 		c.store.ReconcileDirty(c.reconcile)
-		c.releases.Judge(c.planner.GoBack)
+		c.releases.Judge()
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 //
 //	given LINE…               performs a line, which must not be refused, and passes a minute. It shows nothing. Its `up` leaves data
 //	plan [OPTION…] SERVICE…   repeats its line, and shows the answer to a dry run of `up`
+//	ask [OPTION…] SERVICE…    like plan, but shows only the questions
 //	submit [OPTION…] SERVICE…   the same, but not as a dry run
 //	try VERB [SERVICE] [OPTION…], do VERB [SERVICE] [OPTION…]   likewise for a command
 //	stored_pattern WORD       the records get a pattern that exceeds a bound in place of the word, as from an older release
@@ -39,6 +40,7 @@ func init() {
 	addVerbs(map[string]verb{
 		"given":  (*world).given,
 		"plan":   func(w *world, args []string) { w.requestFile("plan", args) },
+		"ask":    func(w *world, args []string) { w.requestFile("ask", args) },
 		"submit": func(w *world, args []string) { w.requestFile("submit", args) },
 		"try":    func(w *world, args []string) { w.requestCommand("try", args) },
 		"do":     func(w *world, args []string) { w.requestCommand("do", args) },
@@ -111,6 +113,9 @@ func (w *world) requestFile(verb string, args []string) {
 	}
 	sub = w.complete(sub)
 	plan, rewrites, err := w.core.Plan(sub)
+	if verb == "ask" {
+		plan = api.Plan{Questions: plan.Questions}
+	}
 	if verb == "submit" {
 		plan, err = w.core.Submit(w.now, sub, state.Author{Name: options["user"]})
 	}

@@ -421,7 +421,7 @@ func (w *world) start(p *process) {
 		w.after(takes, func() { w.end(p, v1.TaskState_TASK_FINISHED, 0, pulled) })
 		return
 	}
-	if image != "vol" && slices.ContainsFunc(p.Volumes, func(v effect.Volume) bool { return v.InImage != "" }) {
+	if !strings.HasPrefix(image, "vol") && slices.ContainsFunc(p.Volumes, func(v effect.Volume) bool { return v.InImage != "" }) {
 		w.end(p, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, "the image lacks a VOLUME")
 		return
 	}
@@ -437,7 +437,7 @@ func (w *world) start(p *process) {
 			w.fatalf("%s starts with an empty volume", p.name())
 		}
 	}
-	if image == "vol" && !w.mountAnonymous(p) {
+	if strings.HasPrefix(image, "vol") && !w.mountAnonymous(p) {
 		return
 	}
 	w.refill(p)

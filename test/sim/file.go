@@ -122,40 +122,17 @@ func (f *file) look(c *core.Core) {
 }
 
 // layoutFor returns the layout of a database with an address, which is a new one unless the cluster has that address.
-func (f *file) layoutFor(c *core.Core, name string, at address) *layout {
+func (f *file) layoutFor(name string, at address) *layout {
 	before := f.layouts[name]
 	if before != nil && before.address == at {
 		return before
 	}
-	if before != nil && (before.unknown || f.isUnrelated(c, before.address, at)) {
+	if before != nil && before.unknown {
 		before = nil
 	}
 	y := &layout{address: at, before: before, made: f.w.elapsed, seats: map[string]*lineage{}}
 	f.w.ledger.layouts = append(f.w.ledger.layouts, y)
 	return y
-}
-
-// isUnrelated reports whether an edited service looks like a further one. With a new name, it does if it has another mount point, or
-// mounts other data. If another service of the file keeps its volume, a new volume with a new name or mount point is enough.
-func (f *file) isUnrelated(c *core.Core, before, after address) bool {
-	renamed, remounted := before.title() != after.title(), before.target != after.target
-	otherVolume := after.kind != anonymousKind && (before.volume != after.volume || before.kind != after.kind)
-	keeps := func(name string) bool {
-		d := f.databases[name]
-		return d.service != before.service && d.kind == before.kind && d.volume == before.volume
-	}
-	if otherVolume && (renamed || remounted) && slices.ContainsFunc(sorted.Keys(f.databases), keeps) {
-		return true
-	}
-	volume := after.project + "_" + after.volume
-	hasData := func(one *lineage) bool {
-		return strings.HasPrefix(one.volume, volume) || one.volume == storedName(c, volume)
-	}
-	// A service gets the anonymous volumes that it had under that name.
-	hadName := func(y *layout) bool { return y.title() == after.title() }
-	returns := after.kind == anonymousKind && slices.ContainsFunc(f.w.ledger.layouts, hadName)
-	otherData := otherVolume && slices.ContainsFunc(f.w.ledger.lineages, hasData)
-	return renamed && (returns || remounted || otherData)
 }
 
 // submission is one `mezzo up` of an edited file.
@@ -192,7 +169,7 @@ func (f *file) prepare(c *core.Core, a arguments) *submission {
 	for _, name := range sorted.Keys(sub.databases) {
 		d := sub.databases[name]
 		d.project = p.Name
-		sub.databases[name], sub.layouts[name] = d, f.layoutFor(c, name, d.address)
+		sub.databases[name], sub.layouts[name] = d, f.layoutFor(name, d.address)
 		s := d.spec(slices.Index(f.w.ledger.layouts, sub.layouts[name]))
 		p.Services = append(p.Services, s)
 		if v := (spec.Volume{Name: s.Task.Mounts[0].Source}); v.Name != "" && !slices.Contains(p.Volumes, v) {

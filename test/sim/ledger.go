@@ -118,6 +118,17 @@ func (y *layout) expected(seat string, placed time.Duration) *lineage {
 	return nil
 }
 
+// isNamedIn reports whether a question names the database, by its present name or an earlier one. y may be nil.
+func (y *layout) isNamedIn(question string) bool {
+	words := strings.FieldsFunc(question, func(r rune) bool { return strings.ContainsRune(" ,;/", r) })
+	for ; y != nil; y = y.before {
+		if slices.ContainsFunc(words, func(word string) bool { return word == y.service || strings.HasPrefix(word, y.service+".") }) {
+			return true
+		}
+	}
+	return false
+}
+
 // ledger knows what programs have written, and what the user has agreed to.
 type ledger struct {
 	w        *world              // the simulated cluster
@@ -345,6 +356,7 @@ func (l *ledger) answered(c *core.Core, plan api.Plan, choice api.DataChoice, la
 		answer, title := q.Answer(choice), plan.Project+"/"+q.Service
 		l.w.logf("user: %s: %s", q.Text, answer)
 		q.Volume = storedName(c, q.Volume)
+		named := slices.DeleteFunc(slices.Clone(layouts), func(y *layout) bool { return !y.isNamedIn(q.Text) })
 		switch {
 		case q.Kind == api.FormerName:
 		case q.Kind == api.SecondWriter && layouts == nil: // about the replicas of one service
@@ -363,15 +375,15 @@ func (l *ledger) answered(c *core.Core, plan api.Plan, choice api.DataChoice, la
 					one.left, one.leftAt = true, l.w.elapsed
 				}
 			}
-			for _, y := range layouts {
+			for _, y := range named {
 				y.left = append(y.left, q.Volume)
 			}
 		case q.Kind == api.StartsEmpty:
 			for _, one := range l.named(q.Volume) {
 				one.aliased = l.w.elapsed
 			}
-			for _, y := range layouts {
-				if y.service != q.Service { // the offer has named another heir
+			for _, y := range named {
+				if y.service != q.Service { // the user has agreed to give its data to another service
 					y.left = append(y.left, q.Volume)
 				}
 			}

@@ -38,6 +38,11 @@ func (pl *Planner) GoBack(way *release.Return) error {
 	return nil
 }
 
+// RollbackQuestions returns the questions that `mezzo rollback` would ask for a whole project.
+func (pl *Planner) RollbackQuestions(project string) []api.DataQuestion {
+	return pl.ProposeCommand(api.Command{Scope: api.Scope{Project: project}, Verb: api.Rollback}).Plan.Questions
+}
+
 // restoreScale repeats a user's scale that a failed release has reset, unless that needs a person. s may be nil.
 func (pl *Planner) restoreScale(s *state.Service, replicas int) {
 	if !s.Exists() || s.Stopped() || s.FreezeReason != "" || s.Replicas == replicas {
@@ -87,7 +92,8 @@ func (pl *Planner) proposeRollback(p *proposal.Proposal, cmd api.Command) {
 
 // proposeReturn plans the changes of a return. The earlier versions get the checks of a file.
 func (pl *Planner) proposeReturn(p *proposal.Proposal, way *release.Return) {
-	request := claims.Request{WholeRelease: p.Plan.Release != 0 || way.Why != "", Removed: map[string]bool{}, Returns: map[string]int{}}
+	request := claims.Request{WholeRelease: p.Plan.Release != 0 || way.Why != "", Removed: map[string]bool{}}
+	request.Returns = map[string]claims.Earlier{}
 	var specs []spec.Service
 	for _, k := range way.Versions {
 		next := *k.Spec
@@ -95,7 +101,7 @@ func (pl *Planner) proposeReturn(p *proposal.Proposal, way *release.Return) {
 			next.Replicas = s.ReplicasWith(state.Draft(k.Spec))
 		}
 		request.Next, specs = append(request.Next, &next), append(specs, *k.Spec)
-		request.Returns[next.Name] = k.Unnamed
+		request.Returns[next.Name] = claims.Earlier{Unnamed: k.Unnamed, ImageVolumes: k.ImageVolumes}
 	}
 	for _, s := range way.Removed {
 		request.Removed[s.Name] = true

@@ -34,11 +34,17 @@ type Request struct {
 	// that the rollback removes from the project.
 	WholeRelease bool
 	Removed      map[string]bool
-	// Returns contains each service that a rollback returns to an earlier version. The value is
-	// release.Kept.Unnamed: how many volumes with data the service had then that its spec does not show (see
-	// state.Claim.IsUnnamed). The volumes of these services existed before, so a missing volume means lost
-	// data, and not a first start.
-	Returns map[string]int
+	// Returns contains each service that a rollback returns to an earlier version. The volumes of these services
+	// existed before, so a missing volume means lost data, and not a first start.
+	Returns map[string]Earlier
+}
+
+// Earlier describes the version to which a rollback returns a service.
+type Earlier struct {
+	// Unnamed is release.Kept.Unnamed: how many volumes with data the service had then that its spec does not show
+	// (see state.Claim.IsUnnamed).
+	Unnamed      int
+	ImageVolumes []string // see state.VersionRecord
 }
 
 // Change is the comparison of the claims before and after one request. Planner.Compare creates it, and it lives
@@ -56,6 +62,7 @@ type Change struct {
 
 	incoming    map[string]state.Restored // the data that the request restores, by the volume's own name
 	after       []*state.Claims           // the claims of the services in Next, in the same order
+	added       []*state.Claims           // the elements of after whose service is new to the project; see isNew
 	claimsAfter map[string]*state.Claims  // the elements of after, by service name
 	specs       map[string]*spec.Service  // the elements of Next, by service name
 	aliases     map[string]*state.Volume  // the aliases that the request adds, and the volume of each
@@ -79,6 +86,9 @@ func (pl Planner) newChange(p *proposal.Proposal, r Request) *Change {
 		c.specs[next.Name] = next
 		c.claimsAfter[next.Name] = state.ClaimsOf(p.Plan.Project, next, next.Replicas)
 		c.after = append(c.after, c.claimsAfter[next.Name])
+		if c.isNew(next.Name) {
+			c.added = append(c.added, c.claimsAfter[next.Name])
+		}
 	}
 	return c
 }
@@ -97,6 +107,7 @@ func (pl Planner) Compare(p *proposal.Proposal, r Request) *Change {
 	}
 	c.findMounts()
 	c.compareMounts()
+	c.reclaim()
 	if len(c.aliases) > 0 {
 		c.findMounts()
 	}
@@ -189,13 +200,7 @@ func (c *Change) isUnchanged(next *spec.Service) bool {
 		return false
 	}
 	before, after := s.Claims(), c.claimsAfter[next.Name]
-	return sameMounts(before, after) && after.Replicas <= before.Replicas
-}
-
-// sameMounts reports whether two sets of claims give each replica the same volumes at the same mount points. It
-// ignores the number of replicas.
-func sameMounts(a, b *state.Claims) bool {
-	return slices.Equal(a.Mounts, b.Mounts) && a.KeepsAnonymous == b.KeepsAnonymous && a.Global == b.Global
+	return before.SameMounts(after) && after.Replicas <= before.Replicas
 }
 
 // rows returns the rows that a service will have after the request. claims is an element of c.after. In
@@ -217,22 +222,6 @@ func (c *Change) rows(claims *state.Claims) []state.Claim {
 		}
 	}
 	return all
-}
-
-// dropsMount reports whether a row is an anonymous volume whose mount point the service's spec declares now,
-// but no longer after the request. Normally we assume that an anonymous volume comes from a VOLUME of the
-// image, and so survives a change of the spec. That assumption is not safe if the spec itself declared the
-// mount.
-func (c *Change) dropsMount(row state.Claim) bool {
-	after := c.claimsAfter[row.Service]
-	if row.Mount.Kind != spec.AnonymousMount || after == nil {
-		return false
-	}
-	declares := func(claims *state.Claims) bool {
-		isIt := func(m spec.Mount) bool { return m.Target == row.Mount.Target }
-		return claims != nil && slices.ContainsFunc(claims.Mounts, isIt)
-	}
-	return !declares(after) && declares(c.Store.ClaimsOfService(c.project(), row.Service))
 }
 
 // keptClaims returns the claims of the services that mount volumes, remain in the file, and get no new spec.

@@ -6,7 +6,7 @@
 //
 // A claim says that one mount of one replica gets the volume with a certain name. The claims of all services
 // form a table (see state.Claims), so the code calls a single claim a row. A removed service keeps its claims
-// for as long as its data exists. docs/design/volumes.md#the-identity-of-data gives the reasons for this design.
+// for as long as its project has data. docs/design/volumes.md#consent gives the reasons for this design.
 //
 // A volume's own name is its first name, which records, agents and snapshots use forever. A rename adds an
 // alias and makes that alias the current name, which users see. All other names of the volume are former names.
@@ -17,21 +17,23 @@
 //
 // # The questions
 //
-// Planner.Compare compares the table before and after a request, and asks about these differences:
+// Planner.Compare compares the table before and after a request, and applies one rule: if a writable mount of a
+// service has data, and the service will no longer get that data there, it asks, and names that service. mounts.go
+// contains the rule, and question.go the wording. A service that is only removed keeps its claims, and raises no
+// question. But a new service may be a removed one under another name, so a request that adds a service compares it
+// with every service that the project no longer contains.
 //
-//	the difference                                          the question      --keep-data means
-//	a mount point with data gets an empty volume            starts empty      rename the old volume
+// Compare also asks about these cases:
+//
+//	the case                                                the question      --keep-data means
 //	a file mounts a volume by a former name                 former name       rename the volume back
 //	an empty volume has snapshots                           starts empty      restore or undelete it
-//	a mount point gets other data, or is removed            leaves data       (not offered)
-//	a volume changes its mount point, or is partly covered  leaves data       (not offered)
-//	a writable host path or share is replaced               leaves data       (not offered)
 //	an agent that is away has a copy of an empty volume     starts empty      (not offered)
 //	the agent of a volume fails a new constraint            needs a move      move the volume
 //	a volume gets a writer from outside the same file       second writer     (not offered)
 //	restored data is older than a migration                 lacks migration   (not offered)
 //
-// The package never acts on a guess. It only offers to keep data, and the offer names the volume.
+// No guess decides whether to ask. A guess can only add the offer to keep data, and the offer names the volume.
 //
 // # Example: renaming a volume
 //

@@ -109,13 +109,12 @@ func (c *Change) giveName(v *state.Volume, heir state.Claim) {
 		v.AddAlias(heir.Name)
 	}
 	c.Volumes.Snapshots.Soon(v.Name) // A new cluster learns the name only from a snapshot.
-	r, former := v.Edit(), v.Project
+	r := v.Edit()
 	if heir.Mount.Kind == spec.AnonymousMount {
 		r.Target = heir.Mount.Target
 	}
-	if former != c.project() && len(v.Services) == 0 {
+	if len(v.Services) == 0 {
 		r.Project = c.project()
-		c.Store.ReleaseEmptyClaims(former)
 	}
 }
 

@@ -12,46 +12,39 @@ import (
 	"mezzo/orchestrator/core/state"
 )
 
-// askAboutOutside asks before another mount replaces a host path or a share to which a service may have written. mezzo
-// does not manage that data, so it can't offer --keep-data. A mount that is only removed needs no question, because
-// many of these mounts are sockets or log directories.
-func (c *Change) askAboutOutside(next *spec.Service) {
-	if len(next.Task.Mounts) == 0 {
-		return
-	}
-	for _, was := range c.usedMounts(next) {
-		if !state.WritesToPath(was) && !state.WritesToShare(was) {
+// askAboutOutside applies the rule of mounts.go to host paths and shares. mezzo does not manage these files, so it
+// assumes that a writable mount has data, and can't offer --keep-data. used contains the mounts with which the service
+// of before has run.
+func (c *Change) askAboutOutside(before *state.Claims, used []spec.Mount, successors []*state.Claims) {
+	for _, was := range used {
+		keeps := func(after *state.Claims) bool { return isSameOutside(mountAt(after.Mounts, was.Target), was) }
+		if !state.WritesToPath(was) && !state.WritesToShare(was) || slices.ContainsFunc(successors, keeps) {
 			continue
 		}
-		if m, ok := replacementOf(was, next.Task.Mounts); ok {
-			c.askOnce(api.DataQuestion{
-				Kind: api.LeavesData, Service: next.Name, Leave: "leave that data where it is",
-				Text: fmt.Sprintf("%s would get other data in %s, which may be EMPTY; its data stays in %s", next.Name, m.Target, locationOf(was)),
-			}, m.Target)
+		q := api.DataQuestion{Kind: api.LeavesData, Service: before.Service, Leave: leaveText}
+		q.Text = fmt.Sprintf("%s data in %s, which stays in %s", c.describeLoser(state.Claim{Claims: before}), was.Target, locationOf(was))
+		switch m := mountAt(successors[0].Mounts, was.Target); {
+		case c.isReplaced(before) || m.Target == "":
+		case locationOf(m) == locationOf(was):
+			q.Text, q.Leave = describeReadOnly(before.Service, locationOf(was), was.Target), readOnlyText
+		default:
+			q.Text = fmt.Sprintf("%s would get other data in %s, which may be EMPTY; its data stays in %s", before.Service, m.Target, locationOf(was))
 		}
+		c.askOnce(q, was.Target)
 	}
 }
 
-// leavesHostPath reports whether the service with these claims may have written to a host path that no service of the file mounts.
-func (c *Change) leavesHostPath(before *state.Claims) bool {
-	mounted := map[string]bool{}
-	for _, next := range c.Next {
-		for _, m := range next.Task.Mounts {
-			mounted[locationOf(m)] = true
-		}
+// mountAt returns the mount with a mount point, or the zero Mount.
+func mountAt(mounts []spec.Mount, target string) spec.Mount {
+	if i := slices.IndexFunc(mounts, func(m spec.Mount) bool { return m.Target == target }); i >= 0 {
+		return mounts[i]
 	}
-	isLeft := func(m spec.Mount) bool { return state.WritesToPath(m) && !mounted[locationOf(m)] }
-	return slices.ContainsFunc(before.Mounts, isLeft) && c.Store.Volumes[state.HostPathsName(before.Project, before.Service)].HasData()
+	return spec.Mount{}
 }
 
-// replacementOf returns the mount that shows other files than was does at the same mount point, if there is one.
-func replacementOf(was spec.Mount, mounts []spec.Mount) (spec.Mount, bool) {
-	for _, m := range mounts {
-		if m.Target == was.Target && locationOf(m) != locationOf(was) {
-			return m, true
-		}
-	}
-	return spec.Mount{}, false
+// isSameOutside reports whether two mounts show the same directory, and either both or neither can write to it.
+func isSameOutside(a, b spec.Mount) bool {
+	return locationOf(a) == locationOf(b) && a.ReadOnly == b.ReadOnly
 }
 
 // locationOf returns the directory that a mount shows. A host path keeps its location when agents begin to share it.
@@ -59,20 +52,20 @@ func locationOf(m spec.Mount) string {
 	return path.Join(strings.TrimPrefix(m.Source, shares.PathPrefix), m.Subpath)
 }
 
-// usedMounts returns the mounts with which the service of next has last run. It omits a mount if the current version
-// already replaces it in the same way as next does, because a user has agreed to that.
-func (c *Change) usedMounts(next *spec.Service) (all []spec.Mount) {
-	s := c.Store.Service(c.project(), next.Name)
+// usedMounts returns the mounts with which the service of after has last run. It omits a mount if the current version
+// already replaces it in the same way as after does, because a user has agreed to that.
+func (c *Change) usedMounts(after *state.Claims) (all []spec.Mount) {
+	s := c.Store.Service(c.project(), after.Service)
 	if s == nil {
-		if down := c.Store.ClaimsOfService(c.project(), next.Name); down != nil {
+		if down := c.Store.ClaimsOfService(c.project(), after.Service); down != nil {
 			return down.Mounts
 		}
 		return nil
 	}
 	for _, v := range usedVersions(s) {
 		for _, was := range v.Spec.Task.Mounts {
-			current, replaced := replacementOf(was, s.Current.Spec.Task.Mounts)
-			if _, replacedAgain := replacementOf(current, next.Task.Mounts); !replaced || replacedAgain || v.Number > s.CurrentNumber {
+			current := mountAt(s.Current.Spec.Task.Mounts, was.Target)
+			if isSameOutside(current, was) || !isSameOutside(current, mountAt(after.Mounts, was.Target)) || v.Number > s.CurrentNumber {
 				all = append(all, was)
 			}
 		}

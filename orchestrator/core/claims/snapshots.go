@@ -42,7 +42,8 @@ func (c *Change) askAboutSnapshots() {
 	mounted := map[string]bool{} // the names without data that the request mounts
 	var empty []state.Claim      // the rows for which no earlier data is known
 	for _, claims := range c.after {
-		unnamed, returns := c.Returns[claims.Service]
+		earlier, returns := c.Returns[claims.Service]
+		unnamed := earlier.Unnamed
 		for _, row := range c.emptyRows(claims, names) {
 			answered := c.asked[row.Name]
 			if row.IsUnnamed() && slices.Contains(orphans, row.Name) {
@@ -179,7 +180,7 @@ func (c *Change) anonymousAliases(orphans []string) map[string]string {
 // with the project's prefix has snapshots that only another cluster can have taken. If this cluster once had
 // that volume, a user has removed it, and askAboutOrphans only warns.
 func (c *Change) askAboutOrphans(orphans []string, empty []state.Claim) {
-	if len(orphans) == 0 || len(c.claimsOf(c.project())) > 0 {
+	if len(orphans) == 0 || c.Store.Projects[c.project()] != nil || c.Store.ClaimsData(c.project()) {
 		return
 	}
 	removed := ""

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/state"
@@ -13,6 +14,10 @@ import (
 
 // history has the releases of one project. It has at least one, and Project.Release is the number of one of them.
 type history struct {
+	// flags caches the result of Keeper.RollbackFlags for the whole project. It is valid while Store.Now equals flagsAt.
+	flags   []string
+	flagsAt time.Time
+
 	store    *state.Store
 	name     string
 	releases []*record          // sorted by number; at most api.KeptReleases

@@ -2,7 +2,6 @@ package release
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -109,9 +108,17 @@ func (k *Keeper) Watch(s *state.Service) {
 	}
 }
 
+// Planner is what a Keeper needs of package admission.
+type Planner interface {
+	// GoBack takes the way back from a failed release, or returns why not.
+	GoBack(*Return) error
+	// RollbackQuestions returns the questions that a user's rollback of a project would raise.
+	RollbackQuestions(project string) []api.DataQuestion
+}
+
 // Judge ends the releases whose services have all succeeded, or of which one has failed. It passes the way back from a failed
-// release to goBack, which either takes it or returns why not. Services may be dirty afterwards.
-func (k *Keeper) Judge(goBack func(*Return) error) {
+// release to the planner. Services may be dirty afterwards.
+func (k *Keeper) Judge() {
 	if len(k.watched) > 0 && k.store.Journal.Full() { // The way back must fit into one entry of the log.
 		k.store.WakeAt(k.store.Now.Add(time.Millisecond))
 		return
@@ -122,7 +129,7 @@ func (k *Keeper) Judge(goBack func(*Return) error) {
 		if h := k.projects[s.Project]; h != nil {
 			r := h.current()
 			if m := r.member(s.Name); m != nil && !r.hasFailed() && h.progressOf(r, m) == broken {
-				h.fail(h.store.Service(h.name, s.Name), goBack)
+				h.fail(h.store.Service(h.name, s.Name), k.Planner)
 			}
 		}
 	}
@@ -176,7 +183,7 @@ func (h *history) beginsTrial(r *record, service string) bool {
 
 // fail records that the current release has failed because of a service, and goes back if that needs no person. It may
 // put both off for up to verdictWait.
-func (h *history) fail(s *state.Service, goBack func(*Return) error) {
+func (h *history) fail(s *state.Service, planner Planner) {
 	current := h.current()
 	undone, base := h.span(s.Name, h.hasLostTrial(current, s))
 	if h.mayStopBlocking(undone, s) && !s.DueOrRequeue(s.Rollout.Failed.Add(verdictWait)) {
@@ -190,17 +197,13 @@ func (h *history) fail(s *state.Service, goBack func(*Return) error) {
 		f.Brief = f.Cause
 	}
 	f.Stays = cmp.Or(f.Stays, h.whyStay(s.Name, undone, base))
-	var consent []string
 	if f.Stays == "" {
 		way, err := h.undo(undone, base, fmt.Sprintf("release %d has failed because of %s", current.Number, s.Name))
 		if err == nil {
-			err = goBack(way)
+			err = planner.GoBack(way)
 		}
 		if err != nil {
 			f.Stays = readable.Cut(errs.Text(err), maxTextBytes)
-		}
-		if open, ok := errors.AsType[*ConsentError](err); ok {
-			consent = open.flags()
 		}
 	}
 	outcome, result := api.GaveUp, "it is not rolled back automatically: "+f.Stays
@@ -210,9 +213,13 @@ func (h *history) fail(s *state.Service, goBack func(*Return) error) {
 	}
 	for _, r := range undone {
 		if r.Outcome != api.Superseded && !r.hasFailed() {
-			r.Outcome, r.Failure, r.Consent = outcome, new(f), consent
+			r.Outcome, r.Failure = outcome, new(f)
 			h.save(r)
 		}
+	}
+	if f.Stays != "" { // The next step must work, whatever has prevented the automatic rollback.
+		current.Consent = flagsFor(planner.RollbackQuestions(h.name))
+		h.save(current)
 	}
 	h.report(api.SeverityError, "release %d has failed because of %s; %s", current.Number, s.Name, result)
 }

@@ -15,17 +15,22 @@ import (
 
 // Keeper has the releases of one team's projects. It implements state.Releases.
 type Keeper struct {
+	Planner Planner // must be set before the first service is reconciled
+
 	store    *state.Store
 	projects map[string]*history // by name; each of these projects exists
 	watched  []*state.Service    // those whose rollout may have decided a release since the last call of Judge
 
-	otherData func(*state.Service, *state.Version) string // is claims.Planner.OtherData
+	otherData dataCheck
 }
+
+// dataCheck is the type of claims.Planner.OtherData.
+type dataCheck = func(*state.Service, *state.Version) []api.DataQuestion
 
 // NewKeeper returns the Keeper of a store that has been loaded from the same records.
 //
 // Errors: errs.Corrupt.
-func NewKeeper(store *state.Store, otherData func(*state.Service, *state.Version) string, records map[string][]byte) (*Keeper, error) {
+func NewKeeper(store *state.Store, otherData dataCheck, records map[string][]byte) (*Keeper, error) {
 	k := &Keeper{store: store, projects: map[string]*history{}, otherData: otherData}
 	if err := state.EachRecord(records, k.load, "release", "shelf"); err != nil {
 		return nil, err

@@ -34,7 +34,7 @@ type record struct {
 
 	Outcome api.Outcome         `json:"outcome"`
 	Failure *api.ReleaseFailure `json:"failure,omitempty"` // without Running and Next; set if and only if it has failed
-	// Consent has the flags that a user's rollback needs, if only questions about data have kept the failed release from being rolled back.
+	// Consent has the flags that a user's rollback needs, if the release has failed and was not rolled back automatically.
 	Consent []string `json:"consent,omitempty"`
 	// Answered is set if a user has rolled the project back since the failure.
 	Answered     bool      `json:"answered,omitempty"`

@@ -38,12 +38,22 @@ type ConsentError struct {
 }
 
 func (e *ConsentError) Error() string {
-	return "a rollback needs your consent (" + e.Questions[0].Text + ")"
+	text := e.Questions[0].Text
+	var others []string
+	for _, q := range e.Questions {
+		if q.Service != e.Questions[0].Service && !slices.Contains(others, q.Service) {
+			others = append(others, q.Service)
+		}
+	}
+	if len(others) > 0 {
+		text += "; it also asks about " + list(others)
+	}
+	return "a rollback needs your consent (" + text + ")"
 }
 
-// flags returns the flags with which `mezzo rollback` answers all questions. They keep data where that is possible.
-func (e *ConsentError) flags() (all []string) {
-	for _, q := range e.Questions {
+// flagsFor returns the flags with which `mezzo rollback` answers all questions. They keep data where that is possible.
+func flagsFor(questions []api.DataQuestion) (all []string) {
+	for _, q := range questions {
 		switch {
 		case q.Keep != "":
 			all = append(all, api.KeepDataFlag)

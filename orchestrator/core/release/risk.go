@@ -151,10 +151,22 @@ func (k *Keeper) WhyNoReturn(s *state.Service, to *state.Version) string {
 	if !s.HasReplicaAhead() && !slices.ContainsFunc(s.Slots, hasCurrent) {
 		return ""
 	}
-	if text := k.otherData(s, to); text != "" {
-		return "a rollback needs your consent (" + text + ")"
+	if questions := k.otherData(s, to); len(questions) > 0 {
+		return (&ConsentError{Questions: questions}).Error()
 	}
 	return ""
+}
+
+// RollbackFlags implements state.Releases.
+func (k *Keeper) RollbackFlags(s *state.Service, to *state.Version) []string {
+	if !k.Covers(s) {
+		return flagsFor(k.otherData(s, to))
+	}
+	h := k.projects[s.Project]
+	if !h.flagsAt.Equal(k.store.Now) { // All services of a large project may fail at once.
+		h.flags, h.flagsAt = flagsFor(k.Planner.RollbackQuestions(h.name)), k.store.Now
+	}
+	return h.flags
 }
 
 // whyUnsafe returns what a rollback would not undo, or "". It looks at the releases since the one in which the service had that version.

@@ -3,6 +3,7 @@ package rollout
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"mezzo/api/mezzo/services/spec"
@@ -102,27 +103,35 @@ func LacksOnlyRoom(s *state.Service) bool {
 	return n.Proven > 0 && n.Unplaced > 0 && n.Proven+n.Unplaced == n.Slots
 }
 
+// rollbackCommand returns the command with which a user rolls a paused update back, with the flags that it needs.
+func rollbackCommand(s *state.Service) string {
+	words := []string{"mezzo", "rollback"}
+	if !s.Store.Releases.Covers(s) {
+		words = append(words, s.Title())
+	}
+	if s.CanRollBack() {
+		words = append(words, s.Store.Releases.RollbackFlags(s, s.Stable())...)
+	}
+	return "`" + strings.Join(words, " ") + "`"
+}
+
 // failUpdate applies Update.OnFailure.
 func failUpdate(s *state.Service, why string) {
 	markFailed(s, why)
-	command := "`mezzo rollback " + s.Title() + "`"
-	if s.Store.Releases.Covers(s) {
-		command = "`mezzo rollback`"
-	}
 	switch r := &s.Rollout; {
 	case r.Phase == state.RollingBack:
 		finish(s, state.RollbackPaused, r.Message+"; the rollback failed too: "+why)
 	case !r.Replaces || r.Policy.OnFailure == spec.Continue:
 		Fail(s, why)
 	case r.Policy.OnFailure != spec.Rollback || !s.CanRollBack():
-		finish(s, state.Paused, why+"; the update is paused: run "+command+", or `mezzo up` to go on")
+		finish(s, state.Paused, why+"; the update is paused: run "+rollbackCommand(s)+", or `mezzo up` to go on")
 	case s.Current.Spec.OneShot() && s.HasRun(s.Stable(), false /* asked */): // It stays failed, as a job does.
 		Fail(s, why+"; there is no rollback, because the earlier command must not run twice")
 	case s.MayBeSettingUp():
-		finish(s, state.Paused, why+"; the update is paused, because a rollback could leave incomplete data: wait, or run "+command)
+		finish(s, state.Paused, why+"; the update is paused, because a rollback could leave incomplete data: wait, or run "+rollbackCommand(s))
 	case s.Store.Releases.WhyNoReturn(s, s.Stable()) != "":
 		finish(s, state.Paused, fmt.Sprintf("%s; the update is paused, because %s: run %s, or `mezzo up` to go on",
-			why, s.Store.Releases.WhyNoReturn(s, s.Stable()), command))
+			why, s.Store.Releases.WhyNoReturn(s, s.Stable()), rollbackCommand(s)))
 	default:
 		rollBack(s, why)
 	}

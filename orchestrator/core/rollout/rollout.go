@@ -30,7 +30,14 @@ func Begin(s *state.Service, v *state.Version, policy spec.Update) {
 func BeginScaling(s *state.Service) { begin(s, s.Current, s.Current.Spec.Update, state.Scale, 0) }
 
 // Revert starts the return to the version of an earlier release, also after StartOver. It waits for no dependency.
+//
+// If the stable version is newer and has other mounts, v takes its place at once. A replica that has run v is not ahead of the
+// newer version, so a later failure would otherwise return the replica to that version's data without a question.
 func Revert(s *state.Service, v *state.Version, release uint64) {
+	if stable := s.Stable(); stable != nil && stable.Number > v.Number &&
+		!state.ClaimsOf(s.Project, stable.Spec, 0).SameMounts(state.ClaimsOf(s.Project, v.Spec, 0)) {
+		s.Edit().StableNumber = v.Number
+	}
 	begin(s, v, cmp.Or(s.Current, v).Spec.Rollback, state.Revert, release)
 	Release(s)
 }

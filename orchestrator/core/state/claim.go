@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"mezzo/api/mezzo/services/spec"
@@ -26,8 +27,8 @@ import (
 // In this file, a service is "down" if it was removed, as by `mezzo down`. That does not mean an outage.
 
 // Claims describes what one service mounts; Store.Expand turns it into rows. For an existing service it is derived
-// from the current version. When the service is deleted, its Claims are stored as JSON for as long as its data
-// exists, so that a later `mezzo up` can still tell which mount the data belonged to.
+// from the current version. When the service is deleted, its Claims are stored as JSON for as long as its project
+// has data, so that a later `mezzo up` can still tell which mount the data belonged to, and which services are new.
 type Claims struct {
 	Project string       `json:"project"`
 	Service string       `json:"service"`
@@ -39,6 +40,10 @@ type Claims struct {
 	// KeepsAnonymous is set if anonymous volumes belong to the replicas rather than to single tasks. See
 	// spec.Service.KeepsVolumes.
 	KeepsAnonymous bool `json:"keeps_anonymous,omitempty"`
+	// Former is set in the stored claims of a service that new services may have replaced; see RetireClaims. It contains
+	// the claims that the service had. All other fields but Project and Service are then empty, so that the service
+	// holds on to no volume.
+	Former *Claims `json:"former,omitempty"`
 }
 
 // Claim is one row of the table of claims: a mount, and the name of one volume that it gets.
@@ -49,11 +54,10 @@ type Claim struct {
 	Name    string     // the volume's own name or an alias; pass it to Store.Lookup
 }
 
-// HasOwn reports whether v, the volume that the row leads to, contains or awaits data of the row's project. A
-// volume of another project counts if the row reaches it through an alias: the row's project has then kept the data
-// under a new name while the other project still used it. v may be nil.
-func (c Claim) HasOwn(v *Volume) bool {
-	return v.HasOrAwaitsData() && (v.Project == c.Project || v.Name != c.Name)
+// SameMounts reports whether two sets of claims give each replica the same volumes at the same mount points. It
+// ignores the number of replicas.
+func (c *Claims) SameMounts(other *Claims) bool {
+	return slices.Equal(c.Mounts, other.Mounts) && c.KeepsAnonymous == other.KeepsAnonymous && c.Global == other.Global
 }
 
 // ClaimsOf returns the claims that a service of project would have with the spec s and the given number of
@@ -335,10 +339,10 @@ func (st *Store) addDownClaims(c *Claims) {
 	st.downClaims[c.Project][c.Service] = c
 }
 
-// keepClaims stores the claims of a service that is being deleted, if they lead to data of its project. It merges
-// in the mounts of AdoptedClaims, so that the data of versions that a backup lacks stays claimed too.
+// keepClaims stores the claims of a service that is being deleted, if its project has data. It merges in the mounts of
+// AdoptedClaims, so that the data of versions that a backup lacks stays claimed too.
 func (s *Service) keepClaims() {
-	if s.OneOff != nil || s.Current == nil || s.Unclaimed {
+	if s.OneOff != nil || s.Current == nil {
 		return
 	}
 	c := s.Claims()
@@ -357,47 +361,130 @@ func (s *Service) keepClaims() {
 		}
 		c.Mounts = append(c.Mounts, slices.DeleteFunc(adopted.Mounts, isKnown)...)
 	}
-	if s.Store.hasOwnData(c) {
-		s.Store.addDownClaims(c)
-		s.Store.Journal.Put("claims/"+c.Title(), c)
+	switch st := s.Store; {
+	case s.Unclaimed:
+		st.retire(c)
+		st.releaseNeedlessClaims(s.Project)
+	case st.leadsToData(c) || st.needsClaims(s.Project):
+		st.saveClaims(c)
+	default:
+		st.releaseNeedlessClaims(s.Project)
 	}
 }
 
-// hasOwnData reports whether any row of the claims leads to data of their project, or the service may have written
-// to a host path.
-func (st *Store) hasOwnData(c *Claims) bool {
+func (st *Store) saveClaims(c *Claims) {
+	st.addDownClaims(c)
+	st.Journal.Put("claims/"+c.Title(), c)
+}
+
+// RetireClaims turns the stored claims of a deleted service, if there are any, into Claims.Former. They then serve only
+// to compare the service with its own data if it comes back.
+func (st *Store) RetireClaims(project, service string) {
+	if c := st.downClaims[project][service]; c != nil && c.Former == nil {
+		st.releaseClaims(project, service)
+		st.retire(c)
+	}
+}
+
+// retire stores c as Claims.Former if it leads to data of its project. A project that renames a service again and again
+// keeps only a limited number of these records.
+func (st *Store) retire(c *Claims) {
+	retired := &Claims{Project: c.Project, Service: c.Service, Former: c}
+	if st.leadsToData(retired) && len(st.downClaims[c.Project]) < maxRetired {
+		st.saveClaims(retired)
+	}
+}
+
+// maxRetired is the number of a project's stored claims from which retire adds no more.
+const maxRetired = 100
+
+// leadsToData reports whether a row of the claims leads to data that the service may have written or that its project
+// owns, or whether the service may have written to a host path. For retired claims, only the project's own volumes count.
+func (st *Store) leadsToData(stored *Claims) bool {
+	c := cmp.Or(stored.Former, stored)
 	if slices.ContainsFunc(c.Mounts, WritesToPath) && st.Volumes[HostPathsName(c.Project, c.Service)].HasData() {
 		return true
 	}
-	return slices.ContainsFunc(st.Expand(c), func(row Claim) bool { return row.HasOwn(st.Lookup(row.Name)) })
+	return slices.ContainsFunc(st.Expand(c), func(row Claim) bool {
+		v := st.Lookup(row.Name)
+		return v.HasOrAwaitsData() && (!row.Mount.ReadOnly && stored.Former == nil || v.Project == c.Project)
+	})
+}
+
+// ClaimsData reports whether any service of a project claims data, whether the service exists or is down.
+func (st *Store) ClaimsData(project string) bool {
+	for _, c := range st.downClaims[project] { // The order does not matter.
+		if st.leadsToData(c) {
+			return true
+		}
+	}
+	for _, s := range cmp.Or(st.Projects[project], &Project{}).Services {
+		mounts := s.Current != nil && len(s.Current.Spec.Task.Mounts)+len(s.AnonymousVolumes()) > 0
+		if mounts && !s.Unclaimed && st.leadsToData(s.Claims()) {
+			return true
+		}
+	}
+	return false
+}
+
+// needsClaims reports whether the claims of a project's deleted services must be kept. A deleted volume counts as data,
+// because an undelete or an import may bring the data back under the claimed name.
+func (st *Store) needsClaims(project string) bool {
+	if st.ClaimsData(project) {
+		return true
+	}
+	for _, d := range st.Trash { // The order does not matter.
+		if d.Volume.Project == project {
+			return true
+		}
+	}
+	return false
 }
 
 // ClaimsOfService returns the claims of the named service: the claims of its current version if it is in the model,
-// and otherwise its stored claims. It returns nil if there are none.
+// and otherwise its stored or retired claims. It returns nil if there are none.
 func (st *Store) ClaimsOfService(project, service string) *Claims {
 	if s := st.Service(project, service); s != nil {
 		return s.Claims()
 	}
-	return st.downClaims[project][service]
+	c := st.downClaims[project][service]
+	if c != nil && c.Former != nil {
+		return c.Former
+	}
+	return c
 }
 
-// HasDownClaims reports whether claims are stored for the named service, which was deleted.
+// HasDownClaims reports whether claims are stored for the named service, which was deleted, and are not retired.
 func (st *Store) HasDownClaims(project, service string) bool {
-	return st.downClaims[project][service] != nil
+	c := st.downClaims[project][service]
+	return c != nil && c.Former == nil
 }
 
-// ReleaseEmptyClaims deletes the stored claims of a project's deleted services if they no longer lead to any data
-// of the project.
-func (st *Store) ReleaseEmptyClaims(project string) {
-	for _, c := range st.DownClaims(project) {
-		if !st.hasOwnData(c) {
-			st.ReleaseClaims(c.Project, c.Service)
+// releaseNeedlessClaims deletes the stored claims of a project's deleted services if the project no longer has data.
+func (st *Store) releaseNeedlessClaims(project string) {
+	if len(st.downClaims[project]) > 0 && !st.needsClaims(project) {
+		for _, c := range st.DownClaims(project) {
+			st.releaseClaims(c.Project, c.Service)
 		}
 	}
 }
 
-// ReleaseClaims deletes the stored claims of a deleted service, if there are any. The volumes and their data stay.
-func (st *Store) ReleaseClaims(project, service string) {
+// releaseClaimsOn applies releaseNeedlessClaims to the projects that own or claim a volume which has been removed.
+func (st *Store) releaseClaimsOn(v *Volume) {
+	isOn := func(c *Claims) bool {
+		_, mounted := c.numberOf(v)
+		return mounted
+	}
+	for _, project := range sorted.Keys(st.downClaims) {
+		if project == v.Project || slices.ContainsFunc(st.DownClaims(project), isOn) {
+			st.releaseNeedlessClaims(project)
+			st.DropOrigins(project)
+		}
+	}
+}
+
+// releaseClaims deletes the stored claims of a deleted service, if there are any. The volumes and their data stay.
+func (st *Store) releaseClaims(project, service string) {
 	if st.downClaims[project][service] == nil {
 		return
 	}

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -310,6 +311,26 @@ func (v *Version) Declares(anonymous *Volume) bool {
 	return slices.ContainsFunc(v.Spec.Task.Mounts, func(m spec.Mount) bool {
 		return m.Target == anonymous.Target || anonymous.HasName(spec.AnonymousName(prefix, m.Target))
 	})
+}
+
+// maxImageVolumes limits the length of VersionRecord.ImageVolumes.
+const maxImageVolumes = 16
+
+// ImageVolumeKey returns the part of an anonymous volume's name that stands for its mount point, and so is the same for
+// all replicas.
+func ImageVolumeKey(project, service string, replica int, name string) string {
+	return fmt.Sprintf("%.64s", strings.TrimPrefix(name, spec.AnonymousPrefix(project, service, replica)))
+}
+
+// NoteImageVolume adds an anonymous volume that the task has reported to VersionRecord.ImageVolumes, unless the task's
+// spec declares that mount point.
+func (t *Task) NoteImageVolume(name, target string) {
+	s, v := t.Service(), t.Version
+	key := ImageVolumeKey(s.Project, s.Name, t.Slot.Number, name)
+	declared := slices.ContainsFunc(v.Spec.Task.Mounts, func(m spec.Mount) bool { return m.Target == target })
+	if !declared && !slices.Contains(v.ImageVolumes, key) && len(v.ImageVolumes) < maxImageVolumes {
+		v.Edit().ImageVolumes = append(slices.Clip(v.ImageVolumes), key)
+	}
 }
 
 // withKept returns names, followed by the elements of kept that names does not contain. It modifies neither slice.

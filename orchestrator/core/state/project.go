@@ -155,7 +155,7 @@ func (st *Store) AddOrigin(project string, o *api.Origin) {
 }
 
 // DropOrigins deletes a project's origins once the project has no services and no volumes left. Host paths and
-// external volumes don't count.
+// external volumes don't count, but a volume of another project does if a deleted service still claims to write to it.
 func (st *Store) DropOrigins(project string) {
 	if st.origins[project] == nil || st.Projects[project] != nil {
 		return
@@ -164,6 +164,13 @@ func (st *Store) DropOrigins(project string) {
 		if v.Project == project && !v.IsHostPaths() && !v.External {
 			return
 		}
+	}
+	isWritten := func(row Claim) bool {
+		v := st.Lookup(row.Name)
+		return !row.Mount.ReadOnly && v.HasData() && !v.External
+	}
+	if slices.ContainsFunc(st.DownClaims(project), func(c *Claims) bool { return slices.ContainsFunc(st.Expand(c), isWritten) }) {
+		return
 	}
 	delete(st.origins, project)
 	st.Journal.Put("origin/"+project, nil)

@@ -23,17 +23,21 @@ type Releases interface {
 	// WhyNoReturn returns why the service must not be rolled back to the given version automatically, so that only
 	// a user may do it. It returns "" if an automatic rollback is allowed.
 	WhyNoReturn(s *Service, to *Version) string
+	// RollbackFlags returns the flags that answer the questions about data in a user's rollback of the service to the
+	// given version, or in the rollback of its whole project if Covers is true.
+	RollbackFlags(s *Service, to *Version) []string
 }
 
 // noReleases is the default of Store.Releases. It behaves as if no project had a release.
 type noReleases struct{}
 
-func (noReleases) Needs(*Version) bool                   { return false }
-func (noReleases) Covers(*Service) bool                  { return false }
-func (noReleases) ServiceDeleted(*Service)               {}
-func (noReleases) TaskLaunched(*Task)                    {}
-func (noReleases) TaskEnded(*Task, restart.Cause)        {}
-func (noReleases) WhyNoReturn(*Service, *Version) string { return "" }
+func (noReleases) Needs(*Version) bool                       { return false }
+func (noReleases) Covers(*Service) bool                      { return false }
+func (noReleases) ServiceDeleted(*Service)                   {}
+func (noReleases) TaskLaunched(*Task)                        {}
+func (noReleases) TaskEnded(*Task, restart.Cause)            {}
+func (noReleases) WhyNoReturn(*Service, *Version) string     { return "" }
+func (noReleases) RollbackFlags(*Service, *Version) []string { return nil }
 
 // SetRelease records the number of the project's current release. 0 means that its releases were deleted.
 func (st *Store) SetRelease(p *Project, number uint64) {

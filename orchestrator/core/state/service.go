@@ -59,8 +59,8 @@ type ServiceRecord struct {
 	// bound.
 	FreezeReason string `json:"frozen,omitempty"`
 	Quarantine   string `json:"quarantine,omitempty"`
-	// Unclaimed is set on a removed service if a user has agreed to leave its data behind. The service's claims are
-	// then not kept when it is deleted; see keepClaims.
+	// Unclaimed is set on a service that its project's file lacks, once new services have taken over its mounts or a user
+	// has agreed to leave its data behind. The service's claims are then retired when it is deleted; see keepClaims.
 	Unclaimed bool `json:"unclaimed,omitempty"`
 	// Companions lists, by Title, the other services in the latest Compose file that write to this service's
 	// per-replica volumes. They count as Volume.Writers of each of these volumes, including volumes that are
@@ -389,7 +389,7 @@ func (s *Service) SetCurrent(v *Version) {
 	// The first version determines the kind of workload, and later versions can't change it.
 	if first {
 		s.Controller = s.Store.newController(s)
-		s.Store.ReleaseClaims(s.Project, s.Name)
+		s.Store.releaseClaims(s.Project, s.Name)
 	}
 	s.DependencyStatus = DependencyStatus{Working: true}
 	s.ClaimVolumes()

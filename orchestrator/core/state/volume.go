@@ -368,7 +368,7 @@ func (st *Store) ForgetVolume(v *Volume) {
 	st.dropVolume(v)
 	st.keepAliases(v)
 	st.dropMigrations(v.Project)
-	st.ReleaseEmptyClaims(v.Project)
+	st.releaseClaimsOn(v)
 	v.RetryUsers()
 	// Only a replica's own volume can still have users here. That replica is now free to start on another agent.
 	for _, s := range SortedServices(v.Users) {

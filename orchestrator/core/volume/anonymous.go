@@ -64,6 +64,7 @@ func RecordAnonymous(t *state.Task, reported []labels.Volume, live bool) {
 	})
 	var unwritten []labels.Volume
 	for _, r := range reported {
+		t.NoteImageVolume(r.Name, r.Target)
 		switch stem, _ := spec.AnonymousOwner(r.Name); {
 		case stem != s.Stem || !validName().MatchString(r.Name):
 		case !r.Written:

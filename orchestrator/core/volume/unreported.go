@@ -10,6 +10,7 @@ import (
 
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/orchestrator/core/event"
 	"mezzo/orchestrator/core/state"
@@ -36,13 +37,28 @@ func unwrittenOf(t *state.Task) []labels.Volume {
 	if t.Slot.Agent != "" {
 		return nil
 	}
-	return Unwritten(t)
+	return reportedUnwritten(t)
 }
 
-// Unwritten returns the anonymous volumes that had no data in the latest status of a task. The task may have written to them since.
-func Unwritten(t *state.Task) (all []labels.Volume) {
+// reportedUnwritten returns the anonymous volumes that had no data in the latest status of a task.
+func reportedUnwritten(t *state.Task) (all []labels.Volume) {
 	if t.Unwritten {
 		_ = json.Unmarshal([]byte(t.UnwrittenVolumes), &all) // The core has encoded it.
+	}
+	return all
+}
+
+// MayHaveWritten returns the anonymous volumes to which a task may have written since its latest status. For a task that
+// has not been seen running, these are the ones that its spec declares.
+func MayHaveWritten(t *state.Task) []labels.Volume {
+	all := reportedUnwritten(t)
+	if s := t.Service(); len(all) == 0 && t.Running.IsZero() && t.Version.Spec.KeepsVolumes() {
+		for _, m := range t.Version.Spec.Task.Mounts {
+			if m.Kind == spec.AnonymousMount && !m.ReadOnly {
+				name := spec.AnonymousName(spec.AnonymousPrefix(s.Project, s.Name, t.Slot.Number), m.Target)
+				all = append(all, labels.Volume{Name: name, Target: m.Target})
+			}
+		}
 	}
 	return all
 }
