@@ -20,16 +20,17 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/api/mesos/codec"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
+	"mezzo/api/mezzo/web"
 	"mezzo/api/wire/usage"
 	"mezzo/cli"
+	"mezzo/internal/taskstream"
+	"mezzo/internal/taskstream/streamtest"
 	"mezzo/internal/testenv"
 	"mezzo/master/core"
 	"mezzo/master/workload"
@@ -113,26 +114,22 @@ func (c *largeCluster) change(edit func(*core.Snapshot)) {
 // ServeHTTP counts the bytes of each answer. It applies the calls that change the cluster, and runs commands in tasks.
 func (c *largeCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r.Header.Del("Accept-Encoding")
-	if r.Method == http.MethodPost && r.Header.Get("Content-Type") != codec.Protobuf.ContentType() {
-		w.Header().Set("Connection", "close")
-		http.Error(w, "the process has ended", http.StatusNotFound) // the input of a command
+	if r.URL.Path == web.ExecPath { // each command exits with 0, and has no output
+		if r.Method == http.MethodGet {
+			command := taskstream.NewPipe(taskstream.MaxUnreadInput)
+			_, _ = command.Write(taskstream.Record(taskstream.Exit, []byte{0}))
+			command.CloseWrite()
+			streamtest.Serve(w, r, command)
+		}
 		return
 	}
 	body, _ := io.ReadAll(r.Body)
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	answer, ofAgent, ofMaster := httptest.NewRecorder(), &agent.Call{}, &master.Call{}
-	_, _ = proto.Unmarshal(body, ofAgent), proto.Unmarshal(body, ofMaster) // it is at most one of the two
-	switch {
-	case ofAgent.GetType() == agent.Call_LAUNCH_NESTED_CONTAINER_SESSION && ofAgent.LaunchNestedContainerSession != nil: // no output
-	case ofAgent.GetType() == agent.Call_WAIT_NESTED_CONTAINER && ofAgent.WaitNestedContainer != nil:
-		exited, _ := proto.Marshal(&agent.Response{WaitNestedContainer: &agent.Response_WaitNestedContainer{ExitStatus: new(int32(0))}})
-		_, _ = answer.Write(exited)
-	default:
-		if ofMaster.Type != nil {
-			c.change(func(s *core.Snapshot) { apply(s, ofMaster) })
-		}
-		c.server.Config.Handler.ServeHTTP(answer, r)
+	answer, call := httptest.NewRecorder(), &master.Call{}
+	if _ = proto.Unmarshal(body, call); call.Type != nil { // the request may be no call
+		c.change(func(s *core.Snapshot) { apply(s, call) })
 	}
+	c.server.Config.Handler.ServeHTTP(answer, r)
 	c.fetched.Add(int64(answer.Body.Len()))
 	maps.Copy(w.Header(), answer.Header())
 	w.WriteHeader(answer.Code)

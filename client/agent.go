@@ -20,8 +20,7 @@ import (
 	"mezzo/internal/pause"
 )
 
-// Agent calls the API of one agent. Commands mainly use it to start processes in a task's container and to stream their
-// input and output. Get one from Client.Agent.
+// Agent calls the API of one agent. Get one from Client.Agent. Package sandbox reads the output of tasks, and runs commands in them.
 type Agent struct {
 	Daemon
 	Warn     func(format string, args ...any) // reports that the agent is silent during a stream; may be nil
@@ -42,7 +41,7 @@ func (a *Agent) Call(ctx context.Context, c *agent.Call) (*agent.Response, error
 	}
 	r := Request{Path: operatorPath, Header: protobufHeader.Clone(), Body: body, MaxBytes: a.MaxBytes}
 	maps.Copy(r.Header, a.Header)
-	r.Repeatable = c.GetType() == agent.Call_WAIT_NESTED_CONTAINER || c.GetType() == agent.Call_GET_VOLUMES // they change nothing
+	r.Repeatable = c.GetType() == agent.Call_GET_VOLUMES // it changes nothing
 	answer, _, err := a.Read(ctx, r)
 	if err != nil {
 		return nil, err
@@ -62,10 +61,8 @@ func (a *Agent) Upload(ctx context.Context, r Request) error {
 	return a.Do(ctx, r, nil)
 }
 
-// Stream makes a call that streams the output of a process, and copies that output to stdout and
-// stderr until EOF. If onStart is not nil, Stream calls it as soon as the agent has accepted the
-// call, before copying any output.
-func (a *Agent) Stream(ctx context.Context, c *agent.Call, stdout, stderr io.Writer, onStart func()) error {
+// Stream makes a call that streams the output of a process, and copies that output to stdout and stderr until EOF.
+func (a *Agent) Stream(ctx context.Context, c *agent.Call, stdout, stderr io.Writer) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() { cancel(a.watch(ctx)) }()
@@ -83,9 +80,6 @@ func (a *Agent) Stream(ctx context.Context, c *agent.Call, stdout, stderr io.Wri
 		return err
 	}
 	defer resp.Body.Close()
-	if onStart != nil {
-		onStart()
-	}
 	records := recordio.NewReader(resp.Body, maxRecordBytes)
 	for {
 		rec, err := records.Next()
@@ -111,8 +105,7 @@ func (a *Agent) Stream(ctx context.Context, c *agent.Call, stdout, stderr io.Wri
 	}
 }
 
-// agentTimeout is how long a stream waits for a silent agent. It is long, because closing the stream of
-// `mezzo exec` kills its process.
+// agentTimeout is how long a stream waits for a silent agent.
 const agentTimeout = 2 * liveness.StallTimeout
 
 // watch checks that the agent is alive, which the stream of a quiet process does not show. It returns
@@ -144,91 +137,6 @@ func (a *Agent) watch(ctx context.Context) error {
 		}
 	}
 	return context.Cause(ctx)
-}
-
-// Input writes to the body of a long-running ATTACH_CONTAINER_INPUT request, which carries a
-// process's stdin and changes of its terminal size.
-type Input struct {
-	w *recordio.Writer
-	c io.Closer
-}
-
-// AttachInput connects to the stdin of the process in the given container. The request runs in a
-// goroutine, which calls done with the result.
-func (a *Agent) AttachInput(ctx context.Context, id *v1.ContainerID, done func(error)) (*Input, error) {
-	r, w := io.Pipe()
-	header := http.Header{"Content-Type": {recordIOType}, "Message-Content-Type": {codec.Protobuf.ContentType()}}
-	in := &Input{w: recordio.NewWriter(w), c: w}
-	go func() {
-		err := a.Do(ctx, Request{Path: operatorPath, Header: header, Stream: r}, nil)
-		_ = r.CloseWithError(io.ErrClosedPipe) // make further writes fail instead of blocking
-		done(err)
-	}()
-	// The first record of the stream must identify the container.
-	return in, in.send(&agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_CONTAINER_ID.Enum(), ContainerId: id})
-}
-
-func (in *Input) send(c *agent.Call_AttachContainerInput) error {
-	rec, err := codec.Protobuf.Marshal(&agent.Call{Type: agent.Call_ATTACH_CONTAINER_INPUT.Enum(), AttachContainerInput: c})
-	if err != nil {
-		return err
-	}
-	return in.w.Write(rec)
-}
-
-func (in *Input) io(p *agent.ProcessIO) error {
-	return in.send(&agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_PROCESS_IO.Enum(), ProcessIo: p})
-}
-
-// Write sends b to the process. An empty b means EOF.
-func (in *Input) Write(b []byte) (int, error) {
-	return len(b), in.io(&agent.ProcessIO{
-		Type: agent.ProcessIO_DATA.Enum(), Data: &agent.ProcessIO_Data{Type: agent.ProcessIO_Data_STDIN.Enum(), Data: b},
-	})
-}
-
-// SendEOF closes the process's stdin. It ignores errors, because the process may have exited
-// already.
-func (in *Input) SendEOF() {
-	if _, err := in.Write(nil); err == nil {
-		_ = in.c.Close() // ends the request body; closing a pipe never fails
-	}
-}
-
-// Resize sets the size of the process's terminal.
-func (in *Input) Resize(columns, rows int) error {
-	return in.io(&agent.ProcessIO{Type: agent.ProcessIO_CONTROL.Enum(), Control: &agent.ProcessIO_Control{
-		Type: agent.ProcessIO_Control_TTY_INFO.Enum(), TtyInfo: TTYInfo(columns, rows),
-	}})
-}
-
-// TTYInfo describes a terminal of this size, in characters.
-func TTYInfo(columns, rows int) *v1.TTYInfo {
-	return &v1.TTYInfo{WindowSize: &v1.TTYInfo_WindowSize{Rows: proto.Uint32(uint32(rows)), Columns: proto.Uint32(uint32(columns))}}
-}
-
-// Wait returns the exit code of a process as a shell would report it. It waits only for
-// liveness.CallTimeout, so call it after the process's output has ended.
-func (a *Agent) Wait(ctx context.Context, id *v1.ContainerID) (code int, err error) {
-	ctx, cancel := WithTimeout(ctx)
-	defer cancel()
-	resp, err := a.Call(ctx, &agent.Call{
-		Type:                agent.Call_WAIT_NESTED_CONTAINER.Enum(),
-		WaitNestedContainer: &agent.Call_WaitNestedContainer{ContainerId: id},
-	})
-	if err != nil {
-		return 0, err
-	}
-	w := resp.GetWaitNestedContainer()
-	if w.ExitStatus == nil {
-		return 0, errors.New("the agent lost its exit status")
-	}
-	// Decode the wait(2) status: the low 7 bits are the signal, and the next byte is the exit code.
-	status := int(w.GetExitStatus())
-	if sig := status & 0x7f; sig != 0 {
-		return 128 + sig, nil
-	}
-	return status >> 8 & 0xff, nil
 }
 
 // Signal sends a signal to a process.

@@ -5,14 +5,10 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"net/http/httptest"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"mezzo/api/mesos/codec"
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/internal/liveness"
 )
@@ -36,31 +32,9 @@ func TestStreamOfFrozenAgent(t *testing.T) {
 		freezes := time.Now().Add(time.Hour)
 		warnings := 0
 		a := &Agent{Daemon: Daemon{HTTP: &http.Client{Transport: quietAgent{freezes}}, Addr: "agent"}, Warn: func(string, ...any) { warnings++ }}
-		err := a.Stream(t.Context(), &agent.Call{}, io.Discard, io.Discard, nil)
+		err := a.Stream(t.Context(), &agent.Call{}, io.Discard, io.Discard)
 		if !errors.Is(err, liveness.ErrSilent) || time.Now().Before(freezes) || warnings < 2 {
 			t.Errorf("got %v after %d warnings, %v after the agent froze", err, warnings, time.Since(freezes))
 		}
 	})
-}
-
-// TestWaitOnClosedConnection checks that a command gets its exit code although the agent closes an
-// idle connection just when the call arrives on it.
-func TestWaitOnClosedConnection(t *testing.T) {
-	var calls atomic.Int32
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if calls.Add(1) == 2 {
-			panic(http.ErrAbortHandler)
-		}
-		answer, _ := codec.Protobuf.Marshal(&agent.Response{
-			WaitNestedContainer: &agent.Response_WaitNestedContainer{ExitStatus: new(int32(3 << 8))},
-		})
-		_, _ = w.Write(answer)
-	}))
-	defer server.Close()
-	a := &Agent{Daemon: Daemon{HTTP: server.Client(), Addr: server.Listener.Addr().String()}}
-	for range 2 {
-		if code, err := a.Wait(t.Context(), &v1.ContainerID{Value: new("shell")}); code != 3 || err != nil {
-			t.Errorf("got %d, %v; want the exit code 3", code, err)
-		}
-	}
 }

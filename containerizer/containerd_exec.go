@@ -34,19 +34,22 @@ import (
 // the process interface with containerd's exec API. Its standard streams are connected through named
 // pipes.
 type containerdProcess struct {
-	e         *containerdEngine // the engine that started it
-	container ids.ContainerID
-	id        string        // containerd's ID of the process, unique in the container
-	io        cio.IO        // copies between the pipes and the caller's streams; nil until p.open is called
-	dir       string        // holds the pipes; empty until p.open is called
-	lifeline  *os.File      // closing it ends the process and its descendants; nil if the container has no init
-	pid       uint32        // ID of the process, or of its init, on the host; 0 until it runs
-	started   chan struct{} // closed once the process runs
-	writes    atomic.Int32  // the writes to the caller's streams that are in progress
-	exited    atomic.Bool   // wait has received its exit status
-	mu        sync.Mutex    // guards the field below; held throughout p.remove
-	removed   bool
-	removedCh chan struct{} // closed when removed is set
+	e          *containerdEngine // the engine that started it
+	container  ids.ContainerID
+	id         string        // containerd's ID of the process, unique in the container
+	io         cio.IO        // copies between the pipes and the caller's streams; nil until p.open is called
+	dir        string        // holds the pipes; empty until p.open is called
+	lifeline   *os.File      // closing it ends the process and its descendants; nil if the container has no init
+	holdsInput bool          // the init keeps stdin open until closeInput
+	stdin      *os.File      // a write end of the process's stdin, if that is a pipe; set before started is closed
+	terminal   bool          // the process has one
+	pid        uint32        // ID of the process, or of its init, on the host; 0 until it runs
+	started    chan struct{} // closed once the process runs
+	writes     atomic.Int32  // the writes to the caller's streams that are in progress
+	exited     atomic.Bool   // wait has received its exit status
+	mu         sync.Mutex    // guards the field below; held throughout p.remove
+	removed    bool
+	removedCh  chan struct{} // closed when removed is set
 }
 
 var _ process = (*containerdProcess)(nil)
@@ -70,7 +73,7 @@ func (e *containerdEngine) exec(
 		return nil, err
 	}
 	p := &containerdProcess{
-		e: e, container: rec.id, id: newExecID(), started: make(chan struct{}), removedCh: make(chan struct{}),
+		e: e, container: rec.id, id: newExecID(), terminal: procSpec.Terminal, started: make(chan struct{}), removedCh: make(chan struct{}),
 	}
 	if slices.Contains(procSpec.Args, tasktool.Path) { // it is not the first word after dockerrun.InDirectory
 		if err := e.cfg.installTool(e.cfg.initDir(rec.id)); err != nil {
@@ -83,6 +86,11 @@ func (e *containerdEngine) exec(
 	p.lifeline, err = e.cfg.initDir(rec.id).openLifeline(p.id)
 	switch {
 	case err == nil:
+		if streams.Stdin != nil && !p.terminal {
+			if err := p.holdInput(); err != nil {
+				return nil, errors.Join(err, p.remove(ctx))
+			}
+		}
 		procSpec = underInit(procSpec, filepath.Join(initMount, p.id))
 	case !diskspace.IsFull(err): // Without a free inode, the process runs without an init, so its descendants may outlive it.
 		return nil, err
@@ -91,7 +99,7 @@ func (e *containerdEngine) exec(
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("encode process: %w", err), p.remove(ctx))
 	}
-	if err := p.open(streams, procSpec.Terminal); err != nil {
+	if err := p.open(streams); err != nil {
 		return nil, errors.Join(err, p.remove(ctx))
 	}
 	c := p.io.Config()
@@ -108,6 +116,9 @@ func (e *containerdEngine) exec(
 		return nil, errors.Join(explainExec(errgrpc.ToNative(err), procSpec.Args[0], procSpec.Cwd), p.remove(ctx))
 	}
 	inheritOOMScore(rec, p.pid)
+	if p.holdsInput {
+		p.stdin = openStdin(p.pid)
+	}
 	close(p.started)
 	if procSpec.ConsoleSize != nil {
 		// The runtime ignores the size in the spec. This fails in several ways if a short command has ended already, and
@@ -137,11 +148,8 @@ func newExecID() string {
 	return "exec-" + hex.EncodeToString(b[:])
 }
 
-// closeTimeout bounds how long closeInput tries to close the process's stdin.
-const closeTimeout = 10 * time.Second
-
 // open creates the named pipes and starts copying between them and the streams in s.
-func (p *containerdProcess) open(s Streams, terminal bool) (err error) {
+func (p *containerdProcess) open(s Streams) (err error) {
 	if err := os.MkdirAll(p.e.cfg.execDir(), 0o700); err != nil {
 		return err
 	}
@@ -150,18 +158,18 @@ func (p *containerdProcess) open(s Streams, terminal bool) (err error) {
 	}
 	var in io.Reader // if it stays nil, the process reads /dev/null, which saves a pipe and a call
 	if s.Stdin != nil {
-		in = &closingReader{s.Stdin, p.closeInput}
+		in = inputReader{s.Stdin, p}
 	}
 	out, errOut := s.Stdout, s.Stderr
 	if out == nil {
 		out = io.Discard
 	}
-	if errOut == nil || terminal {
+	if errOut == nil || p.terminal {
 		errOut = io.Discard
 	}
 	out, errOut = countedWriter{out, &p.writes}, countedWriter{errOut, &p.writes}
 	opts := []cio.Opt{cio.WithStreams(in, out, errOut), cio.WithFIFODir(p.dir)}
-	if terminal {
+	if p.terminal {
 		opts = append(opts, cio.WithTerminal)
 	}
 	p.io, err = cio.NewCreator(opts...)(p.id)
@@ -183,50 +191,6 @@ func (w countedWriter) Write(b []byte) (int, error) {
 	return w.to.Write(b)
 }
 
-// closingReader calls onEOF once, when the underlying reader returns EOF or another error. Closing
-// the stdin pipe is not enough to signal EOF to the process, because the shim keeps its own write
-// end open.
-type closingReader struct {
-	io.Reader
-	onEOF func()
-}
-
-func (r *closingReader) Read(b []byte) (int, error) {
-	n, err := r.Reader.Read(b)
-	if err != nil && r.onEOF != nil {
-		go r.onEOF() // in a goroutine, because it blocks until the process has started
-		r.onEOF = nil
-	}
-	return n, err
-}
-
-// closeInput tells the shim to close the process's input. It waits until the process runs,
-// because the shim ignores the call before that.
-func (p *containerdProcess) closeInput() {
-	select {
-	case <-p.started:
-	case <-p.removedCh:
-		return
-	}
-	ctx, cancel := context.WithTimeout(p.e.context(context.Background()), closeTimeout)
-	defer cancel()
-	for {
-		_, err := p.e.client.TaskService().CloseIO(ctx, &tasks.CloseIORequest{
-			ContainerID: string(p.container), ExecID: p.id, Stdin: true,
-		})
-		if err == nil {
-			return
-		}
-		select {
-		case <-p.removedCh:
-			return
-		case <-ctx.Done():
-			return
-		case <-time.After(retryMin):
-		}
-	}
-}
-
 // wait blocks until the process has exited and its output has been copied. It fails only if ctx is
 // done.
 func (p *containerdProcess) wait(ctx context.Context) (exit, error) {
@@ -240,6 +204,8 @@ func (p *containerdProcess) wait(ctx context.Context) (exit, error) {
 	if err == nil { // otherwise the shim or containerd was lost, and the exit code with it
 		x = exit{code: int(r.ExitStatus), at: r.ExitedAt.AsTime()}
 		p.exited.Store(true)
+	} else {
+		_ = p.lifeline.Close() // Nobody can learn the outcome, so the process must not go on. The lifeline may be nil or closed.
 	}
 	// Wait for the remaining output, with a timeout because another process may still hold the pipes
 	// open. The time spent waiting for the caller, such as a pager, does not count.
@@ -252,6 +218,9 @@ func (p *containerdProcess) wait(ctx context.Context) (exit, error) {
 	for idle := time.Duration(0); idle < drainTimeout; {
 		select {
 		case <-done:
+			if p.terminal && !x.unknown && !p.shimKnows(ctx) { // The shim copies a terminal's output, and may have died with a part of it.
+				x = exit{at: x.at, unknown: true}
+			}
 			return x, nil
 		case <-time.After(step):
 			if p.writes.Load() == 0 {
@@ -263,6 +232,12 @@ func (p *containerdProcess) wait(ctx context.Context) (exit, error) {
 	}
 	p.io.Cancel()
 	return x, nil
+}
+
+// shimKnows reports whether the shim still has the process.
+func (p *containerdProcess) shimKnows(ctx context.Context) bool {
+	_, err := p.e.client.TaskService().Get(p.e.context(ctx), &tasks.GetRequest{ContainerID: string(p.container), ExecID: p.id})
+	return err == nil
 }
 
 func (p *containerdProcess) resize(ctx context.Context, w Window) error {
@@ -310,6 +285,7 @@ func (p *containerdProcess) remove(ctx context.Context) error {
 	if err == nil || errors.Is(err, errs.Conflict) { // Conflict: it was never started
 		err = p.deleteProcess(ctx)
 	}
+	_ = p.stdin.Close() // it may be nil or closed
 	if p.io != nil {
 		p.io.Cancel()
 		err = errors.Join(err, p.io.Close())

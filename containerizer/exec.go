@@ -49,7 +49,8 @@ type Window struct{ Rows, Columns uint16 }
 // Streams are the input and the output of a process. Without Stdin the input is empty; without a writer the
 // output is dropped. With a terminal, all output goes to Stdout.
 type Streams struct {
-	Stdin          io.Reader // Process.Close waits for a Read in progress, so unblock the reader first
+	// Only io.EOF from Stdin ends the input. After another error, the process waits until it is killed.
+	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 }
 

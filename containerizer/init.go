@@ -1,7 +1,9 @@
 package containerizer
 
 import (
+	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -84,20 +86,37 @@ func (d initDir) install(p *specs.Process) error {
 	return nil
 }
 
+// upgrade replaces the init in d if an earlier release has written it. An init that already runs is not affected.
+func (d initDir) upgrade() error {
+	present, err := os.ReadFile(d.executable())
+	if wanted := tinyinit.Upgraded(present); err == nil && !bytes.Equal(present, wanted) {
+		return d.write(wanted)
+	}
+	return err
+}
+
+func (d initDir) executable() string { return filepath.Join(string(d), filepath.Base(initPath)) }
+
 // write creates d with the executable in it. All users can run it, whatever the agent's umask is.
 func (d initDir) write(executable []byte) error {
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return err
 	}
-	path := filepath.Join(string(d), filepath.Base(initPath))
+	temporary := d.executable() + "-" + rand.Text()
 	// A process that the agent forked now would inherit the open file, and cause "text file busy".
 	syscall.ForkLock.RLock()
-	err := os.WriteFile(path, executable, 0o700)
+	err := os.WriteFile(temporary, executable, 0o700)
 	syscall.ForkLock.RUnlock()
-	if err != nil {
-		return err
+	if err == nil {
+		err = errors.Join(os.Chmod(temporary, 0o555), os.Chmod(string(d), 0o755))
 	}
-	return errors.Join(os.Chmod(path, 0o555), os.Chmod(string(d), 0o755))
+	if err == nil {
+		err = os.Rename(temporary, d.executable())
+	}
+	if err != nil {
+		_ = os.Remove(temporary) // it may not exist
+	}
+	return err
 }
 
 func stagedInit(staging stagingDir) string { return filepath.Join(string(staging), "init") }

@@ -38,7 +38,7 @@ var relayedPaths = map[string][]access.Action{
 	"/health":   nil,
 	web.LogPath: readsSandboxes, web.FilesPath: readsSandboxes, web.FilePath: readsSandboxes, web.ArchivePath: readsSandboxes,
 	"/state": readsAgent, "/files/browse": readsAgent, "/files/read": readsAgent, "/files/download": readsAgent,
-	"/api/v1": controlsAgent, web.TerminalPath: controlsAgent,
+	"/api/v1": controlsAgent, web.TerminalPath: controlsAgent, web.ExecPath: controlsAgent,
 	web.StreamPath: readsSandboxes, // its key shows that the caller has chosen the task's command
 }
 
@@ -104,7 +104,7 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 // mayRelayAnonymously reports whether the caller of r may use a path of an agent that can't identify it. If not, it writes
 // the error response. Such an agent may allow everything and rely on a firewall, which the relay would bypass.
 func (h *agentRelay) mayRelayAnonymously(w http.ResponseWriter, r *http.Request, path string, actions []access.Action) bool {
-	if (path == "/api/v1" || path == web.TerminalPath || isDebug(path)) && !h.guard.LoggedIn(w, r, access.Write) {
+	if (path == "/api/v1" || path == web.TerminalPath || path == web.ExecPath || isDebug(path)) && !h.guard.LoggedIn(w, r, access.Write) {
 		return false
 	}
 	policy, c := h.guard.Policy(), guard.Caller(r.Context())

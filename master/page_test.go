@@ -54,6 +54,7 @@ func TestRelayWithoutCertificates(t *testing.T) {
 	for _, row := range []struct{ principal, secret, path, want string }{
 		{"web", "w", "/task/log?task=t", "200 agent /task/log?task=t"},
 		{"ads", "a", "/task/log?task=t", "403 " + refusal + "the agent can't identify you"},
+		{"web", "w", "/task/exec", "403 " + refusal + "the agent can't identify you"},
 		{"web", "w", "/task/terminal", "403 " + refusal + "the agent can't identify you"},
 		{"web", "w", "/api/v1", "403 " + refusal + "the agent can't identify you"},
 		{"web", "w", "/../state", "404 " + refusal + "no endpoint"},

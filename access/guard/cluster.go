@@ -73,12 +73,18 @@ func (g *Guard) Serve(w http.ResponseWriter, r *http.Request, p access.Path, nex
 	if r = g.Enter(w, r, p); r == nil {
 		return
 	}
-	if c := Caller(r.Context()); c.Principal != "" && g.deps.Cluster != nil {
-		ctx, done := g.deps.Cluster.Track(r.Context(), c)
-		defer done()
-		r = r.WithContext(ctx)
+	ctx, done := g.Track(r.Context())
+	defer done()
+	next(w, r.WithContext(ctx))
+}
+
+// Track returns a context that also ends with the login of the caller in ctx. It is for work that outlives a request, whose own
+// context ends in that way already. Call done when the work has ended.
+func (g *Guard) Track(ctx context.Context) (tracked context.Context, done func()) {
+	if c := Caller(ctx); c.Principal != "" && g.deps.Cluster != nil {
+		return g.deps.Cluster.Track(ctx, c)
 	}
-	next(w, r)
+	return ctx, func() {}
 }
 
 // checkCurrent returns an error if the login of c has ended, or if this server can't know that yet.

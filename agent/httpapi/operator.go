@@ -54,6 +54,12 @@ func (s *Server) operator(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Expecting no '"+messageContentType+"' without "+recordioType, http.StatusUnsupportedMediaType)
 		return
 	}
+	s.withCall(w, r, func(call *agent.Call) { s.operate(w, r, call) })
+}
+
+// withCall passes the call in the body of r to use, and charges it to the caller meanwhile. If there is no valid call, it writes the
+// error response.
+func (s *Server) withCall(w http.ResponseWriter, r *http.Request, use func(*agent.Call)) {
 	in, ok := codec.ForContentType(r.Header.Get("Content-Type"))
 	if !ok {
 		http.Error(w, "Expecting 'Content-Type' of application/json or application/x-protobuf", http.StatusUnsupportedMediaType)
@@ -73,6 +79,11 @@ func (s *Server) operator(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	body.Body = nil // free the raw body: the account is charged for only one copy of the call
+	use(call)
+}
+
+// operate authorizes a call and answers it.
+func (s *Server) operate(w http.ResponseWriter, r *http.Request, call *agent.Call) {
 	if !s.authorizeCall(w, r, call) {
 		return
 	}

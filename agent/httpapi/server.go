@@ -167,6 +167,7 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		web.ArchivePath:       s.handler(s.taskArchive),
 		web.TerminalPath:      s.taskTerminal,
 		web.StreamPath:        s.handler(s.taskStream),
+		web.ExecPath:          s.taskExec,
 		"/debug":              s.debug,
 		backup.VolumePath:     s.volumeArchive,
 		volumes.StepsPath:     s.volumeOperation,

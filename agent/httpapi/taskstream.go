@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 
 	"github.com/coder/websocket"
 
 	"mezzo/agent/launch"
 	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mezzo/web"
 	"mezzo/internal/taskstream"
@@ -38,12 +40,7 @@ func (s *Server) taskStream(w http.ResponseWriter, r *http.Request) error {
 		_, err := s.placeInTask(r, t, "") // for its refusal
 		return err
 	}
-	if t.hasInput && t.container != nil && !s.authorizeCall(w, r, &agent.Call{
-		Type: agent.Call_ATTACH_CONTAINER_INPUT.Enum(),
-		AttachContainerInput: &agent.Call_AttachContainerInput{
-			Type: agent.Call_AttachContainerInput_CONTAINER_ID.Enum(), ContainerId: t.container,
-		},
-	}) {
+	if t.hasInput && t.container != nil && !s.authorizeCall(w, r, inputCall(t.container)) {
 		return nil
 	}
 	q := r.URL.Query()
@@ -55,31 +52,44 @@ func (s *Server) taskStream(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return fmt.Errorf("connect to the task's shim: %w: %w", err, errs.Unavailable)
 	}
-	defer shim.Close()
+	s.relayStream(w, r, shim)
+	return nil
+}
+
+// inputCall returns the call whose permissions are needed to send input to a container or a session.
+func inputCall(id *v1.ContainerID) *agent.Call {
+	return &agent.Call{Type: agent.Call_ATTACH_CONTAINER_INPUT.Enum(), AttachContainerInput: &agent.Call_AttachContainerInput{
+		Type: agent.Call_AttachContainerInput_CONTAINER_ID.Enum(), ContainerId: id,
+	}}
+}
+
+// relayStream turns r into a WebSocket, and copies bytes between that and the far end of a stream, which it closes.
+func (s *Server) relayStream(w http.ResponseWriter, r *http.Request, far net.Conn) {
+	defer far.Close()
 	client := acceptSocket(w, r, s.accounts.unsent)
 	if client == nil {
-		return nil
+		return
 	}
 	defer client.close()
 	client.conn.SetReadLimit(taskstream.MaxFrameBytes)
-	context.AfterFunc(client.ctx, func() { shim.Close() })
+	context.AfterFunc(client.ctx, func() { far.Close() })
 	received := make(chan struct{})
 	go func() {
 		defer close(received)
 		client.receive(func(_ websocket.MessageType, message []byte) {
-			_, _ = shim.Write(message) // the loop below notices a shim that has gone
+			_, _ = far.Write(message) // the loop below notices an end that has gone
 		})
 	}()
 	for buffer := make([]byte, 32<<10); ; {
-		n, err := shim.Read(buffer)
+		n, err := far.Read(buffer)
 		if err != nil {
-			return nil
+			return
 		}
 		if client.write(websocket.MessageBinary, buffer[:n]) != nil {
-			// The client may have left with a last frame, which lets the shim forget the stream.
+			// The client may have left with a last frame, which lets the far end forget the stream.
 			client.close()
 			<-received
-			return nil
+			return
 		}
 	}
 }

@@ -5,14 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/views"
+	"mezzo/cli/internal/attach"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
@@ -78,13 +77,16 @@ func (c *console) copyStream(ctx context.Context, m *runTask) error {
 		Stdout: m.output(c.d.Stdout), Stderr: m.output(c.d.Stderr), Answered: func() { m.steps.Add(1) },
 	}
 	s.AfterAttempt = resolve.AfterAttempt(&s.Agent, c.op, m.agent, c.warn)
-	if c.interactive && c.d.Stdin != nil {
-		s.Stdin = input{c.d.Stdin}
+	if c.interactive {
+		s.Stdin = attach.Stdin(c.d)
 	}
 	if c.interactive && c.terminal { // Without --stdin, the local terminal stays as it is, so that Ctrl-C interrupts this command.
 		restore := func() {}
 		defer func() { restore() }()
-		s.Connected = func() { restore = c.takeKeyboard(s) }
+		s.Connected = func() {
+			c.attached.Store(true) // turns off progress messages
+			restore = attach.TakeKeyboard(c.d.Keyboard, s)
+		}
 	}
 	if !c.labelled {
 		return s.Copy(ctx)
@@ -97,17 +99,6 @@ func (c *console) copyStream(ctx context.Context, m *runTask) error {
 		return err
 	}
 	return errors.Join(err, stdout.Flush(), stderr.Flush())
-}
-
-// input is the stdin of this command. It is empty if it is not open for reading, which is how nohup leaves it.
-type input struct{ io.Reader }
-
-func (in input) Read(b []byte) (int, error) {
-	n, err := in.Reader.Read(b)
-	if errors.Is(err, syscall.EBADF) {
-		err = io.EOF
-	}
-	return n, err
 }
 
 // agentOf returns the agent on which m runs, or ran. It waits for the end of a failover.

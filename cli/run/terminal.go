@@ -6,7 +6,6 @@ import (
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/internal/attach"
 	"mezzo/cli/internal/cmdutil"
-	"mezzo/client/sandbox"
 )
 
 // checkTerminal validates --stdin (s.interactive) and --tty of `mezzo run`. With --tty, it also sets the task's TERM
@@ -30,24 +29,4 @@ func (s *runSpec) checkTerminal(d cmdutil.Deps) error {
 		s.env = append([]string{attach.TerminalType(d)}, s.env...)
 	}
 	return nil
-}
-
-// takeKeyboard switches the local terminal to raw mode, so that every key goes to the task, and forwards changes of its size. The caller
-// must call the result.
-func (c *console) takeKeyboard(s *sandbox.Stream) (release func()) {
-	c.attached.Store(true) // turns off progress messages
-	restore, err := c.d.Keyboard.Raw()
-	resized, stop := c.d.Keyboard.Resized()
-	s.Resize(c.d.Keyboard.Size()) // it may have changed while the task waited
-	go func() {
-		for range resized {
-			s.Resize(c.d.Keyboard.Size())
-		}
-	}()
-	return func() {
-		stop()
-		if err == nil {
-			restore()
-		}
-	}
 }

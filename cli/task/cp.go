@@ -66,7 +66,11 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 		if _, err := os.Stat(source); toTask != "" && err != nil {
 			return fmt.Errorf("%s: %w", source, errors.Unwrap(err))
 		}
-		client, container, err := runningContainer(ctx, d, op, fromTask+toTask)
+		toolArgs := []string{tasktool.PackVerb, source}
+		if toTask != "" {
+			toolArgs = []string{tasktool.UnpackVerb, target, tasktool.NameOf(source)}
+		}
+		_, tool, err := newToolRun(ctx, d, op, fromTask+toTask, user, toolArgs...)
 		var ended *resolve.KnownTask
 		if err != nil && fromTask != "" {
 			ended, err = findEnded(ctx, d, op, fromTask, err)
@@ -88,7 +92,6 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 				}
 			},
 		}
-		tool := toolRun{client: client, container: container, user: user, warn: op.Progress}
 		unpack := func(archive io.Reader) error {
 			return tasktool.Unpack(archive, target, tasktool.NameOf(source), allLinks, options)
 		}
@@ -96,10 +99,8 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 		case ended != nil:
 			err = copyFromSandbox(ctx, op, ended, source, unpack)
 		case toTask != "":
-			tool.args = []string{tasktool.UnpackVerb, target, tasktool.NameOf(source)}
 			err = tool.run(ctx, func(_ io.Reader, stdin io.Writer) error { return tasktool.Pack(stdin, source, options) })
 		default:
-			tool.args = []string{tasktool.PackVerb, source}
 			err = tool.run(ctx, func(stdout io.Reader, _ io.Writer) error { return unpack(stdout) })
 		}
 		if err != nil || !o.JSON() {

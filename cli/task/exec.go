@@ -2,12 +2,15 @@ package task
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"math"
 	"path"
 	"strconv"
 	"strings"
+	"sync/atomic"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
@@ -22,19 +25,21 @@ import (
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
 	"mezzo/client"
+	"mezzo/client/sandbox"
 )
 
 const execLong = `Run a command in the container of a running task. The command sees the task's files and
 network, and shares its user and limits.
 
 The exit code is the command's, or:
-  125  the command could not run
+  125  the command could not run, or its input or output is incomplete
   126  the command exists but can't be executed
   127  the command does not exist
 
 The command reads your input. If your input and output are a terminal, it gets a terminal
 too, and all keys go to the command; -T prevents that. Without a terminal, Ctrl-C
-interrupts the command, and a second Ctrl-C kills it.
+interrupts the command, and a second Ctrl-C kills it. If your input or the connection fails,
+the command is killed, and does not see an end of its input.
 
 With --detach the command has no input, and its output is discarded. It ends at the latest
 with the task, or when its agent restarts.
@@ -135,13 +140,7 @@ func ExecCommand(d cmdutil.Deps) *cobra.Command {
 	return cmd
 }
 
-// runningContainer returns the container of a running task and a client of its agent.
-func runningContainer(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref string) (*client.Agent, *v1.ContainerID, error) {
-	_, to, container, err := runningTask(ctx, d, op, ref)
-	return to, container, err
-}
-
-// runningTask is like runningContainer, and also returns the task.
+// runningTask returns a running task, a client of its agent, and its container.
 func runningTask(
 	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref string,
 ) (*views.Task, *client.Agent, *v1.ContainerID, error) {
@@ -176,35 +175,81 @@ func runningTask(
 // execMode says how a command is connected to the user.
 type execMode struct{ interactive, tty, detach bool }
 
+// session is a command for a running task. To the agent, it is a container that is nested in the task's container.
+type session struct {
+	agent  *client.Agent
+	launch *agent.Call_LaunchNestedContainerSession
+	stream *sandbox.Stream // has no input and no writers yet
+}
+
+// newSession finds the running task that ref means, and prepares a command for it.
+func newSession(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref string, c *v1.CommandInfo) (*views.Task, *session, error) {
+	task, to, parent, err := runningTask(ctx, d, op, ref)
+	if err != nil {
+		return nil, nil, err
+	}
+	s := &session{
+		agent: to, stream: &sandbox.Stream{HTTP: to.HTTP, Agent: to.Addr},
+		launch: &agent.Call_LaunchNestedContainerSession{ContainerId: &v1.ContainerID{Value: new(rand.Text()), Parent: parent}, Command: c},
+	}
+	s.stream.AfterAttempt = resolve.AfterAttempt(&s.stream.Agent, op, task.Agent, op.Progress)
+	return task, s, nil
+}
+
+// runAttached connects the user to the command, and returns its exit code.
+func (s *session) runAttached(ctx context.Context, d cmdutil.Deps, mode execMode) (int, error) {
+	s.stream.Stdout, s.stream.Stderr = d.Stdout, d.Stderr
+	if mode.interactive {
+		s.stream.Stdin = attach.Stdin(d)
+	}
+	if mode.tty {
+		if d.Keyboard == nil {
+			return 0, errors.New("--tty: this is not a terminal; leave --tty out")
+		}
+		columns, rows := d.Keyboard.Size()
+		size := &v1.TTYInfo_WindowSize{Columns: new(uint32(columns)), Rows: new(uint32(rows))}
+		s.launch.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), TtyInfo: &v1.TTYInfo{WindowSize: size}}
+	}
+	var started atomic.Bool
+	release := func() {}
+	defer func() { release() }()
+	s.stream.Connected = func() {
+		started.Store(true)
+		if mode.tty && mode.interactive { // Without input, the local terminal stays as it is, so that Ctrl-C still interrupts.
+			release = attach.TakeKeyboard(d.Keyboard, s.stream)
+		}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		// The first interrupt goes to the command, but not through the stream, in which it would wait behind unread input.
+		for forward := true; ; forward = false {
+			select {
+			case <-d.Interrupts:
+			case <-ctx.Done():
+				return
+			}
+			if !forward || !started.Load() || s.agent.Signal(ctx, s.launch.GetContainerId(), int32(syscall.SIGINT)) != nil {
+				cancel(errors.New("interrupted"))
+			}
+		}
+	}()
+	return s.stream.Exec(ctx, s.launch)
+}
+
 // execInTask runs a command in a task's container and returns its exit code.
 func execInTask(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref string, c *v1.CommandInfo, mode execMode) (int, error) {
-	to, parent, err := runningContainer(ctx, d, op, ref)
+	_, s, err := newSession(ctx, d, op, ref, c)
 	if err != nil {
 		return 0, err
 	}
-	// The command runs as a session: a container that is nested in the task's container, and lives
-	// only as long as this request.
-	id := attach.NewSessionID(parent)
-	launch := &agent.Call_LaunchNestedContainerSession{ContainerId: id, Command: c}
-	var keyboard cmdutil.Keyboard
-	if mode.tty {
-		keyboard = d.Keyboard
-		if keyboard == nil {
-			return 0, errors.New("--tty: this is not a terminal; leave --tty out")
-		}
-		columns, rows := keyboard.Size()
-		launch.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), TtyInfo: client.TTYInfo(columns, rows)}
+	var exit int
+	if mode.detach { // it has no input and no output
+		call := &agent.Call{Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(), LaunchNestedContainerSession: s.launch}
+		err = s.agent.Stream(ctx, call, d.Stdout, d.Stderr)
+	} else {
+		exit, err = s.runAttached(ctx, d, mode)
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	s := attach.New(d, to, id, cancel)
-	defer s.End()
-	err = to.Stream(ctx, &agent.Call{Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(), LaunchNestedContainerSession: launch},
-		d.Stdout, d.Stderr, func() {
-			if !mode.detach {
-				s.Begin(ctx, mode.interactive, keyboard)
-			}
-		})
 	switch code := launchFailureCode(err); code {
 	case 0: // success, or another error, which is handled below
 	case cmdutil.CodeNotFound:
@@ -213,10 +258,7 @@ func execInTask(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref s
 		return 0, &cmdutil.ExitError{Code: code, Err: fmt.Errorf("%s: can't be executed in task %s: "+
 			"it is not a program, or the user may not execute it", c.GetValue(), ref)}
 	}
-	if err != nil || mode.detach {
-		return 0, err
-	}
-	return to.Wait(ctx, id)
+	return exit, err
 }
 
 // launchFailureCode maps the agent's error for a command that could not be started to a shell's exit
@@ -245,12 +287,12 @@ func AttachCommand(d cmdutil.Deps) *cobra.Command {
 		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.TaskIDs(false /* includeEnded */)),
 	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, _ *cmdutil.Options, args []string) error {
-		to, id, err := runningContainer(ctx, d, op, args[0])
+		_, to, id, err := runningTask(ctx, d, op, args[0])
 		if err != nil {
 			return err
 		}
 		return to.Stream(ctx, &agent.Call{
 			Type: agent.Call_ATTACH_CONTAINER_OUTPUT.Enum(), AttachContainerOutput: &agent.Call_AttachContainerOutput{ContainerId: id},
-		}, d.Stdout, d.Stderr, nil)
+		}, d.Stdout, d.Stderr)
 	})
 }

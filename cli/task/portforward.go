@@ -164,7 +164,7 @@ func (f *portForwarder) run(ctx context.Context) error {
 
 // session finds the task, and forwards connections until the program in it ends. It never returns nil.
 func (f *portForwarder) session(ctx context.Context) error {
-	task, client, container, err := runningTask(ctx, f.d, f.op, f.ref)
+	task, tool, err := newToolRun(ctx, f.d, f.op, f.ref, "", tasktool.ForwardVerb)
 	if err != nil {
 		return err
 	}
@@ -172,7 +172,6 @@ func (f *portForwarder) session(ctx context.Context) error {
 		return fmt.Errorf("%s now means the unrelated task %s; run the command again to forward to that", f.ref, task.ID)
 	}
 	f.task = task
-	tool := toolRun{client: client, container: container, args: []string{tasktool.ForwardVerb}, warn: f.op.Progress}
 	return tool.run(ctx, func(stdout io.Reader, stdin io.Writer) error {
 		fromTool := &watchedReader{Reader: stdout, begun: make(chan struct{}), ended: make(chan struct{})}
 		forwarder, err := tasktool.NewForwarder(ctx, fromTool, stdin)

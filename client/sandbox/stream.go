@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -39,7 +40,7 @@ func NewStreamKey() (key, digest string) {
 }
 
 // Stream carries the stdin, stdout and stderr of a task that was submitted with a spec.Stream. Unlike a Log, it loses nothing: a slow
-// writer slows the task. A task has one Stream, and its Copy can be called once.
+// writer slows the task. A task has one Stream, and its Copy can be called once. Exec uses a Stream for a command in any running task.
 type Stream struct {
 	HTTP            *http.Client // reaches the agent, with the login
 	Agent           string       // "host:port"
@@ -57,7 +58,9 @@ type Stream struct {
 	// Answered, if not nil, is called whenever the agent has sent something.
 	Answered func()
 
-	pipe *taskstream.Pipe // this client's end; nil before Copy
+	pipe      *taskstream.Pipe // this client's end; nil before Copy
+	isCommand bool             // set by Exec
+	exit      []byte           // the data of the record taskstream.Exit; valid only once Copy has succeeded
 }
 
 // Copy copies input and output until the task has ended. Call it once the task is known to have started. It returns nil only if all
@@ -190,6 +193,9 @@ func (s *Stream) dial(ctx context.Context, addr string) (io.ReadWriteCloser, err
 	ctx, cancel := context.WithTimeoutCause(ctx, liveness.CallTimeout, errSilent)
 	defer cancel()
 	target := "ws://" + addr + web.StreamPath + "?" + url.Values{"framework": {s.Framework}, "task": {s.Task}}.Encode()
+	if s.isCommand {
+		target = "ws://" + addr + web.ExecPath
+	}
 	conn, resp, err := websocket.Dial(ctx, target, &websocket.DialOptions{
 		HTTPClient: s.HTTP, HTTPHeader: http.Header{web.StreamKeyHeader: {s.Key}},
 	})
@@ -228,6 +234,9 @@ func (s *socket) Close() error { return s.ws.CloseNow() }
 func (s *Stream) copyOutput() error {
 	writers := map[taskstream.Kind]io.Writer{taskstream.Stdout: s.Stdout, taskstream.Stderr: s.Stderr}
 	return taskstream.ReadRecords(s.pipe, func(kind taskstream.Kind, data []byte) error {
+		if kind == taskstream.Exit {
+			s.exit = bytes.Clone(data)
+		}
 		if w := writers[kind]; w != nil {
 			if _, err := w.Write(data); err != nil {
 				return &WriteError{err}

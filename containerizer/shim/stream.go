@@ -24,8 +24,6 @@ const (
 	// lastOutputBytes is how much a stream takes beyond its window once the container has exited. A task can enlarge each of its two
 	// pipes to 1 MiB, and the log must get their content without waiting for the client.
 	lastOutputBytes = 2<<20 + 64<<10
-	// maxUnreadInput is the window, and the one write by which a client may exceed it.
-	maxUnreadInput = taskstream.Window + 2*taskstream.MaxRecordBytes
 	// agentPatience is how long a stream waits for an agent that is down, as a multiple of Stream.Patience.
 	agentPatience = 8
 	// looks is how often a stream checks its client within Stream.Patience.
@@ -71,7 +69,7 @@ func newStream(config Stream) (*stream, error) {
 	if err := os.Rename(temp, config.Socket); err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
-	return &stream{Stream: config, pipe: taskstream.NewPipe(maxUnreadInput), listener: listener, sources: [2]int{-1, -1}}, nil
+	return &stream{Stream: config, pipe: taskstream.NewPipe(taskstream.MaxUnreadInput), listener: listener, sources: [2]int{-1, -1}}, nil
 }
 
 // tap puts the stream between the container and the log: it takes the sources of o, and gives o new ones.

@@ -35,10 +35,10 @@ func whileSupervised(t *testing.T, name string, input bool, test func(s *supervi
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &supervised{
-				t: t, agent: result(OpenStreams(t.TempDir())), client: taskstream.NewPipe(maxUnreadInput),
+				t: t, agent: result(OpenStreams(t.TempDir())), client: taskstream.NewPipe(taskstream.MaxUnreadInput),
 				exited: make(chan struct{}), done: make(chan struct{}),
 			}
-			s.stream = &stream{Stream: *result(s.agent.New("team", "job", input)), pipe: taskstream.NewPipe(maxUnreadInput)}
+			s.stream = &stream{Stream: *result(s.agent.New("team", "job", input)), pipe: taskstream.NewPipe(taskstream.MaxUnreadInput)}
 			s.Patience = testPatience
 			go func() {
 				defer close(s.done)

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// A container keeps the init that it was launched with, so a later release of the agent talks to
+// A container's PID 1 is the init that it was launched with, so a later release of the agent talks to
 // this one. The arguments, Name and Suspend must therefore keep their meanings.
 const (
 	// Name is the name that the init gives its process once it is ready to receive signals.

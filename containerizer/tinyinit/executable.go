@@ -35,6 +35,12 @@ func code() []byte {
 	}
 }
 
+// Upgraded returns this release's init, with the setting of the init that Executable has returned in this or an earlier release.
+func Upgraded(executable []byte) []byte {
+	const at = dataOffset + int(unsafe.Offsetof(preset{}.dropKill))
+	return Executable(len(executable) > at && executable[at] != 0)
+}
+
 // Executable returns the init as an ELF file for this machine. With dropKill, the init keeps
 // CAP_KILL for itself and takes it from the command.
 func Executable(dropKill bool) []byte {

@@ -13,6 +13,12 @@ type memory struct {
 
 	oldMask    uint64     // the signal mask that the command inherits
 	lifeline   int64      // descriptor of the lifeline; 0 if there is none
+	input      int64      // descriptor that keeps stdin open; 0 before the agent has asked for it, and negative if there is none
+	self       int64      // the init's PID
+	group      int64      // the command's process group, negated as for kill(2)
+	round      int64      // the round that the current sweep is; 0 if it acts only on children
+	entry      uint64     // address of the current entry in entries
+	pid        int64      // the process of the current entry
 	procDir    int64      // descriptor of /proc during a sweep
 	signaled   int64      // 1 if the current sweep has signaled a process
 	entriesEnd uint64     // address at which the valid part of entries ends
@@ -20,19 +26,27 @@ type memory struct {
 	forwarded  [128]byte  // by signal number: 1 if the command was sent that signal
 	entries    [2048]byte // directory entries of /proc
 
-	// asked has a bit for each possible PID, which is set once that orphan has been sent the stop
-	// signal. Pages that are never written cost no memory.
-	asked [1 << 22 / 8]byte
+	// marked has a bit for each possible PID, which is set once that orphan has been sent the stop
+	// signal, or that descendant SIGSTOP. Pages that are never written cost no memory.
+	marked [maxPIDs / 8]byte
 }
+
+const (
+	maxPIDs = 1 << 22 // the kernel's limit
+	// firstRound limits the rounds that stop descendants, because a process that forks and exits could outrun all of them.
+	firstRound = 16 //nolint:unused // program.h uses it
+)
 
 // preset is the part of memory that Executable fills in.
 type preset struct {
 	allSignals  uint64    // a signal set
 	childSignal uint64    // the signal set that has only SIGCHLD
-	dropKill    uint64    // 1 if the command must not inherit CAP_KILL
+	dropKill    uint64    // 1 if the command must not inherit CAP_KILL; Upgraded needs it at this offset
 	capHeader   [2]uint32 // the first argument of capget(2)
 	name        text      // Name
 	procPath    text      // "/proc"
+	statName    text      // "stat"
+	stdinPath   text      // where the init can open its stdin again
 	cannotRun   text      // the beginning of the error message
 	reasons     [reasonCount]text
 }
@@ -56,6 +70,7 @@ func newPreset(dropKill bool) preset {
 	p := preset{
 		allSignals: ^uint64(0), childSignal: 1 << (syscall.SIGCHLD - 1), capHeader: [2]uint32{capabilityVersion3},
 		name: newText(Name), procPath: newText("/proc"), cannotRun: newText(Name + ": cannot run "),
+		statName: newText("stat"), stdinPath: newText("/proc/self/fd/0"),
 	}
 	if dropKill {
 		p.dropKill = 1

@@ -35,11 +35,13 @@
 #define SIGIO 29
 #define SIG_SETMASK 2
 #define AT_FDCWD -100
+#define O_WRONLY 1
 #define O_NONBLOCK 0x800
 #define O_ASYNC 0x2000
 #define O_CLOEXEC 0x80000
 #define F_SETFL 4
 #define F_SETOWN 8
+#define F_GETPIPE_SZ 1032
 #define PR_SET_NAME 15
 #define PR_SET_CHILD_SUBREAPER 36
 #define TIOCSPGRP 0x5410
@@ -52,11 +54,30 @@
 #define D_RECLEN 16
 #define D_NAME 19
 
+#define STAT_BYTES 100 // of /proc/PID/stat; they include the parent
+#define CLOSING_PARENTHESIS 41
+
 // Offsets from STACK.
 #define ARGC 0
 #define ARGV0 8
 #define LIFELINE_ARG 16
 #define FIRST_CANDIDATE 24
+
+// FIND_MARK tests bit N%8 of marked[N/8], and sets RESULT to 0 if the process N has no mark. SET_MARK can then set that bit. Both
+// use N and Q.
+#define FIND_MARK \
+	SET(RESULT, N); \
+	MASK(RESULT, $7); \
+	SET(Q, $1); \
+	SHIFT_LEFT(Q, RESULT); \
+	SHIFT_RIGHT(N, $3); \
+	PLUS(N, AT(memory_marked)); \
+	LOAD_BYTE(RESULT, N, 0); \
+	MASK(RESULT, Q)
+#define SET_MARK \
+	LOAD_BYTE(RESULT, N, 0); \
+	PLUS(RESULT, Q); \
+	STORE_BYTE(N, 0, RESULT)
 
 // Start. All signals stay blocked, and the main loop takes them one at a time. The kernel drops
 // signals that PID 1 does not handle, but not blocked ones.
@@ -64,11 +85,14 @@
 	SYS(const_sysSigprocmask, $SIG_SETMASK, AT(preset_allSignals), AT(memory_oldMask), $8)
 	SYS(const_sysPrctl, $PR_SET_NAME, AT(preset_name), $0, $0)
 	SYS(const_sysPrctl, $PR_SET_CHILD_SUBREAPER, $1, $0, $0) // orphans become our children
+	SET(CHILD, $0)
 	SET(ENDING, $0)
 	SET(CODE, $(128+SIGKILL))
+	SYS(const_sysGetpid, $0, $0, $0, $0)
+	SET(Q, RESULT)
+	STORE(AT(memory_self), 0, Q)
 
-	// Open the lifeline, and ask for SIGIO when its writer closes it. If the agent has already given
-	// up, don't start the command.
+	// Open the lifeline, and ask for SIGIO when its writer writes or closes it.
 	LOAD(P, STACK, LIFELINE_ARG)
 	LOAD_BYTE(N, P, 0)
 	IF_EQ(N, $0, fork)
@@ -76,17 +100,37 @@
 	IF_LT(RESULT, $0, fail)
 	SET(P, RESULT)
 	STORE(AT(memory_lifeline), 0, P)
-	SYS(const_sysGetpid, $0, $0, $0, $0)
-	SYS(const_sysFcntl, P, $F_SETOWN, RESULT, $0)
+	SYS(const_sysFcntl, P, $F_SETOWN, Q, $0)
 	SYS(const_sysFcntl, P, $F_SETFL, $(O_NONBLOCK|O_ASYNC), $0)
+
+	// The first byte on the lifeline makes us a writer of our own stdin, and the second byte ends that.
+readLifeline:
+	LOAD(P, AT(memory_lifeline), 0)
 	SYS(const_sysRead, P, AT(memory_scratch), $1, $0)
-	IF_EQ(RESULT, $0, exit)
+	IF_LT(RESULT, $0, lifelineHolds)
+	IF_EQ(RESULT, $0, lifelineCut)
+	LOAD(P, AT(memory_input), 0)
+	IF_EQ(P, $0, holdInput)
+	SYS(const_sysClose, P, $0, $0, $0)
+	STORE(AT(memory_input), 0, $-1)
+	JMP readLifeline
+holdInput:
+	SYS(const_sysOpenat, $AT_FDCWD, AT(preset_stdinPath), $(O_WRONLY|O_NONBLOCK|O_CLOEXEC), $0)
+	STORE(AT(memory_input), 0, RESULT)
+	JMP readLifeline
+lifelineCut:
+	IF_EQ(CHILD, $0, exit) // the agent has already given up, so don't start the command
+	JMP killAll
+lifelineHolds:
+	IF_NE(CHILD, $0, await)
 
 fork:
 	SYS(const_sysClone, $SIGCHLD, $0, $0, $0)
 	IF_LT(RESULT, $0, fail)
 	IF_EQ(RESULT, $0, child)
 	SET(CHILD, RESULT)
+	NEGATE(RESULT)
+	STORE(AT(memory_group), 0, RESULT)
 
 	// Erase our arguments, or a check such as `pgrep -f server` would always find its own init. They
 	// lie in a row, and N counts the NUL bytes that end them. Then let the child go on.
@@ -113,10 +157,8 @@ await:
 	IF_NE(N, $SIGIO, translate)
 	LOAD(P, AT(memory_lifeline), 0)
 	IF_EQ(P, $0, translate)
-	SYS(const_sysRead, P, AT(memory_scratch), $1, $0)
-	IF_NE(RESULT, $0, translate)
-	SET(ENDING, $SIGKILL) // the lifeline has lost its writer
-	JMP reap
+	IF_EQ(ENDING, $0, readLifeline)
+	JMP await
 
 translate:
 	IF_NE(N, $const_Suspend, forward)
@@ -135,8 +177,7 @@ reap:
 	IF_LT(RESULT, $0, exit) // no child is left
 	IF_EQ(RESULT, $0, sweep)
 	IF_NE(RESULT, CHILD, reap)
-	SET(P, CHILD)
-	NEGATE(P) // the command's process group
+	LOAD(P, AT(memory_group), 0)
 	LOAD_BYTE(N, AT(memory_scratch), 0)
 	LOAD_BYTE(Q, AT(memory_scratch), 1)
 	MASK(N, $0x7f)
@@ -154,19 +195,31 @@ ended:
 chooseEnding:
 	LOAD(Q, AT(memory_lifeline), 0)
 	IF_EQ(Q, $0, mainEnded)
+	IF_NE(ENDING, $0, reap)
+
+	// Stop all descendants before any of them is killed. Otherwise the psql of `cat | su -c psql` would take the death of cat for the
+	// end of its input, and commit.
+killAll:
 	SET(ENDING, $SIGKILL)
-	SYS(const_sysKill, P, $SIGKILL, $0, $0)
+	STORE(AT(memory_round), 0, $const_firstRound)
+	LOAD(P, AT(memory_group), 0)
+	SYS(const_sysKill, P, $SIGSTOP, $0, $0)
 	JMP reap
 
 mainEnded:
 	LOAD_BYTE(Q, N, const_dataAddress+memory_forwarded)
 	IF_EQ(Q, $0, exit) // when PID 1 exits, the kernel kills all other processes
+	SYS(const_sysFcntl, $0, $F_GETPIPE_SZ, $0, $0)
+	IF_GT(RESULT, $0, killAll) // a client sends input, which one process may pass to the next
 	SET(ENDING, N)
 	JMP reap
 
 // A sweep sends ENDING to our children. When one of them dies, its children become ours, and its
 // SIGCHLD causes the next sweep. /proc only supplies the PIDs to try: waitid fails for a process that
 // is not our child, and a child's PID can't be reused before we reap it.
+//
+// After killAll, the first sweeps are rounds that act on all descendants. They count down. Each round above 1 stops and marks the
+// processes whose parent is the init or has a mark, until a round finds no more. Round 1 kills the marked processes.
 //
 // P is the next directory entry, and N the PID in the current one.
 
@@ -178,7 +231,7 @@ sweep:
 readEntries:
 	LOAD(Q, AT(memory_procDir), 0)
 	SET(P, AT(memory_entries))
-	SYS(const_sysGetdents64, Q, P, $(memory_asked-memory_entries), $0)
+	SYS(const_sysGetdents64, Q, P, $(memory_marked-memory_entries), $0)
 	IF_LT(RESULT, $1, swept)
 	PLUS(RESULT, P)
 	STORE(AT(memory_entriesEnd), 0, RESULT)
@@ -186,6 +239,7 @@ nextEntry:
 	LOAD(Q, AT(memory_entriesEnd), 0)
 	IF_EQ(P, Q, readEntries)
 	SET(Q, P)
+	STORE(AT(memory_entry), 0, P)
 	LOAD(N, P, D_RECLEN)
 	MASK(N, $0xffff)
 	PLUS(P, N)
@@ -202,6 +256,61 @@ nextDigit:
 	JMP nextDigit
 
 tryPID:
+	STORE(AT(memory_pid), 0, N)
+	LOAD(Q, AT(memory_round), 0)
+	IF_EQ(Q, $0, tryChild)
+	FIND_MARK
+	LOAD(Q, AT(memory_round), 0)
+	IF_GT(Q, $1, readStat)
+	IF_EQ(RESULT, $0, nextEntry)
+	LOAD(N, AT(memory_pid), 0)
+	SYS(const_sysKill, N, $SIGKILL, $0, $0)
+	JMP nextEntry
+
+	// The file begins with "PID (NAME) STATE PARENT ". NAME may contain any character, so look for the last parenthesis.
+readStat:
+	IF_NE(RESULT, $0, nextEntry)
+	LOAD(Q, AT(memory_procDir), 0)
+	LOAD(N, AT(memory_entry), 0)
+	PLUS(N, $D_NAME)
+	SYS(const_sysOpenat, Q, N, $0, $0)
+	SET(Q, RESULT)
+	SYS(const_sysOpenat, Q, AT(preset_statName), $0, $0)
+	SET(N, RESULT)
+	SYS(const_sysClose, Q, $0, $0, $0)
+	SYS(const_sysRead, N, AT(memory_scratch), $STAT_BYTES, $0)
+	SET(Q, RESULT)
+	SYS(const_sysClose, N, $0, $0, $0)
+findNameEnd:
+	IF_LT(Q, $1, nextEntry)
+	PLUS(Q, $-1)
+	LOAD_BYTE(N, Q, const_dataAddress+memory_scratch)
+	IF_NE(N, $CLOSING_PARENTHESIS, findNameEnd)
+	SET(N, $0)
+nextParentDigit:
+	LOAD_BYTE(RESULT, Q, const_dataAddress+memory_scratch+4)
+	IF_LT(RESULT, $'0', tryParent)
+	MASK(RESULT, $0xf)
+	TIMES(N, $10)
+	PLUS(N, RESULT)
+	PLUS(Q, $1)
+	JMP nextParentDigit
+tryParent:
+	MASK(N, $(const_maxPIDs-1))
+	LOAD(Q, AT(memory_self), 0)
+	IF_EQ(N, Q, stop)
+	FIND_MARK
+	IF_EQ(RESULT, $0, nextEntry)
+stop:
+	LOAD(N, AT(memory_pid), 0)
+	FIND_MARK
+	SET_MARK
+	STORE(AT(memory_signaled), 0, $1)
+	LOAD(N, AT(memory_pid), 0)
+	SYS(const_sysKill, N, $SIGSTOP, $0, $0)
+	JMP nextEntry
+
+tryChild:
 	SYS(const_sysWaitid, $P_PID, N, AT(memory_scratch), $(WEXITED|WNOHANG|WNOWAIT))
 	IF_LT(RESULT, $0, nextEntry)
 	IF_NE(ENDING, $SIGKILL, askOnce)
@@ -212,23 +321,12 @@ tryPID:
 	SYS(const_sysKill, N, $SIGKILL, $0, $0) // its process group too, which no fork can outrun
 	JMP nextEntry
 
-	// Many servers take a second stop signal as an order to quit without saving. So test and set bit
-	// N%8 of asked[N/8].
+	// Many servers take a second stop signal as an order to quit without saving.
 askOnce:
-	STORE(AT(memory_scratch), 0, N)
-	SET(RESULT, N)
-	MASK(RESULT, $7)
-	SET(Q, $1)
-	SHIFT_LEFT(Q, RESULT)
-	SHIFT_RIGHT(N, $3)
-	PLUS(N, AT(memory_asked))
-	LOAD_BYTE(RESULT, N, 0)
-	MASK(RESULT, Q)
+	FIND_MARK
 	IF_NE(RESULT, $0, nextEntry)
-	LOAD_BYTE(RESULT, N, 0)
-	PLUS(RESULT, Q)
-	STORE_BYTE(N, 0, RESULT)
-	LOAD(N, AT(memory_scratch), 0)
+	SET_MARK
+	LOAD(N, AT(memory_pid), 0)
 	SYS(const_sysKill, N, ENDING, $0, $0)
 	JMP nextEntry
 
@@ -236,8 +334,22 @@ swept:
 	SYS(const_sysClose, Q, $0, $0, $0)
 	IF_NE(ENDING, $SIGKILL, await)
 	LOAD(N, AT(memory_signaled), 0)
+	LOAD(Q, AT(memory_round), 0)
+	IF_NE(Q, $0, nextRound)
 	IF_NE(N, $0, await)
 	JMP exit // we may not kill those that are left, so don't wait for them
+
+nextRound:
+	PLUS(Q, $-1)
+	STORE(AT(memory_round), 0, Q)
+	IF_EQ(Q, $0, killGroup)
+	IF_NE(N, $0, sweep)
+	STORE(AT(memory_round), 0, $1)
+	JMP sweep
+killGroup:
+	LOAD(P, AT(memory_group), 0)
+	SYS(const_sysKill, P, $SIGKILL, $0, $0)
+	JMP reap
 
 // The child waits until the arguments are erased. It then gets a process group of its own, which is
 // in the foreground if there is a terminal, and becomes the command.

@@ -2,6 +2,7 @@ package tinyinit
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
 	"os"
@@ -36,12 +37,21 @@ type running struct {
 // start runs a command under the init, in an environment that would upset a Go program.
 func start(t *testing.T, lifeline string, command ...string) running {
 	t.Helper()
+	return startWith(t, true /* hasInput */, lifeline, command...)
+}
+
+// startWith is like start. Without input, stdin is /dev/null, as for a service.
+func startWith(t *testing.T, hasInput bool, lifeline string, command ...string) running {
+	t.Helper()
 	env := []string{"PATH=/nowhere:/etc/passwd:/etc:/usr/bin:/bin", "GOMEMLIMIT=nonsense", "GODEBUG=inittrace=1"}
 	cmd := exec.CommandContext(t.Context(), install(t), Args(lifeline, command, env)...)
 	cmd.Env = env
 	input, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
+	}
+	if !hasInput {
+		cmd.Stdin = nil
 	}
 	output, err := cmd.StdoutPipe()
 	if err != nil {
@@ -115,7 +125,7 @@ func TestStopThroughShells(t *testing.T) {
 	}
 	trap '' TERM; sleep 100 & sibling=$!; trap - TERM
 	( (server); echo not reached ); echo not reached`
-	r := start(t, "", sh(script)...)
+	r := startWith(t, false /* hasInput */, "", sh(script)...)
 	sibling, err := strconv.Atoi(r.line(t))
 	if err != nil {
 		t.Fatal(err)
@@ -135,16 +145,7 @@ func TestStopThroughShells(t *testing.T) {
 // TestLifeline checks that a command's descendants are gone when the init has exited, even those
 // that left its session.
 func TestLifeline(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "lifeline")
-	if err := syscall.Mkfifo(path, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	start(t, path, "echo", "must not run without a writer").wantEnd(t, 137, "")
-
-	lifeline, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	path, lifeline := newLifeline(t)
 	for _, cut := range []bool{false, true} {
 		r := start(t, path, sh(`(setsid sh -c 'setsid sleep 100 & echo $!; wait' 2>&- &); read line; exit 3`)...)
 		daemon := r.line(t)
@@ -157,6 +158,77 @@ func TestLifeline(t *testing.T) {
 		}
 		if _, err := os.Stat("/proc/" + daemon); err == nil {
 			t.Errorf("lifeline cut: %t: process %s is left", cut, daemon)
+		}
+	}
+	start(t, path, "echo", "must not run without a writer").wantEnd(t, 137, "")
+}
+
+// newLifeline returns the path of a lifeline, and the agent's end.
+func newLifeline(t *testing.T) (string, *os.File) {
+	path := filepath.Join(t.TempDir(), "lifeline")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	lifeline, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { lifeline.Close() })
+	return path, lifeline
+}
+
+// TestHeldInput checks that only the agent's second byte ends the input, and not the loss of all other writers.
+func TestHeldInput(t *testing.T) {
+	path, lifeline := newLifeline(t)
+	fmt.Fprint(lifeline, "1")
+	r := start(t, path, sh(`read line; echo $line; timeout --foreground 0.2 cat || echo waits; cat; echo ended`)...)
+	fmt.Fprintln(r.input, "half")
+	r.input.Close()
+	if got := r.line(t) + " " + r.line(t); got != "half waits" {
+		t.Errorf("the command wrote %q", got)
+	}
+	fmt.Fprint(lifeline, "2")
+	r.wantEnd(t, 0, "ended\n")
+}
+
+// TestNoFalseEndInPipeline checks that the last process of a pipeline does not take the death of the first for the end of its input.
+// It is far below the init and in another session, as with su or sudo, and it ignores the stop signal.
+func TestNoFalseEndInPipeline(t *testing.T) {
+	last := filepath.Join(t.TempDir(), "a) b") // a name that confuses parsers of /proc/PID/stat
+	const script = `#!/bin/sh
+		trap '' TERM
+		if [ $1 -gt 0 ]; then setsid -w "$0" $(($1-1)); exit; fi
+		echo reads; read line; echo commits`
+	if err := os.WriteFile(last, []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	pipeline := append(sh(`cat | "$0" 20; true`), last)
+	for name, end := range map[string]syscall.Signal{"the lifeline is cut": syscall.SIGKILL, "an exec is interrupted": syscall.SIGHUP,
+		"a task is stopped": syscall.SIGTERM} {
+		t.Run(name, func(t *testing.T) {
+			path, lifeline := newLifeline(t)
+			if end == syscall.SIGTERM {
+				path = ""
+			}
+			r := start(t, path, pipeline...)
+			r.line(t)
+			if end == syscall.SIGKILL {
+				lifeline.Close()
+			} else if err := r.Process.Signal(end); err != nil {
+				t.Fatal(err)
+			}
+			r.wantEnd(t, 128+int(end), "")
+		})
+	}
+}
+
+// TestUpgraded checks that a replaced init still takes CAP_KILL from its command. The offset is that of release 0.3.0.
+func TestUpgraded(t *testing.T) {
+	for setting, dropKill := range []bool{false, true} {
+		earlier := make([]byte, 5000)
+		earlier[256+16] = byte(setting)
+		if !bytes.Equal(Upgraded(earlier), Executable(dropKill)) {
+			t.Errorf("the setting %t is lost", dropKill)
 		}
 	}
 }

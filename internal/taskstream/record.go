@@ -4,12 +4,27 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"io"
 	"time"
+
+	"mezzo/internal/liveness"
 )
 
-// Patience is how long a shim lets a task wait for a silent client.
+// Patience is how long a task or a command waits for a silent client.
 const Patience = 2 * time.Minute
+
+// ReconnectTimeout is how long a command waits for a client whose connection was closed or reset. It is short, because such a client
+// has usually been killed. A client that lives notices the break too, and connects again at once.
+const ReconnectTimeout = 15 * time.Second
+
+// PatienceAfter returns how long both ends of a command's stream wait for the next connection, after the last one has ended with err.
+func PatienceAfter(err error) time.Duration {
+	if errors.Is(err, liveness.ErrSilent) {
+		return Patience
+	}
+	return ReconnectTimeout
+}
 
 // Digest returns the public name of a stream's secret key. A submission has the digest, and only the client knows the key.
 func Digest(key string) string {
@@ -26,10 +41,14 @@ const (
 	Stdout Kind = 1
 	Stderr Kind = 2
 	Resize Kind = 3 // the columns and the rows of the client's terminal, as two big-endian uint16
+	Exit   Kind = 4 // a command's exit code, in one byte, after all of its output. It is missing if the agent has lost the code.
 )
 
 // MaxRecordBytes limits the data of one record.
 const MaxRecordBytes = 32 << 10
+
+// MaxUnreadInput is the argument of NewPipe for the end of a process: the window, and the one write by which a client may exceed it.
+const MaxUnreadInput = Window + 2*MaxRecordBytes
 
 // Record returns data as records of one kind, for Pipe.Write. Each has a byte for its kind, a big-endian uint16 for the length of its
 // data, and the data.

@@ -49,21 +49,23 @@ const maxStarting = 16
 // Sessions tracks the extra processes that callers of the agent's HTTP API run in containers. It is
 // safe for concurrent use. Create it with New.
 type Sessions struct {
-	run      Runner
-	running  *ledger.Shared // counts a session until its process has ended
-	starting *lanes.Lanes   // by account
+	run       Runner
+	running   *ledger.Shared // counts a session until its process has ended
+	streaming *ledger.Shared // counts a stream until its client has left
+	starting  *lanes.Lanes   // by account
 
-	mu       sync.Mutex          // guards the fields below and Session.proc
-	byID     map[string]*Session // starting, running and recently ended sessions
-	detached map[string]int      // the running sessions without a caller, by account
-	ended    []*Session          // oldest first; at most maxEnded
+	mu       sync.Mutex             // guards the fields below and Session.proc
+	byID     map[string]*Session    // starting, running and recently ended sessions
+	streams  map[streamName]*stream // those of LaunchStream
+	detached map[string]int         // the running sessions without a caller, by account
+	ended    []*Session             // oldest first; at most maxEnded
 }
 
 // New returns an empty set of sessions, which start their processes with run.
 func New(run Runner) *Sessions {
 	return &Sessions{
-		run: run, running: ledger.NewShared(runningLimit), starting: lanes.New(maxStarting),
-		byID: make(map[string]*Session), detached: make(map[string]int),
+		run: run, running: ledger.NewShared(runningLimit), streaming: ledger.NewShared(streamLimit), starting: lanes.New(maxStarting),
+		byID: make(map[string]*Session), streams: make(map[streamName]*stream), detached: make(map[string]int),
 	}
 }
 
@@ -366,7 +368,7 @@ func (s *Session) Wait(ctx context.Context) (code int, unknown bool, err error) 
 
 // Close kills the process if it is still running, and frees its resources.
 func (s *Session) Close(ctx context.Context) error {
-	s.first.Close()       // so that unread output does not block the process
-	defer s.stdin.Close() // only after the kill, or the process could take its input for complete
+	s.first.Close()                                // so that unread output does not block the process
+	defer s.stdin.CloseWithError(io.ErrClosedPipe) // not io.EOF, which would pass a part of the input off as the whole
 	return s.proc.Close(ctx)
 }

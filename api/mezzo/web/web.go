@@ -13,8 +13,10 @@
 //	GET    /relay/AGENT/task/archive  → a file or a directory, as a tar archive
 //	GET    /relay/AGENT/task/terminal → a WebSocket with bytes, Window and TerminalEvent
 //	GET    /relay/AGENT/task/stream   → a WebSocket with the stdin, stdout and stderr of a task that has a stream
+//	POST   /relay/AGENT/task/exec     starts a command that has such a stream
+//	GET    /relay/AGENT/task/exec     → a WebSocket with that command's stream
 //
-// The paths below /task are the agent's own. They name a task with the parameters framework and task.
+// The paths below /task are the agent's own. Except for /task/exec, they name a task with the parameters framework and task.
 package web
 
 // Paths of the master.
@@ -33,6 +35,7 @@ const (
 	ArchivePath  = "/task/archive"
 	TerminalPath = "/task/terminal"
 	StreamPath   = "/task/stream"
+	ExecPath     = "/task/exec"
 )
 
 const (
@@ -43,7 +46,7 @@ const (
 	KeyParameter = "mezzo_key"
 	// NoKey is the key of a page that has no session.
 	NoKey = "none"
-	// StreamKeyHeader has the secret key of a task's stream, in a request for StreamPath.
+	// StreamKeyHeader has the secret key of a stream, in a request for StreamPath or ExecPath.
 	StreamKeyHeader = "Mezzo-Stream-Key"
 	// RelayedHeader marks the responses of RelayPath that came from the agent, and not from the master.
 	RelayedHeader = "Mezzo-Relayed"

@@ -21,7 +21,11 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"mezzo/access/openid/openidtest"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/sites"
 	"mezzo/api/mezzo/views"
@@ -263,6 +267,18 @@ func (c *checker) useAgent(task views.Task) {
 		c.succeed(get+"/log"+of+"&follow=true", get+"/log"+of+"&download=true&stream=stdout", get+"/files"+of, get+"/file"+of+"&path=stdout")
 		c.succeed(get + "/archive" + of + "&path=stdout")
 		c.expect(http.StatusSwitchingProtocols, get+"/terminal"+of+"&command=true&columns=80&rows=24", "", "Connection", "Upgrade",
+			"Upgrade", "websocket", "Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", base64.StdEncoding.EncodeToString(make([]byte, 16)))
+		key := rand.Text()
+		launch, err := proto.Marshal(&agent.Call{
+			Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(), LaunchNestedContainerSession: &agent.Call_LaunchNestedContainerSession{
+				ContainerId: &v1.ContainerID{Value: new(rand.Text()), Parent: &v1.ContainerID{Value: &task.Container}},
+				Command:     &v1.CommandInfo{Value: new("true")},
+			},
+		})
+		c.must(err)
+		c.expect(http.StatusOK, "POST "+way+"/task/exec?input=true", string(launch), web.StreamKeyHeader, key,
+			"Content-Type", "application/x-protobuf")
+		c.expect(http.StatusSwitchingProtocols, get+"/exec", "", web.StreamKeyHeader, key, "Connection", "Upgrade",
 			"Upgrade", "websocket", "Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", base64.StdEncoding.EncodeToString(make([]byte, 16)))
 		c.expect(http.StatusNotFound, get+"/file"+of+"&path=none", "")
 		c.expect(http.StatusBadRequest, "POST "+way+"/debug/tunnel", "{}")
