@@ -70,7 +70,9 @@ func (s *Server) capture(ctx context.Context, term *state.Term) (c captured, err
 	if variables, err = markRelease(variables, s.deps.Release); err != nil {
 		return c, err
 	}
-	c.uploads = uploads.Listed(variables)
+	if c.uploads, err = uploads.Listed(variables); err != nil {
+		return c, err
+	}
 	if c.release, err = s.deps.Uploads.Hold(c.uploads); err != nil {
 		return c, err
 	}

@@ -113,8 +113,7 @@ func TestRunTaskInfo(t *testing.T) {
 	  "environment":{"variables":[{"name":"A","value":"3"},{"name":"B","value":""}]}},
 	 "container":{"type":"DOCKER","docker":{"image":"busybox:1.36","force_pull_image":false,"parameters":[
 	   {"key":"user","value":"1000:1000"},{"key":"cap-add","value":"NET_ADMIN"},{"key":"read-only","value":"true"},
-	   {"key":"shm-size","value":"1g"},{"key":"tmpfs","value":"/a:size=1m,ro"},{"key":"default-workdir","value":"/mnt/mesos/sandbox"},
-	   {"key":"needs-agent-0.3","value":"true"}]},
+	   {"key":"shm-size","value":"1g"},{"key":"tmpfs","value":"/a:size=1m,ro"},{"key":"default-workdir","value":"/mnt/mesos/sandbox"}]},
 	  "volumes":[{"host_path":"/srv","container_path":"/data","mode":"RO"},{"host_path":"/tmp","container_path":"/tmp","mode":"RW"}]},
 	 "health_check":{"type":"HTTP","http":{"port":80,"path":"/live?x=1"},"delay_seconds":0,"interval_seconds":10,"timeout_seconds":20,"grace_period_seconds":10,"consecutive_failures":5},
 	 "limits":{"cpus":{"value":1},"mem":{"value":"Infinity"}},"labels":{"labels":[{"key":"mezzo.one_off","value":"true"},

@@ -252,7 +252,7 @@ func TestStaleTCPRoutes(t *testing.T) {
 	l.outsider.expect("192.0.2.1:9090", "thief sees 10.42.1.3")
 }
 
-// TestUntaggedConnection checks that an agent of 0.2.0, which sends no tags, can still forward a published port.
+// TestUntaggedConnection checks that an agent that sends no tag can still forward a published port.
 func TestUntaggedConnection(t *testing.T) {
 	l := newLab(t, 2, unowned)
 	l.publish(8080, l.hosts[1].web("web"))

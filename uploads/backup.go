@@ -2,9 +2,11 @@ package uploads
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/opencontainers/go-digest"
 
@@ -19,15 +21,24 @@ type Blob struct {
 }
 
 // Listed returns the blobs that the catalog in the given variables has, each once.
-func Listed(variables []state.Variable) (all []Blob) {
+//
+// Errors: errs.Corrupt.
+func Listed(variables []state.Variable) (all []Blob, err error) {
 	seen := map[digest.Digest]bool{}
 	for _, v := range variables {
-		if ch, err := catalog.Decode(v.Name(), v.Value()); err == nil && ch.Blob != nil && !seen[catalog.DigestOf(v.Name())] {
-			seen[catalog.DigestOf(v.Name())] = true
-			all = append(all, Blob{catalog.DigestOf(v.Name()), ch.Blob.Size})
+		if !strings.HasPrefix(v.Name(), catalog.BlobPrefix) {
+			continue
+		}
+		ch, err := catalog.Decode(v.Name(), v.Value())
+		if err != nil {
+			return nil, fmt.Errorf("list the uploads: %w", err)
+		}
+		if !seen[ch.Digest] {
+			seen[ch.Digest] = true
+			all = append(all, Blob{ch.Digest, ch.Blob.Size})
 		}
 	}
-	return all
+	return all, nil
 }
 
 // Hold keeps the masters from deleting the bytes of blobs until release is called, or the term ends.

@@ -94,6 +94,7 @@ func (s *Store) round(ctx context.Context) error {
 		s.setStatus(0, err)
 		return err
 	}
+	var damaged []error
 	missing, wanted := map[digest.Digest]int64{}, map[digest.Digest]bool{}
 	for _, v := range s.deps.Variables.All(catalog.BlobPrefix) {
 		d := catalog.DigestOf(v.Name())
@@ -101,7 +102,9 @@ func (s *Store) round(ctx context.Context) error {
 		if files[d] {
 			continue
 		}
-		if ch, err := catalog.Decode(v.Name(), v.Value()); err == nil {
+		if ch, err := catalog.Decode(v.Name(), v.Value()); err != nil {
+			damaged = append(damaged, err)
+		} else {
 			missing[d] = ch.Blob.Size
 		}
 	}
@@ -118,7 +121,12 @@ func (s *Store) round(ctx context.Context) error {
 			sweepErr = errors.New("some files are not in the catalog yet")
 		}
 	}
-	return errors.Join(sweepErr, s.catchUp(ctx, missing))
+	err = s.catchUp(ctx, missing)
+	if err == nil && len(damaged) > 0 {
+		err = damaged[0]
+		s.setStatus(len(damaged), err)
+	}
+	return errors.Join(sweepErr, err)
 }
 
 // catchUp fetches blobs, whose sizes are the values of the map. The random order of a map lets each round try

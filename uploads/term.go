@@ -191,7 +191,11 @@ func (t *term) resolve(ctx context.Context, owner string, img uploads.Image) (d 
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.catalog.Resolve(uploads.Use{Owner: owner, Ref: img.String()})
+	d, err = t.catalog.Resolve(uploads.Use{Owner: owner, Ref: img.String()})
+	if errors.Is(err, errs.NotFound) && t.damaged != nil { // t.damaged may name another principal's upload
+		return "", fmt.Errorf("can't look up %s, because a record of the uploads can't be read; the leader's log names it: %w", img, errs.Corrupt)
+	}
+	return d, err
 }
 
 // remove saves and applies the removals that decide returns.

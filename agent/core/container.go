@@ -210,7 +210,7 @@ func (e *taskEntry) describeTimes(now time.Time, s *v1.TaskStatus) {
 	times, hasRun := labels.Times{Arrived: now}, false
 	if n := len(e.statuses); n > 0 {
 		var ok bool
-		if times, ok = labels.TimesOf(e.statuses[n-1].GetLabels()); !ok { // An agent of 0.2.0 has launched the task.
+		if times, ok = labels.TimesOf(e.statuses[n-1].GetLabels()); !ok { // The task is from before release 0.3.0.
 			times.Arrived = time.UnixMicro(int64(e.statuses[0].GetTimestamp() * 1e6))
 		}
 		hasRun = e.statuses[n-1].GetState() == v1.TaskState_TASK_RUNNING

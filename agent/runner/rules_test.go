@@ -515,20 +515,6 @@ func TestLimits(t *testing.T) {
 		return isolator.Limits{CPURequestMilli: request, CPULimitMilli: limit}
 	}
 	resize := func(b *bench, l isolator.Limits) { b.Resize(core.Resize{Container: "c", Limits: l}) }
-	revocable := isolator.Limits{CPULimitMilli: 900, Revocable: true}
-	for name, row := range map[string]struct {
-		owner core.Owner
-		want  []isolator.Limits
-	}{
-		"a revocable task":    {core.Owner{Limits: revocable}, []isolator.Limits{revocable}},
-		"another task":        {core.Owner{Limits: cpus(1, 2)}, nil},
-		"a nested container ": {core.Owner{Limits: revocable, Nested: true}, nil},
-	} {
-		onBench(t, "a restart of the agent rewrites the limits of "+name, func(b *bench) {
-			b.adopt(row.owner)
-			equal(b.t, "the limits", b.limits, row.want)
-		})
-	}
 	onBench(t, "the core learns of a failure, and of a call that hangs", func(b *bench) {
 		b.adopt(core.Owner{})
 		for _, err := range []error{errBroken, errs.NotFound} {

@@ -168,9 +168,6 @@ func (r *Runner) Adopt(e core.Adopt) {
 	for _, h := range only[adoptHook](r.hooks) {
 		h.adopt(e)
 	}
-	if c.Limits.Revocable && !c.Nested { // Release 0.2.0 may have throttled it, and did not set cpu.idle.
-		r.loop.Go(func() { _ = r.writeLimits(e.Container, c) }) // it logs the error
-	}
 	r.watch(e.Container)
 }
 

@@ -30,7 +30,7 @@ type extension struct {
 	Disk           string          `json:"disk"`
 	PullSecret     string          `json:"pull_secret"`
 	Disposable     bool            `json:"disposable_volumes"`
-	Revocable      *bool           `json:"revocable"` // the spelling of Preemptible in release 0.2.0
+	Revocable      *bool           `json:"revocable"` // the old spelling of Preemptible
 	Failover       bool            `json:"failover"`
 	HTTPS          any             `json:"https"` // a string, or a list of strings
 }

@@ -3,12 +3,9 @@ package role
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"strconv"
 	"strings"
 
-	"mezzo/api/errs"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
@@ -19,8 +16,6 @@ import (
 func listOversized(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options) error {
 	list, err := op.Services().Oversized(ctx, cmp.Or(o.Team, services.AllTeams))
 	switch {
-	case errors.Is(err, errs.NotFound):
-		return fmt.Errorf("--oversized needs masters of release 0.3.0 or later: %w", err)
 	case cmdutil.WarnIfIncomplete(op, err) != nil:
 		return op.Advise(err)
 	case o.JSON():

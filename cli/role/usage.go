@@ -32,7 +32,7 @@ PREEMPTIONS counts the preempted tasks, and CPU-H LOST is the CPU time that they
 
 A row with a gap lacks measurements, so its true amounts may be higher.
 "?" stands for an amount of which nothing is known, and ">=" marks one that
-release 0.2.0 counted only in part.
+was counted only in part, before release 0.3.0.
 
 --oversized instead lists the services and jobs that reserve at least twice what they need,
 the largest waste first, each with a suggested size.`,

@@ -8,7 +8,7 @@ import (
 	"mezzo/cli/internal/cmdutil"
 )
 
-// TestUsageTable checks the table for a day that 0.2.0 has counted, a later day, and their total.
+// TestUsageTable checks the table for a day from before 0.3.0, a later day, and their total.
 func TestUsageTable(t *testing.T) {
 	old := dailyusage.Row{
 		Day: "2026-12-30", Team: "ml", BorrowingPartial: true,

@@ -121,7 +121,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 	return cmd
 }
 
-// runFlagNames resolves the other spellings of flags. --revocable is that of release 0.2.0.
+// runFlagNames resolves the other spellings of flags. --revocable is an old one.
 func runFlagNames(f *pflag.FlagSet, name string) pflag.NormalizedName {
 	if name == "revocable" {
 		return "preemptible"

@@ -20,7 +20,7 @@ import (
 // agentToken is a token for one agent.
 type agentToken struct {
 	text    string
-	machine string    // the machine ID of the agent; empty if the master has named none, as one of 0.2.0 does
+	machine string    // the machine ID of the agent; empty if the master has named none
 	renewAt time.Time // halfway through the token's lifetime
 }
 

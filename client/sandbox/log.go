@@ -226,8 +226,6 @@ func (l *Log) handle(e *web.LogEvent) error {
 		return ErrRemoved
 	case e.Stream != "" && e.Cursor == "": // the last output in the history, which Removed follows
 		return nil
-	case e.Stream != "" && !e.Ordered:
-		return &client.Error{Status: http.StatusNotImplemented, Message: "the agent at " + l.Agent + " runs a release before 0.2.0; upgrade it"}
 	case e.Stream != "":
 		l.hasOutput = true
 	}

@@ -9,7 +9,7 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestRemovedSettings starts a master with removed settings in each source and in each form that 0.2.0 accepted.
+// TestRemovedSettings starts a master with removed settings in each source and in each form that 0.3.0 accepts.
 func TestRemovedSettings(t *testing.T) {
 	addr, port := freeAddr()
 	m := testMachine{t: t, dir: t.TempDir()}
@@ -44,7 +44,7 @@ func TestRemovedSettingsAreGone(t *testing.T) {
 	}
 }
 
-// TestRemovedCommands checks that the commands `mezzo maintenance …` of 0.2.0 point to their replacement, with or without flags.
+// TestRemovedCommands checks that the commands `mezzo maintenance …` point to their replacement, with or without flags.
 func TestRemovedCommands(t *testing.T) {
 	for _, line := range []string{"mezzo maintenance", "mezzo maintenance start host1", "mezzo maintenance schedule host1 --start=2h"} {
 		var out testenv.Output

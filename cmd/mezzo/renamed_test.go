@@ -10,8 +10,8 @@ import (
 	"mezzo/cli"
 )
 
-// commandsOf020 lists the top-level commands of release 0.2.0, except `maintenance`, which was removed.
-const commandsOf020 = `acl agent agents attach authority backup cleanup completion config context cp describe doctor down drain exec
+// oldCommands lists the top-level commands from before release 0.3.0, which still accepts them all.
+const oldCommands = `acl agent agents attach authority backup cleanup completion config context cp describe doctor down drain exec
 	explain frameworks image init jobs join kill kubeconfig limits local login logout logs master mpirun network
 	port-forward prepare-shutdown profile ps pull queue quota recover registry releases replog repository restart
 	roles rollback run scale secret services start state stop team token top ui up usage user variables version
@@ -19,7 +19,7 @@ const commandsOf020 = `acl agent agents attach authority backup cleanup completi
 
 // TestOldCommandsExist checks that no command of the last release is lost, even if its line in cli.Renamed is deleted.
 func TestOldCommandsExist(t *testing.T) {
-	for name := range strings.FieldsSeq(commandsOf020) {
+	for name := range strings.FieldsSeq(oldCommands) {
 		if code, out := output("mezzo " + name + " --help"); code != 0 || !strings.Contains(out, " "+name) {
 			t.Errorf("mezzo %s --help: exit code %d:\n%s", name, code, out)
 		}

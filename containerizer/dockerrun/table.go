@@ -180,7 +180,7 @@ var table = []Option{
 	{Names: []string{"name"}, Text: agentChoosesNames},
 	{
 		Names: []string{"needs-agent-0.3"},
-		Text:  "only in mezzo: has no effect, but an agent of an earlier release refuses the task",
+		Text:  "only in mezzo: has no effect; masters of release 0.3.0 set it",
 		parse: oneOf("true"),
 	},
 	{

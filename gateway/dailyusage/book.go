@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/errs"
 	api "mezzo/api/mezzo/dailyusage"
 )
 
@@ -54,15 +55,18 @@ type sighting struct {
 	anyTeam bool     // an earlier leader may have launched further tasks there
 }
 
-// loadBook reads the variables. It leaves out those that it can't read, and returns their errors.
-func loadBook(variables map[string][]byte) (b *book, problems []error) {
-	b = &book{days: map[api.Day]api.Teams{}, agents: map[string]*agent{}, dirty: map[string]bool{}}
+// loadBook reads the variables.
+//
+// Errors: errs.Corrupt.
+func loadBook(variables map[string][]byte) (*book, error) {
+	b := &book{days: map[api.Day]api.Teams{}, agents: map[string]*agent{}, dirty: map[string]bool{}}
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
 		if err := b.load(name, variables[name]); err != nil {
-			problems = append(problems, fmt.Errorf("variable %q: %w", name, err))
+			return nil, fmt.Errorf("the stored sums of usage can't be read; start masters of the release that wrote them: variable %q: %s: %w",
+				name, errs.Text(err), errs.Corrupt)
 		}
 	}
-	return b, problems
+	return b, nil
 }
 
 func (b *book) load(name string, value []byte) error {

@@ -2,12 +2,14 @@ package dailyusage
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"mezzo/api/errs"
 	api "mezzo/api/mezzo/dailyusage"
 )
 
@@ -27,9 +29,9 @@ func newLeader(t *testing.T) *leader {
 }
 
 func (l *leader) failOver() {
-	var problems []error
-	if l.book, problems = loadBook(l.log); len(problems) > 0 {
-		l.t.Fatal(problems)
+	var err error
+	if l.book, err = loadBook(l.log); err != nil {
+		l.t.Fatal(err)
 	}
 }
 
@@ -216,7 +218,7 @@ func TestHostileAgent(t *testing.T) {
 	}
 }
 
-// TestBorrowingOfEarlierRelease checks that sums of 0.2.0, in the log or from an agent, never show as zero preemptions.
+// TestBorrowingOfEarlierRelease checks that sums from before 0.3.0, in the log or from an agent, never show as zero preemptions.
 func TestBorrowingOfEarlierRelease(t *testing.T) {
 	l := newLeader(t)
 	today := api.DayOf(l.now)
@@ -242,6 +244,18 @@ func TestBorrowingOfEarlierRelease(t *testing.T) {
 		}
 		if got, _ := json.Marshal(byTeam); string(got) != want {
 			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+}
+
+// TestUnreadableBook checks that a damaged variable fails each report, instead of showing too little usage.
+func TestUnreadableBook(t *testing.T) {
+	for _, name := range []string{gapsName, agentPrefix + "a", dayPrefix + "2027-01-01"} {
+		s, loaded := &Server{}, &term{}
+		loaded.book, loaded.unreadable = loadBook(map[string][]byte{name: []byte("{")})
+		s.term.Store(loaded)
+		if _, err := s.report(t.Context(), query{}); !errors.Is(err, errs.Corrupt) || !strings.Contains(err.Error(), name) {
+			t.Errorf("%s: got %v, want an error that names the variable", name, err)
 		}
 	}
 }

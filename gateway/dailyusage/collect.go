@@ -41,6 +41,8 @@ type term struct {
 	saved   map[string]state.Variable // what the log has, by the names in the book; only run uses it
 	started time.Time                 // the start of the previous round, or of the term; only run uses it
 
+	unreadable error // why the book can't be loaded; the term then has no book, and performs no round
+
 	mu     sync.Mutex    // protects the fields below
 	book   *book         // is ahead of the log only while a round saves it
 	asOf   time.Time     // the start of the latest complete round; zero before the first

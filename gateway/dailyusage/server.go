@@ -82,6 +82,11 @@ func (s *Server) Run(ctx context.Context, _ *v1.MasterInfo) error {
 	for {
 		t := s.load(store)
 		s.term.Store(t)
+		if t.unreadable != nil { // a round would overwrite the variable
+			s.deps.Log.Error("the leader collects no sums of usage; the agents keep theirs meanwhile", "err", t.unreadable)
+			<-ctx.Done()
+			return nil
+		}
 		running, stop := context.WithCancel(ctx)
 		err := t.run(running)
 		stop()
@@ -105,11 +110,7 @@ func (s *Server) load(store state.Store) *term {
 		t.saved[name] = v
 		values[name] = v.Value()
 	}
-	var problems []error
-	t.book, problems = loadBook(values)
-	for _, p := range problems {
-		s.deps.Log.Error("part of the stored sums of usage can't be read", "err", p)
-	}
+	t.book, t.unreadable = loadBook(values)
 	return t
 }
 
@@ -179,6 +180,9 @@ func (s *Server) report(ctx context.Context, q query) (*api.Report, error) {
 	t := s.term.Load()
 	if t == nil {
 		return nil, fmt.Errorf("the leader has not loaded the sums of usage yet; try again: %w", errs.Unavailable)
+	}
+	if t.unreadable != nil {
+		return nil, t.unreadable
 	}
 	t.refresh(ctx)
 	t.mu.Lock()

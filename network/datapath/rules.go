@@ -280,7 +280,7 @@ func (r *ruleset) forwarding() {
 	r.rule("", admitted(destination, source), r.accept)
 	r.rule("root on another agent", r.fromTunnel, r.isHostAddress(source), r.accept)
 	forwarded := slices.Concat(r.fromTunnel, source.masked(r.hostBits(), expr.CmpOpEq, r.hostBits()))
-	// See wiring.Tag. An agent of 0.2.0 leaves the number at 0.
+	// See wiring.Tag. A sender whose routes name no owner for the backend leaves the number at 0.
 	r.rule("meant for another owner", forwarded, protocol.is(unix.IPPROTO_TCP), tcpAck.isNot(native(0)...),
 		key{destination, tcpAck}.notIn(wiring.LocalOwners), goTo("refuse"))
 	r.rule("published port of another agent", forwarded, key{destination, protocol, port}.in(wiring.Exposed), r.accept)

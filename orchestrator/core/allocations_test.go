@@ -200,7 +200,7 @@ func TestAllocationsOfKnownAttacks(t *testing.T) {
 		h := newHostileTeam(t, 1, t.Fatalf)
 		h.submit(128, "s replicas=0")
 		stored := h.core.store.Service("p", "s").Claims()
-		stored.Service, stored.Replicas = "job", many // as 0.2.0 stores them
+		stored.Service, stored.Replicas = "job", many // as in old records
 		h.records["claims/p/job"] = state.Encode(stored)
 		h.elect()
 		h.submit(0, "s replicas=0")

@@ -14,13 +14,13 @@ import (
 	"mezzo/orchestrator/core/state"
 )
 
-// newSince02 matches the stored fields about preemptible jobs that release 0.2.0 did not write. Without "lent", a task of a
+// newIn03 matches the stored fields about preemptible jobs that old records lack. Without "lent", a task of a
 // revocable spec has borrowed only its CPUs.
-var newSince02 = regexp.MustCompile(`,"(preemptible|follows_retries|lent)":\w+`)
+var newIn03 = regexp.MustCompile(`,"(preemptible|follows_retries|lent)":\w+`)
 
 // These are the verbs of testdata/preemptible.txt.
 //
-//	unmark_preemptible   a new leader finds the records as release 0.2.0 would have written them
+//	unmark_preemptible   a new leader finds the records as they were written before release 0.3.0
 //	add_disk HOST        the agent has disk space too
 //	occupy_mem HOST      another team takes the agent's free memory
 //	offer_kind HOST KIND [LINE]   plays the line; the agent's "regular" or "revocable" resources then arrive first, and alone
@@ -32,7 +32,7 @@ func init() {
 	addVerbs(map[string]verb{
 		"unmark_preemptible": func(w *world, _ []string) {
 			for key, record := range w.records {
-				w.records[key] = newSince02.ReplaceAll(record, nil)
+				w.records[key] = newIn03.ReplaceAll(record, nil)
 			}
 			w.failover(0)
 		},

@@ -23,7 +23,7 @@ import (
 //	kept               the images of all specs whose uploads and secrets are kept, and of those that can run without a request
 //	alone up …         like "given", but the masters forget the release, so that each failed service goes back alone
 //	forget_releases    the records lose all releases
-//	unnumber           the versions lose their release numbers, as if 0.2.0 had stored them
+//	unnumber           the versions lose their release numbers, as in old records
 //	numbers            shows the version and the release of each service, of its rollout and of its tasks
 //
 // `submit` has the option commit=DIGIT[+], and `do rollback` has release=NUMBER.

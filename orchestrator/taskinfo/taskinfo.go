@@ -97,9 +97,6 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 	if len(t.Entrypoint) > 0 {
 		options = append(options, spec.Option{Key: "entrypoint", Value: t.Entrypoint[0]})
 	}
-	if t.Stream != nil { // An agent of 0.2.0 would ignore the labels, and run the command with an empty input.
-		options = append(options, spec.Option{Key: "needs-agent-0.3", Value: "true"})
-	}
 	docker := &v1.ContainerInfo_DockerInfo{Image: &image, ForcePullImage: proto.Bool(t.Image.AlwaysPull && t.Image.Resolved == "")}
 	problems := []error{imageErr, volumesErr}
 	for _, o := range options {
@@ -128,7 +125,7 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 }
 
 // runOnHostFiles turns info into a task without an image. Such a task has no options of docker run, so its command line enters the
-// working directory. That also works on an agent of 0.2.0.
+// working directory.
 func runOnHostFiles(info *v1.TaskInfo, t *spec.Task) {
 	info.Container.Type, info.Container.Docker = v1.ContainerInfo_MESOS.Enum(), nil
 	c := info.Command

@@ -9,6 +9,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/wire/features"
+	"mezzo/internal/sorted"
 	"mezzo/internal/supervise"
 	"mezzo/orchestrator/core/effect"
 	corestate "mezzo/orchestrator/core/state"
@@ -84,6 +85,23 @@ func loadRecords(set *Set, team string) *records {
 		}
 	}
 	return r
+}
+
+// checkRecords returns an error if the record of a secret can't be read, because the tenant decodes those records only when it needs
+// them. It logs the events that can't be read: they are only history, so they must not stop the team's services.
+//
+// Errors: errs.Corrupt.
+func (t *tenant) checkRecords() error {
+	for _, name := range sorted.Keys(t.records.saved) {
+		value := t.records.saved[name].Value()
+		switch {
+		case strings.HasPrefix(name, t.records.secret) && json.Unmarshal(value, new(secretRecord)) != nil: // its error could quote a secret
+			return fmt.Errorf("variable %s can't be read; start masters of the release that wrote it: %w", name, errs.Corrupt)
+		case strings.HasPrefix(name, t.records.event) && json.Unmarshal(value, new(storedEvent)) != nil:
+			t.log.Error("a stored event can't be read, so the team's history lacks it", "variable", name)
+		}
+	}
+	return nil
 }
 
 // chargeOf returns the bytes of memory that a team pays for a variable, which may be the zero value.

@@ -256,6 +256,9 @@ func (t *tenant) load() (err error) {
 			return err
 		}
 	}
+	if err := t.checkRecords(); err != nil {
+		return err
+	}
 	seed := fnv.New64a()
 	seed.Write([]byte(rand.Text()))
 	cfg := state.Config{

@@ -82,19 +82,30 @@ func (t *term) serveList(w http.ResponseWriter, r *http.Request) error {
 	if name == "" {
 		return err
 	}
-	return httpserve.JSON(w, r, t.list(name))
+	return t.respondWithList(w, r, name)
 }
 
-func (t *term) list(name string) api.List {
+func (t *term) respondWithList(w http.ResponseWriter, r *http.Request, name string) error {
+	list, err := t.list(name)
+	if err != nil {
+		return err
+	}
+	return httpserve.JSON(w, r, list)
+}
+
+func (t *term) list(name string) (api.List, error) {
 	list := api.List{Webhooks: []api.Webhook{}}
 	if one := t.find(name); one != nil {
 		one.mu.Lock()
 		defer one.mu.Unlock()
+		if one.unreadable != nil {
+			return list, one.unreadable
+		}
 		for _, h := range one.core.Hooks {
 			list.Webhooks = append(list.Webhooks, one.show(h))
 		}
 	}
-	return list
+	return list, nil
 }
 
 func (t *team) show(h *core.Hook) api.Webhook {
@@ -270,5 +281,5 @@ func (t *term) serveSelection(w http.ResponseWriter, r *http.Request, path strin
 	} else if failure := one.deliver(test); failure != "" {
 		return fmt.Errorf("the test has failed: %s: %w", failure, errs.Invalid)
 	}
-	return httpserve.JSON(w, r, t.list(name))
+	return t.respondWithList(w, r, name)
 }

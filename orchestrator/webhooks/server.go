@@ -8,7 +8,6 @@ package webhooks
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -93,13 +92,7 @@ func (s *Server) Run(ctx context.Context, _ *v1.MasterInfo) error {
 	}
 	t := &term{Server: s, ctx: ctx, store: store, teams: map[string]*team{}}
 	for _, v := range s.deps.Ensemble.State().All(s.deps.Prefix) {
-		one := t.team(strings.TrimPrefix(v.Name(), s.deps.Prefix))
-		if json.Unmarshal(v.Value(), &one.core) != nil {
-			s.deps.Log.Error("the webhooks of a team can't be read; it must add them again", "team", one.name)
-			one.core = core.Team{}
-		}
-		one.chargeMemory(len(v.Value()))
-		one.watch()
+		t.team(strings.TrimPrefix(v.Name(), s.deps.Prefix)).load(v.Value())
 	}
 	s.current.Store(t)
 	<-ctx.Done()
@@ -140,6 +133,9 @@ func (s *Server) release(name string) error {
 	one := t.find(name)
 	if one == nil {
 		return nil
+	}
+	if err := one.dropUnreadable(); err != nil {
+		return err
 	}
 	return one.change(func(c *core.Team) error {
 		one.releases++

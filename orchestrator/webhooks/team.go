@@ -3,11 +3,13 @@ package webhooks
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
 
+	"mezzo/api/errs"
 	"mezzo/api/limits/ledger"
 	"mezzo/api/mezzo/teams"
 	"mezzo/internal/pause"
@@ -41,6 +43,32 @@ type team struct {
 	written  int  // the bytes that were stored since the last round
 	releases int  // how often the team was removed
 	charged  int  // the bytes of the record whose memory the team's account pays for
+
+	unreadable error // why the record can't be read; core is then empty, and must not be saved
+}
+
+// load reads the team's record, and starts to send its messages.
+func (t *team) load(record []byte) {
+	t.chargeMemory(len(record))
+	if err := json.Unmarshal(record, &t.core); err != nil {
+		t.core = core.Team{}
+		t.unreadable = fmt.Errorf("the stored webhooks of team %s can't be read, so it gets no messages; "+
+			"start masters of the release that wrote them: %w", t.name, errs.Corrupt)
+		t.term.deps.Log.Error("can't load the webhooks of a team", "team", t.name, "err", err)
+		return
+	}
+	t.watch()
+}
+
+// dropUnreadable deletes the record if it can't be read. Only the removal of the team may call it.
+func (t *team) dropUnreadable() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.unreadable != nil && t.save() != nil {
+		return errNotLeading
+	}
+	t.unreadable = nil
+	return nil
 }
 
 // change applies f to the core, and stores the record if that has changed. If that fails, the next change stores it.
@@ -49,6 +77,9 @@ type team struct {
 func (t *team) change(f func(*core.Team) error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.unreadable != nil {
+		return t.unreadable
+	}
 	if err := f(&t.core); err != nil || !t.core.Unsaved() {
 		return err
 	}

@@ -2,9 +2,12 @@ package webhooks
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"testing"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/api/limits/ledger"
 	"mezzo/orchestrator/webhooks/core"
 	"mezzo/replog/state"
@@ -53,4 +56,25 @@ func TestRecordIsCharged(t *testing.T) {
 	if memory, _ := l.Shared(ledger.ServiceMemory).Held("team:shop"); memory != 0 {
 		t.Errorf("without webhooks, the team pays for %d bytes", memory)
 	}
+}
+
+// TestUnreadableRecord checks that a damaged record is neither shown as empty nor overwritten, until its team is removed.
+func TestUnreadableRecord(t *testing.T) {
+	s := &Server{master: masterWithLedger{ledger: ledger.New(nil)}, deps: Deps{Log: slog.New(slog.DiscardHandler)}}
+	current := &term{Server: s, ctx: t.Context(), store: noLog{}, teams: map[string]*team{}}
+	s.current.Store(current)
+	current.team("shop").load([]byte("{"))
+	expect := func(want error) {
+		t.Helper()
+		_, listErr := current.list("shop")
+		addErr := current.team("shop").change(func(c *core.Team) error { return c.Add(time.Now(), &core.Hook{Name: "chat"}) })
+		if !errors.Is(listErr, want) || !errors.Is(addErr, want) {
+			t.Errorf("a list gets %v, and an addition %v; want %v", listErr, addErr, want)
+		}
+	}
+	expect(errs.Corrupt)
+	if err := s.release("shop"); err != nil {
+		t.Fatal(err)
+	}
+	expect(nil)
 }

@@ -20,7 +20,6 @@ if [ "$1" = purge ]; then
 	rmdir /etc/mezzo/master.conf.d /etc/mezzo/agent.conf.d /etc/mezzo 2>/dev/null || true # they may have the operator's files
 fi
 
-rm -rf /run/systemd/system/mezzo-shutdown.service.d # the package of 0.2.0 has created it
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	# Without its file, this unit has no command, so its stop ends no task. It would otherwise stay active until a reboot.

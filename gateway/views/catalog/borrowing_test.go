@@ -47,7 +47,7 @@ func TestBorrowedCapacity(t *testing.T) {
 	c.state.Agents[0].Offered = offered
 	c.framework("ann").Offers = []*offer.Offer{{Role: "ann", Resources: offered}}
 	lend(1, "cpus{REV}:1") // less than its borrower has
-	c.borrow("bob", "of-0.2.0", 1, "cpus{REV}:2;mem:1024")
+	c.borrow("bob", "old", 1, "cpus{REV}:2;mem:1024")
 	lend(2, "cpus{REV}:0")
 	lend(3, "cpus{REV}:5")
 	c.state.Agents[3].Deactivated = true

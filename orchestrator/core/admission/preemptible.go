@@ -29,9 +29,9 @@ func (c *consent) stored() *bool {
 // decidePreemptible returns, for each of a project's specs, whether it is a preemptible job. The result is nil for a service.
 // others are the team's services that the submission leaves as they are.
 //
-// It also takes Job.Preemptible out of the specs. The result is stored beside the spec instead, so that a file of release 0.2.0
-// still gives the same spec. An existing job also keeps its Size.Revocable, which the result overrides, because a new spec would
-// start the job's run again, and repeat its finished tasks.
+// It also takes Job.Preemptible out of the specs. The result is stored beside the spec instead, so that an unchanged file
+// gives the same spec as before release 0.3.0. An existing job also keeps its Size.Revocable, which the result overrides, because a
+// new spec would start the job's run again, and repeat its finished tasks.
 func decidePreemptible(store *state.Store, project string, specs []spec.Service, others []*state.Service) []*consent {
 	awaited := map[string]bool{}
 	note := func(s *spec.Service) {
@@ -67,7 +67,7 @@ func decidePreemptible(store *state.Store, project string, specs []spec.Service,
 }
 
 // changesPreemptible reports whether a job with an unchanged spec needs a new version for the result of decidePreemptible. The
-// retries of a job that release 0.2.0 has stored imply nothing.
+// retries of a job that was stored without a result imply nothing.
 func changesPreemptible(s *state.Service, next *consent) bool {
 	if next == nil || next.implied && s.Current.IsPreemptible == nil {
 		return false

@@ -81,7 +81,7 @@ func (q *Queue) Enter(s *state.Service) state.Controller {
 		a.Launched++
 	}
 	q.await(o)
-	if s.Current.Preemptible() && !s.OneOff.Shown.Preemptible { // The job is new, or release 0.2.0 has stored it.
+	if s.Current.Preemptible() && !s.OneOff.Shown.Preemptible { // The job is new, or its record is old.
 		o.edit().Shown.Preemptible = true
 	}
 	return rules

@@ -1,5 +1,5 @@
 // Package preemptible decides which jobs are preemptible. The rule is the same for one-off jobs and for the jobs of projects, and it
-// is applied once, when a job is submitted. So a job that release 0.2.0 has stored never becomes preemptible by itself.
+// is applied once, when a job is submitted. So a job from before release 0.3.0 never becomes preemptible by itself.
 //
 //mezzo:pure package
 package preemptible

@@ -51,7 +51,7 @@ func (e Entry) Changed(c *api.OneOffChange, user string, shown *api.OneOff) Entr
 func ChangeTask(t *spec.Task, c *api.OneOffChange) {
 	set(&t.TimeLimit, c.TimeLimit)
 	s := &t.Size
-	s.Revocable = s.Revocable && (c.Preemptible == nil || *c.Preemptible) // Release 0.2.0 has stored it.
+	s.Revocable = s.Revocable && (c.Preemptible == nil || *c.Preemptible) // Old jobs have it in their spec.
 	if s.CPULimitMilli == s.CPUMilli {
 		set(&s.CPULimitMilli, c.CPUMilli)
 	}

@@ -75,7 +75,7 @@ func (h *history) versionIn(r *record, service string) *Kept {
 	return nil
 }
 
-// numberVersions finds the releases of the versions that 0.2.0 has stored without one. A version belongs to the oldest kept release
+// numberVersions finds the releases of the versions that were stored without one. A version belongs to the oldest kept release
 // that names it. A restart that no release names belongs to the release of the version that it has restarted.
 //
 // It saves nothing, because all specs of a team may not fit into one entry of the log. The next leader repeats the work.

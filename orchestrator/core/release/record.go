@@ -26,7 +26,7 @@ type record struct {
 	// Policies is set if its submission has changed a policy for snapshots.
 	Policies bool `json:"policies,omitempty"`
 	// AcceptsMigrations is set if its file allows an automatic rollback after a migration that has completed, and all files
-	// since then have too. Releases that 0.2.0 has stored lack it.
+	// since then have too. Old records lack it.
 	AcceptsMigrations bool `json:"accepts_migrations,omitempty"`
 	// Unsure is set if something may have started since Base that Changes lacks: a release between them is no longer kept, or
 	// the records come from a backup.

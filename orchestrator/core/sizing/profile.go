@@ -45,12 +45,12 @@ type Size struct {
 // Lent says whether a task has reserved its CPUs and memory, or borrowed them. It is stored.
 type Lent int
 
-// The values of Lent. A new task is Reserved or Borrowed. Release 0.2.0 also launched tasks that borrow only one resource.
+// The values of Lent. A new task is Reserved or Borrowed. A task from before release 0.3.0 may borrow only one resource.
 const (
 	Reserved Lent = iota
 	BorrowedMem
 	Borrowed
-	BorrowedCPUs // stored as 0 by release 0.2.0; see state.TaskRecord.Owner
+	BorrowedCPUs // old records store it as 0; see state.convertTask
 )
 
 // Bounds limits automatic sizes.

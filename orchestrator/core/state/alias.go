@@ -95,30 +95,6 @@ func (st *Store) Rename(name string) {
 	}
 }
 
-// repairUnusedNames makes unusedNames consistent with unusedAliases after a load. Release 0.2.0 stores only the
-// aliases, so the current name of a removed volume may have to be guessed. The record of a deleted volume contains
-// its current name. For a volume of which only snapshots remain, an alias is the best guess, because it is more
-// recent than the own name.
-func (st *Store) repairUnusedNames() {
-	guessed := map[string]string{} // by own name
-	for _, alias := range sorted.Keys(st.unusedAliases) {
-		guessed[st.unusedAliases[alias]] = alias
-	}
-	for _, name := range sorted.Keys(st.Trash) {
-		if v := &st.Trash[name].Volume; guessed[v.Name] != "" && st.Resolve(v.CurrentName()) == v.Name {
-			guessed[v.Name] = v.CurrentName()
-		}
-	}
-	for _, own := range sorted.Keys(st.unusedNames) {
-		if guessed[own] == "" {
-			st.forgetUnusedName(own)
-		} else if current := st.unusedNames[own]; st.Resolve(current) == own {
-			guessed[own] = current
-		}
-	}
-	st.unusedNames = guessed
-}
-
 func (st *Store) forgetUnusedName(own string) {
 	delete(st.unusedNames, own)
 	st.Journal.Put("name/"+own, nil)

@@ -63,7 +63,7 @@ func (v *Version) Unborrowable() string {
 	switch {
 	case first != "":
 		return first
-	case size.DiskMB > 0 && (!size.Revocable || v.IsPreemptible != nil): // A revocable job of release 0.2.0 may rely on borrowing.
+	case size.DiskMB > 0 && (!size.Revocable || v.IsPreemptible != nil): // An old revocable job may rely on borrowing.
 		return "disk space"
 	case len(v.LocalPorts) > 0:
 		return "a port of its agent"

@@ -11,7 +11,6 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/limits/bounds"
 	api "mezzo/api/mezzo/services"
-	"mezzo/orchestrator/core/sizing"
 )
 
 // Load rebuilds the model from the saved records, which are given by key. The store must be empty. Load ignores the
@@ -102,6 +101,9 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 	case "volume":
 		r := VolumeRecord{Name: name}
 		err := json.Unmarshal(data, &r)
+		if err == nil && r.Format != volumeFormat {
+			return fmt.Errorf("this release can't read its format %d; start the release that wrote it", r.Format)
+		}
 		st.addVolume(r)
 		return err
 	case "alias":
@@ -140,13 +142,7 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 	if kind == "service" {
 		r := &st.NewService(path[0], path[1]).ServiceRecord
 		err := json.Unmarshal(data, r)
-		if job := r.OneOff; job != nil {
-			// Release 0.2.0 stores a job on hold with itself as a further prerequisite, which would make the job wait for ever.
-			job.Entry.After = slices.DeleteFunc(job.Entry.After, func(p api.Prerequisite) bool { return p == api.Prerequisite{ID: r.Name} })
-			if len(job.Entry.After) == 0 {
-				job.Entry.After = nil
-			}
-		}
+		convertService(r)
 		return err
 	}
 	if s := st.Service(path[0], path[1]); s != nil {
@@ -185,9 +181,7 @@ func (s *Service) loadPart(kind string, data []byte) error {
 		// The master reports neither the disk nor the port of an agent that is away, so fall back on the task's
 		// record.
 		n.Disk, n.Port = cmp.Or(n.Disk, t.Disk), cmp.Or(n.Port, t.Port)
-		if v.Spec.Task.Size.Revocable && !t.Borrows() && !t.Owner {
-			t.Size.Lent = sizing.BorrowedCPUs
-		}
+		convertTask(t, v)
 		t.attach(sl, v, n)
 	}
 	return nil

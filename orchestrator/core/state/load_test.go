@@ -62,8 +62,8 @@ func TestStoredPhases(t *testing.T) {
 	}
 }
 
-// TestHoldOfPreviousRelease loads a job on hold as release 0.2.0 stores it: with itself as its last prerequisite.
-func TestHoldOfPreviousRelease(t *testing.T) {
+// TestOldHold loads the old record of a job on hold, which has itself as its last prerequisite.
+func TestOldHold(t *testing.T) {
 	x := newTeam(t)
 	job := &OneOffRecord{}
 	job.Entry.OnHoldBy, job.Entry.After = "ann", []api.Prerequisite{{ID: "first"}, {ID: "j"}}

@@ -3,7 +3,6 @@ package state
 import (
 	"slices"
 
-	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/restart"
@@ -32,7 +31,7 @@ type Mark int64
 
 // The special values of Mark.
 const (
-	UnknownMark Mark = 0 // imported data, or a copy made by release 0.2.0 or by another cluster's masters
+	UnknownMark Mark = 0 // imported data, or a copy made before release 0.3.0 or by another cluster's masters
 	EmptyMark   Mark = 1 // data that has been through no migration
 )
 
@@ -77,18 +76,6 @@ func (st *Store) addMigration(project, service string, number int64) {
 	}
 	st.migrations[project][service] = number
 	st.lastMigration = max(st.lastMigration, number)
-}
-
-// noteEarlierMigrations assigns numbers to the migrations that completed under release 0.2.0, which did not record
-// any. Load calls it.
-func (st *Store) noteEarlierMigrations() {
-	st.EachService(func(s *Service) {
-		succeeded := func(r *Run) bool { return r.Outcome == api.Succeeded }
-		completed := s.LastCompleted != "" && s.Current.HasCompleted() || slices.ContainsFunc(s.Runs, succeeded)
-		if completed && !s.Removed && MayBeMigration(s.Current.Spec) && st.migrations[s.Project][s.Name] == 0 {
-			st.NoteMigration(s.Project, s.Name)
-		}
-	})
 }
 
 // ForgetMigrations deletes the migration records of each service of the project for which selected returns true.

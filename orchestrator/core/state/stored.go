@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The records of tasks and volumes store their named states as the boolean flags that release 0.2.0 reads and
+// The records of tasks and volumes store their named states as the boolean flags that release 0.3.0 reads and
 // writes, in the same order. This file converts between the two forms. Flags that match no state are read as the
 // nearest state, so that the team's records still load.
 

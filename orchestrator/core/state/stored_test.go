@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// These are the fields of records as release 0.2.0 writes them, in its order, and with all flags set.
+// These are the fields of records as release 0.3.0 writes them, in its order, and with all flags set.
 const (
 	fullTask = `"id":"t","version":2,"agent":"a","host":"h","size":{"cpu":1,"mem":2},"state":1,"message":"\u003cm\u003e",` +
 		`"address":"10.0.0.1","ending":"e","not_listening":"n","port_reason":"r","misbound":TIME,"listening":"80","awaits":"81",` +

@@ -77,8 +77,8 @@ type TaskRecord struct {
 	Port int32  `json:"port,omitempty"`
 	// Creates is set if the task writes to a volume that contained no data before this task.
 	Creates bool `json:"creates,omitempty"`
-	// Owner is set if the task has a reservation although its spec says Size.Revocable. Without it, such a task was stored by
-	// release 0.2.0, in which a Size.Lent of 0 meant borrowed CPUs.
+	// Owner is set if the task has a reservation although its spec says Size.Revocable. It tells such a task from an old
+	// one; see convertTask.
 	Owner bool `json:"owner,omitempty"`
 
 	Launched time.Time `json:"launched"`         // when the scheduler launched the task

@@ -27,7 +27,7 @@ type VersionRecord struct {
 	User     string      `json:"user"`           // the Author.Name of the user who submitted it
 	Granted  storedGrant `json:"grant,omitzero"` // the permissions of its tasks (see Author); none for a placeholder
 	// Introduced is the number of the release that introduced the spec. A restart inherits it. It is 0 for a one-off job and a
-	// placeholder, and in records of 0.2.0. Read it through Version.Release.
+	// placeholder, and in old records. Read it through Version.Release.
 	Introduced uint64 `json:"release,omitempty"`
 	// RolledBack is when a user last rolled the service back to this version, and RolledBackBy is that user.
 	RolledBack   time.Time `json:"rolled_back,omitzero"`
@@ -64,7 +64,7 @@ type VersionRecord struct {
 	// completed.
 	Skipped bool `json:"skipped,omitempty"`
 	// IsPreemptible is the result of package preemptible for a job of a project. It is nil for other workloads, and for a job that
-	// release 0.2.0 has stored. It overrides Size.Revocable in the spec. Use Version.Preemptible.
+	// was stored before release 0.3.0. It overrides Size.Revocable in the spec. Use Version.Preemptible.
 	IsPreemptible *bool `json:"preemptible,omitempty"`
 	// StandsFor is set only for a placeholder: a version that represents tasks which were found running after a
 	// restore, and whose real version is not in the backup. It is the Hash of that real version. A placeholder is

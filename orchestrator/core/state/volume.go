@@ -171,8 +171,8 @@ type VolumeRecord struct {
 	Replaced []ReplacedMark `json:"replaced,omitempty"`
 }
 
-// volumeFormat marks a volume record that states its kind and its writers. It must still be written, because a
-// master of release 0.2.0 would convert a record without the mark.
+// volumeFormat marks a volume record that states its kind and its writers. This release and 0.3.0 refuse
+// a record without the mark.
 const volumeFormat = 1
 
 // Volume is data on one agent's disk. The services that mount it can run only on that agent. Once an agent has

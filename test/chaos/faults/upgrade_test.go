@@ -143,8 +143,8 @@ func (u *upgrade) refusesRollback(h *netns.Host, state func(*netns.Host) string)
 // refusesBackup checks that the older release does not restore a backup of the newer one.
 func (u *upgrade) refusesBackup() {
 	file := filepath.Join(u.Dir, "new.backup")
-	u.retry(u.newer, "backup", "create", file)
-	p := u.Client.Spawn(*older, "backup", "restore", file, "--work-dir="+filepath.Join(u.Dir, "restored"))
+	u.retry(u.newer, "admin", "backup", "create", file)
+	p := u.Client.Spawn(*older, "admin", "backup", "restore", file, "--work-dir="+filepath.Join(u.Dir, "restored"))
 	if p.Wait() == 0 {
 		u.t.Error("the older release has restored the backup")
 	}
@@ -263,7 +263,7 @@ func (u *upgrade) addData(binary string) {
 		u.compose("store", "network_mode: host, volumes: ['data:/data']", "echo started >>/data/starts; sleep 4242424; true"))
 	u.awaitResidents(before + 2)
 	u.command(binary, "user", "add", "ann", "--no-team")
-	u.retry(binary, "quota", "set", "lender", "--guarantee=cpus:1", "--lend")
+	u.retry(binary, "roles", "quota", "set", "lender", "--guarantee=cpus:1", "--lend")
 	u.held = strings.TrimSpace(u.command(binary, "run", "--detach", "--hold", "--image="+u.image, "--", "true"))
 }
 

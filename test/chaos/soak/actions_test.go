@@ -241,7 +241,6 @@ func (m *month) reboot() {
 func upgradeOf(h *netns.Host, binary string) action {
 	run := func(m *month) {
 		h.Binary = binary
-		h.AddMasterFlags(m.internet.acme.Flags()...)
 		for _, restart := range []struct {
 			old   *netns.Process
 			start func(...string)

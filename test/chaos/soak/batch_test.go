@@ -42,7 +42,7 @@ type runningJob struct {
 	wait            func() error // returns when it has ended: nil after a success
 }
 
-// submitBatch submits an array and a gang, and after the upgrade an array of borrowers. In every second round, the first array may not
+// submitBatch submits an array, a gang, and an array of borrowers. In every second round, the first array may not
 // repeat an element.
 func (m *month) submitBatch() {
 	array := &runningJob{job: job{name: fmt.Sprint("squares", m.rounds), parts: elements}, retries: m.rounds%2 == 0}
@@ -53,10 +53,8 @@ func (m *month) submitBatch() {
 	sum := fmt.Sprint(ranks * (ranks - 1) / 2)
 	gang := &runningJob{job: job{name: fmt.Sprint("sum", m.rounds), parts: ranks, want: []string{sum}}, retries: true, isGang: true}
 	m.submit(m.lab, gang, rankScript, fmt.Sprint("--gang=", ranks), "--per-agent=2")
-	if m.upgraded {
-		borrowers := &runningJob{job: job{name: fmt.Sprint("borrowers", m.rounds), parts: elements, want: array.want}, retries: true}
-		m.submit(m.lab, borrowers, elementScript, fmt.Sprint("--array=", elements), "--preemptible", fmt.Sprint("--cpus=", borrowerCPUs))
-	}
+	borrowers := &runningJob{job: job{name: fmt.Sprint("borrowers", m.rounds), parts: elements, want: array.want}, retries: true}
+	m.submit(m.lab, borrowers, elementScript, fmt.Sprint("--array=", elements), "--preemptible", fmt.Sprint("--cpus=", borrowerCPUs))
 }
 
 func (m *month) submit(who netns.Shell, j *runningJob, script string, flags ...string) {

@@ -19,7 +19,7 @@
 // (actions_test.go), up to two faults overlap with that (faults_test.go), and arrays and a gang run (batch_test.go). The seed deals
 // the actions and faults (plan_test.go). The month goes on until each kind has happened, however long that takes.
 //
-// After the upgrade, the shop becomes a public site with short-lived certificates from Pebble. Half of its requests then go through the
+// Before the upgrade, the shop becomes a public site with short-lived certificates from Pebble. Half of its requests then go through the
 // machines' reverse proxies (ingress_test.go).
 //
 // After a round the cluster must recover by itself. Then the judges in promises.go compare what the users have seen with the docs. The

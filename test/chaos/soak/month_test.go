@@ -48,7 +48,6 @@ type month struct {
 	released     time.Time // since when only its version may answer
 	replicas     int       // that web should have
 	etcdVersion  int       // counts the releases of etcd
-	upgraded     bool      // all machines run the new program
 	hasSpark     bool      // its image is uploaded
 	sparkResults int       // counts the runs of Spark that have succeeded
 	hooked       time.Time // when the teams added their webhooks
@@ -91,16 +90,15 @@ func (r *round) has(effects ...effect) bool {
 func live(t *testing.T, c *netns.Cluster, outside *internet, newer string, p *planner, until time.Time) {
 	m := &month{Cluster: c, t: t, gate: workloads.StartGate(t, c.Network, "../../compat/programs/testdata"), chat: workloads.StartChat(c.Network)}
 	m.internet = outside
-	m.upgraded = c.Binary == newer
 	defer m.explainFailure()
 	m.play(p.with(action{name: "move in", run: (*month).moveIn}, 0))
 	defer m.users.leave()
 	m.play(p.with(action{name: "add webhooks", run: (*month).addWebhooks, still: true}, 0))
 	m.play(p.with(snapshot, 0))
-	if !m.upgraded {
+	m.play(p.with(action{name: "add HTTPS", run: (*month).addHTTPS}, 0))
+	if m.Binary != newer {
 		m.upgrade(newer, p)
 	}
-	m.play(p.with(action{name: "add HTTPS", run: (*month).addHTTPS}, 0))
 	for !p.finished() || time.Now().Before(until) {
 		m.play(p.next())
 	}
@@ -123,8 +121,7 @@ func (m *month) upgrade(newer string, p *planner) {
 		}
 		m.play(p.with(upgradeOf(m.Agents[i], newer), p.random.IntN(2)))
 	}
-	m.MasterArgs = slices.Concat(m.MasterArgs, m.internet.acme.Flags())
-	m.Binary, m.upgraded = newer, true
+	m.Binary = newer
 }
 
 // play runs one round: it submits batch work, lets the action and the faults happen, waits until all is well again, and judges.

@@ -66,10 +66,9 @@ func TestSoak(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		newer, half := n.Binary, time.Now().Add(*duration/2)
 		outside, options := startInternet(t, n), machines
+		options.MasterFlags = slices.Concat(options.MasterFlags, outside.acme.Flags())
 		if wants("upgrade") {
-			n.Binary = *older // 0.2.0 has no flags for ACME, so the upgrade adds them
-		} else {
-			options.MasterFlags = slices.Concat(options.MasterFlags, outside.acme.Flags())
+			n.Binary = *older
 		}
 		n.UseRealDisks("ext4") // the images would take too much memory
 		c := netns.StartCluster(n, options)

@@ -38,9 +38,6 @@ func (h *Host) StartMaster(args ...string) {
 	h.Master = h.startDaemon(h.Name+"-master", h.masterDir(), h.masterArgs)
 }
 
-// AddMasterFlags gives the host's master further flags, from its next start on.
-func (h *Host) AddMasterFlags(flags ...string) { h.masterArgs = slices.Concat(h.masterArgs, flags) }
-
 // startDaemon runs `mezzo args…`, and appends its output to the log with this name.
 func (h *Host) startDaemon(name, workDir string, args []string) *Process {
 	log, err := os.OpenFile(h.net.logPath(name), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)

@@ -1,0 +1,67 @@
+package state
+
+import (
+	"slices"
+
+	api "mezzo/api/mezzo/services"
+	"mezzo/internal/sorted"
+	"mezzo/orchestrator/core/sizing"
+)
+
+// This file converts old records while Load reads them, so that no other code meets their form. A record is old if it was written
+// before release 0.3.0. That release converted such records only in its memory, so the log of a cluster that runs it may still have them.
+
+// convertService converts the record of a service or a one-off job. An old job on hold has itself as a further prerequisite, which
+// would make it wait for ever.
+func convertService(r *ServiceRecord) {
+	job := r.OneOff
+	if job == nil {
+		return
+	}
+	job.Entry.After = slices.DeleteFunc(job.Entry.After, func(p api.Prerequisite) bool { return p == api.Prerequisite{ID: r.Name} })
+	if len(job.Entry.After) == 0 {
+		job.Entry.After = nil
+	}
+}
+
+// convertTask converts the record of a task of the version v. An old task that borrows only its CPUs has a Size.Lent of 0.
+func convertTask(t *Task, v *Version) {
+	if v.Spec.Task.Size.Revocable && !t.Borrows() && !t.Owner {
+		t.Size.Lent = sizing.BorrowedCPUs
+	}
+}
+
+// repairUnusedNames makes unusedNames consistent with unusedAliases after a load. Old records have only the
+// aliases, so the current name of a removed volume may have to be guessed. The record of a deleted volume contains
+// its current name. For a volume of which only snapshots remain, an alias is the best guess, because it is more
+// recent than the own name.
+func (st *Store) repairUnusedNames() {
+	guessed := map[string]string{} // by own name
+	for _, alias := range sorted.Keys(st.unusedAliases) {
+		guessed[st.unusedAliases[alias]] = alias
+	}
+	for _, name := range sorted.Keys(st.Trash) {
+		if v := &st.Trash[name].Volume; guessed[v.Name] != "" && st.Resolve(v.CurrentName()) == v.Name {
+			guessed[v.Name] = v.CurrentName()
+		}
+	}
+	for _, own := range sorted.Keys(st.unusedNames) {
+		if guessed[own] == "" {
+			st.forgetUnusedName(own)
+		} else if current := st.unusedNames[own]; st.Resolve(current) == own {
+			guessed[own] = current
+		}
+	}
+	st.unusedNames = guessed
+}
+
+// noteEarlierMigrations assigns numbers to the migrations that completed before records had such numbers.
+func (st *Store) noteEarlierMigrations() {
+	st.EachService(func(s *Service) {
+		succeeded := func(r *Run) bool { return r.Outcome == api.Succeeded }
+		completed := s.LastCompleted != "" && s.Current.HasCompleted() || slices.ContainsFunc(s.Runs, succeeded)
+		if completed && !s.Removed && MayBeMigration(s.Current.Spec) && st.migrations[s.Project][s.Name] == 0 {
+			st.NoteMigration(s.Project, s.Name)
+		}
+	})
+}
