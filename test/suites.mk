@@ -1,5 +1,5 @@
 # The targets that each run one suite or tool, outside the tiers.
-.PHONY: release-check install-test smallest-test server-test reboot-test platform-test frameworks framework-tests mixed vagrant-test conformance shop faults leaks soak upgrade bench sim properties mutate fuzz
+.PHONY: release-check install-test smallest-test server-test reboot-test platform-test frameworks framework-tests mixed vagrant-test conformance shop faults robustness leaks soak upgrade bench sim properties mutate fuzz
 
 SUITE := MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test -v -count=1 -timeout 0
 
@@ -75,6 +75,12 @@ faults: build ## inject all faults into clusters of network namespaces, and SEED
 	rc=0; $(SUITE) ./test/chaos/faults $(if $(FAULT),-run '^(TestFaults|TestApplication)$$/($(FAULT))') \
 		-all -seeds $(or $(SEEDS),3) -first $(or $(FIRST),1) | tee bin/faults.log || rc=$$?; \
 	echo; sed -n 's/.* RECOVERY //p' bin/faults.log | sort; echo; sed -n 's/.* USERS //p' bin/faults.log | sort; exit $$rc
+
+robustness: build ## check docs/guarantees.md with random users and faults, for DURATION (10m) with new seeds; or run SEED again, ONLY=USER with one user
+	@test/deps.sh scenarios
+	cp --remove-destination bin/mezzo bin/mezzo-robustness
+	MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo-robustness go test ./test/robustness -vet=off -v -count=1 -timeout 0 -only '$(ONLY)' \
+		-seeds 1 -seed $(or $(SEED),$$(date +%s)) -duration $(or $(DURATION),$(if $(SEED),0s,10m)) | tee bin/robustness.log
 
 leaks: build ## start STARTS (500) tasks in the cluster network while their agent is killed at random, and look for leftovers
 	@test/deps.sh native

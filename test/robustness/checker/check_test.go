@@ -1,0 +1,124 @@
+package checker
+
+import (
+	"encoding/json"
+	"go/build"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// parse reads a history in which ";" separates the events. An event is its kind and then FIELD=VALUE, with "_" for a space.
+func parse(t *testing.T, text string) (history []Event) {
+	t.Helper()
+	for line := range strings.SplitSeq(text, ";") {
+		words := strings.Fields(line)
+		fields := map[string]any{"kind": words[0]}
+		for _, word := range words[1:] {
+			key, value, hasValue := strings.Cut(word, "=")
+			fields[key] = strings.ReplaceAll(value, "_", " ")
+			if n, err := strconv.Atoi(value); err == nil {
+				fields[key] = n
+			}
+			if !hasValue {
+				fields[key] = true
+			}
+		}
+		var e Event
+		encoded, _ := json.Marshal(fields)
+		decoder := json.NewDecoder(strings.NewReader(string(encoded)))
+		decoder.DisallowUnknownFields()
+		if err := decoder.Decode(&e); err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+		history = append(history, e)
+	}
+	return history
+}
+
+func TestCheck(t *testing.T) {
+	const (
+		wrote = "opening service=db task=a; found service=db task=a; synced service=db task=a data=X count=5 machine=h1;"
+		empty = "opening service=db task=b; found service=db task=b"
+		moved = wrote + "opening service=db task=b; found service=db task=b data=X count=5; synced service=db task=b data=X count=6 machine=h2;"
+	)
+	for _, c := range []struct{ name, history, want string }{
+		{"the program continues", wrote + "opening service=db task=b; found service=db task=b data=X count=6", ""},
+		{"it starts empty", wrote + empty, "Data"},
+		{"it lacks its last write", wrote + "opening service=db task=b; found service=db task=b data=X count=4", "Data"},
+		{"it gets other data", wrote + "opening service=db task=b; found service=db task=b data=Y count=9", "Data"},
+		{"a task dies before it reads", wrote + "opening service=db task=c;" + empty, "Data"},
+		{"a question has named it", wrote + "left output=db_would_start_empty;" + empty, ""},
+		{"a question has named another service", wrote + "left output=db2_would_start_empty;" + empty, "Data"},
+		{"another user has deleted data", wrote + "requested user=bob;" + empty, "Data"},
+		{"its user has deleted data", wrote + "requested;" + empty, ""},
+		{"an answer counts once", wrote + "left output=db;" + empty + "; synced service=db task=b data=Y count=1; opening service=db task=c; found service=db task=c", "Data"},
+		{"it is renamed", wrote + "opening service=pg formerly=db task=b; found service=pg task=b", "Data"},
+		{"an unrelated service", wrote + "opening service=pg task=b; found service=pg task=b", ""},
+
+		{"one write is recorded late", moved + "synced service=db task=a data=X count=6 machine=h1", ""},
+		{"two machines write", moved + "synced service=db task=a data=X count=6 machine=h1; synced service=db task=a data=X count=7 machine=h1", "One writer"},
+
+		{"a needless question", "returned same_mounts output=Data:_db", "Questions"},
+		{"a question about a new mount", "returned code=1 output=Data:_db", ""},
+
+		{"a complete transfer", "sending name=t data=all; received name=t data=all; delivered name=t", ""},
+		{"a failed transfer", "sending name=t data=all", ""},
+		{"half is committed", "sending name=t data=all; received name=t data=half", "Streams"},
+		{"nothing has arrived", "sending name=t data=all; delivered name=t", "Streams"},
+
+		{"a site works", "deploying; visited count=3", ""},
+		{"one machine fails to serve it", "daemon-fails; recovered; deploying; visited count=2 output=bad_gateway", "Sites"},
+		{"an agent is down", "deploying; daemon-fails; recovered; visited count=2 output=bad_gateway", ""},
+		{"no machine serves it", "daemon-fails; deploying; visited output=bad_gateway", "Sites"},
+		{"a machine has failed", "deploying; machine-fails; recovered; daemon-fails; visited output=bad_gateway", ""},
+
+		{"a job succeeds", "accepted name=j count=1; finished name=j; ended name=j text=OK; ended name=j text=OK", ""},
+		{"it is forgotten", "accepted name=j count=1", "Jobs"},
+		{"one element has not finished", "accepted name=j count=2; finished name=j; finished name=j; ended name=j text=OK", "Jobs"},
+		{"its result changes", "accepted name=j count=1; finished name=j; ended name=j text=LOST code=1; ended name=j text=OK", "Jobs"},
+		{"it is retried", "accepted name=j count=1; ended name=j text=FAILED code=1; retrying name=j; finished name=j; ended name=j text=OK", ""},
+
+		{"an intruder is refused", "hidden data=key; intruded output=forbidden", ""},
+		{"an intruder reads a key", "hidden data=key; intruded output=the_key", "Teams"},
+		{"an intruder takes a name", "taken text=shop.example.com", "Teams"},
+
+		{"a command hangs", "returned stuck code=-1", "Progress"},
+		{"a next step fails", "returned must_work code=1", "Progress"},
+	} {
+		var got []string
+		for _, v := range Check(parse(t, c.history)) {
+			got = append(got, v.Guarantee)
+		}
+		if strings.Join(got, ", ") != c.want {
+			t.Errorf("%s: got violations of %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+// TestPage checks that the page has each guarantee that the checker names.
+func TestPage(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/guarantees.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name := range guarantees {
+		if !strings.Contains(string(page), "\n## "+name+"\n") {
+			t.Errorf("docs/guarantees.md has no heading %q", name)
+		}
+	}
+}
+
+// TestImports checks that the checker can't learn a rule from the product.
+func TestImports(t *testing.T) {
+	p, err := build.ImportDir(".", 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range p.Imports {
+		if strings.HasPrefix(path, "mezzo/") {
+			t.Errorf("the checker imports %s, but may use only the standard library", path)
+		}
+	}
+}

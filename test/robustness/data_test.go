@@ -1,0 +1,324 @@
+package robustness
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/test/robustness/checker"
+)
+
+// mount says where a database keeps one of its directories.
+type mount struct {
+	kind   string // one of mountKinds
+	source string // the name of the volume or directory, if the kind has one
+	path   string
+	conf   int // the content of a file in the project's directory, for the kind "directory"
+}
+
+// mountKinds lists the ways to give a program a directory. With "none" it writes to its container, or to its image's VOLUME.
+var mountKinds = []string{"named", "named", "named", "anonymous", "directory", "replica", "explicit", "subpath", "none", "none"}
+
+// isShared reports whether all replicas would get the same directory.
+func (m mount) isShared() bool {
+	return m.kind != "anonymous" && m.kind != "replica" && m.kind != "none"
+}
+
+// database is a service that keeps a journal in each of its mounts.
+type database struct {
+	name, image string
+	machine     string // its placement constraint, or empty
+	replicas    int
+	off         bool     // its profile is not active
+	mounts      [2]mount // the second one is unused if its path is empty
+}
+
+// dataFile is the content of a Compose file with databases.
+type dataFile struct {
+	databases []database
+	backup    string // the volume that a further service mounts read-only, or empty
+}
+
+func (f dataFile) clone() dataFile { return dataFile{slices.Clone(f.databases), f.backup} }
+
+func (f dataFile) equal(g dataFile) bool {
+	return slices.Equal(f.databases, g.databases) && f.backup == g.backup
+}
+
+// dataUser edits a project with databases, and uses the commands that concern services and volumes.
+type dataUser struct {
+	*user
+	file      dataFile
+	accepted  []dataFile // the files whose `mezzo up` has exited with 0
+	running   *dataFile  // the file that the project certainly runs, or nil
+	detach    string     // " -d" for a user who does not wait
+	snapshots []string   // each as "VOLUME --snapshot ID"
+}
+
+func playData(u *user) {
+	d := &dataUser{user: u}
+	d.addDatabase()
+	if u.chance(50) {
+		d.file.backup = d.file.databases[0].mounts[0].source
+	}
+	d.up(nil, false)
+	if u.chance(25) {
+		d.detach = " -d"
+	}
+	edits := sample(u.r, 2, 5, slices.Sorted(maps.Keys(dataEdits))...)
+	commands := sample(u.r, 1, 4, slices.Sorted(maps.Keys(dataCommands))...)
+	breaks := pick(u.r, 0, 20, 50)
+	u.steps(6, func() {
+		if u.chance(60) {
+			d.up(sample(u.r, 0, 2, edits...), u.chance(breaks))
+			return
+		}
+		dataCommands[pick(u.r, commands...)](d)
+	})
+	d.detach = ""
+	u.finish(func() result { return d.deploy("", false, "up --prune", false) })
+	u.mustWork(d.deploy("", false, "up", false))
+	<-time.After(time.Second) // the last programs report what they have found
+}
+
+func (d *dataUser) newMount(path string) mount {
+	return mount{kind: pick(d.r, mountKinds...), source: d.newName("v"), path: path}
+}
+
+func (d *dataUser) addDatabase() {
+	if len(d.file.databases) < 2 {
+		d.file.databases = append(d.file.databases, database{name: d.newName("db"), image: pick(d.r, "probe", "probe", "probe", "probe-volume"),
+			replicas: 1, mounts: [2]mount{d.newMount("/data")}})
+	}
+}
+
+// anyMount returns a mount of a database.
+func (d *dataUser) anyMount(db *database) *mount {
+	if db.mounts[1].path != "" && d.chance(50) {
+		return &db.mounts[1]
+	}
+	return &db.mounts[0]
+}
+
+func (d *dataUser) anyDatabase() *database { return &d.file.databases[d.r.IntN(len(d.file.databases))] }
+
+// dataEdits lists what a user can do to a database in the file.
+var dataEdits = map[string]func(d *dataUser, db *database){
+	"rename the service": func(d *dataUser, db *database) { db.name = d.newName("db") },
+	"rename a volume": func(d *dataUser, db *database) {
+		m, name := d.anyMount(db), d.newName("v")
+		if d.file.backup == m.source && d.chance(50) {
+			d.file.backup = name
+		}
+		m.source = name
+	},
+	"change the kind of a mount": func(d *dataUser, db *database) { d.anyMount(db).kind = pick(d.r, mountKinds...) },
+	"add or drop a named volume": func(d *dataUser, db *database) {
+		m := d.anyMount(db)
+		m.kind = map[bool]string{true: "named", false: "none"}[m.kind == "none"]
+	},
+	"change a path":      func(d *dataUser, db *database) { d.anyMount(db).path = d.newName("/p") },
+	"add a second mount": func(d *dataUser, db *database) { db.mounts[1] = d.newMount(d.newName("/wal")) },
+	"swap two volumes": func(d *dataUser, db *database) {
+		a, b := d.anyMount(db), d.anyMount(d.anyDatabase())
+		a.kind, a.source, b.kind, b.source = b.kind, b.source, a.kind, a.source
+	},
+	"change the image":    func(d *dataUser, db *database) { db.image = pick(d.r, "probe", "probe-volume") },
+	"change the replicas": func(_ *dataUser, db *database) { db.replicas = 3 - db.replicas },
+	"choose a machine":    func(d *dataUser, db *database) { db.machine = pick(d.r, "", "h1", "h2", "h3") },
+	"switch the profile":  func(_ *dataUser, db *database) { db.off = !db.off },
+	"edit a directory":    func(d *dataUser, db *database) { d.anyMount(db).conf++ },
+	"add a database":      func(d *dataUser, _ *database) { d.addDatabase() },
+	"remove a database": func(d *dataUser, _ *database) {
+		d.file.databases = d.file.databases[1:]
+		if len(d.file.databases) == 0 {
+			d.addDatabase()
+		}
+	},
+}
+
+// up edits the file, and deploys it. If isBroken is set, the release has a web server that crashes.
+func (d *dataUser) up(edits []string, isBroken bool) {
+	before, formerly := d.file.clone(), ""
+	line := pick(d.r, "up", "up --prune", "up --prune") + d.detach
+	for _, edit := range edits {
+		db := d.anyDatabase()
+		// Only if nothing else changes is a service with a new name certainly the same program.
+		if len(edits) == 1 && edit == "rename the service" && d.running != nil && d.running.equal(before) {
+			formerly = db.name
+		}
+		dataEdits[edit](d, db)
+	}
+	wasCalm := d.isCalm()
+	r := d.deploy(formerly, isBroken, line, true)
+	if r.code != 0 && wasCalm {
+		d.follow(r)
+	}
+	if r.code != 0 && d.chance(50) {
+		d.file = before
+	}
+}
+
+// deploy writes the file, and runs a variant of `mezzo up`.
+func (d *dataUser) deploy(formerly string, isBroken bool, line string, mayCancel bool) result {
+	d.writeFile(formerly, isBroken)
+	first, last := d.negotiate(line, mayCancel)
+	d.amend(first.index, func(e *checker.Event) { e.SameMounts = d.running != nil && d.running.equal(d.file) })
+	d.running = nil
+	if last.code == 0 && !isBroken {
+		d.accepted = append(d.accepted, d.file.clone())
+		if strings.Contains(line, "--prune") && d.detach == "" {
+			d.running = new(d.file.clone())
+		}
+	}
+	return last
+}
+
+// writeFile writes the Compose file. A variable differs each time, so that the services get new tasks.
+func (d *dataUser) writeFile(formerly string, isBroken bool) {
+	d.write(".env", "EDIT="+d.newName("e"))
+	services, volumes := object{}, object{}
+	web := d.service("sleep 9999")
+	if isBroken {
+		web = d.service(`sh -c "sleep 0.5; exit 1"`)
+	}
+	set(web, "environment", "EDIT", "$EDIT")
+	after := object{}
+	for _, db := range d.file.databases {
+		command, mounts := "probe database", []any{}
+		for i, m := range db.mounts {
+			if m.path != "" {
+				command += fmt.Sprintf(" mount%d=%s", i+1, m.path)
+				mounts = append(mounts, d.declare(m, volumes)...)
+			}
+			if m.path != "" && m.isShared() {
+				db.replicas = 1
+			}
+		}
+		s := d.service(command)
+		s["image"], s["volumes"] = "upload://"+db.image, mounts
+		addHealthCheck(s)
+		set(s, "environment", "SERVICE", db.name)
+		set(s, "environment", "EDIT", "$EDIT")
+		set(s, "deploy", "replicas", db.replicas)
+		if formerly != "" && !slices.ContainsFunc(d.running.databases, func(old database) bool { return old.name == db.name }) {
+			set(s, "environment", "FORMERLY", formerly)
+		}
+		if db.machine != "" {
+			set(s, "deploy", "placement", object{"constraints": []string{"node.hostname == " + db.machine}})
+		}
+		if db.off {
+			s["profiles"] = []string{"off"}
+		} else {
+			after[db.name] = object{"condition": "service_healthy"}
+		}
+		services[db.name] = s
+	}
+	web["depends_on"], services["web"] = after, web
+	if d.file.backup != "" {
+		backup := d.service("sleep 9999")
+		backup["volumes"], services["backup"] = []string{d.file.backup + ":/backup:ro"}, backup
+		if volumes[d.file.backup] == nil {
+			volumes[d.file.backup] = object{}
+		}
+	}
+	d.writeCompose(d.name, services, volumes)
+}
+
+// declare returns the entries of a service's key "volumes" for a mount, and adds its volume to the volumes of the file.
+func (d *dataUser) declare(m mount, volumes object) []any {
+	switch m.kind {
+	case "none":
+		return nil
+	case "anonymous":
+		return []any{m.path}
+	case "directory":
+		d.write(m.source+"/conf", fmt.Sprint(m.conf))
+		return []any{"./" + m.source + ":" + m.path}
+	case "subpath":
+		volumes[m.source] = object{}
+		return []any{object{"type": "volume", "source": m.source, "target": m.path, "volume": object{"subpath": "sub"}}}
+	case "replica":
+		volumes[m.source] = object{"name": d.name + "_" + m.source + "-{{.Task.Slot}}"}
+	case "explicit":
+		volumes[m.source] = object{"name": d.name + "-" + m.source}
+	default:
+		volumes[m.source] = object{}
+	}
+	return []any{m.source + ":" + m.path}
+}
+
+// dataCommands lists what a user can do apart from editing the file.
+var dataCommands = map[string]func(d *dataUser){
+	"down":      func(d *dataUser) { d.mezzo("down %s", d.name) },
+	"stop":      func(d *dataUser) { d.mezzo("%s %s", pick(d.r, "stop", "start"), d.name) },
+	"restart":   func(d *dataUser) { d.mezzo("restart %s%s", d.name, d.detach) },
+	"scale":     func(d *dataUser) { d.change("scale %s/%s=%d%s", d.name, d.anyDatabase().name, d.r.IntN(3), d.detach) },
+	"roll back": func(d *dataUser) { d.change("rollback %s%s", d.name, d.detach) },
+	"roll back to a release": func(d *dataUser) {
+		d.change("rollback %s --release %d%s", d.name, 1+d.r.IntN(1+len(d.accepted)), d.detach)
+	},
+	"roll back a service": func(d *dataUser) { d.change("rollback %s/%s%s", d.name, d.anyDatabase().name, d.detach) },
+	"revert the file": func(d *dataUser) {
+		d.file = pick(d.r, append([]dataFile{d.file}, d.accepted...)...).clone()
+		d.up(nil, false)
+	},
+	"delete": func(d *dataUser) {
+		d.request("down %s --volumes --yes", d.name)
+		if volume := d.anyVolume(`@\d+`, "deleted"); volume != "" && d.chance(50) {
+			d.request("volumes undelete %s --replace", volume)
+		}
+	},
+	"snapshot and restore": func(d *dataUser) {
+		if len(d.snapshots) > 0 && d.chance(50) {
+			d.request("volumes restore %s --replace", pick(d.r, d.snapshots...))
+		} else if volume := d.anyVolume("", "project"); volume != "" {
+			for _, match := range regexp.MustCompile(`Snapshot (\w+) of`).FindAllStringSubmatch(d.mezzo("volumes snapshot %s", volume).output, 1) {
+				d.snapshots = append(d.snapshots, volume+" --snapshot "+match[1])
+			}
+		}
+	},
+	"move": func(d *dataUser) {
+		if volume := d.anyVolume("", "project"); volume != "" {
+			d.mezzo("volumes move %s%s", volume, d.detach)
+		}
+	},
+	"export and import": (*dataUser).importAgain,
+}
+
+// change runs a command after which the project may have other mounts than in the file.
+func (d *dataUser) change(format string, args ...any) {
+	d.running = nil
+	d.negotiate(fmt.Sprintf(format, args...), true)
+}
+
+// request runs a command that restores or deletes data.
+func (d *dataUser) request(format string, args ...any) {
+	d.running = nil
+	d.record(checker.Event{Kind: checker.Requested})
+	d.mezzo(format, args...)
+}
+
+// importAgain copies a volume through an archive. The user has asked for a deletion only if the import fails.
+func (d *dataUser) importAgain() {
+	volume, archive := d.anyVolume("", "project"), d.newName("export")+".tar.gz"
+	if volume == "" || d.mezzo("down %s", d.name).code != 0 || d.mezzo("volumes export %s %s", volume, archive).code != 0 {
+		return
+	}
+	d.running = nil
+	if d.mezzo("volumes rm %s", volume).code != 0 || d.mezzo("volumes import %s %s %s", pick(d.r, d.Agents...), volume, archive).code != 0 {
+		d.record(checker.Event{Kind: checker.Requested})
+	}
+}
+
+// anyVolume returns one of the user's volumes with a KIND in `mezzo volumes`, or "". suffix is a pattern for the end of its name.
+func (d *dataUser) anyVolume(suffix, kind string) string {
+	row := regexp.MustCompile(`(?m)^h\d +(` + d.name + `[^@\s]*` + suffix + `) +` + d.team + ` +` + kind)
+	if rows := row.FindAllStringSubmatch(d.mezzo("volumes --limit=1000").output, -1); len(rows) > 0 {
+		return pick(d.r, rows...)[1]
+	}
+	return ""
+}

@@ -1,0 +1,60 @@
+package robustness
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"mezzo/test/robustness/checker"
+)
+
+// playJobs submits jobs and arrays, kills and retries some, and asks for their results again and again.
+func playJobs(u *user) {
+	var names []string
+	ids := map[string]string{} // by name
+	u.steps(8, func() {
+		if len(names) == 0 || u.chance(45) {
+			name := u.newName("job")
+			if id := u.submit(name); id != "" {
+				names, ids[name] = append(names, name), id
+			}
+			return
+		}
+		name := pick(u.r, names...)
+		switch u.r.IntN(5) {
+		case 0:
+			u.mezzo("queue kill %s", ids[names[len(names)-1]])
+		case 1:
+			u.record(checker.Event{Kind: checker.Retrying, Name: name})
+			u.mezzo("queue retry %s", ids[name])
+		default:
+			u.await(name, ids[name])
+		}
+	})
+	for _, name := range names {
+		u.await(name, ids[name])
+	}
+}
+
+// submit submits a job, and returns its ID, or "" if the command has failed.
+func (u *user) submit(name string) string {
+	elements, flags := 1, sample(u.r, 0, 2, "--retries=1", "--timeout=3s", "--preemptible")
+	if u.chance(30) {
+		elements, flags = 3, append(flags, "--array=3")
+	}
+	r := u.mezzo("run -d --name=%s --cpus=0.05 --mem=32 -e RECORDER=%s -e OWNER=%s %s upload://probe probe job %[1]s %[5]s %d",
+		name, u.recorder, u.name, strings.Join(flags, " "), pick(u.r, "0s", "2s", "6s"), pick(u.r, 0, 0, 0, 3))
+	if r.code != 0 {
+		return ""
+	}
+	u.record(checker.Event{Kind: checker.Accepted, Name: name, Count: elements})
+	return regexp.MustCompile(name + `-\w+`).FindString(r.output)
+}
+
+// await waits for a job, and records its result if the command prints one.
+func (u *user) await(name, id string) {
+	r := u.mezzo("queue wait %s", id)
+	if match := regexp.MustCompile(fmt.Sprintf("(?m)^%s\t([A-Z_]+)", id)).FindStringSubmatch(r.output); match != nil {
+		u.record(checker.Event{Kind: checker.Ended, Name: name, Text: match[1], Code: r.code})
+	}
+}

@@ -1,0 +1,123 @@
+// Command probe is the program in the image of the robustness test. It behaves like a database, a web server or a job, and tells the
+// recorder at $RECORDER what it has read and written.
+//
+//	probe database NAME=DIRECTORY…   appends to a journal in each directory, until SIGTERM
+//	probe serve ADDRESS DELAY TEXT   answers HTTP requests with TEXT, after a delay
+//	probe load NAME [FILE]           commits its input or a file when it has read the end, as a database does with a dump
+//	probe emit FILE                  prints a file slowly
+//	probe job NAME DURATION CODE     works, and exits with CODE; after SIGTERM it exits with 0 at once
+package main
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"mezzo/test/robustness/checker"
+)
+
+func main() {
+	terminated := make(chan os.Signal, 1)
+	switch args := os.Args[2:]; os.Args[1] {
+	case "database":
+		signal.Notify(terminated, syscall.SIGTERM)
+		for _, arg := range args {
+			go keepJournal(arg)
+		}
+		<-terminated
+	case "serve":
+		go serve(args[0], must(time.ParseDuration(args[1])), args[2])
+		signal.Notify(terminated, syscall.SIGTERM)
+		<-terminated
+	case "load":
+		input := os.Stdin
+		if len(args) > 1 {
+			input = must(os.Open(args[1]))
+		}
+		record(checker.Event{Kind: checker.Received, Name: args[0], Data: must(checker.Digest(input))})
+	case "emit":
+		for f := must(os.Open(args[0])); must(io.Copy(os.Stdout, io.LimitReader(f, 64<<10))) > 0; {
+			time.Sleep(40 * time.Millisecond)
+		}
+	case "job":
+		signal.Notify(terminated, syscall.SIGTERM)
+		select {
+		case <-terminated:
+		case <-time.After(must(time.ParseDuration(args[1]))):
+			if code := must(strconv.Atoi(args[2])); code != 0 {
+				os.Exit(code)
+			}
+			record(checker.Event{Kind: checker.Finished, Name: args[0], Replica: os.Getenv("MEZZO_ARRAY_INDEX")})
+		}
+	}
+}
+
+func serve(address string, delay time.Duration, text string) {
+	time.Sleep(delay)
+	check(http.ListenAndServe(address, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, text) })))
+}
+
+// keepJournal reads the journal in a directory, and then rewrites it forever. The journal holds a random name for the data, and the
+// number of writes. arg is NAME=DIRECTORY.
+func keepJournal(arg string) {
+	name, dir, _ := strings.Cut(arg, "=")
+	e := checker.Event{Kind: checker.Opening, Service: os.Getenv("SERVICE"), Formerly: os.Getenv("FORMERLY"), Directory: name,
+		Replica: os.Getenv("MEZZO_REPLICA"), Task: rand.Text()[:8]}
+	record(e)
+	check(os.MkdirAll(dir, 0o777))
+	journal := must(os.OpenFile(dir+"/journal", os.O_RDWR|os.O_CREATE, 0o666))
+	_, _ = fmt.Fscan(journal, &e.Data, &e.Count) // a new journal is empty
+	e.Kind = checker.Found
+	record(e)
+
+	var root, here syscall.Stat_t
+	check(errors.Join(syscall.Stat("/", &root), syscall.Stat(dir, &here)))
+	if root.Dev == here.Dev {
+		return // the directory is no volume
+	}
+	if e.Data == "" {
+		e.Data = rand.Text()[:8]
+	}
+	check(must(os.Open(dir)).Sync())
+	for e.Kind = checker.Synced; ; time.Sleep(300 * time.Millisecond) {
+		e.Count++
+		must(journal.WriteAt(fmt.Appendf(nil, "%s %9d\n", e.Data, e.Count), 0))
+		check(journal.Sync())
+		record(e)
+	}
+}
+
+// record returns once the recorder has added the event to the history. It never sends an event twice, so the program exits if the
+// connection breaks.
+func record(e checker.Event) {
+	e.User = os.Getenv("OWNER")
+	conn, err := net.DialTimeout("tcp", os.Getenv("RECORDER"), time.Second)
+	for ; err != nil; conn, err = net.DialTimeout("tcp", os.Getenv("RECORDER"), time.Second) {
+		time.Sleep(100 * time.Millisecond)
+	}
+	defer conn.Close()
+	check(json.NewEncoder(conn).Encode(e))
+	must(conn.Read(make([]byte, 1)))
+}
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
+
+func check(err error) {
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "probe:", err)
+		os.Exit(1)
+	}
+}
