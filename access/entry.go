@@ -52,6 +52,9 @@ type Entry struct {
 	// Team owns the container; empty if a framework's login does. For a team, the server must also check the Powers of the
 	// container's tasks, and that the caller may change the volumes to which they write.
 	Team string
+
+	policy *Policy
+	caller Caller
 }
 
 // Entry returns the Entry for a call of an agent's API. It returns nil if the call enters no container, if
@@ -73,7 +76,7 @@ func (p *Policy) Entry(c Caller, call *agent.Call, node Node) *Entry {
 	if id == nil || c.Container != nil { // a container's token works only in its own container
 		return nil
 	}
-	e := &Entry{}
+	e := &Entry{policy: p, caller: c}
 	for _, feature := range lastingFeatures {
 		if d := p.Decide(c, Need{Action: UseHost, Object: Object{Value: feature}}); !d.Allowed {
 			e.Denied = append(e.Denied, d)
@@ -118,7 +121,8 @@ func signalled(call *agent.Call) (id *v1.ContainerID) {
 
 // Refusal returns why the caller may not enter, given the HostFeatures of a container within e.Outermost,
 // or "" if that container is no obstacle. nil stands for unknown features, and counts as all of them.
-func (e *Entry) Refusal(features []string) string {
+// unixUser is the Unix user in that container's grant.
+func (e *Entry) Refusal(features []string, unixUser string) string {
 	for _, d := range e.Denied {
 		if features == nil {
 			return d.String() + " (the agent has restarted, and no longer knows whether a container there has that access)" + d.Fix()
@@ -126,6 +130,14 @@ func (e *Entry) Refusal(features []string) string {
 		if slices.Contains(features, d.need.Object.Value) {
 			return d.String() + " (the container has that access to the host)" + d.Fix()
 		}
+	}
+	for _, name := range features {
+		if d := e.policy.Decide(e.caller, Need{Action: UseHost, Object: Object{Value: name}}); shares.Is(name) && !d.Allowed {
+			return d.String() + " (the container mounts that share)" + d.Fix()
+		}
+	}
+	if d, found := e.policy.actsAsOther(e.caller, unixUser); found && slices.ContainsFunc(features, touchesFiles) {
+		return d.String()
 	}
 	return ""
 }

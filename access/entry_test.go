@@ -22,7 +22,7 @@ func TestSignalNeedsPowers(t *testing.T) {
 	check := func(call *agent.Call, enters bool) {
 		t.Helper()
 		e := p.Entry(Caller{Principal: "mal", Level: Member}, call, teamNode{})
-		if refused := e != nil && e.Outermost == "task" && e.Refusal([]string{"privileged"}) != ""; refused != enters {
+		if refused := e != nil && e.Outermost == "task" && e.Refusal([]string{"privileged"}, "") != ""; refused != enters {
 			t.Errorf("%v to a privileged task: refused is %v", call, refused)
 		}
 	}

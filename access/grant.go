@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -13,7 +14,7 @@ import (
 // Grant returns what the tasks and executors that c launches may use. The agent compares each container
 // with it.
 func (p *Policy) Grant(c Caller) *grant.Grant {
-	return &grant.Grant{Users: []*grant.Permission{p.permission(c, RunTasks)}, Host: p.permission(c, UseHost)}
+	return &grant.Grant{Users: []*grant.Permission{p.permission(c, RunTasks)}, Host: p.permission(c, UseHost), UnixUser: p.UnixUser(c)}
 }
 
 // CallGrant returns what the container or session may use that c launches with a call of an agent's API. It
@@ -21,7 +22,7 @@ func (p *Policy) Grant(c Caller) *grant.Grant {
 //
 // A nested container may have its parent's user and its parent's access to the host's files and network. Anything else
 // needs a permission of the caller. The framework and its containers are also bound by the users in the grant
-// of the parent, so that nesting does not evade a rule for run_tasks.
+// of the parent, so that nesting does not evade a rule for run_tasks. A caller without a Unix user gets the parent's.
 func (p *Policy) CallGrant(c Caller, call *agent.Call, node Node) *grant.Grant {
 	id, userAction := call.GetLaunchContainer().GetContainerId(), LaunchNestedContainersAsUser
 	switch call.GetType() {
@@ -33,12 +34,13 @@ func (p *Policy) CallGrant(c Caller, call *agent.Call, node Node) *grant.Grant {
 	default:
 		return nil
 	}
-	g := &grant.Grant{Host: p.permission(c, UseHost)}
+	g := &grant.Grant{Host: p.permission(c, UseHost), UnixUser: p.UnixUser(c)}
 	if id.GetParent() == nil {
 		g.Users = append(g.Users, p.permission(c, LaunchStandaloneContainers))
 		return g
 	}
 	parent, outermost := node.Container(id.GetParent()), node.Container(outermostID(id))
+	g.UnixUser = cmp.Or(g.UnixUser, parent.Grant.GetUnixUser(), outermost.Grant.GetUnixUser())
 	for _, feature := range grant.Features {
 		if parent.hasHostAccess(Need{Action: UseHost, Object: Object{Value: feature}}) {
 			allow(g.Host, feature)
@@ -76,7 +78,9 @@ const unnamedObject = "\x00"
 
 // permission returns all decisions about c and an action whose objects are users or features.
 func (p *Policy) permission(c Caller, a Action) *grant.Permission {
-	decide := func(object string) Decision { return p.Decide(c, Need{Action: a, Object: Object{Value: object}}) }
+	decide := func(object string) Decision {
+		return p.decideExactly(c, Need{Action: a, Object: Object{Value: object}})
+	}
 	others := decide(unnamedObject)
 	out := &grant.Permission{
 		Caller: strings.ToValidUTF8(c.String(), "?"), Principal: strings.ToValidUTF8(c.nameInRules(), "?"), Action: string(a),
@@ -118,5 +122,8 @@ func (p *Policy) permission(c Caller, a Action) *grant.Permission {
 
 // Fix returns the end of a message about a refused launch, with the command that would allow it.
 func (d Decision) Fix() string {
+	if d.noFix {
+		return ""
+	}
 	return grant.Fix(d.caller.nameInRules(), string(d.need.Action), d.need.Object.Value)
 }

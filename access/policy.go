@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"mezzo/api/mezzo/shares"
 	"mezzo/api/mezzo/teams"
 )
 
@@ -13,6 +14,8 @@ type Policy struct {
 	rules *Rules // never nil
 	teams Teams
 	open  bool // see Opened
+
+	unixUsers map[string]string // the Unix users of accounts, by principal
 }
 
 // NewPolicy returns the policy of these rules. Without rules (nil), callers without a level
@@ -26,7 +29,11 @@ func NewPolicy(r *Rules) *Policy {
 
 // Opened returns p for an open cluster. Its tasks have what Mesos gives to all, unless a rule denies it: the host's network,
 // real-time priority, and every address.
-func (p *Policy) Opened() *Policy { return &Policy{rules: p.rules, teams: p.teams, open: true} }
+func (p *Policy) Opened() *Policy {
+	next := *p
+	next.open = true
+	return &next
+}
 
 // isFreeWhenOpen reports whether n is a permission that Mesos lacks, and that an open cluster gives to all.
 func isFreeWhenOpen(n Need) bool {
@@ -40,6 +47,7 @@ type Decision struct {
 	need    Need
 	rule    string // the name of the matching rule, or "" if none matched
 	why     string // the reason, if neither a rule nor the caller's level has decided
+	noFix   bool   // no rule would change the decision
 }
 
 // Decide decides whether caller c has the permission n, and records why.
@@ -48,7 +56,23 @@ type Decision struct {
 // within that container. For other callers the first matching rule decides. If no rule matches, the
 // caller's access level decides, or Rules.Permissive if the caller has no level. Permissive never
 // grants access to another principal's secrets.
+//
+// For an account with a Unix user, the permission for a shared path includes the paths below it.
 func (p *Policy) Decide(c Caller, n Need) Decision {
+	d := p.decideExactly(c, n)
+	if d.Allowed || n.Action != UseHost || p.UnixUser(c) == "" {
+		return d
+	}
+	for _, name := range shares.Enclosing(n.Object.Value) {
+		if outer := p.decideExactly(c, Need{Action: UseHost, Object: Object{Value: name}}); outer.Allowed {
+			return outer
+		}
+	}
+	return d
+}
+
+// decideExactly is Decide for the object of n alone.
+func (p *Policy) decideExactly(c Caller, n Need) Decision {
 	d := Decision{caller: c, need: n}
 	if _, known := kinds[n.Action]; !known {
 		return d

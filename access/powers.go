@@ -14,8 +14,20 @@ import (
 // Powers is what a task may do beyond its container.
 type Powers struct {
 	Needs []Need       // for UseHost, and for PublishPorts with low ports
-	Grant *grant.Grant // has the users that it may run as; nil: they are no obstacle
+	Grant *grant.Grant // has the users that it may run as; nil if they are not known
 }
+
+// Held returns the Needs that the task really has. PowersOf assumes root for a task that names no user, but a task whose account
+// has a Unix user runs as that user.
+func (p Powers) Held() []Need {
+	if p.Grant.GetUnixUser() == "" || p.Grant.Allows(HostRoot) {
+		return p.Needs
+	}
+	return slices.DeleteFunc(slices.Clone(p.Needs), Need.isHostRoot)
+}
+
+// TouchesFiles reports whether the task uses the host's files or shared storage.
+func (p Powers) TouchesFiles() bool { return slices.ContainsFunc(p.Needs, Need.touchesFiles) }
 
 // PowersOf returns the Needs of a task's Powers. user is the one that it runs as,
 // and executor is that of its group, or nil.
@@ -43,10 +55,13 @@ func (p *Policy) HasAllPowers(c Caller) bool {
 // Lacks returns the denial of one of the powers, and false if c has all of them. Every user in the grant counts, because
 // the task can start further processes, and its image can name any user.
 func (p *Policy) Lacks(c Caller, powers Powers) (denial Decision, found bool) {
-	for _, n := range powers.Needs {
+	for _, n := range powers.Held() {
 		if d := p.Decide(c, n); !d.Allowed {
 			return d, true
 		}
+	}
+	if d, found := p.actsAsOther(c, powers.Grant.GetUnixUser()); found && powers.TouchesFiles() {
+		return d, true
 	}
 	if p.AllowsAllObjects(c, RunTasks) {
 		return Decision{}, false

@@ -24,7 +24,11 @@ type Teams struct {
 }
 
 // WithTeams returns a policy with the rules of p, for a cluster with these teams.
-func (p *Policy) WithTeams(t Teams) *Policy { return &Policy{rules: p.rules, teams: t, open: p.open} }
+func (p *Policy) WithTeams(t Teams) *Policy {
+	next := *p
+	next.teams = t
+	return &next
+}
 
 // Services returns the Object that represents the services of a team's principal in authorization checks.
 func Services(principal string) Object {

@@ -25,6 +25,7 @@ import (
 	"mezzo/containerizer/shim"
 	"mezzo/images"
 	"mezzo/internal/pause"
+	"mezzo/internal/tasktool"
 	"mezzo/internal/tenantfs"
 	"mezzo/isolator"
 	"mezzo/isolator/cgroups1"
@@ -203,6 +204,11 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 func (e *containerdEngine) stage(ctr createRequest) (root snapshot, err error) {
 	if err := e.cfg.initDir(ctr.id).install(ctr.spec.Process); err != nil {
 		return nil, err
+	}
+	if ctr.spec.Process.Args[0] == tasktool.Path {
+		if err := e.cfg.installTool(e.cfg.initDir(ctr.id)); err != nil {
+			return nil, err
+		}
 	}
 	root, _ = ctr.root.(snapshot)
 	if err := ctr.staging.bind(ctr.sources); err != nil {

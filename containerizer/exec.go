@@ -21,6 +21,7 @@ import (
 	"mezzo/containerizer/dockerrun"
 	"mezzo/containerizer/speccheck"
 	"mezzo/internal/pause"
+	"mezzo/internal/tasktool"
 	"mezzo/isolator/freezer"
 )
 
@@ -126,7 +127,7 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 		return nil, err
 	}
 	describe := func(o *specs.Spec) (*specs.Process, error) {
-		p, err := c.authorizedProcess(s, o, rec.pid)
+		p, err := c.authorizedProcess(s, o, rec)
 		if err == nil {
 			c.appArmor.Rejoin(p)
 		}
@@ -259,8 +260,9 @@ func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, er
 
 // setWorkingDir makes p, the result of s.process, start in s.WorkingDir or else in the working directory of its task. Without an
 // image, the process enters that directory by itself, with the permissions of its user; see dockerrun.InDirectory.
-func (s *ExecSpec) setWorkingDir(p *specs.Process, hasImage bool) {
-	if hasImage {
+// So does a process that is tied to the Unix user of its account.
+func (s *ExecSpec) setWorkingDir(p *specs.Process, hasImage, hasUnixUser bool) {
+	if hasImage && !hasUnixUser {
 		p.Cwd = path.Clean(cmp.Or(s.WorkingDir, p.Cwd))
 		return
 	}
@@ -270,7 +272,9 @@ func (s *ExecSpec) setWorkingDir(p *specs.Process, hasImage bool) {
 			dir = cmp.Or(dir, ofTask)
 		}
 	}
-	if dir != "" {
+	if dir != "" && hasImage {
+		p.Args = tasktool.InDirectory(dir, p.Args)
+	} else if dir != "" {
 		p.Args = dockerrun.InDirectory(dir, p.Args)
 	}
 }

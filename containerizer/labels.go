@@ -26,6 +26,7 @@ const (
 	labelInit      = "mezzo/init"      // initFirst or initExecsOnly
 	labelTerminal  = "mezzo/terminal"  // "yes" if the container has a terminal, else empty
 	labelUser      = "mezzo/user"      // Launched.User
+	labelUnixUser  = "mezzo/unix-user" // the Unix user of its account, if all its processes must run as that user; else empty
 
 	labelRestrictions = "mezzo/restrictions" // the container's restrictions, as JSON (see hint.go)
 )

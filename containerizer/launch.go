@@ -247,6 +247,10 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 	if err != nil {
 		return Launched{}, err
 	}
+	if base.accounts.UnixUser != nil {
+		labels[labelUnixUser] = base.accounts.UnixUser.Name
+		c.enterAsUnixUser(s, spec.Process)
+	}
 	helpers, err := c.isolators.HelperCgroup(s.ID)
 	if err != nil {
 		return Launched{}, err
@@ -297,10 +301,10 @@ func (m openMounts) close() {
 
 // openMounts opens the sources of staged, which is s with its secrets and shares, and maps their users.
 func (c *Containerizer) openMounts(s, staged *Spec, base *launchBase) (m openMounts, err error) {
-	if m.resolved, m.opened, err = openSources(staged, c.hidden); err != nil {
+	if m.resolved, m.opened, err = openSources(staged, c.hidden, base.accounts.UnixUser); err != nil {
 		return openMounts{}, err
 	}
-	m.users, m.opened, err = c.mapUsers(s, slices.Concat(base.acct.ids(), base.found.HighIDs), base.root, m.opened)
+	m.users, m.opened, err = c.mapUsers(s, base, m.opened)
 	return m, err
 }
 
@@ -322,7 +326,13 @@ type launchBase struct {
 
 // prepareBase pulls the image, creates the root file system and resolves the user.
 func (c *Containerizer) prepareBase(ctx context.Context, s *Spec) (*launchBase, error) {
-	img, config, fetchedAs, err := c.pullImage(ctx, s)
+	base := &launchBase{}
+	if c.needsUnixUser(s) { // The image has no say in that user.
+		if err := c.admitUnixUser(s, base); err != nil {
+			return nil, err
+		}
+	}
+	img, config, fetchedAs, err := c.pullImage(ctx, s, base)
 	if err != nil {
 		return nil, err
 	}
@@ -339,13 +349,16 @@ func (c *Containerizer) prepareBase(ctx context.Context, s *Spec) (*launchBase, 
 	if err != nil {
 		return nil, err
 	}
-	base, files := &launchBase{img: img, config: config, root: root, found: found}, &accountFiles{rootfs: root}
-	if base.acct, err = c.account(ctx, s, config, files, found.superuser); err != nil {
-		return nil, err
-	}
-	base.user = userName(s, base, files)
-	if err := c.admitUser(ctx, s, base, files); err != nil {
-		return nil, err
+	base.img, base.config, base.root, base.found = img, config, root, found
+	if base.accounts.UnixUser == nil {
+		files := &accountFiles{rootfs: root}
+		if base.acct, err = c.account(ctx, s, config, files, found.superuser); err != nil {
+			return nil, err
+		}
+		base.user = userName(s, base, files)
+		if err := c.admitUser(ctx, s, base, files); err != nil {
+			return nil, err
+		}
 	}
 	if base.fetched, err = c.populateEarly(ctx, s, fetchedAs, base.acct); err != nil {
 		return nil, err

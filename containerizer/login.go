@@ -28,7 +28,9 @@ var nobody = account{User: specs.User{UID: 65534, GID: 65534}}
 
 // pullImage returns the image and its configuration. If it had to populate the sandbox to get a login,
 // fetchedAs is the owner of the new files. Otherwise it is nil.
-func (c *Containerizer) pullImage(ctx context.Context, s *Spec) (_ images.Image, _ *ocispec.ImageConfig, fetchedAs *account, _ error) {
+func (c *Containerizer) pullImage(
+	ctx context.Context, s *Spec, base *launchBase,
+) (_ images.Image, _ *ocispec.ImageConfig, fetchedAs *account, _ error) {
 	img, config, pullErr := c.ensureImage(ctx, s)
 	mayBringLogin := s.Docker && s.PopulateSandbox != nil && len(s.ImageLogin) == 0
 	if pullErr == nil || !mayBringLogin || ctx.Err() != nil || IsDaemonUnavailable(pullErr) || errors.Is(pullErr, errs.Exhausted) {
@@ -38,7 +40,9 @@ func (c *Containerizer) pullImage(ctx context.Context, s *Spec) (_ images.Image,
 		return img, config, nil, pullErr
 	}
 	user := hostAccount(s.User)
-	if !mayRunOnHost(s.Terms.Grant, user) { // the image may still name a user that is allowed
+	if base.accounts.UnixUser != nil {
+		user = base.acct
+	} else if !mayRunOnHost(s.Terms.Grant, user) { // the image may still name a user that is allowed
 		user = nobody
 	}
 	if err := reclaimFetched(s.Sandbox, user); err != nil {

@@ -51,17 +51,17 @@ func (n networks) joinNetwork(ctx context.Context, s *Spec, users *userMapping, 
 			return nil, err
 		}
 	}
-	var mapping hostids.Mapping
+	var mapping, groups hostids.Mapping
 	var err error
 	switch {
 	case users != nil:
-		mapping = users.ids
+		mapping, groups = users.ids, users.groups
 	case s.Group != nil && hostIDs != nil && want.Tenant != "": // for the other tasks of the group
 		if mapping, err = hostIDs.Mapping(want.Tenant, nil); err != nil {
 			return nil, err
 		}
 	}
-	ns, err := n.store.Join(ctx, s.ID, *want, mapping)
+	ns, err := n.store.Join(ctx, s.ID, *want, mapping, groups)
 	if err != nil || s.NetworkReady == nil {
 		return ns, err
 	}
@@ -80,10 +80,10 @@ func enterNetwork(o *specs.Spec, ns *tasknet.Namespace) {
 }
 
 // sharedUsers returns the path of the user namespace that owns ns, if a container with the mapping u can join
-// it. That is so unless it needs other high IDs than the first member did, or that member has the host's
+// it. That is so unless it needs other IDs than the first member did, or that member has the host's
 // users. Such a container shares the network, but can't configure it.
 func (u *userMapping) sharedUsers(ns *tasknet.Namespace) string {
-	if ns == nil || !slices.Equal(ns.Users, u.ids) {
+	if ns == nil || !slices.Equal(ns.Users, u.ids) || !slices.Equal(ns.Groups, u.groups) {
 		return ""
 	}
 	return ns.UsersPath()

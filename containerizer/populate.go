@@ -8,6 +8,7 @@ import (
 // SandboxUser is the user whose privileges Spec.PopulateSandbox must use.
 type SandboxUser struct {
 	UID, GID uint32 // as the container sees them; files in the sandbox have these IDs on disk
+	Name     string // the host's name for UID, if the container runs as the Unix user of its account
 	// Namespace is a user namespace that maps UID and GID to HostUID and HostGID. It is nil if the container
 	// has none, and is closed when PopulateSandbox returns.
 	Namespace        *os.File
@@ -31,14 +32,17 @@ func (c *Containerizer) populate(ctx context.Context, s *Spec, acct account) err
 	}
 	user := SandboxUser{UID: acct.UID, GID: acct.GID, HostUID: acct.UID, HostGID: acct.GID, Charge: charge}
 	user.HostFiles = func() ([]string, error) { return c.admitFetcher(s, acct) }
-	if !c.mapsUsers(s) {
+	if c.needsUnixUser(s) { // that user has the same IDs in the container and on the host
+		user.Name = acct.name
+	}
+	if !c.mapsUsers(s) || c.needsUnixUser(s) {
 		return s.PopulateSandbox(ctx, user)
 	}
 	mapping, err := c.hostIDs.Mapping(s.Tenant, []uint32{acct.UID, acct.GID})
 	if err != nil {
 		return err
 	}
-	users, err := newUserMapping(mapping)
+	users, err := newUserMapping(mapping, nil)
 	if err != nil {
 		return err
 	}

@@ -49,7 +49,7 @@ func (c *Containerizer) admitFetcher(s *Spec, acct account) (hidden []string, er
 		return c.hidden, nil
 	}
 	a, paths, err := c.clusterAccounts(nil)
-	if err == nil && !c.mapsUsers(s) {
+	if err == nil && !c.mapsUsers(s) && !c.needsUnixUser(s) { // admitUnixUser has checked that user
 		err = speccheck.Fetcher(g, acct.User, a)
 	}
 	return slices.Concat(c.hidden, paths), err

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path"
 	"slices"
 	"strconv"
 
 	"mezzo/api/mesos/ids"
+	"mezzo/api/mezzo/shares"
 	"mezzo/api/wire/grant"
 	"mezzo/containerizer/sharemount"
 	"mezzo/containerizer/speccheck"
@@ -28,7 +30,7 @@ func (c *Containerizer) mountShares(ctx context.Context, s *Spec) (*Spec, error)
 	}
 	mounted := *s
 	mounted.Mounts = slices.Clone(s.Mounts)
-	// Root in a container is root on a shared path, so such a path must expose no more than its name says.
+	// Root in a container can be root on a shared path, so such a path must expose no more than its name says.
 	check := func(f *os.File) error { return c.checkExposure(s.Terms.Grant, grant.Paths, "mounts", f) }
 	d := c.cfg.sharesDir(s.ID)
 	err := d.prepare()
@@ -37,12 +39,17 @@ func (c *Containerizer) mountShares(ctx context.Context, s *Spec) (*Spec, error)
 		if m.Share == nil || err != nil {
 			continue
 		}
-		if err = speccheck.Share(s.Terms.Grant, *m.Share); err != nil {
+		share := *m.Share
+		// The agent opens only the path that an admin has named. The task's Unix user opens the rest; see descendAs.
+		if outer := s.Terms.Grant.EnclosingPath(share.Name(), shares.Root(s.Terms.SharedPaths, share.Path)); outer != "" {
+			share.Path, share.Subpath = outer, path.Join(share.Path[len(outer)+1:], share.Subpath)
+		}
+		if err = speccheck.Share(s.Terms.Grant, share); err != nil {
 			break
 		}
-		m.Source, m.Subpath = d.mountPoint(i), m.Share.Subpath
+		m.Source, m.Subpath = d.mountPoint(i), share.Subpath
 		err = s.await(ctx, func() error {
-			tree, err := c.shares.Open(ctx, s.Principal, *m.Share, s.Terms.SharedPaths, check)
+			tree, err := c.shares.Open(ctx, s.Principal, share, s.Terms.SharedPaths, check)
 			if err != nil {
 				return err
 			}

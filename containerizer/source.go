@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
+	"mezzo/containerizer/speccheck"
 )
 
 // A task must not be able to mount a hidden directory, such as the one with containerd's socket.
@@ -34,7 +35,7 @@ type source struct {
 	// parent's source is in the sandbox, or is a writable persistent or named volume.
 	mayCreateTarget bool
 	isSandbox       bool // this is the sandbox itself, and not one of the Spec's mounts
-	unmapped        bool // the container has a user mapping, but the source's file system does not support it
+	unmapped        bool // the container has a user mapping, but the source is mounted without it
 }
 
 // procPath returns a path that leads to the opened file, wherever that has been moved.
@@ -63,8 +64,9 @@ func (s sources) close() {
 }
 
 // openSources opens the sources of the mounts of s, and returns a copy of s with their real
-// paths. It follows symlinks, except those that lead from the sandbox to a place outside it.
-func openSources(s *Spec, hidden []string) (resolved *Spec, opened sources, err error) {
+// paths. It follows symlinks, except those that lead from the sandbox to a place outside it. It opens the Subpath
+// of a share with the permissions of unixUser, unless that is nil.
+func openSources(s *Spec, hidden []string, unixUser *speccheck.UnixUser) (resolved *Spec, opened sources, err error) {
 	defer func() {
 		if err != nil {
 			opened.close()
@@ -74,7 +76,11 @@ func openSources(s *Spec, hidden []string) (resolved *Spec, opened sources, err 
 	r.Mounts = make([]Mount, len(s.Mounts))
 	for i, m := range s.Mounts {
 		f, err := openSource(m.Source, s.Sandbox)
-		if err == nil && m.Subpath != "" {
+		switch {
+		case err != nil || m.Subpath == "":
+		case m.Share != nil && unixUser != nil:
+			f, err = descendAs(unixUser, f, m)
+		default:
 			f, err = descend(f, m)
 		}
 		if err != nil {
@@ -238,7 +244,7 @@ func openat2(dir int, name string, how *unix.OpenHow) (fd int, err error) {
 // chownSource makes a user the owner of an opened file.
 func chownSource(f source, acct account) error {
 	if f.Secret { // Linux before 6.3 can't idmap a tmpfs, so secrets are owned by the host IDs directly
-		acct.UID, acct.GID = f.users.hostID(acct.UID), f.users.hostID(acct.GID)
+		acct.UID, acct.GID = f.users.hostID(acct.UID), f.users.hostGID(acct.GID)
 	}
 	if err := unix.Fchownat(int(f.Fd()), "", int(acct.UID), int(acct.GID), unix.AT_EMPTY_PATH); err != nil {
 		return fmt.Errorf("chown %q to the container's user: %w", f.Name(), err)

@@ -95,6 +95,8 @@ type Spec struct {
 	PopulateSandbox func(ctx context.Context, user SandboxUser) error
 	// PopulateMemBytes is the memory that the processes of PopulateSandbox get even if the container's limit is lower.
 	PopulateMemBytes int64
+	// PopulatesFromHost is true if PopulateSandbox reads files of the host.
+	PopulatesFromHost bool `json:",omitempty"`
 
 	// Network is the network namespace that the container joins; nil: its Parent's, or else the host's.
 	// NetworkReady, if not nil, is called when that namespace exists, before the container is created, and

@@ -216,7 +216,7 @@ func TestValidate(t *testing.T) {
 // be prepared in the staging directory, as /staging/n. hidden lists the host directories that no
 // container may see.
 func specOf(ctx context.Context, s *Spec, c *ocispec.ImageConfig, acct account, hidden []string) (*specs.Spec, error) {
-	real, opened, err := openSources(s, hidden)
+	real, opened, err := openSources(s, hidden, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -166,24 +166,35 @@ func (c *Containerizer) User(ctx context.Context, id ids.ContainerID) (string, e
 // maxUserName bounds the result of userName in bytes, because the agent saves it.
 const maxUserName = 256
 
-// authorize compares the final spec of a container with its grant.
-//
-// Errors: errs.Forbidden.
-func (c *Containerizer) authorize(s *Spec, base *launchBase, ctr createRequest) error {
+// givenFiles returns the facts that say which files the agent has given to a container. bundles are the directories of its bundles.
+func (c *Containerizer) givenFiles(s *Spec, bundles []string) speccheck.Facts {
 	own := append([]string{
 		s.Sandbox, string(c.cfg.secretsDir(s.ID)), c.cfg.imageVolumesDir(s.ID), filepath.Dir(c.etc.Path(string(s.ID), "hosts")),
 		string(c.cfg.sharesDir(s.ID)), // mountShares has checked these
 	}, s.Terms.Own...)
+	return speccheck.Facts{Own: withSymlinkTargets(own), Lent: lentFiles(s), Bundles: withSymlinkTargets(bundles)}
+}
+
+// described returns what m shows, for package speccheck.
+func (m Mount) described() speccheck.Source {
+	return speccheck.Source{Path: m.Source, ReadOnly: m.ReadOnly, Share: m.Share != nil}
+}
+
+// authorize compares the final spec of a container with its grant.
+//
+// Errors: errs.Forbidden.
+func (c *Containerizer) authorize(s *Spec, base *launchBase, ctr createRequest) error {
+	given := c.givenFiles(s, base.bundles)
 	f := speccheck.Facts{
 		Accounts: base.accounts, UserNamespaces: c.hostIDs != nil, LowestID: hostids.Lowest, HighestID: hostids.Highest,
-		Own:  append(withSymlinkTargets(own), ctr.staging.sys(), stagedInit(ctr.staging)),
-		Lent: lentFiles(s), Bundles: withSymlinkTargets(base.bundles), Hidden: c.hidden, Rlimits: s.Terms.Rlimits,
+		Own:  append(given.Own, ctr.staging.sys(), stagedInit(ctr.staging)),
+		Lent: given.Lent, Bundles: given.Bundles, Hidden: c.hidden, Rlimits: s.Terms.Rlimits,
 		Network: networkFacts(base.network), UsersPath: ctr.staging.users(), Staged: make(map[string]speccheck.Source, len(ctr.sources)),
 	}
 	f.AppArmor = c.appArmor != nil
 	f.Devices = speccheck.Devices(c.isolators.Lent(s.ID))
 	for i, source := range ctr.sources {
-		f.Staged[ctr.staging.mountPoint(i)] = speccheck.Source{Path: source.Source, ReadOnly: source.ReadOnly}
+		f.Staged[ctr.staging.mountPoint(i)] = source.described()
 	}
 	return speccheck.Container(s.Terms.Grant, ctr.final, f)
 }
@@ -216,17 +227,21 @@ func withoutMissingTimeZone(s *Spec) *Spec {
 	return &reduced
 }
 
-// authorizedProcess returns the spec of an extra process in the container o, whose first process has this
-// PID, after comparing it with the grant.
+// authorizedProcess returns the spec of an extra process in the container rec, whose spec is o,
+// after comparing it with the grant.
 //
 // Errors: errs.Forbidden; errs.Invalid for an unknown user.
-func (c *Containerizer) authorizedProcess(s *ExecSpec, o *specs.Spec, pid uint32) (*specs.Process, error) {
+func (c *Containerizer) authorizedProcess(s *ExecSpec, o *specs.Spec, rec record) (*specs.Process, error) {
+	if unixUser := rec.labels[labelUnixUser]; unixUser != "" {
+		return c.processOfUnixUser(*s, o, rec.pid, unixUser)
+	}
+	pid := rec.pid
 	p, err := s.process(o.Process, pid)
 	if err != nil {
 		return nil, err
 	}
 	image := speccheck.HasImage(o)
-	s.setWorkingDir(p, image)
+	s.setWorkingDir(p, image, false /* hasUnixUser */)
 	var accounts speccheck.Accounts
 	if s.User != "" && speccheck.NeedsAccounts(s.Grant, image) {
 		passwd, _, err := readAccounts(fmt.Sprintf("/proc/%d/root", pid))

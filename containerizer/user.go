@@ -15,6 +15,7 @@ import (
 type account struct {
 	specs.User
 	home string
+	name string // the host's name for the user, or its number; set only for the Unix user of an account
 }
 
 // The bounds of an account, which the spec of each container and the cache of scans keep.

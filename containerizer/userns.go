@@ -36,23 +36,24 @@ const (
 // means that the container has no user namespace and uses the host's IDs.
 type userMapping struct {
 	ids       hostids.Mapping
-	namespace *os.File // a user namespace with this mapping, for mounts, and for the container unless its network has one
+	groups    hostids.Mapping // maps the group IDs; nil: ids does
+	namespace *os.File        // a user namespace with this mapping, for mounts, and for the container unless its network has one
 	// sysctls are the container's IPC kernel parameters. The agent sets them itself, because before
 	// Linux 6.9 the runtime can't do so from a user namespace.
 	sysctls map[string]string
 }
 
 // newUserMapping returns a userMapping with these IDs. The caller must close it.
-func newUserMapping(ids hostids.Mapping) (*userMapping, error) {
+func newUserMapping(ids, groups hostids.Mapping) (*userMapping, error) {
 	var namespace *os.File
-	err := hostids.NewNamespaces(ids, 0, func(dir string) (err error) {
+	err := hostids.NewNamespaces(ids, groups, 0, func(dir string) (err error) {
 		namespace, err = os.Open(dir + "/user")
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("create a user namespace: %w", err)
 	}
-	return &userMapping{ids: ids, namespace: namespace, sysctls: make(map[string]string)}, nil
+	return &userMapping{ids: ids, groups: groups, namespace: namespace, sysctls: make(map[string]string)}, nil
 }
 
 func (u *userMapping) close() {
@@ -61,7 +62,7 @@ func (u *userMapping) close() {
 	}
 }
 
-// hostID returns the ID on the host of a user or group of the container.
+// hostID returns the ID on the host of a user of the container.
 func (u *userMapping) hostID(id uint32) uint32 {
 	if u == nil {
 		return id
@@ -70,6 +71,14 @@ func (u *userMapping) hostID(id uint32) uint32 {
 		return host
 	}
 	return u.hostID(nobody.UID) // the container sees such an ID as nobody's
+}
+
+// hostGID is hostID for a group.
+func (u *userMapping) hostGID(id uint32) uint32 {
+	if u == nil || u.groups == nil {
+		return u.hostID(id)
+	}
+	return (&userMapping{ids: u.groups}).hostID(id)
 }
 
 // checkMapped returns an error if the container of process pid lacks one of the user and group IDs.
@@ -115,12 +124,13 @@ func (c *Containerizer) mapsUsers(s *Spec) bool {
 // uses it. The sandbox is appended, because it needs an idmapped mount too. Without one, the mapping
 // is nil and the sources are unchanged.
 //
-// Besides the IDs below hostids.Size, the mapping has neededIDs and the owners of the sources.
-func (c *Containerizer) mapUsers(s *Spec, neededIDs []uint32, root rootfs, opened sources) (*userMapping, sources, error) {
-	image, hasImage := root.(snapshot)
+// Besides the IDs below hostids.Size, the mapping has those of the user, of the image's files, and of the sources' owners.
+func (c *Containerizer) mapUsers(s *Spec, base *launchBase, opened sources) (*userMapping, sources, error) {
+	image, hasImage := base.root.(snapshot)
 	if !hasImage || !c.mapsUsers(s) {
 		return nil, opened, nil
 	}
+	neededIDs := slices.Concat(base.acct.ids(), base.found.HighIDs)
 	for _, f := range opened {
 		var st unix.Stat_t
 		if err := unix.Fstat(int(f.Fd()), &st); err != nil {
@@ -132,7 +142,12 @@ func (c *Containerizer) mapUsers(s *Spec, neededIDs []uint32, root rootfs, opene
 	if err != nil {
 		return nil, opened, err
 	}
-	u, err := newUserMapping(mapping)
+	var groups hostids.Mapping
+	unixUser := base.accounts.UnixUser
+	if unixUser != nil {
+		mapping, groups = mapping.Keeping(unixUser.UID), mapping.Keeping(unixUser.Groups()...)
+	}
+	u, err := newUserMapping(mapping, groups)
 	if err != nil {
 		return nil, opened, err
 	}
@@ -142,6 +157,12 @@ func (c *Containerizer) mapUsers(s *Spec, neededIDs []uint32, root rootfs, opene
 		return nil, opened, err
 	}
 	mapped := append(slices.Clone(opened), sandboxSource(sandbox, SandboxPath))
+	if unixUser != nil { // With an idmapped mount, the runtime would be the host's root there.
+		files := c.givenFiles(s, base.bundles)
+		for i, f := range mapped {
+			mapped[i].unmapped = files.OfHost(f.described())
+		}
+	}
 	err = u.mapSources(image, mapped)
 	if err == nil {
 		return u, mapped, nil
@@ -152,7 +173,7 @@ func (c *Containerizer) mapUsers(s *Spec, neededIDs []uint32, root rootfs, opene
 		"ask for the host's users with the docker option userns=host, or run the agent with --user_namespaces=off", err)
 }
 
-// mapSources sets u as the mapping of every source. It uses trial mounts to check that the sources
+// mapSources sets u as the mapping of each source that is not marked as unmapped. It uses trial mounts to check that the sources
 // and the image's layers support idmapped mounts. After an error, some sources may already have been
 // changed. A read-only source, such as /sys, is mounted without the mapping if it has to be. The container
 // then has the rights of a stranger to its files. The same holds on NFS, whose server sees the IDs of the host.
@@ -168,6 +189,9 @@ func (u *userMapping) mapSources(image snapshot, all sources) error {
 		return fmt.Errorf(reason, "the image", err)
 	}
 	for i := range all {
+		if all[i].unmapped {
+			continue
+		}
 		all[i].users = u
 		tree, err := all[i].clone()
 		if err != nil && (all[i].ReadOnly || all[i].Share != nil) {
@@ -239,6 +263,9 @@ func (u *userMapping) applyTo(o *specs.Spec, s *Spec, staging stagingDir, networ
 	o.Linux.Namespaces = append(o.Linux.Namespaces, specs.LinuxNamespace{Type: specs.UserNamespace, Path: path})
 	o.Linux.UIDMappings = u.ids
 	o.Linux.GIDMappings = slices.Clone(o.Linux.UIDMappings)
+	if u.groups != nil {
+		o.Linux.GIDMappings = u.groups
+	}
 	// Move the IPC sysctls from the spec to u.sysctls, for finishSetup to apply.
 	maps.DeleteFunc(o.Linux.Sysctl, func(name, value string) bool {
 		if speccheck.IsIPCSysctl(name) {
@@ -288,7 +315,7 @@ func lockedMountOptions(path string) (options []string, err error) {
 func (u *userMapping) finishSetup(pid uint32, p *specs.Process) error {
 	for fd := 1; fd <= 2 && !p.Terminal; fd++ { // stdout and stderr; with a terminal they are not pipes
 		pipe := fmt.Sprintf("/proc/%d/fd/%d", pid, fd)
-		if err := os.Chown(pipe, int(u.hostID(p.User.UID)), int(u.hostID(p.User.GID))); err != nil {
+		if err := os.Chown(pipe, int(u.hostID(p.User.UID)), int(u.hostGID(p.User.GID))); err != nil {
 			return fmt.Errorf("chown the output pipes to the container's user: %w", err)
 		}
 	}

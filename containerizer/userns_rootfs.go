@@ -52,7 +52,7 @@ func (d stagingDir) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
 		if err == nil {
 			// dir becomes the container's root directory. Unlike the layers it is not idmapped, so
 			// change its owner to the matching host IDs.
-			err = os.Lchown(dir, int(u.hostID(st.Uid)), int(u.hostID(st.Gid)))
+			err = os.Lchown(dir, int(u.hostID(st.Uid)), int(u.hostGID(st.Gid)))
 		}
 		if err != nil {
 			return nil, err
@@ -171,7 +171,7 @@ func TryUserNamespaces(dir string) error {
 // probeUserNamespaces returns an error if the machine can't run containers in user namespaces. It
 // finds out by mounting a throwaway overlay with an idmapped layer, as a launch would.
 func probeUserNamespaces(stateDir string, log *slog.Logger) error {
-	u, err := newUserMapping(hostids.Mapping{{HostID: hostids.Size, Size: hostids.Size}}) // any range of host IDs will do
+	u, err := newUserMapping(hostids.Mapping{{HostID: hostids.Size, Size: hostids.Size}}, nil) // any range of host IDs will do
 	if err != nil {
 		return err
 	}

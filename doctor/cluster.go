@@ -41,6 +41,9 @@ func (j *judge) cluster(c *Cluster) {
 	for _, p := range c.DeadShims {
 		j.add(Warning, "shim.died", "", p.Title, "%s. %s", p.Title, p.Detail)
 	}
+	for _, sentence := range c.RootThroughShares {
+		j.add(Warning, "share.root", "", sentence, "%s", sentence)
+	}
 	j.repository(c.Repository)
 	j.addresses(c)
 	j.ports(c)

@@ -249,6 +249,8 @@ type Cluster struct {
 	DeadShims  []views.Problem        `json:"dead_shims,omitempty"`       // those of the last hour
 	Volumes    []views.Volume         `json:"volumes,omitempty"`          // of projects and runs
 	Unchecked  []string               `json:"unchecked,omitempty"`
+	// RootThroughShares has a sentence for each account that can become root through a shared path.
+	RootThroughShares []string `json:"root_through_shares,omitempty"`
 	// PassedFirewalls has a sentence for each published port that is open although an agent's firewall closes it.
 	PassedFirewalls []string `json:"passed_firewalls,omitempty"`
 	// Firewalls has the ports that the firewalls of connected agents close to strangers.

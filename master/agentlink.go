@@ -20,6 +20,7 @@ import (
 	"mezzo/access"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/wire/features"
 	"mezzo/api/wire/link"
 	"mezzo/master/core"
 	"mezzo/master/loop"
@@ -82,6 +83,11 @@ func (s *agentLink) read(
 	if err := s.m.mayRegister(stream.Context(), hello.GetAgent()); err != nil {
 		return err
 	}
+	// Such an agent would let the callers of its own API act as any user.
+	if release := hello.GetFeatures().GetRelease(); features.IsPrevious(release) && s.m.guard.Policy().HasUnixUsers() {
+		return fmt.Errorf("accounts of this cluster have Unix users, which an agent of %.100q would ignore: upgrade this agent: %w",
+			release, errs.Unavailable)
+	}
 	ctx := stream.Context()
 	feed.start(ctx, s.m.deps.AccessStore, hello)
 	err = l.Attach(core.AgentHello{Conn: conn, IP: peerIP(ctx), Machine: machineOf(ctx).ID, Hello: hello}, out)
@@ -140,11 +146,11 @@ func (s *agentLink) receiveHello(
 }
 
 // masters returns the addresses of all masters, this one first.
-func (s *agentLink) masters() []string {
-	if s.m.contender == nil {
-		return []string{s.m.advertised}
+func (m *Master) masters() []string {
+	if m.contender == nil {
+		return []string{m.advertised}
 	}
-	return s.m.contender.Masters()
+	return m.contender.Masters()
 }
 
 // FindLeader tells an agent whose master is silent which master leads.
@@ -157,7 +163,7 @@ func (s *agentLink) FindLeader(ctx context.Context, _ *link.FindLeaderRequest) (
 	if !s.m.loop().HoldsLease() {
 		return nil, refusal{reason: "this master may no longer lead"}
 	}
-	return &link.FindLeaderReply{Leader: s.masters()[0], Leads: true}, nil
+	return &link.FindLeaderReply{Leader: s.m.masters()[0], Leads: true}, nil
 }
 
 // refuseStream converts err to a gRPC error. If err is a refusal, the leader's address and the retry

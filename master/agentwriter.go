@@ -49,7 +49,7 @@ func (w *agentWriter) run(release func(), feed *accessFeed) error {
 		if welcomed && !closed {
 			interval := heartbeat.Interval(int(w.link.streams.Load()))
 			quiet.Reset(interval)
-			beat := beats.Next(len(batch) > 0, interval, w.link.masters())
+			beat := beats.Next(len(batch) > 0, interval, w.link.m.masters())
 			var update *link.FromMaster
 			update, accessChanged = feed.next()
 			if update != nil {

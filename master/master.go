@@ -2,6 +2,7 @@ package master
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -36,6 +37,7 @@ import (
 	"mezzo/master/httpapi"
 	"mezzo/master/loop"
 	"mezzo/master/outbox"
+	"mezzo/master/upgrade"
 )
 
 // Deps holds the dependencies that the calling program provides to a master. Only Log is required.
@@ -50,6 +52,7 @@ type Deps struct {
 	Channel     channel.Config        // which connections the port accepts; zero: all, without TLS
 	Registrar   *enroll.Registrar     // lets machines join the cluster; nil: they need no certificate
 	AccessStore *store.Store          // holds the cluster's logins and rules; nil: only the files in Config.Guard apply
+	MasterTLS   *tls.Config           // for calls to the other masters; nil without certificates
 	// AllowUncertifiedMachines admits agents and masters without a certificate, even if Channel enables TLS.
 	AllowUncertifiedMachines bool
 	// SealKey is the key that encrypts task secrets in the replicated log. All masters must use the
@@ -203,6 +206,7 @@ func (m *Master) newAPI(current func() httpapi.Loop) (*httpapi.Server, error) {
 		Loop: current, Election: m.contender, Guard: m.guard, Ledger: m.ledger, Log: m.log, LogLevel: d.LogLevel, LogFile: d.LogFile,
 		AccessStore: d.AccessStore, Registrar: d.Registrar, SealKey: d.SealKey, Flags: d.Flags, Version: d.Version,
 		Routes: m.supervisedRoutes(), Page: d.Page, Gateway: d.Gateway, Standbys: d.Channel.Standbys.Count, Metrics: d.Metrics,
+		RequireUpgraded: upgrade.Gate{Snapshot: m.Snapshot, Masters: m.masters, TLS: d.MasterTLS}.Require,
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"mezzo/access"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/teams"
+	"mezzo/api/wire/grant"
 )
 
 // State holds the logins and rules of a cluster. It is immutable: Apply returns a new one. The zero
@@ -52,6 +53,8 @@ type Account struct {
 	Imported *Login `json:"imported,omitempty"`
 	// Teams are those that the principal is a member of, sorted. A change replaces the slice. A removal empties it.
 	Teams []string `json:"teams,omitempty"`
+	// UnixUser is as in grant.Grant. A removal empties it.
+	UnixUser string `json:"unix_user,omitempty"`
 }
 
 // Login says how a principal proves its identity, and what it may then do.
@@ -120,7 +123,7 @@ const removalBytes = 64
 func (s *State) forgetOldRemovals() {
 	var removed []uint64
 	isRemoval := func(name string, a Account) bool {
-		return a.Login == nil && !a.Locked && len(a.Teams) == 0 && teams.Of(name) == ""
+		return a.Login == nil && !a.Locked && len(a.Teams) == 0 && a.UnixUser == "" && teams.Of(name) == ""
 	}
 	for name, a := range s.Accounts {
 		if isRemoval(name, a) {
@@ -248,6 +251,27 @@ func SetLevel(name string, level access.Level) Change {
 			return err
 		}
 		return cmp.Or(s.edit(name, func(l *Login) { l.Level = level }), s.checkRoles(name, level))
+	}
+}
+
+// SetUnixUser gives a principal a Unix user, or removes it if user is empty. The principal needs a login, unless its name is one
+// that single sign-on can give. Its tokens stay valid.
+//
+// Errors: errs.Invalid; errs.NotFound.
+func SetUnixUser(name, user string) Change {
+	return func(s *State) error {
+		a := s.Accounts[name]
+		if a.Login == nil && (checkName(name) != nil || !strings.Contains(name, "@")) {
+			return noLogin(name)
+		}
+		if err := grant.CheckUnixUser(user); err != nil && user != "" {
+			return err
+		}
+		if a.UnixUser != user {
+			a.UnixUser = user
+			s.Accounts[name] = a
+		}
+		return nil
 	}
 }
 

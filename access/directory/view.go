@@ -34,6 +34,7 @@ type PublicAccount struct {
 	HasLogin    bool         `json:"has_login,omitempty"` // it is a local account; see Account.Login
 	Locked      bool         `json:"locked,omitempty"`
 	Teams       []string     `json:"teams,omitempty"`
+	UnixUser    string       `json:"unix_user,omitempty"`
 }
 
 // View returns the View of s.
@@ -43,7 +44,7 @@ func (s *State) View() (*View, error) {
 	v := &View{Version: s.Version, Accounts: make(map[string]PublicAccount, len(s.Accounts)), Orders: s.Orders, FileRules: s.fileRules()}
 	v.Ended, v.Teams = s.Ended, s.Teams
 	for name, a := range s.Accounts {
-		account := PublicAccount{Generation: a.Generation, HasLogin: a.Login != nil, Locked: a.Locked, Teams: a.Teams}
+		account := PublicAccount{Generation: a.Generation, HasLogin: a.Login != nil, Locked: a.Locked, Teams: a.Teams, UnixUser: a.UnixUser}
 		if a.Login != nil {
 			account.Level, account.Certificate = a.Login.Level, a.Login.Certificate
 		}
@@ -80,7 +81,13 @@ func (v *View) File() *access.Rules { return v.file }
 // Policy returns the policy of a server. It consults the rules that commands added, then the
 // server's own (an agent's --acls, or nil), and then those from the masters' --acls.
 func (v *View) Policy(own *access.Rules) *access.Policy {
-	return access.NewPolicy(access.Chain(v.orders, own, v.file))
+	unixUsers := map[string]string{}
+	for name, a := range v.Accounts {
+		if a.UnixUser != "" {
+			unixUsers[name] = a.UnixUser
+		}
+	}
+	return access.NewPolicy(access.Chain(v.orders, own, v.file)).WithUnixUsers(unixUsers)
 }
 
 // Check returns an error if the login under which c authenticated has ended. It accepts a generation

@@ -31,6 +31,8 @@ type API struct {
 	guard *guard.Guard
 	// clusterRange returns the addresses that the cluster network uses, or nil if they are unknown.
 	clusterRange func(context.Context) []netip.Prefix
+	// requireUpgraded returns an error unless all machines know a new feature; see package master/upgrade.
+	requireUpgraded func(ctx context.Context, feature string) error
 
 	mu      sync.Mutex                         // guards changes
 	changes *recent.Map[string, *rate.Limiter] // limits how often each principal changes its own secret, or logs out
@@ -38,9 +40,14 @@ type API struct {
 
 // NewAPI returns the API of a master. k is nil if the master runs without certificates; only WhoAmI
 // and Test work then.
-func NewAPI(st *Store, g *guard.Guard, clusterRange func(context.Context) []netip.Prefix) *API {
+func NewAPI(
+	st *Store, g *guard.Guard, clusterRange func(context.Context) []netip.Prefix, requireUpgraded func(context.Context, string) error,
+) *API {
 	const principals = 10_000
-	return &API{store: st, guard: g, clusterRange: clusterRange, changes: recent.NewMap[string, *rate.Limiter](principals)}
+	return &API{
+		store: st, guard: g, clusterRange: clusterRange, requireUpgraded: requireUpgraded,
+		changes: recent.NewMap[string, *rate.Limiter](principals),
+	}
 }
 
 // respond writes err, or else answer as JSON.
@@ -100,6 +107,7 @@ func (a *API) WhoAmI(w http.ResponseWriter, r *http.Request) {
 	if c.Local {
 		me.LocalUser = c.Principal
 	}
+	me.UnixUser = a.guard.Policy().UnixUser(c)
 	me.Teams = a.guard.Policy().TeamsOf(c)
 	owner, err := a.guard.Owner(r)
 	me.Team = teams.Of(owner)

@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/accounts"
+	"mezzo/api/mezzo/shares"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/wire/grant"
 	"mezzo/api/wire/reach"
@@ -34,7 +36,45 @@ func (a *API) ListRules(w http.ResponseWriter, _ *http.Request) {
 		}
 	}
 	slices.SortStableFunc(list.Rules, func(a, b accounts.Rule) int { return cmp.Compare(a.Action, b.Action) })
+	list.Warnings = a.shareWarnings(v)
 	respond(w, list, nil)
+}
+
+// shareWarnings returns a sentence for each principal that can become root through a shared path. An admin is root anyway.
+func (a *API) shareWarnings(v *directory.View) (all []string) {
+	policy := a.guard.Policy()
+	names := slices.Collect(maps.Keys(v.Accounts))
+	for _, o := range v.Orders { // a person who uses single sign-on may have no account
+		if strings.Contains(o.Principal, "@") {
+			names = append(names, o.Principal)
+		}
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		account := v.Accounts[name]
+		if account.Locked || !account.HasLogin && !strings.Contains(name, "@") {
+			continue
+		}
+		if paths := policy.RootThroughShares(access.Caller{Principal: name, Level: cmp.Or(account.Level, access.Member)}); len(paths) > 0 {
+			all = append(all, shareWarning(name, paths[0]))
+		}
+	}
+	return all
+}
+
+// shareWarning says that a principal without a Unix user can become root through a shared path.
+func shareWarning(name, share string) string {
+	who := name
+	if name == access.Everyone {
+		who = "each account without a Unix user"
+	}
+	return fmt.Sprintf("for %s, a writable %s is equal to root on every machine that mounts it, because a task can read all files there, "+
+		"and leave a setuid program of root%s", who, share, unixUserAdvice(name))
+}
+
+// unixUserAdvice returns the end of a warning, with the command that gives a principal a Unix user.
+func unixUserAdvice(name string) string {
+	return "; to allow only one user, run: mezzo user set " + grant.ShellWord(name) + " --unix-user USER"
 }
 
 // maxObjects is how many objects one RuleChange may name.
@@ -108,20 +148,19 @@ func hostWarnings(p *access.Policy, added []access.Order) (all []string) {
 			all = append(all, fmt.Sprintf("`%s` is equal to root on every agent, and so exposes the cluster's keys and all teams' data; "+
 				"see docs/operation/threat-model.md", o))
 		case o.Action == access.UseHost && o.Object == grant.Files && mayChooseUser(p, name):
-			word := grant.ShellWord(name)
-			if name == access.Everyone {
-				word = "'*'"
-			}
 			all = append(all, fmt.Sprintf("with `%s`, tasks can act as any ordinary Unix user of the agents, and read that user's files and "+
-				"tokens; to allow only one user, run: mezzo acl deny %s run_tasks && mezzo acl allow %[2]s run_tasks USER", o, word))
+				"tokens%s", o, unixUserAdvice(name)))
+		case o.Action == access.UseHost && strings.HasPrefix(o.Object, shares.PathPrefix) && p.UnixUser(access.Caller{Principal: name}) == "":
+			all = append(all, shareWarning(name, o.Object))
 		}
 	}
 	return all
 }
 
-// mayChooseUser reports whether a member with this name may run tasks as users that no rule names.
+// mayChooseUser reports whether a member with this name may run tasks on the host's files as users that no rule names.
 func mayChooseUser(p *access.Policy, name string) bool {
-	return p.Grant(access.Caller{Principal: name, Level: access.Member}).GetUsers()[0].GetOthersAllowed()
+	g := p.Grant(access.Caller{Principal: name, Level: access.Member})
+	return g.GetUnixUser() == "" && g.GetUsers()[0].GetOthersAllowed()
 }
 
 // Test serves POST /acls/test.

@@ -27,7 +27,7 @@ func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request) {
 	s, list := a.store.state(), accounts.Users{Users: []accounts.User{}}
 	for _, name := range slices.Sorted(maps.Keys(s.Accounts)) {
 		account := s.Accounts[name]
-		u := accounts.User{Name: name, Locked: account.Locked, Teams: account.Teams}
+		u := accounts.User{Name: name, Locked: account.Locked, Teams: account.Teams, UnixUser: account.UnixUser}
 		if l := account.Login; l != nil {
 			u.Access = string(cmp.Or(l.Level, a.guard.DefaultLevel()))
 			u.Password, u.Certificate = l.Hash != "", l.Certificate
@@ -36,7 +36,7 @@ func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request) {
 		if account.Imported != nil {
 			u.Source = string(directory.File)
 		}
-		if account.Login != nil || account.Locked || len(account.Teams) > 0 {
+		if account.Login != nil || account.Locked || len(account.Teams) > 0 || account.UnixUser != "" {
 			list.Users = append(list.Users, u)
 		}
 	}
@@ -76,14 +76,26 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 			change = directory.All(directory.CheckNewLogin(c.Name, l.Level), change)
 		}
 	case accounts.Set:
-		change = directory.SetLevel(c.Name, access.Level(c.Access))
-		what += " --access " + c.Access
+		change = directory.All()
+		if c.Access != "" || c.UnixUser == nil {
+			change = directory.SetLevel(c.Name, access.Level(c.Access))
+			what += " --access " + c.Access
+		}
 	case accounts.Lock, accounts.Unlock:
 		change = directory.SetLocked(c.Name, c.Do == accounts.Lock)
 	case accounts.Remove:
 		change = directory.Remove(c.Name)
 	default:
 		err = fmt.Errorf(`"do" is %.20q: want add, set, lock, unlock or remove: %w`, c.Do, errs.Invalid)
+	}
+	if err == nil && c.UnixUser != nil && (c.Do == accounts.Add || c.Do == accounts.Set) {
+		change = directory.All(change, directory.SetUnixUser(c.Name, *c.UnixUser))
+		if *c.UnixUser == "" {
+			what += " --no-unix-user"
+		} else {
+			what += " --unix-user " + *c.UnixUser
+			err = a.requireUpgraded(r.Context(), "Unix users for accounts")
+		}
 	}
 	if err == nil {
 		err = a.change(r, change, what)

@@ -101,6 +101,7 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer, g *grant.Grant) (*ne
 			params.GroupSandbox = effect.Run.Path(c.cfg.WorkDir)
 		}
 	}
+	child.UnixUser = g.GetUnixUser()
 	child.HostFeatures = access.HostFeatures(params.Framework.GetUser(), params.Command, params.Container)
 	if id.GetParent() == nil {
 		network, _ := request.OfContainer(params.Container) // NewNested refuses an invalid one

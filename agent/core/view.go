@@ -39,6 +39,7 @@ type Nested struct {
 	User      string // the user that it runs as; empty if that is not known
 
 	HostFeatures []string // its access to the host (see access.HostFeatures); nil if that is not known
+	UnixUser     string   // the Unix user in its grant; unknown if HostFeatures is nil
 }
 
 // Framework is one framework of a View.
@@ -134,6 +135,7 @@ func (c *Core) View() *View {
 		v.Nested = append(v.Nested, Nested{
 			ID: n.ID, Container: n.Name, Outermost: n.OutermostOrSelf(), Framework: n.Framework, Executor: n.Executor,
 			Dir: n.Dir(), Limits: n.Limits, PID: n.PID, Ended: n.HasEnded(), User: n.User, HostFeatures: n.HostFeatures,
+			UnixUser: n.UnixUser,
 		})
 	}
 	return v

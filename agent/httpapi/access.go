@@ -128,7 +128,8 @@ func (o *ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
 	}
 	describe := func(f core.Framework, user string, g *grant.Grant, image bool, network request.Request) access.ParentContainer {
 		return access.ParentContainer{
-			User: user, Principal: f.Info.GetPrincipal(), FrameworkUser: f.Info.GetUser(), Image: image, HostNetwork: network.OnHost(), Grant: g,
+			User: user, Principal: f.Info.GetPrincipal(), FrameworkUser: g.DefaultUser(f.Info.GetUser()), Image: image,
+			HostNetwork: network.OnHost(), Grant: g,
 			EqualsRoot: !image && g.Allows(grant.Root) && o.s.EqualsRoot != nil && o.s.EqualsRoot(user),
 		}
 	}

@@ -31,8 +31,8 @@ func (s *Server) authorizeEntry(w http.ResponseWriter, r *http.Request, call *ag
 		s.fail(w, r, err)
 		return false
 	}
-	for features := range snap.hostFeaturesIn(entry.Outermost, s.EqualsRoot) {
-		if why := entry.Refusal(features); why != "" {
+	for features, unixUser := range snap.hostFeaturesIn(entry.Outermost, s.EqualsRoot) {
+		if why := entry.Refusal(features, unixUser); why != "" {
 			s.Guard.Forbid(w, r, "%s", why)
 			return false
 		}
@@ -111,29 +111,32 @@ func (s *Snapshot) networkOf(outermost ids.ContainerID) (r request.Request, foun
 	return r, false
 }
 
-// hostFeaturesIn returns the access.HostFeatures of a container and of each one within it. All of them count, because
-// they can share sandboxes and namespaces. An element is nil if the features are unknown. equalsRoot is Server.EqualsRoot.
-func (s *Snapshot) hostFeaturesIn(outermost ids.ContainerID, equalsRoot func(user string) bool) iter.Seq[[]string] {
-	withUser := func(user string, features []string) []string {
-		if slices.Contains(features, access.HostFiles) && equalsRoot != nil && equalsRoot(user) {
-			return append(slices.Clip(features), access.HostRoot)
+// hostFeaturesIn returns the access.HostFeatures of a container and of each one within it, with the Unix user in its grant. All
+// of them count, because they can share sandboxes and namespaces. Unknown features are nil. equalsRoot is Server.EqualsRoot.
+func (s *Snapshot) hostFeaturesIn(outermost ids.ContainerID, equalsRoot func(user string) bool) iter.Seq2[[]string, string] {
+	withUser := func(user, unixUser string, features []string) ([]string, string) {
+		if unixUser != "" { // whatever user or group its description names, it runs as that user
+			features = slices.DeleteFunc(slices.Clone(features), func(f string) bool { return f == access.HostRoot })
 		}
-		return features
+		if slices.Contains(features, access.HostFiles) && equalsRoot != nil && equalsRoot(user) {
+			return append(slices.Clip(features), access.HostRoot), unixUser
+		}
+		return features, unixUser
 	}
-	return func(yield func([]string) bool) {
-		if network, found := s.networkOf(outermost); found && !yield(access.NetworkFeatures(network)) {
+	return func(yield func([]string, string) bool) {
+		if network, found := s.networkOf(outermost); found && !yield(access.NetworkFeatures(network), "") {
 			return
 		}
 		for _, f := range s.Frameworks {
 			for _, t := range f.Tasks {
 				within := !t.Custom && (t.Container == outermost || t.Parent == outermost)
-				if within && !yield(withUser(t.User, access.HostFeatures(t.User, t.Info.GetCommand(), t.Info.GetContainer()))) {
+				if within && !yield(withUser(t.User, t.Grant.GetUnixUser(), access.HostFeatures(t.User, t.Info.GetCommand(), t.Info.GetContainer()))) {
 					return
 				}
 			}
 			for _, x := range f.Executors {
 				within := !x.Group && x.Container == outermost
-				if within && !yield(withUser(x.User, access.HostFeatures(x.User, x.Info.GetCommand(), x.Info.GetContainer()))) {
+				if within && !yield(withUser(x.User, x.Grant.GetUnixUser(), access.HostFeatures(x.User, x.Info.GetCommand(), x.Info.GetContainer()))) {
 					return
 				}
 			}
@@ -143,7 +146,7 @@ func (s *Snapshot) hostFeaturesIn(outermost ids.ContainerID, equalsRoot func(use
 			for root.GetParent() != nil {
 				root = root.GetParent()
 			}
-			if !n.Ended && root.GetValue() == string(outermost) && !yield(withUser(n.User, n.HostFeatures)) {
+			if !n.Ended && root.GetValue() == string(outermost) && !yield(withUser(n.User, n.UnixUser, n.HostFeatures)) {
 				return
 			}
 		}

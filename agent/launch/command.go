@@ -22,7 +22,7 @@ func applyCommand(s *containerizer.Spec, t Task) error {
 	}
 	s.User = c.GetUser()
 	if s.User == "" && s.Image == "" { // with an image, the default is the image's user
-		s.User = t.Framework.GetUser()
+		s.User = t.Grant.DefaultUser(t.Framework.GetUser())
 	}
 	if strings.ContainsRune(s.User, 0) {
 		return invalid("user %q contains a NUL byte", s.User)

@@ -43,6 +43,7 @@ func (h fetchHook) prepare(l *launch) error {
 	if len(p.URIs) == 0 {
 		return nil
 	}
+	p.Spec.PopulatesFromHost = fetch.ReadsHostFiles(p.URIs)
 	p.Spec.PopulateMemBytes = fetch.MemoryFor(p.URIs)
 	// The containerizer calls this function during the launch, once it knows the container's user.
 	p.Spec.PopulateSandbox = func(ctx context.Context, user containerizer.SandboxUser) error {
@@ -69,12 +70,12 @@ func (h fetchHook) download(ctx context.Context, l *launch, user containerizer.S
 		!p.Spec.Terms.Grant.Allows(grant.Network)
 	job := fetch.Job{
 		Sandbox: p.Spec.Sandbox, Principal: p.Principal, UID: user.UID, GID: user.GID,
-		User:         cmp.Or(p.Spec.User, strconv.FormatUint(uint64(user.UID), 10)),
+		User:         cmp.Or(user.Name, p.Spec.User, strconv.FormatUint(uint64(user.UID), 10)),
 		OwnNetwork:   ownNetwork,
 		ClusterRange: h.network.ClusterRange(), URIs: p.URIs, Progress: note, Stalled: l.slot.yield,
 		Charge: user.Charge, Reach: h.network.Reach(p.Role, p.Principal),
 	}
-	if fetch.ReadsHostFiles(p.URIs) {
+	if p.Spec.PopulatesFromHost {
 		hidden, err := user.HostFiles()
 		if err != nil {
 			return err

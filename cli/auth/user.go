@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mezzo/accounts"
+	"mezzo/api/wire/grant"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 )
@@ -19,6 +20,7 @@ import (
 const (
 	missingLogin = "NAME: `mezzo user ls` lists them"
 	accessHelp   = "access `level`: viewer, member, framework, operator or admin"
+	unixUserHelp = "the Unix `user` of its tasks on the agents' files and on shared storage: a name, a UID, or UID:GID"
 )
 
 // UserCommand returns `mezzo user`, whose subcommands manage the cluster's logins.
@@ -106,8 +108,12 @@ The access level decides what the account may do; "mezzo acl" allows or denies m
   admin      everything
 
 The account joins the cluster's only team. If there are several, name one with --team, or add --no-team.
-A scheduler's account joins none unless you name one.`,
-		Example: "  mezzo user add ann\n  SECRET=$(mezzo user add ci --team payments)\n  mezzo user add spark --access framework\n" +
+A scheduler's account joins none unless you name one.
+
+With --unix-user, the account's tasks run as that user, and as no other, whenever they use the agents'
+files or shared storage. Give one to each account that may use those.`,
+		Example: "  mezzo user add ann --unix-user ann\n  SECRET=$(mezzo user add ci --team payments)\n" +
+			"  mezzo user add spark --access framework\n" +
 			"  mezzo user add prometheus --access viewer --secret-stdin < secret.txt",
 		Args: cmdutil.ArgCount("NAME", 1, 1),
 	}
@@ -118,8 +124,12 @@ A scheduler's account joins none unless you name one.`,
 	chosen := cmd.Flags().Bool("secret-stdin", false, secretStdinHelp)
 	cmd.Flags().BoolVar(&change.Reuse, "reuse", false, "accept the name of a removed account; the new one gets its rules and what it owned")
 	noTeam := cmd.Flags().Bool("no-team", false, "join no team")
+	unixUser := cmd.Flags().String("unix-user", "", unixUserHelp)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
 		change.Name = args[0]
+		if change.UnixUser, err = givenUnixUser(cmd, unixUser); err != nil {
+			return err
+		}
 		switch { // The admin's own team, from the context or the environment, must not choose that of others.
 		case *noTeam && o.Team != "":
 			return errors.New("--team can't be combined with --no-team")
@@ -133,30 +143,78 @@ A scheduler's account joins none unless you name one.`,
 				return err
 			}
 		}
-		var answer accounts.Secret
-		if err := op.Exchange(ctx, "/users", change, &answer); err != nil {
+		answer, err := op.Client.ChangeUser(ctx, change)
+		if err != nil {
 			return err
 		}
 		warnOfAdmin(d, change.Access)
-		return report(d, op, o, answer, fmt.Sprintf("added the account %s with the access level %s, %s",
-			change.Name, change.Access, teamsText(answer.Teams)))
+		return report(d, op, o, answer, fmt.Sprintf("added the account %s with the access level %s%s, %s",
+			change.Name, change.Access, unixUserText(*unixUser), teamsText(answer.Teams)))
 	})
+}
+
+// givenUnixUser returns the value of --unix-user, or nil without that flag.
+func givenUnixUser(cmd *cobra.Command, value *string) (*string, error) {
+	if !cmd.Flags().Changed("unix-user") {
+		return nil, nil
+	}
+	return value, grant.CheckUnixUser(*value) // An unset shell variable must not remove the Unix user.
+}
+
+// unixUserText returns the words that follow an account's access level in a sentence. It is empty without a Unix user.
+func unixUserText(user string) string {
+	if user == "" {
+		return ""
+	}
+	return " and the Unix user " + output.OneLine(user)
 }
 
 func userSetCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "set NAME --access LEVEL", Short: "Change the access level of an account",
-		Example: "  mezzo user set ann --access admin", Args: cmdutil.ArgCount(missingLogin, 1, 1),
+		Use: "set NAME", Short: "Change the access level or the Unix user of an account",
+		Long: `Change the access level or the Unix user of an account.
+
+A new Unix user applies to each task that starts from now on, also to those of the account's
+existing services and queued jobs. Running tasks keep their user until they are restarted.`,
+		Example: "  mezzo user set ann --access admin\n  mezzo user set ann --unix-user ann\n" +
+			"  mezzo user set bob@example.org --unix-user 20417:20000",
+		Args: cmdutil.ArgCount(missingLogin, 1, 1),
 	}
-	level := cmd.Flags().String("access", "", accessHelp)
-	_ = cmd.MarkFlagRequired("access")
-	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		var answer accounts.Secret
-		if err := op.Exchange(ctx, "/users", accounts.UserChange{Do: accounts.Set, Name: args[0], Access: *level}, &answer); err != nil {
+	change := accounts.UserChange{Do: accounts.Set}
+	cmd.Flags().StringVar(&change.Access, "access", "", accessHelp)
+	unixUser := cmd.Flags().String("unix-user", "", unixUserHelp)
+	noUnixUser := cmd.Flags().Bool("no-unix-user", false, "remove the account's Unix user")
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
+		change.Name = args[0]
+		var has []string
+		if change.Access != "" {
+			has = append(has, "the access level "+change.Access)
+		}
+		change.UnixUser, err = givenUnixUser(cmd, unixUser)
+		switch {
+		case err != nil:
+			return err
+		case *noUnixUser && change.UnixUser != nil:
+			return errors.New("--unix-user can't be combined with --no-unix-user")
+		case *noUnixUser:
+			change.UnixUser = new("")
+			has = append(has, "no Unix user")
+		case change.UnixUser != nil:
+			has = append(has, "the Unix user "+*unixUser)
+		case change.Access == "":
+			return errors.New("nothing to change: add --access, --unix-user or --no-unix-user")
+		}
+		answer, err := op.Client.ChangeUser(ctx, change)
+		if err != nil {
 			return err
 		}
-		warnOfAdmin(d, *level)
-		return report(d, op, o, answer, fmt.Sprintf("%s has the access level %s", args[0], *level))
+		warnOfAdmin(d, change.Access)
+		if *noUnixUser {
+			fmt.Fprintln(d.Stderr, "warning: for an account without a Unix user, a writable shared path is equal to root")
+		} else if change.UnixUser != nil {
+			fmt.Fprintln(d.Stderr, "Tasks that already run keep their user until they are restarted.")
+		}
+		return report(d, op, o, answer, change.Name+" has "+strings.Join(has, " and "))
 	})
 }
 
@@ -168,8 +226,8 @@ func userChangeCommand(d cmdutil.Deps, do, done string, cmd *cobra.Command) *cob
 		if do != accounts.Unlock {
 			_ = op.Exchange(ctx, "/teams", nil, &before) // the change reports a refusal or an outage
 		}
-		var answer accounts.Secret
-		if err := op.Exchange(ctx, "/users", accounts.UserChange{Do: do, Name: args[0]}, &answer); err != nil {
+		answer, err := op.Client.ChangeUser(ctx, accounts.UserChange{Do: do, Name: args[0]})
+		if err != nil {
 			return err
 		}
 		for _, team := range before.Teams {
@@ -236,7 +294,7 @@ func userListCommand(d cmdutil.Deps) *cobra.Command {
 		if o.JSON() {
 			return op.PrintAny(list)
 		}
-		w := output.NewTable(d.Stdout, "NAME", "ACCESS", "TEAMS", "LOGS IN WITH", "FROM", "STATE")
+		w := output.NewTable(d.Stdout, "NAME", "ACCESS", "TEAMS", "LOGS IN WITH", "FROM", "STATE", "UNIX USER")
 		for _, u := range list.Users {
 			var with []string
 			if u.Password {
@@ -249,7 +307,7 @@ func userListCommand(d cmdutil.Deps) *cobra.Command {
 			if u.Locked {
 				state = "LOCKED"
 			}
-			w.Row(u.Name, u.Access, output.Abridged(u.Teams, 5), strings.Join(with, ", "), u.Source, state)
+			w.Row(u.Name, u.Access, output.Abridged(u.Teams, 5), strings.Join(with, ", "), u.Source, state, u.UnixUser)
 		}
 		return w.Flush()
 	})
@@ -269,7 +327,7 @@ func WhoamiCommand(d cmdutil.Deps) *cobra.Command {
 		}
 		line := output.OneLine(cmp.Or(me.Principal, me.LocalUser, "anonymous"))
 		if me.Access != "" {
-			line += ", with the access level " + output.OneLine(me.Access)
+			line += ", with the access level " + output.OneLine(me.Access) + unixUserText(me.UnixUser)
 		}
 		if me.LocalUser != "" {
 			line += " (a trusted user of the master's machine, who needs no account)"

@@ -25,9 +25,10 @@ func startAccessStore(
 	if m == nil {
 		return func() {}, nil
 	}
+	d.MasterTLS = tlsToMasters(m)
 	d.AccessStore, err = store.Open(store.Config{
 		Dir: identityDir(c.WorkDir, authority.Master), ID: m.Identity().Machine.ID, SealKey: *d.SealKey,
-		TLS: authority.Client(m.Identity, authority.Master), Rules: c.Guard.Rules,
+		TLS: d.MasterTLS, Rules: c.Guard.Rules,
 		Credentials: c.Guard.Credentials,
 		Log:         d.Log.With("component", "access"), Audit: cmp.Or(d.Audit, d.Log.With("component", "audit")),
 	}, ens.Logins())

@@ -35,7 +35,7 @@ func inUse(proc string) (map[uint32]bool, error) {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		for _, extent := range mapping {
-			used[extent.HostID] = true
+			used[extent.HostID/Size*Size] = true // Mapping.Keeping may have cut off the range's first ID
 		}
 	}
 	return used, nil

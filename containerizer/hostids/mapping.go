@@ -80,6 +80,26 @@ func pack(ids []uint32) (Mapping, error) {
 		"use at most %d, or run the agent with --user_namespaces=off: %w", len(ids), Size-1, maxExtents, errs.Invalid)
 }
 
+// Keeping returns a copy of m in which each of ids stands for the same ID of the host.
+func (m Mapping) Keeping(ids ...uint32) Mapping {
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		var next Mapping
+		for _, e := range m {
+			before := id - e.ContainerID
+			if id < e.ContainerID || before >= e.Size {
+				next = append(next, e)
+				continue
+			}
+			next = append(next,
+				specs.LinuxIDMapping{ContainerID: e.ContainerID, HostID: e.HostID, Size: before},
+				specs.LinuxIDMapping{ContainerID: id + 1, HostID: e.HostID + before + 1, Size: e.Size - before - 1})
+		}
+		next = append(next, specs.LinuxIDMapping{ContainerID: id, HostID: id, Size: 1})
+		m = slices.DeleteFunc(next, func(e specs.LinuxIDMapping) bool { return e.Size == 0 })
+	}
+	return m
+}
+
 // HostID returns the host's ID for an ID of the container, and whether the container has that ID.
 func (m Mapping) HostID(id uint32) (uint32, bool) {
 	for _, e := range m {

@@ -32,14 +32,14 @@ var mayHaveOwners = sync.OnceValue(func() bool {
 })
 
 // NewNamespaces creates a user namespace with the mapping m, unless m is nil, and the namespaces in flags, such as
-// unix.CLONE_NEWNET. It calls keep with the directory that has them, which is /proc/PID/ns. They end unless keep opens or
-// mounts them.
+// unix.CLONE_NEWNET. groups maps the group IDs; if it is nil, m does. It calls keep with the directory that has the namespaces,
+// which is /proc/PID/ns. They end unless keep opens or mounts them.
 //
 // A thread can't create a user namespace, so a child process does. The child never runs: tracing stops it at its exec.
 // Until then it shares the agent's memory, because a copy would cost a page fault for each page that the agent then writes.
 // The agent's thread is suspended meanwhile. So it writes the mapping afterwards: with attr.UidMappings, the child would
 // wait for it forever.
-func NewNamespaces(m Mapping, flags uintptr, keep func(dir string) error) error {
+func NewNamespaces(m, groups Mapping, flags uintptr, keep func(dir string) error) error {
 	attr := &syscall.SysProcAttr{Cloneflags: flags | unix.CLONE_VM | unix.CLONE_VFORK, Ptrace: true, Pdeathsig: syscall.SIGKILL}
 	if m != nil {
 		attr.Cloneflags |= unix.CLONE_NEWUSER
@@ -55,15 +55,18 @@ func NewNamespaces(m Mapping, flags uintptr, keep func(dir string) error) error 
 			return fmt.Errorf("%w; check the sysctls user.max_user_namespaces and user.max_net_namespaces", err)
 		}
 		defer killAndReap(pid)
-		if err := m.apply(pid); err != nil {
+		if groups == nil {
+			groups = m
+		}
+		if err := errors.Join(m.apply(pid, "uid_map"), groups.apply(pid, "gid_map")); err != nil {
 			return err
 		}
 		return keep(fmt.Sprintf("/proc/%d/ns", pid))
 	})
 }
 
-// apply maps the users and groups of a process's new user namespace. It does nothing if m is nil.
-func (m Mapping) apply(pid int) error {
+// apply writes m to the uid_map or gid_map of a process's new user namespace. It does nothing if m is nil.
+func (m Mapping) apply(pid int, file string) error {
 	if m == nil {
 		return nil
 	}
@@ -71,8 +74,7 @@ func (m Mapping) apply(pid int) error {
 	for _, e := range m {
 		text = fmt.Appendf(text, "%d %d %d\n", e.ContainerID, e.HostID, e.Size)
 	}
-	dir := fmt.Sprint("/proc/", pid)
-	return errors.Join(os.WriteFile(dir+"/uid_map", text, 0), os.WriteFile(dir+"/gid_map", text, 0))
+	return os.WriteFile(fmt.Sprintf("/proc/%d/%s", pid, file), text, 0)
 }
 
 // actAs changes the effective user of the calling thread, which must end afterwards. The thread keeps its capabilities, and

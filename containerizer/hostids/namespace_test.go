@@ -33,7 +33,7 @@ func TestMemoryIsNotCopied(t *testing.T) {
 		return after.Minflt - before.Minflt
 	}
 	faultsOfWriting()
-	err = NewNamespaces(Mapping{{HostID: Lowest, Size: Size}}, 0, func(dir string) error {
+	err = NewNamespaces(Mapping{{HostID: Lowest, Size: Size}}, nil, 0, func(dir string) error {
 		for file, want := range map[string]string{
 			"uid_map": fmt.Sprint(0, Lowest, Size), "gid_map": fmt.Sprint(0, Lowest, Size), "setgroups": "allow",
 		} {
@@ -59,7 +59,7 @@ func TestInotifyIsPerRange(t *testing.T) {
 	mayHaveOwners = func() bool { return true } // this test needs no runtime
 	// take opens instances, and keeps them until the test ends.
 	take := func(first uint32, most int) (got int) {
-		err := NewNamespaces(Mapping{{HostID: first, Size: Size}}, 0, func(dir string) error {
+		err := NewNamespaces(Mapping{{HostID: first, Size: Size}}, nil, 0, func(dir string) error {
 			script := fmt.Sprintf(`$| = 1; $n = 0; $n++ while $n < %d && syscall(%d, 0) >= 0; print "$n\n"; <STDIN>`, most, unix.SYS_INOTIFY_INIT1)
 			cmd := exec.CommandContext(t.Context(), "sh", "-c", `ulimit -n $(ulimit -Hn); exec nsenter --user=$0/user perl -e "$1"`, dir, script)
 			_, _ = cmd.StdinPipe() // after an error, Start fails

@@ -62,6 +62,7 @@ type Network struct {
 type Source struct {
 	Path     string // on the host, without symlinks
 	ReadOnly bool
+	Share    bool // it is shared storage, which the agent has mounted among the container's own directories
 }
 
 // imageRoot is Root.Path of a container with an image. Any other root is made of the host's files.

@@ -125,7 +125,7 @@ func (c checker) network() error {
 }
 
 // idMaps checks that a container with an image has a user namespace if the agent uses them, and that the
-// namespace contains no user or group of the host.
+// namespace contains no user or group of the host, apart from those of its account's Unix user.
 func (c checker) idMaps() error {
 	l, caps := c.s.Linux, c.s.Process.Capabilities
 	if !hasNamespace(c.s, specs.UserNamespace) {
@@ -138,12 +138,23 @@ func (c checker) idMaps() error {
 	if len(l.UIDMappings) == 0 || len(l.GIDMappings) == 0 {
 		return refuse("has a user namespace without ID maps")
 	}
-	for _, m := range slices.Concat(l.UIDMappings, l.GIDMappings) {
+	uids, gids := l.UIDMappings, l.GIDMappings
+	if u := c.f.Accounts.UnixUser; u != nil {
+		uids, gids = withoutIdentical(uids, []uint32{u.UID}), withoutIdentical(gids, u.Groups())
+	}
+	for _, m := range slices.Concat(uids, gids) {
 		if m.HostID < c.f.LowestID || uint64(m.HostID)+uint64(m.Size) > uint64(c.f.HighestID)+1 {
 			return refuse("maps its ID %d to the host's %d", m.ContainerID, m.HostID)
 		}
 	}
 	return nil
+}
+
+// withoutIdentical returns a copy of an ID map without the entries that map exactly one of ids to itself.
+func withoutIdentical(entries []specs.LinuxIDMapping, ids []uint32) []specs.LinuxIDMapping {
+	return slices.DeleteFunc(slices.Clone(entries), func(m specs.LinuxIDMapping) bool {
+		return m.Size == 1 && m.ContainerID == m.HostID && slices.Contains(ids, m.HostID)
+	})
 }
 
 // ipcSysctl matches the kernel parameters that belong to an IPC namespace.

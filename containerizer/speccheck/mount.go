@@ -77,11 +77,17 @@ func (c checker) mount(m specs.Mount) error {
 	return c.source(Source{Path: path.Clean(m.Source), ReadOnly: readOnly})
 }
 
+// OfHost reports whether a mount shows shared storage, or files of the host that the agent has not given to the container.
+func (f Facts) OfHost(s Source) bool {
+	contains := func(dir string) bool { return dir != "" && (s.Path == dir || strings.HasPrefix(s.Path, dir+"/")) }
+	isLent := s.ReadOnly && (slices.Contains(f.Lent, s.Path) || slices.ContainsFunc(f.Bundles, contains))
+	return s.Share || !isLent && !slices.ContainsFunc(f.Own, contains)
+}
+
 // source checks what a bind mount shows.
 func (c checker) source(s Source) error {
-	contains := func(dir string) bool { return dir != "" && (s.Path == dir || strings.HasPrefix(s.Path, dir+"/")) }
-	isShared := slices.Contains(c.f.Lent, s.Path) || slices.ContainsFunc(c.f.Bundles, contains)
-	if slices.ContainsFunc(c.f.Own, contains) || s.ReadOnly && isShared {
+	s.Share = false // Share has checked the permission for it
+	if !c.f.OfHost(s) {
 		return nil
 	}
 	return c.g.CheckHost(grant.Paths, fmt.Sprintf("it mounts the host's %.200q", s.Path))

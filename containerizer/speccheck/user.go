@@ -3,6 +3,7 @@ package speccheck
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -22,6 +23,35 @@ type Accounts struct {
 
 	// ClusterUIDs and ClusterGIDs are the users and groups that control the cluster's files on the host, such as a master's work_dir.
 	ClusterUIDs, ClusterGIDs []uint32
+
+	// UnixUser is the only identity that the container may have. It is nil unless the grant has a Unix user, and the container
+	// uses the host's files or shared storage.
+	UnixUser *UnixUser
+}
+
+// UnixUser is the Unix user of an account, as the host's accounts describe it.
+type UnixUser struct {
+	Name string // as in the grant
+	specs.User
+}
+
+// Groups returns the IDs of all the user's groups.
+func (u *UnixUser) Groups() []uint32 { return append([]uint32{u.GID}, u.AdditionalGids...) }
+
+// check returns an error unless a process with the IDs p has no other rights than u. u may be nil, which allows all IDs.
+func (u *UnixUser) check(p specs.User) error {
+	if u == nil {
+		return nil
+	}
+	if p.UID != u.UID {
+		return grant.OtherIdentity(u.Name, fmt.Sprint("the user with the UID ", p.UID))
+	}
+	for _, gid := range append([]uint32{p.GID}, p.AdditionalGids...) {
+		if !slices.Contains(u.Groups(), gid) {
+			return grant.OtherIdentity(u.Name, fmt.Sprint("the group with the GID ", gid))
+		}
+	}
+	return nil
 }
 
 // NeedsAccounts reports whether the verdict on a container's user can depend on Accounts.
@@ -47,6 +77,9 @@ const NoGroup = 65534
 //
 // Errors: errs.Forbidden.
 func User(g *grant.Grant, u specs.User, in Setting, a Accounts, what string) error {
+	if err := a.UnixUser.check(u); err != nil {
+		return err
+	}
 	if err := g.CheckUser(a.namesOf(g, u.UID, in), fmt.Sprintf("%s would run as uid %d", what, u.UID)); err != nil {
 		return err
 	}
@@ -56,7 +89,7 @@ func User(g *grant.Grant, u specs.User, in Setting, a Accounts, what string) err
 // hostUser checks the powers that a user has over the host's files. A group that the host does not give
 // to the user counts as root, because groups such as disk or docker are as powerful.
 func hostUser(g *grant.Grant, u specs.User, in Setting, a Accounts, what string) error {
-	if in.Image {
+	if in.Image && a.UnixUser == nil {
 		return nil
 	}
 	if power := a.RootPower(u.UID); power != "" {
@@ -154,6 +187,11 @@ func names(accounts []user.User, uid uint32) (list []string) {
 
 // hostGroupsOf returns the groups that the host gives to a user.
 func (a Accounts) hostGroupsOf(uid uint32) (gids []int) {
+	if a.UnixUser != nil && a.UnixUser.UID == uid { // an admin may have named a group that /etc/passwd does not
+		for _, gid := range a.UnixUser.Groups() {
+			gids = append(gids, int(gid))
+		}
+	}
 	for _, u := range a.Host {
 		if int64(u.Uid) != int64(uid) {
 			continue
@@ -170,6 +208,10 @@ func (a Accounts) hostGroupsOf(uid uint32) (gids []int) {
 
 // user checks the user of the container's first process.
 func (c checker) user() error {
+	touchesFiles := !HasImage(c.s) || slices.ContainsFunc(slices.Collect(maps.Values(c.f.Staged)), c.f.OfHost)
+	if c.g.GetUnixUser() != "" && touchesFiles && c.f.Accounts.UnixUser == nil {
+		return refuse("uses the host's files without the Unix user of its account")
+	}
 	if err := User(c.g, c.s.Process.User, settingOf(c.s), c.f.Accounts, "it"); err != nil {
 		return err
 	}
@@ -179,7 +221,9 @@ func (c checker) user() error {
 // proxyUser keeps p, a process in the container s, from posing as the HTTPS proxy. On the host's network, the firewall would let it
 // reach the backends of all sites, which trust the visitor's address in its requests.
 func proxyUser(g *grant.Grant, s *specs.Spec, p *specs.Process) error {
-	if p.User.UID != wiring.ProxyUser || hasNamespace(s, specs.UserNamespace) || hasNamespace(s, specs.NetworkNamespace) {
+	isItself := func(m specs.LinuxIDMapping) bool { return m.HostID == p.User.UID } // as for the Unix user of an account
+	isMapped := hasNamespace(s, specs.UserNamespace) && !slices.ContainsFunc(s.Linux.UIDMappings, isItself)
+	if p.User.UID != wiring.ProxyUser || isMapped || hasNamespace(s, specs.NetworkNamespace) {
 		return nil
 	}
 	return g.CheckHost(grant.Root, fmt.Sprintf("it would use the host's network as uid %d, which belongs to the HTTPS proxy", p.User.UID))
@@ -195,7 +239,7 @@ func isImpersonating(capability string) bool { return slices.Contains(impersonat
 // the file capability SETUID could become a banned user. And the runtime starts the program while it still has
 // them, so on the host's files it would start one that only root may reach.
 func mustKeepUser(g *grant.Grant, s *specs.Spec, p *specs.Process) bool {
-	mayBeAnyone := g.AllowsAllUsers() && (HasImage(s) || g.Allows(grant.Root))
+	mayBeAnyone := g.AllowsAllUsers() && g.GetUnixUser() == "" && (HasImage(s) || g.Allows(grant.Root))
 	return p.User.UID != 0 && p.Capabilities != nil && !mayBeAnyone
 }
 
@@ -265,7 +309,7 @@ func Process(g *grant.Grant, s *specs.Spec, p *specs.Process, a Accounts) error 
 	case reflect.DeepEqual(p.User, first.User):
 		return nil
 	case p.User.UID == first.User.UID:
-		return hostUser(g, p.User, settingOf(s), a, what)
+		return cmp.Or(a.UnixUser.check(p.User), hostUser(g, p.User, settingOf(s), a, what))
 	}
 	if err := User(g, p.User, settingOf(s), a, what); err != nil {
 		return err

@@ -19,6 +19,7 @@ type Namespace struct {
 	Owner    ids.ContainerID
 	Dir      string              // has the pins
 	Users    hostids.Mapping     // of the user namespace that owns it; nil: the host's does
+	Groups   hostids.Mapping     `json:",omitempty"` // of that user namespace's groups; nil: the same as Users
 	Hostname string              // as in Spec
 	Cluster  *network.Attachment // nil if it is in no mezzo network
 	CNI      []cni.Attachment

@@ -21,7 +21,7 @@ func pin(n *Namespace) error {
 	if n.Users != nil {
 		pins = append(pins, userPin)
 	}
-	err := hostids.NewNamespaces(n.Users, unix.CLONE_NEWNET, func(dir string) error {
+	err := hostids.NewNamespaces(n.Users, n.Groups, unix.CLONE_NEWNET, func(dir string) error {
 		for _, name := range pins {
 			target := filepath.Join(n.Dir, name)
 			if err := os.WriteFile(target, nil, 0o600); err != nil {

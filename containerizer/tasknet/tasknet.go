@@ -85,11 +85,11 @@ func New(dir string, links Links, log *slog.Logger) *Store {
 }
 
 // Join makes a container a member of the namespace of spec.Owner. If it is the first, Join creates and connects
-// the namespace; users is then the mapping of the user namespace that owns it, or nil for the host's. Join is
+// the namespace; users and groups then become Namespace.Users and Namespace.Groups. Join is
 // idempotent. The caller must call Leave, also after an error.
 //
 // Errors: errs.Unsupported if the agent lacks such networks; those of Cluster.Connect and Plugins.Add.
-func (s *Store) Join(ctx context.Context, member ids.ContainerID, spec Spec, users hostids.Mapping) (*Namespace, error) {
+func (s *Store) Join(ctx context.Context, member ids.ContainerID, spec Spec, users, groups hostids.Mapping) (*Namespace, error) {
 	unlock, err := s.locks.Enter(ctx, string(spec.Owner))
 	if err != nil {
 		return nil, err
@@ -108,14 +108,14 @@ func (s *Store) Join(ctx context.Context, member ids.ContainerID, spec Spec, use
 	if err := s.dismantle(ctx, spec.Owner); err != nil { // an earlier attempt may have left something
 		return nil, err
 	}
-	if rec.Namespace, err = s.create(ctx, spec, users); err != nil {
+	if rec.Namespace, err = s.create(ctx, spec, users, groups); err != nil {
 		return nil, err
 	}
 	return rec.Namespace, s.save(spec.Owner, rec)
 }
 
 // create pins and connects a namespace.
-func (s *Store) create(ctx context.Context, spec Spec, users hostids.Mapping) (*Namespace, error) {
+func (s *Store) create(ctx context.Context, spec Spec, users, groups hostids.Mapping) (*Namespace, error) {
 	r := spec.Request
 	switch {
 	case !r.Connected():
@@ -123,7 +123,7 @@ func (s *Store) create(ctx context.Context, spec Spec, users hostids.Mapping) (*
 	case len(r.Networks) > 0 && s.links.Cluster == nil, len(r.CNI) > 0 && s.links.Plugins == nil:
 		return nil, request.UnavailableError(fmt.Errorf("it runs tasks only on the host's network: %w", errs.Unsupported))
 	}
-	ns := &Namespace{Owner: spec.Owner, Dir: s.path(spec.Owner), Users: users, Hostname: spec.Hostname}
+	ns := &Namespace{Owner: spec.Owner, Dir: s.path(spec.Owner), Users: users, Groups: groups, Hostname: spec.Hostname}
 	if err := pin(ns); err != nil {
 		return nil, fmt.Errorf("create the task's network namespace: %w", err)
 	}

@@ -121,7 +121,7 @@ func TestRandomHistory(t *testing.T) {
 			if running[id] != nil {
 				delete(running, id)
 				_ = store.Leave(t.Context(), id) // repeated below
-			} else if ns, err := store.Join(t.Context(), id, specOf(owner), nil); err == nil {
+			} else if ns, err := store.Join(t.Context(), id, specOf(owner), nil, nil); err == nil {
 				running[id] = ns
 			}
 		}()
@@ -166,7 +166,7 @@ func (m *machine) check(t *testing.T, dir string, store *tasknet.Store, running 
 func TestUserNamespace(t *testing.T) {
 	testenv.NeedRoot(t, "makes network namespaces")
 	store, _ := newMachine().start(t, t.TempDir())
-	ns, err := store.Join(t.Context(), "task", specOf("task"), hostids.Mapping{{HostID: hostids.Lowest, Size: hostids.Size}})
+	ns, err := store.Join(t.Context(), "task", specOf("task"), hostids.Mapping{{HostID: hostids.Lowest, Size: hostids.Size}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

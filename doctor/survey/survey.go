@@ -21,11 +21,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/accounts"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/wire/condition"
 	"mezzo/api/wire/routes"
+	"mezzo/client"
 	"mezzo/doctor"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
@@ -85,6 +87,7 @@ func Run(ctx context.Context, cfg Config) (*doctor.Cluster, []*Target) {
 	s.findAsides(ctx)
 	s.listVolumes(ctx)
 	s.repository(ctx)
+	s.reviewRules(ctx)
 	group.Wait()
 	if statusErr == nil {
 		s.sampleAgain(ctx, sampled)
@@ -301,6 +304,23 @@ func (s *survey) repository(ctx context.Context) {
 	if err != nil {
 		s.skip("the key for snapshots, and the backups of the masters: %v", err)
 	}
+}
+
+// reviewRules asks the leader which accounts can become root through a shared path. Only an admin may know, and a cluster without
+// certificates stores no accounts.
+func (s *survey) reviewRules(ctx context.Context) {
+	if s.Leader == "" {
+		return
+	}
+	var rules accounts.Rules
+	body, err := s.master(s.Leader).Get(ctx, "/acls", 0)
+	if err == nil {
+		err = json.Unmarshal(body, &rules)
+	}
+	if err != nil && !slices.Contains([]int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden}, client.StatusOf(err)) {
+		s.skip("the rules for shared paths: %v", err)
+	}
+	s.facts.RootThroughShares = rules.Warnings
 }
 
 // findAsides asks the leader for the records that it has set aside, the problems of its components, and the shims that have died.

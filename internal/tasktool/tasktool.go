@@ -5,6 +5,7 @@
 //	PATH pack FILE          writes FILE as an archive to stdout, and exits when stdin ends
 //	PATH unpack FILE NAME   reads such an archive from stdin; see Unpack
 //	PATH forward            speaks HTTP/2 on stdin and stdout; each POST /PORT is a TCP connection
+//	PATH enter DIR ARG…     runs a command in DIR; see InDirectory
 //
 // The task can tamper with the program, so its output is hostile input for the client.
 package tasktool
@@ -29,6 +30,7 @@ const (
 	PackVerb    = "pack"
 	UnpackVerb  = "unpack"
 	ForwardVerb = "forward"
+	enterVerb   = "enter"
 )
 
 // Environment keeps the program small, because it counts against the task's limits. It also overrides the task's own
@@ -49,6 +51,8 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		err = Unpack(bufio.NewReaderSize(stdin, bufferBytes), args[1], args[2], true /* allLinks */, o)
 	case len(args) == 1 && args[0] == ForwardVerb:
 		serveForwarding(stdin, stdout)
+	case len(args) >= 3 && args[0] == enterVerb:
+		return enter(args[1], args[2:], stderr)
 	default:
 		err = fmt.Errorf("unknown arguments %q: upgrade the agent", args)
 	}

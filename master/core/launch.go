@@ -12,6 +12,8 @@ import (
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/reasons"
+	"mezzo/api/wire/features"
+	"mezzo/api/wire/grant"
 	"mezzo/api/wire/link"
 	"mezzo/master/routing"
 	"mezzo/master/validation"
@@ -60,11 +62,16 @@ func (c *Core) launchTask(acc *acceptance, info *v1.TaskInfo) {
 	if l.runsIn != nil {
 		info.Executor = l.runsIn.Info // normalized: it has the framework ID and the parsed resources
 	}
-	run := &link.RunTask{Framework: acc.framework.Info, Task: info, Grant: cmp.Or(acc.grants[info.GetTaskId().GetValue()], acc.grant)}
+	run := &link.RunTask{Framework: acc.framework.Info, Task: info, Grant: acc.grantOf(info)}
 	if labels.Value(info.GetLabels(), labels.Lease) != "" {
 		run.LeaseFromMillis = acc.agent.uptime
 	}
 	c.launch(acc, l, &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: run}})
+}
+
+// grantOf returns what the container of a task may use.
+func (acc *acceptance) grantOf(info *v1.TaskInfo) *grant.Grant {
+	return cmp.Or(acc.grants[info.GetTaskId().GetValue()], acc.grant)
 }
 
 // launchGroup launches the task group of a LAUNCH_GROUP operation: all its tasks or none.
@@ -157,6 +164,9 @@ func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 		return err
 	}
 	for _, info := range l.infos {
+		if acc.grantOf(info).GetUnixUser() != "" && features.IsPrevious(acc.agent.Release) {
+			return invalid("upgrade the agent %s, because its release would ignore the Unix user of the task's account", acc.agent.Info.GetHostname())
+		}
 		used, err := acc.checkTask(info, l.inGroup)
 		if err == nil {
 			err = l.claim(used)

@@ -188,7 +188,7 @@ func (h *schedulerAPI) maySendCall(
 			forbidden[op] = errs.Text(err)
 		}
 		for _, t := range slices.Concat(op.GetLaunch().GetTaskInfos(), op.GetLaunchGroup().GetTaskGroup().GetTasks()) {
-			if refusals := policy.Refusals(caller, access.Launch(info, t, op.GetLaunchGroup().GetExecutor())); len(refusals) > 0 {
+			if refusals := policy.LaunchRefusals(caller, info, t, op.GetLaunchGroup().GetExecutor()); len(refusals) > 0 {
 				forbidden[t] = strings.Join(refusals, "; also, ")
 			}
 		}

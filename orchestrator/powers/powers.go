@@ -301,14 +301,17 @@ func (r *Review) firstExceeding(what string, reached []*Holder, exceeds func(*Ho
 // Exceeding returns a holder that a writer to some volumes would reach, and whose powers g does not cover. It returns nil if there is
 // none. A grant says nothing about low ports, so only one with all other powers covers those.
 func (x *Index) Exceeding(g *grant.Grant, volumes []string) *Holder {
-	if g.Covers(grant.Everything()) && g.AllowsAllUsers() {
+	if g.Covers(grant.Everything()) && g.AllowsAllUsers() && g.GetUnixUser() == "" {
 		return nil
 	}
-	exceeds := func(n access.Need) bool { return n.Action != access.UseHost || !g.Allows(n.Object.Value) }
+	exceeds := func(n access.Need) bool {
+		return n.Action != access.UseHost || !g.Allows(n.Object.Value) && g.EnclosingPath(n.Object.Value, "/") == ""
+	}
 	r := x.Review(nil, access.Caller{})
 	return r.firstExceeding("the retry of a job with fewer host permissions that writes to a volume",
 		r.reach(nil, volumes), func(h *Holder) bool {
-			return slices.ContainsFunc(h.possiblePowers().Needs, exceeds) || !g.Covers(&grant.Grant{Users: h.Grant.GetUsers()})
+			return slices.ContainsFunc(h.possiblePowers().Held(), exceeds) || !g.Covers(&grant.Grant{Users: h.Grant.GetUsers()}) ||
+				h.TouchesFiles() && !g.CanActAs(h.Grant)
 		})
 }
 

@@ -189,7 +189,7 @@ func (t *tenant) review(
 		for _, problem := range taskinfo.Problems(err) {
 			found.add(s.Name, problem)
 		}
-		for _, refusal := range policy.Refusals(c, access.Launch(framework, info, nil)) {
+		for _, refusal := range policy.LaunchRefusals(c, framework, info, nil) {
 			found.add(s.Name, fmt.Errorf("%s: %w", refusal, errs.Forbidden))
 		}
 		for _, secret := range secrets.All(info) {

@@ -88,7 +88,7 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *effect.Effects
 		}
 		grants := map[string]*grant.Grant{}
 		for _, l := range a.Launches {
-			grants[l.Task] = l.Grant
+			grants[l.Task] = t.policy().Current(l.Grant)
 		}
 		calls.start(func() error { return accept(guard.WithGrants(ctx, grants), client, a, infos, &refused[i]) })
 	}

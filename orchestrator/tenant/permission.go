@@ -88,7 +88,7 @@ func (t *tenant) powerHolder(v state.Granted) powers.Holder {
 		info, _ := sampleTask(v.Project, v.Spec) // review reports the problems
 		h = powers.NewHolder(t.team, info, nil)
 	}
-	h.Grant = v.Grant
+	h.Grant = t.policy().Current(v.Grant)
 	return h
 }
 

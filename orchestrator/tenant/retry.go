@@ -56,7 +56,8 @@ func (t *tenant) retryChecker(ctx context.Context, c access.Caller) func(state.G
 		t.reviewPorts(ctx, c, "", job, &found)
 		t.keepUploads(ctx, job, &found)
 		t.reviewStarts(ctx, c, []state.Granted{v}, &found)
-		if !v.Grant.Covers(t.author(c).Grant) { // Otherwise the review of c's powers is enough.
+		v.Grant = t.policy().Current(v.Grant)
+		if own := t.author(c).Grant; !v.Grant.Covers(own) || !v.Grant.CanActAs(own) { // Otherwise the review of c's powers is enough.
 			found.add("", t.checkSubmittersVolumes(v))
 		}
 		t.settleExposed(found.err() == nil) // before the retry looks at the next job

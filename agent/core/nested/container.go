@@ -37,6 +37,8 @@ type Container struct {
 	User      string                      // the user that it runs as; empty if it never ran
 	// HostFeatures is the access to the host that it was launched with. It is not saved, and is nil after a restart.
 	HostFeatures []string
+	// UnixUser is the Unix user in its grant. It is not saved either.
+	UnixUser string
 	// Bytes is the memory of the call that launched it, or of its record after a restart. Its principal pays for that.
 	Bytes int64
 

@@ -239,7 +239,8 @@ var servicesRows = []row{
 
 var accountsRows = []row{
 	{text(Word), `UserChange.Do UserChange.Access TeamChange.Do RuleChange.Do RuleChange.Action Question.Action Question.Access`},
-	{text(Name), `UserChange.Name TeamChange.Name PasswordChange.Name RuleChange.Principal Question.Principal Question.Owner`},
+	{text(Name), `UserChange.Name UserChange.UnixUser TeamChange.Name PasswordChange.Name RuleChange.Principal Question.Principal
+		Question.Owner`},
 	{text(Line), `UserChange.Secret PasswordChange.Secret PasswordChange.OldSecret Question.Object`},
 	{texts(1000, Name), `UserChange.Teams TeamChange.Members`},
 	{texts(1000, Line), `RuleChange.Objects`},

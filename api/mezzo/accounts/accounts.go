@@ -23,13 +23,14 @@ type Identity struct {
 	LocalUser string `json:"local_user,omitempty"` // the account of a trusted user of the master's machine
 	Access    string `json:"access,omitempty"`     // the access level
 	Manages   bool   `json:"manages_access"`       // the caller may manage accounts and rules
+	UnixUser  string `json:"unix_user,omitempty"`  // as in User
 
 	Teams  []string `json:"teams,omitempty"`   // those that the caller is a member of, sorted
 	Team   string   `json:"team,omitempty"`    // the team that the request names, or else the caller's default team
 	NoTeam string   `json:"no_team,omitempty"` // why Team is empty, with the fix; empty for a framework's account that names none
 }
 
-// Users lists the accounts, and the users of single sign-on that are locked out or in a team, sorted by name.
+// Users lists the accounts, and the users of single sign-on that are locked out, are in a team or have a Unix user, sorted by name.
 type Users struct {
 	Users []User `json:"users"`
 }
@@ -44,12 +45,14 @@ type User struct {
 	Source      string `json:"source,omitempty"` // "command" or "file"; empty if there is no account
 
 	Teams []string `json:"teams,omitempty"` // those that it is a member of, sorted
+	// UnixUser is the only identity of the account's tasks on the agents' files and on shared storage. It is empty if there is none.
+	UnixUser string `json:"unix_user,omitempty"`
 }
 
 // The values of UserChange.Do, TeamChange.Do and RuleChange.Do.
 const (
 	Add        = "add"
-	Set        = "set" // changes the access level
+	Set        = "set" // changes the access level, the Unix user, or both
 	Lock       = "lock"
 	Unlock     = "unlock"
 	Remove     = "remove"
@@ -73,6 +76,9 @@ type UserChange struct {
 	Teams []string `json:"teams"`
 	// Reuse, for Add, accepts the name of a removed account or team. The new account gets what that one has left behind.
 	Reuse bool `json:"reuse,omitempty"`
+	// UnixUser, for Add and Set, is a name in the agents' /etc/passwd, a UID, or UID:GID. An empty string removes the Unix user.
+	// The master refuses a Unix user until all masters and agents run 0.4.0. A master of 0.3.0 ignores the field.
+	UnixUser *string `json:"unix_user,omitempty"`
 }
 
 // Teams lists the teams whose services the caller may see, sorted by name.
@@ -114,6 +120,8 @@ type Rules struct {
 	Rules []Rule `json:"rules"`
 	// Permissive is whether a caller without an access level is allowed when no rule matches.
 	Permissive bool `json:"permissive"`
+	// Warnings has a sentence for each account that may mount a shared path and has no Unix user, which is equal to root.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Rule is one rule. A list that is null stands for all principals or all objects.

@@ -115,6 +115,21 @@ func Root(list, p string) (root string) {
 	return root
 }
 
+// Enclosing returns the names of the shared paths that contain the share with this name, the outermost first. It returns nil
+// unless name is that of a shared path.
+func Enclosing(name string) (names []string) {
+	p, isPath := strings.CutPrefix(name, PathPrefix)
+	if !isPath || !IsPath(p) {
+		return nil
+	}
+	for i := 1; i < len(p); i++ {
+		if p[i] == '/' {
+			names = append(names, PathPrefix+p[:i])
+		}
+	}
+	return names
+}
+
 // The options that a tenant may choose. None of them names another address, port or identity.
 var (
 	flagOptions = []string{

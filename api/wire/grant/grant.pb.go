@@ -30,7 +30,11 @@ type Grant struct {
 	// The users that its processes may run as. Each element must allow the user.
 	Users []*Permission `protobuf:"bytes,1,rep,name=users,proto3" json:"users,omitempty"`
 	// The features of the host that it may use. Unset allows none.
-	Host          *Permission `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	Host *Permission `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	// The Unix user of the account, as NAME, UID or UID:GID; empty if the account has none. A container
+	// that uses the host's files or shared storage runs as this user, and as no other. An agent of 0.3.0
+	// ignores the field, so the master sends it no such grant.
+	UnixUser      string `protobuf:"bytes,3,opt,name=unix_user,json=unixUser,proto3" json:"unix_user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -77,6 +81,13 @@ func (x *Grant) GetHost() *Permission {
 		return x.Host
 	}
 	return nil
+}
+
+func (x *Grant) GetUnixUser() string {
+	if x != nil {
+		return x.UnixUser
+	}
+	return ""
 }
 
 // Permission is what the rules and the access level allow one caller for one action.
@@ -236,10 +247,11 @@ var File_wire_grant_grant_proto protoreflect.FileDescriptor
 
 const file_wire_grant_grant_proto_rawDesc = "" +
 	"\n" +
-	"\x16wire/grant/grant.proto\x12\x0emezzo.grant.v1\"i\n" +
+	"\x16wire/grant/grant.proto\x12\x0emezzo.grant.v1\"\x86\x01\n" +
 	"\x05Grant\x120\n" +
 	"\x05users\x18\x01 \x03(\v2\x1a.mezzo.grant.v1.PermissionR\x05users\x12.\n" +
-	"\x04host\x18\x02 \x01(\v2\x1a.mezzo.grant.v1.PermissionR\x04host\"\xf0\x01\n" +
+	"\x04host\x18\x02 \x01(\v2\x1a.mezzo.grant.v1.PermissionR\x04host\x12\x1b\n" +
+	"\tunix_user\x18\x03 \x01(\tR\bunixUser\"\xf0\x01\n" +
 	"\n" +
 	"Permission\x12\x16\n" +
 	"\x06caller\x18\x01 \x01(\tR\x06caller\x12\x1c\n" +

@@ -43,7 +43,7 @@ func (v *VersionRecord) Grant() *grant.Grant { return v.Granted.Grant }
 // WidenGrant replaces the version's grant with g, if g allows at least as much. A version that failed for lack of a
 // permission thus works once its submitter has gained that permission and submits it again. g may be nil.
 func (v *Version) WidenGrant(g *grant.Grant) {
-	if g != nil && g.Covers(v.Grant()) {
+	if g != nil && g.Covers(v.Grant()) && g.CanActAs(v.Grant()) {
 		v.Edit().Granted.Grant = g
 	}
 }

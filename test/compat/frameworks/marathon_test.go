@@ -240,7 +240,7 @@ func (m *marathon) commandApp() {
 		m.until("the command has printed its user", func() bool { return strings.HasPrefix(m.Mezzo("logs", id), "nobody\n") })
 	}
 	m.sh(m.example("post") + `post apps '{"id": "/intruder", "cmd": "true", "user": "root", "cpus": 0.1, "mem": 32}'`)
-	m.until("a command as root is refused", func() bool { return strings.Contains(m.Mezzo("ps", "-a"), "use_host root") })
+	m.until("a command as root is refused", func() bool { return strings.Contains(m.Mezzo("ps", "-a"), "its account's Unix user nobody") })
 	m.sh("curl -fsS -X DELETE 'http://h1:8080/v2/apps/intruder?force=true'")
 }
 

@@ -68,7 +68,7 @@ func newSite(t *testing.T, name, path string, masterFlags ...string) *site {
 	s.work, _ = daemons.Workspace(t)
 	s.admin = native.NewUser(t, s.master)
 	s.changes = []string{"h1:5050,h2:5050,h3:5050", s.master, "h1:5050", s.master, "/srv", s.srv, "h1", "127.0.0.1"}
-	s.replace("run_tasks "+name, "run_tasks nobody")
+	s.replace("--unix-user "+name, "--unix-user nobody")
 	path = strings.TrimSuffix(s.srv+"/bin:"+path, ":") + ":/usr/local/bin:/usr/bin:/bin"
 	s.env = []string{"PATH=" + path, "JAVA_TOOL_OPTIONS=" + cheapJVM}
 	s.asRoot("chmod 755 /srv " + s.work + "; mkdir /srv/bin /srv/in /srv/login; ln -s " + native.Binary(t) + " /srv/bin/mezzo")

@@ -92,8 +92,12 @@ func testSurprisingRules(t *testing.T, c cluster) {
 		warns("allow web "+rule, "is equal to root")
 		admin.Must(t, append([]string{"acl", "rm", "web"}, strings.Fields(rule)...)...)
 	}
-	warns("allow web use_host files", "mezzo acl deny web run_tasks && mezzo acl allow web run_tasks USER")
-	warns("deny web run_tasks", "")
-	warns("allow web run_tasks nobody", "")
-	warns("allow web use_host files network uris archives realtime", "")
+	warns("allow web use_host files", "to allow only one user, run: mezzo user set web --unix-user USER")
+	warns("allow web use_host shared:/mnt/lab", "is equal to root")
+	admin.Fails(t, "equal to root", "user", "set", "web", "--unix-user=root")
+	admin.Must(t, "user", "set", "web", "--unix-user=nobody")
+	warns("allow web use_host files network uris archives realtime shared:/mnt/lab", "")
+	admin.Must(t, "user", "set", "web", "--no-unix-user")
+	warns("allow web use_host shared:/mnt/lab", "is equal to root")
+	admin.Must(t, "acl", "rm", "web", "use_host", "shared:/mnt/lab")
 }

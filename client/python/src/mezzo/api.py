@@ -26,6 +26,7 @@ class AccountsIdentity(TypedDict):
     principal: NotRequired[str]
     team: NotRequired[str]
     teams: NotRequired[list[str]]
+    unix_user: NotRequired[str]
 
 
 class AccountsPasswordChange(TypedDict):
@@ -76,6 +77,7 @@ class AccountsRules(TypedDict):
 
     permissive: bool
     rules: NotRequired[list[AccountsRule] | None]
+    warnings: NotRequired[list[str]]
 
 
 class AccountsSecret(TypedDict):
@@ -128,6 +130,7 @@ class AccountsUser(TypedDict):
     password: bool
     source: NotRequired[str]
     teams: NotRequired[list[str]]
+    unix_user: NotRequired[str]
 
 
 class AccountsUserChange(TypedDict):
@@ -140,10 +143,11 @@ class AccountsUserChange(TypedDict):
     reuse: NotRequired[bool]
     secret: NotRequired[str]
     teams: NotRequired[list[str] | None]
+    unix_user: NotRequired[str]
 
 
 class AccountsUsers(TypedDict):
-    """Users lists the accounts, and the users of single sign-on that are locked out or in a team, sorted by name."""
+    """Users lists the accounts, and the users of single sign-on that are locked out, are in a team or have a Unix user, sorted by name."""
 
     users: NotRequired[list[AccountsUser] | None]
 

@@ -1,0 +1,118 @@
+package access
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/shares"
+	"mezzo/api/wire/grant"
+)
+
+// An account may have a Unix user. Its tasks then have no other identity on the host's files and on shared storage. The agent
+// enforces that; this file gives the early answers, and keeps one account out of the tasks that act as another Unix user.
+// See docs/design/security.md#unix-users.
+
+// WithUnixUsers returns p for a cluster whose accounts have these Unix users, by principal.
+func (p *Policy) WithUnixUsers(users map[string]string) *Policy {
+	next := *p
+	next.unixUsers = users
+	return &next
+}
+
+// UnixUser returns the Unix user of c's account, or "" if it has none.
+func (p *Policy) UnixUser(c Caller) string { return p.unixUsers[c.nameInRules()] }
+
+// HasUnixUsers reports whether any account has a Unix user.
+func (p *Policy) HasUnixUsers() bool { return len(p.unixUsers) > 0 }
+
+// Current returns a stored grant with the Unix user that its account has now. So the services and queued jobs of an account
+// follow a change at their next launch. If the account has none, the grant keeps its own: removing an account must not turn its
+// services into root. g may be nil, and is not changed.
+func (p *Policy) Current(g *grant.Grant) *grant.Grant {
+	user := p.unixUsers[g.GetHost().GetPrincipal()]
+	if user == "" || user == g.GetUnixUser() {
+		return g
+	}
+	g = proto.CloneOf(g)
+	g.UnixUser = user
+	return g
+}
+
+// touchesFiles reports whether a feature of the host lets a task read or write the host's files, or shared storage.
+func touchesFiles(feature string) bool {
+	return feature == HostFiles || feature == HostPaths || feature == HostURIs || shares.Is(feature)
+}
+
+func (n Need) touchesFiles() bool { return n.Action == UseHost && touchesFiles(n.Object.Value) }
+
+func (n Need) isHostRoot() bool { return n.Action == UseHost && n.Object.Value == HostRoot }
+
+// LaunchRefusals returns the messages that say why c may not launch a task. The other arguments are those of Launch.
+func (p *Policy) LaunchRefusals(c Caller, f *v1.FrameworkInfo, t *v1.TaskInfo, group *v1.ExecutorInfo) []string {
+	needs, unixUser := Launch(f, t, group), p.UnixUser(c)
+	if unixUser == "" || !slices.ContainsFunc(needs, Need.touchesFiles) {
+		return p.Refusals(c, needs)
+	}
+	// Launch has assumed the framework's user, or the users that the task names.
+	needs = slices.DeleteFunc(needs, func(n Need) bool { return n.Action == RunTasks || n.isHostRoot() })
+	needs = append(needs, Need{Action: RunTasks, Object: Object{Value: canonicalUser(unixUser), Owner: f.GetPrincipal()}})
+	refusals := p.Refusals(c, needs)
+	if asked := otherIdentity(unixUser, t); asked != "" {
+		refusals = append(refusals, errs.Text(grant.OtherIdentity(unixUser, asked)))
+	}
+	return refusals
+}
+
+// otherIdentity describes a user or group that a task names, and that surely is not one of unixUser. It returns "" if there is none.
+// Only an agent can compare a name with a number, or knows the user's groups.
+func otherIdentity(unixUser string, t *v1.TaskInfo) string {
+	users := []string{
+		t.GetCommand().GetUser(), t.GetExecutor().GetCommand().GetUser(), t.GetHealthCheck().GetCommand().GetUser(),
+		t.GetCheck().GetCommand().GetCommand().GetUser(),
+	}
+	for _, option := range slices.Concat(t.GetContainer().GetDocker().GetParameters(), t.GetExecutor().GetContainer().GetDocker().GetParameters()) {
+		switch key := strings.TrimLeft(option.GetKey(), "-"); {
+		case key == "user" || key == "u":
+			users = append(users, option.GetValue())
+		case key == "group-add" && isRoot(option.GetValue()):
+			return fmt.Sprintf("the group %.40q", option.GetValue())
+		}
+	}
+	own := canonicalUser(unixUser)
+	isNumber := func(user string) bool { return strings.Trim(user, "0123456789") == "" }
+	for _, user := range users {
+		name, group, hasGroup := strings.Cut(user, ":")
+		if user != "" && (isRoot(name) || hasGroup && isRoot(group) || name != own && isNumber(name) == isNumber(own)) {
+			return fmt.Sprintf("the user %.40q", user)
+		}
+	}
+	return ""
+}
+
+// actsAsOther returns a denial if c is tied to a Unix user, and a task that uses the host's files is not tied to the same one.
+// taskUser is the Unix user in the task's grant.
+func (p *Policy) actsAsOther(c Caller, taskUser string) (denial Decision, found bool) {
+	own := p.UnixUser(c)
+	if own == "" || own == taskUser || p.HasAllPowers(c) {
+		return Decision{}, false
+	}
+	return Decision{
+		caller: c, need: Need{Action: RunTasks, Object: Object{Value: taskUser}}, noFix: true,
+		why: fmt.Sprintf("its own Unix user is %s, and the task may have another identity on the host's files or shared storage; "+
+			"ask the task's submitter or an admin", own),
+	}, true
+}
+
+// RootThroughShares returns the shared paths that rules allow c by name, unless c has a Unix user. A task of c can leave a
+// setuid file of root there.
+func (p *Policy) RootThroughShares(c Caller) (names []string) {
+	if p.UnixUser(c) != "" {
+		return nil
+	}
+	return slices.DeleteFunc(p.permission(c, UseHost).GetAllowed(), func(name string) bool { return !strings.HasPrefix(name, shares.PathPrefix) })
+}
