@@ -67,8 +67,9 @@ func endRunAt(j *state.Service, r *state.Run, at time.Time, outcome api.Outcome,
 	j.ReportAs(severities[outcome], api.RunEvent, "run %d %s%s", r.Number, outcome, message)
 	retireEnded(j)
 	extra := len(j.Runs) - len(j.ActiveRuns()) - j.Current.Spec.Job.History
+	last := j.LastRun()
 	j.DeleteRuns(func(old *state.Run) bool {
-		if extra <= 0 || old.Active() {
+		if extra <= 0 || old.Active() || old == r || old == last { // Users must get to see the result of r, even if it is the oldest run.
 			return false
 		}
 		extra--
@@ -129,6 +130,8 @@ func (c *controller) reconcileRun(r *state.Run) {
 	case !r.Active():
 	case !more && r.Unseen:
 		endRun(j, r, api.GaveUp, "it ended after the backup from which the masters were restored, so its result is unknown")
+	case !more && v.Spec.Global && r.Succeeded == 0:
+		endRun(j, r, api.GaveUp, "all its agents were drained or have left before a task succeeded")
 	case !more:
 		endRunAt(j, r, cmp.Or(r.Exited, j.Store.Now), api.Succeeded, "")
 	case overdue && !borrows:
