@@ -24,6 +24,7 @@ import (
 	"mezzo/access/store"
 	"mezzo/api/limits/bounds"
 	"mezzo/api/limits/ledger"
+	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/wire/link"
 	"mezzo/api/wire/preface"
@@ -73,6 +74,9 @@ type Deps struct {
 	Gateway func(httpapi.GatewayDeps) httpapi.Gateway
 	// SiteNetworks returns the networks around this machine, which the cluster network avoids. It may be nil.
 	SiteNetworks func() ([]netip.Prefix, error)
+	// KeptPorts returns the published ports that the orchestrator's frameworks keep, from the orchestrator's records. Each term begins
+	// with them, so no other tenant gets a port while its owner's scheduler is slow or suspended. It may be nil.
+	KeptPorts func() map[ids.FrameworkID][]*v1.Port
 	// Metrics returns further series for /metrics. It may be nil.
 	Metrics func(context.Context) []prom.Series
 }
@@ -251,6 +255,14 @@ func (m *Master) ClusterAddresses() (used []netip.Prefix, err error) {
 func (m *Master) IsAgentPort(to netip.AddrPort) (is bool, err error) {
 	err = m.loop().Inspect("", func(c *core.Core) { is = c.IsAgentPort(to) })
 	return is, err
+}
+
+// KeepPorts replaces what Deps.KeptPorts has returned for a framework that is not subscribed, and so can send no REQUEST.
+//
+// Errors: errs.Unavailable.
+func (m *Master) KeepPorts(framework ids.FrameworkID, ports []*v1.Port) error {
+	_, err := m.loop().Ask(loop.OwnAccount, core.KeepPorts{framework: ports})
+	return err
 }
 
 // Ping waits until the loop of the current term answers. In a follower it returns immediately.

@@ -92,6 +92,9 @@ func (m *Master) runLoop(ctx context.Context, l *loop.Loop, t Term) (err error) 
 	if m.whitelist != nil {
 		initial = append(initial, m.whitelist.event())
 	}
+	if m.deps.KeptPorts != nil {
+		initial = append(initial, core.KeepPorts(m.deps.KeptPorts()))
+	}
 	// termCtx ends when ctx or the term ends, or when the loop exits.
 	termCtx, cancel := context.WithCancel(ctx)
 	unregisterCancel := context.AfterFunc(t.Context(), cancel)

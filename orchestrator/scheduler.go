@@ -12,7 +12,9 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/limits/ledger"
+	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/labels"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/internal/liveness"
@@ -131,6 +133,11 @@ func (s *Scheduler) Attach(m Master) {
 // ServeHTTP serves the API of package api/mezzo/services. The master's guard must have admitted the request.
 func (s *Scheduler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.server.Serve(w, r, s.current.Load())
+}
+
+// KeptPorts returns the published ports that the services of all teams own, by the teams' frameworks. It needs no running scheduler.
+func (s *Scheduler) KeptPorts() map[ids.FrameworkID][]*v1.Port {
+	return tenant.KeptPorts(s.deps.Ensemble.State().All, s.deps.Prefix)
 }
 
 // FollowerPaths returns the paths that every master must pass to a Scheduler, even if it does not lead.

@@ -72,6 +72,7 @@ func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll
 	deps.Certificates = f.certificates.server
 	s := orchestrator.New(f.cfg, deps)
 	f.scheduler = s
+	d.KeptPorts = s.KeptPorts
 	u.users = append(u.users, s.Uses)
 	// The handler checks view_services and manage_services, whose objects depend on the request.
 	for _, path := range []string{api.Path, sites.Path} {

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/wire/grant"
 	"mezzo/api/wire/link"
+	"mezzo/internal/sorted"
 	"mezzo/master/framework"
 	"mezzo/master/operation"
 	"mezzo/master/policy"
@@ -171,6 +172,10 @@ type (
 		All   bool
 	}
 
+	// KeepPorts replaces the ports that some frameworks of the orchestrator keep, as their REQUESTs would. The frameworks need not be
+	// subscribed. The core answers with a Reply.
+	KeepPorts map[ids.FrameworkID][]*v1.Port
+
 	// RevokeMachines reports machines whose certificates were revoked, by ID. Their agents become unreachable.
 	RevokeMachines struct{ Machines []string }
 
@@ -219,6 +224,15 @@ func (e Explain) apply(c *Core) {
 func (e SetWhitelist) apply(c *Core) { c.setWhitelist(e) }
 func (e Watch) apply(c *Core)        { c.watching = e.On }
 func (e Tick) apply(c *Core)         { c.tick(e.Backlog) }
+
+func (e KeepPorts) apply(c *Core) {
+	for _, id := range sorted.Keys(e) {
+		if f := c.frameworks.Get(id); f != nil {
+			c.routes.KeepPorts(c.now, f.Info, e[id])
+		}
+	}
+	c.emit(Reply{})
+}
 
 func (e RevokeMachines) apply(c *Core) {
 	for _, machine := range e.Machines {

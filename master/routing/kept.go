@@ -15,7 +15,7 @@ type keeper struct{ framework, principal string }
 
 // KeepPorts replaces the ports that a team keeps on all agents even while none of its tasks publishes them, as during the restart
 // of a single replica. No other principal can publish a kept port, and the port counts toward the team's limit. The table stores
-// nothing of this: the orchestrator repeats its lists to each new leader.
+// nothing of this: each term begins with the lists in the orchestrator's records.
 //
 // KeepPorts ignores the ports that another principal has. It also ignores all frameworks but the orchestrator's, because only the
 // orchestrator is trusted to list no port that it was never allowed to publish.

@@ -14,6 +14,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/limits/ledger"
+	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
@@ -31,7 +32,9 @@ type silentMaster struct{}
 func (silentMaster) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	w.WriteHeader(http.StatusInternalServerError)
 }
-func (silentMaster) Secret(_, _ string) ([]byte, error)                       { return nil, errs.NotFound }
+func (silentMaster) Secret(_, _ string) ([]byte, error)          { return nil, errs.NotFound }
+func (silentMaster) KeepPorts(ids.FrameworkID, []*v1.Port) error { return nil }
+
 func (silentMaster) Tasks(func(*v1.FrameworkInfo) bool, func(*v1.Task)) error { return nil }
 
 // agreeableStore accepts every transaction.

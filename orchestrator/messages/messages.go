@@ -153,18 +153,23 @@ const maxVacancies = 1000
 
 // Request returns a team's REQUEST.
 func Request(team string, e *effect.Effects) *wire.Call {
-	r := &wire.Call_Request{Gangs: Gangs(team, e.Gangs)}
+	r := &wire.Call_Request{Gangs: Gangs(team, e.Gangs), KeptPorts: Ports(e.KeptPorts)}
 	for _, agent := range sorted.Keys(e.Vacancies)[:min(len(e.Vacancies), maxVacancies)] {
 		r.Vacancies = append(r.Vacancies, &v1.Request{AgentId: ids.AgentID(agent).Proto(), Resources: e.Vacancies[agent].Resources().Proto()})
 	}
-	for _, p := range e.KeptPorts {
+	return &wire.Call{Type: wire.Call_REQUEST.Enum(), Request: r}
+}
+
+// Ports returns some published ports in the master's format.
+func Ports(ports []effect.Port) (all []*v1.Port) {
+	for _, p := range ports {
 		port := &v1.Port{Number: new(uint32(p.Number))}
 		if p.UDP {
 			port.Protocol = new("udp")
 		}
-		r.KeptPorts = append(r.KeptPorts, port)
+		all = append(all, port)
 	}
-	return &wire.Call{Type: wire.Call_REQUEST.Enum(), Request: r}
+	return all
 }
 
 // Gangs returns the gangs of a team's REQUEST.

@@ -9,6 +9,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/errs"
+	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
@@ -22,7 +23,9 @@ import (
 // idleMaster is a master without tasks.
 type idleMaster struct{ http.Handler }
 
-func (idleMaster) Secret(_, _ string) ([]byte, error)                       { return nil, nil }
+func (idleMaster) Secret(_, _ string) ([]byte, error)          { return nil, nil }
+func (idleMaster) KeepPorts(ids.FrameworkID, []*v1.Port) error { return nil }
+
 func (idleMaster) Tasks(func(*v1.FrameworkInfo) bool, func(*v1.Task)) error { return nil }
 
 // TestReaderCannotFillVolume checks that a member without powers can't create the volume of a service that has them. An agent

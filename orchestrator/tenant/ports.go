@@ -6,14 +6,38 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"mezzo/access"
 	"mezzo/api/errs"
+	"mezzo/api/mesos/ids"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/wire/routes"
 	"mezzo/orchestrator/cluster"
+	corestate "mezzo/orchestrator/core/state"
+	"mezzo/orchestrator/messages"
+	"mezzo/replog/state"
 )
+
+// KeptPorts returns the ports that the services of all teams own, by the teams' frameworks. stored reads the variables with a prefix,
+// and prefix is Config.Prefix. It loads no core, because a team may be suspended for what its core does to the master.
+func KeptPorts(stored func(prefix string) []state.Variable, prefix string) map[ids.FrameworkID][]*v1.Port {
+	all := map[ids.FrameworkID][]*v1.Port{}
+	for _, v := range stored(prefix + headerPrefix) {
+		h, err := decodeHeader(v.Value())
+		if err != nil || h.Framework == "" { // Set.Start reports a damaged header.
+			continue
+		}
+		core, services := prefix+corePrefix+hashOf(h.Team)+"/", map[string][]byte{}
+		for _, record := range stored(core + corestate.ServicePrefix) {
+			services[strings.TrimPrefix(record.Name(), core)] = record.Value()
+		}
+		all[ids.FrameworkID(h.Framework)] = messages.Ports(corestate.StoredPorts(services))
+	}
+	return all
+}
 
 // reviewPorts adds a problem for each port that a service newly publishes although it is reserved or held. The core
 // compares the tenant's own services. The master has the last word at the launch, also about ports of single agents.

@@ -12,6 +12,7 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mezzo/teams"
@@ -63,6 +64,8 @@ type Deps struct {
 // Master is what tenants need from the master besides its public API.
 type Master interface {
 	Tasks(wanted func(*v1.FrameworkInfo) bool, visit func(*v1.Task)) error // the live tasks of some frameworks
+	// KeepPorts replaces the published ports that a framework keeps, while that framework is not subscribed.
+	KeepPorts(ids.FrameworkID, []*v1.Port) error
 	// Secret returns the value of a stored secret. It checks no permission.
 	Secret(principal, name string) ([]byte, error)
 }

@@ -10,6 +10,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/errs"
+	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/mezzo/services"
@@ -18,11 +19,12 @@ import (
 	"mezzo/orchestrator/core/batch"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/state"
+	"mezzo/orchestrator/messages"
 )
 
 // A suspended team has a tenant that loads no core and refuses every request. So all other code treats the team like one whose
 // scheduler has failed: its state is unknown, and its uploads, secrets and snapshots are kept. Its framework does not subscribe, and
-// the master keeps the tasks of such a framework.
+// the master keeps the tasks of such a framework. The master also keeps its published ports; see KeptPorts.
 
 // suspendedError is the answer to each request for a suspended team. Its class is errs.Unavailable, so that other components wait
 // and change nothing.
@@ -178,6 +180,8 @@ func (set *Set) performDiscard(
 	for _, one := range set.list(func(other string) bool { return other == team }) {
 		one.suspension.Store(new(set.suspension(team)))
 	}
+	// This fails only at the end of the term, and the next leader reads the ports from the records.
+	_ = set.deps.Master.KeepPorts(ids.FrameworkID(h.Framework), messages.Ports(state.StoredPorts(r.below(r.core))))
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
 	operator "mezzo/api/mesos/v1/master"
 	"mezzo/api/wire/link"
@@ -14,6 +15,8 @@ import (
 	"mezzo/master/heartbeat"
 	"mezzo/master/httpapi"
 	"mezzo/master/registry"
+	"mezzo/orchestrator/core/state"
+	"mezzo/orchestrator/messages"
 )
 
 // term is one period in which a master leads. It stands in for packages master/loop and master/gate.
@@ -79,6 +82,11 @@ func startTerm(m *machine, number int) *term {
 	w.must(err)
 	t.wake = alarm{owner: t.process, ring: func() { t.step(core.Tick{Backlog: t.backlog()}, nil) }}
 	t.wake.set(w.now)
+	kept := core.KeepPorts{}
+	for team, id := range w.log.frameworks {
+		kept[ids.FrameworkID(id)] = messages.Ports(state.StoredPorts(w.log.services[team]))
+	}
+	t.after(0, func() { t.step(kept, nil) }) // Only then does the log know its leader.
 	t.tenant = t.tenantOf(mainTeam)
 	for _, team := range sorted.Keys(w.log.services) {
 		t.tenantOf(team)

@@ -86,6 +86,7 @@ func begin(s *state.Service, v *state.Version, policy spec.Update, trigger state
 		noteMinRun(s, v)
 	}
 	s.SetCurrent(v)
+	s.NotePublished()
 	if trigger == state.Revert || trigger == state.Deploy && v.Trial.Lost { // A user has chosen it, and knows how it did.
 		v.Edit().Trial = state.Trial{}
 	}

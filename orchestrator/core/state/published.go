@@ -1,7 +1,9 @@
 package state
 
 import (
+	"encoding/json"
 	"slices"
+	"strings"
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/orchestrator/core/effect"
@@ -9,6 +11,7 @@ import (
 
 // The master knows a published port only while a task has it. Between two tasks, another team could take the port, and with it the
 // service's clients. So the scheduler lists the ports that its services own in each REQUEST, and the master keeps them for the team.
+// A new leader reads the same ports from the records, with StoredPorts, before it accepts any launch.
 
 // portBytes is an upper bound on the stored size of one entry of ServiceRecord.Published.
 const portBytes = 28
@@ -17,6 +20,7 @@ const portBytes = 28
 // moment that one of its tasks runs with that port, because only then is it certain that no other team has it, or at once if
 // the team owns the port already. The service gives the port up when it is removed, or when no version that it still runs or may
 // launch publishes the port.
+// Each rollout calls NotePublished when it begins, so that a port passes from a removed service in the transaction of the request.
 // A job owns no ports, so that the jobs of two teams can use one port at different times.
 func (s *Service) NotePublished() {
 	var owned []effect.Port
@@ -41,14 +45,21 @@ func (v *Version) ownedPorts() (ports []effect.Port) {
 		}
 	}
 	isNew := func(p effect.Port) bool {
-		_, isOwn := slices.BinarySearchFunc(v.service.Published, p, effect.Port.Compare)
-		_, isTeams := slices.BinarySearchFunc(v.service.Store.KeptPorts, p, effect.Port.Compare)
-		return !isOwn && !isTeams
+		isOwned := v.service.owns(p)
+		if !isOwned {
+			v.service.Store.EachService(func(other *Service) { isOwned = isOwned || other.owns(p) })
+		}
+		return !isOwned
 	}
 	if slices.ContainsFunc(ports, isNew) && !v.hasRunningTask() {
 		return slices.DeleteFunc(ports, isNew)
 	}
 	return ports
+}
+
+func (s *Service) owns(p effect.Port) bool {
+	_, found := slices.BinarySearchFunc(s.Published, p, effect.Port.Compare)
+	return found
 }
 
 func (v *Version) hasRunningTask() bool {
@@ -61,6 +72,25 @@ func (st *Store) PublishedPorts() (all []effect.Port) {
 	for _, p := range st.Projects {
 		for _, s := range p.Services {
 			all = append(all, s.Published...)
+		}
+	}
+	slices.SortFunc(all, effect.Port.Compare)
+	return slices.Compact(all)
+}
+
+// ServicePrefix begins the keys of all records that StoredPorts reads.
+const ServicePrefix = "service/"
+
+// StoredPorts is like PublishedPorts for records that are not loaded. It skips the records that it can't decode.
+func StoredPorts(records map[string][]byte) (all []effect.Port) {
+	for key, data := range records { // The result is sorted below.
+		var r struct {
+			Published []effect.Port `json:"published"`
+		}
+		name, isService := strings.CutPrefix(key, ServicePrefix)
+		isOneOff := strings.HasPrefix(name, "/")
+		if isService && !isOneOff && json.Unmarshal(data, &r) == nil {
+			all = append(all, r.Published...)
 		}
 	}
 	slices.SortFunc(all, effect.Port.Compare)

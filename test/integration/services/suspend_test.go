@@ -1,11 +1,13 @@
 package services
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
 
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
@@ -90,5 +92,74 @@ func TestSuspendedTeam(t *testing.T) {
 		}
 		l.ann.submit(l.project("first"))
 		l.expectOutput(l.ann.awaitHealthy(store)[0], "start 2") // The volume has kept its data.
+	})
+}
+
+// TestSuspendedTeamKeepsPorts checks that no other team can take the published port or the host name of a suspended team's service
+// whose task has died, under any leader, and that the service gets its clients back.
+func TestSuspendedTeamKeepsPorts(t *testing.T) {
+	t.Parallel()
+	netns.Run(t, func(n *netns.Network) {
+		c := netns.StartCluster(n, netns.Options{Agents: 1})
+		c.Mezzo("team", "add", "eng")
+		c.Mezzo("acl", "allow", "*", "publish_hosts", "*.internal")
+		ann, bob, image := addOwner(t, c, "ann", "eng"), addOwner(t, c, "bob", "default"), busybox(t, n)
+		site := func(name string, ports ...spec.Port) spec.Project {
+			s := script("web", image, "mkdir -p /www; echo -n "+name+" >/www/index.html; httpd -p 8000 -h /www")
+			s.Task.Ports = ports
+			return spec.Project{Name: name, Services: []spec.Service{s}}
+		}
+		shopPort, blogPort := spec.Port{Published: 8080, Target: 8000}, spec.Port{Published: 8081, Target: 8000}
+		hostName := spec.Port{Host: "shop.internal", Published: 443, Target: 8000}
+		awaitAnswer := func(p spec.Port, want string) {
+			url := fmt.Sprintf("http://%s:%d", c.Agents[0].IP, p.Published)
+			c.Until(url+" answers "+want, func() bool { return get(fresh, url, "") == "200 "+want })
+		}
+		restart := func(flags ...string) {
+			for _, m := range c.Masters {
+				m.Kill()
+			}
+			for _, m := range c.Masters {
+				m.StartWith(flags...)
+			}
+			c.Until("the agent is back", func() bool { return c.Active(c.Agents...) })
+		}
+		expectRefusal := func(p spec.Port, want string) {
+			t.Helper()
+			_, err := bob.Submit(t.Context(), &api.Submission{Project: site("thief", p)})
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Fatalf("bob takes %+v: got %v, want %q", p, err, want)
+			}
+		}
+		ann.submit(site("shop", shopPort, hostName))
+		ann.submit(site("blog", blogPort))
+		ann.awaitHealthy(web)
+		ann.awaitHealthy(api.Scope{Project: "blog", Service: "web"})
+
+		restart("--suspend_teams=eng")
+		atOnce := &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: new(int64(0))}}
+		for _, task := range c.Get(master.Call_GET_TASKS).GetGetTasks().GetTasks() {
+			kill := &master.Call_KillTask{FrameworkId: task.GetFrameworkId(), TaskId: task.GetTaskId(), KillPolicy: atOnce}
+			c.Call(&master.Call{Type: master.Call_KILL_TASK.Enum(), KillTask: kill})
+		}
+		c.Until("both tasks have ended", func() bool {
+			isLive := func(task *v1.Task) bool { return task.GetState() != v1.TaskState_TASK_KILLED }
+			return !slices.ContainsFunc(c.Get(master.Call_GET_TASKS).GetGetTasks().GetTasks(), isLive)
+		})
+		expectRefusal(shopPort, "published by another team")
+
+		c.Leader().Kill()
+		c.Until("the agent has found the next leader", func() bool { return c.Active(c.Agents...) })
+		expectRefusal(shopPort, "published by another team")
+		expectRefusal(blogPort, "published by another team")
+		expectRefusal(hostName, "belongs to another team")
+
+		c.Mezzo("down", "blog", "--team=eng")
+		expectRefusal(shopPort, "published by another team")
+		bob.submit(site("heir", blogPort))
+		awaitAnswer(blogPort, "heir")
+
+		restart()
+		awaitAnswer(shopPort, "shop")
 	})
 }
