@@ -26,6 +26,7 @@ func page() []byte { return append(noise(rand.Uint64(), pageBytes/4), make([]byt
 // BenchmarkDatabase measures a table of 1 GiB. Each step has 1% of its pages changed, at random places. During a
 // snapshot, a writer changes 2,000 pages per second.
 func BenchmarkDatabase(b *testing.B) {
+	useRealKeys(b)
 	defer func(before time.Duration) { quietTime = before }(quietTime)
 	quietTime = time.Second
 	for _, kind := range []string{"ext4", "xfs", "btrfs"} {

@@ -29,6 +29,7 @@ import (
 
 func TestMain(m *testing.M) {
 	quietTime = 30 * time.Millisecond
+	useCheapKeys()
 	os.Exit(m.Run())
 }
 

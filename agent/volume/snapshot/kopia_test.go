@@ -53,6 +53,7 @@ func stockKopia(f *fixture) string {
 // TestProgramKopia restores a snapshot without mezzo, from a pruned repository.
 func TestProgramKopia(t *testing.T) {
 	testenv.NeedRoot(t, "changes owners")
+	useRealKeys(t)
 	f := newFixture(t)
 	program, repository := stockKopia(f), f.useDisk(f.base)
 	kopia := func(args ...string) string {
