@@ -51,12 +51,13 @@ type checks struct {
 	clusterRange func() netip.Prefix // see Deps
 	// stoppedSince reports whether a container is frozen, or has been since the given time.
 	stoppedSince func(ids.ContainerID, time.Time) bool
+	isRouted     func(ids.ContainerID) bool // returns core.PortsChecked.Routed; call it only on the loop's goroutine
 }
 
 func newChecks(l *loop, d Deps) *checks {
 	return &checks{
 		Inbox: l.Inbox, log: l.log, daemon: d.Containers, containerd: d.Containerd, step: l.step, slots: lanes.New(maxConcurrentProbes),
-		clusterRange: d.ClusterRange,
+		clusterRange: d.ClusterRange, isRouted: l.routes.tracker.IsRouted,
 		stoppedSince: func(id ids.ContainerID, t time.Time) bool {
 			return l.disk.manager.StoppedSince(id, t) || l.volumeOps.PausedSince(id, t)
 		},
@@ -89,7 +90,10 @@ func (c *checks) checkPorts(e core.CheckPorts) {
 				c.log.Debug("can't read the sockets of a container", "container_id", e.Container, "err", err)
 			}
 		}
-		c.PostResult(func() { c.step(result) })
+		c.PostResult(func() {
+			result.Routed = c.isRouted(e.Container)
+			c.step(result)
+		})
 	})
 }
 

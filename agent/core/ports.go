@@ -26,6 +26,10 @@ const (
 // the checks delay its start by about a tenth.
 const firstAwaitedWait = 100 * time.Millisecond
 
+// sitePortWait limits the wait for a task with a host name, which stops being ready if it closes the port of that name. `mezzo up`
+// relies on this limit.
+const sitePortWait = time.Second
+
 // firstQuietWait replaces firstPortWait while a task publishes no port and listens on none. Each further wait is a tenth longer. An
 // update protects only the ports that the agent has seen, so the agent must notice a server soon after its start.
 const firstQuietWait = time.Second
@@ -49,6 +53,7 @@ type PortsChecked struct {
 	Reason    reasons.Code // the code for Missing
 	Served    []int        // all TCP ports on which other tasks can connect to it, sorted
 	Hidden    []int        // the TCP ports that are open only at a loopback address or only for IPv6, sorted
+	Routed    bool         // its endpoint is ready, and the master has confirmed that all agents that answer send it traffic
 	Unknown   bool         // the check has failed, and the other results have no meaning
 }
 
@@ -59,6 +64,7 @@ func (PortsChecked) isEvent() {}
 type portWatch struct {
 	watched   bool            // the task belongs to a service, and is in the cluster network
 	published []request.Port  // may be empty
+	sites     []int           // the ports to which the task's host names lead
 	expected  labels.PortList // the task's label labels.AwaitPorts
 	optional  labels.PortList // the task's label labels.OptionalPorts
 
@@ -68,9 +74,12 @@ type portWatch struct {
 	reason  reasons.Code  // the code for missing
 
 	served  labels.PortList // the value for labels.Listening
-	awaited labels.PortList // the ports of expected on which the task has not listened yet, and which are not excused
+	awaited labels.PortList // the closed ports of sites, and those of expected that were never open and are not excused
 	opened  time.Time       // since when served has not been empty, as far as this agent process knows
 	excused labels.PortList // the ports of optional that the next check no longer asks for; see excuse
+	// unrouted is set for a task with a host name until it awaits no port, and the proxies of all agents have its route. Its
+	// endpoint may be ready meanwhile, but its status is not, so that no old task stops and no `mezzo up` ends too early.
+	unrouted bool
 }
 
 // newPortWatch watches only the tasks of the built-in scheduler's services. Other frameworks don't expect these updates.
@@ -86,7 +95,13 @@ func newPortWatch(info *v1.TaskInfo) portWatch {
 		return labels.ListPorts(labels.PortList(labels.Value(info.GetLabels(), key)).Ports())
 	}
 	w := portWatch{watched: true, published: r.Ports, expected: list(labels.AwaitPorts), optional: list(labels.OptionalPorts)}
-	w.awaited = w.expected
+	for _, p := range r.Ports {
+		if p.Host != "" {
+			w.sites = append(w.sites, int(p.Target))
+		}
+	}
+	w.awaited = labels.ListPorts(append(w.expected.Ports(), w.sites...))
+	w.unrouted = len(w.sites) > 0
 	return w
 }
 
@@ -97,13 +112,14 @@ func (w *portWatch) restore(newest *v1.TaskStatus) {
 	w.served = labels.PortList(labels.Value(l, labels.Listening))
 	if newest.GetState() == v1.TaskState_TASK_RUNNING { // Before that, the task awaits all ports of its launch.
 		w.awaited = labels.PortList(labels.Value(l, labels.AwaitPorts))
+		w.unrouted = w.unrouted && w.awaited != ""
 	}
 }
 
 // schedule sets the time of the next check.
 func (w *portWatch) schedule(now time.Time) {
 	switch {
-	case w.awaited != "":
+	case w.awaited != "" || w.unrouted:
 		w.wait = max(w.wait*11/10, firstAwaitedWait)
 	case len(w.published) == 0 && w.served == "":
 		w.wait = min(max(w.wait*11/10, firstQuietWait), maxPortWait)
@@ -112,6 +128,9 @@ func (w *portWatch) schedule(now time.Time) {
 	}
 	if w.missing != "" || w.awaited != "" {
 		w.wait = min(w.wait, closedPortWait)
+	}
+	if len(w.sites) > 0 {
+		w.wait = min(w.wait, sitePortWait)
 	}
 	w.due = now.Add(w.wait)
 }
@@ -164,16 +183,22 @@ func (c *Core) portsChecked(ev PortsChecked) {
 // record takes the result of a check, and reports whether the task's status changes.
 func (w *portWatch) record(now time.Time, ev PortsChecked) bool {
 	served := w.listening(ev.Served)
-	awaited := labels.ListPorts(slices.DeleteFunc(w.awaited.Without(w.excused).Ports(), func(port int) bool { return has(ev.Served, port) }))
+	needed := append(w.awaited.Without(w.excused).Ports(), w.sites...)
+	awaited := labels.ListPorts(slices.DeleteFunc(needed, func(port int) bool { return has(ev.Served, port) }))
+	unrouted := len(w.sites) > 0 && (awaited != "" || w.unrouted && !ev.Routed)
+	if unrouted && awaited == "" && w.awaited != "" { // The route takes only moments.
+		w.wait = 0
+	}
 	w.excuse(now, served, ev.Hidden)
-	if served == w.served && awaited == w.awaited {
+	if served == w.served && awaited == w.awaited && unrouted == w.unrouted {
 		// The first status has said that the task awaits its ports. To repeat that would cost each start a further update.
 		justStarted := awaited != "" && ev.Reason == reasons.NotListening && w.missing == ""
 		if ev.Missing == w.missing || justStarted {
 			return false
 		}
 	}
-	w.missing, w.reason, w.served, w.awaited = ev.Missing, ev.Reason, served, awaited
+	w.missing, w.reason, w.served = ev.Missing, ev.Reason, served
+	w.awaited, w.unrouted = awaited, unrouted
 	return true
 }
 
@@ -232,6 +257,8 @@ func (w *portWatch) describe(s *v1.TaskStatus) {
 	}
 	if w.awaited != "" {
 		addLabel(s, labels.AwaitPorts, string(w.awaited))
+	} else if w.unrouted {
+		addLabel(s, labels.AwaitPorts, string(labels.ListPorts(w.sites)))
 	}
 	if w.missing == "" {
 		return

@@ -106,6 +106,52 @@ func TestAwaitedPorts(t *testing.T) {
 	}
 }
 
+// TestSitePorts checks that a task with a host name is ready only while it listens on that port, and that its status says so only
+// when the agents have its route. The launch has no label for that port, as with a master of 0.3.0.
+func TestSitePorts(t *testing.T) {
+	c := newTestCore()
+	e := runInNetwork(c, "shop", &v1.Label{Key: new(request.LabelPublish), Value: new("shop.example:443:80")})
+	w, checked := &e.container.ports, epoch
+	check := func(result PortsChecked) string {
+		now, _ := c.NextWake()
+		if now.Sub(checked) > time.Second {
+			t.Errorf("a check comes after %v, so `mezzo up` would miss a closed port", now.Sub(checked))
+		}
+		checked, result.Container = now, e.container.id
+		c.Step(now, Tick{})
+		c.Step(now, result)
+		own, last := endpointOf(c), e.statuses[len(e.statuses)-1]
+		return fmt.Sprintf("ready %t, fallback %t, awaits %q", own.Ready, own.Fallback, labels.Value(last.GetLabels(), labels.AwaitPorts))
+	}
+	open, routed := PortsChecked{Served: []int{80}}, PortsChecked{Served: []int{80}, Routed: true}
+	for i, step := range []struct {
+		result PortsChecked
+		want   string
+	}{
+		{PortsChecked{Unknown: true}, `ready false, fallback false, awaits "80"`},
+		{PortsChecked{Hidden: []int{80}, Missing: "loopback"}, `ready false, fallback false, awaits "80"`},
+		{open, `ready true, fallback false, awaits "80"`},
+		{open, `ready true, fallback false, awaits "80"`},
+		{routed, `ready true, fallback false, awaits ""`},
+		{open, `ready true, fallback false, awaits ""`},
+		{PortsChecked{Missing: "closed", Routed: true}, `ready false, fallback true, awaits "80"`},
+		{open, `ready true, fallback false, awaits "80"`},
+		{routed, `ready true, fallback false, awaits ""`},
+	} {
+		if got := check(step.result); got != step.want {
+			t.Errorf("check %d: got %s, want %s", i+1, got, step.want)
+		}
+	}
+
+	// An agent that restarts, also after 0.3.0, finds a ready task, and keeps it ready.
+	*w = newPortWatch(e.info)
+	w.restore(e.statuses[len(e.statuses)-1])
+	w.schedule(checked)
+	if got := check(open); got != `ready true, fallback false, awaits ""` {
+		t.Errorf("after a restart: %s", got)
+	}
+}
+
 func endpointOf(c *Core) Endpoint { return slices.Collect(c.Endpoints())[0] }
 
 // TestPortOfAMoment checks that a port that a server opens only at times, as for its setup, can't keep it from all traffic.

@@ -44,7 +44,8 @@ type Endpoint struct {
 // entry is an Endpoint as it was last reported.
 type entry struct {
 	Endpoint
-	seen uint64 // the last call of Sync that listed it
+	seen     uint64 // the last call of Sync that listed it
+	reported uint64 // the number of the report that has its state
 	// withdrawal is the number of the report that made it unready, until that is confirmed; otherwise 0.
 	withdrawal uint64
 	// servesUntil is when it has had its last connection, if it is not ready.
@@ -89,6 +90,7 @@ func (t *Tracker[T]) Sync(now time.Time, endpoints []Endpoint) *routes.Report {
 		}
 		if e.Local != current.Local {
 			changed = append(changed, local(current))
+			e.reported = t.number + 1
 		}
 		current.Backend = current.Backend || e.Backend
 		if e.Serves() && !current.Serves() && current.Backend {
@@ -146,6 +148,16 @@ func (t *Tracker[T]) Number() uint64 { return t.number }
 
 // IsConfirmed reports whether a master has confirmed the report with this number.
 func (t *Tracker[T]) IsConfirmed(number uint64) bool { return number <= t.confirmed }
+
+// IsRouted reports whether an endpoint in a container is ready, and all agents are confirmed to know that.
+func (t *Tracker[T]) IsRouted(container ids.ContainerID) bool {
+	for _, e := range t.entries {
+		if e.Container == container && e.Ready && t.IsConfirmed(e.reported) {
+			return true
+		}
+	}
+	return false
+}
 
 // Confirm records that all agents have the reports up to this number.
 func (t *Tracker[T]) Confirm(now time.Time, number uint64) {

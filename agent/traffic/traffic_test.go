@@ -112,6 +112,22 @@ func TestTasksOfAnExecutorLeaveOneByOne(t *testing.T) {
 	a.expect(t, "[KILL one at 1s SHUTDOWN at 11s]")
 }
 
+func TestRouteNeedsItsConfirmation(t *testing.T) {
+	a := newAgent(true, "web")
+	var got []bool
+	for _, ready := range []bool{true, false, true} {
+		a.endpoints[0].Ready = ready
+		a.sync()
+		a.until(a.now.Sub(a.start) + time.Minute)
+		got = append(got, a.IsRouted("c"))
+		a.Confirm(a.now, a.Number())
+		got = append(got, a.IsRouted("c"))
+	}
+	if want := "[false true false false false true]"; fmt.Sprint(got) != want || a.IsRouted("other") {
+		t.Errorf("got %v, want %s", got, want)
+	}
+}
+
 func TestRemovalIsReported(t *testing.T) {
 	a := newAgent(true, "web")
 	if r := a.Sync(a.now, nil); len(r.GetLocals()) != 1 || r.GetLocals()[0].GetAddress() != 0 {

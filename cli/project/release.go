@@ -176,7 +176,7 @@ func (r *rollout) judgeReturn(ctx context.Context, failed *services.Release) (do
 	r.show("", fmt.Sprintf("%s has failed; rolling back to release %d", f.Service, f.WentBackTo), true /* failure */)
 	returns := func(s services.Service) bool {
 		rolls := s.Rollout != nil && s.Rollout.Outcome == services.InProgress && s.State != services.Stopped && s.State != services.Stopping
-		return rolls || s.State == services.Removing
+		return rolls || s.State == services.Removing && !stillServes(&s)
 	}
 	if slices.ContainsFunc(r.project.Services, returns) && r.project.Blocked == "" {
 		return false, nil

@@ -159,6 +159,7 @@ func (r *rollout) judge(ctx context.Context) (done bool, err error) {
 	}
 	var failures, waiting, notReady []string
 	active, rolling, idle := false, false, isIdle(r.plan)
+	sitesAreKnown := true
 	for _, c := range r.plan.Changes {
 		s := r.service(c.Service)
 		c = r.adopt(c, s)
@@ -173,6 +174,12 @@ func (r *rollout) judge(ctx context.Context) (done bool, err error) {
 		if unchanged {
 			v = judgeUnchanged(s, idle, time.Since(r.began))
 		}
+		if hasSites(s) {
+			sitesAreKnown = time.Since(r.began) >= siteCheckTime
+			if !servesSites(s) && (v == succeeded || unchanged && v == pending) {
+				v, text = judgeUnserved(s, time.Since(r.began)), text+"; no replica serves "+s.Sites[0].Name
+			}
+		}
 		if (!unchanged || v != succeeded || r.shown[c.Service] != "") && !r.soonHealthy(s, v) {
 			r.show(c.Service, text, s != nil && s.Reason == reasons.Retrying)
 		}
@@ -183,8 +190,8 @@ func (r *rollout) judge(ctx context.Context) (done bool, err error) {
 			failures = append(failures, c.Service)
 		case v == pending:
 			waiting = append(waiting, c.Service)
-			active = active || s.State != services.Waiting && s.State != services.Degraded && !isDownAndIdle(s)
-			rolling = rolling || s.Rollout != nil && s.Rollout.Outcome == services.InProgress
+			active = active || s.State != services.Waiting && s.State != services.Degraded && !isDownAndIdle(s) && !stillServes(s)
+			rolling = rolling || isRolling(s)
 		}
 	}
 	switch {
@@ -205,7 +212,7 @@ func (r *rollout) judge(ctx context.Context) (done bool, err error) {
 	case len(waiting) == 0 && len(notReady) > 0:
 		return true, notReadyError(r.plan.Project, notReady)
 	}
-	return len(waiting) == 0, nil
+	return len(waiting) == 0 && sitesAreKnown, nil
 }
 
 // soonHealthy reports whether a new service only waits for the end of update_config.monitor. That gets a line only if it takes long.

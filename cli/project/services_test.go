@@ -10,6 +10,7 @@ import (
 
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/sites"
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/resolve"
@@ -161,6 +162,52 @@ func TestWaitsOnlyForChanges(t *testing.T) {
 		row.other.Name = "other"
 		web := services.Service{Name: "web", State: services.Healthy, Desired: 1, Ready: 1, Rollout: done}
 		r.project = &services.Project{Services: []services.Service{web, row.other}}
+		over, err := r.judge(t.Context())
+		if got := fmt.Sprint(over, " ", err); !strings.HasPrefix(got, row.want) {
+			t.Errorf("%s: got %q, want %q", name, got, row.want)
+		}
+	}
+}
+
+// TestSuccessNeedsServedSites checks that no command succeeds while a host name leads to no ready replica.
+func TestSuccessNeedsServedSites(t *testing.T) {
+	done, rolling := &services.Rollout{Version: 1, Outcome: services.Succeeded}, &services.Rollout{Version: 1, Outcome: services.InProgress}
+	live := []services.Task{{State: "TASK_RUNNING"}}
+	healthy := services.Service{State: services.Healthy, Desired: 1, Ready: 1, UpToDate: 1, Rollout: done}
+	closed := services.Service{State: services.IsDown, Desired: 1, Reason: reasons.NotListening, Rollout: done, Tasks: live}
+	for name, row := range map[string]struct {
+		other, action services.Action // the second is that of the site's service
+		site          services.Service
+		waited        time.Duration
+		want          string
+	}{
+		"it serves":                 {services.Unchanged, services.Unchanged, healthy, returnTime, "true <nil>"},
+		"its port may just be shut": {services.Unchanged, services.Unchanged, healthy, -time.Hour, "false <nil>"},
+		"a closed port":             {services.Unchanged, services.Unchanged, closed, returnTime, "true site is down"},
+		"a closed port, aside":      {services.Update, services.Unchanged, closed, returnTime, "true site is down"},
+		"a restart": {
+			services.Update, services.Unchanged, services.Service{State: services.IsDown, Desired: 1, Rollout: done, Tasks: live},
+			returnTime, "false <nil>",
+		},
+		"an earlier command adds the name": {
+			services.Update, services.Unchanged, services.Service{State: services.Updating, Desired: 1, Ready: 1, Rollout: rolling},
+			returnTime, "false <nil>",
+		},
+		"it has exited with 0": {
+			services.Update, services.Unchanged, services.Service{State: services.Completed, Desired: 1, Rollout: done},
+			returnTime, "true site is down",
+		},
+		"no replicas": {
+			services.Update, services.Update, services.Service{State: services.Healthy, Rollout: done}, returnTime, "true <nil>",
+		},
+	} {
+		r := newRollout(cmdutil.Deps{}, &cmdutil.Operator{Progress: func(string, ...any) {}}, &services.Plan{Changes: []services.Change{
+			{Service: "other", Action: row.other, Version: 1}, {Service: "site", Action: row.action, Version: 1},
+		}})
+		r.began, r.changed = time.Now().Add(-row.waited), time.Now()
+		row.site.Name, row.site.Sites = "site", []sites.Site{{Name: "shop.example"}}
+		r.project = &services.Project{Services: []services.Service{healthy, row.site}}
+		r.project.Services[0].Name = "other"
 		over, err := r.judge(t.Context())
 		if got := fmt.Sprint(over, " ", err); !strings.HasPrefix(got, row.want) {
 			t.Errorf("%s: got %q, want %q", name, got, row.want)

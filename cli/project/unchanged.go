@@ -35,7 +35,7 @@ func (r *rollout) adopt(c services.Change, s *services.Service) services.Change 
 // but fails if it has no ready replica. Only a command whose plan is idle waits for a task that is starting.
 // waited is the time since the submission.
 func judgeUnchanged(s *services.Service, idle bool, waited time.Duration) verdict {
-	rolling := s.Rollout != nil && s.Rollout.Outcome == services.InProgress
+	rolling := isRolling(s)
 	crashing := isCrashing(s) && s.Failing >= s.Desired
 	starting := hasLiveTask(s)
 	needsNoReplica := s.IsJob() || s.Desired == 0 || s.State == services.Completed

@@ -9,6 +9,7 @@ import (
 	"mezzo/orchestrator/core/claims"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/event"
+	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/jobs"
 	"mezzo/orchestrator/core/jobsize"
 	"mezzo/orchestrator/core/lifecycle"
@@ -34,6 +35,8 @@ type Core struct {
 	releases *release.Keeper
 	queue    *batch.Queue
 	sizes    *jobsize.Learner
+
+	handovers handover.Watcher // the host names that move between services
 }
 
 // New returns a Core with the state of records, which are the results of all Effects.Save so far, by key.
@@ -202,6 +205,7 @@ func (c *Core) reconcileDirty() {
 	for again := true; again; again = c.store.HasDirty() {
 		c.store.ReconcileDirty(c.reconcile)
 		c.releases.Judge()
+		c.handovers.Wake()
 	}
 }
 
@@ -212,6 +216,7 @@ func (c *Core) reconcile(s *state.Service) {
 	c.volumes.TakeAnonymous(s)
 	s.Controller.Reconcile()
 	c.releases.Watch(s)
+	c.handovers.Watch(s)
 }
 
 // Empty reports whether the core has no service and no recent one-off job, so that it needs no subscription. It may still have volumes

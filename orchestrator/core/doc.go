@@ -23,6 +23,7 @@
 //	oversize                finds the services and jobs that reserve far more than they use
 //	jobsize                 learns the sizes of jobs that state none
 //	placement, lifecycle    the filters, and the choice of an agent; from status updates to the cause of a task's end
+//	handover                keeps old tasks running while their host name moves to another service
 //	order                   whether an old task stops before its replacement starts
 //	volume, resize          binds data to agents; changes the size of running tasks
 //	edits                   brings the edits of a local directory to its volume

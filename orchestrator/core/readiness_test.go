@@ -18,6 +18,7 @@ import (
 //
 //	failed_versions SERVICE    shows those that are marked as failed
 //	listen TASK [PORTS|none]   it opens its port, or now has these ports
+//	visit NAME DURATION        passes the time, and shows each change of the tasks that would answer a visitor of the site
 //
 // A service with opens=80+90 listens on these ports, whether or not it publishes them. ready=80+90 sets its ReadyPorts, and
 // target=90 the target of its published ports.
@@ -41,7 +42,30 @@ func init() {
 		p := w.task(args[0])
 		p.notes.listens, p.notes.closed = labels.ListPorts(labels.PortList(append(args, "80")[1]).Ports()), ""
 		w.updates = append(w.updates, update{p.agent, p.status()})
+	}, "visit": func(w *world, args []string) {
+		shown := ""
+		for end := w.now.Add(duration(args[1])); w.now.Before(end); w.pass(time.Second / 2) {
+			if now := w.backends(args[0] + ".example"); now != shown {
+				shown = now
+				w.logf("%s leads to %s", args[0], now)
+			}
+		}
 	}})
+}
+
+// backends returns the services whose running tasks have a host name and listen on its port. It does not ask the core.
+func (w *world) backends(name string) string {
+	var all []string
+	for _, p := range w.tasks {
+		answers := func(port spec.Port) bool {
+			return port.Host == name && slices.Contains(p.notes.listens.Ports(), port.Target)
+		}
+		if p.state == v1.TaskState_TASK_RUNNING && slices.ContainsFunc(p.Spec.Task.Ports, answers) {
+			all = append(all, p.Spec.Name)
+		}
+	}
+	slices.Sort(all)
+	return cmp.Or(strings.Join(slices.Compact(all), " and "), "NOTHING")
 }
 
 // agentNotes is what an agent has found out about the ports and the check of a task.

@@ -215,7 +215,7 @@ func returnService(p *proposal.Proposal, way *release.Return, k *release.Kept) {
 // revert begins the return of a service. user counts only if way.Why is empty.
 func revert(s *state.Service, v *state.Version, way *release.Return, user string) {
 	if s.Removed {
-		s.StartOver()
+		s.StartOver(v.Spec)
 	}
 	if way.Why == "" {
 		r := v.Edit()

@@ -356,7 +356,7 @@ func create(p *proposal.Proposal, project string, wanted nextVersion) {
 	v := s.AddVersion(p.Author, wanted.data, next.Task.Image.Resolved, next.Placement.Patterns(), false)
 	v.Edit().IsPreemptible = wanted.preemptible.stored()
 	v.Edit().Introduced = p.Plan.Release
-	s.StartOver()
+	s.StartOver(next)
 	rollout.Deploy(s, v, p.Plan.Release)
 	s.Edit().Rollout.Submission = p.Submission
 }

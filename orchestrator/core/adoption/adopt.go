@@ -187,7 +187,7 @@ func addFoundService(store *state.Store, f Found) *state.Service {
 		s = store.NewService(f.Project, f.Spec.Name)
 	}
 	store.NextRevision(f.Project)
-	s.StartOver()
+	s.StartOver(f.Spec)
 	v := placeholder(s, f)
 	rollout.Begin(s, v, v.Spec.Update)
 	rollout.Release(s)

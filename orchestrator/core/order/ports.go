@@ -72,3 +72,16 @@ func commonPort(a, b *state.Version) int {
 	}
 	return 0
 }
+
+// SharedLocalPort returns a port of the agent that both versions publish, or 0.
+func SharedLocalPort(a, b *state.Version) int {
+	for _, p := range a.LocalPorts {
+		for _, q := range b.LocalPorts {
+			sameAddress := p.HostIP == q.HostIP || p.HostIP == "" || q.HostIP == ""
+			if p.Published == q.Published && p.UDP == q.UDP && sameAddress {
+				return p.Published
+			}
+		}
+	}
+	return 0
+}

@@ -336,7 +336,7 @@ func (r *request) checkNeighbours(n *state.Node) Reason {
 	for t := range n.Tasks {
 		switch {
 		case t.Service() != sl.Service:
-			if port := sharedPort(r.Version, t.Version); port != 0 {
+			if port := order.SharedLocalPort(r.Version, t.Version); port != 0 {
 				why = max(why, fmt.Sprintf("%s has port %d", t.Service().Name, port))
 			}
 		case r.Move && (t == r.Old || rebalances(t)):
@@ -352,19 +352,6 @@ func (r *request) checkNeighbours(n *state.Node) Reason {
 		why = "has the maximum of " + state.ReplicasText(limit)
 	}
 	return conflict(why)
-}
-
-// sharedPort returns a port of the agent that both versions publish, or 0.
-func sharedPort(a, b *state.Version) int {
-	for _, p := range a.LocalPorts {
-		for _, q := range b.LocalPorts {
-			sameAddress := p.HostIP == q.HostIP || p.HostIP == "" || q.HostIP == ""
-			if p.Published == q.Published && p.UDP == q.UDP && sameAddress {
-				return p.Published
-			}
-		}
-	}
-	return 0
 }
 
 // checkGroup rejects an agent that is not eligible for a service that must follow this task there.

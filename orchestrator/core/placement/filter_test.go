@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -17,7 +18,7 @@ func TestSharedPort(t *testing.T) {
 		{Published: 53, UDP: true}:          0,
 		{Published: 54}:                     0,
 	} {
-		if a, b := sharedPort(dns, version(other)), sharedPort(version(other), dns); a != want || b != want {
+		if a, b := order.SharedLocalPort(dns, version(other)), order.SharedLocalPort(version(other), dns); a != want || b != want {
 			t.Errorf("%+v: got %d and %d, want %d", other, a, b, want)
 		}
 	}

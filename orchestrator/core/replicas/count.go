@@ -15,10 +15,10 @@ type slotFacts struct {
 	launched, running, ready, proven, misplaced bool
 }
 
-func factsOf(sl *state.Slot) (f slotFacts) {
+func (p *pass) factsOf(sl *state.Slot) (f slotFacts) {
 	for _, t := range sl.Tasks {
 		f.unheard = f.unheard || t.Unheard() && t.Node.Verdict < state.Missing
-		if t.Lost() {
+		if t.Lost() || p.lingers(t) {
 			continue
 		}
 		f.outdated = f.outdated || !t.Version.IsCurrent()
@@ -35,13 +35,13 @@ func factsOf(sl *state.Slot) (f slotFacts) {
 }
 
 // count adds a slot that has just been reconciled.
-func count(n *state.ReplicaCounts, sl *state.Slot) {
+func (p *pass) count(n *state.ReplicaCounts, sl *state.Slot) {
 	add := func(counter *int, counts bool) {
 		if counts {
 			*counter++
 		}
 	}
-	f, serving, unplaced := factsOf(sl), sl.Available(), sl.Unplaced()
+	f, serving, unplaced := p.factsOf(sl), sl.Available(), sl.Unplaced()
 	failed := sl.FailedIn == sl.Service.Rollout.ID
 	mustChange := f.outdated || f.stopping || f.misplaced
 	unproven := f.launched && !f.proven

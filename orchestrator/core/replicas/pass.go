@@ -5,6 +5,7 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/edits"
+	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/recovery"
@@ -21,6 +22,7 @@ type pass struct {
 	*state.Service
 	placer   *placement.Placer
 	recovery recovery.Survey
+	names    handover.Handover
 
 	sizes    map[*state.Version]sizing.Size // of the next task
 	staying  map[*state.Node]int            // the tasks that stay on each agent; only counted with MaxPerAgent
@@ -35,6 +37,7 @@ type pass struct {
 func reconcileSlots(s *state.Service, placer *placement.Placer) bool {
 	p := pass{Service: s, placer: placer, sizes: map[*state.Version]sizing.Size{}, staying: map[*state.Node]int{}, down: volume.MembersDown(s)}
 	p.recovery.Service = s
+	p.names = handover.Of(s)
 	p.noReturn = s.Rollout.Held() && rollout.IsPastReturn(s)
 	var counts state.ReplicaCounts
 	for _, sl := range s.Slots {
@@ -44,7 +47,7 @@ func reconcileSlots(s *state.Service, placer *placement.Placer) bool {
 		if !sl.Retired {
 			sl.SetWant(p.reconcileSlot(sl))
 			sl.SetAwaitsData(placer.AwaitsData(sl))
-			count(&counts, sl)
+			p.count(&counts, sl)
 		}
 	}
 	s.Counts = counts
@@ -103,7 +106,7 @@ func (p *pass) wantFor(kind state.WantKind, v *state.Version, old *state.Task, m
 func (p *pass) classify(sl *state.Slot) (current, old *state.Task) {
 	for _, t := range slices.Backward(sl.Tasks) {
 		t.AskIfSilent()
-		if t.Stopping || t.Lost() {
+		if t.Stopping || t.Lost() || p.lingers(t) {
 			continue
 		}
 		outdated := sl.MayChange() && t.Version.Template != p.Current.Template
@@ -111,7 +114,7 @@ func (p *pass) classify(sl *state.Slot) (current, old *state.Task) {
 		switch {
 		case current == nil && !outdated:
 			current, extra = t, nil
-		case outdated && !t.Serving() && (!t.IsSpared() || order.StopsFirst(t, p.Current)): // A spared task may serve as a fallback.
+		case outdated && !t.Serving() && (!t.IsFallback() || order.StopsFirst(t, p.Current)):
 		case old == nil || t.Serving():
 			old, extra = t, old
 		}
@@ -120,6 +123,16 @@ func (p *pass) classify(sl *state.Slot) (current, old *state.Task) {
 		}
 	}
 	return current, old
+}
+
+// lingers reports whether a task has been replaced in its slot, and runs on only to serve a host name that moves to another service.
+// The service's own update ignores such a task.
+func (p *pass) lingers(t *state.Task) bool {
+	if !p.names.Needs(t) {
+		return false
+	}
+	later := t.Slot.Tasks[slices.Index(t.Slot.Tasks, t)+1:]
+	return t.Slot.Done == api.Succeeded || slices.ContainsFunc(later, func(next *state.Task) bool { return next.Stays() && next.IsProven() })
 }
 
 // reconcileSlot stops the tasks that a slot no longer needs, and returns what it needs an offer for.
@@ -151,7 +164,7 @@ func (p *pass) reconcileSlot(sl *state.Slot) state.Want {
 	case old == nil:
 		return p.fill(sl, v)
 	case old.Node.Verdict >= state.Missing:
-	case sl.Turn == p.Rollout.ID || sl.Busy || old.IsSpared(): // A replica that is not ready waits for no turn.
+	case sl.Turn == p.Rollout.ID || sl.Busy || old.IsFallback(): // A replica that is not ready waits for no turn.
 		return p.replace(sl, old, v)
 	default:
 		p.queue = append(p.queue, sl)
@@ -205,7 +218,7 @@ func (p *pass) keep(sl *state.Slot, current, old *state.Task, v *state.Version) 
 	recovery.Resume(current)
 	endProbation(sl, current)
 	good := current.IsProven() && current.ConfirmedReady()
-	if old != nil && (good || order.EndsOverlap(old, current)) {
+	if old != nil && (good && !p.lingers(old) || order.EndsOverlap(old, current)) {
 		old.Stop("it is replaced")
 	}
 	// A task with data waits for its turn instead.

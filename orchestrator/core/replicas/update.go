@@ -44,6 +44,10 @@ func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.
 	if pull, done := p.pullFirst(sl, old, v); !done {
 		return pull
 	}
+	if p.names.Needs(old) && p.names.MayDelayUpdate() {
+		p.names.DelayUpdate()
+		return state.Want{}
+	}
 	if volume.HasMembers(p.Service) {
 		if p.down >= volume.MayBeDown(p.Service) {
 			return state.Want{}

@@ -8,7 +8,26 @@ import (
 )
 
 // PortsToAwait returns the container ports on which a new task of the version must listen before it counts as
-// ready. optional is the part of them for labels.OptionalPorts.
+// ready. optional is the part of them for labels.OptionalPorts. The port of a host name is always required, whatever
+// earlier tasks have done.
+func (v *Version) PortsToAwait() (all, optional labels.PortList) {
+	all, optional = v.inheritedPorts()
+	sites := v.SitePorts()
+	return labels.ListPorts(append(all.Ports(), sites.Ports()...)), optional.Without(sites)
+}
+
+// SitePorts returns the container ports to which the version's host names lead.
+func (v *Version) SitePorts() labels.PortList {
+	var ports []int
+	for _, p := range v.Spec.Task.Ports {
+		if p.Host != "" {
+			ports = append(ports, p.Target)
+		}
+	}
+	return labels.ListPorts(ports)
+}
+
+// inheritedPorts returns the part of PortsToAwait that comes from earlier tasks and from ReadyPorts.
 //
 // A new version must serve the ports that the stable version has served, whether or not they are published, because
 // a reverse proxy or another service may connect to them. A version that has been stable is instead compared with
@@ -17,7 +36,7 @@ import (
 // An unpublished port is optional if it may have been picked at random, or if the program is unchanged. An unchanged
 // program can still open fewer ports, as when an elected leader returns as a follower. The port is also optional if the
 // stable version never opened one of its published ports, because the new version may correct exactly that mistake.
-func (v *Version) PortsToAwait() (all, optional labels.PortList) {
+func (v *Version) inheritedPorts() (all, optional labels.PortList) {
 	model, task := v.service.Stable(), &v.Spec.Task
 	if v.Good || model == nil {
 		model = v
@@ -44,14 +63,10 @@ func (v *Version) PortsToAwait() (all, optional labels.PortList) {
 // published is still awaited.
 func followPublished(model *Version, next *spec.Task) (targets, unpublished []int) {
 	served, before := model.Served.Ports(), &model.Spec.Task
-	type address struct {
-		host string // all sites have the same port
-		port int
-	}
-	servedAs, isDropped := map[address]bool{}, map[int]bool{} // isDropped is by target
+	servedAs, isDropped := map[int]bool{}, map[int]bool{} // by published port, and by target
 	for _, p := range before.Ports {
 		if !p.UDP && slices.Contains(served, p.Target) {
-			servedAs[address{p.Host, p.Published}] = true
+			servedAs[p.Published] = true
 			if !publishes(next, p.Target) {
 				isDropped[p.Target] = true
 			}
@@ -64,7 +79,7 @@ func followPublished(model *Version, next *spec.Task) (targets, unpublished []in
 		}
 		isMove := len(isDropped) > 0 && !publishes(before, p.Target)
 		hasMoved = hasMoved || isMove
-		if isMove || servedAs[address{p.Host, p.Published}] || slices.Contains(served, p.Target) {
+		if isMove || servedAs[p.Published] || slices.Contains(served, p.Target) {
 			targets = append(targets, p.Target)
 		}
 	}
@@ -101,6 +116,17 @@ func (v *Version) HasProgramOf(other *Version) bool {
 func (t *Task) AwaitsLearnedPort() bool {
 	own := &t.Version.Spec.Task
 	return own.ReadyPorts == nil && slices.ContainsFunc(t.Unopened.Ports(), func(port int) bool { return !publishes(own, port) })
+}
+
+// LacksSitePort reports whether a running task is not ready because of the port of one of its host names.
+func (t *Task) LacksSitePort() bool {
+	return t.Unopened != "" && t.Unopened.Common(t.Version.SitePorts()) != ""
+}
+
+// IsFallback reports whether a task that is not ready may still answer visitors, who reach it while no other task is ready. It
+// is either spared despite its health check, or it has closed the port of one host name, and may serve the others.
+func (t *Task) IsFallback() bool {
+	return t.IsSpared() || t.HasBeenReady() && t.LacksSitePort() && t.Listening != ""
 }
 
 // ForgetPorts removes ports that the task has closed from the Served ports of its versions. A worker may open a port only

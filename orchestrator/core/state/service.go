@@ -422,11 +422,15 @@ func (s *Service) MarkRemoved() {
 }
 
 // StartOver resets the service so that it can be deployed as if it were new, for example when it is submitted again
-// during its removal. It retires all slots, deletes the runs, and clears the current and the stable version. The
-// list of versions and the stopping tasks remain. The caller must set a current version and begin a rollout.
-func (s *Service) StartOver() {
+// during its removal. It retires the slots, deletes the runs, and clears the current and the stable version. The
+// list of versions and the stopping tasks remain. The caller must set a version with the spec next, and begin a rollout.
+//
+// A removed service may still serve a host name, or a service that has one. Its slots with ready tasks stay, so that the
+// site survives the rollback of a rename. Those tasks are then kept or replaced as in any update.
+func (s *Service) StartOver(next *spec.Service) {
+	stays := func(t *Task) bool { return s.Removed && t.Serving() && ModeOf(t.Version.Spec) == ModeOf(next) }
 	for _, sl := range s.Slots {
-		if !sl.Retired {
+		if !sl.Retired && !slices.ContainsFunc(sl.Tasks, stays) {
 			sl.Retire()
 		}
 	}

@@ -18,7 +18,7 @@ func TestRetiredSlotStaysRetired(t *testing.T) {
 	task := x.run(s, "a")
 	task.Kill()
 	task.Slot.SetWant(s.Fill(s.Current))
-	x.after(s.StartOver)
+	x.after(func() { s.StartOver(s.Current.Spec) })
 	x.expect("wants an offer", task.Slot.Wants(), false)
 	x.expect("the next leader uses it", x.reload().Service("p", "s").HasActiveSlot(), false)
 }

@@ -9,6 +9,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/reasons"
+	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
@@ -113,7 +114,7 @@ func retrying(s *state.Service, next string) Message {
 func explainHalt(s *state.Service) (text string, halted bool) {
 	switch d, _, failed := s.Dependency(); {
 	case s.Removed && s.HasActiveSlot():
-		return "waits until the services that depend on it have stopped", true
+		return cmp.Or(handover.Of(s).Explain(), "waits until the services that depend on it have stopped"), true
 	case s.Removed:
 		return "its tasks are stopping", true
 	case s.Stopped():
@@ -219,9 +220,9 @@ func (f *findings) explainUnreadyTask(s *state.Service) Message {
 	case t.Frozen:
 		return say("task on %s is frozen, because it was filling the disk: free some disk space, or set x-mezzo.disk", t.Host)
 	case t.Defect != "":
-		return say("task on %s %s", t.Host, t.Defect)
+		return Message{Text: "task on " + t.Host + " " + t.Defect, Reason: closedSiteReason(t)}
 	case t.Runs() && t.Unopened != "" && !t.IsUnhealthy():
-		return Message{Text: unopenedText(t)}
+		return Message{Text: unopenedText(t), Reason: closedSiteReason(t)}
 	case t.Runs() && !t.IsProven():
 		return Message{Text: checkText(t)}
 	case t.Runs():
@@ -239,7 +240,10 @@ func isEnding(t *state.Task) bool { return t.EndAnnounced || t.State == v1.TaskS
 func (f *findings) explainRest(s *state.Service, placer *placement.Placer) Message {
 	isJob := s.Current.Spec.Job != nil
 	needsAgents := s.Current.Spec.Global && (!isJob || len(s.ActiveRuns()) > 0)
+	names := handover.Of(s)
 	switch scout := s.ScoutFor(s.Current); {
+	case names.IsPending():
+		return Message{Text: names.Explain()}
 	case scout != nil && f.incomplete():
 		return say("waits for its image, which %s gets first: %s", scout.Service().Name, startText(scout))
 	case !s.Rollout.IsPaused() && slices.ContainsFunc(s.Slots, onProbation):
@@ -302,7 +306,12 @@ func checkText(t *state.Task) string {
 
 // unopenedText explains why a task that has no failing check is not ready.
 func unopenedText(t *state.Task) string {
-	if t.PortReason == reasons.ListensElsewhere {
+	switch {
+	case awaitsRoute(t):
+		return "task on " + t.Host + " listens, and waits until the agents' proxies have its address"
+	case t.HasBeenReady() && t.NotListening != "":
+		return "task on " + t.Host + " refuses connections: " + t.NotListening
+	case t.PortReason == reasons.ListensElsewhere:
 		return "task on " + t.Host + " gets no traffic yet: " + t.NotListening + ReadyPortsAdvice(t)
 	}
 	text := "task on " + t.Host + " does not listen on port " + strings.ReplaceAll(string(t.Unopened), ",", ", ") + " yet"
@@ -310,6 +319,21 @@ func unopenedText(t *state.Task) string {
 		text += ReadyPortsAdvice(t)
 	}
 	return text
+}
+
+// awaitsRoute reports whether a task listens on the ports that it awaits. An agent reports the ports of host names as awaited until
+// all agents have the route.
+func awaitsRoute(t *state.Task) bool {
+	return t.NotListening == "" && t.Unopened.Without(t.Listening) == ""
+}
+
+// closedSiteReason returns the code for a task whose host name leads to a closed port, or "" if a slow start may explain that.
+func closedSiteReason(t *state.Task) reasons.Code {
+	isStarting := !t.HasBeenReady() && t.Store().Now.Sub(t.Running) < max(listenTime, 2*t.Service().SlowestStart)
+	if !t.LacksSitePort() || awaitsRoute(t) || isStarting {
+		return ""
+	}
+	return cmp.Or(t.PortReason, reasons.NotListening)
 }
 
 // ReadyPortsAdvice returns the end of a message about a closed port, which says how to change that port on purpose. It returns "" if

@@ -11,6 +11,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
+	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -39,6 +40,8 @@ func summarizeReplicas(s *state.Service) api.State {
 	switch {
 	case r.Phase == state.RollingBack:
 		return api.RollingBack
+	case r.Updating() && !slices.ContainsFunc(s.Slots, isChanging) && handover.Of(s).MayDelayUpdate():
+		return api.Waiting
 	case r.Updating():
 		return api.Updating
 	case n.Slots > 0 && n.Completed == n.Slots:
@@ -57,6 +60,11 @@ func summarizeReplicas(s *state.Service) api.State {
 		return api.Starting
 	}
 	return api.Degraded
+}
+
+// isChanging reports whether a slot has a task of the current version, or waits for an offer.
+func isChanging(sl *state.Slot) bool {
+	return sl.Wants() || sl.Staying() != nil && sl.Staying().Version.IsCurrent()
 }
 
 // summarizeComplete returns the state of a service all of whose replicas are ready. It is healthy only if no fault is known.
@@ -79,6 +87,12 @@ func summarizeComplete(s *state.Service) api.State {
 		case t.NotListening != "":
 			word = api.Starting
 		}
+	}
+	switch { // `mezzo up` must not end while a host name can lead to a service that has given it up.
+	case handover.Of(s).IsPending():
+		return api.Waiting
+	case len(handover.FormerNames(s)) > 0:
+		return api.Updating
 	}
 	return word
 }

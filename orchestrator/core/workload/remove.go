@@ -3,11 +3,13 @@ package workload
 import (
 	"time"
 
+	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/state"
 )
 
 // Services that are removed together stop in the reverse order of their start, so that an app can finish its work
-// with its database. A removed service that waits keeps its slots, but starts no task.
+// with its database. A removed service also waits until another service serves its host names; see package handover. A removed
+// service that waits keeps its slots, but starts no task.
 
 // orderTime is the longest that a removed service waits, because a task may hang, and versions may form a cycle.
 const orderTime = 5 * time.Minute
@@ -16,14 +18,19 @@ const orderTime = 5 * time.Minute
 func Remove(s *state.Service) {
 	s.MarkRemoved()
 	kindOf(s).Interrupt("removed")
+	dropWants(s)
+}
+
+// dropWants keeps the slots of a service from starting further tasks.
+func dropWants(s *state.Service) {
 	for _, sl := range s.Slots {
 		sl.DropPull()
 		sl.ClearWant()
 	}
 }
 
-func reconcileRemoved(s *state.Service) {
-	if !waitsForRemoved(s) {
+func reconcileRemoved(s *state.Service, names handover.Handover) {
+	if !names.IsPending() && !waitsForRemoved(s) {
 		s.RetireSlots(func(*state.Slot) bool { return true })
 	}
 	s.SweepSlots()
@@ -37,7 +44,7 @@ func waitsForRemoved(s *state.Service) bool {
 	}
 	for _, other := range s.Parent.Services {
 		if other.Removed && other.DependsOn(s) && !hasStopped(other) {
-			return !s.DueOrRequeue(s.RemovedAt.Add(orderTime))
+			return !s.DueOrRequeue(s.RemovedAt.Add(orderTime)) || handover.Of(other).IsPending()
 		}
 	}
 	return false

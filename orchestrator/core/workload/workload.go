@@ -14,6 +14,7 @@ import (
 	"mezzo/api/mezzo/reasons"
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/effect"
+	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/lifecycle"
 	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/recovery"
@@ -60,12 +61,16 @@ func (c *Controller) Reconcile() {
 		rollout.AwaitDependencies(s)
 		volume.ChooseHost(s, rollout.Prevailing(s))
 	}
+	names := handover.Of(s)
 	switch {
 	case s.Removed:
-		reconcileRemoved(s)
+		reconcileRemoved(s, names)
 	case s.StoppedOrResuming():
 		reconcileHalted(s)
 		sweep(s)
+	case s.Replicas == 0 && !s.Current.Spec.Global && names.MayDelayUpdate():
+		names.DelayUpdate()
+		dropWants(s)
 	default:
 		c.kind.FitSlots()
 		sweep(s)
@@ -195,12 +200,17 @@ func mayHaveMigrated(t *state.Task, end restart.End) bool {
 	return end.Cause == restart.Succeeded || end.Ran && isCommand
 }
 
-// shouldHaveServed reports whether the exit code 0 of a task would count as completion, although the task is that of a server's new
-// version and has not proven itself. A program that goes into the background ends like that, and must not replace the old task.
+// shouldHaveServed reports whether the exit code 0 of a task would count as completion, although the task has not proven itself, and
+// has a host name or belongs to a server's new version. A program that goes into the background ends like that, and must not replace
+// the old task.
 func shouldHaveServed(t *state.Task) bool {
 	policy, stable := restart.PolicyOf(t.Spec()), t.Service().Stable()
-	isNew := stable != nil && stable.Template != t.Version.Template
-	if t.IsProven() || !isNew || policy != restart.OnFailure && policy != restart.Never {
+	switch {
+	case t.IsProven() || policy != restart.OnFailure && policy != restart.Never:
+		return false
+	case t.Version.SitePorts() != "":
+		return true
+	case stable == nil || stable.Template == t.Version.Template:
 		return false
 	}
 	passedChecks := stable.Checked() && t.Version.Checked()

@@ -192,7 +192,8 @@ func TestOwnership(t *testing.T) {
 	})
 }
 
-// TestLocal serves a name below .localhost with `mezzo local`, on a machine that reaches nothing else.
+// TestLocal serves a name below .localhost with `mezzo local`, on a machine that reaches nothing else. It then checks that `mezzo up`
+// succeeds only if a visitor's next request works, and that the site survives a release that fails.
 func TestLocal(t *testing.T) {
 	testenv.Story(t)
 	t.Parallel()
@@ -209,5 +210,25 @@ func TestLocal(t *testing.T) {
 		sh.Succeeds(up(n, "shop", "hello", https("shop.localhost", 1)), "https://shop.localhost", "(local)", "`mezzo sites root`")
 		sh.Succeeds("mezzo sites root >root.pem; curl -fsSL4 --cacert root.pem http://shop.localhost", "hello https [127.0.0.1]")
 		sh.Succeeds("curl -fsS6 --cacert root.pem https://shop.localhost", "hello https [::1]")
+
+		const visit = "curl -fsS4 --cacert root.pem https://shop.localhost"
+		rename := func(greeting, deadline string) string {
+			keys := `x-mezzo: {https: "shop.localhost:8000", update_deadline: ` + deadline + `}, deploy: {update_config: {monitor: 1ms}}`
+			return up(n, "shop/front", greeting, keys) + " --prune"
+		}
+		visitor := sh.Spawn("until test -e stop; do " + visit + " || echo LOST; sleep 0.1; done; echo END")
+		sh.Fails(rename("mute", "6s"), "release 1 runs again")
+		sh.Succeeds(visit, "hello https")
+		sh.Succeeds(rename("renamed", "10m")+" && "+visit, "renamed https")
+		sh.Succeeds("touch stop")
+		n.Until("the visitor has ended", func() bool { return strings.Contains(visitor.Output(), "END") })
+		if strings.Contains(visitor.Output(), "LOST") {
+			t.Errorf("requests were lost:\n%s", visitor.Output())
+		}
+		sh.Fails(visit + "/close")
+		n.Until("`mezzo up` reports the closed port", func() bool { // A loaded agent may check the port late.
+			out, ok := sh.Run(rename("renamed", "10m"))
+			return !ok && strings.Contains(out, "nothing listens on port 8000")
+		})
 	})
 }

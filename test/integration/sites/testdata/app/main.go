@@ -1,4 +1,5 @@
 // The application of the tests. It answers with its greeting and the visitor's address, and echoes WebSocket messages at /echo.
+// With the greeting "mute" it never listens, and after a request for /close it no longer does.
 package main
 
 import (
@@ -27,7 +28,10 @@ func main() {
 	})
 	server := &http.Server{Addr: ":8000"}
 	stopped, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	go server.ListenAndServe()
+	http.HandleFunc("/close", func(http.ResponseWriter, *http.Request) { server.Close() })
+	if os.Getenv("GREETING") != "mute" {
+		go server.ListenAndServe()
+	}
 	<-stopped.Done()
 	server.Shutdown(context.Background())
 }
