@@ -337,10 +337,14 @@ func (o *observer) jobOutcome(w *watched, ifKilled string) (api.DrainOutcome, st
 
 // whyStopsFirst returns why the core stops a task before it starts the replacement.
 func whyStopsFirst(t *state.Task) string {
-	if why := order.Why(t, t.Version); why == order.Volume || why == order.Unwritten {
+	switch order.Why(t, t.Version) {
+	case order.None:
+		return "it is not ready yet"
+	case order.Volume, order.Unwritten:
 		return "it stops first, because it may write to an anonymous volume"
+	default:
+		return "its update order is stop-first"
 	}
-	return "its update order is stop-first"
 }
 
 // whyStays returns why no other agent takes a slot's task.
