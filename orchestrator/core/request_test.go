@@ -11,6 +11,7 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/volumes"
+	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/proposal"
 	"mezzo/orchestrator/core/state"
 )
@@ -22,6 +23,7 @@ import (
 //	ask [OPTION…] SERVICE…    like plan, but shows only the questions
 //	submit [OPTION…] SERVICE…   the same, but not as a dry run
 //	try VERB [SERVICE] [OPTION…], do VERB [SERVICE] [OPTION…]   likewise for a command
+//	claims_kept               shows the removed services whose claims are stored
 //	stored_pattern WORD       the records get a pattern that exceeds a bound in place of the word, as from an older release
 //	list_versions SERVICE FIELD…   of each api.Version
 //
@@ -44,6 +46,9 @@ func init() {
 		"submit": func(w *world, args []string) { w.requestFile("submit", args) },
 		"try":    func(w *world, args []string) { w.requestCommand("try", args) },
 		"do":     func(w *world, args []string) { w.requestCommand("do", args) },
+		"claims_kept": func(w *world, _ []string) {
+			w.print("claims: %v", slices.DeleteFunc(sorted.Keys(w.records), func(key string) bool { return !strings.HasPrefix(key, "claims/") }))
+		},
 		"stored_pattern": func(w *world, args []string) {
 			for key, value := range w.records {
 				w.records[key] = []byte(strings.ReplaceAll(string(value), args[0], "(?i)[B-\U0001e942]"))

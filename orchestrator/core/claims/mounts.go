@@ -203,11 +203,8 @@ func (c *Change) isEmpty(row state.Claim) bool { return !c.lookup(row.Name).HasD
 // about that mount. If the service comes back, it is compared with its retired claims, and also counts as new.
 func (c *Change) retire(before *state.Claims) {
 	s := c.Store.Service(before.Project, before.Service)
-	if s.Exists() && c.stays(s) {
-		isPending := func(row state.Claim) bool { return !row.Mount.ReadOnly && c.isEmpty(row) }
-		if s.Project != c.project() || slices.ContainsFunc(c.Store.Expand(before), isPending) { // No question has covered that data.
-			return
-		}
+	if s.Exists() && s.Project != c.project() { // It is still a part of its own project.
+		return
 	}
 	c.Do(func() {
 		if s != nil {
