@@ -25,7 +25,6 @@ import (
 	netrequest "mezzo/api/mesos/network/request"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli"
@@ -258,7 +257,6 @@ func TestRunStdoutWriteError(t *testing.T) {
 func TestRunWithoutItsOutput(t *testing.T) {
 	for want, refusal := range map[string]*client.Error{
 		"no longer has the task's stream": {Status: http.StatusConflict},
-		"runs an earlier release":         {Status: http.StatusNotFound, Reason: reasons.UnknownPath},
 		"ann may not":                     {Status: http.StatusForbidden, Message: "ann may not"},
 	} {
 		c := jobCluster(t, func(j *fakeJob) { j.launch().send("finished", ended(0, "", "")) })

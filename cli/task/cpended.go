@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/mezzo/web"
 	"mezzo/cli/internal/cmdutil"
@@ -95,11 +94,8 @@ func copyFromSandbox(ctx context.Context, op *cmdutil.Operator, t *resolve.Known
 	}
 	query := url.Values{"framework": {t.Framework}, "task": {t.ID}, "path": {name}}
 	err := op.AgentClient(t.AgentView).Download(ctx, client.Request{Path: web.ArchivePath, Query: query}, unpack)
-	switch {
-	case err == nil:
+	if err == nil {
 		return nil
-	case client.ReasonOf(err) == reasons.UnknownPath:
-		return fmt.Errorf("task %s has ended, and this cluster is too old to copy from its sandbox; upgrade it, or use `mezzo ui`", t.ID)
 	}
 	return fmt.Errorf("copy from the sandbox of task %s, which has ended: %w", t.ID, err)
 }

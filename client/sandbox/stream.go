@@ -17,7 +17,6 @@ import (
 
 	"github.com/coder/websocket"
 
-	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/web"
 	"mezzo/client"
 	"mezzo/internal/httpcall"
@@ -136,12 +135,6 @@ func (s *Stream) serve(ctx context.Context, begin func()) (connected bool, _ err
 			continue
 		case status == http.StatusConflict:
 			return connected, ErrStreamLost
-		case client.ReasonOf(err) == reasons.UnknownPath:
-			problem = fmt.Errorf("the agent at %s, or the master that relays to it, runs an earlier release, "+
-				"which can't stream a task's input and output; upgrade it, or run the task detached", s.Agent)
-			if !connected { // Otherwise an older master leads for a while, during an upgrade. The shim still has the stream.
-				return false, problem
-			}
 		case !connected && !client.IsTransient(err) && status != http.StatusTooManyRequests:
 			return false, err
 		default: // An agent that restarts may answer anything for a moment.

@@ -299,8 +299,6 @@ func (f *fleet) proxies() (all []sites.Proxy) {
 		switch {
 		case m.Address == "":
 			p.Problem = "the agent is not connected to the leader; if its machine is down, remove its address from the sites' DNS records"
-		case errors.Is(m.err, errs.NotFound):
-			p.Problem = "the agent's release of mezzo has no proxy; an admin must upgrade it"
 		case m.err != nil:
 			p.Problem = "the leader can't send the certificates to the agent: " + printable(errs.Text(m.err), 300)
 		default:

@@ -37,8 +37,8 @@ func (c *cluster) localRoots() *x509.CertPool {
 
 func TestAgents(t *testing.T) {
 	c := newCluster(t)
-	good, off, old, silent, away := c.addAgent(), c.addAgent(), c.addAgent(), c.addAgent(), c.addAgent()
-	off.report.Off, old.handler = true, http.NotFoundHandler()
+	good, off, refusing, silent, away := c.addAgent(), c.addAgent(), c.addAgent(), c.addAgent(), c.addAgent()
+	off.report.Off, refusing.handler = true, http.NotFoundHandler()
 	silent.handler = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	c.lead()
 	roots := c.localRoots()
@@ -54,7 +54,7 @@ func TestAgents(t *testing.T) {
 	c.edit(func() { away.Address = "" })
 	testenv.Until(t, "each proxy is described", func() bool {
 		p := c.Proxies()
-		return p[0].Serving && p[1].Off && strings.Contains(p[2].Problem, "upgrade") && !p[3].Serving && !p[4].Serving && p[4].Problem != ""
+		return p[0].Serving && p[1].Off && strings.Contains(p[2].Problem, "send the") && !p[3].Serving && !p[4].Serving && p[4].Problem != ""
 	})
 	c.edit(func() {
 		if len(off.table.Sites) > 0 || len(good.table.Sites) != 1 {

@@ -78,7 +78,7 @@ function completeness({ gap, unmeasured_task_hours: unmeasured }: Row) {
   return <Status state="gap" tone="warn" label={unmeasured ? `gap: ${hours(unmeasured)} task-hours` : "gap"} />;
 }
 
-/** borrowing formats an amount that was not counted before release 0.3.0. */
+/** borrowing formats an amount that release 0.2.0 did not count. */
 function borrowing(row: Row, n: number | undefined, format = hours): string {
   if (n === undefined) return "?";
   return (row.borrowing_partial ? "≥ " : "") + format(n);

@@ -18,7 +18,6 @@ from .transport import PAUSE_SECONDS, Transport
 log = logging.getLogger("mezzo")
 
 GAP_NOTE = "\n[mezzo: output may be missing here, because the log was rotated before it was read]\n"
-PREEMPTIBLE_JOBS = 7  # the revision of the API from which a preemptible job may borrow
 
 
 class Client(api.Operations):
@@ -46,8 +45,6 @@ class Client(api.Operations):
         """
         submission: api.ServicesOneOffSubmission = {"id": f"{job['name']}-{secrets.token_hex(6)}", "job": job, "attached": attached}
         if terms:
-            if terms.get("preemptible") and self.discover().get("api_revision", 0) < PREEMPTIBLE_JOBS:
-                raise Error("the leader's release can't let a preemptible job borrow idle capacity; upgrade the masters and agents first")
             submission["terms"] = terms.copy()
             if terms.get("after"):
                 submission["terms"]["after"] = _with_ids(self, terms["after"])
