@@ -75,7 +75,8 @@ func otherIdentity(unixUser string, t *v1.TaskInfo) string {
 		t.GetCommand().GetUser(), t.GetExecutor().GetCommand().GetUser(), t.GetHealthCheck().GetCommand().GetUser(),
 		t.GetCheck().GetCommand().GetCommand().GetUser(),
 	}
-	for _, option := range slices.Concat(t.GetContainer().GetDocker().GetParameters(), t.GetExecutor().GetContainer().GetDocker().GetParameters()) {
+	options := slices.Concat(t.GetContainer().GetDocker().GetParameters(), t.GetExecutor().GetContainer().GetDocker().GetParameters())
+	for _, option := range options {
 		switch key := strings.TrimLeft(option.GetKey(), "-"); {
 		case key == "user" || key == "u":
 			users = append(users, option.GetValue())
@@ -114,5 +115,6 @@ func (p *Policy) RootThroughShares(c Caller) (names []string) {
 	if p.UnixUser(c) != "" {
 		return nil
 	}
-	return slices.DeleteFunc(p.permission(c, UseHost).GetAllowed(), func(name string) bool { return !strings.HasPrefix(name, shares.PathPrefix) })
+	allowed := p.permission(c, UseHost).GetAllowed()
+	return slices.DeleteFunc(allowed, func(name string) bool { return !strings.HasPrefix(name, shares.PathPrefix) })
 }

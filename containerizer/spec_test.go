@@ -108,12 +108,12 @@ func TestFindAccount(t *testing.T) {
 	const passwd = "root:x:0:0:root:/root:/bin/sh\napp:x:1000:100:app:/home/app:/bin/sh\nbig:x:4294967296:0::/:\nnone:x:4294967295:0::/:\n"
 	const group = "root:x:0:\nusers:x:100:\nextra:x:2000:app,other\nbig:x:4294967297:\n"
 	for name, want := range map[string]account{
-		"app":       {specs.User{UID: 1000, GID: 100, AdditionalGids: []uint32{2000}}, "/home/app"},
-		"1000":      {specs.User{UID: 1000, GID: 100, AdditionalGids: []uint32{2000}}, "/home/app"},
-		"1000:5":    {specs.User{UID: 1000, GID: 5}, "/home/app"}, // naming a group drops the supplementary ones
-		"app:users": {specs.User{UID: 1000, GID: 100}, "/home/app"},
-		"77":        {specs.User{UID: 77}, "/"},
-		"77:78":     {specs.User{UID: 77, GID: 78}, "/"},
+		"app":       {User: specs.User{UID: 1000, GID: 100, AdditionalGids: []uint32{2000}}, home: "/home/app"},
+		"1000":      {User: specs.User{UID: 1000, GID: 100, AdditionalGids: []uint32{2000}}, home: "/home/app"},
+		"1000:5":    {User: specs.User{UID: 1000, GID: 5}, home: "/home/app"}, // naming a group drops the supplementary ones
+		"app:users": {User: specs.User{UID: 1000, GID: 100}, home: "/home/app"},
+		"77":        {User: specs.User{UID: 77}, home: "/"},
+		"77:78":     {User: specs.User{UID: 77, GID: 78}, home: "/"},
 	} {
 		got, err := findAccount(name, []byte(passwd), []byte(group))
 		if d := cmp.Diff(want, got, cmp.AllowUnexported(account{})); err != nil || d != "" {

@@ -54,13 +54,14 @@ func (h hostAccountFiles) find(unixUser string) (account, error) {
 	acct, err := findAccount(name, h.passwd, h.group)
 	if err != nil {
 		return account{}, invalid("this agent has no user %s, which is the account's Unix user; add that user to /etc/passwd, "+
-			"or give the account a UID:GID with `mezzo user set`", unixUser)
+			"or let an admin give the account a UID:GID with `mezzo user set`", unixUser)
 	}
 	if acct.UID == 0 {
 		return account{}, fmt.Errorf("the account's Unix user %s is root on this agent; choose an ordinary user: %w", unixUser, errs.Forbidden)
 	}
 	acct.name = strconv.FormatUint(uint64(acct.UID), 10)
-	if listed, _ := user.ParsePasswdFilter(bytes.NewReader(h.passwd), func(u user.User) bool { return u.Uid == int(acct.UID) }); len(listed) > 0 {
+	listed, _ := user.ParsePasswdFilter(bytes.NewReader(h.passwd), func(u user.User) bool { return u.Uid == int(acct.UID) })
+	if len(listed) > 0 {
 		acct.name = listed[0].Name
 	} else {
 		acct.GID = speccheck.NoGroup

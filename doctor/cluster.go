@@ -42,7 +42,7 @@ func (j *judge) cluster(c *Cluster) {
 		j.add(Warning, "shim.died", "", p.Title, "%s. %s", p.Title, p.Detail)
 	}
 	for _, sentence := range c.RootThroughShares {
-		j.add(Warning, "share.root", "", sentence, "%s", sentence)
+		j.add(Warning, "volume.shared_root", "", sentence, "%s", sentence)
 	}
 	j.repository(c.Repository)
 	j.addresses(c)

@@ -248,6 +248,7 @@ var cases = []struct {
 	{"a component that has failed", func(w *world) { w.Cluster.Components = []views.Problem{{Title: "x", Critical: true}} },
 		"failure daemon.component"},
 	{"a record that is set aside", func(w *world) { w.Cluster.SetAside = []views.Problem{{Title: "x"}} }, "warning record.set_aside"},
+	{"root through a shared path", func(w *world) { w.Cluster.RootThroughShares = []string{"x"} }, "warning volume.shared_root"},
 	{"a port that passes a firewall", func(w *world) { w.Cluster.PassedFirewalls = []string{"x"} }, "warning network.firewall"},
 	{"a network problem", func(w *world) { w.Cluster.Problems = []routes.ListedProblem{{Text: "x", Agents: []string{"a2"}}} },
 		"failure network.problem a2"},

@@ -330,3 +330,31 @@ func TestFetcher(t *testing.T) {
 		}
 	}
 }
+
+// TestUnixUser checks that a container with a share passes only as the Unix user of its account, with no other ID of the host.
+func TestUnixUser(t *testing.T) {
+	ann := &speccheck.UnixUser{Name: "ann", User: specs.User{UID: 2001, GID: 2001, AdditionalGids: []uint32{3000}}}
+	itself := func(id uint32) specs.LinuxIDMapping {
+		return specs.LinuxIDMapping{ContainerID: id, HostID: id, Size: 1}
+	}
+	g := &grant.Grant{UnixUser: "ann"}
+	for name, change := range map[string]func(*specs.Spec, *speccheck.Facts){
+		"":                     func(*specs.Spec, *speccheck.Facts) {},
+		"no Unix user":         func(s *specs.Spec, f *speccheck.Facts) { *s, f.Accounts.UnixUser = *ordinary(t), nil },
+		"another user":         func(s *specs.Spec, _ *speccheck.Facts) { s.Process.User.UID = 2002 },
+		"another group":        func(s *specs.Spec, _ *speccheck.Facts) { s.Process.User.AdditionalGids = []uint32{2002} },
+		"capabilities":         func(s *specs.Spec, _ *speccheck.Facts) { s.Process.Capabilities = ordinary(t).Process.Capabilities },
+		"a group's ID as user": func(s *specs.Spec, _ *speccheck.Facts) { s.Linux.UIDMappings[1] = itself(3000) },
+	} {
+		s, f := ordinary(t), facts
+		s.Process.User, f.Accounts.UnixUser = ann.User, ann
+		s.Linux.UIDMappings = append(s.Linux.UIDMappings, itself(2001))
+		s.Linux.GIDMappings = append(s.Linux.GIDMappings, itself(2001), itself(3000))
+		f.Staged = map[string]speccheck.Source{"/staged/0": {Path: "/sandbox/share", Share: true}}
+		speccheck.Confine(g, s, s.Process)
+		change(s, &f)
+		if err := speccheck.Container(g, s, f); errors.Is(err, errs.Forbidden) != (name != "") {
+			t.Errorf("%q: %v", name, err)
+		}
+	}
+}

@@ -17,6 +17,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/wire/features"
+	"mezzo/api/wire/grant"
 	"mezzo/api/wire/link"
 	"mezzo/api/wire/usage"
 	"mezzo/master/core"
@@ -184,7 +185,11 @@ func (w *world) call(d *datadriven.TestData, call *scheduler.Call) {
 		fmt.Fprintf(w.out, "bad request: %v\n", err)
 		return
 	}
-	w.step(core.SchedulerCall{Stream: stream(d), Call: call})
+	event := core.SchedulerCall{Stream: stream(d), Call: call}
+	if user := argsOf(w, d).text("unix_user", ""); user != "" {
+		event.Grant = &grant.Grant{UnixUser: user}
+	}
+	w.step(event)
 }
 
 // callCommand sends a call that has no dedicated command, with a canned payload. "as" overrides the

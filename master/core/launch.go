@@ -165,7 +165,8 @@ func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 	}
 	for _, info := range l.infos {
 		if acc.grantOf(info).GetUnixUser() != "" && features.IsPrevious(acc.agent.Release) {
-			return invalid("upgrade the agent %s, because its release would ignore the Unix user of the task's account", acc.agent.Info.GetHostname())
+			return invalid("upgrade the agent %s, because its release would ignore the Unix user of the task's account",
+				acc.agent.Info.GetHostname())
 		}
 		used, err := acc.checkTask(info, l.inGroup)
 		if err == nil {

@@ -12,11 +12,13 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/errs"
+	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
+	"mezzo/api/wire/grant"
 	"mezzo/orchestrator/cluster"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/powers"
@@ -60,11 +62,17 @@ func (t *tenant) checkInputs(c access.Caller, kind access.InputKind, names ...st
 // Errors: errs.Unavailable.
 func (t *tenant) fullPowerIndex() (*powers.Index, error) {
 	var others []powers.Holder
+	members := map[string]string{} // the accounts that run the frameworks, by the frameworks' IDs
 	err := t.set.deps.Master.Tasks(func(f *v1.FrameworkInfo) bool {
-		return f.GetPrincipal() == t.principal() && !strings.HasPrefix(f.GetId().GetValue(), api.FrameworkPrefix)
+		wanted := f.GetPrincipal() == t.principal() && !strings.HasPrefix(f.GetId().GetValue(), api.FrameworkPrefix)
+		if wanted {
+			members[f.GetId().GetValue()] = labels.Value(f.GetLabels(), labels.Login)
+		}
+		return wanted
 	}, func(task *v1.Task) {
 		info := &v1.TaskInfo{Name: task.Name, Container: task.Container, Labels: task.Labels, Command: &v1.CommandInfo{User: task.User}}
-		others = append(others, powers.NewHolder(t.team, info, nil))
+		unixUser := t.policy().UnixUser(access.Caller{Principal: members[task.GetFrameworkId().GetValue()]})
+		others = append(others, powers.NewHolder(t.team, info, &grant.Grant{UnixUser: unixUser})) // the master keeps no grants
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list the tasks of the team: %s: %w", errs.Text(err), errs.Unavailable)

@@ -133,7 +133,24 @@ func (l lab) checkJobs() {
 	fetch := "mezzo run --uri file:///mnt/lab/%s/open/file upload://box cat /mnt/mesos/sandbox/file"
 	l.ann.Succeeds(fmt.Sprintf(fetch, "ann"), "ann's secret")
 	l.ann.Fails(fmt.Sprintf(fetch, "bob"), "may not read it")
-	l.ann.Succeeds("mezzo run -q upload://box sh -c 'chown 7 /bin/busybox && id -u'", "0\n")
+	const ownFiles = "-v notes:/notes -v /anonymous -v /etc/localtime:/etc/localtime:ro --bundle group:/bundle "
+	l.ann.Succeeds("mezzo run -q "+ownFiles+"upload://box sh -c 'chown 7 /notes && id -u'", "0\n")
+	l.ann.Succeeds(onShare+ownFiles+"upload://box sh -c 'touch /anonymous/x /mnt/mesos/sandbox/x && id -u'", "2001\n")
+
+	l.ann.Succeeds(onShare + "-d --wait 0 --name again upload://box sh -c 'touch /mnt/lab/drop/retried; false'")
+	l.Until("the job has failed", func() bool { return strings.Contains(l.Mezzo("queue", "history"), "again") })
+	l.bob.Fails("mezzo queue retry again", "its own Unix user is 2002")
+	l.Client.Sh("rm /mnt/lab/drop/retried")
+	l.Mezzo("queue", "retry", "again")
+	l.Until("the admin's retry has run", func() bool { return l.Client.Find("/mnt/lab/drop", "-name retried") != "" })
+	l.wantFile("drop/retried", "2001:2001 644")
+
+	// The command is the framework of a task group.
+	const group = `echo '{"tasks": [{"name": "t", "command": {"value": "touch /mnt/lab/drop/group"%s}}]}' >group.json
+		mezzo run --host-files --network mezzo --group group.json`
+	l.ann.Fails(fmt.Sprintf(group, `, "user": "2002"`), onlyAnn)
+	l.ann.Succeeds(fmt.Sprintf(group, ""))
+	l.wantFile("drop/group", "2001:2001 644")
 
 	l.Mezzo("user", "set", "bob", "--unix-user=ops")
 	l.bob.Fails(onShare+"upload://box true", "in the group sudo")
@@ -146,7 +163,9 @@ func (l lab) checkJobs() {
 
 // checkPathsBelow mounts paths that no rule names.
 func (l lab) checkPathsBelow() {
-	mount := func(path string) string { return "mezzo run -q -v /mnt/lab/" + path + ":/project -w /project upload://box " }
+	mount := func(path string) string {
+		return "mezzo run -q -v /mnt/lab/" + path + ":/project -w /project upload://box "
+	}
 	l.ann.Succeeds(mount("ann/open")+"sh -c 'cat file; touch result'", "ann's secret")
 	l.wantFile("ann/open/result", "2001:2001 644")
 	l.ann.Fails(mount("bob/open")+"cat file", "permission denied")
