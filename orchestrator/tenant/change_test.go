@@ -115,7 +115,7 @@ func TestRollbackNeedsPowers(t *testing.T) {
 		bob, now := access.Caller{Principal: "bob"}, time.Now()
 		one.core.Handle(now, event.Subscribed{})
 		for _, services := range [][]spec.Service{c.earlier, c.now} {
-			sub := api.Submission{Project: spec.Project{Name: "p"}, Prune: true}
+			sub := api.Submission{Project: spec.Project{Name: "p"}, Prune: true, Data: api.DataChoice{Leave: true}}
 			for _, s := range services {
 				sub.Project.Services = append(sub.Project.Services, *s.Clone())
 			}

@@ -28,7 +28,8 @@ func (c *Change) askAboutOutside(before *state.Claims, used []spec.Mount, succes
 		case locationOf(m) == locationOf(was):
 			q.Text, q.Leave = describeReadOnly(before.Service, locationOf(was), was.Target), readOnlyText
 		default:
-			q.Text = fmt.Sprintf("%s would get other data in %s, which may be EMPTY; its data stays in %s", before.Service, m.Target, locationOf(was))
+			q.Text = fmt.Sprintf("%s would get other data in %s, which may be EMPTY; its data stays in %s",
+				before.Service, m.Target, locationOf(was))
 		}
 		c.askOnce(q, was.Target)
 	}
