@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"mezzo/api/errs"
@@ -40,6 +42,7 @@ func TestExec(t *testing.T) {
 	t.Run("no such command", e.testNoSuchCommand)
 	t.Run("terminal", e.testTerminal)
 	t.Run("slow reader", e.testSlowReader)
+	t.Run("failed input", e.testFailedInput)
 	t.Run("signal and close", e.testSignalAndClose)
 	t.Run("many", e.testMany)
 	t.Run("OOM score", e.testOOMScore)
@@ -202,6 +205,64 @@ func (b execTestbed) testSlowReader(t *testing.T) {
 	if err := x.Close(b.ctx); err != nil {
 		t.Error(err)
 	}
+}
+
+// testFailedInput checks that an error of the input does not look like its end.
+func (b execTestbed) testFailedInput(t *testing.T) {
+	var out testenv.Output
+	input := io.MultiReader(strings.NewReader("half\n"), iotest.ErrReader(io.ErrClosedPipe))
+	x, err := b.Exec(b.ctx, b.id, shellExec("read line; timeout 1 cat || echo $line waits"), containerizer.Streams{Stdin: input, Stdout: &out})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, _, err = x.Wait(b.ctx)
+	if err = errors.Join(err, x.Close(b.ctx)); err != nil || out.String() != "half waits\n" {
+		t.Errorf("got %q and %v", out.String(), err)
+	}
+}
+
+// TestExecInputOutlivesShim kills the shim while containerd is down, so that nobody kills the commands. One command has got half of its
+// input, and must wait for the rest. The other has not yet read its input, which is larger than a pipe, and must get all of it.
+func TestExecInputOutlivesShim(t *testing.T) {
+	b := newTestbed(t)
+	m := b.launchIn(t, "a", "sleep 1000")
+	// The container has an earlier release's init, which is no program here. Its PID 1 keeps the file that it has started from.
+	init := filepath.Join(b.dir, "state", "init", string(m.ID), "init")
+	if err := errors.Join(os.Remove(init), os.WriteFile(init, make([]byte, 5000), 0o555)); err != nil {
+		t.Fatal(err)
+	}
+	const size = 100_000
+	rest, more := io.Pipe()
+	defer more.Close()
+	var half, whole testenv.Output
+	for _, row := range []struct {
+		script string
+		in     io.Reader
+		out    io.Writer
+	}{
+		{"read line; echo $line; " + awaitGate + "timeout 1 cat || echo waits", io.MultiReader(strings.NewReader("half\n"), rest), &half},
+		{awaitGate + fmt.Sprintf("head -c %d | wc -c", size), strings.NewReader(strings.Repeat("x", size)), &whole},
+	} {
+		x, err := b.Exec(t.Context(), m.ID, shellExec(row.script), containerizer.Streams{Stdin: row.in, Stdout: row.out})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer x.Close(t.Context())
+	}
+	testenv.Until(t, "the command reads", func() bool { return half.String() == "half\n" })
+	b.daemon.Crash(t)
+	if err := syscall.Kill(m.shim, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, "the shim has ended", func() bool { return hasEnded(m.shim) })
+	openGate(t, m.Spec)
+	testenv.Until(t, "the second command has counted", func() bool { return whole.String() != "" })
+	if got := strings.TrimSpace(whole.String()); got != fmt.Sprint(size) {
+		t.Fatalf("the second command has got %s of %d bytes", got, size)
+	}
+	testenv.Until(t, "the first command waits for more input", func() bool { return half.String() == "half\nwaits\n" })
+	b.daemon.Revive(t)
+	b.end(t, m)
 }
 
 // testSignalAndClose checks that Signal reaches the process, and that Close works on a running

@@ -2,7 +2,6 @@ package taskstream
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -123,8 +122,7 @@ func TestHostilePeer(t *testing.T) {
 	} {
 		var in []byte
 		for _, f := range frames {
-			in = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(append(in, f.kind), f.read), f.offset)
-			in = append(binary.BigEndian.AppendUint16(in, uint16(len(f.data))), f.data...)
+			in = append(in, encode(f)...)
 		}
 		p := NewPipe(10)
 		_ = p.Serve(struct {

@@ -89,6 +89,7 @@ func TestLogins(t *testing.T) {
 		`{"credentials": [{"principal": "file", "secret": "s", "access": "admin"}]}`)
 	c := start(t, "--credentials="+credentials)
 	t.Run("ending", func(t *testing.T) { testEnding(t, c, credentials) })
+	t.Run("ending exec", func(t *testing.T) { testEndingExec(t, c) })
 	t.Run("Mesos CLI", func(t *testing.T) { testMesosCLI(t, c) })
 	t.Run("entering", func(t *testing.T) { testEntering(t, c) })
 	t.Run("signals", func(t *testing.T) { testSignals(t, c) })
@@ -181,4 +182,23 @@ func testEnding(t *testing.T, c cluster, credentials string) {
 			checkTokens()
 		})
 	}
+}
+
+// testEndingExec checks that locking an account kills the command of its `mezzo exec`, and fails the client.
+func testEndingExec(t *testing.T, c cluster) {
+	admin := c.user(t)
+	c.runningContainer(t, "loader")
+	user := c.login(t, "dba", admin.Must(t, "user", "add", "dba", "--access=admin"))
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		if out, err := user.Output(t, "exec", "loader", "sleep", "8765"); err == nil {
+			t.Errorf("the command has succeeded: %s", out)
+		}
+	}()
+	runs := func() bool { return strings.Contains(admin.Must(t, "exec", "loader", "ps"), "8765") }
+	testenv.Until(t, "the command runs", runs)
+	admin.Must(t, "user", "lock", "dba")
+	testenv.Until(t, "the command is gone", func() bool { return !runs() })
+	<-ended
 }

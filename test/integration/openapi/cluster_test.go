@@ -262,6 +262,8 @@ func (c *checker) useStream(cluster *native.Cluster) {
 
 func (c *checker) useAgent(task views.Task) {
 	of := "?framework=" + task.Framework + "&task=" + task.ID
+	var detail views.TaskDetail
+	c.must(json.Unmarshal(c.expect(http.StatusOK, "GET /views/task?id="+task.ID, ""), &detail))
 	for _, way := range []string{"", "/relay/" + task.Agent} {
 		get := "GET " + way + "/task"
 		c.succeed(get+"/log"+of+"&follow=true", get+"/log"+of+"&download=true&stream=stdout", get+"/files"+of, get+"/file"+of+"&path=stdout")
@@ -271,7 +273,7 @@ func (c *checker) useAgent(task views.Task) {
 		key := rand.Text()
 		launch, err := proto.Marshal(&agent.Call{
 			Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(), LaunchNestedContainerSession: &agent.Call_LaunchNestedContainerSession{
-				ContainerId: &v1.ContainerID{Value: new(rand.Text()), Parent: &v1.ContainerID{Value: &task.Container}},
+				ContainerId: &v1.ContainerID{Value: new(rand.Text()), Parent: &v1.ContainerID{Value: &detail.Container}},
 				Command:     &v1.CommandInfo{Value: new("true")},
 			},
 		})
