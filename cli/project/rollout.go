@@ -177,7 +177,7 @@ func (r *rollout) judge(ctx context.Context) (done bool, err error) {
 		if hasSites(s) {
 			sitesAreKnown = time.Since(r.began) >= siteCheckTime
 			if !servesSites(s) && (v == succeeded || unchanged && v == pending) {
-				v, text = judgeUnserved(s, time.Since(r.began)), text+"; no replica serves "+s.Sites[0].Name
+				v, text = judgeUnserved(s, time.Since(r.began)), text+"; its host names lead to no ready replica"
 			}
 		}
 		if (!unchanged || v != succeeded || r.shown[c.Service] != "") && !r.soonHealthy(s, v) {

@@ -300,5 +300,9 @@ func TestClosedPortEndsTheWait(t *testing.T) {
 		if got, text := judgeChange(services.Change{Action: services.Update, Version: 2}, s); got != want {
 			t.Errorf("%s: got verdict %d (%s), want %d", reason, got, text, want)
 		}
+		s.Desired = 1
+		if s.OnlyClosedPort() { // The closed port of a host name keeps its replica from being ready.
+			t.Errorf("%s: a service without a ready replica counts as well", reason)
+		}
 	}
 }

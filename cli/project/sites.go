@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/sites"
@@ -28,7 +29,8 @@ func isRolling(s *services.Service) bool {
 // judgeUnserved returns the verdict on a service whose host names lead to no ready replica, although nothing else keeps the command
 // from succeeding. The command waits only for a replica that is on its way. waited is the time since the submission.
 func judgeUnserved(s *services.Service, waited time.Duration) verdict {
-	isStarting := hasLiveTask(s) && !s.OnlyClosedPort() && waited < spec.DefaultDeadline.D()
+	isClosed := s.Reason == reasons.NotListening || s.Reason == reasons.ListensElsewhere
+	isStarting := hasLiveTask(s) && !isClosed && waited < spec.DefaultDeadline.D()
 	if isRolling(s) || isStarting || waited < returnTime {
 		return pending
 	}

@@ -131,7 +131,7 @@ type ShimFault struct {
 // version has served that port, so no rollout waits for it.
 func (s *Service) OnlyClosedPort() bool {
 	closed := s.Reason == reasons.NotListening || s.Reason == reasons.ListensElsewhere
-	return closed && s.Rollout != nil && s.Rollout.Outcome != InProgress
+	return closed && s.Ready >= s.Desired && s.Rollout != nil && s.Rollout.Outcome != InProgress
 }
 
 // IsJob reports whether s is a job, with or without a schedule.
