@@ -57,6 +57,22 @@ func TestBackendCannotUpgradeUnasked(t *testing.T) {
 	}
 }
 
+// TestFailedUpgradeEndsItsConnection has a backend that switches to another protocol than the visitor has asked for.
+func TestFailedUpgradeEndsItsConnection(t *testing.T) {
+	r := newRig(t)
+	var ended atomic.Bool
+	r.route(shop, r.backend(func(w http.ResponseWriter, _ *http.Request) {
+		c, _, _ := http.NewResponseController(w).Hijack()
+		defer c.Close()
+		fmt.Fprint(c, "HTTP/1.1 101 X\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n")
+		_, _ = io.Copy(io.Discard, c)
+		ended.Store(true)
+	}))
+	request := "GET / HTTP/1.1\nHost: shop.test\nConnection: Upgrade\nUpgrade: websocket\n\n"
+	r.want(must(send(r.dial(shop), request)).Status, "502 Bad Gateway")
+	testenv.Until(t, "the backend's connection has ended", ended.Load)
+}
+
 // TestKeepAlive checks that an HTTP/1 connection ends only if the rest of a body would block it.
 func TestKeepAlive(t *testing.T) {
 	r := newRig(t)

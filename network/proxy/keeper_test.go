@@ -213,11 +213,35 @@ func TestSync(t *testing.T) {
 	testenv.Until(t, "the keeper has noticed the end by itself", f.wasKilled)
 	testenv.Until(t, "the report has the problem", func() bool {
 		report = k.Sync()
-		return report.Problem != ""
+		return strings.Contains(report.Problem, "p/nginx publishes port 80 or 443")
 	})
-	k.want(fmt.Sprint(report.Serving, strings.Contains(report.Problem, "p/nginx publishes port 80 or 443")), "false true")
+	k.want(fmt.Sprint(report.Serving), "false")
 	cancel()
 	<-ended
+}
+
+// TestRoundsRepeat checks that the keeper checks its process, and tries to start one, although nothing wakes it.
+func TestRoundsRepeat(t *testing.T) {
+	for _, hasProcess := range []bool{false, true} {
+		t.Run(fmt.Sprint(hasProcess), func(t *testing.T) {
+			k := newKept(t)
+			k.cfg.Period = 50 * time.Millisecond
+			must(0, k.Store(proxytest.Table(shop)))
+			ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
+			defer cancel()
+			rounds := 0
+			k.cfg.Problem = func(error) {
+				rounds++
+				if rounds == 1 && hasProcess {
+					k.addFake(true)
+				} else if rounds == 4 {
+					cancel()
+				}
+			}
+			k.Run(ctx)
+			k.want(fmt.Sprint(rounds), "4")
+		})
+	}
 }
 
 // TestUpgrade checks that the process of the previous release serves until its successor does.
