@@ -62,37 +62,65 @@ func (p *Policy) LaunchRefusals(c Caller, f *v1.FrameworkInfo, t *v1.TaskInfo, g
 	needs = slices.DeleteFunc(needs, func(n Need) bool { return n.Action == RunTasks || n.isHostRoot() })
 	needs = append(needs, Need{Action: RunTasks, Object: Object{Value: canonicalUser(unixUser), Owner: f.GetPrincipal()}})
 	refusals := p.Refusals(c, needs)
-	if asked := otherIdentity(unixUser, t); asked != "" {
+	if asked, _ := otherIdentity(unixUser, t); asked != "" {
 		refusals = append(refusals, errs.Text(grant.OtherIdentity(unixUser, asked)))
 	}
 	return refusals
 }
 
-// otherIdentity describes a user or group that a task names, and that surely is not one of unixUser. It returns "" if there is none.
-// Only an agent can compare a name with a number, or knows the user's groups.
-func otherIdentity(unixUser string, t *v1.TaskInfo) string {
+// LaunchWarning returns a sentence if a task of c names a user or group that only its agent can judge, and otherwise "".
+func (p *Policy) LaunchWarning(c Caller, f *v1.FrameworkInfo, t *v1.TaskInfo) string {
+	unixUser := p.UnixUser(c)
+	if unixUser == "" || !slices.ContainsFunc(Launch(f, t, nil), Need.touchesFiles) {
+		return ""
+	}
+	if _, unknown := otherIdentity(unixUser, t); unknown != "" {
+		return fmt.Sprintf("it will fail to start unless %s belongs to your Unix user %s, which only its agent can tell", unknown, unixUser)
+	}
+	return ""
+}
+
+// otherIdentity compares the users and groups that a task names with unixUser. other describes one that surely is not that user's,
+// and unknown one that may not be: only an agent can compare a name with a number, or knows the user's groups. Each may be empty.
+func otherIdentity(unixUser string, t *v1.TaskInfo) (other, unknown string) {
 	users := []string{
 		t.GetCommand().GetUser(), t.GetExecutor().GetCommand().GetUser(), t.GetHealthCheck().GetCommand().GetUser(),
 		t.GetCheck().GetCommand().GetCommand().GetUser(),
 	}
+	var groups []string
 	options := slices.Concat(t.GetContainer().GetDocker().GetParameters(), t.GetExecutor().GetContainer().GetDocker().GetParameters())
 	for _, option := range options {
-		switch key := strings.TrimLeft(option.GetKey(), "-"); {
-		case key == "user" || key == "u":
+		switch strings.TrimLeft(option.GetKey(), "-") {
+		case "user", "u":
 			users = append(users, option.GetValue())
-		case key == "group-add" && isRoot(option.GetValue()):
-			return fmt.Sprintf("the group %.40q", option.GetValue())
+		case "group-add":
+			groups = append(groups, option.GetValue())
 		}
 	}
-	own := canonicalUser(unixUser)
+	ownUser, ownGroup, _ := strings.Cut(unixUser, ":")
 	isNumber := func(user string) bool { return strings.Trim(user, "0123456789") == "" }
 	for _, user := range users {
 		name, group, hasGroup := strings.Cut(user, ":")
-		if user != "" && (isRoot(name) || hasGroup && isRoot(group) || name != own && isNumber(name) == isNumber(own)) {
-			return fmt.Sprintf("the user %.40q", user)
+		if hasGroup {
+			groups = append(groups, group)
+		}
+		switch {
+		case user == "" || name == ownUser:
+		case isRoot(name) || isNumber(name) == isNumber(ownUser):
+			return fmt.Sprintf("the user %.40q", name), ""
+		default:
+			unknown = fmt.Sprintf("the user %.40q", name)
 		}
 	}
-	return ""
+	for _, group := range groups {
+		if isRoot(group) {
+			return fmt.Sprintf("the group %.40q", group), ""
+		}
+		if group != ownGroup {
+			unknown = fmt.Sprintf("the group %.40q", group)
+		}
+	}
+	return "", unknown
 }
 
 // actsAsOther returns a denial if c is tied to a Unix user, and a task that uses the host's files is not tied to the same one.

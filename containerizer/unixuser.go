@@ -163,8 +163,9 @@ func (c *Containerizer) processOfUnixUser(s ExecSpec, o *specs.Spec, pid uint32,
 
 // enterAsUnixUser lets p, the first process of a container with an image, enter a working directory on the host's files by itself.
 // The runtime would create and enter that directory before it becomes the task's user, and so with the wrong permissions.
+// Without a user namespace those are root's, so p enters any directory by itself: a symlink could lead to the host's files.
 func (c *Containerizer) enterAsUnixUser(s *Spec, p *specs.Process) {
-	if s.Image != "" && withinAny(p.Cwd, c.hostTargets(s)) {
+	if s.Image != "" && (withinAny(p.Cwd, c.hostTargets(s)) || !c.mapsUsers(s) && p.Cwd != "/") {
 		p.Env = mergeEnv(p.Env, []string{labels.ExecWorkingDir + "=" + p.Cwd})
 		p.Args, p.Cwd = tasktool.InDirectory(p.Cwd, p.Args), "/"
 	}

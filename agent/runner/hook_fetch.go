@@ -75,7 +75,7 @@ func (h fetchHook) download(ctx context.Context, l *launch, user containerizer.S
 		ClusterRange: h.network.ClusterRange(), URIs: p.URIs, Progress: note, Stalled: l.slot.yield,
 		Charge: user.Charge, Reach: h.network.Reach(p.Role, p.Principal),
 	}
-	if p.Spec.PopulatesFromHost {
+	if fetch.ReadsHostFiles(p.URIs) {
 		hidden, err := user.HostFiles()
 		if err != nil {
 			return err

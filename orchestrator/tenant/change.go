@@ -113,7 +113,7 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 		return api.Plan{}, err
 	}
 	t.settleExposed(!dryRun)
-	warnings := append(t.warnings(&s.Project, changed, values), t.lonelyNetworks(s, changed)...)
+	warnings := append(t.warnings(c, &s.Project, changed, values), t.lonelyNetworks(s, changed)...)
 	exact := t.compareSecrets(plan, &s.Project, values)
 	if !dryRun {
 		if err := t.set.deps.Names.Claim(t.team, names); err != nil {
@@ -263,7 +263,7 @@ func (t *tenant) reviewSecret(
 }
 
 // warnings returns what the user should know about an acceptable submission.
-func (t *tenant) warnings(p *spec.Project, changed []*spec.Service, values map[string][]byte) (all []string) {
+func (t *tenant) warnings(c access.Caller, p *spec.Project, changed []*spec.Service, values map[string][]byte) (all []string) {
 	if len(values) > 0 && !t.set.cfg.HasVault {
 		all = append(all, "the masters run without --tls, so they store this project's secrets unencrypted")
 	}
@@ -275,6 +275,13 @@ func (t *tenant) warnings(p *spec.Project, changed []*spec.Service, values map[s
 	for _, s := range changed {
 		if warning := t.closedGateway(s); warning != "" {
 			all = append(all, warning)
+		}
+		if t.policy().UnixUser(c) == "" {
+			continue
+		}
+		info, _ := sampleTask(p.Name, s) // review reports the problems
+		if warning := t.policy().LaunchWarning(c, t.frameworkInfo(), info); warning != "" {
+			all = append(all, s.Name+": "+warning)
 		}
 	}
 	return all

@@ -82,6 +82,13 @@ func TestLimitedHostPermissions(t *testing.T) {
 		ann.Fails(fetch("root", "/srv/data/file"), needsRoot)
 		ann.Succeeds("mezzo run -v /mnt/data:/data "+n.Busybox()+" cat /data/file", "public")
 		ann.Fails("mezzo run -v /mnt/srv:/data "+n.Busybox()+" true", "exposes /srv/master")
+
+		// Without a user namespace, the runtime is root, and must not enter a directory for an account with a Unix user.
+		c.Mezzo("user", "set", "ann", "--unix-user=nobody")
+		a.Sh("mkdir -p /srv/data/closed/open; chmod 700 /srv/data/closed")
+		ann.Succeeds("mezzo run -v /mnt/data:/data -w /data "+n.Busybox()+" sh -c 'id -u; cat file'", "65534", "public")
+		ann.Succeeds("mezzo run -v links:/links " + n.Busybox() + " ln -s /data/closed/open /links/open")
+		ann.Fails("mezzo run -v /mnt/data:/data -v links:/links -w /links/open "+n.Busybox()+" true", "permission denied")
 	})
 }
 

@@ -177,6 +177,7 @@ func (l lab) checkPathsBelow() {
 func (l lab) checkService() {
 	l.ann.Fails("mezzo up --dry-run"+l.file("site", "true", "user: root"), onlyAnn)
 	l.ann.Fails("mezzo up --dry-run"+l.file("site", "true", "group_add: ['0']"), onlyAnn)
+	l.ann.Succeeds("mezzo up --dry-run"+l.file("site", "true", "user: '2002'"), `will fail to start unless the user "2002"`)
 	const check = "working_dir: /lab/ann, healthcheck: {test: [CMD, touch, healthy], interval: 1s}"
 	l.ann.Succeeds("mezzo up" + l.file("site", "touch first", check))
 	l.ann.Succeeds("mezzo up" + l.file("site", "touch second", check))
