@@ -5,6 +5,7 @@ package containerizer
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -67,7 +68,7 @@ func (r inputReader) Read(b []byte) (n int, err error) {
 	} else if _, err = io.CopyBuffer(struct{ io.Writer }{r.p.stdin}, struct{ io.Reader }{r.from}, b); err == nil {
 		err = io.EOF
 	}
-	if err == io.EOF {
+	if errors.Is(err, io.EOF) {
 		go r.p.closeInput()
 	}
 	return n, err

@@ -31,11 +31,11 @@ type memory struct {
 	marked [maxPIDs / 8]byte
 }
 
-const (
-	maxPIDs = 1 << 22 // the kernel's limit
-	// firstRound limits the rounds that stop descendants, because a process that forks and exits could outrun all of them.
-	firstRound = 16 //nolint:unused // program.h uses it
-)
+// maxPIDs is the kernel's limit.
+const maxPIDs = 1 << 22
+
+// firstRound limits the rounds that stop descendants, because a process that forks and exits could outrun all of them.
+const firstRound = 16 //nolint:unused // program.h uses it
 
 // preset is the part of memory that Executable fills in.
 type preset struct {

@@ -32,9 +32,9 @@ func TestRecordsCutAtEveryByte(t *testing.T) {
 				got += fmt.Sprint(kind, string(data))
 				return nil
 			})
-			if end == io.EOF && isBetween {
+			if errors.Is(end, io.EOF) && isBetween {
 				wantErr = nil
-			} else if end == io.EOF {
+			} else if errors.Is(end, io.EOF) {
 				wantErr = io.ErrUnexpectedEOF
 			}
 			if got != want || !errors.Is(err, wantErr) {
