@@ -11,17 +11,19 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mezzo/reasons"
+	"mezzo/api/mezzo/web"
 	"mezzo/client"
 	"mezzo/internal/taskstream"
 )
 
 func (a *streamAgent) exec() (int, error) {
+	a.path = web.ExecPath
 	return a.stream.Exec(a.t.Context(), &agent.Call_LaunchNestedContainerSession{ContainerId: &v1.ContainerID{Value: new("c")}})
 }
 
 // TestExecOutcome checks that an exit code counts only after all output, and together with the end of the stream.
 func TestExecOutcome(t *testing.T) {
-	all := append(taskstream.Record(taskstream.Stdout, []byte("out")), taskstream.Record(taskstream.Exit, []byte{3})...)
+	all := append(taskstream.Record(taskstream.Stdout, []byte("o")), taskstream.Record(taskstream.Exit, []byte{3})...)
 	for n := range len(all) + 1 {
 		for _, ends := range []bool{true, false} {
 			withAgent(t, func(a *streamAgent) {
@@ -32,7 +34,7 @@ func TestExecOutcome(t *testing.T) {
 					time.AfterFunc(time.Second, a.far.Close)
 				}
 				code, err := a.exec()
-				if (err == nil) != (ends && n == len(all)) || err == nil && (code != 3 || a.stdout.String() != "out") ||
+				if (err == nil) != (ends && n == len(all)) || err == nil && (code != 3 || a.stdout.String() != "o") ||
 					!ends && !errors.Is(err, ErrCommandLost) {
 					t.Errorf("%d of %d bytes, ended: %t: got the code %d, %q and %v", n, len(all), ends, code, a.stdout.String(), err)
 				}

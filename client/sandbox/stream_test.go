@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"mezzo/api/mezzo/reasons"
+	"mezzo/api/mezzo/web"
 	"mezzo/client"
 	"mezzo/internal/liveness"
 	"mezzo/internal/taskstream"
@@ -34,6 +35,7 @@ type streamAgent struct {
 	far            *taskstream.Pipe // the end of the task or the command
 	answers        []answer         // for the first requests; the others are accepted
 	requests       int
+	path           string       // that all requests must have
 	idleClosed     atomic.Int32 // the calls of CloseIdleConnections
 	stdout, stderr strings.Builder
 }
@@ -41,7 +43,7 @@ type streamAgent struct {
 func withAgent(t *testing.T, test func(*streamAgent)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		a := &streamAgent{t: t, far: taskstream.NewPipe(taskstream.MaxUnreadInput)}
+		a := &streamAgent{t: t, path: web.StreamPath, far: taskstream.NewPipe(taskstream.MaxUnreadInput)}
 		a.stream = &Stream{HTTP: &http.Client{Transport: a}, Agent: "agent:5051", Stdout: &a.stdout, Stderr: &a.stderr}
 		test(a)
 		a.far.Close()
@@ -50,7 +52,11 @@ func withAgent(t *testing.T, test func(*streamAgent)) {
 }
 
 func (a *streamAgent) RoundTrip(r *http.Request) (*http.Response, error) {
-	if a.requests++; a.requests <= len(a.answers) {
+	if r.URL.Path != a.path {
+		a.t.Errorf("the client asks for %s, want %s", r.URL.Path, a.path)
+	}
+	a.requests++
+	if a.requests <= len(a.answers) {
 		return a.answers[a.requests-1](r)
 	}
 	return a.accept(r)
@@ -146,7 +152,7 @@ func TestStreamInput(t *testing.T) {
 		err   error
 	}{
 		{nil, `3 "\x00P\x00\x18", <nil>`, nil},
-		{iotest.DataErrReader(strings.NewReader("all")), `3 "\x00P\x00\x18", 0 "all", <nil>`, nil},
+		{iotest.DataErrReader(iotest.OneByteReader(strings.NewReader("ab"))), `3 "\x00P\x00\x18", 0 "a", 0 "b", <nil>`, nil},
 		{iotest.ErrReader(broken), taskstream.ErrPeerLeft.Error(), broken},
 	} {
 		withAgent(t, func(a *streamAgent) {
@@ -190,8 +196,16 @@ func TestStreamAttempts(t *testing.T) {
 			a.stream.Connected = func() { connections.Add(1) }
 			a.stream.Answered = func() { answers.Add(1) }
 			a.finishAfter(time.Minute)
+			a.stream.AfterAttempt = func(_ context.Context, err error) {
+				if strings.Contains(fmt.Sprint(err), "://") {
+					t.Errorf("%s: the report has a URL: %v", name, err)
+				}
+			}
+			start := time.Now()
 			err := a.copy()
 			switch {
+			case time.Since(start) > time.Minute:
+				t.Errorf("%s: Copy has taken %v", name, time.Since(start))
 			case (err == nil) != (row.want == "") || !strings.Contains(fmt.Sprint(err), row.want):
 				t.Errorf("%s: got %v, want %q", name, err, row.want)
 			case err == nil && (a.stdout.String() != "all" || connections.Load() != 1 || answers.Load() == 0):
@@ -217,6 +231,27 @@ func TestStreamOfMovedAgent(t *testing.T) {
 		got := strings.ReplaceAll(strings.Join(reports, "|"), liveness.ErrSilent.Error(), "SILENT")
 		if err != nil || got != want || a.idleClosed.Load() != 2 {
 			t.Errorf("got %v after %d calls of CloseIdleConnections, and the reports\n%s, want\n%s", err, a.idleClosed.Load(), got, want)
+		}
+	})
+}
+
+func TestStreamKeysDiffer(t *testing.T) {
+	one, digest := NewStreamKey()
+	if other, _ := NewStreamKey(); one == other || digest != taskstream.Digest(one) {
+		t.Errorf("the keys are %q and %q, and the first digest is %q", one, other, digest)
+	}
+}
+
+// TestWriterFailsDuringOutage checks that a writer's error ends the attempts to reach the agent.
+func TestWriterFailsDuringOutage(t *testing.T) {
+	withAgent(t, func(a *streamAgent) {
+		pager, stdout := io.Pipe()
+		a.stream.Stdout, a.answers = stdout, []answer{a.drop, silent}
+		_, _ = a.far.Write(taskstream.Record(taskstream.Stdout, []byte("some")))
+		start := time.Now()
+		time.AfterFunc(2*time.Second, func() { pager.Close() })
+		if err := a.copy(); !isWriteError(err) || time.Since(start) != 2*time.Second {
+			t.Errorf("got %v after %v", err, time.Since(start))
 		}
 	})
 }

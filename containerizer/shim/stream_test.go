@@ -448,6 +448,17 @@ func TestOutputThatNeverEnds(t *testing.T) {
 	r.await("the log is closed", func() bool { return isClosed(plain.output.complete) })
 }
 
+// TestFloodThatNeverEnds is like TestOutputThatNeverEnds for a process that has filled the window of an absent client.
+func TestFloodThatNeverEnds(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	request, _ := r.attached(fmt.Sprintf("head -c %d /dev/zero &", floodBytes), func(s *Stream) { s.Patience = time.Hour })
+	r.createAndStart(request)
+	r.wait("c", "")
+	r.containers["c"].abandon()
+	r.await("the stream has ended", func() bool { return r.host.streams.Load() == 0 })
+}
+
 // TestIncompleteInput checks that a container never takes a part of its input for the whole.
 func TestIncompleteInput(t *testing.T) {
 	sendPart := func(r *rig) *client {

@@ -1,6 +1,7 @@
 package shim
 
 import (
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -125,6 +126,18 @@ func TestSilentClient(t *testing.T) {
 		same(s.t, "an exited container counts as ended", ended(), true)
 		s.after(2*slack, "ends")
 	})
+}
+
+func TestCutRecord(t *testing.T) {
+	for input, want := range map[bool]string{true: "kills, waits", false: "waits"} {
+		whileSupervised(t, fmt.Sprint("with input: ", input), input, func(s *supervised) {
+			result(s.client.Write([]byte{byte(taskstream.Resize)}))
+			s.client.CloseWrite()
+			s.connect()
+			s.copyInput(streamTarget{exited: s.exited, kill: func() { s.kills.Add(1) }})
+			s.after(slack, want)
+		})
+	}
 }
 
 func TestSlowClient(t *testing.T) {

@@ -119,6 +119,12 @@ func TestFrames(t *testing.T) {
 		_, _ = p.Read(make([]byte, 1))
 		c.expect(fmt.Sprintf("type 0, read %d, 0 at 0", ackBytes))
 	})
+	withPeer(t, "a reader waits for data", func(t *testing.T, p *Pipe, c *peer) {
+		time.AfterFunc(time.Second, func() { _, _ = c.conn.Write(encode(frame{data: []byte("x")})) })
+		if n, err := p.Read(make([]byte, 2)); n != 1 || err != nil {
+			t.Errorf("Read returns %d and %v", n, err)
+		}
+	})
 	withPeer(t, "a new connection replaces the old one, and repeats what is unread", func(t *testing.T, p *Pipe, c *peer) {
 		_, _ = p.Write([]byte("abc"))
 		c.send(frame{read: 2})

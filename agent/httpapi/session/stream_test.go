@@ -17,11 +17,12 @@ import (
 	"mezzo/internal/taskstream"
 )
 
-// streamed is a session with a stream. Its process reads all input, and then exits with 7.
+// streamed is a session with a stream. Its process reads up to 10 bytes of input, and then exits with 7.
 type streamed struct {
 	containerizer.Process
 	sessions  *Sessions
 	client    *taskstream.Pipe
+	session   *Session
 	losesCode bool
 
 	input    string // valid after ended
@@ -45,22 +46,21 @@ func withStream(t *testing.T, input bool, test func(*testing.T, *streamed)) {
 		) {
 			go func() {
 				defer close(s.ended)
-				data, err := io.ReadAll(streams.Stdin)
+				data, err := io.ReadAll(io.LimitReader(streams.Stdin, 10))
 				s.input, s.inputErr = string(data), err
 			}()
 			return s, nil
 		})
-		var session *Session
 		serve, err := s.sessions.LaunchStream("ann", "key", input, func() (_ *Session, err error) {
-			session, _, err = s.sessions.Launch(t.Context(), "ann", "id", "task", containerizer.ExecSpec{})
-			return session, err
+			s.session, _, err = s.sessions.Launch(t.Context(), "ann", "id", "task", containerizer.ExecSpec{})
+			return s.session, err
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		go func() {
 			serve(t.Context())
-			_ = session.Close(t.Context())
+			_ = s.session.Close(t.Context())
 		}()
 		test(t, s)
 		s.client.Close()
@@ -119,6 +119,26 @@ func TestStreamWithoutInput(t *testing.T) {
 			taskstream.Record(taskstream.Resize, []byte{0, 80, 0, 24}), taskstream.Record(taskstream.Resize, []byte{1})))
 		if synctest.Wait(); s.size != (containerizer.Window{Columns: 80, Rows: 24}) {
 			t.Errorf("the window is %+v", s.size)
+		}
+	})
+}
+
+// TestUnreadInput checks that a process may exit before the end of its input, as head does, and that unknown records are skipped.
+func TestUnreadInput(t *testing.T) {
+	withStream(t, true /* input */, func(t *testing.T, s *streamed) {
+		_, _ = s.client.Write(append(taskstream.Record(99, []byte("size")), taskstream.Record(taskstream.Stdin, []byte("0123456789 more"))...))
+		if got := s.finish(t); got != "4 [7] <nil>" || s.input != "0123456789" || s.size != (containerizer.Window{}) {
+			t.Errorf("the client got %s, and the process %q and the window %+v", got, s.input, s.size)
+		}
+	})
+}
+
+// TestStreamOfStoppingAgent checks that the client learns at once that its command is lost.
+func TestStreamOfStoppingAgent(t *testing.T) {
+	withStream(t, true /* input */, func(t *testing.T, s *streamed) {
+		time.AfterFunc(time.Second, func() { s.sessions.Close(t.Context()) })
+		if got := s.finish(t); got != taskstream.ErrPeerLeft.Error() || s.inputErr == nil {
+			t.Errorf("the client got %s, and the process %v", got, s.inputErr)
 		}
 	})
 }
