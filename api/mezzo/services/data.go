@@ -36,7 +36,7 @@ type QuestionKind string
 // The kinds of questions.
 const (
 	StartsEmpty  QuestionKind = "starts_empty"  // a mount gets no data, although its earlier data or snapshots exist
-	LeavesData   QuestionKind = "leaves_data"   // no service mounts a volume with data any longer
+	LeavesData   QuestionKind = "leaves_data"   // a service no longer gets the data of a writable mount
 	NeedsMove    QuestionKind = "needs_move"    // a volume is on an agent that its service may no longer use
 	SecondWriter QuestionKind = "second_writer" // a volume gets writers that no file names together
 	FormerName   QuestionKind = "former_name"   // a file mounts a volume by a name that it had before a rename
