@@ -29,6 +29,7 @@ var (
 	seeds     = flag.Uint64("seeds", 2, "the number of seeds")
 	duration  = flag.Duration("duration", 0, "start further seeds for this long")
 	only      = flag.String("only", "", "run only the users whose names begin with this, such as data or data2")
+	histories = flag.String("histories", "", "keep the history of each seed in this directory, also if it passes")
 	faults    = flag.Int("faults", 4, "the number of faults for each seed")
 )
 
@@ -183,6 +184,9 @@ func (w *world) judge(seed uint64) {
 	}
 	w.Write("history.jsonl", file.String())
 	w.Logf("seed %d: %v", seed, counts)
+	if *histories != "" {
+		w.check(os.WriteFile(filepath.Join(*histories, fmt.Sprintf("seed-%d.jsonl", seed)), file.Bytes(), 0o644))
+	}
 
 	reported := map[string]bool{}
 	for _, v := range checker.Check(history) {

@@ -22,6 +22,7 @@ type server struct {
 	replicas int
 	checked  bool // it has a health check, which passes whether or not it listens
 	volume   bool // it has a volume, so its old task stops first
+	moved    bool // its port has changed, so the file says that a new task need not open the ports of earlier tasks
 }
 
 // serverArguments has the address and the delay for `probe serve`, with %d for the port to which the host names lead.
@@ -70,7 +71,7 @@ var siteEdits = []func(s *siteUser, v *server){
 	func(s *siteUser, _ *server) { s.hosts[s.r.IntN(2)] = s.r.IntN(3) - 1 },
 	func(s *siteUser, _ *server) { s.hosts[0] = s.r.IntN(2) },
 	func(s *siteUser, v *server) { v.name = s.newName("web") },
-	func(s *siteUser, v *server) { v.port = 8000 + s.r.IntN(3) },
+	func(s *siteUser, v *server) { v.port, v.moved = 8000+s.r.IntN(3), true },
 	func(s *siteUser, v *server) { v.replicas = s.r.IntN(3) },
 	func(s *siteUser, v *server) { v.behavior = pick(s.r, "good", "slow") },
 	func(s *siteUser, v *server) { v.behavior = pick(s.r, "never listens", "loopback", "other port") },
@@ -96,7 +97,10 @@ func (s *siteUser) up() result {
 			}
 		}
 		if len(names) > 0 {
-			service["x-mezzo"] = object{"https": names}
+			set(service, "x-mezzo", "https", names)
+		}
+		if v.moved {
+			set(service, "x-mezzo", "ready_ports", []int{})
 		}
 		if v.checked {
 			addHealthCheck(service)
