@@ -15,8 +15,9 @@ import (
 type mount struct {
 	kind   string // one of mountKinds
 	source string // the name of the volume or directory, if the kind has one
-	path   string
-	conf   int // the content of a file in the project's directory, for the kind "directory"
+	home   string // the program keeps its journal in home + "/db", whatever is mounted
+	path   string // the mount point; at first it is home
+	conf   int    // the content of a file in the project's directory, for the kind "directory"
 }
 
 // mountKinds lists the ways to give a program a directory. With "none" it writes to its container, or to its image's VOLUME.
@@ -85,7 +86,7 @@ func playData(u *user) {
 }
 
 func (d *dataUser) newMount(path string) mount {
-	return mount{kind: pick(d.r, mountKinds...), source: d.newName("v"), path: path}
+	return mount{kind: pick(d.r, mountKinds...), source: d.newName("v"), home: path, path: path}
 }
 
 func (d *dataUser) addDatabase() {
@@ -120,8 +121,11 @@ var dataEdits = map[string]func(d *dataUser, db *database){
 		m := d.anyMount(db)
 		m.kind = map[bool]string{true: "named", false: "none"}[m.kind == "none"]
 	},
-	"change a path":      func(d *dataUser, db *database) { d.anyMount(db).path = d.newName("/p") },
-	"add a second mount": func(d *dataUser, db *database) { db.mounts[1] = d.newMount(d.newName("/wal")) },
+	"change a mount point": func(d *dataUser, db *database) {
+		m := d.anyMount(db)
+		m.path = m.home + pick(d.r, "", "/db", "-elsewhere")
+	},
+	"add a second mount": func(d *dataUser, db *database) { db.mounts[1] = d.newMount("/wal") },
 	"swap two volumes": func(d *dataUser, db *database) {
 		a, b := d.anyMount(db), d.anyMount(d.anyDatabase())
 		a.kind, a.source, b.kind, b.source = b.kind, b.source, a.kind, a.source
@@ -189,9 +193,9 @@ func (d *dataUser) writeFile(formerly string, isBroken bool) {
 	after := object{}
 	for _, db := range d.file.databases {
 		command, mounts := "probe database", []any{}
-		for i, m := range db.mounts {
+		for _, m := range db.mounts {
 			if m.path != "" {
-				command += fmt.Sprintf(" mount%d=%s", i+1, m.path)
+				command += " " + m.home + "/db"
 				mounts = append(mounts, d.declare(m, volumes)...)
 			}
 			if m.path != "" && m.isShared() {

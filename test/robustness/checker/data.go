@@ -43,7 +43,7 @@ func checkData(history []Event, report reportFunc) {
 		case e.Kind == Found:
 			want := p.expected
 			if want.Data != "" && (e.Data != want.Data || e.Count < want.Count) && !p.excuse(history[:i], e) {
-				report(i, "%s finds %q up to write %d in its directory %s, but has synced write %d of %q",
+				report(i, "%s finds %q up to write %d in %s, but has synced write %d of %q",
 					e.Service, e.Data, e.Count, e.Directory, want.Count, want.Data)
 			}
 			p.last, p.formerly = e, ""

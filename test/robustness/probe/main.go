@@ -1,7 +1,7 @@
 // Command probe is the program in the image of the robustness test. It behaves like a database, a web server or a job, and tells the
 // recorder at $RECORDER what it has read and written.
 //
-//	probe database NAME=DIRECTORY…   appends to a journal in each directory, until SIGTERM
+//	probe database DIRECTORY…        writes a journal in each directory, until SIGTERM
 //	probe serve ADDRESS DELAY TEXT   answers HTTP requests with TEXT, after a delay
 //	probe load NAME [FILE]           commits its input or a file when it has read the end, as a database does with a dump
 //	probe emit FILE                  prints a file slowly
@@ -19,7 +19,6 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -68,10 +67,9 @@ func serve(address string, delay time.Duration, text string) {
 }
 
 // keepJournal reads the journal in a directory, and then rewrites it forever. The journal holds a random name for the data, and the
-// number of writes. arg is NAME=DIRECTORY.
-func keepJournal(arg string) {
-	name, dir, _ := strings.Cut(arg, "=")
-	e := checker.Event{Kind: checker.Opening, Service: os.Getenv("SERVICE"), Formerly: os.Getenv("FORMERLY"), Directory: name,
+// number of writes.
+func keepJournal(dir string) {
+	e := checker.Event{Kind: checker.Opening, Service: os.Getenv("SERVICE"), Formerly: os.Getenv("FORMERLY"), Directory: dir,
 		Replica: os.Getenv("MEZZO_REPLICA"), Task: rand.Text()[:8]}
 	record(e)
 	check(os.MkdirAll(dir, 0o777))
@@ -88,7 +86,7 @@ func keepJournal(arg string) {
 	if e.Data == "" {
 		e.Data = rand.Text()[:8]
 	}
-	check(must(os.Open(dir)).Sync())
+	check(errors.Join(must(os.Open(dir)).Sync(), must(os.Open(dir+"/..")).Sync()))
 	for e.Kind = checker.Synced; ; time.Sleep(300 * time.Millisecond) {
 		e.Count++
 		must(journal.WriteAt(fmt.Appendf(nil, "%s %9d\n", e.Data, e.Count), 0))
