@@ -70,13 +70,11 @@ func (s *Server) capture(ctx context.Context, term *state.Term) (c captured, err
 	if variables, err = markRelease(variables, s.deps.Release); err != nil {
 		return c, err
 	}
-	if c.uploads, err = uploads.Listed(variables); err != nil {
-		return c, err
-	}
+	c.manifest = api.Manifest{Taken: time.Now().UTC(), Release: s.deps.Release, Masters: s.deps.Ensemble.Masters(), Variables: len(variables)}
+	c.uploads, c.manifest.MissingUploads = uploads.Listed(variables)
 	if c.release, err = s.deps.Uploads.Hold(c.uploads); err != nil {
 		return c, err
 	}
-	c.manifest = api.Manifest{Taken: time.Now().UTC(), Release: s.deps.Release, Masters: s.deps.Ensemble.Masters(), Variables: len(variables)}
 	for _, v := range variables {
 		c.manifest.Position = max(c.manifest.Position, v.Version())
 	}

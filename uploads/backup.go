@@ -2,7 +2,6 @@ package uploads
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
+	"mezzo/internal/sorted"
 	"mezzo/replog/state"
 	"mezzo/uploads/catalog"
 )
@@ -20,25 +20,24 @@ type Blob struct {
 	Size   int64
 }
 
-// Listed returns the blobs that the catalog in the given variables has, each once.
-//
-// Errors: errs.Corrupt.
-func Listed(variables []state.Variable) (all []Blob, err error) {
-	seen := map[digest.Digest]bool{}
+// Listed returns the blobs that the catalog in the given variables has, each once. unreadable has the digests of the further blobs,
+// whose records can't be read.
+func Listed(variables []state.Variable) (all []Blob, unreadable []string) {
+	isRead := map[digest.Digest]bool{}
 	for _, v := range variables {
-		if !strings.HasPrefix(v.Name(), catalog.BlobPrefix) {
-			continue
-		}
-		ch, err := catalog.Decode(v.Name(), v.Value())
-		if err != nil {
-			return nil, fmt.Errorf("list the uploads: %w", err)
-		}
-		if !seen[ch.Digest] {
-			seen[ch.Digest] = true
-			all = append(all, Blob{ch.Digest, ch.Blob.Size})
+		if d := catalog.DigestOf(v.Name()); strings.HasPrefix(v.Name(), catalog.BlobPrefix) && !isRead[d] {
+			ch, err := catalog.Decode(v.Name(), v.Value())
+			if isRead[d] = err == nil; isRead[d] {
+				all = append(all, Blob{d, ch.Blob.Size})
+			}
 		}
 	}
-	return all, nil
+	for _, d := range sorted.Keys(isRead) {
+		if !isRead[d] {
+			unreadable = append(unreadable, d.String())
+		}
+	}
+	return all, unreadable
 }
 
 // Hold keeps the masters from deleting the bytes of blobs until release is called, or the term ends.
