@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -94,13 +95,25 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 			what += " --no-unix-user"
 		} else {
 			what += " --unix-user " + *c.UnixUser
-			err = a.requireUpgraded(r.Context(), "Unix users for accounts")
+			err = a.requireUnixUsers(r.Context())
 		}
 	}
 	if err == nil {
 		err = a.change(r, change, what)
 	}
 	respond(w, answer, err)
+}
+
+// requireUnixUsers returns an error unless all machines know Unix users. If an account has a Unix user already, the cluster has passed
+// that check before, so a machine that is down no longer counts.
+func (a *API) requireUnixUsers(ctx context.Context) error {
+	err := a.requireUpgraded(ctx, "Unix users for accounts")
+	for _, account := range a.store.state().Accounts {
+		if account.UnixUser != "" && errors.Is(err, errs.Unavailable) {
+			return nil
+		}
+	}
+	return err
 }
 
 // change applies a caller's change, and writes the audit line.

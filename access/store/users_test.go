@@ -32,3 +32,18 @@ func TestUnixUserWaitsForUpgrade(t *testing.T) {
 		}
 	}
 }
+
+// TestUnixUserWhileMachineIsDown checks that a machine of an unknown release blocks only the cluster's first Unix user.
+func TestUnixUserWhileMachineIsDown(t *testing.T) {
+	for first, want := range map[string]string{"": "", "bob": "eve"} {
+		st := startWith(t, directory.SetUnixUser("bob@example.org", first))
+		g := newGuard(t, st, "")
+		api := NewAPI(st, g, nil, func(context.Context, string) error { return errs.Unavailable })
+		ctx := guard.ActingAs(t.Context(), access.Caller{User: "root", Level: access.Admin})
+		body := strings.NewReader(`{"do":"set","name":"eve@example.org","unix_user":"eve"}`)
+		g.Serve(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/users", body), access.Path{}, api.ChangeUser)
+		if got := st.state().Accounts["eve@example.org"].UnixUser; got != want {
+			t.Errorf("while bob has the Unix user %q: eve has %q, want %q", first, got, want)
+		}
+	}
+}
