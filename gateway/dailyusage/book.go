@@ -62,7 +62,7 @@ func loadBook(variables map[string][]byte) (*book, error) {
 	b := &book{days: map[api.Day]api.Teams{}, agents: map[string]*agent{}, dirty: map[string]bool{}}
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
 		if err := b.load(name, variables[name]); err != nil {
-			return nil, fmt.Errorf("the stored sums of usage can't be read; start masters of the release that wrote them: variable %q: %s: %w",
+			return nil, fmt.Errorf("the stored sums of usage can't be read; docs/operation/upgrades.md has the next step: variable %q: %s: %w",
 				name, errs.Text(err), errs.Corrupt)
 		}
 	}

@@ -96,7 +96,7 @@ func (t *tenant) checkRecords() error {
 		value := t.records.saved[name].Value()
 		switch {
 		case strings.HasPrefix(name, t.records.secret) && json.Unmarshal(value, new(secretRecord)) != nil: // its error could quote a secret
-			return fmt.Errorf("variable %s can't be read; start masters of the release that wrote it: %w", name, errs.Corrupt)
+			return fmt.Errorf("variable %s can't be read; docs/operation/upgrades.md has the next step: %w", name, errs.Corrupt)
 		case strings.HasPrefix(name, t.records.event) && json.Unmarshal(value, new(storedEvent)) != nil:
 			t.log.Error("a stored event can't be read, so the team's history lacks it", "variable", name)
 		}

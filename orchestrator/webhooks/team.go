@@ -53,7 +53,7 @@ func (t *team) load(record []byte) {
 	if err := json.Unmarshal(record, &t.core); err != nil {
 		t.core = core.Team{}
 		t.unreadable = fmt.Errorf("the stored webhooks of team %s can't be read, so it gets no messages; "+
-			"start masters of the release that wrote them: %w", t.name, errs.Corrupt)
+			"docs/operation/upgrades.md has the next step: %w", t.name, errs.Corrupt)
 		t.term.deps.Log.Error("can't load the webhooks of a team", "team", t.name, "err", err)
 		return
 	}
