@@ -108,12 +108,15 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 // that check before, so a machine that is down no longer counts.
 func (a *API) requireUnixUsers(ctx context.Context) error {
 	err := a.requireUpgraded(ctx, "Unix users for accounts")
+	if !errors.Is(err, errs.Unavailable) {
+		return err
+	}
 	for _, account := range a.store.state().Accounts {
-		if account.UnixUser != "" && errors.Is(err, errs.Unavailable) {
+		if account.UnixUser != "" {
 			return nil
 		}
 	}
-	return err
+	return fmt.Errorf("%s: %w", errs.Text(err), errs.Conflict) // After errs.Unavailable, a client says that the change may have been made.
 }
 
 // change applies a caller's change, and writes the audit line.

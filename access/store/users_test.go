@@ -41,9 +41,10 @@ func TestUnixUserWhileMachineIsDown(t *testing.T) {
 		api := NewAPI(st, g, nil, func(context.Context, string) error { return errs.Unavailable })
 		ctx := guard.ActingAs(t.Context(), access.Caller{User: "root", Level: access.Admin})
 		body := strings.NewReader(`{"do":"set","name":"eve@example.org","unix_user":"eve"}`)
-		g.Serve(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/users", body), access.Path{}, api.ChangeUser)
-		if got := st.state().Accounts["eve@example.org"].UnixUser; got != want {
-			t.Errorf("while bob has the Unix user %q: eve has %q, want %q", first, got, want)
+		w := httptest.NewRecorder()
+		g.Serve(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/users", body), access.Path{}, api.ChangeUser)
+		if got := st.state().Accounts["eve@example.org"].UnixUser; got != want || w.Code >= http.StatusInternalServerError {
+			t.Errorf("while bob has the Unix user %q: status %d, and eve has %q; want %q", first, w.Code, got, want)
 		}
 	}
 }
