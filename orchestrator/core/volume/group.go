@@ -41,10 +41,25 @@ func Group(sl *state.Slot, v *state.Version, mayGrow bool) (members []*state.Ser
 		store.Budget.Add(len(vol.Services))
 		for _, other := range members[known:] {
 			store.Budget.Add(memberSteps + len(other.Current.Volumes))
-			todo.Add(store.ResolveAll(state.ForSlot(other.Current.Volumes, other.Current.NumberIn(vol)))...)
+			number := other.Current.NumberIn(vol)
+			todo.Add(store.ResolveAll(state.ForSlot(other.Current.Volumes, number))...)
+			todo.Add(placedOwnVolumes(other, max(number, 1))...) // If all replicas mount vol, the first stands for them.
 		}
 	}
 	return members, nil
+}
+
+// placedOwnVolumes returns the per-replica and anonymous volumes of one replica that are on an agent already. The replica need not
+// have a slot yet. The result is empty for a global service, whose replicas don't follow their volumes.
+func placedOwnVolumes(s *state.Service, number int) []string {
+	if s.Current.Spec.Global || !s.HasOwnVolumes() {
+		return nil
+	}
+	sl := &state.Slot{Service: s, SlotRecord: state.SlotRecord{Number: number}}
+	return slices.DeleteFunc(slices.Clone(sl.OwnVolumes(s.Current)), func(name string) bool {
+		v := s.Store.Volumes[name]
+		return v == nil || v.Agent == ""
+	})
 }
 
 // NameQueue has the volumes that a search has found, each once. The zero value is empty.
