@@ -34,6 +34,7 @@ import (
 // These keys describe a service:
 //
 //	mount=SOURCE:TARGET[:ro|SUBPATH]   SOURCE is a volume, a /path of the host, an nfs/export, or empty for an anonymous volume
+//	tmpfs=TARGET[:OPTIONS]             a tmpfs
 //	cmd=WORD | entry=WORD              its command and its entrypoint
 //	resolved=IMAGE                     the client has found that the image "tag" stands for this one
 //	publish=NUMBER:TARGET[:udp]        0 leaves the number to the scheduler
@@ -60,6 +61,9 @@ func init() {
 		},
 	})
 	serviceKeys["mount"] = func(s *spec.Service, value string) { s.Task.Mounts = append(s.Task.Mounts, parseMount(value)) }
+	serviceKeys["tmpfs"] = func(s *spec.Service, value string) {
+		s.Task.Options = append(s.Task.Options, spec.Option{Key: "tmpfs", Value: value})
+	}
 	serviceKeys["resolved"] = func(s *spec.Service, value string) { s.Task.Image.Resolved = digestOf(value) }
 	serviceKeys["cmd"] = func(s *spec.Service, value string) { s.Task.Command = []string{value} }
 	serviceKeys["entry"] = func(s *spec.Service, value string) { s.Task.Entrypoint = []string{value} }

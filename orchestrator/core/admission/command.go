@@ -213,12 +213,19 @@ func (pl *Planner) proposeRun(p *proposal.Proposal, s *state.Service) {
 }
 
 // proposeRestart restarts the selected services, and those that follow them. A job, or another one-shot
-// command that has completed, runs again only if it was named. So does a migration that restored data lacks.
+// command that has completed, runs again only if it was named. So does a migration that restored data lacks, and a
+// service that the file lacks and that a new service may have replaced.
 func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.Service, named bool) {
 	if named && selected[0].Current.Spec.Job != nil {
 		pl.proposeRun(p, selected[0])
 		return
 	}
+	selected = slices.DeleteFunc(slices.Clone(selected), func(s *state.Service) bool {
+		if s.Unclaimed && !named {
+			p.Warn("%s is no longer in the file, and is not restarted; `mezzo restart %s` restarts it", s.Name, s.Title())
+		}
+		return s.Unclaimed && !named
+	})
 	replaced := map[string]bool{}
 	for _, s := range selected {
 		replaced[s.Name] = s.Current.Spec.Job == nil && (named || !hasCompleted(s) && s.WhyUnmigrated() == "")

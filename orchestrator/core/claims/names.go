@@ -31,8 +31,11 @@ func (c *Change) Ask(q api.DataQuestion) (answer string) {
 
 // askAboutFormerNames asks, for each former name that the file mounts, whether to rename the volume back to
 // that name. It refuses the request if whyNoRename forbids the rename.
+//
+// After a rollback, services may have the former name in their mounts already. If the file changes none of those
+// mounts, no service gets data that it lacks now, so the volume is renamed back without a question.
 func (c *Change) askAboutFormerNames() {
-	seen := map[string]bool{}
+	seen, changed := map[string]bool{}, c.namesInChangedMounts()
 	for _, claims := range c.after {
 		for _, row := range c.rows(claims) {
 			own := c.resolve(row.Name)
@@ -50,6 +53,11 @@ func (c *Change) askAboutFormerNames() {
 				c.Refuse(errs.Conflict, row.Service, "%s. This file can't rename the volume back, because %s", text, why)
 				continue
 			}
+			if !changed[row.Name] && v.HasOrAwaitsData() && v.Project == c.project() {
+				c.Warn("volume %s gets its former name %s back, and keeps its data", current, row.Name)
+				c.rename(own, row)
+				continue
+			}
 			q := api.DataQuestion{Kind: api.FormerName, Service: row.Service, Volume: own, Text: text}
 			q.Keep = "rename the volume back to " + row.Name + ", with its data"
 			if !v.HasOrAwaitsData() { // The volume was removed. askAboutSnapshots asks about its deleted data and snapshots.
@@ -60,6 +68,19 @@ func (c *Change) askAboutFormerNames() {
 			}
 		}
 	}
+}
+
+// namesInChangedMounts returns the volume names of the services that are new, or whose mounts the request changes.
+func (c *Change) namesInChangedMounts() map[string]bool {
+	names := map[string]bool{}
+	for _, after := range c.after {
+		if before := c.Store.ClaimsOfService(after.Project, after.Service); before == nil || c.isRetired(before) || !before.SameMounts(after) {
+			for _, row := range c.rows(after) {
+				names[row.Name] = true
+			}
+		}
+	}
+	return names
 }
 
 // whyNoRename returns why the file must not rename the volume v back to the name in row, or "" if it may. The

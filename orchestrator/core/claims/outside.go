@@ -1,6 +1,7 @@
 package claims
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"slices"
@@ -18,7 +19,14 @@ import (
 func (c *Change) askAboutOutside(before *state.Claims, used []spec.Mount, successors []*state.Claims) {
 	for _, was := range used {
 		keeps := func(after *state.Claims) bool { return isSameOutside(mountAt(after.Mounts, was.Target), was) }
-		if !state.WritesToPath(was) && !state.WritesToShare(was) || slices.ContainsFunc(successors, keeps) {
+		if !state.WritesToPath(was) && !state.WritesToShare(was) {
+			continue
+		}
+		if i := slices.IndexFunc(successors, keeps); i >= 0 {
+			current := cmp.Or(c.Store.ClaimsOfService(before.Project, before.Service), before)
+			if !slices.Equal(current.Mounts, successors[i].Mounts) {
+				c.askAboutCovers(state.Claim{Claims: successors[i], Mount: was}, slices.Concat(used, current.Mounts), "", locationOf(was))
+			}
 			continue
 		}
 		q := api.DataQuestion{Kind: api.LeavesData, Service: before.Service, Leave: leaveText}

@@ -151,6 +151,9 @@ func (c *Change) ask(l loss, certain bool) {
 	default:
 		c.describeHeir(&q, l, certain)
 	}
+	if s := c.Store.Service(l.was.Project, l.was.Service); c.File != nil && s.Exists() && s.Project == c.project() && c.stays(s) {
+		q.Text += ". " + s.Name + " stays in the project unless you add --prune"
+	}
 	for _, one := range l.heirs {
 		c.asked[one.Name] = true
 	}

@@ -333,7 +333,7 @@ func (pl Planner) checkNewNames(p *proposal.Proposal, job *spec.OneOff, next *sp
 	asService.Name, asService.Job, asService.Replicas = job.Service, nil, 1
 	asService.Task.DisposableVolumes = true
 	trial := proposal.New(p.Store, job.Project)
-	file := &api.Submission{Project: spec.Project{Name: job.Project}}
+	file := &api.Submission{Project: spec.Project{Name: job.Project}, Prune: true} // The question then doesn't name that flag.
 	for _, s := range cmp.Or(p.Store.Projects[job.Project], &state.Project{}).Sorted() {
 		if p.Store.Service(job.Project, job.Service) != nil { // Otherwise any of them may be the job's service under its former name.
 			file.Keep = append(file.Keep, s.Name)

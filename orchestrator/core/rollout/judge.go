@@ -109,8 +109,8 @@ func rollbackCommand(s *state.Service) string {
 	if !s.Store.Releases.Covers(s) {
 		words = append(words, s.Title())
 	}
-	if s.CanRollBack() {
-		words = append(words, s.Store.Releases.RollbackFlags(s, s.Stable())...)
+	if to := s.Previous(); to != nil {
+		words = append(words, s.Store.Releases.RollbackFlags(s, to)...)
 	}
 	return "`" + strings.Join(words, " ") + "`"
 }

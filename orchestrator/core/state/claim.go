@@ -2,7 +2,9 @@ package state
 
 import (
 	"cmp"
+	"path"
 	"slices"
+	"strings"
 
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/volumes"
@@ -75,8 +77,17 @@ func ClaimsOf(project string, s *spec.Service, replicas int) *Claims {
 	for _, m := range s.Task.Mounts {
 		c.Mounts = append(c.Mounts, spec.Mount{Kind: m.Kind, Source: m.Source, Subpath: m.Subpath, Target: m.Target, ReadOnly: m.ReadOnly})
 	}
+	for _, o := range s.Task.Options {
+		if o.Key == string(tmpfsMount) {
+			target, _, _ := strings.Cut(o.Value, ":")
+			c.Mounts = append(c.Mounts, spec.Mount{Kind: tmpfsMount, Target: path.Clean(target)})
+		}
+	}
 	return c
 }
+
+// tmpfsMount is the kind of a tmpfs in Claims.Mounts. A spec lists a tmpfs among its options, but it hides data as any mount does.
+const tmpfsMount spec.MountKind = "tmpfs"
 
 // Claims returns the claims of the service's current version.
 func (s *Service) Claims() *Claims { return ClaimsOf(s.Project, s.Current.Spec, s.Replicas) }
