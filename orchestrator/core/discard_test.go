@@ -106,7 +106,7 @@ func TestDiscardOriginsAndMigrations(t *testing.T) {
 		{"db", "", false, false},
 		{"db path=/srv", "", false, false},
 		{"db volume=data", "", true, true},
-		{"db volume=data", "down db, remove_volume data", false, true},
+		{"db volume=data", "down db, remove_volume data", true, true},
 	} {
 		w := newWorld(t, time.Unix(1e9, 0))
 		w.addAgent("a", "", 8, 8192)

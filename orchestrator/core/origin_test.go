@@ -36,4 +36,10 @@ func TestOrigins(t *testing.T) {
 			t.Errorf("after %s and a failover: got the origins %q, want %q", step.line, got, step.want)
 		}
 	}
+	other := api.Submission{Origin: &api.Origin{Dir: "/other"}}
+	other.Project.Services = []spec.Service{parseService("web")}
+	must(w.up(other))
+	if got := w.core.Origins("p"); len(got) != 1 {
+		t.Errorf("another application has taken the free name: got the origins %v, want only its own", got)
+	}
 }

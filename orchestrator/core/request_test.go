@@ -23,7 +23,7 @@ import (
 //	ask [OPTION…] SERVICE…    like plan, but shows only the questions
 //	submit [OPTION…] SERVICE…   the same, but not as a dry run
 //	try VERB [SERVICE] [OPTION…], do VERB [SERVICE] [OPTION…]   likewise for a command
-//	claims_kept               shows the removed services whose claims are stored
+//	claims_kept               shows the removed services whose claims are stored, and the projects whose directories are
 //	stored_pattern WORD       the records get a pattern that exceeds a bound in place of the word, as from an older release
 //	list_versions SERVICE FIELD…   of each api.Version
 //
@@ -48,7 +48,8 @@ func init() {
 		"try":    func(w *world, args []string) { w.requestCommand("try", args) },
 		"do":     func(w *world, args []string) { w.requestCommand("do", args) },
 		"claims_kept": func(w *world, _ []string) {
-			w.print("claims: %v", slices.DeleteFunc(sorted.Keys(w.records), func(key string) bool { return !strings.HasPrefix(key, "claims/") }))
+			isOther := func(key string) bool { return !strings.HasPrefix(key, "claims/") && !strings.HasPrefix(key, "origin/") }
+			w.print("claims: %v", slices.DeleteFunc(sorted.Keys(w.records), isOther))
 		},
 		"stored_pattern": func(w *world, args []string) {
 			for key, value := range w.records {

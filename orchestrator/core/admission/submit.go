@@ -52,8 +52,12 @@ func New(
 //
 // Errors: *proposal.Refusal.
 func (pl *Planner) Submit(sub api.Submission, by state.Author) (api.Plan, error) {
+	wasFree := pl.store.Origins(sub.Project.Name) == nil
 	plan, err := pl.ProposeSubmission(sub).ApplyAs(by)
 	if err == nil {
+		if wasFree { // The file may be another application than the one that has left deleted volumes behind.
+			pl.store.ForgetOrigins(sub.Project.Name)
+		}
 		claims.RecordFile(pl.store, &sub)
 		pl.store.AddOrigin(sub.Project.Name, sub.Origin)
 		pl.volumes.Snapshots.Retry(sub.Project.Name)

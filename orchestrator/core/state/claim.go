@@ -441,9 +441,11 @@ func (st *Store) ClaimsData(project string) bool {
 // needsClaims reports whether the claims of a project's deleted services must be kept. A deleted volume counts as data,
 // because an undelete or an import may bring the data back under the claimed name.
 func (st *Store) needsClaims(project string) bool {
-	if st.ClaimsData(project) {
-		return true
-	}
+	return st.ClaimsData(project) || st.hasTrash(project)
+}
+
+// hasTrash reports whether the trash contains a deleted volume of a project.
+func (st *Store) hasTrash(project string) bool {
 	for _, d := range st.Trash { // The order does not matter.
 		if d.Volume.Project == project {
 			return true

@@ -181,8 +181,8 @@ func dropOriginsAndMigrations(records map[string][]byte, project string) (deleti
 		case kind == "volume" && json.Unmarshal(records[key], &v) == nil && v.Project == project:
 			keepOrigins = keepOrigins || v.Kind != HostPaths && !v.External
 			keepMigrations = keepMigrations || v.Kind != HostPaths
-		case kind == "deleted" && json.Unmarshal(records[key], &deleted) == nil:
-			keepMigrations = keepMigrations || deleted.Volume.Project == project
+		case kind == "deleted" && json.Unmarshal(records[key], &deleted) == nil && deleted.Volume.Project == project:
+			keepOrigins, keepMigrations = true, true
 		case kind == "migration" && strings.HasPrefix(name, project+"/"):
 			deletions = append(deletions, effect.Record{Key: key})
 		}

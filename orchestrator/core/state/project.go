@@ -113,9 +113,14 @@ func (p *Project) NamesFor(t *spec.Task) (names []string) {
 	return slices.Clone(names[:min(len(names), request.MaxProjectNames)])
 }
 
-// Origins returns the directories from which a project was submitted, the oldest first. The caller must not modify
-// the result.
-func (st *Store) Origins(project string) []api.Origin { return st.origins[project] }
+// Origins returns the directories from which a project was submitted, the oldest first. The result is empty if the
+// project's name is free, as when only deleted volumes are left. The caller must not modify the result.
+func (st *Store) Origins(project string) []api.Origin {
+	if st.origins[project] == nil || !st.holdsName(project) {
+		return nil
+	}
+	return st.origins[project]
+}
 
 // ProjectsFrom finds the projects that were submitted from the same directory as o, or from the same path in
 // another clone of its repository. The result maps each project's name to whether it is an instance, that is,
@@ -154,24 +159,36 @@ func (st *Store) AddOrigin(project string, o *api.Origin) {
 	st.Journal.Put("origin/"+project, next)
 }
 
-// DropOrigins deletes a project's origins once the project has no services and no volumes left. Host paths and
-// external volumes don't count, but a volume of another project does if a deleted service still claims to write to it.
+// DropOrigins deletes a project's origins once the project has no services and no volumes left, not even in the trash.
+// A deleted volume may come back, and a later rename of the project must then still ask about it.
 func (st *Store) DropOrigins(project string) {
-	if st.origins[project] == nil || st.Projects[project] != nil {
-		return
+	if st.origins[project] != nil && !st.holdsName(project) && !st.hasTrash(project) {
+		st.ForgetOrigins(project)
+	}
+}
+
+// ForgetOrigins deletes a project's origins, if it has any.
+func (st *Store) ForgetOrigins(project string) {
+	if st.origins[project] != nil {
+		delete(st.origins, project)
+		st.Journal.Put("origin/"+project, nil)
+	}
+}
+
+// holdsName reports whether a project has services or volumes, so that no other application may take its name. Host paths and
+// external volumes don't count, but a volume of another project does if a deleted service still claims to write to it.
+func (st *Store) holdsName(project string) bool {
+	if st.Projects[project] != nil {
+		return true
 	}
 	for _, v := range st.Volumes {
 		if v.Project == project && !v.IsHostPaths() && !v.External {
-			return
+			return true
 		}
 	}
 	isWritten := func(row Claim) bool {
 		v := st.Lookup(row.Name)
 		return !row.Mount.ReadOnly && v.HasData() && !v.External
 	}
-	if slices.ContainsFunc(st.DownClaims(project), func(c *Claims) bool { return slices.ContainsFunc(st.Expand(c), isWritten) }) {
-		return
-	}
-	delete(st.origins, project)
-	st.Journal.Put("origin/"+project, nil)
+	return slices.ContainsFunc(st.DownClaims(project), func(c *Claims) bool { return slices.ContainsFunc(st.Expand(c), isWritten) })
 }

@@ -81,6 +81,7 @@ func (d *Deleted) Forget() {
 	d.store.Journal.Put("deleted/"+d.Name(), nil)
 	d.store.dropMigrations(d.Volume.Project)
 	d.store.releaseNeedlessClaims(d.Volume.Project)
+	d.store.DropOrigins(d.Volume.Project)
 }
 
 // AddDeleted adds a copy of v's record to the trash, where it expires after TrashTime. It does not remove v itself;
