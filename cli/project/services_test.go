@@ -215,6 +215,29 @@ func TestSuccessNeedsServedSites(t *testing.T) {
 	}
 }
 
+// TestAwaitsProxies checks that a command that replaces the team's own proxy does not end before an agent serves the sites.
+func TestAwaitsProxies(t *testing.T) {
+	blocked := sites.Proxy{Problem: "another program had port 443"}
+	remove, update := services.Change{Action: services.Remove}, services.Change{Action: services.Update}
+	unpublish := services.Change{Action: services.Update, Differences: []services.Difference{{Field: "ports"}}}
+	for i, row := range []struct {
+		change  services.Change
+		proxies []sites.Proxy
+		want    bool
+	}{
+		{remove, []sites.Proxy{blocked}, true},
+		{unpublish, []sites.Proxy{blocked, {Off: true}}, true},
+		{remove, []sites.Proxy{blocked, {Serving: true}}, false},
+		{remove, []sites.Proxy{{Off: true}}, false},
+		{update, []sites.Proxy{blocked}, false},
+		{update, []sites.Proxy{{}, {Serving: true}}, true},
+	} {
+		if got := awaitsProxies(&services.Plan{Changes: []services.Change{row.change}}, row.proxies); got != row.want {
+			t.Errorf("row %d: got %t", i, got)
+		}
+	}
+}
+
 // TestRepeatedUpReportsRollback checks the exit code of a command that only waits for the rollout of an earlier one.
 func TestRepeatedUpReportsRollback(t *testing.T) {
 	plan := &services.Plan{Changes: []services.Change{{Service: "web", Action: services.Unchanged, Version: 2}}}
