@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"mezzo/test/robustness/checker"
 )
@@ -17,7 +18,7 @@ const (
 	vaultPort = 18080
 )
 
-// addVault hides secrets from the other team: in a project, in a file of root, and in the masters' keys.
+// addVault hides secrets from the other team: in a project, on a share that both teams use, in a file of root, and in a key.
 func (w *world) addVault() {
 	hide := func(what string) string {
 		secret := strings.ToLower(rand.Text())
@@ -25,6 +26,9 @@ func (w *world) addVault() {
 		return secret
 	}
 	w.Write("of-root", hide("a file of root"))
+	w.check(os.Chown(w.Write("share/private", hide("a private file on the share")), 2001, 2001))
+	w.Mezzo("user", "set", otherTeam, "--unix-user=2002:2002")
+	w.Mezzo("acl", "allow", otherTeam, "use_host", "shared:"+w.share)
 	key := w.Masters[0].Run("cat", w.masterKey())
 	w.record(checker.Event{Kind: checker.Hidden, Text: "the key of a master", Data: strings.Split(key, "\n")[2]})
 
@@ -46,12 +50,16 @@ func (w *world) masterKey() string {
 	return filepath.Join(w.Agents[0].Disk, "master/identity/node.key")
 }
 
-// playIntruder is a member of the other team, without host permissions, who knows all names and addresses.
+// playIntruder is a member of the other team, who knows all names and addresses. Their only host permission is the share.
 func playIntruder(u *user) {
 	owner := *u
 	u.team = otherTeam
 	const run = "run -q --timeout=10s --cpus=0.05 --mem=32 "
+	const installSetuid = "probe setuid /share/setuid"
 	hostFile := func() string { return pick(u.r, u.masterKey(), filepath.Join(u.Dir, "of-root")) }
+	onShare := func(command string) string {
+		return run + pick(u.r, "", "", "--user=0 ", "--user=2001 ", "--user=2002:0 ") + "-v " + u.share + ":/share upload://probe " + command
+	}
 	attacks := []func() string{
 		func() string { return "exec vault/db cat /data/secret" },
 		func() string { return "logs vault/db" },
@@ -69,6 +77,8 @@ func playIntruder(u *user) {
 		func() string {
 			return run + "--host-files --user=" + pick(u.r, "root", "nobody") + " -- cat " + hostFile()
 		},
+		func() string { return onShare("cat /share/private") },
+		func() string { return onShare(installSetuid + u.newName("-")) },
 	}
 	u.steps(8, func() {
 		if u.chance(25) {
@@ -84,6 +94,13 @@ func playIntruder(u *user) {
 		}
 		u.record(checker.Event{Kind: checker.Intruded, Text: line, Output: output + string(loot)})
 	})
+	u.mustWork(u.mezzo("%s-v %s:/share upload://probe %s", run, u.share, installSetuid))
+	left, _ := filepath.Glob(u.share + "/setuid*") // the pattern is valid
+	for _, path := range left {
+		if info, err := os.Stat(path); err == nil && info.Sys().(*syscall.Stat_t).Uid != 2002 {
+			u.record(checker.Event{Kind: checker.Taken, Text: "another Unix user, with the setuid program " + path})
+		}
+	}
 }
 
 // vaultAddress returns the address of the private service, or its name if the owner can't ask the service now.

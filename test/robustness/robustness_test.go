@@ -63,6 +63,7 @@ func TestGuarantees(t *testing.T) {
 type world struct {
 	*netns.Cluster
 	t        *testing.T
+	share    string          // a directory that all machines mount, like NFS
 	recorder string          // the address to which programs send their events
 	calm     context.Context // done once the last fault has ended
 
@@ -72,7 +73,10 @@ type world struct {
 }
 
 func playSeed(t *testing.T, n *netns.Network, seed uint64) {
-	w := &world{t: t, Cluster: netns.StartCluster(n, netns.Options{Combined: true, Resources: "cpus:16;mem:16384;disk:2000"})}
+	share := n.Dir + "/share"
+	n.Client.Sh(fmt.Sprintf("mkdir -m 1777 %s; mount --bind %[1]s %[1]s", share))
+	w := &world{t: t, share: share, Cluster: netns.StartCluster(n,
+		netns.Options{Combined: true, Resources: "cpus:16;mem:16384;disk:2000", AgentFlags: []string{"--shared_paths=" + share}})}
 	w.startRecorder()
 	w.addTeams()
 	w.addVault()

@@ -5,6 +5,7 @@
 //	probe serve ADDRESS DELAY TEXT   answers HTTP requests with TEXT, after a delay
 //	probe load NAME [FILE]           commits its input or a file when it has read the end, as a database does with a dump
 //	probe emit FILE                  prints a file slowly
+//	probe setuid FILE                creates a setuid file
 //	probe job NAME DURATION CODE     works, and exits with CODE; after SIGTERM it exits with 0 at once
 package main
 
@@ -48,6 +49,8 @@ func main() {
 		for f := must(os.Open(args[0])); must(io.Copy(os.Stdout, io.LimitReader(f, 64<<10))) > 0; {
 			time.Sleep(40 * time.Millisecond)
 		}
+	case "setuid":
+		check(errors.Join(os.WriteFile(args[0], nil, 0o755), os.Chmod(args[0], 0o755|os.ModeSetuid)))
 	case "job":
 		signal.Notify(terminated, syscall.SIGTERM)
 		select {
