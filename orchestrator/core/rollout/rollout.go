@@ -152,7 +152,7 @@ func AwaitDependencies(s *state.Service) {
 		Release(s)
 	case !r.InProgress():
 	case failed:
-		failWait(s, fmt.Sprintf("it depends on %s, which has failed", d.Service))
+		failWait(s, fmt.Sprintf("it depends on %s, which %s", d.Service, on.Failure()))
 	case on.Working || s.WhyCannotLaunch() != "": // The other service has its own deadline.
 		s.RestartDeadline()
 	case s.DueOrRequeue(r.Deadline()):

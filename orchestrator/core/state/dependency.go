@@ -15,6 +15,7 @@ type DependencyStatus struct {
 	Working                     bool      // the service's rollout is in progress
 	Failed                      time.Time // when the rollout failed; zero if it has not
 	Down                        bool      // the service has failed and will not recover by itself
+	Removed                     bool      // the project no longer contains the service; Down is set too
 	Presence                    Presence  // included so that a change wakes the dependents that wait after a reboot
 }
 
@@ -62,6 +63,14 @@ func (s *Service) Presence(counts func(*Task) bool) (furthest Presence) {
 	return furthest
 }
 
+// Failure says why a dependency that Dependency reports as failed can't be met, to follow "depends on db, which".
+func (d DependencyStatus) Failure() string {
+	if d.Removed {
+		return "was removed; `mezzo up` deploys both from your file"
+	}
+	return "has failed"
+}
+
 // meets reports whether a service with this status satisfies a dependent's condition. A completed service satisfies
 // every condition.
 func (d DependencyStatus) meets(until spec.Until) bool {
@@ -76,16 +85,16 @@ func (d DependencyStatus) meets(until spec.Until) bool {
 }
 
 // Dependency returns the dependency that keeps the service from starting, with the status of the service that it
-// names. d is nil if there is nothing to wait for. If a required dependency has failed, Dependency returns that
-// one, with failed set. Otherwise it returns the first dependency that is not met yet. An optional dependency is
-// ignored if it is missing or has failed.
+// names. d is nil if there is nothing to wait for. If a required dependency has failed or was removed, Dependency
+// returns that one, with failed set. Otherwise it returns the first dependency that is not met yet. An optional
+// dependency is ignored if it is missing or has failed.
 func (s *Service) Dependency() (d *spec.Dependency, on DependencyStatus, failed bool) {
 	for i := range s.Current.Spec.DependsOn {
 		next := &s.Current.Spec.DependsOn[i]
 		other := s.Parent.Services[next.Service]
 		if !other.Exists() {
-			if !next.Optional && d == nil {
-				d = next
+			if !next.Optional {
+				return next, DependencyStatus{Down: true, Removed: true}, true
 			}
 			continue
 		}

@@ -94,8 +94,9 @@ func TestFirstMissingDependencyIsNamed(t *testing.T) {
 		s.DependsOn = []spec.Dependency{{Service: "extra", Optional: true}, {Service: "first"}, {Service: "second"}, {Service: "starting"}}
 	})
 	web.Rollout.Started = x.Now
-	d, _, _ := web.Dependency()
-	x.expect("waits for", d.Service, "first")
+	d, _, failed := web.Dependency()
+	x.expect("names", d.Service, "first")
+	x.expect("fails", failed, true)
 }
 
 func TestReplicasAfterAnUpdate(t *testing.T) {

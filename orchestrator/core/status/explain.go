@@ -112,7 +112,7 @@ func retrying(s *state.Service, next string) Message {
 
 // explainHalt reports whether something keeps the whole service from working toward its version, and describes that.
 func explainHalt(s *state.Service) (text string, halted bool) {
-	switch d, _, failed := s.Dependency(); {
+	switch d, on, failed := s.Dependency(); {
 	case s.Removed && s.HasActiveSlot():
 		return cmp.Or(handover.Of(s).Explain(), "waits until the services that depend on it have stopped"), true
 	case s.Removed:
@@ -121,7 +121,7 @@ func explainHalt(s *state.Service) (text string, halted bool) {
 		_, message := describeStopped(s)
 		return cmp.Or(s.FreezeReason, message), true
 	case !s.Rollout.Released() && failed:
-		return fmt.Sprintf("waits for %s, which has failed", d.Service), true
+		return fmt.Sprintf("waits for %s, which %s", d.Service, on.Failure()), true
 	case !s.Rollout.Released() && d != nil:
 		return fmt.Sprintf("waits until %s is %s", d.Service, d.Until), true
 	case s.FreezeReason != "":
