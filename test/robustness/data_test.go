@@ -62,7 +62,7 @@ type dataUser struct {
 func playData(u *user) {
 	d := &dataUser{user: u}
 	d.addDatabase()
-	if u.chance(50) {
+	if u.chance(70) {
 		d.file.backup = d.file.databases[0].mounts[0].source
 	}
 	d.up(nil, false)
@@ -70,8 +70,11 @@ func playData(u *user) {
 		d.detach = " -d"
 	}
 	edits := sample(u.r, 2, 5, slices.Sorted(maps.Keys(dataEdits))...)
+	if u.chance(50) {
+		edits = append(edits, "add or drop a named volume") // the most common edit of a mount
+	}
 	commands := sample(u.r, 1, 4, slices.Sorted(maps.Keys(dataCommands))...)
-	breaks := pick(u.r, 0, 20, 50)
+	breaks := pick(u.r, 0, 30, 60)
 	u.steps(6, func() {
 		if u.chance(60) {
 			d.up(sample(u.r, 0, 2, edits...), u.chance(breaks))

@@ -42,28 +42,38 @@ func playStreams(u *user) {
 	u.writeCompose(u.name, object{"db": u.service("sleep 9999")}, nil)
 	up := func() result { return u.mezzo("up") }
 	up()
-	transfers := []func(*user, string, accident) result{
-		func(u *user, name string, a accident) result { return u.send("exec db probe load "+name, name, a) },
-		func(u *user, name string, a accident) result { return u.send("run -q -i db probe load "+name, name, a) },
-		func(u *user, name string, a accident) result { return u.fetch("exec db probe emit "+payload, name, a) },
-		func(u *user, name string, a accident) result {
-			return u.fetch("run -q db probe emit "+payload, name, a)
-		},
-		(*user).copyIn,
-		(*user).copyOut,
+	// Each transfer meets each accident that can happen to it, in a random order.
+	var attempts, calmAttempts []func(name string) result
+	add := func(transfer func(name string, a accident) result, accidents ...accident) {
+		for _, a := range append(accidents, noAccident) {
+			attempts = append(attempts, func(name string) result { return transfer(name, a) })
+		}
+		calmAttempts = append(calmAttempts, attempts[len(attempts)-1])
 	}
+	for _, command := range []string{"exec", "run -q -i"} {
+		add(func(name string, a accident) result { return u.send(command+" db probe load "+name, name, a) }, inputBreaks, killed, terminated)
+		add(func(name string, a accident) result { return u.fetch(command+" db probe emit "+payload, name, a) }, terminated)
+	}
+	add(u.copyIn, terminated)
+	add(u.copyOut, terminated)
 	begin := func() string {
 		name := u.newName("transfer")
 		u.record(checker.Event{Kind: checker.Sending, Name: name, Data: digest(payloadBytes())})
 		return name
 	}
-	u.steps(10, func() {
-		transfer := pick(u.r, append(transfers, transfers[0])...)
-		transfer(u, begin(), pick(u.r, noAccident, noAccident, inputBreaks, inputBreaks, killed, terminated))
-	})
+	for first := true; first || !u.isCalm(); first = false {
+		for _, i := range u.r.Perm(len(attempts)) {
+			if attempts[i](begin()).code != 0 {
+				<-time.After(500 * time.Millisecond)
+			}
+			if !first && u.isCalm() {
+				break
+			}
+		}
+	}
 	u.finish(up)
-	for _, transfer := range transfers {
-		u.mustWork(transfer(u, begin(), noAccident))
+	for _, attempt := range calmAttempts {
+		u.mustWork(attempt(begin()))
 	}
 }
 
