@@ -52,16 +52,29 @@ func (p *Policy) HasAllPowers(c Caller) bool {
 	return p.AllowsAllObjects(c, UseHost) && p.AllowsAllObjects(c, RunTasks) && p.AllowsAllObjects(c, PublishPorts)
 }
 
-// Lacks returns the denial of one of the powers, and false if c has all of them. Every user in the grant counts, because
-// the task can start further processes, and its image can name any user.
+// Lacks returns the denial of one of the powers, and false if c has all of them.
 func (p *Policy) Lacks(c Caller, powers Powers) (denial Decision, found bool) {
+	if d, found := p.LacksPermission(c, powers); found {
+		return d, true
+	}
+	return p.LacksIdentity(c, powers)
+}
+
+// LacksIdentity is the part of Lacks that compares the Unix user of c with that of the task.
+func (p *Policy) LacksIdentity(c Caller, powers Powers) (denial Decision, found bool) {
+	if !powers.TouchesFiles() {
+		return Decision{}, false
+	}
+	return p.actsAsOther(c, powers.Grant.GetUnixUser())
+}
+
+// LacksPermission is the part of Lacks that asks the rules. Every user in the grant counts, because the task can start further
+// processes, and its image can name any user.
+func (p *Policy) LacksPermission(c Caller, powers Powers) (denial Decision, found bool) {
 	for _, n := range powers.Held() {
 		if d := p.Decide(c, n); !d.Allowed {
 			return d, true
 		}
-	}
-	if d, found := p.actsAsOther(c, powers.Grant.GetUnixUser()); found && powers.TouchesFiles() {
-		return d, true
 	}
 	if p.AllowsAllObjects(c, RunTasks) {
 		return Decision{}, false

@@ -7,6 +7,9 @@
 //
 // Moving the tag needs the powers of both services.
 //
+// A task's Unix user is such a power too, but nobody gets it by writing to shared storage, because the modes of the files keep Unix
+// users apart there.
+//
 // A job that has ended is no obstacle, although a retry could start it again. But a change that would have needed its powers
 // exposes it, and the scheduler then no longer retries it.
 //
@@ -26,6 +29,7 @@ import (
 	"mezzo/api/mesos/secrets"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/mezzo/shares"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/api/wire/grant"
@@ -211,11 +215,24 @@ type Review struct {
 	// retries follows the volumes of ended jobs too, and has followsEnded set. All that it has seen is harmless. It may be nil.
 	retries      *Review
 	followsEnded bool
+
+	// identities finds the holders whose Unix user a change gives away, and has skipsShares set. It may be nil.
+	identities  *Review
+	skipsShares bool
 }
 
 // Review begins the check of a request of c.
 func (x *Index) Review(p *access.Policy, c access.Caller) *Review {
 	return &Review{index: x, policy: p, caller: c, seen: map[*Holder]bool{}, visited: map[string]bool{}}
+}
+
+// withoutShares returns r.identities, and creates it if necessary.
+func (r *Review) withoutShares() *Review {
+	if r.identities == nil {
+		r.identities = r.index.Review(r.policy, r.caller)
+		r.identities.skipsShares = true
+	}
+	return r.identities
 }
 
 // reach returns the new holders among the controlled ones, the users of the volumes, and all that those reach.
@@ -230,6 +247,9 @@ func (r *Review) reach(controlled []*Holder, volumes []string) (all []*Holder) {
 	}
 	visit := func(volumes []string) {
 		for _, volume := range volumes {
+			if r.skipsShares && shares.Is(volume) {
+				continue
+			}
 			for _, key := range foundAs(volume) {
 				if !r.visited[key] {
 					r.visited[key] = true
@@ -251,21 +271,30 @@ func (r *Review) reach(controlled []*Holder, volumes []string) (all []*Holder) {
 // Holders returns an errs.Forbidden, with the fix, unless the caller has the powers of all holders that the controlled ones
 // reach. what names the change, such as "secret db-password".
 func (r *Review) Holders(what string, controlled ...*Holder) error {
-	return r.check(what, r.reach(controlled, nil))
+	return r.check(what, controlled, nil)
 }
 
 // Volume is like Holders for the users of a volume.
-func (r *Review) Volume(what, name string) error { return r.check(what, r.reach(nil, []string{name})) }
+func (r *Review) Volume(what, name string) error { return r.check(what, nil, []string{name}) }
 
-func (r *Review) check(what string, reached []*Holder) error {
+func (r *Review) check(what string, controlled []*Holder, volumes []string) error {
+	if err := r.refuse(what, r.reach(controlled, volumes), r.policy.LacksPermission); err != nil || r.policy.UnixUser(r.caller) == "" {
+		return err
+	}
+	identities := r.withoutShares()
+	return identities.refuse(what, identities.reach(controlled, volumes), r.policy.LacksIdentity)
+}
+
+// refuse returns an error for the first of the reached holders for which lacks finds a denial.
+func (r *Review) refuse(what string, reached []*Holder, lacks func(access.Caller, access.Powers) (access.Decision, bool)) error {
 	h := r.firstExceeding(fmt.Sprintf("%s by %s", what, r.caller), reached, func(h *Holder) bool {
-		_, lacks := r.policy.Lacks(r.caller, h.possiblePowers())
-		return lacks
+		_, found := lacks(r.caller, h.possiblePowers())
+		return found
 	})
 	if h == nil {
 		return nil
 	}
-	d, _ := r.policy.Lacks(r.caller, h.possiblePowers())
+	d, _ := lacks(r.caller, h.possiblePowers())
 	return fmt.Errorf("%s (%.200s has that host permission, and %s would affect it)%s: %w", d, h.Name, what, d.Fix(), errs.Forbidden)
 }
 
@@ -288,7 +317,7 @@ func (r *Review) firstExceeding(what string, reached []*Holder, exceeds func(*Ho
 		}
 		if r.retries == nil {
 			r.retries = r.index.Review(nil, access.Caller{})
-			r.retries.followsEnded = true
+			r.retries.followsEnded, r.retries.skipsShares = true, r.skipsShares
 		}
 		if slices.ContainsFunc(r.retries.reach([]*Holder{h}, nil), isThreat) {
 			exposed[h.Ended] = what
@@ -308,11 +337,14 @@ func (x *Index) Exceeding(g *grant.Grant, volumes []string) *Holder {
 		return n.Action != access.UseHost || !g.Allows(n.Object.Value) && g.EnclosingPath(n.Object.Value, "/") == ""
 	}
 	r := x.Review(nil, access.Caller{})
-	return r.firstExceeding("the retry of a job with fewer host permissions that writes to a volume",
-		r.reach(nil, volumes), func(h *Holder) bool {
-			return slices.ContainsFunc(h.possiblePowers().Held(), exceeds) || !g.Covers(&grant.Grant{Users: h.Grant.GetUsers()}) ||
-				h.TouchesFiles() && !g.CanActAs(h.Grant)
-		})
+	const what = "the retry of a job with fewer host permissions that writes to a volume"
+	if h := r.firstExceeding(what, r.reach(nil, volumes), func(h *Holder) bool {
+		return slices.ContainsFunc(h.possiblePowers().Held(), exceeds) || !g.Covers(&grant.Grant{Users: h.Grant.GetUsers()})
+	}); h != nil {
+		return h
+	}
+	r = r.withoutShares()
+	return r.firstExceeding(what, r.reach(nil, volumes), func(h *Holder) bool { return h.TouchesFiles() && !g.CanActAs(h.Grant) })
 }
 
 // CheckInputs is like Review.Holders for the holders that use some inputs.
@@ -320,11 +352,16 @@ func (x *Index) CheckInputs(p *access.Policy, c access.Caller, kind access.Input
 	r := x.Review(p, c)
 	for _, name := range names {
 		what := strings.TrimSpace(fmt.Sprintf("changing the %s %.200s", kind, name))
-		holders := x.Using(kind, name)
-		if project, _, isVariable := spec.ParseVariableSecret(name); isVariable && kind == access.SecretInput {
-			holders = slices.Concat(holders, x.OfProject(project)) // the next submission may give it to any of them
+		var err error
+		switch project, _, isVariable := spec.ParseVariableSecret(name); {
+		case kind == access.VolumeInput:
+			err = r.Volume(what, name)
+		case kind == access.SecretInput && isVariable: // the next submission may give it to any service of the project
+			err = r.Holders(what, slices.Concat(x.Using(kind, name), x.OfProject(project))...)
+		default:
+			err = r.Holders(what, x.Using(kind, name)...)
 		}
-		if err := r.Holders(what, holders...); err != nil {
+		if err != nil {
 			return err
 		}
 	}

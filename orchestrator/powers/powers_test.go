@@ -94,6 +94,46 @@ func TestTaskWithoutImage(t *testing.T) {
 	}
 }
 
+// TestUnixUsersOnOneShare checks that colleagues with different Unix users can write to the same storage, whose modes keep them apart.
+// A volume has no such modes.
+func TestUnixUsersOnOneShare(t *testing.T) {
+	const share = "shared:/mnt/lab"
+	rules, err := access.ParseRules([]byte(`{"use_host": [{"principals": {"type": "ANY"}, "features": {"values": ["` + share + `"]}}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	policy := access.NewPolicy(rules).WithUnixUsers(map[string]string{"ann": "ann", "bob": "bob"})
+	ann, bob := access.Caller{Principal: "ann", Level: access.Member}, access.Caller{Principal: "bob", Level: access.Member}
+	holder := func(c access.Caller, name, fields string) Holder {
+		info := container(t, name, volume(name+":/own")+fields)
+		source := &v1.Volume_Source_DockerVolume{Driver: new("mezzo"), Name: new(share)}
+		info.Volumes = []*v1.Volume{{Source: &v1.Volume_Source{Type: v1.Volume_Source_DOCKER_VOLUME.Enum(), DockerVolume: source}}}
+		return NewHolder("lab", &v1.TaskInfo{Name: &name, Container: info}, policy.Grant(c))
+	}
+	ended := holder(ann, "ended", "")
+	ended.Ended = "job-1"
+	holders := []Holder{holder(ann, "anns", ""), holder(bob, "bobs", ""), ended}
+	x := NewIndex(holders)
+	if err := errors.Join(
+		x.CheckInputs(policy, bob, access.VolumeInput, share, "bobs"), x.CheckInputs(policy, bob, access.TagInput, "bobs:latest"),
+	); err != nil {
+		t.Errorf("bob changes the share, and what only his own task uses: %v", err)
+	}
+	if h := x.Exceeding(policy.Grant(bob), []string{share}); h != nil || len(x.Exposed) > 0 {
+		t.Errorf("bob's retry reaches %v, and ann can no longer retry %v", h, x.Exposed)
+	}
+	if err := x.CheckInputs(policy, bob, access.VolumeInput, share, "anns"); !errors.Is(err, errs.Forbidden) {
+		t.Errorf("bob writes to the volume of ann's task: %v", err)
+	}
+	if x.Exceeding(policy.Grant(bob), []string{share, "anns"}) == nil {
+		t.Error("bob's retry may write to the volume of ann's task")
+	}
+	x = NewIndex(append(holders, holder(ann, "runner", " privileged: true")))
+	if err := x.CheckInputs(policy, bob, access.VolumeInput, share); !errors.Is(err, errs.Forbidden) {
+		t.Errorf("bob writes to the share of a privileged task: %v", err)
+	}
+}
+
 // TestCostOfManyInputs checks all volumes of a chain, as `mezzo volumes protect --all` does.
 func TestCostOfManyInputs(t *testing.T) {
 	const n = 300
