@@ -2,6 +2,7 @@ package access_test
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -258,6 +259,24 @@ func TestNestedLaunch(t *testing.T) {
 		}
 		if got != row.want {
 			t.Errorf("%s in %s, %s: %v, want %v (%v)", row.call, row.parent, row.command, got, row.want, needs)
+		}
+	}
+}
+
+// TestSessionAsRoot checks that a member may name root in any spelling, but only in a container that runs as root.
+func TestSessionAsRoot(t *testing.T) {
+	for parent, want := range map[string]bool{"privileged": true, "image": false, "unknown": false} {
+		for _, user := range []string{"root", "0", "0:0"} {
+			needs, _ := access.AgentCall(&agent.Call{
+				Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(),
+				LaunchNestedContainerSession: &agent.Call_LaunchNestedContainerSession{
+					ContainerId: &v1.ContainerID{Value: new("x"), Parent: &v1.ContainerID{Value: &parent}}, Command: &v1.CommandInfo{User: &user},
+				},
+			}, fakeState{})
+			asksForUser := slices.ContainsFunc(needs, func(n access.Need) bool { return n.Action == access.LaunchNestedSessionsAsUser })
+			if asksForUser == want {
+				t.Errorf("the user %s in the container %s needs %v", user, parent, needs)
+			}
 		}
 	}
 }

@@ -121,7 +121,8 @@ func onLaunch(
 				needs = append(needs, n)
 			}
 		}
-		if user != "" && user != outermost.Value { // Value is that container's user
+		isSame := user == outermost.Value || outermost.Value == "root" && isRoot(user) // Value is that container's user
+		if user != "" && !isSame {
 			object := Object{Value: canonicalUser(user), Owner: outermost.Owner, Container: outermost.Container}
 			needs = append(needs, Need{Action: userAction, Object: object})
 		}

@@ -108,6 +108,8 @@ func (d Decision) remedy() string {
 			return intro + "mezzo user set " + login + " --access member; the account must also be in the task's team"
 		}
 		return intro + "mezzo user set " + login + " --access member && mezzo team join " + d.team() + " " + login
+	case a == LaunchNestedSessionsAsUser: // the caller has named that user
+		return "; run the command as the task's own user" + d.Fix()
 	case d.describesOthers(): // a rule would have to name what the caller may not learn
 		return ""
 	case d.need.Object.Value == "":

@@ -97,6 +97,10 @@ func TestRefusal(t *testing.T) {
 		{Viewer, Need{Action: AttachContainersOutput, Object: Object{Value: "db", Owner: "team:shop", Container: "c"}},
 			"ann may not read the output of this task: this account has the access level viewer" + intro +
 				"user set ann --access member; the account must also be in the task's team"},
+		// The caller has named this user itself.
+		{Member, Need{Action: LaunchNestedSessionsAsUser, Object: Object{Value: "root", Owner: "team:default", Container: "c"}},
+			"ann may not run commands as this user: this account has the access level member; run the command as the task's own user" + intro +
+				"acl allow ann launch_nested_container_sessions_as_user root"},
 	} {
 		if got := p.Decide(Caller{Principal: "ann", Level: row.level}, row.need).Refusal(); got != row.want {
 			t.Errorf("got  %s\nwant %s", got, row.want)
