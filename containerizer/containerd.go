@@ -173,7 +173,7 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 		return 0, "", explainRuntime(errgrpc.ToNative(err), ctr.spec.Process.Args[0])
 	}
 	learnFilter(filepath.Join(e.runtimeDir(), string(ctr.id)))
-	if err := lookUpCommand(resp.Pid, ctr.spec.Process); err != nil {
+	if err := lookUpCommand(resp.Pid, ctr.spec.Process, ctr.labels); err != nil {
 		return 0, "", err
 	}
 	if ctr.image != "" {

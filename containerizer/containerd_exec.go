@@ -80,7 +80,7 @@ func (e *containerdEngine) exec(
 			return nil, err
 		}
 	}
-	if err := lookUpCommand(rec.pid, procSpec); err != nil {
+	if err := lookUpCommand(rec.pid, procSpec, rec.labels); err != nil {
 		return nil, err
 	}
 	p.lifeline, err = e.cfg.initDir(rec.id).openLifeline(p.id)

@@ -16,13 +16,24 @@ import (
 // whose first process is pid. The runtime makes this check only for the program that it starts
 // itself, which is the init.
 //
+// A container whose labels name a Unix user is searched with that user's permissions, so that the answer reveals nothing about
+// other people's directories.
+//
 // In doubt it returns nil. If the init then can't run the program, it prints why and exits with 126 or 127.
-func lookUpCommand(pid uint32, p *specs.Process) error {
+func lookUpCommand(pid uint32, p *specs.Process, labels map[string]string) error {
 	root, err := unix.Open(fmt.Sprintf("/proc/%d/root", pid), unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil
 	}
 	defer unix.Close(root)
+	if labels[labelUnixUser] != "" {
+		return asUser(p.User, func() error { return lookUpInRoot(root, p) })
+	}
+	return lookUpInRoot(root, p)
+}
+
+// lookUpInRoot is lookUpCommand for the opened root directory of a container.
+func lookUpInRoot(root int, p *specs.Process) error {
 	name := p.Args[0]
 	exists := false
 	for _, file := range tinyinit.Candidates(name, p.Env) {

@@ -175,8 +175,17 @@ func (c *Containerizer) enterAsUnixUser(s *Spec, p *specs.Process) {
 // a symlink leads nowhere that the user could not go anyway.
 func descendAs(u *speccheck.UnixUser, dir *os.File, m Mount) (f *os.File, err error) {
 	defer dir.Close()
-	err = setns.OnSpareThread(func() (err error) {
-		groups := u.Groups()
+	err = asUser(u.User, func() (err error) {
+		f, err = descend(dir, m)
+		return err
+	})
+	return f, err
+}
+
+// asUser calls do on a thread that has only the permissions of u on files. The IDs are those of the host.
+func asUser(u specs.User, do func() error) error {
+	return setns.OnSpareThread(func() error {
+		groups := append([]uint32{u.GID}, u.AdditionalGids...)
 		// The wrapper of setgroups would change all threads.
 		if _, _, e := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0); e != 0 {
 			return os.NewSyscallError("setgroups", e)
@@ -186,10 +195,8 @@ func descendAs(u *speccheck.UnixUser, dir *os.File, m Mount) (f *os.File, err er
 			return err
 		}
 		if now, _ := unix.SetfsuidRetUid(-1); now != int(u.UID) { // setfsuid reports no failure
-			return fmt.Errorf("can't act as the user %s", u.Name)
+			return fmt.Errorf("can't act as the user with the UID %d", u.UID)
 		}
-		f, err = descend(dir, m)
-		return err
+		return do()
 	})
-	return f, err
 }

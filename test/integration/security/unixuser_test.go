@@ -129,6 +129,7 @@ func (l lab) checkJobs() {
 	}
 	l.ann.Fails(onHost+"--user 2002 -- true", onlyAnn)
 	l.ann.Fails(onShare+"-w /mnt/lab/bob/open upload://box cat file", "permission denied")
+	l.ann.Fails(onHost+"-- /mnt/lab/bob/open/missing", "permission denied")
 	l.ann.Fails(onShare + "-v scratch:/mnt/lab/bob/new upload://box true") // The runtime would create the mount point.
 	fetch := "mezzo run --uri file:///mnt/lab/%s/open/file upload://box cat /mnt/mesos/sandbox/file"
 	l.ann.Succeeds(fmt.Sprintf(fetch, "ann"), "ann's secret")
@@ -181,13 +182,17 @@ func (l lab) checkService() {
 	const check = "working_dir: /lab/ann, healthcheck: {test: [CMD, touch, healthy], interval: 1s}"
 	l.ann.Succeeds("mezzo up" + l.file("site", "touch first", check))
 	l.ann.Succeeds("mezzo up" + l.file("site", "touch second", check))
-	l.Mezzo("acl", "allow", "ann", "launch_nested_container_sessions_as_user")
-	l.Until("the agent knows the rule", func() bool { _, ok := l.ann.Run("mezzo exec --user 2001 site/app true"); return ok })
+	l.ann.Fails("mezzo exec --user root site/app true", "mezzo acl allow ann launch_nested_container_sessions_as_user root")
+	l.Mezzo("acl", "allow", "ann", "launch_nested_container_sessions_as_user", "root")
+	l.Until("the agent knows the rule", func() bool {
+		output, _ := l.ann.Run("mezzo exec --user root site/app true")
+		return strings.Contains(output, onlyAnn)
+	})
 	l.ann.Succeeds("mezzo exec site/app touch entered && mezzo exec --user ann site/app touch named && mezzo cp site.yaml site/app:copied")
 	for _, name := range []string{"first", "second", "healthy", "entered", "named", "copied"} {
 		l.wantFile("ann/"+name, "2001:2001 644")
 	}
-	l.ann.Fails("mezzo exec --user root site/app true", onlyAnn)
+	l.ann.Fails("mezzo exec site/app /lab/bob/open/missing", "permission denied") // The answer must not reveal which files exist.
 	l.ann.Fails("mezzo cp --user 2002 site/app:/lab/bob/open/file stolen", onlyAnn)
 	l.ann.Fails("mezzo exec -w /lab/bob/open site/app cat file", "permission denied")
 
@@ -195,6 +200,8 @@ func (l lab) checkService() {
 	l.bob.Fails("mezzo exec site/app cat open/file", notAnn)
 	l.bob.Fails("mezzo up"+l.file("site", "cat open/file", check), notAnn)
 	l.bob.Fails("mezzo rollback site", notAnn)
+	l.bob.Succeeds("mezzo run -q -v /mnt/lab:/lab upload://box touch /lab/both/beside") // while ann's service uses the same path
+	l.wantFile("both/beside", "2002:3000 644")
 
 	l.Mezzo("user", "rm", "ann")
 	l.Client.Sh("rm /mnt/lab/ann/second")
