@@ -99,6 +99,7 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 		case ended != nil:
 			err = copyFromSandbox(ctx, op, ended, source, unpack)
 		case toTask != "":
+			tool.grace = 10 * time.Second // An archive marks its end. Without that mark, the program removes the unfinished file.
 			err = tool.run(ctx, func(_ io.Reader, stdin io.Writer) error { return tasktool.Pack(stdin, source, options) })
 		default:
 			err = tool.run(ctx, func(stdout io.Reader, _ io.Writer) error { return unpack(stdout) })

@@ -9,11 +9,13 @@ import (
 	"io"
 	"strings"
 	"sync"
+	"time"
 
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/internal/pause"
 	"mezzo/internal/tasktool"
 )
 
@@ -21,6 +23,9 @@ import (
 type toolRun struct {
 	*session
 	warn func(format string, args ...any) // gets what the program reports although it succeeds
+	// grace is how long the program may clean up after a failure or an interrupt, which it sees as the end of its input. Set it only
+	// for a program that can tell by itself whether its input is complete.
+	grace time.Duration
 }
 
 // newToolRun finds the running task that ref means, and prepares a run of the program. An empty user is the task's.
@@ -36,14 +41,14 @@ func newToolRun(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref, 
 		command.User = &user
 	}
 	task, s, err := newSession(ctx, d, op, ref, command)
-	return task, toolRun{s, op.Progress}, err
+	return task, toolRun{session: s, warn: op.Progress}, err
 }
 
 // errToolEnded is what the streams of the program return after it has ended.
 var errToolEnded = errors.New("the connection to the task has ended")
 
-// run starts the program, and calls talk with its streams. The program's input ends when talk succeeds. If talk fails, the
-// program is killed.
+// run starts the program, and calls talk with its streams. The program's input ends when talk succeeds. If talk fails or ctx ends,
+// the program is killed after t.grace.
 func (t toolRun) run(ctx context.Context, talk func(stdout io.Reader, stdin io.Writer) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -63,7 +68,16 @@ func (t toolRun) run(ctx context.Context, talk func(stdout io.Reader, stdin io.W
 			}
 		})
 	}
-	code, err := t.stream.Exec(ctx, t.launch)
+	running, kill := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer kill(nil)
+	defer context.AfterFunc(ctx, func() {
+		if t.grace > 0 {
+			stdin.Close()
+			_ = pause.For(running, t.grace) // it ends early once the program has
+		}
+		kill(context.Cause(ctx))
+	})()
+	code, err := t.stream.Exec(running, t.launch)
 	if err == nil {
 		err = t.outcome(code, stderr)
 	}
