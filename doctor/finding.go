@@ -51,6 +51,8 @@ const (
 	fixClock = "Run a time service on every machine (`apt install chrony` or `systemd-timesyncd`), and check it with `timedatectl`."
 	fixSpace = "Delete files, or enlarge the disk. On an agent, a shorter --gc_delay removes old sandboxes sooner."
 
+	rootIsRoot = "Root in a container is root on the host. So the permissions for the host's files and for shared storage are " +
+		"equal to root there, even for an account with a Unix user."
 	fixOpenPort = "With ufw: `ufw allow from NETWORK to any port PORT proto PROTOCOL`. With firewalld: `firewall-cmd " +
 		"--add-port=PORT/PROTOCOL`, with and without --permanent."
 
@@ -121,8 +123,9 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Upgrade the runtime, or install crun 1.28 or later and restart the agent. https://github.com/containers/crun/releases has it " +
 			"as one static program: copy that to /usr/local/bin/crun. If your distribution has fixed these vulnerabilities in its " +
 			"version, pass --ignore runtime.vulnerable."},
+	"userns.off": {rootIsRoot, "Remove the setting, and restart the agent and then its tasks."},
 	"userns.unavailable": {
-		"Root in a container is root on the host. If the agent started with user namespaces or requires them, tasks with an image fail.",
+		rootIsRoot + " If the agent started with user namespaces or requires them, tasks with an image fail.",
 		"Use Linux 5.19 or later, a work_dir on ext4, xfs or btrfs, and a sysctl user.max_user_namespaces above 0. Then restart the agent."},
 	"apparmor.unused": {
 		"AppArmor does not confine tasks, and the host's profiles apply to their programs at the same paths.",

@@ -131,6 +131,8 @@ var cases = []struct {
 	{"crun without seccomp", func(w *world) { w.containers().RuntimeError = "x" }, "failure runtime.unfit a2"},
 	{"an old runc", func(w *world) { w.containers().RuntimeWarning = "x" }, "warning runtime.vulnerable a2"},
 	{"no user namespaces", func(w *world) { w.containers().UserNamespacesError = "x" }, "warning userns.unavailable a2"},
+	{"user namespaces turned off", func(w *world) { w.containers().UserNamespaces = "off" }, "warning userns.off a2"},
+	{"an open agent's default", func(w *world) { w.containers().UserNamespaces, w.a2.Machine.Open = "off", true }, "warning access.open a2"},
 	{"required user namespaces", func(w *world) { w.containers().UserNamespacesError, w.containers().UserNamespaces = "x", "required" },
 		"failure userns.unavailable a2"},
 	{"AppArmor", func(w *world) { w.containers().Modules = &SecurityModules{AppArmor: true, Loaded: new(true)} }, ""},

@@ -56,7 +56,7 @@ func (j *judge) machine(name string, m Machine) {
 		j.certificate(name, m.Began, c)
 	}
 	if m.Containers != nil {
-		j.containers(name, *m.Containers)
+		j.containers(name, *m.Containers, m.Open)
 		j.space(name, m.Containers.Space)
 	}
 	if m.TaskNetwork != nil {
@@ -169,7 +169,7 @@ func (j *judge) certificate(name string, now time.Time, c Certificate) {
 	}
 }
 
-func (j *judge) containers(name string, c Containers) {
+func (j *judge) containers(name string, c Containers, open bool) {
 	switch {
 	case c.Unlimited:
 		j.add(Warning, "cgroups.off", name, "", "the agent has --isolation=none")
@@ -215,7 +215,9 @@ func (j *judge) containers(name string, c Containers) {
 	switch {
 	case c.UserNamespacesError != "":
 		j.add(severity(c.UserNamespaces == "required"), "userns.unavailable", name, "", "%s", c.UserNamespacesError)
-	case c.UserNamespaces == "off":
+	case c.UserNamespaces == "off" && !open:
+		j.add(Warning, "userns.off", name, "", "the agent has --user_namespaces=off")
+	case c.UserNamespaces == "off": // that is the default without certificates
 		j.saw("userns", "turned off")
 	case c.UserNamespaces != "":
 		j.saw("userns", "available")
