@@ -129,7 +129,7 @@ func (l lab) checkJobs() {
 	}
 	l.ann.Fails(onHost+"--user 2002 -- true", onlyAnn)
 	l.ann.Fails(onShare+"-w /mnt/lab/bob/open upload://box cat file", "permission denied")
-	l.ann.Fails(onHost+"-- /mnt/lab/bob/open/missing", "permission denied")
+	l.ann.Fails(onHost+"-- /mnt/lab/bob/open/missing", "permission denied") // The answer must not reveal which files exist.
 	l.ann.Fails(onShare + "-v scratch:/mnt/lab/bob/new upload://box true") // The runtime would create the mount point.
 	fetch := "mezzo run --uri file:///mnt/lab/%s/open/file upload://box cat /mnt/mesos/sandbox/file"
 	l.ann.Succeeds(fmt.Sprintf(fetch, "ann"), "ann's secret")
@@ -192,7 +192,6 @@ func (l lab) checkService() {
 	for _, name := range []string{"first", "second", "healthy", "entered", "named", "copied"} {
 		l.wantFile("ann/"+name, "2001:2001 644")
 	}
-	l.ann.Fails("mezzo exec site/app /lab/bob/open/missing", "permission denied") // The answer must not reveal which files exist.
 	l.ann.Fails("mezzo cp --user 2002 site/app:/lab/bob/open/file stolen", onlyAnn)
 	l.ann.Fails("mezzo exec -w /lab/bob/open site/app cat file", "permission denied")
 
