@@ -130,7 +130,7 @@ func (l lab) checkJobs() {
 	l.ann.Fails(onHost+"--user 2002 -- true", onlyAnn)
 	l.ann.Fails(onShare+"-w /mnt/lab/bob/open upload://box cat file", "permission denied")
 	l.ann.Fails(onHost+"-- /mnt/lab/bob/open/missing", "permission denied") // The answer must not reveal which files exist.
-	l.ann.Fails(onShare + "-v scratch:/mnt/lab/bob/new upload://box true") // The runtime would create the mount point.
+	l.ann.Fails(onShare + "-v scratch:/mnt/lab/bob/new upload://box true")  // The runtime would create the mount point.
 	fetch := "mezzo run --uri file:///mnt/lab/%s/open/file upload://box cat /mnt/mesos/sandbox/file"
 	l.ann.Succeeds(fmt.Sprintf(fetch, "ann"), "ann's secret")
 	l.ann.Fails(fmt.Sprintf(fetch, "bob"), "may not read it")
