@@ -21,7 +21,7 @@ type mount struct {
 }
 
 // mountKinds lists the ways to give a program a directory. With "none" it writes to its container, or to its image's VOLUME.
-var mountKinds = []string{"named", "named", "named", "anonymous", "directory", "replica", "explicit", "subpath", "none", "none"}
+var mountKinds = []string{"named", "named", "named", "anonymous", "directory", "replica", "explicit", "subpath", "none", "none", "none"}
 
 // isShared reports whether all replicas would get the same directory.
 func (m mount) isShared() bool {
@@ -70,14 +70,18 @@ func playData(u *user) {
 		d.detach = " -d"
 	}
 	edits := sample(u.r, 2, 5, slices.Sorted(maps.Keys(dataEdits))...)
-	if u.chance(50) {
-		edits = append(edits, "add or drop a named volume") // the most common edit of a mount
+	if d.file.databases[0].mounts[0].kind == "none" { // the user has forgotten the volume, and will soon notice
+		edits = append(edits[:1], addOrDrop, addOrDrop)
 	}
 	commands := sample(u.r, 1, 4, slices.Sorted(maps.Keys(dataCommands))...)
-	breaks := pick(u.r, 0, 30, 60)
+	breaks := pick(u.r, 10, 30, 60)
 	u.steps(6, func() {
 		if u.chance(60) {
-			d.up(sample(u.r, 0, 2, edits...), u.chance(breaks))
+			isBroken, least := u.chance(breaks), 0
+			if isBroken {
+				least = 1 // so that the rollback has something to undo
+			}
+			d.up(sample(u.r, least, 2, edits...), isBroken)
 			return
 		}
 		dataCommands[pick(u.r, commands...)](d)
@@ -109,6 +113,8 @@ func (d *dataUser) anyMount(db *database) *mount {
 
 func (d *dataUser) anyDatabase() *database { return &d.file.databases[d.r.IntN(len(d.file.databases))] }
 
+const addOrDrop = "add or drop a named volume"
+
 // dataEdits lists what a user can do to a database in the file.
 var dataEdits = map[string]func(d *dataUser, db *database){
 	"rename the service": func(d *dataUser, db *database) { db.name = d.newName("db") },
@@ -120,7 +126,7 @@ var dataEdits = map[string]func(d *dataUser, db *database){
 		m.source = name
 	},
 	"change the kind of a mount": func(d *dataUser, db *database) { d.anyMount(db).kind = pick(d.r, mountKinds...) },
-	"add or drop a named volume": func(d *dataUser, db *database) {
+	addOrDrop: func(d *dataUser, db *database) {
 		m := d.anyMount(db)
 		m.kind = map[bool]string{true: "named", false: "none"}[m.kind == "none"]
 	},
