@@ -34,6 +34,7 @@ type database struct {
 	machine     string // its placement constraint, or empty
 	replicas    int
 	off         bool     // its profile is not active
+	declares    bool     // it lists /data as a volume, unless a mount is there, because an earlier image had that VOLUME
 	mounts      [2]mount // the second one is unused if its path is empty
 }
 
@@ -181,6 +182,11 @@ func (d *dataUser) deploy(formerly string, isBroken bool, line string, mayCancel
 	first, last := d.negotiate(line, mayCancel)
 	d.amend(first.index, func(e *checker.Event) { e.SameMounts = d.running != nil && d.running.equal(d.file) })
 	d.running = nil
+	for i, db := range d.file.databases { // this next step is an edit of the file
+		if regexp.MustCompile(`\b` + db.name + "[: ].*add that path to `volumes`").MatchString(last.output) {
+			d.file.databases[i].declares = true
+		}
+	}
 	if last.code == 0 && !isBroken {
 		d.accepted = append(d.accepted, d.file.clone())
 		if strings.Contains(line, "--prune") && d.detach == "" {
@@ -210,6 +216,9 @@ func (d *dataUser) writeFile(formerly string, isBroken bool) {
 			if m.path != "" && m.isShared() {
 				db.replicas = 1
 			}
+		}
+		if first := db.mounts[0]; db.declares && (first.kind == "none" || first.path != "/data") {
+			mounts = append(mounts, "/data")
 		}
 		s := d.service(command)
 		s["image"], s["volumes"] = "upload://"+db.image, mounts
