@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -64,10 +65,12 @@ func TestCluster(t *testing.T) {
 		c.Leader()
 		c.Until("the agent is back", func() bool { return c.Active(c.Agents...) })
 		c.SpawnMezzo("run", "--name=brief", "--image="+c.image, "--", "false").Wait()
-		c.await("the watch shows a task that has ended", watch, " FAILED ")
+		// The master can learn the state before the update with the message, and the watch then prints a line for each.
+		failed := regexp.MustCompile(`(?m) FAILED .* Command exited with status 1$`)
+		c.Until("the watch shows a task that has ended", func() bool { return failed.MatchString(watch.Output()) })
 		c.Until("the forwarded port works again", func() bool { return fetch(forward+"/name") != "" })
 		testAlerts(c, p, lost)
-		if got := watch.Output(); strings.Count(got, " FAILED ") != 1 || watch.Ended() {
+		if got := watch.Output(); len(failed.FindAllString(got, -1)) != 1 || watch.Ended() {
 			t.Errorf("the watch:\n%s", got)
 		}
 		t.Log("\n" + watch.Output())
