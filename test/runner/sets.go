@@ -70,7 +70,9 @@ func (p *goPackage) isBelow(dirs ...string) bool {
 }
 
 // isUnit reports whether the package tests the product's code in its own process.
-func (p *goPackage) isUnit() bool { return !p.isBelow("test") || p.isBelow("test/sim", "test/robustness/checker") }
+func (p *goPackage) isUnit() bool {
+	return !p.isBelow("test") || p.isBelow("test/sim", "test/robustness/checker")
+}
 
 // isQuick reports whether `make test` builds the package's tests.
 func (p *goPackage) isQuick() bool { return p.isUnit() || len(p.marked("Story")) > 0 }
