@@ -63,7 +63,8 @@ func (c *Change) isReplaced(claims *state.Claims) bool {
 //  1. the row at the same mount point of the service with the same name;
 //  2. a mount of the same volume at another mount point;
 //  3. another new mount of the service; see guessNewMount;
-//  4. the empty volumes that new services have at the same mount point. Named volumes take precedence over anonymous ones.
+//  4. if the service leaves the file, the empty volumes that new services have at the same mount point. Named volumes
+//     take precedence over anonymous ones.
 func (c *Change) guessHeirs(l loss) []state.Claim {
 	if l.data == nil {
 		return nil
@@ -84,12 +85,12 @@ func (c *Change) guessHeirs(l loss) []state.Claim {
 			}
 		}
 	}
-	if heirs := c.guessNewMount(l, after); len(heirs) > 0 || c.mounts[l.data] != "" {
-		return heirs
+	if after != nil || c.mounts[l.data] != "" {
+		return c.guessNewMount(l, after)
 	}
 	var all []state.Claim
 	for _, claims := range c.added {
-		all = append(all, heirIn(claims, l.was, after == nil)...)
+		all = append(all, heirIn(claims, l.was, true)...)
 	}
 	all = slices.DeleteFunc(all, func(heir state.Claim) bool { return !c.isEmpty(heir) })
 	named := slices.DeleteFunc(slices.Clone(all), func(heir state.Claim) bool { return heir.Mount.Kind == spec.AnonymousMount })
