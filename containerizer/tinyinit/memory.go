@@ -32,7 +32,7 @@ type memory struct {
 }
 
 // maxPIDs is the kernel's limit.
-const maxPIDs = 1 << 22
+const maxPIDs = 1 << 22 //nolint:unused // program.h uses it
 
 // firstRound limits the rounds that stop descendants, because a process that forks and exits could outrun all of them.
 const firstRound = 16 //nolint:unused // program.h uses it

@@ -76,7 +76,7 @@ func (s *streamed) finish(t *testing.T) (got string) {
 	}
 	go func() { _ = s.client.Serve(conn) }()
 	err = taskstream.ReadRecords(s.client, func(kind taskstream.Kind, data []byte) error {
-		got += fmt.Sprint(kind, data, " ")
+		got += fmt.Sprintf("%v %v ", kind, data)
 		return nil
 	})
 	<-s.ended
