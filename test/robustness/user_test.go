@@ -188,6 +188,9 @@ func (u *user) negotiate(line string, mayCancel bool) (first, last result) {
 // restoring matches an answer that gives a service the data of a snapshot or of a deleted volume.
 var restoring = regexp.MustCompile(`--keep-data .*(restore|snapshot|undelete|deleted)`)
 
+// moving matches an answer that keeps the data, but at another mount point.
+var moving = regexp.MustCompile(`--keep-data .* in /\S* instead of /`)
+
 // answer runs a command whose flags answer some questions, and records what the user has agreed to. The flags also answer the
 // questions that only this command prints.
 func (u *user) answer(line string, asked []string) result {
@@ -199,7 +202,7 @@ func (u *user) answer(line string, asked []string) result {
 			if keeps && restoring.MatchString(q) {
 				e.Kind = checker.Requested
 			}
-			if !keeps && strings.Contains(line, "--leave-data") {
+			if keeps && moving.MatchString(q) || !keeps && strings.Contains(line, "--leave-data") {
 				e.Output += q + "\n"
 			}
 		}

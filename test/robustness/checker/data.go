@@ -19,7 +19,7 @@ type programState struct {
 	used     int    // the index of the last Left or Requested event that has excused a loss
 }
 
-// checkData checks that each program finds its last synced write. Each answer "leave the data" to a question that names the service
+// checkData checks that each program finds its last synced write. Each Left event with a question that names the service
 // excuses one loss, and so does each request for a restore, a recovery or a deletion.
 func checkData(history []Event, report reportFunc) {
 	programs := map[program]*programState{}

@@ -27,7 +27,7 @@ const (
 
 // What users and programs do with volumes. A program is identified by Service, Directory and Replica.
 const (
-	// Left says that the user has answered the questions in Output with "leave the data".
+	// Left says that the user has answered the questions in Output with "leave the data", or "mount it elsewhere".
 	Left Kind = "left"
 	// Requested says that the user has asked for a restore, a recovery or a deletion in the project.
 	Requested Kind = "requested"
