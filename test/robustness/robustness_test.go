@@ -25,7 +25,7 @@ import (
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 1, "the first seed")
+	firstSeed = flag.Uint64("seed", 1009, "the first seed")
 	seeds     = flag.Uint64("seeds", 2, "the number of seeds")
 	duration  = flag.Duration("duration", 0, "start further seeds for this long")
 	only      = flag.String("only", "", "run only the users whose names begin with this, such as data or data2")
