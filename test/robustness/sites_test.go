@@ -63,6 +63,7 @@ func (s *siteUser) newServer() server {
 
 func (s *siteUser) repair() {
 	for i := range s.servers {
+		s.servers[i].moved = s.servers[i].moved || s.servers[i].behavior == "other port"
 		s.servers[i].behavior = "good"
 	}
 }
