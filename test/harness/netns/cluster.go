@@ -49,7 +49,7 @@ func StartCluster(n *Network, o Options) *Cluster {
 	c.startMasters(o, logins)
 
 	authority := c.Masters[0].Run("cat", c.Masters[0].masterDir()+"/identity/authority.crt")
-	c.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
+	c.TLS = &tls.Config{RootCAs: x509.NewCertPool(), Time: n.Client.Now}
 	c.TLS.RootCAs.AppendCertsFromPEM([]byte(authority))
 	c.Leader()
 

@@ -15,6 +15,8 @@
 // The test has two addresses. Its libraries and commands use that of Network.Client, and faults can
 // hit them. Cluster.Leader and Cluster.Call use the observer's address, which no partition cuts off.
 //
+// With RunWithClocks, each host also has its own clock: see Host.StepClock and Network.PassTime.
+//
 // The test runs in namespaces too. No packet leaves them, and all processes, mounts and rules end
 // with the test, even if it is killed. Agents run with --isolation=none, because the machine may
 // lack cgroups v2.

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 	"mezzo/internal/setns"
+	"mezzo/test/harness/clocks"
 )
 
 // Host is one machine of a Network.
@@ -34,6 +35,8 @@ type Host struct {
 	masterArgs []string  // those of the last StartMaster
 	init       *exec.Cmd // the first process of its namespaces; nil while it has no power
 	pid        int       // the process ID of init, as the test sees it
+
+	clock *clocks.Clock // of its mezzo processes; nil without RunWithClocks
 }
 
 // fileSystems has the command that creates each file system, and the options of its mount.
@@ -100,6 +103,7 @@ func (h *Host) Boot() {
 	h.pid = h.init.Process.Pid
 	h.net.sh("ip link add name %s up master br0 type veth peer name eth0 address %s netns %d", h, h.mac, h.pid)
 	h.Sh("ip link set lo up; ip addr add " + h.IP + "/24 dev eth0; ip link set eth0 up")
+	h.bootClock()
 }
 
 // The ioctl that stops an ext4 file system at once, and its flag for writing nothing more, from linux/ext4.h.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"testing"
 	"time"
@@ -72,5 +73,34 @@ func TestSilentFaults(t *testing.T) {
 		last := dial()
 		h.PowerOff()
 		wantSilence(last)
+	})
+}
+
+// TestStepClock checks that a step reaches the daemon of one host, also after a reboot, and no other host.
+func TestStepClock(t *testing.T) {
+	RunWithClocks(t, func(n *Network) {
+		stepped, other := n.AddHost("stepped", 256), n.AddHost("other", 256)
+		expectYear := func(h *Host, year int) {
+			t.Helper()
+			n.Until(fmt.Sprint("the master of ", h, " answers in the year ", year), func() bool {
+				resp, err := http.Get("http://" + h.IP + ":5050/health")
+				if err != nil {
+					return false
+				}
+				defer resp.Body.Close()
+				date, _ := http.ParseTime(resp.Header.Get("Date"))
+				return date.Year() == year
+			})
+		}
+		stepped.Start("master", "--insecure")
+		other.Start("master", "--insecure")
+		expectYear(stepped, time.Now().Year())
+		stepped.StepClock(time.Until(time.Date(2070, time.June, 1, 0, 0, 0, 0, time.UTC)))
+		expectYear(stepped, 2070)
+		stepped.PowerOff()
+		stepped.Boot()
+		stepped.Start()
+		expectYear(stepped, 2070)
+		expectYear(other, time.Now().Year())
 	})
 }
