@@ -41,8 +41,21 @@ func (c *Change) checkHomes(next *spec.Service) {
 			checkTogether(c.Proposal, next, all)
 		} else if unmet := checkHome(c.Proposal, draft, all); unmet.Rejects() {
 			c.askToMove(draft, all[0], unmet)
+		} else if isAway(c.Store.Cluster.Home(all[0])) && !all[0].Pinned && c.addsConstraint(next) {
+			c.Warn("volume %s moves when %s is back, if that agent fails the new constraint", all[0].CurrentName(), all[0].Host)
+			c.letFollow(all[0])
 		}
 	}
+}
+
+// isAway reports whether the attributes of a volume's agent are unknown. n may be nil.
+func isAway(n *state.Node) bool { return n == nil || n.Verdict >= state.Missing }
+
+// addsConstraint reports whether next has a constraint that its existing service lacks.
+func (c *Change) addsConstraint(next *spec.Service) bool {
+	s := c.Store.Service(c.project(), next.Name)
+	isNew := func(one spec.Constraint) bool { return !slices.Contains(s.Current.Spec.Placement.Constraints, one) }
+	return s.Exists() && slices.ContainsFunc(next.Placement.Constraints, isNew)
 }
 
 // checkTogether reports whether the volumes of one task are all on the same agent, and refuses the request if
@@ -65,7 +78,7 @@ func checkHome(p *proposal.Proposal, draft *state.Version, all []*state.Volume) 
 	n := p.Store.Cluster.Home(all[0])
 	switch {
 	case !checkTogether(p, draft.Spec, all):
-	case n == nil || n.Verdict >= state.Missing:
+	case isAway(n):
 		p.Warn("%s will wait: its volume %s is on %s, which is away", draft.Spec.Name, all[0].CurrentName(), all[0].Host)
 	default:
 		return placement.Ineligible(draft, n)
@@ -100,9 +113,14 @@ func (c *Change) askToMove(draft *state.Version, v *state.Volume, unmet placemen
 		Keep: "move the data with the service, as `mezzo volumes move` does",
 	}
 	if c.Ask(q) != "" {
-		c.later = append(c.later, func() {
-			v.Edit().Follows = cmp.Or(c.Author.Name, "mezzo up")
-			c.Store.VolumeMayLeave.Notify()
-		})
+		c.letFollow(v)
 	}
+}
+
+// letFollow adds the step that sets Volume.Follows.
+func (c *Change) letFollow(v *state.Volume) {
+	c.later = append(c.later, func() {
+		v.Edit().Follows = cmp.Or(c.Author.Name, "mezzo up")
+		c.Store.VolumeMayLeave.Notify()
+	})
 }

@@ -1,6 +1,8 @@
 package relocation
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"mezzo/api/errs"
@@ -54,8 +56,8 @@ func (m *Mover) heirOf(name string) string {
 }
 
 // followConstraints starts a move for each volume whose agent is ruled out by the current version of one of its
-// services, provided that a user has agreed to such moves (Volume.Follows). The same rule moves the volume back
-// after a rollback. It returns when to call it again, or zero.
+// services, provided that a user has agreed to such moves (Volume.Follows), or that a replica would otherwise wait
+// forever. The same rule moves the volume back after a rollback. It returns when to call it again, or zero.
 func (m *Mover) followConstraints() time.Time {
 	if m.follow.IsZero() || m.follow.After(m.store.Now) {
 		return m.follow
@@ -63,16 +65,19 @@ func (m *Mover) followConstraints() time.Time {
 	m.follow = time.Time{}
 	for _, name := range sorted.Keys(m.store.Volumes) {
 		v := m.store.Volumes[name]
-		if v.Follows == "" || !m.isMisplaced(v) {
+		if !m.isMisplaced(v) {
 			continue
 		}
 		m.follow = timers.Earliest(m.follow, m.store.Now.Add(followInterval))
+		if v.Follows == "" && (v.Pinned || v.IsHostPaths() || !m.blocksReplica(v)) {
+			continue
+		}
 		last := m.volumes.Transfers.Of(name)
 		if last != nil && last.Open() || len(m.volumes.Transfers.Active()) >= MaxAutomatic {
 			continue
 		}
 		if t := m.groupOf(name).planMove(v, nil); t.Phase == api.Planned {
-			t.User = v.Follows
+			t.User = cmp.Or(v.Follows, "a constraint")
 			m.volumes.Transfers.Start(m.store.Now, t)
 		} else {
 			m.report(api.SeverityWarning, v.Title()+" can't move: "+t.Message, name)
@@ -85,7 +90,25 @@ func (m *Mover) followConstraints() time.Time {
 func (m *Mover) isMisplaced(v *state.Volume) bool {
 	n := m.store.Cluster.Home(v)
 	for s := range v.Services {
-		if n != nil && !s.Current.Spec.Global && placement.Misplaced(s.Current, n) {
+		if n != nil && n.Verdict == state.Present && !s.Current.Spec.Global && placement.Misplaced(s.Current, n) {
+			return true
+		}
+	}
+	return false
+}
+
+// blocksReplica reports whether a replica can't start because the agent of its volume v fails a constraint. That
+// happens if mezzo could not ask, because the agent was away, or the volume was not there yet. v must be misplaced.
+// A replica that keeps running after a change of the agent's attributes is not blocked.
+func (m *Mover) blocksReplica(v *state.Volume) bool {
+	n := m.store.Cluster.Home(v)
+	for s := range v.Services {
+		isCurrent := func(t *state.Task) bool { return t.Version == s.Current }
+		waits := func(sl *state.Slot) bool {
+			return !sl.Retired && slices.Contains(sl.Volumes(s.Current), v.Name) && !slices.ContainsFunc(sl.Tasks, isCurrent)
+		}
+		isRuledOut := !s.Current.Spec.Global && s.Current.Constraints.Unmet(&n.Agent) != ""
+		if isRuledOut && !s.Stopped() && slices.ContainsFunc(s.Slots, waits) {
 			return true
 		}
 	}

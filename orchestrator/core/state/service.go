@@ -393,7 +393,7 @@ func (s *Service) SetCurrent(v *Version) {
 	}
 	s.DependencyStatus = DependencyStatus{Working: true}
 	s.ClaimVolumes()
-	if slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Follows != "" }) {
+	if slices.ContainsFunc(s.Volumes, func(vol *Volume) bool { return vol.Follows != "" || len(v.Constraints) > 0 }) {
 		s.Store.VolumeMayLeave.Notify()
 	}
 	s.TrimVersions()

@@ -414,8 +414,12 @@ func (v *Volume) IsTwin(n *Node) bool {
 }
 
 // NoteMove must be called before the volume's location changes to the place to. If the disk ID stays the same while
-// the agent ID and the address change, it records the old agent in LeftAgent.
+// the agent ID and the address change, it records the old agent in LeftAgent. It signals Store.VolumeMayLeave for
+// any new agent, which may fail a constraint.
 func (v *Volume) NoteMove(to volumes.Place) {
+	if v.Agent != to.Agent {
+		v.store.VolumeMayLeave.Notify()
+	}
 	if v.Disk != "" && v.Disk == to.Disk && v.Agent != to.Agent && !sameAddress(v.Place(), to) {
 		v.Edit().LeftAgent = v.Agent
 	}
