@@ -163,7 +163,7 @@ func (c *Change) ask(l loss, certain bool) {
 	case answer == q.Keep && c.aliases[l.heirs[0].Name] == nil: // Several services may share the renamed volume.
 		c.aliases[l.heirs[0].Name] = l.data
 		c.rename(l.data.Name, l.heirs[0])
-	case answer == q.Leave && l.data != nil && c.dropsMount(l.was):
+	case answer == q.Leave && l.data != nil && l.data.Target != "": // The volume is or was anonymous.
 		c.Do(func() { l.data.Edit().NeedsNoImage = true })
 	}
 }
