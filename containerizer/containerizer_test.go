@@ -3,6 +3,7 @@ package containerizer
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -221,35 +222,132 @@ func TestDestroyCancelsLaunch(t *testing.T) {
 	})
 }
 
-// TestCanceledStart checks that a command never begins twice if the agent stops during its start. containerd may have
-// started the command although the call was canceled.
-func TestCanceledStart(t *testing.T) {
-	for _, begins := range []bool{true, false} {
+// TestFailedStart checks that a command begins once if its start returns an error, which says nothing about the command. It combines
+// each error with each fate of the process, and with a containerd that dies in the middle of the cleanup. The caller then retries the
+// launch, or it dies before it has saved the outcome, and the next agent recovers.
+func TestFailedStart(t *testing.T) {
+	for _, startErr := range []error{errors.New("the shim has died"), errs.Unavailable, context.Canceled} {
+		for fate, after := range map[string]state{"waits": created, "runs": running, "has exited": stopped, "has lost its shim": absent} {
+			for _, cleanupFails := range []bool{false, true} {
+				for _, agentDies := range []bool{false, true} {
+					name := fmt.Sprintf("%v, the process %s, cleanup fails: %t, agent dies: %t", startErr, fate, cleanupFails, agentDies)
+					t.Run(name, func(t *testing.T) { testFailedStart(t, startErr, after, cleanupFails, agentDies) })
+				}
+			}
+		}
+	}
+}
+
+func testFailedStart(t *testing.T, startErr error, after state, cleanupFails, agentDies bool) {
+	t.Helper()
+	c, e := newFake(t)
+	s := fakeSpec(t, "c1")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	begun := 0
+	e.fail = func(call string) error {
+		switch {
+		case call == "start":
+			if after != created {
+				begun++
+			}
+			if after == stopped {
+				e.end(s.ID, exit{})
+			}
+			e.containers[s.ID].state = after
+			if errors.Is(startErr, context.Canceled) {
+				cancel()
+			}
+			return startErr
+		case call == "remove" && cleanupFails:
+			delete(e.containers, s.ID) // the record is gone, and the root file system is left
+			return errs.Unavailable
+		}
+		return nil
+	}
+	_, err := c.Launch(ctx, s)
+	if failed := err != nil; failed != (begun == 0) {
+		t.Errorf("the command began %d times, and Launch returned %v; want an error only if it has not begun", begun, err)
+	}
+
+	e.fail = func(call string) error {
+		if call == "start" {
+			begun++
+		}
+		return nil
+	}
+	var taken []ids.ContainerID
+	if agentDies {
+		taken = recoverAndClean(t, c, s.ID)
+	}
+	if len(taken) == 0 {
+		if _, err := c.Launch(t.Context(), s); err != nil && !errors.Is(err, ErrEnded) {
+			t.Error(err)
+		}
+	}
+	if begun != 1 {
+		t.Errorf("the command began %d times", begun)
+	}
+}
+
+// recoverAndClean destroys the orphans, as a restarted agent does, and returns the containers that were taken over.
+func recoverAndClean(t *testing.T, c *Containerizer, known ...ids.ContainerID) []ids.ContainerID {
+	t.Helper()
+	taken, orphans, err := c.Recover(t.Context(), known)
+	for _, id := range orphans {
+		err = errors.Join(err, c.Destroy(t.Context(), id))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return taken
+}
+
+// TestForgottenContainer checks that a command does not begin again if containerd has lost all of its container, and that the ID is
+// free again once the agent no longer knows the container.
+func TestForgottenContainer(t *testing.T) {
+	c, e := newFake(t)
+	s := fakeSpec(t, "c1")
+	if _, err := c.Launch(t.Context(), s); err != nil {
+		t.Fatal(err)
+	}
+	clear(e.containers)
+	clear(e.prepared)
+	if taken := recoverAndClean(t, c, s.ID); len(taken) != 1 {
+		t.Error("Recover has not taken the container over, so the agent would launch it again")
+	}
+	if _, err := c.Launch(t.Context(), s); !errors.Is(err, ErrEnded) {
+		t.Errorf("second Launch: %v; want ErrEnded", err)
+	}
+	recoverAndClean(t, c)
+	if _, err := c.Launch(t.Context(), s); err != nil {
+		t.Errorf("Launch of a new container with that ID: %v", err)
+	}
+}
+
+// TestHaltedProcess checks that a process that was suspended just before its command is replaced, although its shim reports it as
+// running. It would otherwise never continue.
+func TestHaltedProcess(t *testing.T) {
+	for _, agentDies := range []bool{false, true} {
 		c, e := newFake(t)
 		s := fakeSpec(t, "c1")
-		ctx, stopAgent := context.WithCancel(t.Context())
-		begun := 0
+		down := false
 		e.fail = func(call string) error {
-			if call != "start" {
-				return nil
+			if down = down || call == "start"; down && call != "halt" {
+				return errs.Unavailable
 			}
-			if ctx.Err() != nil { // the next agent process
-				begun++
-				return nil
-			}
-			if begins {
-				begun++
-				e.containers[s.ID].state = running
-			}
-			stopAgent()
-			return ctx.Err()
+			return nil
 		}
-		if _, err := c.Launch(ctx, s); !errors.Is(err, context.Canceled) {
-			t.Errorf("the canceled launch: %v", err)
+		if _, err := c.Launch(t.Context(), s); !errors.Is(err, errs.Unavailable) {
+			t.Fatal(err)
 		}
-		stopAgent()
-		if _, err := c.Launch(t.Context(), s); err != nil || begun != 1 {
-			t.Errorf("the first start arrives: %v; the command began %d times, %v; want once", begins, begun, err)
+		halted := e.containers[s.ID]
+		halted.state, e.fail = running, func(string) error { return nil }
+		if agentDies && len(recoverAndClean(t, c, s.ID)) > 0 {
+			t.Error("Recover has taken over the suspended process")
+		}
+		if _, err := c.Launch(t.Context(), s); err != nil || e.containers[s.ID] == halted {
+			t.Errorf("Launch has not replaced the suspended process: %v", err)
 		}
 	}
 }
@@ -305,7 +403,7 @@ func TestRecover(t *testing.T) {
 	//	died-unstarted  none       exited
 	//	stray           none       none; only the isolator knows the container
 	//
-	// "lost" is taken over although its process is gone, because its command did begin.
+	// "lost" and "aborted" are taken over although their processes are gone, because their commands did begin.
 	e.containers["unstarted"].state = created
 	e.containers["waiting"].state = created // its start was requested but never happened
 	for _, id := range []ids.ContainerID{"waiting", "begun"} {
@@ -320,7 +418,7 @@ func TestRecover(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	delete(e.containers, "aborted") // prepared, but never created
+	delete(e.containers, "aborted") // its removal was interrupted
 	stray := isolatortest.Container("stray")
 	if err := iso.Prepare(t.Context(), stray, isolatortest.Spec()); err != nil {
 		t.Fatal(err)
@@ -331,10 +429,10 @@ func TestRecover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff([]ids.ContainerID{"begun", "known", "lost"}, slices.Sorted(slices.Values(taken))); d != "" {
+	if d := cmp.Diff([]ids.ContainerID{"aborted", "begun", "known", "lost"}, slices.Sorted(slices.Values(taken))); d != "" {
 		t.Errorf("taken (-want +got):\n%s", d)
 	}
-	if d := cmp.Diff([]ids.ContainerID{"aborted", "died-unstarted", "orphan", "stray", "unstarted", "waiting"}, orphans); d != "" {
+	if d := cmp.Diff([]ids.ContainerID{"died-unstarted", "orphan", "stray", "unstarted", "waiting"}, orphans); d != "" {
 		t.Errorf("orphans (-want +got):\n%s", d)
 	}
 
@@ -344,7 +442,7 @@ func TestRecover(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if d := cmp.Diff([]ids.ContainerID{"begun", "known", "lost"}, iso.Containers()); d != "" || len(e.containers) != 3 {
+	if d := cmp.Diff([]ids.ContainerID{"aborted", "begun", "known", "lost"}, iso.Containers()); d != "" || len(e.containers) != 3 {
 		t.Errorf("left (-want +got):\n%s", d)
 	}
 	if _, err := c.Wait(t.Context(), "nonexistent"); !errors.Is(err, errs.NotFound) {
@@ -369,7 +467,7 @@ func TestRecoverWithStuckMark(t *testing.T) {
 			return nil
 		}
 		// Recover has read the mark by now. Replace it with a non-empty directory, which even root
-		// can't remove.
+		// can't replace or remove.
 		return errors.Join(os.Remove(path), os.MkdirAll(path+"/child", 0o700))
 	}
 	if taken, _, err := c.Recover(t.Context(), known); len(taken) > 0 || !errors.Is(err, syscall.ENOTEMPTY) {

@@ -36,7 +36,9 @@
 // the command has begun: starting it again could run the task twice, and giving up could lose the
 // task. So before the agent requests the start, it writes a marker file (marks.go) that identifies
 // the program that the blocked process is running (program.go). As long as the process still runs
-// that program, the command has not begun.
+// that program, the command has not begun. That is the only proof: an error of the start proves
+// nothing, and neither does a container that containerd no longer has. Without the proof, the marker
+// file stays until Destroy.
 //
 // # Invariants
 //

@@ -129,7 +129,8 @@ func (e *fakeEngine) halt(_ context.Context, rec record, waiting program) (halte
 	if err := e.fail("halt"); err != nil {
 		return false, err
 	}
-	return rec.state == created && waiting == fakeWaitingProgram, nil
+	c, err := e.get(rec.id)
+	return err == nil && c.state == created && waiting == fakeWaitingProgram, nil
 }
 
 func (e *fakeEngine) start(_ context.Context, id ids.ContainerID) error {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -32,19 +33,14 @@ const undoTimeout = time.Minute
 // errDestroyed is the error of a Launch that was canceled by Destroy.
 var errDestroyed = fmt.Errorf("the container was destroyed during its launch: %w", errs.Conflict)
 
-// errStartUncertain means that containerd became unreachable during the start, or that the launch was canceled then. The
-// command may or may not be running.
-var errStartUncertain = errors.New("the command may have started; retry the launch to find out")
-
 // errStuckMark means that a container's process was suspended before its command began, but the mark
-// could not be removed. Until it is, the container can't be taken over, because it does not run, nor
+// could not be changed. Until it is, the container can't be taken over, because it does not run, nor
 // killed, because that would look like the command's exit.
 var errStuckMark = errors.New("cannot record that the command never began")
 
-// Launch starts a container and returns once its process runs. If it fails, it removes everything
-// that it created, with one exception: if containerd becomes unreachable or ctx ends during the start, it is not
-// known whether the process runs. The container then stays. The next Launch or Recover finds
-// out, or Destroy removes it.
+// Launch starts a container and returns once its command has begun, or may have: if the process dies during the start, Launch
+// succeeds, and Wait reports the end. So after an error, this call has not begun the command and never will. Launch then
+// removes everything that it created. What it can't remove, as while containerd is down, stays for the next Launch or Destroy.
 //
 // Launch may be retried with the same Spec, for instance after the agent has crashed. If the
 // container is already running, Launch leaves it alone and returns it. If it was never started,
@@ -94,10 +90,6 @@ func (c *Containerizer) lockAndLaunch(ctx context.Context, s *Spec) (l Launched,
 	if cause := context.Cause(ctx); errors.Is(cause, errDestroyed) {
 		err = cause
 	}
-	// Only the container and its mark keep the next Launch from running the command again.
-	if errors.Is(err, errStartUncertain) {
-		return Launched{}, err
-	}
 	undoCtx, done := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer done()
 	return Launched{}, errors.Join(err, c.remove(undoCtx, s.ID, nil))
@@ -116,6 +108,8 @@ func (c *Containerizer) checkEarlierLaunch(ctx context.Context, s *Spec) (l Laun
 	switch {
 	case markErr != nil:
 		return Launched{}, false, markErr
+	case errors.Is(err, errs.NotFound) && m.requested: // the mark outlives containerd's record
+		return Launched{}, false, ErrEnded
 	case errors.Is(err, errs.NotFound):
 		return Launched{}, true, nil
 	case err != nil:
@@ -141,6 +135,10 @@ const resolveStartTimeout = 10 * time.Second
 // has not begun and never will. If the start is not in doubt or the process has ended, it returns
 // rec unchanged.
 func (c *Containerizer) resolveStart(ctx context.Context, rec record, m mark) (record, error) {
+	if m.halted { // The shim may report the suspended process as running.
+		rec.state = created
+		return rec, nil
+	}
 	if !m.requested || m.started || rec.state != created && rec.state != running {
 		return rec, nil
 	}
@@ -152,9 +150,9 @@ func (c *Containerizer) resolveStart(ctx context.Context, rec record, m mark) (r
 		return rec, fmt.Errorf("find out whether it has started: %w", err)
 	}
 	if halted {
-		// Remove the mark before the process is killed. Otherwise the process's exit would be
+		// Change the mark before the process is killed. Otherwise the process's exit would be
 		// mistaken for the command's.
-		if err := c.marks.remove(rec.id); err != nil {
+		if err := c.marks.setHalted(rec.id); err != nil {
 			return rec, fmt.Errorf("%w: %w", errStuckMark, err)
 		}
 		rec.state = created
@@ -433,9 +431,7 @@ func (c *Containerizer) isolate(ctx context.Context, s *Spec, base *launchBase, 
 }
 
 // createAndStart creates a container whose process waits, writes its mark (see marks), and starts the
-// command.
-//
-// Errors: errStartUncertain if containerd became unreachable or ctx ended during the start.
+// command. After an error, the command has not begun and never will.
 func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest, s *Spec, shares *sharemount.Launch) (uint32, error) {
 	type process struct {
 		pid     uint32
@@ -470,15 +466,35 @@ func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest, s
 		return 0, err
 	}
 	// Nobody waits for the exit yet. Even a quick one is not missed, because the shim keeps the exit status.
-	err = c.engine.start(ctx, ctr.id)
-	if errors.Is(err, errs.Unavailable) || err != nil && ctx.Err() != nil {
-		return 0, fmt.Errorf("%w; %w", err, errStartUncertain)
-	}
-	if err != nil {
-		return 0, err
+	if err := c.engine.start(ctx, ctr.id); err != nil {
+		if c.revokeStart(ctx, record{id: ctr.id, pid: pid}, waiting) {
+			return 0, err
+		}
+		c.log.Warn("the start of a container returned an error, but its command may have begun", "container_id", ctr.id, "err", err)
 	}
 	c.noteStarted(ctr.id)
 	return pid, nil
+}
+
+// revokeStart tries to keep a command from beginning after its start has returned an error, and reports whether it has. No error
+// proves that the command has not begun, because containerd, the shim or the runtime may have died after they passed the request on.
+// Only a process that still waits proves it. revokeStart needs none of the three, and ignores the cancellation of ctx.
+func (c *Containerizer) revokeStart(ctx context.Context, rec record, waiting program) bool {
+	ctx = context.WithoutCancel(ctx)
+	haltCtx, cancel := context.WithTimeout(ctx, resolveStartTimeout)
+	defer cancel()
+	halted, err := c.engine.halt(haltCtx, rec, waiting)
+	if halted {
+		err = c.marks.setHalted(rec.id) // if the mark stays, a retry takes the command for begun, which is safe
+	} else if err != nil { // The process counts as started, so it must not wait forever.
+		killCtx, cancel := context.WithTimeout(ctx, resolveStartTimeout)
+		defer cancel()
+		err = errors.Join(err, c.Signal(killCtx, rec.id, syscall.SIGKILL))
+	}
+	if err != nil {
+		c.log.Warn("cannot revoke the start of a container", "container_id", rec.id, "err", err)
+	}
+	return halted
 }
 
 // ensureImage returns the image and its configuration. Without an image, both are empty.

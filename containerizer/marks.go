@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"mezzo/api/mesos/ids"
 	"mezzo/internal/atomicfile"
@@ -13,11 +14,12 @@ import (
 
 // marks is the path of a directory with one marker file per container. The file records how far the
 // container's start got, so that a restarted agent never runs a command twice (see the package
-// comment). There are three states:
+// comment). The file outlives containerd's record of the container. There are four states:
 //
 //	no file          the start was never requested, so the container may be recreated
 //	"2050:1311:14…"  the start may have been requested; the content is a fingerprint of the waiting process
-//	"surely"         the start succeeded
+//	"surely"         the command has begun, or must be taken for begun
+//	"halted"         the process was suspended before the command began, so the container may be recreated
 //
 // The files are not fsynced, because the processes don't survive a crash of the machine either.
 type marks string
@@ -26,10 +28,14 @@ type marks string
 // the files of its predecessor, so the value must not change.
 const startedContent = "surely"
 
+// haltedContent is the content of a marker file after a start was revoked.
+const haltedContent = "halted"
+
 // mark is a parsed marker file. The zero value means that the start was never requested.
 type mark struct {
 	requested bool // the runtime may have been asked to start the container
 	started   bool // the start succeeded; implies requested
+	halted    bool // the command has not begun and never will; excludes requested
 	// A newly created container already has a process, which waits for the start and then execs the
 	// command. waiting is that process's fingerprint before the exec, so the command has not begun
 	// as long as the fingerprint matches. It is empty if started is set, or if none was recorded.
@@ -59,6 +65,28 @@ func (m marks) setStarted(id ids.ContainerID) error {
 	return os.WriteFile(m.path(id), []byte(startedContent), 0o600)
 }
 
+// setHalted records that a container's process was suspended before its command began.
+func (m marks) setHalted(id ids.ContainerID) error {
+	if atomicfile.WriteUnsynced(m.path(id), []byte(haltedContent), 0o600) != nil {
+		return m.remove(id) // this works on a full disk too
+	}
+	return nil
+}
+
+// list returns the containers that have a mark.
+func (m marks) list() (all []ids.ContainerID, err error) {
+	entries, err := os.ReadDir(string(m))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("list the marks of containers: %w", err)
+	}
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), ".new-") { // a temporary file of package atomicfile
+			all = append(all, ids.ContainerID(e.Name()))
+		}
+	}
+	return all, nil
+}
+
 // read returns the mark of a container.
 func (m marks) read(id ids.ContainerID) (mark, error) {
 	b, err := os.ReadFile(m.path(id))
@@ -69,6 +97,8 @@ func (m marks) read(id ids.ContainerID) (mark, error) {
 		return mark{}, fmt.Errorf("read the mark of container %s: %w", id, err)
 	case string(b) == startedContent:
 		return mark{requested: true, started: true}, nil
+	case string(b) == haltedContent:
+		return mark{halted: true}, nil
 	}
 	return mark{requested: true, waiting: program(b)}, nil
 }

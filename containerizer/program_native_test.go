@@ -1,10 +1,14 @@
 package containerizer_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
+	"sync"
+	"syscall"
 	"testing"
 
 	"mezzo/api/errs"
@@ -25,8 +29,8 @@ const logRunScript = `echo run >> runs; while [ ! -e gate ]; do sleep 0.02; done
 // interruptedStart unblocks the container's process by reading from its start FIFO, as runc does,
 // and then fails as if runc and containerd had been killed at that moment. containerd keeps
 // reporting the container as CREATED.
-func interruptedStart(runtime, pipe string) error {
-	if runtime == ociruntime.Crun { // its process reads, so crun writes
+func interruptedStart(runtimeName, pipe string) error {
+	if runtimeName == ociruntime.Crun { // its process reads, so crun writes
 		if err := os.WriteFile(pipe, []byte{0}, 0); err != nil {
 			return err
 		}
@@ -73,17 +77,23 @@ func TestCrashDuringStart(t *testing.T) {
 			// Make the first Launch fail during the start, and then really kill containerd.
 			agent := b.restart(t)
 			agent.InterceptStart(func(pipe string) error {
-				if !tt.begun {
-					return fmt.Errorf("containerd died: %w", errs.Unavailable)
+				err := fmt.Errorf("containerd died: %w", errs.Unavailable)
+				if tt.begun {
+					err = interruptedStart(b.runtime.Name, pipe)
+					testenv.Until(t, "the command has logged its run", func() bool { return readRunLog(s) != "" })
 				}
-				return interruptedStart(b.runtime.Name, pipe)
+				if tt.restarted {
+					runtime.Goexit() // the agent never sees the error
+				}
+				return err
 			})
-			if _, err := agent.Launch(t.Context(), s); !errors.Is(err, errs.Unavailable) {
-				t.Fatalf("launch: %v; want class %v", err, errs.Unavailable)
-			}
-			if tt.begun {
-				testenv.Until(t, "the command has logged its run", func() bool { return readRunLog(s) != "" })
-			}
+			var launch sync.WaitGroup
+			launch.Go(func() {
+				if _, err := agent.Launch(t.Context(), s); (err == nil) != tt.begun {
+					t.Errorf("launch: %v; want an error only if the command has not begun", err)
+				}
+			})
+			launch.Wait()
 			b.daemon.Crash(t)
 			if tt.ended {
 				openGate()
@@ -120,6 +130,45 @@ func TestCrashDuringStart(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+// TestShimDiesDuringStart kills the shim after the command has begun, and before the shim has answered the start. The agent then dies
+// before it has saved the outcome of the launch. The next agent must not run the command again.
+func TestShimDiesDuringStart(t *testing.T) {
+	b := newTestbed(t)
+	defer b.wantNothingLeft(t)
+	s := b.spec(t, "echo run >> runs")
+	var shim int
+	s.BeforeStart = func(_ context.Context, pid uint32) (err error) {
+		shim, err = parentPID(int(pid))
+		return err
+	}
+	first := b.restart(t)
+	first.InterceptStart(func(pipe string) error {
+		_ = interruptedStart(b.runtime.Name, pipe) // it always fails
+		testenv.Until(t, "the command has logged its run", func() bool { return readRunLog(s) != "" })
+		return errors.Join(errors.New("ttrpc: closed"), syscall.Kill(shim, syscall.SIGKILL))
+	})
+	if _, err := first.Launch(t.Context(), s); err != nil {
+		t.Errorf("the command has begun, but Launch returned %v", err)
+	}
+
+	agent := b.restart(t)
+	var taken []ids.ContainerID
+	testenv.Until(t, "containerd has noticed the shim's death", func() bool {
+		var err error
+		taken, _, err = agent.Recover(t.Context(), []ids.ContainerID{s.ID})
+		return err == nil
+	})
+	if len(taken) == 0 {
+		b.run(t, s) // as the agent does with a task that was starting
+	}
+	if got := readRunLog(s); got != "run\n" {
+		t.Errorf("run log is %q; want one run", got)
+	}
+	if err := agent.Destroy(t.Context(), s.ID); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -15,7 +15,8 @@ import (
 // Recover takes over the containers of an earlier agent process. Call it before the first Launch.
 // known lists the containers that the agent expects to find.
 //
-//   - takenOver are the known containers whose command has begun. The caller can Wait for them.
+//   - takenOver are the known containers whose command may have begun. The caller can Wait for them. If containerd has
+//     lost one, Wait fails with errs.NotFound.
 //   - orphans are this agent's other containers, which the caller must destroy. A known container
 //     that was created but never started is among them, and may be launched again afterwards.
 //
@@ -33,7 +34,7 @@ func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (t
 	if err != nil {
 		return nil, nil, fmt.Errorf("recover containers: %w", err)
 	}
-	found, err := c.engine.list(ctx, c.cfg.StateDir)
+	found, err := c.listAll(ctx)
 	if err != nil {
 		return nil, nil, fmt.Errorf("recover containers: %w", err)
 	}
@@ -45,7 +46,7 @@ func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (t
 		if err != nil {
 			return nil, nil, fmt.Errorf("recover containers: %w", err)
 		}
-		if !isKnown || !ran || rec.labels == nil { // without labels, it was prepared but never created
+		if !isKnown || !ran {
 			orphans = append(orphans, rec.id)
 			continue
 		}
@@ -64,6 +65,21 @@ func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (t
 	orphans = append(orphans, slices.DeleteFunc(members, func(id ids.ContainerID) bool { return slices.Contains(takenOver, id) })...)
 	slices.Sort(orphans)
 	return takenOver, slices.Compact(orphans), nil
+}
+
+// listAll returns the engine's containers, and those of which only a mark is left.
+func (c *Containerizer) listAll(ctx context.Context) ([]record, error) {
+	all, err := c.engine.list(ctx, c.cfg.StateDir)
+	if err != nil {
+		return nil, err
+	}
+	marked, err := c.marks.list()
+	for _, id := range marked {
+		if !slices.ContainsFunc(all, func(rec record) bool { return rec.id == id }) {
+			all = append(all, record{id: id})
+		}
+	}
+	return all, err
 }
 
 // hasRun reports whether a container's command has begun. It consults the container's mark, a file
@@ -92,7 +108,7 @@ func (c *Containerizer) hasRun(ctx context.Context, rec *record, isKnown bool) (
 	}
 	if isKnown {
 		settled, err := c.resolveStart(ctx, *rec, startMark)
-		// The process was suspended, but its mark could not be removed. Taking the container over,
+		// The process was suspended, but its mark could not be changed. Taking the container over,
 		// as is done after other errors, would leave the task hanging.
 		if errors.Is(err, errStuckMark) {
 			return false, err

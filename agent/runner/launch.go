@@ -89,7 +89,7 @@ func (r *Runner) start(l *launch) error {
 // launchWithRetry launches a container, and retries for launchRetryTimeout while containerd is
 // unreachable, so that a restart of containerd does not fail the task. Launch is idempotent.
 //
-// If an earlier attempt has left the container with a shim that is stuck, nobody knows whether the command will begin. The launch then
+// If an earlier attempt has left the container with a shim that is stuck, the container can't be replaced. The launch then
 // waits until the shim continues or is killed.
 func (r *Runner) launchWithRetry(ctx context.Context, spec containerizer.Spec) (containerizer.Launched, error) {
 	var deadline time.Time
@@ -127,7 +127,7 @@ func (r *Runner) fail(l *launch) {
 	} else {
 		r.loop.PostResult(report) // The cleanup may wait long for containerd.
 	}
-	// The Runtime leaves a container behind only if containerd became unavailable, or the launch was killed during the start.
+	// The Runtime leaves a container behind only if containerd became unavailable or a shim is stuck. Its command has not begun.
 	if l.mayExist && r.remove(r.ctx, l.Container) != nil {
 		r.loop.Go(func() { r.retryRemoval(l.Container) })
 	}

@@ -34,7 +34,7 @@ const retryPause = time.Second
 
 // Runtime runs containers. *containerizer.Containerizer implements it.
 type Runtime interface {
-	// Launch creates and starts a container. After an error, the container remains if its command may have begun.
+	// Launch creates and starts a container. It succeeds if the command may have begun, so an error proves that it has not.
 	Launch(ctx context.Context, s containerizer.Spec) (containerizer.Launched, error)
 	Wait(ctx context.Context, id ids.ContainerID) (containerizer.Termination, error)
 	Signal(ctx context.Context, id ids.ContainerID, sig syscall.Signal) error
