@@ -126,9 +126,6 @@ func (c *conditions) refusal() error {
 	return c.tracker.Refusal()
 }
 
-// cleaningUp is the type of the condition of an agent with --recover=cleanup, which would kill each new task.
-const cleaningUp = "CLEANING_UP"
-
 // announceStop adds a condition that says why the agent stops its tasks. It lasts as long as the process.
 func (c *conditions) announceStop(kind, message string) {
 	c.stop = &condition.Condition{Type: &kind, Message: &message, Since: &v1.TimeInfo{Nanoseconds: new(time.Now().UnixNano())}}

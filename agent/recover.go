@@ -15,6 +15,7 @@ import (
 	"mezzo/api/mesos/resources"
 	"mezzo/api/readable"
 	"mezzo/api/wire/checkpoint"
+	"mezzo/api/wire/condition"
 )
 
 // recovery holds the state that the previous agent process saved in this work_dir, and statistics
@@ -248,7 +249,7 @@ func (l *loop) resume() {
 	l.volumes.Persistent.AwaitOrphans()
 	l.records.recordMissed(l.core.View())
 	if l.cfg.Recover == RecoverCleanup {
-		l.conditions.announceStop(cleaningUp, "the agent stops its tasks, and then exits")
+		l.conditions.announceStop(condition.CleaningUp, "the agent stops its tasks, and then exits")
 		l.step(core.Stop{Why: "The agent was started with --recover=cleanup"})
 	}
 }

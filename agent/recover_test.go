@@ -252,8 +252,8 @@ func TestCleanupGetsNoTasks(t *testing.T) {
 		prev.config(c)
 		c.Recover, c.ExecutorShutdownGrace = RecoverCleanup, time.Hour // the stubborn task keeps the agent running
 	})
-	if got := condition.Types(prev.master.accept().welcome("a1").GetConditions()); got != cleaningUp {
-		t.Errorf("the Hello has the conditions %q, want %s", got, cleaningUp)
+	if got := condition.Types(prev.master.accept().welcome("a1").GetConditions()); got != condition.CleaningUp {
+		t.Errorf("the Hello has the conditions %q, want %s", got, condition.CleaningUp)
 	}
 }
 

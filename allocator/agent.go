@@ -47,6 +47,8 @@ type agent struct {
 	Agent
 	holds []string // the Holds in force, sorted; nothing is offered while there is one
 	lost  bool     // holds contains HoldLost
+	// restartsOnly is set by SetRestartsOnly.
+	restartsOnly bool
 	// hasCPUs and hasGPUs describe the whole agent, whereas Total has only its regular or only its revocable resources.
 	hasCPUs, hasGPUs bool
 
@@ -66,7 +68,7 @@ type agent struct {
 	// reservedRoles are the roles for which something in free is reserved, sorted.
 	reservedRoles []string
 	// relevantCaps are the capabilities that a framework needs to be offered all of free. A
-	// framework that lacks a required CapGPU or CapRegion is offered nothing; one that lacks another
+	// framework that lacks one of wholeAgentCaps is offered nothing; one that lacks another
 	// capability gets a subset.
 	relevantCaps Caps
 	// views caches the subsets of free that different clients (frameworks in a role) may use.
@@ -218,6 +220,22 @@ func (a *Allocator) SetHold(id ids.AgentID, why Hold, on bool) error {
 	return a.forward(func(r *Allocator) error { return r.SetHold(id, why, on) })
 }
 
+// SetRestartsOnly sets whether an agent is offered only to frameworks with CapRestarts. Its free resources then count toward no
+// guarantee, and are held for no gang.
+func (a *Allocator) SetRestartsOnly(id ids.AgentID, on bool) error {
+	ag, err := a.agent(id)
+	if err != nil {
+		return fmt.Errorf("restrict %w", err)
+	}
+	a.countFree(ag, -1)
+	ag.restartsOnly = on
+	a.countFree(ag, 1)
+	a.setFree(ag, ag.free)
+	return a.forward(func(r *Allocator) error { return r.SetRestartsOnly(id, on) })
+}
+
+func (ag *agent) takesNewWork() bool { return len(ag.holds) == 0 && !ag.restartsOnly }
+
 // sumAllocations sets ag.allocated of a new agent to the sum of what frameworks use there.
 // It returns an error if a resource has no role or if allocations overlap, as on a port.
 func (ag *agent) sumAllocations(used map[ids.FrameworkID]resources.Resources) error {
@@ -306,6 +324,7 @@ func (a *Allocator) setFree(ag *agent, free resources.Resources) {
 	// frameworks.
 	ag.relevantCaps.Set(CapGPU, ag.hasGPUs && !a.cfg.GPUsForAll)
 	ag.relevantCaps.Set(CapRegion, ag.Region != a.cfg.Region && ag.Region != "")
+	ag.relevantCaps.Set(CapRestarts, ag.restartsOnly)
 }
 
 // Overallocated returns the resources that frameworks have on an agent beyond its total. That happens

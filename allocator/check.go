@@ -119,7 +119,7 @@ func (a *Allocator) checkAgent(ag *agent, counts *recount) error {
 		case item.Scalar() == 0: // ranges and sets are not subject to quota
 		case item.ReservedTo() != "": // a reservation counts toward quota even while it is free
 			counts.consume(item.ReservedTo(), q)
-		case len(ag.holds) == 0: // nothing keeps the agent from being offered
+		case ag.takesNewWork():
 			counts.free = counts.free.Add(q)
 		}
 	}

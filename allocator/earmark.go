@@ -119,7 +119,7 @@ func (m *earmarks) best(now time.Time, c *client, by overtaker, filled *agent) *
 	until := now.Add(m.a.cfg.EarmarkFor << c.doublings)
 	// Each cycle over all agents shuffles agentList, so its beginning is a random sample.
 	for _, ag := range slices.Concat(m.a.agentList[:min(len(m.a.agentList), maxSample)], []*agent{filled}) {
-		if ag.earmark != nil || len(ag.holds) > 0 {
+		if ag.earmark != nil || !ag.takesNewWork() {
 			continue
 		}
 		part := m.soonFree(ag, c, &by)

@@ -175,6 +175,8 @@ func (a *Allocator) reason(ag *agent, c *client) (Why, string) {
 		return WhySuppressed, fmt.Sprintf("the framework suppressed offers for role %q", c.role.path)
 	case len(ag.holds) > 0:
 		return WhyHeld, "the agent is " + strings.Join(ag.holds, ", ")
+	case missingCaps&CapRestarts != 0:
+		return WhyHeld, "the agent takes no new work, because its health check program fails"
 	case missingCaps&CapRegion != 0:
 		return WhyRegion, fmt.Sprintf("the agent is in region %q, and the framework lacks the capability REGION_AWARE", ag.Region)
 	case missingCaps&CapGPU != 0:

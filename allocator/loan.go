@@ -46,12 +46,12 @@ func (a *Allocator) IsOffered(id ids.AgentID) bool {
 // Once the round has cost maxClusterWork, all agents count as excluded, and OfferLoan makes no offer.
 func (a *Allocator) BeginLoanRound(owner string) func(ids.AgentID) bool {
 	a.loanWork = 0
-	var missing Caps
+	missing := CapRestarts // no borrower must end for work that its agent won't take
 	var constraints []*constraint
 	listed := map[*constraint]bool{nil: true}
 	for _, c := range a.clients.All() {
 		if c != nil && c.active && resources.Within(c.role.path, owner) {
-			missing |= ^c.framework.Caps & (CapGPU | CapRegion)
+			missing |= ^c.framework.Caps & wholeAgentCaps
 			if !listed[c.constraint] {
 				listed[c.constraint], constraints = true, append(constraints, c.constraint)
 			}

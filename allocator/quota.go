@@ -84,7 +84,7 @@ func (a *Allocator) countFree(ag *agent, sign resources.Scalar) {
 	}
 	ag.unreserved, ag.maxParts = ag.unreserved[:0], 0
 	for item := range ag.free.All() {
-		if dim := a.ledger.Names.Of(item.Name()); underQuota(&item) && item.ReservedTo() == "" && len(ag.holds) == 0 {
+		if dim := a.ledger.Names.Of(item.Name()); underQuota(&item) && item.ReservedTo() == "" && ag.takesNewWork() {
 			ag.unreserved.Add(dim, item.Scalar())
 			a.freeUnreserved.Add(dim, sign*item.Scalar())
 		}

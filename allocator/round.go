@@ -116,7 +116,7 @@ func (r *round) measureSites() {
 				consume(role, resources.Quantities{{Name: item.Name(), Amount: item.Scalar()}})
 			}
 		}
-		if len(ag.holds) == 0 {
+		if ag.takesNewWork() {
 			site := gang.Site{Planned: r.HoldOn(ag.ID).ranks}
 			total := reclaim.Amount(ag.Total)
 			site.Room, site.Free = total.Minus(reclaim.Amount(endless)), reclaim.Amount(ag.free)
@@ -220,7 +220,7 @@ func (g *GangScheduler) restrict(w *waiter, agents []*agent, sites []gang.Site) 
 	g.a.work += len(agents) * partWork
 	for i, ag := range agents {
 		listed := len(w.Agents) == 0 || w.Agents[ag.ID]
-		if !listed || ag.relevantCaps&^w.Client.framework.Caps&(CapGPU|CapRegion) != 0 || !g.a.surelyAllows(ag, w.Client) {
+		if !listed || ag.relevantCaps&^w.Client.framework.Caps&wholeAgentCaps != 0 || !g.a.surelyAllows(ag, w.Client) {
 			sites[i].Room = nil
 		}
 	}

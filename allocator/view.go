@@ -18,7 +18,11 @@ const (
 	CapGPU                        // GPU_RESOURCES: agents with GPUs
 	CapRegion                     // REGION_AWARE: agents in other regions than the master
 	CapBackfill                   // GAP_OFFERS: resources that a gang has gathered
+	CapRestarts                   // RESTART_OFFERS: agents that take no new work; see SetRestartsOnly
 )
+
+// wholeAgentCaps are the capabilities without which a framework is offered nothing of an agent on which they matter.
+const wholeAgentCaps = CapGPU | CapRegion | CapRestarts
 
 // Set adds bit to the set if on is true.
 func (c *Caps) Set(bit Caps, on bool) {
@@ -89,9 +93,7 @@ func (a *Allocator) view(ag *agent, role string, caps Caps) *view {
 // usableResources filters res, which must be resources of ag, down to those that a client with the
 // given role and capabilities may use. The result is empty if only shared resources remain.
 func usableResources(ag *agent, res resources.Resources, role string, caps Caps) resources.Resources {
-	// If the agent requires CapGPU or CapRegion and the client lacks it, the whole agent is ruled
-	// out, not just single items.
-	if ag.relevantCaps&^caps&(CapGPU|CapRegion) != 0 {
+	if ag.relevantCaps&^caps&wholeAgentCaps != 0 {
 		return resources.Resources{}
 	}
 	res = res.Filter(func(item resources.Resource) bool { return item.AllocatableTo(role) && requiredCaps(item)&^caps == 0 })

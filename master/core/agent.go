@@ -65,9 +65,13 @@ type Agent struct {
 	Sampled workload.Samples // the latest usage samples of its tasks and executors; see Usages
 }
 
-// Active reports whether the agent's resources are offered.
-func (a *Agent) Active() bool {
-	return a.Connected && !a.Suspect && !a.Deactivated && len(a.Conditions) == 0
+// Active reports whether the agent takes new tasks.
+func (a *Agent) Active() bool { return a.isOffered() && len(a.Conditions) == 0 }
+
+// isOffered reports whether the agent's resources are offered, if only for restarts.
+func (a *Agent) isOffered() bool {
+	canLaunch := len(a.Conditions) == 0 || condition.RestartsOnly(a.Conditions)
+	return a.Connected && !a.Suspect && !a.Deactivated && canLaunch
 }
 
 // host returns the hostname and IP address by which maintenance schedules identify the machine.

@@ -79,7 +79,7 @@ func (c *Core) checkAgent(a *agent) error {
 		return fmt.Errorf("agent %s is registered since %v, but the roster has %v", a.ID, a.Registered, entry)
 	case a.Deactivated != entry.Deactivated || a.Drain != entry.Drain || !a.DrainStarted.Equal(entry.DrainStarted):
 		return fmt.Errorf("agent %s and its roster entry differ in deactivation or drain state", a.ID)
-	case !a.Active() && a.offers.Len() > 0:
+	case !a.isOffered() && a.offers.Len() > 0:
 		return fmt.Errorf("agent %s is not active, but has offers", a.ID)
 	case a.Drain.GetState() == v1.DrainState_DRAINED && a.work.HasTasks():
 		return fmt.Errorf("agent %s is drained, but has tasks", a.ID)

@@ -59,6 +59,8 @@ func gangText(o *v1.Offer) string {
 	switch {
 	case o.GangId != nil:
 		return ", gang " + o.GetGangId()
+	case o.GetRestartsOnly():
+		return ", restarts only"
 	case o.IdleMem != nil:
 		return fmt.Sprint(", idle memory ", o.GetIdleMem())
 	case o.Gap != nil:

@@ -9,6 +9,7 @@ import (
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/wire/condition"
 	"mezzo/master/framework"
 	"mezzo/master/offer"
 	"mezzo/master/workload"
@@ -59,6 +60,7 @@ func (c *Core) sendOffers(list []allocator.Offer) {
 			Executors: executors[h],
 			Info:      a.Info, URL: a.url, Unavailability: a.Unavailability, Owner: allocated.Owner,
 			Gang: allocated.Gang, Gap: allocated.Gap, Backfill: allocated.Backfill, Awaited: allocated.Awaited,
+			RestartsOnly: condition.RestartsOnly(a.Conditions),
 		}
 		if f.Has(v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES) {
 			o.IdleMem = a.idleMem()

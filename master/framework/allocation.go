@@ -20,6 +20,7 @@ var allocatorCaps = map[v1.FrameworkInfo_Capability_Type]allocator.Caps{
 	v1.FrameworkInfo_Capability_GPU_RESOURCES:          allocator.CapGPU,
 	v1.FrameworkInfo_Capability_REGION_AWARE:           allocator.CapRegion,
 	v1.FrameworkInfo_Capability_GAP_OFFERS:             allocator.CapBackfill,
+	v1.FrameworkInfo_Capability_RESTART_OFFERS:         allocator.CapRestarts,
 }
 
 // ForAllocator converts the framework to the allocator's type. Its offer filters must be valid.

@@ -39,6 +39,7 @@ type Offer struct {
 	URL            *v1.URL            // URL of its HTTP API
 	Unavailability *v1.Unavailability // when its machine will be down; nil unless maintenance is scheduled
 	IdleMem        *float64           // its revocable memory that no task uses, in MiB; nil if tasks use none
+	RestartsOnly   bool               // see condition.RestartsOnly
 
 	number uint64        // sequence number, in order of creation
 	expiry *timers.Timer // nil if offers don't expire
@@ -65,6 +66,9 @@ func (o *Offer) protoWith(list []*v1.Resource) *v1.Offer {
 		Resources:      list,
 		ExecutorIds:    o.Executors,
 		IdleMem:        o.IdleMem,
+	}
+	if o.RestartsOnly {
+		p.RestartsOnly = new(true)
 	}
 	if o.Gang != "" {
 		p.GangId = &o.Gang

@@ -114,6 +114,8 @@ const (
 	FrameworkInfo_Capability_REGION_AWARE FrameworkInfo_Capability_Type = 8
 	// mezzo's own. The framework also gets offers that have the field gap.
 	FrameworkInfo_Capability_GAP_OFFERS FrameworkInfo_Capability_Type = 1001
+	// mezzo's own. The framework also gets offers that have the field restarts_only.
+	FrameworkInfo_Capability_RESTART_OFFERS FrameworkInfo_Capability_Type = 1002
 )
 
 // Enum value maps for FrameworkInfo_Capability_Type.
@@ -129,6 +131,7 @@ var (
 		7:    "RESERVATION_REFINEMENT",
 		8:    "REGION_AWARE",
 		1001: "GAP_OFFERS",
+		1002: "RESTART_OFFERS",
 	}
 	FrameworkInfo_Capability_Type_value = map[string]int32{
 		"UNKNOWN":                0,
@@ -141,6 +144,7 @@ var (
 		"RESERVATION_REFINEMENT": 7,
 		"REGION_AWARE":           8,
 		"GAP_OFFERS":             1001,
+		"RESTART_OFFERS":         1002,
 	}
 )
 
@@ -784,7 +788,7 @@ var File_mesos_v1_framework_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_framework_proto_rawDesc = "" +
 	"\n" +
-	"\x18mesos/v1/framework.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x17mesos/v1/resource.proto\x1a\x14mesos/v1/value.proto\"\xf6\x06\n" +
+	"\x18mesos/v1/framework.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x17mesos/v1/resource.proto\x1a\x14mesos/v1/value.proto\"\x8b\a\n" +
 	"\rFrameworkInfo\x12\x12\n" +
 	"\x04user\x18\x01 \x02(\tR\x04user\x12\x12\n" +
 	"\x04name\x18\x02 \x02(\tR\x04name\x12%\n" +
@@ -801,10 +805,10 @@ const file_mesos_v1_framework_proto_rawDesc = "" +
 	" \x03(\v2\".mesos.v1.FrameworkInfo.CapabilityR\fcapabilities\x12(\n" +
 	"\x06labels\x18\v \x01(\v2\x10.mesos.v1.LabelsR\x06labels\x12\x14\n" +
 	"\x05roles\x18\f \x03(\tR\x05roles\x12N\n" +
-	"\roffer_filters\x18\r \x03(\v2).mesos.v1.FrameworkInfo.OfferFiltersEntryR\fofferFilters\x1a\x9d\x02\n" +
+	"\roffer_filters\x18\r \x03(\v2).mesos.v1.FrameworkInfo.OfferFiltersEntryR\fofferFilters\x1a\xb2\x02\n" +
 	"\n" +
 	"Capability\x12;\n" +
-	"\x04type\x18\x01 \x01(\x0e2'.mesos.v1.FrameworkInfo.Capability.TypeR\x04type\"\xd1\x01\n" +
+	"\x04type\x18\x01 \x01(\x0e2'.mesos.v1.FrameworkInfo.Capability.TypeR\x04type\"\xe6\x01\n" +
 	"\x04Type\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\x17\n" +
 	"\x13REVOCABLE_RESOURCES\x10\x01\x12\x16\n" +
@@ -817,7 +821,8 @@ const file_mesos_v1_framework_proto_rawDesc = "" +
 	"\x16RESERVATION_REFINEMENT\x10\a\x12\x10\n" +
 	"\fREGION_AWARE\x10\b\x12\x0f\n" +
 	"\n" +
-	"GAP_OFFERS\x10\xe9\a\x1aW\n" +
+	"GAP_OFFERS\x10\xe9\a\x12\x13\n" +
+	"\x0eRESTART_OFFERS\x10\xea\a\x1aW\n" +
 	"\x11OfferFiltersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
 	"\x05value\x18\x02 \x01(\v2\x16.mesos.v1.OfferFiltersR\x05value:\x028\x01\"\xa9\x03\n" +

@@ -23,6 +23,7 @@ const (
 	CommandNotExecutable Code = "command_not_executable" // the container has the program, but can't run it
 	NoClusterNetwork     Code = "no_cluster_network"     // the agent can't be in the cluster network at all
 
+	AgentFault      Code = "agent_fault"      // the launch has failed because of the agent, and the program has not started
 	MachineShutdown Code = "machine_shutdown" // the agent has stopped the task, because its machine shuts down
 
 	NotListening     Code = "not_listening"     // a published port is closed, and the program may still be starting

@@ -1,11 +1,14 @@
 package webhooks
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Topic is what an Alert is about.
 type Topic string
 
-// The topics. Outages, snapshots, stuck shims and certificates are conditions, which begin and end. The others happen once.
+// The topics. Outages, snapshots, stuck shims, sick agents and certificates are conditions, which begin and end. The others happen once.
 const (
 	Outage    Topic = "outage"     // a service is down
 	Release   Topic = "release"    // a release has failed
@@ -13,13 +16,14 @@ const (
 	Snapshots Topic = "snapshots"  // a volume lacks the snapshots that it should have
 	StuckShim Topic = "stuck_shim" // a shim with tasks of the team does not answer
 	DeadShim  Topic = "dead_shim"  // a shim has died, and its tasks with it
+	SickAgent Topic = "agent_sick" // an agent has a condition, and takes no new tasks
 
 	Certificate Topic = "certificate" // a site has no certificate, or its certificate nears its end
 )
 
 // IsCondition reports whether the alerts of a topic last, and have an end.
 func (t Topic) IsCondition() bool {
-	return t == Outage || t == Snapshots || t == StuckShim || t == Certificate
+	return slices.Contains([]Topic{Outage, Snapshots, StuckShim, SickAgent, Certificate}, t)
 }
 
 // Verdict says whether the subject of an Alert needs attention.

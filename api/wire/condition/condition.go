@@ -1,5 +1,5 @@
 // Package condition defines how an agent describes the faults that keep it from running new tasks.
-// An agent that has a condition is sick, and the master does not offer it. The package is pure.
+// An agent that has a condition is sick, and the master does not offer it, except as RestartsOnly says. The package is pure.
 //
 //mezzo:pure package
 package condition
@@ -20,6 +20,20 @@ const AddressMissing = "ADDRESS_MISSING"
 
 // ShuttingDown is the type of the condition of an agent that stops its tasks, because its machine shuts down.
 const ShuttingDown = "SHUTTING_DOWN"
+
+// CleaningUp is the type of the condition of an agent with --recover=cleanup, which would kill each new task.
+const CleaningUp = "CLEANING_UP"
+
+// CheckFailing is the type of the condition of an agent whose health check program fails or hangs. Unlike the other types, it does
+// not show that the agent can't launch.
+const CheckFailing = "HEALTH_CHECK_FAILING"
+
+// RestartsOnly reports whether an agent with these conditions takes no new work, but still restarts its own. One dead file server
+// can fail the health check program of all agents, and must not keep every crashed service down.
+func RestartsOnly(list []*Condition) bool { return len(list) == 1 && list[0].GetType() == CheckFailing }
+
+// IsFault reports whether c is a failure, and not a stop that an operator has asked for.
+func IsFault(c *Condition) bool { return c.GetType() != ShuttingDown && c.GetType() != CleaningUp }
 
 // Limits of what one agent reports.
 const (
