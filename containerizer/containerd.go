@@ -98,7 +98,7 @@ func (e *containerdEngine) prepareHost(id ids.ContainerID) (rootfs, error) {
 
 // hostRoot returns the root directory of a container without an image.
 func (e *containerdEngine) hostRoot(id ids.ContainerID) string {
-	return filepath.Join(e.cfg.StateDir, "host", string(id))
+	return filepath.Join(e.cfg.StateDir, hostRootsDir, string(id))
 }
 
 func (e *containerdEngine) layerDir(ctx context.Context, id ids.ContainerID) (string, error) {

@@ -19,7 +19,7 @@ import (
 // inputFIFOPath returns the path of the named pipe that carries the input of a container's
 // terminal. It depends on the ID only, so that the next agent process finds it.
 func (e *containerdEngine) inputFIFOPath(id ids.ContainerID) string {
-	return filepath.Join(e.cfg.StateDir, "terminal", string(id))
+	return filepath.Join(e.cfg.StateDir, terminalsDir, string(id))
 }
 
 // createInputFIFO creates the named pipe for a container's terminal input, replacing any left over

@@ -96,7 +96,7 @@ func (c *Config) Validate() error {
 }
 
 // marks returns the directory of marker files that record how far each container's start got.
-func (c *Config) marks() marks { return marks(filepath.Join(c.StateDir, "started")) }
+func (c *Config) marks() marks { return marks(filepath.Join(c.StateDir, marksDir)) }
 
 // stagingDir returns the staging directory for a container's mount sources. The name includes a hash of
 // StateDir, so that agents on the same machine don't collide.

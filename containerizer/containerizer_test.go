@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -494,5 +495,20 @@ func TestWaitTimeout(t *testing.T) {
 	defer cancel()
 	if _, err := c.Wait(ctx, "c1"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v; want context.DeadlineExceeded", err)
+	}
+}
+
+// TestLeftoversOfPowerLoss checks that a restarted agent removes each part of a container that a power loss has brought back.
+// containerd syncs the removal of its record, and the removal of the other parts may be lost.
+func TestLeftoversOfPowerLoss(t *testing.T) {
+	c, _ := newFake(t)
+	for _, dir := range []string{"etc/c1", "volumes/c2/data", "init/c3", "host/c4", "terminal/c5", "bundles/pins/c6"} {
+		if err := os.MkdirAll(filepath.Join(c.cfg.StateDir, dir), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, orphans, err := c.Recover(t.Context(), nil)
+	if got := fmt.Sprint(orphans); err != nil || got != "[c1 c2 c3 c4 c5 c6]" {
+		t.Errorf("Recover returns the orphans %s and the error %v; want all six containers", got, err)
 	}
 }

@@ -64,7 +64,7 @@ func initMode(s *Spec, p *specs.Process, programs []imagescan.Program) (mode str
 type initDir string
 
 func (c *Config) initDir(id ids.ContainerID) initDir {
-	return initDir(filepath.Join(c.StateDir, "init", string(id)))
+	return initDir(filepath.Join(c.StateDir, initsDir, string(id)))
 }
 
 // withInit returns a copy of the container's spec that mounts its initDir from the staging directory and,

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"mezzo/api/mesos/ids"
 	"mezzo/internal/atomicfile"
@@ -71,20 +70,6 @@ func (m marks) setHalted(id ids.ContainerID) error {
 		return m.remove(id) // this works on a full disk too
 	}
 	return nil
-}
-
-// list returns the containers that have a mark.
-func (m marks) list() (all []ids.ContainerID, err error) {
-	entries, err := os.ReadDir(string(m))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("list the marks of containers: %w", err)
-	}
-	for _, e := range entries {
-		if !strings.HasPrefix(e.Name(), ".new-") { // a temporary file of package atomicfile
-			all = append(all, ids.ContainerID(e.Name()))
-		}
-	}
-	return all, nil
 }
 
 // read returns the mark of a container.

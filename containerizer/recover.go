@@ -5,7 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"mezzo/api/mesos/ids"
 	"mezzo/internal/tenantfs"
@@ -67,19 +71,26 @@ func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (t
 	return takenOver, slices.Compact(orphans), nil
 }
 
-// listAll returns the engine's containers, and those of which only a mark is left.
+// listAll returns the engine's containers, and those of which only a mark or another file is left. A power loss can bring back any
+// file of a removed container.
 func (c *Containerizer) listAll(ctx context.Context) ([]record, error) {
 	all, err := c.engine.list(ctx, c.cfg.StateDir)
 	if err != nil {
 		return nil, err
 	}
-	marked, err := c.marks.list()
-	for _, id := range marked {
-		if !slices.ContainsFunc(all, func(rec record) bool { return rec.id == id }) {
-			all = append(all, record{id: id})
+	for _, dir := range containerDirs {
+		entries, err := os.ReadDir(filepath.Join(c.cfg.StateDir, dir))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		for _, e := range entries {
+			id, isTemporary := ids.ContainerID(e.Name()), strings.HasPrefix(e.Name(), ".new-") // see package atomicfile
+			if !isTemporary && !slices.ContainsFunc(all, func(rec record) bool { return rec.id == id }) {
+				all = append(all, record{id: id})
+			}
 		}
 	}
-	return all, err
+	return all, nil
 }
 
 // hasRun reports whether a container's command has begun. It consults the container's mark, a file

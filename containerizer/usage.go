@@ -9,6 +9,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
+	"mezzo/images/bundles"
 	"mezzo/isolator"
 	"mezzo/isolator/cgroups1"
 )
@@ -66,11 +67,18 @@ func (c *Containerizer) LayerDir(ctx context.Context, id ids.ContainerID) (strin
 	return dir, nil
 }
 
-// Directories in Config.StateDir that have a subdirectory for each container.
+// Directories in Config.StateDir that have an entry for each container, whose name is the container's ID.
 const (
-	etcDir     = "etc"     // its own files in /etc
-	volumesDir = "volumes" // the volumes that its image declares
+	etcDir       = "etc"      // its own files in /etc
+	volumesDir   = "volumes"  // the volumes that its image declares
+	marksDir     = "started"  // see marks
+	initsDir     = "init"     // see initDir
+	hostRootsDir = "host"     // its root directory, if it has no image
+	terminalsDir = "terminal" // the input of its terminal
 )
+
+// containerDirs lists all such directories.
+var containerDirs = []string{etcDir, volumesDir, marksDir, initsDir, hostRootsDir, terminalsDir, filepath.Join(bundlesDir, bundles.PinsDir)}
 
 // WritableDirs returns the directories in stateDir to which a container can write. They need not exist.
 // They are not in its LayerDir.

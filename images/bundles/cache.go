@@ -66,6 +66,9 @@ type Cache struct {
 // maxUnpacking is the number of bundles that one owner can fetch at a time.
 const maxUnpacking = 3
 
+// PinsDir is the subdirectory of a Cache that has an entry for each container with pins.
+const PinsDir = "pins"
+
 // New returns a Cache in a directory that only root can enter. admit may be nil.
 func New(dir string, source Source, admit Admit) *Cache {
 	return &Cache{dir: dir, source: source, admit: admit, fetching: lanes.New(1), unpacking: lanes.New(maxUnpacking)}
@@ -141,7 +144,7 @@ func (c *Cache) DiskUse(_ context.Context, owner string) (sum tenantfs.Use, err 
 func (c *Cache) addPin(container, key string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	pins := filepath.Join(c.dir, "pins", container)
+	pins := filepath.Join(c.dir, PinsDir, container)
 	if err := errors.Join(os.MkdirAll(pins, 0o700), os.MkdirAll(filepath.Join(c.dir, "trees"), 0o700)); err != nil {
 		return err
 	}
@@ -231,7 +234,7 @@ const (
 
 // Release removes the pins of a container, and the trees that the cache then has too many of.
 func (c *Cache) Release(container string) error {
-	pins := filepath.Join(c.dir, "pins", container)
+	pins := filepath.Join(c.dir, PinsDir, container)
 	keys, err := os.ReadDir(pins)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -282,7 +285,7 @@ func (c *Cache) moveSurplus() (moved []string, err error) {
 // unusedTrees returns the trees without a pin.
 func (c *Cache) unusedTrees() (unused []fs.FileInfo, err error) {
 	pinned := map[string]bool{}
-	err = tenantfs.Walk(context.Background(), filepath.Join(c.dir, "pins"), func(e *tenantfs.Entry) error {
+	err = tenantfs.Walk(context.Background(), filepath.Join(c.dir, PinsDir), func(e *tenantfs.Entry) error {
 		if !e.IsDir() {
 			pinned[e.Name] = true
 		}
