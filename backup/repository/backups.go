@@ -83,7 +83,11 @@ func (s *Server) Run(ctx context.Context, _ *v1.MasterInfo) error {
 			missed = time.Now()
 		}
 		if wait := all.untilBackup(time.Now(), failures, missed); wait > 0 {
-			waiting, cancel := context.WithTimeout(ctx, min(wait, time.Minute)) // the clock may jump, and an agent may leave
+			look := time.Minute // the clock may jump, and an agent may leave
+			if !missed.IsZero() {
+				look = time.Second // the agent may return
+			}
+			waiting, cancel := context.WithTimeout(ctx, min(wait, look))
 			_, _ = s.deps.Ensemble.State().Next(waiting, v.Name(), v.Version())
 			cancel()
 			continue
@@ -127,8 +131,8 @@ func (s *settings) untilBackup(now time.Time, failures int, missed time.Time) ti
 		return untilAfter(now, s.Failed, min(s.every(), 10*time.Second<<min(failures, 8)))
 	case len(good) == 0, good[0].Store.S3 != s.Current, good[0].Key != api.Fingerprint(s.Keys[0].Text):
 		return 0
-	case !missed.IsZero():
-		return min(untilAfter(now, missed, patience), untilAfter(now, good[0].Taken, s.every()))
+	case !missed.IsZero(): // Even a backup that is due waits, because a new leader has no agents at first.
+		return untilAfter(now, missed, patience)
 	}
 	return untilAfter(now, good[0].Taken, s.every())
 }

@@ -175,6 +175,8 @@ func TestScheduleAndRetention(t *testing.T) {
 	expect(at(3), time.Hour, "a", "")
 	missed = at(3)
 	expect(at(3), time.Minute, "a", "which does not answer")
+	missed = at(4) // a new leader, to which no agent has connected yet, finds that a backup is due
+	expect(at(4), time.Minute, "a", "which does not answer")
 	missed = time.Time{}
 	add("e", 4, 10)
 	expect(at(7), 0, "abc", "overdue, and the last good one is 3h0m old")
