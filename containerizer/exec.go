@@ -117,8 +117,8 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 	if err := awaitThaw(ctx, rec); err != nil {
 		return nil, err
 	}
-	if s.Detached && s.WorkingDir != "" {
-		if err := c.tryWorkingDir(ctx, rec, s); err != nil {
+	if s.Detached {
+		if err := c.tryDetached(ctx, rec, s); err != nil {
 			return nil, err
 		}
 	}
@@ -141,21 +141,38 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 	return &countedProcess{p: p, release: release}, nil
 }
 
-// tryWorkingDir returns an error if the user of s can't enter s.WorkingDir in a container without an image. There, a process enters
-// the directory only after it has started (see setWorkingDir), so a detached process would fail unnoticed.
-func (c *Containerizer) tryWorkingDir(ctx context.Context, rec record, s *ExecSpec) error {
-	if spec, err := decodeSpec(rec.spec); err != nil || speccheck.HasImage(spec) {
+// exitCannotEnter is the exit code of dockerrun.InDirectory and tasktool.InDirectory if they can't enter the directory.
+const exitCannotEnter = 125
+
+// tryDetached returns an error if a process that enters its working directory by itself (see setWorkingDir) can't do that, or would
+// not find its command there. Both happen only after the process has started, so a detached process would fail unnoticed.
+func (c *Containerizer) tryDetached(ctx context.Context, rec record, s *ExecSpec) error {
+	spec, err := decodeSpec(rec.spec)
+	if err != nil {
 		return err
 	}
-	trial, err := c.exec(ctx, rec.id, &ExecSpec{Shell: true, Value: ":", User: s.User, WorkingDir: s.WorkingDir, Grant: s.Grant}, Streams{})
+	p, err := c.authorizedProcess(s, spec, rec)
+	if err != nil {
+		return err
+	}
+	dir := s.dirToEnter(p, speccheck.HasImage(spec), rec.labels[labelUnixUser] != "")
+	if dir == "" {
+		return nil
+	}
+	// An image without a shell gives another exit code.
+	trial, err := c.exec(ctx, rec.id, &ExecSpec{Shell: true, Value: ":", User: s.User, WorkingDir: dir, Grant: s.Grant}, Streams{})
 	if err != nil {
 		return err
 	}
 	code, unknown, err := trial.Wait(ctx)
-	if err == nil && !unknown && code != 0 {
-		err = invalid("can't enter the working directory %q: check that it exists, and that the command's user may enter it", s.WorkingDir)
+	if err == nil && !unknown && code == exitCannotEnter {
+		err = invalid("can't enter the working directory %q: check that it exists, and that the command's user may enter it", dir)
 	}
-	return cmp.Or(err, trial.Close(ctx))
+	if err := cmp.Or(err, trial.Close(ctx)); err != nil {
+		return err
+	}
+	p.Args, p.Cwd = s.argv(), dir
+	return lookUpCommand(rec.pid, p, rec.labels)
 }
 
 // awaitThaw waits while a container is frozen for a moment, and fails if it stays frozen. A new process would hang there.
@@ -220,17 +237,22 @@ func (s *ExecSpec) validate() error {
 	return (&Spec{Value: s.Value, Args: s.Args, Env: s.Env, User: s.User}).validateCommand()
 }
 
+// argv returns the command line of the new process.
+func (s *ExecSpec) argv() []string {
+	switch {
+	case s.Shell:
+		return []string{"/bin/sh", "-c", s.Value}
+	case len(s.Args) > 0:
+		return append([]string{s.Value}, s.Args[1:]...) // Args[0] is the program's name, which Value replaces
+	}
+	return []string{s.Value}
+}
+
 // process returns the OCI description of the new process: a copy of the first process's description, with
 // s applied. pid is the first process's ID; user names are looked up in its root directory.
 func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, error) {
 	p := *first
-	p.Args = []string{s.Value}
-	switch {
-	case s.Shell:
-		p.Args = []string{"/bin/sh", "-c", s.Value}
-	case len(s.Args) > 0:
-		p.Args = append(p.Args, s.Args[1:]...) // Args[0] is the program's name, which Value replaces
-	}
+	p.Args = s.argv()
 	p.Env = mergeEnv(first.Env, s.Env)
 	if s.User != "" {
 		acct := superuser
@@ -262,9 +284,20 @@ func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, er
 // image, the process enters that directory by itself, with the permissions of its user; see dockerrun.InDirectory.
 // So does a process that is tied to the Unix user of its account.
 func (s *ExecSpec) setWorkingDir(p *specs.Process, hasImage, hasUnixUser bool) {
-	if hasImage && !hasUnixUser {
+	switch dir := s.dirToEnter(p, hasImage, hasUnixUser); {
+	case dir == "":
 		p.Cwd = path.Clean(cmp.Or(s.WorkingDir, p.Cwd))
-		return
+	case hasImage:
+		p.Args = tasktool.InDirectory(dir, p.Args)
+	default:
+		p.Args = dockerrun.InDirectory(dir, p.Args)
+	}
+}
+
+// dirToEnter returns the working directory that p must enter by itself, or "" if the runtime enters it.
+func (s *ExecSpec) dirToEnter(p *specs.Process, hasImage, hasUnixUser bool) string {
+	if hasImage && !hasUnixUser {
+		return ""
 	}
 	dir := s.WorkingDir
 	for _, kv := range p.Env {
@@ -272,11 +305,7 @@ func (s *ExecSpec) setWorkingDir(p *specs.Process, hasImage, hasUnixUser bool) {
 			dir = cmp.Or(dir, ofTask)
 		}
 	}
-	if dir != "" && hasImage {
-		p.Args = tasktool.InDirectory(dir, p.Args)
-	} else if dir != "" {
-		p.Args = dockerrun.InDirectory(dir, p.Args)
-	}
+	return dir
 }
 
 // mergeEnv merges two lists of KEY=VALUE pairs. If a key is in both, the value in overrides wins.

@@ -111,6 +111,7 @@ func checkWorkingDir(a *netns.Host, ann netns.Shell) {
 	ann.Fails("mezzo exec -w /srv/new there true", "No such file")
 	ann.Fails("mezzo exec -d -w /srv/new there true", "can't enter the working directory")
 	ann.Fails("mezzo exec -d -w /srv/closed/open there true", "can't enter the working directory")
+	ann.Fails("mezzo exec -d -w /srv there ./missing", "not found in task")
 	ann.Succeeds("mezzo exec -d -w /srv there true")
 	ann.Succeeds("mezzo kill there")
 	a.Sh("test ! -e /srv/new")

@@ -194,6 +194,9 @@ func (l lab) checkService() {
 	}
 	l.ann.Fails("mezzo cp --user 2002 site/app:/lab/bob/open/file stolen", onlyAnn)
 	l.ann.Fails("mezzo exec -w /lab/bob/open site/app cat file", "permission denied")
+	l.ann.Fails("mezzo exec -d -w /lab/bob/open site/app true", "can't enter the working directory")
+	l.ann.Fails("mezzo exec -d site/app missing", "not found in task")
+	l.ann.Succeeds("mezzo exec -d site/app true")
 
 	const notAnn = "its own Unix user is bob"
 	l.bob.Fails("mezzo exec site/app cat open/file", notAnn)
