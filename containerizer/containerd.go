@@ -125,6 +125,7 @@ func (e *containerdEngine) snapshots() snapshots.Snapshotter {
 // ctr.staging while runc works. The caller must release ctr.staging, also after an error.
 func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint32, program, error) {
 	ctx = e.context(ctx)
+	defer func() { _ = ctr.staging.layers().release() }() // remove tries again, and reports an error
 	root, err := e.stage(ctr)
 	if err != nil {
 		return 0, "", err
@@ -305,7 +306,8 @@ func (e *containerdEngine) remove(ctx context.Context, id ids.ContainerID) error
 	if err := e.removeInputFIFO(id); err != nil {
 		return err
 	}
-	return errors.Join(e.cfg.stagingDir(id).release(), removeHostRoot(e.hostRoot(id)))
+	staging := e.cfg.stagingDir(id)
+	return errors.Join(staging.release(), staging.layers().release(), removeHostRoot(e.hostRoot(id)))
 }
 
 // removeSnapshot removes a container's snapshot, if it has one. It deletes the container's files itself: containerd needs a

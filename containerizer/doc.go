@@ -50,7 +50,7 @@
 //  3. If an exit code was lost, Termination.Unknown is set. A code is never made up.
 //  4. Calls that modify the same container are serialized. Destroy cancels a Launch in progress.
 //  5. The host never sees a container's mounts, with two exceptions: the snapshot that containerd
-//     mounts and, while runc creates the container, the sources of its volumes in
+//     mounts and, while runc creates the container, the sources of its volumes and layers in
 //     /run/mezzo/mounts. The host's root directory is never bind-mounted.
 //  6. What is checked before a mount is what is mounted: the source of a volume is opened once,
 //     and its path is not used again.

@@ -45,7 +45,7 @@ func TestCrun(t *testing.T) {
 	testenv.NeedContainerd(t)
 	testenv.NeedProgram(t, ociruntime.Crun)
 	tests := cmp.Or(os.Getenv("MEZZO_TEST_CRUN"),
-		"^Test(SwitchRuntime|Orphan|Submounts|Restrictions|LaunchRejectsSpec|CompiledFilter|LayerIsNotSynced|NullOfHost)$")
+		"^Test(SwitchRuntime|Orphan|Submounts|Restrictions|LaunchRejectsSpec|CompiledFilter|LayerIsNotSynced|NullOfHost|MappedLayers)$")
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", `umount /sys/fs/cgroup/unified 2>/dev/null; exec "$@"`, "sh",
 		os.Args[0], "-test.run="+tests)
 	cmd.Env = append(os.Environ(), runtimeVariable+"="+ociruntime.Crun)

@@ -179,12 +179,12 @@ func (c *Containerizer) mapUsers(s *Spec, base *launchBase, opened sources) (*us
 // then has the rights of a stranger to its files. The same holds on NFS, whose server sees the IDs of the host.
 func (u *userMapping) mapSources(image snapshot, all sources) error {
 	const reason = "%s can't be used in a user namespace: its file system does not support idmapped mounts: %w"
-	if _, err := mapImage(image, func(layer string) (string, error) {
-		tree, err := cloneDir(layer, unix.MountAttr{}, u)
+	if _, err := mapImage(image, func(dir string) (string, error) {
+		tree, err := cloneDir(dir, unix.MountAttr{}, u)
 		if err == nil {
 			tree.Close() // it was only a trial
 		}
-		return layer, err
+		return dir, err
 	}); err != nil {
 		return fmt.Errorf(reason, "the image", err)
 	}

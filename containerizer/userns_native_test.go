@@ -1,12 +1,17 @@
 package containerizer_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/moby/sys/mountinfo"
 
 	"mezzo/api/mesos/ids"
 	"mezzo/containerizer"
@@ -158,15 +163,85 @@ func TestHostUsers(t *testing.T) {
 	}
 }
 
-// TestMappedLayers checks that an image works even if the paths of its layers are too long for the
-// options of a single mount call.
+// TestMappedLayers launches an image with so many layers that their paths don't fit into the options of a single mount call. While
+// the runtime creates the container, the machine must have only a few more mounts, and the tenant must not reach the layers' parent,
+// which has the files of all other containers.
 func TestMappedLayers(t *testing.T) {
+	const layers = 120
 	b := newMappedTestbed(t)
 	defer b.wantNothingLeft(t)
-	s := b.spec(t, "ls /bin/busybox")
-	s.Image, s.Tenant = b.newArchive(t, imagetest.Options{Layers: 100}), "role web"
-	if _, stdout, stderr := b.run(t, s); stdout != "/bin/busybox\n" {
-		t.Errorf("got %q, %q", stdout, stderr)
+	s := b.spec(t, "stat -c %u:%g /layer* /bin/busybox | sort -u; ls /layer* | wc -l; stat -c %u:%g /home/app")
+	s.Image = b.newArchive(t, imagetest.Options{Layers: layers})
+	called, gate := filepath.Join(b.dir, "called"), filepath.Join(b.dir, "gate")
+	script := fmt.Sprintf(`#!/bin/sh
+case "$*" in *' create '*) : >%s; while [ -d %s ] && [ ! -e %s ]; do sleep 0.02; done;; esac
+exec %s "$@"`, called, b.dir, gate, cmp.Or(b.runtime.Path, b.runtime.Name))
+	b.runtime.Path = filepath.Join(b.dir, "runtime")
+	if err := os.WriteFile(b.runtime.Path, []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	b.Containerizer = b.restart(t)
+	// Other tests mount things meanwhile, so this counts only the mounts that name the container.
+	mounts := func() []*mountinfo.Info {
+		all, err := mountinfo.GetMounts(func(i *mountinfo.Info) (skip, stop bool) {
+			return !strings.Contains(i.Mountpoint+"/", string(s.ID)+"/"), false
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return all
+	}
+
+	launched := make(chan error, 1)
+	go func() {
+		_, err := b.Launch(t.Context(), s)
+		launched <- err
+	}()
+	testenv.Until(t, "the runtime is called", func() bool { _, err := os.Stat(called); return err == nil || len(launched) > 0 })
+	var ofLayers []string
+	during := mounts()
+	for _, m := range during {
+		if strings.Contains(m.Root, "/snapshots") {
+			ofLayers = append(ofLayers, m.Mountpoint)
+		}
+	}
+	if len(ofLayers) != 1 || len(during) > 20 {
+		t.Errorf("the launch has %d mounts, %d of them for layers; want one for layers", len(during), len(ofLayers))
+	}
+	for _, dir := range ofLayers {
+		var st syscall.Stat_t // an idmapped directory belongs to the tenant's root
+		if err := syscall.Stat(dir, &st); err != nil || st.Uid == 0 {
+			t.Errorf("%s belongs to %d, %v", dir, st.Uid, err)
+		}
+		list := exec.Command("ls", dir)
+		list.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: st.Uid, Gid: st.Gid}}
+		if out, err := list.CombinedOutput(); !errors.As(err, new(*exec.ExitError)) {
+			t.Errorf("the tenant's root lists %s: %.100q, %v", dir, out, err)
+			break
+		}
+	}
+	if err := errors.Join(os.WriteFile(gate, nil, 0o600), <-launched); err != nil {
+		t.Fatal(err)
+	}
+	if left := mounts(); len(left) != 1 {
+		t.Errorf("the container has %d mounts after its start; want only its root", len(left))
+	}
+	if _, err := b.Wait(t.Context(), s.ID); err != nil {
+		t.Error(err)
+	}
+	if got, want := output(t, s, "stdout"), fmt.Sprintf("0:0\n%d\n1000:1000\n", layers); got != want {
+		t.Errorf("the program prints %q, %q; want %q", got, output(t, s, "stderr"), want)
+	}
+
+	// An agent that dies during a launch leaves the mount. 0.3.0 leaves one for each layer, at another path.
+	source := t.TempDir()
+	for _, dir := range append(ofLayers, b.StagingDirOf(s.ID)+"/layer7") {
+		if err := errors.Join(os.MkdirAll(dir, 0o700), syscall.Mount(source, dir, "", syscall.MS_BIND, "")); err != nil {
+			t.Error(err)
+		}
+	}
+	if err := b.restart(t).Destroy(t.Context(), s.ID); err != nil || len(mounts()) > 0 {
+		t.Errorf("Destroy leaves %d mounts, %v", len(mounts()), err)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/containerd/containerd/v2/core/mount"
 	"golang.org/x/sys/unix"
@@ -19,9 +20,16 @@ import (
 
 // This file builds the root file system of a container that runs in a user namespace (see userns.go).
 // containerd describes that file system as an overlay of the image's layers, which all containers
-// share, and a directory for the container's changes. Each layer gets an idmapped bind mount in the
-// container's staging directory, and the overlay is rewritten to use those mounts. An idmapped mount
-// translates file owners, so that a layer's files belong to the container's users without being copied.
+// share, and a directory for the container's changes. The layers' common parent gets one idmapped bind
+// mount, and the overlay is rewritten to reach the layers through it. An idmapped mount translates file
+// owners, so that a layer's files belong to the container's users without being copied.
+
+// layers returns the staging directory for the layers' parent. That parent has the files of all images and containers, and
+// the mount makes the tenant their owner. So it is not mounted in d, which the tenant may be able to enter (see stagingDir.share).
+// The overlay keeps only the layers themselves, so the caller releases the directory once the overlay is mounted.
+func (d stagingDir) layers() stagingDir {
+	return stagingDir(filepath.Join(filepath.Dir(string(d)), "layers-"+filepath.Base(string(d))))
+}
 
 // sys returns the path at which bindRoot mounts the host's /sys, read-only and without submounts.
 func (d stagingDir) sys() string { return filepath.Join(string(d), "sys") }
@@ -29,7 +37,7 @@ func (d stagingDir) sys() string { return filepath.Join(string(d), "sys") }
 // users returns the path at which bindRoot mounts the container's user namespace.
 func (d stagingDir) users() string { return filepath.Join(string(d), "users") }
 
-// bindRoot bind-mounts u's namespace, /sys and the image's layers in d, the layers with the ID mapping u. It
+// bindRoot bind-mounts u's namespace and /sys in d, and the image's layers in d.layers with the ID mapping u. It
 // returns the image's mounts, rewritten to use the mapped layers.
 func (d stagingDir) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
@@ -58,17 +66,20 @@ func (d stagingDir) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
 			return nil, err
 		}
 	}
+	if err := d.layers().prepare(); err != nil {
+		return nil, err
+	}
 	n := 0
-	return mapImage(image, func(layer string) (string, error) {
-		target := filepath.Join(string(d), fmt.Sprint("layer", n))
+	return mapImage(image, func(dir string) (string, error) {
+		target := d.layers().mountPoint(n)
 		n++
-		return target, bindDir(layer, target, unix.MountAttr{Attr_set: readOnlyNoDev}, u)
+		return target, bindDir(dir, target, unix.MountAttr{Attr_set: readOnlyNoDev}, u)
 	})
 }
 
-// mapImage returns a copy of image in which each layer directory dir is replaced with mapLayer(dir).
-// A bind mount has no layers, and is returned unchanged.
-func mapImage(image snapshot, mapLayer func(dir string) (string, error)) (snapshot, error) {
+// mapImage returns a copy of image whose layers are reached through other paths. mapDir returns the new path of a directory, and
+// is called once for the layers' common parent. A bind mount has no layers, and is returned unchanged.
+func mapImage(image snapshot, mapDir func(dir string) (string, error)) (snapshot, error) {
 	if len(image) != 1 || image[0].Type != "overlay" && image[0].Type != "bind" {
 		return nil, fmt.Errorf("the snapshot must be a single overlay or bind mount, got %v", image)
 	}
@@ -79,16 +90,57 @@ func mapImage(image snapshot, mapLayer func(dir string) (string, error)) (snapsh
 		if !ok {
 			continue
 		}
-		layers := strings.Split(list, ":")
-		for j := range layers {
-			var err error
-			if layers[j], err = mapLayer(layers[j]); err != nil {
-				return nil, err
-			}
+		layers, err := mapLayers(strings.Split(list, ":"), mapDir)
+		if err != nil {
+			return nil, err
 		}
 		m.Options[i] = "lowerdir=" + strings.Join(layers, ":")
 	}
 	return snapshot{m}, nil
+}
+
+// mapLayers returns the new paths of layers for mapImage. A bind mount of the parent lacks the layers that are on other mounts,
+// as with a snapshotter that pulls lazily, so mapDir is called for each of those.
+func mapLayers(layers []string, mapDir func(dir string) (string, error)) ([]string, error) {
+	parent := commonParent(layers)
+	mapParent := sync.OnceValues(func() (string, error) { return mapDir(parent) })
+	mapped := make([]string, len(layers))
+	for i, layer := range layers {
+		var err error
+		if onSameMount(parent, layer) {
+			mapped[i], err = mapParent()
+			mapped[i] = filepath.Join(mapped[i], strings.TrimPrefix(layer, parent))
+		} else {
+			mapped[i], err = mapDir(layer)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return mapped, nil
+}
+
+// commonParent returns the deepest directory that is or contains each of dirs, which must be clean paths.
+func commonParent(dirs []string) string {
+	parent := dirs[0]
+	for _, dir := range dirs {
+		for !within(dir, parent) && parent != filepath.Dir(parent) {
+			parent = filepath.Dir(parent)
+		}
+	}
+	return parent
+}
+
+// onSameMount reports whether two paths are known to lead into the same mount.
+func onSameMount(a, b string) bool {
+	mountID := func(path string) (uint64, bool) {
+		var st unix.Statx_t
+		err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_MNT_ID, &st)
+		return st.Mnt_id, err == nil && st.Mask&unix.STATX_MNT_ID != 0
+	}
+	ofA, knownA := mountID(a)
+	ofB, knownB := mountID(b)
+	return knownA && knownB && ofA == ofB
 }
 
 // writableDirs returns the directories that receive the container's changes to its image.
@@ -182,7 +234,7 @@ func probeUserNamespaces(stateDir string, log *slog.Logger) error {
 	}
 	staging := stagingDir(filepath.Join(dir, "staging"))
 	defer func() { // a failure to clean up must not turn user namespaces off
-		err := errors.Join(mount.UnmountAll(dir+"/root", unix.MNT_DETACH), staging.release())
+		err := errors.Join(mount.UnmountAll(dir+"/root", unix.MNT_DETACH), staging.release(), staging.layers().release())
 		if err == nil {
 			err = tenantfs.RemoveAll(dir)
 		}

@@ -1,6 +1,9 @@
 package containerizer
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -17,5 +20,28 @@ func TestRaiseRlimits(t *testing.T) {
 	raiseRlimits(&p, []string{"CAP_SYS_NICE", "CAP_KILL"})
 	if d := cmp.Diff([]specs.POSIXRlimit{setByTask, {Type: "RLIMIT_RTPRIO", Soft: 99, Hard: 99}}, p.Rlimits); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
+	}
+}
+
+// TestMapLayers checks which directories get a mount. /proc stands for a layer on a mount of its own.
+func TestMapLayers(t *testing.T) {
+	dir := t.TempDir()
+	one, twelve := dir+"/1/fs", dir+"/12/fs"
+	if err := errors.Join(os.MkdirAll(one, 0o700), os.MkdirAll(twelve, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct{ layers, wantMounts, want []string }{
+		{[]string{one}, []string{one}, []string{"/new/fs"}},
+		{[]string{twelve, one}, []string{dir}, []string{"/new/" + filepath.Base(dir) + "/12/fs", "/new/" + filepath.Base(dir) + "/1/fs"}},
+		{[]string{"/etc", "/proc"}, []string{"/", "/proc"}, []string{"/new/etc", "/new/proc"}},
+	} {
+		var mounts []string
+		got, err := mapLayers(tt.layers, func(dir string) (string, error) {
+			mounts = append(mounts, dir)
+			return filepath.Join("/new", filepath.Base(dir)), nil
+		})
+		if err != nil || !cmp.Equal(got, tt.want) || !cmp.Equal(mounts, tt.wantMounts) {
+			t.Errorf("%q: got %q with the mounts %q, %v; want %q with %q", tt.layers, got, mounts, err, tt.want, tt.wantMounts)
+		}
 	}
 }
