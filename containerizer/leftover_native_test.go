@@ -38,6 +38,7 @@ func TestOrphan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	first, _ := os.FindProcess(int(l.PID)) // never fails on Linux
 	b.daemon.Crash(t)
 	if err := syscall.Kill(shim, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
@@ -55,7 +56,7 @@ func TestOrphan(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := os.Stat(filepath.Join(b.daemon.RuncRoot(), "mezzo", string(s.ID))); err == nil {
-		_ = syscall.Kill(int(l.PID), syscall.SIGKILL)
+		_ = first.Kill()
 		t.Fatal("the runtime still has the container")
 	}
 	testenv.Until(t, "the container's process has exited", func() bool { return syscall.Kill(int(l.PID), 0) != nil })

@@ -317,6 +317,10 @@ func (d *Daemon) pidfd() (int, error) {
 	if err != nil {
 		return -1, fmt.Errorf("find private containerd, pid %d: %w", pid, err)
 	}
+	if again, _ := listenerPID(d.address); again != pid { // containerd has exited, and another process may have its ID
+		unix.Close(fd)
+		return d.pidfd()
+	}
 	return fd, nil
 }
 

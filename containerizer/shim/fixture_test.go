@@ -40,16 +40,17 @@ for id; do
 	previous=$id
 done
 [ -e $verb.hook ] && . ./$verb.hook
+born() { cut -d' ' -f22 /proc/$1/stat 2>/dev/null; } # As for runc, the start time tells a process from a later one with its ID.
 exec 4<&0
 case $verb in
 create) mkfifo $id/gate.$$; ln -sf gate.$$ $id/gate
 	(read line <$id/gate; exec sh $id/command) <&4 4<&- &
-	echo $! >$pidfile; echo $! >$id/pid;;
+	echo $! >$pidfile; echo $! >$id/pid; born $! >$id/born;;
 start) echo >$id/gate;;
 exec) spec=$(cat <&3) # The process waits until this shell has exited, which would otherwise reap it if it ends at once.
 	(while kill -0 $$ 2>&-; do :; done; exec sh -c "$spec") <&4 3<&- 4<&- &
 	echo $! >$pidfile;;
-delete) [ -e $id/pid ] && kill -9 $(cat $id/pid); rm -f $id/pid;;
+delete) [ -e $id/pid ] && read pid <$id/pid && [ "$(born $pid)" = "$(cat $id/born)" ] && kill -9 $pid; rm -f $id/pid;;
 esac
 exit 0
 `

@@ -66,17 +66,42 @@ func Processes(words ...string) (pids []int) {
 		if err != nil {
 			continue
 		}
-		line, err := os.ReadFile("/proc/" + e.Name() + "/cmdline")
-		if err != nil && !Vanished(err) {
-			panic(err)
-		}
-		isMissing := func(word string) bool { return !strings.Contains(string(line), word) }
-		if len(line) > 0 && !slices.ContainsFunc(words, isMissing) { // kernel threads and zombies have no command line
+		if hasWords(pid, words) {
 			pids = append(pids, pid)
 		}
 	}
 	slices.Sort(pids)
 	return pids
+}
+
+// hasWords reports whether the command line of a process contains all words.
+func hasWords(pid int, words []string) bool {
+	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	if err != nil && !Vanished(err) {
+		panic(err)
+	}
+	isMissing := func(word string) bool { return !strings.Contains(string(line), word) }
+	return len(line) > 0 && !slices.ContainsFunc(words, isMissing) // kernel threads and zombies have no command line
+}
+
+// Handles is like Processes, but returns handles. Use it to send signals: on a busy machine, the ID of a process that has exited
+// goes to another process or thread within seconds, but a handle is a pidfd, and never reaches those.
+func Handles(words ...string) (all []*os.Process) {
+	for _, pid := range Processes(words...) {
+		if p, err := os.FindProcess(pid); err == nil && hasWords(pid, words) {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// Kill kills the processes whose command line contains all words, and reports whether there was one.
+func Kill(words ...string) bool {
+	all := Handles(words...)
+	for _, p := range all {
+		_ = p.Kill() // it may have ended
+	}
+	return len(all) > 0
 }
 
 // Vanished reports whether err means that a file, or the process or cgroup that it describes, has gone.

@@ -30,17 +30,33 @@ func HasTasks() bool {
 	})
 }
 
+// terminate sends SIGTERM to the processes of one cgroup. It reads their IDs again once it has handles, because an ID may have gone
+// to another process in between.
+func terminate(dir string) {
+	handles := map[string]*os.Process{}
+	pids, _ := readFields(dir, "cgroup.procs") // a file has none
+	for _, text := range pids {
+		if pid, _ := strconv.Atoi(text); pid > 0 {
+			handles[text], _ = os.FindProcess(pid) // it opens a pidfd, and never fails on Linux
+		}
+	}
+	pids, _ = readFields(dir, "cgroup.procs")
+	for _, text := range pids {
+		if p := handles[text]; p != nil {
+			_ = p.Signal(unix.SIGTERM) // it may have exited
+		}
+	}
+	for _, p := range handles {
+		_ = p.Release() // it never fails on Linux
+	}
+}
+
 // RemoveRoots ends the processes of all containers of this machine, and removes their cgroups and the holder's. The processes
 // get SIGTERM, and SIGKILL after grace. It returns the removed directories. No agent may run.
 func RemoveRoots(ctx context.Context, grace time.Duration) (removed []string, all error) {
 	for _, root := range machineRoots() {
 		_ = filepath.WalkDir(root, func(dir string, _ os.DirEntry, _ error) error {
-			pids, _ := readFields(dir, "cgroup.procs") // a file has none
-			for _, text := range pids {
-				if pid, _ := strconv.Atoi(text); pid > 0 {
-					_ = unix.Kill(pid, unix.SIGTERM) // it may have exited
-				}
-			}
+			terminate(dir)
 			return nil
 		})
 		patience, cancel := context.WithTimeout(ctx, grace)

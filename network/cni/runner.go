@@ -145,13 +145,40 @@ func (r *runner) awaitOrphan(ctx context.Context) error {
 		case <-poll.C:
 		case <-deadline.C:
 			text, _ := io.ReadAll(running)
-			if group, _ := strconv.Atoi(string(text)); group > 1 {
+			if group, _ := strconv.Atoi(string(text)); group > 1 && groupHolds(group, running) {
 				_ = syscall.Kill(-group, syscall.SIGKILL) // it may just have ended
 			}
 			return os.Remove(running.Name())
 		}
 	}
 	return os.Remove(running.Name())
+}
+
+// groupHolds reports whether a process of a process group has the file open. The lock alone does not prove that the group is still
+// the plugin's: a daemon that has left the group can hold the lock, while another program has got the group's ID.
+func groupHolds(group int, file *os.File) bool {
+	want, err := file.Stat()
+	if err != nil {
+		return false
+	}
+	entries, _ := os.ReadDir("/proc") // without them, nothing is killed
+	for _, e := range entries {
+		pid, _ := strconv.Atoi(e.Name())
+		if its, err := syscall.Getpgid(pid); pid == 0 || err != nil || its != group {
+			continue
+		}
+		fds, _ := filepath.Glob(filepath.Join("/proc", e.Name(), "fd/*")) // the pattern is valid
+		for _, fd := range fds {
+			// Look at the name first, because Stat would hang on a file of a dead file server.
+			if path, _ := os.Readlink(fd); filepath.Base(path) != runningFile {
+				continue
+			}
+			if has, err := os.Stat(fd); err == nil && os.SameFile(has, want) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // cappedBuffer keeps the first maxOutput bytes that are written to it.

@@ -100,15 +100,8 @@ func (a *agent) kill(ctx context.Context) {
 			all.Go(func() { _ = runQuietly(ctx, "ctr", append(ctr[:len(ctr):len(ctr)], "delete", "--force", id)...) })
 		}
 		all.Wait()
-		killProcessesOf(a.workDir + "/") // containerd and loggers
-		killProcessesOf(runDir + "/")    // shims
+		testenv.Kill(a.workDir + "/") // containerd and loggers
+		testenv.Kill(runDir + "/")    // shims
 		_ = os.RemoveAll(runDir)
 	})
-}
-
-// killProcessesOf kills the processes whose command line contains path.
-func killProcessesOf(path string) {
-	for _, pid := range testenv.Processes(path) {
-		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
-	}
 }

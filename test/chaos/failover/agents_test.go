@@ -71,10 +71,10 @@ func killAtRandom(t *testing.T, killTasks bool) {
 		f.awaitProgress(fmt.Sprintf("round %d", round))
 		<-pause
 		if killTasks {
-			daemons.KillSome(rng, daemons.ShimPIDs(work))
+			daemons.KillSome(rng, daemons.Shims(work))
 			if rng.IntN(3) == 0 {
 				// Long tasks run this command. The no-op ": of DIR" marks them as belonging to this test.
-				daemons.KillSome(rng, testenv.Processes("sleep 100000; : of "+runsDir))
+				daemons.KillSome(rng, testenv.Handles("sleep 100000; : of "+runsDir))
 			}
 		}
 		switch rng.IntN(4) {
@@ -101,8 +101,8 @@ func killAtRandom(t *testing.T, killTasks bool) {
 	testenv.Until(t, "no container is left", func() bool { return len(daemons.ShimPIDs(work)) == 0 && len(testenv.Processes("of "+runsDir)) == 0 })
 }
 
-// checkRuns checks that no short task ran more than once, and that each finished one did run. Every
-// run appends a line to the task's file in runsDir.
+// checkRuns checks that no short task ran more than once, that each finished one did run, and that none ran whose launch has failed.
+// Every run appends a line to the task's file in runsDir.
 func checkRuns(t *testing.T, f *framework, runsDir string) {
 	t.Helper()
 	f.mu.Lock()
@@ -114,7 +114,9 @@ func checkRuns(t *testing.T, f *framework, runsDir string) {
 		ran, err := os.ReadFile(filepath.Join(runsDir, id))
 		n := bytes.Count(ran, []byte("\n"))
 		finished := x.status.GetState().String() == "TASK_FINISHED"
-		if n > 1 || finished && n == 0 {
+		launchFailed := x.status.GetReason().String() == "REASON_CONTAINER_LAUNCH_FAILED"
+		switch {
+		case n > 1, finished && n == 0, launchFailed && n > 0:
 			t.Errorf("task %s ran %d times (%v) and ended as %v", id, n, err, x.status)
 		}
 	}

@@ -96,22 +96,22 @@ func TestExecutorDeaths(t *testing.T) {
 			testenv.Until(t, quick+" is terminal", func() bool { return scheduler.Ended(terminalStates()[quick]) })
 		}
 		<-time.After(time.Duration(rng.Int64N(int64(600 * time.Millisecond))))
-		executorPIDs := testenv.Processes(executorPath)
+		executorProcesses := testenv.Handles(executorPath)
 		switch rng.IntN(6) {
 		case 0: // executors die while the agent is down
 			s.Agent.Kill()
-			daemons.KillSome(rng, executorPIDs)
+			daemons.KillSome(rng, executorProcesses)
 			s.Agent.Start()
 		case 1:
-			daemons.KillSome(rng, daemons.ShimPIDs(s.Work))
+			daemons.KillSome(rng, daemons.Shims(s.Work))
 		case 2:
-			daemons.KillSome(rng, executorPIDs)
+			daemons.KillSome(rng, executorProcesses)
 			daemons.KillContainerd(t, s.Work)
 		case 3:
 			s.Agent.Kill()
 			s.Agent.Start()
 		default:
-			daemons.KillSome(rng, executorPIDs)
+			daemons.KillSome(rng, executorProcesses)
 		}
 	}
 	// Kill the remaining tasks. KILL is retried because it can be lost if the executor dies just

@@ -97,10 +97,10 @@ func TestFullDisk(t *testing.T) {
 func TestFrozenContainerd(t *testing.T) {
 	t.Parallel()
 	w := newWard(t)
-	pid := daemons.ContainerdPIDs(w.work)[0]
-	_ = syscall.Kill(pid, syscall.SIGSTOP)
-	defer syscall.Kill(pid, syscall.SIGCONT)
+	containerd := daemons.Containerds(w.work)[0]
+	_ = containerd.Signal(syscall.SIGSTOP)
+	defer containerd.Signal(syscall.SIGCONT)
 	w.await("CONTAINERD_DOWN", "agents")
-	_ = syscall.Kill(pid, syscall.SIGCONT)
+	_ = containerd.Signal(syscall.SIGCONT)
 	w.mezzo("run", "--image="+w.Image, "--", "true")
 }

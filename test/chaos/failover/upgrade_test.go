@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -242,9 +241,7 @@ func TestUpgrade(t *testing.T) {
 		f.AwaitTask(id, v1.TaskState_TASK_RUNNING)
 	}
 	t.Cleanup(func() { // after a failure, the tasks would outlive their killed shims
-		for _, pid := range f.taskPIDs() {
-			_ = syscall.Kill(pid, syscall.SIGKILL)
-		}
+		testenv.Kill(strings.ReplaceAll(sleepCommand, " ", "\x00"))
 	})
 	testenv.Until(t, "each task has a process", func() bool {
 		f.pids = f.taskPIDs()

@@ -181,7 +181,10 @@ func (s *site) start(script string) *program {
 	}()
 	s.programs = append(s.programs, p)
 	s.t.Cleanup(func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // it may have ended
+		// Once the script and all its processes have ended, another process may have the ID. While one is left, none can.
+		if cmd.Process.Signal(syscall.Signal(0)) == nil || syscall.Kill(cmd.Process.Pid, 0) != nil {
+			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // it may have ended
+		}
 		<-p.done
 		if out := p.output.String(); s.t.Failed() {
 			s.t.Logf("the output of\n%s\nends with:\n%s", script, out[max(0, len(out)-6000):])

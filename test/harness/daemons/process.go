@@ -4,8 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
-	"syscall"
 	"testing"
 	"time"
 
@@ -22,17 +22,22 @@ func RunMezzo(t *testing.T, args ...string) (string, error) {
 	return native.NewUser(t, "").Output(t, args...)
 }
 
-// KillSome kills one or two randomly chosen processes from pids.
-func KillSome(rng *rand.Rand, pids []int) {
-	for range min(len(pids), 1+rng.IntN(2)) {
-		_ = syscall.Kill(pids[rng.IntN(len(pids))], syscall.SIGKILL) // it may have ended
+// KillSome kills one or two randomly chosen processes.
+func KillSome(rng *rand.Rand, all []*os.Process) {
+	for range min(len(all), 1+rng.IntN(2)) {
+		_ = all[rng.IntN(len(all))].Kill() // it may have ended
 	}
 }
 
 // ContainerdPIDs finds the private containerd of the agent whose work_dir is work, by the path of
 // its configuration file.
-func ContainerdPIDs(work string) []int {
-	return testenv.Processes("containerd", work+"/containerd/config.toml")
+func ContainerdPIDs(work string) []int { return testenv.Processes(containerdWords(work)...) }
+
+// Containerds is like ContainerdPIDs, but returns handles for signals.
+func Containerds(work string) []*os.Process { return testenv.Handles(containerdWords(work)...) }
+
+func containerdWords(work string) []string {
+	return []string{"containerd", work + "/containerd/config.toml"}
 }
 
 // runDir returns the directory in which the private containerd of the agent whose work_dir is work has its socket and its state.
@@ -43,7 +48,12 @@ func runDir(work string) string {
 
 // ShimPIDs finds the shims of the agent whose work_dir is work. Their command line names containerd's socket. A shim exits soon
 // after its last container is removed.
-func ShimPIDs(work string) []int { return testenv.Processes("containerd-shim", runDir(work)) }
+func ShimPIDs(work string) []int { return testenv.Processes(shimWords(work)...) }
+
+// Shims is like ShimPIDs, but returns handles for signals.
+func Shims(work string) []*os.Process { return testenv.Handles(shimWords(work)...) }
+
+func shimWords(work string) []string { return []string{"containerd-shim", runDir(work)} }
 
 // Containers returns how many containers of the agent whose work_dir is work have a shim.
 func Containers(work string) int {
@@ -53,12 +63,8 @@ func Containers(work string) int {
 
 func KillContainerd(t *testing.T, work string) {
 	t.Helper()
-	pids := ContainerdPIDs(work)
-	if len(pids) == 0 {
+	if !testenv.Kill(containerdWords(work)...) {
 		t.Log("containerd is not running at the moment")
-	}
-	for _, pid := range pids {
-		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
 	}
 }
 
@@ -66,7 +72,5 @@ func KillContainerd(t *testing.T, work string) {
 func StopAgentAndContainerd(t *testing.T, agent *native.Process, work string) {
 	agent.Stop()
 	KillContainerd(t, work)
-	for _, pid := range ShimPIDs(work) {
-		_ = syscall.Kill(pid, syscall.SIGKILL)
-	}
+	testenv.Kill(shimWords(work)...)
 }

@@ -162,6 +162,9 @@ func (p *Process) until(what string, ok func() bool) {
 // finish stops the process at the end of the test. If the test has failed, it prints the end of the log.
 func (p *Process) finish() {
 	strict := p.Strict && !p.awaited
+	if !p.awaited && p.Exited() { // a process that somebody has killed leaves no line in its log
+		p.tb.Logf("%v (PID %d) has ended by itself: %v", p, p.PID(), p.cmd.ProcessState)
+	}
 	if strict && p.Exited() {
 		p.tb.Errorf("%v exited unexpectedly: %v", p, p.cmd.ProcessState)
 	} else if code := p.Stop(); strict && code != 0 {

@@ -174,13 +174,13 @@ func (a *agent) restore(t *testing.T, from string, s volumes.Snapshot, to string
 	return a.install(s, to).ends(t, "")
 }
 
-// child returns the agent's child process with a name, or 0.
-func (a *agent) child(name string) int {
-	for _, pid := range testenv.Processes(name) {
-		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+// child returns the agent's child process with a name, or nil.
+func (a *agent) child(name string) *os.Process {
+	for _, p := range testenv.Handles(name) {
+		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Pid))
 		if strings.Contains(string(status), "\nPPid:\t"+strconv.Itoa(a.Daemon.PID())+"\n") {
-			return pid
+			return p
 		}
 	}
-	return 0
+	return nil
 }

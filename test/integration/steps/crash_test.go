@@ -34,19 +34,19 @@ func cgroupOf(t *testing.T, word string) freezer.Cgroup {
 }
 
 // catch begins a snapshot, and stops its worker while the task is frozen. It tries again if the pause was too short for that.
-func catch(t *testing.T, a *agent, c freezer.Cgroup, take volumes.Take) (s *step, worker int) {
+func catch(t *testing.T, a *agent, c freezer.Cgroup, take volumes.Take) (s *step, worker *os.Process) {
 	t.Helper()
 	testenv.Until(t, "a worker is stopped during a pause", func() bool {
 		s = a.take(take, "a", "b")
-		for worker = 0; worker == 0; worker = a.child(operation.Worker.Name) {
+		for worker = nil; worker == nil; worker = a.child(operation.Worker.Name) {
 			if s.ask(t, "0s").Ended {
 				return false
 			}
 		}
-		for !c.Frozen() && syscall.Kill(worker, 0) == nil {
+		for !c.Frozen() && worker.Signal(syscall.Signal(0)) == nil {
 			<-time.After(100 * time.Microsecond) // testenv.Until would miss the pause
 		}
-		_ = syscall.Kill(worker, syscall.SIGSTOP)
+		_ = worker.Signal(syscall.SIGSTOP)
 		<-time.After(200 * time.Millisecond) // for a request to thaw that is on its way
 		if c.Frozen() {
 			return true
@@ -89,7 +89,7 @@ func TestCrashes(t *testing.T) {
 
 	t.Run("the worker is killed", func(t *testing.T) {
 		s, worker := catch(t, a, c, endless)
-		_ = syscall.Kill(worker, syscall.SIGKILL)
+		_ = worker.Signal(syscall.SIGKILL)
 		s.ends(t, volumes.Other)
 		a.awaitGrowth(t, "b")
 	})
@@ -109,7 +109,7 @@ func TestCrashes(t *testing.T) {
 		if a.read(t, "a", "late") != "" {
 			t.Error("a new task has written during the pause")
 		}
-		_ = syscall.Kill(worker, syscall.SIGCONT)
+		_ = worker.Signal(syscall.SIGCONT)
 		s.ends(t, "")
 		if err := late.Wait(); err != nil || a.read(t, "a", "late") == "" {
 			t.Errorf("the new task has not run after the pause: %v", err)
@@ -132,7 +132,7 @@ func TestCrashes(t *testing.T) {
 		a.Daemon.Signal(syscall.SIGSTOP)
 		defer a.Daemon.Signal(syscall.SIGCONT)
 		a.awaitGrowth(t, "b")
-		_ = syscall.Kill(worker, syscall.SIGCONT)
+		_ = worker.Signal(syscall.SIGCONT)
 		a.Daemon.Signal(syscall.SIGCONT)
 		s.ends(t, volumes.LongPause)
 	})
@@ -142,7 +142,7 @@ func TestCrashes(t *testing.T) {
 		s, worker := catch(t, a, c, hooked)
 		a.Daemon.Kill()
 		a.awaitGrowth(t, "b")
-		testenv.Until(t, "the worker has died", func() bool { return isGone(worker) })
+		testenv.Until(t, "the worker has died", func() bool { return isGone(worker.Pid) })
 		restart(t)
 		testenv.Until(t, "the After hook has run, and the scratch room is gone", func() bool {
 			scratch, _ := filepath.Glob(a.Dir + "/w/*/volumes/named/steps/*/*/*/scratch")
@@ -152,7 +152,7 @@ func TestCrashes(t *testing.T) {
 	})
 	t.Run("the watchdog is killed too", func(t *testing.T) {
 		catch(t, a, c, endless)
-		_ = syscall.Kill(a.child(quiesce.Watchdog.Name), syscall.SIGKILL)
+		_ = a.child(quiesce.Watchdog.Name).Kill()
 		a.Daemon.Kill()
 		restart(t)
 		a.awaitGrowth(t, "b")
@@ -183,7 +183,7 @@ func TestCrashes(t *testing.T) {
 		s, worker := catch(t, a, c, endless)
 		a.user.Must(t, "kill", "--grace=0s", writer)
 		testenv.Until(t, "the container is gone", func() bool { return !c.CanFreeze() })
-		_ = syscall.Kill(worker, syscall.SIGCONT)
+		_ = worker.Signal(syscall.SIGCONT)
 		s.ends(t, volumes.Other)
 	})
 }

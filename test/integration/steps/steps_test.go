@@ -219,7 +219,7 @@ func checkStopped(t *testing.T, a *agent) {
 	s := a.take(volumes.Take{Consistency: volumes.Stopped}, "b2")
 	s.ask(t, "0s")
 	testenv.Until(t, "the worker asks the repository", func() bool { return len(asked) > 0 })
-	worker := a.child(operation.Worker.Name)
+	worker := a.child(operation.Worker.Name).Pid
 	for _, file := range []string{"cmdline", "environ"} {
 		if text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", worker, file)); err != nil || bytes.Contains(text, []byte(password)) {
 			t.Errorf("the worker's %s: %q, %v", file, text, err)
