@@ -52,6 +52,7 @@ type conditions struct {
 	stop        *condition.Condition                   // nil until announceStop
 	reclaimed   time.Time                              // when reclaim was last called
 	reported    []*condition.Condition                 // the conditions that the master has
+	diskUser    disk.Largest                           // the one that the master has
 	forHandlers atomic.Pointer[[]*condition.Condition] // a copy, so that /health need not wait for the loop
 }
 
@@ -106,6 +107,7 @@ func (c *conditions) observe(r health.Reading) {
 	r.WriteErr = cmp.Or(c.saveErr(), r.WriteErr)
 	changed := c.tracker.Observe(now, r)
 	if !changed {
+		c.report() // the largest user of a full disk may have changed
 		return
 	}
 	all := c.tracker.Conditions()
@@ -152,7 +154,7 @@ func (c *conditions) current() []*condition.Condition {
 
 // addTo adds the conditions to h, and returns h.
 func (c *conditions) addTo(h *link.Hello) *link.Hello {
-	c.reported = c.current()
+	c.reported, c.diskUser = c.current(), disk.Largest{}
 	h.Conditions = c.reported
 	return h
 }
@@ -163,11 +165,19 @@ func (c *conditions) attached() { c.report() }
 // report sends the conditions unless the master has them. They bypass the journal, which may be what
 // has failed.
 func (c *conditions) report() {
-	if c.master.stream == nil || slices.Equal(c.reported, c.current()) {
+	all, largest := c.current(), disk.Largest{}
+	if slices.ContainsFunc(all, func(x *condition.Condition) bool { return x.GetType() == health.DiskFull }) {
+		largest = c.disk().Largest
+	}
+	if c.master.stream == nil || slices.Equal(c.reported, all) && c.diskUser == largest {
 		return
 	}
-	c.reported = c.current()
-	c.master.send(&link.FromAgent{Message: &link.FromAgent_Conditions{Conditions: &link.Conditions{Conditions: c.reported}}})
+	c.reported, c.diskUser = all, largest
+	report := &link.Conditions{Conditions: all}
+	if largest.Text != "" {
+		report.DiskUser = &link.DiskUser{Principal: &largest.Principal, Message: &largest.Text}
+	}
+	c.master.send(&link.FromAgent{Message: &link.FromAgent_Conditions{Conditions: report}})
 }
 
 // collectImages removes unused images until ctx ends: by their watermark once in each interval, and in

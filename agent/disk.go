@@ -57,8 +57,9 @@ func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
 		Exceeded: func(id ids.ContainerID, use disk.Use) {
 			w.queue(core.Evict{Container: id, End: diskLimitEnd(use)})
 		},
-		Evict: func(id ids.ContainerID, use disk.Use) {
-			w.queue(core.Evict{Container: id, End: diskFullEnd(use)})
+		Evict: func(id ids.ContainerID, why string) {
+			reason := v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK
+			w.queue(core.Evict{Container: id, End: task.End{State: v1.TaskState_TASK_FAILED, Reason: &reason, Message: why}})
 		},
 		SetFrozen: func(id ids.ContainerID, frozen bool, why string) {
 			w.queue(core.Frozen{Container: id, Frozen: frozen, Why: why})
@@ -293,13 +294,4 @@ func diskLimitEnd(d disk.Use) task.End {
 			"ask for more disk to be allowed more files", d.Used.Files, limit.Files, limit.Bytes>>20, parts)
 	}
 	return end
-}
-
-// diskFullEnd returns the terminal state, reason and message for a frozen task whose space is needed for reservations.
-func diskFullEnd(d disk.Use) task.End {
-	return task.End{
-		State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK.Enum(),
-		Message: fmt.Sprintf("Killed because the agent's disk is full, and other tasks have reserved the space: "+
-			"this task used %d MiB that it had not reserved; give it a disk size", d.Used.Bytes>>20),
-	}
 }

@@ -13,7 +13,7 @@ import (
 
 // The types of conditions.
 const (
-	DiskFull       = "DISK_FULL"
+	DiskFull       = condition.DiskFull
 	DiskFailing    = "DISK_FAILING"
 	ContainerdDown = "CONTAINERD_DOWN"
 )

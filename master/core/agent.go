@@ -41,6 +41,8 @@ type Agent struct {
 
 	// Conditions are the faults that the agent reports; empty while it is disconnected. Replaced, never changed.
 	Conditions []*condition.Condition
+	// DiskUser is the zero value unless the agent has reported a full disk with its Conditions.
+	DiskUser DiskUser
 	// Disk is the agent's latest report about the disk with its volumes; nil if it has sent none. Replaced, never changed.
 	Disk *link.Disk
 
@@ -179,6 +181,7 @@ func (c *Core) agentMessage(ev AgentMessage) {
 		c.updateRevocable(a, m.Oversubscribed)
 	case *link.FromAgent_Conditions:
 		c.conditionsReported(a, m.Conditions.GetConditions())
+		a.DiskUser = diskUserOf(m.Conditions.GetDiskUser())
 	case *link.FromAgent_Disk:
 		a.Disk = checkedDisk(m.Disk)
 	case *link.FromAgent_Routes:

@@ -5,7 +5,18 @@ import (
 
 	"mezzo/allocator"
 	"mezzo/api/wire/condition"
+	"mezzo/api/wire/link"
 )
+
+// DiskUser is the tenant that uses most of an agent's full disk. Show it only to callers who may see that tenant's volumes.
+type DiskUser struct {
+	Principal string
+	Message   string // names the tenant and its largest volume, in one line
+}
+
+func diskUserOf(u *link.DiskUser) DiskUser {
+	return DiskUser{condition.Line(u.GetPrincipal()), condition.Line(u.GetMessage())}
+}
 
 // conditionsReported handles an agent's report of its conditions. That its machine shuts down is saved, because it explains the
 // silence that follows.
@@ -20,7 +31,7 @@ func (c *Core) conditionsReported(a *agent, reported []*condition.Condition) {
 // master does not save them: the agent repeats them in each Hello.
 func (c *Core) setConditions(a *agent, reported []*condition.Condition) {
 	before := condition.Types(a.Conditions)
-	a.Conditions = condition.Bound(reported)
+	a.Conditions, a.DiskUser = condition.Bound(reported), DiskUser{}
 	after, restartsOnly := condition.Types(a.Conditions), condition.RestartsOnly(a.Conditions)
 	if after == before {
 		return

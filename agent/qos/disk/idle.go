@@ -29,6 +29,7 @@ type idleVolumes struct {
 // idleVolume holds the size of a volume, as measured after its last use.
 type idleVolume struct {
 	principal string
+	name      string      // describes it to people
 	data      os.FileInfo // describes its directory "data"; an import replaces that directory
 	use       space.Use   // zero while it is being measured
 }
@@ -67,6 +68,24 @@ func (v *idleVolumes) byTenant() map[string]space.Use {
 	return sums
 }
 
+// all returns a copy of the volumes, by directory.
+func (v *idleVolumes) all() map[string]idleVolume {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	all := make(map[string]idleVolume, len(v.known))
+	for dir, volume := range v.known {
+		all[dir] = *volume
+	}
+	return all
+}
+
+// snapshots returns the latest result of Config.Stored. The caller must not change it.
+func (v *idleVolumes) snapshots() map[string]space.Use {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.stored
+}
+
 // update forgets the volumes that no longer exist, and returns those that must be measured, by directory.
 func (v *idleVolumes) update(existing map[string]*idleVolume) map[string]*idleVolume {
 	v.mu.Lock()
@@ -98,13 +117,18 @@ func (m *Manager) watchIdleVolumes(ctx context.Context) {
 		}
 		named, _ := volume.ListNamed(m.cfg.WorkDir) // the next round tries again
 		all := volume.ListKept(m.cfg.WorkDir)
+		kept := len(all)
 		for _, n := range named {
 			all = append(all, volume.Kept{Principal: n.Principal, Dir: filepath.Dir(n.Path), Changing: n.Path})
 		}
 		existing := make(map[string]*idleVolume)
-		for _, k := range all {
+		for i, k := range all {
+			name := volumeName(k.Dir)
+			if i < kept {
+				name = "the files of its moves, restores and snapshots"
+			}
 			if data, err := os.Lstat(k.Changing); err == nil && k.Principal != "" && m.device.Has(k.Changing) {
-				existing[k.Dir] = &idleVolume{principal: k.Principal, data: data}
+				existing[k.Dir] = &idleVolume{principal: k.Principal, name: name, data: data}
 			}
 		}
 		for dir, volume := range m.idle.update(existing) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -24,9 +23,13 @@ type Launch struct {
 	Nested        bool     // it shares the size of its parent, and is frozen together with it
 }
 
-// admitLaunch refuses a container without a size if its tenant has used up its share. It watches what any other launch writes.
+// admitLaunch refuses a container if its tenant is banned, or if it has no size and its tenant has used up its share. It watches what any
+// other launch writes.
 func (m *Manager) admitLaunch(ctx context.Context, r Request) (Grant, error) {
 	l, status := &r.Launch, m.Status()
+	if err := status.checkBan(r); err != nil {
+		return Grant{}, err
+	}
 	if status.overShare[r.Principal] && l.ReservedBytes == 0 && !l.Nested {
 		return Grant{}, fmt.Errorf("%s: %s: %w", overShareMessage(r.Principal, status.held[r.Principal]), shareFix, errs.Exhausted)
 	}
@@ -34,7 +37,7 @@ func (m *Manager) admitLaunch(ctx context.Context, r Request) (Grant, error) {
 		return Grant{Context: ctx, Release: func() {}}, nil
 	}
 	for _, dir := range l.Volumes {
-		if m.device.Has(dir) && (isEmpty(dir) || isEmpty(filepath.Join(dir, "data"))) { // the agent fills only empty volumes
+		if m.device.Has(dir) && isEmptyVolume(dir) { // the agent fills only empty volumes
 			l.Dirs = append(l.Dirs, dir)
 		}
 	}

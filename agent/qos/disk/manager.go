@@ -4,7 +4,8 @@
 //     reserved (freeze.go), and sets their project quotas if the file system has them (project.go, quota.go).
 //   - The agent writes for its tenants: images, URIs, volumes and snapshots. All that work asks Manager.Admit first (admit.go).
 //
-// Without project quotas, this protects against accidents. With them, it also protects against hostile tenants. See
+// Without project quotas, this protects against accidents, and takes back what a tenant has preallocated (takeback.go).
+// With them, it also protects against hostile tenants. See
 // docs/design/isolation.md#disk-space.
 //
 // A Manager has a goroutine of its own, so that it acts while the agent's loop waits for the full disk.
@@ -14,8 +15,8 @@
 package disk
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"maps"
 	"os"
@@ -56,8 +57,8 @@ type Config struct {
 	Stored func() map[string]space.Use
 	// Exceeded is called after each measurement of a container that exceeds its limit.
 	Exceeded func(ids.ContainerID, Use)
-	// Evict is called for a frozen container whose space is needed for reservations.
-	Evict func(ids.ContainerID, Use)
+	// Evict is called for a container that must be killed, because others need its space. why is a message for its status.
+	Evict func(id ids.ContainerID, why string)
 	// SetFrozen is called when a container was frozen or thawed, or is frozen for another reason. why is a message for its status.
 	SetFrozen func(id ids.ContainerID, frozen bool, why string)
 }
@@ -111,9 +112,11 @@ type Status struct {
 	MissingBytes     int64                   // the part of the reservations for which the disk has no room
 	PromisedBytes    int64                   // the part of the free space that belongs to reservations
 	Short            bool                    // too little is left to share
+	Largest          Largest                 // the zero value unless too little is left to share
 
 	held      map[string]space.Use          // see space.Decision
 	overShare map[string]bool               // likewise
+	bans      map[string]ban                // see takeBack
 	stoppedAt map[ids.ContainerID]time.Time // see entry; far in the future while the container is stopped
 }
 
@@ -147,7 +150,8 @@ type Manager struct {
 	hasTargets  bool      // Set has been called
 	// overcommitted is true while the marker file exists (see noteMissing).
 	overcommitted bool
-	named         ids.ContainerID // the container that nameLargest logged last
+	largest       Largest // see Status
+	takeBack      takeBack
 }
 
 // layerDisk is the state of the disk of the layers, if that is not the disk of the work_dir. Nothing is owed there.
@@ -333,13 +337,15 @@ func (m *Manager) step(ctx context.Context) time.Duration {
 	m.setQuotas() // before a container is thawed, which would otherwise find its quota used up
 	m.applyStates(now)
 	if e := m.find(m.decision.Evict); e != nil {
-		m.cfg.Evict(e.Container, e.use())
+		m.cfg.Evict(e.Container, fmt.Sprintf("Killed because the agent's disk is full, and other tasks have reserved the space: "+
+			"this task used %d MiB that it had not reserved; give it a disk size", e.last.total.Bytes>>20))
 	}
 	m.startMeasurements(ctx, now, room)
+	m.startTakeBack(ctx, now)
 	m.resizeFile(disk, m.decision.Short)
 	if m.changed || m.layers.short || changesStatus(before, m.decision) {
 		m.noteMissing()
-		m.nameLargest(disk)
+		m.noteLargest(disk)
 		m.publish()
 	}
 	m.changed = false
@@ -403,6 +409,7 @@ func (m *Manager) containers() []space.Container {
 		}
 		all[i] = space.Container{
 			ID: e.Container, Tenant: m.tenantOf(e.Principal), Reserved: e.ReservedBytes, Pledged: e.pledged, Frozen: e.Frozen,
+			Adopted:    e.Adopted,
 			Stopping:   e.Stopping && !e.use().ExceedsLimit(), // such a container gets SIGKILL, for which it need not run
 			MeasuredAt: e.last.began, Used: space.Use(e.last.local), Inherited: space.Use(inherited),
 			Disposable: e.last.local.Bytes - volumes.Bytes,
@@ -501,41 +508,13 @@ func (m *Manager) noteMissing() {
 	_ = os.WriteFile(markerPath(m.cfg.WorkDir), nil, 0o600) // fails only on a disk that is short anyway
 }
 
-// nameLargest logs which borrower uses the most of a disk that is short. The agent's condition does not say that,
-// because all tenants can read it.
-func (m *Manager) nameLargest(disk diskspace.Space) {
-	if !m.decision.Short {
-		m.named = ""
-		return
-	}
-	borrowers := slices.DeleteFunc(slices.Clone(m.entries), func(e *entry) bool { return e.last.local.Bytes <= e.ReservedBytes })
-	if len(borrowers) == 0 {
-		return
-	}
-	share := func(e *entry) float64 {
-		use := e.last.local
-		if disk.Inodes > 0 {
-			return max(float64(use.Bytes)/float64(disk.Bytes), float64(use.Files)/float64(disk.Inodes))
-		}
-		return float64(use.Bytes)
-	}
-	if slices.ContainsFunc(m.entries, func(e *entry) bool { return e.last.began.Before(m.decision.MeasureAfter) }) {
-		return // the measurements are older than the shortage
-	}
-	e := slices.MaxFunc(borrowers, func(a, b *entry) int { return cmp.Compare(share(a), share(b)) })
-	if e.Container != m.named {
-		m.named = e.Container
-		m.cfg.Log.Warn("the disk is nearly full; this is the largest running container beyond its reservation",
-			"container_id", e.Container, "sandbox", e.Dirs[0], "bytes", e.last.local.Bytes, "files", e.last.local.Files)
-	}
-}
-
 // publish replaces the status.
 func (m *Manager) publish() {
 	s := &Status{
 		Containers: make(map[ids.ContainerID]Use, len(m.entries)), stoppedAt: make(map[ids.ContainerID]time.Time),
 		ReserveFileBytes: m.reserveFile.bytes, MissingBytes: m.decision.Missing, held: m.decision.Held, overShare: m.decision.OverShare,
 		PromisedBytes: max(0, m.decision.Promised-m.reserveFile.bytes), Short: m.decision.Short && !m.decision.Unconfirmed,
+		Largest: m.largest, bans: m.takeBack.bans,
 	}
 	for _, e := range m.entries {
 		if !e.last.began.IsZero() && !e.IsGroup {

@@ -18,6 +18,9 @@ import (
 // has the other types, which only the agent acts on.
 const AddressMissing = "ADDRESS_MISSING"
 
+// DiskFull is the type of the condition of an agent whose disk lacks bytes or inodes.
+const DiskFull = "DISK_FULL"
+
 // ShuttingDown is the type of the condition of an agent that stops its tasks, because its machine shuts down.
 const ShuttingDown = "SHUTTING_DOWN"
 
@@ -54,6 +57,9 @@ func Bound(list []*Condition) (out []*Condition) {
 	}
 	return out
 }
+
+// Line returns text as Bound does a message.
+func Line(text string) string { return line(text, maxMessageBytes) }
 
 // line returns a copy of the beginning of text, with a space for each character that is not printable.
 func line(text string, maxBytes int) string {

@@ -1711,8 +1711,11 @@ func (x *Oversubscribed) GetResources() []*v1.Resource {
 // Conditions reports all that is wrong with the agent. It replaces earlier reports,
 // including the Hello's. The master does not offer an agent that has a condition.
 type Conditions struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Conditions    []*condition.Condition `protobuf:"bytes,1,rep,name=conditions,proto3" json:"conditions,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Conditions []*condition.Condition `protobuf:"bytes,1,rep,name=conditions,proto3" json:"conditions,omitempty"`
+	// Set while the disk is full. It is no part of a condition, because all tenants can read
+	// those. A Hello lacks it, so the agent reports its conditions again after the Hello.
+	DiskUser      *DiskUser `protobuf:"bytes,2,opt,name=disk_user,json=diskUser,proto3,oneof" json:"disk_user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1754,6 +1757,68 @@ func (x *Conditions) GetConditions() []*condition.Condition {
 	return nil
 }
 
+func (x *Conditions) GetDiskUser() *DiskUser {
+	if x != nil {
+		return x.DiskUser
+	}
+	return nil
+}
+
+// DiskUser is the tenant that uses most of an agent's disk. Only that tenant and callers who see
+// all tenants may learn of it.
+type DiskUser struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Principal *string                `protobuf:"bytes,1,opt,name=principal,proto3,oneof" json:"principal,omitempty"`
+	// Names the tenant and its largest volume, with their sizes, in one line.
+	Message       *string `protobuf:"bytes,2,opt,name=message,proto3,oneof" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskUser) Reset() {
+	*x = DiskUser{}
+	mi := &file_wire_link_link_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskUser) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskUser) ProtoMessage() {}
+
+func (x *DiskUser) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_link_link_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskUser.ProtoReflect.Descriptor instead.
+func (*DiskUser) Descriptor() ([]byte, []int) {
+	return file_wire_link_link_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *DiskUser) GetPrincipal() string {
+	if x != nil && x.Principal != nil {
+		return *x.Principal
+	}
+	return ""
+}
+
+func (x *DiskUser) GetMessage() string {
+	if x != nil && x.Message != nil {
+		return *x.Message
+	}
+	return ""
+}
+
 // Disk describes the disk with the agent's named volumes. It replaces earlier reports, including the
 // Hello's.
 type Disk struct {
@@ -1767,7 +1832,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_wire_link_link_proto_msgTypes[19]
+	mi := &file_wire_link_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +1844,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[19]
+	mi := &file_wire_link_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +1857,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{19}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Disk) GetId() string {
@@ -1830,7 +1895,7 @@ type RunTask struct {
 
 func (x *RunTask) Reset() {
 	*x = RunTask{}
-	mi := &file_wire_link_link_proto_msgTypes[20]
+	mi := &file_wire_link_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1907,7 @@ func (x *RunTask) String() string {
 func (*RunTask) ProtoMessage() {}
 
 func (x *RunTask) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[20]
+	mi := &file_wire_link_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1920,7 @@ func (x *RunTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTask.ProtoReflect.Descriptor instead.
 func (*RunTask) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{20}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RunTask) GetFramework() *v1.FrameworkInfo {
@@ -1912,7 +1977,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_wire_link_link_proto_msgTypes[21]
+	mi := &file_wire_link_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +1989,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[21]
+	mi := &file_wire_link_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2002,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{21}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Secret) GetKey() string {
@@ -1972,7 +2037,7 @@ type RunTaskGroup struct {
 
 func (x *RunTaskGroup) Reset() {
 	*x = RunTaskGroup{}
-	mi := &file_wire_link_link_proto_msgTypes[22]
+	mi := &file_wire_link_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1984,7 +2049,7 @@ func (x *RunTaskGroup) String() string {
 func (*RunTaskGroup) ProtoMessage() {}
 
 func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[22]
+	mi := &file_wire_link_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1997,7 +2062,7 @@ func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskGroup.ProtoReflect.Descriptor instead.
 func (*RunTaskGroup) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{22}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RunTaskGroup) GetFramework() *v1.FrameworkInfo {
@@ -2056,7 +2121,7 @@ type Proofs struct {
 
 func (x *Proofs) Reset() {
 	*x = Proofs{}
-	mi := &file_wire_link_link_proto_msgTypes[23]
+	mi := &file_wire_link_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2133,7 @@ func (x *Proofs) String() string {
 func (*Proofs) ProtoMessage() {}
 
 func (x *Proofs) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[23]
+	mi := &file_wire_link_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2146,7 @@ func (x *Proofs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proofs.ProtoReflect.Descriptor instead.
 func (*Proofs) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{23}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Proofs) GetTasks() [][]byte {
@@ -2112,7 +2177,7 @@ type ShutdownExecutor struct {
 
 func (x *ShutdownExecutor) Reset() {
 	*x = ShutdownExecutor{}
-	mi := &file_wire_link_link_proto_msgTypes[24]
+	mi := &file_wire_link_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2124,7 +2189,7 @@ func (x *ShutdownExecutor) String() string {
 func (*ShutdownExecutor) ProtoMessage() {}
 
 func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[24]
+	mi := &file_wire_link_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +2202,7 @@ func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownExecutor.ProtoReflect.Descriptor instead.
 func (*ShutdownExecutor) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{24}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ShutdownExecutor) GetFrameworkId() *v1.FrameworkID {
@@ -2180,7 +2245,7 @@ type ExecutorMessage struct {
 
 func (x *ExecutorMessage) Reset() {
 	*x = ExecutorMessage{}
-	mi := &file_wire_link_link_proto_msgTypes[25]
+	mi := &file_wire_link_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2192,7 +2257,7 @@ func (x *ExecutorMessage) String() string {
 func (*ExecutorMessage) ProtoMessage() {}
 
 func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[25]
+	mi := &file_wire_link_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2205,7 +2270,7 @@ func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorMessage.ProtoReflect.Descriptor instead.
 func (*ExecutorMessage) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{25}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExecutorMessage) GetFrameworkId() *v1.FrameworkID {
@@ -2244,7 +2309,7 @@ type ExecutorExited struct {
 
 func (x *ExecutorExited) Reset() {
 	*x = ExecutorExited{}
-	mi := &file_wire_link_link_proto_msgTypes[26]
+	mi := &file_wire_link_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2256,7 +2321,7 @@ func (x *ExecutorExited) String() string {
 func (*ExecutorExited) ProtoMessage() {}
 
 func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[26]
+	mi := &file_wire_link_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2269,7 +2334,7 @@ func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorExited.ProtoReflect.Descriptor instead.
 func (*ExecutorExited) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{26}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExecutorExited) GetFrameworkId() *v1.FrameworkID {
@@ -2309,7 +2374,7 @@ type KillTask struct {
 
 func (x *KillTask) Reset() {
 	*x = KillTask{}
-	mi := &file_wire_link_link_proto_msgTypes[27]
+	mi := &file_wire_link_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2386,7 @@ func (x *KillTask) String() string {
 func (*KillTask) ProtoMessage() {}
 
 func (x *KillTask) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[27]
+	mi := &file_wire_link_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2399,7 @@ func (x *KillTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillTask.ProtoReflect.Descriptor instead.
 func (*KillTask) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{27}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *KillTask) GetFrameworkId() *v1.FrameworkID {
@@ -2389,7 +2454,7 @@ type ResizeTask struct {
 
 func (x *ResizeTask) Reset() {
 	*x = ResizeTask{}
-	mi := &file_wire_link_link_proto_msgTypes[28]
+	mi := &file_wire_link_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2401,7 +2466,7 @@ func (x *ResizeTask) String() string {
 func (*ResizeTask) ProtoMessage() {}
 
 func (x *ResizeTask) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[28]
+	mi := &file_wire_link_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2414,7 +2479,7 @@ func (x *ResizeTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTask.ProtoReflect.Descriptor instead.
 func (*ResizeTask) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{28}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ResizeTask) GetFrameworkId() *v1.FrameworkID {
@@ -2464,7 +2529,7 @@ type Acknowledge struct {
 
 func (x *Acknowledge) Reset() {
 	*x = Acknowledge{}
-	mi := &file_wire_link_link_proto_msgTypes[29]
+	mi := &file_wire_link_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2476,7 +2541,7 @@ func (x *Acknowledge) String() string {
 func (*Acknowledge) ProtoMessage() {}
 
 func (x *Acknowledge) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[29]
+	mi := &file_wire_link_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2489,7 +2554,7 @@ func (x *Acknowledge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledge.ProtoReflect.Descriptor instead.
 func (*Acknowledge) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{29}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Acknowledge) GetFrameworkId() *v1.FrameworkID {
@@ -2525,7 +2590,7 @@ type ResendUpdates struct {
 
 func (x *ResendUpdates) Reset() {
 	*x = ResendUpdates{}
-	mi := &file_wire_link_link_proto_msgTypes[30]
+	mi := &file_wire_link_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2537,7 +2602,7 @@ func (x *ResendUpdates) String() string {
 func (*ResendUpdates) ProtoMessage() {}
 
 func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[30]
+	mi := &file_wire_link_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2550,7 +2615,7 @@ func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResendUpdates.ProtoReflect.Descriptor instead.
 func (*ResendUpdates) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{30}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ResendUpdates) GetFrameworkId() *v1.FrameworkID {
@@ -2570,7 +2635,7 @@ type ShutdownFramework struct {
 
 func (x *ShutdownFramework) Reset() {
 	*x = ShutdownFramework{}
-	mi := &file_wire_link_link_proto_msgTypes[31]
+	mi := &file_wire_link_link_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2582,7 +2647,7 @@ func (x *ShutdownFramework) String() string {
 func (*ShutdownFramework) ProtoMessage() {}
 
 func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[31]
+	mi := &file_wire_link_link_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2595,7 +2660,7 @@ func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownFramework.ProtoReflect.Descriptor instead.
 func (*ShutdownFramework) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{31}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ShutdownFramework) GetFrameworkId() *v1.FrameworkID {
@@ -2616,7 +2681,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_wire_link_link_proto_msgTypes[32]
+	mi := &file_wire_link_link_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2628,7 +2693,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[32]
+	mi := &file_wire_link_link_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2641,7 +2706,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{32}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Shutdown) GetMessage() string {
@@ -2669,7 +2734,7 @@ type ApplyOperation struct {
 
 func (x *ApplyOperation) Reset() {
 	*x = ApplyOperation{}
-	mi := &file_wire_link_link_proto_msgTypes[33]
+	mi := &file_wire_link_link_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2681,7 +2746,7 @@ func (x *ApplyOperation) String() string {
 func (*ApplyOperation) ProtoMessage() {}
 
 func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[33]
+	mi := &file_wire_link_link_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2694,7 +2759,7 @@ func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyOperation.ProtoReflect.Descriptor instead.
 func (*ApplyOperation) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{33}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ApplyOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2747,7 +2812,7 @@ type OperationUpdate struct {
 
 func (x *OperationUpdate) Reset() {
 	*x = OperationUpdate{}
-	mi := &file_wire_link_link_proto_msgTypes[34]
+	mi := &file_wire_link_link_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2759,7 +2824,7 @@ func (x *OperationUpdate) String() string {
 func (*OperationUpdate) ProtoMessage() {}
 
 func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[34]
+	mi := &file_wire_link_link_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2772,7 +2837,7 @@ func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationUpdate.ProtoReflect.Descriptor instead.
 func (*OperationUpdate) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{34}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *OperationUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -2807,7 +2872,7 @@ type AcknowledgeOperation struct {
 
 func (x *AcknowledgeOperation) Reset() {
 	*x = AcknowledgeOperation{}
-	mi := &file_wire_link_link_proto_msgTypes[35]
+	mi := &file_wire_link_link_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2819,7 +2884,7 @@ func (x *AcknowledgeOperation) String() string {
 func (*AcknowledgeOperation) ProtoMessage() {}
 
 func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[35]
+	mi := &file_wire_link_link_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2832,7 +2897,7 @@ func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOperation.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOperation) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{35}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AcknowledgeOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2861,7 +2926,7 @@ type HistoryQuery struct {
 
 func (x *HistoryQuery) Reset() {
 	*x = HistoryQuery{}
-	mi := &file_wire_link_link_proto_msgTypes[36]
+	mi := &file_wire_link_link_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2873,7 +2938,7 @@ func (x *HistoryQuery) String() string {
 func (*HistoryQuery) ProtoMessage() {}
 
 func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[36]
+	mi := &file_wire_link_link_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2886,7 +2951,7 @@ func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
 func (*HistoryQuery) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{36}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *HistoryQuery) GetNumber() uint64 {
@@ -2919,7 +2984,7 @@ type HistoryAnswer struct {
 
 func (x *HistoryAnswer) Reset() {
 	*x = HistoryAnswer{}
-	mi := &file_wire_link_link_proto_msgTypes[37]
+	mi := &file_wire_link_link_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2931,7 +2996,7 @@ func (x *HistoryAnswer) String() string {
 func (*HistoryAnswer) ProtoMessage() {}
 
 func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[37]
+	mi := &file_wire_link_link_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2944,7 +3009,7 @@ func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryAnswer.ProtoReflect.Descriptor instead.
 func (*HistoryAnswer) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{37}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *HistoryAnswer) GetNumber() uint64 {
@@ -3097,12 +3162,22 @@ const file_wire_link_link_proto_rawDesc = "" +
 	"containers\x12\x10\n" +
 	"\x03all\x18\x03 \x01(\bR\x03all\"B\n" +
 	"\x0eOversubscribed\x120\n" +
-	"\tresources\x18\x01 \x03(\v2\x12.mesos.v1.ResourceR\tresources\"K\n" +
+	"\tresources\x18\x01 \x03(\v2\x12.mesos.v1.ResourceR\tresources\"\x94\x01\n" +
 	"\n" +
 	"Conditions\x12=\n" +
 	"\n" +
 	"conditions\x18\x01 \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
-	"conditions\"A\n" +
+	"conditions\x129\n" +
+	"\tdisk_user\x18\x02 \x01(\v2\x17.mezzo.link.v1.DiskUserH\x00R\bdiskUser\x88\x01\x01B\f\n" +
+	"\n" +
+	"_disk_user\"f\n" +
+	"\bDiskUser\x12!\n" +
+	"\tprincipal\x18\x01 \x01(\tH\x00R\tprincipal\x88\x01\x01\x12\x1d\n" +
+	"\amessage\x18\x02 \x01(\tH\x01R\amessage\x88\x01\x01B\f\n" +
+	"\n" +
+	"_principalB\n" +
+	"\n" +
+	"\b_message\"A\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x10volumes_revision\x18\x02 \x01(\x04R\x0fvolumesRevision\"\xa1\x02\n" +
@@ -3208,7 +3283,7 @@ func file_wire_link_link_proto_rawDescGZIP() []byte {
 	return file_wire_link_link_proto_rawDescData
 }
 
-var file_wire_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_wire_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_wire_link_link_proto_goTypes = []any{
 	(*FindLeaderRequest)(nil),       // 0: mezzo.link.v1.FindLeaderRequest
 	(*FindLeaderReply)(nil),         // 1: mezzo.link.v1.FindLeaderReply
@@ -3229,164 +3304,166 @@ var file_wire_link_link_proto_goTypes = []any{
 	(*Usage)(nil),                   // 16: mezzo.link.v1.Usage
 	(*Oversubscribed)(nil),          // 17: mezzo.link.v1.Oversubscribed
 	(*Conditions)(nil),              // 18: mezzo.link.v1.Conditions
-	(*Disk)(nil),                    // 19: mezzo.link.v1.Disk
-	(*RunTask)(nil),                 // 20: mezzo.link.v1.RunTask
-	(*Secret)(nil),                  // 21: mezzo.link.v1.Secret
-	(*RunTaskGroup)(nil),            // 22: mezzo.link.v1.RunTaskGroup
-	(*Proofs)(nil),                  // 23: mezzo.link.v1.Proofs
-	(*ShutdownExecutor)(nil),        // 24: mezzo.link.v1.ShutdownExecutor
-	(*ExecutorMessage)(nil),         // 25: mezzo.link.v1.ExecutorMessage
-	(*ExecutorExited)(nil),          // 26: mezzo.link.v1.ExecutorExited
-	(*KillTask)(nil),                // 27: mezzo.link.v1.KillTask
-	(*ResizeTask)(nil),              // 28: mezzo.link.v1.ResizeTask
-	(*Acknowledge)(nil),             // 29: mezzo.link.v1.Acknowledge
-	(*ResendUpdates)(nil),           // 30: mezzo.link.v1.ResendUpdates
-	(*ShutdownFramework)(nil),       // 31: mezzo.link.v1.ShutdownFramework
-	(*Shutdown)(nil),                // 32: mezzo.link.v1.Shutdown
-	(*ApplyOperation)(nil),          // 33: mezzo.link.v1.ApplyOperation
-	(*OperationUpdate)(nil),         // 34: mezzo.link.v1.OperationUpdate
-	(*AcknowledgeOperation)(nil),    // 35: mezzo.link.v1.AcknowledgeOperation
-	(*HistoryQuery)(nil),            // 36: mezzo.link.v1.HistoryQuery
-	(*HistoryAnswer)(nil),           // 37: mezzo.link.v1.HistoryAnswer
-	nil,                             // 38: mezzo.link.v1.ResizeTask.LimitsEntry
-	(*routes.Report)(nil),           // 39: mezzo.routes.v1.Report
-	(*routes.Update)(nil),           // 40: mezzo.routes.v1.Update
-	(*v1.AgentInfo)(nil),            // 41: mesos.v1.AgentInfo
-	(*v1.AgentInfo_Capability)(nil), // 42: mesos.v1.AgentInfo.Capability
-	(*v1.Task)(nil),                 // 43: mesos.v1.Task
-	(*v1.FrameworkInfo)(nil),        // 44: mesos.v1.FrameworkInfo
-	(*v1.ExecutorInfo)(nil),         // 45: mesos.v1.ExecutorInfo
-	(*features.Set)(nil),            // 46: mezzo.features.v1.Set
-	(*condition.Condition)(nil),     // 47: mezzo.condition.v1.Condition
-	(*routes.Resume)(nil),           // 48: mezzo.routes.v1.Resume
-	(*routes.Prefix)(nil),           // 49: mezzo.routes.v1.Prefix
-	(*routes.Tunnel)(nil),           // 50: mezzo.routes.v1.Tunnel
-	(*v1.AgentID)(nil),              // 51: mesos.v1.AgentID
-	(*v1.MasterInfo)(nil),           // 52: mesos.v1.MasterInfo
-	(*v1.FrameworkID)(nil),          // 53: mesos.v1.FrameworkID
-	(*v1.TaskStatus)(nil),           // 54: mesos.v1.TaskStatus
-	(*usage.NodeUsage)(nil),         // 55: mezzo.usage.v1.NodeUsage
-	(*usage.ContainerUsage)(nil),    // 56: mezzo.usage.v1.ContainerUsage
-	(*v1.Resource)(nil),             // 57: mesos.v1.Resource
-	(*v1.TaskInfo)(nil),             // 58: mesos.v1.TaskInfo
-	(*grant.Grant)(nil),             // 59: mezzo.grant.v1.Grant
-	(*v1.TaskGroupInfo)(nil),        // 60: mesos.v1.TaskGroupInfo
-	(*v1.ExecutorID)(nil),           // 61: mesos.v1.ExecutorID
-	(*v1.TaskID)(nil),               // 62: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),           // 63: mesos.v1.KillPolicy
-	(*v1.OperationID)(nil),          // 64: mesos.v1.OperationID
-	(*v1.OperationStatus)(nil),      // 65: mesos.v1.OperationStatus
-	(*history.Query)(nil),           // 66: mezzo.history.v1.Query
-	(*history.Record)(nil),          // 67: mezzo.history.v1.Record
-	(*v1.Value_Scalar)(nil),         // 68: mesos.v1.Value.Scalar
+	(*DiskUser)(nil),                // 19: mezzo.link.v1.DiskUser
+	(*Disk)(nil),                    // 20: mezzo.link.v1.Disk
+	(*RunTask)(nil),                 // 21: mezzo.link.v1.RunTask
+	(*Secret)(nil),                  // 22: mezzo.link.v1.Secret
+	(*RunTaskGroup)(nil),            // 23: mezzo.link.v1.RunTaskGroup
+	(*Proofs)(nil),                  // 24: mezzo.link.v1.Proofs
+	(*ShutdownExecutor)(nil),        // 25: mezzo.link.v1.ShutdownExecutor
+	(*ExecutorMessage)(nil),         // 26: mezzo.link.v1.ExecutorMessage
+	(*ExecutorExited)(nil),          // 27: mezzo.link.v1.ExecutorExited
+	(*KillTask)(nil),                // 28: mezzo.link.v1.KillTask
+	(*ResizeTask)(nil),              // 29: mezzo.link.v1.ResizeTask
+	(*Acknowledge)(nil),             // 30: mezzo.link.v1.Acknowledge
+	(*ResendUpdates)(nil),           // 31: mezzo.link.v1.ResendUpdates
+	(*ShutdownFramework)(nil),       // 32: mezzo.link.v1.ShutdownFramework
+	(*Shutdown)(nil),                // 33: mezzo.link.v1.Shutdown
+	(*ApplyOperation)(nil),          // 34: mezzo.link.v1.ApplyOperation
+	(*OperationUpdate)(nil),         // 35: mezzo.link.v1.OperationUpdate
+	(*AcknowledgeOperation)(nil),    // 36: mezzo.link.v1.AcknowledgeOperation
+	(*HistoryQuery)(nil),            // 37: mezzo.link.v1.HistoryQuery
+	(*HistoryAnswer)(nil),           // 38: mezzo.link.v1.HistoryAnswer
+	nil,                             // 39: mezzo.link.v1.ResizeTask.LimitsEntry
+	(*routes.Report)(nil),           // 40: mezzo.routes.v1.Report
+	(*routes.Update)(nil),           // 41: mezzo.routes.v1.Update
+	(*v1.AgentInfo)(nil),            // 42: mesos.v1.AgentInfo
+	(*v1.AgentInfo_Capability)(nil), // 43: mesos.v1.AgentInfo.Capability
+	(*v1.Task)(nil),                 // 44: mesos.v1.Task
+	(*v1.FrameworkInfo)(nil),        // 45: mesos.v1.FrameworkInfo
+	(*v1.ExecutorInfo)(nil),         // 46: mesos.v1.ExecutorInfo
+	(*features.Set)(nil),            // 47: mezzo.features.v1.Set
+	(*condition.Condition)(nil),     // 48: mezzo.condition.v1.Condition
+	(*routes.Resume)(nil),           // 49: mezzo.routes.v1.Resume
+	(*routes.Prefix)(nil),           // 50: mezzo.routes.v1.Prefix
+	(*routes.Tunnel)(nil),           // 51: mezzo.routes.v1.Tunnel
+	(*v1.AgentID)(nil),              // 52: mesos.v1.AgentID
+	(*v1.MasterInfo)(nil),           // 53: mesos.v1.MasterInfo
+	(*v1.FrameworkID)(nil),          // 54: mesos.v1.FrameworkID
+	(*v1.TaskStatus)(nil),           // 55: mesos.v1.TaskStatus
+	(*usage.NodeUsage)(nil),         // 56: mezzo.usage.v1.NodeUsage
+	(*usage.ContainerUsage)(nil),    // 57: mezzo.usage.v1.ContainerUsage
+	(*v1.Resource)(nil),             // 58: mesos.v1.Resource
+	(*v1.TaskInfo)(nil),             // 59: mesos.v1.TaskInfo
+	(*grant.Grant)(nil),             // 60: mezzo.grant.v1.Grant
+	(*v1.TaskGroupInfo)(nil),        // 61: mesos.v1.TaskGroupInfo
+	(*v1.ExecutorID)(nil),           // 62: mesos.v1.ExecutorID
+	(*v1.TaskID)(nil),               // 63: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),           // 64: mesos.v1.KillPolicy
+	(*v1.OperationID)(nil),          // 65: mesos.v1.OperationID
+	(*v1.OperationStatus)(nil),      // 66: mesos.v1.OperationStatus
+	(*history.Query)(nil),           // 67: mezzo.history.v1.Query
+	(*history.Record)(nil),          // 68: mezzo.history.v1.Record
+	(*v1.Value_Scalar)(nil),         // 69: mesos.v1.Value.Scalar
 }
 var file_wire_link_link_proto_depIdxs = []int32{
-	4,  // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
-	14, // 1: mezzo.link.v1.FromAgent.pong:type_name -> mezzo.link.v1.Pong
-	15, // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
-	16, // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
-	17, // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
-	26, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
-	25, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	34, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
-	37, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
-	5,  // 9: mezzo.link.v1.FromAgent.hello_part:type_name -> mezzo.link.v1.HelloPart
-	18, // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
-	10, // 11: mezzo.link.v1.FromAgent.beat:type_name -> mezzo.link.v1.Beat
-	11, // 12: mezzo.link.v1.FromAgent.restart:type_name -> mezzo.link.v1.Restart
-	12, // 13: mezzo.link.v1.FromAgent.renew:type_name -> mezzo.link.v1.Renew
-	19, // 14: mezzo.link.v1.FromAgent.disk:type_name -> mezzo.link.v1.Disk
-	39, // 15: mezzo.link.v1.FromAgent.routes:type_name -> mezzo.routes.v1.Report
-	6,  // 16: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
-	7,  // 17: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
-	20, // 18: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
-	27, // 19: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
-	29, // 20: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
-	31, // 21: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
-	32, // 22: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
-	22, // 23: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
-	24, // 24: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
-	25, // 25: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	33, // 26: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
-	35, // 27: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
-	30, // 28: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
-	28, // 29: mezzo.link.v1.FromMaster.resize_task:type_name -> mezzo.link.v1.ResizeTask
-	36, // 30: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
-	9,  // 31: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
-	13, // 32: mezzo.link.v1.FromMaster.renewed:type_name -> mezzo.link.v1.Renewed
-	8,  // 33: mezzo.link.v1.FromMaster.access:type_name -> mezzo.link.v1.Access
-	40, // 34: mezzo.link.v1.FromMaster.routes:type_name -> mezzo.routes.v1.Update
-	41, // 35: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
-	42, // 36: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	43, // 37: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
-	44, // 38: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
-	45, // 39: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
-	34, // 40: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
-	46, // 41: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
-	47, // 42: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
-	19, // 43: mezzo.link.v1.Hello.disk:type_name -> mezzo.link.v1.Disk
-	48, // 44: mezzo.link.v1.Hello.routes:type_name -> mezzo.routes.v1.Resume
-	49, // 45: mezzo.link.v1.Hello.machine_networks:type_name -> mezzo.routes.v1.Prefix
-	50, // 46: mezzo.link.v1.Hello.tunnel:type_name -> mezzo.routes.v1.Tunnel
-	4,  // 47: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
-	51, // 48: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
-	52, // 49: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
-	46, // 50: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
-	53, // 51: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	54, // 52: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
-	54, // 53: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
-	55, // 54: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
-	56, // 55: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
-	57, // 56: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
-	47, // 57: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
-	44, // 58: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
-	58, // 59: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
-	23, // 60: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
-	21, // 61: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
-	59, // 62: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
-	44, // 63: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
-	45, // 64: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	60, // 65: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
-	23, // 66: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
-	21, // 67: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
-	59, // 68: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
-	53, // 69: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
-	61, // 70: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
-	53, // 71: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
-	61, // 72: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
-	53, // 73: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
-	61, // 74: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
-	53, // 75: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	62, // 76: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
-	63, // 77: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	53, // 78: mezzo.link.v1.ResizeTask.framework_id:type_name -> mesos.v1.FrameworkID
-	62, // 79: mezzo.link.v1.ResizeTask.task_id:type_name -> mesos.v1.TaskID
-	57, // 80: mezzo.link.v1.ResizeTask.resources:type_name -> mesos.v1.Resource
-	38, // 81: mezzo.link.v1.ResizeTask.limits:type_name -> mezzo.link.v1.ResizeTask.LimitsEntry
-	23, // 82: mezzo.link.v1.ResizeTask.proofs:type_name -> mezzo.link.v1.Proofs
-	53, // 83: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
-	62, // 84: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
-	53, // 85: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
-	53, // 86: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
-	53, // 87: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	64, // 88: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
-	57, // 89: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
-	57, // 90: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
-	53, // 91: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	65, // 92: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
-	53, // 93: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	66, // 94: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
-	67, // 95: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
-	68, // 96: mezzo.link.v1.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	2,  // 97: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
-	0,  // 98: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
-	3,  // 99: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
-	1,  // 100: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
-	99, // [99:101] is the sub-list for method output_type
-	97, // [97:99] is the sub-list for method input_type
-	97, // [97:97] is the sub-list for extension type_name
-	97, // [97:97] is the sub-list for extension extendee
-	0,  // [0:97] is the sub-list for field type_name
+	4,   // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
+	14,  // 1: mezzo.link.v1.FromAgent.pong:type_name -> mezzo.link.v1.Pong
+	15,  // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
+	16,  // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
+	17,  // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
+	27,  // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
+	26,  // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	35,  // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
+	38,  // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
+	5,   // 9: mezzo.link.v1.FromAgent.hello_part:type_name -> mezzo.link.v1.HelloPart
+	18,  // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
+	10,  // 11: mezzo.link.v1.FromAgent.beat:type_name -> mezzo.link.v1.Beat
+	11,  // 12: mezzo.link.v1.FromAgent.restart:type_name -> mezzo.link.v1.Restart
+	12,  // 13: mezzo.link.v1.FromAgent.renew:type_name -> mezzo.link.v1.Renew
+	20,  // 14: mezzo.link.v1.FromAgent.disk:type_name -> mezzo.link.v1.Disk
+	40,  // 15: mezzo.link.v1.FromAgent.routes:type_name -> mezzo.routes.v1.Report
+	6,   // 16: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
+	7,   // 17: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
+	21,  // 18: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
+	28,  // 19: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
+	30,  // 20: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
+	32,  // 21: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
+	33,  // 22: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
+	23,  // 23: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
+	25,  // 24: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
+	26,  // 25: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	34,  // 26: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
+	36,  // 27: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
+	31,  // 28: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
+	29,  // 29: mezzo.link.v1.FromMaster.resize_task:type_name -> mezzo.link.v1.ResizeTask
+	37,  // 30: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
+	9,   // 31: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
+	13,  // 32: mezzo.link.v1.FromMaster.renewed:type_name -> mezzo.link.v1.Renewed
+	8,   // 33: mezzo.link.v1.FromMaster.access:type_name -> mezzo.link.v1.Access
+	41,  // 34: mezzo.link.v1.FromMaster.routes:type_name -> mezzo.routes.v1.Update
+	42,  // 35: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
+	43,  // 36: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	44,  // 37: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
+	45,  // 38: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
+	46,  // 39: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
+	35,  // 40: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
+	47,  // 41: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
+	48,  // 42: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
+	20,  // 43: mezzo.link.v1.Hello.disk:type_name -> mezzo.link.v1.Disk
+	49,  // 44: mezzo.link.v1.Hello.routes:type_name -> mezzo.routes.v1.Resume
+	50,  // 45: mezzo.link.v1.Hello.machine_networks:type_name -> mezzo.routes.v1.Prefix
+	51,  // 46: mezzo.link.v1.Hello.tunnel:type_name -> mezzo.routes.v1.Tunnel
+	4,   // 47: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
+	52,  // 48: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
+	53,  // 49: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
+	47,  // 50: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
+	54,  // 51: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	55,  // 52: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
+	55,  // 53: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
+	56,  // 54: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
+	57,  // 55: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
+	58,  // 56: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
+	48,  // 57: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
+	19,  // 58: mezzo.link.v1.Conditions.disk_user:type_name -> mezzo.link.v1.DiskUser
+	45,  // 59: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
+	59,  // 60: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
+	24,  // 61: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
+	22,  // 62: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
+	60,  // 63: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
+	45,  // 64: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
+	46,  // 65: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	61,  // 66: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
+	24,  // 67: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
+	22,  // 68: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
+	60,  // 69: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
+	54,  // 70: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
+	62,  // 71: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
+	54,  // 72: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
+	62,  // 73: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
+	54,  // 74: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
+	62,  // 75: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
+	54,  // 76: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	63,  // 77: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
+	64,  // 78: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	54,  // 79: mezzo.link.v1.ResizeTask.framework_id:type_name -> mesos.v1.FrameworkID
+	63,  // 80: mezzo.link.v1.ResizeTask.task_id:type_name -> mesos.v1.TaskID
+	58,  // 81: mezzo.link.v1.ResizeTask.resources:type_name -> mesos.v1.Resource
+	39,  // 82: mezzo.link.v1.ResizeTask.limits:type_name -> mezzo.link.v1.ResizeTask.LimitsEntry
+	24,  // 83: mezzo.link.v1.ResizeTask.proofs:type_name -> mezzo.link.v1.Proofs
+	54,  // 84: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
+	63,  // 85: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
+	54,  // 86: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
+	54,  // 87: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
+	54,  // 88: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	65,  // 89: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
+	58,  // 90: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
+	58,  // 91: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
+	54,  // 92: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	66,  // 93: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
+	54,  // 94: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	67,  // 95: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
+	68,  // 96: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
+	69,  // 97: mezzo.link.v1.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	2,   // 98: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
+	0,   // 99: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
+	3,   // 100: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
+	1,   // 101: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
+	100, // [100:102] is the sub-list for method output_type
+	98,  // [98:100] is the sub-list for method input_type
+	98,  // [98:98] is the sub-list for extension type_name
+	98,  // [98:98] is the sub-list for extension extendee
+	0,   // [0:98] is the sub-list for field type_name
 }
 
 func init() { file_wire_link_link_proto_init() }
@@ -3433,14 +3510,16 @@ func file_wire_link_link_proto_init() {
 		(*FromMaster_Access)(nil),
 		(*FromMaster_Routes)(nil),
 	}
-	file_wire_link_link_proto_msgTypes[27].OneofWrappers = []any{}
+	file_wire_link_link_proto_msgTypes[18].OneofWrappers = []any{}
+	file_wire_link_link_proto_msgTypes[19].OneofWrappers = []any{}
+	file_wire_link_link_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_wire_link_link_proto_rawDesc), len(file_wire_link_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

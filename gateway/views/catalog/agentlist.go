@@ -11,8 +11,10 @@ import (
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/teams"
 	api "mezzo/api/mezzo/views"
 	"mezzo/api/readable"
+	"mezzo/api/wire/condition"
 )
 
 // agentOrder sorts by what vis may see. Usage and allocation count as shares of the agent's total.
@@ -98,10 +100,26 @@ func (a *agent) show(vis *Visibility) api.Agent {
 			out.JobDeadline = a.src.DrainStarted.Add(time.Duration(wait))
 		}
 	}
-	for _, c := range a.src.Conditions {
+	for _, c := range a.conditions(vis) {
 		out.Conditions = append(out.Conditions, api.Condition{Type: c.GetType(), Message: c.GetMessage(), Since: timeOfInfo(c.GetSince())})
 	}
 	return out
+}
+
+// conditions returns the agent's conditions. That of a full disk names the disk's largest user, if the caller may see its volumes.
+func (a *agent) conditions(vis *Visibility) []*condition.Condition {
+	user := a.src.DiskUser
+	team := teams.Of(user.Principal)
+	if visible := vis.SeesAll() || team != "" && vis.seesServicesOf(team); !visible || user.Message == "" {
+		return a.src.Conditions
+	}
+	all := slices.Clone(a.src.Conditions)
+	for i, c := range all {
+		if c.GetType() == condition.DiskFull {
+			all[i] = &condition.Condition{Type: c.Type, Message: new(c.GetMessage() + "; " + user.Message), Since: c.Since}
+		}
+	}
+	return all
 }
 
 // unacknowledged returns api.Agent.Unacknowledged.

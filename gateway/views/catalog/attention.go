@@ -238,7 +238,7 @@ func (all findings) addAgents(c *Catalog, vis *Visibility) {
 			since = timeOfInfo(a.src.Conditions[0].GetSince())
 			all.add(api.SickAgent, secondsOf(since), id, func() api.Problem {
 				return api.Problem{
-					Title: a.host + " reports " + condition.Types(a.src.Conditions), Detail: condition.Messages(a.src.Conditions),
+					Title: a.host + " reports " + condition.Types(a.src.Conditions), Detail: condition.Messages(a.conditions(vis)),
 					Critical: true, Since: since, Target: a.ref(),
 				}
 			})

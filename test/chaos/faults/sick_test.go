@@ -30,7 +30,7 @@ func TestFullFileSystems(t *testing.T) {
 		await("Frozen because", "describe", "hog")
 		if !strings.Contains(c.Mezzo("describe", "hog"), "leave the rest of the disk to others") { // else the agent stopped it early
 			await("DISK_FULL", "agents", "-o", "json")
-			c.Until("the agent names the task", func() bool { return strings.Contains(a.Log(), "largest running container") })
+			c.Until("the agent names the task", func() bool { return strings.Contains(a.Log(), "the largest user of the disk") })
 		}
 		c.Mezzo("kill", "hog")
 		c.Mezzo("run", "--host-files", "--", "true")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -34,7 +35,10 @@ func newMachineOn(t *testing.T, disk string, flags ...string) *machine {
 	if len(flags) == 0 {
 		flags = []string{"--resources=cpus:8;mem:8192;disk:400"}
 	}
-	flags = append(flags, "--no-insecure", "--work_dir="+disk+"/w")
+	if !slices.Contains(flags, "--insecure") {
+		flags = append(flags, "--no-insecure")
+	}
+	flags = append(flags, "--work_dir="+disk+"/w")
 	flags = append(flags, "--container_disk_watch_interval=1hrs", "--disk_watch_interval=1hrs") // nothing may wait for these
 	c := native.Start(t, flags...)
 	return &machine{Cluster: c, t: t, disk: disk}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/mezzo/views"
+	"mezzo/internal/diskspace"
 	"mezzo/internal/testenv"
 )
 
@@ -37,10 +38,10 @@ func emptyForGood(t *testing.T, path string) {
 }
 
 // TestBorrowerIsFrozen lets a task without a disk size take the whole disk at once, for its volume. A database and the daemons
-// must go on, with the space of the reserve file.
+// must go on, with the space of the reserve file. The cluster has no accounts, so the agent takes nothing back.
 func TestBorrowerIsFrozen(t *testing.T) {
 	t.Parallel()
-	m := newMachine(t)
+	m := newMachineOn(t, testenv.SmallDisk(t, 512), "--resources=cpus:8;mem:8192;disk:400", "--insecure")
 	m.startDatabase()
 	m.start("idle", "sleep 1000")
 	// One check that ran while the task is frozen would kill it.
@@ -114,7 +115,7 @@ func TestBlocksOfRoot(t *testing.T) {
 	m := newMachineOn(t, disk)
 	m.startDatabase()
 	m.startHog("hog", fill("/junk"))
-	m.await("other tasks have reserved the space", "describe", "hog")
+	m.await("Killed because the agent's disk", "describe", "hog")
 	m.await(" ACTIVE ", "agents")
 	m.sh("db", "head -c 4000000 /dev/zero >/data/table")
 }
@@ -191,6 +192,36 @@ func TestTenantLeavesRoom(t *testing.T) {
 	m.mezzo("run", "--disk=10", "--image="+m.Image, "-v", "other:/data", "--", "true")
 }
 
+// TestOneTeamCannotFillTheDisk lets teams take the whole disk at once, each in another place. The agent must get the space back without
+// losing data, and must keep each team from repeating that. Then a team writes real data, which the agent can only name.
+func TestOneTeamCannotFillTheDisk(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	m.start("db", "echo rows >/data/table; sleep 1000", "-v", "tables:/data")
+	for _, hog := range []struct{ team, script string }{
+		{"volume", "echo kept >/data/note; " + fill("/data/junk")},
+		{"sandbox", fill("$MESOS_SANDBOX/junk")},
+		{"deleted", "exec 3>/junk; rm /junk; " + fill("/proc/self/fd/3")},
+	} {
+		m.mezzo("team", "add", hog.team)
+		run := []string{"--team=" + hog.team, "--image=" + m.Image, "-v", "junk:/data", "--", "sh", "-c"}
+		if out, _ := m.try("run", append(run, hog.script)...); !strings.Contains(out, "this task has preallocated") {
+			t.Fatalf("the task of team %s ends with: %s", hog.team, out)
+		}
+		m.until("the disk has room again", func() bool { s, _ := diskspace.Of(m.disk); return s.FreeBytes > 300<<20 })
+		m.await("starts no new work here", "run", append([]string{"--disk=10"}, append(run, "true")...)...)
+		m.await("written", "run", "--image="+m.Image, "-v", hog.team+":/data", "--", "sh", "-c", "seq 99999 >/data/file && echo written")
+	}
+	if note, err := os.ReadFile(m.inVolume("note")); string(note) != "kept\n" || m.sh("db", "cat /data/table") != "rows" {
+		t.Errorf("a volume has lost data: %q, %v", note, err)
+	}
+
+	m.sh("db", "head -c 30000000 /dev/zero >/data/large")
+	testenv.FillDisk(t, m.disk)
+	m.await("the largest user of the disk is team default", "agents")
+	m.await("its largest part is the volume tables", "agents")
+}
+
 // TestSizeNeverHarms lets a task alone on an empty disk of 40 GiB use its size of 30 GiB. The disk's image is sparse, and stays so.
 func TestSizeNeverHarms(t *testing.T) {
 	t.Parallel()
@@ -229,7 +260,7 @@ func TestOneCallIsUndone(t *testing.T) {
 	m.start("db", "sleep 1000", "--disk=250")
 	m.until("the agent has measured the task", func() bool { return m.usage("db").DiskBytes > 0 })
 	m.startHog("hog", fill("/junk"))
-	m.await("other tasks have reserved the space", "describe", "hog")
+	m.await("Killed because the agent's disk", "describe", "hog")
 	m.await("fits", "exec", "db", "sh", "-c", "fallocate -l 240M /table && echo fits")
 }
 

@@ -17,7 +17,8 @@
 // than 4 GiB are left, and the database notices nothing.
 //
 // One call of fallocate is faster than these rules. With project quotas the kernel refuses it (quota.go). Without them it can take
-// space that is owed, and overdraft.go limits the damage. floor.go has the rule for what the agent itself writes for a tenant.
+// space that is owed: overdraft.go limits the damage, and jump.go gets the space back. floor.go has the rule for what the agent itself
+// writes for a tenant.
 //
 //mezzo:pure package
 package space
@@ -71,6 +72,7 @@ type Container struct {
 	// These describe a container when the policy first sees it.
 	Pledged bool // an earlier agent process had pledged its whole reservation
 	Frozen  bool // its newest status says that it is frozen
+	Adopted bool // an earlier agent process launched it
 
 	MeasuredAt time.Time // when its newest measurement began; zero before the first
 	Used       Use       // the result of that measurement
@@ -95,6 +97,7 @@ type Decision struct {
 	// MeasureAfter asks for a new measurement of each container whose newest one began before this time.
 	MeasureAfter time.Time
 	Evict        ids.ContainerID // the container to kill; usually empty
+	Jumps        Jumps
 
 	Held      map[string]Use  // what each tenant uses beyond its reservations
 	OverShare map[string]bool // the tenants that have used up their share
@@ -131,6 +134,7 @@ type account struct {
 	Container       // as of the latest step, except for Frozen, which is the policy's decision
 	pledge    int64 // the use in bytes up to which room is kept free; at most Reserved
 	base      Use   // its use before the disk became short; growth is counted from here
+	settled   int64 // its use in bytes when the disk last had room, and its tenant was within its share
 	charge
 
 	reported bool      // the latest decision had it as Frozen, and not only as Paused
@@ -192,7 +196,7 @@ func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
 	rooms, tightest := p.rooms(d.Quotas, Use{min(int64(d.FreeBytes), room.Bytes-file), room.Files}, shared, unit)
 	return Decision{
 		States: p.states(now, all, unconfirmed), ReserveFile: file, MeasureAfter: p.measureAfter, Held: held, OverShare: p.overShare,
-		Evict: p.victim(now, all, room.Bytes, owed, unit.Bytes),
+		Evict: p.victim(now, all, room.Bytes, owed, unit.Bytes), Jumps: p.judgeJumps(all, d.Quotas, shared, unit),
 		Short: p.short(), Unconfirmed: unconfirmed, Shared: max(0, shared.Bytes), Owed: owed, Promised: promised, Missing: missing,
 		Needed: max(0, shortUntil*unit.Bytes-shared.Bytes),
 		Rooms:  rooms, Tightest: tightest,
@@ -248,6 +252,9 @@ func (p *Policy) update(containers []Container) []*account {
 		}
 		if !a.measured() {
 			a.base = c.Inherited
+			if c.Adopted {
+				a.settled = c.Used.Bytes
+			}
 		}
 		c.Frozen = a.Frozen
 		if c.Stopping && !a.Stopping && a.measured() {
