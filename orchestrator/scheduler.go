@@ -17,8 +17,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
-	"mezzo/internal/liveness"
-	"mezzo/internal/pinned"
+	"mezzo/internal/agentcall"
 	"mezzo/orchestrator/budget"
 	"mezzo/orchestrator/cluster"
 	corestate "mezzo/orchestrator/core/state"
@@ -67,13 +66,13 @@ type Ensemble interface {
 
 // Deps holds what the program provides to a Scheduler.
 type Deps struct {
-	Log      *slog.Logger // required
-	Ensemble Ensemble     // required
-	Prefix   string       // begins the names of all variables; only masters may have access to them
-	Release  string       // the version of this program
-	HasVault bool         // the masters can store secrets
-	// MasterTLS and AgentTLS are for calls to other masters and to agents. Both are nil without certificates.
-	MasterTLS, AgentTLS *tls.Config
+	Log       *slog.Logger      // required
+	Ensemble  Ensemble          // required
+	Prefix    string            // begins the names of all variables; only masters may have access to them
+	Release   string            // the version of this program
+	HasVault  bool              // the masters can store secrets
+	MasterTLS *tls.Config       // for calls to other masters; nil without certificates
+	Agents    *agentcall.Client // calls agents
 	// Keep returns an error unless an upload exists, and protects it until Uses reports it.
 	Keep func(context.Context, uploads.Use) error
 	// Restored returns the values of state.Config.Restored and LastRestore for all teams. The Scheduler calls it when a term
@@ -100,9 +99,8 @@ type Master interface {
 // Scheduler serves the API for services, and runs the frameworks of all teams while its master leads. Call Attach
 // before anything else. All other methods are safe for concurrent use.
 type Scheduler struct {
-	cfg   Config
-	deps  Deps
-	steps *pinned.Transports // for steps on volumes; it keeps its connections, because it asks agents about each step again and again
+	cfg  Config
+	deps Deps
 
 	// Attach sets these fields.
 	master  Master
@@ -116,14 +114,14 @@ type Scheduler struct {
 // New returns a Scheduler that does nothing until Run is called.
 func New(cfg Config, d Deps) *Scheduler {
 	d.Log = d.Log.With("component", "services")
-	return &Scheduler{cfg: cfg, deps: d, steps: pinned.New(liveness.Transport(d.AgentTLS))}
+	return &Scheduler{cfg: cfg, deps: d}
 }
 
 // Attach connects s to its master, which must not be running yet.
 func (s *Scheduler) Attach(m Master) {
 	s.master = m
 	s.budget = budget.New(m.Ledger())
-	s.cluster = cluster.NewClient(m, m.Guard(), s.deps.AgentTLS)
+	s.cluster = cluster.NewClient(m, m.Guard(), s.deps.Agents)
 	s.server = httpapi.New(httpapi.Deps{
 		Guard: m.Guard(), Budget: s.budget, Cluster: s.cluster, Roles: s.cfg.Roles, Leader: s.deps.Ensemble.Leader, MasterTLS: s.deps.MasterTLS,
 	})

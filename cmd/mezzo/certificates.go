@@ -1,13 +1,13 @@
 package main
 
 import (
-	"crypto/tls"
 	"net/netip"
 	"slices"
 
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/wire/reach"
 	"mezzo/backup"
+	"mezzo/internal/agentcall"
 	"mezzo/internal/flags"
 	"mezzo/master"
 	"mezzo/master/ensemble"
@@ -35,10 +35,10 @@ func (f *certificatesFeature) add(s *flags.Set) {
 
 // start creates the server, and adds its component to d. names is certificates.Deps.Names.
 func (f *certificatesFeature) start(
-	names func() ([]certificates.Name, bool), agentTLS *tls.Config, ens *ensemble.Ensemble, d *master.Deps,
+	names func() ([]certificates.Name, bool), agents *agentcall.Client, ens *ensemble.Ensemble, d *master.Deps,
 ) {
 	f.server = certificates.New(f.cfg, certificates.Deps{
-		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "certificates/", SealKey: d.SealKey, AgentTLS: agentTLS,
+		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "certificates/", SealKey: d.SealKey, Client: agents,
 		Names: names, Agents: f.agents,
 		Restored: func() bool { return !backup.LastRestore(ens.State()).IsZero() },
 		Reach: func(team string) (reach.Rules, []netip.Prefix, error) {
@@ -57,7 +57,7 @@ func (f *certificatesFeature) agents() (all []certificates.Agent, err error) {
 	}
 	present := map[string]bool{}
 	for _, a := range s.Agents {
-		one := certificates.Agent{ID: string(a.ID), Host: a.Info.GetHostname()}
+		one := certificates.Agent{ID: string(a.ID), Host: a.Info.GetHostname(), Machine: a.Machine}
 		one.IP, _ = netip.ParseAddr(a.IP) // the zero value if it is unknown
 		if a.Connected && !a.Suspect {
 			one.Address = a.Address

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/tls"
 	"time"
 
 	"mezzo/access"
@@ -13,7 +14,9 @@ import (
 	"mezzo/gateway/dailyusage"
 	"mezzo/gateway/frameworkstate"
 	"mezzo/gateway/machines"
+	"mezzo/internal/agentcall"
 	"mezzo/internal/flags"
+	"mezzo/internal/liveness"
 	"mezzo/master"
 	"mezzo/master/ensemble"
 	"mezzo/master/httpapi"
@@ -65,10 +68,12 @@ func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll
 		},
 		Keep: u.store.Keep, MasterTLS: tlsToMasters(m), Repositories: repositories, Machines: f.knownMachines,
 	}
+	var agentTLS *tls.Config
 	if m != nil {
-		deps.AgentTLS = authority.Client(m.Identity, authority.Agent)
+		agentTLS = authority.Client(m.Identity, authority.Agent)
 	}
-	f.certificates.start(f.hostNames, deps.AgentTLS, ens, d)
+	deps.Agents = agentcall.New(liveness.Transport(agentTLS))
+	f.certificates.start(f.hostNames, deps.Agents, ens, d)
 	deps.Certificates = f.certificates.server
 	s := orchestrator.New(f.cfg, deps)
 	f.scheduler = s
@@ -86,7 +91,7 @@ func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll
 	f.pods = addPods(ens, s, d)
 	f.machines = addMachines(d)
 	f.states = addFrameworkState(ens, d)
-	f.usage = addDailyUsage(ens, deps.AgentTLS, d)
+	f.usage = addDailyUsage(ens, deps.Agents, d)
 	f.webhooks = addWebhooks(cfg.Cluster, s, f.certificates.server, ens, d)
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"mezzo/api/errs"
 	api "mezzo/api/mezzo/dailyusage"
+	"mezzo/api/mezzo/volumes"
 )
 
 // The names of the variables, below Deps.Prefix. Their values are JSON.
@@ -49,10 +50,10 @@ type agent struct {
 // sighting is what the master knows about an agent in one round.
 type sighting struct {
 	host    string
-	addr    string   // empty unless it is connected
-	listed  bool     // it is registered, or the leader waits for it after a failover
-	teams   []string // those that have had tasks there since the previous round
-	anyTeam bool     // an earlier leader may have launched further tasks there
+	at      volumes.Endpoint // the zero value unless it is connected
+	listed  bool             // it is registered, or the leader waits for it after a failover
+	teams   []string         // those that have had tasks there since the previous round
+	anyTeam bool             // an earlier leader may have launched further tasks there
 }
 
 // loadBook reads the variables.

@@ -15,6 +15,7 @@ import (
 	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/dailyusage"
+	"mezzo/api/mezzo/volumes"
 	"mezzo/internal/cadence"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/supervise"
@@ -183,7 +184,7 @@ func (t *term) fetchAll(ctx context.Context, all []string, seen map[string]sight
 		for _, id := range all {
 			g.Go(ctx, func() {
 				select {
-				case answers <- t.fetch(ctx, id, seen[id].addr):
+				case answers <- t.fetch(ctx, id, seen[id].at):
 				case <-ctx.Done():
 				}
 			})
@@ -193,23 +194,19 @@ func (t *term) fetchAll(ctx context.Context, all []string, seen map[string]sight
 	return answers
 }
 
-// fetch asks the agent at "HOST:PORT" for its next batch.
-func (t *term) fetch(ctx context.Context, id, addr string) answer {
+// fetch asks an agent for its next batch.
+func (t *term) fetch(ctx context.Context, id string, to volumes.Endpoint) answer {
 	a := answer{id: id, at: time.Now(), err: errs.Unavailable}
-	if addr == "" {
+	if to.Addr == "" {
 		return a
 	}
 	var stored uint64
 	supervise.Locked(&t.mu, func() { stored = t.book.stored(id) })
 	query := url.Values{"agent": {id}, "stored": {strconv.FormatUint(stored, 10)}}
-	server := "http://" + addr
-	if t.deps.AgentTLS != nil {
-		server = "https://" + addr
-	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	request := httpcall.Request{Method: http.MethodPost, Path: api.BatchPath, Query: query, MaxBytes: api.MaxBatchBytes}
-	if a.err = httpcall.Decode(ctx, t.agents, server, request, &a.batch); a.err == nil {
+	if a.err = t.deps.Agents.Decode(ctx, to, request, &a.batch); a.err == nil {
 		a.err = a.batch.Check()
 	}
 	if a.err != nil {
@@ -260,7 +257,7 @@ func sightings(s *core.Snapshot, since time.Time, isFirst bool) map[string]sight
 	for _, a := range s.Agents {
 		one := sighting{host: a.Info.GetHostname(), listed: true, anyTeam: isFirst && !a.Reregistered.IsZero()}
 		if a.Connected && !a.Suspect {
-			one.addr = a.Address
+			one.at = volumes.Endpoint{Addr: a.Address, Machine: a.Machine}
 		}
 		seen[string(a.ID)] = one
 	}

@@ -10,7 +10,6 @@ package dailyusage
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -25,9 +24,8 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/dailyusage"
-	"mezzo/internal/httpcall"
+	"mezzo/internal/agentcall"
 	"mezzo/internal/httpserve"
-	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 	"mezzo/master/core"
 	"mezzo/replog/state"
@@ -49,24 +47,21 @@ type Master interface {
 type Deps struct {
 	Log      *slog.Logger
 	Ensemble Ensemble
-	Prefix   string      // begins the names of the variables; only masters may have access to them
-	AgentTLS *tls.Config // for calls to agents; nil without certificates
+	Prefix   string            // begins the names of the variables; only masters may have access to them
+	Agents   *agentcall.Client // calls agents
 }
 
 // Server collects the sums, and serves api.Path to callers that the master's guard has admitted.
 type Server struct {
 	deps   Deps
 	master Master
-	agents *http.Client
 	term   atomic.Pointer[term] // nil unless this master leads
 }
 
 // New returns a Server. Call Attach before the master runs. The master must call Run in each term.
 func New(d Deps) *Server {
 	d.Log = d.Log.With("component", "dailyusage")
-	transport := liveness.Transport(d.AgentTLS)
-	transport.DisableKeepAlives = true // the next request is minutes away
-	return &Server{deps: d, agents: httpcall.Direct(transport)}
+	return &Server{deps: d}
 }
 
 // Attach connects s to its master.

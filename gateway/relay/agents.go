@@ -11,30 +11,33 @@ import (
 
 	"mezzo/api/limits/ledger"
 	"mezzo/api/mezzo/reasons"
+	"mezzo/api/mezzo/volumes"
 	"mezzo/api/mezzo/web"
+	"mezzo/internal/agentcall"
 	"mezzo/internal/httpserve"
-	"mezzo/internal/pinned"
 )
 
 // Agents relays requests to agents. An agent may be hostile, and its responses appear in the origin of the web page,
 // so only harmless headers and types pass. Agents is safe for concurrent use.
 type Agents struct {
-	plain    *http.Transport    // to agents without a certificate
-	secure   *pinned.Transports // to the others; an agent that has taken the address must not get the token of a request
-	requests *ledger.Shared     // those in progress
+	plain    *agentcall.Client // to agents without a certificate
+	secure   *agentcall.Client // to the others; an agent that has taken the address must not get the token of a request
+	requests *ledger.Shared    // those in progress
 }
 
 // NewAgents returns a relay that verifies agents with cfg, which is nil if the master has no certificate.
 func NewAgents(cfg *tls.Config, requests *ledger.Shared) *Agents {
-	return &Agents{plain: newTransport(nil), secure: pinned.New(newTransport(cfg)), requests: requests}
+	plain, secure := agentcall.New(newTransport(nil)), agentcall.New(newTransport(cfg))
+	return &Agents{plain: plain.KeepAlive(), secure: secure.KeepAlive(), requests: requests}
 }
 
-// transportTo returns the transport for a Target.Machine.
-func (a *Agents) transportTo(machine string) *http.Transport {
-	if machine == "" {
-		return a.plain
+// transportTo returns the transport for a Target.
+func (a *Agents) transportTo(t Target) http.RoundTripper {
+	to := volumes.Endpoint{Addr: t.Address, Machine: t.Machine}
+	if t.Machine == "" {
+		return a.plain.Transport(to)
 	}
-	return a.secure.To(machine)
+	return a.secure.Transport(to)
 }
 
 // Target says where a request goes, and for which caller.
@@ -67,13 +70,9 @@ func (a *Agents) Serve(w http.ResponseWriter, r *http.Request, t Target) {
 		defer streamInput(w, r)()
 	}
 	hop{
-		name: "the agent at " + t.Address, transport: a.transportTo(t.Machine), status: http.StatusBadGateway,
+		name: "the agent at " + t.Address, transport: a.transportTo(t), status: http.StatusBadGateway,
 		patient: r.Method == http.MethodPost, // such as a call that waits for a container
 		rewrite: func(out *http.Request) {
-			out.URL.Scheme = "https"
-			if t.Machine == "" {
-				out.URL.Scheme = "http"
-			}
 			out.URL.Host = t.Address
 			out.URL.Path, out.URL.RawPath = t.Path, ""
 			out.Header = only(out.Header, requestHeaders...)

@@ -38,6 +38,36 @@ func TestOneRequestFunction(t *testing.T) {
 	}
 }
 
+// ownTransports lists the packages of a master that may build an HTTP client or transport, and whom they call with it.
+var ownTransports = map[string]string{
+	"gateway/relay":             "the leader; for agents, it passes its transport to package agentcall",
+	"master/upgrade":            "other masters",
+	"orchestrator/cluster":      "other masters",
+	"orchestrator/certificates": "the host names of sites",
+	"orchestrator/webhooks":     "receivers outside the cluster",
+	"uploads":                   "other masters",
+}
+
+// TestOneClientForAgents checks that no further part of a master gets a client of its own, which would not check an agent's machine ID.
+func TestOneClientForAgents(t *testing.T) {
+	banned := map[string]string{"liveness.Transport": "", "http.Transport": "", "http.DefaultClient": "", "http.DefaultTransport": ""}
+	for _, p := range packages(t) {
+		if !allows([]string{"master/...", "gateway/...", "orchestrator/...", "backup/...", "uploads/..."}, p.relPath()) {
+			continue
+		}
+		if slices.Contains(p.Imports, module+"/internal/pinned") {
+			t.Errorf("%s imports internal/pinned: use internal/agentcall", p.relPath())
+		}
+		for _, f := range p.files(p.GoFiles) {
+			findBannedUses(t, f, banned, func(pos token.Position, name, _ string) {
+				if ownTransports[p.relPath()] == "" {
+					t.Errorf("%s: %s: call agents through internal/agentcall, or list the package in ownTransports", pos, name)
+				}
+			})
+		}
+	}
+}
+
 // TestOneStatusTable checks that only api/mezzo/refusal relates error classes to HTTP statuses.
 func TestOneStatusTable(t *testing.T) {
 	for _, p := range packages(t) {

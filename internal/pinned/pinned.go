@@ -14,9 +14,6 @@ import (
 	"mezzo/internal/recent"
 )
 
-// maxMachines is the number of machines to which idle connections stay open.
-const maxMachines = 64
-
 // Transports has one transport for each recently used machine, so that no connection serves two machines. It is safe for
 // concurrent use.
 type Transports struct {
@@ -29,7 +26,8 @@ type Transports struct {
 
 // New returns Transports that are copies of base, whose TLSClientConfig must verify the server's certificate chain. That
 // configuration is nil in a cluster without certificates. The copies connect with liveness.DialTLS, whatever dialer base has.
-func New(base *http.Transport) *Transports {
+// Idle connections stay open to at most maxMachines machines.
+func New(base *http.Transport, maxMachines int) *Transports {
 	return &Transports{base: base, hasTLS: base.TLSClientConfig != nil, byMachine: recent.NewMap[string, *http.Transport](maxMachines)}
 }
 

@@ -23,7 +23,7 @@ func get(t *testing.T, transport *http.Transport, url string) error {
 func TestOnlyTheNamedMachine(t *testing.T) {
 	for _, id := range []string{"a", ""} {
 		server := testenv.ServeAsMachine(t, id, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-		all := pinned.New(server.Client().Transport.(*http.Transport))
+		all := pinned.New(server.Client().Transport.(*http.Transport), 8)
 		t.Cleanup(all.CloseIdleConnections)
 		for _, expected := range []string{"a", "b", "", "a"} {
 			if err := get(t, all.To(expected), server.URL); (err == nil) != (id == "a" && expected == "a") {
@@ -42,7 +42,7 @@ func TestWebSocketKeepsProtocols(t *testing.T) {
 	}))
 	base := server.Client().Transport.(*http.Transport)
 	base.TLSClientConfig.NextProtos = []string{"http/1.1"}
-	all := pinned.New(base)
+	all := pinned.New(base, 8)
 	t.Cleanup(all.CloseIdleConnections)
 	r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, nil)
 	r.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}}
@@ -57,7 +57,7 @@ func TestBaseStillVerifies(t *testing.T) {
 	server, errRevoked := testenv.ServeAsMachine(t, "a", http.NotFoundHandler()), errors.New("revoked")
 	base := server.Client().Transport.(*http.Transport)
 	base.TLSClientConfig.VerifyConnection = func(tls.ConnectionState) error { return errRevoked }
-	if err := get(t, pinned.New(base).To("a"), server.URL); !errors.Is(err, errRevoked) {
+	if err := get(t, pinned.New(base, 8).To("a"), server.URL); !errors.Is(err, errRevoked) {
 		t.Errorf("got %v, want the error of the base transport's check", err)
 	}
 }

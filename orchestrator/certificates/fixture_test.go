@@ -23,6 +23,8 @@ import (
 	"mezzo/api/mezzo/sites"
 	"mezzo/api/wire/ingress"
 	"mezzo/api/wire/reach"
+	"mezzo/internal/agentcall"
+	"mezzo/internal/liveness"
 	"mezzo/internal/testenv"
 	"mezzo/replog"
 	"mezzo/replog/state"
@@ -93,6 +95,7 @@ func (c *cluster) lead() {
 	c.stop()
 	s, p := New(c.cfg, Deps{
 		Log: slog.New(slog.NewTextHandler(&c.log, nil)), Ensemble: c, Prefix: "certificates/", SealKey: c.sealKey,
+		Client:   agentcall.New(liveness.Transport(nil)),
 		Restored: func() bool { return false },
 		Reach:    func(string) (reach.Rules, []netip.Prefix, error) { return reach.Rules{}, nil, nil },
 		Names: func() ([]Name, bool) {

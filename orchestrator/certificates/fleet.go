@@ -16,6 +16,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/sites"
+	"mezzo/api/mezzo/volumes"
 	"mezzo/api/wire/ingress"
 	"mezzo/internal/cadence"
 	"mezzo/internal/httpcall"
@@ -40,6 +41,7 @@ const (
 type Agent struct {
 	ID, Host string
 	Address  string     // "HOST:PORT" of its HTTP API; empty while it is disconnected or silent
+	Machine  string     // the ID in its certificate; empty if it has none
 	IP       netip.Addr // of its machine; may be the zero value
 }
 
@@ -175,12 +177,12 @@ func (f *fleet) follow(ctx context.Context, m *member) {
 // only a change needs another call.
 func (f *fleet) sync(ctx context.Context, m *member) (interval time.Duration, isStarting bool) {
 	f.mu.Lock()
-	address, slots := m.Address, f.calls
+	to, slots := volumes.Endpoint{Addr: m.Address, Machine: m.Machine}, f.calls
 	if m.err != nil {
 		slots = f.repeatedCalls
 	}
 	f.mu.Unlock()
-	if address == "" {
+	if to.Addr == "" {
 		return 0, false
 	}
 	select {
@@ -189,13 +191,13 @@ func (f *fleet) sync(ctx context.Context, m *member) (interval time.Duration, is
 	case <-ctx.Done():
 		return 0, false
 	}
-	report, err := f.call(ctx, address, []byte("{}")) // first without the keys, because the proxy may have been turned off
+	report, err := f.call(ctx, to, []byte("{}")) // first without the keys, because the proxy may have been turned off
 	f.mu.Lock()
 	t := f.table
 	f.mu.Unlock()
 	if err == nil && !report.Off && report.Version != t.version {
 		f.take(m, t, report, nil) // the counts of the sites that the new table removes
-		report, err = f.call(ctx, address, t.request)
+		report, err = f.call(ctx, to, t.request)
 	}
 	f.take(m, t, report, err)
 	if t.version == "" && report.Version == "" && (err == nil || errors.Is(err, errs.NotFound)) {
@@ -206,17 +208,13 @@ func (f *fleet) sync(ctx context.Context, m *member) (interval time.Duration, is
 	return max(pollInterval, time.Duration(len(f.members))*intervalPerAgent), m.isOn() && m.serial != t.serial
 }
 
-func (f *fleet) call(ctx context.Context, address string, body []byte) (report ingress.Report, err error) {
+func (f *fleet) call(ctx context.Context, to volumes.Endpoint, body []byte) (report ingress.Report, err error) {
 	ctx, cancel := httpcall.WithTimeout(ctx)
 	defer cancel()
-	server := "http://" + address
-	if f.deps.AgentTLS != nil {
-		server = "https://" + address
-	}
 	request := httpcall.Request{
 		Path: ingress.Path, Header: http.Header{"Content-Type": {"application/json"}}, Body: body, MaxBytes: maxReportBytes,
 	}
-	err = httpcall.Decode(ctx, f.agents, server, request, &report)
+	err = f.deps.Client.KeepAlive().Decode(ctx, to, request, &report)
 	return report, err
 }
 

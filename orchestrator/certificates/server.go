@@ -9,10 +9,8 @@ package certificates
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"net/netip"
 	"sync/atomic"
 	"time"
@@ -24,7 +22,7 @@ import (
 	"mezzo/api/mezzo/sites"
 	"mezzo/api/mezzo/webhooks"
 	"mezzo/api/wire/reach"
-	"mezzo/internal/httpcall"
+	"mezzo/internal/agentcall"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 	"mezzo/orchestrator/certificates/core"
@@ -46,7 +44,7 @@ type Deps struct {
 	Ensemble Ensemble
 	Prefix   string             // begins the names of the variables; only masters may have access to them
 	SealKey  *authority.SealKey // encrypts the variables; nil in an unsecured cluster, where only local names get certificates
-	AgentTLS *tls.Config        // for calls to agents; nil in an unsecured cluster
+	Client   *agentcall.Client  // calls agents
 	// Names returns all names. While known is false, the Server changes and deletes nothing. Upload calls Names too.
 	Names func() (all []Name, known bool)
 	// Agents returns all agents, including those that are expected to return.
@@ -61,7 +59,6 @@ type Deps struct {
 type Server struct {
 	cfg     Config
 	deps    Deps
-	agents  *http.Client
 	wake    chan struct{}        // has a value if the next round should begin at once
 	current atomic.Pointer[term] // nil unless this master leads, and knows the names
 
@@ -74,7 +71,7 @@ type Server struct {
 func New(cfg Config, d Deps) *Server {
 	d.Log = d.Log.With("component", "certificates")
 	return &Server{
-		cfg: cfg, deps: d, agents: httpcall.Direct(liveness.Transport(d.AgentTLS)), wake: make(chan struct{}, 1),
+		cfg: cfg, deps: d, wake: make(chan struct{}, 1),
 		lookup: liveness.LookupHost, httpPort: sites.HTTPPort,
 	}
 }

@@ -80,7 +80,7 @@ func (s *Server) Run(ctx context.Context, _ *v1.MasterInfo) error {
 		s.current.Store(nil)
 		fail(nil)
 		supervise.Locked(&t.mu, func() {}) // the next run must not load its state during a write of this one
-		s.agents.CloseIdleConnections()
+		s.deps.Client.CloseIdleConnections()
 	}()
 	if err := t.load(); err != nil {
 		return err

@@ -69,7 +69,8 @@ func (cl *Client) CallAgent(
 	}
 	ctx, cancel := client.WithTimeout(ctx)
 	defer cancel()
-	to := client.Agent{Daemon: client.Daemon{Addr: at.Addr, HTTP: cl.clientFor(at), TLS: cl.tls}, Header: header, MaxBytes: maxAgentBytes}
+	daemon := client.Daemon{Addr: at.Addr, HTTP: httpcall.Direct(cl.agents.Transport(at)), TLS: cl.agents.HasTLS()}
+	to := client.Agent{Daemon: daemon, Header: header, MaxBytes: maxAgentBytes}
 	resp, err := to.Call(ctx, call)
 	return resp, inprocess.Plain(err)
 }
@@ -79,7 +80,7 @@ const maxAgentBytes = 1 << 20
 
 // loginAtAgent returns the header with a token of c that only the agent id at addr accepts. It returns nil if there are no tokens.
 func (cl *Client) loginAtAgent(ctx context.Context, c access.Caller, id, addr string) (http.Header, error) {
-	if !cl.tls || c.Owner() == "" {
+	if !cl.agents.HasTLS() || c.Owner() == "" {
 		return nil, nil
 	}
 	host, port, err := net.SplitHostPort(addr)
@@ -167,11 +168,9 @@ func (cl *Client) FindVolumes(
 
 // fetchInventory asks an agent for its inventory.
 func (cl *Client) fetchInventory(ctx context.Context, at volumes.Endpoint) (all volumes.Inventory, err error) {
-	server := "http://" + at.Addr
-	if cl.tls {
-		server = "https://" + at.Addr
-	}
+	ctx, cancel := httpcall.WithTimeout(ctx)
+	defer cancel()
 	request := httpcall.Request{Method: http.MethodGet, Path: volumes.InventoryPath, MaxBytes: maxInventoryBytes}
-	err = httpcall.Decode(ctx, cl.clientFor(at), server, request, &all)
+	err = cl.agents.Decode(ctx, at, request, &all)
 	return all, err
 }

@@ -12,25 +12,23 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/codec"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/api/mezzo/volumes"
 	"mezzo/client"
 	"mezzo/client/inprocess"
+	"mezzo/internal/agentcall"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
-	"mezzo/internal/pinned"
 )
 
 // Client calls the master of this process, and agents. It is safe for concurrent use.
 type Client struct {
 	master http.Handler
 	guard  *guard.Guard
-	agents *pinned.Transports
-	tls    bool // the agents have certificates
+	agents *agentcall.Client
 }
 
-// NewClient returns a Client for a master and its guard. agentTLS is nil in a cluster without certificates.
-func NewClient(master http.Handler, g *guard.Guard, agentTLS *tls.Config) *Client {
-	return &Client{master: master, guard: g, agents: pinned.New(peerTransport(agentTLS)), tls: agentTLS != nil}
+// NewClient returns a Client for a master and its guard.
+func NewClient(master http.Handler, g *guard.Guard, agents *agentcall.Client) *Client {
+	return &Client{master: master, guard: g, agents: agents}
 }
 
 // Own returns the master of this process.
@@ -70,21 +68,10 @@ func checkAlive(ctx context.Context) error {
 // Viewer is the caller for the orchestrator's own reads of the whole cluster. A core uses only the usage of its own tasks.
 var Viewer = access.Caller{User: "services", Level: access.Viewer}
 
-// PeerClient returns a client for other machines of the cluster. It follows no redirects, and keeps no connections.
-func PeerClient(config *tls.Config) *http.Client { return peerClient(peerTransport(config)) }
-
-// clientFor is like PeerClient for one agent. The result talks to no other machine.
-func (cl *Client) clientFor(at volumes.Endpoint) *http.Client {
-	return peerClient(cl.agents.To(at.Machine))
-}
-
-func peerTransport(config *tls.Config) *http.Transport {
+// MasterClient returns a client for other masters. It follows no redirects, and keeps no connections.
+func MasterClient(config *tls.Config) *http.Client {
 	transport := liveness.Transport(config)
 	transport.DisableKeepAlives = true
-	return transport
-}
-
-func peerClient(transport *http.Transport) *http.Client {
 	c := httpcall.Direct(transport)
 	c.Timeout = liveness.CallTimeout
 	return c

@@ -28,7 +28,7 @@ func DescribeMasters(ctx context.Context, addrs []string, config *tls.Config) []
 		m := &all[i]
 		m.Title, m.Names = "master "+addr, []string{host}
 		asking.Go(ctx, func() {
-			resp, err := httpcall.Send(ctx, PeerClient(config), scheme+addr, httpcall.Request{Path: discovery.Path})
+			resp, err := httpcall.Send(ctx, MasterClient(config), scheme+addr, httpcall.Request{Path: discovery.Path})
 			if err != nil {
 				return
 			}

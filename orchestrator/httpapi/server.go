@@ -74,7 +74,7 @@ type Server struct {
 
 // New returns a Server.
 func New(d Deps) *Server {
-	return &Server{deps: d, bodies: lanes.New(maxBodiesInMemory), masters: cluster.PeerClient(d.MasterTLS)}
+	return &Server{deps: d, bodies: lanes.New(maxBodiesInMemory), masters: cluster.MasterClient(d.MasterTLS)}
 }
 
 // handler serves one request on the leader.

@@ -18,6 +18,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/internal/agentcall"
+	"mezzo/internal/liveness"
 	"mezzo/orchestrator/budget"
 	"mezzo/orchestrator/cluster"
 	"mezzo/orchestrator/eventlog"
@@ -62,7 +64,8 @@ func newServer(t *testing.T) (serve func(w http.ResponseWriter, login, method, t
 	if err != nil {
 		t.Fatal(err)
 	}
-	spending, client, events := budget.New(ledger.New(nil)), cluster.NewClient(silentMaster{}, g, nil), eventlog.New()
+	client := cluster.NewClient(silentMaster{}, g, agentcall.New(liveness.Transport(nil)))
+	spending, events := budget.New(ledger.New(nil)), eventlog.New()
 	observer := cluster.NewObserver(t.Context(), cluster.Deps{
 		Log: log, Client: client, Judged: func() <-chan struct{} { return nil }, Changed: func() {},
 	})

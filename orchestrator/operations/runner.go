@@ -15,11 +15,11 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/volumes"
+	"mezzo/internal/agentcall"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
-	"mezzo/internal/pinned"
 	"mezzo/internal/supervise"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/event"
@@ -38,8 +38,7 @@ type Repositories interface {
 type Config struct {
 	Team         string
 	Repositories Repositories // nil if the masters can't store keys
-	Agents       *pinned.Transports
-	TLS          bool
+	Agents       *agentcall.Client
 	// Locate returns the endpoint of an agent. Errors: errs.Unavailable.
 	Locate func(context.Context, volumes.Place) (volumes.Endpoint, error)
 	// Patience is how long an agent may be silent before its step fails. 0 means liveness.StallTimeout.
@@ -246,11 +245,7 @@ func (r *Runner) locate(ctx context.Context, agent volumes.Place) (volumes.Endpo
 func (r *Runner) call(ctx context.Context, to volumes.Endpoint, id string, request httpcall.Request, answer any) error {
 	ctx, cancel := httpcall.WithTimeout(ctx)
 	defer cancel()
-	server := "http://" + to.Addr
-	if r.cfg.TLS {
-		server = "https://" + to.Addr
-	}
 	request.Path = volumes.StepsPath + "/" + id
 	request.MaxBytes = maxReportBytes
-	return httpcall.Decode(ctx, httpcall.Direct(r.cfg.Agents.To(to.Machine)), server, request, answer)
+	return r.cfg.Agents.Decode(ctx, to, request, answer)
 }

@@ -13,7 +13,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/volumes"
-	"mezzo/internal/pinned"
+	"mezzo/internal/agentcall"
 	"mezzo/internal/testenv"
 	"mezzo/orchestrator/core/effect"
 )
@@ -77,7 +77,7 @@ func beginAt(t *testing.T, server *httptest.Server, patience time.Duration, stor
 	}
 	r := New(t.Context(), Config{
 		Team: "shop", Repositories: fakeRepositories{}, Locate: locate, Patience: patience,
-		Agents: pinned.New(server.Client().Transport.(*http.Transport)), TLS: true,
+		Agents: agentcall.New(server.Client().Transport.(*http.Transport)),
 	})
 	t.Cleanup(r.Close)
 	take := &volumes.Take{Volumes: []volumes.Repository{{Store: volumes.Store{Agent: store, Host: store}, Volume: "data"}}}

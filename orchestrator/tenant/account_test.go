@@ -12,6 +12,8 @@ import (
 	"mezzo/api/limits/ledger"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/mezzo/services"
+	"mezzo/internal/agentcall"
+	"mezzo/internal/liveness"
 	"mezzo/orchestrator/budget"
 	"mezzo/orchestrator/cluster"
 	"mezzo/orchestrator/core"
@@ -42,7 +44,7 @@ type testMaster interface {
 
 // useMaster connects a Set to another master.
 func useMaster(set *Set, m testMaster) {
-	set.deps.Master, set.deps.Cluster = m, cluster.NewClient(m, set.deps.Guard, nil)
+	set.deps.Master, set.deps.Cluster = m, cluster.NewClient(m, set.deps.Guard, agentcall.New(liveness.Transport(nil)))
 	set.deps.Observer = cluster.NewObserver(set.ctx, cluster.Deps{Log: set.deps.Log, Client: set.deps.Cluster, Changed: set.Wake})
 }
 

@@ -7,6 +7,6 @@ import (
 // newRunner returns the Runner for the operations on a team's volumes.
 func newRunner(set *Set, team string) *operations.Runner {
 	return operations.New(set.ctx, operations.Config{
-		Team: team, Repositories: set.deps.Repositories, Agents: set.deps.Steps, TLS: set.cfg.AgentTLS, Locate: set.deps.Observer.Locate,
+		Team: team, Repositories: set.deps.Repositories, Agents: set.deps.Steps, Locate: set.deps.Observer.Locate,
 	})
 }

@@ -18,7 +18,7 @@ import (
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/api/mezzo/volumes"
-	"mezzo/internal/pinned"
+	"mezzo/internal/agentcall"
 	"mezzo/internal/supervise"
 	"mezzo/orchestrator/budget"
 	"mezzo/orchestrator/cluster"
@@ -36,7 +36,6 @@ type Config struct {
 	Prefix             string        // begins the names of all variables in the replicated log
 	Release            string        // the version of this program
 	HasVault           bool          // the masters can store secrets
-	AgentTLS           bool          // the agents have certificates
 	// Restored and LastRestore are the values of state.Config for all teams. Restored is zero unless the cluster is paused.
 	Restored, LastRestore time.Time
 }
@@ -54,7 +53,7 @@ type Deps struct {
 	Observer Observer
 	Events   *eventlog.Log
 	Names    *hostnames.Registry
-	Steps    *pinned.Transports // calls agents for steps on volumes
+	Steps    *agentcall.Client // calls agents for steps on volumes
 	// Keep returns an error unless an upload exists, and protects it until Uses reports it.
 	Keep func(context.Context, uploads.Use) error
 	// Repositories has the places and keys for snapshots. It may be nil.
