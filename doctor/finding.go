@@ -155,6 +155,9 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"disk.unenforced": {
 		"Any task can fill the disk, and the writes of all other tasks then fail.",
 		"Remove the flag, and restart the agent."},
+	"disk.quotas": {
+		"A task can fill the disk for a moment, so that other teams' writes fail. A hostile member can keep the disk full.",
+		"Put the work_dir on ext4 or XFS with project quotas (docs/operation/isolation.md#enforce-disk-sizes-with-project-quotas)."},
 	"disk.unreliable": {
 		"When a task fills the disk, writes within a neighbour's reservation can fail.",
 		"Put the work_dir on ext4 or XFS, best with project quotas (docs/operation/isolation.md)."},

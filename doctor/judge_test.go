@@ -26,7 +26,7 @@ func healthyMachine(role Role, name string) *Machine {
 		Certificates: []Certificate{{File: "node.crt", Renewed: true, NotBefore: now.Add(-61 * day), NotAfter: now.Add(29 * day)}},
 	}
 	if role == Agent {
-		m.Containers = &Containers{Containerd: "v2.0.1", Runtime: "runc 1.3.3", UserNamespaces: "auto"}
+		m.Containers = &Containers{Containerd: "v2.0.1", Runtime: "runc 1.3.3", UserNamespaces: "auto", Space: Space{Quotas: true}}
 		m.Containers.IO = &IOWeights{Disks: []SharedDisk{{Name: "sda", Mechanism: "bfq", MasterWeight: 1000, TasksWeight: 100}}}
 		m.Tunnel = &TunnelEnd{Port: 4789}
 	}
@@ -158,6 +158,7 @@ var cases = []struct {
 	{"a read-only disk", func(w *world) { w.disk().WriteError = "read-only" }, "failure disk.unwritable a2"},
 	{"a tmpfs", func(w *world) { w.disk().Volatile = true }, "warning disk.volatile a2"},
 	{"no disk limits", func(w *world) { w.a2.Machine.Containers.Space.Unenforced = true }, "warning disk.unenforced a2"},
+	{"no project quotas", func(w *world) { w.a2.Machine.Containers.Space.Quotas = false }, "warning disk.quotas a2"},
 	{"ZFS", func(w *world) { w.a2.Machine.Containers.Space.Weak = "ZFS" }, "warning disk.unreliable a2"},
 	{"too many reservations", func(w *world) { w.a2.Machine.Containers.Space.Overcommitted = true }, "warning disk.overcommitted a2"},
 	{"layers on another disk", func(w *world) { w.a2.Machine.Containers.Space.LayersAt = "/c" }, "warning disk.split a2"},

@@ -57,7 +57,7 @@ func (j *judge) machine(name string, m Machine) {
 	}
 	if m.Containers != nil {
 		j.containers(name, *m.Containers, m.Open)
-		j.space(name, m.Containers.Space)
+		j.space(name, m.Containers.Space, m.Open)
 	}
 	if m.TaskNetwork != nil {
 		j.taskNetwork(name, *m.TaskNetwork)

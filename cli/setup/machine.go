@@ -26,6 +26,8 @@ type Machine struct {
 
 	// FirstRange returns the range of the cluster network that a new master on this machine prefers. It may be nil.
 	FirstRange func() netip.Prefix
+	// HasQuotas reports whether the file system of a directory has project quotas. It may be nil.
+	HasQuotas func(dir string) bool
 	// NewFlags returns the flags of a daemon, and a function that checks them once they are parsed.
 	NewFlags func(authority.Kind) (set *flags.Set, check func() error)
 	// IdentityDir returns the directory in which a daemon keeps its certificate.
@@ -59,6 +61,8 @@ type Result struct {
 	Range netip.Prefix `json:"network_range,omitzero"`
 	// Ports are those at which other machines must reach this one, such as "5051/tcp".
 	Ports []string `json:"ports"`
+	// NoQuotasAt is the agent's work_dir, if its file system can't enforce disk sizes.
+	NoQuotasAt string `json:"no_quotas_at,omitempty"`
 
 	MasterDir string `json:"-"` // the work_dir of this machine's master
 }
@@ -204,6 +208,8 @@ func (r *run) plan(ctx context.Context) error {
 		if d == r.master {
 			r.result.Master = Advertised(d.flags)
 			r.result.MasterDir = d.flag("work_dir")
+		} else if r.HasQuotas != nil && !r.HasQuotas(d.flag("work_dir")) {
+			r.result.NoQuotasAt = d.flag("work_dir")
 		}
 	}
 	r.describeAddress(ctx)

@@ -20,6 +20,7 @@ import (
 	"mezzo/api/wire/routes"
 	"mezzo/cli/setup"
 	"mezzo/client/election"
+	"mezzo/doctor/examine"
 	"mezzo/internal/cards"
 	"mezzo/internal/dirlock"
 	"mezzo/internal/flags"
@@ -200,6 +201,7 @@ func (o *setupOptions) run(
 	if err == nil && o.output != "json" {
 		fmt.Fprint(p.stdout, addressText(result))
 		fmt.Fprint(p.stdout, firewallText(datapath.FirewallProgram(ctx), result.Ports))
+		fmt.Fprint(p.stdout, quotasText(result.NoQuotasAt))
 	}
 	if err == nil && o.output != "json" && len(result.Commands) > 0 {
 		fmt.Fprintf(p.stdout, "This command started no daemon. Start or restart each of these as root, now and at every boot:\n  %s\n",
@@ -212,7 +214,7 @@ func newSetupMachine(p process) *setup.Machine {
 	program, _ := os.Executable() // without it, the commands say "mezzo"
 	return &setup.Machine{
 		ConfigDir: setup.ConfigDir, Program: program, Progress: p.stderr, Units: setup.Systemd(), IdentityDir: identityDir,
-		HasWireGuard: datapath.HasWireGuard, FirstRange: firstRange,
+		HasWireGuard: datapath.HasWireGuard, FirstRange: firstRange, HasQuotas: examine.HasQuotas,
 		NewFlags: func(k authority.Kind) (*flags.Set, func() error) {
 			s := newDaemon(p, k)
 			return s.flags, s.check
@@ -304,6 +306,15 @@ func addressText(r setup.Result) string {
 		text += fmt.Sprintf("  --address %-15s  # %s%s\n", other.IP, other.Card, note)
 	}
 	return text
+}
+
+// quotasText returns what `mezzo init` and `mezzo join` print about a setup.Result.NoQuotasAt.
+func quotasText(dir string) string {
+	if dir == "" {
+		return ""
+	}
+	return "The file system of " + dir + " has no project quotas, so it can't enforce disk sizes, and a hostile member can fill it.\n" +
+		"To turn them on, see docs/operation/isolation.md#enforce-disk-sizes-with-project-quotas.\n"
 }
 
 // encryptionText returns what `mezzo init` prints about a setup.Result.Encryption.

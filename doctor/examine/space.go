@@ -13,6 +13,12 @@ var weakFileSystems = map[int64]string{
 	unix.BTRFS_SUPER_MAGIC: "btrfs", 0x2fc12fc1: "ZFS", unix.NFS_SUPER_MAGIC: "NFS", unix.FUSE_SUPER_MAGIC: "FUSE",
 }
 
+// HasQuotas reports whether the file system of a directory has active project quotas. The directory need not exist yet.
+func HasQuotas(dir string) bool {
+	_, err := projquota.Open(existing(dir), projquota.DefaultRange)
+	return err == nil
+}
+
 // examineSpace returns the facts about an agent's disk limits. The storage argument lists the directories of
 // containerd's images and layers.
 func examineSpace(s Settings, storage []string) doctor.Space {
@@ -20,8 +26,7 @@ func examineSpace(s Settings, storage []string) doctor.Space {
 	facts := doctor.Space{
 		Unenforced: s.NoDiskLimits, Overcommitted: disk.IsOvercommitted(s.WorkDir), LayersAt: disk.OnOtherDisk(dir, storage),
 	}
-	_, err := projquota.Open(dir, projquota.DefaultRange)
-	facts.Quotas = err == nil
+	facts.Quotas = HasQuotas(dir)
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) == nil {
 		facts.Weak = weakFileSystems[st.Type]

@@ -19,6 +19,7 @@ import (
 	"mezzo/api/mesos/resources/quota"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/teams"
 	api "mezzo/api/mezzo/views"
 	"mezzo/api/wire/condition"
 	"mezzo/master/core"
@@ -265,6 +266,24 @@ dead_shim old x1: The shim on n0 has died. Tasks that have ended with it: 1.`)
 	}
 	equal(t, "the alerts", alerts, "[stuck_shim: The health of task one and 1 more is unknown: the shim 4711 on n0 does not answer; "+
 		"dead_shim: Lost task old: the shim on n0 has died;]")
+}
+
+// TestDiskUser checks who learns which team fills a disk.
+func TestDiskUser(t *testing.T) {
+	c := newCluster(1)
+	c.state.Agents[0].Conditions = []*condition.Condition{{Type: new(condition.DiskFull), Message: new("full")}}
+	c.state.Agents[0].DiskUser = core.DiskUser{Principal: teams.Principal("shop"), Message: "shop has it"}
+	c.pass(time.Second)
+	member := func(team string) *Visibility {
+		all := access.Teams{Names: []string{"blog", "default", "shop"}, ByLogin: map[string][]string{"ann": {team}}, Closed: true}
+		return NewVisibility(access.NewPolicy(nil).WithTeams(all), access.Caller{Principal: "ann", Level: access.Member})
+	}
+	for vis, want := range map[*Visibility]bool{admin(): true, member("shop"): true, member("blog"): false, tenant("bob"): false} {
+		shown := must(c.Agents(vis, &Query{})).Items[0].Conditions[0].Message
+		if strings.Contains(shown, "shop") != want || strings.Contains(fmt.Sprint(c.problems(vis)), "shop") != want {
+			t.Errorf("%+v sees %q and %q", vis.caller, shown, c.problems(vis))
+		}
+	}
 }
 
 func TestAttention(t *testing.T) {

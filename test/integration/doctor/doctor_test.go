@@ -15,7 +15,7 @@ import (
 )
 
 // noise are the findings that depend on the machine that runs the test.
-const noise = "--ignore=cgroups,clock.unsynchronized,runtime.vulnerable,fsync,userns,network.clear"
+const noise = "--ignore=cgroups,clock.unsynchronized,runtime.vulnerable,fsync,userns,network.clear,disk.quotas"
 
 type lab struct {
 	*netns.Cluster
