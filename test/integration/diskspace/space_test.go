@@ -38,10 +38,10 @@ func emptyForGood(t *testing.T, path string) {
 }
 
 // TestBorrowerIsFrozen lets a task without a disk size take the whole disk at once, for its volume. A database and the daemons
-// must go on, with the space of the reserve file. The cluster has no accounts, so the agent takes nothing back.
+// must go on, with the space of the reserve file.
 func TestBorrowerIsFrozen(t *testing.T) {
 	t.Parallel()
-	m := newMachineOn(t, testenv.SmallDisk(t, 512), "--resources=cpus:8;mem:8192;disk:400", "--insecure")
+	m := newUnsecuredMachine(t)
 	m.startDatabase()
 	m.start("idle", "sleep 1000")
 	// One check that ran while the task is frozen would kill it.
@@ -81,7 +81,7 @@ func TestBorrowerIsFrozen(t *testing.T) {
 // TestLimit checks that a limit covers all places in which a task can store data, and that a neighbour does not notice.
 func TestLimit(t *testing.T) {
 	t.Parallel()
-	m := newMachine(t)
+	m := newUnsecuredMachine(t)
 	m.startDatabase()
 	for _, hog := range []struct{ name, script string }{
 		{"layer", fill("/junk")},
