@@ -210,8 +210,9 @@ func (u *user) answer(line string, asked []string) result {
 	return r
 }
 
-// namedCommand matches a command in a message. A command with a placeholder, such as AGENT, does not match.
-var namedCommand = regexp.MustCompile("`mezzo ([a-z0-9 ./@_=-]+)`")
+// namedCommand matches a command in a message. A command with a placeholder, such as AGENT, does not match. The last group is set if
+// the message only refers to a kind of command, as in "as `mezzo volumes move` does".
+var namedCommand = regexp.MustCompile("`mezzo ([a-z0-9 ./@_=-]+)`( does| and `import`)?")
 
 // follow runs one of the next steps in the output of a command that has failed after the last fault. The step must work. `mezzo up`
 // is left to the caller, who must first correct the file.
@@ -219,7 +220,7 @@ func (u *user) follow(failed result) {
 	var steps []string
 	for line := range strings.Lines(failed.output) {
 		for _, match := range namedCommand.FindAllStringSubmatch(line, -1) {
-			if strings.Fields(match[1])[0] != "up" && !strings.HasPrefix(line, "Warning: ") {
+			if strings.Fields(match[1])[0] != "up" && match[2] == "" && !strings.HasPrefix(line, "Warning: ") {
 				steps = append(steps, match[1])
 			}
 		}
