@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"mezzo/agent/inbox"
 	"mezzo/api/wire/link"
 )
@@ -12,6 +14,15 @@ type diskReport struct {
 	due     chan struct{} // has a value if current has a new result
 
 	reported *link.Disk // what the master has
+}
+
+// describeDisk returns the report about the disk, or nil while its ID is unknown.
+func (l *loop) describeDisk() *link.Disk {
+	disk := proto.CloneOf(l.volumes.Disk())
+	if disk != nil {
+		disk.RevertedUnixSeconds = l.journal.progress.Reverted
+	}
+	return disk
 }
 
 // changed asks for a report. Any goroutine may call it, also before the loop runs.
@@ -42,7 +53,7 @@ func (d *diskReport) addTo(h *link.Hello) {
 
 // report sends the disk unless the master has it.
 func (d *diskReport) report() {
-	if now := d.current(); d.master.stream != nil && now != d.reported {
+	if now := d.current(); d.master.stream != nil && !proto.Equal(now, d.reported) {
 		d.reported = now
 		d.master.send(&link.FromAgent{Message: &link.FromAgent_Disk{Disk: now}})
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -16,6 +17,7 @@ import (
 	"mezzo/agent/core/nested"
 	"mezzo/agent/health"
 	"mezzo/agent/masterlink/lease"
+	"mezzo/agent/progress"
 	"mezzo/agent/tally"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
@@ -34,6 +36,9 @@ type journal struct {
 	waiting []core.Effect     // effects that wait until changes are written, in order
 	failure error             // why the last write failed, which will be retried; nil if it succeeded
 	workDir string            // has the ballast
+
+	progress    progress.Tracker // its record joins each commit
+	savedSerial atomic.Uint64    // the serial in that record, as it is on disk; any goroutine may read it
 
 	inventory        *inventory // keeps what newer releases have added to the file
 	fromNewerRelease bool       // the file needs a newer release, so this agent only kills its tasks
@@ -83,6 +88,8 @@ func openJournal(cfg Config, release string, isNew bool, log *slog.Logger) (*jou
 	if err != nil {
 		return nil, recovery{}, fmt.Errorf("%w; %s", err, corruptStateAdvice)
 	}
+	j.progress = progress.Load(records[progress.Key])
+	j.savedSerial.Store(j.progress.Serial)
 	if isNew && !j.fromNewerRelease && (!strict || len(problems) == 0) {
 		if err := j.startOver(path, records, len(problems) > 0); err != nil {
 			return nil, recovery{}, errors.Join(err, j.close())
@@ -113,7 +120,7 @@ func (j *journal) checkRelease(cfg Config, records map[string][]byte) error {
 }
 
 // startOver removes everything that belongs to a former agent ID from records and from the checkpoint
-// at path. Reservations and volumes belong to the machine, and stay. A damaged file is replaced.
+// at path. Reservations, volumes and the progress belong to the machine, and stay. A damaged file is replaced.
 func (j *journal) startOver(path string, records map[string][]byte, damaged bool) error {
 	if damaged && len(records) > 0 {
 		if _, err := j.replaceCorrupt(path, errors.Join(errs.Corrupt, j.close())); err != nil {
@@ -124,7 +131,7 @@ func (j *journal) startOver(path string, records map[string][]byte, damaged bool
 	delete(records, featuresKey) // the commit rewrites it
 	for key, value := range records {
 		switch prefix, _, _ := strings.Cut(key, "/"); prefix + "/" {
-		case prefixes[core.ConvertedRecord], prefixes[core.VolumeRecord]:
+		case prefixes[core.ConvertedRecord], prefixes[core.VolumeRecord], progress.Key + "/":
 			j.changes[key] = value
 		default:
 			j.changes[key] = nil
@@ -293,6 +300,7 @@ func (j *journal) retry() <-chan time.Time {
 // commit writes all changes and returns the effects that waited for them. If the disk fails, it
 // returns only those that need no save, such as kills.
 func (j *journal) commit() []core.Effect {
+	j.addProgress()
 	if len(j.changes) > 0 {
 		changes := make([]checkpoint.Change, 0, len(j.changes))
 		for key, value := range j.changes {
@@ -313,6 +321,7 @@ func (j *journal) commit() []core.Effect {
 			return urgent
 		}
 		clear(j.changes)
+		j.progressSaved()
 		j.inventory.committed()
 	}
 	if j.failure != nil {
@@ -322,4 +331,21 @@ func (j *journal) commit() []core.Effect {
 	effects := j.waiting
 	j.waiting = nil
 	return effects
+}
+
+// addProgress adds the record of j.progress to the changes. If there are none, it writes the record alone when that is due. No effect
+// waits for that write, so it may fail.
+func (j *journal) addProgress() {
+	switch value := j.progress.Value(len(j.changes) > 0); {
+	case value == nil:
+	case len(j.changes) > 0:
+		j.changes[progress.Key] = value
+	case j.disk.Commit([]checkpoint.Change{{Key: progress.Key, Value: value}}) == nil:
+		j.progressSaved()
+	}
+}
+
+func (j *journal) progressSaved() {
+	j.progress.Saved()
+	j.savedSerial.Store(j.progress.Serial)
 }

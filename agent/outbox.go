@@ -32,7 +32,10 @@ var errOutboxFull = errors.New("too many messages are queued for the master")
 type outbox struct {
 	fail context.CancelCauseFunc // ends the stream
 	done <-chan struct{}         // closed when the stream has ended
-	wake chan struct{}           // signals sendAll that messages were queued
+	// diskSerial returns the value of link.FromAgent.DiskSerial. It may be replaced until sendAll is called.
+	diskSerial func() uint64
+
+	wake chan struct{} // signals sendAll that messages were queued
 
 	mu               sync.Mutex
 	queue            []*link.FromAgent
@@ -41,7 +44,7 @@ type outbox struct {
 }
 
 func newOutbox(done <-chan struct{}, fail context.CancelCauseFunc) *outbox {
-	return &outbox{fail: fail, done: done, wake: make(chan struct{}, 1)}
+	return &outbox{fail: fail, done: done, wake: make(chan struct{}, 1), diskSerial: func() uint64 { return 0 }}
 }
 
 // offer queues an executor's message, unless its account has no room for it.
@@ -109,7 +112,8 @@ func (o *outbox) sendAll(ctx context.Context, s stream, beat time.Duration, isAl
 			if ctx.Err() != nil {
 				return nil
 			}
-			if err := s.Send(&link.FromAgent{Message: m.GetMessage(), UptimeMillis: lease.Uptime().Milliseconds()}); err != nil {
+			stamped := &link.FromAgent{Message: m.GetMessage(), UptimeMillis: lease.Uptime().Milliseconds(), DiskSerial: o.diskSerial()}
+			if err := s.Send(stamped); err != nil {
 				return fmt.Errorf("send to master: %w", err)
 			}
 		}

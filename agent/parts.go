@@ -14,7 +14,6 @@ import (
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
 	"mezzo/api/mesos/ids"
-	"mezzo/api/wire/link"
 	"mezzo/api/wire/reach"
 	"mezzo/containerizer"
 	"mezzo/containerizer/shim"
@@ -37,7 +36,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules,
 	if l.leases, err = openLeases(l.cfg.WorkDir); err != nil {
 		return err
 	}
-	l.diskReport = &diskReport{master: l.master, current: func() *link.Disk { return l.volumes.Disk() }, due: make(chan struct{}, 1)}
+	l.diskReport = &diskReport{master: l.master, current: l.describeDisk, due: make(chan struct{}, 1)}
 	l.volumes = volume.Open(volume.Config{
 		WorkDir: l.cfg.WorkDir, Log: l.log, Inbox: l.Inbox, Journal: l, Admit: func() error { return l.disk.admitVolume() },
 		Gone:    func(ctx context.Context, id ids.ContainerID) bool { return l.runner.Gone(ctx, id) },

@@ -9,6 +9,7 @@ import (
 	"mezzo/agent/inbox"
 	"mezzo/agent/masterlink/lease"
 	"mezzo/api/mesos/ids"
+	"mezzo/api/mezzo/volumes"
 	"mezzo/api/wire/features"
 	"mezzo/api/wire/link"
 )
@@ -59,7 +60,7 @@ func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
 	h, err := inbox.Ask(ctx, l.Inbox, func() *link.Hello {
 		h := l.conditions.addTo(l.core.Hello())
 		l.diskReport.addTo(h)
-		h.Routes = l.routes.resume()
+		h.Routes, h.Mark = l.routes.resume(), l.journal.progress.ForHello()
 		return h
 	})
 	if err == nil {
@@ -85,8 +86,13 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 	if err := l.home.registered(id, l.log); err != nil {
 		return err
 	}
+	stream.diskSerial = l.journal.savedSerial.Load
 	return l.Post(ctx, func() {
 		l.master.stream = stream
+		if l.journal.progress.Attached(time.Now(), w.GetDiskSerial()) {
+			l.log.Error("this agent's disk is older than it was, as after a restore from a snapshot; its volumes may lack their latest writes",
+				"next", volumes.RevertedNextStep)
+		}
 		go l.leases.renewOn(stream, l.isAlive) // ends with the stream
 		l.conditions.attached()
 		l.diskReport.report() // The disk may have changed since the Hello.
@@ -96,7 +102,7 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 	})
 }
 
-// received passes a master's message to the core, except for renewals, history queries and updates of the cluster
+// received passes a master's message to the core, except for renewals, marks, history queries and updates of the cluster
 // network, which have parts of their own. A Ping also carries the interval at which the master currently wants usage reports.
 func (l *loop) received(ctx context.Context, m *link.FromMaster) error {
 	if r := m.GetRenewed(); r != nil {
@@ -104,6 +110,10 @@ func (l *loop) received(ctx context.Context, m *link.FromMaster) error {
 		return nil
 	}
 	return l.Post(ctx, func() {
+		if mark := m.GetMark(); mark != nil {
+			l.journal.progress.Marked(mark)
+			return
+		}
 		if q := m.GetHistoryQuery(); q != nil {
 			l.records.answer(q)
 			return
@@ -114,6 +124,8 @@ func (l *loop) received(ctx context.Context, m *link.FromMaster) error {
 		}
 		if p := m.GetPing(); p != nil {
 			l.usage.reports.every = millis(p.GetUsageIntervalMillis())
+			l.journal.progress.Tick(time.Now(), l.volumes.Disk().GetVolumesRevision() != 0)
+			l.diskReport.report()
 		}
 		l.step(core.Message{Message: m})
 	})
@@ -122,6 +134,7 @@ func (l *loop) received(ctx context.Context, m *link.FromMaster) error {
 func (l *loop) detached(ctx context.Context) error {
 	return l.Post(ctx, func() {
 		l.master.stream = nil
+		l.journal.progress.Detached()
 		l.routes.detached()
 		l.step(core.Detached{})
 	})

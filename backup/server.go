@@ -17,6 +17,7 @@ import (
 	api "mezzo/api/mezzo/backup"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness/backoff"
+	"mezzo/master/history"
 	"mezzo/master/registry"
 	"mezzo/replog/state"
 	"mezzo/uploads"
@@ -68,16 +69,10 @@ func Paused(s *state.State) *api.Restore {
 	return r
 }
 
-// lastRestoreName is the name of the variable with the result of LastRestore. It is outside the registry (see
-// ensemble.ComponentPrefix).
-const lastRestoreName = "registry.backup/restored"
-
-func encodeTime(t time.Time) []byte { return t.UTC().AppendFormat(nil, time.RFC3339Nano) }
-
 // LastRestore returns when the pause after the cluster's last restore ended, or the zero time if there was no restore. During the
 // pause, the result is the time of the restore.
 func LastRestore(s *state.State) time.Time {
-	t, _ := time.Parse(time.RFC3339Nano, string(s.Get(lastRestoreName).Value())) // zero without the variable
+	t, _ := time.Parse(time.RFC3339Nano, string(s.Get(history.LastRestoreName).Value())) // zero without the variable
 	return t
 }
 
@@ -92,7 +87,7 @@ func (s *Server) Run(ctx context.Context, _ *v1.MasterInfo) error {
 		<-ctx.Done()
 		return nil
 	}
-	s.deps.Log.Warn("the masters were restored from a backup; services launch no task until you run `mezzo admin backup resume`")
+	s.deps.Log.Warn("the cluster is paused, and services launch no task", "why", Paused(s.deps.Ensemble.State()).Cause(), "next", api.NextStep)
 	if _, err := s.deps.Ensemble.State().Next(ctx, v.Name(), v.Version()); err != nil {
 		return err
 	}
@@ -167,7 +162,7 @@ func (s *Server) resume(w http.ResponseWriter, r *http.Request, term *state.Term
 	}
 	status.Review = &review
 	if !status.Paused {
-		last := s.deps.Ensemble.State().Get(lastRestoreName).Mutate(encodeTime(time.Now()))
+		last := s.deps.Ensemble.State().Get(history.LastRestoreName).Mutate(history.LastRestore(time.Now()).Value)
 		if _, _, err := term.Commit(r.Context(), state.Txn{Put: []state.Variable{last}, Delete: []state.Variable{v}}); err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mezzo/api/mezzo/repository"
+	"mezzo/api/mezzo/views"
 	"mezzo/api/wire/routes"
 )
 
@@ -37,6 +38,13 @@ func (j *judge) cluster(c *Cluster) {
 	}
 	for _, p := range c.Components {
 		j.add(severity(p.Critical), "daemon.component", "", p.Title, "%s: %s (%s)", p.Title, p.Detail, p.Next)
+	}
+	for _, p := range c.OldDisks {
+		if p.Kind == views.PausedCluster {
+			j.add(Failure, "daemon.paused", "", "", "the cluster is paused, because %s", p.Detail)
+		} else {
+			j.add(Warning, "volume.reverted", p.Target.Name, "", "%s; the agent noticed it at %s", p.Detail, p.Since.Format(time.RFC3339))
+		}
 	}
 	for _, p := range c.DeadShims {
 		j.add(Warning, "shim.died", "", p.Title, "%s. %s", p.Title, p.Detail)

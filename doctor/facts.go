@@ -247,6 +247,7 @@ type Cluster struct {
 	SetAside   []views.Problem        `json:"set_aside,omitempty"`        // the stored records that exceed a bound
 	Components []views.Problem        `json:"components,omitempty"`       // those beside the leader that have failed, or are suspended
 	DeadShims  []views.Problem        `json:"dead_shims,omitempty"`       // those of the last hour
+	OldDisks   []views.Problem        `json:"old_disks,omitempty"`        // the pause after a restore, and the agents with reverted disks
 	Volumes    []views.Volume         `json:"volumes,omitempty"`          // of projects and runs
 	Unchecked  []string               `json:"unchecked,omitempty"`
 	// RootThroughShares has a sentence for each account that can become root through a shared path.

@@ -246,6 +246,12 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"daemon.component": {
 		"Running tasks continue. But while a component is down or suspended, its work is not done: a scheduler replaces no task.",
 		"Follow the message. docs/operation/suspend.md has the steps."},
+	"daemon.paused": {
+		"Running tasks continue, but services launch no new ones, because the masters' records may be older than the tasks and their data.",
+		"As an admin, check `mezzo admin backup status`, run `mezzo up` for the projects that differ, and then `mezzo admin backup resume`."},
+	"volume.reverted": {
+		"The volumes on that machine may lack their latest writes, and services run with that data. This warning ends after a week.",
+		"Check the data. `mezzo volumes snapshots VOLUME` may list a newer copy for `mezzo volumes restore`."},
 	"record.set_aside": {
 		"An earlier release stored it, and it exceeds a limit. Running tasks continue, but nothing new can use it.",
 		"Replace or remove it, as the message says. docs/reference/limits.md lists the limits."},

@@ -250,6 +250,8 @@ var cases = []struct {
 	}, "warning repository.backup"},
 	{"a component that has failed", func(w *world) { w.Cluster.Components = []views.Problem{{Title: "x", Critical: true}} },
 		"failure daemon.component"},
+	{"a pause", func(w *world) { w.Cluster.OldDisks = []views.Problem{{Kind: views.PausedCluster}} }, "failure daemon.paused"},
+	{"an older disk", func(w *world) { w.Cluster.OldDisks = []views.Problem{{Kind: views.RevertedDisk}} }, "warning volume.reverted"},
 	{"a record that is set aside", func(w *world) { w.Cluster.SetAside = []views.Problem{{Title: "x"}} }, "warning record.set_aside"},
 	{"root through a shared path", func(w *world) { w.Cluster.RootThroughShares = []string{"x"} }, "warning volume.shared_root"},
 	{"a port that passes a firewall", func(w *world) { w.Cluster.PassedFirewalls = []string{"x"} }, "warning network.firewall"},

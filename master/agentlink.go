@@ -23,6 +23,7 @@ import (
 	"mezzo/api/wire/features"
 	"mezzo/api/wire/link"
 	"mezzo/master/core"
+	"mezzo/master/history"
 	"mezzo/master/loop"
 )
 
@@ -61,8 +62,9 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 	out := s.m.toAgents.NewQueue()
 	unregisterAbort := l.AfterAbandon(func() { out.Abort(loop.ErrStopped) })
 	defer unregisterAbort()
-	w := &agentWriter{link: s, stream: stream, out: out, readDone: make(chan error, 1)}
-	s.m.streams.Go(func() { w.readDone <- cmp.Or(s.read(l, stream, conn, out, &feed), out.Reason(), io.EOF) })
+	marks := s.m.history.Load().NewStream()
+	w := &agentWriter{link: s, stream: stream, out: out, marks: marks, readDone: make(chan error, 1)}
+	s.m.streams.Go(func() { w.readDone <- cmp.Or(s.read(l, stream, conn, out, &feed, marks), out.Reason(), io.EOF) })
 	err = w.run(release, &feed)
 	out.Abort(nil)
 	_ = l.Send(core.AgentDisconnected{Conn: conn})
@@ -74,13 +76,16 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 // many messages wait for the loop, which applies backpressure to the agent.
 func (s *agentLink) read(
 	l *loop.Loop, stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], conn core.ConnID,
-	out *loop.AgentQueue, feed *accessFeed,
+	out *loop.AgentQueue, feed *accessFeed, marks *history.Stream,
 ) error {
 	hello, err := s.receiveHello(stream, out)
 	if hello == nil {
 		return err
 	}
 	if err := s.m.mayRegister(stream.Context(), hello.GetAgent()); err != nil {
+		return err
+	}
+	if err := marks.Check(hello); err != nil { // The core would act on the agent's tasks at once.
 		return err
 	}
 	// Such an agent would let the callers of its own API act as any user.

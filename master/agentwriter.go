@@ -7,6 +7,7 @@ import (
 
 	"mezzo/api/wire/link"
 	"mezzo/master/heartbeat"
+	"mezzo/master/history"
 	"mezzo/master/loop"
 )
 
@@ -19,6 +20,7 @@ type agentWriter struct {
 	link     *agentLink
 	stream   grpc.BidiStreamingServer[link.FromAgent, link.FromMaster]
 	out      *loop.AgentQueue
+	marks    *history.Stream
 	readDone chan error       // gets the error, never nil, with which the stream's reader ends
 	overdue  <-chan time.Time // fires closeTimeout after send has noticed that out is closed; nil before that
 }
@@ -58,6 +60,7 @@ func (w *agentWriter) run(release func(), feed *accessFeed) error {
 			if beat != nil {
 				batch = append(batch, beat)
 			}
+			batch = w.marks.AddTo(batch)
 		}
 		if err := w.send(batch); err != nil {
 			return err

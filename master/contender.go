@@ -46,6 +46,10 @@ type Term interface {
 	Commit(ctx context.Context, changes []registry.Change, done func(error))
 	// SizeBytes returns the size of the registry, names and values.
 	SizeBytes() int64
+	// Value returns the value of any variable in the log, or nil.
+	Value(name string) []byte
+	// Positions returns the position in the log of the last change before the term, and of the last one that is saved.
+	Positions() (inherited, current uint64)
 }
 
 // endlessTerm is the Term of a master without a Contender, as in tests. It lasts as long as ctx and
@@ -59,4 +63,6 @@ func (endlessTerm) Load() iter.Seq2[registry.Change, error] {
 }
 func (endlessTerm) Commit(_ context.Context, _ []registry.Change, done func(error)) { done(nil) }
 func (endlessTerm) SizeBytes() int64                                                { return 0 }
+func (endlessTerm) Value(string) []byte                                             { return nil }
+func (endlessTerm) Positions() (inherited, current uint64)                          { return 0, 0 }
 func (endlessTerm) Resign()                                                         {}

@@ -35,6 +35,7 @@ import (
 	"mezzo/internal/prom"
 	"mezzo/internal/supervise"
 	"mezzo/master/core"
+	"mezzo/master/history"
 	"mezzo/master/httpapi"
 	"mezzo/master/loop"
 	"mezzo/master/outbox"
@@ -97,10 +98,11 @@ type Master struct {
 	advertised     string         // advertisedAddr, as "ip:port"
 	started        time.Time      // when this master was created
 
-	current       atomic.Pointer[loop.Loop] // the loop of the current term, or a placeholder in a follower; never nil
-	firstTerm     chan struct{}             // closed when the first term begins
-	firstTermOnce sync.Once                 // closes firstTerm
-	stuckTimeout  time.Duration             // starts as the constant stuckTimeout; only resignIfStuck uses it
+	current       atomic.Pointer[loop.Loop]    // the loop of the current term, or a placeholder in a follower; never nil
+	history       atomic.Pointer[history.Term] // that of the latest term; set before current, and nil without a Contender
+	firstTerm     chan struct{}                // closed when the first term begins
+	firstTermOnce sync.Once                    // closes firstTerm
+	stuckTimeout  time.Duration                // starts as the constant stuckTimeout; only resignIfStuck uses it
 
 	// Requests.
 	guard     *guard.Guard    // decides which callers may use the HTTP API

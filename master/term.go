@@ -14,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/liveness"
 	"mezzo/master/core"
+	"mezzo/master/history"
 	"mezzo/master/httpapi"
 	"mezzo/master/loop"
 )
@@ -48,9 +49,12 @@ func (m *Master) serveTerm(ctx context.Context, info *v1.MasterInfo, t Term) err
 	if err != nil {
 		return err
 	}
+	h := history.Begin(t.Context(), t, m.deps.proofKey(), m.log)
+	m.history.Store(h)
 	m.current.Store(l)
 	m.firstTermOnce.Do(func() { close(m.firstTerm) })
 	err = m.runLoop(ctx, l, t)
+	h.End(ctx)
 	// A transient failure, such as a registry write that timed out, ends only this term.
 	if errors.Is(err, errs.Unavailable) {
 		m.log.Warn("master stopped leading", "id", info.GetId(), "err", err)
@@ -108,6 +112,7 @@ func (m *Master) runLoop(ctx context.Context, l *loop.Loop, t Term) (err error) 
 	}
 	if m.contender != nil {
 		group.Go(func() error { m.resignIfStuck(termCtx, l, t); return nil })
+		group.Go(func() error { return m.history.Load().Run(termCtx) })
 	}
 	err = l.Run(termCtx, initial...)
 	cancel()

@@ -15,6 +15,7 @@ import (
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/internal/agentcall"
@@ -75,9 +76,9 @@ type Deps struct {
 	Agents    *agentcall.Client // calls agents
 	// Keep returns an error unless an upload exists, and protects it until Uses reports it.
 	Keep func(context.Context, uploads.Use) error
-	// Restored returns the values of state.Config.Restored and LastRestore for all teams. The Scheduler calls it when a term
+	// Restored returns the restore after which the cluster is paused, or nil, and state.Config.LastRestore. The Scheduler calls it when a term
 	// begins. It may be nil.
-	Restored func() (paused, last time.Time)
+	Restored func() (pause *backup.Restore, last time.Time)
 	// Repositories has the places and keys for snapshots. It may be nil.
 	Repositories tenant.Repositories
 	// Certificates has the certificates of sites.

@@ -41,7 +41,8 @@ func (s *Scheduler) startTerm(ctx context.Context, store state.Store, names *hos
 		Prefix: s.deps.Prefix, Release: s.deps.Release, HasVault: s.deps.HasVault,
 	}
 	if s.deps.Restored != nil {
-		cfg.Restored, cfg.LastRestore = s.deps.Restored()
+		pause, last := s.deps.Restored()
+		cfg.Restored, cfg.PauseCause, cfg.LastRestore = pause.Time(), pause.Cause(), last
 	}
 	var tenants *tenant.Set
 	events := eventlog.New()

@@ -209,8 +209,19 @@ func (r interruptible) Read(p []byte) (int, error) {
 	return r.source.Read(p)
 }
 
+// oldDiskAdvice follows the cause of a pause that the masters have begun themselves.
+const oldDiskAdvice = `The restored state counts as the backup; see docs/operation/backup.md#old-disks.
+  - if a master still has a newer disk, stop the others and use that one: docs/operation/replog.md#most-masters-are-lost-for-good
+  - repeat the later changes to accounts, rules, secrets and quota, and revoke the machines again that you have revoked since
+  - volumes on a disk that was restored with a master are older too
+`
+
 func printRestore(w io.Writer, r *backup.Restore) {
-	fmt.Fprintf(w, "Restored from the backup of %s, which was %s old.\n", r.Taken.Format(time.RFC3339), readable.Age(r.Restored, r.Taken))
+	if r.Witness == "" {
+		fmt.Fprintf(w, "Restored from the backup of %s, which was %s old.\n", r.Taken.Format(time.RFC3339), readable.Age(r.Restored, r.Taken))
+	} else {
+		fmt.Fprintf(w, "Paused at %s, because %s.\n%s", r.Restored.Format(time.RFC3339), output.OneLine(r.Cause()), oldDiskAdvice)
+	}
 	for _, note := range r.Notes {
 		fmt.Fprintf(w, "  - %s\n", output.OneLine(note))
 	}

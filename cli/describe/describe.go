@@ -334,6 +334,7 @@ func (x *describer) agent(ctx context.Context, ref string) error {
 	for _, c := range a.Conditions {
 		out.addFact("Condition", c.Message)
 	}
+	out.addFact("Warning", output.RevertedDisk(&a.Agent))
 	out.addFact("Draining", output.DrainBlockers(&a.Agent))
 	out.addFact("Version", a.Version)
 	out.addFact("Total", output.AmountsText(output.AmountsByName(a.Total)))

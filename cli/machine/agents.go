@@ -109,6 +109,9 @@ func agentsTable(d cmdutil.Deps, op *cmdutil.Operator, agents []views.Agent) err
 		for _, c := range a.Conditions {
 			op.Progress("%s gets no new tasks: %s", output.OneLine(a.Host), output.OneLine(c.Message))
 		}
+		if text := output.RevertedDisk(&a); text != "" {
+			op.Progress("%s", text)
+		}
 		if why := output.DrainBlockers(&a); why != "" {
 			op.Progress("%s: %s", output.OneLine(a.Host), why)
 		}

@@ -8,6 +8,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/access/site"
+	backupapi "mezzo/api/mezzo/backup"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/sites"
 	"mezzo/backup"
@@ -40,6 +41,8 @@ type servicesFeature struct {
 	webhooks  *webhooks.Server        // likewise
 	states    *frameworkstate.Server  // likewise
 
+	pause func() *backupapi.Restore // returns the restore after which the cluster is paused, or nil; set by start
+
 	certificates certificatesFeature
 }
 
@@ -60,13 +63,12 @@ func (f *servicesFeature) add(s *flags.Set) {
 // the state of frameworks, daily usage, certificates and webhooks. u must have been started. m is nil if the master has no certificate.
 func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll.Machine, ens *ensemble.Ensemble, d *master.Deps) {
 	f.cfg.Roles = cfg.Roles
+	f.pause = func() *backupapi.Restore { return backup.Paused(ens.State()) }
 	repositories := addRepositories(u, addBackup(u, f, ens, d), ens, d)
 	deps := orchestrator.Deps{
 		Log: d.Log, Ensemble: ens, Prefix: servicesPrefix, Release: d.Version.GetGitTag(), HasVault: d.SealKey != nil,
-		Restored: func() (paused, last time.Time) {
-			return backup.Paused(ens.State()).Time(), backup.LastRestore(ens.State())
-		},
-		Keep: u.store.Keep, MasterTLS: tlsToMasters(m), Repositories: repositories, Machines: f.knownMachines,
+		Restored: func() (*backupapi.Restore, time.Time) { return f.pause(), backup.LastRestore(ens.State()) },
+		Keep:     u.store.Keep, MasterTLS: tlsToMasters(m), Repositories: repositories, Machines: f.knownMachines,
 	}
 	var agentTLS *tls.Config
 	if m != nil {

@@ -13,7 +13,7 @@ import (
 func addViews(cfg *master.Config, f *servicesFeature, d *master.Deps) *views.Server {
 	s := views.New(views.Config{
 		Cluster: cfg.Cluster, Warning: cfg.Warning, Roles: cfg.Roles, Version: versionText(), Waiting: f.scheduler.Waiting,
-		Failures: d.Supervisor.Failures, Suspended: f.cfg.Suspended,
+		Failures: d.Supervisor.Failures, Suspended: f.cfg.Suspended, Pause: f.pause,
 	}, d.Log)
 	// The handler filters each answer down to what the caller may see.
 	d.Routes = append(d.Routes, httpapi.Route{Path: api.Path, Access: access.Path{Area: access.Read}, Handler: s})

@@ -7,6 +7,7 @@ import (
 
 	"mezzo/access"
 	api "mezzo/api/mezzo/webhooks"
+	"mezzo/backup"
 	"mezzo/gateway/views"
 	"mezzo/gateway/views/catalog"
 	"mezzo/master"
@@ -29,7 +30,8 @@ func addWebhooks(
 			if sitesErr != nil { // that must not hold back the news of an outage
 				ofSites = []api.Alert{{Topic: api.Certificate, Verdict: api.Unknown}}
 			}
-			return slices.Concat(views.Alerts(time.Now(), r.Projects, r.Volumes, r.Failed), catalog.ShimAlerts(r.Shims), ofSites), err
+			ofDisks := catalog.OldDiskAlerts(backup.Paused(ens.State()), r.Reverted)
+			return slices.Concat(views.Alerts(time.Now(), r.Projects, r.Volumes, r.Failed), catalog.ShimAlerts(r.Shims), ofSites, ofDisks), err
 		},
 	})
 	// The handler checks view_services and manage_services for the team of the request.

@@ -337,6 +337,9 @@ func (s *survey) findAsides(ctx context.Context) {
 		s.skip("the stored records, and the leader's components: %v", err)
 	}
 	for _, p := range a.Problems {
+		if p.Kind == views.PausedCluster || p.Kind == views.RevertedDisk {
+			s.facts.OldDisks = append(s.facts.OldDisks, p)
+		}
 		if p.Kind == views.MasterProblem && p.Next != "" { // The problems of replicas have no next step, and doctor judges those itself.
 			s.facts.Components = append(s.facts.Components, p)
 		}

@@ -14,6 +14,7 @@ import (
 	"mezzo/api/limits/intake"
 	"mezzo/api/limits/ledger"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/services"
 	api "mezzo/api/mezzo/views"
 	"mezzo/internal/httpserve"
@@ -32,6 +33,8 @@ type Config struct {
 	// Failures returns the failures of this master's components. It may be nil.
 	Failures  func() []supervise.Failure
 	Suspended []string // the master's --suspend_teams
+	// Pause returns the restore after which the cluster is paused, or nil. It may be nil.
+	Pause func() *backup.Restore
 }
 
 // Master is what the API needs of its master.
@@ -55,6 +58,9 @@ type Server struct {
 func New(cfg Config, log *slog.Logger) *Server {
 	if cfg.Waiting == nil {
 		cfg.Waiting = func(context.Context) []services.WaitingTask { return nil }
+	}
+	if cfg.Pause == nil {
+		cfg.Pause = func() *backup.Restore { return nil }
 	}
 	if cfg.Failures == nil {
 		cfg.Failures = func() []supervise.Failure { return nil }

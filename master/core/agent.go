@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -76,6 +77,14 @@ func (a *Agent) isOffered() bool {
 	return a.Connected && !a.Suspect && !a.Deactivated && canLaunch
 }
 
+// DiskReverted returns when the agent found that its disk was older than it had been, or the zero time. See link.Disk.
+func (a *Agent) DiskReverted() time.Time {
+	if at := a.Disk.GetRevertedUnixSeconds(); at > 0 {
+		return time.Unix(min(at, math.MaxInt64/int64(time.Second)), 0).UTC()
+	}
+	return time.Time{}
+}
+
 // host returns the hostname and IP address by which maintenance schedules identify the machine.
 func (a *Agent) host() maintenance.Host { return maintenance.NewHost(a.Info.GetHostname(), a.IP) }
 
@@ -105,6 +114,9 @@ type agent struct {
 	missedPings int
 	// uptime is the field uptime_millis of the agent's last message.
 	uptime int64
+	// diskSerial is the field disk_serial of the agent's last message, and serialSaved is when the roster last got it.
+	diskSerial  uint64
+	serialSaved time.Time
 	// contested is when another address first claimed the agent's ID. Each message from the agent
 	// resets it to zero.
 	contested time.Time
@@ -152,6 +164,7 @@ func (c *Core) agentMessage(ev AgentMessage) {
 	}
 	a.contested = time.Time{}
 	a.uptime = ev.Message.GetUptimeMillis()
+	c.noteDiskSerial(a, ev.Message.GetDiskSerial())
 	c.presence.Heard(a.ID)
 	switch m := ev.Message.GetMessage().(type) {
 	case *link.FromAgent_Pong:
@@ -191,12 +204,25 @@ func (c *Core) agentMessage(ev AgentMessage) {
 	}
 }
 
+// minSerialInterval is the least time between two saves of one agent's disk serial.
+const minSerialInterval = 5 * time.Second
+
+// noteDiskSerial remembers how far an agent's disk has advanced. The next leader needs that if this one fails together with the agent.
+// The number rises with each launch, so the leader saves it at intervals, and for all agents together at most once a second.
+func (c *Core) noteDiskSerial(a *agent, serial uint64) {
+	a.diskSerial = serial
+	if c.now.Sub(a.serialSaved) >= max(minSerialInterval, time.Duration(len(c.agents))*time.Second) {
+		a.serialSaved = c.now
+		c.roster.SetDiskSerial(a.ID, serial)
+	}
+}
+
 // checkedDisk returns the known fields of a report, or nil if it has no valid ID.
 func checkedDisk(d *link.Disk) *link.Disk {
 	if d.GetId() == "" || !volumes.ValidID(d.GetId()) {
 		return nil
 	}
-	return &link.Disk{Id: d.GetId(), VolumesRevision: d.GetVolumesRevision()}
+	return &link.Disk{Id: d.GetId(), VolumesRevision: d.GetVolumesRevision(), RevertedUnixSeconds: d.GetRevertedUnixSeconds()}
 }
 
 // sendAgent sends m to a. The message is dropped if a is disconnected.
@@ -234,6 +260,7 @@ func (c *Core) agentDisconnected(conn ConnID) {
 func (c *Core) disconnectAgent(a *agent) {
 	delete(c.connections, a.conn)
 	a.Connected = false
+	c.roster.SetDiskSerial(a.ID, a.diskSerial)
 	c.presence.Disconnect(a.ID)
 	c.routes.Disconnect(c.now, a.ID)
 	c.timers.Stop(a.timer)

@@ -286,7 +286,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.Connected = true
 	a.missedPings, a.farewells = 0, farewells{}
 	a.uptime = h.GetUptimeMillis()
-	a.contested = time.Time{}
+	a.contested, a.serialSaved = time.Time{}, c.now
 	if c.roster.Get(a.ID).State == roster.Recovered {
 		a.Reregistered = c.now
 		c.start.holdsOffers = c.start.holdsOffers && c.waitsForAgents()
@@ -309,6 +309,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 		BeatMillis:          beat.Milliseconds(),
 		UsageIntervalMillis: c.cfg.usageInterval(c.workload.Len()).Milliseconds(),
 		Features:            features.Link.Handshake(c.cfg.Release),
+		DiskSerial:          c.roster.Get(a.ID).DiskSerial,
 	}}})
 }
 

@@ -50,6 +50,12 @@ func (t *term) Load() iter.Seq2[registry.Change, error] {
 	}
 }
 
+// Value implements master.Term.
+func (t *term) Value(name string) []byte { return t.state.Get(name).Value() }
+
+// Positions implements master.Term.
+func (t *term) Positions() (inherited, current uint64) { return t.variables.Positions() }
+
 // SizeBytes implements master.Term.
 func (t *term) SizeBytes() int64 { return t.state.Stats().LiveBytes }
 

@@ -282,6 +282,7 @@ func showAgent(a *core.Agent) *master.Response_GetAgents_Agent {
 	}
 	if a.Disk != nil {
 		shown.DiskId, shown.VolumesRevision = &a.Disk.Id, &a.Disk.VolumesRevision
+		shown.DiskReverted = core.TimeInfo(a.DiskReverted())
 	}
 	return shown
 }

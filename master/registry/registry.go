@@ -41,7 +41,7 @@ const AuthorityName = Prefix + "authority"
 const AccessName = Prefix + "access"
 
 // RestoreName is the name of a variable that exists from a restore until an operator ends the pause after it. Package
-// backup writes it, and the core only asks whether it exists.
+// history writes it, and the core only asks whether it exists.
 const RestoreName = Prefix + "restore"
 
 // Change sets a variable, a named value in the replicated log. A nil Value removes it. The same type

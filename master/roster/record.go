@@ -52,7 +52,7 @@ func (r *Roster) records(agents map[ids.AgentID]bool) []registry.Change {
 			State: storedStates[a.State], Since: a.Since.UnixNano(), Info: a.Info, Deactivated: a.Deactivated, Machine: a.Machine,
 			Ip: a.IP, Generation: a.Generation, Dossier: a.Attestation, FormerHostname: a.FormerHostname,
 			Suspect: a.Judgement.Verdict != presence.Present, Lost: a.Judgement.Verdict == presence.Lost, Restarting: a.Judgement.Restarting,
-			ShutDown: a.ShutDown,
+			ShutDown: a.ShutDown, DiskSerial: a.DiskSerial,
 		}
 		if a.Drain != nil {
 			record.Drain, record.DrainSince = a.Drain, a.DrainStarted.UnixNano()
@@ -74,7 +74,7 @@ func (r *Roster) Restore(records map[ids.AgentID]*pb.Agent) {
 		a := &Agent{
 			Since: time.Unix(0, record.GetSince()), Info: record.GetInfo(), Machine: record.GetMachine(),
 			IP: record.GetIp(), Generation: record.GetGeneration(), Attestation: record.GetDossier(), FormerHostname: record.GetFormerHostname(),
-			Deactivated: record.GetDeactivated(), Drain: record.GetDrain(), ShutDown: record.GetShutDown(),
+			Deactivated: record.GetDeactivated(), Drain: record.GetDrain(), ShutDown: record.GetShutDown(), DiskSerial: record.GetDiskSerial(),
 			Judgement: presence.Judgement{Restarting: record.GetRestarting()},
 		}
 		if record.GetLost() {

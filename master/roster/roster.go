@@ -47,6 +47,8 @@ type Agent struct {
 	IP string
 	// Generation is the highest link.Hello.Generation with which the agent has registered.
 	Generation uint32
+	// DiskSerial is a recent link.FromAgent.DiskSerial of the agent.
+	DiskSerial uint64
 	// Deactivated is set if the agent's resources must not be offered.
 	Deactivated bool
 	// Drain is nil unless the agent is draining or drained; then it is deactivated too.
@@ -136,6 +138,13 @@ func (r *Roster) Locate(id ids.AgentID, ip string, generation uint32) {
 	a := r.change(id)
 	a.IP = ip
 	a.Generation = max(a.Generation, generation)
+}
+
+// SetDiskSerial raises the field DiskSerial of an agent, if it is in the roster.
+func (r *Roster) SetDiskSerial(id ids.AgentID, serial uint64) {
+	if a := r.agents[id]; a != nil && serial > a.DiskSerial {
+		r.change(id).DiskSerial = serial
+	}
 }
 
 // IsAdmitted reports whether an agent is recovered or registered.

@@ -49,6 +49,9 @@ func (c *Core) Oversized(now time.Time) api.OversizedList {
 // ShimFaults returns the stuck shims that have tasks of the team, and the dead ones that have ended some.
 func (c *Core) ShimFaults() []api.ShimFault { return c.status.ShimFaults() }
 
+// RevertedDisks returns the agents whose disks are older than they were.
+func (c *Core) RevertedDisks() []api.RevertedDisk { return c.status.RevertedDisks() }
+
 // FailedJobs returns the one-off jobs that have failed after the one with a serial number.
 func (c *Core) FailedJobs(after uint64) api.FailedJobs { return c.queue.Summaries.FailedAfter(after) }
 

@@ -12,6 +12,7 @@ type Report struct {
 	Volumes  []api.Volume // without their sizes
 	Failed   api.FailedJobs
 	Shims    []api.ShimFault
+	Reverted []api.RevertedDisk
 }
 
 // Report returns the state of a team, with the one-off jobs that have failed after the one with a serial number. It asks no agent,
@@ -24,7 +25,10 @@ func (set *Set) Report(ctx context.Context, team string, failedAfter uint64) (r 
 		return r, set.unreadable
 	}
 	err = set.each(ctx, isTeam, func(one *tenant) error {
-		r = Report{one.projectsOf(api.Scope{}), one.volumesOf(api.Scope{}), one.core.FailedJobs(failedAfter), one.core.ShimFaults()}
+		r = Report{
+			Projects: one.projectsOf(api.Scope{}), Volumes: one.volumesOf(api.Scope{}), Failed: one.core.FailedJobs(failedAfter),
+			Shims: one.core.ShimFaults(), Reverted: one.core.RevertedDisks(),
+		}
 		return nil
 	})
 	return r, err

@@ -38,6 +38,7 @@ type Config struct {
 	HasVault           bool          // the masters can store secrets
 	// Restored and LastRestore are the values of state.Config for all teams. Restored is zero unless the cluster is paused.
 	Restored, LastRestore time.Time
+	PauseCause            string // likewise
 }
 
 // Deps holds what a Set needs from the rest of the program.

@@ -264,6 +264,7 @@ func (t *tenant) load() (err error) {
 	cfg := state.Config{
 		Seed: seed.Sum64(), Role: t.team, CeilingMB: t.set.cfg.MemoryCeilingBytes >> 20, Lease: t.set.cfg.Lease,
 		MemoryBytes: t.set.deps.Budget.MemoryOf(t.principal()), Restored: t.set.cfg.Restored, LastRestore: t.set.cfg.LastRestore,
+		PauseCause: t.set.cfg.PauseCause,
 	}
 	t.core, err = core.New(cfg, t.records.below(t.records.core))
 	if err != nil {

@@ -66,6 +66,7 @@ type State struct {
 	sum       int64            // bytes of all entries applied since Open
 	base      int64            // how many of those bytes were truncated; the log has sum - base bytes
 	applied   uint64           // everything below this position is applied
+	last      uint64           // the position of the last applied entry, which unlike applied does not move with an election
 	err       error            // why follow returned; nil while it runs
 	changed   chan struct{}    // closed and replaced when applied or err changes, or a Term's write is no longer pending
 }
@@ -179,7 +180,7 @@ func (s *State) apply(e replog.Entry, changes *api.Changes) error {
 	}
 	s.sum += int64(len(e.Data))
 	s.extents = append(s.extents, extent{e.Position, s.sum})
-	s.applied = e.Position + 1
+	s.last, s.applied = e.Position, e.Position+1
 	s.notify()
 	return nil
 }

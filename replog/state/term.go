@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 
@@ -33,6 +34,9 @@ type Term struct {
 	state *State
 	log   LogTerm
 
+	inherited uint64        // the position of the last change before the term
+	position  atomic.Uint64 // that of the last change that the term has made, or else inherited
+
 	// order is held from the check of the versions until the entry is appended, so that entries are
 	// in the log in the order in which they were checked. It is locked before state.mu.
 	order sync.Mutex
@@ -46,12 +50,20 @@ type Term struct {
 // waits until all entries from earlier terms are applied.
 func (s *State) Lead(ctx context.Context, log LogTerm) (*Term, error) {
 	t := &Term{state: s, log: log, pending: map[string]int{}}
-	err := t.await(ctx, func() bool { return s.applied >= log.Start() })
+	err := t.await(ctx, func() bool {
+		t.inherited = s.last
+		return s.applied >= log.Start()
+	})
 	if err != nil {
 		return nil, fmt.Errorf("lead from position %d: %w", log.Start(), err)
 	}
+	t.position.Store(t.inherited)
 	return t, nil
 }
+
+// Positions returns the position of the last change before the term, and that of the last change up to now. Both are 0 in a new log.
+// current never counts the changes of a later term, and covers a change before its caller learns of the success.
+func (t *Term) Positions() (inherited, current uint64) { return t.inherited, t.position.Load() }
 
 // await waits until ok returns true. It calls ok with t.state.mu held, once at the start and
 // again after each change of the state.
@@ -273,6 +285,7 @@ func (t *Term) append(ctx context.Context, txn Txn, done func(version uint64, er
 	if err == nil {
 		err = t.log.Append(ctx, data, func(position uint64, err error) {
 			if err == nil {
+				t.position.Store(position) // The log completes appends in order.
 				err = t.state.apply(replog.Entry{Position: position, Data: data}, changes)
 			}
 			t.finish(changes)

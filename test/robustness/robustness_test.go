@@ -96,6 +96,9 @@ func playSeed(t *testing.T, n *netns.Network, seed uint64) {
 	w.injectFaults(rand.New(rand.NewPCG(seed, 0)), *faults)
 	endFaults()
 	users.Wait()
+	if *only == "disks" || *only == "" && seed%disksEvery == disksEvery-1 {
+		playOldDisks(w.newUser("disks", rand.New(rand.NewPCG(seed, 1))))
+	}
 	w.judge(seed)
 }
 
@@ -215,7 +218,7 @@ func script(history []checker.Event, name string) string {
 	var lastOutput string
 	for _, e := range history {
 		switch {
-		case e.Kind == checker.DaemonFails || e.Kind == checker.MachineFails || e.Kind == checker.Recovered:
+		case e.Kind == checker.DaemonFails || e.Kind == checker.MachineFails || e.Kind == checker.Recovered || e.Kind == checker.DisksReverted:
 			lines = append(lines, fmt.Sprintf("# %.0f s: %s", e.At.Seconds(), e.Text))
 		case e.User != name:
 		case e.Kind == checker.Typed:

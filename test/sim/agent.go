@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/core"
+	"mezzo/agent/progress"
 	"mezzo/agent/qos/eviction"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/resources"
@@ -28,7 +29,8 @@ type agent struct {
 	policy *eviction.Policy
 	steps  map[string]*step // on volumes, by ID
 
-	reported uint64 // the revision of the inventory that it has last sent to a master
+	progress progress.Tracker // has the leader's last mark
+	reported uint64           // the revision of the inventory that it has last sent to a master
 
 	changes    []change      // the records to write
 	waiting    []core.Effect // the effects that wait until the records are written
@@ -45,7 +47,7 @@ func startAgent(m *machine) {
 		return &v1.Resource{Name: &name, Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: &amount}}
 	}
 	a := &agent{process: newProcess(m.w.clock), w: m.w, host: m, steps: map[string]*step{}, policy: eviction.NewPolicy(caps)}
-	m.agent = a
+	m.agent, a.progress = a, progress.Load(m.disk.progress)
 	m.seeAll()
 	has := []*v1.Resource{scalar("cpus", machineCPUs), scalar("mem", machineMemMB), scalar("disk", 1<<20)}
 	if m.w.story.hasReuser() {
@@ -151,6 +153,7 @@ func (a *agent) flush() {
 
 func (a *agent) committed() {
 	a.host.disk.apply(a.changes)
+	a.saveProgress(true /* hasChanges */)
 	a.changes, a.committing = nil, false
 	a.flush()
 	inbox := a.inbox
@@ -162,10 +165,18 @@ func (a *agent) committed() {
 	})
 }
 
+func (a *agent) saveProgress(hasChanges bool) {
+	if value := a.progress.Value(hasChanges); value != nil {
+		a.host.disk.progress = value
+		a.progress.Saved()
+	}
+}
+
 // interruptCommit decides whether a commit reaches the disk if the process dies during it.
 func (a *agent) interruptCommit() {
 	if a.host.chance.oneIn(2) {
 		a.host.disk.apply(a.changes)
+		a.saveProgress(len(a.changes) > 0)
 	}
 }
 
@@ -208,7 +219,7 @@ func (a *agent) hello() *link.Hello {
 	h := a.core.Hello()
 	h.Routes, h.Features, h.Generation = a.routes.resume(), features.Link.Handshake(""), 1
 	h.Beats, h.UptimeMillis = true, a.host.uptime().Milliseconds()
-	h.Conditions = a.conditions
+	h.Conditions, h.Mark = a.conditions, a.progress.ForHello()
 	h.Disk, a.reported = a.host.describeDisk(), a.host.disk.revision
 	if change := a.w.options.Hello; change != nil {
 		change(h)
@@ -234,6 +245,10 @@ func (a *agent) received(m *link.FromMaster) {
 	if u := m.GetRoutes(); u != nil {
 		a.routes.update(u)
 		return
+	}
+	if m.GetPing() != nil {
+		a.progress.Tick(a.w.now, false /* hasVolumes */)
+		a.saveProgress(false /* hasChanges */)
 	}
 	a.step(core.Message{Message: m})
 }

@@ -19,35 +19,46 @@ type backups struct {
 	registry  map[string][]byte
 	services  map[string][]byte
 	framework string
+	position  uint64
 
-	restores int           // how many there have been
-	restored time.Time     // when the last one was
-	resumed  time.Time     // when the last pause ended
-	led      time.Duration // restored by replicatedLog.led; the tasks of the backup count as running until then
+	unnoticed bool          // the masters' disks have gone back, and no leader has paused yet
+	restores  int           // how many there have been
+	restored  time.Time     // when the last one was
+	resumed   time.Time     // when the last pause ended
+	led       time.Duration // restored by replicatedLog.led; the tasks of the backup count as running until then
 }
 
-// paused reports whether the log is from a backup, and the operator has not resumed yet.
+// paused reports whether the log has the pause after a restore.
 func (l *replicatedLog) paused() bool { return l.registry[registry.RestoreName] != nil }
 
 // backUp copies the committed state of the masters, unless a restore would have to amend a drain.
 func backUp(w *world, _ arguments) {
 	if b, l := &w.backups, w.log; !w.user.isBusy() {
 		b.taken, b.registry, b.services, b.framework = w.elapsed, maps.Clone(l.registry), maps.Clone(l.services[mainTeam]), l.frameworks[mainTeam]
+		b.position = l.position
 	}
 }
 
-// restoreMasters loses all masters, and restores them from the last backup, unless the user waits for them.
+// restoreMasters loses all masters, and restores them from the last backup.
 func restoreMasters(w *world, _ arguments) {
+	if w.loseMasters() {
+		w.log.pause(0)
+	}
+}
+
+// loseMasters replaces the masters' state with the last backup, unless the user waits for them. It reports whether it has done so.
+func (w *world) loseMasters() bool {
 	b, l := &w.backups, w.log
 	if b.taken == 0 || w.user.draining != nil || w.user.replacing != nil || len(w.user.requests) > 0 {
-		return
+		return false
 	}
 	w.stopMasters(3 * time.Second)
 	l.registry, l.services[mainTeam], l.frameworks[mainTeam] = maps.Clone(b.registry), maps.Clone(b.services), b.framework
-	l.registry[registry.RestoreName] = []byte("{}")
+	l.position = b.position
 	b.restores++
 	b.restored, b.led = w.now, l.led()
 	w.ledger.forget(b.taken)
+	return true
 }
 
 // adopt passes the live tasks to the core, during the pause. Once all agents are back and nothing is left to adopt, it resumes.

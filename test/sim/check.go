@@ -52,6 +52,8 @@ const (
 	FalseHealthy   Kind = "false healthy"
 	FalseMessage   Kind = "a webhook has got a false message"
 	OldCode        Kind = "an earlier release has come back by itself to changed data"
+	OldState       Kind = "masters on old disks have admitted an agent"
+	NeedlessPause  Kind = "the masters pause without a restore"
 	Unmigrated     Kind = "a release has started before its migration"
 	FalseRoute     Kind = "traffic to a dead task"
 	SentToSuspect  Kind = "a task was sent to a suspect agent"

@@ -12,11 +12,12 @@ import (
 
 // disk is what an agent keeps in its work_dir. Only the routes are written without a sync.
 type disk struct {
-	agentID *v1.AgentID // nil until the agent has registered
-	agents  []string    // all IDs that it has had
-	boot    int         // machine.boots when the agent registered
-	records map[core.Key][]byte
-	history map[string]bool // the IDs of the tasks that have ended
+	agentID  *v1.AgentID // nil until the agent has registered
+	agents   []string    // all IDs that it has had
+	boot     int         // machine.boots when the agent registered
+	records  map[core.Key][]byte
+	progress []byte          // the record of package progress
+	history  map[string]bool // the IDs of the tasks that have ended
 	store
 
 	routes, olderRoutes []byte // the last two saved views of the cluster network

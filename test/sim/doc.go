@@ -24,8 +24,8 @@
 //   - borrow.go has the promises about borrowers, and usage.go models what programs use. vacancy.go has the promise
 //     that a service keeps its capacity.
 //   - release.go has the steps and the promises of releases, and webhook.go those of messages. replace.go replaces a machine.
-//   - master.go, tenant.go, framework.go, agent.go, link.go, router.go, steps.go, inventory.go, backup.go and webhook.go stand in for
-//     the shells. Update them when a shell changes what it passes between two cores.
+//   - master.go, tenant.go, framework.go, agent.go, link.go, router.go, steps.go, inventory.go, backup.go, olddisk.go and webhook.go
+//     stand in for the shells. Update them when a shell changes what it passes between two cores.
 //   - clock.go, network.go, log.go, machine.go, disk.go, container.go and lease.go are the models.
 //
 //mezzo:pure package

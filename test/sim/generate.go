@@ -264,6 +264,7 @@ var editSteps = []string{
 	"drain HOST OUTAGE", "new-id HOST DURATION", "shut-down HOST DURATION",
 	"replace HOST OUTAGE", "snapshot a.1; snapshot a.2; wait 8s; replace HOST OUTAGE",
 	"back-up", "back-up; edit DATABASE EDIT ANSWERS; wait MOMENT; restore-masters", "restore-masters",
+	"back-up; edit DATABASE EDIT ANSWERS; wait 20s; old-disks",
 	"power-off HOST DURATION", "power-off all DURATION", "kill-master leader DURATION", "kill-agent HOST DURATION", "isolate HOST DURATION",
 }
 

@@ -19,6 +19,7 @@ type replicatedLog struct {
 	registry   map[string][]byte
 	services   map[string]map[string][]byte // by team
 	frameworks map[string]string            // by team: the ID of its framework; empty if it has none
+	position   uint64                       // how many they are
 
 	leader   *term         // nil between two terms
 	terms    int           // how many there have been
@@ -104,6 +105,7 @@ func (l *replicatedLog) elect() {
 		t.after(0, t.end) // a frozen master notices later
 		for _, e := range l.pending[:l.chance.IntN(len(l.pending)+1)] {
 			e.apply()
+			l.position++
 		}
 		l.pending = nil
 	}
@@ -149,6 +151,7 @@ func (l *replicatedLog) commitPending() {
 	}
 	for _, e := range l.pending {
 		e.apply()
+		l.position++
 		l.leader.after(timerSlack, e.done)
 	}
 	l.pending = nil

@@ -13,6 +13,7 @@ import (
 	"mezzo/master"
 	"mezzo/master/core"
 	"mezzo/master/heartbeat"
+	"mezzo/master/history"
 	"mezzo/master/httpapi"
 	"mezzo/master/registry"
 	"mezzo/orchestrator/core/state"
@@ -32,6 +33,9 @@ type term struct {
 	reuser   *reuser    // nil unless the reuser has subscribed
 	wake     alarm      // when the core wants the next Tick
 	paused   bool       // it has begun in the pause after a restore
+
+	chain    history.Chain // as it has stored it
+	lastMark *link.Mark    // the last one that it has signed
 
 	stores, saved int      // how many Store effects there were, and how many are committed
 	held          []output // the outputs that wait for a commit or for the lease, in order
@@ -62,8 +66,9 @@ func startTerm(m *machine, number int) *term {
 	w := m.w
 	t := &term{
 		process: m.master.part(), w: w, host: m, chance: newRandom(w.story.Seed, fmt.Sprint("term ", number)),
-		streams: map[core.ConnID]*stream{}, paused: w.log.paused(),
+		streams: map[core.ConnID]*stream{}, paused: w.log.paused(), chain: w.log.beginChain(number),
 	}
+	t.lastMark = t.chain.Mark(proofKey, w.log.position)
 	w.terms = append(slices.DeleteFunc(w.terms, func(old *term) bool { return old.dead }), t)
 	w.logf("%s leads", m.name)
 	stored := registry.NewState()
@@ -76,7 +81,7 @@ func startTerm(m *machine, number int) *term {
 	}
 	info := &v1.MasterInfo{Id: new(fmt.Sprint("term", number)), Ip: new(uint32(0)), Port: new(uint32(master.DefaultPort)), Hostname: &m.name}
 	cfg := settings.Core(info, t.chance.Uint64())
-	cfg.ProofKey = []byte("the key of a closed cluster")
+	cfg.ProofKey = proofKey
 	var err error
 	t.core, err = core.New(w.now, cfg, stored)
 	w.must(err)
@@ -244,6 +249,10 @@ func (s *stream) admit(deadline time.Duration) {
 
 func (s *stream) greet(hello *link.Hello) {
 	if t, from := s.term, s.peer.host; !t.dead {
+		if !t.checkMark(hello) {
+			s.close()
+			return
+		}
 		s.greeted = true
 		t.w.checks.heard(t, from, true /* hello */)
 		for _, task := range hello.GetTasks() {
@@ -276,7 +285,11 @@ func (s *stream) disconnected() {
 func (s *stream) write(m *link.FromMaster) {
 	w := s.host.w
 	m = transfer(w, m)
-	s.send(func() { s.attempt.receive(m) })
+	mark := s.term.mark()
+	s.send(func() {
+		s.attempt.agent.progress.Marked(mark)
+		s.attempt.receive(m)
+	})
 	interval := heartbeat.Interval(len(w.machines))
 	if welcome := m.GetWelcome(); welcome != nil {
 		s.agentID = welcome.GetAgentId().GetValue()

@@ -83,6 +83,7 @@ var operations = []operation{
 	{"stop-receiver DURATION", 0, stopReceiver},
 	{"replace HOST OUTAGE", 1, replaceMachine},
 	{"restore-masters", 0, restoreMasters},
+	{"old-disks", 0, revertDisks},
 	{"new-id HOST DURATION", 0, renewAgent},
 	{"power-off HOST DURATION", 8, powerOff},
 	{"power-off all DURATION", 1, powerOff},

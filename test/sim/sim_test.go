@@ -135,6 +135,14 @@ func TestFindsOldDefects(t *testing.T) {
 	}
 }
 
+// TestOldDisksNeedMarks checks that the saved story puts the masters' disks back, and that only the agents' marks show that.
+func TestOldDisksNeedMarks(t *testing.T) {
+	v := sim.Play(read(t, "testdata/old_disks.txt"), sim.Options{Hello: func(h *link.Hello) { h.Mark = nil }}).Violation
+	if v == nil || v.Kind != sim.OldState {
+		t.Errorf("without marks, the story ends with %v", v)
+	}
+}
+
 // TestFailoverHasOneWriter checks that the saved story reaches a failover, and that it has two writers if a leader takes a silence
 // for an hour longer than it is.
 func TestFailoverHasOneWriter(t *testing.T) {

@@ -79,7 +79,9 @@ func (u *user) oneOff(t *term, id string) (api.OneOff, bool) {
 }
 
 // isBusy reports whether the operator has yet to finish a drain, the replacement of a machine, or a restore of the masters.
-func (u *user) isBusy() bool { return u.draining != nil || u.replacing != nil || u.w.log.paused() }
+func (u *user) isBusy() bool {
+	return u.draining != nil || u.replacing != nil || u.w.log.paused() || u.w.backups.unnoticed
+}
 
 // changes returns a number that grows with each request, drain and shutdown. It is never 0.
 func (u *user) changes() int { return 1 + u.requested + u.drains }
@@ -93,7 +95,10 @@ func (u *user) add(r *request) {
 // ask gives the first request to the leader, unless that has it.
 func (u *user) ask() {
 	t := u.w.leader()
-	if len(u.requests) == 0 || t == nil || t == u.asked || t.paused {
+	if len(u.requests) == 0 || t == nil || t == u.asked {
+		return
+	}
+	if t.paused || u.w.backups.unnoticed {
 		return
 	}
 	u.asked = t

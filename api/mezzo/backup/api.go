@@ -29,9 +29,12 @@ type Manifest struct {
 
 // Restore describes a restore. The masters keep it until the pause ends.
 type Restore struct {
-	Taken    time.Time `json:"taken"` // when the backup was taken
+	Taken    time.Time `json:"taken,omitzero"` // when the backup was taken; zero if Witness is set
 	Restored time.Time `json:"restored"`
-	Notes    []string  `json:"notes,omitempty"` // what the restore has changed, each with the command that undoes it
+	// Witness is set if nobody has restored a backup, but the masters' disks are older than they were. It is the host name of the agent
+	// that has shown this, and Restored is when it did.
+	Witness string   `json:"witness,omitempty"`
+	Notes   []string `json:"notes,omitempty"` // what the restore has changed, each with the command that undoes it
 }
 
 // Time returns r.Restored, or the zero time if r is nil.
@@ -41,6 +44,17 @@ func (r *Restore) Time() time.Time {
 	}
 	return r.Restored
 }
+
+// Cause returns why the cluster is paused, as a clause. r may be nil.
+func (r *Restore) Cause() string {
+	if r == nil || r.Witness == "" {
+		return "the masters were restored from a backup"
+	}
+	return "the masters' state is older than what agent " + r.Witness + " has acted on, as after a restore of their disks from a snapshot"
+}
+
+// NextStep says what to do during the pause.
+const NextStep = "an admin checks `mezzo admin backup status`, and then runs `mezzo admin backup resume`"
 
 // Status says whether the cluster is paused after a restore.
 type Status struct {

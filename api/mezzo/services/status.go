@@ -127,6 +127,13 @@ type ShimFault struct {
 	Ended time.Time // when the last of them ended; zero for a stuck shim
 }
 
+// RevertedDisk describes an agent whose disk is older than it was, for a team's webhooks.
+type RevertedDisk struct {
+	Host    string
+	Noticed time.Time
+	Volumes []string // those of the team that may lack writes, sorted
+}
+
 // OnlyClosedPort reports whether all replicas are ready, and only a closed port keeps the service from being healthy. No earlier
 // version has served that port, so no rollout waits for it.
 func (s *Service) OnlyClosedPort() bool {

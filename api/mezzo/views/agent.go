@@ -32,6 +32,8 @@ type Agent struct {
 	Zone        string      `json:"zone,omitempty"`
 	// Lost is true if it is unreachable, or has been silent for so long that its machine has probably failed.
 	Lost bool `json:"lost,omitempty"`
+	// DiskReverted is when it found that its disk was older than it had been, as after a restore from a snapshot. It is absent after a week.
+	DiskReverted time.Time `json:"disk_reverted,omitzero"`
 	// Platform is that of the images that it runs, such as "linux/amd64". It is empty if the agent has not reported one.
 	Platform string `json:"platform,omitempty"`
 	// LastAddress is set instead of Address while the agent is unreachable: the "ip:port" that it last had.

@@ -79,22 +79,24 @@ type ProblemKind string
 
 // The kinds of problems, the most urgent first.
 const (
-	ServiceDown    ProblemKind = "down"        // a service has been ready, should run, and has no ready replica
-	MasterProblem  ProblemKind = "master"      // a master is unreachable or lags
-	AgentAway      ProblemKind = "agent_away"  // an agent is unreachable or disconnected
-	SickAgent      ProblemKind = "agent_sick"  // an agent has conditions
-	StuckShim      ProblemKind = "stuck_shim"  // a shim does not answer, so the health of its tasks is unknown
-	DeadShim       ProblemKind = "dead_shim"   // a shim of an agent has died within the last hour, and its tasks with it
-	CrashLoop      ProblemKind = "crash_loop"  // a service is failing, or tasks of one name failed three times in ten minutes
-	MemoryKill     ProblemKind = "memory_kill" // a task or one of its processes was killed for memory
-	ServiceProblem ProblemKind = "service"     // a service is degraded, has failed, rolls back, or does not listen on a port
-	VolumeProblem  ProblemKind = "volume"      // a volume lacks the snapshots that it should have, or an old copy has newer data
-	WaitingWork    ProblemKind = "waiting"     // a task, service or framework waits for resources
-	SlowAgent      ProblemKind = "agent_slow"  // the processes of an agent wait for CPU, memory or disks
-	StalledTask    ProblemKind = "stalled"     // a task waits for CPU, memory or disks because of a neighbour
-	UnhealthyTask  ProblemKind = "unhealthy"   // a task fails its health check
-	ThrottledTask  ProblemKind = "throttled"   // the CPU limit stops a task in a quarter of its periods
-	FailedTask     ProblemKind = "failed"      // a task failed within the last hour, and that is not solved
+	PausedCluster  ProblemKind = "paused"        // services launch no task, because the masters' state was restored
+	ServiceDown    ProblemKind = "down"          // a service has been ready, should run, and has no ready replica
+	MasterProblem  ProblemKind = "master"        // a master is unreachable or lags
+	AgentAway      ProblemKind = "agent_away"    // an agent is unreachable or disconnected
+	SickAgent      ProblemKind = "agent_sick"    // an agent has conditions
+	RevertedDisk   ProblemKind = "reverted_disk" // an agent has returned with an older disk within the last week
+	StuckShim      ProblemKind = "stuck_shim"    // a shim does not answer, so the health of its tasks is unknown
+	DeadShim       ProblemKind = "dead_shim"     // a shim of an agent has died within the last hour, and its tasks with it
+	CrashLoop      ProblemKind = "crash_loop"    // a service is failing, or tasks of one name failed three times in ten minutes
+	MemoryKill     ProblemKind = "memory_kill"   // a task or one of its processes was killed for memory
+	ServiceProblem ProblemKind = "service"       // a service is degraded, has failed, rolls back, or does not listen on a port
+	VolumeProblem  ProblemKind = "volume"        // a volume lacks the snapshots that it should have, or an old copy has newer data
+	WaitingWork    ProblemKind = "waiting"       // a task, service or framework waits for resources
+	SlowAgent      ProblemKind = "agent_slow"    // the processes of an agent wait for CPU, memory or disks
+	StalledTask    ProblemKind = "stalled"       // a task waits for CPU, memory or disks because of a neighbour
+	UnhealthyTask  ProblemKind = "unhealthy"     // a task fails its health check
+	ThrottledTask  ProblemKind = "throttled"     // the CPU limit stops a task in a quarter of its periods
+	FailedTask     ProblemKind = "failed"        // a task failed within the last hour, and that is not solved
 )
 
 // SetAside begins the title of a MasterProblem or a ServiceProblem about a stored record that exceeds a bound.

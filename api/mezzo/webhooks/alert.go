@@ -19,11 +19,14 @@ const (
 	SickAgent Topic = "agent_sick" // an agent has a condition, and takes no new tasks
 
 	Certificate Topic = "certificate" // a site has no certificate, or its certificate nears its end
+
+	Paused       Topic = "paused"        // the cluster is paused after a restore of the masters; a condition
+	RevertedDisk Topic = "reverted_disk" // an agent has returned with an older disk
 )
 
 // IsCondition reports whether the alerts of a topic last, and have an end.
 func (t Topic) IsCondition() bool {
-	return slices.Contains([]Topic{Outage, Snapshots, StuckShim, SickAgent, Certificate}, t)
+	return slices.Contains([]Topic{Outage, Snapshots, StuckShim, SickAgent, Certificate, Paused}, t)
 }
 
 // Verdict says whether the subject of an Alert needs attention.

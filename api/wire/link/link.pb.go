@@ -148,7 +148,10 @@ type FromAgent struct {
 	//	*FromAgent_Routes
 	Message isFromAgent_Message `protobuf_oneof:"message"`
 	// The machine's uptime (CLOCK_BOOTTIME) just before the message was sent. The master only returns it: see Renewed.
-	UptimeMillis  int64 `protobuf:"varint,44,opt,name=uptime_millis,json=uptimeMillis,proto3" json:"uptime_millis,omitempty"`
+	UptimeMillis int64 `protobuf:"varint,44,opt,name=uptime_millis,json=uptimeMillis,proto3" json:"uptime_millis,omitempty"`
+	// A number that the agent has saved on its disk. It rises with the agent's changes, and at least once a minute if the disk has
+	// named volumes. The master only returns it: see Welcome.
+	DiskSerial    uint64 `protobuf:"varint,71,opt,name=disk_serial,json=diskSerial,proto3" json:"disk_serial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -341,6 +344,13 @@ func (x *FromAgent) GetUptimeMillis() int64 {
 	return 0
 }
 
+func (x *FromAgent) GetDiskSerial() uint64 {
+	if x != nil {
+		return x.DiskSerial
+	}
+	return 0
+}
+
 type isFromAgent_Message interface {
 	isFromAgent_Message()
 }
@@ -463,6 +473,7 @@ type FromMaster struct {
 	//	*FromMaster_HistoryQuery
 	//	*FromMaster_Heartbeat
 	//	*FromMaster_Renewed
+	//	*FromMaster_Mark
 	//	*FromMaster_Access
 	//	*FromMaster_Routes
 	Message       isFromMaster_Message `protobuf_oneof:"message"`
@@ -660,6 +671,15 @@ func (x *FromMaster) GetRenewed() *Renewed {
 	return nil
 }
 
+func (x *FromMaster) GetMark() *Mark {
+	if x != nil {
+		if x, ok := x.Message.(*FromMaster_Mark); ok {
+			return x.Mark
+		}
+	}
+	return nil
+}
+
 func (x *FromMaster) GetAccess() *Access {
 	if x != nil {
 		if x, ok := x.Message.(*FromMaster_Access); ok {
@@ -750,6 +770,10 @@ type FromMaster_Renewed struct {
 	Renewed *Renewed `protobuf:"bytes,43,opt,name=renewed,proto3,oneof"`
 }
 
+type FromMaster_Mark struct {
+	Mark *Mark `protobuf:"bytes,80,opt,name=mark,proto3,oneof"`
+}
+
 type FromMaster_Access struct {
 	Access *Access `protobuf:"bytes,100,opt,name=access,proto3,oneof"`
 }
@@ -792,6 +816,8 @@ func (*FromMaster_Heartbeat) isFromMaster_Message() {}
 
 func (*FromMaster_Renewed) isFromMaster_Message() {}
 
+func (*FromMaster_Mark) isFromMaster_Message() {}
+
 func (*FromMaster_Access) isFromMaster_Message() {}
 
 func (*FromMaster_Routes) isFromMaster_Message() {}
@@ -830,6 +856,8 @@ type Hello struct {
 	Conditions []*condition.Condition `protobuf:"bytes,60,rep,name=conditions,proto3" json:"conditions,omitempty"`
 	// Unset while the agent can't read or create the ID of its disk.
 	Disk *Disk `protobuf:"bytes,70,opt,name=disk,proto3" json:"disk,omitempty"`
+	// The last Mark that the agent has received, from any leader. It is empty if there was none, and unset if the agent keeps no marks.
+	Mark *Mark `protobuf:"bytes,80,opt,name=mark,proto3" json:"mark,omitempty"`
 	// The version of the Access that the agent has saved; 0 if it has none.
 	AccessVersion uint64 `protobuf:"varint,100,opt,name=access_version,json=accessVersion,proto3" json:"access_version,omitempty"`
 	// Unset if the agent has never been in the cluster network.
@@ -982,6 +1010,13 @@ func (x *Hello) GetDisk() *Disk {
 	return nil
 }
 
+func (x *Hello) GetMark() *Mark {
+	if x != nil {
+		return x.Mark
+	}
+	return nil
+}
+
 func (x *Hello) GetAccessVersion() uint64 {
 	if x != nil {
 		return x.AccessVersion
@@ -1093,7 +1128,9 @@ type Welcome struct {
 	// If not 0: the longest time that the agent may send nothing. See Beat.
 	BeatMillis int64 `protobuf:"varint,41,opt,name=beat_millis,json=beatMillis,proto3" json:"beat_millis,omitempty"`
 	// The features that the master understands, and those it requires of the agent.
-	Features      *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
+	Features *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
+	// The highest FromAgent.disk_serial of this agent that the masters know. If the agent has a lower one, its disk is older than it was.
+	DiskSerial    uint64 `protobuf:"varint,71,opt,name=disk_serial,json=diskSerial,proto3" json:"disk_serial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1177,6 +1214,86 @@ func (x *Welcome) GetFeatures() *features.Set {
 	return nil
 }
 
+func (x *Welcome) GetDiskSerial() uint64 {
+	if x != nil {
+		return x.DiskSerial
+	}
+	return 0
+}
+
+// Mark says how far the masters' history had advanced when the leader sent the messages that follow. The agent saves it together with
+// their effects, and returns it in each Hello. Only masters can create or check one; see package master/history.
+type Mark struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// It rises with each pause after a restore, which overrules all earlier marks.
+	Epoch uint64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The random ID of the leader's term.
+	Term uint64 `protobuf:"fixed64,2,opt,name=term,proto3" json:"term,omitempty"`
+	// The position of the last change in the replicated log.
+	Position      uint64 `protobuf:"varint,3,opt,name=position,proto3" json:"position,omitempty"`
+	Signature     []byte `protobuf:"bytes,4,opt,name=signature,proto3" json:"signature,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Mark) Reset() {
+	*x = Mark{}
+	mi := &file_wire_link_link_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Mark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Mark) ProtoMessage() {}
+
+func (x *Mark) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_link_link_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Mark.ProtoReflect.Descriptor instead.
+func (*Mark) Descriptor() ([]byte, []int) {
+	return file_wire_link_link_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Mark) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Mark) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *Mark) GetPosition() uint64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *Mark) GetSignature() []byte {
+	if x != nil {
+		return x.Signature
+	}
+	return nil
+}
+
 // Ping asks for a Pong, so that both sides notice a dead stream.
 type Ping struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1188,7 +1305,7 @@ type Ping struct {
 
 func (x *Ping) Reset() {
 	*x = Ping{}
-	mi := &file_wire_link_link_proto_msgTypes[7]
+	mi := &file_wire_link_link_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1317,7 @@ func (x *Ping) String() string {
 func (*Ping) ProtoMessage() {}
 
 func (x *Ping) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[7]
+	mi := &file_wire_link_link_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1213,7 +1330,7 @@ func (x *Ping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ping.ProtoReflect.Descriptor instead.
 func (*Ping) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{7}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Ping) GetUsageIntervalMillis() int64 {
@@ -1236,7 +1353,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_wire_link_link_proto_msgTypes[8]
+	mi := &file_wire_link_link_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1365,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[8]
+	mi := &file_wire_link_link_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1378,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{8}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Access) GetView() []byte {
@@ -1286,7 +1403,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_wire_link_link_proto_msgTypes[9]
+	mi := &file_wire_link_link_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1298,7 +1415,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[9]
+	mi := &file_wire_link_link_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1311,7 +1428,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{9}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Heartbeat) GetIntervalMillis() int64 {
@@ -1337,7 +1454,7 @@ type Beat struct {
 
 func (x *Beat) Reset() {
 	*x = Beat{}
-	mi := &file_wire_link_link_proto_msgTypes[10]
+	mi := &file_wire_link_link_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1466,7 @@ func (x *Beat) String() string {
 func (*Beat) ProtoMessage() {}
 
 func (x *Beat) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[10]
+	mi := &file_wire_link_link_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1479,7 @@ func (x *Beat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beat.ProtoReflect.Descriptor instead.
 func (*Beat) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{10}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{11}
 }
 
 // Restart announces that the agent's process stops, and that its tasks keep running. The master
@@ -1375,7 +1492,7 @@ type Restart struct {
 
 func (x *Restart) Reset() {
 	*x = Restart{}
-	mi := &file_wire_link_link_proto_msgTypes[11]
+	mi := &file_wire_link_link_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1387,7 +1504,7 @@ func (x *Restart) String() string {
 func (*Restart) ProtoMessage() {}
 
 func (x *Restart) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[11]
+	mi := &file_wire_link_link_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1400,7 +1517,7 @@ func (x *Restart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restart.ProtoReflect.Descriptor instead.
 func (*Restart) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{11}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{12}
 }
 
 // Renew asks for a Renewed. An agent sends it only while it has tasks with the label mezzo.lease.
@@ -1412,7 +1529,7 @@ type Renew struct {
 
 func (x *Renew) Reset() {
 	*x = Renew{}
-	mi := &file_wire_link_link_proto_msgTypes[12]
+	mi := &file_wire_link_link_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1424,7 +1541,7 @@ func (x *Renew) String() string {
 func (*Renew) ProtoMessage() {}
 
 func (x *Renew) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[12]
+	mi := &file_wire_link_link_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1437,7 +1554,7 @@ func (x *Renew) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Renew.ProtoReflect.Descriptor instead.
 func (*Renew) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{12}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{13}
 }
 
 // Renewed confirms that the leader has heard from the agent. The leases that have not run out now count from uptime_millis.
@@ -1451,7 +1568,7 @@ type Renewed struct {
 
 func (x *Renewed) Reset() {
 	*x = Renewed{}
-	mi := &file_wire_link_link_proto_msgTypes[13]
+	mi := &file_wire_link_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1463,7 +1580,7 @@ func (x *Renewed) String() string {
 func (*Renewed) ProtoMessage() {}
 
 func (x *Renewed) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[13]
+	mi := &file_wire_link_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1476,7 +1593,7 @@ func (x *Renewed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Renewed.ProtoReflect.Descriptor instead.
 func (*Renewed) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{13}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Renewed) GetUptimeMillis() int64 {
@@ -1495,7 +1612,7 @@ type Pong struct {
 
 func (x *Pong) Reset() {
 	*x = Pong{}
-	mi := &file_wire_link_link_proto_msgTypes[14]
+	mi := &file_wire_link_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1507,7 +1624,7 @@ func (x *Pong) String() string {
 func (*Pong) ProtoMessage() {}
 
 func (x *Pong) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[14]
+	mi := &file_wire_link_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1520,7 +1637,7 @@ func (x *Pong) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pong.ProtoReflect.Descriptor instead.
 func (*Pong) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{14}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{15}
 }
 
 // StatusUpdate is the oldest unacknowledged update of one task.
@@ -1541,7 +1658,7 @@ type StatusUpdate struct {
 
 func (x *StatusUpdate) Reset() {
 	*x = StatusUpdate{}
-	mi := &file_wire_link_link_proto_msgTypes[15]
+	mi := &file_wire_link_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1553,7 +1670,7 @@ func (x *StatusUpdate) String() string {
 func (*StatusUpdate) ProtoMessage() {}
 
 func (x *StatusUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[15]
+	mi := &file_wire_link_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1566,7 +1683,7 @@ func (x *StatusUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusUpdate.ProtoReflect.Descriptor instead.
 func (*StatusUpdate) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{15}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StatusUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -1613,7 +1730,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_wire_link_link_proto_msgTypes[16]
+	mi := &file_wire_link_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1625,7 +1742,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[16]
+	mi := &file_wire_link_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1638,7 +1755,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{16}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Usage) GetNode() *usage.NodeUsage {
@@ -1673,7 +1790,7 @@ type Oversubscribed struct {
 
 func (x *Oversubscribed) Reset() {
 	*x = Oversubscribed{}
-	mi := &file_wire_link_link_proto_msgTypes[17]
+	mi := &file_wire_link_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1685,7 +1802,7 @@ func (x *Oversubscribed) String() string {
 func (*Oversubscribed) ProtoMessage() {}
 
 func (x *Oversubscribed) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[17]
+	mi := &file_wire_link_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1698,7 +1815,7 @@ func (x *Oversubscribed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Oversubscribed.ProtoReflect.Descriptor instead.
 func (*Oversubscribed) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{17}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Oversubscribed) GetResources() []*v1.Resource {
@@ -1722,7 +1839,7 @@ type Conditions struct {
 
 func (x *Conditions) Reset() {
 	*x = Conditions{}
-	mi := &file_wire_link_link_proto_msgTypes[18]
+	mi := &file_wire_link_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1734,7 +1851,7 @@ func (x *Conditions) String() string {
 func (*Conditions) ProtoMessage() {}
 
 func (x *Conditions) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[18]
+	mi := &file_wire_link_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1747,7 +1864,7 @@ func (x *Conditions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conditions.ProtoReflect.Descriptor instead.
 func (*Conditions) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{18}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Conditions) GetConditions() []*condition.Condition {
@@ -1777,7 +1894,7 @@ type DiskUser struct {
 
 func (x *DiskUser) Reset() {
 	*x = DiskUser{}
-	mi := &file_wire_link_link_proto_msgTypes[19]
+	mi := &file_wire_link_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1789,7 +1906,7 @@ func (x *DiskUser) String() string {
 func (*DiskUser) ProtoMessage() {}
 
 func (x *DiskUser) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[19]
+	mi := &file_wire_link_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1802,7 +1919,7 @@ func (x *DiskUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUser.ProtoReflect.Descriptor instead.
 func (*DiskUser) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{19}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DiskUser) GetPrincipal() string {
@@ -1826,13 +1943,15 @@ type Disk struct {
 	// As in Inventory of package api/mezzo/volumes.
 	Id              string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	VolumesRevision uint64 `protobuf:"varint,2,opt,name=volumes_revision,json=volumesRevision,proto3" json:"volumes_revision,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// When the agent found that its disk had been put back to an older state. It is 0 if that has not happened in the last week.
+	RevertedUnixSeconds int64 `protobuf:"varint,3,opt,name=reverted_unix_seconds,json=revertedUnixSeconds,proto3" json:"reverted_unix_seconds,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_wire_link_link_proto_msgTypes[20]
+	mi := &file_wire_link_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1844,7 +1963,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[20]
+	mi := &file_wire_link_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1857,7 +1976,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{20}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Disk) GetId() string {
@@ -1870,6 +1989,13 @@ func (x *Disk) GetId() string {
 func (x *Disk) GetVolumesRevision() uint64 {
 	if x != nil {
 		return x.VolumesRevision
+	}
+	return 0
+}
+
+func (x *Disk) GetRevertedUnixSeconds() int64 {
+	if x != nil {
+		return x.RevertedUnixSeconds
 	}
 	return 0
 }
@@ -1895,7 +2021,7 @@ type RunTask struct {
 
 func (x *RunTask) Reset() {
 	*x = RunTask{}
-	mi := &file_wire_link_link_proto_msgTypes[21]
+	mi := &file_wire_link_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +2033,7 @@ func (x *RunTask) String() string {
 func (*RunTask) ProtoMessage() {}
 
 func (x *RunTask) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[21]
+	mi := &file_wire_link_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +2046,7 @@ func (x *RunTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTask.ProtoReflect.Descriptor instead.
 func (*RunTask) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{21}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RunTask) GetFramework() *v1.FrameworkInfo {
@@ -1977,7 +2103,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_wire_link_link_proto_msgTypes[22]
+	mi := &file_wire_link_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1989,7 +2115,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[22]
+	mi := &file_wire_link_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2002,7 +2128,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{22}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Secret) GetKey() string {
@@ -2037,7 +2163,7 @@ type RunTaskGroup struct {
 
 func (x *RunTaskGroup) Reset() {
 	*x = RunTaskGroup{}
-	mi := &file_wire_link_link_proto_msgTypes[23]
+	mi := &file_wire_link_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2049,7 +2175,7 @@ func (x *RunTaskGroup) String() string {
 func (*RunTaskGroup) ProtoMessage() {}
 
 func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[23]
+	mi := &file_wire_link_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2062,7 +2188,7 @@ func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskGroup.ProtoReflect.Descriptor instead.
 func (*RunTaskGroup) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{23}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RunTaskGroup) GetFramework() *v1.FrameworkInfo {
@@ -2121,7 +2247,7 @@ type Proofs struct {
 
 func (x *Proofs) Reset() {
 	*x = Proofs{}
-	mi := &file_wire_link_link_proto_msgTypes[24]
+	mi := &file_wire_link_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2259,7 @@ func (x *Proofs) String() string {
 func (*Proofs) ProtoMessage() {}
 
 func (x *Proofs) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[24]
+	mi := &file_wire_link_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2272,7 @@ func (x *Proofs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proofs.ProtoReflect.Descriptor instead.
 func (*Proofs) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{24}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Proofs) GetTasks() [][]byte {
@@ -2177,7 +2303,7 @@ type ShutdownExecutor struct {
 
 func (x *ShutdownExecutor) Reset() {
 	*x = ShutdownExecutor{}
-	mi := &file_wire_link_link_proto_msgTypes[25]
+	mi := &file_wire_link_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2189,7 +2315,7 @@ func (x *ShutdownExecutor) String() string {
 func (*ShutdownExecutor) ProtoMessage() {}
 
 func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[25]
+	mi := &file_wire_link_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2202,7 +2328,7 @@ func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownExecutor.ProtoReflect.Descriptor instead.
 func (*ShutdownExecutor) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{25}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ShutdownExecutor) GetFrameworkId() *v1.FrameworkID {
@@ -2245,7 +2371,7 @@ type ExecutorMessage struct {
 
 func (x *ExecutorMessage) Reset() {
 	*x = ExecutorMessage{}
-	mi := &file_wire_link_link_proto_msgTypes[26]
+	mi := &file_wire_link_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2257,7 +2383,7 @@ func (x *ExecutorMessage) String() string {
 func (*ExecutorMessage) ProtoMessage() {}
 
 func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[26]
+	mi := &file_wire_link_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2270,7 +2396,7 @@ func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorMessage.ProtoReflect.Descriptor instead.
 func (*ExecutorMessage) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{26}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExecutorMessage) GetFrameworkId() *v1.FrameworkID {
@@ -2309,7 +2435,7 @@ type ExecutorExited struct {
 
 func (x *ExecutorExited) Reset() {
 	*x = ExecutorExited{}
-	mi := &file_wire_link_link_proto_msgTypes[27]
+	mi := &file_wire_link_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2447,7 @@ func (x *ExecutorExited) String() string {
 func (*ExecutorExited) ProtoMessage() {}
 
 func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[27]
+	mi := &file_wire_link_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2460,7 @@ func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorExited.ProtoReflect.Descriptor instead.
 func (*ExecutorExited) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{27}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExecutorExited) GetFrameworkId() *v1.FrameworkID {
@@ -2374,7 +2500,7 @@ type KillTask struct {
 
 func (x *KillTask) Reset() {
 	*x = KillTask{}
-	mi := &file_wire_link_link_proto_msgTypes[28]
+	mi := &file_wire_link_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2386,7 +2512,7 @@ func (x *KillTask) String() string {
 func (*KillTask) ProtoMessage() {}
 
 func (x *KillTask) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[28]
+	mi := &file_wire_link_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2399,7 +2525,7 @@ func (x *KillTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillTask.ProtoReflect.Descriptor instead.
 func (*KillTask) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{28}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *KillTask) GetFrameworkId() *v1.FrameworkID {
@@ -2454,7 +2580,7 @@ type ResizeTask struct {
 
 func (x *ResizeTask) Reset() {
 	*x = ResizeTask{}
-	mi := &file_wire_link_link_proto_msgTypes[29]
+	mi := &file_wire_link_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2466,7 +2592,7 @@ func (x *ResizeTask) String() string {
 func (*ResizeTask) ProtoMessage() {}
 
 func (x *ResizeTask) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[29]
+	mi := &file_wire_link_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2479,7 +2605,7 @@ func (x *ResizeTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTask.ProtoReflect.Descriptor instead.
 func (*ResizeTask) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{29}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ResizeTask) GetFrameworkId() *v1.FrameworkID {
@@ -2529,7 +2655,7 @@ type Acknowledge struct {
 
 func (x *Acknowledge) Reset() {
 	*x = Acknowledge{}
-	mi := &file_wire_link_link_proto_msgTypes[30]
+	mi := &file_wire_link_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +2667,7 @@ func (x *Acknowledge) String() string {
 func (*Acknowledge) ProtoMessage() {}
 
 func (x *Acknowledge) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[30]
+	mi := &file_wire_link_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +2680,7 @@ func (x *Acknowledge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledge.ProtoReflect.Descriptor instead.
 func (*Acknowledge) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{30}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Acknowledge) GetFrameworkId() *v1.FrameworkID {
@@ -2590,7 +2716,7 @@ type ResendUpdates struct {
 
 func (x *ResendUpdates) Reset() {
 	*x = ResendUpdates{}
-	mi := &file_wire_link_link_proto_msgTypes[31]
+	mi := &file_wire_link_link_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2602,7 +2728,7 @@ func (x *ResendUpdates) String() string {
 func (*ResendUpdates) ProtoMessage() {}
 
 func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[31]
+	mi := &file_wire_link_link_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2615,7 +2741,7 @@ func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResendUpdates.ProtoReflect.Descriptor instead.
 func (*ResendUpdates) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{31}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ResendUpdates) GetFrameworkId() *v1.FrameworkID {
@@ -2635,7 +2761,7 @@ type ShutdownFramework struct {
 
 func (x *ShutdownFramework) Reset() {
 	*x = ShutdownFramework{}
-	mi := &file_wire_link_link_proto_msgTypes[32]
+	mi := &file_wire_link_link_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2647,7 +2773,7 @@ func (x *ShutdownFramework) String() string {
 func (*ShutdownFramework) ProtoMessage() {}
 
 func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[32]
+	mi := &file_wire_link_link_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2660,7 +2786,7 @@ func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownFramework.ProtoReflect.Descriptor instead.
 func (*ShutdownFramework) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{32}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ShutdownFramework) GetFrameworkId() *v1.FrameworkID {
@@ -2681,7 +2807,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_wire_link_link_proto_msgTypes[33]
+	mi := &file_wire_link_link_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2819,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[33]
+	mi := &file_wire_link_link_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2832,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{33}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Shutdown) GetMessage() string {
@@ -2734,7 +2860,7 @@ type ApplyOperation struct {
 
 func (x *ApplyOperation) Reset() {
 	*x = ApplyOperation{}
-	mi := &file_wire_link_link_proto_msgTypes[34]
+	mi := &file_wire_link_link_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2746,7 +2872,7 @@ func (x *ApplyOperation) String() string {
 func (*ApplyOperation) ProtoMessage() {}
 
 func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[34]
+	mi := &file_wire_link_link_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2759,7 +2885,7 @@ func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyOperation.ProtoReflect.Descriptor instead.
 func (*ApplyOperation) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{34}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ApplyOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2812,7 +2938,7 @@ type OperationUpdate struct {
 
 func (x *OperationUpdate) Reset() {
 	*x = OperationUpdate{}
-	mi := &file_wire_link_link_proto_msgTypes[35]
+	mi := &file_wire_link_link_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2824,7 +2950,7 @@ func (x *OperationUpdate) String() string {
 func (*OperationUpdate) ProtoMessage() {}
 
 func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[35]
+	mi := &file_wire_link_link_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2837,7 +2963,7 @@ func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationUpdate.ProtoReflect.Descriptor instead.
 func (*OperationUpdate) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{35}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *OperationUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -2872,7 +2998,7 @@ type AcknowledgeOperation struct {
 
 func (x *AcknowledgeOperation) Reset() {
 	*x = AcknowledgeOperation{}
-	mi := &file_wire_link_link_proto_msgTypes[36]
+	mi := &file_wire_link_link_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2884,7 +3010,7 @@ func (x *AcknowledgeOperation) String() string {
 func (*AcknowledgeOperation) ProtoMessage() {}
 
 func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[36]
+	mi := &file_wire_link_link_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2897,7 +3023,7 @@ func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOperation.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOperation) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{36}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AcknowledgeOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2926,7 +3052,7 @@ type HistoryQuery struct {
 
 func (x *HistoryQuery) Reset() {
 	*x = HistoryQuery{}
-	mi := &file_wire_link_link_proto_msgTypes[37]
+	mi := &file_wire_link_link_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2938,7 +3064,7 @@ func (x *HistoryQuery) String() string {
 func (*HistoryQuery) ProtoMessage() {}
 
 func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[37]
+	mi := &file_wire_link_link_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2951,7 +3077,7 @@ func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
 func (*HistoryQuery) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{37}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *HistoryQuery) GetNumber() uint64 {
@@ -2984,7 +3110,7 @@ type HistoryAnswer struct {
 
 func (x *HistoryAnswer) Reset() {
 	*x = HistoryAnswer{}
-	mi := &file_wire_link_link_proto_msgTypes[38]
+	mi := &file_wire_link_link_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2996,7 +3122,7 @@ func (x *HistoryAnswer) String() string {
 func (*HistoryAnswer) ProtoMessage() {}
 
 func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_link_link_proto_msgTypes[38]
+	mi := &file_wire_link_link_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3009,7 +3135,7 @@ func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryAnswer.ProtoReflect.Descriptor instead.
 func (*HistoryAnswer) Descriptor() ([]byte, []int) {
-	return file_wire_link_link_proto_rawDescGZIP(), []int{38}
+	return file_wire_link_link_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *HistoryAnswer) GetNumber() uint64 {
@@ -3048,7 +3174,7 @@ const file_wire_link_link_proto_rawDesc = "" +
 	"\x11FindLeaderRequest\"?\n" +
 	"\x0fFindLeaderReply\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x14\n" +
-	"\x05leads\x18\x02 \x01(\bR\x05leads\"\xde\a\n" +
+	"\x05leads\x18\x02 \x01(\bR\x05leads\"\xff\a\n" +
 	"\tFromAgent\x12,\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.mezzo.link.v1.HelloH\x00R\x05hello\x12)\n" +
 	"\x04pong\x18\x02 \x01(\v2\x13.mezzo.link.v1.PongH\x00R\x04pong\x12B\n" +
@@ -3069,8 +3195,10 @@ const file_wire_link_link_proto_rawDesc = "" +
 	"\x05renew\x18+ \x01(\v2\x14.mezzo.link.v1.RenewH\x00R\x05renew\x12)\n" +
 	"\x04disk\x18F \x01(\v2\x13.mezzo.link.v1.DiskH\x00R\x04disk\x122\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.ReportH\x00R\x06routes\x12#\n" +
-	"\ruptime_millis\x18, \x01(\x03R\fuptimeMillisB\t\n" +
-	"\amessage\"\xd1\t\n" +
+	"\ruptime_millis\x18, \x01(\x03R\fuptimeMillis\x12\x1f\n" +
+	"\vdisk_serial\x18G \x01(\x04R\n" +
+	"diskSerialB\t\n" +
+	"\amessage\"\xfc\t\n" +
 	"\n" +
 	"FromMaster\x122\n" +
 	"\awelcome\x18\x01 \x01(\v2\x16.mezzo.link.v1.WelcomeH\x00R\awelcome\x12)\n" +
@@ -3091,10 +3219,11 @@ const file_wire_link_link_proto_rawDesc = "" +
 	"resizeTask\x12B\n" +
 	"\rhistory_query\x182 \x01(\v2\x1b.mezzo.link.v1.HistoryQueryH\x00R\fhistoryQuery\x128\n" +
 	"\theartbeat\x18( \x01(\v2\x18.mezzo.link.v1.HeartbeatH\x00R\theartbeat\x122\n" +
-	"\arenewed\x18+ \x01(\v2\x16.mezzo.link.v1.RenewedH\x00R\arenewed\x12/\n" +
+	"\arenewed\x18+ \x01(\v2\x16.mezzo.link.v1.RenewedH\x00R\arenewed\x12)\n" +
+	"\x04mark\x18P \x01(\v2\x13.mezzo.link.v1.MarkH\x00R\x04mark\x12/\n" +
 	"\x06access\x18d \x01(\v2\x15.mezzo.link.v1.AccessH\x00R\x06access\x122\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.UpdateH\x00R\x06routesB\t\n" +
-	"\amessage\"\xaa\a\n" +
+	"\amessage\"\xd3\a\n" +
 	"\x05Hello\x12)\n" +
 	"\x05agent\x18\x01 \x01(\v2\x13.mesos.v1.AgentInfoR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -3118,7 +3247,8 @@ const file_wire_link_link_proto_rawDesc = "" +
 	"\n" +
 	"conditions\x18< \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
 	"conditions\x12'\n" +
-	"\x04disk\x18F \x01(\v2\x13.mezzo.link.v1.DiskR\x04disk\x12%\n" +
+	"\x04disk\x18F \x01(\v2\x13.mezzo.link.v1.DiskR\x04disk\x12'\n" +
+	"\x04mark\x18P \x01(\v2\x13.mezzo.link.v1.MarkR\x04mark\x12%\n" +
 	"\x0eaccess_version\x18d \x01(\x04R\raccessVersion\x120\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.ResumeR\x06routes\x12C\n" +
 	"\x10machine_networks\x18\xa1\x01 \x03(\v2\x17.mezzo.routes.v1.PrefixR\x0fmachineNetworks\x120\n" +
@@ -3127,7 +3257,7 @@ const file_wire_link_link_proto_rawDesc = "" +
 	"\bplatform\x18\xaa\x01 \x01(\tR\bplatform\"K\n" +
 	"\tHelloPart\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.mezzo.link.v1.HelloR\x05hello\x12\x12\n" +
-	"\x04last\x18\x02 \x01(\bR\x04last\"\xca\x02\n" +
+	"\x04last\x18\x02 \x01(\bR\x04last\"\xeb\x02\n" +
 	"\aWelcome\x12,\n" +
 	"\bagent_id\x18\x01 \x01(\v2\x11.mesos.v1.AgentIDR\aagentId\x12,\n" +
 	"\x06master\x18\x02 \x01(\v2\x14.mesos.v1.MasterInfoR\x06master\x120\n" +
@@ -3136,7 +3266,14 @@ const file_wire_link_link_proto_rawDesc = "" +
 	"\x15usage_interval_millis\x18\x05 \x01(\x03R\x13usageIntervalMillis\x12\x1f\n" +
 	"\vbeat_millis\x18) \x01(\x03R\n" +
 	"beatMillis\x122\n" +
-	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\":\n" +
+	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\x12\x1f\n" +
+	"\vdisk_serial\x18G \x01(\x04R\n" +
+	"diskSerial\"j\n" +
+	"\x04Mark\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x12\n" +
+	"\x04term\x18\x02 \x01(\x06R\x04term\x12\x1a\n" +
+	"\bposition\x18\x03 \x01(\x04R\bposition\x12\x1c\n" +
+	"\tsignature\x18\x04 \x01(\fR\tsignature\":\n" +
 	"\x04Ping\x122\n" +
 	"\x15usage_interval_millis\x18\x01 \x01(\x03R\x13usageIntervalMillis\"\x1c\n" +
 	"\x06Access\x12\x12\n" +
@@ -3177,10 +3314,11 @@ const file_wire_link_link_proto_rawDesc = "" +
 	"\n" +
 	"_principalB\n" +
 	"\n" +
-	"\b_message\"A\n" +
+	"\b_message\"u\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
-	"\x10volumes_revision\x18\x02 \x01(\x04R\x0fvolumesRevision\"\xa1\x02\n" +
+	"\x10volumes_revision\x18\x02 \x01(\x04R\x0fvolumesRevision\x122\n" +
+	"\x15reverted_unix_seconds\x18\x03 \x01(\x03R\x13revertedUnixSeconds\"\xa1\x02\n" +
 	"\aRunTask\x125\n" +
 	"\tframework\x18\x01 \x01(\v2\x17.mesos.v1.FrameworkInfoR\tframework\x12&\n" +
 	"\x04task\x18\x02 \x01(\v2\x12.mesos.v1.TaskInfoR\x04task\x12-\n" +
@@ -3283,7 +3421,7 @@ func file_wire_link_link_proto_rawDescGZIP() []byte {
 	return file_wire_link_link_proto_rawDescData
 }
 
-var file_wire_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_wire_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_wire_link_link_proto_goTypes = []any{
 	(*FindLeaderRequest)(nil),       // 0: mezzo.link.v1.FindLeaderRequest
 	(*FindLeaderReply)(nil),         // 1: mezzo.link.v1.FindLeaderReply
@@ -3292,178 +3430,181 @@ var file_wire_link_link_proto_goTypes = []any{
 	(*Hello)(nil),                   // 4: mezzo.link.v1.Hello
 	(*HelloPart)(nil),               // 5: mezzo.link.v1.HelloPart
 	(*Welcome)(nil),                 // 6: mezzo.link.v1.Welcome
-	(*Ping)(nil),                    // 7: mezzo.link.v1.Ping
-	(*Access)(nil),                  // 8: mezzo.link.v1.Access
-	(*Heartbeat)(nil),               // 9: mezzo.link.v1.Heartbeat
-	(*Beat)(nil),                    // 10: mezzo.link.v1.Beat
-	(*Restart)(nil),                 // 11: mezzo.link.v1.Restart
-	(*Renew)(nil),                   // 12: mezzo.link.v1.Renew
-	(*Renewed)(nil),                 // 13: mezzo.link.v1.Renewed
-	(*Pong)(nil),                    // 14: mezzo.link.v1.Pong
-	(*StatusUpdate)(nil),            // 15: mezzo.link.v1.StatusUpdate
-	(*Usage)(nil),                   // 16: mezzo.link.v1.Usage
-	(*Oversubscribed)(nil),          // 17: mezzo.link.v1.Oversubscribed
-	(*Conditions)(nil),              // 18: mezzo.link.v1.Conditions
-	(*DiskUser)(nil),                // 19: mezzo.link.v1.DiskUser
-	(*Disk)(nil),                    // 20: mezzo.link.v1.Disk
-	(*RunTask)(nil),                 // 21: mezzo.link.v1.RunTask
-	(*Secret)(nil),                  // 22: mezzo.link.v1.Secret
-	(*RunTaskGroup)(nil),            // 23: mezzo.link.v1.RunTaskGroup
-	(*Proofs)(nil),                  // 24: mezzo.link.v1.Proofs
-	(*ShutdownExecutor)(nil),        // 25: mezzo.link.v1.ShutdownExecutor
-	(*ExecutorMessage)(nil),         // 26: mezzo.link.v1.ExecutorMessage
-	(*ExecutorExited)(nil),          // 27: mezzo.link.v1.ExecutorExited
-	(*KillTask)(nil),                // 28: mezzo.link.v1.KillTask
-	(*ResizeTask)(nil),              // 29: mezzo.link.v1.ResizeTask
-	(*Acknowledge)(nil),             // 30: mezzo.link.v1.Acknowledge
-	(*ResendUpdates)(nil),           // 31: mezzo.link.v1.ResendUpdates
-	(*ShutdownFramework)(nil),       // 32: mezzo.link.v1.ShutdownFramework
-	(*Shutdown)(nil),                // 33: mezzo.link.v1.Shutdown
-	(*ApplyOperation)(nil),          // 34: mezzo.link.v1.ApplyOperation
-	(*OperationUpdate)(nil),         // 35: mezzo.link.v1.OperationUpdate
-	(*AcknowledgeOperation)(nil),    // 36: mezzo.link.v1.AcknowledgeOperation
-	(*HistoryQuery)(nil),            // 37: mezzo.link.v1.HistoryQuery
-	(*HistoryAnswer)(nil),           // 38: mezzo.link.v1.HistoryAnswer
-	nil,                             // 39: mezzo.link.v1.ResizeTask.LimitsEntry
-	(*routes.Report)(nil),           // 40: mezzo.routes.v1.Report
-	(*routes.Update)(nil),           // 41: mezzo.routes.v1.Update
-	(*v1.AgentInfo)(nil),            // 42: mesos.v1.AgentInfo
-	(*v1.AgentInfo_Capability)(nil), // 43: mesos.v1.AgentInfo.Capability
-	(*v1.Task)(nil),                 // 44: mesos.v1.Task
-	(*v1.FrameworkInfo)(nil),        // 45: mesos.v1.FrameworkInfo
-	(*v1.ExecutorInfo)(nil),         // 46: mesos.v1.ExecutorInfo
-	(*features.Set)(nil),            // 47: mezzo.features.v1.Set
-	(*condition.Condition)(nil),     // 48: mezzo.condition.v1.Condition
-	(*routes.Resume)(nil),           // 49: mezzo.routes.v1.Resume
-	(*routes.Prefix)(nil),           // 50: mezzo.routes.v1.Prefix
-	(*routes.Tunnel)(nil),           // 51: mezzo.routes.v1.Tunnel
-	(*v1.AgentID)(nil),              // 52: mesos.v1.AgentID
-	(*v1.MasterInfo)(nil),           // 53: mesos.v1.MasterInfo
-	(*v1.FrameworkID)(nil),          // 54: mesos.v1.FrameworkID
-	(*v1.TaskStatus)(nil),           // 55: mesos.v1.TaskStatus
-	(*usage.NodeUsage)(nil),         // 56: mezzo.usage.v1.NodeUsage
-	(*usage.ContainerUsage)(nil),    // 57: mezzo.usage.v1.ContainerUsage
-	(*v1.Resource)(nil),             // 58: mesos.v1.Resource
-	(*v1.TaskInfo)(nil),             // 59: mesos.v1.TaskInfo
-	(*grant.Grant)(nil),             // 60: mezzo.grant.v1.Grant
-	(*v1.TaskGroupInfo)(nil),        // 61: mesos.v1.TaskGroupInfo
-	(*v1.ExecutorID)(nil),           // 62: mesos.v1.ExecutorID
-	(*v1.TaskID)(nil),               // 63: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),           // 64: mesos.v1.KillPolicy
-	(*v1.OperationID)(nil),          // 65: mesos.v1.OperationID
-	(*v1.OperationStatus)(nil),      // 66: mesos.v1.OperationStatus
-	(*history.Query)(nil),           // 67: mezzo.history.v1.Query
-	(*history.Record)(nil),          // 68: mezzo.history.v1.Record
-	(*v1.Value_Scalar)(nil),         // 69: mesos.v1.Value.Scalar
+	(*Mark)(nil),                    // 7: mezzo.link.v1.Mark
+	(*Ping)(nil),                    // 8: mezzo.link.v1.Ping
+	(*Access)(nil),                  // 9: mezzo.link.v1.Access
+	(*Heartbeat)(nil),               // 10: mezzo.link.v1.Heartbeat
+	(*Beat)(nil),                    // 11: mezzo.link.v1.Beat
+	(*Restart)(nil),                 // 12: mezzo.link.v1.Restart
+	(*Renew)(nil),                   // 13: mezzo.link.v1.Renew
+	(*Renewed)(nil),                 // 14: mezzo.link.v1.Renewed
+	(*Pong)(nil),                    // 15: mezzo.link.v1.Pong
+	(*StatusUpdate)(nil),            // 16: mezzo.link.v1.StatusUpdate
+	(*Usage)(nil),                   // 17: mezzo.link.v1.Usage
+	(*Oversubscribed)(nil),          // 18: mezzo.link.v1.Oversubscribed
+	(*Conditions)(nil),              // 19: mezzo.link.v1.Conditions
+	(*DiskUser)(nil),                // 20: mezzo.link.v1.DiskUser
+	(*Disk)(nil),                    // 21: mezzo.link.v1.Disk
+	(*RunTask)(nil),                 // 22: mezzo.link.v1.RunTask
+	(*Secret)(nil),                  // 23: mezzo.link.v1.Secret
+	(*RunTaskGroup)(nil),            // 24: mezzo.link.v1.RunTaskGroup
+	(*Proofs)(nil),                  // 25: mezzo.link.v1.Proofs
+	(*ShutdownExecutor)(nil),        // 26: mezzo.link.v1.ShutdownExecutor
+	(*ExecutorMessage)(nil),         // 27: mezzo.link.v1.ExecutorMessage
+	(*ExecutorExited)(nil),          // 28: mezzo.link.v1.ExecutorExited
+	(*KillTask)(nil),                // 29: mezzo.link.v1.KillTask
+	(*ResizeTask)(nil),              // 30: mezzo.link.v1.ResizeTask
+	(*Acknowledge)(nil),             // 31: mezzo.link.v1.Acknowledge
+	(*ResendUpdates)(nil),           // 32: mezzo.link.v1.ResendUpdates
+	(*ShutdownFramework)(nil),       // 33: mezzo.link.v1.ShutdownFramework
+	(*Shutdown)(nil),                // 34: mezzo.link.v1.Shutdown
+	(*ApplyOperation)(nil),          // 35: mezzo.link.v1.ApplyOperation
+	(*OperationUpdate)(nil),         // 36: mezzo.link.v1.OperationUpdate
+	(*AcknowledgeOperation)(nil),    // 37: mezzo.link.v1.AcknowledgeOperation
+	(*HistoryQuery)(nil),            // 38: mezzo.link.v1.HistoryQuery
+	(*HistoryAnswer)(nil),           // 39: mezzo.link.v1.HistoryAnswer
+	nil,                             // 40: mezzo.link.v1.ResizeTask.LimitsEntry
+	(*routes.Report)(nil),           // 41: mezzo.routes.v1.Report
+	(*routes.Update)(nil),           // 42: mezzo.routes.v1.Update
+	(*v1.AgentInfo)(nil),            // 43: mesos.v1.AgentInfo
+	(*v1.AgentInfo_Capability)(nil), // 44: mesos.v1.AgentInfo.Capability
+	(*v1.Task)(nil),                 // 45: mesos.v1.Task
+	(*v1.FrameworkInfo)(nil),        // 46: mesos.v1.FrameworkInfo
+	(*v1.ExecutorInfo)(nil),         // 47: mesos.v1.ExecutorInfo
+	(*features.Set)(nil),            // 48: mezzo.features.v1.Set
+	(*condition.Condition)(nil),     // 49: mezzo.condition.v1.Condition
+	(*routes.Resume)(nil),           // 50: mezzo.routes.v1.Resume
+	(*routes.Prefix)(nil),           // 51: mezzo.routes.v1.Prefix
+	(*routes.Tunnel)(nil),           // 52: mezzo.routes.v1.Tunnel
+	(*v1.AgentID)(nil),              // 53: mesos.v1.AgentID
+	(*v1.MasterInfo)(nil),           // 54: mesos.v1.MasterInfo
+	(*v1.FrameworkID)(nil),          // 55: mesos.v1.FrameworkID
+	(*v1.TaskStatus)(nil),           // 56: mesos.v1.TaskStatus
+	(*usage.NodeUsage)(nil),         // 57: mezzo.usage.v1.NodeUsage
+	(*usage.ContainerUsage)(nil),    // 58: mezzo.usage.v1.ContainerUsage
+	(*v1.Resource)(nil),             // 59: mesos.v1.Resource
+	(*v1.TaskInfo)(nil),             // 60: mesos.v1.TaskInfo
+	(*grant.Grant)(nil),             // 61: mezzo.grant.v1.Grant
+	(*v1.TaskGroupInfo)(nil),        // 62: mesos.v1.TaskGroupInfo
+	(*v1.ExecutorID)(nil),           // 63: mesos.v1.ExecutorID
+	(*v1.TaskID)(nil),               // 64: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),           // 65: mesos.v1.KillPolicy
+	(*v1.OperationID)(nil),          // 66: mesos.v1.OperationID
+	(*v1.OperationStatus)(nil),      // 67: mesos.v1.OperationStatus
+	(*history.Query)(nil),           // 68: mezzo.history.v1.Query
+	(*history.Record)(nil),          // 69: mezzo.history.v1.Record
+	(*v1.Value_Scalar)(nil),         // 70: mesos.v1.Value.Scalar
 }
 var file_wire_link_link_proto_depIdxs = []int32{
 	4,   // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
-	14,  // 1: mezzo.link.v1.FromAgent.pong:type_name -> mezzo.link.v1.Pong
-	15,  // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
-	16,  // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
-	17,  // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
-	27,  // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
-	26,  // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	35,  // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
-	38,  // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
+	15,  // 1: mezzo.link.v1.FromAgent.pong:type_name -> mezzo.link.v1.Pong
+	16,  // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
+	17,  // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
+	18,  // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
+	28,  // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
+	27,  // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	36,  // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
+	39,  // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
 	5,   // 9: mezzo.link.v1.FromAgent.hello_part:type_name -> mezzo.link.v1.HelloPart
-	18,  // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
-	10,  // 11: mezzo.link.v1.FromAgent.beat:type_name -> mezzo.link.v1.Beat
-	11,  // 12: mezzo.link.v1.FromAgent.restart:type_name -> mezzo.link.v1.Restart
-	12,  // 13: mezzo.link.v1.FromAgent.renew:type_name -> mezzo.link.v1.Renew
-	20,  // 14: mezzo.link.v1.FromAgent.disk:type_name -> mezzo.link.v1.Disk
-	40,  // 15: mezzo.link.v1.FromAgent.routes:type_name -> mezzo.routes.v1.Report
+	19,  // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
+	11,  // 11: mezzo.link.v1.FromAgent.beat:type_name -> mezzo.link.v1.Beat
+	12,  // 12: mezzo.link.v1.FromAgent.restart:type_name -> mezzo.link.v1.Restart
+	13,  // 13: mezzo.link.v1.FromAgent.renew:type_name -> mezzo.link.v1.Renew
+	21,  // 14: mezzo.link.v1.FromAgent.disk:type_name -> mezzo.link.v1.Disk
+	41,  // 15: mezzo.link.v1.FromAgent.routes:type_name -> mezzo.routes.v1.Report
 	6,   // 16: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
-	7,   // 17: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
-	21,  // 18: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
-	28,  // 19: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
-	30,  // 20: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
-	32,  // 21: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
-	33,  // 22: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
-	23,  // 23: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
-	25,  // 24: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
-	26,  // 25: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	34,  // 26: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
-	36,  // 27: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
-	31,  // 28: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
-	29,  // 29: mezzo.link.v1.FromMaster.resize_task:type_name -> mezzo.link.v1.ResizeTask
-	37,  // 30: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
-	9,   // 31: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
-	13,  // 32: mezzo.link.v1.FromMaster.renewed:type_name -> mezzo.link.v1.Renewed
-	8,   // 33: mezzo.link.v1.FromMaster.access:type_name -> mezzo.link.v1.Access
-	41,  // 34: mezzo.link.v1.FromMaster.routes:type_name -> mezzo.routes.v1.Update
-	42,  // 35: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
-	43,  // 36: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	44,  // 37: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
-	45,  // 38: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
-	46,  // 39: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
-	35,  // 40: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
-	47,  // 41: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
-	48,  // 42: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
-	20,  // 43: mezzo.link.v1.Hello.disk:type_name -> mezzo.link.v1.Disk
-	49,  // 44: mezzo.link.v1.Hello.routes:type_name -> mezzo.routes.v1.Resume
-	50,  // 45: mezzo.link.v1.Hello.machine_networks:type_name -> mezzo.routes.v1.Prefix
-	51,  // 46: mezzo.link.v1.Hello.tunnel:type_name -> mezzo.routes.v1.Tunnel
-	4,   // 47: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
-	52,  // 48: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
-	53,  // 49: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
-	47,  // 50: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
-	54,  // 51: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	55,  // 52: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
-	55,  // 53: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
-	56,  // 54: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
-	57,  // 55: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
-	58,  // 56: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
-	48,  // 57: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
-	19,  // 58: mezzo.link.v1.Conditions.disk_user:type_name -> mezzo.link.v1.DiskUser
-	45,  // 59: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
-	59,  // 60: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
-	24,  // 61: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
-	22,  // 62: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
-	60,  // 63: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
-	45,  // 64: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
-	46,  // 65: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	61,  // 66: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
-	24,  // 67: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
-	22,  // 68: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
-	60,  // 69: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
-	54,  // 70: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
-	62,  // 71: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
-	54,  // 72: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
-	62,  // 73: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
-	54,  // 74: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
-	62,  // 75: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
-	54,  // 76: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	63,  // 77: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
-	64,  // 78: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	54,  // 79: mezzo.link.v1.ResizeTask.framework_id:type_name -> mesos.v1.FrameworkID
-	63,  // 80: mezzo.link.v1.ResizeTask.task_id:type_name -> mesos.v1.TaskID
-	58,  // 81: mezzo.link.v1.ResizeTask.resources:type_name -> mesos.v1.Resource
-	39,  // 82: mezzo.link.v1.ResizeTask.limits:type_name -> mezzo.link.v1.ResizeTask.LimitsEntry
-	24,  // 83: mezzo.link.v1.ResizeTask.proofs:type_name -> mezzo.link.v1.Proofs
-	54,  // 84: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
-	63,  // 85: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
-	54,  // 86: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
-	54,  // 87: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
-	54,  // 88: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	65,  // 89: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
-	58,  // 90: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
-	58,  // 91: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
-	54,  // 92: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	66,  // 93: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
-	54,  // 94: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	67,  // 95: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
-	68,  // 96: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
-	69,  // 97: mezzo.link.v1.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	2,   // 98: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
-	0,   // 99: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
-	3,   // 100: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
-	1,   // 101: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
-	100, // [100:102] is the sub-list for method output_type
-	98,  // [98:100] is the sub-list for method input_type
-	98,  // [98:98] is the sub-list for extension type_name
-	98,  // [98:98] is the sub-list for extension extendee
-	0,   // [0:98] is the sub-list for field type_name
+	8,   // 17: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
+	22,  // 18: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
+	29,  // 19: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
+	31,  // 20: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
+	33,  // 21: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
+	34,  // 22: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
+	24,  // 23: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
+	26,  // 24: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
+	27,  // 25: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	35,  // 26: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
+	37,  // 27: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
+	32,  // 28: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
+	30,  // 29: mezzo.link.v1.FromMaster.resize_task:type_name -> mezzo.link.v1.ResizeTask
+	38,  // 30: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
+	10,  // 31: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
+	14,  // 32: mezzo.link.v1.FromMaster.renewed:type_name -> mezzo.link.v1.Renewed
+	7,   // 33: mezzo.link.v1.FromMaster.mark:type_name -> mezzo.link.v1.Mark
+	9,   // 34: mezzo.link.v1.FromMaster.access:type_name -> mezzo.link.v1.Access
+	42,  // 35: mezzo.link.v1.FromMaster.routes:type_name -> mezzo.routes.v1.Update
+	43,  // 36: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
+	44,  // 37: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	45,  // 38: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
+	46,  // 39: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
+	47,  // 40: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
+	36,  // 41: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
+	48,  // 42: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
+	49,  // 43: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
+	21,  // 44: mezzo.link.v1.Hello.disk:type_name -> mezzo.link.v1.Disk
+	7,   // 45: mezzo.link.v1.Hello.mark:type_name -> mezzo.link.v1.Mark
+	50,  // 46: mezzo.link.v1.Hello.routes:type_name -> mezzo.routes.v1.Resume
+	51,  // 47: mezzo.link.v1.Hello.machine_networks:type_name -> mezzo.routes.v1.Prefix
+	52,  // 48: mezzo.link.v1.Hello.tunnel:type_name -> mezzo.routes.v1.Tunnel
+	4,   // 49: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
+	53,  // 50: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
+	54,  // 51: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
+	48,  // 52: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
+	55,  // 53: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	56,  // 54: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
+	56,  // 55: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
+	57,  // 56: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
+	58,  // 57: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
+	59,  // 58: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
+	49,  // 59: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
+	20,  // 60: mezzo.link.v1.Conditions.disk_user:type_name -> mezzo.link.v1.DiskUser
+	46,  // 61: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
+	60,  // 62: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
+	25,  // 63: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
+	23,  // 64: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
+	61,  // 65: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
+	46,  // 66: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
+	47,  // 67: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	62,  // 68: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
+	25,  // 69: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
+	23,  // 70: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
+	61,  // 71: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
+	55,  // 72: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
+	63,  // 73: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
+	55,  // 74: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
+	63,  // 75: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
+	55,  // 76: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
+	63,  // 77: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
+	55,  // 78: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	64,  // 79: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
+	65,  // 80: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	55,  // 81: mezzo.link.v1.ResizeTask.framework_id:type_name -> mesos.v1.FrameworkID
+	64,  // 82: mezzo.link.v1.ResizeTask.task_id:type_name -> mesos.v1.TaskID
+	59,  // 83: mezzo.link.v1.ResizeTask.resources:type_name -> mesos.v1.Resource
+	40,  // 84: mezzo.link.v1.ResizeTask.limits:type_name -> mezzo.link.v1.ResizeTask.LimitsEntry
+	25,  // 85: mezzo.link.v1.ResizeTask.proofs:type_name -> mezzo.link.v1.Proofs
+	55,  // 86: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
+	64,  // 87: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
+	55,  // 88: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
+	55,  // 89: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
+	55,  // 90: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	66,  // 91: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
+	59,  // 92: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
+	59,  // 93: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
+	55,  // 94: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	67,  // 95: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
+	55,  // 96: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	68,  // 97: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
+	69,  // 98: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
+	70,  // 99: mezzo.link.v1.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	2,   // 100: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
+	0,   // 101: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
+	3,   // 102: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
+	1,   // 103: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
+	102, // [102:104] is the sub-list for method output_type
+	100, // [100:102] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_wire_link_link_proto_init() }
@@ -3507,19 +3648,20 @@ func file_wire_link_link_proto_init() {
 		(*FromMaster_HistoryQuery)(nil),
 		(*FromMaster_Heartbeat)(nil),
 		(*FromMaster_Renewed)(nil),
+		(*FromMaster_Mark)(nil),
 		(*FromMaster_Access)(nil),
 		(*FromMaster_Routes)(nil),
 	}
-	file_wire_link_link_proto_msgTypes[18].OneofWrappers = []any{}
 	file_wire_link_link_proto_msgTypes[19].OneofWrappers = []any{}
-	file_wire_link_link_proto_msgTypes[28].OneofWrappers = []any{}
+	file_wire_link_link_proto_msgTypes[20].OneofWrappers = []any{}
+	file_wire_link_link_proto_msgTypes[29].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_wire_link_link_proto_rawDesc), len(file_wire_link_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -148,10 +148,11 @@ type Agent struct {
 	Dossier        *Dossier `protobuf:"bytes,110,opt,name=dossier,proto3" json:"dossier,omitempty"`
 	FormerHostname string   `protobuf:"bytes,111,opt,name=former_hostname,json=formerHostname,proto3" json:"former_hostname,omitempty"` // the host name of an agent that is gone
 	// What the last leader concluded from the silence of an admitted agent; see package master/presence.
-	Suspect       bool `protobuf:"varint,12,opt,name=suspect,proto3" json:"suspect,omitempty"`
-	Lost          bool `protobuf:"varint,13,opt,name=lost,proto3" json:"lost,omitempty"`
-	Restarting    bool `protobuf:"varint,14,opt,name=restarting,proto3" json:"restarting,omitempty"`
-	ShutDown      bool `protobuf:"varint,15,opt,name=shut_down,json=shutDown,proto3" json:"shut_down,omitempty"` // its last report was that its machine shuts down
+	Suspect       bool   `protobuf:"varint,12,opt,name=suspect,proto3" json:"suspect,omitempty"`
+	Lost          bool   `protobuf:"varint,13,opt,name=lost,proto3" json:"lost,omitempty"`
+	Restarting    bool   `protobuf:"varint,14,opt,name=restarting,proto3" json:"restarting,omitempty"`
+	ShutDown      bool   `protobuf:"varint,15,opt,name=shut_down,json=shutDown,proto3" json:"shut_down,omitempty"`       // its last report was that its machine shuts down
+	DiskSerial    uint64 `protobuf:"varint,70,opt,name=disk_serial,json=diskSerial,proto3" json:"disk_serial,omitempty"` // a recent link.FromAgent.disk_serial
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -296,6 +297,13 @@ func (x *Agent) GetShutDown() bool {
 		return x.ShutDown
 	}
 	return false
+}
+
+func (x *Agent) GetDiskSerial() uint64 {
+	if x != nil {
+		return x.DiskSerial
+	}
+	return 0
 }
 
 // Dossier is what the masters have accepted from one agent without a proof from it.
@@ -822,7 +830,7 @@ var File_wire_registry_registry_proto protoreflect.FileDescriptor
 
 const file_wire_registry_registry_proto_rawDesc = "" +
 	"\n" +
-	"\x1cwire/registry/registry.proto\x12\x11mezzo.registry.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\"\xca\x04\n" +
+	"\x1cwire/registry/registry.proto\x12\x11mezzo.registry.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\"\xeb\x04\n" +
 	"\x05Agent\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x124\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1e.mezzo.registry.v1.Agent.StateR\x05state\x12\x14\n" +
@@ -845,7 +853,9 @@ const file_wire_registry_registry_proto_rawDesc = "" +
 	"\n" +
 	"restarting\x18\x0e \x01(\bR\n" +
 	"restarting\x12\x1b\n" +
-	"\tshut_down\x18\x0f \x01(\bR\bshutDown\":\n" +
+	"\tshut_down\x18\x0f \x01(\bR\bshutDown\x12\x1f\n" +
+	"\vdisk_serial\x18F \x01(\x04R\n" +
+	"diskSerial\":\n" +
 	"\x05State\x12\b\n" +
 	"\x04NONE\x10\x00\x12\f\n" +
 	"\bADMITTED\x10\x01\x12\x0f\n" +

@@ -10,6 +10,7 @@ import (
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
+	"mezzo/api/mezzo/volumes"
 )
 
 // AgentState returns the STATE column: what an operator decided, and what is wrong with the agent.
@@ -26,7 +27,19 @@ func AgentState(a *views.Agent) string {
 	if len(states) == 0 || !a.IsConnected() {
 		states = append(states, StateWord(a.State))
 	}
+	if !a.DiskReverted.IsZero() {
+		states = append(states, "OLD_DISK")
+	}
 	return strings.Join(states, ",")
+}
+
+// RevertedDisk returns the warning about an agent whose disk is older than it was, or "".
+func RevertedDisk(a *views.Agent) string {
+	if a.DiskReverted.IsZero() {
+		return ""
+	}
+	return fmt.Sprintf("%s (noticed at %s), so its volumes may lack their latest writes: %s",
+		volumes.RevertedCause(OneLine(a.Host)), a.DiskReverted.Format(time.RFC3339), volumes.RevertedNextStep)
 }
 
 // FrameworkState returns the STATE column of a framework.

@@ -86,6 +86,7 @@ func (a *agent) show(vis *Visibility) api.Agent {
 		Offered: rounded(amountsOf(offered)), Borrowed: a.borrowed.show(), Preempted: a.preemptions(vis),
 		Held: rounded(amountsOf(a.src.Held.Resources())), Platform: readable.Cut(a.src.Platform, maxName),
 	}
+	out.DiskReverted = a.src.DiskReverted()
 	if idle, lends := a.idle(); lends {
 		out.Idle = new(idle.show())
 	}

@@ -18,7 +18,8 @@ import (
 )
 
 var problemKinds = []api.ProblemKind{
-	api.ServiceDown, api.MasterProblem, api.AgentAway, api.SickAgent, api.StuckShim, api.DeadShim, api.CrashLoop, api.MemoryKill,
+	api.PausedCluster, api.ServiceDown, api.MasterProblem, api.AgentAway, api.SickAgent, api.RevertedDisk,
+	api.StuckShim, api.DeadShim, api.CrashLoop, api.MemoryKill,
 	api.ServiceProblem, api.VolumeProblem, api.WaitingWork, api.SlowAgent, api.StalledTask, api.UnhealthyTask, api.ThrottledTask,
 	api.FailedTask,
 }
@@ -50,6 +51,7 @@ func (c *Catalog) Attention(vis *Visibility, q *Query, o ExternalState) api.Atte
 	all.addMasters(masters(vis, o.Masters))
 	all.addComponents(c, vis, o)
 	all.addAgents(c, vis)
+	all.addOldDisks(c, o)
 	all.addQuarantined(c, vis)
 	all.addShims(c, vis)
 	groups := all.addTasks(c, vis, indexServices(o.Services))
@@ -88,6 +90,14 @@ func (all findings) addMasters(list []api.Master) {
 	}
 }
 
+// leaderRef returns the link to the master that leads.
+func leaderRef(masters []api.Master) api.Ref {
+	if i := slices.IndexFunc(masters, func(m api.Master) bool { return m.Leads }); i >= 0 {
+		return masterRef(masters[i])
+	}
+	return api.Ref{Kind: api.KindMaster}
+}
+
 // failureWindow is how long the failure of a component needs attention.
 const failureWindow = 24 * time.Hour
 
@@ -106,10 +116,6 @@ func (all findings) addComponents(c *Catalog, vis *Visibility, o ExternalState) 
 			}
 		})
 	}
-	leader := api.Ref{Kind: api.KindMaster}
-	if i := slices.IndexFunc(o.Masters, func(m api.Master) bool { return m.Leads }); i >= 0 {
-		leader = masterRef(o.Masters[i])
-	}
 	for _, f := range o.Failures {
 		if f.Count == 0 || c.now.Sub(f.Last) > failureWindow || !vis.SeesAll() {
 			continue
@@ -118,7 +124,7 @@ func (all findings) addComponents(c *Catalog, vis *Visibility, o ExternalState) 
 			return api.Problem{
 				Title: fmt.Sprintf("The leader's component %s has failed (failures: %d)", f.Component, f.Count), Detail: f.Cause,
 				Next:     "report this bug with the stack from the leader's log; if one team causes it, see docs/operation/suspend.md",
-				Critical: c.now.Sub(f.Last) < loopWindow, Since: shown(f.Last), Target: leader,
+				Critical: c.now.Sub(f.Last) < loopWindow, Since: shown(f.Last), Target: leaderRef(o.Masters),
 			}
 		})
 	}
@@ -256,7 +262,7 @@ func (a *agent) isTroubled(now time.Time) bool {
 	if a.state == api.AgentUnreachable {
 		return now.Sub(a.src.Registered) < awayWindow
 	}
-	return isBad(a.state) || a.src.Suspect || a.isSlow()
+	return isBad(a.state) || a.src.Suspect || a.isSlow() || !a.src.DiskReverted().IsZero()
 }
 
 // addShims adds one problem for each stuck shim, and one for each agent on which shims have died. A restart of the tasks does not solve it.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/access"
+	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
@@ -22,6 +23,7 @@ type ExternalState struct {
 
 	Failures  []supervise.Failure // of the leader's components
 	Suspended []string            // the teams whose schedulers an admin has suspended
+	Pause     *backup.Restore     // nil unless the cluster is paused
 }
 
 // Service is a service or job.

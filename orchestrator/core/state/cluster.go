@@ -82,6 +82,8 @@ type Node struct {
 	Listed  bool    // the agent has appeared in the master's list of registered agents, so Disk is known
 	// Platform is the agent's operating system and CPU architecture, such as "linux/amd64". It is empty until Listed.
 	Platform string
+	// Reverted is when the agent found that its disk was older than it had been. It is zero if the agent reports no such event.
+	Reverted time.Time
 	State    NodeState
 	drained  bool                 // the latest list of agents showed a drain; State may be more recent
 	Total    resources.Quantities // the agent's resources according to the latest list, raised to cover later offers
@@ -226,6 +228,9 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		sameDisk := n.Listed && n.Disk == a.GetDiskId()
 		n.Disk, n.Listed = a.GetDiskId(), true
 		k.notePlatform(n, a.GetPlatform())
+		if n.Reverted = (time.Time{}); a.GetDiskReverted() != nil {
+			n.Reverted = time.Unix(0, a.GetDiskReverted().GetNanoseconds()).UTC()
+		}
 		n.HasGPUs = n.Total.Get("gpus") > 0
 		k.Largest = k.Largest.Max(n.Total)
 		facts := constraint.NewAgent(n.ID, info.GetHostname(), info.GetDomain(), info.GetAttributes())

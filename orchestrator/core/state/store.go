@@ -32,6 +32,8 @@ type Config struct {
 	// Restored is when the records were restored from a backup. It is zero unless the cluster is still in the pause
 	// that follows a restore; see Store.Paused and package adoption.
 	Restored time.Time
+	// PauseCause says why the cluster is paused, as a clause. If it is empty, the cause is the restore of a backup.
+	PauseCause string
 	// LastRestore is when the pause after the cluster's latest restore ended, or zero if the cluster was never
 	// restored. It is the same for all teams, including a team that is not in the backup. It is meaningless during
 	// the pause.
@@ -49,7 +51,12 @@ const (
 )
 
 // PausedReason tells users why no task is launched during the pause after a restore.
-const PausedReason = "the masters were restored from a backup; tasks start again after an admin has run `mezzo admin backup resume`"
+const PausedReason = restoredCause + untilResume
+
+const (
+	restoredCause = "the masters were restored from a backup"
+	untilResume   = "; tasks start again after an admin has run `mezzo admin backup resume`"
+)
 
 // Store is the root of one team's model. It also collects the record changes and the effects that the next Flush
 // returns. It is not safe for concurrent use.
@@ -198,7 +205,7 @@ func (st *Store) Paused() bool { return !st.Config.Restored.IsZero() }
 // precedence over PausedReason.
 func (st *Store) Blocked() string {
 	if st.Block.Reason == "" && st.Paused() {
-		return PausedReason
+		return cmp.Or(st.Config.PauseCause, restoredCause) + untilResume
 	}
 	return st.Block.Reason
 }

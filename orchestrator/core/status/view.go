@@ -71,6 +71,7 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 	if why := s.WhyUnmigrated(); why != "" && !s.Removed && (s.Stopped() || !r.InProgress()) {
 		out.Message = join(out.Message, why+state.LackAdvice)
 	}
+	out.Message = join(out.Message, revertedText(s))
 	var pinned string
 	out.AnonymousVolumes, pinned = volume.ShowAnonymous(s)
 	if out.State == api.Healthy {

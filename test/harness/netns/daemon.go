@@ -142,3 +142,14 @@ func (h *Host) checkLog() {
 		t.Logf("the log of %s ends with:\n%s", h, strings.Join(lines[max(0, len(lines)-12):], ""))
 	}
 }
+
+// CopyMasterDisk copies the work_dir of the host's master, as a snapshot of its machine would. The master must not run, or be frozen.
+func (h *Host) CopyMasterDisk() {
+	h.Sh(fmt.Sprintf("rm -rf %[1]s.copy; cp -a %[1]s %[1]s.copy; sync -f %[1]s", h.masterDir()))
+}
+
+// RevertMasterDisk puts the last copy of CopyMasterDisk back. The master must not run.
+func (h *Host) RevertMasterDisk() {
+	h.net.Logf("FAULT the master's disk of %s goes back", h)
+	h.Sh(fmt.Sprintf("rm -r %[1]s; cp -a %[1]s.copy %[1]s; sync -f %[1]s", h.masterDir()))
+}

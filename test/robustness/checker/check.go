@@ -25,6 +25,7 @@ var guarantees = map[string]func([]Event, reportFunc){
 	"Sites":      checkSites,
 	"Jobs":       checkJobs,
 	"Teams":      checkTeams,
+	"Old disks":  checkOldDisks,
 	"Progress":   checkProgress,
 }
 
@@ -134,6 +135,33 @@ func checkTeams(history []Event, report reportFunc) {
 			}
 		case Taken:
 			report(i, "another team has taken %s", e.Text)
+		default:
+		}
+	}
+}
+
+// checkOldDisks checks that masters whose disks have gone back neither stop nor start a program until an admin resumes, that no earlier
+// release starts afterwards, and that no command reports a pause without such a fault.
+func checkOldDisks(history []Event, report reportFunc) {
+	var reverted, paused bool
+	newest := map[string]int{} // by user: the highest release that has started
+	for i, e := range history {
+		switch e.Kind {
+		case DisksReverted:
+			reverted, paused = true, true
+		case Resuming:
+			paused = false
+		case Started, Stopped:
+			if paused {
+				report(i, "release %d was %s by masters on old disks", e.Count, e.Kind)
+			} else if reverted && e.Kind == Started && e.Count < newest[e.User] {
+				report(i, "release %d has started on the data of release %d", e.Count, newest[e.User])
+			}
+			newest[e.User] = max(newest[e.User], e.Count)
+		case Returned:
+			if !paused && strings.Contains(e.Output, "admin backup resume") {
+				report(i, "the cluster is paused, although no disk has gone back since the last pause: %s", e.Text)
+			}
 		default:
 		}
 	}

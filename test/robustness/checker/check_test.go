@@ -45,6 +45,10 @@ func TestCheck(t *testing.T) {
 	)
 	for _, c := range []struct{ name, history, want string }{
 		{"the program continues", wrote + "opening service=db task=b; found service=db task=b data=X count=6", ""},
+		{"the pause keeps a release", "started count=2; disks-reverted; resuming; stopped count=2; started count=3", ""},
+		{"old masters stop a release", "started count=2; disks-reverted; stopped count=2", "Old disks"},
+		{"an old release starts after the pause", "started count=2; disks-reverted; resuming; started count=1", "Old disks"},
+		{"a failover pauses", "daemon-fails; returned output=run_mezzo_admin_backup_resume", "Old disks"},
 		{"it starts empty", wrote + empty, "Data"},
 		{"it lacks its last write", wrote + "opening service=db task=b; found service=db task=b data=X count=4", "Data"},
 		{"it gets other data", wrote + "opening service=db task=b; found service=db task=b data=Y count=9", "Data"},

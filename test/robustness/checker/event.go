@@ -17,6 +17,14 @@ const (
 	Recovered    Kind = "recovered"     // the fault has ended, and the cluster reports all its machines as working
 )
 
+// What happens around a restore of the masters' disks.
+const (
+	Started       Kind = "started"        // a program of the release with the number Count has started; the user deploys rising numbers
+	Stopped       Kind = "stopped"        // such a program was told to stop
+	DisksReverted Kind = "disks-reverted" // the masters' disks go back to a copy
+	Resuming      Kind = "resuming"       // an admin is about to end the pause
+)
+
 // What a user types.
 const (
 	// Typed has a line for the shell in Text. A command has a Returned event too.

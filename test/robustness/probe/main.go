@@ -2,6 +2,7 @@
 // recorder at $RECORDER what it has read and written.
 //
 //	probe database DIRECTORY…        writes a journal in each directory, until SIGTERM
+//	probe release NUMBER             reports its start, and the SIGTERM that ends it
 //	probe serve ADDRESS DELAY TEXT   answers HTTP requests with TEXT, after a delay
 //	probe load NAME [FILE]           commits its input or a file when it has read the end, as a database does with a dump
 //	probe emit FILE                  prints a file slowly
@@ -35,6 +36,11 @@ func main() {
 			go keepJournal(arg)
 		}
 		<-terminated
+	case "release":
+		signal.Notify(terminated, syscall.SIGTERM)
+		record(checker.Event{Kind: checker.Started, Count: must(strconv.Atoi(args[0]))})
+		<-terminated
+		record(checker.Event{Kind: checker.Stopped, Count: must(strconv.Atoi(args[0]))})
 	case "serve":
 		go serve(args[0], must(time.ParseDuration(args[1])), args[2])
 		signal.Notify(terminated, syscall.SIGTERM)

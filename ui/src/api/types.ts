@@ -30,6 +30,8 @@ export interface Agent {
   zone?: string;
   /** Lost is true if it is unreachable, or has been silent for so long that its machine has probably failed. */
   lost?: boolean;
+  /** DiskReverted is when it found that its disk was older than it had been, as after a restore from a snapshot. It is absent after a week. */
+  disk_reverted?: string;
   /** Platform is that of the images that it runs, such as "linux/amd64". It is empty if the agent has not reported one. */
   platform?: string;
   /** LastAddress is set instead of Address while the agent is unreachable: the "ip:port" that it last had. */
@@ -225,10 +227,12 @@ export interface Master {
 
 /** ProblemKind is the kind of a Problem. */
 export type ProblemKind =
+  | "paused"
   | "down"
   | "master"
   | "agent_away"
   | "agent_sick"
+  | "reverted_disk"
   | "stuck_shim"
   | "dead_shim"
   | "crash_loop"

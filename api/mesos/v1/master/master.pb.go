@@ -4183,6 +4183,9 @@ type Response_GetAgents_Agent struct {
 	// A mezzo extension: a number that changes with the named volumes on that disk. It is
 	// 0 if the disk has none.
 	VolumesRevision *uint64 `protobuf:"varint,1021,opt,name=volumes_revision,json=volumesRevision" json:"volumes_revision,omitempty"`
+	// A mezzo extension: when the agent found that its disk had been put back to an older
+	// state, as by a snapshot of the machine. It is unset after a week.
+	DiskReverted *v1.TimeInfo `protobuf:"bytes,1040,opt,name=disk_reverted,json=diskReverted" json:"disk_reverted,omitempty"`
 	// A mezzo extension: its operating system and CPU architecture, such as "linux/amd64".
 	Platform *string `protobuf:"bytes,1022,opt,name=platform" json:"platform,omitempty"`
 	// A mezzo extension: the machine ID in its certificate. It is unset if the agent has none.
@@ -4345,6 +4348,13 @@ func (x *Response_GetAgents_Agent) GetVolumesRevision() uint64 {
 		return *x.VolumesRevision
 	}
 	return 0
+}
+
+func (x *Response_GetAgents_Agent) GetDiskReverted() *v1.TimeInfo {
+	if x != nil {
+		return x.DiskReverted
+	}
+	return nil
 }
 
 func (x *Response_GetAgents_Agent) GetPlatform() string {
@@ -5979,7 +5989,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rGET_AUTHORITY\x10\xf2\a\x12\x15\n" +
 	"\x10ROTATE_AUTHORITY\x10\xf3\a\x12\x13\n" +
 	"\x0eREVOKE_MACHINE\x10\xf4\a\x12\x16\n" +
-	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xa3L\n" +
+	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xddL\n" +
 	"\bResponse\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.master.Response.TypeR\x04type\x12B\n" +
 	"\n" +
@@ -6041,14 +6051,14 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rget_executors\x18\x02 \x01(\v2&.mesos.v1.master.Response.GetExecutorsR\fgetExecutors\x12N\n" +
 	"\x0eget_frameworks\x18\x03 \x01(\v2'.mesos.v1.master.Response.GetFrameworksR\rgetFrameworks\x12B\n" +
 	"\n" +
-	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xe6\x10\n" +
+	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xa0\x11\n" +
 	"\tGetAgents\x12A\n" +
 	"\x06agents\x18\x01 \x03(\v2).mesos.v1.master.Response.GetAgents.AgentR\x06agents\x12>\n" +
 	"\x10recovered_agents\x18\x02 \x03(\v2\x13.mesos.v1.AgentInfoR\x0frecoveredAgents\x12d\n" +
 	"\x12unreachable_agents\x18\xe9\a \x03(\v24.mesos.v1.master.Response.GetAgents.UnreachableAgentR\x11unreachableAgents\x12X\n" +
 	"\x0esuspect_agents\x18\xea\a \x03(\v20.mesos.v1.master.Response.GetAgents.SuspectAgentR\rsuspectAgents\x123\n" +
 	"\vgone_agents\x18\xeb\a \x03(\v2\x11.mesos.v1.AgentIDR\n" +
-	"goneAgents\x1a\xc4\t\n" +
+	"goneAgents\x1a\xfe\t\n" +
 	"\x05Agent\x122\n" +
 	"\n" +
 	"agent_info\x18\x01 \x02(\v2\x13.mesos.v1.AgentInfoR\tagentInfo\x12\x16\n" +
@@ -6072,7 +6082,8 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"conditions\x18\xf2\a \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
 	"conditions\x12\x18\n" +
 	"\adisk_id\x18\xfc\a \x01(\tR\x06diskId\x12*\n" +
-	"\x10volumes_revision\x18\xfd\a \x01(\x04R\x0fvolumesRevision\x12\x1b\n" +
+	"\x10volumes_revision\x18\xfd\a \x01(\x04R\x0fvolumesRevision\x128\n" +
+	"\rdisk_reverted\x18\x90\b \x01(\v2\x12.mesos.v1.TimeInfoR\fdiskReverted\x12\x1b\n" +
 	"\bplatform\x18\xfe\a \x01(\tR\bplatform\x12\x1e\n" +
 	"\n" +
 	"machine_id\x18\xff\a \x01(\tR\tmachineId\x1a\xa5\x01\n" +
@@ -6603,52 +6614,53 @@ var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	109, // 155: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
 	113, // 156: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
 	114, // 157: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
-	85,  // 158: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
-	109, // 159: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
-	112, // 160: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
-	109, // 161: mesos.v1.master.Response.GetAgents.UnreachableAgent.silent_since:type_name -> mesos.v1.TimeInfo
-	85,  // 162: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
-	109, // 163: mesos.v1.master.Response.GetAgents.SuspectAgent.silent_since:type_name -> mesos.v1.TimeInfo
-	115, // 164: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
-	86,  // 165: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
-	102, // 166: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
-	109, // 167: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
-	109, // 168: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
-	109, // 169: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
-	116, // 170: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
-	117, // 171: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
-	86,  // 172: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
-	86,  // 173: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
-	118, // 174: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
-	119, // 175: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
-	109, // 176: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
-	120, // 177: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
-	85,  // 178: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
-	109, // 179: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
-	109, // 180: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
-	85,  // 181: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
-	109, // 182: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
-	119, // 183: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
-	69,  // 184: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
-	90,  // 185: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
-	109, // 186: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
-	85,  // 187: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
-	109, // 188: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
-	43,  // 189: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
-	103, // 190: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
-	90,  // 191: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
-	121, // 192: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
-	122, // 193: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
-	61,  // 194: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	85,  // 195: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
-	65,  // 196: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	65,  // 197: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	102, // 198: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
-	199, // [199:199] is the sub-list for method output_type
-	199, // [199:199] is the sub-list for method input_type
-	199, // [199:199] is the sub-list for extension type_name
-	199, // [199:199] is the sub-list for extension extendee
-	0,   // [0:199] is the sub-list for field type_name
+	109, // 158: mesos.v1.master.Response.GetAgents.Agent.disk_reverted:type_name -> mesos.v1.TimeInfo
+	85,  // 159: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
+	109, // 160: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
+	112, // 161: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
+	109, // 162: mesos.v1.master.Response.GetAgents.UnreachableAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	85,  // 163: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
+	109, // 164: mesos.v1.master.Response.GetAgents.SuspectAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	115, // 165: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
+	86,  // 166: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
+	102, // 167: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
+	109, // 168: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
+	109, // 169: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
+	109, // 170: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
+	116, // 171: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
+	117, // 172: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
+	86,  // 173: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
+	86,  // 174: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
+	118, // 175: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
+	119, // 176: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
+	109, // 177: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
+	120, // 178: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
+	85,  // 179: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
+	109, // 180: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
+	109, // 181: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
+	85,  // 182: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
+	109, // 183: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
+	119, // 184: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
+	69,  // 185: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
+	90,  // 186: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
+	109, // 187: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
+	85,  // 188: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
+	109, // 189: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
+	43,  // 190: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
+	103, // 191: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
+	90,  // 192: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
+	121, // 193: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
+	122, // 194: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
+	61,  // 195: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
+	85,  // 196: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
+	65,  // 197: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	65,  // 198: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	102, // 199: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
+	200, // [200:200] is the sub-list for method output_type
+	200, // [200:200] is the sub-list for method input_type
+	200, // [200:200] is the sub-list for extension type_name
+	200, // [200:200] is the sub-list for extension extendee
+	0,   // [0:200] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_master_master_proto_init() }

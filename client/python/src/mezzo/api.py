@@ -165,7 +165,8 @@ class BackupRestore(TypedDict):
 
     notes: NotRequired[list[str]]
     restored: str
-    taken: str
+    taken: NotRequired[str]
+    witness: NotRequired[str]
 
 
 class BackupReview(TypedDict):
@@ -548,7 +549,7 @@ class OpenidClient(TypedDict):
     scopes: NotRequired[list[str] | None]
 
 
-ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "agent_lost", "command_not_found", "command_not_executable", "no_cluster_network", "machine_shutdown", "not_listening", "listens_elsewhere", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "no_room", "agent_silent", "on_hold"]'
+ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "agent_lost", "command_not_found", "command_not_executable", "no_cluster_network", "agent_fault", "machine_shutdown", "not_listening", "listens_elsewhere", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "no_room", "agent_silent", "on_hold"]'
 
 
 class Refusal(TypedDict):
@@ -2237,6 +2238,7 @@ class ViewsAgent(TypedDict):
     borrowed: ViewsAmounts
     conditions: NotRequired[list[ViewsCondition]]
     deactivated: NotRequired[bool]
+    disk_reverted: NotRequired[str]
     drain: NotRequired[ViewsAgentState]
     held: ViewsAmounts
     host: str
@@ -2267,6 +2269,7 @@ class ViewsAgentDetail(TypedDict):
     borrowed: ViewsAmounts
     conditions: NotRequired[list[ViewsCondition]]
     deactivated: NotRequired[bool]
+    disk_reverted: NotRequired[str]
     drain: NotRequired[ViewsAgentState]
     events: list[ViewsEvent]
     executors: list[ViewsExecutor]
@@ -2650,7 +2653,7 @@ class ViewsProblem(TypedDict):
     title: str
 
 
-ViewsProblemKind: TypeAlias = 'Literal["down", "master", "agent_away", "agent_sick", "stuck_shim", "dead_shim", "crash_loop", "memory_kill", "service", "volume", "waiting", "agent_slow", "stalled", "unhealthy", "throttled", "failed"]'
+ViewsProblemKind: TypeAlias = 'Literal["paused", "down", "master", "agent_away", "agent_sick", "reverted_disk", "stuck_shim", "dead_shim", "crash_loop", "memory_kill", "service", "volume", "waiting", "agent_slow", "stalled", "unhealthy", "throttled", "failed"]'
 
 
 class ViewsQuota(TypedDict):

@@ -1,0 +1,9 @@
+package volumes
+
+// RevertedCause says what has happened to the disk of an agent that reports it as reverted, as a clause.
+func RevertedCause(host string) string {
+	return "the disk of " + host + " is older than it was, as after a restore from a snapshot"
+}
+
+// RevertedNextStep says what to do about the volumes on such a disk.
+const RevertedNextStep = "check the data; `mezzo volumes snapshots VOLUME` may list a newer copy for `mezzo volumes restore`"
