@@ -41,6 +41,8 @@ type Network interface {
 	PublicKey(renew bool) routes.Key
 	// Problems returns what is wrong with the network. It does not wait for the kernel.
 	Problems() []network.Problem
+	// Repairs returns the number of objects that the network has repaired.
+	Repairs() int64
 	// ClosedPorts returns the ports that the machine's firewall closes. It does not wait for the kernel.
 	ClosedPorts() []*routes.PortRange
 	// WatchProblems sets a function that is called when the problems or the closed ports change. It must not block.

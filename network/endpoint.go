@@ -132,6 +132,7 @@ func (n *Network) Disconnect(id string) error {
 		return nil
 	}
 	delete(n.endpoints, id)
+	delete(n.leaving, id)
 	if n.plan != nil && n.place.Subnet.Contains(a.Address) {
 		n.plan.SetLocal(a.Address, nil)
 	}
@@ -144,7 +145,7 @@ func (n *Network) Disconnect(id string) error {
 	return nil
 }
 
-// withdraw ends an endpoint's ports and its use of the name server.
+// withdraw ends an endpoint's ports, its use of the name server, and the repair of its device.
 func (n *Network) withdraw(id string) *Attachment {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -152,6 +153,10 @@ func (n *Network) withdraw(id string) *Attachment {
 	if a != nil {
 		n.names.remove(a)
 		n.ports.remove(n.plan, a)
+		n.leaving[id] = true
+	}
+	if a != nil && n.kernel != nil {
+		n.kernel.host.Forget(a.Address)
 	}
 	return a
 }

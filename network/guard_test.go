@@ -157,7 +157,7 @@ func TestFlushedRules(t *testing.T) {
 			far := l.hosts[1].task("far", "ann", "a")
 			l.service("10.43.0.10", far)
 			for _, damage := range []string{"nft flush ruleset", "nft flush table inet mezzo || true", "ip link delete mzvx"} {
-				if damage == "ip link delete mzvx" { // only the periodic check notices this
+				if damage == "ip link delete mzvx" { // the agent looks for this once in a period
 					h.kill()
 					h.cfg.Period = 100 * time.Millisecond
 					h.start()

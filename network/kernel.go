@@ -7,6 +7,8 @@ import (
 	"os"
 	"sync"
 
+	"golang.org/x/sys/unix"
+
 	"mezzo/api/errs"
 	"mezzo/internal/dirlock"
 	"mezzo/network/datapath"
@@ -103,6 +105,11 @@ func (n *Network) start() (err error) {
 	}
 	if err := n.detachStrays(); err != nil {
 		return err
+	}
+	for id, a := range n.endpoints {
+		if n.place.Subnet.Contains(a.Address) && !n.leaving[id] {
+			k.host.Adopt(a.Namespace, a.Address)
+		}
 	}
 	n.ports.reserveUDP(k.addresses)
 	n.ports.bindAll(n.plan, k.host.Forwards)
@@ -213,6 +220,7 @@ func (n *Network) stop() error {
 		return err
 	}
 	n.kernel = nil
+	n.problems.set("repair", nil)
 	n.inherited = len(n.endpoints) > 0 || n.closed && n.needed()
 	if !n.inherited {
 		err = errors.Join(err, k.host.Remove())
@@ -228,7 +236,8 @@ func (k *kernel) close() (err error) {
 		err = errors.Join(err, k.host.Close())
 	}
 	if k.lock != nil {
-		err = errors.Join(err, k.lock.Close())
+		// A child process shares the lock until it executes its program, so closing alone could fail the next start.
+		err = errors.Join(err, unix.Flock(int(k.lock.Fd()), unix.LOCK_UN), k.lock.Close())
 	}
 	return err
 }

@@ -96,6 +96,11 @@ func (a *Agent) PublicKey(renew bool, out *routes.Key) error {
 	return nil
 }
 
+func (a *Agent) Repairs(_ int, out *int64) error {
+	*out = a.n.Repairs()
+	return nil
+}
+
 func (a *Agent) Recover(live []Attachment, _ *int) error { return a.n.Recover(live) }
 func (a *Agent) Disconnect(id string, _ *int) error      { return a.n.Disconnect(id) }
 func (a *Agent) Close(int, *int) error                   { return a.n.Close() }
@@ -105,6 +110,7 @@ type lab struct {
 	bridge   *node
 	outsider *node
 	hosts    []*host
+	nodes    []*node
 	// What the masters know.
 	used     routes.Blocks
 	members  map[netip.Addr]view.Member
@@ -157,6 +163,11 @@ func newLab(t *testing.T, agents int, adjust ...func(*host)) *lab {
 	t.Parallel()
 	l := &lab{T: t, members: map[netip.Addr]view.Member{}, services: map[netip.Addr]view.Frontend{}, ports: map[view.PortID]view.Port{}}
 	l.used = routes.Blocks{netip.MustParsePrefix("10.42.0.0/20"), netip.MustParsePrefix("10.43.0.0/22")}
+	t.Cleanup(func() { // after the agents have ended, or they would repair another test's namespace that has got the same path
+		for _, n := range l.nodes {
+			_ = n.Close()
+		}
+	})
 	l.bridge = l.node("switch")
 	l.bridge.sh("ip link add br0 up type bridge; sysctl -qew net.bridge.bridge-nf-call-iptables=0")
 	l.outsider = l.machine("outsider", 99)
@@ -182,7 +193,7 @@ func unowned(h *host) { h.cfg.UnownedTable = true }
 
 func (l *lab) node(name string) *node {
 	n := &node{Space: must(nettest.New()), t: l.T, name: name}
-	l.Cleanup(func() { _ = n.Close() })
+	l.nodes = append(l.nodes, n)
 	return n
 }
 

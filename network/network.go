@@ -84,6 +84,7 @@ type Network struct {
 	upkeep    upkeep            // the background work
 	firewall  datapath.Firewall // needs no lock
 	addresses atomic.Value      // a copy of place.Range
+	repairs   atomic.Int64      // see Repairs
 	trying    sync.Mutex        // is held during Try, and taken before mu
 
 	mu        sync.Mutex             // guards the rest, and orders the changes of the kernel
@@ -91,6 +92,7 @@ type Network struct {
 	placed    chan struct{}          // is closed while plan is not nil
 	plan      *wiring.Plan           // nil while the agent has no subnet
 	endpoints map[string]*Attachment // by ID
+	leaving   map[string]bool        // the IDs of the endpoints for which Disconnect was called
 	ports     ports                  // published ports and port mappings
 	reach     wiring.Reach           // which peers answer; it outlives a plan
 	doubted   []netip.Prefix         // the peers at the far ends of connections that may be dead
@@ -126,7 +128,7 @@ func New(cfg Config, d Deps) (*Network, error) {
 			firewall: make(chan struct{}, 1),
 		},
 		key:    keyFile{log: d.Log, path: filepath.Join(dir, "wireguard.key")},
-		placed: make(chan struct{}), endpoints: map[string]*Attachment{},
+		placed: make(chan struct{}), endpoints: map[string]*Attachment{}, leaving: map[string]bool{},
 	}
 	n.names = &names{
 		log: d.Log, problems: n.problems, period: cfg.Period, files: standby.Files(filepath.Join(dir, "names")),

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,8 +27,8 @@ type upkeep struct {
 	group    sync.WaitGroup
 }
 
-// roundsPerCheck is the number of periods between two checks of the machine's firewall and routes. The old kind of iptables
-// announces no changes, and the machine may have many routes.
+// roundsPerCheck is the number of periods between two checks for the changes that the kernel does not announce, as in
+// WireGuard and the old kind of iptables.
 const roundsPerCheck = 12
 
 func wake(c chan<- struct{}) {
@@ -83,7 +84,7 @@ func (n *Network) keepRepaired(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-n.upkeep.changed:
-			n.repair(false /* checkRange */)
+			n.repair((*datapath.Host).HasUrgentChange)
 			untilCheck = 1
 			rest(ctx, n.cfg.Period/50) // another program may be as stubborn
 		case <-tick:
@@ -92,16 +93,31 @@ func (n *Network) keepRepaired(ctx context.Context) {
 				wake(n.upkeep.firewall)
 			}
 			untilCheck--
-			gateway, started := n.repair(untilCheck <= 0)
+			if untilCheck <= 0 {
+				n.renewFence()
+			}
+			gateway, started := n.repair(func(h *datapath.Host) bool {
+				return untilCheck <= 0 || h.MayDiffer() || n.problems.has("tunnel") || n.problems.has("range")
+			})
 			if started && untilCheck <= 0 {
-				untilCheck = roundsPerCheck
 				n.problems.set("firewall", n.firewall.Open(ctx, gateway))
+			}
+			if untilCheck <= 0 {
+				untilCheck = roundsPerCheck
 			}
 		}
 	}
 }
 
-func (n *Network) repair(checkRange bool) (gateway netip.Addr, started bool) {
+// renewFence replaces the fence, whatever another program has done to it.
+func (n *Network) renewFence() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.fence(true)
+}
+
+// repair retries what has failed. It compares the kernel with the plan if mayDiffer says so, which it calls with n.mu.
+func (n *Network) repair(mayDiffer func(*datapath.Host) bool) (gateway netip.Addr, started bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.fence(false)
@@ -109,11 +125,8 @@ func (n *Network) repair(checkRange bool) (gateway netip.Addr, started bool) {
 	if n.kernel == nil {
 		return gateway, false
 	}
-	if !n.kernel.reload && n.kernel.host.Damaged() {
-		n.log.Warn("another program has changed the cluster network's table or tunnel, or IP forwarding; building the network again")
-		n.kernel.reload = true
-	}
-	if checkRange || n.problems.has("range") {
+	if mayDiffer(n.kernel.host) {
+		n.compare(n.kernel)
 		n.problems.set("range", datapath.CheckUsed(n.plan.Layout()))
 	}
 	n.ports.bindAll(n.plan, nil)
@@ -121,6 +134,25 @@ func (n *Network) repair(checkRange bool) (gateway netip.Addr, started bool) {
 	_ = n.commit() // an error is one of the problems
 	return n.place.Gateway, true
 }
+
+// compare fixes the differences between the kernel and the plan, and logs and counts them. The next commit replaces a changed table.
+func (n *Network) compare(k *kernel) {
+	const maxLogged = 20
+	if k.reload { // the next commit loads everything
+		return
+	}
+	differences, needsLoad, err := k.host.Repair(n.plan.UnreachableMachines())
+	k.reload = needsLoad
+	n.problems.set("repair", err)
+	if len(differences) > 0 {
+		n.repairs.Add(int64(len(differences)))
+		n.log.Warn("the kernel differed from the plan of the cluster network; repairing it", "count", len(differences),
+			"differences", strings.Join(differences[:min(len(differences), maxLogged)], "; "))
+	}
+}
+
+// Repairs returns the number of routes, devices and other objects that the network has found changed, and has repaired.
+func (n *Network) Repairs() int64 { return n.repairs.Load() }
 
 // keepFlowsRight deletes the UDP flows to removed backends. That reads all flows of the machine, so it happens
 // outside the lock, for many changes at once, and during at most a fifth of the time.

@@ -33,6 +33,7 @@ type reading struct {
 
 	projects, projectsFree int // total and unused project IDs, by which the file system's quotas identify sandboxes
 	networkProblems        int // faults of the cluster network
+	networkRepairs         int64
 }
 
 // metrics lists all metrics except those of resources. Some are "always 0": this agent has no use for
@@ -47,6 +48,12 @@ var metrics = []metric{
 		"problems in the cluster network, such as a blocked tunnel or a published port in use; " +
 			"`mezzo network problems` and the log name them",
 		func(r *reading) float64 { return float64(r.networkProblems) },
+	},
+	{
+		"slave/network_repairs",
+		"routes, devices and other objects of the cluster network that another program has changed, and the agent has repaired; " +
+			"the log names them",
+		func(r *reading) float64 { return float64(r.networkRepairs) },
 	},
 	{"slave/uptime_secs", "seconds since the start", func(r *reading) float64 { return r.uptime.Seconds() }},
 	{"slave/frameworks_active", "frameworks with tasks on this agent", func(r *reading) float64 { return float64(len(r.snap.Frameworks)) }},
@@ -263,6 +270,7 @@ func (s *Server) metricValues(snap *Snapshot) map[string]float64 {
 	}
 	if s.Network != nil {
 		r.networkProblems = len(s.Network.Problems())
+		r.networkRepairs = s.Network.Repairs()
 	}
 	if s.Projects != nil {
 		var err error

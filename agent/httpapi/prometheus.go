@@ -20,7 +20,7 @@ var counters = []string{
 	"slave/executors_terminated", "slave/valid_status_updates", "slave/invalid_status_updates", "slave/container_launch_errors",
 	"slave/containers_preempted", "slave/preempted_cpu_secs", "gc/path_removals_succeeded", "gc/path_removals_failed",
 	"containerizer/mesos/container_destroy_errors", "containerizer/mesos/provisioner/remove_container_errors",
-	"containerizer/fetcher/task_fetches_succeeded", "containerizer/fetcher/task_fetches_failed",
+	"containerizer/fetcher/task_fetches_succeeded", "containerizer/fetcher/task_fetches_failed", "slave/network_repairs",
 }
 
 // describeMetric returns the kind and the help text of an entry of /metrics/snapshot.

@@ -94,6 +94,7 @@ type Config struct {
 // Network reports the faults of the cluster network on this agent. *network.Network implements it.
 type Network interface {
 	Problems() []network.Problem
+	Repairs() int64
 }
 
 // Projects counts the file system's project IDs for disk quotas. *projquota.Projects implements it.

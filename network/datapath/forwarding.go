@@ -86,18 +86,38 @@ func (f forwarding) forwardsWithoutUs(device string) bool {
 	return forwards(device) && (!f.Guarded || f.Default != slices.Contains(f.Except, device))
 }
 
-// recordForwarding returns what the table must guard, and saves that before any device is changed.
-func recordForwarding(runDir string) (f forwarding, err error) {
+// next returns what the table must guard, given the earlier record.
+func (f forwarding) next() (next forwarding, err error) {
 	if isRouter() {
+		return next, nil
+	}
+	next = forwarding{Guarded: true, Default: f.forwardsWithoutUs(newDevices)}
+	next.Except, err = ipv4Devices()
+	next.Except = slices.Compact(slices.Sorted(slices.Values(append(next.Except, f.Except...)))) // a device may come back
+	next.Except = slices.DeleteFunc(next.Except, func(name string) bool {
+		return strings.HasPrefix(name, devicePrefix) || f.forwardsWithoutUs(name) == next.Default
+	})
+	return next, err
+}
+
+// isOutdated reports whether the machine's settings no longer fit the record, or a device has stopped forwarding for us.
+func (f forwarding) isOutdated() bool {
+	next, _ := f.next() // without the list of devices, it still compares the rest
+	if next.Guarded != f.Guarded || next.Default != f.Default || !slices.Equal(next.Except, f.Except) {
+		return true
+	}
+	devices, _ := ipv4Devices()
+	return f.Guarded && slices.ContainsFunc(append(devices, newDevices), func(name string) bool {
+		return !strings.HasPrefix(name, devicePrefix) && !forwards(name)
+	})
+}
+
+// recordForwarding returns what the table must guard, and saves that before any device is changed.
+func recordForwarding(runDir string) (forwarding, error) {
+	f, err := readForwarding(runDir).next()
+	if !f.Guarded {
 		return f, ignoreMissing(os.Remove(recordPath(runDir)))
 	}
-	old := readForwarding(runDir)
-	f = forwarding{Guarded: true, Default: old.forwardsWithoutUs(newDevices)}
-	f.Except, err = ipv4Devices()
-	f.Except = slices.Compact(slices.Sorted(slices.Values(append(f.Except, old.Except...)))) // a device may come back
-	f.Except = slices.DeleteFunc(f.Except, func(name string) bool {
-		return old.forwardsWithoutUs(name) == f.Default || strings.HasPrefix(name, devicePrefix)
-	})
 	text, _ := json.Marshal(f) // it has only plain fields
 	if err := errors.Join(err, os.MkdirAll(runDir, 0o711)); err != nil {
 		return f, err

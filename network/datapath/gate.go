@@ -2,6 +2,7 @@ package datapath
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
@@ -31,6 +32,15 @@ func loadGate() (*ebpf.Program, error) {
 		},
 	})
 	return p, explain(err, "load a BPF program", gateModules)
+}
+
+// hasGate reports whether a device's first filter is the gate. The gate of an earlier agent counts.
+func (h *Host) hasGate(link netlink.Link) bool {
+	filters, _ := dump(func() ([]netlink.Filter, error) { return h.links.FilterList(link, netlink.HANDLE_MIN_EGRESS) })
+	return slices.ContainsFunc(filters, func(f netlink.Filter) bool {
+		program, ok := f.(*netlink.BpfFilter)
+		return ok && program.Priority == 1 && program.Name == "mezzo_gate" && program.DirectAction
+	})
 }
 
 // addGate is idempotent.

@@ -11,7 +11,7 @@ package datapath
 import (
 	"errors"
 	"fmt"
-	"net"
+	"maps"
 	"net/netip"
 	"os"
 	"slices"
@@ -73,23 +73,30 @@ type Host struct {
 	links      *netlink.Handle
 	netfilter  *netfilterSocket
 	gate       *ebpf.Program
-	watch      *watch        // of nftables
-	settings   *watch        // of forwarding
-	forwarding forwarding    // what the table guards
-	wireGuard  *wireGuard    // nil without cfg.Key
-	tunnel     int           // the device's index, once Load has succeeded
-	used       routes.Blocks // those that have routes
-	owned      bool          // other programs can't change the table
-	fenced     bool          // Remove leaves a fence
-	egress     egress        // what the table has, or gets with the next Load
-	underlay   underlay      // the card below the tunnel
+	watch      *watch     // of nftables
+	settings   *watch     // of forwarding
+	forwarding forwarding // what the table guards
+	wireGuard  *wireGuard // nil without cfg.Key
+	tunnel     int        // the device's index, once Load has succeeded
+	announced  *announcements
+	unsettled  bool // the last Repair has failed
+
+	// The plan, apart from the table.
+	used  routes.Blocks
+	peers map[netip.Prefix]wiring.Peer
+	tasks map[netip.Addr]*task
+
+	owned    bool     // other programs can't change the table
+	fenced   bool     // Remove leaves a fence
+	egress   egress   // what the table has, or gets with the next Load
+	underlay underlay // the card below the tunnel
 }
 
 // Open prepares to build the network. It changes nothing on the machine.
 //
 // Errors: errs.Unsupported if the kernel lacks a feature, errs.Forbidden.
 func Open(cfg Config) (_ *Host, err error) {
-	h := &Host{cfg: cfg, fenced: needsFence(cfg.Machine)}
+	h := &Host{cfg: cfg, fenced: needsFence(cfg.Machine), tasks: map[netip.Addr]*task{}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, h.Close())
@@ -105,6 +112,9 @@ func Open(cfg Config) (_ *Host, err error) {
 		return nil, explain(err, "watch nftables", "nfnetlink")
 	}
 	if h.settings, err = watchForwarding(cfg.Changed); err != nil {
+		return nil, err
+	}
+	if h.announced, err = openAnnouncements(); err != nil {
 		return nil, err
 	}
 	if h.gate, err = loadGate(); err != nil {
@@ -126,8 +136,9 @@ func (h *Host) MTU() int { return h.cfg.MTU }
 //
 // Errors: errs.Unsupported, errs.Forbidden, errs.Conflict if the tunnel's port is in use.
 func (h *Host) Load(all wiring.Changes) (err error) {
-	h.watch.damaged.Store(false)
-	h.settings.damaged.Store(false)
+	h.watch.noticed.Store(false)
+	h.used, h.peers = all.Used, map[netip.Prefix]wiring.Peer{}
+	maps.Copy(h.peers, all.Peers)
 	if err := h.followCard(); err != nil {
 		return err
 	}
@@ -135,13 +146,16 @@ func (h *Host) Load(all wiring.Changes) (err error) {
 		return fmt.Errorf("record what the machine forwards: %w", err)
 	}
 	// The table would cut off another program's tunnel, so the port is claimed first. Its gate is still closed.
-	if err := h.buildTunnel(); err != nil {
+	if err := converge(h.compareTunnel).err; err != nil {
+		return err
+	}
+	if err := h.setOffload(); err != nil {
 		return err
 	}
 	if err := h.replaceTable(all.Add); err != nil {
 		return err
 	}
-	if err := errors.Join(h.claimAddresses(), h.routeUsed(all.Used), h.reroute(), h.replacePeers(all.Peers)); err != nil {
+	if err := converge(h.layers(func(netip.Addr) bool { return true })...).err; err != nil {
 		return err
 	}
 	return h.forwarding.switchOn()
@@ -150,7 +164,8 @@ func (h *Host) Load(all wiring.Changes) (err error) {
 // Apply makes changes. After an error, the caller must call Load.
 func (h *Host) Apply(c wiring.Changes) error {
 	if !slices.Equal(c.Used, h.used) {
-		if err := h.routeUsed(c.Used); err != nil {
+		h.used = c.Used
+		if err := converge(h.compareRoutes).err; err != nil {
 			return err
 		}
 	}
@@ -159,16 +174,6 @@ func (h *Host) Apply(c wiring.Changes) error {
 	}
 	removals := elementMessages(unix.NFT_MSG_DELSETELEM, c.Remove)
 	return h.netfilter.commit(append(removals, elementMessages(unix.NFT_MSG_NEWSETELEM, c.Add)...))
-}
-
-// Damaged reports whether another program has changed our table, our tunnel or what the machine forwards since the last Load, or
-// the tunnel's card has come up.
-func (h *Host) Damaged() bool {
-	if h.watch.damaged.Load() && !h.owned || h.settings.damaged.Load() || h.underlay.hasArrived() {
-		return true
-	}
-	link, err := h.links.LinkByIndex(h.tunnel)
-	return err != nil || link.Attrs().Flags&net.FlagUp == 0
 }
 
 // Close leaves the network running.
@@ -184,6 +189,9 @@ func (h *Host) Close() error {
 		if w != nil {
 			all = append(all, w.close())
 		}
+	}
+	if h.announced != nil {
+		all = append(all, h.announced.close())
 	}
 	if h.netfilter != nil {
 		all = append(all, h.netfilter.close())

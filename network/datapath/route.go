@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -13,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
-	"mezzo/api/wire/routes"
 	"mezzo/network/sitenet"
 	"mezzo/network/wiring"
 )
@@ -67,21 +67,152 @@ func sink(blocks netip.Prefix) *netlink.Route {
 	return &netlink.Route{Dst: ipNet(blocks), Type: unix.RTN_BLACKHOLE, Priority: sinkMetric, Protocol: routeProtocol}
 }
 
-// routeUsed leads the used blocks to the tunnel, and then removes the routes of other blocks.
-func (h *Host) routeUsed(used routes.Blocks) error {
-	own := wiring.HostAddress(h.cfg.Subnet).AsSlice()
-	for _, blocks := range used {
-		tunnel := &netlink.Route{Dst: ipNet(blocks), LinkIndex: h.tunnel, Src: own, Priority: tunnelMetric, Protocol: routeProtocol}
-		if err := errors.Join(h.links.RouteReplace(sink(blocks)), h.links.RouteReplace(tunnel)); err != nil {
-			return fmt.Errorf("the route to %s: %w", blocks, err)
+// localRoute gives the machine one of its two addresses in the cluster network.
+//
+// They are local routes, and not addresses of a device. MPI, NCCL and other programs on the host's network use any device
+// that has an address, but our rules refuse their connections through the tunnel.
+func (h *Host) localRoute(a netip.Addr) *netlink.Route {
+	return &netlink.Route{Dst: single(a), LinkIndex: h.tunnel, Src: a.AsSlice(),
+		Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST, Protocol: routeProtocol}
+}
+
+func (h *Host) taskRoute(a netip.Addr, index int) *netlink.Route {
+	return &netlink.Route{LinkIndex: index, Dst: single(a), Scope: netlink.SCOPE_LINK, Src: h.cfg.Gateway.AsSlice(), Protocol: routeProtocol}
+}
+
+// peerRoute leads another agent's subnet to its end of a VXLAN tunnel.
+func (h *Host) peerRoute(subnet netip.Prefix) *netlink.Route {
+	return &netlink.Route{Dst: ipNet(subnet), LinkIndex: h.tunnel, Gw: wiring.HostAddress(subnet).AsSlice(), Flags: int(netlink.FLAG_ONLINK),
+		Src: wiring.HostAddress(h.cfg.Subnet).AsSlice(), Protocol: routeProtocol}
+}
+
+// plannedRoutes returns all routes of the plan. The local ones come first, because the others name them as their source.
+func (h *Host) plannedRoutes() []*netlink.Route {
+	own := wiring.HostAddress(h.cfg.Subnet)
+	all := []*netlink.Route{h.localRoute(own), h.localRoute(h.cfg.Gateway)}
+	for _, blocks := range h.used {
+		all = append(all, sink(blocks),
+			&netlink.Route{Dst: ipNet(blocks), LinkIndex: h.tunnel, Src: own.AsSlice(), Priority: tunnelMetric, Protocol: routeProtocol})
+	}
+	for a, t := range h.tasks {
+		if t.index != 0 {
+			all = append(all, h.taskRoute(a, t.index))
 		}
 	}
-	h.used = used
-	return h.removeRoutes(func(r netlink.Route) bool {
-		leadsToTunnel := r.Type == unix.RTN_UNICAST && r.LinkIndex == h.tunnel && r.Gw == nil // that of a peer has a gateway
-		isWanted := r.Priority != 0 && slices.Contains(used, prefix(r.Dst))
-		return (leadsToTunnel || r.Type == unix.RTN_BLACKHOLE) && !isWanted
-	})
+	for subnet := range h.vxlanPeers() {
+		all = append(all, h.peerRoute(subnet))
+	}
+	return all
+}
+
+// routeKey is the place of a route. The kernel uses the first of several routes with the same key.
+type routeKey struct {
+	destination        netip.Prefix
+	table, tos, metric int
+}
+
+func keyOf(r *netlink.Route) routeKey {
+	return routeKey{prefix(r.Dst), cmp.Or(r.Table, unix.RT_TABLE_MAIN), r.Tos, r.Priority}
+}
+
+func (k routeKey) String() string {
+	return fmt.Sprintf("the route to %s (table %d, metric %d)", k.destination, k.table, k.metric)
+}
+
+// isSameRoute reports whether two routes with the same key are equal in all fields, apart from the flags that the kernel sets.
+func isSameRoute(a, b netlink.Route) bool {
+	for _, r := range []*netlink.Route{&a, &b} {
+		r.Dst, r.Table, r.Family = nil, 0, 0
+		r.Src, r.Gw = r.Src.To4(), r.Gw.To4()
+		r.Type = cmp.Or(r.Type, unix.RTN_UNICAST)
+		r.Flags &= int(netlink.FLAG_ONLINK)
+	}
+	return reflect.DeepEqual(a, b)
+}
+
+// compareRoutes compares our routes: those in the tables main and local that have our protocol, or lead to a device of the plan.
+// Another program's route in the place of a planned one stays behind it, and CheckUsed reports it.
+func (h *Host) compareRoutes() (all []difference, _ error) {
+	listed, err := h.routes()
+	devices := h.devices()
+	first, ours := map[routeKey]*netlink.Route{}, map[routeKey][]*netlink.Route{}
+	for _, r := range listed {
+		key := keyOf(&r)
+		if key.table != unix.RT_TABLE_MAIN && key.table != unix.RT_TABLE_LOCAL {
+			continue
+		}
+		isMarked := r.Protocol == routeProtocol && !h.isOfEndedTask(key.destination)
+		if isMarked || devices[r.LinkIndex] != "" {
+			ours[key] = append(ours[key], &r)
+		}
+		if first[key] == nil && h.cfg.Range.Overlaps(key.destination) {
+			first[key] = &r
+		}
+	}
+	remove := func(routes []*netlink.Route) (err error) {
+		for _, r := range routes {
+			r.Flags = 0
+			err = errors.Join(err, ignoreMissing(h.links.RouteDel(r)))
+		}
+		return err
+	}
+	for _, want := range h.plannedRoutes() {
+		key := keyOf(want)
+		wrong := ours[key]
+		if first[key] != nil && isSameRoute(*first[key], *want) {
+			ours[key] = wrong[1:]
+			continue
+		}
+		delete(ours, key)
+		all = append(all, difference{
+			what: key.String() + " is missing or has changed", ofTask: want.Scope == netlink.SCOPE_LINK,
+			fix: func() error { return errors.Join(remove(wrong), h.links.RouteAddEcmp(want)) }, // this puts it first
+		})
+	}
+	for key, extra := range ours { // last, so that a block that has grown always has a route
+		if len(extra) > 0 {
+			all = append(all, difference{what: key.String() + " is not in the plan", fix: func() error { return remove(extra) }})
+		}
+	}
+	return all, err
+}
+
+// isOfEndedTask reports whether a destination is the address of a task that the plan lacks. Detach may be deleting its device.
+func (h *Host) isOfEndedTask(destination netip.Prefix) bool {
+	a := destination.Addr()
+	return destination.IsSingleIP() && h.cfg.Subnet.Contains(a) && a != wiring.HostAddress(h.cfg.Subnet) && h.tasks[a] == nil
+}
+
+// checkRules returns an error if the machine's routing rules (`ip rule`) keep packets from the plan's routes. The plan has no rule,
+// so all of them belong to other programs. A rule of our own would change the order of theirs: the kernel puts a rule that
+// names no priority before the first one that it has.
+func (h *Host) checkRules() error {
+	rules, err := dump(func() ([]netlink.Rule, error) { return h.links.RuleList(netlink.FAMILY_V4) })
+	isStock := func(i, priority, table int) bool { return rules[i].Priority == priority && rules[i].Table == table }
+	if err != nil || len(rules) == 3 && isStock(0, 0, unix.RT_TABLE_LOCAL) && isStock(1, 32766, unix.RT_TABLE_MAIN) {
+		return nil //nolint:nilerr // a kernel without policy routing lists no rules
+	}
+	check := func(to netip.Addr, device int, from *netlink.RouteGetOptions) {
+		found, _ := h.links.RouteGetWithOptions(to.AsSlice(), from) // an error means that a rule refuses the packet
+		if len(found) == 0 || found[0].LinkIndex != device {
+			err = fmt.Errorf("another program's routing rule keeps packets from the cluster network: look at `ip rule` on this agent, "+
+				"and remove that rule, or put `to %s lookup main` before it: %w", h.cfg.Range, errs.Conflict)
+		}
+	}
+	var somePeer netip.Addr
+	for subnet := range h.peers {
+		somePeer = wiring.HostAddress(subnet)
+		check(somePeer, h.tunnel, nil)
+	}
+	for a, t := range h.tasks {
+		if t.index != 0 {
+			check(a, t.index, nil)
+		}
+		if t.index != 0 && somePeer.IsValid() {
+			check(somePeer, h.tunnel, &netlink.RouteGetOptions{IifIndex: t.index, SrcAddr: a.AsSlice()})
+		}
+	}
+	return err
 }
 
 // removeRoutes deletes those of our routes that match.

@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
-	"mezzo/internal/hostchange"
 	"mezzo/network/wiring"
 )
 
@@ -72,44 +71,46 @@ func (h *Host) findUnderlay(encrypted bool) error {
 	return nil
 }
 
-// buildTunnel creates the tunnel's device, or completes an existing one.
-func (h *Host) buildTunnel() error {
-	own := wiring.HostAddress(h.cfg.Subnet)
-	link, err := h.tunnelDevice(own)
+// compareTunnel compares the tunnel's device, and notes its index.
+func (h *Host) compareTunnel() ([]difference, error) {
+	all, err := dump(h.links.LinkList)
 	if err != nil {
-		return err
+		return nil, err
+	}
+	link := findDevice(all, tunnelDevice, func(l *netlink.LinkAttrs) bool { return l.Alias != "" && l.Alias == h.cfg.Owner })
+	for _, other := range all { // the kernel would let two of VXLAN share the port, but our rules don't
+		if v, ok := other.(*netlink.Vxlan); ok && other != link && v.Port == int(h.cfg.TunnelPort) {
+			return nil, h.portInUse()
+		}
+	}
+	plan := device{name: tunnelDevice, mtu: h.cfg.MTU, alias: h.cfg.Owner}
+	attributes := netlink.NewLinkAttrs()
+	attributes.Name = tunnelDevice
+	var next netlink.Link = &netlink.Wireguard{LinkAttrs: attributes}
+	_, fits := link.(*netlink.Wireguard)
+	if h.wireGuard == nil {
+		plan.mac = mac(macOfTunnel, wiring.HostAddress(h.cfg.Subnet))
+		attributes.HardwareAddr = plan.mac
+		want := &netlink.Vxlan{LinkAttrs: attributes, VxlanId: tunnelID, Port: int(h.cfg.TunnelPort), SrcAddr: h.cfg.Machine.AsSlice()}
+		have, isVXLAN := link.(*netlink.Vxlan)
+		next, fits = want, isVXLAN && vxlanSettings(have) == vxlanSettings(want)
+	}
+	if !fits {
+		what := "the device " + tunnelDevice + " is missing, or was made for other settings"
+		return []difference{{what: what, fix: func() error { return h.replaceTunnel(link, next) }}}, nil
 	}
 	h.tunnel = link.Attrs().Index
-	err = errors.Join(h.links.LinkSetAlias(link, h.cfg.Owner), h.links.LinkSetMTU(link, h.cfg.MTU))
-	if h.wireGuard == nil {
-		err = errors.Join(err, setOffload(!h.cfg.NoOffload))
+	differences := h.compareDevice(link, plan)
+	if h.wireGuard == nil || link.Attrs().Name != tunnelDevice {
+		return differences, nil
 	}
-	if err != nil {
-		return fmt.Errorf("configure %s: %w", tunnelDevice, err)
-	}
-	if err := h.addGate(h.tunnel); err != nil {
-		return err
-	}
-	withoutIPv6(tunnelDevice)
-	// When a WireGuard device comes up, the kernel changes this setting of the whole machine.
-	err = hostchange.Host.Track(func() error { return h.links.LinkSetUp(link) }, "/proc/sys/net/ipv4/conf/all/send_redirects")
-	if errors.Is(err, unix.EADDRINUSE) {
-		return h.portInUse()
-	}
-	return err
+	key, err := h.compareWireGuardKey() // first, because the device takes its port when it comes up
+	return append(key, differences...), err
 }
 
-// claimAddresses gives the machine its two addresses in the cluster network.
-//
-// They are local routes, and not addresses of a device. MPI, NCCL and other programs on the host's network use any device
-// that has an address, but our rules refuse their connections through the tunnel.
-func (h *Host) claimAddresses() (err error) {
-	own := wiring.HostAddress(h.cfg.Subnet)
-	for _, a := range []netip.Addr{own, h.cfg.Gateway} {
-		err = errors.Join(err, h.links.RouteReplace(&netlink.Route{Dst: single(a), LinkIndex: h.tunnel, Src: a.AsSlice(),
-			Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST, Protocol: routeProtocol}))
-	}
-	return err
+// vxlanSettings returns the settings that decide where a VXLAN device sends, and what it accepts.
+func vxlanSettings(v *netlink.Vxlan) [7]any {
+	return [...]any{v.VxlanId, v.Port, address(v.SrcAddr), address(v.Group), v.VtepDevIndex, v.TTL, v.Learning}
 }
 
 func (h *Host) portInUse() error {
@@ -117,73 +118,44 @@ func (h *Host) portInUse() error {
 		"start all agents with another --network_tunnel_port: %w", h.cfg.TunnelPort, errs.Conflict)
 }
 
-// tunnelDevice returns the device, which it replaces if it is of the other kind, or was made for other settings.
-func (h *Host) tunnelDevice(own netip.Addr) (netlink.Link, error) {
-	all, err := dump(h.links.LinkList)
-	if err != nil {
-		return nil, err
-	}
-	var found netlink.Link
-	for _, link := range all {
-		v, ok := link.(*netlink.Vxlan)
-		switch {
-		case link.Attrs().Name == tunnelDevice:
-			found = link
-		case ok && v.Port == int(h.cfg.TunnelPort): // the kernel would let two of VXLAN share the port, but our rules don't
-			return nil, h.portInUse()
-		}
-	}
-	if h.wireGuard != nil {
-		return h.wireGuardDevice(found, own)
-	}
-	want := &netlink.Vxlan{LinkAttrs: netlink.NewLinkAttrs(), VxlanId: tunnelID, Port: int(h.cfg.TunnelPort)}
-	want.SrcAddr = h.cfg.Machine.AsSlice()
-	want.Name = tunnelDevice
-	want.HardwareAddr = mac(macOfTunnel, own)
-	v, ok := found.(*netlink.Vxlan)
-	if ok && v.Port == want.Port && address(v.SrcAddr) == h.cfg.Machine && slices.Equal(v.HardwareAddr, want.HardwareAddr) {
-		return found, nil
-	}
-	return want, explain(h.replaceDevice(found, want), "create a VXLAN device", "vxlan")
-}
-
-// replaceDevice deletes the old tunnel, unless that is nil, and creates the next.
-func (h *Host) replaceDevice(old, next netlink.Link) error {
+// replaceTunnel deletes the old tunnel, unless that is nil, and creates the next.
+func (h *Host) replaceTunnel(old, next netlink.Link) error {
 	if old != nil {
-		if err := deleteTunnel(); err != nil {
+		if err := deleteTunnel(old); err != nil {
 			return err
 		}
 	}
 	if err := h.links.LinkAdd(next); err != nil {
-		return err
+		return explain(err, "create the tunnel", next.Type())
 	}
-	return h.links.LinkSetAlias(next, h.cfg.Owner) // at once, so that the owner removes it after a later error
+	// The owner comes at once, so that it removes the device after a later error. The device is down, so it has no IPv6 address yet.
+	_ = switchOn("ipv6/conf/" + tunnelDevice + "/disable_ipv6")
+	return errors.Join(h.links.LinkSetAlias(next, h.cfg.Owner), h.setOffload())
 }
 
 // deleteTunnel deletes the tunnel's device, after it has made sure that what leads there has a sink.
-func deleteTunnel() error {
-	link, err := netlink.LinkByName(tunnelDevice)
-	if err != nil {
-		return deleteDevice(tunnelDevice)
-	}
+func deleteTunnel(link netlink.Link) error {
 	all, err := dump(func() ([]netlink.Route, error) { return netlink.RouteList(link, netlink.FAMILY_V4) })
 	for _, r := range all {
 		if r.Gw == nil { // that of a peer has a gateway
 			err = errors.Join(err, netlink.RouteReplace(sink(prefix(r.Dst))))
 		}
 	}
-	return errors.Join(err, deleteDevice(tunnelDevice))
+	return errors.Join(err, ignoreMissing(netlink.LinkDel(link)))
 }
 
-// setOffload does what `ethtool -K mzvx tx on` or `off` does.
-func setOffload(on bool) error {
+// setOffload does what `ethtool -K mzvx tx on` or `off` does, if the tunnel is VXLAN.
+func (h *Host) setOffload() error {
+	if h.wireGuard != nil {
+		return nil
+	}
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
 	value := &struct{ command, on uint32 }{command: unix.ETHTOOL_STXCSUM}
-	if on {
+	if !h.cfg.NoOffload {
 		value.on = 1
 	}
 	request := &struct { // struct ifreq
@@ -195,62 +167,43 @@ func setOffload(on bool) error {
 	_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(request)))
 	runtime.KeepAlive(value)
 	if errno != 0 {
-		return errno
+		return fmt.Errorf("configure %s: %w", tunnelDevice, errno)
 	}
 	return nil
 }
 
-// peerEntries returns what leads to another agent: a route to its subnet, the MAC address of its end of the
-// tunnel, and the machine that has this MAC address.
-func (h *Host) peerEntries(subnet netip.Prefix, machine netip.Addr) (route *netlink.Route, neighbour, forwarding *netlink.Neigh) {
-	end := wiring.HostAddress(subnet)
-	route = &netlink.Route{Dst: ipNet(subnet), LinkIndex: h.tunnel, Gw: end.AsSlice(), Flags: int(netlink.FLAG_ONLINK),
-		Src: wiring.HostAddress(h.cfg.Subnet).AsSlice(), Protocol: routeProtocol}
-	neighbour = &netlink.Neigh{LinkIndex: h.tunnel, State: netlink.NUD_PERMANENT, IP: end.AsSlice(), HardwareAddr: mac(macOfTunnel, end)}
-	forwarding = &netlink.Neigh{LinkIndex: h.tunnel, State: netlink.NUD_PERMANENT, Family: unix.AF_BRIDGE, Flags: netlink.NTF_SELF,
-		IP: machine.AsSlice(), HardwareAddr: neighbour.HardwareAddr}
-	return route, neighbour, forwarding
+// vxlanPeers returns the peers that need a route, a neighbour and an FDB entry each. Those of WireGuard don't.
+func (h *Host) vxlanPeers() map[netip.Prefix]wiring.Peer {
+	if h.wireGuard != nil {
+		return nil
+	}
+	return h.peers
 }
 
+// changePeers applies changes to the plan's peers, and to the kernel.
 func (h *Host) changePeers(peers map[netip.Prefix]wiring.Peer) error {
+	for subnet, p := range peers {
+		h.peers[subnet] = p
+		if !p.Machine.IsValid() {
+			delete(h.peers, subnet)
+		}
+	}
 	if h.wireGuard != nil {
 		return h.wireGuard.change(peers, h.cfg.TunnelPort)
 	}
 	for subnet, p := range peers {
 		var err error
+		route, neighbour := h.peerRoute(subnet), h.peerNeighbour(subnet)
 		if p.Machine.IsValid() {
-			route, neighbour, forwarding := h.peerEntries(subnet, p.Machine)
-			err = errors.Join(h.links.NeighSet(forwarding), h.links.NeighSet(neighbour), h.links.RouteReplace(route))
+			err = errors.Join(h.links.NeighSet(h.fdbEntry(neighbour.HardwareAddr, p.Machine)), h.links.NeighSet(neighbour),
+				h.links.RouteReplace(route))
 		} else {
-			route, neighbour, forwarding := h.peerEntries(subnet, netip.IPv4Unspecified()) // stands for any machine
 			err = errors.Join(ignoreMissing(h.links.RouteDel(route)), ignoreMissing(h.links.NeighDel(neighbour)),
-				ignoreMissing(h.links.NeighDel(forwarding)))
+				ignoreMissing(h.links.NeighDel(h.fdbEntry(neighbour.HardwareAddr, netip.IPv4Unspecified()))))
 		}
 		if err != nil {
 			return fmt.Errorf("the route to subnet %s: %w", subnet, err)
 		}
 	}
 	return nil
-}
-
-// replacePeers adds the peers, and removes the entries of all others.
-func (h *Host) replacePeers(peers map[netip.Prefix]wiring.Peer) error {
-	if h.wireGuard != nil {
-		return h.wireGuard.load(peers, h.cfg.TunnelPort)
-	}
-	forwarding, err := dump(func() ([]netlink.Neigh, error) { return h.links.NeighList(h.tunnel, unix.AF_BRIDGE) })
-	if err != nil {
-		return err
-	}
-	gone := map[netip.Prefix]wiring.Peer{}
-	for _, entry := range forwarding { // this entry of a peer is added first and removed last
-		if len(entry.HardwareAddr) != 6 {
-			continue
-		}
-		subnet := netip.PrefixFrom(address(net.IP(entry.HardwareAddr[2:])), h.cfg.Subnet.Bits()).Masked()
-		if !peers[subnet].Machine.IsValid() {
-			gone[subnet] = wiring.Peer{}
-		}
-	}
-	return errors.Join(h.changePeers(gone), h.changePeers(peers))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/vishvananda/netlink"
@@ -21,11 +22,69 @@ const taskDevice = "eth0"
 // dockerResolver is the address of the name server in Docker's containers, which many configurations of nginx and HAProxy name.
 var dockerResolver = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 
-// Attach gives the network namespace at path a device with this address, and a default route. After an error,
-// the caller must call Detach.
+// task is the plan of a task's veth pair. What is inside the task's namespace belongs to the task once the pair exists: a VPN client or
+// a CNI plugin may change it.
+type task struct {
+	namespace string // its path
+	mtu       int    // that of both ends; it outlasts a change of Config.MTU
+	index     int    // of the host's end, as last seen; 0 if there was none
+}
+
+// Adopt adds a task of an earlier agent to the plan. Call it before Load.
+func (h *Host) Adopt(path string, a netip.Addr) {
+	t := &task{namespace: path, mtu: h.cfg.MTU}
+	h.tasks[a] = t
+	_ = setns.Network(path, func() error { // the task may have ended
+		eth, err := netlink.LinkByName(taskDevice)
+		if err == nil {
+			t.mtu = eth.Attrs().MTU
+		}
+		return err
+	})
+}
+
+// Forget removes a task from the plan. Call it before Detach, or Repair would create the task's device again.
+func (h *Host) Forget(a netip.Addr) { delete(h.tasks, a) }
+
+// compareTasks compares the host's ends of the veth pairs, and notes their indexes.
+func (h *Host) compareTasks() (all []difference, _ error) {
+	links, err := dump(h.links.LinkList)
+	if err != nil {
+		return nil, err
+	}
+	for a, t := range h.tasks {
+		plan := device{name: wiring.Device(a), mtu: t.mtu, mac: mac(macOfHostEnd, a), ofTask: true}
+		link := findDevice(links, plan.name, func(l *netlink.LinkAttrs) bool {
+			return l.Index == t.index || l.ParentIndex != 0 && l.NetNsID >= 0 && slices.Equal(l.HardwareAddr, plan.mac)
+		})
+		t.index = 0
+		switch {
+		case link != nil:
+			t.index = link.Attrs().Index
+			all = append(all, h.compareDevice(link, plan)...)
+		case isNamespace(t.namespace): // otherwise the task has ended, as in a reboot
+			all = append(all, difference{"the device " + plan.name + " is missing", func() error { return h.createPair(a, t) }, true})
+		}
+	}
+	return all, nil
+}
+
+func isNamespace(path string) bool {
+	var fs unix.Statfs_t
+	return unix.Statfs(path, &fs) == nil && fs.Type == unix.NSFS_MAGIC
+}
+
+// Attach gives the network namespace at path a device with this address, and a default route, and adds it to the plan. After an error,
+// the caller must call Forget and Detach.
 //
 // Errors: errs.Unsupported, errs.Forbidden.
 func (h *Host) Attach(path string, a netip.Addr) error {
+	h.tasks[a] = &task{namespace: path, mtu: h.cfg.MTU}
+	return h.createPair(a, h.tasks[a])
+}
+
+func (h *Host) createPair(a netip.Addr, t *task) error {
+	path := t.namespace
 	ns, err := netns.GetFromPath(path)
 	if err != nil {
 		return fmt.Errorf("open the network namespace %s: %w", path, err)
@@ -33,7 +92,7 @@ func (h *Host) Attach(path string, a netip.Addr) error {
 	defer ns.Close()
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = wiring.Device(a)
-	attrs.MTU = h.cfg.MTU
+	attrs.MTU = t.mtu
 	attrs.HardwareAddr = mac(macOfHostEnd, a)
 	attrs.NumTxQueues, attrs.NumRxQueues = 1, 1 // the kernel would create one for each CPU, and then remove all but one
 	veth := netlink.NewVeth(attrs)
@@ -46,14 +105,12 @@ func (h *Host) Attach(path string, a netip.Addr) error {
 	if err := h.addGate(veth.Index); err != nil {
 		return err
 	}
-	withoutIPv6(attrs.Name)
-	_ = switchOn("ipv4/conf/" + attrs.Name + "/rp_filter") // stops false sources while the table is missing
-	// Both ends know each other. With ARP, a task could fill the machine's table of neighbours.
-	err = errors.Join(h.links.LinkSetARPOff(veth), h.links.LinkSetUp(veth),
-		h.links.NeighAdd(&netlink.Neigh{LinkIndex: veth.Index, IP: a.AsSlice(), HardwareAddr: veth.PeerHardwareAddr,
-			State: netlink.NUD_PERMANENT}),
-		h.links.RouteReplace(&netlink.Route{LinkIndex: veth.Index, Dst: single(a), Scope: netlink.SCOPE_LINK,
-			Src: h.cfg.Gateway.AsSlice(), Protocol: routeProtocol}))
+	t.index = veth.Index
+	for _, d := range settingsOf(attrs.Name) {
+		err = errors.Join(err, d.fix())
+	}
+	err = errors.Join(err, h.links.LinkSetARPOff(veth), h.links.LinkSetUp(veth),
+		h.links.NeighAdd(taskNeighbour(a, t.index)), h.links.RouteReplace(h.taskRoute(a, t.index)))
 	if err != nil {
 		return fmt.Errorf("configure %s: %w", attrs.Name, err)
 	}
@@ -86,21 +143,6 @@ func (h *Host) configureInside(ns netns.NsHandle, a netip.Addr) error {
 		inside.RouteAdd(&netlink.Route{LinkIndex: index, Dst: ipNet(h.cfg.Range), Gw: gateway, Flags: int(netlink.FLAG_ONLINK)}),
 		inside.RouteAdd(&netlink.Route{LinkIndex: index, Gw: gateway, Flags: int(netlink.FLAG_ONLINK), Priority: 100}))
 }
-
-// reroute restores the routes to local tasks. The kernel deletes them with the tunnel, which has their source address.
-func (h *Host) reroute() error {
-	return eachTask(func(a netip.Addr, index int) error {
-		err := h.links.RouteReplace(&netlink.Route{LinkIndex: index, Dst: single(a), Scope: netlink.SCOPE_LINK,
-			Src: h.cfg.Gateway.AsSlice(), Protocol: routeProtocol})
-		if errors.Is(err, unix.ENETDOWN) {
-			return nil
-		}
-		return ignoreMissing(err)
-	})
-}
-
-// withoutIPv6 saves the kernel the work of giving a device an IPv6 address. The table drops IPv6 anyway.
-func withoutIPv6(device string) { _ = switchOn("ipv6/conf/" + device + "/disable_ipv6") }
 
 // Detach deletes the veth pair of the task with this address, if it exists. It waits for the kernel for some
 // 30 ms, and may run concurrently with anything else.

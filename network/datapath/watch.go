@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"os"
 	"sync/atomic"
 	"syscall"
@@ -16,7 +17,7 @@ type watch struct {
 	file     *os.File
 	changed  chan<- struct{}   // gets a value after any such change
 	concerns func([]byte) bool // reports whether notifications are about the cluster network
-	damaged  atomic.Bool       // a change may have concerned it
+	noticed  atomic.Bool       // a change may have concerned it
 	done     chan struct{}
 }
 
@@ -66,6 +67,60 @@ func watchForwarding(changed chan<- struct{}) (*watch, error) {
 	})
 }
 
+// announcements is a socket on which the kernel announces changes of devices, addresses, routes, rules, neighbours and traffic
+// filters. Nothing waits for it, so it wakes nobody. What it says does not matter, because any change leads to the same comparison.
+type announcements struct{ fd int }
+
+func openAnnouncements() (*announcements, error) {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_ROUTE)
+	if err != nil {
+		return nil, os.NewSyscallError("socket", err)
+	}
+	// The filter drops the work of ARP, which never rests. Those messages are about neighbours, have no sender, and are not of an FDB.
+	const typeOffset, senderOffset, familyOffset = 4, 12, 16
+	ofType := func(kind uint16) uint32 {
+		return uint32(binary.BigEndian.Uint16(binary.NativeEndian.AppendUint16(nil, kind)))
+	}
+	program := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_H | unix.BPF_ABS, K: typeOffset},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: ofType(unix.RTM_NEWNEIGH), Jt: 1},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: ofType(unix.RTM_DELNEIGH), Jf: 5},
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: senderOffset},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: 0, Jf: 3},
+		{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: familyOffset},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.AF_BRIDGE, Jt: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: 0},
+		{Code: unix.BPF_RET | unix.BPF_K, K: ^uint32(0)},
+	}
+	const groups = unix.RTMGRP_LINK | unix.RTMGRP_NEIGH | unix.RTMGRP_TC | unix.RTMGRP_IPV4_IFADDR | unix.RTMGRP_IPV4_ROUTE |
+		unix.RTMGRP_IPV4_RULE | 1<<(unix.RTNLGRP_IPV4_NETCONF-1)
+	err = errors.Join(
+		unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]}),
+		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, 0), // the smallest: one message is enough
+		unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: groups}))
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("watch the machine's routes: %w", err), unix.Close(fd))
+	}
+	return &announcements{fd}, nil
+}
+
+// isReadable reports whether there was an announcement since the last drain.
+func (a *announcements) isReadable() bool {
+	ready, err := unix.Poll([]unix.PollFd{{Fd: int32(a.fd), Events: unix.POLLIN}}, 0)
+	return ready > 0 || err != nil
+}
+
+func (a *announcements) drain() {
+	const most = 64 // far more than the socket holds; another program may never stop
+	for range most {
+		if _, err := unix.Read(a.fd, make([]byte, 1)); errors.Is(err, unix.EAGAIN) {
+			return
+		}
+	}
+}
+
+func (a *announcements) close() error { return unix.Close(a.fd) }
+
 // startWatch takes over a netlink socket, and reads the notifications that pass a filter.
 func startWatch(fd int, concerns func([]byte) bool, changed chan<- struct{}, program []unix.SockFilter) (*watch, error) {
 	w := &watch{file: os.NewFile(uintptr(fd), "netlink"), changed: changed, concerns: concerns, done: make(chan struct{})}
@@ -86,7 +141,7 @@ func (w *watch) run() {
 			return
 		}
 		if err != nil || w.concerns(buffer[:n]) { // an error means that notifications were lost
-			w.damaged.Store(true)
+			w.noticed.Store(true)
 		}
 		select {
 		case w.changed <- struct{}{}:

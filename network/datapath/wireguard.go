@@ -56,7 +56,7 @@ var errNoWireGuard = fmt.Errorf("%s: %s: %w", routes.NoWireGuard, routes.Install
 // wireGuard configures the peers of the device.
 type wireGuard struct {
 	client *wgctrl.Client
-	peers  map[netip.Prefix]wiring.Peer // those that the device has, once load has succeeded; each has a key of its own
+	peers  map[netip.Prefix]wiring.Peer // those that the device has, once Load has succeeded; each has a key of its own
 	added  []netip.Prefix               // the peers that TakeNewPeers has not returned yet
 }
 
@@ -71,59 +71,62 @@ func openWireGuard() (*wireGuard, error) {
 	return &wireGuard{client: client}, nil
 }
 
-// wireGuardDevice returns the device with its key and port. It replaces found, which may be nil, unless that is
-// WireGuard and was made for this subnet.
-func (h *Host) wireGuardDevice(found netlink.Link, own netip.Addr) (netlink.Link, error) {
-	link, fits := found.(*netlink.Wireguard)
-	if fits {
-		routes, err := h.routes()
-		if err != nil {
-			return nil, err
+// compareWireGuardKey compares the device's own key, its port and its firewall mark.
+func (h *Host) compareWireGuardKey() ([]difference, error) {
+	have, err := h.wireGuard.client.Device(tunnelDevice)
+	if err != nil {
+		return nil, fmt.Errorf("read the settings of WireGuard: %w", err)
+	}
+	port, mark := int(h.cfg.TunnelPort), 0
+	if have.PublicKey == h.cfg.Key.key.PublicKey() && have.ListenPort == port && have.FirewallMark == mark {
+		return nil, nil
+	}
+	return []difference{{what: "WireGuard has another key, port or firewall mark", fix: func() error {
+		err := h.wireGuard.client.ConfigureDevice(tunnelDevice, wgtypes.Config{PrivateKey: &h.cfg.Key.key, ListenPort: &port, FirewallMark: &mark})
+		if errors.Is(err, unix.EADDRINUSE) {
+			return h.portInUse()
 		}
-		fits = slices.ContainsFunc(routes, func(r netlink.Route) bool {
-			return r.Type == unix.RTN_LOCAL && r.LinkIndex == link.Index && prefix(r.Dst).Addr() == own
-		})
-	}
-	if !fits {
-		link = &netlink.Wireguard{LinkAttrs: netlink.NewLinkAttrs()}
-		link.Name = tunnelDevice
-		if err := h.replaceDevice(found, link); err != nil {
-			return nil, explain(err, "create a WireGuard device", "wireguard")
-		}
-	}
-	// The kernel ignores values that it has already, so sessions go on.
-	port := int(h.cfg.TunnelPort)
-	err := h.wireGuard.client.ConfigureDevice(tunnelDevice, wgtypes.Config{PrivateKey: &h.cfg.Key.key, ListenPort: &port})
-	if errors.Is(err, unix.EADDRINUSE) {
-		return nil, h.portInUse()
-	}
-	return link, explain(err, "give WireGuard its key", "wireguard")
+		return explain(err, "give WireGuard its key", "wireguard")
+	}}}, nil
 }
 
-// load makes the device's peers equal to the given ones. It leaves those alone that are right, with their sessions.
-func (w *wireGuard) load(peers map[netip.Prefix]wiring.Peer, port uint16) error {
+// compareWireGuard compares the device's peers. The fix leaves those alone that are right, with their sessions.
+//
+// WireGuard sends to the address from which a peer has last sent, so another endpoint is wrong only if the peer is unreachable.
+func (h *Host) compareWireGuard(isUnreachable func(netip.Addr) bool) ([]difference, error) {
+	w, port := h.wireGuard, h.cfg.TunnelPort
 	device, err := w.client.Device(tunnelDevice)
 	if err != nil {
-		return fmt.Errorf("list the peers of WireGuard: %w", err)
+		return nil, fmt.Errorf("list the peers of WireGuard: %w", err)
 	}
-	w.peers = make(map[netip.Prefix]wiring.Peer, len(peers))
+	w.peers = make(map[netip.Prefix]wiring.Peer, len(h.peers))
 	var strangers []routes.Key
 	for _, p := range device.Peers {
 		var subnet netip.Prefix
 		if len(p.AllowedIPs) == 1 {
 			subnet = prefix(&p.AllowedIPs[0])
 		}
-		have := wiring.Peer{Key: routes.Key(p.PublicKey)}
-		if p.Endpoint != nil && p.Endpoint.Port == int(port) {
-			have.Machine = address(p.Endpoint.IP)
+		want := h.peers[subnet]
+		if !want.Key.IsValid() || want.Key != routes.Key(p.PublicKey) || p.PresharedKey != (wgtypes.Key{}) {
+			strangers = append(strangers, routes.Key(p.PublicKey))
+			continue
 		}
-		if have.Key.IsValid() && have.Key == peers[subnet].Key {
-			w.peers[subnet] = have
-		} else {
-			strangers = append(strangers, have.Key)
+		isAtMachine := p.Endpoint != nil && p.Endpoint.Port == int(port) && address(p.Endpoint.IP) == want.Machine
+		if !isAtMachine && isUnreachable(want.Machine) {
+			want.Machine = netip.Addr{}
+		}
+		w.peers[subnet] = want
+	}
+	wrong := len(strangers)
+	for subnet, p := range h.peers {
+		if p.Key.IsValid() && p != w.peers[subnet] {
+			wrong++
 		}
 	}
-	return w.write(strangers, peers, port)
+	if wrong == 0 {
+		return nil, nil
+	}
+	return []difference{{what: "the peers of WireGuard have changed", fix: func() error { return w.write(strangers, h.peers, port) }}}, nil
 }
 
 // change applies changes to the peers. One without a key gets no traffic.
@@ -205,7 +208,7 @@ func CloseClearTunnel() error {
 		return nil
 	}
 	if _, clear := link.(*netlink.Vxlan); clear {
-		err = deleteTunnel()
+		err = deleteTunnel(link)
 	}
 	return err
 }

@@ -50,6 +50,7 @@ var allFaults = []fault{
 			"add rule inet reset_users in ip saddr " + w.Client.IP + " meta l4proto tcp reject with tcp reset'")
 		return func() { h.Sh("nft delete table inet reset_users") }
 	}},
+	{checker.MachineFails, "another program damages the network of %s", damageNetwork},
 	{checker.MachineFails, "%s loses power", func(_ *world, h *netns.Host) func() {
 		h.PowerOff()
 		return h.PowerOn
