@@ -51,7 +51,7 @@ var MasterPaths = map[string]Path{
 	"/login/agent": {Area: Public}, // the handler requires a login
 	"/join":        {Area: Public}, // the handler requires a join token
 	"/renew":       {Area: Public}, // the handler requires a certificate
-	"/trust":       {Area: Public}, // the handler requires a certificate
+	"/trust":       {Area: Public}, // the handler requires a certificate, or the key of an expired one
 
 	"":                {Area: Public}, // the web page, whose files hold nothing of the cluster
 	"/assets":         {Area: Public},

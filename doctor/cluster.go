@@ -101,7 +101,7 @@ func (j *judge) ports(c *Cluster) {
 			return slices.ContainsFunc(paths, func(p Path) bool { return slices.Contains(r, p.Reach) })
 		}
 		switch {
-		case d.Addr == "", j.lacksAddress(d): // another finding names the cause
+		case d.Addr == "", d.Expired, j.lacksAddress(d): // another finding names the cause
 			continue
 		case d.Error == "":
 			answering[d.Role]++
@@ -248,6 +248,10 @@ func (j *judge) agents(c *Cluster) {
 			continue
 		}
 		total++
+		if d.Expired {
+			j.add(Failure, "cert.expired", d.Name, "", "the agent runs, but can't connect, because its certificate has expired")
+			continue
+		}
 		if d.Absent != "" {
 			j.add(Failure, "agent.absent", d.Name, "", "the agent is %s", d.Absent)
 			continue

@@ -269,6 +269,7 @@ type Daemon struct {
 	Addr string `json:"addr,omitempty"` // "host:port"; empty for an agent that is not registered
 
 	Absent     string   `json:"absent,omitempty"`     // an agent's state, if it is not connected to the leader
+	Expired    bool     `json:"expired,omitempty"`    // the agent runs, but can't connect because its certificate has expired
 	Conditions []string `json:"conditions,omitempty"` // the messages of a sick agent
 	NoAddress  bool     `json:"no_address,omitempty"` // one of them is that its machine lacks the address in Addr
 	Error      string   `json:"error,omitempty"`      // why it did not answer the client

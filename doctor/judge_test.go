@@ -222,6 +222,10 @@ var cases = []struct {
 		w.silence(w.a2, NoConnect)
 		w.a2.Absent = "disconnected"
 	}, "failure daemon.down a2; failure agent.absent a2"},
+	{"an agent with an expired certificate", func(w *world) {
+		w.silence(w.a2, NoConnect)
+		w.a2.Absent, w.a2.Expired = "disconnected", true
+	}, "failure cert.expired a2"},
 	{"a black hole for large packets", func(w *world) { w.cut("a2", w.m2, SmallsOnly) }, "failure mtu.path a2"},
 	{"a blocked tunnel", func(w *world) { w.Cluster.Tunnels[1].Largest = 0 }, "failure tunnel.blocked a2"},
 	{"a firewall stops tasks", func(w *world) {

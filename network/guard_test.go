@@ -90,6 +90,8 @@ func TestForgeries(t *testing.T) {
 			l := newLab(t, 2, unowned)
 			h1, h2 := l.hosts[0], l.hosts[1]
 			c := cast{l, h1.task("friend", "ann", "a"), h2.task("victim", "ann", "a"), h1.task("attacker", "bob", "a")}
+			h1.kill() // or they would switch the path filters on again
+			h2.kill()
 			h2.sh("ip addr add 192.0.2.22/24 dev eth0; %s", withoutPathFilters)
 			h1.sh(withoutPathFilters)
 			l.outsider.sh("ip route add 10.42.2.0/24 via 192.0.2.2")

@@ -122,6 +122,7 @@ func TestRawPackets(t *testing.T) {
 	l := newLab(t, 1)
 	h := l.hosts[0]
 	friend, victim, attacker := h.task("friend", "ann", "a"), h.task("victim", "ann", "a"), h.task("attacker", "bob", "a")
+	h.kill() // or it would switch the path filters on again
 	h.sh(withoutPathFilters)
 	h.serve(80)
 

@@ -125,7 +125,7 @@ func startMaster(t *testing.T, m *enroll.Machine, log *fakeLog) *server {
 			http.Redirect(w, r, "//"+leader+"/trust", http.StatusTemporaryRedirect)
 			return
 		}
-		g.Report(w, r)
+		g.Report(w, r, nil)
 	})
 	h := &http.Server{Handler: mux, ConnContext: channel.ConnContext}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -42,10 +42,15 @@ const maxReportBytes = 1 << 10
 
 // Report serves POST /trust on the leader. The calling machine reports which root signed its
 // certificate and the newest root that it trusts. The leader records both in order to advance a
-// rotation, and responds with the current root certificates, token keys and revocations.
-func (g *Registrar) Report(w http.ResponseWriter, r *http.Request) {
+// rotation, and responds with the current root certificates, token keys and revocations. The report of an agent
+// whose certificate has expired only leads to a call of expired.
+func (g *Registrar) Report(w http.ResponseWriter, r *http.Request, expired ExpiredFunc) {
 	var req TrustRequest
 	if !decode(w, r, &req) {
+		return
+	}
+	if req.Expired != nil {
+		g.noteExpired(w, req.Expired, expired)
 		return
 	}
 	report := req.Report

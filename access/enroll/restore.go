@@ -19,6 +19,8 @@ type TrustRequest struct {
 	authority.Report
 	// Receipts has revocations that the masters have forgotten in a restore, by machine ID.
 	Receipts map[string][]byte `json:"receipts,omitempty"`
+	// Expired replaces the other fields, and the client certificate, if the agent's certificate has expired.
+	Expired *authority.Voucher `json:"expired,omitempty"`
 }
 
 // maxReceipts is how many receipts fit into one request.

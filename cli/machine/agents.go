@@ -37,7 +37,8 @@ Its tasks may still run, and reappear when the agent returns. After another mast
 the leader, agents are RECONNECTING until they have reregistered.
 
 A sick agent shows what is wrong, such as DISK_FULL or CONTAINERD_DOWN. It gets no new tasks
-until the problem is fixed. SHUTTING_DOWN means that it stops its tasks for a reboot or a poweroff.`,
+until the problem is fixed. SHUTTING_DOWN means that it stops its tasks for a reboot or a poweroff.
+CERTIFICATE_EXPIRED means that it runs, but must join again with a new token.`,
 		Example: `  mezzo agents
   mezzo agents deactivate host1
   mezzo agents rm host3`,
@@ -80,7 +81,7 @@ func agentsTable(d cmdutil.Deps, op *cmdutil.Operator, agents []views.Agent) err
 	w := output.NewTable(d.Stdout, columns("CORES", "HELD", agentColumns...)...)
 	for _, a := range agents {
 		switch {
-		case a.State == views.AgentUnreachable:
+		case a.State == views.AgentUnreachable && len(a.Conditions) == 0:
 			w.Row(columns("", "", a.Host, "", "UNREACHABLE for "+readable.Age(d.Now(), a.Since), "", "", "", "", "", "", "", a.ID)...)
 		case !a.IsRegistered():
 			w.Row(columns("", "", a.Host, "", output.AgentState(&a), "", "", "", "", "", "", "", a.ID)...)

@@ -206,6 +206,14 @@ func TestJoin(t *testing.T) {
 	id := func() authority.Machine { return identityOf(t, m.dir+"/agent/identity") }
 	before := id()
 	m.changes(m.join(first.addr, token, withSettings("agent.hostname=new")), "saved the agent's certificate")
+	signer, err := enroll.Open(t.Context(), enroll.Config{Dir: first.dir + "/master/identity"})
+	if err == nil { // makes the agent's certificate an expired one
+		err = signer.CertifyAgent(enroll.Config{Dir: m.dir + "/agent/identity", Names: []string{"new"}}, time.Now().AddDate(0, 0, -100))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.changes(m.join(first.addr, token, setup.Options{}), "saved the agent's certificate")
 	if id() != before {
 		t.Errorf("%v has become %v", before, id())
 	}

@@ -188,10 +188,15 @@ func (s *survey) addMasters() {
 }
 
 func (s *survey) addAgents() {
+	expired := map[string]bool{}
+	for _, a := range s.Agents.GetExpiredAgents() {
+		expired[a.GetAgentId().GetValue()] = true
+	}
 	for _, a := range s.Agents.GetAgents() {
 		info := a.GetAgentInfo()
 		t := &Target{Daemon: doctor.Daemon{Role: doctor.Agent, Name: info.GetHostname()}, HTTP: s.AgentHTTP(a), id: info.GetId().GetValue()}
 		_, t.Addr, _ = strings.Cut(a.GetPid(), "@")
+		t.Expired = expired[t.id]
 		for _, c := range a.GetConditions() {
 			t.Conditions = append(t.Conditions, c.GetMessage())
 			t.NoAddress = t.NoAddress || c.GetType() == condition.AddressMissing
@@ -202,14 +207,19 @@ func (s *survey) addAgents() {
 		}
 		s.targets = append(s.targets, t)
 	}
-	absent := func(name, state string) {
-		s.targets = append(s.targets, &Target{Daemon: doctor.Daemon{Role: doctor.Agent, Name: name, Absent: state}})
+	absent := func(id, name, state string) {
+		s.targets = append(s.targets, &Target{Daemon: doctor.Daemon{Role: doctor.Agent, Name: name, Absent: state, Expired: expired[id]}})
+	}
+	for _, a := range s.Agents.GetExpiredAgents() {
+		if a.AgentId == nil { // the masters have forgotten it
+			absent("", a.GetHostname(), "unreachable")
+		}
 	}
 	for _, a := range s.Agents.GetRecoveredAgents() {
-		absent(a.GetHostname(), "not yet registered with the new leader")
+		absent(a.GetId().GetValue(), a.GetHostname(), "not yet registered with the new leader")
 	}
 	for _, a := range s.Agents.GetUnreachableAgents() {
-		absent(cmp.Or(a.GetHostname(), a.GetAgentId().GetValue()), "unreachable")
+		absent(a.GetAgentId().GetValue(), cmp.Or(a.GetHostname(), a.GetAgentId().GetValue()), "unreachable")
 	}
 }
 

@@ -56,6 +56,8 @@ type Core struct {
 	agents      agentTable
 	connections map[ConnID]*agent
 	addresses   map[string]map[ids.AgentID]bool
+	// expired has the machines whose agents run with an expired certificate, by their IDs. It is not saved.
+	expired map[string]expiredReport
 	// whitelist has the hosts whose agents are offered; nil means all hosts.
 	whitelist roster.Whitelist
 

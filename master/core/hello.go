@@ -294,6 +294,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	}
 	a.Registered = c.roster.Register(c.now, a.ID, info)
 	c.roster.Bind(a.ID, h.machine) // From now on, no other machine can reregister this agent.
+	delete(c.expired, h.machine)
 	c.roster.Locate(a.ID, h.ip, h.GetGeneration())
 	c.roster.SetAttestation(a.ID, h.attestation)
 	a.unconfirmed = "" // the Hello shows which operations the agent has applied

@@ -36,6 +36,9 @@ func (c *Core) restorePresence() *presence.Tracker {
 func (c *Core) tickPresence(backlog time.Duration) {
 	due := c.presence.Tick(c.now, backlog)
 	c.followPresence()
+	if due {
+		c.forgetExpiredReports()
+	}
 	if due && c.judged {
 		c.judged = false
 		c.emit(AgentsJudged{})

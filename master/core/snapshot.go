@@ -31,6 +31,7 @@ type Snapshot struct {
 	Unreachable []roster.Agent                  // in the order in which they became unreachable
 	Recovered   []*v1.AgentInfo                 // agents of an earlier master that have not reregistered
 	Suspects    []SuspectAgent                  // those of Agents and Recovered that are silent
+	Expired     []ExpiredAgent                  // sorted by machine
 	Gone        []ids.AgentID                   // the last maxGoneShown agents that were marked as gone, the oldest first
 	Executors   []*workload.Executor            // the executors on all registered agents
 	Operations  []*operation.Operation          // the operations that are pending or not acknowledged
@@ -79,6 +80,7 @@ func (c *Core) Snapshot() *Unsorted {
 		Agents:      make([]Agent, 0, len(c.agents)),
 		Unreachable: c.unreachableAgents(),
 		Suspects:    c.suspects(),
+		Expired:     c.expiredAgents(),
 		Gone:        c.roster.LatestGone(maxGoneShown),
 		Operations:  c.operations.All(),
 		Quotas:      c.quotaViews(),

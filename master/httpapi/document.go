@@ -134,6 +134,13 @@ func absentAgents(s *core.Snapshot) *master.Response_GetAgents {
 			CutOff: trueOrNil(a.CutOff),
 		})
 	}
+	for _, a := range s.Expired {
+		shown := &master.Response_GetAgents_ExpiredAgent{Hostname: &a.Host}
+		if a.ID != "" {
+			shown.AgentId = a.ID.Proto()
+		}
+		rest.ExpiredAgents = append(rest.ExpiredAgents, shown)
+	}
 	for _, id := range s.Gone {
 		rest.GoneAgents = append(rest.GoneAgents, id.Proto())
 	}

@@ -6,13 +6,16 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/access/enroll"
+	"mezzo/access/guard"
 	"mezzo/api/limits/intake"
 	"mezzo/api/limits/ledger"
 	"mezzo/api/mezzo/discovery"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/tenantfs/files"
+	"mezzo/master/core"
 )
 
 // routes returns the handlers of the API, by path. All paths are also served below /master, and
@@ -85,7 +88,7 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		"/cluster":  e.cluster,
 		"/join":     s.registrarHandler((*enroll.Registrar).Join),
 		"/renew":    s.registrarHandler((*enroll.Registrar).Renew),
-		"/trust":    s.registrarHandler((*enroll.Registrar).Report),
+		"/trust":    s.registrarHandler(s.report),
 	}
 }
 
@@ -195,6 +198,14 @@ func (s *Server) registrarHandler(answer func(*enroll.Registrar, http.ResponseWr
 		}
 		answer(s.deps.Registrar, w, r)
 	}
+}
+
+// report serves POST /trust.
+func (s *Server) report(g *enroll.Registrar, w http.ResponseWriter, r *http.Request) {
+	g.Report(w, r, func(machine, host string, at time.Time) error {
+		_, err := s.deps.Loop().Ask(guard.Account(r.Context()), core.CertificateExpired{Machine: machine, Host: host, At: at})
+		return err
+	})
 }
 
 // help serves GET /help: the list of all paths.

@@ -183,6 +183,18 @@ func (r *Roster) indexSuspect(id ids.AgentID, a *Agent) {
 	}
 }
 
+// ByMachine returns the agent of each machine. Of several, it returns the one whose state is the newest, unless that is gone.
+func (r *Roster) ByMachine() map[string]ids.AgentID {
+	all := map[string]ids.AgentID{}
+	for _, id := range slices.Sorted(maps.Keys(r.agents)) {
+		a := r.agents[id]
+		if other := r.agents[all[a.Machine]]; a.State != Gone && (other == nil || a.Since.After(other.Since)) {
+			all[a.Machine] = id
+		}
+	}
+	return all
+}
+
 // Suspects returns the agents that are suspect or lost, sorted by ID.
 func (r *Roster) Suspects() []ids.AgentID { return slices.Sorted(maps.Keys(r.suspects)) }
 

@@ -9,6 +9,7 @@ import (
 )
 
 // shut_down HOST   its agent stops all tasks, and falls silent after their last updates
+// expire HOST      its agent, which is silent, turns out to run with an expired certificate
 // boot HOST        it returns
 func init() {
 	addVerbs(map[string]verb{
@@ -25,8 +26,14 @@ func init() {
 			m.shutDown = true
 			w.setLost(m, true)
 		},
+		"expire": func(w *world, args []string) {
+			m := w.machine(args[0])
+			m.expired = true
+			w.setLost(m, true)
+		},
 		"boot": func(w *world, args []string) {
 			m := w.machine(args[0])
+			m.expired = false
 			m.shutDown, m.foreign = false, nil
 			w.setLost(m, false)
 		},

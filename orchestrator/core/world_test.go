@@ -111,6 +111,7 @@ type machine struct {
 	lost, draining bool
 	gone           bool   // it is lost, and an operator has removed it
 	formerID       string // the master still calls this ID and its tasks unreachable
+	expired        bool   // it runs with an expired certificate
 	shutDown       bool   // it has reported a shutdown of its machine, and has not returned
 	drainStart     time.Time
 	jobDeadline    time.Duration // of its drain
@@ -270,6 +271,9 @@ func (w *world) agentList() *master.Response_GetAgents {
 		if m.gone {
 			list.GoneAgents = append(list.GoneAgents, id)
 			continue
+		}
+		if m.expired {
+			list.ExpiredAgents = append(list.ExpiredAgents, &master.Response_GetAgents_ExpiredAgent{AgentId: id, Hostname: &m.host})
 		}
 		if m.verdict != state.Present {
 			list.SuspectAgents = append(list.SuspectAgents, &master.Response_GetAgents_SuspectAgent{

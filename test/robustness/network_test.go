@@ -11,7 +11,7 @@ import (
 func damageNetwork(w *world, h *netns.Host) (end func()) {
 	const describe = `for d in $(ls /proc/sys/net/ipv4/conf | grep ^mz); do
 		echo $d $(ip -o link show $d | grep -o ',UP\|mtu [0-9]*') $(ip route show dev $d | wc -l | tr 1-9 + | cut -c1) \
-			$(ip neigh show nud permanent dev $d | wc -l | tr 1-9 + | cut -c1); done 2>/dev/null`
+			$(ip neigh show nud permanent dev $d | grep -c 02:02:); done 2>/dev/null` // the tunnel's neighbours come and go
 	list := func() map[string]string {
 		devices := map[string]string{}
 		for line := range strings.Lines(h.Sh(describe)) {
@@ -27,7 +27,7 @@ func damageNetwork(w *world, h *netns.Host) (end func()) {
 	return func() {
 		w.Until("the agent has repaired the network", func() bool {
 			for name, state := range list() {
-				if wasComplete := strings.HasSuffix(before[name], "+ +\n"); wasComplete && state != before[name] {
+				if wasComplete := strings.Contains(before[name], "+"); wasComplete && state != before[name] {
 					return false
 				}
 			}

@@ -28,6 +28,8 @@ type agent struct {
 	round uint64         // the Catalog.round of the Update that saw it last
 	heard bool           // it has been registered with this leader
 	lost  bool           // as in api.Agent
+	// expired is when its certificate expired, if that keeps it from connecting. Otherwise it is zero.
+	expired time.Time
 
 	// parts splits its resources by the role that they are reserved for. The first has the unreserved ones.
 	parts   []api.Reservation
@@ -82,6 +84,10 @@ func (c *Catalog) updateAgents(s *core.Snapshot) {
 	c.lostHosts = nil
 	c.idle = nil
 	c.agentStates, c.capacity = map[string]int{}, map[string]api.Amounts{}
+	c.expired = map[ids.AgentID]time.Time{}
+	for _, e := range s.Expired {
+		c.expired[cmp.Or(e.ID, ids.AgentID(e.Machine))] = e.At
+	}
 	for i := range s.Agents {
 		c.updateAgent(&s.Agents[i], stateOfAgent(&s.Agents[i]))
 	}
@@ -92,6 +98,11 @@ func (c *Catalog) updateAgents(s *core.Snapshot) {
 	}
 	for _, info := range s.Recovered {
 		away(info, "", time.Time{}, api.AgentReconnecting)
+	}
+	for _, e := range s.Expired {
+		if e.ID == "" { // the masters have forgotten the agent, so its row has the machine's ID
+			away(&v1.AgentInfo{Id: ids.AgentID(e.Machine).Proto(), Hostname: &e.Host}, "", e.At, api.AgentUnreachable)
+		}
 	}
 	if len(s.Unreachable) > 0 {
 		type address struct {
@@ -134,7 +145,7 @@ func (c *Catalog) updateAgent(src *core.Agent, state api.AgentState) {
 		a = &agent{}
 		c.agentByID[src.ID] = a
 	}
-	a.lost = state == api.AgentUnreachable
+	a.lost, a.expired = state == api.AgentUnreachable, c.expired[src.ID]
 	a.heard = a.heard || state != api.AgentReconnecting && state != api.AgentUnreachable
 	if a.state == "" || a.src.Info != src.Info {
 		host := readable.Cut(cmp.Or(src.Info.GetHostname(), string(src.ID)), maxName)
@@ -174,6 +185,12 @@ func (c *Catalog) updateAgent(src *core.Agent, state api.AgentState) {
 		add(&total, part.Total)
 		c.capacity[part.Role] = total
 	}
+}
+
+// expiry returns the condition of an agent whose certificate has expired.
+func (a *agent) expiry() api.Condition {
+	return api.Condition{Type: condition.CertificateExpired, Since: a.expired, Message: "its certificate expired on " +
+		a.expired.UTC().Format(time.DateOnly) + "; " + condition.Rejoin(a.host) + "; it keeps its ID, its tasks and its volumes"}
 }
 
 func isBad(s api.AgentState) bool {

@@ -101,6 +101,9 @@ func (a *agent) show(vis *Visibility) api.Agent {
 			out.JobDeadline = a.src.DrainStarted.Add(time.Duration(wait))
 		}
 	}
+	if !a.expired.IsZero() {
+		out.Conditions = append(out.Conditions, a.expiry())
+	}
 	for _, c := range a.conditions(vis) {
 		out.Conditions = append(out.Conditions, api.Condition{Type: c.GetType(), Message: c.GetMessage(), Since: timeOfInfo(c.GetSince())})
 	}

@@ -218,6 +218,15 @@ func (all findings) addAlerts(x *Service) (covered bool) {
 func (all findings) addAgents(c *Catalog, vis *Visibility) {
 	for _, a := range c.troubledAgents {
 		id, since := string(a.src.ID), shown(a.src.Registered)
+		if !a.expired.IsZero() {
+			all.add(api.SickAgent, secondsOf(a.expired), id, func() api.Problem {
+				return api.Problem{
+					Title: a.host + " reports " + condition.CertificateExpired, Detail: a.expiry().Message,
+					Critical: true, Since: a.expired, Target: a.ref(),
+				}
+			})
+			continue
+		}
 		switch a.state {
 		case api.AgentUnreachable:
 			all.add(api.AgentAway, secondsOf(since), id, func() api.Problem {
@@ -259,6 +268,9 @@ func (all findings) addAgents(c *Catalog, vis *Visibility) {
 
 // isTroubled reports whether the agent needs attention.
 func (a *agent) isTroubled(now time.Time) bool {
+	if !a.expired.IsZero() {
+		return true
+	}
 	if a.state == api.AgentUnreachable {
 		return now.Sub(a.src.Registered) < awayWindow
 	}

@@ -17,14 +17,15 @@ type Catalog struct {
 	now   time.Time // of the last Update
 	round uint64    // counts the calls of Update, from 1
 
-	agents         []*agent               // the registered ones by ID, then those that are away
-	agentByID      map[ids.AgentID]*agent // the same rows
-	agentStates    map[string]int         // how many agents have each state
-	troubledAgents []*agent               // those that need attention
-	lostHosts      []string               // as in api.Lookup.Lost; never changed in place
-	unheard        []string               // the hosts of the unreachable agents that this leader has never heard from
-	layout         layout                 // the order of the map
-	idle           *loan                  // what can still be borrowed on all agents; nil if none lends
+	agents         []*agent                  // the registered ones by ID, then those that are away
+	agentByID      map[ids.AgentID]*agent    // the same rows
+	agentStates    map[string]int            // how many agents have each state
+	expired        map[ids.AgentID]time.Time // when the certificates of core.Snapshot.Expired expired
+	troubledAgents []*agent                  // those that need attention
+	lostHosts      []string                  // as in api.Lookup.Lost; never changed in place
+	unheard        []string                  // the hosts of the unreachable agents that this leader has never heard from
+	layout         layout                    // the order of the map
+	idle           *loan                     // what can still be borrowed on all agents; nil if none lends
 
 	frameworks     []*framework                // the registered ones by ID, then the completed ones
 	frameworkByKey map[frameworkKey]*framework // the same rows

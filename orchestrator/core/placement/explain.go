@@ -103,7 +103,8 @@ func (p *Placer) explainAtVolume(r *request, v *state.Volume) Explanation {
 	if successor != nil {
 		where = "the former disk of " + v.Host
 	}
-	return Explanation{Text: fmt.Sprintf("%s is on %s; the task waits for it, %s", v.Title(), where, wayOn)}
+	return Explanation{Text: fmt.Sprintf("%s is on %s; %s", v.Title(), where,
+		p.store.Cluster.NextStep(v, "the task waits for it, "+wayOn))}
 }
 
 // largestNote names the largest agent if no agent is large enough for a task, and is empty otherwise.

@@ -88,8 +88,8 @@ func (g *group) complete(t *transfer.Transfer, to *state.Node) *transfer.Transfe
 	}
 	for _, task := range g.tasks {
 		if g.mounts(t, task) && task.Unknown() {
-			forbid(t, "task %s may still run on %s, which does not answer; if that machine is off, "+
-				"ask an admin to run `mezzo recover %[2]s`", task.ID, task.Host)
+			forbid(t, "task %s may still run on %s, which does not answer; %s", task.ID, task.Host,
+				task.Node.NextStep("if that machine is off, ask an admin to run `mezzo recover "+task.Host+"`"))
 		}
 	}
 	if why := g.whyBound(t, to); why != "" && !t.InPlace() && t.From.Agent != "" {
@@ -127,7 +127,8 @@ func (g *group) planMove(v *state.Volume, to *state.Node) *transfer.Transfer {
 		}
 	}
 	if _, presence := g.Locate(t.From); presence != transfer.Connected {
-		forbid(t, "%s does not answer; if that machine is off, ask an admin to run `mezzo recover %[1]s`", v.Host)
+		forbid(t, "%s does not answer; %s", v.Host,
+			g.store.Cluster.NextStep(v, "if that machine is off, ask an admin to run `mezzo recover "+v.Host+"`"))
 	}
 	return g.complete(t, to)
 }

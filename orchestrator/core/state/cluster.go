@@ -38,11 +38,12 @@ type Cluster struct {
 	// CoreCosts lists the distinct results of Node.CoreCost, in ascending order, for the listed agents that have
 	// exclusive cores.
 	CoreCosts []resources.Scalar
-	Platforms []string    // the distinct values of Node.Platform of the agents in the latest list, without ""
-	Offered   []*Node     // the agents with offers that are not answered yet
-	Silent    []*Node     // the agents whose field silence is set
-	Unheard   []*Node     // the agents that were Away and not Present in the latest list; sorted by ID
-	Quota     event.Quota // the team's limits and consumption, from the latest event.Quota
+	Platforms []string       // the distinct values of Node.Platform of the agents in the latest list, without ""
+	Offered   []*Node        // the agents with offers that are not answered yet
+	Silent    []*Node        // the agents whose field silence is set
+	Unheard   []*Node        // the agents that were Away and not Present in the latest list; sorted by ID
+	Expired   []ExpiredAgent // from the latest list
+	Quota     event.Quota    // the team's limits and consumption, from the latest event.Quota
 	// Allocated is the ByAgent map of the latest event.Allocated. All teams share the map, so it must not be
 	// modified.
 	Allocated map[string]resources.Quantities
@@ -254,6 +255,7 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 	}
 	verdicts := verdictsOf(list)
 	st.noteAwaited(list, verdicts)
+	changed = append(changed, k.noteExpired(list)...)
 	shutDown, cutOff := shutDownOf(list), cutOffOf(list)
 	for _, n := range k.Sorted() {
 		n.ShutDown, n.CutOff = shutDown[n.ID], cutOff[n.ID]

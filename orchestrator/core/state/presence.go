@@ -2,9 +2,11 @@ package state
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/wire/condition"
 )
 
 // The master decides what an agent's silence means (see package master/presence), and this file records its
@@ -43,8 +45,10 @@ type presence struct {
 	// CutOff is set while the agent stays Suspect, rather than Missing, only because other agents fell silent at
 	// the same time. It affects only the events that users see.
 	CutOff bool
-	back   time.Time // when the agent last stopped being missing, or was first heard of
-	losses int       // consecutive losses; the count restarts after twice the time needed to be steady
+	// Expired is set while the agent runs, but can't connect because its certificate has expired. It affects only messages.
+	Expired bool
+	back    time.Time // when the agent last stopped being missing, or was first heard of
+	losses  int       // consecutive losses; the count restarts after twice the time needed to be steady
 }
 
 // verdictsOf returns the verdicts in a list of agents, by agent ID. It omits Present, which is the zero value.
@@ -80,6 +84,45 @@ func cutOffOf(list *master.Response_GetAgents) map[string]bool {
 		all[a.GetAgentId().GetValue()] = a.GetCutOff()
 	}
 	return all
+}
+
+// noteExpired sets Cluster.Expired and the field Expired of all agents, and returns those on which that has changed.
+func (k *Cluster) noteExpired(list *master.Response_GetAgents) (changed []*Node) {
+	k.Expired = nil
+	for _, a := range list.GetExpiredAgents() {
+		k.Expired = append(k.Expired, ExpiredAgent{a.GetAgentId().GetValue(), a.GetHostname()})
+	}
+	for _, n := range k.Sorted() {
+		if expired := k.hasExpired(n.ID, n.Host); n.Expired != expired {
+			n.Expired = expired
+			changed = append(changed, n)
+		}
+	}
+	return changed
+}
+
+// ExpiredAgent is an agent that runs, but can't connect because its certificate has expired. Its ID is empty if the masters have
+// forgotten it. Only the host name in its certificate is left then, which is good enough for a message.
+type ExpiredAgent struct{ ID, Host string }
+
+func (k *Cluster) hasExpired(id, host string) bool {
+	return slices.ContainsFunc(k.Expired, func(a ExpiredAgent) bool { return a.ID == id || a.ID == "" && strings.EqualFold(a.Host, host) })
+}
+
+// NextStep returns what brings back the data of an agent that does not answer. That is ifOff, unless the machine is known to run
+// with an expired certificate: a recovery would then lose the latest writes for nothing.
+func (n *Node) NextStep(ifOff string) string { return nextStep(n.Expired, n.Host, ifOff) }
+
+// NextStep is Node.NextStep for the agent of a volume, which may have no Node.
+func (k *Cluster) NextStep(v *Volume, ifOff string) string {
+	return nextStep(v.Agent != "" && k.hasExpired(v.Agent, v.Host), v.Host, ifOff)
+}
+
+func nextStep(expired bool, host, ifOff string) string {
+	if expired {
+		return "its certificate has expired: " + condition.Rejoin(host)
+	}
+	return ifOff
 }
 
 // awaitingKey is the key of a record that exists while a new leader waits for an agent with tasks to reconnect, and

@@ -205,6 +205,8 @@ func (f *findings) explainUnreadyTask(s *state.Service) Message {
 	switch t := f.unready; {
 	case f.lost != nil && f.lost.IsFenced():
 		return say("task on %s has stopped, because its lease ran out; its agent can't be reached", f.lost.Host)
+	case f.lost != nil && f.lost.Node.Expired:
+		return say("task on %s may still run, but its agent can't be reached%s", f.lost.Host, volume.DescribeLease(f.lost))
 	case f.lost != nil:
 		return say("task on %s may still run, but its agent can't be reached", f.lost.Host)
 	case f.unknown != nil && f.unknown.IsFenced():

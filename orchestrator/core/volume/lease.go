@@ -51,15 +51,16 @@ func DescribeLease(t *state.Task) string {
 	return ""
 }
 
-// NextStep says what brings back a task with data whose agent is silent. It is empty for other tasks.
+// NextStep says what brings back a task with data whose agent is silent. It is empty for other tasks, unless the agent's
+// certificate has expired.
 func NextStep(t *state.Task) string {
 	switch _, ok := t.LeaseEnd(); {
 	case ok:
 		return "it is replaced when its lease has run out"
 	case t.Version.Spec.Task.WritesToShare() || MovesWithData(t) || t.MayHaveData():
-		return fmt.Sprintf("if that machine is off, ask an admin to run `mezzo recover %s`", t.Host)
+		return t.Node.NextStep(fmt.Sprintf("if that machine is off, ask an admin to run `mezzo recover %s`", t.Host))
 	}
-	return ""
+	return t.Node.NextStep("")
 }
 
 // NoteLeases adds a note to a plan that names the services that stop when their agents lose the masters.

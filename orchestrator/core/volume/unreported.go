@@ -217,5 +217,6 @@ func WhyUnreported(k *state.Cluster, v *state.Volume) string {
 		return fmt.Sprintf("%s may have data in its anonymous volume, and has not listed its volumes yet; "+
 			"`mezzo volumes rm %s` gives that data up", v.Host, v.CurrentName())
 	}
-	return fmt.Sprintf("%s may have data in its anonymous volume; if that is lost, ask an admin to run `mezzo recover %[1]s`", v.Host)
+	return v.Host + " may have data in its anonymous volume; " +
+		k.NextStep(v, "if that is lost, ask an admin to run `mezzo recover "+v.Host+"`")
 }

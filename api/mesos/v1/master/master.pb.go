@@ -3158,7 +3158,9 @@ type Response_GetAgents struct {
 	// A mezzo extension.
 	SuspectAgents []*Response_GetAgents_SuspectAgent `protobuf:"bytes,1002,rep,name=suspect_agents,json=suspectAgents" json:"suspect_agents,omitempty"`
 	// A mezzo extension: the last 1,000 agents that an operator has marked as gone, the oldest first.
-	GoneAgents    []*v1.AgentID `protobuf:"bytes,1003,rep,name=gone_agents,json=goneAgents" json:"gone_agents,omitempty"`
+	GoneAgents []*v1.AgentID `protobuf:"bytes,1003,rep,name=gone_agents,json=goneAgents" json:"gone_agents,omitempty"`
+	// A mezzo extension.
+	ExpiredAgents []*Response_GetAgents_ExpiredAgent `protobuf:"bytes,1010,rep,name=expired_agents,json=expiredAgents" json:"expired_agents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3224,6 +3226,13 @@ func (x *Response_GetAgents) GetSuspectAgents() []*Response_GetAgents_SuspectAge
 func (x *Response_GetAgents) GetGoneAgents() []*v1.AgentID {
 	if x != nil {
 		return x.GoneAgents
+	}
+	return nil
+}
+
+func (x *Response_GetAgents) GetExpiredAgents() []*Response_GetAgents_ExpiredAgent {
+	if x != nil {
+		return x.ExpiredAgents
 	}
 	return nil
 }
@@ -4558,6 +4567,60 @@ func (x *Response_GetAgents_SuspectAgent) GetCutOff() bool {
 	return false
 }
 
+// ExpiredAgent is an agent that runs, but can't connect because its certificate has expired.
+type Response_GetAgents_ExpiredAgent struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// That of a suspect, recovered or unreachable agent. It is unset if the agent was away for so long that the masters forgot it.
+	AgentId       *v1.AgentID `protobuf:"bytes,1,opt,name=agent_id,json=agentId" json:"agent_id,omitempty"`
+	Hostname      *string     `protobuf:"bytes,2,opt,name=hostname" json:"hostname,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Response_GetAgents_ExpiredAgent) Reset() {
+	*x = Response_GetAgents_ExpiredAgent{}
+	mi := &file_mesos_v1_master_master_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Response_GetAgents_ExpiredAgent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Response_GetAgents_ExpiredAgent) ProtoMessage() {}
+
+func (x *Response_GetAgents_ExpiredAgent) ProtoReflect() protoreflect.Message {
+	mi := &file_mesos_v1_master_master_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Response_GetAgents_ExpiredAgent.ProtoReflect.Descriptor instead.
+func (*Response_GetAgents_ExpiredAgent) Descriptor() ([]byte, []int) {
+	return file_mesos_v1_master_master_proto_rawDescGZIP(), []int{1, 8, 3}
+}
+
+func (x *Response_GetAgents_ExpiredAgent) GetAgentId() *v1.AgentID {
+	if x != nil {
+		return x.AgentId
+	}
+	return nil
+}
+
+func (x *Response_GetAgents_ExpiredAgent) GetHostname() string {
+	if x != nil && x.Hostname != nil {
+		return *x.Hostname
+	}
+	return ""
+}
+
 // ResourceProvider is a resource provider of the agent.
 type Response_GetAgents_Agent_ResourceProvider struct {
 	state                protoimpl.MessageState   `protogen:"open.v1"`
@@ -4569,7 +4632,7 @@ type Response_GetAgents_Agent_ResourceProvider struct {
 
 func (x *Response_GetAgents_Agent_ResourceProvider) Reset() {
 	*x = Response_GetAgents_Agent_ResourceProvider{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[61]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4581,7 +4644,7 @@ func (x *Response_GetAgents_Agent_ResourceProvider) String() string {
 func (*Response_GetAgents_Agent_ResourceProvider) ProtoMessage() {}
 
 func (x *Response_GetAgents_Agent_ResourceProvider) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[61]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4643,7 +4706,7 @@ type Response_GetFrameworks_Framework struct {
 
 func (x *Response_GetFrameworks_Framework) Reset() {
 	*x = Response_GetFrameworks_Framework{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[62]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4655,7 +4718,7 @@ func (x *Response_GetFrameworks_Framework) String() string {
 func (*Response_GetFrameworks_Framework) ProtoMessage() {}
 
 func (x *Response_GetFrameworks_Framework) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[62]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4780,7 +4843,7 @@ type Response_GetExecutors_Executor struct {
 
 func (x *Response_GetExecutors_Executor) Reset() {
 	*x = Response_GetExecutors_Executor{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[63]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4792,7 +4855,7 @@ func (x *Response_GetExecutors_Executor) String() string {
 func (*Response_GetExecutors_Executor) ProtoMessage() {}
 
 func (x *Response_GetExecutors_Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[63]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4837,7 +4900,7 @@ type Response_GetAuthority_Authority struct {
 
 func (x *Response_GetAuthority_Authority) Reset() {
 	*x = Response_GetAuthority_Authority{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[64]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4849,7 +4912,7 @@ func (x *Response_GetAuthority_Authority) String() string {
 func (*Response_GetAuthority_Authority) ProtoMessage() {}
 
 func (x *Response_GetAuthority_Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[64]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4913,7 +4976,7 @@ type Response_GetAuthority_Machine struct {
 
 func (x *Response_GetAuthority_Machine) Reset() {
 	*x = Response_GetAuthority_Machine{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[65]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4925,7 +4988,7 @@ func (x *Response_GetAuthority_Machine) String() string {
 func (*Response_GetAuthority_Machine) ProtoMessage() {}
 
 func (x *Response_GetAuthority_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[65]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5006,7 +5069,7 @@ type Response_Explain_Reason struct {
 
 func (x *Response_Explain_Reason) Reset() {
 	*x = Response_Explain_Reason{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[66]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5018,7 +5081,7 @@ func (x *Response_Explain_Reason) String() string {
 func (*Response_Explain_Reason) ProtoMessage() {}
 
 func (x *Response_Explain_Reason) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[66]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5098,7 +5161,7 @@ type Response_Explain_Standing struct {
 
 func (x *Response_Explain_Standing) Reset() {
 	*x = Response_Explain_Standing{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[67]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5110,7 +5173,7 @@ func (x *Response_Explain_Standing) String() string {
 func (*Response_Explain_Standing) ProtoMessage() {}
 
 func (x *Response_Explain_Standing) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[67]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5195,7 +5258,7 @@ type Response_Explain_Holder struct {
 
 func (x *Response_Explain_Holder) Reset() {
 	*x = Response_Explain_Holder{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[68]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5207,7 +5270,7 @@ func (x *Response_Explain_Holder) String() string {
 func (*Response_Explain_Holder) ProtoMessage() {}
 
 func (x *Response_Explain_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[68]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5278,7 +5341,7 @@ type Response_GetHistory_Unheard struct {
 
 func (x *Response_GetHistory_Unheard) Reset() {
 	*x = Response_GetHistory_Unheard{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[69]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5290,7 +5353,7 @@ func (x *Response_GetHistory_Unheard) String() string {
 func (*Response_GetHistory_Unheard) ProtoMessage() {}
 
 func (x *Response_GetHistory_Unheard) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[69]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5344,7 +5407,7 @@ type Response_GetSecrets_Secret struct {
 
 func (x *Response_GetSecrets_Secret) Reset() {
 	*x = Response_GetSecrets_Secret{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[70]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5356,7 +5419,7 @@ func (x *Response_GetSecrets_Secret) String() string {
 func (*Response_GetSecrets_Secret) ProtoMessage() {}
 
 func (x *Response_GetSecrets_Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[70]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5419,7 +5482,7 @@ type Event_Subscribed struct {
 
 func (x *Event_Subscribed) Reset() {
 	*x = Event_Subscribed{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[71]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5431,7 +5494,7 @@ func (x *Event_Subscribed) String() string {
 func (*Event_Subscribed) ProtoMessage() {}
 
 func (x *Event_Subscribed) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[71]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5471,7 +5534,7 @@ type Event_TaskAdded struct {
 
 func (x *Event_TaskAdded) Reset() {
 	*x = Event_TaskAdded{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[72]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5483,7 +5546,7 @@ func (x *Event_TaskAdded) String() string {
 func (*Event_TaskAdded) ProtoMessage() {}
 
 func (x *Event_TaskAdded) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[72]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5520,7 +5583,7 @@ type Event_TaskUpdated struct {
 
 func (x *Event_TaskUpdated) Reset() {
 	*x = Event_TaskUpdated{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[73]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5532,7 +5595,7 @@ func (x *Event_TaskUpdated) String() string {
 func (*Event_TaskUpdated) ProtoMessage() {}
 
 func (x *Event_TaskUpdated) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[73]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5579,7 +5642,7 @@ type Event_AgentAdded struct {
 
 func (x *Event_AgentAdded) Reset() {
 	*x = Event_AgentAdded{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[74]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5591,7 +5654,7 @@ func (x *Event_AgentAdded) String() string {
 func (*Event_AgentAdded) ProtoMessage() {}
 
 func (x *Event_AgentAdded) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[74]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5624,7 +5687,7 @@ type Event_AgentRemoved struct {
 
 func (x *Event_AgentRemoved) Reset() {
 	*x = Event_AgentRemoved{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[75]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5636,7 +5699,7 @@ func (x *Event_AgentRemoved) String() string {
 func (*Event_AgentRemoved) ProtoMessage() {}
 
 func (x *Event_AgentRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[75]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5669,7 +5732,7 @@ type Event_FrameworkAdded struct {
 
 func (x *Event_FrameworkAdded) Reset() {
 	*x = Event_FrameworkAdded{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[76]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5681,7 +5744,7 @@ func (x *Event_FrameworkAdded) String() string {
 func (*Event_FrameworkAdded) ProtoMessage() {}
 
 func (x *Event_FrameworkAdded) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[76]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5714,7 +5777,7 @@ type Event_FrameworkUpdated struct {
 
 func (x *Event_FrameworkUpdated) Reset() {
 	*x = Event_FrameworkUpdated{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[77]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5726,7 +5789,7 @@ func (x *Event_FrameworkUpdated) String() string {
 func (*Event_FrameworkUpdated) ProtoMessage() {}
 
 func (x *Event_FrameworkUpdated) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[77]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5759,7 +5822,7 @@ type Event_FrameworkRemoved struct {
 
 func (x *Event_FrameworkRemoved) Reset() {
 	*x = Event_FrameworkRemoved{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[78]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5771,7 +5834,7 @@ func (x *Event_FrameworkRemoved) String() string {
 func (*Event_FrameworkRemoved) ProtoMessage() {}
 
 func (x *Event_FrameworkRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[78]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5989,7 +6052,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rGET_AUTHORITY\x10\xf2\a\x12\x15\n" +
 	"\x10ROTATE_AUTHORITY\x10\xf3\a\x12\x13\n" +
 	"\x0eREVOKE_MACHINE\x10\xf4\a\x12\x16\n" +
-	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xddL\n" +
+	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\x91N\n" +
 	"\bResponse\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.master.Response.TypeR\x04type\x12B\n" +
 	"\n" +
@@ -6051,14 +6114,15 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rget_executors\x18\x02 \x01(\v2&.mesos.v1.master.Response.GetExecutorsR\fgetExecutors\x12N\n" +
 	"\x0eget_frameworks\x18\x03 \x01(\v2'.mesos.v1.master.Response.GetFrameworksR\rgetFrameworks\x12B\n" +
 	"\n" +
-	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xa0\x11\n" +
+	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xd4\x12\n" +
 	"\tGetAgents\x12A\n" +
 	"\x06agents\x18\x01 \x03(\v2).mesos.v1.master.Response.GetAgents.AgentR\x06agents\x12>\n" +
 	"\x10recovered_agents\x18\x02 \x03(\v2\x13.mesos.v1.AgentInfoR\x0frecoveredAgents\x12d\n" +
 	"\x12unreachable_agents\x18\xe9\a \x03(\v24.mesos.v1.master.Response.GetAgents.UnreachableAgentR\x11unreachableAgents\x12X\n" +
 	"\x0esuspect_agents\x18\xea\a \x03(\v20.mesos.v1.master.Response.GetAgents.SuspectAgentR\rsuspectAgents\x123\n" +
 	"\vgone_agents\x18\xeb\a \x03(\v2\x11.mesos.v1.AgentIDR\n" +
-	"goneAgents\x1a\xfe\t\n" +
+	"goneAgents\x12X\n" +
+	"\x0eexpired_agents\x18\xf2\a \x03(\v20.mesos.v1.master.Response.GetAgents.ExpiredAgentR\rexpiredAgents\x1a\xfe\t\n" +
 	"\x05Agent\x122\n" +
 	"\n" +
 	"agent_info\x18\x01 \x02(\v2\x13.mesos.v1.AgentInfoR\tagentInfo\x12\x16\n" +
@@ -6105,7 +6169,10 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\x04lost\x18\x02 \x01(\bR\x04lost\x125\n" +
 	"\fsilent_since\x18\x03 \x01(\v2\x12.mesos.v1.TimeInfoR\vsilentSince\x12\x1b\n" +
 	"\tshut_down\x18\x04 \x01(\bR\bshutDown\x12\x17\n" +
-	"\acut_off\x18\x05 \x01(\bR\x06cutOff\x1a\xab\b\n" +
+	"\acut_off\x18\x05 \x01(\bR\x06cutOff\x1aX\n" +
+	"\fExpiredAgent\x12,\n" +
+	"\bagent_id\x18\x01 \x01(\v2\x11.mesos.v1.AgentIDR\aagentId\x12\x1a\n" +
+	"\bhostname\x18\x02 \x01(\tR\bhostname\x1a\xab\b\n" +
 	"\rGetFrameworks\x12Q\n" +
 	"\n" +
 	"frameworks\x18\x01 \x03(\v21.mesos.v1.master.Response.GetFrameworks.FrameworkR\n" +
@@ -6329,7 +6396,7 @@ func file_mesos_v1_master_master_proto_rawDescGZIP() []byte {
 }
 
 var file_mesos_v1_master_master_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_mesos_v1_master_master_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
+var file_mesos_v1_master_master_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
 var file_mesos_v1_master_master_proto_goTypes = []any{
 	(Call_Type)(0),                                    // 0: mesos.v1.master.Call.Type
 	(Response_Type)(0),                                // 1: mesos.v1.master.Response.Type
@@ -6395,65 +6462,66 @@ var file_mesos_v1_master_master_proto_goTypes = []any{
 	(*Response_GetAgents_Agent)(nil),                  // 61: mesos.v1.master.Response.GetAgents.Agent
 	(*Response_GetAgents_UnreachableAgent)(nil),       // 62: mesos.v1.master.Response.GetAgents.UnreachableAgent
 	(*Response_GetAgents_SuspectAgent)(nil),           // 63: mesos.v1.master.Response.GetAgents.SuspectAgent
-	(*Response_GetAgents_Agent_ResourceProvider)(nil), // 64: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
-	(*Response_GetFrameworks_Framework)(nil),          // 65: mesos.v1.master.Response.GetFrameworks.Framework
-	(*Response_GetExecutors_Executor)(nil),            // 66: mesos.v1.master.Response.GetExecutors.Executor
-	(*Response_GetAuthority_Authority)(nil),           // 67: mesos.v1.master.Response.GetAuthority.Authority
-	(*Response_GetAuthority_Machine)(nil),             // 68: mesos.v1.master.Response.GetAuthority.Machine
-	(*Response_Explain_Reason)(nil),                   // 69: mesos.v1.master.Response.Explain.Reason
-	(*Response_Explain_Standing)(nil),                 // 70: mesos.v1.master.Response.Explain.Standing
-	(*Response_Explain_Holder)(nil),                   // 71: mesos.v1.master.Response.Explain.Holder
-	(*Response_GetHistory_Unheard)(nil),               // 72: mesos.v1.master.Response.GetHistory.Unheard
-	(*Response_GetSecrets_Secret)(nil),                // 73: mesos.v1.master.Response.GetSecrets.Secret
-	(*Event_Subscribed)(nil),                          // 74: mesos.v1.master.Event.Subscribed
-	(*Event_TaskAdded)(nil),                           // 75: mesos.v1.master.Event.TaskAdded
-	(*Event_TaskUpdated)(nil),                         // 76: mesos.v1.master.Event.TaskUpdated
-	(*Event_AgentAdded)(nil),                          // 77: mesos.v1.master.Event.AgentAdded
-	(*Event_AgentRemoved)(nil),                        // 78: mesos.v1.master.Event.AgentRemoved
-	(*Event_FrameworkAdded)(nil),                      // 79: mesos.v1.master.Event.FrameworkAdded
-	(*Event_FrameworkUpdated)(nil),                    // 80: mesos.v1.master.Event.FrameworkUpdated
-	(*Event_FrameworkRemoved)(nil),                    // 81: mesos.v1.master.Event.FrameworkRemoved
-	(*usage.Cluster)(nil),                             // 82: mezzo.usage.v1.Cluster
-	(*v1.DurationInfo)(nil),                           // 83: mesos.v1.DurationInfo
-	(*v1.WeightInfo)(nil),                             // 84: mesos.v1.WeightInfo
-	(*v1.AgentID)(nil),                                // 85: mesos.v1.AgentID
-	(*v1.Resource)(nil),                               // 86: mesos.v1.Resource
-	(*maintenance.Schedule)(nil),                      // 87: mesos.v1.maintenance.Schedule
-	(*v1.MachineID)(nil),                              // 88: mesos.v1.MachineID
-	(*quota.QuotaRequest)(nil),                        // 89: mesos.v1.quota.QuotaRequest
-	(*v1.FrameworkID)(nil),                            // 90: mesos.v1.FrameworkID
-	(*v1.Value_Scalar)(nil),                           // 91: mesos.v1.Value.Scalar
-	(*quota.QuotaConfig)(nil),                         // 92: mesos.v1.quota.QuotaConfig
-	(*durationpb.Duration)(nil),                       // 93: google.protobuf.Duration
-	(*v1.TaskID)(nil),                                 // 94: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),                             // 95: mesos.v1.KillPolicy
-	(*history.Query)(nil),                             // 96: mezzo.history.v1.Query
-	(*v1.Flag)(nil),                                   // 97: mesos.v1.Flag
-	(*v1.VersionInfo)(nil),                            // 98: mesos.v1.VersionInfo
-	(*v1.Metric)(nil),                                 // 99: mesos.v1.Metric
-	(*v1.FileInfo)(nil),                               // 100: mesos.v1.FileInfo
-	(*v1.AgentInfo)(nil),                              // 101: mesos.v1.AgentInfo
-	(*v1.FrameworkInfo)(nil),                          // 102: mesos.v1.FrameworkInfo
-	(*v1.Task)(nil),                                   // 103: mesos.v1.Task
-	(*v1.Role)(nil),                                   // 104: mesos.v1.Role
-	(*v1.MasterInfo)(nil),                             // 105: mesos.v1.MasterInfo
-	(*maintenance.ClusterStatus)(nil),                 // 106: mesos.v1.maintenance.ClusterStatus
-	(*quota.QuotaStatus)(nil),                         // 107: mesos.v1.quota.QuotaStatus
-	(*v1.Operation)(nil),                              // 108: mesos.v1.Operation
-	(*v1.TimeInfo)(nil),                               // 109: mesos.v1.TimeInfo
-	(*history.Record)(nil),                            // 110: mezzo.history.v1.Record
-	(*v1.AgentInfo_Capability)(nil),                   // 111: mesos.v1.AgentInfo.Capability
-	(*v1.DrainInfo)(nil),                              // 112: mesos.v1.DrainInfo
-	(*v1.Unavailability)(nil),                         // 113: mesos.v1.Unavailability
-	(*condition.Condition)(nil),                       // 114: mezzo.condition.v1.Condition
-	(*v1.ResourceProviderInfo)(nil),                   // 115: mesos.v1.ResourceProviderInfo
-	(*v1.Offer)(nil),                                  // 116: mesos.v1.Offer
-	(*v1.InverseOffer)(nil),                           // 117: mesos.v1.InverseOffer
-	(*scheduler.OfferConstraints)(nil),                // 118: mesos.v1.scheduler.OfferConstraints
-	(*v1.Request)(nil),                                // 119: mesos.v1.Request
-	(*v1.ExecutorInfo)(nil),                           // 120: mesos.v1.ExecutorInfo
-	(*v1.TaskStatus)(nil),                             // 121: mesos.v1.TaskStatus
-	(v1.TaskState)(0),                                 // 122: mesos.v1.TaskState
+	(*Response_GetAgents_ExpiredAgent)(nil),           // 64: mesos.v1.master.Response.GetAgents.ExpiredAgent
+	(*Response_GetAgents_Agent_ResourceProvider)(nil), // 65: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
+	(*Response_GetFrameworks_Framework)(nil),          // 66: mesos.v1.master.Response.GetFrameworks.Framework
+	(*Response_GetExecutors_Executor)(nil),            // 67: mesos.v1.master.Response.GetExecutors.Executor
+	(*Response_GetAuthority_Authority)(nil),           // 68: mesos.v1.master.Response.GetAuthority.Authority
+	(*Response_GetAuthority_Machine)(nil),             // 69: mesos.v1.master.Response.GetAuthority.Machine
+	(*Response_Explain_Reason)(nil),                   // 70: mesos.v1.master.Response.Explain.Reason
+	(*Response_Explain_Standing)(nil),                 // 71: mesos.v1.master.Response.Explain.Standing
+	(*Response_Explain_Holder)(nil),                   // 72: mesos.v1.master.Response.Explain.Holder
+	(*Response_GetHistory_Unheard)(nil),               // 73: mesos.v1.master.Response.GetHistory.Unheard
+	(*Response_GetSecrets_Secret)(nil),                // 74: mesos.v1.master.Response.GetSecrets.Secret
+	(*Event_Subscribed)(nil),                          // 75: mesos.v1.master.Event.Subscribed
+	(*Event_TaskAdded)(nil),                           // 76: mesos.v1.master.Event.TaskAdded
+	(*Event_TaskUpdated)(nil),                         // 77: mesos.v1.master.Event.TaskUpdated
+	(*Event_AgentAdded)(nil),                          // 78: mesos.v1.master.Event.AgentAdded
+	(*Event_AgentRemoved)(nil),                        // 79: mesos.v1.master.Event.AgentRemoved
+	(*Event_FrameworkAdded)(nil),                      // 80: mesos.v1.master.Event.FrameworkAdded
+	(*Event_FrameworkUpdated)(nil),                    // 81: mesos.v1.master.Event.FrameworkUpdated
+	(*Event_FrameworkRemoved)(nil),                    // 82: mesos.v1.master.Event.FrameworkRemoved
+	(*usage.Cluster)(nil),                             // 83: mezzo.usage.v1.Cluster
+	(*v1.DurationInfo)(nil),                           // 84: mesos.v1.DurationInfo
+	(*v1.WeightInfo)(nil),                             // 85: mesos.v1.WeightInfo
+	(*v1.AgentID)(nil),                                // 86: mesos.v1.AgentID
+	(*v1.Resource)(nil),                               // 87: mesos.v1.Resource
+	(*maintenance.Schedule)(nil),                      // 88: mesos.v1.maintenance.Schedule
+	(*v1.MachineID)(nil),                              // 89: mesos.v1.MachineID
+	(*quota.QuotaRequest)(nil),                        // 90: mesos.v1.quota.QuotaRequest
+	(*v1.FrameworkID)(nil),                            // 91: mesos.v1.FrameworkID
+	(*v1.Value_Scalar)(nil),                           // 92: mesos.v1.Value.Scalar
+	(*quota.QuotaConfig)(nil),                         // 93: mesos.v1.quota.QuotaConfig
+	(*durationpb.Duration)(nil),                       // 94: google.protobuf.Duration
+	(*v1.TaskID)(nil),                                 // 95: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),                             // 96: mesos.v1.KillPolicy
+	(*history.Query)(nil),                             // 97: mezzo.history.v1.Query
+	(*v1.Flag)(nil),                                   // 98: mesos.v1.Flag
+	(*v1.VersionInfo)(nil),                            // 99: mesos.v1.VersionInfo
+	(*v1.Metric)(nil),                                 // 100: mesos.v1.Metric
+	(*v1.FileInfo)(nil),                               // 101: mesos.v1.FileInfo
+	(*v1.AgentInfo)(nil),                              // 102: mesos.v1.AgentInfo
+	(*v1.FrameworkInfo)(nil),                          // 103: mesos.v1.FrameworkInfo
+	(*v1.Task)(nil),                                   // 104: mesos.v1.Task
+	(*v1.Role)(nil),                                   // 105: mesos.v1.Role
+	(*v1.MasterInfo)(nil),                             // 106: mesos.v1.MasterInfo
+	(*maintenance.ClusterStatus)(nil),                 // 107: mesos.v1.maintenance.ClusterStatus
+	(*quota.QuotaStatus)(nil),                         // 108: mesos.v1.quota.QuotaStatus
+	(*v1.Operation)(nil),                              // 109: mesos.v1.Operation
+	(*v1.TimeInfo)(nil),                               // 110: mesos.v1.TimeInfo
+	(*history.Record)(nil),                            // 111: mezzo.history.v1.Record
+	(*v1.AgentInfo_Capability)(nil),                   // 112: mesos.v1.AgentInfo.Capability
+	(*v1.DrainInfo)(nil),                              // 113: mesos.v1.DrainInfo
+	(*v1.Unavailability)(nil),                         // 114: mesos.v1.Unavailability
+	(*condition.Condition)(nil),                       // 115: mezzo.condition.v1.Condition
+	(*v1.ResourceProviderInfo)(nil),                   // 116: mesos.v1.ResourceProviderInfo
+	(*v1.Offer)(nil),                                  // 117: mesos.v1.Offer
+	(*v1.InverseOffer)(nil),                           // 118: mesos.v1.InverseOffer
+	(*scheduler.OfferConstraints)(nil),                // 119: mesos.v1.scheduler.OfferConstraints
+	(*v1.Request)(nil),                                // 120: mesos.v1.Request
+	(*v1.ExecutorInfo)(nil),                           // 121: mesos.v1.ExecutorInfo
+	(*v1.TaskStatus)(nil),                             // 122: mesos.v1.TaskStatus
+	(v1.TaskState)(0),                                 // 123: mesos.v1.TaskState
 }
 var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	0,   // 0: mesos.v1.master.Call.type:type_name -> mesos.v1.master.Call.Type
@@ -6507,7 +6575,7 @@ var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	52,  // 48: mesos.v1.master.Response.get_maintenance_schedule:type_name -> mesos.v1.master.Response.GetMaintenanceSchedule
 	53,  // 49: mesos.v1.master.Response.get_quota:type_name -> mesos.v1.master.Response.GetQuota
 	54,  // 50: mesos.v1.master.Response.get_operations:type_name -> mesos.v1.master.Response.GetOperations
-	82,  // 51: mesos.v1.master.Response.get_usage:type_name -> mezzo.usage.v1.Cluster
+	83,  // 51: mesos.v1.master.Response.get_usage:type_name -> mezzo.usage.v1.Cluster
 	58,  // 52: mesos.v1.master.Response.explain:type_name -> mesos.v1.master.Response.Explain
 	59,  // 53: mesos.v1.master.Response.get_history:type_name -> mesos.v1.master.Response.GetHistory
 	55,  // 54: mesos.v1.master.Response.get_authority:type_name -> mesos.v1.master.Response.GetAuthority
@@ -6515,152 +6583,154 @@ var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	57,  // 56: mesos.v1.master.Response.rotate_join_token:type_name -> mesos.v1.master.Response.RotateJoinToken
 	60,  // 57: mesos.v1.master.Response.get_secrets:type_name -> mesos.v1.master.Response.GetSecrets
 	2,   // 58: mesos.v1.master.Event.type:type_name -> mesos.v1.master.Event.Type
-	74,  // 59: mesos.v1.master.Event.subscribed:type_name -> mesos.v1.master.Event.Subscribed
-	75,  // 60: mesos.v1.master.Event.task_added:type_name -> mesos.v1.master.Event.TaskAdded
-	76,  // 61: mesos.v1.master.Event.task_updated:type_name -> mesos.v1.master.Event.TaskUpdated
-	77,  // 62: mesos.v1.master.Event.agent_added:type_name -> mesos.v1.master.Event.AgentAdded
-	78,  // 63: mesos.v1.master.Event.agent_removed:type_name -> mesos.v1.master.Event.AgentRemoved
-	79,  // 64: mesos.v1.master.Event.framework_added:type_name -> mesos.v1.master.Event.FrameworkAdded
-	80,  // 65: mesos.v1.master.Event.framework_updated:type_name -> mesos.v1.master.Event.FrameworkUpdated
-	81,  // 66: mesos.v1.master.Event.framework_removed:type_name -> mesos.v1.master.Event.FrameworkRemoved
-	83,  // 67: mesos.v1.master.Call.GetMetrics.timeout:type_name -> mesos.v1.DurationInfo
-	83,  // 68: mesos.v1.master.Call.SetLoggingLevel.duration:type_name -> mesos.v1.DurationInfo
-	84,  // 69: mesos.v1.master.Call.UpdateWeights.weight_infos:type_name -> mesos.v1.WeightInfo
-	85,  // 70: mesos.v1.master.Call.ReserveResources.agent_id:type_name -> mesos.v1.AgentID
-	86,  // 71: mesos.v1.master.Call.ReserveResources.resources:type_name -> mesos.v1.Resource
-	86,  // 72: mesos.v1.master.Call.ReserveResources.source:type_name -> mesos.v1.Resource
-	85,  // 73: mesos.v1.master.Call.UnreserveResources.agent_id:type_name -> mesos.v1.AgentID
-	86,  // 74: mesos.v1.master.Call.UnreserveResources.resources:type_name -> mesos.v1.Resource
-	85,  // 75: mesos.v1.master.Call.CreateVolumes.agent_id:type_name -> mesos.v1.AgentID
-	86,  // 76: mesos.v1.master.Call.CreateVolumes.volumes:type_name -> mesos.v1.Resource
-	85,  // 77: mesos.v1.master.Call.DestroyVolumes.agent_id:type_name -> mesos.v1.AgentID
-	86,  // 78: mesos.v1.master.Call.DestroyVolumes.volumes:type_name -> mesos.v1.Resource
-	87,  // 79: mesos.v1.master.Call.UpdateMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
-	88,  // 80: mesos.v1.master.Call.StartMaintenance.machines:type_name -> mesos.v1.MachineID
-	88,  // 81: mesos.v1.master.Call.StopMaintenance.machines:type_name -> mesos.v1.MachineID
-	89,  // 82: mesos.v1.master.Call.SetQuota.quota_request:type_name -> mesos.v1.quota.QuotaRequest
-	90,  // 83: mesos.v1.master.Call.Teardown.framework_id:type_name -> mesos.v1.FrameworkID
-	85,  // 84: mesos.v1.master.Call.MarkAgentGone.agent_id:type_name -> mesos.v1.AgentID
-	85,  // 85: mesos.v1.master.Call.GrowVolume.agent_id:type_name -> mesos.v1.AgentID
-	86,  // 86: mesos.v1.master.Call.GrowVolume.volume:type_name -> mesos.v1.Resource
-	86,  // 87: mesos.v1.master.Call.GrowVolume.addition:type_name -> mesos.v1.Resource
-	85,  // 88: mesos.v1.master.Call.ShrinkVolume.agent_id:type_name -> mesos.v1.AgentID
-	86,  // 89: mesos.v1.master.Call.ShrinkVolume.volume:type_name -> mesos.v1.Resource
-	91,  // 90: mesos.v1.master.Call.ShrinkVolume.subtract:type_name -> mesos.v1.Value.Scalar
-	92,  // 91: mesos.v1.master.Call.UpdateQuota.quota_configs:type_name -> mesos.v1.quota.QuotaConfig
-	85,  // 92: mesos.v1.master.Call.DrainAgent.agent_id:type_name -> mesos.v1.AgentID
-	93,  // 93: mesos.v1.master.Call.DrainAgent.max_grace_period:type_name -> google.protobuf.Duration
-	93,  // 94: mesos.v1.master.Call.DrainAgent.job_deadline:type_name -> google.protobuf.Duration
-	85,  // 95: mesos.v1.master.Call.DeactivateAgent.agent_id:type_name -> mesos.v1.AgentID
-	85,  // 96: mesos.v1.master.Call.ReactivateAgent.agent_id:type_name -> mesos.v1.AgentID
-	90,  // 97: mesos.v1.master.Call.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	94,  // 98: mesos.v1.master.Call.KillTask.task_id:type_name -> mesos.v1.TaskID
-	95,  // 99: mesos.v1.master.Call.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	90,  // 100: mesos.v1.master.Call.Explain.framework_id:type_name -> mesos.v1.FrameworkID
-	85,  // 101: mesos.v1.master.Call.Explain.agent_id:type_name -> mesos.v1.AgentID
-	93,  // 102: mesos.v1.master.Call.RotateAuthority.notice:type_name -> google.protobuf.Duration
-	96,  // 103: mesos.v1.master.Call.GetHistory.query:type_name -> mezzo.history.v1.Query
-	85,  // 104: mesos.v1.master.Call.GetHistory.agent_ids:type_name -> mesos.v1.AgentID
-	97,  // 105: mesos.v1.master.Response.GetFlags.flags:type_name -> mesos.v1.Flag
-	98,  // 106: mesos.v1.master.Response.GetVersion.version_info:type_name -> mesos.v1.VersionInfo
-	99,  // 107: mesos.v1.master.Response.GetMetrics.metrics:type_name -> mesos.v1.Metric
-	100, // 108: mesos.v1.master.Response.ListFiles.file_infos:type_name -> mesos.v1.FileInfo
+	75,  // 59: mesos.v1.master.Event.subscribed:type_name -> mesos.v1.master.Event.Subscribed
+	76,  // 60: mesos.v1.master.Event.task_added:type_name -> mesos.v1.master.Event.TaskAdded
+	77,  // 61: mesos.v1.master.Event.task_updated:type_name -> mesos.v1.master.Event.TaskUpdated
+	78,  // 62: mesos.v1.master.Event.agent_added:type_name -> mesos.v1.master.Event.AgentAdded
+	79,  // 63: mesos.v1.master.Event.agent_removed:type_name -> mesos.v1.master.Event.AgentRemoved
+	80,  // 64: mesos.v1.master.Event.framework_added:type_name -> mesos.v1.master.Event.FrameworkAdded
+	81,  // 65: mesos.v1.master.Event.framework_updated:type_name -> mesos.v1.master.Event.FrameworkUpdated
+	82,  // 66: mesos.v1.master.Event.framework_removed:type_name -> mesos.v1.master.Event.FrameworkRemoved
+	84,  // 67: mesos.v1.master.Call.GetMetrics.timeout:type_name -> mesos.v1.DurationInfo
+	84,  // 68: mesos.v1.master.Call.SetLoggingLevel.duration:type_name -> mesos.v1.DurationInfo
+	85,  // 69: mesos.v1.master.Call.UpdateWeights.weight_infos:type_name -> mesos.v1.WeightInfo
+	86,  // 70: mesos.v1.master.Call.ReserveResources.agent_id:type_name -> mesos.v1.AgentID
+	87,  // 71: mesos.v1.master.Call.ReserveResources.resources:type_name -> mesos.v1.Resource
+	87,  // 72: mesos.v1.master.Call.ReserveResources.source:type_name -> mesos.v1.Resource
+	86,  // 73: mesos.v1.master.Call.UnreserveResources.agent_id:type_name -> mesos.v1.AgentID
+	87,  // 74: mesos.v1.master.Call.UnreserveResources.resources:type_name -> mesos.v1.Resource
+	86,  // 75: mesos.v1.master.Call.CreateVolumes.agent_id:type_name -> mesos.v1.AgentID
+	87,  // 76: mesos.v1.master.Call.CreateVolumes.volumes:type_name -> mesos.v1.Resource
+	86,  // 77: mesos.v1.master.Call.DestroyVolumes.agent_id:type_name -> mesos.v1.AgentID
+	87,  // 78: mesos.v1.master.Call.DestroyVolumes.volumes:type_name -> mesos.v1.Resource
+	88,  // 79: mesos.v1.master.Call.UpdateMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
+	89,  // 80: mesos.v1.master.Call.StartMaintenance.machines:type_name -> mesos.v1.MachineID
+	89,  // 81: mesos.v1.master.Call.StopMaintenance.machines:type_name -> mesos.v1.MachineID
+	90,  // 82: mesos.v1.master.Call.SetQuota.quota_request:type_name -> mesos.v1.quota.QuotaRequest
+	91,  // 83: mesos.v1.master.Call.Teardown.framework_id:type_name -> mesos.v1.FrameworkID
+	86,  // 84: mesos.v1.master.Call.MarkAgentGone.agent_id:type_name -> mesos.v1.AgentID
+	86,  // 85: mesos.v1.master.Call.GrowVolume.agent_id:type_name -> mesos.v1.AgentID
+	87,  // 86: mesos.v1.master.Call.GrowVolume.volume:type_name -> mesos.v1.Resource
+	87,  // 87: mesos.v1.master.Call.GrowVolume.addition:type_name -> mesos.v1.Resource
+	86,  // 88: mesos.v1.master.Call.ShrinkVolume.agent_id:type_name -> mesos.v1.AgentID
+	87,  // 89: mesos.v1.master.Call.ShrinkVolume.volume:type_name -> mesos.v1.Resource
+	92,  // 90: mesos.v1.master.Call.ShrinkVolume.subtract:type_name -> mesos.v1.Value.Scalar
+	93,  // 91: mesos.v1.master.Call.UpdateQuota.quota_configs:type_name -> mesos.v1.quota.QuotaConfig
+	86,  // 92: mesos.v1.master.Call.DrainAgent.agent_id:type_name -> mesos.v1.AgentID
+	94,  // 93: mesos.v1.master.Call.DrainAgent.max_grace_period:type_name -> google.protobuf.Duration
+	94,  // 94: mesos.v1.master.Call.DrainAgent.job_deadline:type_name -> google.protobuf.Duration
+	86,  // 95: mesos.v1.master.Call.DeactivateAgent.agent_id:type_name -> mesos.v1.AgentID
+	86,  // 96: mesos.v1.master.Call.ReactivateAgent.agent_id:type_name -> mesos.v1.AgentID
+	91,  // 97: mesos.v1.master.Call.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	95,  // 98: mesos.v1.master.Call.KillTask.task_id:type_name -> mesos.v1.TaskID
+	96,  // 99: mesos.v1.master.Call.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	91,  // 100: mesos.v1.master.Call.Explain.framework_id:type_name -> mesos.v1.FrameworkID
+	86,  // 101: mesos.v1.master.Call.Explain.agent_id:type_name -> mesos.v1.AgentID
+	94,  // 102: mesos.v1.master.Call.RotateAuthority.notice:type_name -> google.protobuf.Duration
+	97,  // 103: mesos.v1.master.Call.GetHistory.query:type_name -> mezzo.history.v1.Query
+	86,  // 104: mesos.v1.master.Call.GetHistory.agent_ids:type_name -> mesos.v1.AgentID
+	98,  // 105: mesos.v1.master.Response.GetFlags.flags:type_name -> mesos.v1.Flag
+	99,  // 106: mesos.v1.master.Response.GetVersion.version_info:type_name -> mesos.v1.VersionInfo
+	100, // 107: mesos.v1.master.Response.GetMetrics.metrics:type_name -> mesos.v1.Metric
+	101, // 108: mesos.v1.master.Response.ListFiles.file_infos:type_name -> mesos.v1.FileInfo
 	47,  // 109: mesos.v1.master.Response.GetState.get_tasks:type_name -> mesos.v1.master.Response.GetTasks
 	46,  // 110: mesos.v1.master.Response.GetState.get_executors:type_name -> mesos.v1.master.Response.GetExecutors
 	45,  // 111: mesos.v1.master.Response.GetState.get_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks
 	44,  // 112: mesos.v1.master.Response.GetState.get_agents:type_name -> mesos.v1.master.Response.GetAgents
 	61,  // 113: mesos.v1.master.Response.GetAgents.agents:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	101, // 114: mesos.v1.master.Response.GetAgents.recovered_agents:type_name -> mesos.v1.AgentInfo
+	102, // 114: mesos.v1.master.Response.GetAgents.recovered_agents:type_name -> mesos.v1.AgentInfo
 	62,  // 115: mesos.v1.master.Response.GetAgents.unreachable_agents:type_name -> mesos.v1.master.Response.GetAgents.UnreachableAgent
 	63,  // 116: mesos.v1.master.Response.GetAgents.suspect_agents:type_name -> mesos.v1.master.Response.GetAgents.SuspectAgent
-	85,  // 117: mesos.v1.master.Response.GetAgents.gone_agents:type_name -> mesos.v1.AgentID
-	65,  // 118: mesos.v1.master.Response.GetFrameworks.frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	65,  // 119: mesos.v1.master.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	102, // 120: mesos.v1.master.Response.GetFrameworks.recovered_frameworks:type_name -> mesos.v1.FrameworkInfo
-	66,  // 121: mesos.v1.master.Response.GetExecutors.executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
-	66,  // 122: mesos.v1.master.Response.GetExecutors.orphan_executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
-	103, // 123: mesos.v1.master.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
-	103, // 124: mesos.v1.master.Response.GetTasks.tasks:type_name -> mesos.v1.Task
-	103, // 125: mesos.v1.master.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
-	103, // 126: mesos.v1.master.Response.GetTasks.orphan_tasks:type_name -> mesos.v1.Task
-	103, // 127: mesos.v1.master.Response.GetTasks.unreachable_tasks:type_name -> mesos.v1.Task
-	104, // 128: mesos.v1.master.Response.GetRoles.roles:type_name -> mesos.v1.Role
-	84,  // 129: mesos.v1.master.Response.GetWeights.weight_infos:type_name -> mesos.v1.WeightInfo
-	105, // 130: mesos.v1.master.Response.GetMaster.master_info:type_name -> mesos.v1.MasterInfo
-	106, // 131: mesos.v1.master.Response.GetMaintenanceStatus.status:type_name -> mesos.v1.maintenance.ClusterStatus
-	87,  // 132: mesos.v1.master.Response.GetMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
-	107, // 133: mesos.v1.master.Response.GetQuota.status:type_name -> mesos.v1.quota.QuotaStatus
-	108, // 134: mesos.v1.master.Response.GetOperations.operations:type_name -> mesos.v1.Operation
-	67,  // 135: mesos.v1.master.Response.GetAuthority.authorities:type_name -> mesos.v1.master.Response.GetAuthority.Authority
-	68,  // 136: mesos.v1.master.Response.GetAuthority.machines:type_name -> mesos.v1.master.Response.GetAuthority.Machine
-	109, // 137: mesos.v1.master.Response.GetAuthority.next_step:type_name -> mesos.v1.TimeInfo
-	68,  // 138: mesos.v1.master.Response.RevokeMachine.machine:type_name -> mesos.v1.master.Response.GetAuthority.Machine
-	70,  // 139: mesos.v1.master.Response.Explain.standings:type_name -> mesos.v1.master.Response.Explain.Standing
-	90,  // 140: mesos.v1.master.Response.Explain.framework_id:type_name -> mesos.v1.FrameworkID
-	109, // 141: mesos.v1.master.Response.Explain.oldest_offer:type_name -> mesos.v1.TimeInfo
-	71,  // 142: mesos.v1.master.Response.Explain.holders:type_name -> mesos.v1.master.Response.Explain.Holder
-	110, // 143: mesos.v1.master.Response.GetHistory.records:type_name -> mezzo.history.v1.Record
-	72,  // 144: mesos.v1.master.Response.GetHistory.unheard:type_name -> mesos.v1.master.Response.GetHistory.Unheard
-	73,  // 145: mesos.v1.master.Response.GetSecrets.secrets:type_name -> mesos.v1.master.Response.GetSecrets.Secret
-	101, // 146: mesos.v1.master.Response.GetAgents.Agent.agent_info:type_name -> mesos.v1.AgentInfo
-	109, // 147: mesos.v1.master.Response.GetAgents.Agent.registered_time:type_name -> mesos.v1.TimeInfo
-	109, // 148: mesos.v1.master.Response.GetAgents.Agent.reregistered_time:type_name -> mesos.v1.TimeInfo
-	86,  // 149: mesos.v1.master.Response.GetAgents.Agent.total_resources:type_name -> mesos.v1.Resource
-	86,  // 150: mesos.v1.master.Response.GetAgents.Agent.allocated_resources:type_name -> mesos.v1.Resource
-	86,  // 151: mesos.v1.master.Response.GetAgents.Agent.offered_resources:type_name -> mesos.v1.Resource
-	111, // 152: mesos.v1.master.Response.GetAgents.Agent.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	64,  // 153: mesos.v1.master.Response.GetAgents.Agent.resource_providers:type_name -> mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
-	112, // 154: mesos.v1.master.Response.GetAgents.Agent.drain_info:type_name -> mesos.v1.DrainInfo
-	109, // 155: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
-	113, // 156: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
-	114, // 157: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
-	109, // 158: mesos.v1.master.Response.GetAgents.Agent.disk_reverted:type_name -> mesos.v1.TimeInfo
-	85,  // 159: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
-	109, // 160: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
-	112, // 161: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
-	109, // 162: mesos.v1.master.Response.GetAgents.UnreachableAgent.silent_since:type_name -> mesos.v1.TimeInfo
-	85,  // 163: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
-	109, // 164: mesos.v1.master.Response.GetAgents.SuspectAgent.silent_since:type_name -> mesos.v1.TimeInfo
-	115, // 165: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
-	86,  // 166: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
-	102, // 167: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
-	109, // 168: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
-	109, // 169: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
-	109, // 170: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
-	116, // 171: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
-	117, // 172: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
-	86,  // 173: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
-	86,  // 174: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
-	118, // 175: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
-	119, // 176: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
-	109, // 177: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
-	120, // 178: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
-	85,  // 179: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
-	109, // 180: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
-	109, // 181: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
-	85,  // 182: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
-	109, // 183: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
-	119, // 184: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
-	69,  // 185: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
-	90,  // 186: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
-	109, // 187: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
-	85,  // 188: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
-	109, // 189: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
-	43,  // 190: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
-	103, // 191: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
-	90,  // 192: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
-	121, // 193: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
-	122, // 194: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
-	61,  // 195: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	85,  // 196: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
-	65,  // 197: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	65,  // 198: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	102, // 199: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
-	200, // [200:200] is the sub-list for method output_type
-	200, // [200:200] is the sub-list for method input_type
-	200, // [200:200] is the sub-list for extension type_name
-	200, // [200:200] is the sub-list for extension extendee
-	0,   // [0:200] is the sub-list for field type_name
+	86,  // 117: mesos.v1.master.Response.GetAgents.gone_agents:type_name -> mesos.v1.AgentID
+	64,  // 118: mesos.v1.master.Response.GetAgents.expired_agents:type_name -> mesos.v1.master.Response.GetAgents.ExpiredAgent
+	66,  // 119: mesos.v1.master.Response.GetFrameworks.frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	66,  // 120: mesos.v1.master.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	103, // 121: mesos.v1.master.Response.GetFrameworks.recovered_frameworks:type_name -> mesos.v1.FrameworkInfo
+	67,  // 122: mesos.v1.master.Response.GetExecutors.executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
+	67,  // 123: mesos.v1.master.Response.GetExecutors.orphan_executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
+	104, // 124: mesos.v1.master.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
+	104, // 125: mesos.v1.master.Response.GetTasks.tasks:type_name -> mesos.v1.Task
+	104, // 126: mesos.v1.master.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
+	104, // 127: mesos.v1.master.Response.GetTasks.orphan_tasks:type_name -> mesos.v1.Task
+	104, // 128: mesos.v1.master.Response.GetTasks.unreachable_tasks:type_name -> mesos.v1.Task
+	105, // 129: mesos.v1.master.Response.GetRoles.roles:type_name -> mesos.v1.Role
+	85,  // 130: mesos.v1.master.Response.GetWeights.weight_infos:type_name -> mesos.v1.WeightInfo
+	106, // 131: mesos.v1.master.Response.GetMaster.master_info:type_name -> mesos.v1.MasterInfo
+	107, // 132: mesos.v1.master.Response.GetMaintenanceStatus.status:type_name -> mesos.v1.maintenance.ClusterStatus
+	88,  // 133: mesos.v1.master.Response.GetMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
+	108, // 134: mesos.v1.master.Response.GetQuota.status:type_name -> mesos.v1.quota.QuotaStatus
+	109, // 135: mesos.v1.master.Response.GetOperations.operations:type_name -> mesos.v1.Operation
+	68,  // 136: mesos.v1.master.Response.GetAuthority.authorities:type_name -> mesos.v1.master.Response.GetAuthority.Authority
+	69,  // 137: mesos.v1.master.Response.GetAuthority.machines:type_name -> mesos.v1.master.Response.GetAuthority.Machine
+	110, // 138: mesos.v1.master.Response.GetAuthority.next_step:type_name -> mesos.v1.TimeInfo
+	69,  // 139: mesos.v1.master.Response.RevokeMachine.machine:type_name -> mesos.v1.master.Response.GetAuthority.Machine
+	71,  // 140: mesos.v1.master.Response.Explain.standings:type_name -> mesos.v1.master.Response.Explain.Standing
+	91,  // 141: mesos.v1.master.Response.Explain.framework_id:type_name -> mesos.v1.FrameworkID
+	110, // 142: mesos.v1.master.Response.Explain.oldest_offer:type_name -> mesos.v1.TimeInfo
+	72,  // 143: mesos.v1.master.Response.Explain.holders:type_name -> mesos.v1.master.Response.Explain.Holder
+	111, // 144: mesos.v1.master.Response.GetHistory.records:type_name -> mezzo.history.v1.Record
+	73,  // 145: mesos.v1.master.Response.GetHistory.unheard:type_name -> mesos.v1.master.Response.GetHistory.Unheard
+	74,  // 146: mesos.v1.master.Response.GetSecrets.secrets:type_name -> mesos.v1.master.Response.GetSecrets.Secret
+	102, // 147: mesos.v1.master.Response.GetAgents.Agent.agent_info:type_name -> mesos.v1.AgentInfo
+	110, // 148: mesos.v1.master.Response.GetAgents.Agent.registered_time:type_name -> mesos.v1.TimeInfo
+	110, // 149: mesos.v1.master.Response.GetAgents.Agent.reregistered_time:type_name -> mesos.v1.TimeInfo
+	87,  // 150: mesos.v1.master.Response.GetAgents.Agent.total_resources:type_name -> mesos.v1.Resource
+	87,  // 151: mesos.v1.master.Response.GetAgents.Agent.allocated_resources:type_name -> mesos.v1.Resource
+	87,  // 152: mesos.v1.master.Response.GetAgents.Agent.offered_resources:type_name -> mesos.v1.Resource
+	112, // 153: mesos.v1.master.Response.GetAgents.Agent.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	65,  // 154: mesos.v1.master.Response.GetAgents.Agent.resource_providers:type_name -> mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
+	113, // 155: mesos.v1.master.Response.GetAgents.Agent.drain_info:type_name -> mesos.v1.DrainInfo
+	110, // 156: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
+	114, // 157: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
+	115, // 158: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
+	110, // 159: mesos.v1.master.Response.GetAgents.Agent.disk_reverted:type_name -> mesos.v1.TimeInfo
+	86,  // 160: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
+	110, // 161: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
+	113, // 162: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
+	110, // 163: mesos.v1.master.Response.GetAgents.UnreachableAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	86,  // 164: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
+	110, // 165: mesos.v1.master.Response.GetAgents.SuspectAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	86,  // 166: mesos.v1.master.Response.GetAgents.ExpiredAgent.agent_id:type_name -> mesos.v1.AgentID
+	116, // 167: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
+	87,  // 168: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
+	103, // 169: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
+	110, // 170: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
+	110, // 171: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
+	110, // 172: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
+	117, // 173: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
+	118, // 174: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
+	87,  // 175: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
+	87,  // 176: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
+	119, // 177: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
+	120, // 178: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
+	110, // 179: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
+	121, // 180: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
+	86,  // 181: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
+	110, // 182: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
+	110, // 183: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
+	86,  // 184: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
+	110, // 185: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
+	120, // 186: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
+	70,  // 187: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
+	91,  // 188: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
+	110, // 189: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
+	86,  // 190: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
+	110, // 191: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
+	43,  // 192: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
+	104, // 193: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
+	91,  // 194: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
+	122, // 195: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
+	123, // 196: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
+	61,  // 197: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
+	86,  // 198: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
+	66,  // 199: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	66,  // 200: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	103, // 201: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
+	202, // [202:202] is the sub-list for method output_type
+	202, // [202:202] is the sub-list for method input_type
+	202, // [202:202] is the sub-list for extension type_name
+	202, // [202:202] is the sub-list for extension extendee
+	0,   // [0:202] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_master_master_proto_init() }
@@ -6674,7 +6744,7 @@ func file_mesos_v1_master_master_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mesos_v1_master_master_proto_rawDesc), len(file_mesos_v1_master_master_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   79,
+			NumMessages:   80,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
