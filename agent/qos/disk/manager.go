@@ -191,6 +191,7 @@ func New(cfg Config) *Manager {
 		layers: layerDisk{policy: space.Policy{NothingOwed: true}},
 		wake:   make(chan struct{}, 1), hurry: make(chan struct{}, 1), measured: make(chan measurement),
 		reserveFile: reserveFile{dir: filepath.Join(cfg.WorkDir, "meta")},
+		takeBack:    takeBack{released: make(map[string]time.Time)},
 		quotas:      quotas{requests: make(chan func())},
 	}
 	m.device.Add(cfg.WorkDir)

@@ -21,10 +21,11 @@ import (
 
 // takeBack is the part of a Manager that takes preallocated blocks back. Only Run's goroutine uses it.
 type takeBack struct {
-	bans   map[string]ban              // by tenant; replaced, never changed, because Status shares it
-	jumped map[ids.ContainerID]suspect // for the next round, which also covers those that have ended meanwhile
-	busy   bool                        // a worker runs a round
-	nextAt time.Time                   // the earliest start of the next round
+	bans     map[string]ban              // by tenant; replaced, never changed, because Status shares it
+	jumped   map[ids.ContainerID]suspect // for the next round, which also covers those that have ended meanwhile
+	released map[string]time.Time        // when the unused directories of each tenant last gave space back, within repeatWindow
+	busy     bool                        // a worker runs a round
+	nextAt   time.Time                   // the earliest start of the next round
 }
 
 // ban is a space.Ban with its cause.
@@ -67,8 +68,8 @@ func (m *Manager) startTakeBack(ctx context.Context, now time.Time) {
 		cost := time.Since(now)
 		if len(guilty) > 0 && guilty[0].container != "" { // a later round finds their directories unused
 			m.quotas.ask(ctx, func() { m.stopSuspects(guilty) })
-		} else {
-			m.releaseSuspects(ctx, guilty)
+		} else if m.releaseSuspects(ctx, guilty) >= least {
+			m.quotas.ask(ctx, func() { m.noteRelease(guilty) })
 		}
 		m.quotas.ask(ctx, func() { t.busy, t.nextAt = false, time.Now().Add(max(time.Second, 10*cost)) })
 	})
@@ -120,7 +121,7 @@ func (m *Manager) unusedSuspects(now time.Time) (all []suspect) {
 }
 
 // group is the containers of one tenant, or its unused directories. Only containers show that their growth is recent, so old
-// preallocation in an unused volume never gets a container killed, or a tenant banned.
+// preallocation in an unused volume never gets a container killed.
 type group struct {
 	tenant string
 	unused bool
@@ -156,17 +157,34 @@ func findPreallocated(ctx context.Context, all []suspect, least int64) []suspect
 	return slices.DeleteFunc(all, func(s suspect) bool { return s.unwritten <= small })
 }
 
-// releaseSuspects releases the unwritten blocks of unused directories. It runs in a worker.
-func (m *Manager) releaseSuspects(ctx context.Context, guilty []suspect) {
+// releaseSuspects releases the unwritten blocks of unused directories, and returns the bytes that it has freed. It runs in a worker.
+func (m *Manager) releaseSuspects(ctx context.Context, guilty []suspect) (freed int64) {
 	for _, s := range guilty {
 		err := tenantfs.ReleaseUnwritten(ctx, s.lasting[0])
+		left, _ := tenantfs.Unwritten(ctx, s.lasting[0]) // after an error, it is too low
+		freed += s.unwritten - left
 		m.cfg.Log.Warn("released preallocated blocks that hold no data, because the disk is nearly full",
-			"principal", s.tenant, "dir", s.lasting[0], "bytes", s.unwritten, "err", err)
+			"principal", s.tenant, "dir", s.lasting[0], "bytes", s.unwritten-left, "err", err)
 		m.idle.forget(s.lasting)
 	}
+	return freed
 }
 
-// stopSuspects bans the tenant of some containers, and has them killed.
+// repeatWindow is how long the Manager remembers that it has released a tenant's blocks.
+const repeatWindow = time.Hour
+
+// noteRelease bans a tenant whose unused directories have given space back twice. The first time, the blocks may have been old. The
+// second time, a task has preallocated them again, and has ended before it was measured.
+func (m *Manager) noteRelease(guilty []suspect) {
+	t, tenant := &m.takeBack, guilty[0].tenant
+	maps.DeleteFunc(t.released, func(_ string, at time.Time) bool { return time.Since(at) > repeatWindow })
+	if _, again := t.released[tenant]; again {
+		m.stopSuspects(guilty)
+	}
+	t.released[tenant] = time.Now()
+}
+
+// stopSuspects bans the tenant of some suspects, and has their containers killed.
 func (m *Manager) stopSuspects(guilty []suspect) {
 	now, tenant := time.Now(), guilty[0].tenant
 	earlier := m.takeBack.bans[tenant]
@@ -175,7 +193,7 @@ func (m *Manager) stopSuspects(guilty []suspect) {
 		maps.Copy(b.dirs, earlier.dirs)
 	}
 	for _, s := range guilty {
-		m.cfg.Log.Warn("killing a container that has preallocated disk space beyond its tenant's share", "principal", tenant,
+		m.cfg.Log.Warn("stopping a tenant that has preallocated disk space beyond its share", "principal", tenant,
 			"container_id", s.container, "dirs", s.lasting, "bytes", s.unwritten, "banned_until", b.Until)
 		for _, dir := range s.lasting {
 			b.dirs[dir] = true
@@ -190,6 +208,9 @@ func (m *Manager) stopSuspects(guilty []suspect) {
 	m.takeBack.bans = bans
 	m.publish() // first, so that no replacement is admitted
 	for _, s := range guilty {
+		if s.container == "" {
+			continue
+		}
 		m.cfg.Evict(s.container, fmt.Sprintf("Killed because the agent's disk is nearly full, and this task has preallocated %s "+
 			"beyond its team's share; give it a disk size. The data in its volumes stays", readable.Bytes(float64(s.unwritten))))
 	}

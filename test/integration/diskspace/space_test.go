@@ -212,6 +212,10 @@ func TestOneTeamCannotFillTheDisk(t *testing.T) {
 		m.await("starts no new work here", "run", append([]string{"--disk=10"}, append(run, "true")...)...)
 		m.await("written", "run", "--image="+m.Image, "-v", hog.team+":/data", "--", "sh", "-c", "seq 99999 >/data/file && echo written")
 	}
+	m.mezzo("team", "add", "brief") // its tasks end before the agent can measure them
+	m.await("has filled this agent's disk", "run", "--team=brief", "--image="+m.Image,
+		"-v", "junk:/data", "--", "fallocate", "-l", "1G", "/data/x")
+	m.until("the disk has room again", func() bool { s, _ := diskspace.Of(m.disk); return s.FreeBytes > 300<<20 })
 	if note, err := os.ReadFile(m.inVolume("note")); string(note) != "kept\n" || m.sh("db", "cat /data/table") != "rows" {
 		t.Errorf("a volume has lost data: %q, %v", note, err)
 	}
