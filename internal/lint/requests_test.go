@@ -38,8 +38,8 @@ func TestOneRequestFunction(t *testing.T) {
 	}
 }
 
-// ownTransports lists the packages of a master that may build an HTTP client or transport, and whom they call with it.
-var ownTransports = map[string]string{
+// ownClients lists the packages of a master that may build an HTTP client or transport, and whom they call with it.
+var ownClients = map[string]string{
 	"gateway/relay":             "the leader; for agents, it passes its transport to package agentcall",
 	"master/upgrade":            "other masters",
 	"orchestrator/cluster":      "other masters",
@@ -60,8 +60,8 @@ func TestOneClientForAgents(t *testing.T) {
 		}
 		for _, f := range p.files(p.GoFiles) {
 			findBannedUses(t, f, banned, func(pos token.Position, name, _ string) {
-				if ownTransports[p.relPath()] == "" {
-					t.Errorf("%s: %s: call agents through internal/agentcall, or list the package in ownTransports", pos, name)
+				if ownClients[p.relPath()] == "" {
+					t.Errorf("%s: %s: call agents through internal/agentcall, or list the package in ownClients", pos, name)
 				}
 			})
 		}
