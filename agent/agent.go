@@ -105,6 +105,9 @@ type Deps struct {
 	// Tasks must not reach them through their URIs and checks. It may be nil.
 	ClusterRange func() netip.Prefix
 
+	// TryLaunch starts and removes a container that has nothing of a tenant's, and returns why it can't. It may be nil.
+	TryLaunch func(context.Context) error
+
 	// Restrict sets what tasks may reach outside the cluster network. The agent calls it before it recovers containers. It may be nil.
 	Restrict func(network.Limits)
 	// SyncSites gives the HTTPS proxy a table of sites, unless that is nil, and returns the proxy's state. It may be nil.

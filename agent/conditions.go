@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -13,10 +14,14 @@ import (
 	"mezzo/agent/httpapi"
 	"mezzo/agent/inbox"
 	"mezzo/agent/qos/disk"
+	"mezzo/agent/runner"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/wire/condition"
 	"mezzo/api/wire/link"
 	"mezzo/internal/cadence"
+	"mezzo/internal/diskspace"
+	"mezzo/internal/pause"
 )
 
 const (
@@ -24,6 +29,13 @@ const (
 	readingInterval = time.Second
 	// reclaimInterval is the time between two attempts to free space on a disk that is nearly full.
 	reclaimInterval = 5 * time.Second
+
+	// A trial launch has failed after trialTimeout, and is then repeated after trialRetry. Trials rest for trialRest.
+	trialTimeout, trialRetry, trialRest = 45 * time.Second, 5 * time.Second, 500 * time.Millisecond
+	// programRest is the least time between two runs of the health check program, unless its interval is shorter.
+	programRest = 5 * time.Second
+	// firstRunPatience is how long a starting agent waits for the health check program before it registers.
+	firstRunPatience = 2 * time.Second
 )
 
 // Images is the agent's interface to the images on its machine. *images.Store implements it.
@@ -46,9 +58,11 @@ type conditions struct {
 	address func() netip.Addr   // see loop.addressWatch
 	follow  func()              // see loop.reconnectIfMoved
 	reclaim func()              // starts to enforce disk limits and to remove old sandboxes
+	trial   *health.Check       // launches a container of the agent's own; may be nil
+	program *health.Check       // runs the operator's health check program; may be nil
 
 	tracker     health.Tracker                         // turns readings into conditions
-	latest      health.Reading                         // without the result of saveErr
+	latest      health.Reading                         // without the results of saveErr, trial and program
 	stop        *condition.Condition                   // nil until announceStop
 	reclaimed   time.Time                              // when reclaim was last called
 	reported    []*condition.Condition                 // the conditions that the master has
@@ -56,10 +70,38 @@ type conditions struct {
 	forHandlers atomic.Pointer[[]*condition.Condition] // a copy, so that /health need not wait for the loop
 }
 
-func newConditions(l *loop) *conditions {
-	return &conditions{
+func newConditions(l *loop, d Deps) *conditions {
+	c := &conditions{
 		Inbox: l.Inbox, log: l.log, master: l.master, saveErr: func() error { return l.journal.failure }, reclaim: l.reclaimDisk,
 		disk: l.disk.manager.Status, address: l.addressWatch(), follow: l.reconnectIfMoved,
+	}
+	if d.TryLaunch != nil {
+		c.trial = &health.Check{Name: "the launch", Test: d.TryLaunch, Timeout: trialTimeout, Retry: trialRetry, Rest: trialRest}
+	}
+	if path, every := l.cfg.HealthCheckProgram, l.cfg.HealthCheckInterval; path != "" {
+		rest := min(programRest, every/2)
+		c.program = &health.Check{
+			Name: "the health check program " + path, Test: func(ctx context.Context) error { return health.RunProgram(ctx, path) },
+			Timeout: l.cfg.HealthCheckTimeout, Interval: every - rest, Retry: every - rest, Rest: rest,
+		}
+	}
+	return c
+}
+
+// startChecks starts the workers of trial and program. The program counts as failing until it has passed once.
+func (c *conditions) startChecks() {
+	if c.trial != nil {
+		c.Go(func() { c.trial.Watch(c.Context()) })
+	}
+	if c.program == nil {
+		return
+	}
+	c.program.Assume(errors.New(c.program.Name + " has not finished its first run"))
+	done := c.program.Request()
+	c.Go(func() { c.program.Watch(c.Context()) })
+	select {
+	case <-done:
+	case <-time.After(firstRunPatience):
 	}
 }
 
@@ -80,6 +122,7 @@ func (c *conditions) watch(v *health.Reader) {
 		}
 		return r
 	}
+	c.startChecks()
 	c.observe(read())
 	c.Go(func() {
 		for cadence.Wait(c.Context(), readingInterval) == nil {
@@ -105,6 +148,7 @@ func (c *conditions) observe(r health.Reading) {
 	}
 	c.latest = r
 	r.WriteErr = cmp.Or(c.saveErr(), r.WriteErr)
+	r.TrialErr, r.ProgramErr = c.trial.Err(), c.program.Err()
 	changed := c.tracker.Observe(now, r)
 	if !changed {
 		c.report() // the largest user of a full disk may have changed
@@ -126,6 +170,31 @@ func (c *conditions) refusal() error {
 		c.observe(c.latest)
 	}
 	return c.tracker.Refusal()
+}
+
+// judge implements runner.Config.Judge.
+func (c *conditions) judge() runner.Judge {
+	known := c.tracker.Has(condition.CheckFailing)
+	excuse := func(ctx context.Context) error {
+		found, _ := inbox.Ask(ctx, c.Inbox, func() error { // nil if ctx has ended
+			c.observe(c.latest) // so the master stops its offers before a framework learns of the failed launch
+			return c.tracker.Excuse(known)
+		})
+		return found
+	}
+	return func(ctx context.Context, failure error) error {
+		if err := excuse(ctx); err != nil {
+			return err
+		}
+		if errors.Is(failure, errs.Exhausted) || diskspace.IsFull(failure) {
+			_ = pause.For(ctx, 2*readingInterval) // only a later reading can show a full disk
+		}
+		c.trial.Fresh(ctx)
+		if c.trial.Err() == nil {
+			c.program.Fresh(ctx)
+		}
+		return excuse(ctx)
+	}
 }
 
 // announceStop adds a condition that says why the agent stops its tasks. It lasts as long as the process.

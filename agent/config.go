@@ -70,6 +70,10 @@ type Config struct {
 	HistoryMaxBytes int64         // size limit for all records together
 	LogSocket       string        // the Unix socket of a collector that gets the output of all tasks; empty if there is none
 
+	HealthCheckProgram  string        // absolute path of the operator's program; empty if there is none
+	HealthCheckInterval time.Duration // time between two runs of it
+	HealthCheckTimeout  time.Duration // how long a run may take
+
 	MaxCompletedFrameworks        int // how many completed frameworks the agent remembers
 	MaxCompletedTasksPerFramework int // how many completed tasks it remembers for each framework
 
@@ -135,6 +139,8 @@ func (c *Config) SetDefaults() {
 	setDefault(&c.ExecutorReregistrationTimeout, 15*time.Second)
 	setDefault(&c.HistoryMaxAge, 7*24*time.Hour)
 	setDefault(&c.HistoryMaxBytes, 32<<20)
+	setDefault(&c.HealthCheckInterval, 30*time.Second)
+	setDefault(&c.HealthCheckTimeout, 30*time.Second)
 	setDefault(&c.MaxCompletedFrameworks, 50)
 	setDefault(&c.MaxCompletedTasksPerFramework, 150)
 }
@@ -181,6 +187,11 @@ func (c *Config) Validate() error {
 		"libmesos %q is not a clean absolute path", c.LibmesosPath)
 	check(c.HistoryMaxAge > 0, "history_max_age %v must be positive", c.HistoryMaxAge)
 	check(c.HistoryMaxBytes >= 1<<20 && c.HistoryMaxBytes <= 1<<30, "history_max_size %d bytes must be between 1MB and 1GB", c.HistoryMaxBytes)
+	check(c.HealthCheckProgram == "" || filepath.IsAbs(c.HealthCheckProgram),
+		"health_check_program %q is not an absolute path", c.HealthCheckProgram)
+	check(c.HealthCheckInterval > 0 && c.HealthCheckInterval <= 24*time.Hour,
+		"health_check_interval %v must be positive, and at most a day", c.HealthCheckInterval)
+	check(c.HealthCheckTimeout > 0, "health_check_timeout %v must be positive", c.HealthCheckTimeout)
 	check(c.MaxCompletedFrameworks >= 0, "max_completed_frameworks %d must not be negative", c.MaxCompletedFrameworks)
 	check(c.MaxCompletedTasksPerFramework >= 0,
 		"max_completed_executors_per_framework %d must not be negative", c.MaxCompletedTasksPerFramework)

@@ -45,7 +45,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules,
 	l.disk = newDiskWatch(l, d, l.log)
 	l.volumeOps = operation.New(operation.Config{Log: l.log, Host: operationHost{l}, Volumes: l.volumes, Cgroups: d.Workers})
 	l.tally = openTally(l)
-	l.conditions = newConditions(l)
+	l.conditions = newConditions(l, d)
 	l.routes = newRouter(l, d)
 	l.bridge = &bridgeReport{Inbox: l.Inbox, master: l.master, lacksCNI: d.LacksCNI}
 	l.sandboxes = newCollector(l, d)
@@ -58,7 +58,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules,
 	}
 	l.runner = runner.New(runner.Config{
 		Inbox: l.Inbox, Log: l.log, WorkDir: l.cfg.WorkDir, Runtime: d.Containers, Step: l.step, Refusal: l.conditions.refusal,
-		Generation: generation,
+		Generation: generation, Judge: l.conditions.judge,
 		OnExit: func(id ids.ContainerID, c *runner.Container, end containerizer.Termination) {
 			l.tally.exit(id, end)
 			l.usage.reportFinal(id, c, end.Usage)

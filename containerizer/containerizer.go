@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 
@@ -164,6 +165,7 @@ type Containerizer struct {
 	locks     lockTable                              // per-container locks
 	execs     execs                                  // counts the processes that Exec is running in each container
 	shares    sharemount.Opener
+	trials    sync.Map // the IDs of the containers of Try that could not be removed
 }
 
 // New returns a Containerizer. Call Recover before the first Launch.

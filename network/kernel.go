@@ -63,11 +63,13 @@ func (n *Network) start() (err error) {
 	}
 	starting.Lock()
 	defer starting.Unlock()
+	n.broken = false
 	if err := n.checkOwner(); err != nil {
 		return err
 	}
 	k := &kernel{reload: true}
 	defer func() {
+		n.broken = err != nil && !errors.Is(err, errs.Unsupported) && !errors.Is(err, errs.Forbidden) // these agents can never have it
 		if err != nil {
 			err = errors.Join(err, n.abandon(k))
 		}

@@ -98,6 +98,7 @@ type Network struct {
 	doubted   []netip.Prefix         // the peers at the far ends of connections that may be dead
 	limits    Limits                 // see Restrict
 	kernel    *kernel                // nil until the network is needed, and while it can't be started
+	broken    bool                   // the latest start has failed, although this agent could have the network
 	recovered bool                   // Recover was called, so endpoints is complete
 	inherited bool                   // the kernel has the network of this agent's previous process
 	closed    bool                   // Close was called

@@ -120,6 +120,31 @@ func (n *Network) Try(ctx context.Context) (t Trial, err error) {
 	return t, context.Cause(ctx)
 }
 
+// CheckJoin returns why no task can join the cluster network on this machine, as when another program has the tunnel's port. It
+// connects an empty namespace to find out. It returns nil if nothing has needed the network yet, if the agent is not meant to have it,
+// like the second one of a machine, or if tenants have used up its addresses.
+func (n *Network) CheckJoin() error {
+	n.trying.Lock()
+	defer n.trying.Unlock()
+	if !n.shouldWork() {
+		return nil
+	}
+	e, err := n.connectEmpty("trial-join")
+	if err == nil {
+		return e.close()
+	}
+	if errors.Is(err, errs.Exhausted) || !n.shouldWork() {
+		return nil
+	}
+	return err
+}
+
+func (n *Network) shouldWork() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.plan != nil && !n.closed && (n.kernel != nil || n.broken)
+}
+
 // otherAPIs returns some addresses of masters and agents on other machines. The caller holds n.mu.
 func (n *Network) otherAPIs() []netip.AddrPort {
 	all := n.apis()

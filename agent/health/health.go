@@ -1,5 +1,5 @@
 // Package health decides whether an agent is sick. It turns readings of the machine into conditions
-// (package api/wire/condition). A Reader takes the readings, and the rules are pure. The package also keeps the
+// (package api/wire/condition). A Reader takes the readings, a Check adds the slow ones, and the rules are pure. The package also keeps the
 // ballast, with which an agent survives a full disk.
 //
 // A condition begins with the first reading that shows its fault, and ends once the readings have been
@@ -72,10 +72,26 @@ func (t *Tracker) Conditions() (all []*condition.Condition) {
 }
 
 // Refusal returns the error with which launches fail, or nil. An agent that only waits for healTime to
-// pass accepts them.
+// pass accepts them, and so does one whose health check program fails: it still restarts its services.
 func (t *Tracker) Refusal() error {
+	return t.first(func(s state) bool { return s.goodSince.IsZero() && s.condition.GetType() != condition.CheckFailing })
+}
+
+// Excuse returns why a launch that has just failed is the agent's fault, or nil. known is true if the health check program was
+// failing already when the launch began. The framework has then chosen the agent all the same, so that is no excuse.
+func (t *Tracker) Excuse(known bool) error {
+	return t.first(func(s state) bool { return !known || s.condition.GetType() != condition.CheckFailing })
+}
+
+// Has reports whether the agent has a type of condition.
+func (t *Tracker) Has(name string) bool {
+	return t.first(func(s state) bool { return s.condition.GetType() == name }) != nil
+}
+
+// first returns an error for the first condition that matches, or nil.
+func (t *Tracker) first(matches func(state) bool) error {
 	for _, s := range t.states {
-		if s.condition != nil && s.goodSince.IsZero() {
+		if s.condition != nil && matches(s) {
 			return errors.New("the agent launches nothing: " + s.condition.GetMessage())
 		}
 	}

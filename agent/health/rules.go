@@ -4,8 +4,10 @@ package health
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/api/readable"
 	"mezzo/api/wire/condition"
 	"mezzo/internal/diskspace"
@@ -16,6 +18,7 @@ const (
 	DiskFull       = condition.DiskFull
 	DiskFailing    = "DISK_FAILING"
 	ContainerdDown = "CONTAINERD_DOWN"
+	LaunchFailing  = "LAUNCH_FAILING"
 )
 
 // Reading is the state of the machine at one moment.
@@ -25,6 +28,8 @@ type Reading struct {
 	FrozenTasks       bool          // the agent has frozen tasks that were filling a disk
 	ContainerdSilence time.Duration // how long containerd has not answered
 	MissingAddress    netip.Addr    // the address in the agent's settings that the machine lacks; otherwise zero
+	TrialErr          error         // why the agent's latest trial launch failed, or nil
+	ProgramErr        error         // why the operator's health check program last failed; nil if it has passed since
 }
 
 // Disk is the file system of a directory that the agent needs.
@@ -45,6 +50,8 @@ var rules = [...]struct {
 	{DiskFailing, diskFailing},
 	{ContainerdDown, containerdDown},
 	{condition.AddressMissing, addressMissing},
+	{LaunchFailing, launchFailing},
+	{condition.CheckFailing, checkFailing},
 }
 
 func diskFull(r Reading, sick bool) string {
@@ -100,6 +107,21 @@ func addressMissing(r Reading, _ bool) string {
 	if r.MissingAddress.IsValid() {
 		return fmt.Sprintf("the agent's settings name the address %s, which its machine does not have: bring that network interface up, "+
 			"or repeat `sudo mezzo join` there with another --address, or with --address=auto", r.MissingAddress)
+	}
+	return ""
+}
+
+func launchFailing(r Reading, _ bool) string {
+	if r.TrialErr != nil {
+		cause, _, _ := strings.Cut(errs.Text(r.TrialErr), "\n") // further lines are about the cleanup
+		return "the agent can't start even its own test container; run `sudo mezzo doctor` there: " + cause
+	}
+	return ""
+}
+
+func checkFailing(r Reading, _ bool) string {
+	if r.ProgramErr != nil {
+		return r.ProgramErr.Error()
 	}
 	return ""
 }

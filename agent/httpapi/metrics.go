@@ -13,6 +13,7 @@ import (
 	"mezzo/agent/health"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/resources"
+	"mezzo/api/wire/condition"
 	"mezzo/internal/flags"
 )
 
@@ -43,6 +44,8 @@ var metrics = []metric{
 	{"slave/conditions/disk_full", "1 while a disk that the agent needs is full", hasCondition(health.DiskFull)},
 	{"slave/conditions/disk_failing", "1 while a disk that the agent needs is read-only or fails", hasCondition(health.DiskFailing)},
 	{"slave/conditions/containerd_down", "1 while containerd does not answer", hasCondition(health.ContainerdDown)},
+	{"slave/conditions/launch_failing", "1 while the agent can't start its own test container", hasCondition(health.LaunchFailing)},
+	{"slave/conditions/health_check_failing", "1 while the health check program fails or hangs", hasCondition(condition.CheckFailing)},
 	{
 		"slave/network_problems",
 		"problems in the cluster network, such as a blocked tunnel or a published port in use; " +

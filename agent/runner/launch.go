@@ -33,6 +33,7 @@ type launch struct {
 	launched core.Launched
 	err      error
 	mayExist bool // the Runtime was asked to create the container
+	ownFault bool // a hook knows that the launch itself has caused err
 }
 
 // atEnd calls f when the container has started or the launch has failed, before the core learns of that. The latest f runs first.
@@ -46,18 +47,22 @@ func (r *Runner) Launch(e core.Launch) {
 	r.all[id] = c
 	l := &launch{Launch: e, ctx: ctx, progress: func(what string) { r.ReportProgress(id, what) }, err: r.cfg.Refusal()}
 	l.attaches = &c.attaches
+	judge := r.judgeOf(e.Owner)
 	r.loop.Go(func() {
 		defer abort()
+		excuse := l.err
 		if l.err == nil {
-			l.err = r.start(l)
+			excuse = r.startWatched(l, judge)
 		}
 		for _, f := range slices.Backward(l.deferred) {
 			f()
 		}
 		if l.err != nil {
+			l.assignFault(ctx, judge, excuse)
 			r.fail(l)
 			return
 		}
+		r.launched.Add(1)
 		r.loop.PostResult(func() {
 			c.Running = true
 			r.cfg.Step(l.launched)
@@ -66,8 +71,8 @@ func (r *Runner) Launch(e core.Launch) {
 	})
 }
 
-// start prepares the hooks, and starts the container.
-func (r *Runner) start(l *launch) error {
+// start prepares the hooks, and starts the container. It calls commit just before the command begins, which may forbid that.
+func (r *Runner) start(l *launch, commit func() error) error {
 	l.Plan.Spec.Principal, l.Plan.Spec.Generation = l.Plan.Principal, r.cfg.Generation(l.Plan.Principal)
 	for _, h := range r.hooks {
 		if err := cmp.Or(h.prepare(l), l.ctx.Err()); err != nil {
@@ -75,6 +80,15 @@ func (r *Runner) start(l *launch) error {
 		}
 	}
 	l.mayExist = true
+	before := l.Plan.Spec.BeforeStart
+	l.Plan.Spec.BeforeStart = func(ctx context.Context, pid uint32) error {
+		if before != nil {
+			if err := before(ctx, pid); err != nil {
+				return err
+			}
+		}
+		return commit()
+	}
 	started, err := r.launchWithRetry(l.ctx, l.Plan.Spec)
 	if err != nil {
 		return err

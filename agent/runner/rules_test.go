@@ -24,6 +24,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/labels"
+	"mezzo/api/mezzo/reasons"
 	"mezzo/containerizer"
 	"mezzo/containerizer/tasknet"
 	"mezzo/images"
@@ -344,7 +345,7 @@ func TestFailedLaunch(t *testing.T) {
 		b.refusal = errBroken
 		b.launch(core.Owner{Nested: true})
 		b.want("undo:b undo:a LaunchFailed")
-		equal(b.t, "the event", last[core.LaunchFailed](b), core.LaunchFailed{Container: "c", Err: errBroken})
+		equal(b.t, "the event", last[core.LaunchFailed](b), core.LaunchFailed{Container: "c", Err: reasons.With(reasons.AgentFault, errBroken)})
 		b.act(task.AbortLaunch) // the Runner has forgotten the container
 	})
 	onBench(t, "no hook prepares after a failed one", func(b *bench) {

@@ -62,6 +62,7 @@ type Config struct {
 	// The Runner calls these on the loop's goroutine.
 	Step    func(core.Event)                                             // passes an event to the core
 	Refusal func() error                                                 // returns why a sick agent launches nothing, or nil
+	Judge   func() Judge                                                 // is called when a launch begins; may be nil
 	OnExit  func(ids.ContainerID, *Container, containerizer.Termination) // receives the end of a container, with its final usage
 
 	// Only the hooks use these.
@@ -83,6 +84,8 @@ type Runner struct {
 	ctx   context.Context // ends when the agent stops
 	hooks []hook
 	all   map[ids.ContainerID]*Container // from Launch or Adopt until LaunchFailed or Destroyed
+
+	launched atomic.Uint64 // counts the launches that have succeeded
 }
 
 // Container is one container, from the decision to launch it until it is destroyed.

@@ -81,6 +81,9 @@ func Sandboxes(workDir string) []string {
 	return []string{filepath.Join(workDir, "slaves"), filepath.Join(workDir, "nested"), filepath.Join(workDir, "standalone")}
 }
 
+// TrialSandbox returns the sandbox of the agent's own test container. It is on the file system of the tasks' sandboxes.
+func TrialSandbox(workDir string) string { return filepath.Join(workDir, "slaves", "trial") }
+
 // SplitRun splits a clean path into root, the sandbox of an executor's run, and rel, the rest.
 // It does not check whether they exist. ok is false if p is not in such a sandbox.
 //

@@ -226,6 +226,11 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 	s.Path(&c.LogSocket, "log_socket",
 		"Unix socket of a log collector, which gets the output of all tasks as syslog messages, labelled by team and service. "+
 			"See docs/operation/logs.md. Empty: none.")
+	s.Path(&c.HealthCheckProgram, "health_check_program",
+		"Program that checks this machine, such as its GPUs or network mounts. It runs as root. While it fails or hangs, the agent "+
+			"takes no new work, and shows its output. See docs/operation/monitoring.md. Empty: none.")
+	s.Duration(&c.HealthCheckInterval, "health_check_interval", "Time between two runs of --health_check_program.")
+	s.Duration(&c.HealthCheckTimeout, "health_check_timeout", "Time after which a run of --health_check_program is killed, and has failed.")
 	s.Bool(&c.AllowPrivileged, "allow_privileged",
 		"Allow privileged containers, devices, and capabilities such as SYS_ADMIN. Anyone who can launch a "+
 			"task is then root on this machine.")
@@ -347,7 +352,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		Detector: d.detector, Flags: d.flags, Version: versionInfo(), ListenLocal: adminListener(d.adminUID),
 		Network: cluster, SetMasters: cluster.SetMasters, ClusterRange: cluster.Range, Restrict: cluster.Restrict, Debug: d.debug,
 		EqualsRoot: containers.EqualsRoot, ImageUse: m.images.DiskUse, BundleUse: containers.BundleUse, Address: d.address,
-		SyncSites: cluster.SyncSites,
+		SyncSites: cluster.SyncSites, TryLaunch: trialOf(cfg.WorkDir, containers, cluster),
 	}
 	if m.cfg.network.cni.ConfigDir != "" {
 		deps.LacksCNI = plugins.Lacks

@@ -279,6 +279,16 @@ func (m *machine) newContainerizer(
 	})
 }
 
+// trialOf returns agent.Deps.TryLaunch for the agent with that work_dir.
+func trialOf(workDir string, containers *containerizer.Containerizer, cluster *network.Network) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if err := cluster.CheckJoin(); err != nil {
+			return err
+		}
+		return containers.Try(ctx, workdir.TrialSandbox(workDir), workdir.NamedRoot(workDir))
+	}
+}
+
 // stop disconnects from containerd. It shuts down a private containerd, even if containers still
 // run.
 func (m *machine) stop(ctx context.Context) error {

@@ -89,11 +89,13 @@ groups:
           summary: "Agent {{ $labels.instance }} is not registered with a master."
           description: "It gets no new tasks. Its log says why."
       - alert: MezzoAgentSick
-        expr: mezzo_agent_conditions_disk_full + mezzo_agent_conditions_disk_failing + mezzo_agent_conditions_containerd_down > 0
+        expr: >-
+          mezzo_agent_conditions_disk_full + mezzo_agent_conditions_disk_failing + mezzo_agent_conditions_containerd_down > 0
+          or mezzo_agent_conditions_launch_failing + mezzo_agent_conditions_health_check_failing > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Agent {{ $labels.instance }} has a full or failing disk, or no containerd."
+          summary: "Agent {{ $labels.instance }} is sick, for example with a full disk or a broken runtime."
           description: "It gets no new tasks. `mezzo agents` says what to do."
       - alert: MezzoNetworkProblem
         expr: mezzo_agent_network_problems > 0

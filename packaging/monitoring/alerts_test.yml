@@ -176,7 +176,7 @@ tests:
         exp_alerts:
           - exp_labels: {instance: "bad", severity: "warning"}
             exp_annotations:
-              summary: "Agent bad has a full or failing disk, or no containerd."
+              summary: "Agent bad is sick, for example with a full disk or a broken runtime."
               description: "It gets no new tasks. `mezzo agents` says what to do."
   - interval: 1m
     input_series:
