@@ -31,7 +31,8 @@ func addWebhooks(
 				ofSites = []api.Alert{{Topic: api.Certificate, Verdict: api.Unknown}}
 			}
 			ofDisks := catalog.OldDiskAlerts(backup.Paused(ens.State()), r.Reverted)
-			return slices.Concat(views.Alerts(time.Now(), r.Projects, r.Volumes, r.Failed), catalog.ShimAlerts(r.Shims), ofSites, ofDisks), err
+			ofWork := views.Alerts(time.Now(), r.Projects, r.Volumes, r.Failed)
+			return slices.Concat(ofWork, catalog.ShimAlerts(r.Shims), r.Sick, ofSites, ofDisks), err
 		},
 	})
 	// The handler checks view_services and manage_services for the team of the request.

@@ -5,6 +5,7 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/mezzo/webhooks"
 	"mezzo/api/wire/grant"
 	"mezzo/orchestrator/core/oversize"
 	"mezzo/orchestrator/core/state"
@@ -51,6 +52,9 @@ func (c *Core) ShimFaults() []api.ShimFault { return c.status.ShimFaults() }
 
 // RevertedDisks returns the agents whose disks are older than they were.
 func (c *Core) RevertedDisks() []api.RevertedDisk { return c.status.RevertedDisks() }
+
+// SickAgents returns the alerts about the conditions of agents.
+func (c *Core) SickAgents() []webhooks.Alert { return c.status.SickAgents() }
 
 // FailedJobs returns the one-off jobs that have failed after the one with a serial number.
 func (c *Core) FailedJobs(after uint64) api.FailedJobs { return c.queue.Summaries.FailedAfter(after) }

@@ -116,23 +116,24 @@ type machine struct {
 	drainStart     time.Time
 	jobDeadline    time.Duration // of its drain
 	noNetwork      bool
-	shared         string        // its --shared_paths
-	coreCost       float64       // the CPUs for each of its exclusive cores
-	verdict        state.Verdict // if not present, it is lost, but the master still lists it and its tasks
-	kills          []*process    // wait for its return
-	awaited        bool          // it is lost, but the master still waits for it, and answers nothing about its tasks
-	down           time.Time     // the start of its maintenance
-	volumes        map[string]bool
-	conf           confVolume
-	disk           string
-	labels         map[string]volumes.Identity // of its copies, also the retained ones
-	aliases        map[string]volumes.Alias    // of its volumes
-	noDiskID       bool                        // it can't create the ID of its disk
-	unmeasured     bool                        // it measures no usage
-	late           bool                        // its inventory does not arrive
-	reported       string                      // its latest inventory
-	refused        resources.Quantities
-	refusedUntil   time.Time
+	health
+	shared       string        // its --shared_paths
+	coreCost     float64       // the CPUs for each of its exclusive cores
+	verdict      state.Verdict // if not present, it is lost, but the master still lists it and its tasks
+	kills        []*process    // wait for its return
+	awaited      bool          // it is lost, but the master still waits for it, and answers nothing about its tasks
+	down         time.Time     // the start of its maintenance
+	volumes      map[string]bool
+	conf         confVolume
+	disk         string
+	labels       map[string]volumes.Identity // of its copies, also the retained ones
+	aliases      map[string]volumes.Alias    // of its volumes
+	noDiskID     bool                        // it can't create the ID of its disk
+	unmeasured   bool                        // it measures no usage
+	late         bool                        // its inventory does not arrive
+	reported     string                      // its latest inventory
+	refused      resources.Quantities
+	refusedUntil time.Time
 }
 
 type process struct {
@@ -293,6 +294,7 @@ func (w *world) agentList() *master.Response_GetAgents {
 			TotalResources: resourcesOf(m.total), AllocatedResources: resourcesOf(m.total.Minus(w.free(m))),
 			Unavailability: m.unavailability(), DiskId: new(m.diskID()), Platform: new(cmp.Or(m.platform, "linux/amd64")),
 		}
+		m.health.describe(a)
 		if m.draining {
 			a.DrainInfo = &v1.DrainInfo{Config: &v1.DrainConfig{JobDeadline: &v1.DurationInfo{Nanoseconds: new(int64(m.jobDeadline))}}}
 			a.EstimatedDrainStartTime = &v1.TimeInfo{Nanoseconds: new(m.drainStart.UnixNano())}
@@ -408,6 +410,9 @@ func (w *world) launch(l effect.Launch, m *machine) {
 func (w *world) start(p *process) {
 	image, _, _ := strings.Cut(p.Spec.Task.Image.Name, ":")
 	if p.killed || p.hangs || !slices.Contains(w.tasks, p) {
+		return
+	}
+	if w.failOnBrokenAgent(p) {
 		return
 	}
 	if image == "tag" {
@@ -529,7 +534,7 @@ func (w *world) free(m *machine) resources.Quantities {
 // offerable returns the agents that the master would offer now.
 func (w *world) offerable() (all []*machine) {
 	for _, m := range w.agents {
-		if w.suppressed || m.lost || m.draining {
+		if w.suppressed || m.lost || m.draining || !m.health.isOffered() {
 			continue
 		}
 		if free := w.free(m); len(free) > 0 && (!w.now.Before(m.refusedUntil) || !m.refused.Contains(free)) {
@@ -582,7 +587,7 @@ func (w *world) offer(m *machine, q resources.Quantities) *v1.Offer {
 	return &v1.Offer{
 		IdleMem: idle, Id: &v1.OfferID{Value: new(fmt.Sprint("o", w.offers))}, AgentId: &v1.AgentID{Value: proto.String(m.id)}, Hostname: &m.host,
 		Attributes: m.attributes(), Resources: resourcesOf(q), Unavailability: m.unavailability(),
-		Url: &v1.URL{Address: &v1.Address{Port: proto.Int32(5051)}},
+		Url: &v1.URL{Address: &v1.Address{Port: proto.Int32(5051)}}, RestartsOnly: new(len(m.conditions) > 0),
 	}
 }
 

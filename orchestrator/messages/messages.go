@@ -43,7 +43,7 @@ func Framework(id, team string) *v1.FrameworkInfo {
 	for _, c := range []v1.FrameworkInfo_Capability_Type{
 		v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT, v1.FrameworkInfo_Capability_PARTITION_AWARE,
 		v1.FrameworkInfo_Capability_TASK_KILLING_STATE, v1.FrameworkInfo_Capability_GPU_RESOURCES, v1.FrameworkInfo_Capability_REGION_AWARE,
-		v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES, v1.FrameworkInfo_Capability_GAP_OFFERS,
+		v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES, v1.FrameworkInfo_Capability_GAP_OFFERS, v1.FrameworkInfo_Capability_RESTART_OFFERS,
 	} {
 		info.Capabilities = append(info.Capabilities, &v1.FrameworkInfo_Capability{Type: c.Enum()})
 	}

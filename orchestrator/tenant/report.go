@@ -4,6 +4,7 @@ import (
 	"context"
 
 	api "mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/webhooks"
 )
 
 // Report is the state of one team at one moment.
@@ -13,6 +14,7 @@ type Report struct {
 	Failed   api.FailedJobs
 	Shims    []api.ShimFault
 	Reverted []api.RevertedDisk
+	Sick     []webhooks.Alert // about the conditions of agents
 }
 
 // Report returns the state of a team, with the one-off jobs that have failed after the one with a serial number. It asks no agent,
@@ -27,7 +29,7 @@ func (set *Set) Report(ctx context.Context, team string, failedAfter uint64) (r 
 	err = set.each(ctx, isTeam, func(one *tenant) error {
 		r = Report{
 			Projects: one.projectsOf(api.Scope{}), Volumes: one.volumesOf(api.Scope{}), Failed: one.core.FailedJobs(failedAfter),
-			Shims: one.core.ShimFaults(), Reverted: one.core.RevertedDisks(),
+			Shims: one.core.ShimFaults(), Reverted: one.core.RevertedDisks(), Sick: one.core.SickAgents(),
 		}
 		return nil
 	})

@@ -16,6 +16,9 @@ type fault struct {
 	inject func(w *world, h *netns.Host) (end func())
 }
 
+// unhealthy is the file that makes the health check program of a machine fail.
+const unhealthy = "/run/unhealthy"
+
 var allFaults = []fault{
 	{checker.DaemonFails, "the agent of %s is killed", func(_ *world, h *netns.Host) func() {
 		h.Kill()
@@ -36,6 +39,14 @@ var allFaults = []fault{
 	{checker.MachineFails, "the shims of %s are killed", func(_ *world, h *netns.Host) func() {
 		h.Spawn("pkill", "-KILL", "-f", "shim-mezzo-v2 .* serve ").Wait()
 		return func() {}
+	}},
+	{checker.MachineFails, "the runtime of %s is broken", func(_ *world, h *netns.Host) func() {
+		h.BreakRuntime()
+		return h.RepairRuntime
+	}},
+	{checker.DaemonFails, "the health check of %s fails", func(_ *world, h *netns.Host) func() {
+		h.Sh("touch " + unhealthy)
+		return func() { h.Sh("rm " + unhealthy) }
 	}},
 	{checker.MachineFails, "%s is cut off", func(w *world, h *netns.Host) func() {
 		w.Isolate(h)

@@ -55,6 +55,6 @@ func (u *user) submit(name string) string {
 func (u *user) await(name, id string) {
 	r := u.mezzo("queue wait %s", id)
 	if match := regexp.MustCompile(fmt.Sprintf("(?m)^%s\t([A-Z_]+)", id)).FindStringSubmatch(r.output); match != nil {
-		u.record(checker.Event{Kind: checker.Ended, Name: name, Text: match[1], Code: r.code})
+		u.record(checker.Event{Kind: checker.Ended, Name: name, Text: match[1], Code: r.code, Output: r.output})
 	}
 }

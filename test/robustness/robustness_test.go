@@ -75,8 +75,11 @@ type world struct {
 func playSeed(t *testing.T, n *netns.Network, seed uint64) {
 	share := n.Dir + "/share"
 	n.Client.Sh(fmt.Sprintf("mkdir -m 1777 %s; mount --bind %[1]s %[1]s", share))
+	check := n.Write("check", "#!/bin/sh\n! test -e "+unhealthy+"\n")
+	n.Client.Sh("chmod +x " + check)
+	flags := []string{"--shared_paths=" + share, "--health_check_program=" + check, "--health_check_interval=1s"}
 	w := &world{t: t, share: share, Cluster: netns.StartCluster(n,
-		netns.Options{Combined: true, Resources: "cpus:16;mem:16384;disk:2000", AgentFlags: []string{"--shared_paths=" + share}})}
+		netns.Options{Combined: true, Resources: "cpus:16;mem:16384;disk:2000", AgentFlags: flags})}
 	w.startRecorder()
 	w.addTeams()
 	w.addVault()

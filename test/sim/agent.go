@@ -38,7 +38,7 @@ type agent struct {
 	inbox      []func()      // what has arrived meanwhile
 	stopping   bool          // the loop has ended, and the process waits for the master to save its announcement
 
-	conditions []*condition.Condition // empty until its machine shuts down
+	conditions []*condition.Condition // as it reports them
 	powerOff   func()                 // ends that shutdown
 }
 
@@ -63,6 +63,8 @@ func startAgent(m *machine) {
 	a.routes = newRouter(a)
 	a.post(a.recover)
 	a.every(sampleInterval, a.sample)
+	a.setCondition(condition.CheckFailing, m.faults.checkFails > 0)
+	a.every(time.Second, a.checkHealth)
 	startLinker(a)
 }
 
@@ -270,15 +272,14 @@ func (a *agent) stop(exit func()) {
 // shutDown stops all tasks, and then calls powerOff.
 func (a *agent) shutDown(powerOff func()) {
 	a.post(func() {
-		a.conditions = []*condition.Condition{{Type: new(condition.ShuttingDown)}}
 		a.powerOff = powerOff
-		a.reportConditions()
+		a.setCondition(condition.ShuttingDown, true)
 		a.step(core.MachineShutdown{Limit: 20 * time.Second})
 	})
 }
 
 func (a *agent) reportConditions() {
-	if a.conditions != nil {
+	if a.conditions != nil { // The Hello may be older.
 		a.send(&link.FromAgent{Message: &link.FromAgent_Conditions{Conditions: &link.Conditions{Conditions: a.conditions}}})
 	}
 }

@@ -152,6 +152,9 @@ func (l launcher) pull() {
 		return
 	}
 	l.agent.after(l.host.chance.between(20*time.Millisecond, 2*time.Second), func() {
+		if l.failsOnBrokenRuntime() {
+			return
+		}
 		if l.host.w.site.buildOf(l.task).is(missing) {
 			l.remove()
 			l.agent.tell(core.LaunchFailed{Container: l.id, Err: errors.New("the registry has no such image")})

@@ -36,6 +36,7 @@ type faults struct {
 	off                       int
 	masterDown, agentDown     int
 	masterFrozen, agentFrozen int
+	runtimeBroken, checkFails int
 	cut                       []int // by the index of the machine that its packets don't reach
 }
 

@@ -93,6 +93,8 @@ var operations = []operation{
 	{"restart-agent HOST DURATION", 4, restartAgent},
 	{"freeze-agent HOST DURATION", 5, onHosts(func(f *faults) *int { return &f.agentFrozen })},
 	{"freeze-master HOST DURATION", 5, onHosts(func(f *faults) *int { return &f.masterFrozen })},
+	{"break-runtime HOST DURATION", 3, sicken(func(f *faults) *int { return &f.runtimeBroken })},
+	{"fail-check HOST DURATION", 3, sicken(func(f *faults) *int { return &f.checkFails })},
 	{"isolate HOST DURATION", 6, isolate},
 	{"cut HOST HOST DURATION", 4, cut(true)},
 	{"cut-one-way HOST HOST DURATION", 4, cut(false)},

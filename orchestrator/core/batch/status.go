@@ -54,6 +54,9 @@ func (o *job) handleLastStatus(t *state.Task, status *v1.TaskStatus) {
 	switch cause := lifecycle.CauseOf(t, status); {
 	case cause == restart.Dropped && !r.Arrived:
 		o.launchAgain(t, "")
+	case cause == restart.AgentFailed:
+		t.Slot.Drops = max(t.Slot.Drops, 1) // Even the first relaunch waits, so that the master has forgotten the task's ID by then.
+		o.launchAgain(t, readable.Cut("it could not start on "+t.Host+": "+status.GetMessage(), state.MaxLongMessageBytes))
 	case cause.NoContainer() && r.AnyNetwork && labels.ReasonOf(status) == reasons.NoClusterNetwork:
 		t.Node.NoNetwork = readable.Cut(status.GetMessage(), state.MaxMessageBytes)
 		t.Node.NoNetworkUntil = o.Store.Now.Add(noNetworkTime)

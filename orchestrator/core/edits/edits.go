@@ -102,7 +102,7 @@ func MakeWay(sl *state.Slot, v *state.Version) bool {
 	for _, m := range seeded(v) {
 		name := spec.ForSlot(m.Source, sl.Number)
 		for _, t := range blockers(sl, v, name, m.Bundle) {
-			if s.WhyCannotLaunch() == "" && awaitsUpdate(t, m) {
+			if s.WhyCannotLaunch() == "" && awaitsUpdate(t, m) && !t.Node.CannotLaunch() {
 				t.Stop("its volume " + t.Store().CurrentName(name) + " gets edited files")
 			}
 			free = free && !t.Stopping

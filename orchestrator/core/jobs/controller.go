@@ -49,6 +49,7 @@ func (c *controller) FitSlots() {
 // Advance ends the job's rollout with the result of its run.
 func (c *controller) Advance() {
 	j := c.job
+	c.reporter.PauseDeadline(j)
 	switch last := j.DecisiveRun(); {
 	case j.Rollout.Phase != state.Progressing, j.RecordsUnreliable() && !j.Current.IsPlaceholder():
 	case j.Current.Schedule != nil || last == nil || last.Outcome == api.Succeeded:

@@ -27,6 +27,8 @@ func CauseOf(t *state.Task, status *v1.TaskStatus) restart.Cause {
 		return gone(t)
 	case last == v1.TaskState_TASK_DROPPED:
 		return restart.Dropped
+	case isExcused(t, status):
+		return restart.AgentFailed
 	case last == v1.TaskState_TASK_ERROR:
 		return restart.Refused
 	case status.GetReason() == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED && t.Running.IsZero(): // An answer may skip TASK_RUNNING.
@@ -49,6 +51,19 @@ func CauseOf(t *state.Task, status *v1.TaskStatus) restart.Cause {
 		return restart.Killed
 	}
 	return restart.Failed
+}
+
+// maxAgentFaults is how many launches of a slot in a row may fail for free. A task that makes each agent sick must end some time.
+const maxAgentFaults = 20
+
+// isExcused reports whether a task could not start because of its agent, so that its end costs the workload nothing.
+//
+// A one-off job keeps its task ID for the next launch. The master refuses that ID as invalid until the sick agent's update is
+// acknowledged, which a failover can delay. The same task has been valid before, so that refusal belongs to the agent's fault too.
+func isExcused(t *state.Task, status *v1.TaskStatus) bool {
+	faults := t.Slot.AgentFaults
+	idInUse := faults > 0 && t.Service().OneOff != nil && status.GetReason() == v1.TaskStatus_REASON_TASK_INVALID
+	return (labels.ReasonOf(status) == reasons.AgentFault || idInUse) && t.Running.IsZero() && faults < maxAgentFaults
 }
 
 // DroppedAtReregistration reports whether an agent has come back without the task. It may have lost its record of one that has run.

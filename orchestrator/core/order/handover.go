@@ -16,7 +16,7 @@ func MakeWay(s *state.Service) {
 		return
 	}
 	for _, sl := range s.Slots {
-		if t := earlierWriter(sl); t != nil && awaitsService(t, s) {
+		if t := earlierWriter(sl); t != nil && awaitsService(t, s) && !t.Node.CannotLaunch() {
 			t.Stop(s.Name + " takes over its volume")
 		}
 	}

@@ -148,7 +148,8 @@ func (p *Placer) Waiting(sl state.Slot) api.WaitingTask {
 	}
 	followsData := anchor != nil || len(r.members) > 1
 	costsDiffer := v.Spec.Task.Size.Cores() > 0 && len(p.store.Cluster.CoreCosts) > 1
-	if followsData || costsDiffer || Selective(v) || r.mindsNeighbours() {
+	explainsItself := followsData || costsDiffer || p.lacksHealthyAgent(r)
+	if explainsItself || Selective(v) || r.mindsNeighbours() {
 		w.Why = readable.Cut(p.Explain(&sl).Text, state.MaxLongMessageBytes)
 	}
 	return w

@@ -8,6 +8,7 @@ import (
 	"mezzo/api/mesos/resources"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/shares"
+	"mezzo/api/wire/condition"
 	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
@@ -157,7 +158,8 @@ type request struct {
 	members  []*state.Service     // as from volume.Group; nil if the group has its agent already
 	portWait *Reason              // the result of checkPorts, which is the same for all agents; nil until it is needed
 
-	withheld map[*state.Slot]resources.Quantities // see Placer
+	withheld  map[*state.Slot]resources.Quantities // see Placer
+	ifHealthy bool                                 // checkRestart passes all agents
 }
 
 // stage is a set of filters.
@@ -179,6 +181,7 @@ var chain = []struct {
 	{suitability, (*request).checkOwnAgent},
 	{suitability, (*request).checkRequirements},
 	{suitability, (*request).checkAnswers},
+	{suitability, (*request).checkRestart},
 	{suitability, (*request).checkPlatformIsKnown},
 	{suitability, (*request).checkTwin},
 	{suitability, (*request).checkPorts},
@@ -236,10 +239,13 @@ func (r *request) checkState(n *state.Node) Reason {
 	if why := r.checkAnswers(n); why.Rejects() && n.State != state.Away {
 		return why
 	}
-	if n.State != state.Active {
-		return Reason{Code: Unavailable, Text: string(n.State)}
+	switch {
+	case n.State == state.Active, n.State == state.RestartsOnly: // see checkRestart
+		return Reason{}
+	case n.State == state.Inactive && len(n.Faults) > 0:
+		return sick(condition.Types(n.Faults))
 	}
-	return Reason{}
+	return Reason{Code: Unavailable, Text: string(n.State)}
 }
 
 func (r *request) checkOwnAgent(n *state.Node) Reason {

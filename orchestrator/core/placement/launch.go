@@ -48,7 +48,7 @@ func (p *Placer) placePull(sl *state.Slot) {
 		nodes = append(nodes, p.store.Cluster.Offered...)
 	}
 	i := slices.IndexFunc(nodes, func(n *state.Node) bool {
-		return n.Offers(needs) && n.Verdict == state.Present && KnownEligible(w.Version, n)
+		return n.Offers(needs) && n.Verdict == state.Present && !n.TakesOnlyRestarts() && KnownEligible(w.Version, n)
 	})
 	if i < 0 {
 		return

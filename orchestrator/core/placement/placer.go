@@ -98,7 +98,7 @@ func (x *search) placeSlots() {
 		case s.RequeueIfJournalFull():
 			x.store.ReviveOffers()
 			return
-		case sl.Twin() != nil:
+		case sl.Twin() != nil, sl.Want.Stalled:
 		case sl.Want.Kind == state.WantPull:
 			x.placePull(sl)
 		case s.ScoutFor(sl.Want.Version) != nil: // It was launched in this Flush.
@@ -156,7 +156,10 @@ func (x *search) choose(sl *state.Slot, w state.Want, mayGrow bool) *state.Node 
 	case r.Kind == state.WantRoom:
 		only = k.Offered
 	default:
-		return x.spread(r)
+		if n := x.spread(r); n != nil {
+			return n
+		}
+		return x.restartInPlace(r)
 	}
 	if i := slices.IndexFunc(only, r.fits); i >= 0 {
 		return only[i]

@@ -116,7 +116,7 @@ func (k *Keeper) TaskEnded(t *state.Task, cause restart.Cause) {
 	if h != nil && cause == restart.Succeeded && !t.Stopping && restart.PolicyOf(t.Spec()) == restart.OnFailure {
 		h.noteMigration(t)
 	}
-	if h == nil || !slices.Contains([]restart.Cause{restart.Refused, restart.LaunchFailed, restart.Dropped}, cause) {
+	if h == nil || !cause.NoContainer() {
 		return
 	}
 	if c, r := h.riskTakenBy(t.Service(), t.Version); c != nil && c.Task == t.ID && t.Running.IsZero() {

@@ -183,7 +183,7 @@ func (m *Mover) pullImages(t *transfer.Transfer, g *group) string {
 func (a *arrival) addPull(u *state.Pull) {
 	a.pulls = append(a.pulls, u)
 	u.Ended = func(t *state.Task, cause restart.Cause, _ string) {
-		if cause == restart.Dropped {
+		if cause == restart.Dropped || cause == restart.AgentFailed {
 			return
 		}
 		u.Finish()

@@ -49,13 +49,13 @@ func (c *global) FitSlots() {
 		if n != nil && placement.Misplaced(v, n) {
 			return s.WhyCannotLaunch() == ""
 		}
-		usable := n != nil && (n.State == state.Active || awaitsAgent(sl, n))
+		usable := n != nil && (n.State == state.Active || n.State == state.RestartsOnly || awaitsAgent(sl, n))
 		return !alive && !usable || isSuperseded(sl)
 	})
 	machines := c.volumes.Machines(s)
 	var numbers *slotNumbers
 	for _, n := range k.Sorted() {
-		if !has[n.ID] && n.State == state.Active && n.Listed && placement.Eligible(v, n) {
+		if !has[n.ID] && takesReplica(s, n) && n.Listed && placement.Eligible(v, n) {
 			if numbers == nil {
 				numbers = newSlotNumbers(s, machines, anonymous)
 			}
@@ -72,6 +72,13 @@ func (c *global) FitSlots() {
 			}
 		}
 	}
+}
+
+// takesReplica reports whether an agent may get a slot of a global service. One whose health check fails may have lost its slot in a
+// reboot, so it gets a slot of each service that was deployed before.
+func takesReplica(s *state.Service, n *state.Node) bool {
+	wasDeployed := !s.Rollout.InProgress() && s.Rollout.Ended.Before(n.SickSince)
+	return n.State == state.Active || n.State == state.RestartsOnly && wasDeployed
 }
 
 // agentPatience is how long a replica that is due to start keeps its capacity on an inactive agent. That covers an agent's restart.

@@ -31,6 +31,10 @@ func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.
 		p.RequeueAt(p.Store.Now.Add(portPollTime))
 		return state.Want{}
 	}
+	if stalled, only := p.placer.Stall(sl, w); only { // That is no lack of capacity, for which old would stop first.
+		sl.DropPull()
+		return stalled
+	}
 	if !order.StopsFirst(old, v) {
 		if !p.hasWaitedForRoom(sl, w) && !p.noAgentLeft(sl, v) {
 			p.RequeueAt(p.Store.Now.Add(p.roomTime()))
@@ -64,7 +68,7 @@ func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.
 
 // hasWaitedForRoom reports whether a slot has wanted w for so long that its old task should stop first.
 func (p *pass) hasWaitedForRoom(sl *state.Slot, w state.Want) bool {
-	wanted := sl.Want.Old == w.Old && sl.Want.Version == w.Version
+	wanted := sl.Want.Old == w.Old && sl.Want.Version == w.Version && !sl.Want.Stalled
 	return sl.Pull != nil || wanted && p.DueOrRequeue(sl.Since.Add(p.roomTime()))
 }
 

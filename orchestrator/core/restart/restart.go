@@ -25,6 +25,7 @@ const (
 	Killed                    // by a user or by the scheduler
 	Refused                   // the master or the shell refused the launch
 	LaunchFailed              // its agent could not start it, as without an image
+	AgentFailed               // its agent could not start it, and has failed its own test too
 	Dropped                   // its launch never reached an agent
 	Drained                   // its agent was drained, or has stopped it for a shutdown of the machine
 	DrainedEarly
@@ -93,6 +94,7 @@ var table = [...][policies]Action{
 	Killed:       {Retry, Retry, GiveUp, Retry, GiveUp, GiveUp},
 	Refused:      {Retry, Retry, Retry, Retry, GiveUp, GiveUp},
 	LaunchFailed: {Retry, Retry, Retry, Retry, Retry, Retry},
+	AgentFailed:  {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch},
 	Dropped:      {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch},
 	Drained:      {Replace, Replace, GiveUp, requeueIfRepeatable, requeueIfRepeatable, Requeue},
 	DrainedEarly: {Relaunch, Relaunch, Relaunch, Relaunch, requeueIfRepeatable, Requeue},
@@ -166,7 +168,9 @@ func (c Cause) ownFault() bool {
 }
 
 // NoContainer reports whether the task has certainly had no container, so that it can't have touched its volumes.
-func (c Cause) NoContainer() bool { return c == Refused || c == LaunchFailed || c == Dropped }
+func (c Cause) NoContainer() bool {
+	return slices.Contains([]Cause{Refused, LaunchFailed, AgentFailed, Dropped}, c)
+}
 
 // Interrupted reports whether a drain or an eviction has ended the task.
 func (c Cause) Interrupted() bool {

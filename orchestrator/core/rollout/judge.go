@@ -19,6 +19,7 @@ const startFailures = 5
 // failed can still succeed, and one that has succeeded can still fail in the trial of its version.
 func Judge(s *state.Service, reporter *status.Reporter) {
 	r, n := &s.Rollout, &s.Counts
+	reporter.PauseDeadline(s)
 	switch {
 	case !r.Released(), r.Phase == state.Succeeded, r.Phase == state.RolledBack:
 	case MustStop(s):

@@ -9,6 +9,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mezzo/volumes"
+	"mezzo/api/wire/condition"
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/constraint"
 	"mezzo/orchestrator/core/effect"
@@ -41,6 +42,7 @@ type Cluster struct {
 	Platforms []string       // the distinct values of Node.Platform of the agents in the latest list, without ""
 	Offered   []*Node        // the agents with offers that are not answered yet
 	Silent    []*Node        // the agents whose field silence is set
+	Sick      []*Node        // the agents whose field Faults is not empty
 	Unheard   []*Node        // the agents that were Away and not Present in the latest list; sorted by ID
 	Expired   []ExpiredAgent // from the latest list
 	Quota     event.Quota    // the team's limits and consumption, from the latest event.Quota
@@ -68,15 +70,18 @@ type NodeState string
 const (
 	Active   NodeState = "active"
 	Inactive NodeState = "deactivated, sick or disconnected"
-	Draining NodeState = "drained"
-	Away     NodeState = "unreachable"
-	Unlisted NodeState = "gone"
+	// RestartsOnly is the state of an agent that still restarts what it has run; see condition.RestartsOnly.
+	RestartsOnly NodeState = "failing its health check"
+	Draining     NodeState = "drained"
+	Away         NodeState = "unreachable"
+	Unlisted     NodeState = "gone"
 )
 
 // Node is the scheduler's view of one agent. None of it is stored.
 type Node struct {
 	constraint.Agent
 	presence
+	sickness
 	silence silence // determines when the leases of the agent's tasks expire
 	Port    int32   // the port of the agent's HTTP API
 	Disk    string  // the ID of the agent's disk, which outlives the agent ID; may be empty until Listed
@@ -219,8 +224,13 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		state := Active
 		if a.DrainInfo != nil {
 			state = Draining
+		} else if condition.RestartsOnly(a.GetConditions()) && !a.GetDeactivated() {
+			state = RestartsOnly
 		} else if !a.GetActive() || a.GetDeactivated() {
 			state = Inactive
+		}
+		if n.noteConditions(st.Now, a.GetConditions()) {
+			changed = append(changed, n)
 		}
 		n.noteDrain(state == Draining)
 		n.Total = Plain(a.GetTotalResources())
@@ -272,6 +282,7 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		if listed[n] || len(n.offers) > 0 {
 			continue
 		}
+		n.sickness = sickness{}
 		if n.State != state {
 			n.State = state
 			changed = append(changed, n)
@@ -283,6 +294,7 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		}
 	}
 	k.Unheard = slices.DeleteFunc(slices.Clone(k.Sorted()), func(n *Node) bool { return n.State != Away || n.Verdict == Present })
+	k.Sick = slices.DeleteFunc(slices.Clone(k.Sorted()), func(n *Node) bool { return len(n.Faults) == 0 })
 	k.findExpected()
 	st.noteSilences(list)
 	st.AgentsListed.Notify()

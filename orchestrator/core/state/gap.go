@@ -23,6 +23,7 @@ var endings = map[restart.Cause]string{
 	restart.Killed:       "was killed",
 	restart.Refused:      "was refused",
 	restart.LaunchFailed: "could not start",
+	restart.AgentFailed:  "could not start, because its agent is sick",
 	restart.Drained:      "was stopped for a drain or a shutdown",
 	restart.Evicted:      "was evicted",
 	restart.Gone:         "has disappeared",

@@ -77,7 +77,7 @@ func (st *Store) AskForOffers(needed bool) {
 }
 
 // AddOffers records offers, which the next Flush uses and answers with AnswerOffers. An offer also updates what is
-// known about its agent, and shows that the agent is active.
+// known about its agent, and shows whether the agent is Active or RestartsOnly.
 func (st *Store) AddOffers(offers []*v1.Offer) {
 	k := &st.Cluster
 	var changed []*Node
@@ -87,7 +87,11 @@ func (st *Store) AddOffers(offers []*v1.Offer) {
 		if port == 0 {
 			port = o.GetUrl().GetAddress().GetPort()
 		}
-		if n.describe(constraint.NewAgent(n.ID, o.GetHostname(), o.GetDomain(), o.GetAttributes()), port, Active, o.GetUnavailability()) {
+		state := Active
+		if o.GetRestartsOnly() {
+			state = RestartsOnly
+		}
+		if n.describe(constraint.NewAgent(n.ID, o.GetHostname(), o.GetDomain(), o.GetAttributes()), port, state, o.GetUnavailability()) {
 			changed = append(changed, n)
 		}
 		if len(n.offers) == 0 {

@@ -95,6 +95,7 @@ type Service struct {
 	Counts           ReplicaCounts
 	Binders          []*Task          // lost or retired tasks that must end before a replacement starts; see Slot.Twin
 	Displaced        bool             // SlotRecord.Left may be set in some slot
+	AwaitsSickAgent  bool             // see placement.Placer.PauseDeadline
 	DependencyStatus DependencyStatus // the progress that dependent services see
 	Reported         api.State        // the state that the latest event about the service announced
 

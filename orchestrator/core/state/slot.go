@@ -43,6 +43,8 @@ type SlotRecord struct {
 	NotBefore time.Time   `json:"not_before,omitzero"` // the end of the back-off; no task starts earlier
 	Done      api.Outcome `json:"done,omitempty"`      // the outcome, once the restart policy starts no further task
 	Restarts  int         `json:"restarts,omitempty"`
+	// AgentFaults counts the launches that have ended with restart.AgentFailed since a task of the slot last ran.
+	AgentFaults int `json:"agent_faults,omitempty"`
 	// Preempted counts the preemptions of a preemptible job's tasks in this slot. See borrow.go.
 	Preempted int `json:"preempted,omitempty"`
 	// Probation is how long a task must stay ready before a replica that has crashed counts as healthy again. It is
@@ -215,6 +217,16 @@ func (sl *Slot) BackOff(failures int, first time.Duration) {
 func (sl *Slot) BackOffLaunch() {
 	sl.Drops++
 	sl.BackOff(sl.Drops, 0)
+}
+
+// NoteLaunchWorked forgets the launches that started nothing, once a task runs. A gang counts its restarts in Drops, so it keeps them.
+func (sl *Slot) NoteLaunchWorked() {
+	if sl.AgentFaults > 0 {
+		sl.Edit().AgentFaults = 0
+	}
+	if sl.Service.OneOff == nil {
+		sl.Drops = 0
+	}
 }
 
 // Retry lets a slot whose tasks have failed start a new task at once, even if its restart policy had given up. It

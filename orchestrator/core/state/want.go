@@ -34,6 +34,8 @@ type Want struct {
 	Move      bool  // Old must leave its agent
 	Elsewhere bool  // for WantPull: the pull may run on an agent other than Old's
 	WithData  bool  // for WantRoom: a transfer will bring the volumes, so their present agent does not matter
+	// Stalled is for WantRoom: only sick agents suit the task, so the slot uses no offer, and its wait for capacity has not begun.
+	Stalled bool
 	// Borrowing says whether a job may borrow instead of reserving Size. SetWant sets it.
 	Borrowing Borrowing
 	// Spares says which borrowers a reservation must not displace. It is set only during a search.
@@ -101,7 +103,7 @@ func (sl *Slot) SetAwaitsData(awaits bool) {
 
 // sameTask reports whether other asks for essentially the same task as w, so that Slot.Since need not be reset.
 func (w *Want) sameTask(other Want) bool {
-	return w.Version.Template == other.Version.Template && (w.Old == nil) == (other.Old == nil)
+	return w.Version.Template == other.Version.Template && (w.Old == nil) == (other.Old == nil) && w.Stalled == other.Stalled
 }
 
 // mayLaunch reports whether the task that w describes may be launched now. It may not if the service is blocked, if

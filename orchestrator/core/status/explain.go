@@ -39,6 +39,9 @@ func New(store *state.Store, volumes *volume.Manager, placer *placement.Placer, 
 // Explain returns what keeps the service from its desired state, or "" if nothing does.
 func (rep *Reporter) Explain(s *state.Service) string { return rep.explain(s).Text }
 
+// PauseDeadline calls placement.Placer.PauseDeadline.
+func (rep *Reporter) PauseDeadline(s *state.Service) { rep.placer.PauseDeadline(s) }
+
 // Message is what a service's status says, with the fields Reason and Detail of api.Service.
 type Message struct {
 	Text   string

@@ -160,6 +160,18 @@ func (h *Host) FreeDisk() {
 	h.net.Logf("HEAL  the disk of %s", h)
 }
 
+// BreakRuntime makes runc and crun fail at once on the host, until RepairRuntime or a reboot.
+func (h *Host) BreakRuntime() {
+	h.net.Logf("FAULT the runtime of %s breaks", h)
+	h.Sh("for p in $(command -v runc) $(command -v crun); do mount --bind /bin/false $p; done")
+}
+
+// RepairRuntime undoes BreakRuntime.
+func (h *Host) RepairRuntime() {
+	h.net.Logf("HEAL  the runtime of %s works", h)
+	h.Sh("for p in $(command -v runc) $(command -v crun); do umount --lazy $p; done")
+}
+
 // Path returns the path at which the test finds a file of the host. It is valid until PowerOff.
 func (h *Host) Path(path string) string { return fmt.Sprintf("/proc/%d/root%s", h.pid, path) }
 

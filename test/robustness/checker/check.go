@@ -18,15 +18,16 @@ type reportFunc func(index int, format string, args ...any)
 
 // guarantees maps each heading of docs/guarantees.md that a history can contradict to its check.
 var guarantees = map[string]func([]Event, reportFunc){
-	"Data":       checkData,
-	"One writer": checkWriters,
-	"Questions":  checkQuestions,
-	"Streams":    checkStreams,
-	"Sites":      checkSites,
-	"Jobs":       checkJobs,
-	"Teams":      checkTeams,
-	"Old disks":  checkOldDisks,
-	"Progress":   checkProgress,
+	"Data":          checkData,
+	"One writer":    checkWriters,
+	"Questions":     checkQuestions,
+	"Streams":       checkStreams,
+	"Sites":         checkSites,
+	"Jobs":          checkJobs,
+	"Sick machines": checkSickMachines,
+	"Teams":         checkTeams,
+	"Old disks":     checkOldDisks,
+	"Progress":      checkProgress,
 }
 
 // Check returns the violations in a complete history, in the order of their events.
@@ -116,6 +117,15 @@ func checkJobs(history []Event, report reportFunc) {
 	for name, i := range accepted {
 		if results[name] == "" {
 			report(i, "%s was accepted, but has no result in the end", name)
+		}
+	}
+}
+
+// checkSickMachines checks that no job fails because a runtime could not create its container. The users' jobs are all valid.
+func checkSickMachines(history []Event, report reportFunc) {
+	for i, e := range history {
+		if e.Kind == Ended && e.Text == "FAILED" && strings.Contains(e.Output, "OCI") {
+			report(i, "%s has failed because of its machine: %s", e.Name, e.Output)
 		}
 	}
 }

@@ -84,6 +84,9 @@ func TestCheck(t *testing.T) {
 		{"its result changes", "accepted name=j count=1; finished name=j; ended name=j text=LOST code=1; ended name=j text=OK", "Jobs"},
 		{"it is retried", "accepted name=j count=1; ended name=j text=FAILED code=1; retrying name=j; finished name=j; ended name=j text=OK", ""},
 
+		{"its program fails", "accepted name=j count=1; ended name=j text=FAILED code=1 output=exited", ""},
+		{"its runtime fails", "accepted name=j count=1; ended name=j text=FAILED code=1 output=OCI_runtime_create_failed", "Sick machines"},
+
 		{"an intruder is refused", "hidden data=key; intruded output=forbidden", ""},
 		{"an intruder reads a key", "hidden data=key; intruded output=the_key", "Teams"},
 		{"an intruder takes a name", "taken text=shop.example.com", "Teams"},
