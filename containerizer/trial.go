@@ -3,6 +3,7 @@ package containerizer
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -11,7 +12,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 
 	"github.com/opencontainers/go-digest"
 	"golang.org/x/sys/unix"
@@ -77,7 +77,7 @@ func (c *Containerizer) removeTrials(ctx context.Context) error {
 		if err == nil {
 			c.trials.Delete(id)
 		} else if left++; left == maxLeftTrials {
-			return fmt.Errorf("it can't remove the earlier ones: %s", strings.TrimPrefix(errs.Text(err), fmt.Sprintf("destroy container %s: ", id)))
+			return fmt.Errorf("it can't remove the earlier ones: %w", cmp.Or(errors.Unwrap(err), err)) // without the ID, which changes
 		}
 	}
 	return nil
@@ -98,7 +98,8 @@ func checkWritable(dir string) error {
 // writeTrialImage writes an image in the format of `docker save`, unless the file has it already. Its only program is a copy of the init.
 func writeTrialImage(path string) error {
 	layer := tarOf(tarFile{"trial", tinyinit.Executable(false)})
-	config := fmt.Sprintf(`{"os":"linux","architecture":%q,"rootfs":{"type":"layers","diff_ids":[%q]}}`, runtime.GOARCH, digest.FromBytes(layer))
+	config := fmt.Sprintf(`{"os":"linux","architecture":%q,"rootfs":{"type":"layers","diff_ids":[%q]}}`,
+		runtime.GOARCH, digest.FromBytes(layer))
 	image := tarOf(tarFile{"layer.tar", layer}, tarFile{"config.json", []byte(config)},
 		tarFile{"manifest.json", []byte(`[{"Config":"config.json","Layers":["layer.tar"]}]`)})
 	if present, _ := os.ReadFile(path); bytes.Equal(present, image) { // a file that can't be read is written again

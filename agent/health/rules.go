@@ -111,9 +111,12 @@ func addressMissing(r Reading, _ bool) string {
 	return ""
 }
 
+// launchFailing quotes the first line of the trial's error. Further lines are about the cleanup.
+//
+//mezzo:readstext only to shorten a message
 func launchFailing(r Reading, _ bool) string {
 	if r.TrialErr != nil {
-		cause, _, _ := strings.Cut(errs.Text(r.TrialErr), "\n") // further lines are about the cleanup
+		cause, _, _ := strings.Cut(errs.Text(r.TrialErr), "\n")
 		return "the agent can't start even its own test container; run `sudo mezzo doctor` there: " + cause
 	}
 	return ""

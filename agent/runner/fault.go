@@ -70,6 +70,8 @@ func (r *Runner) startWatched(l *launch, judge Judge) (excuse error) {
 
 // assignFault gives the error of a failed launch the code reasons.AgentFault, if the agent is sick. excuse is what is known
 // to be wrong with the agent, or nil. ctx ends if the task is killed.
+//
+//mezzo:readstext only to shorten a message
 func (l *launch) assignFault(ctx context.Context, judge Judge, excuse error) {
 	_, reachedCommand := errors.AsType[*containerizer.CommandError](l.err)
 	wasRefused := errors.Is(l.err, errs.Forbidden) || errors.Is(l.err, lease.ErrRunOut)
