@@ -61,9 +61,8 @@ const maxAgentFaults = 20
 // A one-off job keeps its task ID for the next launch. The master refuses that ID as invalid until the sick agent's update is
 // acknowledged, which a failover can delay. The same task has been valid before, so that refusal belongs to the agent's fault too.
 func isExcused(t *state.Task, status *v1.TaskStatus) bool {
-	faults := t.Slot.AgentFaults
-	idInUse := faults > 0 && t.Service().OneOff != nil && status.GetReason() == v1.TaskStatus_REASON_TASK_INVALID
-	return (labels.ReasonOf(status) == reasons.AgentFault || idInUse) && t.Running.IsZero() && faults < maxAgentFaults
+	idInUse := status.GetReason() == v1.TaskStatus_REASON_TASK_INVALID && t.Service().OneOff != nil && t.Slot.AgentFaults > 0
+	return (labels.ReasonOf(status) == reasons.AgentFault || idInUse) && t.Running.IsZero() && t.Slot.AgentFaults < maxAgentFaults
 }
 
 // DroppedAtReregistration reports whether an agent has come back without the task. It may have lost its record of one that has run.

@@ -27,7 +27,7 @@ func TestCauseOfAnAnswer(t *testing.T) {
 		for _, own := range []v1.TaskStatus_Reason{v1.TaskStatus_REASON_RECONCILIATION, v1.TaskStatus_REASON_AGENT_REREGISTERED} {
 			answer := &v1.TaskStatus{State: &c.state, Reason: &own}
 			labels.AddEndReason(answer, c.reason)
-			if got := CauseOf(&state.Task{}, answer); got != c.want {
+			if got := CauseOf(&state.Task{Slot: &state.Slot{Service: &state.Service{}}, }, answer); got != c.want {
 				t.Errorf("%v in %v: got the cause %d, want %d", c.reason, own, got, c.want)
 			}
 		}
@@ -57,7 +57,7 @@ func TestCauseOf(t *testing.T) {
 		for _, text := range cases {
 			words := strings.Fields(strings.ToUpper(text))
 			has := func(fact string) bool { return slices.Contains(words[2:], fact) }
-			task := &state.Task{DrainAnnounced: has("DRAINED")}
+			task := &state.Task{Slot: &state.Slot{Service: &state.Service{}}, DrainAnnounced: has("DRAINED")}
 			status := &v1.TaskStatus{
 				State:  v1.TaskState(v1.TaskState_value["TASK_"+words[0]]).Enum(),
 				Reason: v1.TaskStatus_Reason(v1.TaskStatus_Reason_value["REASON_"+words[1]]).Enum(),
