@@ -35,7 +35,7 @@ var importRules = []importRule{
 	{"allocator", nil, "allocation is independent of the master and the network"},
 	{"master", []string{"access/...", "allocator/...", "replog/...", "client/election"},
 		"the master never reaches into agents or their containers"},
-	{"master/core", []string{"master/constraint", "master/framework", "master/maintenance", "master/offer", "master/operation",
+	{"master/core", []string{"master/constraint", "master/ended", "master/framework", "master/maintenance", "master/offer", "master/operation",
 		"master/policy", "master/presence", "master/proof", "master/registry", "master/roster", "master/routing", "master/validation",
 		"master/workload", "master/lending", "master/vacancy", "allocator/..."},
 		"the master's decisions are pure: no shell, no storage"},

@@ -9,6 +9,7 @@ import (
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/resources"
 	"mezzo/internal/timers"
+	"mezzo/master/ended"
 	"mezzo/master/framework"
 	"mezzo/master/lending"
 	"mezzo/master/maintenance"
@@ -33,9 +34,13 @@ type Core struct {
 	// Each of these owns one concern. The core passes events on to them, and sends the results to
 	// frameworks and agents.
 
-	alloc      *allocator.Allocator       // which framework is offered what; knows all frameworks and agents
-	policy     *policy.Policy             // quota and weights of roles
-	roster     *roster.Roster             // the state of every agent, including recovered, unreachable and gone ones
+	alloc  *allocator.Allocator // which framework is offered what; knows all frameworks and agents
+	policy *policy.Policy       // quota and weights of roles
+	roster *roster.Roster       // the state of every agent, including recovered, unreachable and gone ones
+
+	// These lists outlast the entries of the roster and the completed frameworks. The tasks of their IDs must not run again.
+	endedAgents, endedFrameworks *ended.List
+
 	schedule   *maintenance.Schedule      // machines that are or will be down
 	inverse    *maintenance.InverseOffers // requests to leave agents on such machines
 	operations *operation.Tracker         // operations, such as RESERVE, that are pending or unacknowledged

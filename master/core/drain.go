@@ -238,6 +238,7 @@ func (c *Core) markGone(id ids.AgentID) error {
 		c.endUnreachable(id, v1.TaskState_TASK_GONE_BY_OPERATOR, "agent "+why)
 	case roster.Recovered, roster.Away: // This master knows no tasks of it.
 	}
+	c.endedAgents.Add(string(id))
 	c.roster.MarkGone(c.now, id)
 	c.roster.KeepMachine(id, before)
 	c.trace(Info, "agent gone", "agent_id", string(id))

@@ -12,7 +12,8 @@ import (
 // Records returns every record that the registry should contain for the current state. Tests compare
 // the result with the records that the Store effects actually wrote.
 func (c *Core) Records() []registry.Change {
-	all := slices.Concat(c.roster.Records(), c.policy.Records(), c.schedule.Records(), c.frameworks.Records(), c.routes.Records())
+	all := slices.Concat(c.roster.Records(), c.policy.Records(), c.schedule.Records(), c.frameworks.Records(), c.routes.Records(),
+		c.endedAgents.Records(), c.endedFrameworks.Records())
 	// The record of format features exists only while some are in use.
 	if set := registry.Features(c.saved.Features()); set.Value != nil {
 		all = append(all, set)

@@ -25,7 +25,7 @@ import (
 // The master rejects an agent in one of two ways:
 //   - It closes the connection if the Hello is invalid, or if the sender may not use the agent's ID.
 //     The agent destroys nothing, and retries.
-//   - It sends Shutdown if the agent was marked gone, or the machine is down for maintenance.
+//   - It sends Shutdown if the agent was marked gone, its tasks were reported as gone, or the machine is down for maintenance.
 func (c *Core) agentHello(ev AgentHello) {
 	h, err := c.checkHello(ev)
 	if err != nil {
@@ -129,7 +129,8 @@ func (c *Core) register(conn ConnID, h *hello) {
 		c.markRecoveredUnreachable(old, "was replaced: a new agent registered where it was")
 	}
 	id := c.newID.agent()
-	for c.roster.Get(id).State != roster.Unknown { // An agent may already have claimed this ID in its Hello.
+	// An agent may already have claimed this ID in its Hello.
+	for c.roster.Get(id).State != roster.Unknown || c.endedAgents.Has(string(id)) {
 		id = c.newID.agent()
 	}
 	if c.addAgent(conn, h, id) {
@@ -266,7 +267,7 @@ func (c *Core) frameworkEnded(id ids.FrameworkID, reported *v1.FrameworkInfo) bo
 		currentPrincipal := f.Info.GetPrincipal()
 		return reportedPrincipal != "" && currentPrincipal != "" && reportedPrincipal != currentPrincipal
 	}
-	return c.frameworks.IsCompleted(id)
+	return c.frameworks.IsCompleted(id) || c.endedFrameworks.Has(string(id))
 }
 
 // connectAgent makes conn the agent's connection, updates a and the roster from the Hello, starts

@@ -122,6 +122,9 @@ func (c *Core) whyBanned(h *hello, record roster.Agent) string {
 	if m := c.schedule.Lookup(h.host()); m != nil && m.Down {
 		return fmt.Sprintf("machine %v is down for maintenance", maintenance.HostOf(m.ID))
 	}
+	if c.endedAgents.Has(string(h.agentID())) {
+		return fmt.Sprintf("agent %s was removed while it was away, and its tasks were reported as gone", h.agentID())
+	}
 	return ""
 }
 
@@ -132,6 +135,7 @@ func (c *Core) forgetBanned(h *hello, record roster.Agent) {
 		return
 	}
 	id := h.agentID()
+	c.endedAgents.Add(string(id)) // The Shutdown may not arrive.
 	if h.total.Volumes().IsEmpty() {
 		c.roster.Forget(id)
 	} else {

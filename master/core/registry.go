@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/master/ended"
 	"mezzo/master/framework"
 	"mezzo/master/registry"
 )
@@ -16,7 +17,7 @@ import (
 // must save them. The registry is the persistent state that survives a master failover.
 func (c *Core) changes() []registry.Change {
 	return slices.Concat(c.roster.TakeChanges(), c.policy.TakeChanges(), c.schedule.TakeChanges(), c.frameworks.TakeChanges(),
-		c.routes.TakeChanges())
+		c.routes.TakeChanges(), c.endedAgents.TakeChanges(), c.endedFrameworks.TakeChanges())
 }
 
 // termStart records when this master became the leader, and what it found in the registry.
@@ -42,6 +43,8 @@ type termStart struct {
 // tasks, is rebuilt as agents reregister and frameworks subscribe.
 func (c *Core) restore(s *registry.State) error {
 	c.roster.Restore(s.Agents)
+	c.endedAgents = ended.New(registry.EndedAgents, c.cfg.RegistryMaxAgentCount, s)
+	c.endedFrameworks = ended.New(registry.EndedFrameworks, ended.MaxFrameworks, s)
 	c.presence = c.restorePresence()
 	c.routes = c.restoreRoutes(s)
 	if !framework.AllProven(s.Frameworks) { // agents may have tasks from a master that was open
@@ -65,7 +68,7 @@ func (c *Core) restore(s *registry.State) error {
 		}
 	}
 	for _, f := range forgotten { // completed frameworks beyond Config.MaxCompletedFrameworks
-		c.workload.Forget(f.Work)
+		c.forgetFramework(f)
 	}
 	c.policy.Restore(s.Roles)
 	if err := c.restorePolicy(); err != nil {

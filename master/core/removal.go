@@ -46,13 +46,22 @@ func (c *Core) removeFramework(f *framework.Member) {
 	c.inverse.Forget(f.ID)
 	// The list of completed frameworks is bounded, so adding f may evict the oldest one.
 	if evicted := c.frameworks.Complete(c.now, f); evicted != nil {
-		c.workload.Forget(evicted.Work)
+		c.forgetFramework(evicted)
 	}
 	c.vacancies.Unsubscribed(c.now, f.ID, true /* removed */)
 	c.routes.KeepPorts(c.now, f.Info, nil)
 	must(c.alloc.RemoveFramework(f.ID))
 	c.notify(FrameworkRemoved{f.Info})
 	c.trace(Info, "framework removed", "framework_id", string(f.ID), "name", f.Info.GetName())
+}
+
+// forgetFramework forgets a completed framework. It keeps the ID if some agent may not have heard of the removal.
+func (c *Core) forgetFramework(f *framework.Member) {
+	c.workload.Forget(f.Work)
+	absent := c.roster.CountRecovered() + c.roster.CountUnreachable() + len(c.roster.Suspects())
+	if absent > 0 || len(c.connections) < len(c.agents) {
+		c.endedFrameworks.Add(string(f.ID))
+	}
 }
 
 // agentsOf returns the registered agents on which f ever had tasks or executors.
@@ -100,6 +109,9 @@ func (c *Core) shutDown(a *agent, why string) {
 // "agent HOSTNAME …" in their status messages.
 func (c *Core) removeAgent(a *agent, why string, state v1.TaskState) {
 	c.counts[AgentRemovals]++
+	if state != v1.TaskState_TASK_UNREACHABLE && a.work.HasTasks() { // The agent may never get a Shutdown.
+		c.endedAgents.Add(string(a.ID))
+	}
 	switch {
 	case state == v1.TaskState_TASK_UNREACHABLE:
 		c.roster.MarkUnreachable(c.now, a.ID)

@@ -6,6 +6,7 @@
 //
 //	registry/agent/ID        an agent's state; whether it is deactivated or drained
 //	registry/framework/ID    connected, disconnected or removed, and since when
+//	registry/ended/KIND/ID   an agent or a framework whose tasks must not run again; see package ended
 //	registry/role/ROLE       quota and weight
 //	registry/secret/NAME     an encrypted secret; NAME is PRINCIPAL/SECRET
 //	registry/maintenance     the schedule, and which machines are down

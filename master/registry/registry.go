@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"net/url"
+	"strings"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
@@ -66,6 +67,33 @@ func Framework(id ids.FrameworkID, f *registry.Framework) Change {
 		return Change{Name: variableName(frameworkPrefix, string(id))}
 	}
 	return Change{variableName(frameworkPrefix, string(id)), encode(f)}
+}
+
+// EndedKind is the prefix of the variables of one list of package ended.
+type EndedKind string
+
+// The values of EndedKind.
+const (
+	EndedAgents     EndedKind = Prefix + "ended/agent/"
+	EndedFrameworks EndedKind = Prefix + "ended/framework/"
+)
+
+// Ended returns the change that stores an ID of a kind, or removes it if number is 0.
+func Ended(kind EndedKind, id string, number uint64) Change {
+	if number == 0 {
+		return Change{Name: variableName(string(kind), id)}
+	}
+	return Change{variableName(string(kind), id), encode(&registry.Ended{Id: []byte(id), Number: number})}
+}
+
+// endedKindOf returns the kind of a variable, or "" if Ended has not made it.
+func endedKindOf(name string) EndedKind {
+	for _, kind := range []EndedKind{EndedAgents, EndedFrameworks} {
+		if strings.HasPrefix(name, string(kind)) {
+			return kind
+		}
+	}
+	return ""
 }
 
 // Role returns the change that stores quota and weight of a role, or removes them if r is nil.

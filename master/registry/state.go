@@ -17,6 +17,7 @@ import (
 type State struct {
 	Agents      map[ids.AgentID]*registry.Agent
 	Frameworks  map[ids.FrameworkID]*registry.Framework
+	Ended       map[EndedKind][]*registry.Ended
 	Roles       map[string]*registry.Role
 	Secrets     []*registry.Secret
 	Maintenance *registry.Maintenance
@@ -37,6 +38,7 @@ func NewState() *State {
 	return &State{
 		Agents:      map[ids.AgentID]*registry.Agent{},
 		Frameworks:  map[ids.FrameworkID]*registry.Framework{},
+		Ended:       map[EndedKind][]*registry.Ended{},
 		Roles:       map[string]*registry.Role{},
 		Maintenance: &registry.Maintenance{},
 		Sums:        map[string]uint64{},
@@ -75,6 +77,9 @@ func (s *State) Add(v Change) error {
 		s.Agents[ids.AgentID(m.GetId())] = m
 	case *registry.Framework:
 		s.Frameworks[ids.FrameworkID(m.GetInfo().GetId().GetValue())] = m
+	case *registry.Ended:
+		kind := endedKindOf(v.Name)
+		s.Ended[kind] = append(s.Ended[kind], m)
 	case *registry.Role:
 		s.Roles[m.GetRole()] = m
 	case *registry.Secret:
@@ -107,6 +112,9 @@ func Decode(v Change) (m proto.Message, err error) {
 	case strings.HasPrefix(v.Name, frameworkPrefix):
 		f := &registry.Framework{}
 		m, err = f, decode(v, f, func() string { return variableName(frameworkPrefix, f.GetInfo().GetId().GetValue()) })
+	case endedKindOf(v.Name) != "":
+		e := &registry.Ended{}
+		m, err = e, decode(v, e, func() string { return variableName(string(endedKindOf(v.Name)), string(e.GetId())) })
 	case strings.HasPrefix(v.Name, rolePrefix):
 		r := &registry.Role{}
 		m, err = r, decode(v, r, func() string { return variableName(rolePrefix, r.GetRole()) })

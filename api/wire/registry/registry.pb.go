@@ -501,6 +501,59 @@ func (x *Framework) GetProvingSince() int64 {
 	return 0
 }
 
+// Ended is an agent or a framework whose tasks the masters have declared ended; see package master/ended.
+type Ended struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`          // that of a framework need not be UTF-8
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"` // orders the records of its kind
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ended) Reset() {
+	*x = Ended{}
+	mi := &file_wire_registry_registry_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ended) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ended) ProtoMessage() {}
+
+func (x *Ended) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_registry_registry_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ended.ProtoReflect.Descriptor instead.
+func (*Ended) Descriptor() ([]byte, []int) {
+	return file_wire_registry_registry_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Ended) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *Ended) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
 // Role holds the weight and the quota of a role.
 type Role struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
@@ -516,7 +569,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_wire_registry_registry_proto_msgTypes[4]
+	mi := &file_wire_registry_registry_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -528,7 +581,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_registry_registry_proto_msgTypes[4]
+	mi := &file_wire_registry_registry_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -541,7 +594,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_wire_registry_registry_proto_rawDescGZIP(), []int{4}
+	return file_wire_registry_registry_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Role) GetRole() string {
@@ -597,7 +650,7 @@ type Quantity struct {
 
 func (x *Quantity) Reset() {
 	*x = Quantity{}
-	mi := &file_wire_registry_registry_proto_msgTypes[5]
+	mi := &file_wire_registry_registry_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -609,7 +662,7 @@ func (x *Quantity) String() string {
 func (*Quantity) ProtoMessage() {}
 
 func (x *Quantity) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_registry_registry_proto_msgTypes[5]
+	mi := &file_wire_registry_registry_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -622,7 +675,7 @@ func (x *Quantity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quantity.ProtoReflect.Descriptor instead.
 func (*Quantity) Descriptor() ([]byte, []int) {
-	return file_wire_registry_registry_proto_rawDescGZIP(), []int{5}
+	return file_wire_registry_registry_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Quantity) GetName() string {
@@ -650,7 +703,7 @@ type Maintenance struct {
 
 func (x *Maintenance) Reset() {
 	*x = Maintenance{}
-	mi := &file_wire_registry_registry_proto_msgTypes[6]
+	mi := &file_wire_registry_registry_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -662,7 +715,7 @@ func (x *Maintenance) String() string {
 func (*Maintenance) ProtoMessage() {}
 
 func (x *Maintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_registry_registry_proto_msgTypes[6]
+	mi := &file_wire_registry_registry_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -675,7 +728,7 @@ func (x *Maintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Maintenance.ProtoReflect.Descriptor instead.
 func (*Maintenance) Descriptor() ([]byte, []int) {
-	return file_wire_registry_registry_proto_rawDescGZIP(), []int{6}
+	return file_wire_registry_registry_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Maintenance) GetSchedule() *maintenance.Schedule {
@@ -703,7 +756,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_wire_registry_registry_proto_msgTypes[7]
+	mi := &file_wire_registry_registry_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -715,7 +768,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_registry_registry_proto_msgTypes[7]
+	mi := &file_wire_registry_registry_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -728,7 +781,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_wire_registry_registry_proto_rawDescGZIP(), []int{7}
+	return file_wire_registry_registry_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Authority) GetSealed() string {
@@ -756,7 +809,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_wire_registry_registry_proto_msgTypes[8]
+	mi := &file_wire_registry_registry_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -768,7 +821,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_registry_registry_proto_msgTypes[8]
+	mi := &file_wire_registry_registry_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -781,7 +834,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_wire_registry_registry_proto_rawDescGZIP(), []int{8}
+	return file_wire_registry_registry_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Secret) GetPrincipal() string {
@@ -880,7 +933,10 @@ const file_wire_registry_registry_proto_rawDesc = "" +
 	"\x04NONE\x10\x00\x12\r\n" +
 	"\tCONNECTED\x10\x01\x12\x10\n" +
 	"\fDISCONNECTED\x10\x02\x12\v\n" +
-	"\aREMOVED\x10\x03\"\xe7\x01\n" +
+	"\aREMOVED\x10\x03\"/\n" +
+	"\x05Ended\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\fR\x02id\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xe7\x01\n" +
 	"\x04Role\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\rR\x06weight\x129\n" +
@@ -919,7 +975,7 @@ func file_wire_registry_registry_proto_rawDescGZIP() []byte {
 }
 
 var file_wire_registry_registry_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_wire_registry_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_wire_registry_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_wire_registry_registry_proto_goTypes = []any{
 	(Agent_State)(0),             // 0: mezzo.registry.v1.Agent.State
 	(Framework_State)(0),         // 1: mezzo.registry.v1.Framework.State
@@ -927,29 +983,30 @@ var file_wire_registry_registry_proto_goTypes = []any{
 	(*Dossier)(nil),              // 3: mezzo.registry.v1.Dossier
 	(*Reserved)(nil),             // 4: mezzo.registry.v1.Reserved
 	(*Framework)(nil),            // 5: mezzo.registry.v1.Framework
-	(*Role)(nil),                 // 6: mezzo.registry.v1.Role
-	(*Quantity)(nil),             // 7: mezzo.registry.v1.Quantity
-	(*Maintenance)(nil),          // 8: mezzo.registry.v1.Maintenance
-	(*Authority)(nil),            // 9: mezzo.registry.v1.Authority
-	(*Secret)(nil),               // 10: mezzo.registry.v1.Secret
-	(*v1.AgentInfo)(nil),         // 11: mesos.v1.AgentInfo
-	(*v1.DrainInfo)(nil),         // 12: mesos.v1.DrainInfo
-	(*v1.FrameworkInfo)(nil),     // 13: mesos.v1.FrameworkInfo
-	(*maintenance.Schedule)(nil), // 14: mesos.v1.maintenance.Schedule
-	(*v1.MachineID)(nil),         // 15: mesos.v1.MachineID
+	(*Ended)(nil),                // 6: mezzo.registry.v1.Ended
+	(*Role)(nil),                 // 7: mezzo.registry.v1.Role
+	(*Quantity)(nil),             // 8: mezzo.registry.v1.Quantity
+	(*Maintenance)(nil),          // 9: mezzo.registry.v1.Maintenance
+	(*Authority)(nil),            // 10: mezzo.registry.v1.Authority
+	(*Secret)(nil),               // 11: mezzo.registry.v1.Secret
+	(*v1.AgentInfo)(nil),         // 12: mesos.v1.AgentInfo
+	(*v1.DrainInfo)(nil),         // 13: mesos.v1.DrainInfo
+	(*v1.FrameworkInfo)(nil),     // 14: mesos.v1.FrameworkInfo
+	(*maintenance.Schedule)(nil), // 15: mesos.v1.maintenance.Schedule
+	(*v1.MachineID)(nil),         // 16: mesos.v1.MachineID
 }
 var file_wire_registry_registry_proto_depIdxs = []int32{
 	0,  // 0: mezzo.registry.v1.Agent.state:type_name -> mezzo.registry.v1.Agent.State
-	11, // 1: mezzo.registry.v1.Agent.info:type_name -> mesos.v1.AgentInfo
-	12, // 2: mezzo.registry.v1.Agent.drain:type_name -> mesos.v1.DrainInfo
+	12, // 1: mezzo.registry.v1.Agent.info:type_name -> mesos.v1.AgentInfo
+	13, // 2: mezzo.registry.v1.Agent.drain:type_name -> mesos.v1.DrainInfo
 	3,  // 3: mezzo.registry.v1.Agent.dossier:type_name -> mezzo.registry.v1.Dossier
 	4,  // 4: mezzo.registry.v1.Dossier.reserved:type_name -> mezzo.registry.v1.Reserved
-	13, // 5: mezzo.registry.v1.Framework.info:type_name -> mesos.v1.FrameworkInfo
+	14, // 5: mezzo.registry.v1.Framework.info:type_name -> mesos.v1.FrameworkInfo
 	1,  // 6: mezzo.registry.v1.Framework.state:type_name -> mezzo.registry.v1.Framework.State
-	7,  // 7: mezzo.registry.v1.Role.guarantee:type_name -> mezzo.registry.v1.Quantity
-	7,  // 8: mezzo.registry.v1.Role.limit:type_name -> mezzo.registry.v1.Quantity
-	14, // 9: mezzo.registry.v1.Maintenance.schedule:type_name -> mesos.v1.maintenance.Schedule
-	15, // 10: mezzo.registry.v1.Maintenance.down:type_name -> mesos.v1.MachineID
+	8,  // 7: mezzo.registry.v1.Role.guarantee:type_name -> mezzo.registry.v1.Quantity
+	8,  // 8: mezzo.registry.v1.Role.limit:type_name -> mezzo.registry.v1.Quantity
+	15, // 9: mezzo.registry.v1.Maintenance.schedule:type_name -> mesos.v1.maintenance.Schedule
+	16, // 10: mezzo.registry.v1.Maintenance.down:type_name -> mesos.v1.MachineID
 	11, // [11:11] is the sub-list for method output_type
 	11, // [11:11] is the sub-list for method input_type
 	11, // [11:11] is the sub-list for extension type_name
@@ -962,14 +1019,14 @@ func file_wire_registry_registry_proto_init() {
 	if File_wire_registry_registry_proto != nil {
 		return
 	}
-	file_wire_registry_registry_proto_msgTypes[8].OneofWrappers = []any{}
+	file_wire_registry_registry_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_wire_registry_registry_proto_rawDesc), len(file_wire_registry_registry_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
