@@ -198,6 +198,9 @@ func jobDetails(job *services.OneOff) string {
 	if source := job.SizeSource.Text(); source != "" && job.SizeSource != services.SizeDefault && job.Ended.IsZero() {
 		text += "; " + readable.CPUs(job.Size.CPUs) + " CPUs and " + readable.MiB(job.Size.MemMB) + ", " + source
 	}
+	if job.FailsOn != "" {
+		text += output.OrEmpty(text != "", "; ") + job.FailsOn
+	}
 	if job.Preemptible && job.Ended.IsZero() {
 		text += output.OrEmpty(text != "", "; ") + "preemptible"
 	}

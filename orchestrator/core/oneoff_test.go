@@ -73,6 +73,9 @@ func (w *world) playOneOff(verb string, args []string) {
 			} else if job.WaitsFor != "" {
 				line += ", waits for " + job.WaitsFor
 			}
+			if job.FailsOn != "" {
+				line += "; " + job.FailsOn
+			}
 			w.print("%s", line)
 		}
 	case "volumes":

@@ -56,6 +56,11 @@ func (c *Core) RevertedDisks() []api.RevertedDisk { return c.status.RevertedDisk
 // SickAgents returns the alerts about the conditions of agents.
 func (c *Core) SickAgents() []webhooks.Alert { return c.status.SickAgents() }
 
+// AvoidedAgents returns an alert for each agent that one of the team's services or jobs avoids.
+func (c *Core) AvoidedAgents(now time.Time) []webhooks.Alert {
+	return append(c.status.Alerts(now), c.queue.Alerts(now)...)
+}
+
 // FailedJobs returns the one-off jobs that have failed after the one with a serial number.
 func (c *Core) FailedJobs(after uint64) api.FailedJobs { return c.queue.Summaries.FailedAfter(after) }
 

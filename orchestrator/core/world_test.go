@@ -116,6 +116,7 @@ type machine struct {
 	drainStart     time.Time
 	jobDeadline    time.Duration // of its drain
 	noNetwork      bool
+	failsAfter     time.Duration // if not 0, each program exits with 1 after this time
 	health
 	shared       string        // its --shared_paths
 	coreCost     float64       // the CPUs for each of its exclusive cores
@@ -477,6 +478,8 @@ func (w *world) start(p *process) {
 		w.after(seconds*time.Second, func() { w.end(p, state, reason, message) })
 	}
 	switch {
+	case p.agent.failsAfter > 0:
+		w.after(p.agent.failsAfter, func() { w.end(p, v1.TaskState_TASK_FAILED, 0, "exit 1") })
 	case image == "crash", image == "fussy" && p.Size.MemLimitMB < 200:
 		exit(2, v1.TaskState_TASK_FAILED, 0, "exit 1")
 	case image == "late":

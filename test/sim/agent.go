@@ -202,6 +202,10 @@ func (a *agent) perform(effect core.Effect) {
 	case core.Ended:
 		a.host.disk.history[e.Task.Info.GetTaskId().GetValue()] = true
 	case core.Exit:
+		if e.Removed && a.w.story.has("take-down", "mark-gone") {
+			a.exitRemoved()
+			return
+		}
 		if a.powerOff == nil {
 			a.w.fail(Broken, "the agent on %s exits: %s", a.host.name, e.Why)
 		}

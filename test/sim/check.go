@@ -26,6 +26,8 @@ const (
 	SecondCopy     Kind = "a second copy despite at_most_once"
 	TwoMembers     Kind = "a drain has stopped two tasks with data at once"
 	RanTwice       Kind = "a job ran twice"
+	Revived        Kind = "a task that was reported as gone runs again"
+	BlackHole      Kind = "a job keeps using a machine on which it fails"
 	OutOfTurn      Kind = "a job started against its terms"
 	PartOfGang     Kind = "a part of a gang runs"
 	Starved        Kind = "a job has not succeeded in time"
@@ -95,6 +97,7 @@ type checks struct {
 	contacts []contact            // by the index of the machine
 	steps    int                  // how many steps there have been, other than waits
 	placings int                  // how many tasks have been sent, other than those of schedules
+	spoiled  int                  // how many programs have started on spoiled machines
 
 	preempted map[string][]*launched // by the ID of a job: its borrowers whose preemption the orchestrator has saved
 	replicas  map[string]*launched   // by slotOf: the latest task that a leader has sent
@@ -120,6 +123,7 @@ type launched struct {
 	succeeded   bool             // it exited with 0
 	killed      bool             // a leader has decided to kill it
 	abandoned   bool             // the user has removed its volume
+	goneWith    string           // the ID of the agent with which a master has declared it gone, or empty
 
 	reportedTo *term         // the last leader that has got a message with its end; nil if none has
 	reported   time.Duration // when that leader first got one

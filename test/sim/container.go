@@ -265,6 +265,7 @@ func (l launcher) start() {
 	} else if err == nil {
 		w.after(takes, func() { c.exit(c.task.number(labelExit)) })
 	}
+	c.failIfSpoiled()
 	c.guard()
 	w.notice("start", c.host)
 	l.agent.after(c.host.chance.between(time.Millisecond, 50*time.Millisecond), func() {

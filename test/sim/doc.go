@@ -23,6 +23,7 @@
 //     framework. hold.go has the promises about held room. reuse.go has a framework that reuses its IDs and makes reservations.
 //   - borrow.go has the promises about borrowers, and usage.go models what programs use. vacancy.go has the promise
 //     that a service keeps its capacity.
+//   - badmachine.go has a machine on which programs fail, and gone.go the tasks that operators declare gone.
 //   - release.go has the steps and the promises of releases, and webhook.go those of messages. replace.go replaces a machine.
 //   - master.go, tenant.go, framework.go, agent.go, link.go, router.go, steps.go, inventory.go, backup.go, olddisk.go and webhook.go
 //     stand in for the shells. Update them when a shell changes what it passes between two cores.

@@ -104,11 +104,15 @@ func renewAgent(w *world, a arguments) {
 	for _, m := range a.hosts(0) {
 		if w.user.draining == nil || w.user.draining.host != m {
 			w.strike(a.duration(1), &m.faults.agentDown)
-			d := &m.disk
-			d.agentID, d.routes, d.olderRoutes = nil, nil, nil
-			maps.DeleteFunc(d.records, func(key core.Key, _ []byte) bool { return key.Kind != core.ConvertedRecord })
+			m.disk.forgetID()
 		}
 	}
+}
+
+// forgetID removes the agent's ID and its tasks, and keeps its volumes and reservations.
+func (d *disk) forgetID() {
+	d.agentID, d.routes, d.olderRoutes = nil, nil, nil
+	maps.DeleteFunc(d.records, func(key core.Key, _ []byte) bool { return key.Kind != core.ConvertedRecord })
 }
 
 // paths returns the counters of the paths from some machines to others, and back if both is set.

@@ -98,6 +98,7 @@ func (f *framework) deliver(stream mastercore.StreamID, ev *wire.Event) {
 	case wire.Event_UPDATE:
 		s := ev.GetUpdate().GetStatus()
 		t.w.logf("status: %s %v %v %s", s.GetTaskId().GetValue(), s.GetState(), s.Reason, s.GetMessage())
+		t.w.checks.checkStaysGone(s)
 		f.pending.Updated(s)
 		if s.GetState() == v1.TaskState_TASK_UNREACHABLE || s.GetReason() == v1.TaskStatus_REASON_AGENT_DRAINING {
 			t.hurry()

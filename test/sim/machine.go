@@ -37,6 +37,7 @@ type faults struct {
 	masterDown, agentDown     int
 	masterFrozen, agentFrozen int
 	runtimeBroken, checkFails int
+	spoiled                   int   // see spoil
 	cut                       []int // by the index of the machine that its packets don't reach
 }
 

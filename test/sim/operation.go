@@ -28,6 +28,7 @@ var operations = []operation{
 	{"expect-success ID", 0, expectSuccess},
 	{"expect-share NUMBER", 0, expectShare},
 	{"expect-running NAME NUMBER", 0, expectRunning},
+	{"expect-spoiled NUMBER", 0, expectSpoiled},
 	{"expect-borrowers NUMBER", 0, expectBorrowers},
 
 	// What users do.
@@ -40,6 +41,7 @@ var operations = []operation{
 	{"down NAME", 1, down},
 	{"run PROGRAM", 4, run},
 	{"run-array PROGRAM", 3, runArray},
+	{"run-sweep NUMBER PROGRAM", 0, runSweep},
 	{"run-gang RANKS PROGRAM", 4, runGang},
 	{"hold DURATION NUMBER", 4, holdJob},
 	{"retry-job", 2, retryJob},
@@ -84,6 +86,9 @@ var operations = []operation{
 	{"replace HOST OUTAGE", 1, replaceMachine},
 	{"restore-masters", 0, restoreMasters},
 	{"old-disks", 0, revertDisks},
+	{"take-down HOST DURATION", 0, takeDown},
+	{"mark-gone HOST", 0, markGone},
+	{"spoil HOST DURATION", 0, spoil},
 	{"new-id HOST DURATION", 0, renewAgent},
 	{"power-off HOST DURATION", 8, powerOff},
 	{"power-off all DURATION", 1, powerOff},

@@ -61,7 +61,7 @@ func (n *notifier) round() {
 		n.after(100*time.Millisecond, func() { n.tenant.post(n.round) })
 		return
 	}
-	n.team.Observe(now, views.Alerts(now, c.Projects(now, "", ""), nil, c.FailedJobs(n.team.OneOffs)))
+	n.team.Observe(now, append(views.Alerts(now, c.Projects(now, "", ""), nil, c.FailedJobs(n.team.OneOffs)), c.AvoidedAgents(now)...))
 	n.save(func() {
 		for _, s := range n.team.Due(n.w.now, true /* informed */) {
 			n.after(n.w.receiver.delay(), func() { n.deliver(s) })

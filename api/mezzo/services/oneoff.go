@@ -87,6 +87,8 @@ type OneOff struct {
 	WaitsFor string `json:"waits_for,omitempty"`
 	// WaitReason is the code for WaitsFor, if it has one.
 	WaitReason reasons.Code `json:"wait_reason,omitempty"`
+	// FailsOn names an agent on which its tasks keep failing while they work on others, or says that they fail on every agent.
+	FailsOn string `json:"fails_on,omitempty"`
 
 	FrameworkID string `json:"framework_id,omitempty"`
 	AgentID     string `json:"agent_id,omitempty"` // empty while it waits

@@ -22,11 +22,12 @@ const (
 
 	Paused       Topic = "paused"        // the cluster is paused after a restore of the masters; a condition
 	RevertedDisk Topic = "reverted_disk" // an agent has returned with an older disk
+	AvoidedAgent Topic = "avoided_agent" // a job or a service avoids an agent, because its tasks keep failing there; a condition
 )
 
 // IsCondition reports whether the alerts of a topic last, and have an end.
 func (t Topic) IsCondition() bool {
-	return slices.Contains([]Topic{Outage, Snapshots, StuckShim, SickAgent, Certificate, Paused}, t)
+	return slices.Contains([]Topic{Outage, Snapshots, StuckShim, SickAgent, Certificate, Paused, AvoidedAgent}, t)
 }
 
 // Verdict says whether the subject of an Alert needs attention.

@@ -9,6 +9,7 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/orchestrator/core/avoid"
 	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/jobs"
 	"mezzo/orchestrator/core/proposal"
@@ -277,6 +278,9 @@ func (pl *Planner) proposeRebalance(p *proposal.Proposal, s *state.Service, move
 	if len(tasks) > 0 {
 		notes = append(notes, "moves "+state.ReplicasText(len(tasks)))
 	}
+	if s.FailedOn.AvoidsAny(pl.store.Now) {
+		notes = append(notes, "no longer avoids the agents on which it has failed")
+	}
 	for _, t := range moves {
 		name := pl.store.CurrentName(t.Items[0].Name)
 		notes = append(notes, fmt.Sprintf("moves volume %s from %s to %s, with a short stop", name, t.From.Host, t.To.Host))
@@ -286,6 +290,9 @@ func (pl *Planner) proposeRebalance(p *proposal.Proposal, s *state.Service, move
 		return
 	}
 	p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.CurrentNumber, Notes: notes}, func() {
+		if !s.FailedOn.Empty() {
+			s.Edit().FailedOn = avoid.Record{}
+		}
 		replicas.Rebalance(s, tasks, receivers)
 		pl.mover.StartSeparation(moves, p.Author.Name)
 	})

@@ -24,14 +24,15 @@ func PlanDiscard(now time.Time, records map[string][]byte, id string) (d state.D
 			continue
 		}
 		r := &result{Shown: jobs[other].Parts[0].OneOff.Shown, Recorded: now}
-		if a := new(queue.Array); json.Unmarshal(records[arrayKey(other)], a) == nil {
+		if a := new(queue.Array); json.Unmarshal(records[queue.ArrayKey(other)], a) == nil {
 			for _, element := range jobs[other].Parts {
 				a.Shown.Array.Failed = append(a.Shown.Array.Failed, element.OneOff.Entry.Index)
 			}
 			r.Shown = a.Show()
 		}
 		r.Shown.ID, r.Shown.State, r.Shown.Message, r.Shown.Ended = other, stateName(v1.TaskState_TASK_KILLED), discardMessage, now
-		d.DeleteJob(records, jobs[other], effect.Record{Key: arrayKey(other)}, effect.Record{Key: "result/" + other, Value: state.Encode(r)})
+		result := effect.Record{Key: "result/" + other, Value: state.Encode(r)}
+		d.DeleteJob(records, jobs[other], effect.Record{Key: queue.ArrayKey(other)}, result)
 		ended = append(ended, r.Shown)
 	}
 	return d, ended

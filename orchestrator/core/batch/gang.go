@@ -3,11 +3,13 @@ package batch
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
+	"mezzo/orchestrator/core/avoid"
 	"mezzo/orchestrator/core/gang"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/queue"
@@ -58,11 +60,25 @@ func (g ranks) reconcile() {
 	case gang.Stop:
 		g.stop()
 	case gang.Restart:
+		g.noteFailedAgent()
 		g.restart(restarts + 1)
 		g.wait()
 	case gang.Finish:
+		g.noteFailedAgent()
 		g.finish()
 	}
+}
+
+// noteFailedAgent records the agent of the rank that has failed first in the attempt that is over. Its peers only follow it.
+func (g ranks) noteFailedAgent() {
+	failed := slices.DeleteFunc(slices.Clone(g.all), func(o *job) bool { return o.OneOff.RankEnd != gang.Failed })
+	if g.Gang.CauseEnd != gang.Failed || len(failed) == 0 {
+		return
+	}
+	now := g.queue.store.Now
+	first := slices.MinFunc(failed, func(a, b *job) int { return cmp.Or(a.OneOff.Exited, now).Compare(cmp.Or(b.OneOff.Exited, now)) })
+	shown := &first.OneOff.Shown
+	g.queue.editArray(g.Array).FailedOn.Fail(now, avoid.Failure{Agent: shown.AgentID, Host: shown.Host, Periods: avoid.JobPeriods})
 }
 
 // wait lets the gang ask for offers if its terms allow that.

@@ -160,7 +160,7 @@ func (q *Queue) requestGangs() {
 		}
 		if find != nil {
 			var known bool
-			r.Agents, known = g.feasible.agents(o, g.passed[o] /* volatile */, find)
+			r.Agents, known = g.feasible.agents(o, g.passed[o] || !o.Failed().Empty() /* volatile */, find)
 			unsearched = unsearched || !known
 			if known && len(r.Agents) == 0 {
 				delete(g.passed, o)
@@ -201,12 +201,27 @@ func (q *Queue) requestFor(o *job) (r effect.GangRequest, find func() []string) 
 		if placement.Selective(v) {
 			find = func() []string { return q.placer.EligibleAgents(v, maxAgentsOfGang) }
 		}
+		if end := o.gangWaitEnd(); !o.Failed().Empty() {
+			o.RequeueAt(end)
+			find = func() []string {
+				all := q.placer.EligibleAgents(v, maxAgentsOfGang)
+				if q.store.Now.Before(end) {
+					all, _ = q.placer.WithoutFailed(o.Service, all, r)
+				}
+				return all
+			}
+		}
 		return r, find
 	}
-	if placement.Selective(v) || !placement.FollowsFromHash(v) {
+	if placement.Selective(v) || !placement.FollowsFromHash(v) || placement.HasFailed(o.Service) {
 		find = func() []string { return q.placer.SuitableAgents(o.slot(), maxAgentsOfGang) }
 	}
 	return effect.GangRequest{Count: 1, Needs: v.Needs(o.slot().Want.Size)}, find
+}
+
+// gangWaitEnd returns until when the gang with the rank 0 o waits for agents on which it has not failed.
+func (o *job) gangWaitEnd() time.Time {
+	return o.Failed().WaitEnd(o.Store.Now, state.Latest(o.slot().NotBefore, o.OneOff.Shown.Submitted))
 }
 
 // chargeCores adds to a request what its exclusive cores cost. It returns find, without the agents that charge more.

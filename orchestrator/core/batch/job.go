@@ -40,8 +40,7 @@ type controller interface {
 type job struct {
 	*state.Service
 	queue *Queue
-	rules controller   // embeds this job
-	whole *queue.Array // nil unless it is an element
+	rules controller // embeds this job
 
 	clients   int         // those that are attached now
 	alone     time.Time   // since when it has had no client; zero if that was before this leader
@@ -85,7 +84,7 @@ func (o *job) task() *state.Task {
 func (o *job) taskID() string { return api.TaskOf(o.Name, o.OneOff.Shown.Retried) }
 
 // array returns the array of an element, or nil.
-func (o *job) array() *queue.Array { return o.whole }
+func (o *job) array() *queue.Array { return o.Array }
 
 // setLaunched sets OneOffRecord.Launched, and keeps the count of its array.
 func (o *job) setLaunched(launched bool) {

@@ -68,6 +68,7 @@ type jobKind struct {
 	retried     bool // its own usage counts, so its next size may differ from that of the others
 	size        sizing.Size
 	borrowing   state.Borrowing
+	avoidance   placement.Avoidance
 }
 
 // place launches a job if it fits, and reports whether it has searched.
@@ -79,7 +80,7 @@ func (tried attempts) place(o *job) bool {
 	if tried[stated] && len(o.Current.Volumes) == 0 {
 		return true
 	}
-	k := jobKind{o.Current.Hash, o.OneOff.Entry.Array, o.OneOff.Shown.Retried > 0, w.Size, w.Borrowing}
+	k := jobKind{o.Current.Hash, o.OneOff.Entry.Array, o.OneOff.Shown.Retried > 0, w.Size, w.Borrowing, placement.AvoidanceOf(o.Slots[0])}
 	if tried[k] {
 		return false
 	}

@@ -74,7 +74,8 @@ func (q *Queue) Enter(s *state.Service) state.Controller {
 		s.IsRank = true
 	}
 	o := rules.base()
-	*o = job{Service: s, queue: q, rules: rules, whole: a, alone: q.store.Now}
+	s.Array = a
+	*o = job{Service: s, queue: q, rules: rules, alone: q.store.Now}
 	i, _ := slices.BinarySearchFunc(q.jobs, o, compareJobs)
 	q.jobs = slices.Insert(q.jobs, i, o)
 	if a != nil && s.OneOff.Launched {
@@ -131,8 +132,11 @@ func (q *Queue) leave(o *job, ended *api.OneOff) {
 		a.NoteFailure(o.Profile, e.After)
 	}
 	if last := q.editArray(a).End(ended.Ended, e.Index, ended, launched); last {
+		if len(a.Shown.Array.Failed) > 0 {
+			a.Shown.FailsOn = q.placer.DescribeFailed(&a.FailedOn, o.Current)
+		}
 		delete(q.arrays, e.Array)
-		q.store.Journal.Put(arrayKey(e.Array), nil)
+		q.store.Journal.Put(queue.ArrayKey(e.Array), nil)
 		q.addResult(&result{Shown: a.Show()})
 		o.summarize(a.Show(), a.Ends)
 	}
@@ -146,11 +150,9 @@ func (q *Queue) wake(id string) {
 	delete(q.waiters, id)
 }
 
-func arrayKey(id string) string { return "array/" + id }
-
 // editArray returns an array for a change. The store saves it.
 func (q *Queue) editArray(a *queue.Array) *queue.Array {
-	q.store.Journal.Put(arrayKey(a.Shown.ID), a)
+	q.store.Journal.Put(queue.ArrayKey(a.Shown.ID), a)
 	return a
 }
 

@@ -86,7 +86,17 @@ func (o *rank) heldBy() string {
 	if wait := o.first().slot().NotBefore.Sub(o.Store.Now); wait > 0 {
 		return fmt.Sprintf("its next attempt, in %v", wait.Round(time.Second))
 	}
-	return o.queue.gangs.waitsFor(o.first())
+	first, g := o.first(), &o.queue.gangs
+	text := g.waitsFor(first)
+	a, left := g.asks[first], first.gangWaitEnd().Sub(o.Store.Now)
+	if a == nil || o.Failed().Empty() || left <= 0 || o.Store.Budget.Spent() {
+		return text
+	}
+	placer := o.queue.placer
+	if _, hosts := placer.WithoutFailed(o.Service, placer.EligibleAgents(o.Current, maxAgentsOfGang), a.GangRequest); hosts != "" {
+		text += fmt.Sprintf("; for %v it leaves out %s, where a rank has failed", left.Round(time.Second), hosts)
+	}
+	return text
 }
 
 // adopted forgets the ends of earlier attempts.

@@ -65,6 +65,9 @@ func (o *job) end(last v1.TaskState, message string) {
 	if o.OneOff.Counted.IsZero() {
 		r.Shown.Usage.Add(api.JobUsage{WaitSeconds: seconds(o.Store.Now.Sub(r.Shown.Submitted))})
 	}
+	if !r.Shown.Succeeded() {
+		r.Shown.FailsOn = o.queue.placer.DescribeFailed(&o.FailedOn, o.Current)
+	}
 	o.queue.addResult(r)
 	o.queue.leave(o, &r.Shown)
 	mounted := o.Volumes

@@ -376,6 +376,9 @@ func (q *Queue) addRerun(run *rerun, by state.Author) {
 			profile.Days = slices.Clone(profile.Days)
 			o.Edit().Profile = profile
 		}
+		if o.Array == nil {
+			o.Edit().FailedOn = recipe.FailedOn
+		}
 		o.publish()
 	}
 }
@@ -387,6 +390,7 @@ func (q *Queue) reopen(run *rerun, shown api.OneOff, attempt int) {
 	if a == nil {
 		a = &queue.Array{Shown: shown, Parallel: recipe.Parallel, Ends: run.ends, LastEnd: old.Ended, Profile: recipe.Profile}
 		a.Shown.Array, a.Shown.Usage, a.Unmet = old.Array, old.Usage, recipe.Entry.After
+		a.FailedOn = recipe.FailedOn
 		a.Shown.Submitted = old.Submitted // Only its new elements queue again.
 		q.arrays[old.ID] = a
 	}

@@ -96,7 +96,7 @@ func (o *job) recipe() *summary.Recipe {
 			Retries: r.Entry.Retries, Preemptible: r.Entry.Preemptible, OnHoldBy: r.Entry.OnHoldBy, UniqueName: r.Entry.UniqueName,
 			Unmanaged: r.Entry.Array == "", FollowsRetries: r.Entry.FollowsRetries,
 		},
-		Project: r.Project, Service: r.Service, Shares: r.Shares, AnyNetwork: r.AnyNetwork,
+		Project: r.Project, Service: r.Service, Shares: r.Shares, AnyNetwork: r.AnyNetwork, FailedOn: *o.Failed(),
 	}
 	after := r.Entry.After
 	if a := o.array(); a != nil {

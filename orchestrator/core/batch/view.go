@@ -3,12 +3,17 @@ package batch
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"mezzo/api/mezzo/reasons"
 	api "mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/webhooks"
+	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/placement"
+	"mezzo/orchestrator/core/queue"
 	"mezzo/orchestrator/core/state"
+	"mezzo/orchestrator/core/status"
 )
 
 // Get returns the state of a one-off job or an array, without Team and FrameworkID, and whether the core knows it.
@@ -45,6 +50,7 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 	add := func(id string) (row *api.OneOff) {
 		if _, known := rows[id]; !known && len(out.Jobs) < api.MaxQueueShown {
 			job, _ := q.Get(id)
+			job.FailsOn = q.describeFailures(id)
 			rows[id], out.Jobs = len(out.Jobs), append(out.Jobs, job)
 		} else if !known {
 			rows[id] = -1
@@ -59,6 +65,7 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 	if known && whole.Array.Count == 0 {
 		add(array)
 	} else if known {
+		whole.FailsOn = q.describeFailures(array)
 		out.Whole = &whole
 	}
 	for _, i := range whole.Array.All() {
@@ -102,12 +109,47 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 	return out
 }
 
+// describeFailures returns api.OneOff.FailsOn for a job or an array.
+func (q *Queue) describeFailures(id string) string {
+	if a := q.arrays[id]; a != nil {
+		return q.placer.DescribeFailed(&a.FailedOn, q.firstOf(a))
+	}
+	if o := q.job(id); o != nil {
+		return cmp.Or(q.placer.DescribeFailed(&o.OneOff.WorkersFailedOn, nil), q.placer.DescribeFailed(&o.FailedOn, o.Current))
+	}
+	return ""
+}
+
+// firstOf returns the version of an array's first element that waits or runs. It returns nil if no task of the array has failed.
+func (q *Queue) firstOf(a *queue.Array) *state.Version {
+	if a.FailedOn.Empty() {
+		return nil
+	}
+	return q.jobs[slices.IndexFunc(q.jobs, func(o *job) bool { return o.Array == a })].Current
+}
+
+// Alerts returns an alert for each agent that a one-off job avoids.
+func (q *Queue) Alerts(now time.Time) (all []webhooks.Alert) {
+	for _, id := range sorted.Keys(q.arrays) {
+		all = append(all, status.AvoidAlerts(now, &q.arrays[id].FailedOn, "job "+id, "mezzo queue "+id)...)
+	}
+	for _, o := range q.jobs {
+		if r := &o.OneOff.WorkersFailedOn; !r.Empty() {
+			all = append(all, status.AvoidAlerts(now, r, "job "+o.Name, "mezzo queue history --failed")...)
+		}
+	}
+	return all
+}
+
 // waitsFor returns api.OneOff.WaitsFor, and its code. first is the first job that waits for room, and may be nil.
 func (o *job) waitsFor(first *api.OneOff) (string, reasons.Code) {
 	if term := o.heldByTerms(); o.OneOff.Entry.OnHoldBy != "" {
 		return term, reasons.OnHold
 	} else if term != "" {
 		return term, ""
+	}
+	if why := o.queue.placer.WhyAvoiding(o.slot()); why != "" {
+		return why, ""
 	}
 	w := o.waiting()
 	if w.Why != "" {
@@ -138,6 +180,9 @@ func (o *job) waiting() api.WaitingTask {
 	w := o.queue.placer.Waiting(state.Slot{Service: o.Service})
 	if o.gang() == nil && len(o.Slots) > 0 {
 		w.Hint = o.queue.placer.BorrowingHint(o.Slots[0])
+		if why := o.queue.placer.WhyAvoiding(o.Slots[0]); why != "" {
+			w.Why = "it waits for " + why
+		}
 	}
 	return w
 }

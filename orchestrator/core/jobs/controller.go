@@ -137,7 +137,7 @@ func (c *controller) TaskEnded(t *state.Task, end restart.End) {
 	case restart.Retry:
 		countFailure(run, t)
 	case restart.GiveUp:
-		giveUp(run, t, end)
+		c.giveUp(run, t, end)
 	}
 }
 
@@ -154,7 +154,7 @@ func countFailure(r *state.Run, t *state.Task) {
 }
 
 // giveUp fails a run because of a task. If the task's result is unknown, the other tasks may finish first.
-func giveUp(r *state.Run, t *state.Task, end restart.End) {
+func (c *controller) giveUp(r *state.Run, t *state.Task, end restart.End) {
 	if end.Cause == restart.Unknown {
 		if len(t.Slot.Tasks) == 0 { // Otherwise the core has adopted its retry.
 			r.Edit().Unseen = true
@@ -167,5 +167,5 @@ func giveUp(r *state.Run, t *state.Task, end restart.End) {
 	if end.Grows {
 		why += "; the next run gets more memory"
 	}
-	endRunAt(t.Service(), r, r.Exited, api.GaveUp, why)
+	endRunAt(t.Service(), r, r.Exited, api.GaveUp, c.reporter.WithAgents(c.job, why))
 }

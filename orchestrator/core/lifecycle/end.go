@@ -125,6 +125,7 @@ func End(t *state.Task, last v1.TaskState, message string, cause restart.Cause) 
 	}
 	t.ReportEnd()
 	noteFailure(t, cause)
+	noteResult(t, cause)
 	if worthShowing(t) {
 		t.Slot.Edit().Last = new(t.TaskRecord)
 	}

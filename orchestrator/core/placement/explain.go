@@ -34,6 +34,9 @@ func (p *Placer) Explain(sl *state.Slot) Explanation {
 	if p.store.Budget.Spent() {
 		return Explanation{Text: unexplained}
 	}
+	if why := p.WhyAvoiding(sl); why != "" {
+		return Explanation{Text: "it waits for " + why}
+	}
 	r, anchor := p.requestOf(sl, sl.Want, true /* mayGrow */)
 	if anchor != nil {
 		return p.explainAtVolume(r, anchor)
@@ -149,7 +152,9 @@ func (p *Placer) Waiting(sl state.Slot) api.WaitingTask {
 	followsData := anchor != nil || len(r.members) > 1
 	costsDiffer := v.Spec.Task.Size.Cores() > 0 && len(p.store.Cluster.CoreCosts) > 1
 	explainsItself := followsData || costsDiffer || p.lacksHealthyAgent(r)
-	if explainsItself || Selective(v) || r.mindsNeighbours() {
+	if why := p.WhyAvoiding(&sl); why != "" {
+		w.Why = "it waits for " + why
+	} else if explainsItself || Selective(v) || r.mindsNeighbours() {
 		w.Why = readable.Cut(p.Explain(&sl).Text, state.MaxLongMessageBytes)
 	}
 	return w

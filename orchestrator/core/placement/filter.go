@@ -9,6 +9,7 @@ import (
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/shares"
 	"mezzo/api/wire/condition"
+	"mezzo/orchestrator/core/avoid"
 	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
@@ -157,6 +158,7 @@ type request struct {
 	needs    resources.Quantities // for the task, or for its whole group
 	members  []*state.Service     // as from volume.Group; nil if the group has its agent already
 	portWait *Reason              // the result of checkPorts, which is the same for all agents; nil until it is needed
+	avoids   *avoid.Task          // nil until standing needs it
 
 	withheld  map[*state.Slot]resources.Quantities // see Placer
 	ifHealthy bool                                 // checkRestart passes all agents
@@ -195,8 +197,8 @@ var chain = []struct {
 	{capacity, (*request).checkFree},
 }
 
-// check runs the filters of some stages.
-func (r *request) check(n *state.Node, stages stage) Reason {
+// checkChain runs the filters of some stages in chain.
+func (r *request) checkChain(n *state.Node, stages stage) Reason {
 	for _, f := range chain {
 		if f.stage&stages == 0 {
 			continue
@@ -206,6 +208,14 @@ func (r *request) check(n *state.Node, stages stage) Reason {
 		}
 	}
 	return Reason{}
+}
+
+// check runs the filters of some stages. It ends with checkFailures, which compares the agent with the others that pass the chain.
+func (r *request) check(n *state.Node, stages stage) Reason {
+	if why := r.checkChain(n, stages); why.Rejects() || stages&suitability == 0 {
+		return why
+	}
+	return r.checkFailures(n)
 }
 
 func (r *request) passes(n *state.Node, stages stage) bool { return !r.check(n, stages).Rejects() }

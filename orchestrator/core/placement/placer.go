@@ -79,9 +79,15 @@ type search struct {
 	patient bool // its slots may pass up an offer for a better agent
 	// spreader serves all slots that want the same as pattern. It is nil before the first.
 	spreader *Spreader
-	pattern  state.Want
-	unfit    []state.Want // the patterns that fit into no offer
-	hopeless state.Want   // no offer has it for a slot without a task
+	pattern  pattern
+	unfit    []pattern  // those that fit into no offer
+	hopeless state.Want // no offer has it for a slot without a task
+}
+
+// pattern is the same for the slots of a service that fit on the same agents.
+type pattern struct {
+	state.Want
+	Avoidance
 }
 
 func (x *search) placeSlots() {
@@ -126,6 +132,9 @@ func (x *search) placeTask(sl *state.Slot) {
 		return
 	}
 	n, size := x.chooseOrBorrow(sl)
+	if n == nil {
+		x.reviewFailures(sl)
+	}
 	switch {
 	case n == nil && alike:
 		x.hopeless = w
@@ -219,7 +228,8 @@ func demand(sl *state.Slot, w state.Want, mayGrow bool) (needs resources.Quantit
 // spread returns the agent with the fewest replicas that fits, or nil if there is none or the slot waits for a better one.
 func (x *search) spread(r *request) (chosen *state.Node) {
 	k := &x.store.Cluster
-	if pattern := (state.Want{Version: r.Version, Size: r.Size, Move: r.Move, Spares: r.Spares}); pattern != x.pattern {
+	want := state.Want{Version: r.Version, Size: r.Size, Move: r.Move, Spares: r.Spares}
+	if pattern := (pattern{want, AvoidanceOf(r.slot)}); pattern != x.pattern {
 		if slices.Contains(x.unfit, pattern) {
 			return nil
 		}
@@ -228,7 +238,9 @@ func (x *search) spread(r *request) (chosen *state.Node) {
 			return nil
 		}
 		x.pattern = pattern
-		x.spreader = NewSpreader(r.Version.Spec.Placement.Spread, x.Candidates(x.service, r.needs))
+		candidates := x.Candidates(x.service, r.needs)
+		rankByFailures(candidates, x.service, r.Version)
+		x.spreader = NewSpreader(r.Version.Spec.Placement.Spread, candidates)
 	}
 	x.spreader.Pick(func(c *Candidate) bool {
 		switch n := k.Nodes[c.Agent.ID]; {
@@ -259,15 +271,11 @@ func (r *request) worthWaitingFor(n *state.Node, replicas int) bool {
 // until the next call.
 func (p *Placer) Candidates(s *state.Service, needs resources.Quantities) []Candidate {
 	replicas := map[*state.Node]int{}
-	shunned := map[string]int{} // agents on which a replica keeps failing
 	for _, sl := range s.Slots {
 		if t := sl.Staying(); t != nil && sl.Want.Old == nil {
 			replicas[t.Node]++
 		} else if n := sl.Home(s.Current); n != nil && !sl.Retired {
 			replicas[n]++
-		}
-		if sl.Wants() && sl.Failures+sl.Drops > 1 && sl.Last != nil {
-			shunned[sl.Last.Agent] = 1
 		}
 	}
 	now, nodes := p.store.Now, p.store.Cluster.Sorted()
@@ -277,8 +285,7 @@ func (p *Placer) Candidates(s *state.Service, needs resources.Quantities) []Cand
 	for i, n := range nodes {
 		c := &all[i]
 		*c = Candidate{Agent: &n.Agent, Replicas: replicas[n], Excluded: !n.TakesTasks(), LastResort: n.Leaving(now) || n.Flaps(now)}
-		// Among equals, avoid agents that have failed, will be down, or have GPUs that other tasks need.
-		c.Rank[0] = shunned[n.ID]
+		// Among equals, avoid agents that will be down, or have GPUs that other tasks need.
 		if n.Scheduled(now) || n.HasGPUs && noGPUs {
 			c.Rank[0]++
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	api "mezzo/api/mezzo/services"
+	"mezzo/orchestrator/core/avoid"
 	"mezzo/orchestrator/core/gang"
 	"mezzo/orchestrator/core/sizing"
 )
@@ -24,9 +25,14 @@ type Array struct {
 	Profile sizing.Profile `json:"profile,omitzero"`
 	// Unmet has the prerequisites for which failed elements still waited. A retry waits for all.
 	Unmet []api.Prerequisite `json:"unmet,omitempty"`
+	// FailedOn lists the agents on which its tasks have failed.
+	FailedOn avoid.Record `json:"failed_on,omitzero"`
 	// Launched is how many elements have a task. The core counts them.
 	Launched int `json:"-"`
 }
+
+// ArrayKey returns the key of the record of the array with an ID.
+func ArrayKey(id string) string { return "array/" + id }
 
 // Full reports whether no further element may be launched now. a may be nil.
 func (a *Array) Full() bool { return a != nil && a.Parallel > 0 && a.Launched >= a.Parallel }
@@ -103,6 +109,9 @@ func (a *Array) Show() api.OneOff {
 	} else if len(counts.Failed) > 0 {
 		shown.Message = fmt.Sprintf("%d of %d elements did not succeed, such as %s",
 			len(counts.Failed), counts.Count, api.ElementID(shown.ID, counts.Failed[0]))
+		if i := slices.IndexFunc(a.FailedOn.Agents, func(e avoid.Entry) bool { return e.Blamed }); i >= 0 {
+			shown.FailsOn = a.FailedOn.Agents[i].Describe()
+		}
 	}
 	return shown
 }

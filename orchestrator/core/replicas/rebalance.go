@@ -50,8 +50,8 @@ func spreadAgain(s *state.Service, placer *placement.Placer) {
 		}
 		s.Displaced = s.Displaced || sl.Left != ""
 	}
-	// A move that stops first would take a working replica away.
-	if !due || slices.ContainsFunc(s.LiveTasks(), stopsBeforeMove) {
+	// A move that stops first would take a working replica away, and a move to an avoided agent would fail.
+	if !due || slices.ContainsFunc(s.LiveTasks(), stopsBeforeMove) || s.FailedOn.AvoidsAny(s.Store.Now) {
 		return
 	}
 	if tasks, receivers := placer.Unbalanced(s); len(tasks) > 0 {

@@ -28,7 +28,7 @@ func Judge(s *state.Service, reporter *status.Reporter) {
 		Succeed(s)
 	case !r.InProgress():
 	case hopeless(s):
-		Fail(s, status.LastFailure(s))
+		Fail(s, reporter.WithAgents(s, status.LastFailure(s)))
 	case !overdue(s):
 	case LacksOnlyRoom(s) && !r.WentBack(): // The version works, and the old one would not fit either.
 		markStable(s)

@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/internal/sorted"
+	"mezzo/orchestrator/core/avoid"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/queue"
 )
@@ -102,6 +103,9 @@ const (
 // PrerequisiteBytes is the most that one prerequisite adds to the record of a one-off job.
 const PrerequisiteBytes = spec.MaxIDBytes + 30
 
+// failedBytes estimates the stored size of a list of agents with failures.
+func failedBytes(r *avoid.Record) int { return 300 * len(r.Agents) }
+
 // sizeOf estimates the size of a record without encoding it.
 func sizeOf(value any) int {
 	switch v := value.(type) {
@@ -111,9 +115,9 @@ func sizeOf(value any) int {
 		return recordBytes * (1 + len(v.Attempts))
 	case *ServiceRecord:
 		if v.OneOff != nil {
-			return recordBytes + PrerequisiteBytes*len(v.OneOff.Entry.After)
+			return recordBytes + PrerequisiteBytes*len(v.OneOff.Entry.After) + failedBytes(&v.FailedOn) + failedBytes(&v.OneOff.WorkersFailedOn)
 		}
-		return recordBytes + aheadBytes*len(v.Ahead) + portBytes*len(v.Published)
+		return recordBytes + aheadBytes*len(v.Ahead) + portBytes*len(v.Published) + failedBytes(&v.FailedOn)
 	case *Claims:
 		bytes := recordBytes
 		for _, m := range v.Mounts {
@@ -121,7 +125,8 @@ func sizeOf(value any) int {
 		}
 		return bytes
 	case *queue.Array:
-		return recordBytes + elementRecordBytes*v.Shown.Array.Count + endRecordBytes*len(v.Ends) + PrerequisiteBytes*len(v.Unmet)
+		return recordBytes + elementRecordBytes*v.Shown.Array.Count + endRecordBytes*len(v.Ends) + PrerequisiteBytes*len(v.Unmet) +
+			failedBytes(&v.FailedOn)
 	case interface{ StoredBytes() int }:
 		return recordBytes + v.StoredBytes()
 	case json.RawMessage:

@@ -5,6 +5,7 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/orchestrator/core/avoid"
 	"mezzo/orchestrator/core/gang"
 	"mezzo/orchestrator/core/queue"
 )
@@ -46,6 +47,8 @@ type OneOffRecord struct {
 	Exited time.Time `json:"exited,omitzero"`
 	// RankEnd records how the task of a gang's member (a rank) ended. It stays set until the gang restarts or ends.
 	RankEnd gang.End `json:"rank_end,omitempty"`
+	// WorkersFailedOn lists the agents on which the jobs have failed that have this one as their driver.
+	WorkersFailedOn avoid.Record `json:"workers_failed_on,omitzero"`
 }
 
 // Killer says who has ended a one-off job.

@@ -11,7 +11,9 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/internal/timers"
+	"mezzo/orchestrator/core/avoid"
 	"mezzo/orchestrator/core/effect"
+	"mezzo/orchestrator/core/queue"
 	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/sizing"
 )
@@ -68,6 +70,8 @@ type ServiceRecord struct {
 	Companions []string `json:"companions,omitempty"`
 	// Published lists, sorted, the ports on all agents that the service owns even while it has no task. See NotePublished.
 	Published []effect.Port `json:"published,omitempty"`
+	// FailedOn lists the agents on which the service's own tasks have failed. See Service.Failed.
+	FailedOn avoid.Record `json:"failed_on,omitzero"`
 
 	// OneOff is nil unless the service is a one-off job. Project is then empty, and Name is the job's ID. See
 	// package batch.
@@ -90,6 +94,8 @@ type Service struct {
 	Stem     string     // the common prefix of the names of the service's anonymous volumes
 	SizeKey  string     // caches the key under which package jobsize learns the job's size
 	IsRank   bool       // it is a one-off job in a gang, so its running task keeps its size
+
+	Array *queue.Array // of a one-off job that is an element or a rank; else nil
 
 	// The following fields are results of the latest reconciliation, so they can lag behind the records.
 	Counts           ReplicaCounts

@@ -17,6 +17,7 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/readable"
+	"mezzo/orchestrator/core/avoid"
 	"mezzo/orchestrator/core/queue"
 	"mezzo/orchestrator/core/sizing"
 	"mezzo/orchestrator/core/state"
@@ -54,6 +55,7 @@ type Recipe struct {
 	AnyNetwork bool                `json:"any_network,omitempty"`
 	Parallel   int                 `json:"parallel,omitempty"`
 	PerAgent   int                 `json:"per_agent,omitempty"`
+	FailedOn   avoid.Record        `json:"failed_on,omitzero"`
 	// ExposedBy names a change since the job's end that its powers would have forbidden while it ran. It then can't be retried.
 	ExposedBy string `json:"exposed_by,omitempty"`
 

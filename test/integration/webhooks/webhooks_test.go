@@ -64,6 +64,27 @@ services:
 	})
 }
 
+// TestBadAgent runs an array whose program fails at once on one of two agents.
+func TestBadAgent(t *testing.T) {
+	netns.Run(t, func(n *netns.Network) {
+		c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 2, Resources: "cpus:2;mem:1024;disk:1000"})
+		chat := workloads.StartChat(n)
+		shop, other := c.AddTeam(n.Client, "shop"), c.AddTeam(n.Client, "other")
+		for _, team := range []string{"shop", "other"} {
+			c.Mezzo("acl", "allow", team, "use_host", "archives")
+			c.Mezzo("acl", "allow", team, "use_host", "network")
+		}
+		shop.Succeeds("mezzo team webhooks add " + chat.Address)
+		run := "mezzo run --network host --cpus 1 --mem 32 "
+		isOnA2 := "ip addr | grep -qF " + c.Agents[1].IP + "/"
+
+		shop.Succeeds(run + "-d --name frames --array 8 --retries 1 " + n.Busybox() + " sh -c '! " + isOnA2 + " && sleep 9999'")
+		chat.Await("avoids a2")
+		n.Expect("the queue", shop.Succeeds("mezzo queue"), `waits for capacity on another agent than a2, .* 0 failed, 2 running; avoids a2: `)
+		other.Succeeds(run + n.Busybox() + " sh -c '" + isOnA2 + "'")
+	})
+}
+
 // TestLeaderDiesWithDatabase cuts the power of the machine that leads and has the database.
 func TestLeaderDiesWithDatabase(t *testing.T) {
 	testenv.Long(t)

@@ -1106,6 +1106,7 @@ class ServicesOneOff(TypedDict):
     container_id: NotRequired[str]
     ended: NotRequired[str]
     exit_code: NotRequired[int]
+    fails_on: NotRequired[str]
     framework_id: NotRequired[str]
     gang: NotRequired[bool]
     healthy: NotRequired[bool]
