@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
 	"runtime"
 	"strconv"
 	"time"
@@ -45,6 +46,8 @@ import (
 	"mezzo/containerizer"
 	"mezzo/containerizer/shim"
 	"mezzo/images"
+	"mezzo/internal/atomicfile"
+	"mezzo/internal/clock/system"
 	"mezzo/internal/deadline"
 	"mezzo/internal/liveness"
 	"mezzo/internal/loglevel"
@@ -413,6 +416,8 @@ func (a *Agent) Disk() *disk.Manager { return a.loop.disk.manager }
 // work_dir, and destroys orphaned containers.
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.close()) }()
+	note, _ := os.ReadFile(clockPath(a.cfg.WorkDir)) // a new agent has none
+	system.Continue(note)
 	if err := a.loop.recover(ctx); err != nil {
 		a.loop.Inbox.Close()
 		if a.local != nil {
@@ -451,6 +456,10 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	})
 	g.Go(func() error {
 		a.loop.daemon.SweepNetworks(serving)
+		return nil
+	})
+	g.Go(func() error {
+		system.Keep(serving, a.log, func(note []byte) error { return atomicfile.Write(clockPath(a.cfg.WorkDir), note, 0o600) })
 		return nil
 	})
 	err = g.Wait()

@@ -184,6 +184,9 @@ func (j *journal) close() error { return j.disk.Close() }
 // format, prefixes for the keys, and api/wire/checkpoint for the values.
 func journalPath(workDir string) string { return filepath.Join(workDir, "meta", "tasks.db") }
 
+// clockPath returns the file with the agent's latest clock.Note.
+func clockPath(workDir string) string { return filepath.Join(workDir, "meta", "clock.json") }
+
 // decodeRecords decodes the records of an earlier process. It ignores a LifeRecord without its TaskRecord:
 // a removal that was cut short may leave one.
 func decodeRecords(records map[string][]byte, inv *inventory) (r recovery, problems []error) {

@@ -3,6 +3,7 @@ package agent
 import (
 	"fmt"
 	"log/slog"
+	"math"
 	"path/filepath"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 	"mezzo/agent/inbox"
 	"mezzo/agent/qos/disk"
 	"mezzo/agent/sandbox"
+	"mezzo/internal/clock"
+	"mezzo/internal/clock/system"
 	"mezzo/internal/tenantfs"
 )
 
@@ -54,7 +57,8 @@ func (g *collector) collect(v *core.View) {
 	inUse := sandboxesInUse(v, g.workDir)
 	// A sandbox that is created from now on is not in inUse, and must not seem old even if maxAge is 0.
 	// The second allows for the coarse clock of file systems.
-	listed := time.Now().Add(-time.Second)
+	now, watch := system.Now()
+	listed, settled := now.Add(-time.Second), watch.Settled(now)
 	g.Go(func() {
 		space, err := g.disk.Unreserved(g.workDir)
 		if err != nil {
@@ -62,13 +66,19 @@ func (g *collector) collect(v *core.View) {
 		}
 		usage := 1 - space.Free()
 		maxAge := maxSandboxAge(g.delay, g.headroom, usage)
-		if err := g.archive.Expire(time.Now()); err != nil {
-			g.log.Warn("can't remove old records of ended tasks", "err", err)
+		if settled {
+			if err := g.archive.Expire(now); err != nil {
+				g.log.Warn("can't remove old records of ended tasks", "err", err)
+			}
 		}
-		rules := sandbox.Rules{InUse: inUse, Now: listed, MaxAge: func(freed tenantfs.Use) time.Duration {
+		rules := sandbox.Rules{InUse: inUse, Now: listed, Clock: *watch, MaxAge: func(freed tenantfs.Use) time.Duration {
 			then := space
 			then.FreeBytes = min(space.Bytes, space.FreeBytes+uint64(freed.Bytes))
 			then.FreeInodes = min(space.Inodes, space.FreeInodes+uint64(freed.Files))
+			mayWait := !settled && then.Free() > g.headroom         // only a full disk overrules the doubt about ages
+			if mayWait || clock.StepBetween(now, time.Now()) != 0 { // after a step, a new sandbox may seem older than inUse
+				return math.MaxInt64
+			}
 			return maxSandboxAge(g.delay, g.headroom, 1-then.Free())
 		}}
 		if g.projects != nil { // a sandbox keeps its project ID, so garbage must leave a quarter of them to new tasks

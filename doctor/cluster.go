@@ -202,12 +202,28 @@ func (j *judge) encryption(c *Cluster) {
 	}
 }
 
-// clocks compares each clock with the median one, so that the machine with the wrong clock gets the finding, even if
-// it is the leader or runs the command.
 func (j *judge) clocks(all []Daemon) {
+	skews := Skews(all)
+	for _, s := range skews {
+		j.skew(s.Name, s.Offset, s.Reference)
+	}
+	if len(skews) > 0 {
+		j.saw("clock", "%d compared", len(skews))
+	}
+}
+
+// Skew is the Offset of one daemon's clock from that of another, the reference.
+type Skew struct {
+	Name, Reference string
+	Offset          Offset
+}
+
+// Skews compares each known clock with the median one, so that the machine with the wrong clock stands out, even if
+// it is the leader or runs the command.
+func Skews(all []Daemon) (skews []Skew) {
 	all = slices.DeleteFunc(slices.Clone(all), func(d Daemon) bool { return d.Offset == nil })
 	if len(all) < 2 {
-		return
+		return nil
 	}
 	slices.SortStableFunc(all, func(a, b Daemon) int {
 		return cmp.Compare(a.Offset.Min/2+a.Offset.Max/2, b.Offset.Min/2+b.Offset.Max/2)
@@ -219,20 +235,24 @@ func (j *judge) clocks(all []Daemon) {
 	// The saturated differences of absurd times must not overflow.
 	bounded := func(d time.Duration) time.Duration { return max(-100*365*day, min(d, 100*365*day)) }
 	for _, d := range all {
-		j.skew(d.Name, Offset{
+		skews = append(skews, Skew{Name: d.Name, Reference: median.Name, Offset: Offset{
 			Min: bounded(d.Offset.Min) - bounded(median.Offset.Max), Max: bounded(d.Offset.Max) - bounded(median.Offset.Min),
-		}, median.Name)
+		}})
 	}
-	j.saw("clock", "%d compared", len(all))
+	return skews
+}
+
+// Least returns by how much the clock surely differs, which may be negative, and "ahead of" or "behind".
+func (o Offset) Least() (least time.Duration, direction string) {
+	if o.Max < 0 {
+		return -o.Max, "behind"
+	}
+	return o.Min, "ahead of"
 }
 
 // skew judges the offset of a machine's clock from that of reference.
 func (j *judge) skew(name string, o Offset, reference string) {
-	least, direction := o.Min, "ahead of"
-	if o.Max < 0 {
-		least, direction = -o.Max, "behind"
-	}
-	if least >= slightSkew {
+	if least, direction := o.Least(); least >= slightSkew {
 		j.add(severity(least >= brokenSkew), "clock.skew", name, "", "the clock is at least %v %s that of %s",
 			least.Truncate(100*time.Millisecond), direction, reference)
 	}

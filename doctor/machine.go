@@ -23,6 +23,8 @@ const (
 	// A certificate is expiring in the last quarter of its life, and at most this long before its end. Daemons begin
 	// to renew theirs earlier, in the last third.
 	expiryNotice = 30 * day
+	// renewalNotice applies to a certificate that mezzo renews, which it does 30 days before the end.
+	renewalNotice = 22 * day
 )
 
 // extremes are the worst measurements of all machines, for the summary. A zero value is not known yet.
@@ -160,6 +162,7 @@ func (j *judge) certificate(name string, now time.Time, c Certificate) {
 	case now.Before(c.NotBefore):
 		j.add(Failure, "cert.invalid", name, c.File, "%s is valid from %s, but the clock shows %s",
 			c.File, c.NotBefore.UTC().Format(layout), now.UTC().Format(layout))
+	case c.Renewed && left >= renewalNotice:
 	case left < min(expiryNotice, c.NotAfter.Sub(c.NotBefore)/4):
 		overdue := ""
 		if c.Renewed {

@@ -29,6 +29,7 @@ import (
 	"mezzo/api/wire/link"
 	"mezzo/api/wire/preface"
 	replica "mezzo/api/wire/replog"
+	"mezzo/internal/clock"
 	"mezzo/internal/deadline"
 	"mezzo/internal/liveness"
 	"mezzo/internal/loglevel"
@@ -78,6 +79,8 @@ type Deps struct {
 	// KeptPorts returns the published ports that the orchestrator's frameworks keep, from the orchestrator's records. Each term begins
 	// with them, so no other tenant gets a port while its owner's scheduler is slow or suspended. It may be nil.
 	KeptPorts func() map[ids.FrameworkID][]*v1.Port
+	// Clock returns what is known about the steps of this machine's clock. Each term calls it before its components start. It may be nil.
+	Clock func() clock.Watch
 	// Metrics returns further series for /metrics. It may be nil.
 	Metrics func(context.Context) []prom.Series
 }

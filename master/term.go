@@ -77,6 +77,9 @@ func (m *Master) load(info *v1.MasterInfo, t Term) (*loop.Loop, error) {
 	seed := binary.BigEndian.Uint64(id[:8]) // for the allocator; the master ID is a random UUID
 	cfg := m.cfg.Core(info, seed)
 	cfg.Limits = m.ledger.Settings()
+	if m.deps.Clock != nil {
+		cfg.Clock = m.deps.Clock()
+	}
 	cfg.Release, cfg.ProofKey, cfg.MasterNetworks = m.deps.Version.GetGitTag(), m.deps.proofKey(), m.networks()
 	return loop.Load(loop.Config{
 		Core:         cfg,

@@ -36,14 +36,18 @@ const (
 )
 
 const (
-	// rootLife is how long a root certificate is valid. It is long, so that operators need to rotate the authority
-	// only when they have a reason to.
-	rootLife = 20 * 365 * 24 * time.Hour
 	// machineLife is how long a machine's certificate is valid. It limits the use of a stolen certificate that is
 	// never revoked.
 	machineLife = 90 * 24 * time.Hour
-	// clockSkew is how far certificates are backdated, so that machines whose clocks are behind accept them.
-	clockSkew = time.Hour
+	// clockSkew is how far the clock that has issued a credential may be ahead, without making the credential suspect.
+	clockSkew = 24 * time.Hour
+)
+
+// The cluster's certificates gain nothing from a start date, and a root gains nothing from an end: operators rotate it when they
+// have a reason to. Without those dates, a wrong clock at the time of signing can't lock anybody out.
+var (
+	noStart = time.Unix(0, 0)
+	noEnd   = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC) // RFC 5280's value for that
 )
 
 // Authority signs certificates for the machines of one cluster, and records which machines are revoked. It is
@@ -87,15 +91,15 @@ type root struct {
 }
 
 // New creates an authority with a freshly generated root certificate.
-func New(now time.Time) (*Authority, error) {
-	r, err := newRoot(now)
+func New(_ time.Time) (*Authority, error) {
+	r, err := newRoot()
 	if err != nil {
 		return nil, err
 	}
 	return &Authority{version: 1, roots: []root{r}, generations: map[Kind]uint64{}}, nil
 }
 
-func newRoot(now time.Time) (r root, err error) {
+func newRoot() (r root, err error) {
 	if _, err := rand.Read(r.secret[:]); err != nil {
 		return r, fmt.Errorf("create a certificate authority: %w", err)
 	}
@@ -110,8 +114,8 @@ func newRoot(now time.Time) (r root, err error) {
 		SerialNumber: serial,
 		// The number distinguishes the authorities of several clusters in a browser's list.
 		Subject:               pkix.Name{CommonName: discovery.RootNamePrefix + serial.Text(36)[:8]},
-		NotBefore:             now.Add(-clockSkew),
-		NotAfter:              now.Add(rootLife),
+		NotBefore:             noStart,
+		NotAfter:              noEnd,
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,
 		IsCA:                  true,
@@ -199,7 +203,7 @@ func (a *Authority) Sign(machine Machine, r Request, now time.Time) ([]byte, err
 	template := &x509.Certificate{
 		SerialNumber: serial,
 		Subject:      machine.subject(),
-		NotBefore:    now.Add(-clockSkew),
+		NotBefore:    noStart,
 		NotAfter:     now.Add(machineLife),
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
@@ -268,6 +272,10 @@ func (a *Authority) Admit(t Token, now time.Time) (Kind, error) {
 	if !now.Before(t.Expires()) {
 		return "", fmt.Errorf("the join token expired at %s; get a new one with `mezzo token %s`, whose --ttl sets how long it is valid: %w",
 			t.Expires().Format(time.RFC3339), t.Kind, errs.Invalid)
+	}
+	if t.Expires().Sub(now) > MaxTokenLife+clockSkew {
+		return "", fmt.Errorf("the join token comes from a clock that was far ahead, or this master's clock is behind; "+
+			"get a new one with `mezzo token %s`: %w", t.Kind, errs.Invalid)
 	}
 	return t.Kind, nil
 }

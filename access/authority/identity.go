@@ -9,11 +9,14 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/discovery"
 	"mezzo/api/wire/preface"
+	"mezzo/internal/clock/system"
 )
 
 // Identity holds a machine's certificate and private key, and the Trust with which it verifies its
@@ -68,7 +71,7 @@ func (i *Identity) WithTrust(t Trust) (*Identity, error) {
 	}
 	updated := &Identity{Machine: i.Machine, pair: i.pair, trust: t, pool: x509.NewCertPool(), revoked: map[string]struct{}{}}
 	for _, r := range roots {
-		updated.pool.AddCert(r)
+		updated.pool.AddCert(discovery.Undated(r))
 		if updated.pair.Leaf.CheckSignatureFrom(r) == nil {
 			updated.report.Signer = FingerprintOf(r)
 		}
@@ -94,10 +97,42 @@ func (i *Identity) Revoked(m Machine) bool {
 }
 
 // NeedsRenewal reports whether the certificate is due for renewal, which it is after two thirds of its
-// lifetime.
+// lifetime, or if it is not valid yet. A certificate that lasts too long is due once the clock has settled, because until then this
+// clock may be the wrong one.
 func (i *Identity) NeedsRenewal(now time.Time) bool {
-	leaf := i.pair.Leaf
-	return now.After(leaf.NotBefore.Add(leaf.NotAfter.Sub(leaf.NotBefore) * 2 / 3))
+	left := i.pair.Leaf.NotAfter.Sub(now)
+	return left < machineLife/3 || now.Before(i.pair.Leaf.NotBefore) || left > machineLife+clockSkew && system.Settled()
+}
+
+// lateProtocol is the name in ALPN with which an agent asks a master to judge its certificate by the time before the master's clock
+// stepped. An agent needs that to renew a certificate that was signed while all clocks were far behind.
+const lateProtocol = "mezzo-before-step"
+
+// WasCurrent reports whether a clock that showed the time t could have signed the certificate, and would have accepted it.
+func (i *Identity) WasCurrent(t time.Time) bool { return wasCurrent(i.pair.Leaf, t) }
+
+func wasCurrent(c *x509.Certificate, t time.Time) bool {
+	return t.Before(c.NotAfter) && c.NotAfter.Sub(t) <= machineLife+clockSkew
+}
+
+// LateClient is like Client, for an agent whose certificate has expired only through a step of the clocks. A master accepts it for
+// a day after its own clock has made such a step.
+func LateClient(identity func() *Identity) *tls.Config {
+	c := Client(identity, Master)
+	c.NextProtos = append(slices.Clone(c.NextProtos), lateProtocol)
+	return c
+}
+
+// acceptLate makes a server's configuration accept only the agents whose certificates were current at the time left.
+func acceptLate(c *tls.Config, left time.Time) {
+	verify := c.VerifyConnection
+	c.Time = func() time.Time { return left }
+	c.VerifyConnection = func(s tls.ConnectionState) error {
+		if m, ok := Peer(s); !ok || m.Kind != Agent || !wasCurrent(s.PeerCertificates[0], left) {
+			return errors.New("the certificate did not expire through a step of this machine's clock")
+		}
+		return verify(s)
+	}
 }
 
 // HasName reports whether the certificate is valid for this host name or address.
@@ -154,7 +189,15 @@ func Server(identity func() *Identity) *tls.Config {
 		}
 	}
 	c := config(identity())
-	c.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return config(identity()), nil }
+	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		chosen := config(identity())
+		if slices.Contains(hello.SupportedProtos, lateProtocol) {
+			if now, clock := system.Now(); !clock.Left(now).IsZero() {
+				acceptLate(chosen, clock.Left(now))
+			}
+		}
+		return chosen, nil
+	}
 	return c
 }
 
@@ -201,7 +244,7 @@ func Joining(t Token) *tls.Config {
 			for _, c := range s.PeerCertificates {
 				if fingerprint(c) == t.fingerprint {
 					pool := x509.NewCertPool()
-					pool.AddCert(c)
+					pool.AddCert(discovery.Undated(c))
 					_, err := VerifyServer(s, pool, Master)
 					return err
 				}

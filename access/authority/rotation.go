@@ -79,7 +79,7 @@ func (a *Authority) Rotate(now time.Time, notice time.Duration, skip bool) (*Aut
 		}
 		return next, nil
 	}
-	r, err := newRoot(now)
+	r, err := newRoot()
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,15 @@ import (
 // clockSkew is how long an ended session is remembered after its token has expired.
 const clockSkew = time.Hour
 
+// KeepingSessions returns a Change that is like c, but forgets no ended session. Use it while the clock may be ahead: after its
+// correction, the tokens of forgotten sessions would work again.
+func (s *State) KeepingSessions(c Change) Change {
+	return func(next *State) error {
+		maps.Copy(next.Ended, s.Ended)
+		return c(next)
+	}
+}
+
 // EndSession ends the browser session with an ID, whose token expires at the given time.
 func EndSession(id string, expires time.Time) Change {
 	return func(s *State) error {

@@ -12,9 +12,13 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/discovery"
+	"mezzo/internal/clock"
+	"mezzo/internal/clock/system"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/pause"
 )
 
 // Waits after a failure to get a certificate.
@@ -118,6 +122,10 @@ func (m *Machine) keepCertificate(ctx context.Context, signers <-chan authority.
 // empty. If the certificate has expired, the machine joins again.
 func (m *Machine) renew(ctx context.Context, signer authority.Fingerprint) error {
 	if expiry := m.Identity().Expires(); time.Now().After(expiry) {
+		if m.renewLate(ctx) == nil {
+			m.cfg.Log.Info("a step of the clock had expired this machine's certificate, and it has a valid one again")
+			return nil
+		}
 		if err := m.join(ctx); err != nil {
 			return fmt.Errorf("its certificate expired on %s; if the clock is right, %w", expiry.Format(time.DateOnly), err)
 		}
@@ -134,6 +142,26 @@ func (m *Machine) renew(ctx context.Context, signer authority.Fingerprint) error
 	}
 	m.cfg.Log.Info("this machine has a new certificate")
 	return nil
+}
+
+// renewLate renews a certificate that has expired through a step of this machine's clock, as if the cluster was created while all
+// clocks were far behind. It keeps trying while the masters' clocks may still follow. A step while the agent was down does not count,
+// because it looks like a long outage.
+func (m *Machine) renewLate(ctx context.Context) error {
+	for {
+		now, watch := system.Now()
+		left := watch.Left(now)
+		switch {
+		case now.Before(m.Identity().Expires()): // the clock has stepped back
+			return nil
+		case !m.Identity().WasCurrent(left) || clock.StepBetween(m.opened, now) < clock.LargeStep:
+			return errExpired
+		}
+		err := m.obtainCertificate(ctx, "/renew", "", authority.LateClient(m.Identity)) // tries once, because it has expired
+		if err == nil || pause.For(ctx, reportInterval) != nil {
+			return err
+		}
+	}
 }
 
 // interval returns how long to wait before the next report. It is kept between a second and an hour, so that a
@@ -190,6 +218,9 @@ func (m *Machine) obtainCertificate(ctx context.Context, path, token string, tls
 	var warnAt time.Time
 	for {
 		resp, err := askMasters(ctx, client, m.cfg.Masters(), path, body)
+		if err == nil && path == "/renew" {
+			err = checkUnexpired(resp.Certificate)
+		}
 		if err == nil {
 			return m.saveIdentity(key, resp)
 		}
@@ -209,6 +240,14 @@ func (m *Machine) obtainCertificate(ctx context.Context, path, token string, tls
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// checkUnexpired returns an error if a new certificate has expired already, so that it does not replace one that works.
+func checkUnexpired(chain string) error {
+	if all := discovery.ParseRoots(chain); len(all) > 0 && time.Now().After(all[0].NotAfter) {
+		return errors.New("the new certificate has expired already; compare the clocks of this machine and the masters")
+	}
+	return nil
 }
 
 // askMasters posts a request for a certificate, and returns the answer of the first master that signs

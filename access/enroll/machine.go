@@ -60,6 +60,7 @@ const (
 type Machine struct {
 	cfg     Config
 	current atomic.Pointer[authority.Identity]
+	opened  time.Time // when Open was called
 	// refused lists the names that the masters left out when Run last asked for them. Only updateNames uses it.
 	refused []string
 
@@ -74,7 +75,7 @@ type Machine struct {
 // Errors: errs.NotFound if there is neither an identity nor a token; errs.Invalid if the
 // masters refuse the token.
 func Open(ctx context.Context, cfg Config) (*Machine, error) {
-	m := &Machine{cfg: cfg}
+	m := &Machine{cfg: cfg, opened: time.Now()}
 	err := m.load()
 	if !errors.Is(err, fs.ErrNotExist) {
 		return m, err

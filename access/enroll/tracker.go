@@ -168,8 +168,12 @@ func (t *reportTracker) seats() []authority.Seat {
 func (t *reportTracker) due(a *authority.Authority, now time.Time) bool {
 	// Give machines time to report: some may have just joined, and a new leader has no reports yet.
 	grace := t.interval() * 3 / 2
-	return a.Step() != authority.Stable && !now.Before(a.NextStep()) &&
-		!t.leaderSince.IsZero() && now.Sub(t.leaderSince) >= grace && now.Sub(a.Stepped()) >= grace
+	began := a.Stepped()
+	if began.After(now) { // the clock was ahead then
+		began = t.leaderSince
+	}
+	hasLasted := now.Sub(began) >= max(grace, a.NextStep().Sub(a.Stepped()))
+	return a.Step() != authority.Stable && hasLasted && !t.leaderSince.IsZero() && now.Sub(t.leaderSince) >= grace
 }
 
 // ready reports whether the rotation may advance: it is due, and no machine is behind. Revoked

@@ -22,6 +22,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/cadence"
+	"mezzo/internal/clock/system"
 	"mezzo/internal/pause"
 )
 
@@ -291,7 +292,11 @@ func (st *Store) commit(ctx context.Context, c directory.Change) error {
 	case s.Version == 0:
 		s = &directory.State{} // a preview has fast hashes, which must not be stored
 	}
-	next, err := s.Apply(time.Now(), c)
+	now, clock := system.Now()
+	if !clock.Settled(now) {
+		c = s.KeepingSessions(c)
+	}
+	next, err := s.Apply(now, c)
 	if err != nil || next.Version == inLog {
 		return err
 	}

@@ -25,6 +25,10 @@ import (
 // MaxBytes is the maximum length of a token. Longer ones are refused without being parsed.
 const MaxBytes = 8 << 10
 
+// MaxLife is how far in the future a token or ticket may expire. It is the longest lifetime that masters give, plus the error of a
+// clock in the wrong time zone. So a token from a clock that was years ahead stops working when that clock is corrected.
+const MaxLife = (24 + 14) * time.Hour
+
 // MinKeyBytes is the minimum length of a ContainerKey. It equals the length of the signature.
 const MinKeyBytes = 32
 
@@ -149,6 +153,9 @@ func Expiry(text string) time.Time {
 
 var errExpired = fmt.Errorf("the token has expired; log in again: %w", errs.Invalid)
 
+// errFromFuture counts as errExpired, because the signature matches, and the same step helps.
+var errFromFuture = fmt.Errorf("the token comes from a clock that was far ahead, or this machine's clock is behind, so %w", errExpired)
+
 // parse verifies a token's algorithm, signature and validity period, and decodes it into claims. now
 // is zero for container tokens, which do not expire.
 func parse(text string, claims jwt.Claims, method jwt.SigningMethod, key any, now time.Time) error {
@@ -162,6 +169,9 @@ func parse(text string, claims jwt.Claims, method jwt.SigningMethod, key any, no
 		return errExpired
 	case err != nil:
 		return fmt.Errorf("the token is not valid here: %w", errs.Invalid)
+	}
+	if expires, _ := claims.GetExpirationTime(); expires != nil && !now.IsZero() && expires.Sub(now) > MaxLife { // it never fails
+		return errFromFuture
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/agent/workdir"
+	"mezzo/internal/clock"
 	"mezzo/internal/tenantfs"
 )
 
@@ -42,6 +43,7 @@ type Collector struct {
 type Rules struct {
 	InUse map[string]bool // the full paths of those to keep
 	Now   time.Time       // when InUse was determined
+	Clock clock.Watch     // dates the sandboxes that were changed while the clock was far ahead
 	// MaxAge returns how long after its last change a sandbox would be kept if the disk had this much more room.
 	MaxAge func(freed tenantfs.Use) time.Duration
 	// MissingProjects is the number of project IDs to free. HasProject reports whether a sandbox has one.
@@ -115,7 +117,7 @@ func (g *Collector) list(root *os.Root, r Rules) (map[string][]*garbage, error) 
 				continue
 			}
 			tenant := tenantOf(g.WorkDir, dir)
-			byTenant[tenant] = append(byTenant[tenant], &garbage{dir: dir, age: r.Now.Sub(lastModified(root, dir, info))})
+			byTenant[tenant] = append(byTenant[tenant], &garbage{dir: dir, age: r.Now.Sub(r.Clock.Date(r.Now, lastModified(root, dir, info)))})
 			if size, ok := g.sizes[dir]; ok {
 				sizes[dir] = size
 			}

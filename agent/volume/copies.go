@@ -14,6 +14,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/clock/system"
 	"mezzo/internal/tenantfs"
 )
 
@@ -209,7 +210,7 @@ const (
 func (v Named) Sweep(now time.Time) error {
 	isOlder := func(name string, age time.Duration) bool {
 		info, err := os.Lstat(v.Path(name))
-		return errors.Is(err, fs.ErrNotExist) || err == nil && now.Sub(info.ModTime()) > age
+		return errors.Is(err, fs.ErrNotExist) || err == nil && now.Sub(info.ModTime()) > age && system.Settled()
 	}
 	problems := []error{tenantfs.RemoveAll(v.Path(Scratch))}
 	if isOlder(Incoming, KeepIncoming) {

@@ -34,7 +34,7 @@ func (t trust) verify(address string, chain []*x509.Certificate) (*x509.Certific
 	if len(chain) == 0 {
 		return nil, errors.New("the server presented no certificate")
 	}
-	options := x509.VerifyOptions{Roots: poolOf(t.cluster), Intermediates: poolOf(chain[1:])}
+	options := x509.VerifyOptions{Roots: t.poolWith(nil), Intermediates: poolOf(chain[1:])}
 	verified, err := chain[0].Verify(options)
 	if err != nil && slices.Contains(t.listed, address) {
 		options.Roots = poolOf(t.all)
@@ -53,6 +53,18 @@ func (t trust) verify(address string, chain []*x509.Certificate) (*x509.Certific
 }
 
 // poolOf returns a pool of the certificates. It is never nil, which would stand for the system's roots.
+// poolWith returns the cluster's own roots, whose dates don't count, together with further ones.
+func (t trust) poolWith(further []*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, root := range t.cluster {
+		pool.AddCert(discovery.Undated(root))
+	}
+	for _, root := range further {
+		pool.AddCert(root) // the pool ignores a second copy
+	}
+	return pool
+}
+
 func poolOf(certificates []*x509.Certificate) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, c := range certificates {

@@ -17,6 +17,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/discovery"
 	api "mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/api/wire/preface"
@@ -46,7 +47,9 @@ var errOtherMachine = errors.New("another machine answers at its address")
 // peerTLS returns a configuration that accepts only the machine that the masters have named. The client has no certificate.
 func peerTLS(a volumes.PeerAccess) *tls.Config {
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(a.Roots)) // without any, no server is accepted
+	for _, root := range discovery.ParseRoots(a.Roots) { // without any, no server is accepted
+		roots.AddCert(discovery.Undated(root))
+	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: preface.ClusterProtocols(),
 		InsecureSkipVerify: true, // VerifyConnection verifies the chain, and the machine instead of the host name

@@ -90,11 +90,12 @@ func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll
 	}
 	d.Components = append(d.Components, master.Component{Name: "services", Run: s.Run})
 	d.Metrics = withComponentMetrics(d.Metrics, d.Supervisor, f.cfg.Suspended)
+	addClock(ens, d)
 	f.pods = addPods(ens, s, d)
 	f.machines = addMachines(d)
 	f.states = addFrameworkState(ens, d)
 	f.usage = addDailyUsage(ens, deps.Agents, d)
-	f.webhooks = addWebhooks(cfg.Cluster, s, f.certificates.server, ens, d)
+	f.webhooks = addWebhooks(cfg.Cluster, s, f.certificates.server, f.addClockWatch(ens, m != nil, d), ens, d)
 }
 
 // attach connects the components to their master, which must not be running yet.

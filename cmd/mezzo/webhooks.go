@@ -20,7 +20,8 @@ import (
 
 // addWebhooks adds the route and the component for webhooks to d. The result must be attached to the master before that runs.
 func addWebhooks(
-	cluster string, scheduler *orchestrator.Scheduler, certs *certificates.Server, ens *ensemble.Ensemble, d *master.Deps,
+	cluster string, scheduler *orchestrator.Scheduler, certs *certificates.Server, clocks func() []api.Alert,
+	ens *ensemble.Ensemble, d *master.Deps,
 ) *webhooks.Server {
 	s := webhooks.New(webhooks.Deps{
 		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "webhooks/", SealKey: d.SealKey, Cluster: cluster,
@@ -32,7 +33,7 @@ func addWebhooks(
 			}
 			ofDisks := catalog.OldDiskAlerts(backup.Paused(ens.State()), r.Reverted)
 			ofWork := views.Alerts(time.Now(), r.Projects, r.Volumes, r.Failed)
-			return slices.Concat(ofWork, catalog.ShimAlerts(r.Shims), r.Sick, r.Avoided, ofSites, ofDisks), err
+			return slices.Concat(ofWork, catalog.ShimAlerts(r.Shims), r.Sick, r.Avoided, ofSites, ofDisks, clocks()), err
 		},
 	})
 	// The handler checks view_services and manage_services for the team of the request.

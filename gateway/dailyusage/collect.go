@@ -17,6 +17,7 @@ import (
 	api "mezzo/api/mezzo/dailyusage"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/internal/cadence"
+	"mezzo/internal/clock/system"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/supervise"
 	"mezzo/master/core"
@@ -143,7 +144,9 @@ func (t *term) collect(ctx context.Context, previous time.Time, seen map[string]
 		}
 		all = behind
 	}
-	supervise.Locked(&t.mu, func() { t.book.expire(time.Now(), seen) })
+	if now, clock := system.Now(); clock.Settled(now) {
+		supervise.Locked(&t.mu, func() { t.book.expire(now, seen) })
+	}
 	return t.save(ctx)
 }
 

@@ -8,6 +8,7 @@ import (
 	"mezzo/api/limits/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/wire/routes"
+	"mezzo/internal/clock"
 	"mezzo/master/policy"
 )
 
@@ -17,6 +18,7 @@ type Config struct {
 	Master    *v1.MasterInfo // describes this master; every ID that the core assigns begins with this master's ID
 	Release   string         // the release of this program, recorded with the features that the registry uses
 	Heartbeat time.Duration  // the interval that SUBSCRIBED announces; the shell sends heartbeats
+	Clock     clock.Watch    // what the process knows about the steps of its clock when the term begins
 
 	AllocationInterval       time.Duration // time between two offer cycles over all agents
 	OfferTimeout             time.Duration // how long an offer may stay unanswered before it is rescinded; 0: no timeout

@@ -169,6 +169,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 // performed. Time must not go backwards.
 func (c *Core) Step(now time.Time, ev Event) []Effect {
 	c.now = now
+	c.cfg.Clock.Observe(now)
 	ev.apply(c)
 	c.followPresence()
 	c.finishDrains()

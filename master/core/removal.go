@@ -203,5 +203,7 @@ func (c *Core) markRecoveredUnreachable(id ids.AgentID, why string) {
 // or gone for Config.RegistryMaxAgentAge.
 func (c *Core) collectGarbage() {
 	c.timers.After(c.now, c.cfg.RegistryGCInterval, c.collectGarbage)
-	c.roster.ForgetBefore(c.now.Add(-c.cfg.RegistryMaxAgentAge))
+	if c.cfg.Clock.Settled(c.now) {
+		c.roster.ForgetBefore(c.now.Add(-c.cfg.RegistryMaxAgentAge))
+	}
 }

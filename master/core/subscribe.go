@@ -185,7 +185,10 @@ func (c *Core) streamClosed(s StreamID) {
 // than minWait from now.
 func (c *Core) awaitFramework(f *framework.Member, minWait time.Duration) time.Duration {
 	timeout := time.Duration(f.Info.GetFailoverTimeout() * float64(time.Second))
-	wait := max(minWait, timeout-c.now.Sub(f.Disconnected))
+	wait := max(minWait, timeout)
+	if c.cfg.Clock.Settled(c.now) { // The removal kills the tasks, so it must not come early.
+		wait = max(minWait, timeout-max(0, c.now.Sub(f.Disconnected)))
+	}
 	f.Failover = c.timers.After(c.now, wait, func() {
 		c.trace(Info, "framework failover timeout", "framework_id", string(f.ID))
 		c.removeFramework(f)

@@ -25,9 +25,8 @@ import (
 )
 
 const (
-	localRootLifetime = 20 * 365 * 24 * time.Hour
-	localLifetime     = 90 * 24 * time.Hour
-	clockSkew         = 5 * time.Minute
+	localLifetime = 90 * 24 * time.Hour
+	clockSkew     = 5 * time.Minute
 	// maxKeyBytes fits an RSA key of 4096 bits. Merely parsing a huge key would take minutes.
 	maxKeyBytes = 2500
 )
@@ -137,7 +136,7 @@ func newLocalRoot(now time.Time) (*core.Certificate, error) {
 	key, keyPEM := newKey()
 	root := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: "mezzo localhost CA " + rand.Text()[:6]},
-		NotBefore: now.Add(-clockSkew), NotAfter: now.Add(localRootLifetime),
+		NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), // no wrong clock can spoil these
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
 		KeyUsage: x509.KeyUsageCertSign, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		PermittedDNSDomainsCritical: true, PermittedDNSDomains: []string{"localhost"},
@@ -151,6 +150,7 @@ func newLocalRoot(now time.Time) (*core.Certificate, error) {
 
 // issueLocal returns a certificate for a local name.
 func issueLocal(now time.Time, root *core.Certificate, host string) (*core.Certificate, error) {
+	now = now.Round(0) // visitors judge the dates by their wall clocks
 	issuer, err := tls.X509KeyPair([]byte(root.Chain), []byte(root.Key))
 	if err != nil {
 		return nil, err

@@ -48,6 +48,7 @@ func New(cfg state.Config, records map[string][]byte) (c *Core, err error) {
 	if c.volumes, err = volume.NewManager(c.store, lifecycle.WriteOff, records); err != nil {
 		return nil, err
 	}
+	c.store.Resumed.Watch(func() { c.volumes.Transfers.Resume(c.store.Now, c.store.Clock) })
 	c.placer = placement.New(c.store, c.volumes)
 	if c.mover, err = relocation.New(c.store, c.volumes, c.placer, records); err != nil {
 		return nil, err

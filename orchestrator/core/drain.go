@@ -59,8 +59,10 @@ type Copy struct {
 
 // Copy returns the state of c, given its records as for New.
 func (c *Core) Copy(records map[string][]byte) Copy {
+	cfg := c.store.Config
+	cfg.Clock = c.store.Clock
 	return Copy{
-		cfg: c.store.Config, records: records, block: c.store.Block, quota: c.store.Cluster.Quota, bucket: c.volumes.Snapshots.Bucket(),
+		cfg: cfg, records: records, block: c.store.Block, quota: c.store.Cluster.Quota, bucket: c.volumes.Snapshots.Bucket(),
 	}
 }
 

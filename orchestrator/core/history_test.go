@@ -16,6 +16,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/internal/clock/clocktest"
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/event"
 	"mezzo/orchestrator/core/state"
@@ -34,6 +35,7 @@ import (
 //	pass DURATION | quietly DURATION                 quietly also forgets what has happened so far
 //	failover [OUTAGE [unheard]] [returned=HOST]      unheard: the new core decides once before a status arrives
 //	clock DURATION | blocked [REASON…] | quota NAME=LIMIT | trickle | teardown
+//	step DURATION                                    like clock, but only for the wall clock; needs "play monotonic"
 //	disconnect                                       the core has no subscription, as a new leader at first
 //	lose, return, drain, renew, wipe, occupy, vacate HOST | renew HOST unseen | maintenance, preempt HOST IN | crash SERVICE
 //	drain HOST DURATION                              jobs may finish for so long
@@ -67,7 +69,11 @@ func TestHistories(t *testing.T) {
 			if d.Cmd == "play" {
 				start := "2027-01-01T00:00:00Z"
 				d.MaybeScanArgs(t, "at", &start)
-				w = newWorld(t, must(time.Parse(time.RFC3339, start)))
+				now := must(time.Parse(time.RFC3339, start))
+				if d.HasArg("monotonic") {
+					now = clocktest.Reading(now, 0)
+				}
+				w = newWorld(t, now)
 			}
 			w.t = t
 			for line := range strings.Lines(d.Input) {
@@ -323,6 +329,9 @@ func (w *world) play(line []string) {
 		}
 	case "backup", "restore", "resume", "use", "copy":
 		w.playRestore(verb, words)
+	case "step":
+		w.now = clocktest.Step(w.now, duration(first))
+		w.wake = w.now
 	case "clock":
 		w.now = w.now.Add(duration(first))
 		w.wake = w.now

@@ -22,6 +22,7 @@ import (
 	"mezzo/api/mezzo/shares"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/api/wire/usage"
+	"mezzo/internal/clock"
 	"mezzo/internal/sorted"
 	"mezzo/internal/timers"
 	"mezzo/orchestrator/core/constraint"
@@ -200,11 +201,17 @@ func (w *world) after(d time.Duration, fire func()) {
 
 // failover replaces the core with one that has only the records, after a time without a leader.
 func (w *world) failover(outage time.Duration) {
+	var watch clock.Watch
+	if w.core != nil && w.now != w.now.Round(0) { //nolint:staticcheck // only a history with steps passes on what it knows about them
+		watch = w.core.store.Clock
+	}
 	w.core = nil
 	w.pass(outage)
+	watch.Observe(w.now)
 	w.terms++
+	cfg := state.Config{Seed: w.terms, Restored: w.restored, LastRestore: w.resumed, Clock: watch}
 	var err error
-	if w.core, err = New(state.Config{Seed: w.terms, Restored: w.restored, LastRestore: w.resumed}, maps.Clone(w.records)); err != nil {
+	if w.core, err = New(cfg, maps.Clone(w.records)); err != nil {
 		w.fatalf("%v", err)
 	}
 	w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return u.agent == nil })
@@ -709,7 +716,7 @@ func (w *world) pass(d time.Duration) {
 		}
 		var next time.Time
 		if w.core != nil {
-			next = w.wake
+			next = clock.Monotonic(w.now, w.wake)
 		}
 		if len(w.timers) > 0 {
 			next = timers.Earliest(next, w.timers[0].at)
@@ -718,7 +725,7 @@ func (w *world) pass(d time.Duration) {
 			w.now = end
 			return
 		}
-		w.now = next
+		w.now = w.now.Add(next.Sub(w.now))
 		for len(w.timers) > 0 && !w.timers[0].at.After(w.now) {
 			due := w.timers[0]
 			w.timers = w.timers[1:]

@@ -21,6 +21,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/sites"
+	"mezzo/internal/clock/system"
 	"mezzo/internal/pause"
 	"mezzo/internal/sorted"
 	"mezzo/internal/supervise"
@@ -246,8 +247,9 @@ func (r *Registry) Forget(team string) error {
 func (r *Registry) Run() {
 	for pause.For(r.ctx, time.Minute) == nil {
 		_ = r.change(func(changes map[string]Record) error { // It fails only at the end of the term.
+			now, clock := system.Now()
 			for name, record := range r.All() {
-				if record.Service == "" && time.Now().After(record.Until) {
+				if record.Service == "" && clock.Expired(now, record.Until.Add(-sites.ReservedFor), sites.ReservedFor) {
 					changes[name] = Record{}
 				}
 			}

@@ -22,6 +22,8 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/wire/features"
+	"mezzo/internal/clock"
+	"mezzo/internal/clock/system"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/supervise"
@@ -37,6 +39,9 @@ import (
 
 // maxBatch is the most events of the framework that share one commit.
 const maxBatch = 1024
+
+// clockInterval is how often a tenant that waits for a time looks whether the clock has stepped.
+const clockInterval = 5 * time.Second
 
 // tenant is the loop around the core of one team.
 type tenant struct {
@@ -70,6 +75,7 @@ type memory struct {
 
 	dirty      bool                    // the core or the header has changed since the last flush
 	wake       time.Time               // when the core wants the next Flush; zero: never
+	flushed    time.Time               // when the last Flush began
 	unacked    []*v1.TaskStatus        // what the core has handled since the last flush
 	blocked    event.Blocked           // the last that the core has got
 	seen       cluster.Observation     // what the core has got from the observer
@@ -261,8 +267,10 @@ func (t *tenant) load() (err error) {
 	}
 	seed := fnv.New64a()
 	seed.Write([]byte(rand.Text()))
+	_, watch := system.Now()
 	cfg := state.Config{
-		Seed: seed.Sum64(), Role: t.team, CeilingMB: t.set.cfg.MemoryCeilingBytes >> 20, Lease: t.set.cfg.Lease,
+		Clock: *watch,
+		Seed:  seed.Sum64(), Role: t.team, CeilingMB: t.set.cfg.MemoryCeilingBytes >> 20, Lease: t.set.cfg.Lease,
 		MemoryBytes: t.set.deps.Budget.MemoryOf(t.principal()), Restored: t.set.cfg.Restored, LastRestore: t.set.cfg.LastRestore,
 		PauseCause: t.set.cfg.PauseCause,
 	}
@@ -282,7 +290,7 @@ func (t *tenant) load() (err error) {
 func (t *tenant) await(ctx context.Context) (*request, error) {
 	var wake <-chan time.Time
 	if !t.wake.IsZero() {
-		timer := time.NewTimer(time.Until(t.wake))
+		timer := time.NewTimer(min(time.Until(t.wake), clockInterval))
 		defer timer.Stop()
 		wake = timer.C
 	}
@@ -315,7 +323,7 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 		return r, nil
 	case <-rested:
 	case <-wake:
-		t.dirty = true
+		t.dirty = !time.Now().Before(t.wake)
 	case <-observed:
 		stopWaiting()
 		t.observe()
@@ -351,9 +359,11 @@ func (t *tenant) handle(e event.Event) {
 //
 // Errors: errNotSaved; ErrNotLeading.
 func (t *tenant) flush(ctx context.Context) error {
-	for t.dirty { // perform may report refused launches to the core
+	t.dirty = t.dirty || clock.StepBetween(t.flushed, time.Now()) != 0 // wake may be wrong now
+	for t.dirty {                                                      // perform may report refused launches to the core
 		t.dirty = false
 		start := time.Now()
+		t.flushed = start
 		machines := t.noteMachines(start)
 		effects := t.core.Flush(start)
 		if start.Sub(t.measured) >= measureInterval {

@@ -66,6 +66,16 @@ var allFaults = []fault{
 		h.PowerOff()
 		return h.PowerOn
 	}},
+	{checker.MachineFails, "the clock of %s is five years ahead", stepClock(5 * 365 * 24 * time.Hour)},
+	{checker.MachineFails, "the clock of %s is eight hours behind", stepClock(-8 * time.Hour)},
+}
+
+// stepClock returns the fault that makes a machine's clock wrong by d.
+func stepClock(d time.Duration) func(*world, *netns.Host) func() {
+	return func(_ *world, h *netns.Host) func() {
+		h.StepClock(d)
+		return func() { h.StepClock(-d) }
+	}
 }
 
 // injectFaults injects random faults, one after the other, and returns when the cluster has recovered from the last one. Half of the

@@ -51,7 +51,7 @@ func TestGuarantees(t *testing.T) {
 	// netns.Run starts this test again for one seed. That process must skip the earlier seeds, and stop after its own.
 	for seed := *firstSeed; !inNamespaces && (seed < *firstSeed+*seeds || time.Now().Before(end)); seed++ {
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
-			netns.Run(t, func(n *netns.Network) {
+			netns.RunWithClocks(t, func(n *netns.Network) {
 				inNamespaces = true
 				playSeed(t, n, seed)
 			})

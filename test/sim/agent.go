@@ -90,7 +90,7 @@ func (a *agent) recover() {
 	}
 	m.containers = adopted
 	a.routes.restore()
-	effects, problems := a.core.Recover(a.w.now, r)
+	effects, problems := a.core.Recover(a.host.now(), r)
 	for _, err := range problems {
 		a.w.must(err)
 	}
@@ -114,7 +114,7 @@ func (a *agent) post(job func()) {
 // tell passes an event to the core.
 func (a *agent) tell(ev core.Event) { a.post(func() { a.step(ev) }) }
 
-func (a *agent) step(ev core.Event) { a.enqueue(a.core.Step(a.w.now, ev)) }
+func (a *agent) step(ev core.Event) { a.enqueue(a.core.Step(a.host.now(), ev)) }
 
 func (a *agent) enqueue(effects []core.Effect) {
 	for _, effect := range effects {
@@ -150,7 +150,8 @@ func (a *agent) flush() {
 	for _, e := range a.routes.sync() {
 		a.perform(e)
 	}
-	a.wake.follow(a.core.NextWake())
+	due, ok := a.core.NextWake()
+	a.wake.follow(a.host.trueTime(due), ok)
 }
 
 func (a *agent) committed() {

@@ -81,7 +81,7 @@ func (t *tenant) adopt() {
 		t.handle(event.Disconnected{})
 	}
 	t.dirty = true
-	if t.core.Adopt(w.now, found[f.id]) > 0 || t.resumes {
+	if t.core.Adopt(t.host.now(), found[f.id]) > 0 || t.resumes {
 		return
 	}
 	inventory := adoption.Inventory{Asked: map[string]bool{}, Volumes: map[string][]volumes.Place{}}
@@ -99,7 +99,7 @@ func (t *tenant) adopt() {
 	if len(inventory.Asked) < len(w.machines) {
 		return
 	}
-	for _, finding := range t.core.Review(w.now, inventory, true /* final */) {
+	for _, finding := range t.core.Review(t.host.now(), inventory, true /* final */) {
 		w.logf("review: %s: %s", finding.Name, finding.Message)
 	}
 	t.resumes = true

@@ -73,7 +73,7 @@ func (c *contest) servicesRun() bool {
 	starts := func(m *machine) bool {
 		return !w.checks.inTouch(m, patience) || slices.ContainsFunc(m.containers, func(one *container) bool { return !one.started })
 	}
-	return !slices.ContainsFunc(w.leader().tenant.core.Waiting(w.now), waits) && !slices.ContainsFunc(w.machines, starts)
+	return !slices.ContainsFunc(w.leader().tenant.core.Waiting(w.leader().host.now()), waits) && !slices.ContainsFunc(w.machines, starts)
 }
 
 // checkAdmission checks a container that its agent begins to launch. The agent knows only its own samples, and a program that it
@@ -138,7 +138,7 @@ func (c *contest) checkStarts(m *model, suspect suspicion) {
 		most = max(most, resources.Scalar(free))
 	}
 	for _, t := range w.leader().tenants {
-		for _, task := range t.core.Waiting(w.now) {
+		for _, task := range t.core.Waiting(t.host.now()) {
 			if task.Why == "" && task.Agent == "" && resources.Scalar(1000*task.Want["cpus"]) <= most {
 				suspect(BorrowerBlocks, task.ID, "waits beside %v unreserved CPUs", most)
 			}

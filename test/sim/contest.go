@@ -191,7 +191,7 @@ func (c *contest) review() {
 func (c *contest) reasons() map[string]string {
 	all := map[string]string{}
 	for _, t := range c.w.leader().tenants {
-		for _, job := range t.core.OneOffs().List(c.w.now, "").Jobs {
+		for _, job := range t.core.OneOffs().List(t.host.now(), "").Jobs {
 			all[job.ID] = job.WaitsFor
 		}
 	}

@@ -106,10 +106,10 @@ func startTransfer(kind api.TransferKind) func(*world, arguments) {
 		w.user.try(a.step.String(), func(c *core.Core) error {
 			stored = cmp.Or(stored, w.volumeName(a.word(0)))
 			req.Volume = c.CurrentName(stored)
-			if all := c.Snapshots(w.now).Snapshots(stored); first && len(all) > 0 {
+			if all := c.Snapshots(w.nowOf(c)).Snapshots(stored); first && len(all) > 0 {
 				req.Snapshot = slices.MinFunc(all, func(a, b api.Snapshot) int { return a.Time.Compare(b.Time) }).ID
 			}
-			plan, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
+			plan, err := c.StartTransfers(w.nowOf(c), req, author.Name, anyVolume)
 			w.ledger.planned(withStoredNames(c, plan.Transfers), first)
 			return err
 		})
@@ -118,7 +118,7 @@ func startTransfer(kind api.TransferKind) func(*world, arguments) {
 
 func cancelTransfer(w *world, a arguments) {
 	w.user.try(a.step.String(), func(c *core.Core) error {
-		_, err := c.CancelTransfer(w.now, c.CurrentName(w.volumeName(a.word(0))), author.Name, anyVolume)
+		_, err := c.CancelTransfer(w.nowOf(c), c.CurrentName(w.volumeName(a.word(0))), author.Name, anyVolume)
 		return err
 	})
 }
@@ -127,7 +127,7 @@ func takeSnapshot(w *world, a arguments) {
 	cmd := api.SnapshotCommand{Verb: api.TakeSnapshot, ID: fmt.Sprint(w.chance.Uint64())}
 	w.user.try(a.step.String(), func(c *core.Core) error {
 		cmd.Volumes = []string{w.volumeName(a.word(0))}
-		_, err := c.Snapshots(w.now).Command(cmd)
+		_, err := c.Snapshots(w.nowOf(c)).Command(cmd)
 		return err
 	})
 }
@@ -147,7 +147,7 @@ func recoverMachine(w *world, a arguments) {
 		w.after(after, func() {
 			w.user.try("recover "+m.name, func(c *core.Core) error {
 				req := api.TransferRequest{Kind: api.Recover, Agent: m.name, Off: m.faults.off > 0}
-				plan, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
+				plan, err := c.StartTransfers(w.nowOf(c), req, author.Name, anyVolume)
 				w.ledger.planned(withStoredNames(c, plan.Transfers), false /* chosenByUser */)
 				if err == nil {
 					w.ledger.giveUpUnreported(m)

@@ -27,7 +27,7 @@
 //   - release.go has the steps and the promises of releases, and webhook.go those of messages. replace.go replaces a machine.
 //   - master.go, tenant.go, framework.go, agent.go, link.go, router.go, steps.go, inventory.go, backup.go, olddisk.go and webhook.go
 //     stand in for the shells. Update them when a shell changes what it passes between two cores.
-//   - clock.go, network.go, log.go, machine.go, disk.go, container.go and lease.go are the models.
+//   - clock.go, wallclock.go, network.go, log.go, machine.go, disk.go, container.go and lease.go are the models.
 //
 //mezzo:pure package
 package sim

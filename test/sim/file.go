@@ -193,7 +193,7 @@ func submitFile(w *world, a arguments) {
 				return nil
 			}
 		}
-		plan, err := c.Submit(w.now, sub.Submission, author)
+		plan, err := c.Submit(w.nowOf(c), sub.Submission, author)
 		if accepted = err == nil; !accepted {
 			w.logf("%s is refused: %v", a.step, err)
 			return nil
@@ -235,7 +235,7 @@ func commandFile(verb api.Verb) func(*world, arguments) {
 			if verb == api.Scale {
 				cmd.Replicas = new(a.number(1))
 			}
-			plan, err := c.Command(w.now, cmd, author)
+			plan, err := c.Command(w.nowOf(c), cmd, author)
 			if err != nil {
 				return err
 			}
@@ -280,7 +280,7 @@ func removeVolume(w *world, a arguments) {
 			return nil
 		}
 		cmd := api.Command{Scope: all[i].Scope, Verb: api.RemoveVolume, Volume: all[i].Name, Force: slices.Contains(a.step, "force")}
-		if _, err := c.Command(w.now, cmd, author); err != nil {
+		if _, err := c.Command(w.nowOf(c), cmd, author); err != nil {
 			w.logf("%s is refused: %v", a.step, err)
 			removed = nil
 			return nil
@@ -306,14 +306,14 @@ func removeVolume(w *world, a arguments) {
 
 func purgeVolume(w *world, a arguments) {
 	w.user.try(a.step.String(), func(c *core.Core) error {
-		_, err := c.Command(w.now, api.Command{Verb: api.PurgeVolume, Volume: c.CurrentName(w.volumeName(a.word(0)))}, author)
+		_, err := c.Command(w.nowOf(c), api.Command{Verb: api.PurgeVolume, Volume: c.CurrentName(w.volumeName(a.word(0)))}, author)
 		return err
 	})
 }
 
 // whyWaiting returns why a database of the file is not at rest, or "". One that waits for a decision of the user is at rest.
 func (f *file) whyWaiting(t *tenant) string {
-	for _, p := range t.core.Projects(f.w.now, f.project(), "") {
+	for _, p := range t.core.Projects(t.host.now(), f.project(), "") {
 		for _, s := range p.Services {
 			for _, name := range sorted.Keys(f.databases) {
 				d := f.databases[name]

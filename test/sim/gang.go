@@ -218,7 +218,7 @@ func expectShare(w *world, a arguments) {
 // killJob kills the job, array or gang with an ID.
 func killJob(w *world, id string) {
 	w.user.add(&request{team: w.user.teamOf(id), acknowledged: func() {}, apply: func(c *core.Core) error {
-		c.OneOffs().Kill(w.now, id, nil)
+		c.OneOffs().Kill(w.nowOf(c), id, nil)
 		return nil
 	}})
 }

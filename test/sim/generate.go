@@ -32,6 +32,9 @@ const borrowingEvery = 10
 // restartsEvery says which seeds give a story about replicas that restart on a full cluster: 19, 39, 59 and so on.
 const restartsEvery = 20
 
+// clocksEvery says which seeds give a story in which clocks step: 4, 14, 24 and so on.
+const clocksEvery = 10
+
 // Generate returns the story of a seed.
 func Generate(seed uint64) Story {
 	g := &generator{random: newRandom(seed, "story"), story: Story{Seed: seed}}
@@ -106,6 +109,9 @@ func Generate(seed uint64) Story {
 		case n == 900: // beyond the timeouts of ten minutes
 			g.add("wait 11m")
 		}
+	}
+	if seed%clocksEvery == 4 {
+		g.addClockSteps()
 	}
 	return g.story
 }

@@ -87,7 +87,7 @@ func (c *contest) checkHolds(m *model, suspect suspicion) {
 	w := c.w
 	backfills := slices.ContainsFunc(w.running(), func(one *container) bool { return w.gangs.fillers[one.task.id] })
 	for _, t := range w.leader().tenants {
-		for _, task := range t.core.Waiting(w.now) {
+		for _, task := range t.core.Waiting(t.host.now()) {
 			switch cpus := resources.Scalar(1000 * task.Want["cpus"]); {
 			case task.Why != "" || task.Agent != "" || cpus > most:
 			case task.Project != "":
@@ -105,7 +105,7 @@ func (c *contest) checkHolds(m *model, suspect suspicion) {
 func (c *contest) largestJobs() map[string]resources.Scalar {
 	largest := map[string]resources.Scalar{}
 	for _, t := range c.w.leader().tenants {
-		for _, task := range t.core.Waiting(c.w.now) {
+		for _, task := range t.core.Waiting(t.host.now()) {
 			if task.Project == "" && task.Why == "" {
 				largest[t.team] = max(largest[t.team], resources.Scalar(1000*task.Want["cpus"]))
 			}
@@ -131,7 +131,7 @@ func (c *contest) waitsForDriverOf(m *model, job string) bool {
 	room[driver.host.index] -= res.Total("cpus")
 	all := slices.Clone(c.w.gangs.submitted)
 	for _, t := range c.w.leader().tenants {
-		for _, task := range t.core.Waiting(c.w.now) {
+		for _, task := range t.core.Waiting(t.host.now()) {
 			id, _ := api.JobOf(task.ID) // A job that was preempted waits with a new task.
 			isGang := slices.ContainsFunc(all, func(g gang) bool { return g.id == id })
 			if c.w.gangs.gathers[id] && !isGang { // It gathers as a gang of one.

@@ -17,6 +17,7 @@ type machine struct {
 	ip     string
 	chance random
 	faults faults
+	ahead  time.Duration // by how much its wall clock is wrong
 	boots  int           // how often it has lost power
 	disks  int           // how often it has been replaced
 	booted time.Duration // when it last did, since the beginning of the story

@@ -9,6 +9,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	operator "mezzo/api/mesos/v1/master"
 	"mezzo/api/wire/link"
+	wall "mezzo/internal/clock"
 	"mezzo/internal/sorted"
 	"mezzo/master"
 	"mezzo/master/core"
@@ -31,6 +32,7 @@ type term struct {
 	tenants  []*tenant  // those of all teams
 	rival    *rival     // nil unless it has subscribed
 	reuser   *reuser    // nil unless the reuser has subscribed
+	watch    wall.Watch // of its host's clock
 	wake     alarm      // when the core wants the next Tick
 	paused   bool       // it has begun in the pause after a restore
 
@@ -82,8 +84,10 @@ func startTerm(m *machine, number int) *term {
 	info := &v1.MasterInfo{Id: new(fmt.Sprint("term", number)), Ip: new(uint32(0)), Port: new(uint32(master.DefaultPort)), Hostname: &m.name}
 	cfg := settings.Core(info, t.chance.Uint64())
 	cfg.ProofKey = proofKey
+	t.watchClock()
+	cfg.Clock = t.watch
 	var err error
-	t.core, err = core.New(w.now, cfg, stored)
+	t.core, err = core.New(m.now(), cfg, stored)
 	w.must(err)
 	t.wake = alarm{owner: t.process, ring: func() { t.step(core.Tick{Backlog: t.backlog()}, nil) }}
 	t.wake.set(w.now)
@@ -118,7 +122,7 @@ func (t *term) step(ev core.Event, reply func(error)) {
 		t.w.gangs.accepted(call.Call.GetAccept())
 	}
 	var kills []*link.KillTask
-	for _, e := range t.core.Step(t.w.now, ev) {
+	for _, e := range t.core.Step(t.host.now(), ev) {
 		switch e := e.(type) {
 		case core.Store:
 			t.store(e.Changes)
@@ -134,7 +138,7 @@ func (t *term) step(ev core.Event, reply func(error)) {
 		}
 	}
 	t.w.gangs.checkKills(t, kills)
-	t.wake.follow(t.core.NextWake(), true)
+	t.wake.follow(t.host.trueTime(t.core.NextWake()), true)
 }
 
 func (t *term) store(changes []registry.Change) {

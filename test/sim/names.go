@@ -55,7 +55,7 @@ func useFormerNames(w *world, a arguments) {
 				w.fail(Lost, "the removal of %s, which is not listed, would delete the data in %s", name, storedName(c, name))
 			}
 			req := api.TransferRequest{Kind: api.Restore, Volume: c.CurrentName(stored), As: name, Replace: true, DryRun: true}
-			if _, err := c.StartTransfers(w.now, req, author.Name, anyVolume); err == nil && c.HasVolume(name) {
+			if _, err := c.StartTransfers(w.nowOf(c), req, author.Name, anyVolume); err == nil && c.HasVolume(name) {
 				w.fail(Lost, "a copy with the name %s, which is not listed, would replace the data in %s", name, storedName(c, name))
 			}
 		}

@@ -29,6 +29,7 @@ var operations = []operation{
 	{"expect-share NUMBER", 0, expectShare},
 	{"expect-running NAME NUMBER", 0, expectRunning},
 	{"expect-spoiled NUMBER", 0, expectSpoiled},
+	{"expect-schedule NAME DURATION", 0, expectSchedule},
 	{"expect-borrowers NUMBER", 0, expectBorrowers},
 
 	// What users do.
@@ -104,6 +105,7 @@ var operations = []operation{
 	{"cut HOST HOST DURATION", 4, cut(true)},
 	{"cut-one-way HOST HOST DURATION", 4, cut(false)},
 	{"flap HOST MOMENT MOMENT NUMBER", 3, flap},
+	{"step-clock HOST DURATION DURATION", 0, stepClock}, // the offset comes first; see addClockSteps
 	{"crash NAME", 5, crash},
 	{"surge NAME DURATION", 0, surge},
 }

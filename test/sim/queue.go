@@ -62,7 +62,7 @@ func submitOneOff(w *world, s *spec.Service, terms api.Terms) {
 		}
 		job, err := c.OneOffs().Plan(sub)
 		if err == nil {
-			c.OneOffs().Submit(w.now, sub, job, author, nil)
+			c.OneOffs().Submit(w.nowOf(c), sub, job, author, nil)
 		}
 		return err
 	}})
@@ -79,7 +79,7 @@ func holdJob(w *world, a arguments) {
 	change := func(c *core.Core, req api.OneOffChange) bool {
 		planned, err := c.OneOffs().PlanChange(&req, author.Name)
 		if err == nil { // Otherwise the job no longer waits.
-			planned.Apply(w.now)
+			planned.Apply(w.nowOf(c))
 		}
 		return err == nil
 	}
@@ -89,7 +89,7 @@ func holdJob(w *world, a arguments) {
 		if !change(c, hold) {
 			return nil
 		}
-		for _, job := range c.OneOffs().List(w.now, id).Jobs {
+		for _, job := range c.OneOffs().List(w.nowOf(c), id).Jobs {
 			if job.State == api.OneOffWaiting {
 				waiting = append(waiting, api.TaskOf(job.ID, job.Retried))
 			}

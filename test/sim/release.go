@@ -173,7 +173,7 @@ func deploy(w *world, a arguments) {
 		if d.serial == 0 {
 			d.at, d.safe = w.elapsed, s.safeFor(d, c)
 		}
-		answer, err := c.Submit(w.now, sub, author)
+		answer, err := c.Submit(w.nowOf(c), sub, author)
 		if err != nil {
 			w.logf("%s is refused: %v", a.step, err)
 			return nil
@@ -206,7 +206,7 @@ func (s *site) submitted(d *deployment, plan api.Plan) {
 
 // safeFor returns deployment.safe for a file that is about to be submitted. It follows the table in docs/guides/releases.md.
 func (s *site) safeFor(d *deployment, c *core.Core) *deployment {
-	all := c.Projects(s.w.now, siteProject, "")
+	all := c.Projects(s.w.nowOf(c), siteProject, "")
 	if len(all) == 0 || all[0].Release == nil || all[0].Release.Outcome != api.Succeeded {
 		return nil
 	}
@@ -247,7 +247,7 @@ func commandSite(verb api.Verb) func(*world, arguments) {
 			cmd.Release = uint64(a.number(1))
 		}
 		w.user.try(a.step.String(), func(c *core.Core) error {
-			plan, err := c.Command(w.now, cmd, author)
+			plan, err := c.Command(w.nowOf(c), cmd, author)
 			if err != nil {
 				return err
 			}
@@ -355,7 +355,7 @@ func (s *site) whyNotRunning(p api.Project, d *deployment, spared string) string
 
 // whyUnsettled returns why the site is not at rest, or "". healed is when the faults ended.
 func (s *site) whyUnsettled(t *tenant, healed time.Duration) string {
-	all, newest := t.core.Projects(s.w.now, siteProject, ""), s.releases[s.newest]
+	all, newest := t.core.Projects(t.host.now(), siteProject, ""), s.releases[s.newest]
 	if newest == nil {
 		return ""
 	}

@@ -78,17 +78,17 @@ var advisedRestore = regexp.MustCompile("`mezzo volumes restore (\\S+) --snapsho
 func (r *replacement) recoverAgent(c *core.Core, id string) error {
 	w := r.w
 	req := api.TransferRequest{Kind: api.Recover, Agent: id, Off: true}
-	plan, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
+	plan, err := c.StartTransfers(w.nowOf(c), req, author.Name, anyVolume)
 	w.ledger.planned(withStoredNames(c, plan.Transfers), false /* chosenByUser */)
 	if req.Empty = r.takesEmpty(plan.Transfers); req.Empty {
-		plan, err = c.StartTransfers(w.now, req, author.Name, anyVolume)
+		plan, err = c.StartTransfers(w.nowOf(c), req, author.Name, anyVolume)
 		w.ledger.plannedEmpty(withStoredNames(c, plan.Transfers))
 	}
 	for _, t := range plan.Transfers {
 		w.logf("user: the recovery of %s is %s: %s", t.Volumes[0].Name, t.Phase, t.Message)
 		if advice := advisedRestore.FindStringSubmatch(t.Message); advice != nil && r.removeAt <= 0 {
 			restore := api.TransferRequest{Kind: api.Restore, Volume: advice[1], Snapshot: advice[2], Replace: true}
-			restored, refusal := c.StartTransfers(w.now, restore, author.Name, anyVolume)
+			restored, refusal := c.StartTransfers(w.nowOf(c), restore, author.Name, anyVolume)
 			w.ledger.planned(withStoredNames(c, restored.Transfers), true /* chosenByUser */)
 			err = errors.Join(err, refusal)
 		}
@@ -124,7 +124,7 @@ func (r *replacement) recover(c *core.Core) (err error) {
 // survey stands in for the survey before a recovery, with which restored masters find the repositories that their backup lacks. It
 // reports whether the recovery must wait for a scan.
 func (w *world) survey(c *core.Core) (scans bool) {
-	controller := c.Snapshots(w.now)
+	controller := c.Snapshots(w.nowOf(c))
 	for _, m := range w.machines {
 		var names []string
 		for r := range m.disk.repositories {

@@ -121,7 +121,7 @@ func submit(w *world, s *spec.Service, a arguments) {
 	sub := w.user.seal(p, a)
 	sub.Data.Leave, sub.Data.Rerun = true, true // A job with a volume counts as a migration, and a restore may have undone its work.
 	w.user.change(s.Name, "", sub.Project.Services[0].Clone(), func(c *core.Core) error {
-		_, err := c.Submit(w.now, sub, author)
+		_, err := c.Submit(w.nowOf(c), sub, author)
 		return err
 	})
 }
@@ -141,7 +141,7 @@ func (u *user) seal(p spec.Project, a arguments) api.Submission {
 func command(w *world, name string, cmd api.Command, after *spec.Service) {
 	cmd.Scope = api.Scope{Project: project, Service: name}
 	w.user.change(name, cmd.Verb, after, func(c *core.Core) error {
-		_, err := c.Command(w.now, cmd, author)
+		_, err := c.Command(w.nowOf(c), cmd, author)
 		return err
 	})
 }

@@ -87,7 +87,7 @@ func (w *world) whyRestless(healed time.Duration) string {
 		return why
 	}
 	shown, running := map[string]api.Service{}, w.runningByService()
-	for _, p := range t.tenant.core.Projects(w.now, "", "") {
+	for _, p := range t.tenant.core.Projects(t.tenant.host.now(), "", "") {
 		for _, s := range p.Services {
 			shown[s.Name] = s
 		}

@@ -16,13 +16,13 @@ func retryJob(w *world, _ arguments) {
 		if len(failed) == 0 {
 			return nil
 		}
-		retrier, err := c.OneOffs().Retry(w.now, api.OneOffRetry{ID: failed[0].ID}, author, func(state.Granted) error { return nil })
+		retrier, err := c.OneOffs().Retry(w.nowOf(c), api.OneOffRetry{ID: failed[0].ID}, author, func(state.Granted) error { return nil })
 		if errors.Is(err, errs.Conflict) { // Its outcome is unknown, or the masters were restored.
 			return nil
 		} else if err != nil {
 			return err
 		}
-		retrier.Continue(w.now) // All fits into one Flush.
+		retrier.Continue(w.nowOf(c)) // All fits into one Flush.
 		result, _ := retrier.Result()
 		for _, job := range result.Jobs {
 			w.user.retried[job.ID]++

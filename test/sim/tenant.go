@@ -66,7 +66,7 @@ func startTenant(leader *term, team string) *tenant {
 	t.framework = framework{tenant: t, id: w.log.frameworks[team]}
 	t.asker = asker{tenant: t, wanted: map[string]*machine{}}
 	var err error
-	cfg := state.Config{Seed: leader.chance.Uint64(), LastRestore: w.backups.resumed}
+	cfg := state.Config{Seed: leader.chance.Uint64(), LastRestore: w.backups.resumed, Clock: leader.watch}
 	if leader.paused {
 		cfg.Restored = w.backups.restored
 		t.every(time.Second, func() { t.post(t.adopt) })
@@ -115,7 +115,7 @@ func (t *tenant) inform(agents *operator.Response_GetAgents, asked time.Time, wa
 		t.handle(event.Agents{Agents: transfer(t.w, agents)})
 	}
 	if len(agents.GetSuspectAgents())+len(agents.GetUnreachableAgents()) > 0 {
-		t.handle(event.StillSilent{Asked: asked.Add(t.w.options.ClockError)})
+		t.handle(event.StillSilent{Asked: t.host.now().Add(asked.Sub(t.w.now) + t.w.options.ClockError)})
 	}
 	t.fetchInventories(agents, wait)
 	t.fetchListings()
@@ -125,7 +125,7 @@ func (t *tenant) inform(agents *operator.Response_GetAgents, asked time.Time, wa
 // does not change in between.
 func (t *tenant) status() []api.Project {
 	if t.shown == nil {
-		t.shown = t.core.Projects(t.w.now, "", "")
+		t.shown = t.core.Projects(t.host.now(), "", "")
 	}
 	return t.shown
 }
@@ -143,7 +143,7 @@ func (t *tenant) post(apply func()) {
 }
 
 func (t *tenant) handle(e event.Event) {
-	t.core.Handle(t.w.now, e)
+	t.core.Handle(t.host.now(), e)
 	t.dirty = true
 }
 
@@ -190,7 +190,7 @@ func (t *tenant) followCore() bool {
 func (t *tenant) flush() {
 	w, f := t.w, &t.framework
 	t.dirty, t.shown = false, nil
-	effects := t.core.Flush(w.now)
+	effects := t.core.Flush(t.host.now())
 	if slices.ContainsFunc(effects.Events, func(e api.Event) bool { return e.Kind == api.RolloutEvent && e.Project == project }) {
 		w.user.noteReturn(t.core)
 	}
@@ -201,7 +201,7 @@ func (t *tenant) flush() {
 	unacked, later := t.core.HoldBack(t.unacked)
 	t.unacked = later
 	perform := func() {
-		t.wake.set(effects.Wake)
+		t.wake.set(t.host.trueTime(effects.Wake))
 		for _, e := range effects.Events {
 			w.logf("services: %s %s %s", e.Service, e.Task, e.Message)
 			w.user.draining.checkTurn(t, e)

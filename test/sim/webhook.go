@@ -56,7 +56,7 @@ func startNotifier(t *term) {
 
 // round observes the team, and begins the deliveries that are due.
 func (n *notifier) round() {
-	c, now := n.tenant.core, n.w.now
+	c, now := n.tenant.core, n.tenant.host.now()
 	if n.saving || n.tenant.dirty || !n.w.log.hasLease(n.term) {
 		n.after(100*time.Millisecond, func() { n.tenant.post(n.round) })
 		return

@@ -5,11 +5,13 @@ import (
 	"hash/crc32"
 	"io"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
 	operator "mezzo/api/mesos/v1/master"
 	"mezzo/api/wire/link"
+	wall "mezzo/internal/clock"
 	"mezzo/internal/trace"
 	"mezzo/master"
 )
@@ -47,6 +49,9 @@ type Result struct {
 
 // world is a cluster with its user.
 type world struct {
+	hasSteps  bool      // the story steps a clock
+	clockNote wall.Note // of the latest leader
+
 	*clock
 	story   Story    // what happens
 	options Options  // with the default bounds
@@ -78,6 +83,7 @@ type world struct {
 func Play(story Story, options Options) (result Result) {
 	options.Bounds.setDefaults()
 	w := &world{clock: newClock(), story: story, options: options, chance: newRandom(story.Seed, "steps")}
+	w.hasSteps = slices.ContainsFunc(story.Steps, func(s Step) bool { return s[0] == "step-clock" })
 	defer func() {
 		switch p := recover().(type) {
 		case nil:

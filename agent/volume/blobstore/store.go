@@ -31,6 +31,7 @@ import (
 	"mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/teams"
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/clock/system"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 )
@@ -338,7 +339,7 @@ func (s *Store) Sweep(now time.Time) error {
 		if n.Kind != repository.Moves {
 			continue
 		}
-		if info, err := os.Lstat(s.dir(n)); err == nil && now.Sub(info.ModTime()) > keepMove {
+		if info, err := os.Lstat(s.dir(n)); err == nil && now.Sub(info.ModTime()) > keepMove && system.Settled() {
 			if err = s.Delete(n, repository.FormatBlob); err == nil { // see eraseInPlace
 				err = s.Erase(n)
 			}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Path is where each master serves its Cluster as JSON. It needs no login.
@@ -127,4 +128,12 @@ func FormatFingerprint(hex string) string {
 		pairs = append(pairs, string(pair))
 	}
 	return strings.Join(pairs, ":")
+}
+
+// Undated returns a copy of one of a cluster's roots that is valid at any time. Releases before 0.4.0 gave roots dates, which are
+// wrong if the clock was wrong then.
+func Undated(root *x509.Certificate) *x509.Certificate {
+	c := *root
+	c.NotBefore, c.NotAfter = time.Time{}, time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
+	return &c
 }

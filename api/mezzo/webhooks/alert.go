@@ -8,7 +8,8 @@ import (
 // Topic is what an Alert is about.
 type Topic string
 
-// The topics. Outages, snapshots, stuck shims, sick agents and certificates are conditions, which begin and end. The others happen once.
+// The topics. Outages, snapshots, stuck shims, sick agents, certificates and clocks are conditions, which begin and end.
+// The others happen once.
 const (
 	Outage    Topic = "outage"     // a service is down
 	Release   Topic = "release"    // a release has failed
@@ -19,6 +20,7 @@ const (
 	SickAgent Topic = "agent_sick" // an agent has a condition, and takes no new tasks
 
 	Certificate Topic = "certificate" // a site has no certificate, or its certificate nears its end
+	Clock       Topic = "clock"       // a machine's clock differs from the others
 
 	Paused       Topic = "paused"        // the cluster is paused after a restore of the masters; a condition
 	RevertedDisk Topic = "reverted_disk" // an agent has returned with an older disk
@@ -27,7 +29,7 @@ const (
 
 // IsCondition reports whether the alerts of a topic last, and have an end.
 func (t Topic) IsCondition() bool {
-	return slices.Contains([]Topic{Outage, Snapshots, StuckShim, SickAgent, Certificate, Paused, AvoidedAgent}, t)
+	return slices.Contains([]Topic{Outage, Snapshots, StuckShim, SickAgent, Certificate, Paused, AvoidedAgent, Clock}, t)
 }
 
 // Verdict says whether the subject of an Alert needs attention.

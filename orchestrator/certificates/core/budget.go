@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/net/publicsuffix"
+
+	"mezzo/internal/clock"
 )
 
 // The budgets stay below the rate limits of Let's Encrypt. docs/operation/https.md#budgets has the table.
@@ -75,6 +77,10 @@ func (s *State) settle(now time.Time, id string, o Outcome) {
 // expireCharges deletes the charges that no budget counts any longer.
 func (s *State) expireCharges(now time.Time) {
 	for id, c := range s.charges {
+		if c.Time.After(now) && c.Hold.After(c.Time) { // the clock was ahead
+			c.Hold = now.Add(c.Hold.Sub(c.Time))
+		}
+		clock.Resume(now, &c.Time)
 		window := accountWindow
 		if c.isNewCertificate() {
 			window = week

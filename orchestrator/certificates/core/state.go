@@ -14,6 +14,8 @@ import (
 	"encoding/json"
 	"strings"
 	"time"
+
+	"mezzo/internal/clock"
 )
 
 // Name is a host name that a team owns.
@@ -201,11 +203,19 @@ func (s *State) Update(now time.Time, names []Name) {
 		s.SetCluster(c)
 	}
 	s.expireCharges(now)
+	clock.ResumeDeadline(now, &s.outage.Until, maxOutageBackoff)
 }
 
 // noteNeed brings site.Needed up to date.
 func (s *State) noteNeed(now time.Time, site *Site) {
-	needs := site.inUse && site.Uploaded == nil && (!s.isRenewal(site) || !now.Before(site.Issued.renewal()))
+	clock.Resume(now, &site.Needed, &site.Attempts.Failed)
+	if o := site.Attempts.Order; o != nil {
+		clock.Resume(now, &o.Began)
+	}
+	// A local certificate has the dates of the leader's clock, so it is not valid yet if that clock was ahead.
+	isEarly := func() bool { return IsLocal(site.host) && site.Issued.Obtained.Sub(now) > clock.LargeStep }
+	isDue := !s.isRenewal(site) || !now.Before(site.Issued.renewal()) || isEarly()
+	needs := site.inUse && site.Uploaded == nil && isDue
 	switch {
 	case needs == !site.Needed.IsZero():
 		return

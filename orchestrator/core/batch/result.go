@@ -108,7 +108,7 @@ func (q *Queue) expire(list []*result) []*result {
 	all := &q.results
 	for len(list) > 0 {
 		r := list[0]
-		expiry := r.Recorded.Add(api.OneOffRetention)
+		expiry := q.store.Clock.Expiry(q.store.Now, r.Recorded, api.OneOffRetention)
 		if stays := len(list) <= maxResults && expiry.After(q.store.Now); stays || q.store.Journal.Full() {
 			q.store.WakeAt(state.Latest(expiry, q.store.Now))
 			return list

@@ -104,7 +104,8 @@ func (c *controller) reconcileRun(r *state.Run) {
 		return sl.Run != r.Number && sl.HasReachableTask()
 	})
 	timeout := v.Spec.Job.Timeout
-	overdue := timeout > 0 && j.DueOrRequeue(state.Latest(r.Started, r.Preempted).Add(timeout.D())) && !uninformed(j)
+	began := state.Latest(state.Latest(r.Started, r.Preempted), j.Store.LimitsFrom)
+	overdue := timeout > 0 && j.DueOrRequeue(began.Add(timeout.D())) && !uninformed(j)
 	// Only its agent knows whether a borrower was starved. The agent applies the timeout too, and reports a preemption in that case.
 	borrows := false
 	size := j.Size(v)

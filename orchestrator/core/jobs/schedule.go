@@ -16,13 +16,14 @@ const lateTime = time.Minute
 func (c *controller) followSchedule() {
 	j := c.job
 	now, schedule := j.Store.Now, j.Current.Schedule
-	if due := schedule.Latest(j.Job.Scheduled, now); !due.IsZero() {
+	if due := schedule.Latest(j.ScheduledUpTo(), now); !due.IsZero() {
 		if uninformed(j) {
 			return
 		}
 		c.reconcileRuns() // A run whose last task has just ended does not overlap.
 		j.Edit().Job.Scheduled = due
 		switch {
+		case hasHad(j, due):
 		case now.Sub(due) > lateTime && j.Current.Spec.Job.Missed == spec.SkipMissed:
 			skipRun(j, due, "its time was missed")
 		case !MayOverlap(j):
@@ -31,7 +32,17 @@ func (c *controller) followSchedule() {
 			StartRun(j, due)
 		}
 	}
-	j.RequeueAt(schedule.Next(j.Job.Scheduled))
+	j.RequeueAt(schedule.Next(j.ScheduledUpTo()))
+}
+
+// hasHad reports whether the job has had its run for a time that the clock shows again after a step. As in Vixie cron, a job with
+// several runs in an hour keeps its rhythm instead: it runs again once its interval has really passed.
+func hasHad(j *state.Service, due time.Time) bool {
+	interval := j.Current.Schedule.Next(due).Sub(due)
+	return slices.ContainsFunc(j.Runs, func(r *state.Run) bool {
+		isRecent := j.Store.Now.Sub(r.Started).Abs() < interval
+		return r.Scheduled.Equal(due) && r.Outcome != api.Skipped && (interval >= time.Hour || isRecent)
+	})
 }
 
 // skipRun records a run that does not start. It replaces a skipped run before it, so that skipped runs don't push

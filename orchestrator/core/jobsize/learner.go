@@ -183,7 +183,7 @@ func forget(h *sizing.JobHistory) { *h = sizing.JobHistory{} }
 // Flush forgets the histories that are too old or too many, and sets the time of the next Flush.
 func (l *Learner) Flush() {
 	now := l.store.Now
-	if !l.expiry.IsZero() && !now.Before(l.expiry) {
+	if !l.expiry.IsZero() && !now.Before(l.expiry) && l.store.Clock.Settled(now) {
 		l.expiry = time.Time{}
 		for _, key := range sorted.Keys(l.kinds) {
 			l.update(l.kinds[key], func(h *sizing.JobHistory) { h.Expire(now) })
@@ -193,7 +193,9 @@ func (l *Learner) Flush() {
 		l.trim()
 	}
 	maps.DeleteFunc(l.freed, func(n *state.Node, f freed) bool { return !f.counts(n, now) })
-	l.store.WakeAt(l.expiry)
+	if l.store.Clock.Settled(now) {
+		l.store.WakeAt(l.expiry)
+	}
 }
 
 // trim forgets a tenth of the histories, so that it need not run often. Names that were used only once go first, and then the

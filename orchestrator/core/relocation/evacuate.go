@@ -9,6 +9,7 @@ import (
 	"mezzo/api/mesos/labels"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/internal/clock"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/sorted"
 	"mezzo/internal/timers"
@@ -158,7 +159,8 @@ func (m *Mover) shouldLeave(v *state.Volume) bool {
 		return presence == transfer.Lost && m.volumes.FailsOver(v.Name) && !v.IsUnreported()
 	}
 	n := m.store.Cluster.Home(v)
-	if lead := n.Down.Add(-state.MaintenanceLead); n.Scheduled(m.store.Now) && lead.After(m.store.Now) {
+	lead := clock.Monotonic(m.store.Now, n.Down.Add(-state.MaintenanceLead))
+	if n.Scheduled(m.store.Now) && lead.After(m.store.Now) {
 		m.review = timers.Earliest(m.review, lead)
 	}
 	return n.Leaving(m.store.Now) && (n.State == state.Draining || len(v.Users) > 0) // A maintenance keeps the disk, so unused volumes stay.

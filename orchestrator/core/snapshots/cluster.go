@@ -10,6 +10,7 @@ import (
 // Cluster is the Controller's only access to the rest of the scheduler: it provides the time and the facts, and
 // collects records to save and steps to start. All volume names are own names, unless stated otherwise.
 type Cluster interface {
+	// Now returns the wall time without a monotonic reading, because schedules and retention follow the calendar.
 	Now() time.Time
 	Facts() Facts
 	// HasService reports whether a service exists. If service is empty, it reports whether the project contains
@@ -46,6 +47,8 @@ type Facts struct {
 	// Together lists the volumes that should be snapshotted at the same instant. It contains one list of names
 	// for each task, and for each replica that currently lacks a task.
 	Together [][]string
+	// ClockUnsettled is set for a day after a large step of the clock, during which retention waits.
+	ClockUnsettled bool
 }
 
 // Volume is a named volume of the team.

@@ -244,6 +244,8 @@ type clusterView struct {
 	byDisk  map[string]*Agent // the agents that report a disk ID, by that ID
 	held    map[string]bool   // the names of the volumes that are held; see Hold
 	ruled   map[*rule]bool    // the rules that match a volume
+
+	clockUnsettled bool // see Facts
 }
 
 // volume is a Volume together with the policy that applies to it.
@@ -272,6 +274,7 @@ func (c *Controller) view() *clusterView {
 	s := &clusterView{
 		volumes: make(map[string]*volume, len(facts.Volumes)), agents: facts.Agents, byStore: make(map[string]*Agent, len(facts.Agents)),
 		byDisk: make(map[string]*Agent, len(facts.Agents)), held: map[string]bool{}, ruled: map[*rule]bool{},
+		clockUnsettled: facts.ClockUnsettled,
 	}
 	for i := range s.agents {
 		a := &s.agents[i]

@@ -197,7 +197,7 @@ func (s *syncPass) review(cat *catalog) {
 	if cat.taking() && (v == nil || !v.Home.Is(cat.step.Agent)) {
 		s.controller.cancel(cat.step)
 	}
-	maps.DeleteFunc(cat.Avoid, func(_ string, until time.Time) bool { return !until.After(s.now) })
+	maps.DeleteFunc(cat.Avoid, func(_ string, until time.Time) bool { return !until.After(s.now) || until.Sub(s.now) > avoidFor })
 	for i, e := range cat.entries { // The clock was set back. A new snapshot must still be the newest.
 		if latest := s.now.Add(-time.Duration(i)); e.Taken.After(latest) {
 			e.Dated, e.Taken = cmp.Or(e.Dated, e.Taken), latest
@@ -221,7 +221,7 @@ func (s *syncPass) review(cat *catalog) {
 		}
 	}
 	if v.active() {
-		if !s.held[cat.name] {
+		if !s.held[cat.name] && (!s.clockUnsettled || cat.lacksSpace()) {
 			cat.retain(v.policy)
 		}
 		late := !s.waitUntil(cat.overdueAt(v))
@@ -230,6 +230,12 @@ func (s *syncPass) review(cat *catalog) {
 		}
 		cat.late = late
 	}
+}
+
+// lacksSpace reports whether new snapshots fail, or soon would, unless retention deletes old ones.
+func (cat *catalog) lacksSpace() bool {
+	const reserve = 10 // for the snapshots that wait to be verified or deleted
+	return cat.Trouble.Failure == volumes.Full || len(cat.entries) >= MaxSnapshots-reserve || cat.controller.entries >= maxTeamSnapshots/2
 }
 
 // dueAt returns when a volume's next scheduled snapshot is due. The result is in the past if cat.Soon is set,

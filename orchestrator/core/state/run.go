@@ -5,6 +5,7 @@ import (
 	"time"
 
 	api "mezzo/api/mezzo/services"
+	"mezzo/internal/clock"
 )
 
 // JobRecord is the part of a ServiceRecord that only a project's job uses.
@@ -16,8 +17,8 @@ type JobRecord struct {
 	// Settled is set from a rollback to a version that has already succeeded until the next run. While it is set,
 	// the results of the earlier runs don't determine the job's state; see DecisiveRun.
 	Settled bool `json:"settled,omitempty"`
-	// Scheduled is the latest time in the job's schedule that has been handled. It does not decrease when the clock
-	// is set back, so no scheduled time starts two runs. A change of the schedule resets it to the current time.
+	// Scheduled is the latest time in the job's schedule that has been handled. A change of the schedule resets it to the
+	// current time. Read it with Service.ScheduledUpTo.
 	Scheduled time.Time `json:"scheduled,omitzero"`
 }
 
@@ -116,4 +117,14 @@ func (s *Service) DeleteRuns(selected func(*Run) bool) {
 		s.Store.Journal.Put(s.key("run", r.Number), nil)
 		return true
 	})
+}
+
+// ScheduledUpTo returns the wall time after which the job's schedule is still to be followed. If the clock has been set back by more
+// than a minute, that is the time of the step, so that the job does not wait for the clock to catch up.
+func (s *Service) ScheduledUpTo() time.Time {
+	handled := s.Job.Scheduled.Round(0)
+	if handled.Sub(s.Store.Now) > clock.LargeStep {
+		return s.Store.Clock.Steady()
+	}
+	return handled
 }

@@ -10,6 +10,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/internal/clock"
 	"mezzo/internal/timers"
 	"mezzo/orchestrator/core/avoid"
 	"mezzo/orchestrator/core/effect"
@@ -220,6 +221,7 @@ func (s *Service) DueOrRequeue(t time.Time) bool {
 	if !t.After(s.Store.Now) {
 		return true
 	}
+	t = clock.Monotonic(s.Store.Now, t) // The order of the timers must not change with a step.
 	if (s.wake.IsZero() || t.Before(s.wake)) && !s.deleted {
 		s.wake = t
 		s.Store.alarms.Stop(s.alarm)

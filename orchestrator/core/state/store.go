@@ -8,6 +8,7 @@ import (
 	"time"
 
 	api "mezzo/api/mezzo/services"
+	"mezzo/internal/clock"
 	"mezzo/internal/sorted"
 	"mezzo/internal/timers"
 	"mezzo/orchestrator/core/effect"
@@ -38,6 +39,8 @@ type Config struct {
 	// restored. It is the same for all teams, including a team that is not in the backup. It is meaningless during
 	// the pause.
 	LastRestore time.Time
+	// Clock is what the leader knows about the steps of its clock when it loads the records.
+	Clock clock.Watch
 }
 
 const (
@@ -61,8 +64,12 @@ const (
 // Store is the root of one team's model. It also collects the record changes and the effects that the next Flush
 // returns. It is not safe for concurrent use.
 type Store struct {
-	Config     Config        // as passed to New, with the defaults filled in
-	Now        time.Time     // the time of the event, request or Flush that is being handled; see SetNow
+	Config Config      // as passed to New, with the defaults filled in
+	Now    time.Time   // the time of the event, request or Flush that is being handled; see SetNow
+	Clock  clock.Watch // has seen Now; everything that is deleted for its age asks it
+	// LimitsFrom is when the records were loaded, if the clock had not settled then, and otherwise zero. A time limit that began
+	// earlier counts from here, because nobody knows how much of it has passed.
+	LimitsFrom time.Time
 	Subscribed time.Time     // when the framework's subscription at the master began; zero while there is none
 	Block      event.Blocked // the latest event.Blocked; its Reason is empty unless it forbids launches
 
@@ -90,6 +97,7 @@ type Store struct {
 	AgentsChanged  Signal // an agent has joined, left or changed
 	VolumesChanged Signal // the record of a volume has changed
 	VolumeMayLeave Signal // something has changed that may require moving a volume off its agent
+	Resumed        Signal // the store has got its first time, so loaded times can be passed to clock.Resume
 	// VolumeEmpty is a callback for a volume that contains no data according to its record; package volume then
 	// checks the record against the Inventory. It is called for each new volume, and again if the volume's first
 	// task did not start. It is never nil.
@@ -161,6 +169,7 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
 	return &Store{
 		Config:    cfg,
+		Clock:     cfg.Clock,
 		Projects:  map[string]*Project{},
 		OneOffs:   &Project{Services: map[string]*Service{}},
 		Tasks:     map[string]*Task{},
@@ -193,9 +202,6 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 		dataRandom:    rand.New(rand.NewPCG(cfg.Seed, 1)),
 	}
 }
-
-// SetNow sets Store.Now. The core reads no clock, so each of its entry points passes in the time.
-func (st *Store) SetNow(now time.Time) { st.Now = now }
 
 // Paused reports whether the cluster is in the pause between a restore from a backup and `mezzo admin backup resume`. The
 // records may be older than the running tasks then, so the scheduler must not act on a difference between the two.
@@ -284,7 +290,10 @@ func (st *Store) ReconcileDirty(reconcile func(*Service)) {
 }
 
 // WakeAt asks the shell to call Flush again no later than at. It ignores the zero time.
-func (st *Store) WakeAt(at time.Time) { st.Effects.Wake = timers.Earliest(st.Effects.Wake, at) }
+func (st *Store) WakeAt(at time.Time) {
+	// After a step, two times are comparable only if both have a monotonic reading.
+	st.Effects.Wake = timers.Earliest(st.Effects.Wake, clock.Monotonic(st.Now, at))
+}
 
 // TakeEffects returns the effects and the encoded record changes that were collected since the previous call, and
 // resets both. While the framework is subscribed, the effects also ask for a Flush when the next service's timer

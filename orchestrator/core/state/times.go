@@ -6,6 +6,7 @@ import (
 
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/clock"
 )
 
 // NoteTimes sets t.Times from the times that a status update reports, or clears it if the update reports none. The
@@ -33,8 +34,8 @@ func onOwnClock(agent labels.Times, launched, now time.Time) labels.Times {
 	if last.Before(agent.Arrived) {
 		return labels.Times{}
 	}
-	arrived := agent.Arrived.In(now.Location())
-	if arrived.Before(launched) || last.After(now) {
+	arrived := clock.Monotonic(launched, agent.Arrived.In(now.Location())) // so that a step of both clocks does not count as work
+	if arrived.Before(launched) || arrived.After(now) || last.After(now) {
 		arrived = launched
 	}
 	convert := func(at time.Time) time.Time {

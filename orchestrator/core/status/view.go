@@ -87,7 +87,7 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 		out.Desired = 0
 	}
 	if v.Schedule != nil && !s.Stopped() {
-		out.NextRun = v.Schedule.Next(s.Job.Scheduled)
+		out.NextRun = v.Schedule.Next(s.ScheduledUpTo())
 	}
 	asked := &v.Spec.Task.Size
 	namesSize := asked.CPUMilli != 0 || asked.MemMB != 0 || asked.MemLimitMB != 0

@@ -237,7 +237,10 @@ func (st *Store) Expire(hasArrays bool) {
 
 // unlessExpired returns t, or zero if it is older than api.SummaryRetention. It asks for a Flush at that time.
 func (st *Store) unlessExpired(t time.Time) time.Time {
-	expiry := t.Add(api.SummaryRetention)
+	if t.IsZero() {
+		return t
+	}
+	expiry := st.store.Clock.Expiry(st.store.Now, t, api.SummaryRetention)
 	if !expiry.After(st.store.Now) {
 		return time.Time{}
 	}
@@ -248,7 +251,7 @@ func (st *Store) unlessExpired(t time.Time) time.Time {
 func (st *Store) expire(l *list) {
 	for now := st.store.Now; len(l.all) > 0; {
 		oldest := &l.all[0].Shown
-		switch expiry := oldest.Ended.Add(api.SummaryRetention); {
+		switch expiry := st.store.Clock.Expiry(now, oldest.Ended, api.SummaryRetention); {
 		case expiry.After(now) && !st.overflows(l):
 			st.store.WakeAt(expiry)
 			return

@@ -184,7 +184,7 @@ func (tr *Tracker) runFinalizers() {
 			tr.endFinalizer(f)
 		case s != nil:
 			running++
-		case tr.now.Sub(f.Created) > finalizerLimit:
+		case tr.clock.Expired(tr.now, f.Created, finalizerLimit):
 			tr.removeFinalizer(f)
 		}
 	}

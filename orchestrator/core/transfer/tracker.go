@@ -11,6 +11,7 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/volumes"
+	"mezzo/internal/clock"
 	"mezzo/internal/sorted"
 )
 
@@ -43,6 +44,8 @@ type Tracker struct {
 
 	now  time.Time // of the current call
 	wake time.Time // the result of Advance
+
+	clock clock.Watch // see Resume; it has seen now whenever Advance asks it
 }
 
 // Load returns a Tracker with the state of the records that World.Save has stored. It ignores other keys.
@@ -84,6 +87,18 @@ func (tr *Tracker) loadTransfer(data []byte) error {
 		tr.ended = append(tr.ended, t)
 	}
 	return nil
+}
+
+// Resume prepares the loaded times, which may come from another clock. w is the Watch of this clock, and has seen now.
+func (tr *Tracker) Resume(now time.Time, w clock.Watch) {
+	tr.clock = w
+	for _, t := range tr.active {
+		if !w.Settled(now) { // nobody knows how long the phase has lasted
+			t.State.Since = now
+		}
+		clock.Resume(now, &t.State.Since, &t.Ready)
+		clock.ResumeDeadline(now, &t.State.NotBefore, firstRetry<<maxTries)
+	}
 }
 
 func (tr *Tracker) index(t *Transfer) {
@@ -148,6 +163,7 @@ func (tr *Tracker) Record(id string, report volumes.Report) {
 
 // Advance takes all steps that are due. It returns when to call it again if nothing happens before; zero means never.
 func (tr *Tracker) Advance(now time.Time) (wake time.Time) {
+	tr.clock.Observe(now)
 	tr.now, tr.wake = now, time.Time{}
 	var busy turns
 	urgency := make(map[*Transfer]Urgency, len(tr.active))
@@ -225,7 +241,7 @@ func (tr *Tracker) expire() {
 		if len(tr.ended) > manyKept {
 			kept = briefTime
 		}
-		if len(tr.ended) <= mostKept && tr.now.Before(t.Ended.Add(kept)) {
+		if len(tr.ended) <= mostKept && !tr.clock.Expired(tr.now, t.Ended, kept) {
 			return
 		}
 		tr.world.Save(transferPrefix+t.ID, nil)

@@ -60,7 +60,7 @@ func (m *Manager) StoredOn(agents []string) (all []api.DrainedVolume) {
 // snapshotCluster implements snapshots.Cluster.
 type snapshotCluster struct{ store *state.Store }
 
-func (c snapshotCluster) Now() time.Time { return c.store.Now }
+func (c snapshotCluster) Now() time.Time { return c.store.Now.Round(0) }
 
 func (c snapshotCluster) NewStepID() string { return c.store.NewOperationID() }
 
@@ -114,6 +114,7 @@ func (c snapshotCluster) Facts() snapshots.Facts { return SnapshotFacts(c.store)
 
 // SnapshotFacts describes the named volumes and the agents for package snapshots.
 func SnapshotFacts(store *state.Store) (f snapshots.Facts) {
+	f.ClockUnsettled = !store.Clock.Settled(store.Now)
 	for _, n := range store.Cluster.Sorted() {
 		if n.Registered() {
 			f.Agents = append(f.Agents, snapshots.Agent{

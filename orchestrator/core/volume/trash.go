@@ -85,9 +85,9 @@ func (m *Manager) EmptyTrash() (next time.Time) {
 	deleted := map[string]bool{}
 	for name, d := range m.store.Trash { // The order does not matter.
 		deleted[d.Volume.Name] = true
-		switch {
-		case d.Expires.After(m.store.Now) && !d.Purging:
-			next = timers.Earliest(next, d.Expires)
+		switch expiry := m.store.Clock.Expiry(m.store.Now, d.Expires.Add(-state.TrashTime), state.TrashTime); {
+		case expiry.After(m.store.Now) && !d.Purging:
+			next = timers.Earliest(next, expiry)
 		case m.Transfers.Open(d.Volume.Name) == nil:
 			due = append(due, name)
 		}

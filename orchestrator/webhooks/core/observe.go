@@ -4,6 +4,7 @@ import (
 	"time"
 
 	api "mezzo/api/mezzo/webhooks"
+	"mezzo/internal/clock"
 	"mezzo/internal/sorted"
 )
 
@@ -66,7 +67,11 @@ func (t *Team) Observe(now time.Time, alerts []api.Alert) {
 	if t.Marks == nil {
 		t.Marks = map[string]*Mark{}
 	}
+	if t.Since.Round(0).After(now) { // Otherwise each failure would seem older than the first hook.
+		t.Since, t.unsaved = now, true
+	}
 	for _, m := range t.Marks {
+		clock.Resume(now, &m.Reported)
 		o.marks[m.Topic]++
 	}
 	listed := map[string]bool{}

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+	"net"
+
+	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/webhooks"
+	"mezzo/doctor"
+	"mezzo/doctor/clockwatch"
+	"mezzo/doctor/examine"
+	"mezzo/internal/clock"
+	"mezzo/internal/clock/system"
+	"mezzo/master"
+	"mezzo/master/ensemble"
+)
+
+// clockVariable stores the leader's latest clock.Note, by which the next leader notices that it has another clock.
+const clockVariable = ensemble.ComponentPrefix + "clock/note"
+
+// addClock makes each leader take over the note of the one before it, and keep its own.
+func addClock(ens *ensemble.Ensemble, d *master.Deps) {
+	d.Clock = func() clock.Watch {
+		system.Continue(ens.State().Get(clockVariable).Value())
+		_, w := system.Now()
+		return *w
+	}
+	d.Components = append(d.Components, master.Component{Name: "clock", Run: func(ctx context.Context, _ *v1.MasterInfo) error {
+		system.Keep(ctx, d.Log, func(note []byte) error {
+			term := ens.Term()
+			if term == nil {
+				return errs.Unavailable
+			}
+			_, _, err := term.Store(ctx, ens.State().Get(clockVariable).Mutate(note))
+			return err
+		})
+		return nil
+	}})
+}
+
+// addClockWatch adds the component that compares the machines' clocks, and returns the source of its alerts.
+func (f *servicesFeature) addClockWatch(ens *ensemble.Ensemble, secured bool, d *master.Deps) func() []webhooks.Alert {
+	w := &clockwatch.Watcher{
+		Read: func(ctx context.Context, addr string) *doctor.Offset { return examine.ReadClock(ctx, addr, secured) },
+		Machines: func() (all []doctor.Daemon, err error) {
+			s, err := f.master.Snapshot()
+			if err != nil {
+				return nil, err
+			}
+			at := map[string]int{} // the index of each master's machine
+			for _, addr := range ens.Masters() {
+				host, _, _ := net.SplitHostPort(addr) // the log has checked it
+				at[host] = len(all)
+				all = append(all, doctor.Daemon{Role: doctor.Master, Name: host, Addr: addr})
+			}
+			for _, a := range s.Agents {
+				name := a.Info.GetHostname()
+				i, isMaster := at[a.IP]
+				if !isMaster {
+					i, isMaster = at[name]
+				}
+				if isMaster {
+					all[i].Name = name
+				} else if a.Address != "" {
+					all = append(all, doctor.Daemon{Role: doctor.Agent, Name: name, Addr: a.Address})
+				}
+			}
+			return all, nil
+		},
+	}
+	d.Components = append(d.Components, master.Component{Name: "clockwatch", Run: func(ctx context.Context, _ *v1.MasterInfo) error {
+		w.Run(ctx)
+		return nil
+	}})
+	return w.Alerts
+}

@@ -1,0 +1,77 @@
+package clock
+
+import (
+	"testing"
+	"time"
+
+	"mezzo/internal/clock/clocktest"
+)
+
+const year = 365 * 24 * time.Hour
+
+var start = clocktest.Reading(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC), 0)
+
+func TestStepDelaysDeletion(t *testing.T) {
+	for _, step := range []time.Duration{10 * year, time.Hour, -time.Hour, -10 * year} {
+		var w Watch
+		w.Observe(start)
+		now, old := clocktest.Step(start.Add(time.Hour), step), start.Round(0).Add(-20*year)
+		if !w.Observe(now) || w.Expired(now, old, time.Hour) {
+			t.Errorf("a step of %v does not delay the deletion", step)
+		}
+		if now = now.Add(SettleTime - time.Second); w.Observe(now) || w.Expired(now, old, time.Hour) {
+			t.Errorf("a step of %v delays the deletion for less than a day", step)
+		}
+		if now = now.Add(time.Second); !w.Expired(now, old, time.Hour) {
+			t.Errorf("a step of %v delays the deletion for more than a day", step)
+		}
+	}
+	var w Watch
+	w.Observe(start)
+	if now := clocktest.Step(start, 5*time.Second); !w.Observe(now) || !w.Settled(now) {
+		t.Error("a small step is not reported, or delays deletions")
+	}
+}
+
+func TestFutureDateExpires(t *testing.T) {
+	var w Watch
+	w.Observe(start)
+	future := start.Round(0).Add(10 * year)
+	if w.Expired(start.Add(47*time.Hour), future, 48*time.Hour) || !w.Expired(start.Add(48*time.Hour), future, 48*time.Hour) {
+		t.Error("the age of something from the future does not count from the beginning of the watch")
+	}
+}
+
+func TestContinue(t *testing.T) {
+	var calm, stepped Watch
+	calm.Observe(start.Add(-time.Hour))
+	stepped.Observe(clocktest.Step(start.Add(-time.Hour), year))
+	stepped.Observe(start.Add(-time.Hour))
+	for _, c := range []struct {
+		name        string
+		from        Watch
+		gap, settle time.Duration
+	}{
+		{"a restart", calm, NoteInterval, 0},
+		{"a clock that is ahead", calm, time.Hour, SettleTime},
+		{"a clock that is behind", calm, -time.Hour, SettleTime},
+		{"a restart after a step", stepped, time.Minute, SettleTime - time.Hour},
+	} {
+		var w Watch
+		now := clocktest.Step(start, c.gap)
+		w.Observe(now)
+		w.Continue(now, c.from.Note(start))
+		if !w.Settled(now.Add(c.settle)) || c.settle > 0 && w.Settled(now.Add(c.settle-time.Second)) {
+			t.Errorf("after %s, the clock does not settle in %v", c.name, c.settle)
+		}
+	}
+}
+
+func TestResume(t *testing.T) {
+	past, future, zero := start.Round(0).Add(-time.Minute), start.Round(0).Add(year), time.Time{}
+	Resume(start, &past, &future, &zero)
+	now := clocktest.Step(start.Add(time.Second), -year)
+	if now.Sub(past) != 61*time.Second || now.Sub(future) != time.Second || !zero.IsZero() {
+		t.Errorf("the ages are %v and %v, and the zero time is %v", now.Sub(past), now.Sub(future), zero)
+	}
+}
