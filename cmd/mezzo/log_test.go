@@ -90,11 +90,11 @@ func TestLog(t *testing.T) {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
 
-	// The log on disk contains only the entry with the weights, at position 1. "end" is the position after it.
+	// The log on disk contains only the entry of the term, and the one with the weights. "end" is the position after them.
 	offline := " --dir=" + dir
-	expectOutput(t, "replog verify"+offline, "sound: 1 positions from 1 to 1 in 1 segments")
+	expectOutput(t, "replog verify"+offline, "sound: 2 positions from 1 to 2 in 1 segments")
 	expectOutput(t, "replog status"+offline, "not running")
-	expectOutput(t, "replog status -o json"+offline, `"end": 2`)
+	expectOutput(t, "replog status -o json"+offline, `"end": 3`)
 	expectOutput(t, "replog dump"+offline, "position 1, ballot", "state: promised")
 	expectOutput(t, "replog read"+offline, "put registry/role/web")
 	// The master stopped before it recorded that the entry is chosen (final), so `state get` ignores it.

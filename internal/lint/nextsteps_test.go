@@ -25,7 +25,7 @@ var notForMembers = []string{
 	"cmd/mezzo/", "cli/setup/", "replog/", "access/authority/", "access/enroll/", "internal/workformat/", "master/roster/machine.go",
 	"api/mezzo/backup/", "orchestrator/core/oldrecords.go",
 	// They answer or explain only the commands of operators and admins.
-	"backup/amend.go", "backup/restore.go", "backup/repository/change.go", "api/mezzo/repository/key.go", "api/mezzo/machines/",
+	"master/history/pause.go", "backup/restore.go", "backup/repository/change.go", "api/mezzo/repository/key.go", "api/mezzo/machines/",
 	"gateway/machines/", "master/core/drain.go", "access/directory/files.go", "access/directory/state.go", "access/directory/teams.go",
 	"access/store/", "cli/auth/user.go",
 	"cli/cluster/authority.go", "cli/cluster/backup.go", "cli/cluster/repository.go", "cli/machine/drain", "cli/machine/remove.go",

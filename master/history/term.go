@@ -79,7 +79,8 @@ func (t *Term) End(ctx context.Context) {
 	defer cancel()
 	record := &backup.Restore{Restored: time.Now().UTC(), Witness: w.host}
 	if err := t.pause(ctx, w.epoch, record); err != nil {
-		t.log.Warn("an agent is ahead of this master, which can't pause the cluster; the next leader checks again", "hostname", w.host, "err", err)
+		t.log.Warn("an agent is ahead of this master, which can't pause the cluster; the next leader checks again",
+			"hostname", w.host, "err", err)
 		return
 	}
 	t.log.Error("the cluster is paused, and its tasks keep running", "why", record.Cause(), "next", backup.NextStep)

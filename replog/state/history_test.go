@@ -337,3 +337,27 @@ func awaitCleaned(t testing.TB, f *fakeLog, s *State) {
 		}
 	}
 }
+
+// TestPositions checks that a term counts neither an election nor the changes of a later term.
+func TestPositions(t *testing.T) {
+	f := newFakeLog()
+	s := Open(f, Config{})
+	defer s.Close()
+	write := func(term *Term, name string) uint64 {
+		v, ok, err := term.Store(t.Context(), New(name).Mutate([]byte("x")))
+		if !ok || err != nil {
+			t.Fatalf("store %s: %t, %v", name, ok, err)
+		}
+		return v.Version()
+	}
+	first := lead(t, s, f.elect(0, true))
+	a := write(first, "a")
+	second := lead(t, s, f.elect(0, true))
+	b := write(second, "b")
+	if inherited, current := first.Positions(); inherited != 0 || current != a {
+		t.Errorf("the first term has the positions %d and %d, want 0 and %d", inherited, current, a)
+	}
+	if inherited, current := second.Positions(); inherited != a || current != b {
+		t.Errorf("the second term has the positions %d and %d, want %d and %d", inherited, current, a, b)
+	}
+}
