@@ -180,8 +180,8 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Check the machine's clock first. Replace a file of --cert or --ca_cert. For an agent's node.crt, run `sudo mezzo join` again."},
 	"cert.expired": {
 		"The agent gets no new tasks, and the services with volumes there wait. With a new certificate it keeps its ID, tasks and volumes.",
-		"Run `sudo mezzo token` on a master. On the agent's machine, run the `mezzo join` that it prints, " +
-			"or restart the agent with the printed --join."},
+		"An admin runs `sudo mezzo token` on a master. On the agent's machine, an admin then runs the `mezzo join` that it prints, " +
+			"or restarts the agent with the printed --join."},
 	"cert.expiring": {
 		"When it has expired, other machines and clients refuse to connect.",
 		"For node.crt, the daemon's log shows why it can't renew it. For authority.crt, an admin runs `mezzo admin authority rotate`. " +

@@ -65,13 +65,13 @@ func (m *Machine) Run(ctx context.Context) {
 // refresh reports to the leader once, and adopts the Trust in the answer. It returns how long to wait before the
 // next report, and the root that signs certificates now.
 func (m *Machine) refresh(ctx context.Context) (wait time.Duration, signer authority.Fingerprint, err error) {
-	if time.Now().After(m.Identity().Expires()) {
-		return reportInterval, "", m.reportExpired(ctx)
-	}
 	sent := m.Identity().Report()
 	resp, err := liveness.First(ctx, m.cfg.Masters(), func(ctx context.Context, master string) (trustResponse, error) {
 		return m.report(ctx, master, sent)
 	})
+	if err != nil && time.Now().After(m.Identity().Expires()) {
+		return reportInterval, "", m.reportExpired(ctx)
+	}
 	if err == nil {
 		resp, err = m.remind(ctx, resp)
 	}

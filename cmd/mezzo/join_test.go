@@ -208,7 +208,8 @@ func TestJoin(t *testing.T) {
 	m.changes(m.join(first.addr, token, withSettings("agent.hostname=new")), "saved the agent's certificate")
 	signer, err := enroll.Open(t.Context(), enroll.Config{Dir: first.dir + "/master/identity"})
 	if err == nil { // makes the agent's certificate an expired one
-		err = signer.CertifyAgent(enroll.Config{Dir: m.dir + "/agent/identity", Names: []string{"new"}}, time.Now().AddDate(0, 0, -100))
+		cfg := enroll.Config{Dir: m.dir + "/agent/identity", Names: []string{"new", "127.0.0.1"}}
+		err = signer.CertifyAgent(cfg, time.Now().AddDate(0, 0, -100))
 	}
 	if err != nil {
 		t.Fatal(err)

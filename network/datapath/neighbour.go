@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
@@ -78,7 +77,7 @@ func (h *Host) compareFDB() ([]difference, error) {
 			continue
 		}
 		has := func(kind uint16) bool { return attributesOf([][]byte{m[unix.SizeofNdMsg:]}, kind) != nil }
-		unusual := n.State&netlink.NUD_PERMANENT == 0 || slices.ContainsFunc([]uint16{netlink.NDA_PORT, netlink.NDA_VNI, netlink.NDA_IFINDEX}, has)
+		unusual := n.State&netlink.NUD_PERMANENT == 0 || has(netlink.NDA_PORT) || has(netlink.NDA_VNI) || has(netlink.NDA_IFINDEX)
 		kernel[name(n.HardwareAddr)] = entry[destination]{
 			value: destination{address(n.IP), unusual}, remove: func() error { return remove(n.HardwareAddr) },
 		}

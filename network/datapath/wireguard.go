@@ -82,7 +82,8 @@ func (h *Host) compareWireGuardKey() ([]difference, error) {
 		return nil, nil
 	}
 	return []difference{{what: "WireGuard has another key, port or firewall mark", fix: func() error {
-		err := h.wireGuard.client.ConfigureDevice(tunnelDevice, wgtypes.Config{PrivateKey: &h.cfg.Key.key, ListenPort: &port, FirewallMark: &mark})
+		settings := wgtypes.Config{PrivateKey: &h.cfg.Key.key, ListenPort: &port, FirewallMark: &mark}
+		err := h.wireGuard.client.ConfigureDevice(tunnelDevice, settings)
 		if errors.Is(err, unix.EADDRINUSE) {
 			return h.portInUse()
 		}

@@ -12,9 +12,18 @@ func (rep *Reporter) SickAgents() (all []webhooks.Alert) {
 	if !k.Known {
 		return []webhooks.Alert{{Topic: webhooks.SickAgent, Verdict: webhooks.Unknown}}
 	}
+	for _, e := range k.Expired {
+		subject := "Agent " + e.Host
+		all = append(all, webhooks.Alert{
+			Topic: webhooks.SickAgent, Subject: subject, Verdict: webhooks.Bad, Cause: "its certificate has expired", Next: condition.Rejoin(e.Host),
+			Title: subject + " takes no new tasks, because it reports " + condition.CertificateExpired,
+		})
+	}
 	for _, n := range k.Sorted() {
 		a := webhooks.Alert{Topic: webhooks.SickAgent, Subject: "Agent " + n.Host, Verdict: webhooks.Unknown}
 		switch {
+		case n.Expired:
+			continue
 		case len(n.Faults) > 0:
 			a.Verdict, a.Since = webhooks.Bad, n.SickSince
 			a.Title = a.Subject + " takes no new tasks, because it reports " + condition.Types(n.Faults)
