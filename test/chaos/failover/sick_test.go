@@ -85,7 +85,7 @@ func TestFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = hog.Wait() })
-	w.await("patient reports DISK_FULL", "ps")
+	w.await("reports DISK_FULL", "ps")
 	free()
 	freeAgain()
 	w.await("FAILED", "ps", "-a")
