@@ -347,3 +347,26 @@ func TestLeaderName(t *testing.T) {
 		}
 	}
 }
+
+func TestCredentialsFromWrongClock(t *testing.T) {
+	a, now := newAuthority(t), time.Now()
+	ahead := now.AddDate(5, 0, 0)
+	master := newIdentity(t, a, authority.Machine{Kind: authority.Master, ID: "m"}, ahead)
+	server := authority.Server(func() *authority.Identity { return master })
+	agent := func(signed time.Time) func() *authority.Identity {
+		i := newIdentity(t, a, authority.Machine{Kind: authority.Agent, ID: "a"}, signed)
+		return func() *authority.Identity { return i }
+	}
+	if _, identified, err := connect(t, server, authority.Client(agent(ahead), authority.Master)); !identified || err != nil {
+		t.Errorf("certificates from a clock that was ahead don't work: %v", err)
+	}
+	if _, identified, _ := connect(t, server, authority.LateClient(agent(now.AddDate(-1, 0, 0)))); identified {
+		t.Error("a master whose clock has not stepped accepts an expired certificate")
+	}
+	if !master.NeedsRenewal(now) {
+		t.Error("a certificate that lasts for years is not renewed")
+	}
+	if _, err := a.Admit(a.Token(authority.Agent, ahead), now); !errors.Is(err, errs.Invalid) {
+		t.Errorf("a join token that lasts for years: %v", err)
+	}
+}

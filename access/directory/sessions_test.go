@@ -22,4 +22,7 @@ func TestEndedSessions(t *testing.T) {
 	if next, _ := s.Apply(later, EndSession("second", later)); len(next.Ended) != 1 || s.Ended["first"] == 0 {
 		t.Errorf("%v became %v", s.Ended, next.Ended)
 	}
+	if next, _ := s.Apply(later, s.KeepingSessions(EndSession("second", later))); len(next.Ended) != 2 {
+		t.Errorf("while the clock may be ahead, %v became %v", s.Ended, next.Ended)
+	}
 }

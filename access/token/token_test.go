@@ -143,3 +143,17 @@ func TestForOneMachine(t *testing.T) {
 		}
 	}
 }
+
+func TestTokenFromWrongClock(t *testing.T) {
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	keys := []ed25519.PublicKey{key.Public().(ed25519.PublicKey)}
+	for ahead, valid := range map[time.Duration]bool{8 * time.Hour: true, 365 * 24 * time.Hour: false} {
+		text, err := token.Sign(key, access.Caller{Principal: "ann"}, "", now.Add(ahead+12*time.Hour))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := token.Check(keys, text, nil, now); (err == nil) != valid {
+			t.Errorf("a token from a clock that was %v ahead: %v", ahead, err)
+		}
+	}
+}

@@ -54,7 +54,9 @@ func (t *Transport) newTLSTransports(l *Login) (*tlsTransports, bool) {
 		return nil, false
 	}
 	s := &tlsTransports{agents: t.Base.Clone(), masters: t.Base.Clone()}
-	s.agents.TLSClientConfig = &tls.Config{RootCAs: trusted.poolWith(trusted.all), MinVersion: tls.VersionTLS12, NextProtos: preface.ClusterProtocols()}
+	s.agents.TLSClientConfig = &tls.Config{
+		RootCAs: trusted.poolWith(trusted.all), MinVersion: tls.VersionTLS12, NextProtos: preface.ClusterProtocols(),
+	}
 	liveness.KeepProtocols(s.agents)
 	s.machines = pinned.New(s.agents, 64)
 	s.masters.DialTLSContext = trusted.dialer(t.certificates)
