@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # Each part is a target of the Makefile.
-all=(test-all test-long faults robustness sim properties conformance shop leaks upgrade install-test server-test reboot-test platform-test vagrant-test soak dist)
+all=(test-all test-long faults robustness sim properties conformance shop leaks upgrade install-test server-test reboot-test platform-test vagrant-test soak aging dist)
 
 die() {
 	echo "release-check: $*" >&2

@@ -1,5 +1,5 @@
 # The targets that each run one suite or tool, outside the tiers.
-.PHONY: release-check install-test smallest-test server-test reboot-test platform-test frameworks framework-tests mixed vagrant-test conformance shop faults robustness leaks soak upgrade bench sim properties mutate fuzz
+.PHONY: release-check install-test smallest-test server-test reboot-test platform-test frameworks framework-tests mixed vagrant-test conformance shop faults robustness leaks soak aging upgrade bench sim properties mutate fuzz
 
 SUITE := MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test -v -count=1 -timeout 0
 
@@ -95,6 +95,12 @@ soak: build ## simulate a month of three teams with an upgrade and faults, then 
 			-release "$$release" -only '$(ONLY)' -duration $(or $(DURATION),$(if $(ONLY),1s,1h)) -rate $(or $(RATE),40) -seed $$seed \
 			-samples $(CURDIR)/bin/soak-$$seed.tsv | tee bin/soak-$$seed.log; \
 	done
+
+aging: build ## let DAYS (400) days pass on a cluster without an operator, and check that certificates are renewed and that disks and heaps level off
+	@test/deps.sh native
+	cp --remove-destination bin/mezzo bin/mezzo-aging
+	MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo-aging go test ./test/chaos/soak -v -count=1 -timeout 0 -run TestAging \
+		-days $(or $(DAYS),400) -samples $(CURDIR)/bin/aging.tsv | tee bin/aging.log
 
 upgrade: build ## upgrade a busy cluster from the latest release, one machine at a time, and check that a rollback is refused
 	@test/deps.sh native

@@ -52,4 +52,20 @@
 // which is within the tolerance of the heap. At twenty times that rate, it can look like a leak. The leader's
 // event log and job history don't fill up in a run either. Heap profiles show that all of these together add about 1.3 MiB in 20 minutes.
 // The tolerance doesn't grow with DURATION, so a run of three hours can report that as a leak of the leader's heap.
+//
+// # Aging
+//
+//	make aging             400 days, in about a quarter of an hour
+//	make aging DAYS=1000
+//
+// TestAging (aging_test.go) is a run of its own. Three secured machines run a site, PostgreSQL with snapshots, a nightly job, arrays and
+// backups of the masters, and nobody acts as an operator. All clocks of all mezzo processes leap forward by five days at a time (see
+// netns.Network.PassTime). After each leap, everything must work, every certificate must be valid, the schedules must have run, and old
+// snapshots, results and sandboxes must be gone. For the first 60 % of the time, the machines restart in turn, and one is off for 20 days.
+// Each directory of the daemons must level off over the whole run, and the heaps and goroutines over the rest of the time. A verdict
+// on the heaps needs 250 days.
+//
+// Each leap outlasts the leader's lease, and so ends its term. What grows only within a term is left to the search for leaks.
+// The replicated log stays below the 64 MiB from which it is cleaned, so its index still grows a little; replog/state tests that limit.
+// The site's certificate comes from the cluster itself, because Pebble has the machine's clock.
 package soak

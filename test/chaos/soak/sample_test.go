@@ -50,19 +50,22 @@ func (s *soak) sample(p *phase) {
 		check(s.t, err)
 	}
 	if *samplesPath != os.DevNull && s.rounds%profileEvery == 0 {
-		s.saveHeap(fmt.Sprintf("%s.heap.%d", strings.TrimSuffix(*samplesPath, ".tsv"), s.rounds))
+		s.saveHeap(s.Masters[0], "master", fmt.Sprintf("%s.heap.%d", strings.TrimSuffix(*samplesPath, ".tsv"), s.rounds))
 	}
 }
+
+// ports has the port of each kind of daemon.
+var ports = map[string]string{"master": ":5050", "agent": ":5051"}
 
 // profileEvery is the number of rounds between two heap profiles.
 const profileEvery = 10
 
-// saveHeap writes a heap profile of the leader. The difference between two of them shows where a leak is.
-func (s *soak) saveHeap(path string) {
+// saveHeap writes a heap profile of a "master" or an "agent". The difference between two of them shows where a leak is.
+func (s *soak) saveHeap(h *netns.Host, daemon, path string) {
 	f, err := os.Create(path)
 	check(s.t, err)
 	defer f.Close()
-	err = s.get(time.Minute, "https://"+s.Masters[0].IP+":5050/debug/pprof/heap", func(r io.Reader) error {
+	err = s.get(time.Minute, "https://"+h.IP+ports[daemon]+"/debug/pprof/heap", func(r io.Reader) error {
 		_, err := io.Copy(f, r)
 		return err
 	})
@@ -135,14 +138,10 @@ func (s *soak) readHost(h *netns.Host) (_ []reading, files float64) {
 // collect its garbage. A quiet daemon does that only every two minutes, so a whole quarter would have two values of the live heap.
 // It asks twice, because the idle buffers of a sync.Pool survive one collection.
 func (s *soak) metrics(h *netns.Host, daemon string) (text string) {
-	port := ":5050"
-	if daemon == "agent" {
-		port = ":5051"
-	}
 	s.Until(h.Name+" serves its metrics", func() bool {
 		var body strings.Builder
 		read := func(path string, to io.Writer) bool {
-			return s.get(10*time.Second, "https://"+h.IP+port+path, func(r io.Reader) error {
+			return s.get(10*time.Second, "https://"+h.IP+ports[daemon]+path, func(r io.Reader) error {
 				_, err := io.Copy(to, r)
 				return err
 			}) == nil
