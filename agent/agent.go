@@ -417,7 +417,7 @@ func (a *Agent) Disk() *disk.Manager { return a.loop.disk.manager }
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.close()) }()
 	note, _ := os.ReadFile(clockPath(a.cfg.WorkDir)) // a new agent has none
-	system.Continue(note)
+	system.Continue(note, 0 /* held */)
 	if err := a.loop.recover(ctx); err != nil {
 		a.loop.Inbox.Close()
 		if a.local != nil {

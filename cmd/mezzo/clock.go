@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"net"
+	"sync/atomic"
+	"time"
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
@@ -12,6 +14,7 @@ import (
 	"mezzo/doctor/examine"
 	"mezzo/internal/clock"
 	"mezzo/internal/clock/system"
+	"mezzo/internal/supervise"
 	"mezzo/master"
 	"mezzo/master/ensemble"
 )
@@ -21,8 +24,28 @@ const clockVariable = ensemble.ComponentPrefix + "clock/note"
 
 // addClock makes each leader take over the note of the one before it, and keep its own.
 func addClock(ens *ensemble.Ensemble, d *master.Deps) {
+	// A master that keeps running while nobody leads knows how old the last note is, and need not take its age for a step.
+	type arrival struct {
+		version uint64
+		at      time.Time
+	}
+	var latest atomic.Pointer[arrival]
+	latest.Store(&arrival{at: time.Now()})
+	supervise.Go(context.Background(), func() {
+		for {
+			note, err := ens.State().Next(context.Background(), clockVariable, latest.Load().version)
+			if err != nil { // the log is closed
+				return
+			}
+			latest.Store(&arrival{note.Version(), time.Now()})
+		}
+	})
 	d.Clock = func() clock.Watch {
-		system.Continue(ens.State().Get(clockVariable).Value())
+		note, held := ens.State().Get(clockVariable), time.Duration(0)
+		if a := latest.Load(); a.version == note.Version() {
+			held = time.Since(a.at)
+		}
+		system.Continue(note.Value(), held)
 		_, w := system.Now()
 		return *w
 	}

@@ -138,6 +138,13 @@ func (w *Watch) Note(now time.Time) Note {
 	return Note{At: now.UTC(), Ran: now.Sub(w.since), Stepped: w.stepped, Left: w.Left(now).UTC()}
 }
 
+// Held returns the Note as it stands after its reader has held it for d by the monotonic clock. The reader has seen that time pass, so
+// it is no gap.
+func (n Note) Held(d time.Duration) Note {
+	n.At, n.Ran = n.At.Add(d), n.Ran+d
+	return n
+}
+
 // Continue takes over from the Watch that has written a Note. If the Note is from the future, or is old, that counts as a large step.
 // Observe must have seen now.
 func (w *Watch) Continue(now time.Time, n Note) {

@@ -67,6 +67,24 @@ func TestContinue(t *testing.T) {
 	}
 }
 
+// TestHeldNote checks that an outage of the leader is no step for a master that has kept running, unless its clock is wrong.
+func TestHeldNote(t *testing.T) {
+	const outage = 4 * time.Hour
+	var leader Watch
+	leader.Observe(start)
+	for offset, want := range map[time.Duration]bool{0: true, time.Hour: false, -time.Hour: false} {
+		var follower Watch
+		arrival := clocktest.Step(start, offset)
+		now := arrival.Add(outage)
+		follower.Observe(arrival)
+		follower.Observe(now)
+		follower.Continue(now, leader.Note(start).Held(outage))
+		if got := follower.Settled(now); got != want {
+			t.Errorf("with a clock that is off by %v, Settled is %t", offset, got)
+		}
+	}
+}
+
 func TestResume(t *testing.T) {
 	past, future, zero := start.Round(0).Add(-time.Minute), start.Round(0).Add(year), time.Time{}
 	Resume(start, &past, &future, &zero)

@@ -35,8 +35,9 @@ func Settled() bool {
 	return w.Settled(now)
 }
 
-// Continue takes over from the process that has stored a note with Keep. It ignores an empty or damaged note.
-func Continue(note []byte) {
+// Continue takes over from the process that has stored a note with Keep. It ignores an empty or damaged note. held is
+// how long this process has had the note.
+func Continue(note []byte, held time.Duration) {
 	var n clock.Note
 	if json.Unmarshal(note, &n) != nil {
 		return
@@ -45,7 +46,7 @@ func Continue(note []byte) {
 	defer mu.Unlock()
 	now := time.Now()
 	watch.Observe(now)
-	watch.Continue(now, n)
+	watch.Continue(now, n.Held(held))
 }
 
 // Keep passes a note to store at once, after each large step, and once in each clock.NoteInterval, until ctx ends. A note that can't
