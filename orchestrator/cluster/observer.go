@@ -34,7 +34,7 @@ const (
 	minObserveInterval = 2 * time.Second
 	maxObserveInterval = 30 * time.Second
 	restFactor         = 100
-	// hurryFactor replaces restFactor if a tenant has a sign that an agent has changed.
+	// hurryFactor replaces restFactor if a tenant has a sign that an agent has changed, or if agents are about to reconnect.
 	hurryFactor = 5
 )
 
@@ -154,13 +154,22 @@ func (o *Observer) run(ctx context.Context) {
 		o.deps.Changed() // also if nothing has changed: a tenant then checks its permissions
 		select {
 		case <-ctx.Done():
-		case <-time.After(min(max(cadence.Next(minObserveInterval), restFactor*took), maxObserveInterval)):
+		case <-time.After(max(cadence.Next(minObserveInterval), restAfter(took, now.Agents))):
 			continue
 		case <-o.urgent:
 		case <-o.deps.Judged():
 		}
 		_ = pause.For(ctx, min(hurryFactor*took, maxObserveInterval)) // the next round notices the end of ctx
 	}
+}
+
+// restAfter returns the least time until the next round, after a round that took some time to read these agents. A new leader's first
+// round is often slow, and lists agents that have not reconnected yet. Nothing starts on them until a later round.
+func restAfter(took time.Duration, agents *master.Response_GetAgents) time.Duration {
+	if len(agents.GetRecoveredAgents()) > 0 {
+		return min(hurryFactor*took, maxObserveInterval)
+	}
+	return min(restFactor*took, maxObserveInterval)
 }
 
 func (o *Observer) readAgents(ctx context.Context, into *Observation) error {
