@@ -27,7 +27,7 @@ func TestCauseOfAnAnswer(t *testing.T) {
 		for _, own := range []v1.TaskStatus_Reason{v1.TaskStatus_REASON_RECONCILIATION, v1.TaskStatus_REASON_AGENT_REREGISTERED} {
 			answer := &v1.TaskStatus{State: &c.state, Reason: &own}
 			labels.AddEndReason(answer, c.reason)
-			if got := CauseOf(&state.Task{Slot: &state.Slot{Service: &state.Service{}}, }, answer); got != c.want {
+			if got := CauseOf(&state.Task{Slot: &state.Slot{Service: &state.Service{}}}, answer); got != c.want {
 				t.Errorf("%v in %v: got the cause %d, want %d", c.reason, own, got, c.want)
 			}
 		}
