@@ -197,5 +197,5 @@ func (c *Core) Borrower(id ids.ContainerID) (arrived time.Time, memBytes int64) 
 			memBytes += resourcesOf(e.info.GetResources()).MemBytes()
 		}
 	}
-	return fromNanos(nanos), memBytes
+	return fromNanos(c.now, nanos), memBytes
 }

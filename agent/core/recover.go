@@ -16,6 +16,7 @@ import (
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/wire/checkpoint"
+	"mezzo/internal/clock"
 )
 
 // Recovered is the input of Core.Recover: the records that the previous agent process saved, and
@@ -175,7 +176,7 @@ func (c *Core) recoverExecutor(saved RecoveredExecutor) (*executor, error) {
 	if !x.runsTaskGroups {
 		x.life = task.NewExecutor(c.cfg.ExecutorRegistrationTimeout)
 		x.life.State = task.ExecutorState(r.GetState())
-		x.life.Deadline = fromNanos(r.GetDeadline())
+		x.life.Deadline = fromNanos(c.now, r.GetDeadline())
 		x.life.End.Message = r.GetEndMessage()
 		if r.EndReason != nil {
 			x.life.End.Reason = v1.TaskStatus_Reason(r.GetEndReason()).Enum()
@@ -275,7 +276,7 @@ func (c *Core) recoverTask(saved RecoveredTask, queue []updateRecord) (*taskEntr
 	if limits, err := launch.Limits(e.info); err == nil { // a task with invalid limits was refused on arrival
 		e.limits = limits
 	}
-	if err := e.restore(c.taskConfig(f, e.info, e.limits), saved.Life); err != nil {
+	if err := e.restore(c.now, c.taskConfig(f, e.info, e.limits), saved.Life); err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errs.Corrupt)
 	}
 	e.restoreSize(c, saved.Life.GetSize())
@@ -460,11 +461,12 @@ func toNanos(t time.Time) int64 {
 	return t.UnixNano()
 }
 
-func fromNanos(n int64) time.Time {
+// fromNanos converts a stored time, which later steps of the wall clock then don't move.
+func fromNanos(now time.Time, n int64) time.Time {
 	if n == 0 {
 		return time.Time{}
 	}
-	return time.Unix(0, n)
+	return clock.Monotonic(now, time.Unix(0, n))
 }
 
 // durationFromNanos converts the nanoseconds in a message or record to a duration. A negative number

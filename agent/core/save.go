@@ -192,9 +192,9 @@ func (e *taskEntry) lifeRecord(now time.Time) *checkpoint.Life {
 }
 
 // restore restores the task's state from its LifeRecord and e.queueOnDisk.
-func (e *taskEntry) restore(cfg task.Config, r *checkpoint.Life) (err error) {
+func (e *taskEntry) restore(now time.Time, cfg task.Config, r *checkpoint.Life) (err error) {
 	saved := task.Saved{
-		State: task.State(r.GetState()), Grace: durationFromNanos(r.GetGrace()), Deadline: fromNanos(r.GetDeadline()),
+		State: task.State(r.GetState()), Grace: durationFromNanos(r.GetGrace()), Deadline: fromNanos(now, r.GetDeadline()),
 		End: task.End{State: v1.TaskState(r.GetEndState()), Message: r.GetEndMessage()},
 	}
 	if r.EndReason != nil {
@@ -230,7 +230,7 @@ func (e *taskEntry) restore(cfg task.Config, r *checkpoint.Life) (err error) {
 	e.container.pid, e.container.exists = r.GetPid(), r.GetContainerMayExist()
 	e.container.user = r.GetUser()
 	e.imageCheck = r.GetImageHealthCheck()
-	e.completedAt, e.killing = fromNanos(r.GetCompletedAt()), r.GetKilling()
+	e.completedAt, e.killing = fromNanos(now, r.GetCompletedAt()), r.GetKilling()
 	e.endEmitted = e.isDoneAndDestroyed() // if so, the previous process has emitted Ended
 	return nil
 }

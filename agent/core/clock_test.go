@@ -1,0 +1,38 @@
+package core
+
+import (
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/agent/core/task"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/clock/clocktest"
+)
+
+// TestRecoveredLimitIgnoresSteps checks that a time limit that the agent has read from its disk ends neither early nor late.
+func TestRecoveredLimitIgnoresSteps(t *testing.T) {
+	for _, step := range []time.Duration{8 * time.Hour, -8 * time.Hour} {
+		w := newWorld()
+		w.now = clocktest.Reading(w.now, 0)
+		w.attach(t)
+		run := w.nextTask(false)
+		run.Framework.Checkpoint = proto.Bool(true)
+		run.Task.HealthCheck, run.Task.MaxCompletionTime = nil, &v1.DurationInfo{Nanoseconds: new(int64(time.Hour))}
+		w.step(t, runTask(run))
+		id := w.core.live[0].container.id
+		w.launching = nil
+		w.launched(t, id)
+		w.crash(t, false /* reboot */, false /* started */)
+
+		stepped := clocktest.Step(w.now, step)
+		for _, passed := range []time.Duration{59 * time.Minute, 61 * time.Minute} {
+			w.now = stepped.Add(passed)
+			w.step(t, Tick{})
+			if state := w.core.taskIn(id).life.State(); (state == task.Running) != (passed < time.Hour) {
+				t.Errorf("%v after a step of %v, a task with a limit of an hour is %v", passed, step, state)
+			}
+		}
+	}
+}
