@@ -35,13 +35,12 @@ func (c *controller) followSchedule() {
 	j.RequeueAt(schedule.Next(j.ScheduledUpTo()))
 }
 
-// hasHad reports whether the job has had its run for a time that the clock shows again after a step. As in Vixie cron, a job with
-// several runs in an hour keeps its rhythm instead: it runs again once its interval has really passed.
+// hasHad reports whether the job has had its run for a time that the clock shows again after a step. That run counts only
+// until the job's interval has really passed, so that a large step does not stop the job until the clock has caught up.
 func hasHad(j *state.Service, due time.Time) bool {
 	interval := j.Current.Schedule.Next(due).Sub(due)
 	return slices.ContainsFunc(j.Runs, func(r *state.Run) bool {
-		isRecent := j.Store.Now.Sub(r.Started).Abs() < interval
-		return r.Scheduled.Equal(due) && r.Outcome != api.Skipped && (interval >= time.Hour || isRecent)
+		return r.Scheduled.Equal(due) && r.Outcome != api.Skipped && r.Age() < interval
 	})
 }
 

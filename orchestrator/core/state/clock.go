@@ -52,8 +52,10 @@ func (s *Service) resume() {
 			v.Edit()
 		}
 	}
-	for _, r := range s.ActiveRuns() {
-		if mustSave(clock.Resume(now, &r.Started, &r.Preempted)) {
+	for _, r := range s.Runs {
+		r.resumed = r.Started
+		clock.Resume(now, &r.resumed)
+		if r.Active() && mustSave(clock.Resume(now, &r.Started, &r.Preempted)) {
 			r.Edit()
 		}
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -26,7 +27,11 @@ type JobRecord struct {
 type Run struct {
 	RunRecord
 	service *Service
+	resumed time.Time // replaces Started in Age if the run was loaded; see clock.Resume
 }
+
+// Age returns how much time has really passed since the run started, as far as this leader can know.
+func (r *Run) Age() time.Duration { return r.service.Store.Now.Sub(cmp.Or(r.resumed, r.Started)) }
 
 // RunRecord is the stored part of a Run.
 type RunRecord struct {
