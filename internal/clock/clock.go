@@ -24,6 +24,8 @@ const (
 	NoteInterval = 5 * time.Minute
 	// maxGap is the age from which a Note counts as a large step. Nobody can tell such an outage from a clock that is ahead.
 	maxGap = 3 * NoteInterval
+	// leastAfterGap is how long a clock must run after a gap that does not begin SettleTime again. NTP corrects it in that time.
+	leastAfterGap = time.Hour
 )
 
 // StepBetween returns how far the wall clock has stepped between two results of time.Now. It returns 0 for less than a second, and
@@ -146,9 +148,15 @@ func (n Note) Held(d time.Duration) Note {
 }
 
 // Continue takes over from the Watch that has written a Note. If the Note is from the future, or is old, that counts as a large step.
-// Observe must have seen now.
+// But a gap of less than a day only interrupts a wait that is under way, or a machine that is off each night would never delete
+// anything. Observe must have seen now.
 func (w *Watch) Continue(now time.Time, n Note) {
-	if gap := now.Sub(n.At); gap <= -LargeStep || gap >= maxGap {
+	isWaiting := n.Stepped && n.Ran < SettleTime
+	switch gap := now.Sub(n.At); {
+	case gap > -LargeStep && gap < maxGap:
+	case gap > 0 && gap < SettleTime && isWaiting:
+		n.Ran = min(n.Ran, SettleTime-leastAfterGap)
+	default:
 		n.Ran, n.Stepped, n.Left = 0, true, n.At
 	}
 	if since := now.Add(-n.Ran); !w.stepped || n.Stepped && since.After(w.since) {

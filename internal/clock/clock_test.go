@@ -93,3 +93,25 @@ func TestResume(t *testing.T) {
 		t.Errorf("the ages are %v and %v, and the zero time is %v", now.Sub(past), now.Sub(future), zero)
 	}
 }
+
+// TestOffEveryNight checks that a machine that never runs for a whole day still deletes old things, but not soon after it has booted.
+func TestOffEveryNight(t *testing.T) {
+	var note Note
+	settled := 0
+	for day := range 12 {
+		var w Watch
+		boot := start.Add(time.Duration(day) * 24 * time.Hour)
+		w.Observe(boot)
+		w.Continue(boot, note)
+		if w.Settled(boot.Add(30 * time.Minute)) {
+			t.Errorf("on day %d, the clock is trusted right after an outage", day)
+		}
+		evening := boot.Add(7*time.Hour + 55*time.Minute)
+		if note = w.Note(evening); w.Settled(evening) {
+			settled++
+		}
+	}
+	if settled != 3 {
+		t.Errorf("the clock has settled on %d of 12 days, want every fourth", settled)
+	}
+}
