@@ -24,6 +24,15 @@ func Unwritten(ctx context.Context, path string) (bytes int64, err error) {
 	return bytes, err
 }
 
+// UnwrittenOf is like Unwritten for one open file.
+func UnwrittenOf(f *os.File) (bytes int64) {
+	_ = eachUnwritten(int(f.Fd()), func(_, length int64) error { // a part is better than nothing
+		bytes += length
+		return nil
+	})
+	return bytes
+}
+
 // ReleaseUnwritten frees the blocks that Unwritten counts. It skips each file that any process has open or mapped, and leaves the
 // content, length and time of modification of the others as they are. The error describes the first file that it has skipped.
 func ReleaseUnwritten(ctx context.Context, path string) error {
@@ -52,11 +61,7 @@ func walkUnwritten(ctx context.Context, path string, visit func(e *Entry, f *os.
 			return nil //nolint:nilerr // the file is gone, or a task holds a lease on it
 		}
 		defer f.Close()
-		var bytes int64
-		_ = eachUnwritten(int(f.Fd()), func(_, length int64) error { // a part is better than nothing
-			bytes += length
-			return nil
-		})
+		bytes := UnwrittenOf(f)
 		if bytes == 0 {
 			return nil
 		}

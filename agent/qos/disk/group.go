@@ -5,7 +5,8 @@ package disk
 // group.
 //
 // The group's reservation is its executor's disk resource. The group has no limit, because Mesos lets the shared files use the tasks'
-// disk resources too. The Manager never kills a group. When it freezes a group, it also freezes the group's tasks.
+// disk resources too. The Manager kills a group only for preallocation (takeback.go). When it freezes a group, it also freezes the
+// group's tasks.
 
 import (
 	"errors"

@@ -25,7 +25,7 @@ type measurement struct {
 	local    tenantfs.Use            // the part of total that is on the disk of the work_dir
 	volumes  map[string]tenantfs.Use // the volumes on that disk, by their directories
 	layers   tenantfs.Use            // the part of total that is in its layers
-	deleted  int64                   // the bytes of local that are in deleted files which are still open
+	deleted  openfiles.Devices       // the file systems on which local includes deleted files that are still open
 	forgiven int64                   // preallocated bytes that volumes includes, but total and local don't (see maxSpare)
 
 	// layerDirs has the results of Config.FindLayer, which asks containerd. The next measurement reuses them.
@@ -77,15 +77,14 @@ func (m *Manager) measure(ctx context.Context, t Target, began time.Time) measur
 		add(tenantfs.Use{}, false, err)
 		roots.Add(fmt.Sprintf("/proc/%d/root", member.PID)) // an overlay has a device of its own
 	}
+	found.deleted = make(openfiles.Devices)
 	for device, use := range deleted {
 		switch {
 		case m.device[device]:
 			add(use, true, nil)
-			found.deleted += use.Bytes
+			found.deleted[device] = true
 		case roots[device]:
-			if m.layerDir == "" {
-				found.deleted += use.Bytes
-			}
+			found.deleted[device] = m.layerDir == ""
 			found.layers = found.layers.Plus(use)
 		case elsewhere[device]:
 			add(use, false, nil)

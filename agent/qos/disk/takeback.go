@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/agent/qos/disk/openfiles"
 	"mezzo/agent/qos/disk/space"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
@@ -40,7 +41,7 @@ type suspect struct {
 	container ids.ContainerID // empty for an unused directory
 	lasting   []string        // the directories that outlive the container
 	others    []string        // its other directories on the disk of the work_dir
-	deleted   int64           // the bytes of its deleted files that are still open, which all count as preallocated
+	deleted   func() int64    // returns the unwritten bytes of its deleted files that are still open; nil for an unused directory
 	most      int64           // the bytes by which it has grown; 0 for an unused directory
 
 	unwritten int64 // the bytes that the round has found
@@ -85,7 +86,9 @@ func (m *Manager) noteJumps() {
 		if grown == 0 {
 			continue
 		}
-		s := suspect{tenant: e.Principal, container: e.Container, others: e.Dirs[1:], deleted: e.last.deleted, most: grown}
+		s := suspect{tenant: e.Principal, container: e.Container, others: e.Dirs[1:], most: grown}
+		target, on := e.Target, e.last.deleted
+		s.deleted = func() int64 { return openfiles.DeletedUnwritten(target.processes(), target.Dirs[0], on) }
 		s.lasting = slices.AppendSeq([]string{e.Dirs[0]}, maps.Keys(e.last.volumes))
 		if m.layerDir == "" {
 			s.others = slices.AppendSeq(slices.Clone(s.others), maps.Values(e.last.layerDirs))
@@ -135,7 +138,6 @@ func findPreallocated(ctx context.Context, all []suspect, least int64) []suspect
 	sums, worst := make(map[group]int64), group{}
 	for i := range all {
 		s := &all[i]
-		s.unwritten = s.deleted
 		for _, dir := range slices.Concat(s.lasting, s.others) {
 			if dir != "" {
 				bytes, _ := tenantfs.Unwritten(ctx, dir) // a part is better than nothing
@@ -143,7 +145,7 @@ func findPreallocated(ctx context.Context, all []suspect, least int64) []suspect
 			}
 		}
 		if s.container != "" {
-			s.unwritten = min(s.unwritten, s.most)
+			s.unwritten = min(s.unwritten+s.deleted(), s.most)
 		}
 		if sums[s.group()] += s.unwritten; sums[s.group()] > sums[worst] {
 			worst = s.group()
@@ -211,8 +213,13 @@ func (m *Manager) stopSuspects(guilty []suspect) {
 		if s.container == "" {
 			continue
 		}
-		m.cfg.Evict(s.container, fmt.Sprintf("Killed because the agent's disk is nearly full, and this task has preallocated %s "+
-			"beyond its team's share; give it a disk size. The data in its volumes stays", readable.Bytes(float64(s.unwritten))))
+		why := fmt.Sprintf("Killed because the agent's disk is nearly full, and this task has preallocated %s "+
+			"beyond its team's share; give it a disk size. The data in its volumes stays", readable.Bytes(float64(s.unwritten)))
+		for _, e := range m.entries {
+			if e.Group == s.container || e.Container == s.container && !e.IsGroup { // a task group ends with its tasks
+				m.cfg.Evict(e.Container, why)
+			}
+		}
 	}
 }
 

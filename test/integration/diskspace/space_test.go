@@ -212,6 +212,18 @@ func TestOneTeamCannotFillTheDisk(t *testing.T) {
 		m.await("starts no new work here", "run", append([]string{"--disk=10"}, append(run, "true")...)...)
 		m.await("written", "run", "--image="+m.Image, "-v", hog.team+":/data", "--", "sh", "-c", "seq 99999 >/data/file && echo written")
 	}
+	m.mezzo("team", "add", "group")
+	pod := filepath.Join(t.TempDir(), "pod.json")
+	if err := os.WriteFile(pod, fmt.Appendf(nil, `{"tasks": [{"name": "member", "command": {"value": %q}, "container": {"type": "MESOS",
+		"mesos": {"image": {"type": "DOCKER", "docker": {"name": %q}}}, "volumes": [{"container_path": "/shared", "mode": "RW",
+		"source": {"type": "SANDBOX_PATH", "sandbox_path": {"type": "PARENT", "path": "data"}}}]}}]}`,
+		fill("/shared/junk"), m.Image), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, _ := m.try("run", "--team=group", "--group="+pod); !strings.Contains(out, "this task has preallocated") {
+		t.Fatalf("the task group ends with: %s", out)
+	}
+	m.until("the disk has room again", func() bool { s, _ := diskspace.Of(m.disk); return s.FreeBytes > 300<<20 })
 	m.mezzo("team", "add", "brief") // its tasks end before the agent can measure them
 	m.await("has filled this agent's disk", "run", "--team=brief", "--image="+m.Image,
 		"-v", "junk:/data", "--", "fallocate", "-l", "1G", "/data/x")

@@ -95,13 +95,50 @@ const maxSearched = 200_000
 // those: they are files of its image, or libraries of the host that an upgrade has replaced.
 func Deleted(pids []int, sandboxDir string) map[uint64]tenantfs.Use {
 	sums := make(map[uint64]tenantfs.Use)
+	eachDeleted(pids, sandboxDir, func(_ string, id fileID, bytes int64) {
+		sums[id.dev] = sums[id.dev].Plus(tenantfs.Use{Bytes: bytes, Files: 1})
+	})
+	return sums
+}
+
+// DeletedUnwritten returns how many bytes of the files that Deleted counts on some file systems are preallocated, and were never written.
+func DeletedUnwritten(pids []int, sandboxDir string, on Devices) (bytes int64) {
+	eachDeleted(pids, sandboxDir, func(path string, id fileID, _ int64) {
+		if on[id.dev] {
+			bytes += unwrittenOf(path, id)
+		}
+	})
+	return bytes
+}
+
+// unwrittenOf returns the unwritten bytes of the file id. It opens no other file, whatever the process has put at path meanwhile.
+func unwrittenOf(path string, id fileID) int64 {
+	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return 0
+	}
+	defer unix.Close(fd)
+	pinned := fmt.Sprint("/proc/self/fd/", fd)
+	if _, current, ok := regularFile(pinned); !ok || current != id {
+		return 0
+	}
+	f, err := os.OpenFile(pinned, os.O_RDONLY|unix.O_NONBLOCK, 0) // the flag keeps a task's lease from blocking the call
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	return tenantfs.UnwrittenOf(f)
+}
+
+// eachDeleted calls visit once for each file that Deleted counts, with a path that leads to it.
+func eachDeleted(pids []int, sandboxDir string, visit func(path string, id fileID, bytes int64)) {
 	start, _, _ := stat(unix.AT_FDCWD, sandboxDir) // without a time of creation, all files count
 	seen := make(map[fileID]bool)
 	count := func(path string) {
 		st, id, ok := regularFile(path)
 		if ok && st.Nlink == 0 && !seen[id] && max(st.Btime.Sec, st.Mtime.Sec) >= start.Btime.Sec {
 			seen[id] = true
-			sums[id.dev] = sums[id.dev].Plus(tenantfs.Use{Bytes: int64(st.Blocks) * 512, Files: 1})
+			visit(path, id, int64(st.Blocks)*512)
 		}
 	}
 	open, mapped := scan{maxSearched}, scan{maxSearched}
@@ -109,5 +146,4 @@ func Deleted(pids []int, sandboxDir string) map[uint64]tenantfs.Use {
 		open.descriptors(pid, func(_ int, path string) { count(path) })
 		mapped.deletedMappings(pid, count)
 	}
-	return sums
 }

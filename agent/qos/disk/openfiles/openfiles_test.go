@@ -44,6 +44,15 @@ func TestDeleted(t *testing.T) {
 	if got := Deleted([]int{os.Getpid()}, dir)[disk.dev]; got.Bytes != 3*mib || got.Files != 2 {
 		t.Errorf("got %+v, want 3 MiB in 2 files", got)
 	}
+
+	empty := must(os.Create(filepath.Join(dir, "empty")))
+	defer empty.Close()
+	if err := errors.Join(unix.Fallocate(int(empty.Fd()), 0, 0, mib/2), os.Remove(empty.Name())); err != nil {
+		t.Fatal(err)
+	}
+	if got := DeletedUnwritten([]int{os.Getpid()}, dir, Devices{disk.dev: true}); got != mib/2 {
+		t.Errorf("%d bytes count as preallocated, want only the 512 KiB that hold no data", got)
+	}
 }
 
 // TestExtend checks that only a growing file that the process may write gets blocks, within the budget, and that appending to it
