@@ -67,5 +67,7 @@
 //
 // Each leap outlasts the leader's lease, and so ends its term. What grows only within a term is left to the search for leaks.
 // The replicated log stays below the 64 MiB from which it is cleaned, so its index still grows a little; replog/state tests that limit.
+// The agents' heaps still rise by about 10 KiB in each leap. Most of that is the end of the log (at most 256 KiB), and days of usage
+// that no leader has collected in its short term (at most a year).
 // The site's certificate comes from the cluster itself, because Pebble has the machine's clock.
 package soak
