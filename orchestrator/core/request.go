@@ -88,6 +88,12 @@ func (c *Core) Adopt(now time.Time, all []adoption.Found) (pending int) {
 	return adoption.Adopt(c.store, c.queue, all)
 }
 
+// NoteEnded takes the tasks that have ended, during the pause after a restore.
+func (c *Core) NoteEnded(now time.Time, ended []adoption.Found) {
+	c.store.SetNow(now)
+	adoption.NoteEnded(c.store, ended)
+}
+
 // Review compares a restored backup with the tasks and the volumes. If final is set, it also prepares the end of the pause.
 func (c *Core) Review(now time.Time, inventory adoption.Inventory, final bool) []backup.Finding {
 	c.store.SetNow(now)

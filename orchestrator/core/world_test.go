@@ -25,6 +25,7 @@ import (
 	"mezzo/internal/clock"
 	"mezzo/internal/sorted"
 	"mezzo/internal/timers"
+	"mezzo/orchestrator/core/adoption"
 	"mezzo/orchestrator/core/constraint"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/event"
@@ -56,6 +57,7 @@ type world struct {
 	records  map[string][]byte
 	terms    uint64
 	backup   map[string][]byte // the records at the last backup
+	ended    []adoption.Found  // see the verb "restore_ended"
 	restored time.Time         // see Config.Restored
 	resumed  time.Time         // see Config.LastRestore
 	log      []string

@@ -17,6 +17,16 @@ import (
 
 // FoundTasks returns the live tasks of services, by team and framework ID.
 func FoundTasks(state *master.Response_GetState) map[string]map[string][]adoption.Found {
+	return describeTasks(state, state.GetGetTasks().GetTasks(), true /* wantsLive */)
+}
+
+// EndedTasks is like FoundTasks, for the tasks that have ended. A new leader has those whose end no earlier one has acknowledged.
+func EndedTasks(state *master.Response_GetState) map[string]map[string][]adoption.Found {
+	tasks := state.GetGetTasks()
+	return describeTasks(state, slices.Concat(tasks.GetTasks(), tasks.GetCompletedTasks()), false /* wantsLive */)
+}
+
+func describeTasks(state *master.Response_GetState, tasks []*v1.Task, wantsLive bool) map[string]map[string][]adoption.Found {
 	owners, hosts := map[string]string{}, map[string]string{}
 	for _, f := range state.GetGetFrameworks().GetFrameworks() {
 		info := f.GetFrameworkInfo()
@@ -29,10 +39,10 @@ func FoundTasks(state *master.Response_GetState) map[string]map[string][]adoptio
 	}
 	live := []v1.TaskState{v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING}
 	all := map[string]map[string][]adoption.Found{}
-	for _, task := range state.GetGetTasks().GetTasks() {
+	for _, task := range tasks {
 		framework, agentID := task.GetFrameworkId().GetValue(), task.GetAgentId().GetValue()
 		owner, isService := owners[framework]
-		if !isService || !slices.Contains(live, task.GetState()) {
+		if !isService || slices.Contains(live, task.GetState()) != wantsLive {
 			continue
 		}
 		d, ok := taskinfo.Describe(task)

@@ -51,9 +51,17 @@ func (set *Set) adoptTasks(ctx context.Context) (agents *master.Response_GetAgen
 	if err != nil {
 		return nil, nil, err
 	}
-	found := messages.FoundTasks(resp.GetGetState())
-	failures, err := set.visit(ctx, sorted.Keys(found), func(one *tenant) {
-		obstacles = append(obstacles, one.adoptInto(found[one.team])...)
+	found, ended := messages.FoundTasks(resp.GetGetState()), messages.EndedTasks(resp.GetGetState())
+	teams := slices.Concat(sorted.Keys(found), sorted.Keys(ended))
+	slices.Sort(teams)
+	failures, err := set.visit(ctx, slices.Compact(teams), func(one *tenant) {
+		if live := found[one.team]; len(live) > 0 {
+			obstacles = append(obstacles, one.adoptInto(live)...)
+		}
+		for _, tasks := range ended[one.team] {
+			one.core.NoteEnded(time.Now(), tasks)
+		}
+		one.dirty = true
 	})
 	return resp.GetGetState().GetGetAgents(), append(obstacles, failures...), err
 }
@@ -103,7 +111,6 @@ func (t *tenant) adoptInto(frameworks map[string][]adoption.Found) (obstacles []
 	if n := t.core.Adopt(time.Now(), frameworks[t.header.Framework]); n > 0 {
 		obstacles = append(obstacles, fmt.Sprintf("%d tasks of team %s are not adopted yet", n, t.team))
 	}
-	t.dirty = true
 	return obstacles
 }
 

@@ -35,7 +35,7 @@ import (
 	"mezzo/orchestrator/core/workload"
 )
 
-// Found describes a live task of the tenant's framework, as the master lists it.
+// Found describes a task of the tenant's framework, as the master lists it.
 type Found struct {
 	Task, Agent, Host string      // IDs, and the agent's host name
 	Project           string      // empty for a one-off job
@@ -84,6 +84,22 @@ func Adopt(store *state.Store, queue *batch.Queue, all []Found) (pending int) {
 		}
 	}
 	return pending
+}
+
+// NoteEnded freezes the services that have run a version which is newer than their records, during the pause. The tasks have ended
+// while no master ran. A lease or a reboot causes that, and the older version must not open their data.
+func NoteEnded(store *state.Store, ended []Found) {
+	for _, f := range ended {
+		s := store.Service(f.Project, f.Spec.Name)
+		if !store.Paused() || !s.Exists() || f.Spec.Job != nil {
+			continue
+		}
+		isNewer := f.Version > s.LastVersion && f.Hash != s.Current.Hash
+		submitted := s.Rollout.Started.After(store.Config.Restored) // A user has said what it should be.
+		if isNewer && !submitted && s.FreezeReason == "" {
+			s.Freeze(rollout.RanNewerVersion)
+		}
+	}
 }
 
 func adopt(store *state.Store, queue *batch.Queue, f Found) {

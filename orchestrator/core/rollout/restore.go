@@ -11,6 +11,8 @@ import (
 const (
 	untilUp      = "; its tasks keep running, but none is replaced until `mezzo up`"
 	OtherVersion = "it runs another version than the backup has" + untilUp
+
+	RanNewerVersion = "it has run a newer version than the backup has; it starts no task until `mezzo up`"
 )
 
 // NeedsSubmission reports whether a user must submit the service again before any other command can change it.
