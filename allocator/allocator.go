@@ -75,6 +75,8 @@ type Allocator struct {
 	// all agents that are not on hold. The ledger defines which index stands for which resource
 	// name.
 	freeUnreserved resources.Amounts
+	// freeForRestarts is like freeUnreserved, but also counts the agents of SetRestartsOnly.
+	freeForRestarts resources.Amounts
 	// splittableAgents counts the agents whose free, unreserved resources suffice for at least one
 	// part of the size Config.MinOfferShare.
 	splittableAgents int

@@ -202,7 +202,7 @@ func (a *Allocator) reason(ag *agent, c *client) (Why, string) {
 		return WhyEarmarked, "what becomes free is kept for a framework that waits for a larger offer"
 	}
 	// Only two causes remain: quota cuts the offer below the minimum, or the client refused it.
-	if allowance := a.allowanceOf(c.role, false /* guaranteedOnly */); allowance != nil { // a quota restricts the role
+	if allowance := a.allowanceOn(ag, c.role, false /* guaranteedOnly */); allowance != nil { // a quota restricts the role
 		part := a.limitTo(v.resources, 1 /* parts */, allowance)
 		if !minima.MetBy(part.NonShared().Quantities()) || a.cfg.isScrap(ag, part) && !a.takesScraps(ag, c) {
 			return a.quotaReason(c, v.amount)

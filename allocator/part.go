@@ -50,7 +50,7 @@ func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool
 	}
 	for ; ; parts /= 2 {
 		// limitTo uses up the allowance, so each attempt needs a fresh one.
-		part, allowance := usable, a.allowanceOf(c.role, guaranteedOnly)
+		part, allowance := usable, a.allowanceOn(ag, c.role, guaranteedOnly)
 		trimmed := parts > 1 || allowance != nil || withheld
 		if trimmed {
 			a.work += partWork + part.Len()*clientWork + len(c.minima) + min(c.refusalCount, 1)*len(ag.refusals)

@@ -84,7 +84,12 @@ func (a *Allocator) countFree(ag *agent, sign resources.Scalar) {
 	}
 	ag.unreserved, ag.maxParts = ag.unreserved[:0], 0
 	for item := range ag.free.All() {
-		if dim := a.ledger.Names.Of(item.Name()); underQuota(&item) && item.ReservedTo() == "" && ag.takesNewWork() {
+		dim := a.ledger.Names.Of(item.Name())
+		if !underQuota(&item) || item.ReservedTo() != "" || len(ag.holds) > 0 {
+			continue
+		}
+		a.freeForRestarts.Add(dim, sign*item.Scalar())
+		if !ag.restartsOnly {
 			ag.unreserved.Add(dim, item.Scalar())
 			a.freeUnreserved.Add(dim, sign*item.Scalar())
 		}
@@ -121,10 +126,23 @@ func countReserved(ledger *quota.Ledger, before, after resources.Resources) {
 // it. If guaranteedOnly is set, each guaranteed resource is capped at what is missing from the
 // guarantee. The next call overwrites the result.
 func (a *Allocator) allowanceOf(r *role, guaranteedOnly bool) *quota.Allowance {
+	return a.allowanceFrom(a.freeUnreserved, r, guaranteedOnly)
+}
+
+// allowanceOn is allowanceOf for the resources of one agent. One that takes only restarts must leave enough for the guarantees once
+// all such agents have recovered. By the healthy agents alone, any idle guarantee would stop all its offers when no agent is healthy.
+func (a *Allocator) allowanceOn(ag *agent, r *role, guaranteedOnly bool) *quota.Allowance {
+	if ag.restartsOnly {
+		return a.allowanceFrom(a.freeForRestarts, r, guaranteedOnly)
+	}
+	return a.allowanceOf(r, guaranteedOnly)
+}
+
+func (a *Allocator) allowanceFrom(free resources.Amounts, r *role, guaranteedOnly bool) *quota.Allowance {
 	if !a.ledger.Restricts(r.account) {
 		return nil
 	}
-	a.allowance.Measure(a.ledger, r.account, a.freeUnreserved, guaranteedOnly)
+	a.allowance.Measure(a.ledger, r.account, free, guaranteedOnly)
 	return &a.allowance
 }
 

@@ -85,7 +85,7 @@ func (a *Allocator) leftoverFor(ag *agent, c *client) resources.Resources {
 	if a.earmarks.withholds(ag, c) {
 		part = part.Filter(exemptFromEarmarks)
 	}
-	part = a.limitTo(part, 1 /* parts */, a.allowanceOf(c.role, false /* guaranteedOnly */))
+	part = a.limitTo(part, 1 /* parts */, a.allowanceOn(ag, c.role, false /* guaranteedOnly */))
 	if !HasPorts(part) {
 		return part
 	}

@@ -22,7 +22,7 @@ func (a *Allocator) Hold(id ids.AgentID, f ids.FrameworkID, role string, amount 
 	}
 	taken := a.underLimits(fw.clients[role], reclaim.Least(amount, reclaim.Amount(ag.free)))
 	if unproven {
-		taken = a.limitTo(taken.Resources(), 1 /* parts */, a.allowanceOf(fw.clients[role].role, false /* guaranteedOnly */)).Quantities()
+		taken = a.limitTo(taken.Resources(), 1 /* parts */, a.allowanceOn(ag, fw.clients[role].role, false /* guaranteedOnly */)).Quantities()
 	}
 	if len(taken) > 0 {
 		a.give(ag, fw.clients[role], taken.Resources())
