@@ -175,15 +175,15 @@ func (c *conditions) refusal() error {
 // judge implements runner.Config.Judge.
 func (c *conditions) judge() runner.Judge {
 	known := c.tracker.Has(condition.CheckFailing)
-	excuse := func(ctx context.Context) error {
+	excuse := func(ctx context.Context, failure error) error {
 		found, _ := inbox.Ask(ctx, c.Inbox, func() error { // nil if ctx has ended
 			c.observe(c.latest) // so the master stops its offers before a framework learns of the failed launch
-			return c.tracker.Excuse(known)
+			return c.tracker.Excuse(known && failure == nil)
 		})
 		return found
 	}
 	return func(ctx context.Context, failure error) error {
-		if err := excuse(ctx); err != nil {
+		if err := excuse(ctx, failure); err != nil {
 			return err
 		}
 		if errors.Is(failure, errs.Exhausted) || diskspace.IsFull(failure) {
@@ -193,7 +193,7 @@ func (c *conditions) judge() runner.Judge {
 		if c.trial.Err() == nil {
 			c.program.Fresh(ctx)
 		}
-		return excuse(ctx)
+		return excuse(ctx, failure)
 	}
 }
 

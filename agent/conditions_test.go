@@ -12,8 +12,10 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/agent/health"
 	"mezzo/api/mesos/ids"
+	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/executor"
+	"mezzo/api/mezzo/reasons"
 	"mezzo/api/wire/condition"
 	"mezzo/internal/testenv"
 )
@@ -106,4 +108,19 @@ func TestSickAgent(t *testing.T) {
 	if got := condition.Types(m.accept().welcome("a1").GetConditions()); got != health.ContainerdDown {
 		t.Errorf("the Hello has the conditions %q", got)
 	}
+}
+
+// TestRestartWhileCheckFails checks that an agent whose health check program fails still launches, and excuses a launch that fails, as
+// for a missing mount.
+func TestRestartWhileCheckFails(t *testing.T) {
+	m := startMaster(t)
+	startAgent(t, m.addr, func(c *Config) { c.HealthCheckProgram = "/bin/false" })
+	s := m.accept()
+	s.welcome("a1")
+	s.run("works", "sleep")
+	s.expect(v1.TaskState_TASK_STARTING)
+	s.expect(v1.TaskState_TASK_RUNNING)
+	s.run("fails", "fail")
+	s.expect(v1.TaskState_TASK_STARTING)
+	wantEqual(t, "the reason", labels.ReasonOf(s.expect(v1.TaskState_TASK_FAILED)), reasons.AgentFault)
 }

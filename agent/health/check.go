@@ -41,7 +41,7 @@ func (c *Check) Err() error {
 // Assume sets the result until the next test has one.
 func (c *Check) Assume(err error) { c.locked(func() { c.err = err }) }
 
-// Fresh returns when a test that began after the call has its result, or when ctx ends. It returns at once if the check is failing.
+// Fresh returns when a test that began after the call has its result, when the check is failing, or when ctx ends.
 func (c *Check) Fresh(ctx context.Context) {
 	if c == nil || c.Err() != nil {
 		return
@@ -52,7 +52,7 @@ func (c *Check) Fresh(ctx context.Context) {
 	}
 }
 
-// Request asks for a test. The channel is closed when a test that began after the call has its result.
+// Request asks for a test. The channel is closed when a test that began after the call has its result, or any test fails.
 func (c *Check) Request() (done <-chan struct{}) {
 	c.locked(func() {
 		if c.next == nil {
@@ -93,6 +93,12 @@ func (c *Check) Watch(ctx context.Context) {
 		if waiting != nil {
 			close(waiting)
 		}
+		c.locked(func() {
+			if err != nil && c.next != nil { // Those who came during the test need not wait for a second failure.
+				close(c.next)
+				c.next = nil
+			}
+		})
 		_ = pause.For(ctx, c.Rest) // awaitTurn notices the end of ctx
 	}
 }

@@ -69,6 +69,25 @@ func TestFreshResult(t *testing.T) {
 	})
 }
 
+// TestFreshFailure checks that a caller of Fresh does not wait for a second test if the one under way hangs.
+func TestFreshFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		c := &Check{Timeout: time.Minute, Retry: time.Hour, Test: func(ctx context.Context) error {
+			<-ctx.Done()
+			return nil
+		}}
+		go c.Watch(ctx)
+		c.Request()
+		synctest.Wait()
+		start := time.Now()
+		if c.Fresh(ctx); c.Err() == nil || time.Since(start) > c.Timeout {
+			t.Errorf("got %v after %v", c.Err(), time.Since(start))
+		}
+	})
+}
+
 func TestRunProgram(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "check")
 	if err := RunProgram(t.Context(), path); err == nil {

@@ -77,10 +77,10 @@ func (t *Tracker) Refusal() error {
 	return t.first(func(s state) bool { return s.goodSince.IsZero() && s.condition.GetType() != condition.CheckFailing })
 }
 
-// Excuse returns why a launch that has just failed is the agent's fault, or nil. known is true if the health check program was
-// failing already when the launch began. The framework has then chosen the agent all the same, so that is no excuse.
-func (t *Tracker) Excuse(known bool) error {
-	return t.first(func(s state) bool { return !known || s.condition.GetType() != condition.CheckFailing })
+// Excuse returns why a launch that has failed or stalls is the agent's fault, or nil. With ignoreCheck, the health check program is no
+// excuse. That is for a restart that began while the program was failing: it may take long, and still succeed.
+func (t *Tracker) Excuse(ignoreCheck bool) error {
+	return t.first(func(s state) bool { return !ignoreCheck || s.condition.GetType() != condition.CheckFailing })
 }
 
 // Has reports whether the agent has a type of condition.
