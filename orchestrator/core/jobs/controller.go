@@ -121,7 +121,7 @@ func (c *controller) TaskEnded(t *state.Task, end restart.End) {
 		endRunAt(j, run, r.Exited, api.GaveUp, tooOften)
 		return
 	}
-	if sl.Preempted > preempted {
+	if sl.Preempted > preempted || end.Cause == restart.AgentFailed {
 		r.Preempted = j.Store.Now
 	}
 	terms := restart.Terms{RetryLeft: r.Failed < own.Job.Retries, Repeatable: own.Job.Retries > 0, Evictable: free}

@@ -105,6 +105,13 @@ func (c *controller) reconcileRun(r *state.Run) {
 	})
 	timeout := v.Spec.Job.Timeout
 	began := state.Latest(state.Latest(r.Started, r.Preempted), j.Store.LimitsFrom)
+	if timeout > 0 && waitsForRepair(j) { // The timeout starts again whenever a tenth of it has passed, which limits the writes.
+		step := max(timeout.D()/10, state.UnplacedTime)
+		if j.DueOrRequeue(began.Add(step)) {
+			began, r.Edit().Preempted = j.Store.Now, j.Store.Now
+			j.RequeueAt(began.Add(step))
+		}
+	}
 	overdue := timeout > 0 && j.DueOrRequeue(began.Add(timeout.D())) && !uninformed(j)
 	// Only its agent knows whether a borrower was starved. The agent applies the timeout too, and reports a preemption in that case.
 	borrows := false
@@ -138,6 +145,12 @@ func (c *controller) reconcileRun(r *state.Run) {
 	case overdue && !borrows:
 		endRun(j, r, api.GaveUp, fmt.Sprintf("it took longer than %s", timeout))
 	}
+}
+
+// waitsForRepair reports whether a job has no task, and has been waiting for a sick agent.
+func waitsForRepair(j *state.Service) bool {
+	hasTask := func(sl *state.Slot) bool { return len(sl.Tasks) > 0 }
+	return j.AwaitsSickAgent && !slices.ContainsFunc(j.Slots, hasTask) && slices.ContainsFunc(j.Slots, (*state.Slot).Unplaced)
 }
 
 // agentHasLeft reports whether the slot of a global job belongs to an agent that has left the cluster.

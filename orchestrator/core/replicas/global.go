@@ -77,7 +77,7 @@ func (c *global) FitSlots() {
 // takesReplica reports whether an agent may get a slot of a global service. One whose health check fails may have lost its slot in a
 // reboot, so it gets a slot of each service that was deployed before.
 func takesReplica(s *state.Service, n *state.Node) bool {
-	wasDeployed := !s.Rollout.InProgress() && s.Rollout.Ended.Before(n.SickSince)
+	wasDeployed := s.Stable() != nil && s.Stable().Created.Before(n.SickSince)
 	return n.State == state.Active || n.State == state.RestartsOnly && wasDeployed
 }
 

@@ -114,7 +114,7 @@ func (p *pass) classify(sl *state.Slot) (current, old *state.Task) {
 		switch {
 		case current == nil && !outdated:
 			current, extra = t, nil
-		case outdated && !t.Serving() && (!t.IsFallback() || order.StopsFirst(t, p.Current)):
+		case outdated && p.stopsAtOnce(t):
 		case old == nil || t.Serving():
 			old, extra = t, old
 		}
@@ -123,6 +123,19 @@ func (p *pass) classify(sl *state.Slot) (current, old *state.Task) {
 		}
 	}
 	return current, old
+}
+
+// stopsAtOnce reports whether an outdated task need not wait for its turn, because it does not serve. It may still recover, so it
+// stays while no agent could launch its successor.
+func (p *pass) stopsAtOnce(t *state.Task) bool {
+	if t.Serving() || t.IsFallback() && !order.StopsFirst(t, p.Current) {
+		return false
+	}
+	if !t.Runs() || !t.Node.CannotLaunch() {
+		return true
+	}
+	_, stalled := p.placer.Stall(t.Slot, p.wantFor(state.WantSurge, p.Current, t, false /* move */))
+	return !stalled
 }
 
 // lingers reports whether a task has been replaced in its slot, and runs on only to serve a host name that moves to another service.
@@ -164,7 +177,7 @@ func (p *pass) reconcileSlot(sl *state.Slot) state.Want {
 	case old == nil:
 		return p.fill(sl, v)
 	case old.Node.Verdict >= state.Missing:
-	case sl.Turn == p.Rollout.ID || sl.Busy || old.IsFallback(): // A replica that is not ready waits for no turn.
+	case sl.Turn == p.Rollout.ID || sl.Busy || old.IsFallback() || !old.Serving(): // A replica that is not ready waits for no turn.
 		return p.replace(sl, old, v)
 	default:
 		p.queue = append(p.queue, sl)

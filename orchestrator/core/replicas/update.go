@@ -115,6 +115,7 @@ func (p *pass) giveTurns() {
 	if len(p.queue) == 0 || rollout.MustStop(p.Service) {
 		return
 	}
+	p.putSickAgentsLast()
 	if r.Policy.Delay > 0 && (p.Counts.InFlight > 0 || !p.DueOrRequeue(r.NextTurn)) {
 		return
 	}
@@ -125,5 +126,24 @@ func (p *pass) giveTurns() {
 		record := sl.Edit()
 		record.Turn, record.Busy = r.ID, true
 		p.MarkDirty()
+	}
+}
+
+// putSickAgentsLast keeps a replica that waits for its sick agent from holding up the update of the others. It gives its turn back.
+func (p *pass) putSickAgentsLast() {
+	onSickAgent := func(sl *state.Slot) bool {
+		return slices.ContainsFunc(sl.Tasks, func(t *state.Task) bool { return len(t.Node.Faults) > 0 })
+	}
+	healthy := slices.DeleteFunc(slices.Clone(p.queue), onSickAgent)
+	if len(healthy) == 0 {
+		return
+	}
+	p.queue = healthy
+	for _, sl := range p.Slots {
+		if sl.Busy && sl.Want.Stalled && onSickAgent(sl) {
+			r := sl.Edit()
+			r.Turn, r.Busy = 0, false
+			p.MarkDirty()
+		}
 	}
 }
