@@ -88,7 +88,8 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Restart the agent, which sets these values, and read its log. A missing feature needs a newer kernel or the option named."},
 	"cgroups.io_weights": {
 		"One task with heavy disk I/O can slow down all others, and a master on the same disk.",
-		"Set --io_control=auto, and restart the agent. Its log says why it leaves a disk alone; then select the scheduler bfq yourself."},
+		"Set --io_control=auto, and restart the agent. Its log says why it leaves a disk alone; then select the scheduler bfq yourself. " +
+			"A loop device has no weights: move the work_dir to a disk or a partition, or pass --ignore cgroups.io_weights."},
 	"cgroups.io_multipath": {
 		"One task with heavy disk I/O can slow down all others, and a master on the same disk.",
 		"If `nvme list-subsys` shows one path for each disk, boot with nvme_core.multipath=N. Otherwise limit busy tasks with blkio_config."},

@@ -12,6 +12,7 @@ import (
 
 	"mezzo/api/wire/usage"
 	"mezzo/internal/testenv"
+	"mezzo/test/e2e/cluster"
 )
 
 // TestKillWhileFrozen checks that the container of a task that is killed while it is frozen is removed.
@@ -28,6 +29,26 @@ func TestKillWhileFrozen(t *testing.T) {
 func (s *suite) mountQuotas(t *testing.T, dir string) {
 	s.sh(t, "modprobe -a loop quota_v2 && mkdir -p "+dir+" && cd /var/lib && "+
 		"mkfs.ext4 -qF -b4096 -O project,quota quotas.img 400M && mount -o loop,prjquota quotas.img "+dir+" && rm quotas.img")
+}
+
+// TestGuideSetsUpQuotas runs the first guide's commands for a disk with quotas, and mounts that disk again by its line of fstab. The file
+// must have no holes, or writes would fail when the disk below it is full.
+func TestGuideSetsUpQuotas(t *testing.T) {
+	testenv.NotShort(t, "needs a VM")
+	node := cluster.Require(t).Nodes[0]
+	commands := strings.NewReplacer("sudo ", "", "50G", "64M", "/var/lib/mezzo", "/var/lib/guide", "/etc/fstab", "/run/guide.fstab").
+		Replace(testenv.Example(t, "../../docs/guides/first-week/1-cluster.md", "quotas"))
+	const before = `trap 'umount /var/lib/guide; rm -r /var/lib/guide* /run/guide.fstab' EXIT
+		modprobe loop # other machines load it on demand
+	`
+	const after = `
+		umount /var/lib/guide
+		mount -T /run/guide.fstab /var/lib/guide
+		findmnt -no OPTIONS /var/lib/guide | grep prjquota
+		test "$(du -m /var/lib/guide.img | cut -f1)" -ge 64`
+	if out, err := node.Output(t.Context(), "sh", "-exc", before+commands+after); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
 }
 
 // TestProjectQuotas checks that a file system with project quotas stops a task before it has filled the disk, and that a task

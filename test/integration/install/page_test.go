@@ -25,7 +25,7 @@ func TestPageHasTheBlocks(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := readPage(t)
-	used := make(map[string]bool)
+	used := map[string]bool{"quotas": true} // test/e2e.TestGuideSetsUpQuotas runs it
 	for _, file := range files {
 		source, err := os.ReadFile(file)
 		if err != nil {

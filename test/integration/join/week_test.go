@@ -167,7 +167,7 @@ func (w *week) addMachine(name string) machine {
 func (w *week) setUp() {
 	for _, name := range []string{"h1", "h2", "h3"} {
 		m := w.addMachine(name)
-		w.block("quotas") // not run, because many kernels of test machines have no quotas; test/e2e makes such a file system
+		w.block("quotas") // not run, because many kernels of test machines have no quotas; test/e2e.TestGuideSetsUpQuotas runs it
 		w.do(m, "install")
 		w.cluster = append(w.cluster, m)
 	}
