@@ -212,6 +212,14 @@ func (j *judge) clocks(all []Daemon) {
 	}
 }
 
+// HasBrokenClock reports whether a clock differs by so much that logins can fail.
+func HasBrokenClock(all []Daemon) bool {
+	return slices.ContainsFunc(Skews(all), func(s Skew) bool {
+		least, _ := s.Offset.Least()
+		return least >= brokenSkew
+	})
+}
+
 // Skew is the Offset of one daemon's clock from that of another, the reference.
 type Skew struct {
 	Name, Reference string

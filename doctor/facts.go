@@ -13,6 +13,10 @@ import (
 type Facts struct {
 	Local   []Machine `json:"local,omitempty"`   // the machine of the command, once for each of its roles
 	Cluster *Cluster  `json:"cluster,omitempty"` // nil if no cluster was examined
+
+	// Refusal is why the cluster could not be examined, if Clocks may explain that. Clocks has the masters and the command's machine.
+	Refusal string   `json:"refusal,omitempty"`
+	Clocks  []Daemon `json:"clocks,omitempty"`
 }
 
 // Role is the daemon for which a machine is examined.

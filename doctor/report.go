@@ -42,6 +42,10 @@ func Judge(f Facts, ignore []string) Report {
 	if f.Cluster != nil {
 		j.cluster(f.Cluster)
 	}
+	if f.Refusal != "" {
+		j.add(Warning, "check.incomplete", "", "", "the cluster: %s", f.Refusal)
+	}
+	j.clocks(f.Clocks)
 	j.totals()
 	r := Report{Result: OK, Findings: []Finding{}}
 	results := map[string]Severity{}

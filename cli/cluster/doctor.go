@@ -206,11 +206,17 @@ func (r *doctorRun) examineCluster(ctx context.Context, op *cmdutil.Operator) er
 		}
 		return err
 	})
-	if _, noLeader := errors.AsType[*client.NoLeaderError](cfg.LeaderError); cfg.LeaderError != nil && !noLeader {
-		return cfg.LeaderError
-	}
 	if !op.ZooKeeper {
 		cfg.Masters = r.Logins.Masters()
+	}
+	if cfg.LeaderError != nil {
+		if clocks := survey.Clocks(ctx, cfg.Masters); doctor.HasBrokenClock(clocks) {
+			r.contents.Facts.Refusal, r.contents.Facts.Clocks = cfg.LeaderError.Error(), clocks
+			return nil
+		}
+	}
+	if _, noLeader := errors.AsType[*client.NoLeaderError](cfg.LeaderError); cfg.LeaderError != nil && !noLeader {
+		return cfg.LeaderError
 	}
 	if len(r.agents) > 0 && cfg.LeaderError == nil {
 		chosen, err := resolve.FindAgents(ctx, op, r.agents)

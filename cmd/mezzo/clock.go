@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"mezzo/internal/clock/system"
 	"mezzo/internal/supervise"
 	"mezzo/master"
+	"mezzo/master/core"
 	"mezzo/master/ensemble"
 )
 
@@ -89,7 +92,7 @@ func (f *servicesFeature) addClockWatch(ens *ensemble.Ensemble, secured bool, d 
 					all = append(all, doctor.Daemon{Role: doctor.Agent, Name: name, Addr: a.Address})
 				}
 			}
-			return all, nil
+			return withAbsent(all, s), nil
 		},
 	}
 	d.Components = append(d.Components, master.Component{Name: "clockwatch", Run: func(ctx context.Context, _ *v1.MasterInfo) error {
@@ -97,4 +100,22 @@ func (f *servicesFeature) addClockWatch(ens *ensemble.Ensemble, secured bool, d 
 		return nil
 	}})
 	return w.Alerts
+}
+
+// withAbsent adds some of the agents that are not registered. One that boots with a clock that is far ahead refuses the masters'
+// certificates, and can't register.
+func withAbsent(all []doctor.Daemon, s *core.Snapshot) []doctor.Daemon {
+	const most = 32 // most of them are off, and take seconds
+	var absent []*v1.AgentInfo
+	for _, a := range s.Unreachable {
+		absent = append(absent, a.Info)
+	}
+	absent = append(absent, s.Recovered...)
+	for _, info := range absent[max(0, len(absent)-most):] {
+		name := info.GetHostname()
+		if name != "" && !slices.ContainsFunc(all, func(d doctor.Daemon) bool { return d.Name == name }) {
+			all = append(all, doctor.Daemon{Role: doctor.Agent, Name: name, Addr: net.JoinHostPort(name, fmt.Sprint(info.GetPort()))})
+		}
+	}
+	return all
 }

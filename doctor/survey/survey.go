@@ -83,6 +83,7 @@ func Run(ctx context.Context, cfg Config) (*doctor.Cluster, []*Target) {
 	s.nameMasters()
 	var group sync.WaitGroup
 	group.Go(func() { s.probePorts(ctx) })
+	group.Go(func() { s.readMissingClocks(ctx) })
 	s.tryTunnels(ctx, s.network(ctx))
 	s.findAsides(ctx)
 	s.listVolumes(ctx)
@@ -207,19 +208,23 @@ func (s *survey) addAgents() {
 		}
 		s.targets = append(s.targets, t)
 	}
-	absent := func(id, name, state string) {
-		s.targets = append(s.targets, &Target{Daemon: doctor.Daemon{Role: doctor.Agent, Name: name, Absent: state, Expired: expired[id]}})
+	absent := func(id, name, state string, port int32) {
+		t := &Target{Daemon: doctor.Daemon{Role: doctor.Agent, Name: name, Absent: state, Expired: expired[id]}}
+		if port != 0 {
+			t.lastAddr = net.JoinHostPort(name, fmt.Sprint(port))
+		}
+		s.targets = append(s.targets, t)
 	}
 	for _, a := range s.Agents.GetExpiredAgents() {
 		if a.AgentId == nil { // the masters have forgotten it
-			absent("", a.GetHostname(), "unreachable")
+			absent("", a.GetHostname(), "unreachable", 0 /* port */)
 		}
 	}
 	for _, a := range s.Agents.GetRecoveredAgents() {
-		absent(a.GetId().GetValue(), a.GetHostname(), "not yet registered with the new leader")
+		absent(a.GetId().GetValue(), a.GetHostname(), "not yet registered with the new leader", a.GetPort())
 	}
 	for _, a := range s.Agents.GetUnreachableAgents() {
-		absent(a.GetAgentId().GetValue(), cmp.Or(a.GetHostname(), a.GetAgentId().GetValue()), "unreachable")
+		absent(a.GetAgentId().GetValue(), cmp.Or(a.GetHostname(), a.GetAgentId().GetValue()), "unreachable", a.GetPort())
 	}
 }
 

@@ -27,6 +27,8 @@ type Target struct {
 	via    string       // the address to call, if it is not Addr
 	id     string       // an agent's ID
 	silent bool         // it is a master that the leader can't reach
+
+	lastAddr string // where an agent without Addr has listened; may be empty
 }
 
 // Limits on answers, which a hostile agent may send.
