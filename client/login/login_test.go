@@ -112,7 +112,7 @@ func TestTransport(t *testing.T) {
 		"another cluster gets nothing":     {now, []string{address(other)}, ""},
 		"a master with TLS gets the token": {now, []string{address(secure)}, "Bearer t"},
 		"no fallback to plain HTTP":        {now, []string{address(secure), address(other)}, "http: server gave HTTP response to HTTPS client"},
-		"an expired token is an error":     {now.Add(2 * time.Hour), []string{address(secure)}, "has expired: run `mezzo login --context=b`"},
+		"only the master judges a token":   {now.Add(2 * time.Hour), []string{address(secure)}, "Bearer t"},
 	} {
 		client := &http.Client{Transport: &login.Transport{
 			Base: &http.Transport{}, Store: store, Now: func() time.Time { return row.at }, VerifyMaster: func(tls.ConnectionState) error { return nil },

@@ -288,8 +288,8 @@ func (t *Transport) findSession(ctx context.Context, host string, stored *Login)
 	switch {
 	case stored == nil:
 		return nil, nil
-	case stored.Token != "":
-		return nil, t.required(stored, fmt.Sprintf("your token for %s has expired", stored.Principal))
+	case stored.Token != "": // The cluster decides whether it has expired, because this machine's clock may be wrong.
+		return t.newSession(*stored)
 	case stored.Authority == "":
 		return nil, nil // a cluster without certificates may allow some calls without a login
 	}

@@ -50,6 +50,9 @@ services:
 		leads := strings.Count(master.Log(), "master leads")
 		master.Start()
 		n.Until("the master leads", func() bool { return strings.Count(master.Log(), "master leads") > leads })
+		doctor = c.SpawnMezzo("doctor", "cluster") // the master refuses its login
+		doctor.Wait()
+		n.Expect("the doctor", doctor.Output(), `the clock is at least .* behind that of`)
 		master.StepClock(-5 * year)
 		n.Until("the agents are back", func() bool { return c.Active(c.Agents...) })
 		n.Expect("the output of the job", shop.Succeeds("mezzo logs "+job), "kept")
@@ -58,5 +61,9 @@ services:
 		}
 		before := runs()
 		n.Until("the job runs again", func() bool { return runs() != before })
+
+		// Only the cluster judges a login.
+		n.Client.StepClock(24 * time.Hour)
+		shop.Succeeds("mezzo services")
 	})
 }
