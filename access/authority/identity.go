@@ -101,8 +101,11 @@ func (i *Identity) Revoked(m Machine) bool {
 // clock may be the wrong one.
 func (i *Identity) NeedsRenewal(now time.Time) bool {
 	left := i.pair.Leaf.NotAfter.Sub(now)
-	return left < machineLife/3 || now.Before(i.pair.Leaf.NotBefore) || left > machineLife+clockSkew && system.Settled()
+	return left < machineLife/3 || i.IsEarly(now) || left > machineLife+clockSkew && system.Settled()
 }
+
+// IsEarly reports whether the certificate is not valid yet. Only releases before 0.4.0 gave certificates a start date.
+func (i *Identity) IsEarly(now time.Time) bool { return now.Before(i.pair.Leaf.NotBefore) }
 
 // lateProtocol is the name in ALPN with which an agent asks a master to judge its certificate by the time before the master's clock
 // stepped. An agent needs that to renew a certificate that was signed while all clocks were far behind.
@@ -115,7 +118,7 @@ func wasCurrent(c *x509.Certificate, t time.Time) bool {
 	return t.Before(c.NotAfter) && c.NotAfter.Sub(t) <= machineLife+clockSkew
 }
 
-// LateClient is like Client, for an agent whose certificate has expired only through a step of the clocks. A master accepts it for
+// LateClient is like Client, for an agent whose certificate is invalid only through a step of the clocks. A master accepts it for
 // a day after its own clock has made such a step.
 func LateClient(identity func() *Identity) *tls.Config {
 	c := Client(identity, Master)

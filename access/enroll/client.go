@@ -137,7 +137,11 @@ func (m *Machine) renew(ctx context.Context, signer authority.Fingerprint) error
 		return nil
 	}
 	// The current certificate authenticates the request.
-	if err := m.obtainCertificate(ctx, "/renew", "", authority.Client(m.Identity, authority.Master)); err != nil {
+	config := authority.Client(m.Identity, authority.Master)
+	if m.Identity().IsEarly(time.Now()) {
+		config = authority.LateClient(m.Identity)
+	}
+	if err := m.obtainCertificate(ctx, "/renew", "", config); err != nil {
 		return err
 	}
 	m.cfg.Log.Info("this machine has a new certificate")
