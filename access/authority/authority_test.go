@@ -363,7 +363,10 @@ func TestCredentialsFromWrongClock(t *testing.T) {
 	if _, identified, _ := connect(t, server, authority.LateClient(agent(now.AddDate(-1, 0, 0)))); identified {
 		t.Error("a master whose clock has not stepped accepts an expired certificate")
 	}
-	if !master.NeedsRenewal(now) {
+	if master.NeedsRenewal(now) {
+		t.Error("a daemon that has just started, maybe with a clock that is years behind, gives up a certificate that works")
+	}
+	if !master.NeedsRenewal(now.Add(48 * time.Hour)) {
 		t.Error("a certificate that lasts for years is not renewed")
 	}
 	if _, err := a.Admit(a.Token(authority.Agent, ahead), now); !errors.Is(err, errs.Invalid) {

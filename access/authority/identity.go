@@ -97,11 +97,12 @@ func (i *Identity) Revoked(m Machine) bool {
 }
 
 // NeedsRenewal reports whether the certificate is due for renewal, which it is after two thirds of its
-// lifetime, or if it is not valid yet. A certificate that lasts too long is due once the clock has settled, because until then this
-// clock may be the wrong one.
+// lifetime, or if it is not valid yet. A certificate that lasts too long is due only once the clock is known to have run for a day.
+// If this clock is the wrong one, its correction expires the new certificate.
 func (i *Identity) NeedsRenewal(now time.Time) bool {
 	left := i.pair.Leaf.NotAfter.Sub(now)
-	return left < machineLife/3 || i.IsEarly(now) || left > machineLife+clockSkew && system.Settled()
+	_, watch := system.Now()
+	return left < machineLife/3 || i.IsEarly(now) || left > machineLife+clockSkew && watch.Proven(now)
 }
 
 // IsEarly reports whether the certificate is not valid yet. Only releases before 0.4.0 gave certificates a start date.

@@ -103,6 +103,9 @@ func (w *Watch) Steady() time.Time { return w.offset.Round(0) }
 // Settled reports whether things may be deleted for their age. Observe must have seen now.
 func (w *Watch) Settled(now time.Time) bool { return !w.stepped || now.Sub(w.since) >= SettleTime }
 
+// Proven is like Settled, but is also false while the Watch knows less than SettleTime of the past, as it does before Continue.
+func (w *Watch) Proven(now time.Time) bool { return now.Sub(w.since) >= SettleTime }
+
 // Date returns the time from which the age of something counts that dates from the time at. If at lies far in the future, the clock
 // was ahead then, and the age counts from its correction.
 func (w *Watch) Date(now, at time.Time) time.Time {
