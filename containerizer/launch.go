@@ -215,7 +215,12 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 	}
 	defer c.releaseStaged(s.ID, c.cfg.sharesDir(s.ID))
 	base.shares = c.shares.Begin(s.Principal, s.shareNames())
-	mounts, err := onShares(ctx, s, base.shares, sharemount.Short, func(context.Context) (openMounts, error) {
+	paths := c.hostPaths(s)
+	if err := c.shares.Begin(s.Principal, paths).AwaitEarlier(ctx); err != nil {
+		return Launched{}, err
+	}
+	opening := c.shares.Begin(s.Principal, append(s.shareNames(), paths...))
+	mounts, err := onShares(ctx, s, opening, sharemount.Short, func(context.Context) (openMounts, error) {
 		return c.openMounts(s, withShares, base)
 	}, openMounts.close)
 	defer base.shares.Finally(mounts.close)

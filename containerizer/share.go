@@ -73,12 +73,23 @@ func (s *Spec) shareNames() (names []string) {
 	return names
 }
 
+// hostPaths returns the paths of the host that s mounts. An operator may have mounted a file server there, so opening them can hang.
+func (c *Containerizer) hostPaths(s *Spec) (paths []string) {
+	given := c.givenFiles(s, nil)
+	for _, m := range s.Mounts {
+		if m.Source != "" && m.Bundle == "" && given.OfHost(m.described()) {
+			paths = append(paths, m.Source)
+		}
+	}
+	return paths
+}
+
 // onShares runs a step of a launch that touches the sources of its mounts; see sharemount.Do. A server can fall silent at any
 // time, so each such step needs it. The caller must free the value, also after an error.
 func onShares[T any](
 	ctx context.Context, s *Spec, l *sharemount.Launch, length sharemount.Length, step func(context.Context) (T, error), undo func(T),
 ) (value T, err error) {
-	if len(s.shareNames()) == 0 {
+	if l.IsPlain() {
 		return step(ctx)
 	}
 	err = s.await(ctx, func() (err error) {

@@ -77,3 +77,23 @@ func TestShareFallsSilent(t *testing.T) {
 		})
 	}
 }
+
+// TestHostPathFallsSilent checks the same for a path of the host, behind which an operator has mounted a file server.
+func TestHostPathFallsSilent(t *testing.T) {
+	root, _ := silentShare(t)
+	c, _ := newFake(t)
+	c.shares.Timeout = time.Second
+	for i, want := range []string{"its server does not answer", "still waits"} {
+		s := fakeSpec(t, ids.ContainerID(fmt.Sprint("c", i)))
+		s.Mounts = []Mount{{Source: root + "/silent/data", Target: "/data"}}
+		ended := make(chan error, 1)
+		go func() {
+			_, err := c.Launch(t.Context(), s)
+			ended <- err
+		}()
+		testenv.Until(t, "the launch ends", func() bool { return len(ended) > 0 })
+		if err := <-ended; err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}

@@ -50,10 +50,13 @@ const (
 	Long  Length = 4 // also the work of the runtime
 )
 
+// IsPlain reports whether the steps of l are plain calls.
+func (l *Launch) IsPlain() bool { return len(l.names) == 0 }
+
 // Do returns the result of a step, unless ctx ends or the time runs out first. It then abandons the step, and calls undo with
 // the step's value when that arrives. After an error, the launch must not go on.
 func Do[T any](ctx context.Context, l *Launch, length Length, step func(context.Context) (T, error), undo func(T)) (T, error) {
-	if len(l.names) == 0 {
+	if l.IsPlain() {
 		return step(ctx)
 	}
 	silent := fmt.Errorf("mount %s: %w", strings.Join(l.names, " or "), errNoAnswer)
@@ -114,9 +117,9 @@ func (l *Launch) addHanging(n int) {
 	}
 }
 
-// awaitEarlier fails if an abandoned attempt of this principal still hangs on one of l's shares. It first waits briefly,
+// AwaitEarlier fails if an abandoned attempt of this principal still hangs on one of l's shares. It first waits briefly,
 // because killing a task also abandons a healthy attempt, which ends soon.
-func (l *Launch) awaitEarlier(ctx context.Context) error {
+func (l *Launch) AwaitEarlier(ctx context.Context) error {
 	o := l.opener
 	for range 10 {
 		o.mu.Lock()

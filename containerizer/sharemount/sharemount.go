@@ -37,7 +37,7 @@ func (o *Opener) Open(
 	ctx context.Context, principal string, s shares.Share, sharedPaths string, check func(*os.File) error,
 ) (Tree, error) {
 	l := o.Begin(principal, []string{s.Name()})
-	if err := l.awaitEarlier(ctx); err != nil {
+	if err := l.AwaitEarlier(ctx); err != nil {
 		return Tree{}, err
 	}
 	return Do(ctx, l, Short, func(ctx context.Context) (tree Tree, err error) {
