@@ -17,7 +17,7 @@ import (
 const rotatingAuthority = `{"type":"GET_AUTHORITY","get_authority":{"step":"introducing",
  "next_step":{"nanoseconds":1799999000000000000},"authorities":[
  {"name":"mezzo a","fingerprint":"3f0c","expires":{"nanoseconds":2400000000000000000},"signs":true},
- {"name":"mezzo b","fingerprint":"a914","expires":{"nanoseconds":2500000000000000000},"signs":false}],
+ {"name":"mezzo b","fingerprint":"a914","signs":false}],
  "machines":[{"id":"u7","kind":"master","name":"h1:5050","last_seen":{"nanoseconds":1799999998000000000},"behind":false},
  {"id":"kx","kind":"agent","name":"host4","behind":true},{"id":"zz","kind":"agent","name":"host5","behind":true,"revoked":true}]}}`
 
@@ -29,7 +29,7 @@ func TestAuthority(t *testing.T) {
 	got := c.run("authority")
 	want := `AUTHORITY  EXPIRES     SIGNS  FINGERPRINT
 mezzo a    2046-01-19  yes    3F:0C
-mezzo b    2049-03-22  no     A9:14
+mezzo b    never       no     A9:14
 
 MACHINE  KIND    STATE    SEEN  ID
 h1:5050  master  VALID    2s    u7

@@ -58,8 +58,11 @@ func printAuthority(d cmdutil.Deps, a *master.Response_GetAuthority) error {
 		if x.GetSigns() {
 			signs = "yes"
 		}
-		w.Row(x.GetName(), output.TimeFromInfo(x.GetExpires()).UTC().Format(time.DateOnly), signs,
-			discovery.FormatFingerprint(x.GetFingerprint()))
+		expires := "never"
+		if x.GetExpires() != nil {
+			expires = output.TimeFromInfo(x.GetExpires()).UTC().Format(time.DateOnly)
+		}
+		w.Row(x.GetName(), expires, signs, discovery.FormatFingerprint(x.GetFingerprint()))
 	}
 	if err := w.Flush(); err != nil {
 		return err

@@ -3,7 +3,9 @@ package httpapi
 import (
 	"context"
 	"fmt"
+	"math"
 	"net/http"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -100,9 +102,13 @@ func (h *operatorAPI) getAuthority(ctx context.Context) (*master.Response, error
 		answer.NextStep = core.TimeInfo(a.NextStep())
 	}
 	for _, root := range a.Roots() {
-		answer.Authorities = append(answer.Authorities, &master.Response_GetAuthority_Authority{
-			Name: &root.Name, Fingerprint: proto.String(string(root.Fingerprint)), Expires: core.TimeInfo(root.Expires), Signs: &root.Signs,
-		})
+		shown := &master.Response_GetAuthority_Authority{
+			Name: &root.Name, Fingerprint: proto.String(string(root.Fingerprint)), Signs: &root.Signs,
+		}
+		if root.Expires.Before(time.Unix(0, math.MaxInt64)) { // A certificate without an end has the year 9999, which no TimeInfo can hold.
+			shown.Expires = core.TimeInfo(root.Expires)
+		}
+		answer.Authorities = append(answer.Authorities, shown)
 	}
 	for _, s := range machines {
 		answer.Machines = append(answer.Machines, showMachine(s))
