@@ -13,7 +13,6 @@ import (
 	"mezzo/api/mezzo/webhooks"
 	"mezzo/doctor"
 	"mezzo/doctor/clockwatch"
-	"mezzo/doctor/examine"
 	"mezzo/internal/clock"
 	"mezzo/internal/clock/system"
 	"mezzo/internal/supervise"
@@ -68,7 +67,7 @@ func addClock(ens *ensemble.Ensemble, d *master.Deps) {
 // addClockWatch adds the component that compares the machines' clocks, and returns the source of its alerts.
 func (f *servicesFeature) addClockWatch(ens *ensemble.Ensemble, secured bool, d *master.Deps) func() []webhooks.Alert {
 	w := &clockwatch.Watcher{
-		Read: func(ctx context.Context, addr string) *doctor.Offset { return examine.ReadClock(ctx, addr, secured) },
+		Read: func(ctx context.Context, addr string) *doctor.Offset { return clockwatch.Read(ctx, addr, secured) },
 		Machines: func() (all []doctor.Daemon, err error) {
 			s, err := f.master.Snapshot()
 			if err != nil {

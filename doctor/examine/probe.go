@@ -65,17 +65,6 @@ func probe(ctx context.Context, addr string, withClock bool) doctor.Path {
 	return p
 }
 
-// ReadClock returns the offset of the clock of the daemon at addr, or nil if that does not answer. It does not verify the daemon,
-// because a wrong clock can make that fail. It sends no secret, and the result must only lead to a warning.
-func ReadClock(ctx context.Context, addr string, secured bool) *doctor.Offset {
-	var config *tls.Config
-	if secured {
-		config = &tls.Config{InsecureSkipVerify: true}
-	}
-	a, _ := ask(ctx, addr, "/health", config) // after an error, it has no offset
-	return a.offset
-}
-
 // connect opens a connection that ends with ctx. Its errors are short, and name no address.
 func connect(ctx context.Context, addr string) (net.Conn, error) {
 	dialCtx, cancel := context.WithTimeout(ctx, connectTime)

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"mezzo/doctor"
-	"mezzo/doctor/examine"
+	"mezzo/doctor/clockwatch"
 )
 
 // A wrong clock makes logins and certificates fail, so this file reads clocks without either.
@@ -17,7 +17,7 @@ func Clocks(ctx context.Context, masters []string) []doctor.Daemon {
 	var group sync.WaitGroup
 	for i, addr := range masters {
 		group.Go(func() {
-			all[i] = doctor.Daemon{Role: doctor.Master, Name: addr, Addr: addr, Offset: examine.ReadClock(ctx, addr, true /* secured */)}
+			all[i] = doctor.Daemon{Role: doctor.Master, Name: addr, Addr: addr, Offset: clockwatch.Read(ctx, addr, true /* secured */)}
 		})
 	}
 	group.Wait()
@@ -32,7 +32,7 @@ func (s *survey) readMissingClocks(ctx context.Context) {
 	for _, t := range s.targets {
 		if addr := cmp.Or(t.Addr, t.lastAddr); t.Offset == nil && addr != "" && left > 0 {
 			left--
-			group.Go(func() { t.Offset = examine.ReadClock(ctx, addr, true /* secured */) })
+			group.Go(func() { t.Offset = clockwatch.Read(ctx, addr, true /* secured */) })
 		}
 	}
 	group.Wait()
