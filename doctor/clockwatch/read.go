@@ -5,11 +5,11 @@ import (
 	"context"
 	"crypto/tls"
 	"io"
-	"net"
 	"net/http"
 	"time"
 
 	"mezzo/doctor"
+	"mezzo/internal/liveness"
 )
 
 // readTime allows for two lost packets, or a busy daemon.
@@ -20,7 +20,7 @@ const readTime = 5 * time.Second
 func Read(ctx context.Context, addr string, secured bool) *doctor.Offset {
 	ctx, cancel := context.WithTimeout(ctx, readTime)
 	defer cancel()
-	raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	raw, err := liveness.Dial(ctx, "tcp", addr)
 	if err != nil {
 		return nil
 	}
