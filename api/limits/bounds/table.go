@@ -285,7 +285,7 @@ const maxReported = 200_000
 // helloRows has the fields of an agent's Hello. Tenants must not be able to reach these bounds, because the master refuses the agent.
 var helloRows = []row{
 	{text(Name), `link.v1.Hello.version link.v1.Hello.address link.v1.Disk.id features.v1.Set.release routes.v1.Tunnel.key`},
-	{text(Word), `link.v1.Hello.platform`},
+	{text(Word), `link.v1.Hello.platform link.v1.Mark.signature`},
 	{list(4096), `link.v1.Hello.capabilities link.v1.Hello.machine_networks`},
 	{texts(1000, Word), `features.v1.Set.required features.v1.Set.optional features.v1.Set.understood`},
 	{texts(2*maxReported, Name), `link.v1.Hello.proofs`},
