@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -90,15 +91,20 @@ func TestLog(t *testing.T) {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
 
-	// The log on disk contains only the entry of the term, and the one with the weights. "end" is the position after them.
+	// The log on disk contains the entry of the term, the one with the weights, and those that the leader has had time to write
+	// by itself. "end" is the position after them.
 	offline := " --dir=" + dir
-	expectOutput(t, "replog verify"+offline, "sound: 2 positions from 1 to 2 in 1 segments")
+	_, verdict, _ := runMezzo(t, "replog", "verify", "--dir="+dir)
+	var count, last int
+	if _, err := fmt.Sscanf(verdict, "sound: %d positions from 1 to %d in 1 segments", &count, &last); err != nil || count < 2 || last != count {
+		t.Errorf("mezzo replog verify prints %q", verdict)
+	}
 	expectOutput(t, "replog status"+offline, "not running")
-	expectOutput(t, "replog status -o json"+offline, `"end": 3`)
+	expectOutput(t, "replog status -o json"+offline, fmt.Sprintf(`"end": %d`, last+1))
 	expectOutput(t, "replog dump"+offline, "position 1, ballot", "state: promised")
 	expectOutput(t, "replog read"+offline, "put registry/role/web")
 	// The master stopped before it recorded that the entry is chosen (final), so `state get` ignores it.
-	expectError(t, "state get registry/role/web"+offline, "entries from position 1 on are left out")
+	expectError(t, "state get registry/role/web"+offline, "on are left out")
 	expectError(t, "replog verify --dir="+t.TempDir(), "has no log")
 	expectError(t, "replog verify", `required flag(s) "dir"`)
 

@@ -335,7 +335,8 @@ func (s *suite) kill(t *testing.T, task *usage.TaskUsage) {
 func byName(c *usage.Cluster, name string) *usage.TaskUsage {
 	var found *usage.TaskUsage
 	for _, u := range c.GetTasks() {
-		if u.GetName() == name {
+		// An agent that is too slow for its own test fails a launch, and the task is then launched again.
+		if u.GetName() == name && (found == nil || scheduler.Ended(found.GetState())) {
 			found = u
 		}
 	}
