@@ -41,7 +41,7 @@ func TestRevokedAgentLosesItsTickets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	a, err := authority.New(time.Now())
+	a, err := authority.New()
 	check(err)
 	key, request, err := authority.NewKey()
 	check(err)

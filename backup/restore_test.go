@@ -71,7 +71,7 @@ func restore(to Target, files ...[]byte) (api.Restore, error) {
 }
 
 func TestRestore(t *testing.T) {
-	before, key, to := must(authority.New(time.Now())), must(authority.NewSealKey()), newTarget(t)
+	before, key, to := must(authority.New()), must(authority.NewSealKey()), newTarget(t)
 	record := must(restore(to, sample(before, key)))
 	if len(record.Notes) != 2 || CheckWorkDir(to.WorkDir) != nil || string(must(os.ReadFile(to.Uploads+"/sha256/"+blobSum))) != "blob" {
 		t.Errorf("got the notes %q, and %v", record.Notes, CheckWorkDir(to.WorkDir))
@@ -110,7 +110,7 @@ func TestRestore(t *testing.T) {
 }
 
 func TestRefusalsChangeNothing(t *testing.T) {
-	a, to := must(authority.New(time.Now())), newTarget(t)
+	a, to := must(authority.New()), newTarget(t)
 	good := sample(a, must(authority.NewSealKey()))
 	bad := bytes.Replace(good, []byte("nightly"), []byte("rightly"), 1)
 	if _, err := restore(to, bad); !errors.Is(err, errs.Corrupt) {
@@ -144,7 +144,7 @@ func TestReleaseOfBackup(t *testing.T) {
 
 // TestInterruptedRestore stops a restore between the moves of its directories.
 func TestInterruptedRestore(t *testing.T) {
-	file, to := sample(must(authority.New(time.Now())), must(authority.NewSealKey())), newTarget(t)
+	file, to := sample(must(authority.New()), must(authority.NewSealKey())), newTarget(t)
 	must(restore(to, file))
 	err := errors.Join(os.Mkdir(filepath.Join(to.WorkDir, stagingName), 0o700), os.WriteFile(to.staged(movingName), nil, 0o600),
 		os.Rename(to.Log, to.staged(to.Log)))
@@ -166,7 +166,7 @@ func TestRestoreFollowsNoLink(t *testing.T) {
 		os.Symlink(outside, filepath.Join(to.WorkDir, stagingName))); err != nil {
 		t.Fatal(err)
 	}
-	_, err := restore(to, sample(must(authority.New(time.Now())), must(authority.NewSealKey())))
+	_, err := restore(to, sample(must(authority.New()), must(authority.NewSealKey())))
 	if _, lost := os.Stat(precious); !errors.Is(err, errs.Exists) || lost != nil {
 		t.Errorf("got %v, and outside the work_dir: %v", err, lost)
 	}

@@ -20,7 +20,7 @@ import (
 // TestLogin checks that /login issues a token for a password, but neither for another token nor for
 // an anonymous request.
 func TestLogin(t *testing.T) {
-	a, err := authority.New(time.Now())
+	a, err := authority.New()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestLogin(t *testing.T) {
 func TestAgentTokenExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()
-		a, err := authority.New(now)
+		a, err := authority.New()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -91,7 +91,7 @@ type root struct {
 }
 
 // New creates an authority with a freshly generated root certificate.
-func New(_ time.Time) (*Authority, error) {
+func New() (*Authority, error) {
 	r, err := newRoot()
 	if err != nil {
 		return nil, err

@@ -15,7 +15,7 @@ import (
 
 func newAuthority(t *testing.T) *authority.Authority {
 	t.Helper()
-	a, err := authority.New(time.Now())
+	a, err := authority.New()
 	if err != nil {
 		t.Fatal(err)
 	}

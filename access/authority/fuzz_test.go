@@ -6,7 +6,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"mezzo/access/authority"
 	"mezzo/api/errs"
@@ -15,7 +14,7 @@ import (
 // FuzzParseToken checks that every token that parses survives a round trip through String, and that
 // errors do not echo the input, which may be a secret.
 func FuzzParseToken(f *testing.F) {
-	a, err := authority.New(time.Now())
+	a, err := authority.New()
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -65,7 +64,7 @@ func FuzzMachineOf(f *testing.F) {
 
 // FuzzOpen checks that Open never panics and that all its errors are errs.Corrupt.
 func FuzzOpen(f *testing.F) {
-	a, err := authority.New(time.Now())
+	a, err := authority.New()
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -47,7 +47,7 @@ func serve(t *testing.T, cfg channel.Config) string {
 // TestTLSAndPlaintext checks that one port serves both TLS and plaintext, identifies machines by their
 // certificates, and accepts plaintext only from this machine or an allowed network.
 func TestTLSAndPlaintext(t *testing.T) {
-	ca, err := authority.New(time.Now())
+	ca, err := authority.New()
 	if err != nil {
 		t.Fatal(err)
 	}

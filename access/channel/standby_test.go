@@ -29,7 +29,7 @@ type pair struct {
 
 // newPair returns a pair whose certificates were signed at the given times.
 func newPair(masterSigned, agentSigned time.Time) *pair {
-	p := &pair{ca: must(authority.New(time.Now().Add(-time.Hour)))}
+	p := &pair{ca: must(authority.New())}
 	p.master.Store(p.sign(authority.Master, masterSigned))
 	p.agent.Store(p.sign(authority.Agent, agentSigned))
 	p.cfg = channel.Secure(p.master.Load, nil, nil)

@@ -107,7 +107,7 @@ func (m *Machine) Rejoin(ctx context.Context) error { return m.join(ctx) }
 
 // Bootstrap starts a new cluster: it creates the cluster's authority, and the identity of this first master.
 func Bootstrap(cfg Config, now time.Time) (*Machine, error) {
-	a, err := authority.New(now)
+	a, err := authority.New()
 	if err != nil {
 		return nil, err
 	}

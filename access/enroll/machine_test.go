@@ -183,7 +183,7 @@ func TestJoinErrors(t *testing.T) {
 // TestReservedNames checks that an agent gets a certificate for a master's name, however it is
 // spelled, only if it runs on that master's machine.
 func TestReservedNames(t *testing.T) {
-	a, err := authority.New(time.Now())
+	a, err := authority.New()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ var epoch = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
 // stopped reporting.
 func rotatingAuthority(t *testing.T, notice time.Duration, skip bool) *authority.Authority {
 	t.Helper()
-	a, err := authority.New(epoch)
+	a, err := authority.New()
 	if err == nil {
 		a, err = a.Rotate(epoch, notice, skip)
 	}
@@ -103,7 +103,7 @@ func TestRotationIgnoresRevoked(t *testing.T) {
 // recently, and revoked machines, and that a master keeps its ID while it is down. It then checks
 // which names findMachine resolves in that list.
 func TestStates(t *testing.T) {
-	a, err := authority.New(epoch)
+	a, err := authority.New()
 	if err != nil {
 		t.Fatal(err)
 	}

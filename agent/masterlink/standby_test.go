@@ -77,7 +77,7 @@ func newIdentity(ca *authority.Authority, kind authority.Kind) func() *authority
 
 // TestPool follows one agent through restarts of a master, a failover and that master's removal.
 func TestPool(t *testing.T) {
-	ca := must(authority.New(time.Now()))
+	ca := must(authority.New())
 	asMaster, asAgent := newIdentity(ca, authority.Master), newIdentity(ca, authority.Agent)
 	pool := masterlink.NewStandbyPool(asAgent, func() float64 { return 0.5 })
 	defer pool.Close()

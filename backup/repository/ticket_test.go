@@ -17,7 +17,7 @@ type machines struct{ authority *authority.Authority }
 func (m machines) Authority() *authority.Authority { return m.authority }
 
 func TestTicketNamesItsHolder(t *testing.T) {
-	site, a := newBackupSite(t), must(must(authority.New(time.Now())).Revoke("revoked", time.Now()))
+	site, a := newBackupSite(t), must(must(authority.New()).Revoke("revoked", time.Now()))
 	s := New(Deps{Log: site.deps.Log, Ensemble: site.deps.Ensemble, Variable: "other", Machines: machines{a}})
 	db := volumes.Repository{Volume: "db"}
 	on := func(machine string) volumes.Endpoint {

@@ -94,7 +94,7 @@ func TestScriptRenewsLogin(t *testing.T) {
 // TestLoginAgainRefusesImpostors checks that `mezzo login` does not send the secret if another server has taken the address of
 // a context's master, with another authority or without TLS.
 func TestLoginAgainRefusesImpostors(t *testing.T) {
-	known, err := authority.New(time.Now())
+	known, err := authority.New()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -90,7 +90,7 @@ func send(t *testing.T, s login.Store, target login.Target, to string) (string, 
 
 // TestWhoGetsTheToken checks that a token goes to its cluster's masters at any address, and to no other server.
 func TestWhoGetsTheToken(t *testing.T) {
-	prod, staging, foreign := must(authority.New(time.Now())), must(authority.New(time.Now())), must(authority.New(time.Now()))
+	prod, staging, foreign := must(authority.New()), must(authority.New()), must(authority.New())
 	site := sitetest.New(t)
 	siteServer := func() string {
 		files := site.Issue("", "server")
@@ -149,7 +149,7 @@ func TestHTTPSIsNeverPlain(t *testing.T) {
 
 // TestRefresh checks that a command stores the leader's list of masters and its authority, and ignores a follower's.
 func TestRefresh(t *testing.T) {
-	old := must(authority.New(time.Now()))
+	old := must(authority.New())
 	rotating := must(old.Rotate(time.Now(), 0, false))
 	rotated := rotating.Advance(time.Now()).Advance(time.Now())
 	follower := startMachine(t, old, authority.Master, &discovery.Cluster{Masters: []string{"stale:1"}})
@@ -193,7 +193,7 @@ func TestRecognizeAfterRotations(t *testing.T) {
 		a = must(a.Rotate(time.Now(), 0, false)).Advance(time.Now()).Advance(time.Now())
 		return must(authority.Open(must(a.Seal(key)), key)) // as after a restart of the masters
 	}
-	first := must(authority.New(time.Now()))
+	first := must(authority.New())
 	third := rotate(rotate(first))
 	all := must(storeWith(t, login.Login{Name: "prod", Masters: []string{"gone:1"}, Authority: string(first.Root())}).Load())
 
@@ -204,7 +204,7 @@ func TestRecognizeAfterRotations(t *testing.T) {
 	// The impostor has rotated too, and also serves the real cluster's endorsements and roots.
 	var stolen discovery.Cluster
 	third.Describe(&stolen)
-	impostor := rotate(must(authority.New(time.Now())))
+	impostor := rotate(must(authority.New()))
 	if l, _, _ := all.Recognize(t.Context(), startMachine(t, impostor, authority.Master, &stolen), authority.CheckMaster); l != nil {
 		t.Errorf("an impostor was recognized as %s", l.Name)
 	}

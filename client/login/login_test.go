@@ -155,7 +155,7 @@ func TestLocal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ca := must(authority.New(time.Now()))
+	ca := must(authority.New())
 	agent, root := startMachine(t, ca, authority.Agent, nil, "127.0.0.1"), ca.Root()
 	now := time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
 

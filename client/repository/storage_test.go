@@ -272,9 +272,9 @@ func TestShortOutage(t *testing.T) {
 // TestOnlyTheNamedMachine checks that no other server gets the ticket, or can pretend to store a snapshot.
 func TestOnlyTheNamedMachine(t *testing.T) {
 	now := time.Now()
-	cluster, err := authority.New(now)
+	cluster, err := authority.New()
 	must(t, err)
-	foreign, err := authority.New(now)
+	foreign, err := authority.New()
 	must(t, err)
 	roots, err := cluster.Trust()
 	must(t, err)
