@@ -30,7 +30,7 @@ const (
 	// reclaimInterval is the time between two attempts to free space on a disk that is nearly full.
 	reclaimInterval = 5 * time.Second
 
-	// A trial launch has failed after trialTimeout, and is then repeated after trialRetry. Trials rest for trialRest.
+	// A trial launch may take at least trialTimeout. One that has failed is repeated after trialRetry. Trials rest for trialRest.
 	trialTimeout, trialRetry, trialRest = 45 * time.Second, 5 * time.Second, 500 * time.Millisecond
 	// programRest is the least time between two runs of the health check program, unless its interval is shorter.
 	programRest = 5 * time.Second
@@ -76,7 +76,9 @@ func newConditions(l *loop, d Deps) *conditions {
 		disk: l.disk.manager.Status, address: l.addressWatch(), follow: l.reconnectIfMoved,
 	}
 	if d.TryLaunch != nil {
-		c.trial = &health.Check{Name: "the launch", Test: d.TryLaunch, Timeout: trialTimeout, Retry: trialRetry, Rest: trialRest}
+		// An operator who gives executors more than the usual minute has a machine on which programs start slowly.
+		timeout := max(trialTimeout, l.cfg.ExecutorRegistrationTimeout*3/4)
+		c.trial = &health.Check{Name: "the launch", Test: d.TryLaunch, Timeout: timeout, Retry: trialRetry, Rest: trialRest}
 	}
 	if path, every := l.cfg.HealthCheckProgram, l.cfg.HealthCheckInterval; path != "" {
 		rest := min(programRest, every/2)
