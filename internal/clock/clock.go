@@ -43,7 +43,7 @@ func Monotonic(now, t time.Time) time.Time {
 	return now.Add(t.Sub(now))
 }
 
-func hasMonotonic(t time.Time) bool { return t != t.Round(0) } //nolint:staticcheck // Equal would ignore the reading
+func hasMonotonic(t time.Time) bool { return t != t.Round(0) } // Equal would ignore the reading
 
 // Resume prepares the stored times of past events for the waits that count from them. It reports whether one lay in the future, and
 // has become now.

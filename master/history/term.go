@@ -2,10 +2,11 @@ package history
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/binary"
 	"fmt"
 	"iter"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -48,7 +49,9 @@ type witness struct {
 func Begin(ctx context.Context, store Log, key []byte, log *slog.Logger) *Term {
 	inherited, _ := store.Positions()
 	t := &Term{store: store, key: key, log: log, found: make(chan struct{})}
-	t.chain = Decode(store.Value(Name)).Begin(max(rand.Uint64(), 1), inherited)
+	var id [8]byte
+	_, _ = rand.Read(id[:]) // It never fails. A generator in the process would repeat itself after a snapshot of the memory.
+	t.chain = Decode(store.Value(Name)).Begin(max(binary.BigEndian.Uint64(id[:]), 1), inherited)
 	store.Commit(ctx, []registry.Change{{Name: Name, Value: t.chain.Encode()}}, func(err error) { t.saved.Store(err == nil) })
 	return t
 }

@@ -204,7 +204,7 @@ func (w *world) after(d time.Duration, fire func()) {
 // failover replaces the core with one that has only the records, after a time without a leader.
 func (w *world) failover(outage time.Duration) {
 	var watch clock.Watch
-	if w.core != nil && w.now != w.now.Round(0) { //nolint:staticcheck // only a history with steps passes on what it knows about them
+	if w.core != nil && w.now != w.now.Round(0) { // only a history with steps passes on what it knows about them
 		watch = w.core.store.Clock
 	}
 	w.core = nil
