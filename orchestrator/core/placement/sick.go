@@ -17,7 +17,10 @@ func sick(types string) Reason {
 // checkRestart rejects an agent whose health check program fails, unless the task belongs there. An update or a move is new work, so
 // it stops no task for such an agent.
 func (r *request) checkRestart(n *state.Node) Reason {
-	if r.ifHealthy || !n.TakesOnlyRestarts() || r.Old == nil && (r.ranOn(n) || r.hasDataOn(n)) {
+	if r.ifHealthy || !n.TakesOnlyRestarts() {
+		return Reason{}
+	}
+	if isRestart := r.Old == nil; isRestart && (r.ranOn(n) || r.hasDataOn(n)) {
 		return Reason{}
 	}
 	return sick(condition.CheckFailing)

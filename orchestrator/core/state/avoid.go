@@ -33,7 +33,8 @@ func (s *Service) SaveFailed() {
 // WorksFor reports whether the task is known to have been running, and passing its check, for at least d.
 func (t *Task) WorksFor(d time.Duration) bool {
 	ran := t.Store().Now.Sub(t.Running) // It is negative if the clock was set back.
-	return t.Runs() && t.InContact() && t.Serving() && (ran >= d || ran < 0)
+	works := t.Runs() && t.InContact() && t.Serving()
+	return works && (ran >= d || ran < 0)
 }
 
 // CountWorking counts the tasks of the service's whole workload that run the program of v, and for which WorksFor(d) holds: those on
