@@ -48,8 +48,9 @@ func TestExpiredCertificates(t *testing.T) {
 			})
 			return out
 		}
-		shows(fmt.Sprintf("echo %s | mezzo login --master=%s --ca_cert=authority.crt %s && echo done", c.Secret, c.MasterList, netns.Principal),
-			"done\n$")
+		login := fmt.Sprintf("echo %s | mezzo login --master=%s --ca_cert=authority.crt %s && echo done",
+			c.Secret, c.MasterList, netns.Principal)
+		shows(login, "done\n$")
 		c.Until("all masters vote", func() bool {
 			out, _ := desk.Run("mezzo admin replog status")
 			return netns.ThreeVoters(out)
@@ -70,6 +71,10 @@ func TestExpiredCertificates(t *testing.T) {
 			m.Kill()
 			m.StartWith("--agent_reregister_timeout=1secs", "--registry_gc_interval=1secs", "--registry_max_agent_age=1secs")
 		}
+		// The outage looks like a step of the clocks, so the masters forget nothing until they have run for a day.
+		shows("mezzo agents", "a1 ")
+		n.PassTime(48 * time.Hour)
+		shows(login, "done\n$")
 		c.Until("the masters have forgotten the agent", func() bool {
 			out, ok := desk.Run("mezzo agents")
 			return ok && !strings.Contains(out, id)
