@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -130,8 +131,8 @@ func (l listener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	c := &conn{tcp: accepted.(*net.TCPConn), budget: l.budget, usage: usage{since: time.Now()}}
-	address := accepted.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap().WithZone("")
-	c.visitor, c.client = address.String(), clientnet.Of(address)
+	c.peer = accepted.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap().WithZone("")
+	c.client = clientnet.Of(c.peer)
 	c.closed, c.cancel = context.WithCancel(context.Background())
 	l.budget.mu.Lock()
 	l.budget.conns[c] = true
@@ -150,12 +151,12 @@ type tcp interface {
 // conn is a visitor's connection, below TLS.
 type conn struct {
 	tcp
-	budget  *budget              // is charged for the connection
-	visitor string               // the IP address
-	client  string               // the address as limits count it
-	site    atomic.Pointer[site] // nil until the TLS handshake names one, and always on port 80
-	closed  context.Context      // ends with Close, and so ends the connection's requests
-	cancel  context.CancelFunc   // ends closed
+	budget *budget              // is charged for the connection
+	peer   netip.Addr           // the other end
+	client string               // the address as limits count it
+	site   atomic.Pointer[site] // nil until the TLS handshake names one, and always on port 80
+	closed context.Context      // ends with Close, and so ends the connection's requests
+	cancel context.CancelFunc   // ends closed
 	// answered is the charge of the HTTP/1 request whose response package http is completing. Only the connection's goroutine uses it.
 	answered *charge
 

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/http/httputil"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -49,7 +50,11 @@ type exchange struct {
 	cost   *charge
 	w      http.ResponseWriter
 	in     *http.Request
+	// visitor is the address that the application, the limits and the log see. It has no zone, and IPv4 is not mapped to IPv6.
+	visitor netip.Addr
 
+	backend  *backend  // the last one that was tried; nil until then
+	cause    error     // why the proxy has answered instead of a backend, for the site's team; nil otherwise
 	upload   *upload   // nil unless a body is being forwarded
 	response io.Closer // the body of the backend's response; nil until then
 }
@@ -79,8 +84,8 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 			delete(header, name)
 		}
 	}
-	header["X-Forwarded-For"] = []string{x.conn.visitor}
-	header["X-Real-Ip"] = []string{x.conn.visitor}
+	header["X-Forwarded-For"] = []string{x.visitor.String()}
+	header["X-Real-Ip"] = header["X-Forwarded-For"]
 	header["X-Forwarded-Host"] = []string{r.In.Host}
 	header["X-Forwarded-Proto"] = []string{"https"}
 	delete(header, "Expect") // package http answers it when the body is first read
@@ -139,7 +144,7 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 		if b == nil {
 			break
 		}
-		tried = append(tried, b)
+		tried, x.backend = append(tried, b), b
 		a := &attempt{ctx: out.Context(), cost: x.cost, dialTimeout: shortDial}
 		if isLast || len(tried) == maxAttempts {
 			a.dialTimeout = longDial
@@ -204,11 +209,11 @@ func (x *exchange) fail(_ http.ResponseWriter, _ *http.Request, err error) {
 		x.site.count(statusVisitorGone)
 		panic(http.ErrAbortHandler) // a visitor that has only closed its sending side must not get an empty 200
 	case errors.Is(err, errNoBackend):
-		x.answer(http.StatusServiceUnavailable)
+		x.refuse(http.StatusServiceUnavailable, err)
 	case x.upload.isBroken():
-		x.answer(http.StatusBadRequest)
+		x.refuse(http.StatusBadRequest, err)
 	default:
-		x.answer(http.StatusBadGateway)
+		x.refuse(http.StatusBadGateway, err)
 	}
 }
 

@@ -167,7 +167,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer cost.endAfterResponse(w, r)
 	current, connected := s.table.Load(), c.site.Load()
 	named := current.sites[hostName(r.Host)]
-	x := &exchange{server: s, site: connected, conn: c, cost: cost, w: w, in: r}
+	x := &exchange{server: s, site: connected, conn: c, cost: cost, w: w, in: r, visitor: c.peer}
 	defer func() {
 		if x.hasUnreadBody() { // after the handler, package http reads some more of it without any deadline
 			_ = c.SetReadDeadline(time.Now().Add(headerTimeout))
@@ -175,6 +175,8 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}()
 	token, isChallenge := strings.CutPrefix(r.URL.Path, challengePath)
 	switch {
+	case r.URL.Path == healthPath:
+		x.answerHealth()
 	case connected != nil && named != connected: // a browser then opens another connection
 		x.answer(http.StatusMisdirectedRequest)
 	case named == nil:
@@ -230,6 +232,12 @@ func costOf(r *http.Request) int64 {
 // answer responds with a plain page, which tells a stranger nothing about the cluster.
 func (x *exchange) answer(status int) {
 	x.write(status, fmt.Sprintf("%d %s\n", status, http.StatusText(status)))
+}
+
+// refuse answers with an error of the proxy. Only the site's log gets the cause.
+func (x *exchange) refuse(status int, cause error) {
+	x.cause = cause
+	x.answer(status)
 }
 
 func (x *exchange) write(status int, text string) {
