@@ -10,7 +10,6 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/api/limits/ledger"
-	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/mezzo/services"
 	"mezzo/internal/agentcall"
 	"mezzo/internal/liveness"
@@ -54,8 +53,7 @@ type fixedObserver struct {
 	round *cluster.Observation
 }
 
-func (o fixedObserver) Latest() *cluster.Observation                      { return o.round }
-func (o fixedObserver) Agents(context.Context) *master.Response_GetAgents { return o.round.Agents }
+func (o fixedObserver) Latest() *cluster.Observation { return o.round }
 
 // newShop returns the only tenant of a Set. It has not loaded a core, and its loop does not run.
 func newShop(t *testing.T) *tenant {

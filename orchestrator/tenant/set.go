@@ -14,7 +14,6 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/api/mezzo/volumes"
@@ -79,7 +78,6 @@ type Observer interface {
 
 	Latest() *cluster.Observation
 	ReadAgents(ctx context.Context) (*cluster.Observation, error)
-	Agents(ctx context.Context) *master.Response_GetAgents
 	Locate(ctx context.Context, p volumes.Place) (volumes.Endpoint, error)
 
 	RefreshInventories(ctx context.Context)

@@ -152,7 +152,18 @@ func (s countedStores) Stored(context.Context, string, volumes.Store, volumes.En
 	return nil, errs.Unavailable
 }
 
+// laggingObserver has a last round that is older than the master's list of agents.
+type laggingObserver struct {
+	fixedObserver
+	current *master.Response_GetAgents
+}
+
+func (o laggingObserver) ReadAgents(context.Context) (*cluster.Observation, error) {
+	return &cluster.Observation{Agents: o.current}, nil
+}
+
 // TestRestoredMastersSurveyAgents checks when the masters ask the agents for snapshots before a plan, and when they doubt the result.
+// In each case, the observer's last round lacks an agent.
 func TestRestoredMastersSurveyAgents(t *testing.T) {
 	answering := &master.Response_GetAgents{Agents: []*master.Response_GetAgents_Agent{{DiskId: new("D")}, {} /* without the ID of its disk */}}
 	away := &master.Response_GetAgents{UnreachableAgents: []*master.Response_GetAgents_UnreachableAgent{{Hostname: new("a")}}}
@@ -182,7 +193,8 @@ func TestRestoredMastersSurveyAgents(t *testing.T) {
 			r.done <- r.run(shop)
 		}()
 		stores := countedStores{asked: new(atomic.Int32)}
-		shop.set.deps.Repositories, shop.set.deps.Observer = stores, fixedObserver{round: &cluster.Observation{Agents: c.agents}}
+		lastRound := fixedObserver{round: &cluster.Observation{Agents: away}}
+		shop.set.deps.Repositories, shop.set.deps.Observer = stores, laggingObserver{lastRound, c.agents}
 		got, err := shop.set.surveyAfterRestore(t.Context(), "shop")
 		if asked := int(stores.asked.Load()); asked != c.asked || len(got) != c.doubts || err != nil {
 			t.Errorf("%s: asked %d agents, and got %q, %v; want %d agents and %d warnings", name, asked, got, err, c.asked, c.doubts)

@@ -202,7 +202,7 @@ func (set *Set) surveyBucket(ctx context.Context, team string) (warnings []strin
 // Without a restore, a team that has no project gets the survey too, because a new cluster's agents may have the snapshots of an
 // earlier one. It gets no warnings, since nothing suggests that a silent agent has any.
 //
-// Errors: those of Set.with.
+// Errors: those of Set.with and of Observer.ReadAgents.
 func (set *Set) surveyAfterRestore(ctx context.Context, team string) (warnings []string, err error) {
 	if set.deps.Repositories == nil || set.paused() {
 		return nil, nil
@@ -215,7 +215,11 @@ func (set *Set) surveyAfterRestore(ctx context.Context, team string) (warnings [
 	if err != nil || known && !restored {
 		return nil, err
 	}
-	agents := set.deps.Observer.Agents(ctx)
+	current, err := set.deps.Observer.ReadAgents(ctx) // the observer's last round may lack an agent that has returned
+	if err != nil {
+		return nil, err
+	}
+	agents := current.Agents
 	warnings, err = set.surveyOnce(ctx, &set.agentSurveys, team, storesOn(agents, func(p volumes.Place) bool { return p.Disk != "" }))
 	if err != nil || !restored {
 		return nil, err

@@ -287,8 +287,7 @@ services: {db: {image: "file://%s", command: sleep 3600, volumes: [%s]}}}`
 		m.Start()
 		expectQuestion()
 		c.Mezzo("up", "-d", "-f", withVolume, "--leave-data")
-		// The question names one agent. That can still be a, because the scheduler reads the list of agents only every 2 s.
-		c.expect(c.SpawnMezzo("scale", "shop/db=2"), false, "would start EMPTY in volume data-2", "has not returned")
+		c.expect(c.SpawnMezzo("scale", "shop/db=2"), false, "would start EMPTY in volume data-2", silent.Name+" has not returned")
 
 		c.Logf("a job from a file starts empty if its user says so")
 		other := c.Write("wiki.yaml", strings.Replace(fmt.Sprintf(project, "wiki", c.busybox, `"data:/data"`), "data-", "pages-", 1))
