@@ -64,6 +64,8 @@ type Agent struct {
 	Vacant  resources.Quantities // what is kept for the replacements of endless tasks; set only in snapshots
 	Lends   bool                 // it has reported revocable resources since its last Hello, even if the amount was zero
 
+	statedSizesOnly bool // see v1.Offer.StatedSizesOnly
+
 	Usage   *usage.NodeUsage // the latest usage sample of the machine
 	Sampled workload.Samples // the latest usage samples of its tasks and executors; see Usages
 }

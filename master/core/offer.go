@@ -61,6 +61,7 @@ func (c *Core) sendOffers(list []allocator.Offer) {
 			Info:      a.Info, URL: a.url, Unavailability: a.Unavailability, Owner: allocated.Owner,
 			Gang: allocated.Gang, Gap: allocated.Gap, Backfill: allocated.Backfill, Awaited: allocated.Awaited,
 			RestartsOnly: condition.RestartsOnly(a.Conditions),
+			StatedOnly:   a.statedSizesOnly && f.Has(v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES),
 		}
 		if f.Has(v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES) {
 			o.IdleMem = a.idleMem()

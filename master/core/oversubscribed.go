@@ -38,7 +38,7 @@ func (c *Core) updateRevocable(a *agent, m *link.Oversubscribed) {
 		c.cycle.Request(c.now, a.ID)
 	}
 	a.Total = total
-	a.Lends = true
+	a.Lends, a.statedSizesOnly = true, m.GetStatedSizesOnly()
 	for _, o := range slices.Backward(a.offers.Sorted()) {
 		offered := o.Resources.Unallocated()
 		if offered.NonRevocable().IsEmpty() && !offered.Minus(c.alloc.Revocable().Overallocated(a.ID)).Equal(offered) {

@@ -40,6 +40,7 @@ type Offer struct {
 	Unavailability *v1.Unavailability // when its machine will be down; nil unless maintenance is scheduled
 	IdleMem        *float64           // its revocable memory that no task uses, in MiB; nil if tasks use none
 	RestartsOnly   bool               // see condition.RestartsOnly
+	StatedOnly     bool               // see v1.Offer.StatedSizesOnly
 
 	number uint64        // sequence number, in order of creation
 	expiry *timers.Timer // nil if offers don't expire
@@ -69,6 +70,9 @@ func (o *Offer) protoWith(list []*v1.Resource) *v1.Offer {
 	}
 	if o.RestartsOnly {
 		p.RestartsOnly = new(true)
+	}
+	if o.StatedOnly {
+		p.StatedSizesOnly = new(true)
 	}
 	if o.Gang != "" {
 		p.GangId = &o.Gang

@@ -11,6 +11,10 @@ import (
 // as "cpus=0.5 mem=256 cpus_limit=+Inf mem_limit=512".
 const Size = "mezzo.size"
 
+// LearnedSize is a label of a task on revocable resources, whose resources are what it is expected to use. Its value is "true". The
+// agent counts the task with at least those resources until it ends.
+const LearnedSize = "mezzo.learned_size"
+
 // TaskSize is the value of the label Size. Memory is in MiB. A limit of +Inf means none.
 type TaskSize struct{ CPUs, Mem, CPULimit, MemLimit float64 }
 

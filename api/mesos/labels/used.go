@@ -8,13 +8,13 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// Used is a label of the last status of a one-off job's task, if the agent has measured its container. See totalsFormat.
+// Used is a label of the last status of a borrower or of a one-off job's task, if the agent has measured its container. See totalsFormat.
 const Used = "mezzo.used"
 
 // Totals is what a container has used in its whole life.
 type Totals struct {
 	CPU          time.Duration
-	PeakMemBytes uint64 // with the page cache; 0 if the kernel reports no peak
+	PeakMemBytes uint64 // of the working set, so without cold page cache; 0 if unknown
 }
 
 const totalsFormat = "cpu_nanos=%d peak_mem_bytes=%d"

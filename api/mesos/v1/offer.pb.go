@@ -239,9 +239,12 @@ type Offer struct {
 	IdleMem *float64 `protobuf:"fixed64,1004,opt,name=idle_mem,json=idleMem" json:"idle_mem,omitempty"`
 	// mezzo's own. Set while the agent's health check program fails. Use the offer only to restart a service that has run on this
 	// agent, or for a task whose data is there.
-	RestartsOnly  *bool `protobuf:"varint,1005,opt,name=restarts_only,json=restartsOnly" json:"restarts_only,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RestartsOnly *bool `protobuf:"varint,1005,opt,name=restarts_only,json=restartsOnly" json:"restarts_only,omitempty"`
+	// mezzo's own. Set if the agent does not lend by measured usage. A task on its revocable resources should then ask for all
+	// that it may use.
+	StatedSizesOnly *bool `protobuf:"varint,1006,opt,name=stated_sizes_only,json=statedSizesOnly" json:"stated_sizes_only,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Offer) Reset() {
@@ -382,6 +385,13 @@ func (x *Offer) GetIdleMem() float64 {
 func (x *Offer) GetRestartsOnly() bool {
 	if x != nil && x.RestartsOnly != nil {
 		return *x.RestartsOnly
+	}
+	return false
+}
+
+func (x *Offer) GetStatedSizesOnly() bool {
+	if x != nil && x.StatedSizesOnly != nil {
+		return *x.StatedSizesOnly
 	}
 	return false
 }
@@ -1388,7 +1398,7 @@ var File_mesos_v1_offer_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\n" +
-	"\x14mesos/v1/offer.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x12mesos/v1/net.proto\x1a\x13mesos/v1/node.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\"\x93\x18\n" +
+	"\x14mesos/v1/offer.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x12mesos/v1/net.proto\x1a\x13mesos/v1/node.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\"\xc0\x18\n" +
 	"\x05Offer\x12!\n" +
 	"\x02id\x18\x01 \x02(\v2\x11.mesos.v1.OfferIDR\x02id\x128\n" +
 	"\fframework_id\x18\x02 \x02(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12,\n" +
@@ -1408,7 +1418,8 @@ const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\x03gap\x18\xea\a \x01(\v2\x16.mesos.v1.DurationInfoR\x03gap\x12>\n" +
 	"\x11awaited_agent_ids\x18\xeb\a \x03(\v2\x11.mesos.v1.AgentIDR\x0fawaitedAgentIds\x12\x1a\n" +
 	"\bidle_mem\x18\xec\a \x01(\x01R\aidleMem\x12$\n" +
-	"\rrestarts_only\x18\xed\a \x01(\bR\frestartsOnly\x1a\x9e\x12\n" +
+	"\rrestarts_only\x18\xed\a \x01(\bR\frestartsOnly\x12+\n" +
+	"\x11stated_sizes_only\x18\xee\a \x01(\bR\x0fstatedSizesOnly\x1a\x9e\x12\n" +
 	"\tOperation\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.Offer.Operation.TypeR\x04type\x128\n" +
 	"\x06launch\x18\x02 \x01(\v2 .mesos.v1.Offer.Operation.LaunchR\x06launch\x12;\n" +

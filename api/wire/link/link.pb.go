@@ -1782,10 +1782,12 @@ func (x *Usage) GetAll() bool {
 // Oversubscribed reports all revocable resources of the agent, which are resources that
 // are allocated but unused. It replaces earlier reports, including the Hello's.
 type Oversubscribed struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Resources     []*v1.Resource         `protobuf:"bytes,1,rep,name=resources,proto3" json:"resources,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Resources []*v1.Resource         `protobuf:"bytes,1,rep,name=resources,proto3" json:"resources,omitempty"`
+	// See Offer.stated_sizes_only.
+	StatedSizesOnly bool `protobuf:"varint,2,opt,name=stated_sizes_only,json=statedSizesOnly,proto3" json:"stated_sizes_only,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Oversubscribed) Reset() {
@@ -1823,6 +1825,13 @@ func (x *Oversubscribed) GetResources() []*v1.Resource {
 		return x.Resources
 	}
 	return nil
+}
+
+func (x *Oversubscribed) GetStatedSizesOnly() bool {
+	if x != nil {
+		return x.StatedSizesOnly
+	}
+	return false
 }
 
 // Conditions reports all that is wrong with the agent. It replaces earlier reports,
@@ -3297,9 +3306,10 @@ const file_wire_link_link_proto_rawDesc = "" +
 	"\n" +
 	"containers\x18\x02 \x03(\v2\x1e.mezzo.usage.v1.ContainerUsageR\n" +
 	"containers\x12\x10\n" +
-	"\x03all\x18\x03 \x01(\bR\x03all\"B\n" +
+	"\x03all\x18\x03 \x01(\bR\x03all\"n\n" +
 	"\x0eOversubscribed\x120\n" +
-	"\tresources\x18\x01 \x03(\v2\x12.mesos.v1.ResourceR\tresources\"\x94\x01\n" +
+	"\tresources\x18\x01 \x03(\v2\x12.mesos.v1.ResourceR\tresources\x12*\n" +
+	"\x11stated_sizes_only\x18\x02 \x01(\bR\x0fstatedSizesOnly\"\x94\x01\n" +
 	"\n" +
 	"Conditions\x12=\n" +
 	"\n" +

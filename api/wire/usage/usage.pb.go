@@ -313,8 +313,7 @@ type Memory struct {
 	LimitBytes *uint64 `protobuf:"varint,2,opt,name=limit_bytes,json=limitBytes" json:"limit_bytes,omitempty"`
 	// Everything charged, page cache included.
 	CurrentBytes *uint64 `protobuf:"varint,3,opt,name=current_bytes,json=currentBytes" json:"current_bytes,omitempty"`
-	// current_bytes minus the inactive page cache: memory that can't be reclaimed at
-	// once.
+	// What the container uses: current_bytes minus the cold page cache.
 	WorkingSetBytes *uint64 `protobuf:"varint,4,opt,name=working_set_bytes,json=workingSetBytes" json:"working_set_bytes,omitempty"`
 	PeakBytes       *uint64 `protobuf:"varint,5,opt,name=peak_bytes,json=peakBytes" json:"peak_bytes,omitempty"`
 	AnonBytes       *uint64 `protobuf:"varint,6,opt,name=anon_bytes,json=anonBytes" json:"anon_bytes,omitempty"`
