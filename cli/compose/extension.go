@@ -32,7 +32,9 @@ type extension struct {
 	Disposable     bool            `json:"disposable_volumes"`
 	Revocable      *bool           `json:"revocable"` // the old spelling of Preemptible
 	Failover       bool            `json:"failover"`
-	HTTPS          any             `json:"https"` // a string, or a list of strings
+	HTTPS          any             `json:"https"`         // a string, or a list of strings
+	RedirectFrom   any             `json:"redirect_from"` // likewise
+	Affinity       bool            `json:"affinity"`
 }
 
 func (s *service) extension() {
@@ -62,6 +64,8 @@ func (s *service) extension() {
 	x.Preemptible = nil // The key does not make a service a job.
 	s.task.Failover = x.Failover
 	s.sites(x.HTTPS)
+	s.redirects(x.RedirectFrom)
+	s.out.Site.Affinity = x.Affinity
 	s.task.ReadyPorts = x.ReadyPorts
 	if x.Cores > 0 {
 		s.addScalar(resources.ExclusiveCores, int64(x.Cores))

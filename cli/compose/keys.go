@@ -123,6 +123,9 @@ var serviceRules = []rule{
 	{"x-mezzo", Honoured, "what Compose has no key for"},
 	{"x-mezzo.https", Honoured, "`HOST:PORT`, or a list of those: all agents [serve that host name over HTTPS](../guides/https.md), " +
 		"and send its requests to that port of the container"},
+	{"x-mezzo.redirect_from", Honoured, "a host name, or a list of those, that [redirects](../guides/https.md#add-or-redirect-a-name) " +
+		"to the first name in `https`"},
+	{"x-mezzo.affinity", Honoured, "`true` [keeps each visitor of a site on one replica](../guides/https.md#keep-a-visitor-on-one-replica)"},
 	{"x-mezzo.schedule", Honoured, "makes the service a cron job: five fields, `@daily`, `@every 10m` and so on"},
 	{"x-mezzo.time_zone", Honoured, "of the schedule, such as `Europe/Berlin`. Default: `UTC`"},
 	{"x-mezzo.overlap", Honoured, "if the previous run is still active: `skip` (default), `allow` or `replace`"},

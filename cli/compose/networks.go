@@ -12,8 +12,10 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"mezzo/api/errs"
 	"mezzo/api/mesos/network/request"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/mezzo/sites"
 	"mezzo/internal/sorted"
 )
 
@@ -135,11 +137,7 @@ func (s *service) ports() {
 // sites translates the value of x-mezzo.https, which is "HOST:PORT" or a list of those. spec.Project checks the host names.
 func (s *service) sites(value any) {
 	const key = extensionKey + ".https"
-	list, isList := value.([]any)
-	if !isList && value != nil {
-		list = []any{value}
-	}
-	for _, entry := range list {
+	for _, entry := range asList(value) {
 		text, _ := entry.(string)
 		colon := strings.LastIndex(text, ":")
 		target, err := strconv.Atoi(text[colon+1:])
@@ -149,6 +147,42 @@ func (s *service) sites(value any) {
 		}
 		s.task.Ports = append(s.task.Ports, spec.Port{Host: text[:colon], Target: target})
 	}
+}
+
+// redirects translates the value of x-mezzo.redirect_from, which is a host name or a list of those. Call it after sites. The names
+// become host names of the service, with the port of its first name, unless x-mezzo.https lists them too.
+func (s *service) redirects(value any) {
+	const key = extensionKey + ".redirect_from"
+	routes := s.task.Routes()
+	for _, entry := range asList(value) {
+		text, _ := entry.(string)
+		name, err := sites.ParseName(text)
+		if err != nil {
+			s.refuse(key, "%s", errs.Text(err))
+			continue
+		}
+		if len(routes) == 0 {
+			s.refuse(key, "the service has no host name to redirect to; add x-mezzo.https")
+			return
+		}
+		isListed := func(host string) bool {
+			listed, _ := sites.ParseName(host) // spec.Project reports a bad name
+			return listed == name
+		}
+		if !slices.ContainsFunc(s.task.Hosts(), isListed) {
+			s.task.Ports = append(s.task.Ports, spec.Port{Host: name, Target: routes[0].Port})
+		}
+		s.out.Site.RedirectFrom = append(s.out.Site.RedirectFrom, name)
+	}
+}
+
+// asList returns the entries of a value that may be missing, a single entry, or a list.
+func asList(value any) []any {
+	list, isList := value.([]any)
+	if !isList && value != nil {
+		return []any{value}
+	}
+	return list
 }
 
 // bindAddress limits p to an address of the agent, unless that is empty or stands for all.

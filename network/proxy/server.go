@@ -75,6 +75,7 @@ func (s *server) apply(o order) status {
 				kept = &site{name: listed.Name, principal: listed.Principal, requests: sites.Requests{}}
 			}
 			kept.setCertificate(listed)
+			kept.options.Store(&listed.Options)
 			next.sites[listed.Name] = kept
 		}
 	}

@@ -21,6 +21,7 @@ type site struct {
 	name, principal string
 	source          ingress.Site                    // what certificate was parsed from; only server.apply uses it
 	certificate     atomic.Pointer[tls.Certificate] // nil until the site has one
+	options         atomic.Pointer[sites.Options]   // never nil
 
 	mu       sync.Mutex     // guards the rest
 	backends []*backend     // replaced, never changed

@@ -5,6 +5,7 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/mezzo/webhooks"
 	"mezzo/api/wire/grant"
 	"mezzo/orchestrator/core/oversize"
@@ -105,16 +106,16 @@ func (c *Core) InUse() []state.Granted { return append(c.store.InUse(), c.releas
 
 // HostNames returns the service that uses each host name, as "PROJECT/SERVICE". A service uses the names of its current version,
 // and those of each other version that has tasks or may get some. If a name is moving between two services, the new one counts.
-func (c *Core) HostNames() map[string]string {
-	users := map[string]string{}
+func (c *Core) HostNames() map[string]sites.Use {
+	users := map[string]sites.Use{}
 	c.store.EachService(func(s *state.Service) {
 		for _, v := range s.Versions {
 			if v.Tasks == 0 && (s.Removed || !v.MayLaunch()) {
 				continue
 			}
 			for _, name := range v.Spec.Task.Hosts() {
-				if users[name] == "" || v == s.Current && !s.Removed {
-					users[name] = s.Project + "/" + s.Name
+				if users[name].Service == "" || v == s.Current && !s.Removed {
+					users[name] = sites.Use{Service: s.Project + "/" + s.Name, Options: v.Spec.SiteOptions(name)}
 				}
 			}
 		}

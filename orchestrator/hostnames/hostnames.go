@@ -51,12 +51,16 @@ type Deps struct {
 type Record struct {
 	Team string `json:"team"`
 	// Service is the service that uses the name, as "PROJECT/SERVICE". It is empty while the name is only reserved.
-	Service string `json:"service,omitempty"`
+	Service string        `json:"service,omitempty"`
+	Options sites.Options `json:"options,omitzero"` // as the service has set them
 	// Until is when the reservation ends. It is zero while the name is in use.
 	Until time.Time `json:"until,omitzero"`
 
 	version uint64 // of the variable
 }
+
+// Use returns how the team uses the name.
+func (r Record) Use() sites.Use { return sites.Use{Service: r.Service, Options: r.Options} }
 
 // Registry has the owners of all host names during one term. It is safe for concurrent use.
 type Registry struct {
@@ -194,8 +198,8 @@ func (r *Registry) checkFree(team string, names []string) error {
 // names that the team does not own.
 //
 // Errors: errs.Unavailable.
-func (r *Registry) Use(team string, services map[string]string) error {
-	differs := func(name string) bool { return r.All()[name].Service != services[name] }
+func (r *Registry) Use(team string, uses map[string]sites.Use) error {
+	differs := func(name string) bool { return r.All()[name].Use() != uses[name] }
 	if !slices.ContainsFunc(r.Of(team), differs) {
 		return nil // the usual case, which must not wait for another team's commit
 	}
@@ -203,10 +207,10 @@ func (r *Registry) Use(team string, services map[string]string) error {
 		for _, name := range r.Of(team) {
 			switch {
 			case !differs(name):
-			case services[name] == "":
+			case uses[name].Service == "":
 				changes[name] = reserved(team)
 			default:
-				changes[name] = Record{Team: team, Service: services[name]}
+				changes[name] = Record{Team: team, Service: uses[name].Service, Options: uses[name].Options}
 			}
 		}
 		return nil

@@ -97,8 +97,8 @@ func TestNameStaysForAWeekAfterItsLastUse(t *testing.T) {
 		w, names := new(world), []string{"shop.example"}
 		r := w.lead(t)
 		want(t, r.Claim("shop", names), nil)
-		want(t, r.Use("shop", map[string]string{"shop.example": "p/web", "unclaimed.example": "p/web"}), nil)
-		want(t, r.Use("blog", map[string]string{"shop.example": "thief/web"}), nil)
+		want(t, r.Use("shop", map[string]sites.Use{"shop.example": {Service: "p/web"}, "unclaimed.example": {Service: "p/web"}}), nil)
+		want(t, r.Use("blog", map[string]sites.Use{"shop.example": {Service: "thief/web"}}), nil)
 		r = w.lead(t)
 		go r.Run()
 		<-time.After(2 * sites.ReservedFor)
@@ -169,7 +169,7 @@ func TestUnknownIsAProblem(t *testing.T) {
 	w := new(world)
 	r := w.lead(t)
 	want(t, r.Claim("shop", []string{"shop.example"}), nil)
-	want(t, r.Use("shop", map[string]string{"shop.example": "p/web"}), nil)
+	want(t, r.Use("shop", map[string]sites.Use{"shop.example": {Service: "p/web"}}), nil)
 	valid, serving := sites.Certificate{State: sites.Valid}, sites.Proxy{Agent: "h1", Serving: true}
 	failing := sites.Certificate{State: sites.Valid, Problem: "no record", Next: "add one"}
 	waiting := sites.Certificate{State: sites.Failed, Problem: "no budget", Retry: time.Date(2027, 1, 9, 15, 4, 0, 0, time.UTC)}

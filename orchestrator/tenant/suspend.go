@@ -14,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/wire/features"
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/batch"
@@ -106,9 +107,9 @@ func (set *Set) discard(ctx context.Context, c access.Caller, command api.Comman
 		return api.Plan{}, err
 	}
 	// The team's scheduler would record that the project's host names are no longer in use, but it does not run.
-	users := map[string]string{}
+	users := map[string]sites.Use{}
 	for _, name := range set.deps.Names.Of(command.Team) {
-		if user := set.deps.Names.All()[name].Service; !strings.HasPrefix(user, command.Project+"/") {
+		if user := set.deps.Names.All()[name].Use(); !strings.HasPrefix(user.Service, command.Project+"/") {
 			users[name] = user
 		}
 	}

@@ -18,6 +18,14 @@ const AwaitPorts = "mezzo.await_ports"
 // that its predecessor may have picked at random. The agent stops waiting for these ports soon after the task has opened any other.
 const OptionalPorts = "mezzo.optional_ports"
 
+// AwaitAnswers is a label of a service's task. Its value is a sites.RouteList. Unless the task has a health check, the agent requests
+// "/" for each of these host names, and the route's port stays in AwaitPorts until the task has answered without a server error (5xx).
+const AwaitAnswers = "mezzo.await_answers"
+
+// Routes is a label of the statuses of a service's running task whose host names have changed since its launch. Its value is the
+// Digest of the sites.RouteList that the proxies of all agents have for the task.
+const Routes = "mezzo.routes"
+
 // MayBeRandom reports whether a port is so high that a program may have picked it at random. Linux picks ports from 32768 on, and
 // programs that pick their own often begin lower.
 func MayBeRandom(port int) bool { return port >= 10000 }

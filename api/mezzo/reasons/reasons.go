@@ -28,6 +28,7 @@ const (
 
 	NotListening     Code = "not_listening"     // a published port is closed, and the program may still be starting
 	ListensElsewhere Code = "listens_elsewhere" // a published port is closed, and the program has opened another port or address
+	ServerError      Code = "server_error"      // a site's new replica fails a request for "/" that an old replica has answered
 
 	Retrying Code = "retrying"  // a task has failed, and the next one waits, starts, or has yet to stay up
 	SetAside Code = "set_aside" // a stored record exceeds a bound of this release

@@ -7,12 +7,33 @@
 //mezzo:pure package
 package ingress
 
-import "mezzo/api/mezzo/sites"
+import (
+	"time"
+
+	"mezzo/api/mezzo/sites"
+)
 
 // Path is the path of the call in an agent's HTTP API. A POST takes a Sync in JSON, and returns a Report. Only masters may call it:
 // an agent with a certificate requires a master's, and any other agent requires an admin. An agent refuses a Table with keys unless
 // the connection uses TLS or stays on its machine. It answers once the proxy uses the Table, or after three seconds.
 const Path = "/ingress"
+
+// VisitPath is the path at which a master has an agent request "/" from a site's replica. A POST takes a Visit, and returns an Answer.
+const VisitPath = Path + "/visit"
+
+// VisitTimeout is how long the agent waits for the replica.
+const VisitTimeout = 5 * time.Second
+
+// Visit names a replica, and the host name to ask it for.
+type Visit struct {
+	Address string      `json:"address"` // the replica's IP address in the cluster network
+	Route   sites.Route `json:"route"`
+}
+
+// Answer is the result of a Visit.
+type Answer struct {
+	Status int `json:"status,omitempty"` // the HTTP status; 0 if the replica has not answered
+}
 
 // MaxChainBytes limits Site.Chain and Site.Key together.
 const MaxChainBytes = 16 << 10
@@ -40,6 +61,8 @@ type Site struct {
 	// Chain has the certificates in PEM, the site's own first, and Key its private key in PEM. Both are empty until the site has one.
 	Chain string `json:"chain,omitempty"`
 	Key   string `json:"key,omitempty"`
+
+	Options sites.Options `json:"options,omitzero"`
 }
 
 // Report is the state of an agent's proxy.

@@ -53,11 +53,13 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) up(team string, hosts ...string) {
 	for _, host := range hosts {
-		w.names[host] = Name{host, team, true}
+		w.names[host] = Name{Host: host, Team: team, InUse: true}
 	}
 }
 
-func (w *world) down(host string) { w.names[host] = Name{host, w.names[host].Team, false} }
+func (w *world) down(host string) {
+	w.names[host] = Name{Host: host, Team: w.names[host].Team, InUse: false}
+}
 
 func hosts(prefix string, n int) (all []string) {
 	for i := range n {
@@ -228,7 +230,7 @@ func TestHostileTeams(t *testing.T) {
 				case r.IntN(2) == 0:
 					delete(w.names, host)
 				default:
-					w.names[host] = Name{host, team, !w.names[host].InUse}
+					w.names[host] = Name{Host: host, Team: team, InUse: !w.names[host].InUse}
 				}
 			}
 			pause := time.Minute // a dense attack, and then a long one
@@ -304,7 +306,7 @@ func TestDownAndUpKeepTheCertificate(t *testing.T) {
 	}
 	w.pass(80*day, day) // a reserved name is not renewed
 	w.expect(shop, sites.Valid, 1, "")
-	w.names[shop] = Name{shop, "bob", false}
+	w.names[shop] = Name{Host: shop, Team: "bob", InUse: false}
 	w.pass(time.Second, time.Second)
 	w.expect(shop, sites.Pending, 1, "")
 }
@@ -382,7 +384,7 @@ func TestChangedFindingShortensTheBackoff(t *testing.T) {
 
 func TestJobsWaitForTheProxiesAndEndWithTheirName(t *testing.T) {
 	w := newWorld(t)
-	names := []Name{{shop, "ann", true}}
+	names := []Name{{Host: shop, Team: "ann", InUse: true}}
 	w.state.Update(w.now, names)
 	due := func(d Delivery) []*Job { return w.state.Due(w.now, func(string) Delivery { return d }) }
 	if len(due(Undeliverable)) > 0 || w.state.Describe(w.now, shop).State != sites.Failed || len(due(Delivering)) > 0 {
@@ -544,7 +546,7 @@ func TestSlowTeamDelaysNoOther(t *testing.T) {
 func TestNameChangesOwnerDuringOrder(t *testing.T) {
 	w := newWorld(t)
 	w.outcome = func(*Job) *Outcome {
-		w.names[shop] = Name{shop, "bob", false}
+		w.names[shop] = Name{Host: shop, Team: "bob", InUse: false}
 		w.state.Update(w.now, []Name{w.names[shop]})
 		return nil
 	}

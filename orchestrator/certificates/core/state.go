@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/mezzo/sites"
 	"mezzo/internal/clock"
 )
 
@@ -22,6 +23,7 @@ import (
 type Name struct {
 	Host, Team string
 	InUse      bool // false while the name is only reserved
+	Options    sites.Options
 }
 
 // IsLocal reports whether a host name gets its certificate from the cluster's own certificate authority.
@@ -68,9 +70,10 @@ type Site struct {
 
 	host      string
 	inUse     bool
-	finding   Problem   // of the latest check
-	obstacle  Problem   // why the latest check was not followed by an order, unless the reason is Attempts.Failure
-	retry     time.Time // when the next order may begin, as of the latest check
+	options   sites.Options // as in Name
+	finding   Problem       // of the latest check
+	obstacle  Problem       // why the latest check was not followed by an order, unless the reason is Attempts.Failure
+	retry     time.Time     // when the next order may begin, as of the latest check
 	nextCheck time.Time
 }
 
@@ -188,7 +191,7 @@ func (s *State) Update(now time.Time, names []Name) {
 			s.Sites[n.Host] = site
 			s.save(site)
 		}
-		site.inUse = n.InUse
+		site.inUse, site.options = n.InUse, n.Options
 		s.noteNeed(now, site)
 	}
 	for host := range s.Sites {
@@ -245,3 +248,6 @@ func (s *State) SetUploaded(now time.Time, site *Site, c *Certificate) {
 	s.save(site)
 	s.noteNeed(now, site)
 }
+
+// Options returns how the proxies are to serve the name.
+func (s *Site) Options() sites.Options { return s.options }

@@ -345,7 +345,7 @@ func (s *Service) Resizes(next *spec.Service) bool {
 	if !s.hasSpec() || s.Current.Family == "" || next.Job != nil || s.Current.Spec.LacksEditsOf(next) {
 		return false
 	}
-	return s.Current.Spec.HashWithoutSize() == next.HashWithoutSize() && s.Current.Digest == next.Task.Image.Resolved
+	return s.Current.Spec.FixedHash() == next.FixedHash() && s.Current.Digest == next.Task.Image.Resolved
 }
 
 // Has reports whether data equals the JSON of the service's current spec, byte for byte. s may be nil.

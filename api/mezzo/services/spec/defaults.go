@@ -26,6 +26,7 @@ func (p *Project) SetDefaults() {
 func (s *Service) setDefaults(project string) {
 	s.Task.joinProject(project, s.Name)
 	s.Task.setDefaults()
+	s.Site.setDefaults()
 	s.setPolicies()
 }
 

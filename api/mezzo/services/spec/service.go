@@ -43,9 +43,11 @@ type Service struct {
 	Snapshots *SnapshotPolicy `json:"snapshots,omitempty"`
 	// SnapshotHook prepares its tasks for a snapshot. Changing it replaces no task.
 	SnapshotHook *SnapshotHook `json:"snapshot_hook,omitempty"`
+	// Site says how the host names are served. Changing it replaces no task.
+	Site Site `json:"site,omitzero"`
 }
 
-// Hash identifies s.Task, in 16 hex digits. Running tasks must be replaced or resized exactly if it or Image.Resolved
+// Hash identifies s.Task, in 16 hex digits. Running tasks must be replaced or changed in place exactly if it or Image.Resolved
 // changes, or if they lack edits; see LacksEditsOf. It leaves out Image.Resolved, which a version may learn after its first
 // launch. Call it after SetDefaults and Seal. Fields that are not set don't count, so a new field keeps old hashes valid.
 func (s *Service) Hash() string {
@@ -71,9 +73,10 @@ func (s *Service) LacksEditsOf(next *Service) bool {
 	})
 }
 
-// HashWithoutSize is like Hash, but ignores the amounts of CPUs and memory, which can change while a task runs.
-func (s *Service) HashWithoutSize() string {
+// FixedHash is like Hash, but ignores what can change while a task runs: the amounts of CPUs and memory, and the host names.
+func (s *Service) FixedHash() string {
 	rest := Service{Task: s.Task}
+	rest.Task.Ports = slices.DeleteFunc(slices.Clone(s.Task.Ports), func(p Port) bool { return p.Host != "" })
 	size := &rest.Task.Size
 	size.CPUMilli, size.CPULimitMilli, size.MemMB, size.MemLimitMB = 0, 0, 0, 0
 	return rest.Hash()

@@ -167,6 +167,7 @@ func (s *Service) mostReplicas() int {
 }
 
 func (c *checker) checkService(s *Service, services map[string]*Service) {
+	c.checkSiteOptions(s)
 	c.require(isName(s.Name, "-_.", MaxNameBytes), "name", "use up to %d letters, digits, ., - and _", MaxNameBytes)
 	c.between("replicas", s.Replicas, 0, MaxReplicas)
 	c.between("max_unavailable", s.MaxUnavailable, 1, MaxReplicas)
