@@ -176,60 +176,19 @@ func TestEqualTasksShareOneSearch(t *testing.T) {
 	}
 }
 
-// Evictions are free, but must leave room for the retries within api.MaxRestarts.
-func TestEvictionsAreBounded(t *testing.T) {
+func TestPreemptionsNeverFailAJob(t *testing.T) {
+	const preemptions = api.MaxRestarts + 100
 	w := crowd(t, 1)
-	w.submitOneOff("j", []string{"preemptible"})
-	for range api.MaxRestarts {
-		if w.pass(200 * time.Millisecond); len(w.tasks) > 0 {
-			w.playGang("evict", []string{w.tasks[0].Task})
-		}
+	w.script("lend "+w.agents[0].host+" cpus=1 mem=1000", "job submit j preemptible", "pass 1s")
+	for range preemptions {
+		w.playGang("evict", []string{w.tasks[0].Task})
+		w.pass(time.Second)
 	}
-	if job, _ := w.core.OneOffs().Get("j"); job.Ended.IsZero() || job.Retried != api.MaxRestarts-api.MaxRetries {
-		t.Errorf("the job is %s after %d restarts", job.State, job.Retried)
+	job, _ := w.core.OneOffs().Get("j")
+	if !job.Ended.IsZero() || job.Preemptions != preemptions {
+		t.Errorf("the job is %s after %d preemptions", job.State, job.Preemptions)
 	}
-}
-
-// The shell may ask about a task or a request that the core has forgotten.
-func TestForgottenIDsAreHarmless(t *testing.T) {
-	w := crowd(t, 1)
-	w.handle(event.GangStatus{ID: "old#1", Message: "is being held for it"})
-	if grace := w.core.OneOffs().GraceOf("stray"); grace != nil {
-		t.Errorf("a stray has the grace period %v", grace)
-	}
-}
-
-// Other packages ask the Placer about agents that a search would never try.
-func TestPlacerAnswers(t *testing.T) {
-	w := newWorld(t, time.Unix(1e9, 0))
-	for _, line := range []string{"agents a b", "up mon global, once once on=a|b, web on=b", "pass 1m"} {
-		w.play(strings.Fields(line))
-	}
-	p, b := w.core.placer, w.core.store.Cluster.Nodes["id-b"]
-	slot := func(service string) (*state.Slot, state.Want) {
-		s := w.core.store.Service("p", service)
-		return s.Slots[0], s.Fill(s.Current)
-	}
-	if sl, want := slot("mon"); p.Check(sl, want, b).Text != "not its agent" {
-		t.Errorf("a global replica on another agent: %+v", p.Check(sl, want, b))
-	}
-	w.setLost(w.machine("a"), true)
-	w.pass(time.Second)
-	sl, want := slot("once")
-	if why := p.Check(sl, want, b); !strings.HasSuffix(why.Text, "may still run on a") {
-		t.Errorf("a second copy: %+v", why)
-	}
-	if want.Kind, want.WithData = state.WantRoom, true; p.Check(sl, want, b).Rejects() {
-		t.Error("a recovery can't look for room while the old task may run")
-	}
-	if sl, want = slot("web"); !p.AnyAgent(sl, want, nil) || p.AnyAgent(sl, want, b) {
-		t.Error("web must suit b, and no other agent")
-	}
-	if want.Move, want.Old = true, sl.Tasks[0]; !p.Check(sl, want, b).Rejects() {
-		t.Error("a task may move to its own agent")
-	}
-	w.addAgent("c", "", 4, 8192)
-	if _, want = slot("mon"); len(p.EligibleAgents(want.Version, 1)) != 1 {
-		t.Error("the list of agents exceeds its limit")
+	if id, retried := api.JobOf(w.tasks[0].Task); id != "j" || retried != preemptions {
+		t.Errorf("task %s is attempt %d of job %s", w.tasks[0].Task, retried+1, id)
 	}
 }

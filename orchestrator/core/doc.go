@@ -27,7 +27,7 @@
 //	order                   whether an old task stops before its replacement starts
 //	volume, resize          binds data to agents; changes the size of running tasks
 //	edits                   brings the edits of a local directory to its volume
-//	proposal, preemptible   a checked request; which jobs may borrow idle capacity
+//	proposal                a checked request
 //	state                   the model, and the store that saves it
 //	event, effect, queue    what goes in and out; the terms of one-off jobs
 //	restart, avoid, constraint, sizing, gang, transfer, snapshots     rules that need no model

@@ -78,7 +78,6 @@ func (w *world) offerGang() bool {
 //
 //	gang rescind               the last offer of the next gang is rescinded before the core has used it
 //	gang status TEXT…          the master gives this reason for the first request
-//	gang never                 the master says that the first request could never be met
 //	gang refuse                the master has refused the last list
 //	gang requests | ranks      shows the requests, or what the running ranks know of each other
 //	gang fail, evict, finish TASK
@@ -92,8 +91,6 @@ func (w *world) playGang(verb string, args []string) {
 		w.desk.rescinds = true
 	case "status":
 		w.core.Handle(w.now, event.GangStatus{ID: w.desk.requests[0].ID, Message: strings.Join(args, " ")})
-	case "never":
-		w.core.Handle(w.now, event.GangStatus{ID: w.desk.requests[0].ID, Never: true})
 	case "refuse":
 		w.desk.requests = nil
 		w.core.Handle(w.now, event.GangsRefused{Reason: "too many gangs"})

@@ -3,6 +3,7 @@ package core
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -16,7 +17,7 @@ import (
 
 // These verbs serve testdata/job-sizes.txt.
 //
-//	job_exit TASK peak=MIB [cpu=DURATION] [evicted]   the task succeeds or is evicted, and its last status has that usage
+//	job_exit TASK peak=MIB [cpu=DURATION] [evicted|preempted]   the task ends so, or succeeds; its last status has that usage
 //	job_sizes                                         counts the running jobs by their name, size and its source
 //	job_histories                                     lists the stored histories
 //	oversized                                         shows Core.Oversized
@@ -28,6 +29,9 @@ func init() {
 			s := statusOf(p.Task, p.agent.id, v1.TaskState_TASK_FINISHED)
 			if len(words) > 1 {
 				s.State, s.Reason = v1.TaskState_TASK_FAILED.Enum(), v1.TaskStatus_REASON_CONTAINER_LIMITATION.Enum()
+			}
+			if slices.Contains(words, "preempted") {
+				s.State, s.Reason = v1.TaskState_TASK_GONE.Enum(), v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum()
 			}
 			s.Uuid = []byte("uuid")
 			peakMB := must(strconv.ParseUint(options["peak"], 10, 64))

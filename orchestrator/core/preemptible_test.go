@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"slices"
@@ -10,17 +11,23 @@ import (
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/wire/usage"
 	"mezzo/orchestrator/core/event"
 	"mezzo/orchestrator/core/state"
 )
 
 // newIn03 matches the stored fields about preemptible jobs that old records lack. Without "lent", a task of a
 // revocable spec has borrowed only its CPUs.
-var newIn03 = regexp.MustCompile(`,"(preemptible|follows_retries|lent)":\w+`)
+var newIn03 = regexp.MustCompile(`,"(preemptible|preemptible_chosen|lent)":\w+`)
 
 // These are the verbs of testdata/preemptible.txt.
 //
 //	unmark_preemptible   a new leader finds the records as they were written before release 0.3.0
+//	imply_preemptible    a new leader finds the records as release 0.3.0 wrote them if only retries made the jobs preemptible
+//	mark_preemptible     likewise, for one-off jobs that were preemptible by choice, and may have got a reservation
+//	unmeasured HOST      the agent lends by stated sizes
+//	starve TASK [no]     a sample shows that the task gets no CPU time, or that it does again
+//	borrowing [ARRAY]    shows what the queue says about preemptions
 //	add_disk HOST        the agent has disk space too
 //	occupy_mem HOST      another team takes the agent's free memory
 //	offer_kind HOST KIND [LINE]   plays the line; the agent's "regular" or "revocable" resources then arrive first, and alone
@@ -35,6 +42,30 @@ func init() {
 				w.records[key] = newIn03.ReplaceAll(record, nil)
 			}
 			w.failover(0)
+		},
+		"imply_preemptible": func(w *world, _ []string) {
+			w.replaceInRecords(`"entry":{`, `"entry":{"preemptible":true,"follows_retries":true,`)
+			w.replaceInRecords(`"shown":{`, `"shown":{"preemptible":true,`)
+			w.replaceInRecords(`"preemptible":false`, `"preemptible":true`)
+			w.failover(0)
+		},
+		"mark_preemptible": func(w *world, _ []string) {
+			w.replaceInRecords(`"entry":{`, `"entry":{"preemptible":true,`)
+			w.failover(0)
+		},
+		"unmeasured": func(w *world, args []string) { w.machine(args[0]).statedOnly = true },
+		"starve": func(w *world, args []string) {
+			used := &usage.ContainerUsage{Memory: &usage.Memory{}, Cpu: &usage.CPU{}}
+			if len(args) == 1 {
+				used.Cpu.Pressure = &usage.Pressure{FullAvg10: new(99.0)}
+			}
+			w.handle(event.Usage{Tasks: []*usage.TaskUsage{{TaskId: &v1.TaskID{Value: new(w.task(args[0]).Task)}, Used: used}}})
+		},
+		"borrowing": func(w *world, args []string) {
+			for _, job := range w.core.OneOffs().List(w.now, strings.Join(args, "")).Jobs {
+				w.print("queue: %s %s, preemptible %t, preempted %d, starved %d %s", job.ID, job.State, job.Preemptible, job.Preemptions,
+					job.Starved, job.ToOrdinary)
+			}
 		},
 		"shown_revocable": func(w *world, args []string) {
 			w.log = append(w.log, fmt.Sprint("revocable: ", w.core.Versions("p", args[0])[0].Spec.Task.Size.Revocable))
@@ -64,4 +95,10 @@ func init() {
 		},
 		"needs": func(w *world, args []string) { w.print("needs: %v", w.core.store.Tasks[w.task(args[0]).Task].Needs) },
 	})
+}
+
+func (w *world) replaceInRecords(old, next string) {
+	for key, record := range w.records {
+		w.records[key] = bytes.ReplaceAll(record, []byte(old), []byte(next))
+	}
 }

@@ -106,7 +106,8 @@ type update struct {
 }
 
 type machine struct {
-	skew time.Duration // how far its clock is ahead
+	statedOnly bool          // it lends by stated sizes
+	skew       time.Duration // how far its clock is ahead
 
 	id, host, zone string
 	platform       string               // empty for linux/amd64
@@ -378,7 +379,11 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 func (w *world) launch(l effect.Launch, m *machine) {
 	p := &process{Launch: l, agent: m, needs: state.Plain(l.Resources), state: v1.TaskState_TASK_STAGING}
 	if p.needs.Get(state.RevocableMem) > 0 || l.Spec.Task.Size.Cores() > 0 {
-		w.logf("launch %s with %v", p.name(), p.needs)
+		learned := ""
+		if l.LearnedSize {
+			learned = fmt.Sprintf(", learned, limit %v", l.Size.MemLimitMB)
+		}
+		w.logf("launch %s with %v%s", p.name(), p.needs, learned)
 	} else {
 		w.logf("launch %s", p.name())
 	}
@@ -592,14 +597,11 @@ func (w *world) step() bool {
 
 func (w *world) offer(m *machine, q resources.Quantities) *v1.Offer {
 	w.offers++
-	var idle *float64
-	if slices.ContainsFunc(w.tasks, func(p *process) bool { return p.agent == m && p.needs.Get(state.RevocableMem) > 0 }) {
-		idle = new(w.free(m).Get(state.RevocableMem).Float())
-	}
 	return &v1.Offer{
-		IdleMem: idle, Id: &v1.OfferID{Value: new(fmt.Sprint("o", w.offers))}, AgentId: &v1.AgentID{Value: proto.String(m.id)}, Hostname: &m.host,
+		Id: &v1.OfferID{Value: new(fmt.Sprint("o", w.offers))}, AgentId: &v1.AgentID{Value: proto.String(m.id)}, Hostname: &m.host,
 		Attributes: m.attributes(), Resources: resourcesOf(q), Unavailability: m.unavailability(),
 		Url: &v1.URL{Address: &v1.Address{Port: proto.Int32(5051)}}, RestartsOnly: new(len(m.conditions) > 0),
+		StatedSizesOnly: &m.statedOnly,
 	}
 }
 

@@ -65,6 +65,9 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 		if l.Preemptible {
 			launch.Labels[labels.Preemptible] = "true"
 		}
+		if l.LearnedSize {
+			launch.Labels[labels.LearnedSize] = "true"
+		}
 		if isEndless(&l) {
 			launch.Labels[labels.Endless] = "true"
 		}
@@ -116,7 +119,7 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 // isEndless reports whether a task is a server. A one-off job counts as one if it publishes a port and has no time limit.
 func isEndless(l *effect.Launch) bool {
 	t := &l.Spec.Task
-	runsOn := t.TimeLimit == 0 && l.Member == nil && !l.Preemptible
+	runsOn := t.TimeLimit == 0 && l.Member == nil && !l.Size.Borrowed
 	isServer := l.OneOff && len(t.Ports) > 0 && runsOn
 	return !l.Pull && (l.Spec.Job == nil || isServer)
 }
@@ -189,6 +192,5 @@ func Gangs(team string, requests []effect.GangRequest) (all []*wire.Call_Request
 func GangStatus(s *wire.Event_Gangs_Status) event.GangStatus {
 	return event.GangStatus{
 		ID: s.GetId(), Message: s.GetMessage(), Gathering: s.GetState() == wire.Event_Gangs_Status_GATHERING,
-		Never: s.GetState() == wire.Event_Gangs_Status_TOO_LARGE || s.GetState() == wire.Event_Gangs_Status_FORBIDDEN,
 	}
 }

@@ -8,24 +8,23 @@ import (
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
-	"mezzo/orchestrator/core/state"
 )
 
 // This file checks the promises about borrowers; see docs/design/oversubscription.md. usage.go checks that no owner is killed.
 //
-//   - A borrower holds no regular resources, and its team's borrowers stay within the team's limit.
+//   - A preemptible job holds no regular resources, and its team's borrowers stay within the team's limit.
 //   - An agent admits a borrower only into memory that is idle.
-//   - In a calm cluster, a job that fits into unreserved capacity starts, whatever borrowers run, and whether or not it is preemptible.
-//   - A preemption uses no retry. The job then borrows again only if it could never get a reservation, and only a few times.
+//   - In a calm cluster, an ordinary job that fits into unreserved capacity starts, whatever preemptible jobs run or wait.
+//   - A preemption never ends a job.
 
-// checkBorrower checks a leader's decision to launch a task, if that borrows.
+// checkBorrower checks a leader's decision to launch a task, if that is preemptible.
 func (c *checks) checkBorrower(leader *term, t *launched, res resources.Resources) {
-	if !t.borrows {
+	if !t.borrows && t.label(labelPreemptible) == "" {
 		return
 	}
 	w, team := c.w, c.w.user.teamOf(t.service)
 	if regular := res.NonRevocable(); !regular.IsEmpty() {
-		w.fail(BorrowerBlocks, "%s borrows, but also reserves %v", t.id, regular)
+		w.fail(BorrowerBlocks, "%s is preemptible, but reserves %v", t.id, regular)
 	}
 	borrowed := t.size.CPUMilli
 	for _, other := range w.running() {
@@ -38,13 +37,6 @@ func (c *checks) checkBorrower(leader *term, t *launched, res resources.Resource
 			w.fail(OverLimit, "with %s, the team %s borrows %v CPUs, but its limit is %v", t.id, team, resources.Scalar(borrowed), limit)
 		}
 	}
-	job, _ := api.JobOf(t.id)
-	switch n := len(c.preempted[job]); {
-	case n >= state.MaxPreemptions:
-		w.fail(BorrowsAgain, "%s borrows, although its job was preempted %d times", t.id, n)
-	case n > 0 && w.contest.couldReserve(t):
-		w.fail(BorrowsAgain, "%s borrows, although its job was preempted before, and fits beside the services", t.id)
-	}
 }
 
 // limitOf returns the CPUs that a quota allows.
@@ -53,17 +45,6 @@ func limitOf(q allocator.Quota) resources.Scalar {
 		return resources.Unlimited
 	}
 	return q.Limit.Get("cpus")
-}
-
-// couldReserve reports whether a task would certainly get a reservation once other jobs have ended. That is certain only while the
-// cluster is calm, and all services run. The scheduler may also still rely on an answer that a former quota has caused.
-func (c *contest) couldReserve(t *launched) bool {
-	m, size := c.model(), resources.Scalar(t.size.CPUMilli)
-	if m == nil || c.hadQuota {
-		return false
-	}
-	settled := c.w.elapsed >= c.vacantUntil && c.servicesRun()
-	return settled && slices.Max(m.room) >= size
 }
 
 // servicesRun reports whether the leader has known all replicas as running for some time, and waits for no further one.
@@ -112,13 +93,12 @@ func (c *checks) saved(s *v1.TaskStatus) {
 
 // checkEnd checks that a preemption has not ended a preemptible job. Most of these jobs have no retry that it could use.
 func (c *checks) checkEnd(job api.OneOff, last *launched) {
-	preempted := last != nil && last.label(labelPreemptible) != "" && job.Reason == "container_preempted"
-	if preempted && len(c.preempted[job.ID]) < state.MaxPreemptions {
+	if last != nil && last.label(labelPreemptible) != "" && job.Reason == "container_preempted" {
 		c.w.fail(UsedRetry, "%s is %s after %d preemptions: %s", job.ID, job.State, len(c.preempted[job.ID]), job.Message)
 	}
 }
 
-// checkStarts calls suspect for each job that waits although it fits into unreserved capacity. It judges only while no quota, no
+// checkStarts calls suspect for each ordinary job that waits although it fits into unreserved capacity. It judges only while no quota, no
 // waiting replica and no capacity that is held for another job could be the reason.
 func (c *contest) checkStarts(m *model, suspect suspicion) {
 	w := c.w
@@ -139,7 +119,7 @@ func (c *contest) checkStarts(m *model, suspect suspicion) {
 	}
 	for _, t := range w.leader().tenants {
 		for _, task := range t.core.Waiting(t.host.now()) {
-			if task.Why == "" && task.Agent == "" && resources.Scalar(1000*task.Want["cpus"]) <= most {
+			if !task.Revocable && task.Why == "" && task.Agent == "" && resources.Scalar(1000*task.Want["cpus"]) <= most {
 				suspect(BorrowerBlocks, task.ID, "waits beside %v unreserved CPUs", most)
 			}
 		}

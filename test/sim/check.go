@@ -40,7 +40,6 @@ const (
 	WrongShare     Kind = "a team has the wrong share"
 	OwnerKilled    Kind = "a task within its reservation is killed for memory"
 	BorrowerBlocks Kind = "borrowing keeps a task from its reservation"
-	BorrowsAgain   Kind = "a preempted job borrows again"
 	UsedRetry      Kind = "a preemption has used a retry"
 	OverLimit      Kind = "a team borrows more than its limit"
 	Overloaded     Kind = "a borrower was admitted without idle memory"

@@ -7,8 +7,9 @@ import (
 )
 
 // OneOffChange holds, releases or changes a one-off job that waits. What it leaves out stays as it is, and so does the job's age.
-// For an array it applies to all elements that have not ended, and at least one must wait. A task that runs is never touched: its
-// element gets the change with its next retry. A gang changes only as a whole. The request can be repeated.
+// For an array it applies to all elements that have not ended, and at least one must wait, unless only Preemptible is set. A task
+// that runs is never touched: its element gets the change with its next attempt. A gang changes only as a whole. The request can
+// be repeated.
 //
 // Any member may put a job on hold. All else needs the permissions to submit that job, and the job keeps those of its submitter.
 type OneOffChange struct {
@@ -23,7 +24,7 @@ type OneOffChange struct {
 	Parallel *int           `json:"parallel,omitempty"`
 	Expire   *spec.Duration `json:"expire,omitempty"`
 	After    []Prerequisite `json:"after,omitzero"`
-	// Preemptible replaces that of Terms. From then on, the job's retries imply nothing.
+	// Preemptible replaces that of Terms.
 	Preemptible *bool `json:"preemptible,omitempty"`
 
 	// TimeLimit replaces that of the task. 0 removes it.
@@ -39,4 +40,9 @@ type OneOffChange struct {
 // SetsOnlyHold reports whether c sets nothing but Hold.
 func (c *OneOffChange) SetsOnlyHold() bool {
 	return reflect.DeepEqual(c, &OneOffChange{Team: c.Team, ID: c.ID, Hold: c.Hold})
+}
+
+// SetsOnlyPreemptible reports whether c sets Preemptible and nothing else.
+func (c *OneOffChange) SetsOnlyPreemptible() bool {
+	return c.Preemptible != nil && reflect.DeepEqual(c, &OneOffChange{Team: c.Team, ID: c.ID, Preemptible: c.Preemptible})
 }

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"strconv"
 	"time"
 
 	"mezzo/api/mesos/labels"
@@ -73,8 +74,14 @@ type OneOff struct {
 	NewVolumes []string `json:"new_volumes,omitempty"`
 
 	Priority int `json:"priority,omitempty"`
-	// Preemptible is set if the job may borrow idle capacity. Size.Borrowed says whether its task does.
+	// Preemptible is set if the job's next task borrows idle capacity. Size.Borrowed says whether its present task does.
 	Preemptible bool `json:"preemptible,omitempty"`
+	// Preemptions is how often the job, or an element of the array, was preempted.
+	Preemptions int `json:"preemptions,omitempty"`
+	// Starved counts its tasks that borrow CPUs and hardly get any now. Only a Queue has it.
+	Starved int `json:"starved,omitempty"`
+	// ToOrdinary is the command or the setting that makes a job ordinary that was preempted. Only a Queue has it.
+	ToOrdinary string `json:"to_ordinary,omitempty"`
 	// Retried is how often it has started again. TaskOf gives the ID of its task.
 	Retried int `json:"retried,omitempty"`
 	// Array is set only for a whole array or gang, which has no task of its own. Gang is set for the latter. The ranks of a gang
@@ -96,7 +103,7 @@ type OneOff struct {
 	Address     string `json:"address,omitempty"` // the IP address of its task, once that runs
 	ContainerID string `json:"container_id,omitempty"`
 	Size        Size   `json:"size,omitzero"` // set at the launch
-	// SizeSource tells where Size comes from. It is empty if the job states both its CPUs and its memory.
+	// SizeSource tells where Size comes from. It is empty if Size has the CPUs and the memory that the job states.
 	SizeSource SizeSource `json:"size_source,omitempty"`
 	// ImageDigest is set when a job with OneOffSubmission.Pull has got its image.
 	ImageDigest string   `json:"image_digest,omitempty"`
@@ -146,8 +153,16 @@ type WaitingTask struct {
 	Revocable bool               // it can only borrow its CPUs and memory
 	Agent     string             // the ID of the agent that has its volumes; empty if any agent will do
 	Why       string             // empty if it only waits for room
-	Hint      string             // for a job: how it could borrow, or why it does not; may be empty
+	Hint      string             // how a choice between preemptible and ordinary jobs would end the wait; may be empty
 
 	// Launched is set if it waits for the return of its agent. ID is then that of the task, and Agent that of its agent.
 	Launched bool
+}
+
+// Times returns "once", or a text such as "3 times".
+func Times(n int) string {
+	if n == 1 {
+		return "once"
+	}
+	return strconv.Itoa(n) + " times"
 }

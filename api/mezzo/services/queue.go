@@ -1,6 +1,7 @@
 package services
 
 import (
+	"math"
 	"strconv"
 	"strings"
 
@@ -15,7 +16,8 @@ const (
 	MaxGang     = 256
 )
 
-// MaxRestarts limits how often a job or a gang starts again, including the restarts that cost no retry.
+// MaxRestarts limits how often a gang or an ordinary job starts again, including the restarts that cost no retry. A preemptible job
+// may be preempted any number of times.
 const MaxRestarts = 1000
 
 // Terms say when a one-off job may start, and how often. The zero value starts one task as soon as there is capacity.
@@ -37,9 +39,9 @@ type Terms struct {
 	After []Prerequisite `json:"after,omitempty"`
 	// Retries is how often the command starts again after it has failed, or after the cluster has ended its task.
 	Retries int `json:"retries,omitempty"`
-	// Preemptible lets the job borrow idle capacity, or use capacity that is held for a gang, if it can't get a reservation. The
-	// cluster may then preempt its task. The job starts again, which costs no retry, unless it is attached or managed.
-	// If the field is not set, Retries imply it, except for a gang and for a job that is attached, managed or has writable storage.
+	// Preemptible makes the job run only on borrowed idle capacity. The cluster may preempt its task. The job then starts again, which
+	// costs no retry, unless it is attached or managed. A job that needs more than CPUs and memory is ordinary, and gets a note.
+	// If the field is not set, the team's default applies, except to a gang and to a job that is attached or managed.
 	Preemptible *bool `json:"preemptible,omitempty"`
 	// Driver is the ID of the team's task that submits this job as one of its workers, and can't end without them. No capacity
 	// is withheld from the workers for a job that waits for the end of that task, or of its other workers. An unknown ID has no effect.
@@ -110,7 +112,7 @@ func TaskOf(job string, retried int) string {
 // JobOf is the inverse of TaskOf. It returns any other text unchanged.
 func JobOf(task string) (job string, retried int) {
 	job, suffix, _ := strings.Cut(task, attemptMark)
-	if attempt, _ := strconv.Atoi(suffix); attempt > 1 && attempt <= MaxRestarts+1 && TaskOf(job, attempt-1) == task {
+	if attempt, _ := strconv.Atoi(suffix); attempt > 1 && attempt <= math.MaxInt32 && TaskOf(job, attempt-1) == task {
 		return job, attempt - 1
 	}
 	return task, 0

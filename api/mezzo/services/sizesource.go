@@ -1,6 +1,6 @@
 package services
 
-// SizeSource tells how mezzo has chosen the CPUs or the memory that a job does not state.
+// SizeSource tells how mezzo has chosen the CPUs or the memory that a job does not state, or that a preemptible job borrows.
 type SizeSource string
 
 // The values of SizeSource.

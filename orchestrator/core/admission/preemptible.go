@@ -1,90 +1,55 @@
 package admission
 
 import (
+	"cmp"
 	"strconv"
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
-	"mezzo/orchestrator/core/preemptible"
 	"mezzo/orchestrator/core/state"
 )
 
 // preemptibleNote says in a plan that a job is preemptible.
-const preemptibleNote = "preemptible: it may borrow idle capacity"
+const preemptibleNote = "preemptible: it runs only on idle capacity"
 
-// consent is the result of package preemptible for a job of a project.
-type consent struct {
-	preemptible bool
-	implied     bool // only its retries make the job preemptible
-}
-
-// stored returns the value for VersionRecord.IsPreemptible. c is nil for a service.
-func (c *consent) stored() *bool {
-	if c == nil {
-		return nil
-	}
-	return new(c.preemptible)
-}
-
-// decidePreemptible returns, for each of a project's specs, whether it is a preemptible job. The result is nil for a service.
-// others are the team's services that the submission leaves as they are.
+// takeChoices returns, for each of a project's specs, whether its user has made it a preemptible job. The result is nil for a service.
 //
-// It also takes Job.Preemptible out of the specs. The result is stored beside the spec instead, so that an unchanged file
-// gives the same spec as before release 0.3.0. An existing job also keeps its Size.Revocable, which the result overrides, because a
-// new spec would start the job's run again, and repeat its finished tasks.
-func decidePreemptible(store *state.Store, project string, specs []spec.Service, others []*state.Service) []*consent {
-	awaited := map[string]bool{}
-	note := func(s *spec.Service) {
-		for _, d := range s.DependsOn {
-			awaited[d.Service] = true
-		}
-	}
-	for i := range specs {
-		note(&specs[i])
-	}
-	for _, s := range others {
-		if s.Project == project {
-			note(s.Current.Spec)
-		}
-	}
-	results := make([]*consent, len(specs))
+// It also takes Job.Preemptible out of the specs, because the choice is stored beside the spec. An existing job keeps its
+// Size.Revocable, which the choice overrides, because a new spec would start the job's run again, and repeat its finished tasks.
+func takeChoices(store *state.Store, project string, specs []spec.Service) []*bool {
+	choices := make([]*bool, len(specs))
 	for i := range specs {
 		s := &specs[i]
 		if s.Job == nil {
 			continue
 		}
-		answer := preemptible.Decide(preemptible.Job{Spec: s, Stated: s.Job.Preemptible, Awaited: awaited[s.Name]})
-		is := answer.For(s.Job.Retries)
-		results[i] = &consent{preemptible: is, implied: is && answer == preemptible.WithRetries}
+		choices[i] = new(*cmp.Or(s.Job.Preemptible, &s.Task.Size.Revocable))
 		s.Job = new(*s.Job)
 		s.Job.Preemptible = nil
-		s.Task.Size.Revocable = answer == preemptible.Yes
+		s.Task.Size.Revocable = *choices[i]
 		if old := store.Service(project, s.Name); old.Exists() {
 			s.Task.Size.Revocable = old.Current.Spec.Task.Size.Revocable
 		}
 	}
-	return results
+	return choices
 }
 
-// changesPreemptible reports whether a job with an unchanged spec needs a new version for the result of decidePreemptible. The
-// retries of a job that was stored without a result imply nothing.
-func changesPreemptible(s *state.Service, next *consent) bool {
-	if next == nil || next.implied && s.Current.IsPreemptible == nil {
-		return false
-	}
-	return s.Current.Preemptible() != next.preemptible
+// changesPreemptible reports whether a job with an unchanged spec needs a new version for a result of takeChoices.
+func changesPreemptible(s *state.Service, choice *bool) bool {
+	return choice != nil && s.Current.ChosePreemptible() != *choice
 }
 
-// describePreemptible shows in the change of a job whether its new version is preemptible. s may be nil.
-func describePreemptible(change *api.Change, s *state.Service, next *consent) {
-	if next == nil {
-		return
-	}
-	if s.Exists() && s.Current.Preemptible() != next.preemptible {
-		d := api.Difference{Field: "preemptible", Old: strconv.FormatBool(!next.preemptible), New: strconv.FormatBool(next.preemptible)}
+// describePreemptible shows in a change whether the new version is preemptible, or why it is not. s may be nil.
+func describePreemptible(change *api.Change, s *state.Service, next nextVersion) {
+	chosen := *cmp.Or(next.preemptible, &next.spec.Task.Size.Revocable)
+	if s.Exists() && changesPreemptible(s, next.preemptible) {
+		d := api.Difference{Field: "preemptible", Old: strconv.FormatBool(!chosen), New: strconv.FormatBool(chosen)}
 		change.Differences = append(change.Differences, d)
 	}
-	if next.preemptible {
+	switch need := state.Unborrowable(next.spec); {
+	case chosen && need != "":
+		change.Notes = append(change.Notes, state.WhyOrdinary(need))
+	case chosen && next.spec.Job != nil:
 		change.Notes = append(change.Notes, preemptibleNote)
 	}
 }

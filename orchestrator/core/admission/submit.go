@@ -114,7 +114,7 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 	if p.ExceedsLimit() {
 		return p
 	}
-	preemptible := decidePreemptible(pl.store, name, specs, others)
+	preemptible := takeChoices(pl.store, name, specs)
 	request := claims.Request{File: &sub}
 	for i := range specs {
 		request.Next = append(request.Next, &specs[i])
@@ -184,8 +184,8 @@ func followers(specs []spec.Service, replaced map[string]bool) map[string]string
 // nextVersion is what a submission wants a service to be.
 type nextVersion struct {
 	spec        *spec.Service
-	data        []byte   // the JSON of spec, without the digest of its image
-	preemptible *consent // see decidePreemptible
+	data        []byte // the JSON of spec, without the digest of its image
+	preemptible *bool  // see takeChoices
 }
 
 // proposeService plans the change of one service. replaced is set if its task differs in more than its size. follows
@@ -208,7 +208,7 @@ func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, fol
 	}
 	if !s.Exists() {
 		change.Action = api.Create
-		describePreemptible(&change, s, wanted.preemptible)
+		describePreemptible(&change, s, wanted)
 		p.Add(change, func() { create(p, project, wanted) })
 		return
 	}
@@ -261,7 +261,7 @@ func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, fol
 		return
 	}
 	if !same {
-		describePreemptible(&change, s, wanted.preemptible)
+		describePreemptible(&change, s, wanted)
 	}
 	p.Add(change, func() {
 		if same && workload.HasFailed(s) {
@@ -272,7 +272,7 @@ func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, fol
 			v = s.AddVersion(p.Author, data, next.Task.Image.Resolved, next.Placement.Patterns(), follows != "" || rerun)
 		}
 		if !same {
-			v.Edit().IsPreemptible = wanted.preemptible.stored()
+			v.SetPreemptible(wanted.preemptible)
 		}
 		if !same || workload.HasFailed(s) && !v.Good { // A release that retries a failed spec takes the place of the failed release.
 			v.Edit().Introduced = p.Plan.Release
@@ -358,7 +358,7 @@ func create(p *proposal.Proposal, project string, wanted nextVersion) {
 		s = p.Store.NewService(project, next.Name)
 	}
 	v := s.AddVersion(p.Author, wanted.data, next.Task.Image.Resolved, next.Placement.Patterns(), false)
-	v.Edit().IsPreemptible = wanted.preemptible.stored()
+	v.SetPreemptible(wanted.preemptible)
 	v.Edit().Introduced = p.Plan.Release
 	s.StartOver(next)
 	rollout.Deploy(s, v, p.Plan.Release)

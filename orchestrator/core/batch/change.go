@@ -66,6 +66,7 @@ func (q *Queue) PlanChange(req *api.OneOffChange, user string) (*Change, error) 
 	case waits, onlyReleases, p.Refused():
 	case len(all) == 0:
 		p.Refuse(errs.Conflict, "", "%s has ended; `mezzo queue %[1]s` shows how", req.ID)
+	case req.SetsOnlyPreemptible(): // It applies after the next preemption.
 	case !c.Empty(): // Otherwise the client repeats a request whose answer was lost.
 		p.Refuse(errs.Conflict, "", "%s no longer waits, so it is too late; `mezzo queue kill %[1]s` ends it", req.ID)
 	}
@@ -84,6 +85,8 @@ func (c *Change) checkTerms(p *proposal.Proposal, all []*job) {
 		p.Refuse(errs.Invalid, "", "%s is a rank, and all ranks start together; name its gang, %s", req.ID, r.Entry.Array)
 	case first.gang() != nil && req.Preemptible != nil && *req.Preemptible:
 		p.Refuse(errs.Invalid, "", "preemptible: %s is a gang, which always gets reservations", req.ID)
+	case first.Current.Unborrowable() != "" && req.Preemptible != nil && *req.Preemptible:
+		p.Refuse(errs.Invalid, "", "preemptible: %s needs %s, which agents can't lend", req.ID, first.Current.Unborrowable())
 	case r.PullOnly:
 		p.Refuse(errs.Invalid, "", "%s only pulls an image; it can't be held or changed", req.ID)
 	case r.Entry.Managed && req.Retries != nil:
@@ -245,7 +248,7 @@ func (c *Change) Apply(now time.Time) {
 func (c jobChange) apply() {
 	q, r := c.queue, c.edit()
 	q.stopAwaiting(c.job)
-	optsOut := r.Entry.Preemptible && !c.entry.Preemptible
+	switches := r.Entry.Preemptible != c.entry.Preemptible
 	r.Entry, r.Shown.Priority = c.entry, c.priority
 	q.await(c.job)
 	if old := c.Current; c.next.data != nil {
@@ -255,7 +258,7 @@ func (c jobChange) apply() {
 	}
 	r.Shown.Preemptible = c.Current.Preemptible()
 	// A full Flush postpones the job's reconciliation, and no offer may launch it on its old terms meanwhile.
-	if c.next.data != nil || optsOut || r.Entry.OnHoldBy != "" || len(r.Entry.After) > 0 {
+	if c.next.data != nil || switches || r.Entry.OnHoldBy != "" || len(r.Entry.After) > 0 {
 		for _, sl := range c.Slots {
 			sl.ClearWant()
 		}

@@ -47,7 +47,6 @@ type gangScheduler struct {
 	ahead     string                          // the ID of a job for which gangs of a lower priority wait, or empty
 	repeatAt  time.Time                       // when to send requested again; zero unless the master has refused it
 	feasible  feasibilityCache                // knows which agents suit the gangs, and the jobs before them
-	probe     probe                           // see probe.go
 
 	// These fields are empty after each Flush.
 	answers map[string][]*v1.Offer // by the ID of an ask; a list is empty if its offers were rescinded
@@ -106,7 +105,6 @@ func (g *gangScheduler) find(id string) *job {
 
 // NoteGangStatus records the master's reason why a gang waits.
 func (q *Queue) NoteGangStatus(ev event.GangStatus) {
-	q.answerProbe(ev)
 	if o := q.gangs.find(ev.ID); o != nil {
 		q.gangs.asks[o].status, q.gangs.asks[o].gathers = ev.Message, ev.Gathering
 	}
@@ -144,9 +142,8 @@ func (q *Queue) Request() {
 // requestGangs sets Effects.RequestGangs if the list of the gangs that may start has changed.
 func (q *Queue) requestGangs() {
 	g := &q.gangs
-	maps.DeleteFunc(g.passed, func(o *job, _ bool) bool { return o.Removed || !o.wantsRoom() })
-	probe := q.nextProbe()
-	if len(g.waiting)+len(g.passed)+len(g.requested)+len(g.feasible.latest) == 0 && probe == nil {
+	maps.DeleteFunc(g.passed, func(o *job, _ bool) bool { return o.Removed || !o.wantsRoom() || o.Current.Preemptible() })
+	if len(g.waiting)+len(g.passed)+len(g.requested)+len(g.feasible.latest) == 0 {
 		return
 	}
 	g.feasible.begin(&q.store.Budget)
@@ -181,9 +178,6 @@ func (q *Queue) requestGangs() {
 		r.ID = a.ID
 		a.GangRequest, asks[o] = r, a
 		list = append(list, r)
-	}
-	if probe != nil && len(list) < maxGangRequests && agents+len(probe.Agents) <= maxGangAgents {
-		list = append(list, *probe)
 	}
 	g.asks = asks
 	g.feasible.end()
@@ -240,7 +234,7 @@ func (q *Queue) chargeCores(v *state.Version, r *effect.GangRequest, find func()
 }
 
 // gangsInTurn returns rank 0 of the first gangs that wait, and the first jobs that were passed, in the order of the queue. It leaves out
-// those behind a job of a higher priority that finds no room, because they would gather that job's room.
+// those behind an ordinary job of a higher priority that finds no room, because they would gather that job's room.
 func (q *Queue) gangsInTurn() (first []*job) {
 	g := &q.gangs
 	g.ahead = ""
@@ -258,7 +252,7 @@ func (q *Queue) gangsInTurn() (first []*job) {
 				singles++
 			}
 		}
-		if len(higher) < maxGangRequests && q.store.Wanting[o.Service] {
+		if len(higher) < maxGangRequests && q.store.Wanting[o.Service] && !o.Current.Preemptible() {
 			higher = append(higher, o)
 		}
 		if len(first) == min(len(g.waiting)+min(len(g.passed), maxPassed), maxGangRequests) {
@@ -303,7 +297,6 @@ func (q *Queue) UseMarkedOffers(moves func()) {
 	g := &q.gangs
 	for _, id := range sorted.Keys(g.answers) {
 		q.store.AddOffers(g.answers[id])
-		q.answerProbe(event.GangStatus{ID: id})
 		if o := g.find(id); o != nil {
 			delete(g.asks, o)
 			size, waits := g.waiting[o]
@@ -324,8 +317,7 @@ func (q *Queue) UseMarkedOffers(moves func()) {
 	g.answers, g.gaps = nil, nil
 }
 
-// fillGaps gives gap offers to services, then to the workers of the drivers in the gang's way, and then to the jobs that end in time or may
-// be preempted.
+// fillGaps gives gap offers to services, then to the workers of the drivers in the gang's way, and then to the jobs that end in time.
 func (q *Queue) fillGaps(offers []*v1.Offer, moves func()) {
 	k := &q.store.Cluster
 	gap := offers[0].GetGap().GetNanoseconds()
@@ -351,25 +343,14 @@ func (q *Queue) fillGaps(offers []*v1.Offer, moves func()) {
 		return s.Task.TimeLimit > 0 && int64(s.Task.TimeLimit) <= gap && s.Task.StopGrace.D() <= labels.GapGrace
 	}
 	if gap > 0 {
-		q.place(func(o *job) bool { return endsInTime(o.Current.Spec) || o.risksGap() })
+		q.place(func(o *job) bool { return endsInTime(o.Current.Spec) })
 	}
 	for _, n := range k.Offered {
 		for i := range n.Launches {
 			l := &n.Launches[i]
 			l.Urgent = i < urgent[n]
-			l.Preemptible = !l.Urgent && (l.Pull || !endsInTime(l.Spec)) // The task of a pull has no time limit.
+			l.Preemptible = !l.Urgent && l.Pull // The task of a pull has no time limit.
 		}
 	}
 	q.store.AnswerOffers(true /* marked */)
-}
-
-// risksGap reports whether a job takes a gap in which it may be killed for a gang. Only a preemptible job does, and only until its
-// first preemption. If an agent lends enough, the job first waits a moment for that offer, because a borrower usually finishes.
-func (o *job) risksGap() bool {
-	sl := o.slot()
-	if !o.Current.Preemptible() || sl.Preempted > 0 {
-		return false
-	}
-	lent := o.Store.Cluster.Largest.Contains(o.Current.Needs(sl.Want.Borrowed().Size))
-	return !lent || sl.Want.Borrowing == state.NoBorrowing || sl.Unplaced()
 }

@@ -203,7 +203,7 @@ func (o *job) waitAgain(why string) {
 		ID: r.Shown.ID, Name: r.Shown.Name, User: r.Shown.User, State: api.OneOffWaiting, Message: why,
 		Notes: r.Shown.Notes, NewVolumes: r.Shown.NewVolumes,
 		Submitted: r.Shown.Submitted, Priority: r.Shown.Priority, Retried: r.Shown.Retried, Usage: r.Shown.Usage,
-		Preemptible: r.Shown.Preemptible,
+		Preemptible: r.Shown.Preemptible, Preemptions: r.Shown.Preemptions,
 	}
 }
 

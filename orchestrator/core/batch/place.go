@@ -46,11 +46,11 @@ func (q *Queue) place(eligible func(*job) bool) {
 	}
 }
 
-// notePassed records that a younger job has got room while o has not.
+// notePassed records that a younger job has got room while o has not. The allocator holds nothing for a preemptible job.
 func (q *Queue) notePassed(o *job) {
 	w := o.Slots[0].Want
 	waited := q.store.Now.Sub(o.OneOff.Shown.Submitted) >= passableFor
-	if waited && o.Slots[0].Wants() && q.store.Cluster.Largest.Contains(o.Current.Needs(w.Size)) {
+	if waited && o.Slots[0].Wants() && !w.Size.Borrows() && q.store.Cluster.Largest.Contains(o.Current.Needs(w.Size)) {
 		q.gangs.passed[o] = true
 	}
 }
@@ -67,27 +67,26 @@ type jobKind struct {
 	hash, array string
 	retried     bool // its own usage counts, so its next size may differ from that of the others
 	size        sizing.Size
-	borrowing   state.Borrowing
+	user        string // a learned size depends on it
 	avoidance   placement.Avoidance
 }
 
 // place launches a job if it fits, and reports whether it has searched.
 func (tried attempts) place(o *job) bool {
 	w := &o.Slots[0].Want
-	asked := &o.Current.Spec.Task.Size
-	stated := jobKind{size: sizing.Size{CPUMilli: asked.CPUMilli, MemMB: asked.MemMB}} // 0 for what the search chooses
+	least := jobKind{size: o.leastSize()}
 	// A job with volumes may also use capacity that is kept for them.
-	if tried[stated] && len(o.Current.Volumes) == 0 {
+	if tried[least] && len(o.Current.Volumes) == 0 {
 		return true
 	}
-	k := jobKind{o.Current.Hash, o.OneOff.Entry.Array, o.OneOff.Shown.Retried > 0, w.Size, w.Borrowing, placement.AvoidanceOf(o.Slots[0])}
+	k := jobKind{o.Current.Hash, o.OneOff.Entry.Array, o.OneOff.Shown.Retried > 0, w.Size, o.Current.User, placement.AvoidanceOf(o.Slots[0])}
 	if tried[k] {
 		return false
 	}
 	o.queue.placer.PlaceNow(o.Service)
 	if o.task() == nil {
 		tried[k] = k.array != "" || placement.FollowsFromHash(o.Current)
-		tried[stated] = !slices.ContainsFunc(o.Store.Cluster.Offered, func(n *state.Node) bool { return mayFit(stated.size, n.Free) })
+		tried[least] = !slices.ContainsFunc(o.Store.Cluster.Offered, func(n *state.Node) bool { return mayFit(least.size, n.Free) })
 		return true
 	}
 	if o.keepsRoom { // Other jobs may use the rest of that room now.
@@ -97,12 +96,21 @@ func (tried attempts) place(o *job) bool {
 	return true
 }
 
-// mayFit reports whether free contains enough CPUs and enough memory for a size, as regular or as revocable resources.
-func mayFit(size sizing.Size, free resources.Quantities) bool {
-	has := func(cpus, mem string) bool {
-		return int64(free.Get(cpus)) >= size.CPUMilli && int64(free.Get(mem)) >= 1000*size.MemMB
+// leastSize returns amounts below which no search places the job. An amount that the job does not state is 0.
+func (o *job) leastSize() sizing.Size {
+	asked := &o.Current.Spec.Task.Size
+	least := sizing.Size{CPUMilli: asked.CPUMilli, MemMB: asked.MemMB, Lent: o.Current.Lent()}
+	if least.Borrows() {
+		learned := o.Size(o.Current)
+		least.CPUMilli, least.MemMB = min(least.CPUMilli, learned.CPUMilli), min(least.MemMB, learned.MemMB)
 	}
-	return has("cpus", "mem") || has(state.RevocableCPUs, state.RevocableMem)
+	return least
+}
+
+// mayFit reports whether free contains enough CPUs and enough memory for a size.
+func mayFit(size sizing.Size, free resources.Quantities) bool {
+	cpuMilli, memMB := state.AmountsFor(size, free)
+	return cpuMilli >= size.CPUMilli && memMB >= size.MemMB
 }
 
 // driversOn returns the IDs of the one-off jobs' tasks on some agents, and those of their drivers. A worker of one of them must pass
@@ -130,16 +138,13 @@ type reservation struct {
 }
 
 // keepFor withholds the offers of each agent on which a job will fit once the tenant's other jobs there have ended.
-// Their workers come first. Other jobs may still borrow there, unless this job can only borrow too.
+// Their workers come first. An ordinary job keeps only regular resources, and a preemptible job only revocable ones.
 func (r *reservation) keepFor(o *job) {
 	q, sl := r.queue, o.Slots[0]
 	if !sl.Wants() {
 		return
 	}
-	kept, borrows := r.agentsFor(sl, sl.Want), false
-	if len(kept) == 0 && q.placer.MayBorrow(sl) {
-		kept, borrows = r.agentsFor(sl, sl.Want.Borrowed()), true
-	}
+	kept, borrows := r.agentsFor(sl, sl.Want), sl.Want.Size.Borrows()
 	if len(kept) == 0 {
 		return
 	}

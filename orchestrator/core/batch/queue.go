@@ -82,8 +82,11 @@ func (q *Queue) Enter(s *state.Service) state.Controller {
 		a.Launched++
 	}
 	q.await(o)
-	if s.Current.Preemptible() && !s.OneOff.Shown.Preemptible { // The job is new, or its record is old.
-		o.edit().Shown.Preemptible = true
+	if is := s.Current.Preemptible(); is != s.OneOff.Shown.Preemptible { // An earlier release has written the record.
+		o.edit().Shown.Preemptible = is
+		if a != nil {
+			q.editArray(a).Shown.Preemptible = is
+		}
 	}
 	return rules
 }

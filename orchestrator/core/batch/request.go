@@ -17,7 +17,6 @@ import (
 	"mezzo/orchestrator/core/claims"
 	"mezzo/orchestrator/core/event"
 	"mezzo/orchestrator/core/gang"
-	"mezzo/orchestrator/core/preemptible"
 	"mezzo/orchestrator/core/proposal"
 	"mezzo/orchestrator/core/queue"
 	"mezzo/orchestrator/core/state"
@@ -221,13 +220,6 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 		AnyNetwork: !namesNetwork && !acceptsTraffic,
 	}
 	r.Entry.UniqueName = sub.UniqueName
-	answer := preemptible.Decide(preemptible.Job{
-		Spec: next, Stated: sub.Terms.Preemptible, Watched: sub.Attached || sub.Terms.Managed, Gang: sub.Terms.Gang > 0,
-	})
-	r.Entry.Preemptible, r.Entry.FollowsRetries = answer.For(sub.Terms.Retries), answer == preemptible.WithRetries
-	r.Shown.Preemptible = r.Entry.Preemptible
-	next.Task.Size.Revocable = false // The entry has the result.
-	q.noteDriver(r.Entry.Driver)
 	if sub.Terms.Hold {
 		r.Entry.OnHoldBy = by.Name
 	}
@@ -235,6 +227,7 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 		r.PullOnly, r.PullFor = true, sub.Pull.Project
 	}
 	q.noteNewVolumes(&r.Shown, next, elsewhere)
+	choosePreemptible(r, sub, next)
 	q.store.HurryOffers()
 	if sub.Terms.Count() == 0 {
 		q.add(by, next, r)
@@ -253,13 +246,14 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 	q.add(by, next, elements...)
 }
 
-// noteDriver records that the job with a task has submitted a worker. The retries of a driver imply nothing, because its
-// preemption would waste the work of all its workers. If the driver borrows already, that holds from its next start.
-func (q *Queue) noteDriver(task string) {
-	id, _ := api.JobOf(task)
-	if o := q.job(id); o != nil && o.OneOff.Entry.FollowsRetries {
-		r := o.edit()
-		r.Entry.FollowsRetries, r.Entry.Preemptible, r.Shown.Preemptible = false, false, false
+// choosePreemptible stores in a new job's record whether it is preemptible, and takes that choice out of its spec.
+func choosePreemptible(r *state.OneOffRecord, sub *api.OneOffSubmission, next *spec.Service) {
+	need := state.Unborrowable(next)
+	r.Entry.Preemptible = *cmp.Or(sub.Terms.Preemptible, &next.Task.Size.Revocable)
+	next.Task.Size.Revocable = false
+	r.Shown.Preemptible = r.Entry.Preemptible && need == ""
+	if r.Entry.Preemptible && need != "" {
+		r.Shown.Notes = append(r.Shown.Notes, state.WhyOrdinary(need))
 	}
 }
 

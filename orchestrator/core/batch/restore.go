@@ -25,7 +25,7 @@ func (q *Queue) Adopt(task state.TaskRecord, found *spec.Service) *state.Slot {
 	}
 	o.setLaunched(true)
 	r := o.edit()
-	if unseen := retried - r.Shown.Retried; unseen > 0 && o.Current.Preemptible() { // A preemption must not use a retry.
+	if unseen := retried - r.Shown.Retried; unseen > 0 && o.Current.ChosePreemptible() { // A preemption must not use a retry.
 		r.Entry.Preemptions += unseen
 		o.slot().Edit().Preempted += unseen
 	}

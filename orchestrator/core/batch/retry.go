@@ -343,7 +343,7 @@ func (q *Queue) addRerun(run *rerun, by state.Author) {
 		Entry: recipe.Entry, Project: recipe.Project, Service: recipe.Service, AnyNetwork: recipe.AnyNetwork,
 		Shares: recipe.Shares, Joins: claims.Joins(q.store, run.origin(), recipe.Spec),
 	}
-	first.Shown.Preemptible = recipe.Entry.Preemptible || recipe.Spec.Task.Size.Revocable
+	first.Shown.Preemptible = (recipe.Entry.Preemptible || recipe.Spec.Task.Size.Revocable) && state.Unborrowable(recipe.Spec) == ""
 	q.noteNewVolumes(&first.Shown, recipe.Spec, nil)
 	attempt := 0 // of a gang
 	for _, e := range run.ends {

@@ -49,17 +49,17 @@ func (o *single) follow(t *state.Task, end restart.End, message string) {
 	if o.Store.Paused() && t.Borrows() && end.Cause.HidesResult() { // The backup does not know how it ended, so it uses no retry.
 		end.Cause = restart.Evicted
 	}
-	free, tooOften := t.NotePreemption(end.Cause)
-	if tooOften != "" && r.KilledBy == "" {
-		o.end(v1.TaskState_TASK_FAILED, tooOften)
-		return
+	if t.NotePreemption(end.Cause) {
+		r.Shown.Preemptions++
+		if a := o.array(); a != nil {
+			o.queue.editArray(a).Shown.Preemptions++
+		}
 	}
 	var terms restart.Terms // A job that was killed has neither.
 	if r.KilledBy == "" {
 		terms.RetryLeft = o.retriesUsed() < r.Entry.Retries
-		mayBeFree := r.Shown.Retried < api.MaxRestarts-api.MaxRetries
-		terms.Evictable = mayBeFree && free && !r.Attached && !r.Entry.RunsOnce() // A client or a driver sees the end.
-		terms.Repeatable = mayBeFree && r.Entry.Retries > 0
+		terms.Evictable = t.MayRunAgain() && !r.Attached && !r.Entry.RunsOnce() // A client or a driver sees the end.
+		terms.Repeatable = r.Entry.Retries > 0 && r.Shown.Retried < api.MaxRestarts-api.MaxRetries
 	}
 	switch restart.OneOff.Decide(end, terms).Action {
 	case restart.Relaunch:

@@ -24,7 +24,11 @@ func (o *job) rankSize() sizing.Size {
 // waitsForSize completes "It waits for" if mezzo has chosen more than the default size for the job. Otherwise it returns "".
 func (o *job) waitsForSize() string {
 	size := o.queue.Sizes.Next(o.Service, o.Current)
-	amounts := fmt.Sprintf("capacity for %v CPUs and %s", float64(size.CPUMilli)/1000, readable.MiB(float64(size.MemMB)))
+	capacity := api.WaitsForRoom
+	if size.Borrows() {
+		capacity = "idle " + capacity
+	}
+	amounts := fmt.Sprintf("%s for %v CPUs and %s", capacity, float64(size.CPUMilli)/1000, readable.MiB(float64(size.MemMB)))
 	switch source := o.queue.Sizes.SourceOf(o.Service, o.Current, size); source {
 	case api.SizeGuessed:
 		return amounts + ", a guess until the running jobs of its name are measured; --mem skips that"

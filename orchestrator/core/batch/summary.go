@@ -94,7 +94,7 @@ func (o *job) recipe() *summary.Recipe {
 		Version: state.VersionRecord{User: v.User, Granted: v.Granted, SpecJSON: v.SpecJSON}, Spec: v.Spec, Profile: o.Profile,
 		Entry: queue.Entry{
 			Retries: r.Entry.Retries, Preemptible: r.Entry.Preemptible, OnHoldBy: r.Entry.OnHoldBy, UniqueName: r.Entry.UniqueName,
-			Unmanaged: r.Entry.Array == "", FollowsRetries: r.Entry.FollowsRetries,
+			Unmanaged: r.Entry.Array == "",
 		},
 		Project: r.Project, Service: r.Service, Shares: r.Shares, AnyNetwork: r.AnyNetwork, FailedOn: *o.Failed(),
 	}

@@ -74,8 +74,8 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 		}
 	}
 	place := 0
-	var first *api.OneOff // of the jobs that wait for room, and that some agent suits
-	unsuited := ""        // the last array whose elements no agent suits
+	first := map[bool]*api.OneOff{} // by whether it is preemptible: the first job that waits for room, and that some agent suits
+	unsuited := ""                  // the last array whose elements no agent suits
 	for _, o := range q.jobs {
 		s, r := o.Service, o.OneOff
 		var row *api.OneOff
@@ -90,23 +90,37 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 		} else if row != nil && t != nil && t.ShimIsSilent() {
 			row.WaitsFor = "the " + t.Shim.Name(t.Host) + ", which does not answer; " + t.Shim.Next(t.Host)
 		}
+		if row != nil {
+			o.showBorrowing(row)
+		}
 		if r.Launched {
 			continue
 		}
 		place++
-		if kind := cmp.Or(r.Entry.Array, s.Name); first == nil && kind != unsuited && o.wantsRoom() && !q.store.Budget.Spent() {
+		kind, borrows := cmp.Or(r.Entry.Array, s.Name), r.Shown.Preemptible
+		if first[borrows] == nil && kind != unsuited && o.wantsRoom() && !q.store.Budget.Spent() {
 			if unsuited = kind; o.slot().Wants() && len(q.placer.SuitableAgents(o.slot(), 1)) > 0 {
-				first = &r.Shown
+				first[borrows] = &r.Shown
 			}
 		}
 		if row != nil && row.Place == 0 {
 			row.Place = place
 			if row.WaitsFor == "" {
-				row.WaitsFor, row.WaitReason = o.waitsFor(first)
+				row.WaitsFor, row.WaitReason = o.waitsFor(first[borrows])
 			}
 		}
 	}
 	return out
+}
+
+// showBorrowing adds to the row of a job, or of its array, whether the job is starved, and how to end its preemptions.
+func (o *job) showBorrowing(row *api.OneOff) {
+	if t := o.task(); t != nil && t.Starved && t.InContact() {
+		row.Starved++
+	}
+	if row.Preemptions > 0 && o.OneOff.Shown.Preemptible && row.ToOrdinary == "" {
+		row.ToOrdinary = placement.HowToChoose(o.Service, false)
+	}
 }
 
 // describeFailures returns api.OneOff.FailsOn for a job or an array.

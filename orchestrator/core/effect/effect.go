@@ -144,6 +144,8 @@ type Launch struct {
 	OneOff bool
 	// Elements is the size of the job's array, or 0. Index counts its elements from 0.
 	Index, Elements int
+	// LearnedSize is set if the task borrows what it is expected to use; see labels.LearnedSize.
+	LearnedSize bool
 	// Preemptible is set if the master may kill the task for a gang.
 	Preemptible bool
 	// Urgent is set if the task takes a gap offer, and is no backfill.

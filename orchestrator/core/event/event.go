@@ -35,7 +35,6 @@ type Rescind struct{ Offer string }
 type GangStatus struct {
 	ID, Message string
 	Gathering   bool // the master holds room for it
-	Never       bool // the gang would not fit, or not be allowed, even if all jobs ended
 }
 
 // GangsRefused reports that the master has refused Effects.Gangs, as when other frameworks of the team request too many.

@@ -58,6 +58,8 @@ func (c *controller) Advance() {
 		rollout.Fail(j, last.Message)
 	case j.Counts.Running > 0 || j.WhyCannotLaunch() != "" || j.WaitsForShim(): // Job.Timeout limits a run that has started.
 		j.RestartDeadline()
+	case waitsAfterPreemption(j, last):
+		j.RestartDeadline()
 	case j.DueOrRequeue(j.Rollout.Deadline()):
 		endRun(j, last, api.GaveUp, fmt.Sprintf("no task has run for %s; %s", j.Rollout.Policy.Deadline, c.reporter.Explain(j)))
 	}
@@ -115,16 +117,10 @@ func (c *controller) TaskEnded(t *state.Task, end restart.End) {
 		end.Cause = restart.Unknown
 	}
 	own := t.Version.Spec
-	preempted := sl.Preempted
-	free, tooOften := t.NotePreemption(end.Cause)
-	if tooOften != "" {
-		endRunAt(j, run, r.Exited, api.GaveUp, tooOften)
-		return
-	}
-	if sl.Preempted > preempted || end.Cause == restart.AgentFailed {
+	if t.NotePreemption(end.Cause) || end.Cause == restart.AgentFailed {
 		r.Preempted = j.Store.Now
 	}
-	terms := restart.Terms{RetryLeft: r.Failed < own.Job.Retries, Repeatable: own.Job.Retries > 0, Evictable: free}
+	terms := restart.Terms{RetryLeft: r.Failed < own.Job.Retries, Repeatable: own.Job.Retries > 0, Evictable: t.MayRunAgain()}
 	switch restart.PolicyOf(own).Decide(end, terms).Action {
 	case restart.Complete:
 		r.Succeeded++

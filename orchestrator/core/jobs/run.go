@@ -105,7 +105,8 @@ func (c *controller) reconcileRun(r *state.Run) {
 	})
 	timeout := v.Spec.Job.Timeout
 	began := state.Latest(state.Latest(r.Started, r.Preempted), j.Store.LimitsFrom)
-	if timeout > 0 && waitsForRepair(j) { // The timeout starts again whenever a tenth of it has passed, which limits the writes.
+	if timeout > 0 && (waitsForRepair(j) || waitsAfterPreemption(j, r)) {
+		// The timeout starts again whenever a tenth of it has passed, which limits the writes.
 		step := max(timeout.D()/10, state.UnplacedTime)
 		if j.DueOrRequeue(began.Add(step)) {
 			began, r.Edit().Preempted = j.Store.Now, j.Store.Now
@@ -145,6 +146,13 @@ func (c *controller) reconcileRun(r *state.Run) {
 	case overdue && !borrows:
 		endRun(j, r, api.GaveUp, fmt.Sprintf("it took longer than %s", timeout))
 	}
+}
+
+// waitsAfterPreemption reports whether a slot of a run has lost its task to a preemption, and has no new one yet.
+func waitsAfterPreemption(j *state.Service, r *state.Run) bool {
+	return slices.ContainsFunc(j.Slots, func(sl *state.Slot) bool {
+		return sl.Run == r.Number && !sl.Retired && sl.Preempted > 0 && len(sl.Tasks) == 0
+	})
 }
 
 // waitsForRepair reports whether a job has no task, and has been waiting for a sick agent.

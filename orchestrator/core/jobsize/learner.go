@@ -1,5 +1,5 @@
-// Package jobsize chooses the size of the jobs that state none. It learns from the team's other jobs of the same kind, which usually
-// means the same name. See docs/design/oversubscription.md#jobs-without-a-size.
+// Package jobsize chooses the size of the jobs that state none, and what preemptible jobs borrow. It learns from the team's other
+// jobs of the same kind, which usually means the same name. See docs/design/oversubscription.md#jobs-without-a-size.
 //
 // The package stores one sizing.JobHistory for each kind. Everything else follows from the running tasks and their samples.
 // A waiting job gets its size just before it is placed, so a new estimate costs nothing for the thousands of jobs behind it.

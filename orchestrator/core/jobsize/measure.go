@@ -36,7 +36,8 @@ type measured struct {
 	first, grew time.Time // its first round of samples, and the latest one in which peakMB rose noticeably
 	samples     int
 	peakMB      float64 // of the working set
-	cpuMilli    float64 // the sum over all samples
+	cpuMilli    float64 // the sum over all samples, except the starved ones
+	starved     int     // the samples in which a borrower got far less CPU time than it wanted
 }
 
 // steady reports whether the task's memory has stopped growing. A slow ramp rises by an eighth at ever longer intervals, so an
@@ -83,18 +84,20 @@ func (l *Learner) observeKind(k *kind, byTask map[*state.Task]*usage.ContainerUs
 	var peakMB, cpuMilli float64
 	var samples, steady, growing int
 	var endless bool
+	var members []string // the users of the steady tasks
 	for _, t := range slices.SortedFunc(maps.Keys(k.tasks), state.CompareTasks) {
 		if !t.Runs() {
 			continue
 		}
 		m := k.tasks[t]
-		m.add(now, byTask[t])
+		m.add(now, byTask[t], t.Borrows())
 		peakMB = max(peakMB, m.peakMB)
 		cpuMilli += m.cpuMilli
-		samples += m.samples
+		samples += m.samples - m.starved
 		endless = endless || l.endless(t)
 		if m.steady(now) {
 			steady++
+			members = append(members, t.Version.User)
 		} else if m.first.Before(now) {
 			growing++
 		}
@@ -114,12 +117,15 @@ func (l *Learner) observeKind(k *kind, byTask map[*state.Task]*usage.ContainerUs
 		}
 		if settled {
 			h.AddSteadyRound(now)
+			for _, user := range members {
+				h.AddMember(user)
+			}
 		}
 	})
 }
 
 // add records one round of samples. used is nil if the round lacks the task.
-func (m *measured) add(now time.Time, used *usage.ContainerUsage) {
+func (m *measured) add(now time.Time, used *usage.ContainerUsage, borrows bool) {
 	if m.first.IsZero() {
 		m.first, m.grew = now, now
 	}
@@ -127,7 +133,11 @@ func (m *measured) add(now time.Time, used *usage.ContainerUsage) {
 		return
 	}
 	m.samples++
-	if cpuMilli := 1000 * used.GetCpu().GetRateCpus(); cpuMilli > 0 && cpuMilli < 1e9 { // An agent may send anything.
+	// A starved borrower says nothing about what its peers need. If it counted, they would borrow less, and starve each other more.
+	switch cpuMilli := 1000 * used.GetCpu().GetRateCpus(); {
+	case borrows && used.Starved():
+		m.starved++
+	case cpuMilli > 0 && cpuMilli < 1e9: // An agent may send anything.
 		m.cpuMilli += cpuMilli
 	}
 	memMB := mebibytes(used.GetMemory().GetWorkingSetBytes())
@@ -155,13 +165,17 @@ func (l *Learner) Ended(t *state.Task, status *v1.TaskStatus, cause restart.Caus
 		return
 	}
 	totals, hasTotals := labels.UsedOf(status.GetLabels())
-	peakMB := k.tasks[t].finalPeak(mebibytes(totals.PeakMemBytes))
+	reportedMB := mebibytes(totals.PeakMemBytes)
+	peakMB := k.tasks[t].finalPeak(reportedMB)
 	switch {
 	case cause == restart.OutOfMemory:
 		peakMB = max(peakMB, float64(t.Size.MemLimitMB))
 	case cause == restart.Failed && evictedForMemory(t, status):
 		peakMB = max(peakMB, float64(t.Size.MemMB))
 		l.grow(t, peakMB)
+	case cause == restart.Evicted && t.Borrows() && max(peakMB, reportedMB) > float64(t.Size.MemMB): // It has outgrown its size.
+		peakMB = max(peakMB, reportedMB)
+		t.Service().Edit().Profile.OutOfMemory(now, sizing.Size{MemMB: sizing.Round(peakMB)})
 	case cause == restart.Failed:
 		k.failures, k.failedAt = k.recentFailures(now)+1, now
 		peakMB = max(peakMB, 1) // The history keeps the kind, with its streak, between two tasks.
@@ -169,7 +183,7 @@ func (l *Learner) Ended(t *state.Task, status *v1.TaskStatus, cause restart.Caus
 		peakMB = max(peakMB, unmeasuredMB)
 	}
 	var cpu *time.Duration
-	if hasTotals {
+	if hasTotals && k.tasks[t].starved == 0 {
 		cpu = &totals.CPU
 	}
 	l.update(k, func(h *sizing.JobHistory) {
@@ -178,6 +192,7 @@ func (l *Learner) Ended(t *state.Task, status *v1.TaskStatus, cause restart.Caus
 		}
 		if cause == restart.Succeeded {
 			h.Project, h.Name, h.Stated = t.Service().Project, t.Version.Spec.Name, sizing.Stated(t.Version.Spec)
+			h.AddMember(t.Version.User)
 			ran := cmp.Or(t.Times.Ended, now).Sub(cmp.Or(t.Times.Started, t.Running, t.Launched))
 			h.AddSuccess(now, ran, cmp.Or(cpu, k.tasks[t].cpuTime(ran)))
 		}
@@ -214,10 +229,10 @@ func (m *measured) finalPeak(reportedMB float64) float64 {
 
 // cpuTime estimates a task's CPU time from its samples. It returns nil if there are none.
 func (m *measured) cpuTime(ran time.Duration) *time.Duration {
-	if m.samples == 0 {
+	if m.samples == m.starved {
 		return nil
 	}
-	return new(time.Duration(float64(ran) * m.cpuMilli / float64(m.samples) / 1000))
+	return new(time.Duration(float64(ran) * m.cpuMilli / float64(m.samples-m.starved) / 1000))
 }
 
 // evictedForMemory reports whether the agent has evicted a task that may have exceeded a reservation that mezzo chose. The agent

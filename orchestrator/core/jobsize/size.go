@@ -49,12 +49,43 @@ func guessMB(k *kind, s *state.Service, b sizing.Bounds) int64 {
 
 // Size implements state.JobSizes, as do the next methods.
 func (l *Learner) Size(s *state.Service, v *state.Version) sizing.Size {
-	return s.Profile.ChooseForJob(v.Spec, s.SizeBounds(), estimateOf(l.kindOf(s, v)), 0)
+	return l.choose(s, v, v.Lent(), false /* guesses */)
 }
 
 func (l *Learner) Next(s *state.Service, v *state.Version) sizing.Size {
+	return l.choose(s, v, v.Lent(), true /* guesses */)
+}
+
+func (l *Learner) AsBorrower(s *state.Service, v *state.Version) sizing.Size {
+	return l.choose(s, v, sizing.Borrowed, true /* guesses */)
+}
+
+func (l *Learner) Knows(s *state.Service, v *state.Version) bool {
+	return v.Preemptible() && (l.kindOf(s, v).describes(v) || s.Profile.HasGrown())
+}
+
+// describes reports whether jobs of the user who has submitted v have been measured. Otherwise the history may come from a
+// colleague's unrelated job with the same name, and must not override what the user states. k may be nil.
+func (k *kind) describes(v *state.Version) bool { return k != nil && k.history.HasMember(v.User) }
+
+// choose returns the size of a job's next task. An ordinary job gets the amounts that it states. A preemptible job borrows only what
+// it is expected to use, and keeps the limits that follow from what it states.
+func (l *Learner) choose(s *state.Service, v *state.Version, lent sizing.Lent, guesses bool) sizing.Size {
 	k, b := l.kindOf(s, v), s.SizeBounds()
-	return s.Profile.ChooseForJob(v.Spec, b, estimateOf(k), guessMB(k, s, b))
+	var guess int64
+	if guesses {
+		guess = guessMB(k, s, b)
+	}
+	size := s.Profile.ChooseForJob(v.Spec, b, estimateOf(k), guess)
+	if size.Lent = lent; !size.Borrows() {
+		return size
+	}
+	if k.describes(v) {
+		e := k.estimate
+		e.CPUMilli = cmp.Or(e.CPUMilli, k.running.cpuMilli)
+		size = s.Profile.Expected(v.Spec, size, e, guess)
+	}
+	return s.Profile.Regrown(size, b)
 }
 
 // Follow lowers a reservation to what a new job of the kind would get, which frees the guess. It raises the memory only if the task
@@ -115,7 +146,8 @@ func (l *Learner) least(s *state.Service, v *state.Version, size sizing.Size) si
 	if asked.CPUMilli+asked.Cores() == 0 {
 		size.CPUMilli = min(size.CPUMilli, sizing.DefaultCPUMilli)
 	}
-	if asked.MemMB != 0 {
+	if asked.MemMB != 0 { // A borrower may ask for more than it states.
+		size.MemMB = min(size.MemMB, asked.MemMB)
 		return size
 	}
 	memMB := int64(sizing.DefaultMemMB)
@@ -143,26 +175,16 @@ func (l *Learner) largestOn(n *state.Node, sl *state.Slot, wanted, least sizing.
 	if f := l.freed[n]; f.counts(n, l.store.Now) {
 		room = room.Add(f.needs)
 	}
-	mayBorrow := sl.Want.Borrowing != state.NoBorrowing
-	cpuMilli, memMB := amounts(room, mayBorrow)
+	cpuMilli, memMB := state.AmountsFor(wanted, room)
 	for t := range n.Tasks {
 		worthWaiting := t.Service() == s || s.OneOff != nil && t.Version.Spec.Job != nil
-		if usable := mayBorrow || !t.Borrows(); worthWaiting && usable && !l.endless(t) {
+		if usable := wanted.Borrows() || !t.Borrows(); worthWaiting && usable && !l.endless(t) {
 			cpuMilli += t.Size.CPUMilli
 			memMB += t.Size.MemMB
 		}
 	}
 	size.CPUMilli, size.MemMB = min(size.CPUMilli, cpuMilli), min(size.MemMB, memMB)
 	return size, size.CPUMilli >= least.CPUMilli && size.MemMB >= least.MemMB
-}
-
-// amounts returns the CPUs and the memory that a job can take from some resources.
-func amounts(room resources.Quantities, mayBorrow bool) (cpuMilli, memMB int64) {
-	cpus, mem := room.Get("cpus"), room.Get("mem")
-	if mayBorrow {
-		cpus, mem = max(cpus, room.Get(state.RevocableCPUs)), max(mem, room.Get(state.RevocableMem))
-	}
-	return int64(cpus), int64(mem) / 1000
 }
 
 // freed is the capacity of the jobs that have just ended on one agent. The master has not offered it again yet.
@@ -191,6 +213,10 @@ func (l *Learner) SourceOf(s *state.Service, v *state.Version, size sizing.Size)
 	}
 	e := estimateOf(l.kindOf(s, v))
 	switch {
+	case asked.MemMB != 0 && size.Borrows() && s.Profile.HasGrown():
+		return api.SizeRaised
+	case size.MemMB < asked.MemMB || size.CPUMilli < asked.CPUMilli && size.Borrows():
+		return api.SizeLearned
 	case asked.MemMB != 0 && asked.CPUMilli+asked.Cores() != 0:
 		return ""
 	case size.MemMB > learned.MemMB:

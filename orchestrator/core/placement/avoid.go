@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/mesos/resources"
 	"mezzo/orchestrator/core/avoid"
 	"mezzo/orchestrator/core/effect"
-	"mezzo/orchestrator/core/sizing"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -109,14 +109,17 @@ func (r *request) couldRun(n *state.Node) bool {
 	case !Eligible(r.Version, n):
 		return false
 	}
-	left, size := n.Total.Minus(n.Others).Minus(usedByServices(n)), r.Size
-	if r.Borrowing != state.NoBorrowing {
-		if left.Contains(r.Version.Needs(r.Borrowed().Size)) {
-			return true
+	return n.Total.Minus(n.Others).Minus(usedByServices(n)).Contains(n.Charge(r.Version.Needs(r.Size)))
+}
+
+// usedByServices returns what the team's services have taken of an agent.
+func usedByServices(n *state.Node) (sum resources.Quantities) {
+	for t := range n.Tasks {
+		if t.Version.Spec.Job == nil {
+			sum = sum.Add(t.Needs)
 		}
-		size.Lent = sizing.Reserved
 	}
-	return left.Contains(n.Charge(r.Version.Needs(size)))
+	return sum
 }
 
 // mayReturnSoon reports whether an agent that takes no tasks is worth waiting for. Otherwise a failover, or the restart of the one good

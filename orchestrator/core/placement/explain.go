@@ -8,7 +8,6 @@ import (
 	"mezzo/api/mesos/resources"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/readable"
-	"mezzo/orchestrator/core/sizing"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
 )
@@ -134,7 +133,7 @@ func (p *Placer) Waiting(sl state.Slot) api.WaitingTask {
 	}
 	v := sl.Want.Version
 	needs := p.store.Cluster.LeastCharge(v.Needs(sl.Want.Size))
-	w := api.WaitingTask{Image: v.Spec.Task.Image.Name, Revocable: sl.Want.Size.Lent != sizing.Reserved, Want: AmountsOf(needs)}
+	w := api.WaitingTask{Image: v.Spec.Task.Image.Name, Revocable: sl.Want.Size.Borrows(), Want: AmountsOf(needs)}
 	if s.WhyCannotLaunch() != "" || p.store.Budget.Spent() {
 		w.Why = cmp.Or(s.WhyCannotLaunch(), unexplained)
 		return w

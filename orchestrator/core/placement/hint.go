@@ -2,72 +2,137 @@ package placement
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
+	api "mezzo/api/mezzo/services"
+	"mezzo/orchestrator/core/sizing"
 	"mezzo/orchestrator/core/state"
 )
 
-// BorrowingHint returns what the user of a waiting job should know about borrowing, or "". For a job that is not preemptible, that
-// is the setting that would start it on idle capacity now. For a preemptible job, it is the reason why it does not borrow.
+// BorrowingHint returns how the user of a waiting slot could end the wait by a choice between preemptible and ordinary jobs, or "".
+//
+//   - For an ordinary job, that is the setting that would start it on idle capacity now.
+//   - For a preemptible job, it is the setting that gets it a reservation.
+//   - For a service, it names the ordinary jobs in its way.
 func (p *Placer) BorrowingHint(sl *state.Slot) string {
 	v, job := sl.Want.Version, sl.Service.OneOff
-	if !sl.Wants() || v.Spec.Job == nil || p.store.Budget.Spent() {
-		return ""
-	}
-	if v.Preemptible() {
-		return p.whyNotBorrowing(sl)
-	}
-	const idle = "idle capacity could start it now: "
 	switch {
+	case !sl.Wants() || p.store.Budget.Spent():
+		return ""
+	case v.Spec.Job == nil:
+		return p.jobsInTheWay(sl)
+	case v.Preemptible():
+		return p.whyNotBorrowing(sl)
 	case v.Unborrowable() != "" || job != nil && job.PullOnly || !p.couldBorrow(sl):
 		return ""
+	}
+	return "idle capacity could start it now: " + HowToChoose(sl.Service, true)
+}
+
+// HowToChoose returns the command or the setting that makes a job preemptible, or ordinary.
+func HowToChoose(s *state.Service, preemptible bool) string {
+	job, flag := s.OneOff, "--preemptible"
+	if !preemptible {
+		flag += "=false"
+	}
+	switch {
 	case job == nil:
-		return idle + "set `x-mezzo.preemptible: true`"
+		return fmt.Sprintf("set `x-mezzo.preemptible: %t`", preemptible)
 	case job.Entry.Managed:
-		return idle + "give its pod the annotation `mezzo/preemptible: \"true\"`"
+		return fmt.Sprintf("give its pod the annotation `mezzo/preemptible: \"%t\"`", preemptible)
 	case job.Attached:
-		return idle + "run it with --preemptible"
+		return "run it with " + flag
 	}
-	return idle + "`mezzo queue change --preemptible " + cmp.Or(job.Entry.Array, sl.Service.Name) + "`"
+	return "`mezzo queue change " + flag + " " + cmp.Or(job.Entry.Array, s.Name) + "`"
 }
 
+// whyNotBorrowing is BorrowingHint for a preemptible job.
 func (p *Placer) whyNotBorrowing(sl *state.Slot) string {
-	switch need := sl.Want.Version.Unborrowable(); {
-	case need != "":
-		return "it can't borrow, because it needs " + need
-	case p.store.Cluster.Largest.Get(state.RevocableMem) == 0:
-		return "it can't borrow, because no agent has idle memory, or their oversubscription is off"
-	case sl.Want.Borrowing == state.BorrowsAgain && !p.MayBorrow(sl):
-		return "it was preempted, so it waits for a reservation"
-	case p.waitsForOldBorrower(sl):
-		return "it would preempt a job of its team that has borrowed for over an hour; with --preemptible=false it starts anyway"
-	case !p.couldBorrow(sl):
-		return "no agent has enough idle capacity for its team to borrow"
+	why := "a preemptible job runs only on idle capacity"
+	switch {
+	case p.couldBorrow(sl):
+		return ""
+	case sl.Preempted > 0:
+		why = "it was preempted " + api.Times(sl.Preempted) + ", and waits for idle capacity"
 	}
-	return ""
-}
-
-// waitsForOldBorrower reports whether a suitable agent seems to have a reservation for the job, which the job leaves to an old borrower.
-func (p *Placer) waitsForOldBorrower(sl *state.Slot) bool {
-	needs, spares := sl.Want.Version.Needs(sl.Want.Size), p.sparing(sl)
-	return slices.ContainsFunc(p.store.Cluster.Sorted(), func(n *state.Node) bool {
-		p.store.Budget.Add(1)
-		if !n.TakesTasks() || !p.seemsUnreserved(n, needs) {
-			return false
-		}
-		p.store.Budget.Add(len(n.Tasks))
-		return !n.Spares(spares, needs) && !p.Check(sl, sl.Want, n).Rejects()
-	})
+	return why + "; to make it ordinary: " + HowToChoose(sl.Service, false)
 }
 
 // couldBorrow reports whether a suitable agent has recently offered enough revocable resources for what a slot wants.
 func (p *Placer) couldBorrow(sl *state.Slot) bool {
-	k, w := &p.store.Cluster, sl.Want.Borrowed()
-	needs := w.Version.Needs(w.Size)
-	return k.Largest.Contains(needs) && slices.ContainsFunc(k.Sorted(), func(n *state.Node) bool {
+	k, s, w := &p.store.Cluster, sl.Service, sl.Want
+	if !w.Size.Borrows() && s.LearnsSize(w.Version) {
+		w.Size = p.store.JobSizes.AsBorrower(s, w.Version)
+	}
+	w.Size.Lent = sizing.Borrowed
+	learned, stated := w.Version.Needs(w.Size), w.Version.Needs(withStatedSize(w).Size)
+	return k.Largest.Contains(learned) && slices.ContainsFunc(k.Sorted(), func(n *state.Node) bool {
 		p.store.Budget.Add(1)
+		needs := learned
+		if n.StatedSizesOnly {
+			needs = stated
+		}
 		return n.TakesTasks() && n.WouldLend(needs, p.store.Now) && !p.Check(sl, w, n).Rejects()
 	})
+}
+
+// maxJobsNamed limits the names in the result of jobsInTheWay.
+const maxJobsNamed = 3
+
+// jobsInTheWay names the team's ordinary jobs on the first agent that would take a replica without them. It returns "" if there is
+// no such agent, or if some agent has the capacity already.
+func (p *Placer) jobsInTheWay(sl *state.Slot) string {
+	w := sl.Want
+	if w.Size.Borrows() || w.Kind == state.WantPull || p.store.Now.Sub(sl.Since) < PatienceTime {
+		return ""
+	}
+	var names []string
+	for _, n := range p.store.Cluster.Sorted() {
+		p.store.Budget.Add(1 + len(n.Tasks))
+		if p.store.Budget.Spent() || !n.TakesTasks() || p.Check(sl, w, n).Rejects() {
+			continue
+		}
+		needs, free := n.Charge(w.Version.Needs(w.Size)), n.Free
+		if n.OfferedAt.Before(sl.Since) { // The master has had nothing to offer since the wait began.
+			free = nil
+		}
+		if free.Contains(needs) {
+			return ""
+		}
+		var here []string
+		for t := range n.Tasks {
+			if t.Version.Spec.Job != nil && !t.Borrows() {
+				free, here = free.Add(t.Needs), append(here, jobName(t.Service()))
+			}
+		}
+		if names == nil && free.Contains(needs) {
+			names = here
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	slices.Sort(names)
+	return OrdinaryJobsHint(slices.Compact(names))
+}
+
+// OrdinaryJobsHint says that a service waits for the jobs with these names.
+func OrdinaryJobsHint(names []string) string {
+	list := strings.Join(names[:min(len(names), maxJobsNamed)], ", ")
+	if more := len(names) - maxJobsNamed; more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	return "it waits behind ordinary jobs, which keep their reservations until they end: " + list
+}
+
+// jobName returns the name by which commands find a job, or its array.
+func jobName(s *state.Service) string {
+	if s.OneOff == nil {
+		return s.Title()
+	}
+	return cmp.Or(s.OneOff.Entry.Array, s.Name)
 }
 
 // WithHint appends a result of BorrowingHint to a message.

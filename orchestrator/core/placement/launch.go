@@ -34,6 +34,7 @@ func (p *Placer) Launch(sl *state.Slot, v *state.Version, size sizing.Size, n *s
 	l.Volumes, l.Writer = volume.TaskLaunched(t), volume.WriterOf(s)
 	l.Refill = edits.Order(s, v)
 	l.DrainNotice = DrainNotice(t)
+	l.LearnedSize = !n.StatedSizesOnly && p.isLearned(s, v)
 	l.Patience = startPatience(s, v)
 	s.Controller.PrepareLaunch(t, l)
 	p.store.Journal.AddLaunch(v, l)

@@ -131,7 +131,7 @@ func (x *search) placeTask(sl *state.Slot) {
 	if alike && w == x.hopeless {
 		return
 	}
-	n, size := x.chooseOrBorrow(sl)
+	n, size := x.chooseWithSize(sl)
 	if n == nil {
 		x.reviewFailures(sl)
 	}
@@ -152,8 +152,17 @@ func (x *search) placeTask(sl *state.Slot) {
 
 // choose returns an offered agent on which the slot can have w, or nil. mayGrow is as for volume.Group.
 func (x *search) choose(sl *state.Slot, w state.Want, mayGrow bool) *state.Node {
-	k := &x.store.Cluster
 	r, anchor := x.requestOf(sl, w, mayGrow)
+	n := x.chooseFor(r, anchor)
+	if n == nil && w.Size.Borrows() {
+		x.reviveIfSplit(r.needs)
+	}
+	return n
+}
+
+// chooseFor is choose for the results of requestOf.
+func (x *search) chooseFor(r *request, anchor *state.Volume) *state.Node {
+	k, sl := &x.store.Cluster, r.slot
 	var only []*state.Node
 	switch {
 	case r.needs == nil:
@@ -186,7 +195,7 @@ func (p *Placer) requestOf(sl *state.Slot, w state.Want, mayGrow bool) (r *reque
 
 // fits reports whether an agent suits the task, and offers room for it. n may be nil.
 func (r *request) fits(n *state.Node) bool {
-	if n == nil || !n.HasOffers() || !n.Spares(r.Spares, r.needs) {
+	if n == nil || !n.HasOffers() || r.Learned && n.StatedSizesOnly {
 		return false
 	}
 	free := n.Free
@@ -210,7 +219,9 @@ func demand(sl *state.Slot, w state.Want, mayGrow bool) (needs resources.Quantit
 	}
 	for _, m := range members {
 		each := one
-		if m != sl.Service {
+		if m != sl.Service && m.Current.Preemptible() { // No task waits for idle capacity on behalf of another.
+			continue
+		} else if m != sl.Service {
 			each = m.Current.Needs(m.Size(m.Current))
 		}
 		count := max(m.Replicas, 1)
@@ -228,7 +239,7 @@ func demand(sl *state.Slot, w state.Want, mayGrow bool) (needs resources.Quantit
 // spread returns the agent with the fewest replicas that fits, or nil if there is none or the slot waits for a better one.
 func (x *search) spread(r *request) (chosen *state.Node) {
 	k := &x.store.Cluster
-	want := state.Want{Version: r.Version, Size: r.Size, Move: r.Move, Spares: r.Spares}
+	want := state.Want{Version: r.Version, Size: r.Size, Move: r.Move, Learned: r.Learned}
 	if pattern := (pattern{want, AvoidanceOf(r.slot)}); pattern != x.pattern {
 		if slices.Contains(x.unfit, pattern) {
 			return nil
@@ -246,7 +257,7 @@ func (x *search) spread(r *request) (chosen *state.Node) {
 		switch n := k.Nodes[c.Agent.ID]; {
 		case r.fits(n):
 			chosen = n
-		case !x.patient || r.Borrowing != state.NoBorrowing || !r.worthWaitingFor(n, c.Replicas):
+		case !x.patient || r.Size.Borrows() && r.Version.Spec.Job != nil || !r.worthWaitingFor(n, c.Replicas):
 			return false
 		case len(r.Version.Own) > 0:
 			x.service.PassUpOffers(memberPatience)

@@ -26,11 +26,7 @@ func ChangedTerms(c *api.OneOffChange) (t api.Terms) {
 // Changed returns the entry of a job after a change by a user, apart from its prerequisites. shown is the job's state.
 func (e Entry) Changed(c *api.OneOffChange, user string, shown *api.OneOff) Entry {
 	set(&e.Retries, c.Retries)
-	if c.Preemptible != nil {
-		e.Preemptible, e.FollowsRetries = *c.Preemptible, false
-	} else if e.FollowsRetries {
-		e.Preemptible = e.Retries > 0
-	}
+	set(&e.Preemptible, c.Preemptible)
 	switch {
 	case c.Hold == nil:
 	case !*c.Hold:

@@ -6,6 +6,7 @@ package queue
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,10 +27,8 @@ type Entry struct {
 	OnHoldBy string `json:"on_hold_by,omitempty"`
 	// Driver is api.Terms.Driver, if that can be the task of a one-off job.
 	Driver string `json:"driver,omitempty"`
-	// Preemptible is the result of package preemptible. If FollowsRetries is set, the user has not said it, and Preemptible is set
-	// exactly while the job has retries.
-	Preemptible    bool `json:"preemptible,omitempty"`
-	FollowsRetries bool `json:"follows_retries,omitempty"`
+	// Preemptible is the choice of the user, or the default of the team. Use state.Version.Preemptible.
+	Preemptible bool `json:"preemptible,omitempty"`
 	// Preemptions counts the restarts that have cost no retry: those after a drain, those of a Preemptible job, and all before
 	// a user's retry.
 	Preemptions int `json:"preemptions,omitempty"`
@@ -38,6 +37,18 @@ type Entry struct {
 	Unmanaged bool `json:"unmanaged,omitempty"`
 	// UniqueName is that of the submission. A user's retry needs it.
 	UniqueName bool `json:"unique_name,omitempty"`
+}
+
+// UnmarshalJSON also converts the entries of release 0.3.0. A job that was preemptible only through its retries becomes ordinary.
+func (e *Entry) UnmarshalJSON(data []byte) error {
+	type plain Entry
+	stored := struct {
+		*plain
+		FollowsRetries bool `json:"follows_retries"`
+	}{plain: (*plain)(e)}
+	err := json.Unmarshal(data, &stored)
+	e.Preemptible = e.Preemptible && !stored.FollowsRetries
+	return err
 }
 
 // NewEntry returns the entry of a job that is submitted now. The caller sets Preemptible, and for an element Array and Index.

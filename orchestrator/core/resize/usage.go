@@ -30,6 +30,7 @@ func Measure(store *state.Store, samples []*usage.TaskUsage) {
 		if t == nil || t.Lost() || sample.GetUsed().GetMemory() == nil {
 			continue
 		}
+		t.Starved = t.Borrows() && sample.GetUsed().Starved()
 		s := t.Service()
 		if !measured[s] {
 			measured[s] = true

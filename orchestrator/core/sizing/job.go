@@ -2,6 +2,7 @@ package sizing
 
 import (
 	"cmp"
+	"hash/crc32"
 	"slices"
 	"time"
 
@@ -17,6 +18,7 @@ const (
 	// maxConfidence is enough to halve any guess down to minJobMemMB.
 	maxConfidence = 16
 	daySeconds    = 86400
+	maxMembers    = 16 // of a JobHistory
 )
 
 // JobHistory is what the jobs of one name have used during the last keptDays days. The zero value is empty. It is stored as JSON.
@@ -26,6 +28,8 @@ type JobHistory struct {
 	Project string `json:"project,omitempty"`
 	Name    string `json:"name,omitempty"`
 	Stated  Size   `json:"stated,omitzero"`
+	// Members has a checksum of the name of each user whose jobs have been measured, the latest at the end.
+	Members []uint32 `json:"members,omitempty"`
 }
 
 // JobDay is one day of a JobHistory.
@@ -53,6 +57,7 @@ type JobEstimate struct {
 	// These fields only make the estimate differ when the history is worth saving again.
 	stated      Size
 	roundedRuns int64
+	lastMember  uint32
 }
 
 func (h *JobHistory) today(now time.Time) *JobDay {
@@ -87,6 +92,18 @@ func (h *JobHistory) AddSteadyRound(now time.Time) {
 	day.Confidence = min(day.Confidence+2, maxConfidence)
 }
 
+// AddMember records that a job of a user has succeeded, or that its memory has stopped growing.
+func (h *JobHistory) AddMember(user string) {
+	if !h.HasMember(user) {
+		h.Members = append(slices.Clone(h.Members[max(0, len(h.Members)+1-maxMembers):]), crc32.ChecksumIEEE([]byte(user)))
+	}
+}
+
+// HasMember reports whether AddMember was called for a user.
+func (h *JobHistory) HasMember(user string) bool {
+	return slices.Contains(h.Members, crc32.ChecksumIEEE([]byte(user)))
+}
+
 // Expiry returns when the oldest day is forgotten. The history must not be empty.
 func (h *JobHistory) Expiry() time.Time {
 	return time.Unix((h.Days[0].Number+keptDays+1)*daySeconds, 0)
@@ -113,6 +130,9 @@ func (h *JobHistory) Estimate() (e JobEstimate) {
 		runs += d.Runs
 	}
 	e.stated, e.roundedRuns = h.Stated, roundUp(float64(runs))
+	if n := len(h.Members); n > 0 {
+		e.lastMember = h.Members[n-1]
+	}
 	if seconds > 0 {
 		e.CPUMilli = JobCPUs(1000 * cpuSeconds / seconds)
 	}
@@ -181,22 +201,48 @@ func (e JobEstimate) GuessMB(b Bounds) int64 {
 // ChooseForJob is like Choose, for a job. It takes the larger of the estimate for the job's name and of what the job itself has
 // used, which p contains. It reserves at least guessMB, unless the job states its memory.
 func (p *Profile) ChooseForJob(job *spec.Service, b Bounds, e JobEstimate, guessMB int64) Size {
+	wanted, peakMB := p.wantedByJob(e, guessMB)
+	// The limit rises in few steps, because each step resizes all running jobs of the name.
+	for b.CeilingMB > 0 && b.CeilingMB < atMost(2*WithHeadroom(float64(peakMB)), b.MemMB) {
+		b.CeilingMB = atMost(2*b.CeilingMB, b.MemMB)
+	}
+	return p.choose(job, b, wanted)
+}
+
+// wantedByJob returns the CPUs and the memory for a job that states neither, and the peak from which the memory follows.
+func (p *Profile) wantedByJob(e JobEstimate, guessMB int64) (wanted Size, peakMB int64) {
 	own := p.peaks()
 	if p.WarmedUp() {
 		e.PeakMB, e.Confidence = max(e.PeakMB, own.MemMB), maxConfidence
 	}
-	wanted := Size{CPUMilli: cmp.Or(e.CPUMilli, DefaultCPUMilli), MemMB: max(e.memMB(), own.GrownMB, guessMB)}
+	wanted = Size{CPUMilli: cmp.Or(e.CPUMilli, DefaultCPUMilli), MemMB: max(e.memMB(), own.GrownMB, guessMB)}
 	if !e.Exact {
 		wanted.MemMB = max(wanted.MemMB, WithHeadroom(float64(own.MemMB)))
 	}
 	if e.CPUMilli == 0 && own.CPUMilli > 0 {
 		wanted.CPUMilli = JobCPUs(float64(own.CPUMilli))
 	}
-	// The limit rises in few steps, because each step resizes all running jobs of the name.
-	for b.CeilingMB > 0 && b.CeilingMB < atMost(2*WithHeadroom(float64(e.PeakMB)), b.MemMB) {
-		b.CeilingMB = atMost(2*b.CeilingMB, b.MemMB)
+	return wanted, e.PeakMB
+}
+
+// Expected lowers the amounts that a borrower states to those that it would get if it stated none. size is the result of
+// ChooseForJob, and keeps its limits. An amount that was never measured stays as it is.
+func (p *Profile) Expected(job *spec.Service, size Size, e JobEstimate, guessMB int64) Size {
+	wanted, peakMB := p.wantedByJob(e, guessMB)
+	if job.Task.Size.CPUMilli != 0 && e.CPUMilli > 0 {
+		size.CPUMilli = min(size.CPUMilli, wanted.CPUMilli)
 	}
-	return p.choose(job, b, wanted)
+	if job.Task.Size.MemMB != 0 && peakMB > 0 {
+		size.MemMB = min(size.MemMB, wanted.MemMB)
+	}
+	return size
+}
+
+// Regrown raises the memory of a borrower that has outgrown an earlier size, even above what it states, as far as its limit and
+// the bounds allow.
+func (p *Profile) Regrown(size Size, b Bounds) Size {
+	size.MemMB = max(size.MemMB, atMost(atMost(p.peaks().GrownMB, size.MemLimitMB), b.MemMB))
+	return size
 }
 
 // HasGrown reports whether a task has run out of memory.

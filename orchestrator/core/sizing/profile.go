@@ -42,6 +42,9 @@ type Size struct {
 	Lent          Lent  `json:"lent,omitempty"`
 }
 
+// Borrows reports whether the task runs on revocable resources.
+func (s Size) Borrows() bool { return s.Lent != Reserved }
+
 // Lent says whether a task has reserved its CPUs and memory, or borrowed them. It is stored.
 type Lent int
 

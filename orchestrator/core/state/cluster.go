@@ -125,9 +125,8 @@ type Node struct {
 	earlierFree resources.Quantities // Free before the present offers
 	OfferedAt   time.Time            // when the latest offer of regular resources arrived
 	OfferedMem  resources.Scalar     // the memory in those offers, before any task took from them
-	// While hasBorrowers is set, idleMem is how much of the offered memory the agent's borrowers leave idle. It may be negative.
-	hasBorrowers bool
-	idleMem      resources.Scalar
+	// StatedSizesOnly is set if the agent measures no usage, so that a borrower there must take the whole size that it states.
+	StatedSizesOnly bool
 	// The master offers regular and revocable resources independently, so the node remembers the latest offers of each kind.
 	declinedRegular, declinedRevocable declined
 }

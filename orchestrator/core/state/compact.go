@@ -69,7 +69,6 @@ func (st *Store) CompactIfDue(others func(*Compaction)) {
 	ShrinkMap(x, &st.Tasks)
 	ShrinkMap(x, &st.Wanting)
 	ShrinkMap(x, &st.Keeping)
-	ShrinkMap(x, &st.Preempted)
 	others(x)
 	ShrinkSlice(x, &st.dirty)
 }

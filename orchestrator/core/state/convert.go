@@ -24,6 +24,17 @@ func convertService(r *ServiceRecord) {
 	}
 }
 
+// convertVersion makes a job of a project ordinary if release 0.3.0 may have taken its retries as consent to preemptions. That
+// release stored a choice in the spec too, unless the job existed before the choice. The next `mezzo up` restores such a choice.
+func convertVersion(v *Version) {
+	if v.IsPreemptible == nil || !*v.IsPreemptible || v.Chosen {
+		return
+	}
+	j := v.Spec.Job
+	v.Chosen = v.Spec.Task.Size.Revocable || j == nil || j.Retries == 0 || j.Schedule != ""
+	v.IsPreemptible = new(v.Chosen)
+}
+
 // convertTask converts the record of a task of the version v. An old task that borrows only its CPUs has a Size.Lent of 0.
 func convertTask(t *Task, v *Version) {
 	if v.Spec.Task.Size.Revocable && !t.Borrows() && !t.Owner {

@@ -6,13 +6,17 @@ import (
 	"mezzo/orchestrator/core/sizing"
 )
 
-// JobSizes chooses the amounts that the specs of jobs leave open. Package jobsize implements it. Call its methods only for versions
-// for which Service.LearnsSize is true.
+// JobSizes chooses the amounts that the specs of jobs leave open, and those that preemptible jobs borrow. Package jobsize
+// implements it. Call its methods only for versions for which Service.LearnsSize is true.
 type JobSizes interface {
 	// Size returns the size that the measured usage suggests for a task of v.
 	Size(s *Service, v *Version) sizing.Size
 	// Next is like Size for a task that waits. It adds a safety margin while little is known about the job.
 	Next(s *Service, v *Version) sizing.Size
+	// AsBorrower returns the result that Next would have if the job were preemptible.
+	AsBorrower(s *Service, v *Version) sizing.Size
+	// Knows reports whether the measured usage, and not the stated size, decides how much a task of v borrows.
+	Knows(s *Service, v *Version) bool
 	// Fit returns the size with which to search the present offers for a waiting slot. suits reports whether an agent meets the
 	// slot's other requirements.
 	Fit(sl *Slot, suits func(*Node) bool) sizing.Size

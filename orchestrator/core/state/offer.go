@@ -96,10 +96,10 @@ func (st *Store) AddOffers(offers []*v1.Offer) {
 		}
 		if len(n.offers) == 0 {
 			k.Offered = append(k.Offered, n)
-			n.earlierFree, n.Free, n.hasBorrowers = n.Free, nil, false
+			n.earlierFree, n.Free = n.Free, nil
 		}
-		if o.IdleMem != nil {
-			n.hasBorrowers, n.idleMem = true, resources.Scalar(math.Round(o.GetIdleMem()*1000))
+		if hasKind(o, true /* revocable */) {
+			n.StatedSizesOnly = o.GetStatedSizesOnly()
 		}
 		n.offers = append(n.offers, o)
 		n.Free = n.Free.Add(Plain(o.GetResources()))

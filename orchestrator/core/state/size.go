@@ -20,9 +20,7 @@ func (s *Service) Size(v *Version) sizing.Size {
 		return s.Store.JobSizes.Size(s, v)
 	}
 	size := s.Profile.Choose(v.Spec, s.SizeBounds())
-	if v.Spec.Job == nil && v.Preemptible() && !v.largeTmpfs { // A reservation that never ends would block other work for good.
-		size.Lent = sizing.Borrowed
-	}
+	size.Lent = v.Lent()
 	return size
 }
 
@@ -74,6 +72,15 @@ func (v *Version) Needs(size sizing.Size) resources.Quantities {
 	return q
 }
 
+// AmountsFor returns how many CPUs and how much memory a task can take from some resources. Only size.Lent matters.
+func AmountsFor(size sizing.Size, free resources.Quantities) (cpuMilli, memMB int64) {
+	cpus, mem := "cpus", "mem"
+	if size.Borrows() {
+		cpus, mem = RevocableCPUs, RevocableMem
+	}
+	return int64(free.Get(cpus)), int64(free.Get(mem)) / 1000
+}
+
 // ShowSize converts a size to the form that the API shows. asked is the size in the spec, which tells whether the
 // amounts were chosen automatically.
 func ShowSize(size sizing.Size, asked *spec.Size) api.Size {
@@ -81,7 +88,7 @@ func ShowSize(size sizing.Size, asked *spec.Size) api.Size {
 		CPUs: float64(size.CPUMilli) / 1000, MemMB: float64(size.MemMB),
 		CPULimit: float64(size.CPULimitMilli) / 1000, MemLimitMB: float64(size.MemLimitMB),
 		Automatic: asked.CPUMilli+asked.Cores() == 0 || asked.MemMB == 0, Cores: int(asked.Cores()),
-		Borrowed: size.Lent != sizing.Reserved,
+		Borrowed: size.Borrows(),
 	}
 }
 

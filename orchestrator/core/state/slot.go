@@ -107,14 +107,6 @@ type Slot struct {
 	key        string // the key under which SlotRecord is stored
 	stored     bool   // the record was loaded or added to the journal, so it must be deleted with the slot
 	awaitsData bool   // see SetAwaitsData
-
-	// Probed is when the master was last asked whether the task that a preempted job wants could ever get a reservation.
-	// Unreservable is set if it said no. Package batch sets both.
-	Probed       time.Time
-	Unreservable bool
-	// borrowDrops counts the borrowers whose launch was dropped, and the slot does not borrow before borrowAfter.
-	borrowDrops int
-	borrowAfter time.Time
 }
 
 // AddSlot adds an empty slot for the replica with the given number. agent is the ID of the only agent that the slot

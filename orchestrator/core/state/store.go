@@ -81,7 +81,6 @@ type Store struct {
 	Trash     map[string]*Deleted // the deleted volumes whose data is still on an agent, by Deleted.Name
 	Keeping   map[*Service]bool   // the services with a slot that keeps capacity for a replacement; see room.go
 	Wanting   map[*Service]bool   // the services with a slot that waits for an offer; see want.go
-	Preempted map[*Slot]bool      // the slots of preempted jobs that wait, and some that no longer do; package batch removes those
 	Cluster   Cluster             // what the scheduler knows about the agents
 	Inventory Inventory           // the copies of volumes that agents have reported
 
@@ -168,17 +167,16 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 	cfg.CeilingMB = cmp.Or(cfg.CeilingMB, DefaultCeilingMB)
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
 	return &Store{
-		Config:    cfg,
-		Clock:     cfg.Clock,
-		Projects:  map[string]*Project{},
-		OneOffs:   &Project{Services: map[string]*Service{}},
-		Tasks:     map[string]*Task{},
-		Pulls:     map[string]*Pull{},
-		Volumes:   map[string]*Volume{},
-		Trash:     map[string]*Deleted{},
-		Keeping:   map[*Service]bool{},
-		Wanting:   map[*Service]bool{},
-		Preempted: map[*Slot]bool{},
+		Config:   cfg,
+		Clock:    cfg.Clock,
+		Projects: map[string]*Project{},
+		OneOffs:  &Project{Services: map[string]*Service{}},
+		Tasks:    map[string]*Task{},
+		Pulls:    map[string]*Pull{},
+		Volumes:  map[string]*Volume{},
+		Trash:    map[string]*Deleted{},
+		Keeping:  map[*Service]bool{},
+		Wanting:  map[*Service]bool{},
 		Cluster: Cluster{
 			Nodes: map[string]*Node{}, Growing: map[*Task]bool{}, Strays: map[string]map[string]bool{}, Abandoned: map[string]string{},
 		},

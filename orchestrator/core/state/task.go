@@ -141,6 +141,9 @@ type Task struct {
 	// Package jobsize sets this field.
 	Outgrown bool `json:"-"` // the agent has evicted the task above its automatic reservation, and the next task reserves more
 
+	// Starved is set while the latest sample shows that a borrower hardly gets the CPUs that it wants. Package resize sets it.
+	Starved bool `json:"-"`
+
 	// Package replicas sets these fields.
 	Rebalance time.Time       `json:"-"` // until this time, the task should move to an agent with fewer replicas
 	Receivers map[string]bool `json:"-"` // the IDs of the agents that it may move to; shared, so never modified

@@ -63,9 +63,11 @@ type VersionRecord struct {
 	// Skipped is set if the version is a migration that a user has chosen not to run. Its replicas then count as
 	// completed.
 	Skipped bool `json:"skipped,omitempty"`
-	// IsPreemptible is the result of package preemptible for a job of a project. It is nil for other workloads, and for a job that
-	// was stored before release 0.3.0. It overrides Size.Revocable in the spec. Use Version.Preemptible.
+	// IsPreemptible is the user's choice for a job of a project. It is nil for other workloads, and for a job that was stored
+	// before release 0.3.0. It overrides Size.Revocable in the spec. Use Version.Preemptible and Version.SetPreemptible.
 	IsPreemptible *bool `json:"preemptible,omitempty"`
+	// Chosen is set with a true IsPreemptible. Release 0.3.0 has also stored what retries implied; see convertVersion.
+	Chosen bool `json:"preemptible_chosen,omitempty"`
 	// StandsFor is set only for a placeholder: a version that represents tasks which were found running after a
 	// restore, and whose real version is not in the backup. It is the Hash of that real version. A placeholder is
 	// never launched. See package adoption.
@@ -118,7 +120,7 @@ type Version struct {
 	unreported    bool   // an agent ran a task without reporting the digest, so tasks no longer wait for one
 	mayRunTwice   bool   // see spec.Service.MayRunTwice
 	atMostOnce    bool   // a task may be replaced on another agent only once it is known to have ended
-	largeTmpfs    bool   // the tasks can't borrow; see hasLargeTmpfs
+	unborrowable  string // see Unborrowable
 	inferred      uint64 // replaces a missing Introduced; see InferRelease
 	bytes         int64  // the estimated memory that the version takes; see Footprint
 	Tasks         int    // how many tasks in slots have this version; maintained by Task's methods
@@ -168,7 +170,8 @@ func (v *Version) prepare(s *Service) (err error) {
 	v.Numbered = v.Spec.Task.Numbered()
 	v.Interruptible = s.OneOff == nil && !v.Spec.OneShot()
 	v.mayRunTwice = v.Spec.MayRunTwice()
-	v.largeTmpfs = hasLargeTmpfs(v.Spec.Task.Options)
+	v.unborrowable = Unborrowable(v.Spec)
+	convertVersion(v)
 	v.atMostOnce = v.Spec.IsAtMostOnce() && !v.Spec.Global && s.OneOff == nil
 	for _, p := range v.Spec.Task.Ports {
 		if p.Local {
@@ -293,7 +296,7 @@ func (s *Service) AddVersion(by Author, data []byte, digest string, patterns spe
 	r := VersionRecord{Number: s.LastVersion + 1, SpecJSON: data, Digest: digest, User: by.Name, Granted: storedGrant{by.Grant}}
 	// Any member of the team may restart a service, and that must not change the privileges of its tasks.
 	if s.Has(data) {
-		r.Granted, r.IsPreemptible = s.Current.Granted, s.Current.IsPreemptible
+		r.Granted, r.IsPreemptible, r.Chosen = s.Current.Granted, s.Current.IsPreemptible, s.Current.Chosen
 		r.Introduced = s.Current.Release()
 	}
 	v := s.addVersion(r, patterns)

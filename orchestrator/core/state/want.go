@@ -36,17 +36,9 @@ type Want struct {
 	WithData  bool  // for WantRoom: a transfer will bring the volumes, so their present agent does not matter
 	// Stalled is for WantRoom: only sick agents suit the task, so the slot uses no offer, and its wait for capacity has not begun.
 	Stalled bool
-	// Borrowing says whether a job may borrow instead of reserving Size. SetWant sets it.
-	Borrowing Borrowing
-	// Spares says which borrowers a reservation must not displace. It is set only during a search.
-	Spares Sparing
-}
-
-// Borrowed returns the same Want on borrowed CPUs and memory.
-func (w *Want) Borrowed() Want {
-	borrowed := *w
-	borrowed.Size.Lent = sizing.Borrowed
-	return borrowed
+	// Learned is set if Size is what a borrower is expected to use, so that only an agent that measures usage suits it. It is set
+	// only during a search.
+	Learned bool
 }
 
 // Fill returns the Want of an empty slot that needs a task of version v.
@@ -75,15 +67,11 @@ func (sl *Slot) SetWant(w Want) {
 	}
 	switch least := sl.LeastSize(w.Version, w.Size); {
 	case s.LearnsSize(w.Version):
-		if sl.Want.Version == w.Version { // Package placement keeps the size up to date, with JobSizes.Fit.
-			w.Size = sl.Want.Size
+		if sl.Want.Version == w.Version && sl.Want.Size.Lent == w.Size.Lent {
+			w.Size = sl.Want.Size // Package placement keeps the size up to date, with JobSizes.Fit.
 		}
 	case least != w.Size && s.DueOrRequeue(sl.Since.Add(UnplacedTime)):
 		w.Size = least
-	}
-	w.Borrowing = sl.Borrowing(w.Version)
-	if w.Borrowing == BorrowsAgain {
-		s.Store.Preempted[sl] = true
 	}
 	if w != sl.Want {
 		s.Store.ReviveOffers()

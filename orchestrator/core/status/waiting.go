@@ -64,7 +64,7 @@ func waitsToStart(sl *state.Slot) bool {
 
 // waitsAlike reports whether one explanation serves two slots of a service.
 func waitsAlike(a, b *state.Slot) bool {
-	return a.Want.Version == b.Want.Version && a.Agent == b.Agent && a.Want.Borrowing == b.Want.Borrowing
+	return a.Want.Version == b.Want.Version && a.Agent == b.Agent && a.Preempted == b.Preempted
 }
 
 // waitingReplicas returns the replicas that wait for a place, or for the permission to start.

@@ -114,9 +114,8 @@ type Job struct {
 	Completions int `json:"completions,omitempty"`
 	// Retries is the number of failed tasks that one run replaces. The next failure fails the run.
 	Retries int `json:"retries,omitempty"`
-	// Preemptible lets the job borrow idle capacity if it can't get a reservation. A preemption costs no retry. If the field is not
-	// set, Retries imply it, unless the job has a schedule or writable storage, or another service depends on it. The cluster does
-	// not store the field. It stores true as Size.Revocable.
+	// Preemptible makes the job run only on borrowed idle capacity. A preemption costs no retry. If the field is not set,
+	// Size.Revocable decides. The cluster stores the choice beside the spec.
 	Preemptible *bool `json:"preemptible,omitempty"`
 	// Timeout fails a run that takes longer, and kills its tasks. 0 means no limit.
 	Timeout Duration `json:"timeout,omitempty"`
