@@ -47,7 +47,6 @@ type contest struct {
 	greed       greed
 	served      map[string]bool         // the teams of which a task has started
 	limited     map[string]bool         // the roles that have ever had a limit
-	hadQuota    bool                    // some role has ever had a quota
 	ends        int                     // how many tasks have ended
 	vacantUntil time.Duration           // until then the leader may keep the room of a replica for its replacement
 	doubts      map[doubt]time.Duration // when each doubt first appeared; every review since has confirmed it

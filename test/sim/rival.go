@@ -119,7 +119,7 @@ func setQuota(w *world, a arguments) {
 	default:
 		a.invalid(errors.New("want limit, guarantee or lend"))
 	}
-	w.contest.begun, w.contest.hadQuota = true, true
+	w.contest.begun = true
 	if t := w.leader(); t != nil {
 		t.step(mastercore.SetQuotas{Quotas: map[string]allocator.Quota{a.word(0): q}, Force: true}, w.must)
 	}
