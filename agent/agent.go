@@ -272,7 +272,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	coreConfig.Token = key.MustSign
 	var why string
 	if coreConfig.Lending, why = lending(a.cfg, d.Pool, a.machine, a.plan); why != "" {
-		a.log.Info("the agent does not lend its idle capacity to preemptible jobs", "why", why)
+		a.log.Info("the agent lends only unreserved capacity to preemptible jobs", "why", why)
 	}
 	coreConfig.Permit.CoreCost = coreCost(info)
 	a.loop = &loop{

@@ -51,7 +51,7 @@ type Config struct {
 	DiskWatchInterval         time.Duration // time between two removals of old sandboxes
 	ImageWatchInterval        time.Duration // time between two removals of unused images; DiskWatchInterval if 0
 
-	ResourceEstimator               string        // EstimatorSlack, or EstimatorNone or empty to lend nothing
+	ResourceEstimator               string        // EstimatorSlack, or EstimatorNone or empty to lend only unreserved capacity
 	OversubscribedResourcesInterval time.Duration // how long capacity must stay idle before the agent offers more
 	SlackWindow                     time.Duration // how long a peak of memory counts, and a new task with all its memory
 
@@ -100,7 +100,7 @@ const (
 
 // Values of Config.ResourceEstimator.
 const (
-	EstimatorSlack = "slack" // offers idle CPUs and memory as revocable resources
+	EstimatorSlack = "slack" // also lends the idle part of reservations
 	EstimatorNone  = "none"
 )
 

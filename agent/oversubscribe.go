@@ -6,31 +6,29 @@ import (
 
 	"mezzo/agent/capacity"
 	"mezzo/agent/core"
-	"mezzo/agent/core/task"
 	"mezzo/agent/qos/revocable"
 	"mezzo/agent/runner"
 	"mezzo/api/mesos/ids"
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/isolator"
 )
 
-// lending returns how the agent lends its idle capacity. If it does not lend, the result is nil, and why explains that.
-// pool is nil without cgroups v2.
+// lending returns how the agent lends its idle capacity. If it lends only by stated sizes, why explains that. pool is nil without
+// cgroups v2.
 func lending(c Config, pool Pool, m capacity.Machine, plan capacity.Plan) (l *core.Lending, why string) {
 	var used isolator.Usage
 	switch {
 	case c.ResourceEstimator != EstimatorSlack:
-		return nil, "resource_estimator turns it off"
+		why = "resource_estimator is not " + EstimatorSlack
 	case pool == nil:
-		return nil, "it can't protect tasks from borrowers without cgroups v2"
+		why = "it can't protect tasks from borrowers without cgroups v2"
 	case pool.PoolUsage(&used) != nil || used.CPUPressure == nil || used.MemPressure == nil:
-		return nil, "the kernel has no pressure data for cgroups; boot with psi=1"
+		why = "the kernel has no pressure data for cgroups; boot with psi=1"
 	}
 	return &core.Lending{
-		Config:      revocable.Config{Window: c.SlackWindow, Interval: c.OversubscribedResourcesInterval},
+		Config:      revocable.Config{Window: c.SlackWindow, Interval: c.OversubscribedResourcesInterval, StatedSizesOnly: why != ""},
 		Machine:     revocable.Amount{CPUMilli: 1000 * int64(m.CPUs), MemBytes: m.MemBytes},
 		MemCapBytes: m.Caps(plan.Offer.MemBytes()).MemBytes,
-	}, ""
+	}, why
 }
 
 // samplePair is a container with its newest sample and the one before.
@@ -74,18 +72,13 @@ func idleSample(before, after samples, containers map[ids.ContainerID]*runner.Co
 		}
 		u := revocable.Usage{
 			CPUMilli: usedMilli(b, a), CPUWaits: fractionOfInterval(b, a, runner.CPUWaits(a)-runner.CPUWaits(b)),
-			NeededBytes: int64(a.MemNeededBytes), CacheBytes: int64(a.MemCurrentBytes) - int64(a.MemNeededBytes),
+			MemBytes: int64(a.MemWorkingSetBytes),
 		}
 		if c := containers[id]; c != nil && c.Nested { // A standalone container belongs to no task.
-			s.Outside = s.Outside.Plus(revocable.Amount{CPUMilli: u.CPUMilli, MemBytes: u.NeededBytes})
+			s.Outside = s.Outside.Plus(revocable.Amount{CPUMilli: u.CPUMilli, MemBytes: u.MemBytes})
 		} else {
 			s.Tasks[string(id)] = u
 		}
 	}
 	return s, true
-}
-
-// preempted returns the end of a borrower that the agent preempts.
-func preempted(why string) task.End {
-	return task.End{Reason: v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum(), Message: task.PreemptedPrefix + why}
 }

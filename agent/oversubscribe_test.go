@@ -26,7 +26,7 @@ func (p pressurePool) PoolUsage(u *isolator.Usage) error {
 	return nil
 }
 
-// TestWhoLends checks that an agent lends by default, but only if it can protect its tasks.
+// TestWhoLends checks that an agent lends reservations by default, but only if it can protect its tasks.
 func TestWhoLends(t *testing.T) {
 	able := pressurePool{pressure: &isolator.Pressure{}}
 	for _, tc := range []struct {
@@ -41,7 +41,7 @@ func TestWhoLends(t *testing.T) {
 		{EstimatorSlack, pressurePool{}, "psi=1"},
 	} {
 		l, why := lending(Config{ResourceEstimator: tc.estimator}, tc.pool, capacity.Machine{}, capacity.Plan{})
-		if (l != nil) != (tc.why == "") || !strings.Contains(why, tc.why) {
+		if l.StatedSizesOnly != (tc.why != "") || !strings.Contains(why, tc.why) {
 			t.Errorf("%+v: got %v, %q", tc, l, why)
 		}
 	}
@@ -70,7 +70,7 @@ func TestIdleSample(t *testing.T) {
 	}
 	got, _ := idleSample(round(1), round(3), map[ids.ContainerID]*runner.Container{"standalone": {Owner: core.Owner{Nested: true}}})
 	want := revocable.Sample{
-		Tasks:   map[string]revocable.Usage{"group": {CPUMilli: 2000, CPUWaits: 0.5, NeededBytes: 100, CacheBytes: 50}},
+		Tasks:   map[string]revocable.Usage{"group": {CPUMilli: 2000, CPUWaits: 0.5, MemBytes: 100}},
 		Outside: revocable.Amount{CPUMilli: 4000, MemBytes: 830},
 	}
 	if !reflect.DeepEqual(got, want) {

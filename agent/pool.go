@@ -187,7 +187,8 @@ func (g *poolGuard) describe(before, s samples, members map[ids.ContainerID][]id
 		}
 		t := eviction.Task{
 			ID: string(id), Class: eviction.Job, ReservedBytes: limits.MemRequestBytes,
-			UsedBytes: int64(u.MemCurrentBytes), NeededBytes: int64(u.MemNeededBytes), Pids: int64(u.Pids),
+			UsedBytes: int64(u.MemCurrentBytes), WorkingSetBytes: int64(u.MemWorkingSetBytes), NeededBytes: int64(u.MemNeededBytes),
+			Pids: int64(u.Pids),
 		}
 		if limits.MemLimitBytes == isolator.Unlimited || t.UsedBytes < limits.MemLimitBytes/10*9 {
 			t.Stalls = memStalls(before.containers[id], u)
@@ -224,7 +225,7 @@ func (g *poolGuard) evict(containers []ids.ContainerID, revocable bool, why stri
 		Message: "Evicted: " + why + ". Reserve more memory to prevent this",
 	}
 	if revocable {
-		end = preempted(why)
+		end = task.Preempted(why)
 	}
 	for _, id := range containers {
 		if g.containers[id] == nil {

@@ -31,6 +31,7 @@ type usageMeter struct {
 	*inbox.Inbox
 	log          *slog.Logger                                 // the agent's log
 	interval     time.Duration                                // time between two samples
+	window       time.Duration                                // see Config.SlackWindow
 	daemon       Containers                                   // takes the samples of containers
 	runner       *runner.Runner                               // has the containers to sample
 	master       *uplink                                      // receives the reports
@@ -40,14 +41,15 @@ type usageMeter struct {
 	disk         func() *disk.Status                          // returns the newest measurements of disk space
 	volumeOps    *operation.Manager                           // has the workers, which are sampled like task groups
 
-	busy    bool                                // samples are being taken
-	reports pace                                // decides when the next report to the master is due
-	node    *isolator.Usage                     // newest sample of the machine; nil before the first
-	groups  map[ids.ContainerID]*isolator.Usage // newest samples of task groups
-	before  samples                             // the previous round
-	pool    *poolGuard                          // protects reservations of memory; nil without cgroups
-	io      *ioGuard                            // protects the shares of disks; nil without --io_control=auto
-	stalls  contention.Finder                   // finds the containers that wait because of a neighbour
+	busy    bool                                  // samples are being taken
+	reports pace                                  // decides when the next report to the master is due
+	node    *isolator.Usage                       // newest sample of the machine; nil before the first
+	groups  map[ids.ContainerID]*isolator.Usage   // newest samples of task groups
+	others  map[ids.ContainerID]*meter.WorkingSet // of task groups, and of the workers of volumeOps
+	before  samples                               // the previous round
+	pool    *poolGuard                            // protects reservations of memory; nil without cgroups
+	io      *ioGuard                              // protects the shares of disks; nil without --io_control=auto
+	stalls  contention.Finder                     // finds the containers that wait because of a neighbour
 
 	sleepers meter.Sleepers // belongs to the worker that takes the samples
 }
@@ -61,7 +63,7 @@ func newUsageMeter(ctx context.Context, l *loop, d Deps, m capacity.Machine, pla
 	return &usageMeter{
 		Inbox: l.Inbox, log: l.log, interval: l.cfg.UsageInterval, daemon: d.Containers, runner: l.runner, master: l.master,
 		onFinalUsage: l.records.setFinalUsage, tally: l.tally, step: l.step, disk: l.disk.manager.Status, volumeOps: l.volumeOps,
-		groups: make(map[ids.ContainerID]*isolator.Usage), pool: pool, io: newIOGuard(l.log, d),
+		groups: make(map[ids.ContainerID]*isolator.Usage), window: l.cfg.SlackWindow, pool: pool, io: newIOGuard(l.log, d),
 	}, nil
 }
 
@@ -145,6 +147,7 @@ func (m *usageMeter) readContainer(ctx context.Context, id ids.ContainerID) (iso
 // handleSamples stores new samples, reports them to the master if a report is due, and passes
 // them to the core.
 func (m *usageMeter) handleSamples(s samples) {
+	m.setWorkingSets(s)
 	m.pool.add(m.before, s)
 	now := time.Now()
 	due := m.reports.due(now, m.interval)
@@ -183,8 +186,27 @@ func (m *usageMeter) handleSamples(s samples) {
 	}
 	if idle, ok := idleSample(m.before, s, m.runner.Containers()); ok {
 		m.step(core.Sampled{Sample: idle})
+	} else {
+		m.step(core.Tick{}) // A lower amount of revocable resources may be due.
 	}
 	m.before = s
+}
+
+// setWorkingSets replaces the kernel's working set in each sample, so that all its readers agree on what a container uses.
+func (m *usageMeter) setWorkingSets(s samples) {
+	others := make(map[ids.ContainerID]*meter.WorkingSet, len(m.others))
+	for id, u := range s.containers {
+		var w *meter.WorkingSet
+		if c := m.runner.Containers()[id]; c != nil {
+			w = &c.WorkingSet
+		} else {
+			w = cmp.Or(m.others[id], new(meter.WorkingSet))
+			others[id] = w
+		}
+		u.MemWorkingSetBytes = w.Add(m.window, u)
+		s.containers[id] = u
+	}
+	m.others = others
 }
 
 // reportFinal reports a container's total usage. u is the sample taken at the container's exit, or

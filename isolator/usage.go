@@ -16,7 +16,7 @@ type Usage struct {
 
 	MemCurrentBytes    uint64    // all memory charged to the container, page cache included
 	MemPeakBytes       uint64    // the highest MemCurrentBytes so far; 0 if the kernel does not report it
-	MemWorkingSetBytes uint64    // MemCurrentBytes without the page cache that the kernel can drop at once
+	MemWorkingSetBytes uint64    // MemCurrentBytes without cold page cache: the inactive list, until meter.WorkingSet knows better
 	MemNeededBytes     uint64    // MemCurrentBytes without all that the kernel can reclaim; 0 for a machine
 	MemAnonBytes       uint64    // anonymous memory, such as heaps and stacks
 	MemFileBytes       uint64    // page cache
@@ -24,6 +24,7 @@ type Usage struct {
 	OOMEvents          uint64    // how often an allocation hit the limit and nothing could be reclaimed
 	OOMKills           uint64    // processes that the kernel killed for lack of memory
 	MemPressure        *Pressure // waits for memory; nil if the kernel has no PSI
+	Cache              Cache     // how the page cache is used
 
 	Pids       uint64    // processes and threads
 	PidsLimit  uint64    // 0 if there is none
@@ -31,6 +32,17 @@ type Usage struct {
 
 	IO      DiskIO  // its use of block devices
 	Network Traffic // of the container's network namespace, without loopback; not measured on the host's network
+}
+
+// Cache has the counters that show which part of a container's page cache is in use.
+type Cache struct {
+	Measured       bool   // false without cgroups v2, and for a machine
+	ActiveBytes    uint64 // on the kernel's active list: used twice, however long ago
+	MappedBytes    uint64 // mapped by a process, without shared memory
+	RefaultedBytes uint64 // cumulative: read from a disk again after the kernel had evicted it
+	// ReadBytes is what the current processes and their ended children have read with system calls. It is valid if ReadsKnown is set.
+	ReadBytes  uint64
+	ReadsKnown bool
 }
 
 // DiskIO describes a container's use of block devices.

@@ -188,15 +188,15 @@ func (e *taskEntry) launchFailed(c *Core, ev LaunchFailed) {
 	c.maybeRetire(e) // move it to the completed tasks, unless an update awaits its acknowledgement
 }
 
-// noteTotals records when a task's container has exited, for its last status. For a one-off job it also records what the container
-// has used. Other frameworks don't expect that.
+// noteTotals records when a task's container has exited, for its last status. For a one-off job, and for a project's job that
+// borrows, it also records what the container has used. Other frameworks don't expect that.
 func (c *Core) noteTotals(ev Exited) {
 	e := c.taskIn(ev.Container)
 	if e == nil {
 		return
 	}
 	e.container.exitedAt = ev.At
-	if labels.Value(e.info.GetLabels(), labels.OneOff) != "" {
+	if l := e.info.GetLabels(); labels.Value(l, labels.OneOff) != "" || e.limits.Revocable && labels.IsJob(l) {
 		e.container.used = ev.Used
 	}
 }

@@ -202,7 +202,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 	}
 	c.advanceShutdown()
 	c.fireTimers()
-	c.reportRevocable()
+	c.lend()
 	c.sendDueUpdates()
 	c.maybeExit()
 	c.reschedule()

@@ -21,16 +21,18 @@ func (c *Core) evict(ev Evict) {
 		c.stepExecutor(x, task.ExecutorShutdown, 0)
 		return
 	}
-	e := c.taskIn(ev.Container)
-	if e == nil || e.life.State() != task.Running {
-		return
+	if e := c.taskIn(ev.Container); e != nil && e.life.State() == task.Running {
+		c.evictTask(e, ev.End)
 	}
-	c.counters.countEviction(ev.End)
-	if isPreempted(ev.End.Reason) {
-		ev.End.State = e.framework.goneState()
+}
+
+// evictTask kills a task that has not ended, without a grace period.
+func (c *Core) evictTask(e *taskEntry, end task.End) {
+	c.counters.countEviction(end)
+	if isPreempted(end.Reason) {
+		end.State = e.framework.goneState()
 	}
-	noGrace := time.Duration(0)
-	c.stepTask(e, task.Kill{Grace: &noGrace, End: ev.End})
+	c.stepTask(e, task.Kill{Grace: new(time.Duration(0)), End: end})
 }
 
 func isPreempted(r *v1.TaskStatus_Reason) bool {

@@ -1,12 +1,15 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"mezzo/agent/core/task"
 	"mezzo/agent/qos/revocable"
 	"mezzo/api/mesos/ids"
+	"mezzo/api/mesos/labels"
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/wire/link"
@@ -32,8 +35,9 @@ type lender struct {
 
 // sum is the size of an outermost container.
 type sum struct {
-	size  revocable.Task
-	parts int // the number of tasks and executors in size; always positive
+	size    revocable.Task
+	parts   int  // the number of tasks and executors in size; always positive
+	stopped bool // stopBorrowers has stopped it
 }
 
 func newLender(cfg *Lending) *lender {
@@ -53,6 +57,15 @@ func sizeOf(list []*v1.Resource) revocable.Task {
 	size.ForRole = size.Size.Minus(amountOf(r.Unreserved()))
 	if r.Total(resources.ExclusiveCores) > 0 {
 		size.ExclusiveMilli = size.Size.CPUMilli
+	}
+	return size
+}
+
+// sizeOfTask returns the size of a task, which may be nil.
+func sizeOfTask(info *v1.TaskInfo) revocable.Task {
+	size := sizeOf(info.GetResources())
+	if labels.IsTrue(info.GetLabels(), labels.LearnedSize) {
+		size.Learned = size.Borrowed
 	}
 	return size
 }
@@ -79,7 +92,7 @@ func (c *Core) countTask(e *taskEntry) {
 	} else if info == nil {
 		parts = -1
 	}
-	c.count(outermost, parts, sizeOf(info.GetResources()).Minus(sizeOf(e.counted.GetResources())))
+	c.count(outermost, parts, sizeOfTask(info).Minus(sizeOfTask(e.counted)))
 	e.counted = info
 }
 
@@ -101,6 +114,7 @@ func (c *Core) uncountExecutor(x *executor) {
 func (c *Core) count(id ids.ContainerID, parts int, change revocable.Task) {
 	l := c.lender
 	s := sum{size: l.sums[id].size.Plus(change), parts: l.sums[id].parts + parts}
+	s.stopped = l.sums[id].stopped && parts <= 0
 	if s.parts > 0 {
 		l.sums[id] = s
 		l.Set(string(id), s.size)
@@ -146,8 +160,9 @@ func (c *Core) correctRevocable() {
 	}
 }
 
-// reportRevocable follows changes of the agent's reservations, and sends the amount if it is due. Every step calls it.
-func (c *Core) reportRevocable() {
+// lend follows changes of the agent's reservations, stops the borrowers that must go, and sends the amount if it is due. Every step
+// calls it.
+func (c *Core) lend() {
 	l := c.lender
 	if l == nil {
 		return
@@ -155,19 +170,78 @@ func (c *Core) reportRevocable() {
 	if l.agent != c.agent {
 		l.agent = c.agent
 		total := resourcesOf(c.agent.GetResources())
-		offered, unreserved := amountOf(total), amountOf(total.Unreserved())
-		unreserved.MemBytes -= max(0, offered.MemBytes-c.cfg.Lending.MemCapBytes)
-		none := revocable.Amount{}
-		l.SetCapacity(revocable.Capacity{Unreserved: unreserved.AtLeast(none), System: c.cfg.Lending.Machine.Minus(offered).AtLeast(none)})
+		offered := amountOf(total)
+		l.SetCapacity(revocable.Capacity{
+			Unreserved: amountOf(total.Unreserved()), System: c.cfg.Lending.Machine.Minus(offered).AtLeast(revocable.Amount{}),
+			AboveCapBytes: max(0, offered.MemBytes-c.cfg.Lending.MemCapBytes),
+		})
+	}
+	if missing := l.Missing(); missing != (revocable.Amount{}) {
+		c.stopBorrowers(missing)
 	}
 	if c.attached {
 		c.sendRevocable(l.Report(c.now))
 	}
 }
 
+// stopBorrowers frees capacity for owners on an agent that lends by stated sizes. It prefers borrowers that are ending anyway, and then
+// the youngest. The owners don't wait for that.
+func (c *Core) stopBorrowers(missing revocable.Amount) {
+	type candidate struct {
+		id      ids.ContainerID
+		rank    int // 0 if it is ending
+		arrived time.Time
+	}
+	var candidates []candidate
+	for id, s := range c.lender.sums {
+		if s.stopped {
+			missing = missing.Minus(s.size.Borrowed)
+		} else if s.size.Borrowed != (revocable.Amount{}) {
+			one := candidate{id: id, rank: 1}
+			one.arrived, _ = c.Borrower(id)
+			if e := c.taskIn(id); e != nil && (e.life.State() == task.Killing || e.life.State() == task.Aborting) {
+				one.rank = 0
+			}
+			candidates = append(candidates, one)
+		}
+	}
+	slices.SortFunc(candidates, func(a, b candidate) int {
+		return cmp.Or(cmp.Compare(a.rank, b.rank), b.arrived.Compare(a.arrived), cmp.Compare(a.id, b.id))
+	})
+	sizes := make([]revocable.Amount, len(candidates))
+	for i, one := range candidates {
+		sizes[i] = c.lender.sums[one.id].size.Borrowed
+	}
+	for _, i := range revocable.Choose(sizes, missing) {
+		c.stopBorrower(candidates[i].id)
+	}
+}
+
+// stopBorrower preempts what borrows in an outermost container, even if it is still starting.
+func (c *Core) stopBorrower(id ids.ContainerID) {
+	if s, ok := c.lender.sums[id]; ok {
+		s.stopped = true
+		c.lender.sums[id] = s
+	}
+	end := task.Preempted("other tasks have reserved that capacity")
+	var tasks []*taskEntry
+	if e := c.taskIn(id); e != nil {
+		tasks = append(tasks, e)
+	} else if x := c.executorIn(id); x != nil && x.limits.Revocable && !x.runsTaskGroups {
+		c.evict(Evict{Container: id, End: end})
+	} else if x != nil {
+		tasks = slices.Clone(x.tasks)
+	}
+	for _, e := range tasks {
+		if e.limits.Revocable && e.life.State() != task.Done {
+			c.evictTask(e, end)
+		}
+	}
+}
+
 func (c *Core) sendRevocable(a revocable.Amount, due bool) {
 	if due {
-		m := &link.Oversubscribed{Resources: asRevocable(a).Proto()}
+		m := &link.Oversubscribed{Resources: asRevocable(a).Proto(), StatedSizesOnly: c.cfg.Lending.StatedSizesOnly}
 		c.emit(Send{&link.FromAgent{Message: &link.FromAgent_Oversubscribed{Oversubscribed: m}}})
 	}
 }

@@ -145,7 +145,7 @@ func (s *Snapshot) containerSeries(id ids.ContainerID, limits isolator.Limits, l
 	add("cpu_seconds_total", "CPU time of the task", u.CPU.Seconds())
 	add("cpu_periods_total", "periods in which the CPU limit applied", float64(u.Periods))
 	add("cpu_throttled_periods_total", "periods in which the CPU limit stopped the task", float64(u.ThrottledPeriods))
-	add("memory_working_set_bytes", "memory without the cache that the kernel can drop at once", float64(u.MemWorkingSetBytes))
+	add("memory_working_set_bytes", "memory without cold page cache", float64(u.MemWorkingSetBytes))
 	add("oom_kills_total", "processes that were killed for lack of memory", float64(u.OOMKills))
 	add("threads", "processes and threads", float64(u.Pids))
 	if u.IO.Measured {

@@ -17,28 +17,33 @@ const (
 	yieldAfter = time.Second
 )
 
-// slotHook limits the launches of each principal, so that one tenant can't delay those of another.
+// slotHook limits the launches of each principal, so that one tenant can't delay those of another. A principal's borrowers
+// have slots of their own, so that no owner waits for them.
 type slotHook struct {
 	active *lanes.Lanes
 	open   *lanes.Lanes // a launch keeps its place here while it waits for a download or a network
 }
 
 func (h slotHook) prepare(l *launch) error {
-	leave, err := h.open.Enter(l.ctx, l.Plan.Principal)
+	lane := l.Plan.Principal
+	if l.Plan.Spec.Limits.Revocable {
+		lane += "\x00borrowers"
+	}
+	leave, err := h.open.Enter(l.ctx, lane)
 	if err != nil {
 		return err
 	}
 	l.atEnd(leave)
-	l.slot = &launchSlot{slots: h.active, principal: l.Plan.Principal}
+	l.slot = &launchSlot{slots: h.active, lane: lane}
 	l.atEnd(l.slot.yield)
 	l.Plan.Spec.WhileWaiting = l.slot.whileWaiting
 	return l.slot.take(l.ctx)
 }
 
-// launchSlot is the place of one launch among the MaxLaunches of its principal. Any goroutine may call yield.
+// launchSlot is the place of one launch among the MaxLaunches of its lane. Any goroutine may call yield.
 type launchSlot struct {
-	slots     *lanes.Lanes
-	principal string
+	slots *lanes.Lanes
+	lane  string
 
 	mu      sync.Mutex
 	release func() // nil while the launch has no slot
@@ -49,7 +54,7 @@ func (s *launchSlot) take(ctx context.Context) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.release == nil {
-		s.release, err = s.slots.Enter(ctx, s.principal)
+		s.release, err = s.slots.Enter(ctx, s.lane)
 	}
 	return err
 }

@@ -42,7 +42,7 @@ import (
 
 // newLaunch returns a launch of the container "c" that has no slot yet, but can take one.
 func newLaunch(t *testing.T) *launch {
-	l := &launch{ctx: t.Context(), progress: func(string) {}, slot: &launchSlot{slots: lanes.New(1), principal: "ann"}}
+	l := &launch{ctx: t.Context(), progress: func(string) {}, slot: &launchSlot{slots: lanes.New(1), lane: "ann"}}
 	l.Container, l.Plan.Principal, l.Plan.Role = "c", "ann", "web"
 	l.Run = workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "c"}
 	return l

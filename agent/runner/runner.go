@@ -16,6 +16,7 @@ import (
 	"mezzo/agent/inbox"
 	"mezzo/agent/logforward"
 	"mezzo/agent/masterlink/lease"
+	"mezzo/agent/qos/meter"
 	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
@@ -94,6 +95,7 @@ type Container struct {
 	Running    bool // from Launched until Exited
 	// LastSample belongs to the agent's usage meter. It is nil before the first sample, and is replaced, never changed.
 	LastSample *isolator.Usage
+	WorkingSet meter.WorkingSet // the usage meter adds each sample
 
 	abort       context.CancelFunc // cancels the launch
 	attaches    atomic.Bool        // see MayHaveVolumes
@@ -194,7 +196,7 @@ func (r *Runner) watch(id ids.ContainerID) {
 			exited.At = t.At
 		}
 		if !t.Usage.At.IsZero() {
-			exited.Used = &labels.Totals{CPU: t.Usage.CPU, PeakMemBytes: t.Usage.MemPeakBytes}
+			exited.Used = &labels.Totals{CPU: t.Usage.CPU}
 		}
 		for _, h := range slices.Backward(only[exitHook](r.hooks)) {
 			h.exited(r.ctx, &exited)
@@ -205,6 +207,9 @@ func (r *Runner) watch(id ids.ContainerID) {
 		r.loop.PostResult(func() {
 			if c := r.all[id]; c != nil {
 				c.Running = false
+				if exited.Used != nil {
+					exited.Used.PeakMemBytes = c.WorkingSet.Peak(t.Usage)
+				}
 				r.cfg.OnExit(id, c, t)
 			}
 			r.cfg.Step(exited)

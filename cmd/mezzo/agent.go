@@ -199,11 +199,12 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 		"Fraction of the disk, between 0 and 1, to keep free of old sandboxes.")
 	s.Duration(&c.DiskWatchInterval, "disk_watch_interval", "Time between two checks for sandboxes and images to remove.")
 	s.String(&c.ResourceEstimator, "resource_estimator",
-		"\"slack\" lends idle CPUs and memory to preemptible jobs, and \"none\" turns that off. Lending needs cgroups v2 and pressure data.")
+		"What preemptible jobs may borrow: with \"none\" only unreserved CPUs and memory, and with \"slack\" also the idle part of "+
+			"reservations. That needs cgroups v2 and pressure data.")
 	s.Duration(&c.OversubscribedResourcesInterval, "oversubscribed_resources_interval",
 		"How long CPUs or memory must stay idle before the agent lends more.")
 	s.Duration(&c.SlackWindow, "slack_window",
-		"How long a task's peak of memory, or the whole memory of a new task, is not lent.")
+		"How long a task's peak of memory, the page cache that it keeps reading, or the whole memory of a new task, is not lent.")
 	s.Duration(&c.ContainerDiskWatchInterval, "container_disk_watch_interval",
 		"Time between two measurements of the disk space that containers use.")
 	s.Bool(&c.EnforceContainerDiskQuota, "enforce_container_disk_quota",

@@ -12,6 +12,6 @@ var removedSettings = map[string]string{
 	"min_offer_share":              "When a master splits an agent among frameworks, each part has at least 1 CPU and 1 GB.",
 	"network_cni_timeout":          "One run of a CNI plugin may take one minute.",
 	"qos_controller":               "The kernel gives borrowers only idle CPU time, so agents don't throttle them.",
-	"slack_margin":                 "An agent never lends the last tenth of its CPUs and memory.",
+	"slack_margin":                 "An agent chooses its margin itself.",
 	"usage_interval":               "Agents measure usage once per second.",
 }

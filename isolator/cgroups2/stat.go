@@ -3,6 +3,7 @@ package cgroups2
 import (
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"mezzo/api/errs"
@@ -51,7 +52,8 @@ func parseCPUStat(data []byte, u *isolator.Usage) error {
 // Preconditions: the caller has just set u.MemCurrentBytes from memory.current.
 func parseMemoryStat(data []byte, u *isolator.Usage) error {
 	u.MemAnonBytes, u.MemFileBytes, u.MemKernelBytes = 0, 0, 0
-	var inactive, otherCache, kernelParts uint64
+	u.Cache = isolator.Cache{Measured: true}
+	var inactive, otherCache, kernelParts, mapped, shared uint64
 	f := kfile.NewFlat(data)
 	for f.Next() {
 		switch string(f.Key) {
@@ -65,13 +67,23 @@ func parseMemoryStat(data []byte, u *isolator.Usage) error {
 			kernelParts += f.Value
 		case "inactive_file":
 			inactive = f.Value
-		case "active_file", "slab_reclaimable":
+		case "active_file":
+			u.Cache.ActiveBytes = min(f.Value, u.MemCurrentBytes)
+			otherCache += u.Cache.ActiveBytes
+		case "slab_reclaimable":
 			otherCache += min(f.Value, u.MemCurrentBytes)
+		case "file_mapped":
+			mapped = f.Value
+		case "shmem":
+			shared = f.Value
+		case "workingset_refault_file", "workingset_refault": // the second before Linux 5.9
+			u.Cache.RefaultedBytes = f.Value * uint64(os.Getpagesize())
 		}
 	}
 	if u.MemKernelBytes == 0 {
 		u.MemKernelBytes = kernelParts // there is no "kernel" line before Linux 5.18
 	}
+	u.Cache.MappedBytes = mapped - min(shared, mapped)
 	u.MemWorkingSetBytes = u.MemCurrentBytes - min(inactive, u.MemCurrentBytes)
 	u.MemNeededBytes = u.MemWorkingSetBytes - min(otherCache, u.MemWorkingSetBytes)
 	return f.Err()

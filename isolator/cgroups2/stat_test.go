@@ -45,6 +45,7 @@ func TestParse(t *testing.T) {
 		MemCurrentBytes: 20815872, MemWorkingSetBytes: 20815872 - 20021248, // minus inactive_file
 		MemNeededBytes: 167504, // also minus active_file and slab_reclaimable
 		MemAnonBytes:   98304, MemFileBytes: 20049920, MemKernelBytes: 667648,
+		Cache: isolator.Cache{Measured: true, ActiveBytes: 28672},
 	}
 	if d := cmp.Diff(want, u); d != "" {
 		t.Errorf("(-want +got):\n%s", d)

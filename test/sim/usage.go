@@ -11,7 +11,6 @@ import (
 	"mezzo/agent/qos/revocable"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/resources"
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/wire/link"
 	"mezzo/isolator"
 )
@@ -105,7 +104,7 @@ func (a *agent) sample() {
 		for _, c := range a.host.containers {
 			if c.running {
 				c.sampled = c.uses()
-				usage.Tasks[string(c.id)] = revocable.Usage{CPUMilli: c.sampled.CPUMilli, NeededBytes: c.sampled.MemBytes}
+				usage.Tasks[string(c.id)] = revocable.Usage{CPUMilli: c.sampled.CPUMilli, MemBytes: c.sampled.MemBytes}
 				memory.Tasks = append(memory.Tasks, a.describe(c))
 				memory.NeededBytes += c.sampled.MemBytes
 			}
@@ -122,7 +121,8 @@ func (a *agent) sample() {
 // describe returns a container's last sample for the eviction policy.
 func (a *agent) describe(c *container) eviction.Task {
 	used := c.sampled.MemBytes
-	t := eviction.Task{ID: string(c.id), Class: eviction.Job, ReservedBytes: c.task.size.MemBytes, UsedBytes: used, NeededBytes: used}
+	t := eviction.Task{ID: string(c.id), Class: eviction.Job, ReservedBytes: c.task.size.MemBytes, NeededBytes: used}
+	t.UsedBytes, t.WorkingSetBytes = used, used
 	if c.task.borrows {
 		t.Class = eviction.Revocable
 		t.Arrived, t.BorrowedBytes = a.core.Borrower(c.id)
@@ -136,7 +136,6 @@ func (a *agent) evict(c *container, why string) {
 		a.w.fail(OwnerKilled, "%s evicts %s, which is within its reservation: %s", a.host.name, c.task.id, why)
 	}
 	a.w.logf("agent %s: preempts %s", a.host.name, c.task.id)
-	end := task.End{Reason: v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum(), Message: task.PreemptedPrefix + why}
-	a.step(core.Evict{Container: c.id, End: end})
+	a.step(core.Evict{Container: c.id, End: task.Preempted(why)})
 	a.after(time.Millisecond, func() { c.exit(137) })
 }

@@ -14,6 +14,11 @@ import (
 // PreemptedPrefix begins the message of every borrower that is preempted. The cause follows.
 const PreemptedPrefix = "Preempted, because it ran on borrowed capacity: "
 
+// Preempted returns the end of a borrower that the agent preempts.
+func Preempted(why string) End {
+	return End{Reason: v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum(), Message: PreemptedPrefix + why}
+}
+
 // exitUpdate returns the terminal update of a task whose container exited without a kill request.
 // The task is TASK_FINISHED only if it exited with code 0 and hit no resource limit.
 func (t *Task) exitUpdate(e Exited) Update {

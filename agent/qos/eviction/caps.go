@@ -8,7 +8,7 @@ type Caps struct {
 	Pids     int64 // processes and threads
 }
 
-// Headroom returns the memory that the policy keeps free of what tasks need and of the page cache in their reservations. It is at
+// Headroom returns the memory that the policy keeps free of what tasks need and of the working sets in reservations. It is at
 // most half of what the cap has above the offer (see package capacity), so that tasks can borrow the other half.
 func (c Caps) Headroom() int64 {
 	return max(min(c.MemBytes/20, 128*mib), 32*mib, c.MemBytes/1024)

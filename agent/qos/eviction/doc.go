@@ -5,12 +5,13 @@
 //
 //	reclaim their page cache ─▶ evict them: revocable tasks first, then jobs, then services
 //
-// The policy judges a task by the memory that the kernel can't reclaim, so page cache never gets a task evicted.
+// The policy judges a task by the memory that the kernel can't reclaim, so page cache never gets its own task evicted.
+// Cold page cache in a reservation evicts nobody either: the policy reclaims it when borrowers need the room.
 // It does not wait for the kernel's OOM killer, because a machine can thrash for many minutes before that acts.
 //
 // # Invariants
 //
-//  1. The policy never reclaims from a task, or evicts it, for what the task has reserved.
+//  1. The policy never evicts a task for what it has reserved, and never reclaims the working set in a reservation.
 //  2. It evicts nothing while all tasks together leave enough memory spare (see Caps.Headroom and Caps.minCache), except
 //     revocable tasks whose memory could not be taken back in time (see Task.SlowBytes).
 //  3. It evicts no more tasks than it needs for that.

@@ -30,11 +30,12 @@ const (
 
 // Task is a sample of a task, or of a task group as a whole.
 type Task struct {
-	ID            string
-	Class         Class
-	ReservedBytes int64 // does not count for a revocable task
-	UsedBytes     int64 // with page cache
-	NeededBytes   int64 // the part of UsedBytes that the kernel can't reclaim
+	ID              string
+	Class           Class
+	ReservedBytes   int64 // does not count for a revocable task
+	UsedBytes       int64 // with all page cache
+	WorkingSetBytes int64 // without cold page cache; see meter.WorkingSet
+	NeededBytes     int64 // the part of that which the kernel can't reclaim
 	// SlowBytes is the part of NeededBytes that is not the processes' own, such as files in a tmpfs. A kill frees it only later.
 	SlowBytes int64
 	Pids      int64
@@ -53,8 +54,16 @@ func (t Task) reserved() int64 {
 	return t.ReservedBytes
 }
 
-// held returns the memory that stays with t after all reclaim: what it needs, and the page cache in its reservation.
-func (t Task) held() int64 { return max(t.NeededBytes, min(t.UsedBytes, t.reserved())) }
+// held returns the memory that stays with t after all reclaim: what it needs, and the working set in its reservation.
+func (t Task) held() int64 { return max(t.NeededBytes, min(t.WorkingSetBytes, t.reserved())) }
+
+// protected returns the memory that the kernel takes from t last: held, and the cold page cache in its reservation.
+func (t Task) protected() int64 { return max(t.NeededBytes, min(t.UsedBytes, t.reserved())) }
+
+// outgrown reports whether t is a revocable task that uses more than it was lent.
+func (t Task) outgrown() bool {
+	return t.Class == Revocable && max(t.NeededBytes, t.WorkingSetBytes) > t.BorrowedBytes
+}
 
 // Sample describes an agent's tasks and its machine at one time.
 type Sample struct {
@@ -100,7 +109,7 @@ func (p *Policy) Add(s Sample) []Decision {
 		p.evicted[d.ID] = s.At
 	}
 	if decisions == nil {
-		return p.reclaim(s)
+		return append(p.reclaimBorrowed(s), p.reclaimCold(s)...)
 	}
 	return decisions
 }
@@ -172,9 +181,11 @@ func (p *Policy) evictForMemory(s Sample) (decisions []Decision) {
 		missing = headroom - spare
 	}
 	for _, t := range fewest(candidates, missing) {
-		why := "the agent ran short of memory, and this task used " + readable.Bytes(float64(t.NeededBytes))
+		why := "the agent ran short of memory, and this task used " + readable.Bytes(float64(max(t.NeededBytes, t.WorkingSetBytes)))
 		if t.Class != Revocable {
 			why += ". It had reserved only " + readable.Bytes(float64(t.ReservedBytes))
+		} else if t.outgrown() && t.BorrowedBytes > 0 {
+			why += ". It was placed for only " + readable.Bytes(float64(t.BorrowedBytes))
 		}
 		decisions = append(decisions, Decision{ID: t.ID, Why: why})
 	}
@@ -210,10 +221,11 @@ func (p *Policy) evictForSlowMemory(s Sample) (decisions []Decision) {
 // fewest chooses the tasks whose eviction frees missingBytes, from a result of borrowers.
 //
 // Among revocable tasks, it prefers those that use more than they were lent, because they have caused the shortage, and then the
-// youngest, which lose the least work. It spares a revocable task if the other chosen tasks free enough without it.
+// youngest, which lose the least work. It spares a revocable task if the other chosen tasks free enough without it, but
+// never one of the first kind at the cost of the second.
 func fewest(candidates []Task, missingBytes int64) (chosen []Task) {
 	rank := func(t Task) int {
-		if t.NeededBytes > t.BorrowedBytes {
+		if t.outgrown() {
 			return 0
 		}
 		return 1
@@ -231,7 +243,9 @@ func fewest(candidates []Task, missingBytes int64) (chosen []Task) {
 		}
 	}
 	for i := len(chosen) - 1; i >= 0; i-- {
-		if t := chosen[i]; t.Class == Revocable && missingBytes+t.NeededBytes <= 0 {
+		t, last := chosen[i], chosen[len(chosen)-1]
+		mustPrecede := t.outgrown() && last.Class == Revocable && !last.outgrown()
+		if t.Class == Revocable && !mustPrecede && missingBytes+t.NeededBytes <= 0 {
 			chosen = slices.Delete(chosen, i, i+1)
 			missingBytes += t.NeededBytes
 		}
@@ -239,20 +253,37 @@ func fewest(candidates []Task, missingBytes int64) (chosen []Task) {
 	return chosen
 }
 
-// reclaim takes page cache from borrowers while little memory is free and a task stalls within its reservation. Otherwise
+// reclaimBorrowed takes page cache from borrowers while little memory is free and a task stalls within its reservation. Otherwise
 // that task would have to reclaim each page itself.
-func (p *Policy) reclaim(s Sample) (decisions []Decision) {
+func (p *Policy) reclaimBorrowed(s Sample) []Decision {
 	free := min(p.caps.MemBytes-s.UsedBytes, s.FreeBytes)
 	suffers := func(t Task) bool { return t.Stalls > stallFraction && t.UsedBytes <= t.reserved() }
 	if free >= p.caps.Headroom() || !slices.ContainsFunc(s.Tasks, suffers) {
 		return nil
 	}
-	missing := 2*p.caps.Headroom() - free
-	borrowedCache := func(t Task) int64 { return t.UsedBytes - t.held() }
-	for _, t := range borrowers(s.Tasks, borrowedCache) {
-		bytes := min(missing, borrowedCache(t))
+	return reclaim(s.Tasks, 2*p.caps.Headroom()-free, func(t Task) int64 { return t.UsedBytes - t.protected() })
+}
+
+// reclaimCold takes cold page cache out of reservations when the working sets of borrowers need the room. The kernel would take it
+// too, but only after all page cache of the borrowers, and together with the working sets of other owners.
+func (p *Policy) reclaimCold(s Sample) []Decision {
+	room, lent := p.caps.MemBytes-s.NeededBytes, false
+	for _, t := range s.Tasks {
+		room -= max(t.protected(), t.WorkingSetBytes) - t.NeededBytes
+		lent = lent || t.WorkingSetBytes > t.reserved()
+	}
+	if !lent || room >= p.caps.Headroom() {
+		return nil
+	}
+	return reclaim(s.Tasks, 2*p.caps.Headroom()-room, func(t Task) int64 { return t.protected() - t.held() })
+}
+
+// reclaim takes missingBytes from the tasks, and from each at most what spare returns.
+func reclaim(tasks []Task, missingBytes int64, spare func(Task) int64) (decisions []Decision) {
+	for _, t := range borrowers(tasks, spare) {
+		bytes := min(missingBytes, spare(t))
 		decisions = append(decisions, Decision{ID: t.ID, ReclaimBytes: bytes})
-		if missing -= bytes; missing <= 0 {
+		if missingBytes -= bytes; missingBytes <= 0 {
 			break
 		}
 	}

@@ -15,7 +15,14 @@ var caps = Caps{MemBytes: 1000 * mib, Pids: 1000}
 
 // task returns a task that has reserved, needs and caches these numbers of MiB.
 func task(id string, class Class, reserved, needed, cache int64) Task {
-	return Task{ID: id, Class: class, ReservedBytes: reserved * mib, NeededBytes: needed * mib, UsedBytes: (needed + cache) * mib, Pids: 1}
+	used := (needed + cache) * mib
+	return Task{ID: id, Class: class, ReservedBytes: reserved * mib, NeededBytes: needed * mib, WorkingSetBytes: used, UsedBytes: used, Pids: 1}
+}
+
+// cold adds that many MiB of cold page cache to a task.
+func cold(t Task, cache int64) Task {
+	t.UsedBytes += cache * mib
+	return t
 }
 
 // sampleOf returns a sample of these tasks, on a machine that has plenty of memory outside the cap.
@@ -37,6 +44,8 @@ func TestPolicy(t *testing.T) {
 		t.Arrived, t.BorrowedBytes = time.Unix(arrived, 0), 300*mib
 		return t
 	}
+	outgrown := lent("small", 20, 1)
+	outgrown.BorrowedBytes = 10 * mib
 	tmpfs := func(t Task) Task { t.SlowBytes = t.NeededBytes; return t }
 	forks := func(t Task, pids int64) Task { t.Pids = pids; return t }
 	for _, tt := range []struct {
@@ -52,6 +61,10 @@ func TestPolicy(t *testing.T) {
 		{"a thrashing machine loses a borrower", 0.5, 0, []Task{db, task("web", Service, 32, 560, 0)}, "2s evict web"},
 		{"a full machine loses one at once", 0, 0, []Task{db, task("web", Service, 32, 595, 0)}, "0s evict web"},
 		{"reserved cache counts as taken", 0, 0, []Task{task("db", Service, 450, 100, 300), task("web", Service, 32, 595, 0)}, "0s evict web"},
+		{"cold cache goes instead of a borrower", 0, 0, []Task{cold(task("db", Service, 900, 100, 100), 500), lent("a", 295, 1)},
+			"0s reclaim 95 from db, 1s reclaim 95 from db, 2s reclaim 95 from db, 3s reclaim 95 from db"},
+		{"it stays while nobody needs the room", 0, 0, []Task{cold(task("db", Service, 900, 100, 100), 500), lent("a", 200, 1)}, ""},
+		{"an owner's working set evicts a borrower", 0, 0, []Task{task("db", Service, 900, 100, 600), lent("a", 295, 1)}, "0s evict a"},
 		{"tasks within their reservations stay", 0.9, 0, []Task{db, task("web", Service, 600, 595, 0)}, ""},
 		{"the largest excess pays, not the largest task", 0, 0,
 			[]Task{task("db", Service, 590, 600, 0), task("web", Service, 32, 395, 0)}, "0s evict web"},
@@ -67,6 +80,8 @@ func TestPolicy(t *testing.T) {
 		{"a young one stays if an older one must go anyway", 0, 0,
 			[]Task{db, lent("old", 290, 1), lent("young", 20, 3), lent("middle", 270, 2)}, "0s evict middle"},
 		{"one that uses more than it was lent goes first", 0, 0, []Task{db, lent("old", 400, 1), lent("young", 160, 2)}, "0s evict old"},
+		{"even if it does not free enough", 0, 0,
+			[]Task{task("db", Service, 990, 900, 0), lent("young", 290, 2), outgrown}, "0s evict small, 0s evict young"},
 		{"a tmpfs may fill what nobody has reserved", 0, 0, []Task{task("db", Service, 700, 10, 0), tmpfs(lent("a", 240, 1))}, ""},
 		{"but not an idle reservation", 0, 0,
 			[]Task{task("db", Service, 700, 10, 0), tmpfs(lent("a", 240, 1)), tmpfs(lent("b", 50, 2)), lent("heap", 290, 3)}, "0s evict a"},
@@ -147,13 +162,14 @@ func TestInvariants(t *testing.T) {
 			for n := range rapid.IntRange(0, 6).Draw(t, "tasks") {
 				task := task(fmt.Sprint(round, "-", n), Class(rapid.IntRange(0, 2).Draw(t, "class")),
 					size.Draw(t, "reserved"), size.Draw(t, "needed"), size.Draw(t, "cache"))
+				task = cold(task, size.Draw(t, "cold cache"))
 				task.Stalls = rapid.Float64Range(0, 0.2).Draw(t, "task's stalls")
 				tasks, byID[task.ID], spare = append(tasks, task), task, spare-task.held()
 			}
 			for _, d := range p.Add(sampleOf(now, rapid.Float64Range(0, 0.2).Draw(t, "stalls"), tasks...)) {
 				task := byID[d.ID]
 				switch {
-				case d.ReclaimBytes > 0 && task.Class != Revocable && task.UsedBytes-d.ReclaimBytes < task.ReservedBytes:
+				case d.ReclaimBytes > 0 && task.UsedBytes-d.ReclaimBytes < min(task.reserved(), task.WorkingSetBytes):
 					t.Fatalf("%+v takes reserved memory from %+v", d, task)
 				case d.ReclaimBytes > 0:
 				case task.Class != Revocable && task.NeededBytes <= task.ReservedBytes:

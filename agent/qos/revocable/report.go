@@ -4,7 +4,7 @@ import "time"
 
 // This file decides when the master gets a new amount. Each message can rescind offers and starts an allocation cycle, so
 // the amount follows the low points of the estimate: it falls promptly, and rises only to what has been idle for a whole
-// Config.Interval. Hundreds of short jobs that start and end therefore cause few messages.
+// Config.Interval. Only free capacity, which is no estimate, is reported as soon as a task has left it.
 
 const (
 	// Changes of up to one part in stepParts of the capacity are not reported.
@@ -18,6 +18,7 @@ type reports struct {
 	known  bool      // the current master has received sent
 	sent   Amount    // the newest amount that was reported
 	fellAt time.Time // when Report last lowered the amount
+	freed  bool      // a task has ended or shrunk, or the capacity has changed, since the last Report
 	since  time.Time // the start of the current interval
 	lowest Amount    // the lowest amount in the current interval
 }
@@ -40,7 +41,11 @@ func (e *Estimator) Report(now time.Time) (Amount, bool) {
 	if e.overstated() && now.Sub(r.fellAt).Abs() >= fallPause {
 		r.sent, r.fellAt = r.sent.AtMost(amount), now
 	}
-	if now.Sub(r.since).Abs() >= e.cfg.Interval {
+	intervalOver := now.Sub(r.since).Abs() >= e.cfg.Interval
+	if r.freed || intervalOver {
+		r.sent, r.freed = r.sent.AtLeast(e.free().Plus(e.borrowed)), false
+	}
+	if intervalOver {
 		if r.lowest.exceeds(r.sent.Plus(e.step())) {
 			r.sent = r.sent.AtLeast(r.lowest).AtMost(amount)
 		}
@@ -64,4 +69,9 @@ func (e *Estimator) Correct() (Amount, bool) {
 // overstated reports whether the master's amount is more than a step too high.
 func (e *Estimator) overstated() bool { return e.reports.sent.exceeds(e.amount().Plus(e.step())) }
 
-func (e *Estimator) step() Amount { return e.capacity.Unreserved.dividedBy(stepParts) }
+func (e *Estimator) step() Amount {
+	if e.cfg.StatedSizesOnly {
+		return Amount{}
+	}
+	return e.capacity.Unreserved.dividedBy(stepParts)
+}
