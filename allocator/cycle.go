@@ -44,9 +44,9 @@ type cycle struct {
 	// search is the state of the current search for a client.
 	search search
 	// work counts what the allocator does; see work.go. budget limits it in a pass. workSinceCycle is for
-	// surelyAllows, and loanWork for loan offers.
-	work, workSinceCycle, loanWork int
-	budget                         budget
+	// surelyAllows.
+	work, workSinceCycle int
+	budget               budget
 }
 
 // Allocate runs one cycle over the given agents, or over all agents if the list is nil, and returns

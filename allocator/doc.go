@@ -93,7 +93,6 @@
 //	demand.go      what a client's answers reveal about its needs
 //	earmark.go     keeping an agent for a client with large tasks
 //	quota.go       quota accounting and allowances
-//	loan.go        offers of resources that borrowers still use
 //	gangs.go       all-or-nothing offers for gangs, with round.go and hold.go
 //	revocable.go   the second allocator, for revocable resources
 //	vacancy.go     holding an ended task's capacity for its replacement

@@ -37,11 +37,9 @@ const (
 
 	// The caller adds these. An agent that counts for one of them also has one of the kinds above.
 
-	WhyReclaiming Why = "reclaiming"
-	WhyBorrowed   Why = "borrowed"
-	WhyGathered   Why = "gathered"
-	WhyVacancy    Why = "kept for a service"
-	WhyGang       Why = "gang" // concerns one of the framework's gangs, and no agent
+	WhyGathered Why = "gathered"
+	WhyVacancy  Why = "kept for a service"
+	WhyGang     Why = "gang" // concerns one of the framework's gangs, and no agent
 )
 
 // Reason is why a framework is offered nothing from some agents. Agents with the same

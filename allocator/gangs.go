@@ -14,7 +14,7 @@ import (
 // the GangScheduler offers each one whole or not at all. It wraps the allocation cycle, which knows nothing of gangs. Only one
 // gang at a time has the turn: the right to hold free resources until it has enough. In a round:
 //
-//  1. The GangScheduler frees all holds. Step 3 takes them again, so they always reflect the current agents, quotas and loans.
+//  1. The GangScheduler frees all holds. Step 3 takes them again, so they always reflect the current agents and quotas.
 //  2. It checks whether each gang would fit if only endless tasks ran. If no gang has the turn, the most entitled
 //     one that fits gets it.
 //  3. That gang gets its offers if all ranks fit now. Otherwise it holds the free resources in its plan. A hold is an ordinary

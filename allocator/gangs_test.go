@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"mezzo/allocator/gang"
-	"mezzo/allocator/reclaim"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/resources"
@@ -122,24 +121,5 @@ func TestOffersForGangsCount(t *testing.T) {
 	}
 	if offers, _ := g.Allocate(now, nil, true); len(offers) == 0 || len(offers)*reservations*clientWork > maxWork {
 		t.Errorf("one round has made %d offers, and has counted %d units of work", len(offers), a.work)
-	}
-}
-
-// TestLoansWaitForAnswers has an owner whose account has too many unanswered offers, and then answers them.
-func TestLoansWaitForAnswers(t *testing.T) {
-	a, g := withGangScheduler(t, 1, Framework{ID: "f", Account: "owner", Roles: []string{"owner"}})
-	now, unanswered, amount := time.Unix(0, 0), MaxUnanswered+1, quantities("cpus:2;mem:512")
-	a.LimitUnanswered(func(string) int { return unanswered })
-	g.Set(now, "f", gangs(1, 1, "owner", "cpus:1;mem:32"))
-	g.Allocate(now, nil, true)
-	for _, want := range []bool{false, true} {
-		owner := &reclaim.Owner{Role: "owner", Guarantee: amount, Lack: amount, Spare: amount}
-		if got := g.OfferLoan(now, owner, []reclaim.Agent{{ID: "0", Total: amount}}); len(got) > 0 != want {
-			t.Errorf("with unanswered offers of the size %d, the gang gets %v", unanswered, got)
-		}
-		if got, ok := a.OfferLoan(now, "owner", "0", amount); ok != want {
-			t.Errorf("with unanswered offers of the size %d, the framework gets %v", unanswered, got)
-		}
-		unanswered = 0
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"mezzo/allocator/gang"
 	"mezzo/allocator/internal/bitset"
-	"mezzo/allocator/reclaim"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/resources"
 )
@@ -50,7 +49,7 @@ func (g *GangScheduler) HoldOn(id ids.AgentID) Holding {
 // take adds the free resources that the plan needs to the holds, as far as quotas allow. It returns what they still lack.
 func (g *GangScheduler) take() (lack resources.Quantities) {
 	for _, h := range g.Holds() {
-		c, part := g.plan.client.framework.clients[h.Role], reclaim.Least(h.Need.Minus(h.Held), reclaim.Amount(h.agent.free))
+		c, part := g.plan.client.framework.clients[h.Role], Least(h.Need.Minus(h.Held), PlainAmount(h.agent.free))
 		if c != nil && len(part) > 0 {
 			taken := g.a.limitTo(part.Resources(), 1 /* parts */, g.a.allowanceOf(c.role, false /* guaranteedOnly */))
 			g.a.give(h.agent, c, taken)

@@ -15,7 +15,6 @@ type Offer struct {
 	Role      string
 	Resources resources.Resources // allocated to Role
 	Requests  int                 // how many of the framework's pending requests (REQUEST call) the offer satisfies
-	Owner     string              // for a loan offer, the role whose guarantee it stands for; see Allocator.OfferLoan
 	Gang      string              // the ID of the gang that the offer is for, or ""
 	Gap       bool                // the resources are held or earmarked
 	Backfill  time.Duration       // for a gap offer, the longest time limit of backfill; 0 if it admits none

@@ -10,7 +10,7 @@ import (
 
 // Nearly every agent has revocable resources, and their amount changes often. They must not affect who gets regular resources.
 // So an Allocator passes them on to a second Allocator, which has the same agents, frameworks, weights and limits, but its own
-// shares, consumption and refusals. Guarantees, earmarks, gangs and loans exist only in the first Allocator.
+// shares, consumption and refusals. Guarantees, earmarks, gangs and vacancies exist only in the first Allocator.
 
 // Revocable returns the allocator of the revocable resources. The caller may read it, and must not change it.
 func (a *Allocator) Revocable() *Allocator { return a.revocable }

@@ -7,8 +7,6 @@ import (
 
 	"mezzo/allocator/gang"
 	"mezzo/allocator/internal/bitset"
-	"mezzo/allocator/reclaim"
-	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/resources"
 	"mezzo/api/mesos/resources/quota"
 )
@@ -71,7 +69,7 @@ func (r *round) passes(c *client) bool {
 func (r *round) offerFree(may func(*client) bool) (offers []Offer) {
 	defer func(before int) { r.work += r.a.work - before }(r.a.work)
 	for i, ag := range r.agents {
-		r.sites[i].Free = reclaim.Amount(ag.free)
+		r.sites[i].Free = PlainAmount(ag.free)
 		r.sites[i].Soon = r.sites[i].Free
 	}
 	r.a.budget.begin(len(r.agents))
@@ -118,9 +116,9 @@ func (r *round) measureSites() {
 		}
 		if ag.takesNewWork() {
 			site := gang.Site{Planned: r.HoldOn(ag.ID).ranks}
-			total := reclaim.Amount(ag.Total)
-			site.Room, site.Free = total.Minus(reclaim.Amount(endless)), reclaim.Amount(ag.free)
-			site.Soon = total.Add(backfill).Minus(reclaim.Amount(ag.allocated))
+			total := PlainAmount(ag.Total)
+			site.Room, site.Free = total.Minus(PlainAmount(endless)), PlainAmount(ag.free)
+			site.Soon = total.Add(backfill).Minus(PlainAmount(ag.allocated))
 			r.agents, r.sites = append(r.agents, ag), append(r.sites, site)
 			for _, v := range site.Room {
 				r.room.Add(r.lasting.Names.Of(v.Name), v.Amount)
@@ -173,8 +171,8 @@ func (r *round) avoidOlder(w *waiter, sites []gang.Site) (around []gang.Site, ow
 	for i := 0; i < len(sites) && !w.Stalled.IsZero(); i++ {
 		older, backfill, tasks := r.tasks.LaunchedBefore(r.agents[i].ID, w.Stalled)
 		r.a.work += tasks * partWork
-		around, own = append(around, sites[i]), own.Add(reclaim.Amount(older.AllocatedTo(w.Role)))
-		around[i].Room = sites[i].Room.Minus(reclaim.Amount(older).Minus(backfill))
+		around, own = append(around, sites[i]), own.Add(PlainAmount(older.AllocatedTo(w.Role)))
+		around[i].Room = sites[i].Room.Minus(PlainAmount(older).Minus(backfill))
 	}
 	return around, own
 }
@@ -244,60 +242,21 @@ func (r *round) offerIfFree(w *waiter) []Offer {
 	for i, n := range ranks {
 		r.sites[i].Free, r.sites[i].Soon = r.sites[i].Free.Minus(w.Times(n)), r.sites[i].Soon.Minus(w.Times(n))
 	}
-	return r.offer(w, r.agents, ranks, "")
+	return r.offer(w, r.agents, ranks)
 }
 
 // offer returns the offers for w: on each agent its ranks, and its share of the free ports.
-func (g *GangScheduler) offer(w *waiter, agents []*agent, ranks []int, owner string) (offers []Offer) {
+func (g *GangScheduler) offer(w *waiter, agents []*agent, ranks []int) (offers []Offer) {
 	for i, ag := range agents {
 		if ranks[i] > 0 {
 			ports := ag.free.Unreserved().Filter(func(item resources.Resource) bool { return item.Kind() != resources.KindScalar })
 			ports = g.a.portShareOf(ag, w.Client.framework).trim(ports, false /* highest */)
 			o := g.a.give(ag, w.Client, w.Times(ranks[i]).Resources().Add(ports))
 			g.a.work += offerSize(ag, o.Framework) * sizeWork
-			o.Gang, o.Owner = w.ID, owner
+			o.Gang = w.ID
 			offers = append(offers, o)
 		}
 	}
 	w.Done = true
 	return offers
-}
-
-// OfferLoan returns loan offers for the first gang of an owner that fits into what the owner lacks.
-// It tries only a few gangs, because each costs a search through all agents. A cooldown does not delay the owner's guarantee.
-func (g *GangScheduler) OfferLoan(now time.Time, o *reclaim.Owner, views []reclaim.Agent) []Offer {
-	const maxTries = 4
-	tries := 0
-	for _, w := range g.Order() {
-		if w.Done || !w.Client.subscribed || !resources.Within(w.Role, o.Role) || g.a.budget.owesAnswers(w.Client.framework) {
-			continue
-		}
-		held, lack := map[ids.AgentID]resources.Quantities{}, o.Lack
-		if g.HasTurn(w) {
-			for id, h := range g.Holds() {
-				held[id], lack = h.Held, lack.Add(h.Held)
-			}
-		}
-		if owned := (gang.Shape{Count: w.Count, Rank: reclaim.Only(w.Rank, o.Guarantee)}); len(owned.Rank) == 0 || owned.Fit(lack) < w.Count {
-			continue
-		}
-		agents, sites := make([]*agent, len(views)), make([]gang.Site, len(views))
-		for i := range views {
-			v := &views[i]
-			free := v.Total.Add(held[v.ID]).Minus(v.Taken.Add(v.Hoarded))
-			agents[i], sites[i] = g.a.agents[v.ID], gang.Site{Room: o.Room(v).Add(held[v.ID]), Soon: free, Free: free}
-		}
-		sites = g.restrict(w, agents, sites)
-		overLimit := func(q resources.Quantity) bool {
-			return q.Amount-lack.Minus(o.Lack).Get(q.Name) > g.a.ledger.UnderLimits(w.Client.role.account, q.Name)
-		}
-		if w.Ranks(sites) == w.Count && !slices.ContainsFunc(w.Times(w.Count), overLimit) {
-			g.EndTurn(now, w)
-			return g.offer(w, agents, w.Place(sites), o.Role)
-		}
-		if tries++; tries == maxTries {
-			break
-		}
-	}
-	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/allocator/reclaim"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/resources"
 )
@@ -20,7 +19,7 @@ func (a *Allocator) Hold(id ids.AgentID, f ids.FrameworkID, role string, amount 
 	if fw == nil || fw.clients[role] == nil {
 		return nil
 	}
-	taken := a.underLimits(fw.clients[role], reclaim.Least(amount, reclaim.Amount(ag.free)))
+	taken := a.underLimits(fw.clients[role], Least(amount, PlainAmount(ag.free)))
 	if unproven {
 		taken = a.limitTo(taken.Resources(), 1 /* parts */, a.allowanceOn(ag, fw.clients[role].role, false /* guaranteedOnly */)).Quantities()
 	}
@@ -61,4 +60,9 @@ func (a *Allocator) OfferHeld(now time.Time, id ids.AgentID, f ids.FrameworkID, 
 	o := a.give(ag, c, rest)
 	o.Resources = o.Resources.Add(held.Resources().Allocated(role))
 	return o, true
+}
+
+// IsOffered reports whether an agent is known and not on hold.
+func (a *Allocator) IsOffered(id ids.AgentID) bool {
+	return a.agents[id] != nil && len(a.agents[id].holds) == 0
 }

@@ -16,7 +16,6 @@ import (
 //   - SetRequests stops checking at maxWork, and accepts the remaining requests unchecked.
 //   - Explain rejects a query that costs too much, and asks the caller to name one role or one agent.
 //   - Between two cycles, tests of costly constraints stop at maxWork. An untested one then counts as rejecting the agent.
-//   - A round of loan offers ends at maxClusterWork.
 //   - An offer costs work in proportion to its size; see offerSize. So does its release, and one event can release all offers
 //     of an account. So an account gets no further offers while the unanswered ones exceed MaxUnanswered.
 const (

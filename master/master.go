@@ -215,8 +215,12 @@ func (m *Master) newAPI(current func() httpapi.Loop) (*httpapi.Server, error) {
 		Loop: current, Election: m.contender, Guard: m.guard, Ledger: m.ledger, Log: m.log, LogLevel: d.LogLevel, LogFile: d.LogFile,
 		AccessStore: d.AccessStore, Registrar: d.Registrar, SealKey: d.SealKey, Flags: d.Flags, Version: d.Version,
 		Routes: m.supervisedRoutes(), Page: d.Page, Gateway: d.Gateway, Standbys: d.Channel.Standbys.Count, Metrics: d.Metrics,
-		RequireUpgraded: upgrade.Gate{Snapshot: m.Snapshot, Masters: m.masters, TLS: d.MasterTLS}.Require,
+		RequireUpgraded: m.upgradeGate().Require,
 	})
+}
+
+func (m *Master) upgradeGate() upgrade.Gate {
+	return upgrade.Gate{Snapshot: m.Snapshot, Masters: m.masters, TLS: m.deps.MasterTLS}
 }
 
 // loop returns the loop of the current term. In a follower it returns a placeholder that fails all

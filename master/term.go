@@ -13,6 +13,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/liveness"
+	"mezzo/internal/pause"
 	"mezzo/master/core"
 	"mezzo/master/history"
 	"mezzo/master/httpapi"
@@ -41,10 +42,22 @@ func (m *Master) lead(ctx context.Context) error {
 	}
 }
 
+// yieldTime is how long a master stays out of the elections, so that one of the previous release wins.
+const yieldTime = 10 * time.Second
+
 // serveTerm loads the registry and acts as the leader until t ends. The master is then a follower
 // again.
 func (m *Master) serveTerm(ctx context.Context, info *v1.MasterInfo, t Term) error {
 	defer t.Resign()
+	lends, err := m.checkTerm(t)
+	if err != nil {
+		return pause.For(ctx, yieldTime)
+	}
+	go func() { // It ends with the term. No role begins to lend under this leader.
+		for again := lends; again && pause.For(t.Context(), yieldTime) == nil; {
+			again, _ = m.checkTerm(t)
+		}
+	}()
 	l, err := m.load(info, t)
 	if err != nil {
 		return err
@@ -61,6 +74,15 @@ func (m *Master) serveTerm(ctx context.Context, info *v1.MasterInfo, t Term) err
 		return nil
 	}
 	return err
+}
+
+// checkTerm is upgrade.Gate.CheckTerm. It resigns if that fails.
+func (m *Master) checkTerm(t Term) (lends bool, err error) {
+	if lends, err = m.upgradeGate().CheckTerm(t.Context(), t.Load()); err != nil {
+		t.Resign()
+		m.log.Error("master resigns", "reason", errs.Text(err))
+	}
+	return lends, err
 }
 
 // newIdentity returns a MasterInfo with a fresh master ID, for use in one term.

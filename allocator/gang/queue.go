@@ -8,7 +8,6 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
-	"mezzo/api/mesos/resources"
 )
 
 // MaxPerAccount limits the gangs of one account. A hundred listed agents count as one more gang.
@@ -155,15 +154,4 @@ func (q *Queue[C]) Statuses(id ids.FrameworkID, role string) (all []Status) {
 		}
 	}
 	return all
-}
-
-// Roles returns the roles in which gangs wait, and the roles above them.
-func (q *Queue[C]) Roles() map[string]bool {
-	roles := map[string]bool{}
-	for _, w := range q.order {
-		for path := w.Role; !w.Done && path != "" && !roles[path]; path = resources.Parent(path) {
-			roles[path] = true
-		}
-	}
-	return roles
 }

@@ -44,23 +44,17 @@ Running tasks continue. Offers are rescinded if they conflict with the new quota
 cluster is too small for the guarantee, or the role already uses more than the limit, the
 command fails, unless you add --force.
 
-With --lend, other roles may borrow the part of the guarantee that the role leaves idle.
-When the role launches tasks, it gets that part back within --reclaim-after. The master
-kills the youngest borrowed tasks if too few end by themselves. Once any role lends, every
-task that does not fit into its own role's guarantee counts as borrowed.
+Only preemptible jobs can borrow the part of the guarantee that the role leaves idle.
 
 mem and disk are in MiB, or have a unit. Put quotes around amounts with a semicolon.`
 
 const quotaSetExample = `  mezzo roles quota set eng --guarantee='cpus:10;mem:1024' --limit=cpus:20
   mezzo roles quota set eng --limit='cpus:20;mem:64GiB'
-  mezzo roles quota set eng --guarantee='cpus:10;mem:32GiB' --lend --reclaim-after=1m
-  mezzo roles quota set eng --lend=false
   mezzo roles quota set eng --guarantee=''`
 
 func quotaSetCommand(d cmdutil.Deps) *cobra.Command {
 	var guarantee, limit string
 	var force bool
-	var lending lendingFlags
 	cmd := &cobra.Command{
 		Use:               "set ROLE",
 		Short:             "Set the guarantee or the limit of a role, or both",
@@ -72,7 +66,11 @@ func quotaSetCommand(d cmdutil.Deps) *cobra.Command {
 	cmd.Flags().StringVar(&guarantee, "guarantee", "", "`amounts` to keep free for the role; '' removes the guarantee")
 	cmd.Flags().StringVar(&limit, "limit", "", "maximum `amounts` that the role may use; '' removes the limit")
 	cmd.Flags().BoolVar(&force, "force", false, "set it even if the cluster can't satisfy it now")
-	lending.register(cmd)
+	cmd.Flags().Bool("lend", false, "")
+	cmd.Flags().String("reclaim-after", "", "")
+	for _, flag := range []string{"lend", "reclaim-after"} {
+		_ = cmd.Flags().MarkHidden(flag) // they exist only to name the next step
+	}
 	for _, flag := range []string{"guarantee", "limit"} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.NoFileCompletions)
 	}
@@ -95,16 +93,18 @@ func quotaSetCommand(d cmdutil.Deps) *cobra.Command {
 			}
 			return nil
 		}
-		if !cmd.Flags().Changed("guarantee") && !cmd.Flags().Changed("limit") && !lending.changed(cmd) {
+		// --lend=false still ends the lending under a leader of 0.3.0, as each UPDATE_QUOTA of this release does.
+		if lend, _ := cmd.Flags().GetBool("lend"); lend || cmd.Flags().Changed("reclaim-after") {
+			return errors.New("roles no longer lend their guarantees, so leave out --lend and --reclaim-after; " +
+				"jobs that are submitted with `mezzo run --preemptible` borrow idle guarantees, and other work needs a lower --guarantee")
+		}
+		if !slices.ContainsFunc([]string{"guarantee", "limit", "lend"}, cmd.Flags().Changed) {
 			return fmt.Errorf("quota of role %q: set --guarantee, --limit or both; see `%s --help`", args[0], cmd.CommandPath())
 		}
 		if err := errors.Join(
 			fill("guarantee", guarantee, &config.Guarantees, func(q *roleQuota) map[string]float64 { return q.Guarantee }),
 			fill("limit", limit, &config.Limits, func(q *roleQuota) map[string]float64 { return q.Limit }),
 		); err != nil {
-			return err
-		}
-		if err := lending.apply(ctx, op, cmd, config); err != nil {
 			return err
 		}
 		if err := updateQuota(ctx, op, force, config); err != nil {
@@ -228,10 +228,7 @@ func quotaTable(d cmdutil.Deps, list ...*roleQuota) error {
 	for _, q := range list {
 		w.Row(q.Role, output.AmountsText(q.Guarantee), output.AmountsText(q.Limit), output.AmountsText(q.Consumed))
 	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	return loanTable(d, list)
+	return w.Flush()
 }
 
 // loadQuotas returns the quota of all roles that have one.

@@ -21,7 +21,7 @@ type roleQuota struct {
 
 // quotaOfRole returns the quota of r. If r has none, only its consumption is set.
 func quotaOfRole(r *views.Role) *roleQuota {
-	return &roleQuota{r.Name, *cmp.Or(r.Quota, &views.Quota{Consumed: r.Consumed, Borrowed: r.Borrowed})}
+	return &roleQuota{r.Name, *cmp.Or(r.Quota, &views.Quota{Consumed: r.Consumed})}
 }
 
 // Command returns `mezzo roles`.
@@ -34,9 +34,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 SHARE is the role's largest share of any resource of the cluster. Among roles with the
 same parent, the one with the smallest share for its weight gets the next offer. CONSUMED
 is what counts against the role's guarantee and limit. SHARE and CONSUMED include the
-roles below; ALLOCATED, OFFERED and RESERVED do not.
-
-If roles lend or borrow, a second table shows how much: see mezzo roles quota set --help.`,
+roles below; ALLOCATED, OFFERED and RESERVED do not.`,
 		Example: "  mezzo roles\n  mezzo roles quota set eng --guarantee=cpus:10\n  mezzo roles weights set eng=2",
 		Args:    cmdutil.NoArgs,
 	}
@@ -54,10 +52,8 @@ If roles lend or borrow, a second table shows how much: see mezzo roles quota se
 func rolesTable(d cmdutil.Deps, roles []views.Role) error {
 	w := output.NewTable(d.Stdout, "ROLE", "WEIGHT", "FRAMEWORKS", "SHARE", "GUARANTEE", "LIMIT", "CONSUMED", "ALLOCATED", "OFFERED",
 		"RESERVED")
-	var quotas []*roleQuota
 	for _, r := range roles {
 		q, share := quotaOfRole(&r), ""
-		quotas = append(quotas, q)
 		if s := r.Dominant; s != nil {
 			share = readable.Percent(s.Used/s.Total) + " " + s.Resource
 		}
@@ -66,10 +62,7 @@ func rolesTable(d cmdutil.Deps, roles []views.Role) error {
 			output.AmountsText(output.AmountsByName(r.Allocated)), output.AmountsText(output.AmountsByName(r.Offered)),
 			output.AmountsText(output.AmountsByName(r.Reserved)))
 	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	return loanTable(d, quotas)
+	return w.Flush()
 }
 
 func weightText(w float64) string { return strconv.FormatFloat(w, 'f', -1, 64) }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"runtime/debug"
 
 	"mezzo/access/authority"
@@ -23,6 +24,7 @@ import (
 	"mezzo/master"
 	"mezzo/master/ensemble"
 	"mezzo/master/routing"
+	"mezzo/master/upgrade"
 	"mezzo/network/sitenet"
 	"mezzo/ui"
 	"mezzo/ui/serve"
@@ -70,6 +72,9 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 		return err
 	}
 	if err := backup.CheckWorkDir(d.cfg.WorkDir); err != nil {
+		return err
+	}
+	if err := upgrade.CheckLog(filepath.Join(d.cfg.WorkDir, "log")); err != nil {
 		return err
 	}
 	if err := d.resolveSecurity(log); err != nil {

@@ -37,7 +37,7 @@ var importRules = []importRule{
 		"the master never reaches into agents or their containers"},
 	{"master/core", []string{"master/constraint", "master/ended", "master/framework", "master/maintenance", "master/offer", "master/operation",
 		"master/policy", "master/presence", "master/proof", "master/registry", "master/roster", "master/routing", "master/validation",
-		"master/workload", "master/lending", "master/vacancy", "allocator/..."},
+		"master/workload", "master/vacancy", "allocator/..."},
 		"the master's decisions are pure: no shell, no storage"},
 	{"master/loop", []string{"master/core", "master/gate", "master/metrics", "master/outbox", "master/registry", "master/vault"},
 		"the loop is independent of the servers that call it"},

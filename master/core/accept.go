@@ -6,7 +6,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/allocator"
-	"mezzo/allocator/reclaim"
 	"mezzo/api/errs"
 	"mezzo/api/limits/bounds"
 	"mezzo/api/mesos/ids"
@@ -16,7 +15,6 @@ import (
 	"mezzo/api/readable"
 	"mezzo/api/wire/grant"
 	"mezzo/master/framework"
-	"mezzo/master/lending"
 	"mezzo/master/offer"
 	"mezzo/master/operation"
 	"mezzo/master/routing"
@@ -54,14 +52,9 @@ type acceptance struct {
 	grants   map[string]*grant.Grant      // see SchedulerCall.Grants
 	secrets  map[*v1.TaskInfo]int         // see SchedulerCall.SecretBytes
 	sizes    map[*v1.TaskInfo]bounds.Size // see SchedulerCall.MeasureTasks
-	owner    string                       // the offer.Offer.Owner of a loan offer among the accepted ones, or ""
 	gap      bool                         // one of the offers is a gap offer
 	backfill time.Duration                // the offer.Offer.Backfill of that one
-	tally    *lending.Tally               // the other offers; nil until the reclaimer needs it
-	// executors describes each of the framework's executors on the agent, together with its
-	// live tasks; nil until the reclaimer needs it.
-	executors executorLoads
-	resized   map[ids.TaskID]bool // the tasks that the call has resized
+	resized  map[ids.TaskID]bool          // the tasks that the call has resized
 }
 
 // accept performs ACCEPT.
@@ -105,7 +98,6 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 		f.Counts.OffersAccepted++
 		c.offers.Remove(o)
 		acc.remaining.Add(o.Resources)
-		acc.owner = max(acc.owner, o.Owner)
 		acc.gap, acc.backfill = acc.gap || o.Gap, max(acc.backfill, o.Backfill)
 	}
 	offered := acc.remaining.Resources()
@@ -137,7 +129,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	release(remaining.Revocable(), offered.Revocable())
 	if !left.Equal(regular) {
 		c.alloc.Launched(c.now, f.ID, acc.role, acc.agent.ID, regular.Quantities().Minus(left.Quantities()))
-		c.vacancies.Launched(c.now, vacancy.Key{Framework: f.ID, Role: acc.role, Agent: acc.agent.ID}, reclaim.Amount(left))
+		c.vacancies.Launched(c.now, vacancy.Key{Framework: f.ID, Role: acc.role, Agent: acc.agent.ID}, allocator.PlainAmount(left))
 	}
 	// Run the allocator early only if the call set a refusal or used some resources. Otherwise the
 	// framework could be offered the same resources in a busy loop.

@@ -73,7 +73,7 @@ func (c *Core) checkAgent(a *agent) error {
 	switch {
 	// After an agent's total has shrunk, its tasks may use more than the total. But no offer may
 	// contain any of the excess, unless that is revocable.
-	case a.offers.NewestWith(c.reclaimer.Excess(a.forLending())) != nil:
+	case a.offers.NewestWith(c.alloc.Overallocated(a.ID).Minus(c.gangs.HoldOn(a.ID).Held.Resources())) != nil:
 		return fmt.Errorf("agent %s has %v, but %v is used and %v offered", a.ID, a.Total, a.work.Used(), a.offers.Resources)
 	case entry.State != roster.Registered || !a.Registered.Equal(entry.Since):
 		return fmt.Errorf("agent %s is registered since %v, but the roster has %v", a.ID, a.Registered, entry)

@@ -11,7 +11,6 @@ import (
 	"mezzo/internal/timers"
 	"mezzo/master/ended"
 	"mezzo/master/framework"
-	"mezzo/master/lending"
 	"mezzo/master/maintenance"
 	"mezzo/master/offer"
 	"mezzo/master/operation"
@@ -51,7 +50,6 @@ type Core struct {
 	signer     *proof.Signer              // proves launches, and checks the agents' reports; nil in an open cluster
 	routes     *routing.Table             // the cluster network
 	presence   *presence.Tracker          // which agents are silent, suspect or lost
-	reclaimer  *lending.Reclaimer         // lends idle guarantees, and takes them back
 	gangs      *gangTracker               // makes all-or-nothing offers for gangs
 	vacancies  *vacancy.Tracker           // keeps the capacity of ended endless tasks
 	saved      *registry.Saved            // the current contents of the registry
@@ -146,10 +144,6 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 	c.alloc.LimitUnanswered(c.offers.SizeOf)
 	c.gangs = newGangTracker(c)
 	c.vacancies = vacancy.New(c.alloc, c.agents)
-	c.reclaimer = lending.New(lending.Deps{
-		Agents: c.agents, Frameworks: c.frameworks, Policy: c.policy, Allocator: c.alloc, Gangs: c.gangs.GangScheduler,
-		Vacancies: c.vacancies, Cycle: c.cycle, Timers: &c.timers, OfferInterval: cfg.AllocationInterval,
-	})
 	c.timers.After(c.now, cfg.AllocationInterval, c.offerPeriodically)
 	c.timers.After(c.now, cfg.RegistryGCInterval, c.collectGarbage)
 	c.timers.After(c.now, orphanTimeout, c.acknowledgeOrphans) // orphans are operations whose framework is still unknown by then
@@ -173,7 +167,6 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 	ev.apply(c)
 	c.followPresence()
 	c.finishDrains()
-	c.startDeferred()
 	unsaved := c.saved.Update(c.changes()) // the records that differ from those in the registry
 	return c.flush(unsaved)
 }
@@ -220,5 +213,4 @@ func (c *Core) tick(backlog time.Duration) {
 	if c.cycle.IsRequested() && !c.postponesOffers() && !c.cycle.Earliest(len(c.agents)).After(caughtUp) {
 		c.makeOffers()
 	}
-	c.reclaim()
 }

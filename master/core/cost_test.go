@@ -11,8 +11,6 @@ import (
 
 	"mezzo/api/limits/bounds/boundstest"
 	"mezzo/api/mesos/ids"
-	"mezzo/api/mesos/resources"
-	"mezzo/api/mesos/resources/quota"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/wire/link"
@@ -198,38 +196,6 @@ func TestResourcesOfManyRoles(t *testing.T) {
 	s.running()
 	if got := s.launch(&v1.TaskInfo{TaskId: taskID("new"), Command: s.tasks[0].Command}); !strings.Contains(got, "use fewer roles") {
 		t.Errorf("got %.300s", got)
-	}
-}
-
-// One role can't fill an agent's list of launches that wait for borrowed resources.
-func TestDeferredLaunchesAreBounded(t *testing.T) {
-	f := newLimitsFixture(t)
-	f.step(core.SetQuotas{Quotas: map[string]quota.Quota{"web": {
-		Guarantee: resources.Quantities{{Name: "cpus", Amount: 900_000}, {Name: "mem", Amount: 900_000}}, Lend: true, ReclaimAfter: time.Minute,
-	}}})
-	task := func(id, needs string) *v1.TaskInfo {
-		return &v1.TaskInfo{
-			Name: &id, TaskId: taskID(id), AgentId: f.agentID("a1"), Command: &v1.CommandInfo{Value: &id}, Resources: mustResources(t, needs),
-		}
-	}
-	f.accept(launchOf(task("borrower", "cpus:1000;mem:1000000")))
-	f.step(core.SchedulerCall{Stream: "s2", Call: &scheduler.Call{Type: scheduler.Call_SUBSCRIBE.Enum(), Subscribe: &scheduler.Call_Subscribe{
-		FrameworkInfo: &v1.FrameworkInfo{User: new("u"), Name: new("n"), Role: new("web")},
-	}}})
-	f.pass(2 * time.Second)
-	var tasks []*v1.TaskInfo
-	for n := range 800 {
-		tasks = append(tasks, task(fmt.Sprint("t", n), "cpus:0.1;mem:1"))
-	}
-	f.out.Reset()
-	f.step(core.SchedulerCall{Stream: "s2", Call: &scheduler.Call{
-		Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: f.framework("s2"), Accept: &scheduler.Call_Accept{
-			OfferIds:   []*v1.OfferID{f.core.Snapshot().Sort().Frameworks[1].Offers[0].ID.Proto()},
-			Operations: []*v1.Offer_Operation{launchOf(tasks...)},
-		},
-	}})
-	if n := strings.Count(f.out.String(), "launch again when they have started"); n != 50 {
-		t.Errorf("%d launches were refused, want the 50 beyond three quarters of the limit", n)
 	}
 }
 

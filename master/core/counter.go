@@ -66,10 +66,7 @@ const (
 	InverseOffersAccepted
 	InverseOffersDeclined
 	InverseOffersRescinded
-	LoanOffers       // offers of resources that borrowers still use
-	LaunchesDeferred // launches that had to wait for borrowed resources
-	LaunchesDropped  // those of them whose agent could not make room
-	TasksPreempted   // borrowed tasks that were killed
+	TasksPreempted // tasks that the master has preempted
 	numCounters
 )
 

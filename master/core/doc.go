@@ -27,8 +27,7 @@
 // # Invariants, verified by Check
 //
 //  1. An agent's total covers its offered and its used resources. The exception is a resource of
-//     which tasks and executors alone use more than the total; then none of it is offered. Loan offers
-//     and deferred launches don't count: see package lending.
+//     which tasks and executors alone use more than the total; then none of it is offered.
 //  2. An offer belongs to one connected framework and one connected agent.
 //  3. A connection belongs to one agent.
 //  4. No agent is registered on a machine that is down. If its machine is scheduled for

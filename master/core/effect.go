@@ -1,8 +1,6 @@
 package core
 
 import (
-	"google.golang.org/protobuf/proto"
-
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/wire/link"
 	"mezzo/internal/trace"
@@ -56,14 +54,6 @@ type (
 	// stop leading.
 	Store struct{ Changes []registry.Change }
 
-	// LaunchDeferred reports that the message for a launch of this Step may be sent in a later one. Launch
-	// is its TaskInfo or TaskGroupInfo. Another LaunchDeferred with Over set follows once the message has
-	// been sent, or never will be.
-	LaunchDeferred struct {
-		Launch proto.Message
-		Over   bool
-	}
-
 	// Fatal makes this master stop leading.
 	Fatal struct{ Err error }
 
@@ -77,7 +67,6 @@ func (SendAgent) isEffect()      {}
 func (CloseAgent) isEffect()     {}
 func (Reply) isEffect()          {}
 func (Store) isEffect()          {}
-func (LaunchDeferred) isEffect() {}
 func (Fatal) isEffect()          {}
 func (Trace) isEffect()          {}
 

@@ -6,7 +6,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/mesos/ids"
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/wire/link"
 	"mezzo/master/framework"
@@ -30,11 +29,7 @@ func (c *Core) executorExited(a *agent, m *link.ExecutorExited) {
 	if x == nil {
 		return // its framework was removed
 	}
-	c.endLaunchesInto(a, x.Framework, x.ID, workload.Outcome{
-		State: v1.TaskState_TASK_DROPPED, Reason: v1.TaskStatus_REASON_EXECUTOR_TERMINATED,
-		Message: "the executor exited while the task waited for borrowed resources; launch again",
-	})
-	if a.work.Executor(x.Framework, x.ID) != nil && !a.work.HasStagingTask(x) {
+	if !a.work.HasStagingTask(x) {
 		c.removeExecutor(x)
 	}
 	c.send(c.frameworks.Get(x.Framework), &scheduler.Event{Type: scheduler.Event_FAILURE.Enum(), Failure: &scheduler.Event_Failure{
@@ -86,7 +81,6 @@ func (c *Core) shutdownExecutor(f *framework.Member, call *scheduler.Call_Shutdo
 		c.dropCall(Debug, f, "shutdown of an unknown executor dropped", "executor_id", call.GetExecutorId().GetValue())
 		return
 	}
-	c.endLaunchesInto(a, f.ID, ids.ExecutorID(call.GetExecutorId().GetValue()), killedBeforeLaunch("The executor was shut down"))
 	c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_ShutdownExecutor{ShutdownExecutor: &link.ShutdownExecutor{
 		FrameworkId: f.ID.Proto(), ExecutorId: call.GetExecutorId(),
 	}}})

@@ -77,7 +77,6 @@ func (c *Core) explain(ev Explain) (*Explanation, error) {
 		nothingLeft = nothingLeft || slices.ContainsFunc(s.Reasons, func(r allocator.Reason) bool { return r.Why == allocator.WhyNothingLeft })
 		c.explainVacancies(s, ev.Agent)
 		c.gangs.explain(s, ev.Agent)
-		c.reclaimer.Explain(c.now, s, ev.Agent)
 		s.Reasons = s.Reasons[:min(len(s.Reasons), maxReasons)]
 	}
 	out.Standings = slices.Concat(refused, standings)

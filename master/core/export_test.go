@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"mezzo/allocator"
-	"mezzo/allocator/reclaim"
 	"mezzo/master/registry"
 )
 
@@ -30,10 +29,10 @@ func AllocatorOf(c *Core) *allocator.Allocator { return c.alloc }
 // CheckHolds verifies that the allocator counts nothing but tasks, executors, offers, vacancies and the holds of a gang.
 func CheckHolds(c *Core) error {
 	for id, a := range c.agents {
-		want := reclaim.Amount(a.work.Used()).Add(reclaim.Amount(a.offers.Resources)).Add(c.gangs.HoldOn(id).Held).Add(c.vacancies.SumOn(id))
+		want := allocator.PlainAmount(a.work.Used()).Add(allocator.PlainAmount(a.offers.Resources)).Add(c.gangs.HoldOn(id).Held).Add(c.vacancies.SumOn(id))
 		got := want[:0:0]
 		for _, f := range c.alloc.FrameworksOn(id) {
-			got = got.Add(reclaim.Amount(c.alloc.AllocationOf(id, f)))
+			got = got.Add(allocator.PlainAmount(c.alloc.AllocationOf(id, f)))
 		}
 		if !slices.Equal(got, want) {
 			return fmt.Errorf("agent %s has %v allocated, want %v", id, got, want)

@@ -8,7 +8,6 @@ import (
 
 	"mezzo/allocator"
 	"mezzo/allocator/gang"
-	"mezzo/allocator/reclaim"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/labels"
 	"mezzo/api/mesos/resources"
@@ -63,7 +62,7 @@ func parseGangs(list []*scheduler.Call_Request_Gang) (out []gang.Request, _ erro
 			return nil, invalid("gang %q: each gang needs an id of its own", p.GetId())
 		case p.GetCount() < 1 || p.GetCount() > maxRanks:
 			return nil, invalid("gang %q: count must be from 1 to %d", p.GetId(), maxRanks)
-		case r.IsEmpty() || r.Filter(reclaim.Lendable).Len() < r.Len():
+		case r.IsEmpty() || r.Filter(allocator.IsPlain).Len() < r.Len():
 			return nil, invalid("gang %q: resources must list what one rank needs, as unreserved scalars that are not revocable", p.GetId())
 		}
 		g := gang.Request{ID: p.GetId(), Role: p.GetRole(), Agents: map[ids.AgentID]bool{}}
@@ -84,12 +83,12 @@ func (g *gangTracker) TasksOn(id ids.AgentID) (endless resources.Resources, back
 	a := g.c.agents[id]
 	for o := range a.offers.All() {
 		if o.Gap {
-			backfill = backfill.Add(reclaim.Amount(o.Resources))
+			backfill = backfill.Add(allocator.PlainAmount(o.Resources))
 		}
 	}
 	for _, f := range g.backfillTasks[id] {
 		if a.work.IsLive(f.task) {
-			backfill = backfill.Add(reclaim.Amount(f.task.Resources))
+			backfill = backfill.Add(allocator.PlainAmount(f.task.Resources))
 		}
 	}
 	endless = a.work.Endless()
@@ -104,7 +103,7 @@ func (g *gangTracker) LaunchedBefore(id ids.AgentID, t time.Time) (older resourc
 	work := &g.c.agents[id].work
 	for _, f := range g.backfillTasks[id] {
 		if work.IsLive(f.task) && !f.task.Launched.After(t) {
-			backfill = backfill.Add(reclaim.Amount(f.task.Resources))
+			backfill = backfill.Add(allocator.PlainAmount(f.task.Resources))
 		}
 	}
 	older, tasks = work.LaunchedBefore(t)
@@ -167,11 +166,11 @@ func (g *gangTracker) clearWay() {
 	c := g.c
 	for id, h := range g.Holds() {
 		inTheWay := func(res resources.Resources) bool {
-			return len(reclaim.Only(reclaim.Amount(res), h.Need.Minus(h.Held))) > 0
+			return len(allocator.Least(allocator.PlainAmount(res), h.Need.Minus(h.Held))) > 0
 		}
 		for _, o := range c.agents[id].offers.Sorted() {
 			expired := o.Backfill > 0 && g.Due() || !o.Gap && c.now.Sub(o.CreatedAt) >= gang.AnswerTime
-			if o.Owner == "" && expired && inTheWay(o.Resources) {
+			if expired && inTheWay(o.Resources) {
 				c.rescind(o)
 			}
 		}

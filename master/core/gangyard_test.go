@@ -103,7 +103,7 @@ type crew struct {
 
 	state               scheduler.Event_Gangs_Status_State
 	offered, finished   bool
-	started, preempted  time.Time
+	started             time.Time
 	running, terminated int
 }
 
@@ -339,9 +339,6 @@ func (y *yard) end(c *chore) {
 	if c.crew != nil {
 		c.crew.terminated++
 		c.crew.finished = c.crew.terminated == c.crew.count
-		if c.killed {
-			c.crew.preempted = y.now
-		}
 	}
 	status := &v1.TaskStatus{
 		TaskId: taskID(c.id), AgentId: y.agentID(c.agent), State: v1.TaskState_TASK_FINISHED.Enum(), Uuid: uuidOf(c.id),
@@ -378,14 +375,4 @@ func (y *yard) gathered(t *tenant) int {
 		}
 	}
 	return int(consumed.Get("cpus")/1000) - y.sum(func(c *chore) bool { return c.tenant == t })
-}
-
-// mostGathered lets a second pass, and returns the highest y.gathered(t) in that second. A single sample can miss a hold:
-// a gap offer borrows the held resources, and the gang gets them back only in the cycle after the offer is answered.
-func (y *yard) mostGathered(t *tenant) (cpus int) {
-	for range 10 {
-		y.pass(time.Second / 10)
-		cpus = max(cpus, y.gathered(t))
-	}
-	return cpus
 }

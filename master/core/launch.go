@@ -124,10 +124,7 @@ func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
 	} else {
 		message.GetRunTask().Proofs = proofs
 	}
-	if l.runsIn != nil {
-		acc.executors.change(l.runsIn.ID, l.need, resources.Resources{})
-	}
-	c.sendLaunch(acc, l, tasks, message)
+	c.sendAgent(a, message)
 	acc.remaining.MustSub(l.need.NonShared())
 	acc.shared.Add(l.need.Shared())
 	acc.ports.Use(l.need)
@@ -208,7 +205,7 @@ func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 	if err := acc.creators.Check(l.need, &acc.volumes); err != nil {
 		return err
 	}
-	if err := cmp.Or(acc.crowded, acc.checkBackfill(l), c.checkDeferrable(acc), c.checkPinned(acc, l)); err != nil {
+	if err := cmp.Or(acc.crowded, acc.checkBackfill(l)); err != nil {
 		return err
 	}
 	if err := acc.checkLaunchPorts(c, l); err != nil {

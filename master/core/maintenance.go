@@ -213,9 +213,6 @@ func (c *Core) answerInverseOffers(
 	for _, id := range list {
 		o := c.inverse.Answer(c.now, f.ID, ids.OfferID(id.GetValue()), answer, refusal)
 		if o == nil {
-			o = c.reclaimer.Answer(f.ID, ids.OfferID(id.GetValue()))
-		}
-		if o == nil {
 			c.counts[DroppedMessages]++
 			continue
 		}

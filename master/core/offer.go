@@ -58,7 +58,7 @@ func (c *Core) sendOffers(list []allocator.Offer) {
 		o := &offer.Offer{
 			ID: c.newID.offer(), Framework: f.ID, Agent: a.ID, Role: allocated.Role, Resources: allocated.Resources,
 			Executors: executors[h],
-			Info:      a.Info, URL: a.url, Unavailability: a.Unavailability, Owner: allocated.Owner,
+			Info:      a.Info, URL: a.url, Unavailability: a.Unavailability,
 			Gang: allocated.Gang, Gap: allocated.Gap, Backfill: allocated.Backfill, Awaited: allocated.Awaited,
 			RestartsOnly: condition.RestartsOnly(a.Conditions),
 			StatedOnly:   a.statedSizesOnly && f.Has(v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES),
@@ -105,7 +105,6 @@ func (c *Core) LastCycle() (number uint64, delay time.Duration) {
 // allocator withholds them from that framework.
 func (c *Core) release(f ids.FrameworkID, a ids.AgentID, r resources.Resources, refusal time.Duration) {
 	must(c.alloc.Release(c.now, allocator.Release{Framework: f, Agent: a, Resources: r, Refuse: refusal}))
-	c.reclaimer.Released(a)
 }
 
 // returnOffer removes an unused offer and releases its resources. refusal is how long they are
@@ -119,7 +118,6 @@ func (c *Core) returnOffer(o *offer.Offer, refusal time.Duration) {
 	must(c.alloc.Release(c.now, allocator.Release{
 		Framework: o.Framework, Agent: o.Agent, Resources: o.Resources, Refuse: refusal, Gap: o.Gap, Declined: o.Gap && refusal > 0,
 	}))
-	c.reclaimer.Released(o.Agent)
 	if refusal != 0 {
 		c.cycle.Request(c.now, o.Agent)
 	}

@@ -62,9 +62,6 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 		err = cmp.Or(c.operations.Check(f.ID, op), c.checkAttestation(a))
 	}
 	if err == nil {
-		err = c.checkReserve(acc, conversion.From)
-	}
-	if err == nil {
 		c.rescindDestroyed(a, op, conversion)
 		err = c.alloc.Convert(a.ID, f.ID, conversion)
 	}

@@ -2,7 +2,6 @@ package core
 
 import (
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 
@@ -16,12 +15,6 @@ import (
 type QuotaView struct {
 	policy.RoleQuota
 	Consumed resources.Quantities // the amounts consumed by the role and those below it
-
-	// These are empty unless some role lends its guarantee.
-
-	Lent       resources.Quantities // the part of the guarantee that other roles use
-	Borrowed   resources.Quantities // what the role uses beyond its guarantee
-	Reclaiming resources.Quantities // what its deferred launches wait for
 }
 
 // quotaViews lists the roles with quota, sorted by name.
@@ -30,9 +23,6 @@ func (c *Core) quotaViews() []QuotaView {
 	out := make([]QuotaView, len(quotas))
 	for i, q := range quotas {
 		out[i] = QuotaView{RoleQuota: q, Consumed: c.alloc.Quotas().Consumed(q.Role)}
-	}
-	for i, b := range c.reclaimer.Balances(quotas) {
-		out[i].Lent, out[i].Borrowed, out[i].Reclaiming = b.Lent, b.Borrowed, b.Reclaiming
 	}
 	return out
 }
@@ -64,13 +54,9 @@ func (c *Core) setQuotas(ev SetQuotas) error {
 		return err
 	}
 	c.policy.SetQuotas(ev.Quotas)
-	c.configureLending(false /* newLeader */)
 	for _, role := range sorted.Keys(ev.Quotas) {
 		q := ev.Quotas[role]
 		c.trace(Info, "quota set", "role", role, "guarantee", q.Guarantee.String(), "limit", q.Limit.String())
-		if q.Lend {
-			c.trace(Info, "guarantee is lent while idle", "role", role, "reclaim_after", q.ReclaimAfter.String())
-		}
 	}
 	// Go from the newest offer to the oldest. Each rescinded offer lowers its role's consumption,
 	// so older ones may then be allowed to stay.
@@ -92,7 +78,7 @@ func (c *Core) restorePolicy() error {
 	quotas := map[string]allocator.Quota{}
 	for _, q := range c.policy.Quotas() {
 		quotas[q.Role] = q.Quota
-		c.logQuarantined(quarantinedQuota(q.Role))
+		c.logQuarantined(quarantinedQuota(q))
 	}
 	if len(quotas) > 0 {
 		// No agent has registered yet, so any guarantee exceeds the cluster's capacity.
@@ -100,7 +86,6 @@ func (c *Core) restorePolicy() error {
 			return err
 		}
 	}
-	c.configureLending(true /* newLeader */)
 	weights := c.policy.Weights()
 	c.logQuarantined(quarantinedWeights(weights))
 	for _, role := range sorted.Keys(weights) {
@@ -109,26 +94,4 @@ func (c *Core) restorePolicy() error {
 		}
 	}
 	return nil
-}
-
-// Guaranteed is the set of roles that have a guarantee.
-type Guaranteed map[string]bool
-
-// GuaranteedRoles returns the roles whose quota has a guarantee.
-func GuaranteedRoles(quotas iter.Seq[QuotaView]) Guaranteed {
-	g := Guaranteed{}
-	for q := range quotas {
-		if len(q.Guarantee) > 0 {
-			g[q.Role] = true
-		}
-	}
-	return g
-}
-
-// Covers reports whether a role, or one above it, has a guarantee.
-func (g Guaranteed) Covers(role string) bool {
-	for role != "" && !g[role] {
-		role = resources.Parent(role)
-	}
-	return role != ""
 }

@@ -46,7 +46,7 @@ func init() {
 // With only=with, each role must already have a quota; with only=without, none may have one.
 //
 //	quota [force] [only=with|without]
-//	eng guarantee=cpus:1 limit=cpus:2 [lend=8s]
+//	eng guarantee=cpus:1 limit=cpus:2
 func quotaCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	ev := core.SetQuotas{Quotas: map[string]allocator.Quota{}, Force: a.has("force")}
@@ -63,9 +63,6 @@ func quotaCommand(w *world, d *datadriven.TestData) {
 			switch name {
 			case "guarantee":
 				q.Guarantee = mustQuantities(w.t, text)
-			case "lend":
-				q.Lend = true
-				q.ReclaimAfter, _ = time.ParseDuration(text) // the core rejects 0
 			default:
 				q.Limit = parseLimits(w.t, text)
 			}

@@ -186,19 +186,6 @@ func TestOffersLeavePorts(t *testing.T) {
 		}
 		h.neighbourWorks("ports:[90-100];slots:{d}")
 	})
-	t.Run("loan", func(t *testing.T) {
-		h := newHoardWith(t, closedCluster, 1, mustResources(t, withPorts))
-		h.do(core.SetQuotas{Quotas: map[string]quota.Quota{"greedy": {
-			Guarantee: resources.MustParse("cpus:0.1;mem:64").Quantities(), Lend: true, ReclaimAfter: time.Minute,
-		}}})
-		h.enter("borrower")
-		h.finish("borrower", launchOf(h.task("t", "cpus:4;mem:4096")))
-		h.enter("greedy")
-		h.seconds(1)
-		if got := h.offered("greedy").Named("ports").String(); got != "ports:[1-75]" {
-			t.Errorf("the loan offer has %q", got)
-		}
-	})
 }
 
 // TestEveryPortIsOffered checks that a framework with a quota can get a certain port, and that its refusals still hold.

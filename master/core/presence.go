@@ -76,7 +76,6 @@ func (c *Core) setVerdict(a *agent, v presence.Verdict) {
 	}
 	if !a.Suspect {
 		c.cycle.Request(c.now, a.ID)
-		c.reclaimer.Released(a.ID)
 		return
 	}
 	for _, o := range a.offers.Sorted() {

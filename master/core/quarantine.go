@@ -23,7 +23,7 @@ import (
 //   - The quota, the weight and the reservations of a role stay as they are, with their volumes. No framework can subscribe in the
 //     role. It costs as little as a valid one, because resources.Parent skips its further levels.
 
-// Quarantined is a record that exceeds a bound.
+// Quarantined is a record that exceeds a bound, or that this release can't follow.
 type Quarantined struct {
 	Framework ids.FrameworkID // set if the record is a framework
 	Agent     ids.AgentID     // set if it is a reservation on this agent
@@ -38,7 +38,7 @@ func (s *Snapshot) Quarantined() (all []Quarantined) {
 		all = append(all, quarantinedFramework(&s.Frameworks[i].Framework)...)
 	}
 	for _, q := range s.Quotas {
-		all = append(all, quarantinedQuota(q.Role)...)
+		all = append(all, quarantinedQuota(q.RoleQuota)...)
 	}
 	all = append(all, quarantinedWeights(s.Weights)...)
 	for i := range s.Agents {
@@ -56,8 +56,13 @@ func quarantinedFramework(f *framework.Framework) []Quarantined {
 		f.Quarantine, f.ID)}}
 }
 
-func quarantinedQuota(role string) []Quarantined {
-	return quarantinedRole("the quota", role, "An operator can remove it with `mezzo roles quota rm ROLE`; "+
+func quarantinedQuota(q policy.RoleQuota) []Quarantined {
+	if q.Lends && bounds.Role.Check(q.Role) == nil { // see package master/upgrade
+		return []Quarantined{{Role: q.Role, What: "the lending of role " + q.Role, Why: "this release keeps the idle guarantee free for " +
+			"the role, and only preemptible jobs borrow it. Accept that with `mezzo roles quota set " + q.Role + " --lend=false`, " +
+			"or set a lower --guarantee"}}
+	}
+	return quarantinedRole("the quota", q.Role, "An operator can remove it with `mezzo roles quota rm ROLE`; "+
 		"`mezzo roles quota ls -o json` prints the whole name")
 }
 

@@ -26,8 +26,8 @@ type termStart struct {
 	// incomplete is set if agents may run what the registry does not know. Either it had no agents and no
 	// frameworks, because the cluster is new or the registry was lost, or restored is set.
 	incomplete bool
-	// restored is set during the pause after a restore from a backup. The master then neither removes a framework
-	// that has not returned nor preempts a task. The pause ends with the term.
+	// restored is set during the pause after a restore from a backup. The master then removes no framework
+	// that has not returned. The pause ends with the term.
 	restored bool
 	// recovered is the number of agents that an earlier master had registered.
 	recovered int

@@ -5,7 +5,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/allocator/reclaim"
 	"mezzo/api/errs"
 	"mezzo/api/limits/bounds"
 	"mezzo/api/mesos/ids"
@@ -67,13 +66,6 @@ func (c *Core) resize(acc *acceptance, op *v1.Offer_Operation) {
 	if err == nil && !gained.IsEmpty() {
 		err = acc.evasion
 	}
-	if err == nil && !gained.IsEmpty() {
-		err = c.checkUnborrowed(acc, reclaim.Amount(gained))
-	}
-	// A volume protects its task from preemption, and may protect the task's whole group.
-	if err == nil && (!res.Volumes().IsEmpty() || executorOf(a, t) != nil) {
-		err = c.checkPermanent(acc, reclaim.Amount(gained), nil)
-	}
 	if err != nil {
 		c.refuseResize(f, op, errs.Text(err))
 		return
@@ -83,9 +75,6 @@ func (c *Core) resize(acc *acceptance, op *v1.Offer_Operation) {
 	}
 	acc.resized[t.ID] = true
 	acc.remaining.MustSub(gained)
-	if x := executorOf(a, t); x != nil {
-		acc.executors.change(x.ID, gained, freed)
-	}
 	t = c.workload.Resize(t, res, limits)
 	c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_ResizeTask{ResizeTask: &link.ResizeTask{
 		FrameworkId: f.ID.Proto(), TaskId: t.ID.Proto(), Resources: t.Info.GetResources(), Limits: limits,

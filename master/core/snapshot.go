@@ -38,7 +38,6 @@ type Snapshot struct {
 	Schedule    *api.Schedule                   // the maintenance schedule
 	Machines    []maintenance.MachineView       // the machines of Schedule, in its order
 	Quotas      []QuotaView                     // the roles that have quota, sorted by name
-	Lending     bool                            // some role lends its guarantee
 	Consumed    map[string]resources.Quantities // quota consumption by role, including its descendants
 	Borrowing   map[string]resources.Quantities // the same for revocable resources, which count against a limit separately
 	Weights     map[string]policy.Weight        // each role's weight, unless it is policy.DefaultWeight
@@ -84,7 +83,6 @@ func (c *Core) Snapshot() *Unsorted {
 		Gone:        c.roster.LatestGone(maxGoneShown),
 		Operations:  c.operations.All(),
 		Quotas:      c.quotaViews(),
-		Lending:     c.reclaimer.Lends(),
 		Consumed:    c.alloc.Quotas().AllConsumed(),
 		Borrowing:   c.alloc.Revocable().Quotas().AllConsumed(),
 		Weights:     c.policy.Weights(),
@@ -103,7 +101,7 @@ func (c *Core) Snapshot() *Unsorted {
 		s.Frameworks = append(s.Frameworks, v)
 		u.tasks = append(u.tasks, f.Work.Copy()) // copy-on-write, so it takes constant time
 	}
-	for _, o := range c.inverseOffers() {
+	for _, o := range c.inverse.All() {
 		f := &s.Frameworks[indexOf[o.Framework]]
 		f.Inverse = append(f.Inverse, o)
 	}
@@ -131,7 +129,7 @@ func (c *Core) Snapshot() *Unsorted {
 func (c *Core) viewOf(f *framework.Member) FrameworkView {
 	v := viewWithTasks(f)
 	v.Requests = c.alloc.Requests(f.ID)
-	for _, o := range c.inverseOffers() {
+	for _, o := range c.inverse.All() {
 		if o.Framework == f.ID {
 			v.Inverse = append(v.Inverse, o)
 		}

@@ -217,9 +217,6 @@ func (c *Core) killByOperator(ev KillTask) error {
 // while the task is live.
 func (c *Core) killTask(t *workload.Task, k workload.Kill) {
 	a := c.agents[t.Agent]
-	if c.killDeferred(a, t, k) {
-		return
-	}
 	a.work.Kill(t, k)
 	c.sendAgent(a, killMessage(t, k))
 }

@@ -8,6 +8,8 @@ import (
 
 	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/wire/link"
+	"mezzo/master/roster"
 	"mezzo/master/workload"
 )
 
@@ -59,4 +61,22 @@ func (c *Core) stopDuplicate(a *agent, t *workload.Task) {
 	if x := executorOf(a, t); x != nil && x.Info.GetType() != v1.ExecutorInfo_DEFAULT {
 		c.sendAgent(a, preemptExecutorMessage(t.Framework, x.ID, duplicateGrace, message))
 	}
+}
+
+func preemptExecutorMessage(f ids.FrameworkID, id ids.ExecutorID, grace time.Duration, message string) *link.FromMaster {
+	m := &link.ShutdownExecutor{FrameworkId: f.Proto(), ExecutorId: id.Proto(), Preempted: message, MaxGraceNanos: grace.Nanoseconds()}
+	return &link.FromMaster{Message: &link.FromMaster_ShutdownExecutor{ShutdownExecutor: m}}
+}
+
+// preemptTask kills a task, which gets at most the time grace to exit. pairs are further keys and values for the log.
+func (c *Core) preemptTask(t *workload.Task, grace time.Duration, message string, pairs ...string) {
+	limit := &v1.DrainConfig{MaxGracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(grace.Nanoseconds())}}
+	earlier, _ := c.agents[t.Agent].work.Killed(t)
+	c.killTask(t, workload.Kill{
+		Policy: roster.DrainPolicy(limit, t.Info.GetKillPolicy(), earlier.Policy),
+		Reason: v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum(), Message: message,
+	})
+	c.counts[TasksPreempted]++
+	pairs = append([]string{"task_id", string(t.ID), "framework_id", string(t.Framework), "agent_id", string(t.Agent)}, pairs...)
+	c.trace(Info, "task preempted", pairs...)
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"mezzo/allocator"
-	"mezzo/allocator/reclaim"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/resources"
 	"mezzo/master/framework"
@@ -13,12 +12,15 @@ import (
 	"mezzo/master/vacancy"
 )
 
+// agentTable has the registered agents.
+type agentTable map[ids.AgentID]*agent
+
 // Offered implements vacancy.Cluster.
 func (t agentTable) Offered(k vacancy.Key) (sum resources.Quantities) {
 	for o := range t[k.Agent].offers.All() {
-		ordinary := o.Owner == "" && o.Gang == "" && !o.Gap
+		ordinary := o.Gang == "" && !o.Gap
 		if ordinary && o.Framework == k.Framework && o.Role == k.Role {
-			sum = sum.Add(reclaim.Amount(o.Resources))
+			sum = sum.Add(allocator.PlainAmount(o.Resources))
 		}
 	}
 	return sum

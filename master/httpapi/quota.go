@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -40,13 +39,11 @@ func updateQuota(call *master.Call) (core.Event, error) {
 		if err != nil {
 			return nil, fmt.Errorf("limits of role %q: %w", c.GetRole(), err)
 		}
-		q := allocator.Quota{Guarantee: guarantee, Limit: limit, Lend: c.GetLending() != nil}
-		if d := c.GetLending().GetReclaimAfter(); d != nil {
-			q.ReclaimAfter = time.Duration(d.GetNanoseconds())
-		} else if q.Lend {
-			q.ReclaimAfter = allocator.DefaultReclaimAfter
+		if c.GetLending() != nil {
+			return nil, fmt.Errorf("role %q: roles no longer lend their guarantees, so leave out the field lending (--lend); "+
+				"preemptible jobs borrow idle guarantees without it: %w", c.GetRole(), errs.Invalid)
 		}
-		quotas[c.GetRole()] = q
+		quotas[c.GetRole()] = allocator.Quota{Guarantee: guarantee, Limit: limit}
 	}
 	return core.SetQuotas{Quotas: quotas, Force: call.GetUpdateQuota().GetForce()}, nil
 }
@@ -122,20 +119,12 @@ func showQuota(s *core.Snapshot) *quota.QuotaStatus {
 			Role:       &q.Role,
 			Guarantees: showAmounts(q.Guarantee),
 			Limits:     showAmounts(q.Limit),
-			Lending:    showLending(&q.Quota),
 		})
 		if len(q.Guarantee) > 0 {
 			out.Infos = append(out.Infos, &quota.QuotaInfo{Role: &q.Role, Guarantee: q.Guarantee.Resources().Proto()})
 		}
 	}
 	return out
-}
-
-func showLending(q *allocator.Quota) *quota.QuotaConfig_Lending {
-	if !q.Lend {
-		return nil
-	}
-	return &quota.QuotaConfig_Lending{ReclaimAfter: &v1.DurationInfo{Nanoseconds: proto.Int64(q.ReclaimAfter.Nanoseconds())}}
 }
 
 func showAmounts(q resources.Quantities) map[string]*v1.Value_Scalar {

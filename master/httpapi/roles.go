@@ -25,8 +25,6 @@ type roleTally struct {
 	quota      allocator.Quota      // zero: none
 	consumed   resources.Quantities // counts against quota; includes the roles below
 	share      *allocator.Share     // nil: neither the role nor one below it has frameworks
-
-	lent, borrowed, reclaiming resources.Quantities // as in core.QuotaView
 }
 
 // tallyRoles returns all known roles, sorted by name: the default one, those listed in allowed (the
@@ -50,9 +48,7 @@ func tallyRoles(s *core.Snapshot, allowed []string) []*roleTally {
 		tally(name)
 	}
 	for i := range s.Quotas {
-		q := &s.Quotas[i]
-		t := tally(q.Role)
-		t.quota, t.lent, t.borrowed, t.reclaiming = q.Quota, q.Lent, q.Borrowed, q.Reclaiming
+		tally(s.Quotas[i].Role).quota = s.Quotas[i].Quota
 	}
 	for i := range s.Agents {
 		for item := range s.Agents[i].Total.Reserved("").All() { // "" selects the reservations of all roles
@@ -64,7 +60,6 @@ func tallyRoles(s *core.Snapshot, allowed []string) []*roleTally {
 			}
 		}
 	}
-	guaranteed := core.GuaranteedRoles(slices.Values(s.Quotas))
 	for i := range s.Frameworks {
 		f := &s.Frameworks[i]
 		for _, name := range f.Roles() {
@@ -72,9 +67,6 @@ func tallyRoles(s *core.Snapshot, allowed []string) []*roleTally {
 		}
 		for name, part := range f.Used().Allocations() {
 			tally(name).allocated = tally(name).allocated.Add(part.Quantities())
-			if s.Lending && !guaranteed.Covers(name) {
-				tally(name).borrowed = tally(name).borrowed.Add(part.Unreserved().NonRevocable().Quantities())
-			}
 		}
 		for _, o := range f.Offers {
 			tally(o.Role).offered = tally(o.Role).offered.Add(o.Resources.Quantities())
@@ -133,13 +125,6 @@ type quotaModel struct {
 	Guarantee map[string]float64 `json:"guarantee"`
 	Limit     map[string]float64 `json:"limit"`
 	Consumed  map[string]float64 `json:"consumed"` // includes the roles below it
-
-	// These are mezzo extensions, and are missing if they are zero.
-
-	ReclaimAfter float64            `json:"reclaim_after_seconds,omitempty"` // set if the role lends its guarantee
-	Lent         map[string]float64 `json:"lent,omitempty"`                  // the part of the guarantee that other roles use
-	Borrowed     map[string]float64 `json:"borrowed,omitempty"`              // what the role uses beyond its guarantee
-	Reclaiming   map[string]float64 `json:"reclaiming,omitempty"`            // what its deferred launches wait for
 }
 
 func modelRole(t *roleTally) roleModel {
@@ -153,8 +138,7 @@ func modelRole(t *roleTally) roleModel {
 		Reserved:   modelQuantities(t.reserved),
 		Quota: quotaModel{
 			Role: t.name, Guarantee: modelQuantities(t.quota.Guarantee), Limit: modelQuantities(t.quota.Limit),
-			Consumed: modelQuantities(t.consumed), ReclaimAfter: t.quota.ReclaimAfter.Seconds(),
-			Lent: modelQuantities(t.lent), Borrowed: modelQuantities(t.borrowed), Reclaiming: modelQuantities(t.reclaiming),
+			Consumed: modelQuantities(t.consumed),
 		},
 	}
 	if s := t.share; s != nil && s.Total > 0 {

@@ -58,11 +58,10 @@ type Loop struct {
 	loadTime time.Duration // how long it took to load the registry
 	term     Term          // nil if this master is a follower
 
-	core     *core.Core         // makes all decisions of the term
-	vault    *vault.Vault       // secrets of tasks, which the core never sees
-	deferred LaunchValues       // the secret values of the launches that the core has deferred
-	gate     *gate.Gate[output] // delays outputs until the changes before them are saved
-	log      *slog.Logger       // the master's log
+	core  *core.Core         // makes all decisions of the term
+	vault *vault.Vault       // secrets of tasks, which the core never sees
+	gate  *gate.Gate[output] // delays outputs until the changes before them are saved
+	log   *slog.Logger       // the master's log
 
 	// Calls and reads use inbox, and fail with errBusy when their account has too many there. Agents, and other
 	// callers of Send, use agentInbox and block instead.
@@ -91,7 +90,6 @@ func newLoop(c *core.Core, log *slog.Logger, maxWatchers int, accounts *ledger.L
 	return &Loop{
 		core:       c,
 		log:        log,
-		deferred:   LaunchValues{},
 		inbox:      newInbox(cmp.Or(accounts, ledger.New(nil))),
 		agentInbox: &agentInbox{ready: make(chan struct{}, 1)},
 		pings:      make(chan struct{}),
@@ -249,11 +247,9 @@ func (l *Loop) step(r request) {
 		switch e := e.(type) {
 		case core.Store:
 			l.store(e.Changes)
-		case core.LaunchDeferred:
-			l.deferred.update(e, r.values)
 		default:
 			// addTo attaches secret values to launches, and leaves other effects unchanged.
-			l.performOrHold(output{effect: l.deferred.addTo(r.values.addTo(e)), reply: r.reply, account: r.account})
+			l.performOrHold(output{effect: r.values.addTo(e), reply: r.reply, account: r.account})
 		}
 	}
 }

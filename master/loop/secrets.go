@@ -38,15 +38,6 @@ func (v LaunchValues) addTo(e core.Effect) core.Effect {
 	return send
 }
 
-// update keeps the values of a deferred launch, or removes them. call has the values of the current ACCEPT.
-func (v LaunchValues) update(e core.LaunchDeferred, call LaunchValues) {
-	if e.Over {
-		delete(v, e.Launch)
-	} else if values := call[e.Launch]; len(values) > 0 {
-		v[e.Launch] = values
-	}
-}
-
 func toWire(v secrets.Values) (list []*link.Secret) {
 	for _, key := range slices.Sorted(maps.Keys(v)) {
 		list = append(list, &link.Secret{Key: key, Value: v[key]})

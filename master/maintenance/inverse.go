@@ -13,16 +13,13 @@ import (
 	"mezzo/api/mesos/v1/allocator"
 )
 
-// InverseOffer asks a framework to leave an agent before its machine becomes unavailable, or to
-// free borrowed resources there.
-// It is immutable once added.
+// InverseOffer asks a framework to leave an agent before its machine becomes unavailable. It is immutable once added.
 type InverseOffer struct {
 	ID             ids.OfferID
 	Framework      ids.FrameworkID
 	Agent          ids.AgentID
 	URL            *v1.URL // URL of the agent's HTTP API
 	Unavailability *v1.Unavailability
-	Resources      []*v1.Resource // empty for maintenance, which asks for the whole agent
 
 	seq uint64 // sequence number, for sorting by age
 }
@@ -31,7 +28,6 @@ type InverseOffer struct {
 func (o *InverseOffer) Proto() *v1.InverseOffer {
 	return &v1.InverseOffer{
 		Id: o.ID.Proto(), Url: o.URL, FrameworkId: o.Framework.Proto(), AgentId: o.Agent.Proto(), Unavailability: o.Unavailability,
-		Resources: o.Resources,
 	}
 }
 

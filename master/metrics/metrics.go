@@ -116,11 +116,6 @@ func readRoles(out map[string]float64, s *core.Snapshot) {
 		for _, a := range q.Guarantee {
 			out[base+a.Name+"/guarantee"] = a.Amount.Float()
 			out[base+a.Name+"/consumed"] = q.Consumed.Get(a.Name).Float()
-			if q.Lend || len(q.Borrowed)+len(q.Reclaiming) > 0 {
-				out[base+a.Name+"/lent"] = q.Lent.Get(a.Name).Float()
-				out[base+a.Name+"/borrowed"] = q.Borrowed.Get(a.Name).Float()
-				out[base+a.Name+"/reclaiming"] = q.Reclaiming.Get(a.Name).Float()
-			}
 		}
 		for _, a := range q.Limit {
 			out[base+a.Name+"/limit"] = a.Amount.Float()

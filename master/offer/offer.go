@@ -21,9 +21,7 @@ type Offer struct {
 	Resources resources.Resources // allocated to Role
 	CreatedAt time.Time           // when the offer was made
 	Executors []*v1.ExecutorID    // the executors of the framework on the agent, when the offer was made
-	// Owner is set if borrowers still use some of the resources. It is the role whose guarantee the offer stands for.
-	Owner string
-	Gang  string // the ID of the gang that the offer is for, or ""
+	Gang      string              // the ID of the gang that the offer is for, or ""
 	// Gap, Backfill and Awaited are as in allocator.Offer.
 	Gap      bool
 	Backfill time.Duration

@@ -3,7 +3,6 @@ package policy
 import (
 	"maps"
 	"slices"
-	"time"
 
 	"mezzo/api/mesos/resources"
 	"mezzo/api/mesos/resources/quota"
@@ -42,7 +41,7 @@ func (p *Policy) records(roles []string) []registry.Change {
 		}
 		out = append(out, registry.Role(role, &pb.Role{
 			Weight: uint32(w), Quota: hasQuota, Guarantee: toRecord(q.Guarantee), Limit: toRecord(q.Limit),
-			ReclaimAfterNanos: int64(q.ReclaimAfter),
+			ReclaimAfterNanos: p.lending[role],
 		}))
 	}
 	return out
@@ -53,10 +52,8 @@ func (p *Policy) records(roles []string) []registry.Change {
 func (p *Policy) Restore(records map[string]*pb.Role) {
 	for role, r := range records {
 		if r.GetQuota() {
-			p.quotas[role] = quota.Quota{
-				Guarantee: fromRecord(r.GetGuarantee()), Limit: fromRecord(r.GetLimit()),
-				Lend: r.GetReclaimAfterNanos() > 0, ReclaimAfter: time.Duration(r.GetReclaimAfterNanos()),
-			}
+			p.quotas[role] = quota.Quota{Guarantee: fromRecord(r.GetGuarantee()), Limit: fromRecord(r.GetLimit())}
+			p.lending[role] = r.GetReclaimAfterNanos()
 		}
 		if r.GetWeight() != 0 { // 0 stands for the default weight
 			p.weights[role] = Weight(r.GetWeight())

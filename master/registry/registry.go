@@ -17,17 +17,17 @@ import (
 	"mezzo/api/wire/registry"
 )
 
-// Prefix is the name prefix of all registry variables in the replicated log, and AgentPrefix is the
-// prefix of the agents' variables. Names are persistent, so they must not change.
+// Prefix is the name prefix of all registry variables in the replicated log, and the others are the
+// prefixes of the agents' and the roles' variables. Names are persistent, so they must not change.
 const (
 	Prefix      = "registry/"
 	AgentPrefix = Prefix + "agent/"
+	RolePrefix  = Prefix + "role/"
 )
 
 const (
 	agentPrefix     = AgentPrefix
 	frameworkPrefix = Prefix + "framework/"
-	rolePrefix      = Prefix + "role/"
 	secretPrefix    = Prefix + "secret/"
 	maintenanceName = Prefix + "maintenance"
 	featuresName    = Prefix + "features"
@@ -100,10 +100,10 @@ func endedKindOf(name string) EndedKind {
 // It sets r.Role.
 func Role(role string, r *registry.Role) Change {
 	if r == nil {
-		return Change{Name: variableName(rolePrefix, role)}
+		return Change{Name: variableName(RolePrefix, role)}
 	}
 	r.Role = role
-	return Change{variableName(rolePrefix, role), encode(r)}
+	return Change{variableName(RolePrefix, role), encode(r)}
 }
 
 // Secret returns the change that stores a secret of a principal, or removes it if s is nil.

@@ -115,9 +115,9 @@ func Decode(v Change) (m proto.Message, err error) {
 	case endedKindOf(v.Name) != "":
 		e := &registry.Ended{}
 		m, err = e, decode(v, e, func() string { return variableName(string(endedKindOf(v.Name)), string(e.GetId())) })
-	case strings.HasPrefix(v.Name, rolePrefix):
+	case strings.HasPrefix(v.Name, RolePrefix):
 		r := &registry.Role{}
-		m, err = r, decode(v, r, func() string { return variableName(rolePrefix, r.GetRole()) })
+		m, err = r, decode(v, r, func() string { return variableName(RolePrefix, r.GetRole()) })
 	case strings.HasPrefix(v.Name, secretPrefix):
 		s := &registry.Secret{}
 		m, err = s, decode(v, s, func() string { return secretName(s.GetPrincipal(), s.GetName()) })

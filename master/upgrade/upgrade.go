@@ -19,7 +19,7 @@ import (
 // Gate knows where the leader finds the cluster's machines.
 type Gate struct {
 	Snapshot func() (*core.Snapshot, error) // the leader's view of the agents
-	Masters  func() []string                // "host:port" of all masters
+	Masters  func() []string                // "host:port" of all masters, this one first
 	TLS      *tls.Config                    // for calls to masters; nil in a cluster without certificates
 }
 

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"mezzo/allocator"
-	"mezzo/allocator/reclaim"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/labels"
 	"mezzo/api/mesos/resources"
@@ -147,7 +146,7 @@ func (t *Tracker) Ended(now time.Time, account string, task *workload.Task, need
 	if !labels.IsTrue(l, labels.Endless) {
 		return
 	}
-	amount := reclaim.Amount(task.Resources)
+	amount := allocator.PlainAmount(task.Resources)
 	v := t.add(now, account, Key{task.Framework, task.Role(), task.Agent}, amount)
 	if v == nil {
 		return
@@ -213,9 +212,6 @@ func (t *Tracker) Yield(agent ids.AgentID) {
 	}
 }
 
-// YieldOne is like Yield, for a vacancy that On has returned.
-func (t *Tracker) YieldOne(k Key) { t.resize(t.find(k), nil) }
-
 // resize frees or takes resources, so that v holds as much of want as it can get.
 func (t *Tracker) resize(v *vacancy, want resources.Quantities) {
 	if excess := v.held.Minus(want); len(excess) > 0 {
@@ -251,14 +247,14 @@ func (t *Tracker) settle(now time.Time, v *vacancy) {
 	if !now.Before(v.until) {
 		v.amount = nil
 	} else if !now.Before(v.keepUntil) {
-		v.amount = reclaim.Least(v.amount, unseen.Add(t.listed[v.Framework][v.Agent]))
+		v.amount = allocator.Least(v.amount, unseen.Add(t.listed[v.Framework][v.Agent]))
 	}
 	if !t.alloc.IsOffered(v.Agent) { // The replacement may need the role's quota on another agent.
 		v.offered = nil
 		t.resize(v, nil)
 		return
 	}
-	v.offered = reclaim.Least(v.amount.Minus(unseen), t.cluster.Offered(v.Key))
+	v.offered = allocator.Least(v.amount.Minus(unseen), t.cluster.Offered(v.Key))
 	t.resize(v, v.amount.Minus(v.offered))
 	v.amount = v.held.Add(v.offered)
 }

@@ -3,6 +3,9 @@ package state
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -40,10 +43,11 @@ func Encode(all []Variable) (entries [][]byte, err error) {
 	return entries, nil
 }
 
-// Decode is the inverse of Encode.
+// Decode returns the variables that remain after some log entries, ordered by name. It is the inverse of Encode.
 //
 // Errors: errs.Corrupt.
-func Decode(entries [][]byte) (all []Variable, err error) {
+func Decode(entries [][]byte) ([]Variable, error) {
+	all := map[string]Variable{}
 	for _, data := range entries {
 		changes := &api.Changes{}
 		if err := parse(data, changes); err != nil {
@@ -51,9 +55,11 @@ func Decode(entries [][]byte) (all []Variable, err error) {
 		}
 		for _, c := range changes.GetChanges() {
 			if p := c.GetPut(); p != nil {
-				all = append(all, Variable{p.GetName(), p.GetVersion(), p.GetValue()})
+				all[p.GetName()] = Variable{p.GetName(), p.GetVersion(), p.GetValue()}
+			} else {
+				delete(all, c.GetDelete())
 			}
 		}
 	}
-	return all, nil
+	return slices.SortedFunc(maps.Values(all), func(a, b Variable) int { return strings.Compare(a.name, b.name) }), nil
 }

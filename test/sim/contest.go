@@ -118,10 +118,8 @@ func (m *model) obstacle(g gang) string {
 	}
 	kept := map[string]resources.Scalar{}
 	for role, q := range m.quotas {
-		if !q.Lend {
-			kept[role] = max(0, q.Guarantee.Get("cpus")-m.services[role])
-			spare -= kept[role]
-		}
+		kept[role] = max(0, q.Guarantee.Get("cpus")-m.services[role])
+		spare -= kept[role]
 	}
 	if g.needs() > min(kept[g.team]+max(spare, 0), m.limit(g.team)-m.services[g.team]) {
 		return saysForbidden

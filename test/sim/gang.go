@@ -38,8 +38,7 @@ type gangs struct {
 	submitted []gang
 	attempts  map[string][]*launched // by the value of labels.Gang: the ranks that have started
 	whole     map[string]int         // by the ID of the gang: in how many attempts all ranks have started
-	excused   bool                   // there has been a drain, a shutdown or a loan, so a restart may have cost no retry
-	lent      bool                   // a role has lent its guarantee
+	excused   bool                   // there has been a drain or a shutdown, so a restart may have cost no retry
 	gaps      map[string]bool        // the IDs of the gap offers
 	fillers   map[string]bool        // by the ID of a task: whether its last launch has used a gap offer
 	gathers   map[string]bool        // whether the master has last said of a job, also of a single task, that it gathers room
@@ -138,7 +137,7 @@ func (g *gangs) checkBroken() {
 	}
 }
 
-// checkKills checks the kills of one step of a master. A preemption hits only a borrower or a filler, and all ranks within reach.
+// checkKills checks the kills of one step of a master. A preemption hits only a filler, and all ranks within reach.
 func (g *gangs) checkKills(t *term, kills []*link.KillTask) {
 	w := g.w
 	var victims []*launched
@@ -151,8 +150,8 @@ func (g *gangs) checkKills(t *term, kills []*link.KillTask) {
 		}
 	}
 	for _, victim := range victims {
-		if !g.lent && !g.fillers[victim.id] {
-			w.fail(WrongVictim, "%s is preempted, but fills no gap, and no role lends", victim.id)
+		if !g.fillers[victim.id] {
+			w.fail(WrongVictim, "%s is preempted, but fills no gap", victim.id)
 		}
 		for _, peer := range g.attempts[victim.label(labels.Gang)] {
 			if peer.container.running && !peer.killed && w.checks.inTouch(peer.container.host, w.options.Bounds.Ready) {

@@ -377,7 +377,7 @@ func (g *generator) fill(word string) string {
 	case "ROLE":
 		return pick(g.random, mainTeam, "red", "red", "blue", "blue", rivalName)
 	case "QUOTA":
-		return pick(g.random, "limit 40", "limit 64", "guarantee 16", "guarantee 32", "lend 24", "lend 48", "lend 48")
+		return pick(g.random, "limit 40", "limit 64", "guarantee 16", "guarantee 32", "guarantee 24", "guarantee 8", "guarantee 8")
 	case "LIMIT":
 		return "limit=" + pick(g.random, "30s", "30s", "10m")
 	case "MEGABYTES":

@@ -205,7 +205,6 @@ func (t *term) perform(effect core.Effect, reply func(error)) {
 			one.framework.deliver(e.Stream, ev)
 		}
 	case core.CloseFramework: // only after a TEARDOWN
-	case core.LaunchDeferred: // only for the values of secrets
 	case core.Reply:
 		if reply != nil {
 			t.after(timerSlack, func() { reply(e.Err) })

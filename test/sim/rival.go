@@ -103,7 +103,7 @@ func (r *rival) fill(o *v1.Offer) (all []effect.Launch) {
 	return all
 }
 
-// setQuota performs "quota ROLE limit CPUS", "quota ROLE guarantee CPUS" and "quota ROLE lend CPUS". A loan is reclaimed within 10 s.
+// setQuota performs "quota ROLE limit CPUS" and "quota ROLE guarantee CPUS".
 func setQuota(w *world, a arguments) {
 	cpus := resources.Quantities{{Name: "cpus", Amount: resources.Scalar(1000 * a.number(2))}}
 	var q allocator.Quota
@@ -113,11 +113,8 @@ func setQuota(w *world, a arguments) {
 		q.Limit = cpus
 	case "guarantee":
 		q.Guarantee = cpus
-	case "lend":
-		q = allocator.Quota{Guarantee: cpus, Lend: true, ReclaimAfter: 10 * time.Second}
-		w.gangs.excused, w.gangs.lent = true, true
 	default:
-		a.invalid(errors.New("want limit, guarantee or lend"))
+		a.invalid(errors.New("want limit or guarantee"))
 	}
 	w.contest.begun = true
 	if t := w.leader(); t != nil {

@@ -50,8 +50,8 @@ func (c *checks) checkVacancies(started *container) {
 	if !w.contest.begun || started.task.borrows || slotOf(started.task) != "" { // Only a contest fills the machines.
 		return
 	}
-	// A vacancy yields to its team's limit, and to a role that reclaims a guarantee that it has lent. It does not return afterwards.
-	if w.contest.limited[mainTeam] || w.gangs.lent {
+	// A vacancy yields to its team's limit. It does not return afterwards.
+	if w.contest.limited[mainTeam] {
 		return
 	}
 	free := int64(1000 * machineCPUs)

@@ -6,8 +6,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// Gang is a label of a rank of a gang. When a role reclaims what it has lent, the tasks of a framework and role that have
-// the same value are preempted together.
+// Gang is a label of a rank of a gang. The ranks that start together have the same value.
 const Gang = "mezzo.gang"
 
 // Endless is a label of a task that does not end by itself, such as that of a service. Its value is "true". No gang waits

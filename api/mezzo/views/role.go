@@ -18,9 +18,8 @@ type Role struct {
 
 	// Dominant is the share that decides who gets the next offer. It includes offers, and is not set if it is 0.
 	Dominant *Dominant `json:"dominant,omitempty"`
-	// Consumed and Borrowed are as in Quota, for a role that has none.
+	// Consumed is as in Quota, for a role that has none.
 	Consumed map[string]float64 `json:"consumed,omitempty"`
-	Borrowed map[string]float64 `json:"borrowed,omitempty"`
 }
 
 // Dominant is the resource of which a role has the largest part. Its amounts are in the units of Quota.
@@ -35,12 +34,6 @@ type Quota struct {
 	Guarantee map[string]float64 `json:"guarantee"`
 	Limit     map[string]float64 `json:"limit"` // a resource that is not listed is unlimited
 	Consumed  map[string]float64 `json:"consumed"`
-
-	// ReclaimAfterSeconds is set if the role lends its guarantee while it does not use it.
-	ReclaimAfterSeconds float64            `json:"reclaim_after_seconds,omitempty"`
-	Lent                map[string]float64 `json:"lent,omitempty"`       // the part of the guarantee that other roles use
-	Borrowed            map[string]float64 `json:"borrowed,omitempty"`   // what the role uses beyond its guarantee
-	Reclaiming          map[string]float64 `json:"reclaiming,omitempty"` // what its deferred launches wait for
 }
 
 // RoleDetail is the answer to GET /views/role.

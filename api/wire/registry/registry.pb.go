@@ -562,7 +562,7 @@ type Role struct {
 	Guarantee         []*Quantity            `protobuf:"bytes,3,rep,name=guarantee,proto3" json:"guarantee,omitempty"`
 	Limit             []*Quantity            `protobuf:"bytes,4,rep,name=limit,proto3" json:"limit,omitempty"`
 	Quota             bool                   `protobuf:"varint,5,opt,name=quota,proto3" json:"quota,omitempty"`                                                      // the role has a quota: guarantee and limit apply
-	ReclaimAfterNanos int64                  `protobuf:"varint,220,opt,name=reclaim_after_nanos,json=reclaimAfterNanos,proto3" json:"reclaim_after_nanos,omitempty"` // above 0 if the role lends its guarantee
+	ReclaimAfterNanos int64                  `protobuf:"varint,220,opt,name=reclaim_after_nanos,json=reclaimAfterNanos,proto3" json:"reclaim_after_nanos,omitempty"` // above 0 if a master of 0.3.0 lends the guarantee; see package master/upgrade
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }

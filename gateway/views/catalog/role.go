@@ -13,7 +13,7 @@ import (
 )
 
 func (c *Catalog) updateRoles(s *core.Snapshot) {
-	c.consumed, c.borrowing, c.weights, c.lending = s.Consumed, s.Borrowing, s.Weights, s.Lending
+	c.consumed, c.borrowing, c.weights = s.Consumed, s.Borrowing, s.Weights
 	c.dominant = make(map[string]api.Dominant, len(s.Shares))
 	for _, share := range s.Shares {
 		if share.Fraction() > 0 {
@@ -44,7 +44,6 @@ type role struct {
 	sum        sum
 	share      float64
 	offered    api.Amounts
-	borrowed   resources.Quantities // only for a role without a guarantee; see addBorrowed
 }
 
 // roles returns the roles that vis may see, in no particular order: those that the master's /roles lists.
@@ -81,9 +80,6 @@ func (c *Catalog) roles(vis *Visibility) []*role {
 			get(a.role).sum.add(&a.sum)
 		}
 	}
-	if c.lending {
-		c.addBorrowed(vis, all)
-	}
 	delete(all, "")
 	total := loadOfAmounts(c.total(vis))
 	var out []*role
@@ -94,28 +90,6 @@ func (c *Catalog) roles(vis *Visibility) []*role {
 		}
 	}
 	return out
-}
-
-// addBorrowed sets what the roles without a guarantee borrow. While any role lends, that is all that they use, except
-// for reserved and revocable resources.
-func (c *Catalog) addBorrowed(vis *Visibility, roles map[string]*role) {
-	guaranteed := core.GuaranteedRoles(maps.Values(c.quotas))
-	count := func(a *account, used resources.Resources) {
-		if r := roles[a.role]; r != nil && vis.seesAccount(a) && !guaranteed.Covers(a.role) {
-			r.borrowed = r.borrowed.Add(used.Unreserved().NonRevocable().Quantities())
-			vis.Work += parseWork
-		}
-	}
-	for _, f := range c.frameworks {
-		for _, t := range f.tasks {
-			if t.live {
-				count(t.account, t.src.Resources)
-			}
-		}
-		for _, x := range f.executors {
-			count(x.account, x.src.Resources)
-		}
-	}
 }
 
 // shareOf returns the largest part of total that is allocated in l.
@@ -180,13 +154,9 @@ func (c *Catalog) showRole(vis *Visibility, r *role) api.Role {
 		out.Dominant = &d
 	}
 	if q, ok := c.quotas[r.name]; ok {
-		out.Quota = &api.Quota{
-			Guarantee: floats(q.Guarantee), Limit: floats(q.Limit), Consumed: floats(q.Consumed),
-			ReclaimAfterSeconds: q.ReclaimAfter.Seconds(), Lent: floats(q.Lent), Reclaiming: floats(q.Reclaiming),
-			Borrowed: floats(r.borrowed.Add(q.Borrowed)),
-		}
+		out.Quota = &api.Quota{Guarantee: floats(q.Guarantee), Limit: floats(q.Limit), Consumed: floats(q.Consumed)}
 	} else {
-		out.Consumed, out.Borrowed = floats(c.consumed[r.name]), floats(r.borrowed)
+		out.Consumed = floats(c.consumed[r.name])
 	}
 	return out
 }

@@ -22,11 +22,10 @@ import (
 // The ways to set up the agents.
 const (
 	shared      = "shared"      // one cluster with the default settings
-	lending     = "lending"     // the same, but each job's role is guaranteed one agent's resources, and lends them
 	partitioned = "partitioned" // a cluster of one agent for each job
 )
 
-var setups = []string{shared, lending, partitioned}
+var setups = []string{shared, partitioned}
 
 // options are the program's flags.
 type options struct {
@@ -45,7 +44,7 @@ func main() {
 	flag.StringVar(&o.bin, "bin", "bin/mezzo", "path of the mezzo binary")
 	flag.StringVar(&o.lib, "libmesos", "bin/libmesos.so", "the library for frameworks on the JVM")
 	flag.StringVar(&o.scenarios, "scenario", "together,bursts,loss,teams", "the scenarios to run, separated by commas")
-	flag.StringVar(&o.only, "only", "", "shared, lending or partitioned: run that setup alone")
+	flag.StringVar(&o.only, "only", "", "shared or partitioned: run that setup alone")
 	flag.IntVar(&o.rounds, "rounds", 1, "how often to run each scenario; the report shows medians")
 	flag.BoolVar(&o.keep, "keep", false, "report on the earlier runs in -out too; with -rounds=0, only on those")
 	flag.StringVar(&o.out, "out", "bin/frameworks", "directory for the results, the charts and the masters' logs")
@@ -66,7 +65,7 @@ func run(ctx context.Context, o *options) error {
 		return err
 	}
 	if o.only != "" && !slices.Contains(setups, o.only) {
-		return fmt.Errorf("-only=%s: want shared, lending or partitioned", o.only)
+		return fmt.Errorf("-only=%s: want shared or partitioned", o.only)
 	}
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return err
@@ -120,7 +119,7 @@ func runAll(ctx context.Context, o *options, selected []*scenario) ([]*record.Re
 	for round := range o.rounds {
 		for _, s := range selected {
 			for _, setup := range setups {
-				if o.only != "" && o.only != setup || s.inTeams && setup == lending {
+				if o.only != "" && o.only != setup {
 					continue
 				}
 				heading("%s: %s, round %d of %d", s.title, setup, round+1, o.rounds)
@@ -144,10 +143,7 @@ func runAll(ctx context.Context, o *options, selected []*scenario) ([]*record.Re
 func runOnce(ctx context.Context, k *kit, s *scenario, setup, out string) (*record.Result, error) {
 	var jobs []job
 	for _, planned := range s.jobs {
-		j := job{Job: planned, role: "*", retry: s.loss != nil || setup == lending}
-		if setup == lending {
-			j.role = strings.ReplaceAll(j.Name, " ", "-")
-		}
+		j := job{Job: planned, role: "*", retry: s.loss != nil}
 		if j.Name != dparkName || k.dpark != nil {
 			jobs = append(jobs, j)
 		}

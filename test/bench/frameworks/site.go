@@ -56,9 +56,6 @@ func startSite(ctx context.Context, k *kit, jobs []job, setup string) (*site, er
 		})
 	}
 	err := all.Wait()
-	if err == nil && setup == lending {
-		err = lendGuarantees(ctx, s.clusters[0], jobs)
-	}
 	if err == nil {
 		err = s.startService(ctx, k, s.clusterOf(len(jobs)))
 	}
@@ -67,16 +64,6 @@ func startSite(ctx context.Context, k *kit, jobs []job, setup string) (*site, er
 		return nil, err
 	}
 	return s, nil
-}
-
-// lendGuarantees guarantees each job's role what its partition would have, and lets others borrow it. The
-// service's guarantee protects it from preemption.
-func lendGuarantees(ctx context.Context, c *cluster, jobs []job) error {
-	err := c.mezzo(ctx, "quota", "set", serviceRole, "--guarantee=cpus:0.1;mem:32")
-	for _, j := range jobs {
-		err = errors.Join(err, c.mezzo(ctx, "quota", "set", j.role, "--guarantee=cpus:4;mem:4096", "--lend", "--reclaim-after=5s"))
-	}
-	return err
 }
 
 // clusterOf returns the cluster of the job with this index.

@@ -23,8 +23,6 @@ const (
 	memPerCPU = 1024 // MiB; tasks use half of it
 	// latency is the time from an effect of the core to the answer of an agent or a framework.
 	latency = 2 * time.Millisecond
-	// killGrace is how long a task takes to end after a kill that sets no grace period. Tasks ignore SIGTERM.
-	killGrace = 3 * time.Second
 )
 
 var epoch = time.Unix(1_800_000_000, 0)
@@ -40,10 +38,9 @@ type cluster struct {
 	frameworks map[core.StreamID]*framework
 	updates    uint64 // the number of status updates so far
 
-	// verify makes each step check the core's invariants. onPreempt, if set, sees each task before it is preempted.
-	verify    bool
-	onPreempt func(*task)
-	err       error // the first thing that went wrong
+	// verify makes each step check the core's invariants.
+	verify bool
+	err    error // the first thing that went wrong
 }
 
 // agent is a simulated agent.
@@ -171,7 +168,6 @@ func (c *cluster) receive(a *agent, m *link.FromMaster) {
 		run := m.GetRunTask()
 		t := c.frameworks[core.StreamID(run.GetFramework().GetId().GetValue())].tasks[run.GetTask().GetTaskId().GetValue()]
 		t.agent = a
-		t.startedAt = c.now
 		a.tasks[t.id] = t
 		a.cpus += t.framework.cpus
 		if a.cpus > c.agentCPUs {
@@ -179,24 +175,7 @@ func (c *cluster) receive(a *agent, m *link.FromMaster) {
 		}
 		c.report(t, v1.TaskState_TASK_RUNNING, nil)
 		t.start()
-	case m.GetKillTask() != nil:
-		if t := a.tasks[m.GetKillTask().GetTaskId().GetValue()]; t != nil && !t.killed {
-			c.kill(t, m.GetKillTask())
-		}
 	}
-}
-
-func (c *cluster) kill(t *task, m *link.KillTask) {
-	if c.onPreempt != nil {
-		c.onPreempt(t)
-	}
-	t.killed = true
-	t.halt()
-	grace := killGrace
-	if g := m.GetKillPolicy().GetGracePeriod(); g != nil {
-		grace = time.Duration(g.GetNanoseconds())
-	}
-	c.after(grace, func() { c.end(t, v1.TaskState_TASK_KILLED, (*v1.TaskStatus_Reason)(m.Reason)) })
 }
 
 func (c *cluster) end(t *task, state v1.TaskState, reason *v1.TaskStatus_Reason) {

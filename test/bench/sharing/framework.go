@@ -43,7 +43,7 @@ func (j *job) total() (n int) {
 // refusal is how long a framework refuses what it has declined.
 const refusal = time.Second
 
-// framework runs a job. It knows nothing of lending: it ignores inverse offers, and repeats the work of tasks that fail.
+// framework runs a job. It repeats the work of tasks that fail.
 type framework struct {
 	job
 	cluster    *cluster
@@ -56,19 +56,16 @@ type framework struct {
 	unplaced int             // parts that no task is doing
 	finished []time.Duration // when each part was done
 
-	preempted, dropped int // numbers of tasks
 }
 
 // task is a task of a framework.
 type task struct {
 	id        string
 	framework *framework
-	agentID   string    // of the offer that it was launched on
-	agent     *agent    // nil until it starts
-	startedAt time.Time // zero until it starts
-	parts     int       // how many it is doing
+	agentID   string // of the offer that it was launched on
+	agent     *agent // nil until it starts
+	parts     int    // how many it is doing
 	timer     *timers.Timer
-	killed    bool
 }
 
 // submit adds a framework for a job. It subscribes when the first burst arrives, or at once if it is chatty.
@@ -176,13 +173,8 @@ func (f *framework) update(s *v1.TaskStatus) {
 	}
 	delete(f.tasks, t.id)
 	f.unplaced += t.parts
-	switch {
-	case s.GetState() == v1.TaskState_TASK_ERROR:
+	if s.GetState() == v1.TaskState_TASK_ERROR {
 		f.cluster.failf("task %s: %s", t.id, s.GetMessage())
-	case s.GetReason() == v1.TaskStatus_REASON_CONTAINER_PREEMPTED:
-		f.preempted++
-	case s.GetReason() == v1.TaskStatus_REASON_INVALID_OFFERS:
-		f.dropped++
 	}
 }
 

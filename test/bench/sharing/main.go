@@ -32,10 +32,9 @@ func shapes(n int) []shape {
 
 func main() {
 	agents := flag.Int("agents", 1000, "number of agents; five teams share them")
-	grace := flag.Duration("grace", 5*time.Second, "how soon a role gets its guarantee back")
 	flag.Parse()
 	for _, s := range shapes(max(1, *agents/5)) {
-		if err := compare(os.Stdout, &s, *grace); err != nil {
+		if err := compare(os.Stdout, &s); err != nil {
 			fmt.Fprintf(os.Stderr, "sharing: %s: %v\n", s.name, err)
 			os.Exit(1)
 		}
@@ -43,35 +42,29 @@ func main() {
 }
 
 // compare prints how long each job of a shape takes on its own partition, and on a shared cluster.
-func compare(out io.Writer, s *shape, grace time.Duration) error {
+func compare(out io.Writer, s *shape) error {
 	alone, err := s.partitioned()
 	if err != nil {
 		return err
 	}
-	fair, err := s.shared(setup{})
-	if err != nil {
-		return err
-	}
 	start := time.Now()
-	lent, err := s.shared(setup{grace: grace})
+	fair, err := s.shared(setup{})
 	if err != nil {
 		return err
 	}
 	took := time.Since(start)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "%s, %d agents\tpartitioned\tshared\tlent for %v\tpreempted\tdropped\n", s.name, s.agents(), grace)
+	fmt.Fprintf(w, "%s, %d agents\tpartitioned\tshared\n", s.name, s.agents())
 	for i, j := range s.jobs {
 		took := func(all []*framework) float64 { return (lastDone(all[i:i+1]) - j.bursts[0].at).Seconds() }
-		fmt.Fprintf(w, "%s takes\t%.1f s\t%.1f s\t%.1f s\t%d\t%d\n",
-			j.name, took(alone), took(fair), took(lent), lent[i].preempted, lent[i].dropped)
+		fmt.Fprintf(w, "%s takes\t%.1f s\t%.1f s\n", j.name, took(alone), took(fair))
 	}
 	speedup := func(all []*framework) float64 { return lastDone(alone).Seconds() / lastDone(all).Seconds() }
-	fmt.Fprintf(w, "all done after\t%.1f s\t%.1f s, %.2f×\t%.1f s, %.2f×\t\t\n",
-		lastDone(alone).Seconds(), lastDone(fair).Seconds(), speedup(fair), lastDone(lent).Seconds(), speedup(lent))
+	fmt.Fprintf(w, "all done after\t%.1f s\t%.1f s, %.2f×\n", lastDone(alone).Seconds(), lastDone(fair).Seconds(), speedup(fair))
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(out, "The ideal is %.1f s. Simulating the run with lending took %.1f s.\n\n", s.ideal().Seconds(), took.Seconds())
+	_, err = fmt.Fprintf(out, "The ideal is %.1f s. Simulating the shared run took %.1f s.\n\n", s.ideal().Seconds(), took.Seconds())
 	return err
 }
 

@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"time"
-
-	"mezzo/allocator"
-	"mezzo/master/core"
 )
 
 // shape is a workload.
@@ -16,8 +13,6 @@ type shape struct {
 	// victim names the job that loses as many agents as its partition has, or is empty. In a shared cluster, those
 	// agents die that run most of its tasks.
 	victim string
-	// oneAgent joins the agents of each cluster into a single large one, on which no resources can be scattered.
-	oneAgent bool
 }
 
 // The times of the loss.
@@ -32,9 +27,7 @@ const maxTime = 2 * time.Hour
 
 // setup is how a shared cluster is configured.
 type setup struct {
-	// grace is each role's time to reclaim its guarantee. If it is 0, the roles have no guarantees.
-	grace time.Duration
-	seed  uint64
+	seed uint64
 	// prepare, if set, is called before the simulation starts.
 	prepare func(*cluster)
 }
@@ -42,7 +35,7 @@ type setup struct {
 // partitioned runs each job on a cluster of its own, and returns the frameworks in the order of the jobs.
 func (s *shape) partitioned() (all []*framework, err error) {
 	for _, j := range s.jobs {
-		own := shape{jobs: []job{j}, oneAgent: s.oneAgent}
+		own := shape{jobs: []job{j}}
 		if j.name == s.victim {
 			own.victim = s.victim
 		}
@@ -57,21 +50,9 @@ func (s *shape) partitioned() (all []*framework, err error) {
 
 // shared runs all jobs on one cluster, and returns the frameworks in the order of the jobs.
 func (s *shape) shared(how setup) (all []*framework, err error) {
-	quotas := map[string]allocator.Quota{}
-	for _, j := range s.jobs {
-		cpus := j.agents * agentCPUs
-		quotas[j.name] = allocator.Quota{Guarantee: amounts(cpus, cpus*memPerCPU), Lend: true, ReclaimAfter: how.grace}
-	}
-	agents := s.agents()
-	if s.oneAgent {
-		agents = 1
-	}
-	c, err := newCluster(agents, s.agents()*agentCPUs/agents, how.seed)
+	c, err := newCluster(s.agents(), agentCPUs, how.seed)
 	if err != nil {
 		return nil, err
-	}
-	if how.grace > 0 {
-		c.step(core.SetQuotas{Quotas: quotas})
 	}
 	for _, j := range s.jobs {
 		f := c.submit(j)

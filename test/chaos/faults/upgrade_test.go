@@ -255,7 +255,7 @@ func (u *upgrade) visitResidents(binary string) {
 	}
 }
 
-// addData lets a release store services, routes, a login, a lent guarantee and a job on hold.
+// addData lets a release store services, routes, a login, a guarantee and a job on hold.
 func (u *upgrade) addData(binary string) {
 	before := u.countResidents()
 	u.retry(binary, "up", "-f", u.compose("front", "ports: ['8080:80']", "sleep 4242424; true"))
@@ -263,7 +263,7 @@ func (u *upgrade) addData(binary string) {
 		u.compose("store", "network_mode: host, volumes: ['data:/data']", "echo started >>/data/starts; sleep 4242424; true"))
 	u.awaitResidents(before + 2)
 	u.command(binary, "user", "add", "ann", "--no-team")
-	u.retry(binary, "roles", "quota", "set", "lender", "--guarantee=cpus:1", "--lend")
+	u.retry(binary, "roles", "quota", "set", "owner", "--guarantee=cpus:1")
 	u.held = strings.TrimSpace(u.command(binary, "run", "--detach", "--hold", "--image="+u.image, "--", "true"))
 }
 
@@ -279,8 +279,8 @@ func (u *upgrade) keepsData() {
 		u.t.Errorf("the login ann is lost:\n%s", users)
 	}
 	quotas := u.Get(operator.Call_GET_QUOTA).GetGetQuota().GetStatus().GetConfigs()
-	if !slices.ContainsFunc(quotas, func(q *quota.QuotaConfig) bool { return q.GetRole() == "lender" && q.GetLending() != nil }) {
-		u.t.Errorf("the role lender no longer lends")
+	if !slices.ContainsFunc(quotas, func(q *quota.QuotaConfig) bool { return q.GetRole() == "owner" && len(q.GetGuarantees()) > 0 }) {
+		u.t.Errorf("the guarantee is lost")
 	}
 	u.command(u.newer, "queue", "release", u.held)
 	u.command(u.newer, "queue", "wait", u.held)

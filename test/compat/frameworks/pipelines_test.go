@@ -245,11 +245,10 @@ func (l *lab) runThroughFailures(missed func(pipeline *netns.Process) bool) stri
 	// A lock ends an account's tokens for good, as 12 hours would.
 	l.succeeds("mezzo logout")
 	l.asAdmin("mezzo user lock ann; mezzo user lock " + labAccount + "; mezzo user unlock " + labAccount)
-	// Without cgroups v2, agents lend no idle capacity. But the master also preempts the borrowers of a guarantee.
-	l.Mezzo("quota", "set", "web", "--guarantee=cpus:8;mem:16384", "--lend", "--reclaim-after=2s")
 
 	pipeline, job := l.startTrapped()
 	l.Expect("the trapped job", l.Mezzo("queue", "--team=lab", job), "preemptible")
+	// The agents stop their borrowers when an ordinary job reserves all CPUs.
 	l.Mezzo("run", "--team=web", "-d", "--name=owner", "--array=2", "--cpus=4", "--mem=64", l.Busybox(), "sleep", "100000")
 	preempted := regexp.MustCompile("task_id=" + job + " .*REASON_CONTAINER_PREEMPTED")
 	l.until(pipeline, "the job is preempted", func() bool { return preempted.MatchString(l.Masters[0].Log()) })
@@ -257,7 +256,7 @@ func (l *lab) runThroughFailures(missed func(pipeline *netns.Process) bool) stri
 	l.until(pipeline, "it has missed the master", func() bool { return missed(pipeline) })
 	l.Masters[0].Start()
 	l.Leader()
-	l.asAdmin("mezzo queue kill --team=web owner; mezzo roles quota rm web")
+	l.asAdmin("mezzo queue kill --team=web owner")
 	l.awaitSuccess(pipeline)
 	l.checkResults()
 	return pipeline.Output()

@@ -14,8 +14,6 @@ interface Config {
   role: string;
   guarantees?: Scalars;
   limits?: Scalars;
-  /** Set if the role lends its idle guarantee. */
-  lending?: object;
 }
 
 const kinds = ["guarantees", "limits"] as const;
@@ -46,7 +44,6 @@ function QuotaForm({ role, old, onClose }: { role: RoleDetail; old: Config; onCl
   const names = [...new Set(["cpus", "mem", "disk", "gpus", ...Object.keys({ ...old.guarantees, ...old.limits })])];
   const [typed, setTyped] = useState<Record<string, string>>({});
   const [force, setForce] = useState(false);
-  const [lendChecked, setLendChecked] = useState(!!old.lending);
   const before = (kind: Kind, name: string) => old[kind]?.[name]?.value;
   const textOf = (kind: Kind, name: string) => {
     const value = before(kind, name);
@@ -63,14 +60,9 @@ function QuotaForm({ role, old, onClose }: { role: RoleDetail; old: Config; onCl
   const consumed: Amounts = role.quota?.consumed ?? { cpus: allocated.cpus, mem: allocated.mem_bytes / 2 ** 20 };
   const exceeded = names.find((name) => (consumed[name] ?? 0) > (next.limits[name] ?? Infinity));
 
-  const lendable = Object.keys(next.guarantees).length > 0;
-  const lend = lendChecked && lendable;
-  const lendChanges = lend !== !!old.lending;
-  const lending = lend ? (old.lending ?? {}) : undefined;
-
   const scalars = (kind: Kind) => Object.fromEntries(Object.entries(next[kind]).map(([name, value]) => [name, { value }]));
   const removed = kinds.every((kind) => Object.keys(next[kind]).length === 0);
-  const config = removed ? { role: role.name } : { ...old, guarantees: scalars("guarantees"), limits: scalars("limits"), lending };
+  const config = removed ? { role: role.name } : { ...old, guarantees: scalars("guarantees"), limits: scalars("limits") };
   const run = () => operatorCall("update_quota", { force, quota_configs: [config] });
   const command =
     removed && changes.length
@@ -78,10 +70,9 @@ function QuotaForm({ role, old, onClose }: { role: RoleDetail; old: Config; onCl
       : commandLine(["roles", "quota", "set"], [role.name], {
           guarantee: amountsText(next.guarantees),
           limit: amountsText(next.limits),
-          lend: lendChanges && (lend || "false"),
           force,
         });
-  const ready = (changes.length > 0 || lendChanges) && !invalid && !crossed;
+  const ready = changes.length > 0 && !invalid && !crossed;
   return (
     <Confirm title={`Quota of ${role.name}`} verb="Set quota" command={command} run={ready ? run : undefined} onClose={onClose}>
       <p>The guarantee is kept for {role.name}, and for all below it. The limit is the most that they may use: 0 allows none.</p>
@@ -137,16 +128,6 @@ function QuotaForm({ role, old, onClose }: { role: RoleDetail; old: Config; onCl
             );
           })}
         </ul>
-      )}
-      {lendable && (
-        <label class="check">
-          <input type="checkbox" checked={lend} onChange={() => setLendChecked(!lend)} /> Lend the idle part of the guarantee to others
-        </label>
-      )}
-      {lend && lendChanges && (
-        <Notice>
-          When {role.name} needs its guarantee back, the master may kill any task that runs beyond the guarantee of its owner.
-        </Notice>
       )}
       <label class="check">
         <input type="checkbox" checked={force} onChange={() => setForce(!force)} /> Force: set it even if the cluster can't satisfy it now

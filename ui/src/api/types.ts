@@ -595,9 +595,8 @@ export interface Role {
   borrowed_idle?: Amounts;
   /** Dominant is the share that decides who gets the next offer. It includes offers, and is not set if it is 0. */
   dominant?: Dominant;
-  /** Consumed and Borrowed are as in Quota, for a role that has none. */
+  /** Consumed is as in Quota, for a role that has none. */
   consumed?: Record<string, number>;
-  borrowed?: Record<string, number>;
 }
 
 /** Dominant is the resource of which a role has the largest part. Its amounts are in the units of Quota. */
@@ -614,14 +613,6 @@ export interface Quota {
   /** a resource that is not listed is unlimited */
   limit: Record<string, number>;
   consumed: Record<string, number>;
-  /** ReclaimAfterSeconds is set if the role lends its guarantee while it does not use it. */
-  reclaim_after_seconds?: number;
-  /** the part of the guarantee that other roles use */
-  lent?: Record<string, number>;
-  /** what the role uses beyond its guarantee */
-  borrowed?: Record<string, number>;
-  /** what its deferred launches wait for */
-  reclaiming?: Record<string, number>;
 }
 
 /** RoleDetail is the answer to GET /views/role. */

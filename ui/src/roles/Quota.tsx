@@ -16,20 +16,15 @@ export function describeQuota(quota: Quota | undefined): string {
     const list = Object.entries(values).map(([resource, value]) => `${amount(resource, value)} ${noun(resource)}`);
     return list.length > 0 && `${lead} ${list.join(", ")}`;
   };
-  const lends = quota?.reclaim_after_seconds !== undefined && "lends what is idle";
-  return [part("at least", quota?.guarantee), lends, part("at most", quota?.limit)].filter(Boolean).join("; ");
+  return [part("at least", quota?.guarantee), part("at most", quota?.limit)].filter(Boolean).join("; ");
 }
 
 /** QuotaTable has a row for each resource with a guarantee or a limit. */
 export function QuotaTable({ quota }: { quota: Quota }) {
-  const loans = Object.entries({ Lent: quota.lent, Borrowed: quota.borrowed, "Being reclaimed": quota.reclaiming }).filter(
-    ([, values]) => values,
-  );
   const columns: Column<string>[] = [
     { title: "Resource", cell: noun },
     { title: "Consumed", kind: "number", cell: (r) => amount(r, quota.consumed[r] ?? 0) },
     { title: "Guarantee", kind: "number", cell: (r) => amount(r, quota.guarantee[r]) },
-    ...loans.map(([title, values]): Column<string> => ({ title, kind: "number", cell: (r) => amount(r, values?.[r]) })),
     { title: "Limit", kind: "number", cell: (r) => amount(r, quota.limit[r]) },
     {
       title: "Remaining quota",

@@ -4,7 +4,7 @@ import type { History, RoleDetail } from "../api/types";
 import { Chart, Grid, Loaded, Page, Section, UsageCharts } from "../components";
 import { FrameworkTable } from "../frameworks/Frameworks";
 import { useMesos, useRoleWord } from "../frameworks/mesos";
-import { amounts, capital, cpus, duration, percent, plural } from "../lib/format";
+import { amounts, capital, cpus, percent, plural } from "../lib/format";
 import { href } from "../lib/router";
 import { TaskTable } from "../tasks/TaskTable";
 import { describeQuota, QuotaTable } from "./Quota";
@@ -37,12 +37,6 @@ export function RolePage({ name }: { name: string }) {
           {role.quota && describeQuota(role.quota) && (
             <Section title="Quota" aside={mesos && "counts its reservations, and the roles below it"}>
               <QuotaTable quota={role.quota} />
-              {role.quota.reclaim_after_seconds !== undefined && (
-                <p class="muted">
-                  Others may borrow the idle part of the guarantee. This {word} reclaims it within{" "}
-                  {duration(role.quota.reclaim_after_seconds)}.
-                </p>
-              )}
             </Section>
           )}
           {mesos && (

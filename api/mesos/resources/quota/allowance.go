@@ -21,17 +21,15 @@ type Allowance struct {
 //
 // Normally the role may have its own part of the headroom, plus whatever is free beyond all
 // headroom. With guaranteedOnly it gets only the former, except in resources for which it can claim
-// no headroom. A role that lends also gets spare resources then, up to its guarantee.
+// no headroom.
 func (a *Allowance) Measure(l *Ledger, acc *Account, free resources.Amounts, guaranteedOnly bool) {
 	a.unreserved = a.unreserved[:0]
 	for d := range l.Names {
 		// claimable is the headroom that this role may use. spare is what is free beyond all
 		// headroom, which any role may use.
 		claimable, spare := acc.claimableHeadroom(d), max(0, free.At(d)-l.root.unsatisfied.At(d)) // the root stands for all roles
-		if guaranteedOnly {
-			if lent := acc.claimableLent(d); claimable > 0 || lent > 0 {
-				spare = min(spare, lent)
-			}
+		if guaranteedOnly && claimable > 0 {
+			spare = 0
 		}
 		a.unreserved = append(a.unreserved, claimable.Add(spare))
 	}

@@ -15,8 +15,6 @@
 // may claim all 6 CPUs of headroom. Other roles within eng may claim only the 1 CPU that is not
 // guaranteed to eng/web.
 //
-// A role that lends its guarantee has only as much headroom as the caller sets with Ledger.Keep.
-//
 // The package does no I/O and is not safe for concurrent use.
 //
 //mezzo:pure package

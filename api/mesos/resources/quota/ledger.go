@@ -20,7 +20,6 @@ type Ledger struct {
 	accounts map[string]*Account
 	root     *Account          // all roles together; it has no quota
 	quotas   map[string]*Quota // by role; has no entry for a role without quota
-	lenders  []*Account        // the accounts whose quota has Lend
 }
 
 // Account is a role's node in the ledger's tree. It holds the role's quota, and the combined
@@ -36,8 +35,7 @@ type Account struct {
 	// beyond the end of the slice.
 	limit resources.Amounts
 
-	guarantee resources.Amounts // the quota's guarantee by dimension, or what Keep has set instead
-	lent      resources.Amounts // the quota's guarantee if the role lends it, else nil
+	guarantee resources.Amounts // the quota's guarantee by dimension
 	consumed  resources.Amounts // the amounts consumed by the role and those below it
 	// unsatisfied is the headroom held back for the role and its descendants: max(guarantee −
 	// consumed, unsatisfiedBelow). unsatisfiedBelow is the sum of the children's unsatisfied
@@ -54,7 +52,7 @@ func NewLedger() *Ledger {
 	return &Ledger{accounts: map[string]*Account{"": root}, root: root, quotas: map[string]*Quota{}}
 }
 
-// Unused returns a ledger with the same quotas, in which no role consumes anything and lenders keep nothing.
+// Unused returns a ledger with the same quotas, in which no role consumes anything.
 func (l *Ledger) Unused() *Ledger {
 	unused := NewLedger()
 	for _, role := range slices.Sorted(maps.Keys(l.quotas)) {
@@ -101,18 +99,12 @@ func (l *Ledger) prune(acc *Account) {
 // set replaces the quota of a role; nil removes it.
 func (l *Ledger) set(role string, q *Quota) {
 	acc := l.account(role)
-	acc.quota, acc.guarantee, acc.lent, acc.limit = q, nil, nil, nil
-	l.lenders = slices.DeleteFunc(l.lenders, func(o *Account) bool { return o == acc })
+	acc.quota, acc.guarantee, acc.limit = q, nil, nil
 	delete(l.quotas, role)
 	if q != nil {
 		l.quotas[role] = q
 		for _, v := range q.Guarantee {
 			acc.guarantee.Add(l.Names.Of(v.Name), v.Amount)
-		}
-		if q.Lend {
-			acc.lent = acc.guarantee
-			acc.guarantee = nil
-			l.lenders = append(l.lenders, acc)
 		}
 		for _, v := range q.Limit {
 			d := l.Names.Of(v.Name)
@@ -174,7 +166,7 @@ func (acc *Account) claimableHeadroom(d int) resources.Scalar {
 // it, by consuming more.
 func (l *Ledger) HasUnsatisfied(acc *Account) bool {
 	for d := range l.Names {
-		if acc.claimableHeadroom(d) > 0 || len(l.lenders) > 0 && acc.claimableLent(d) > 0 {
+		if acc.claimableHeadroom(d) > 0 {
 			return true
 		}
 	}
@@ -183,20 +175,20 @@ func (l *Ledger) HasUnsatisfied(acc *Account) bool {
 
 // AllSatisfied reports whether all guarantees are satisfied.
 func (l *Ledger) AllSatisfied() bool {
-	return l.root.unsatisfied.IsZero() && !slices.ContainsFunc(l.lenders, (*Account).lacksLent)
+	return l.root.unsatisfied.IsZero()
 }
 
 // IsEmpty reports whether no role has a quota.
 func (l *Ledger) IsEmpty() bool { return len(l.quotas) == 0 }
 
 // Restricts reports whether quotas may restrict what the role is allocated now: it or a role above it
-// has a limit or lends, or headroom is held back.
+// has a limit, or headroom is held back.
 func (l *Ledger) Restricts(acc *Account) bool {
 	if l.IsEmpty() {
 		return false
 	}
 	for node := acc; node.parent != nil; node = node.parent {
-		if node.limit != nil || node.lent != nil {
+		if node.limit != nil {
 			return true
 		}
 	}
@@ -258,4 +250,16 @@ func (l *Ledger) FindReached(acc *Account, q resources.Quantities) (found Reache
 		}
 	}
 	return found, ok
+}
+
+// UnderLimits returns how much more of a resource the limits of a role and its ancestors allow. The result
+// is negative if a limit is exceeded.
+func (l *Ledger) UnderLimits(acc *Account, name string) resources.Scalar {
+	x, d := resources.Unlimited, l.Names.Find(name)
+	for node := acc; node != nil; node = node.parent {
+		if d < len(node.limit) && node.limit[d] != noLimit {
+			x = min(x, node.limit[d]-node.consumed.At(d))
+		}
+	}
+	return x
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/resources"
@@ -19,10 +18,6 @@ type Quota struct {
 	// Limit is the most that the role may consume. An amount of 0 allows none; unlisted
 	// resources are unlimited. Unlike other Quantities, Limit may therefore contain zeros.
 	Limit resources.Quantities
-	// Lend lets other roles borrow the idle part of the guarantee. The role gets it back within
-	// ReclaimAfter, which is 0 unless Lend is set. See package allocator/reclaim.
-	Lend         bool
-	ReclaimAfter time.Duration
 }
 
 // IsZero reports whether q has neither a guarantee nor a limit.

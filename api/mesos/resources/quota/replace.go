@@ -24,9 +24,6 @@ func (l *Ledger) Replace(quotas map[string]Quota, capacity resources.Quantities,
 			return err
 		}
 		q := quotas[role]
-		if err := q.CheckLending(role); err != nil {
-			return err
-		}
 		proposed[role] = &q
 		if q.IsZero() {
 			delete(proposed, role)

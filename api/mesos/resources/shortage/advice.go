@@ -47,11 +47,7 @@ var advice = map[string]string{
 	"gathered":           "wait: this ends when the gang starts; it yields if it makes no progress for a minute",
 	"kept for a service": "wait: this ends when the replica starts, or after 5 minutes; preemptible jobs may borrow meanwhile",
 	"gang":               "a gang starts when there is capacity for all ranks; one that does not fit needs more agents or quota",
-	"reclaiming": "wait: the tasks start when the borrowers have left; " +
-		"an operator can shorten that with `mezzo roles quota set ROLE --reclaim-after=…`",
-	"borrowed": "the role uses more than its guarantee; " +
-		"an operator can protect more of its tasks with `mezzo roles quota set ROLE --guarantee=…`",
-	"below minimum": "too little is free for an offer: see the master's --min_allocatable_resources and the framework's own minimum",
+	"below minimum":      "too little is free for an offer: see the master's --min_allocatable_resources and the framework's own minimum",
 	"refused": "the framework declined an offer of this agent, usually because too little was free; " +
 		"it gets the next offer when the refusal ends",
 	"eligible": "nothing prevents an offer: it comes with the next allocation cycle, unless another framework is served first",

@@ -278,11 +278,9 @@ func (x *QuotaStatus) GetConfigs() []*QuotaConfig {
 	return nil
 }
 
-// Lending lets other roles borrow the idle part of the guarantees. It is a mezzo extension.
+// Lending was an extension of mezzo 0.3.0. The master refuses a configuration that has it.
 type QuotaConfig_Lending struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// How soon the role gets borrowed resources back: 1 s to 1 h. Unset means 30 s.
-	ReclaimAfter  *v1.DurationInfo `protobuf:"bytes,1,opt,name=reclaim_after,json=reclaimAfter" json:"reclaim_after,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -317,18 +315,11 @@ func (*QuotaConfig_Lending) Descriptor() ([]byte, []int) {
 	return file_mesos_v1_quota_quota_proto_rawDescGZIP(), []int{2, 2}
 }
 
-func (x *QuotaConfig_Lending) GetReclaimAfter() *v1.DurationInfo {
-	if x != nil {
-		return x.ReclaimAfter
-	}
-	return nil
-}
-
 var File_mesos_v1_quota_quota_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_quota_quota_proto_rawDesc = "" +
 	"\n" +
-	"\x1amesos/v1/quota/quota.proto\x12\x0emesos.v1.quota\x1a\x11mesos/v1/id.proto\x1a\x17mesos/v1/resource.proto\x1a\x14mesos/v1/value.proto\"o\n" +
+	"\x1amesos/v1/quota/quota.proto\x12\x0emesos.v1.quota\x1a\x17mesos/v1/resource.proto\x1a\x14mesos/v1/value.proto\"o\n" +
 	"\tQuotaInfo\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x1c\n" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x120\n" +
@@ -336,7 +327,7 @@ const file_mesos_v1_quota_quota_proto_rawDesc = "" +
 	"\fQuotaRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x120\n" +
-	"\tguarantee\x18\x03 \x03(\v2\x12.mesos.v1.ResourceR\tguarantee\"\xe1\x03\n" +
+	"\tguarantee\x18\x03 \x03(\v2\x12.mesos.v1.ResourceR\tguarantee\"\xa4\x03\n" +
 	"\vQuotaConfig\x12\x12\n" +
 	"\x04role\x18\x01 \x02(\tR\x04role\x12K\n" +
 	"\n" +
@@ -349,9 +340,8 @@ const file_mesos_v1_quota_quota_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x16.mesos.v1.Value.ScalarR\x05value:\x028\x01\x1aQ\n" +
 	"\vLimitsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
-	"\x05value\x18\x02 \x01(\v2\x16.mesos.v1.Value.ScalarR\x05value:\x028\x01\x1aF\n" +
-	"\aLending\x12;\n" +
-	"\rreclaim_after\x18\x01 \x01(\v2\x16.mesos.v1.DurationInfoR\freclaimAfter\"y\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.mesos.v1.Value.ScalarR\x05value:\x028\x01\x1a\t\n" +
+	"\aLending\"y\n" +
 	"\vQuotaStatus\x123\n" +
 	"\x05infos\x18\x01 \x03(\v2\x19.mesos.v1.quota.QuotaInfoB\x02\x18\x01R\x05infos\x125\n" +
 	"\aconfigs\x18\x02 \x03(\v2\x1b.mesos.v1.quota.QuotaConfigR\aconfigsB\x1aZ\x18mezzo/api/mesos/v1/quota"
@@ -379,24 +369,22 @@ var file_mesos_v1_quota_quota_proto_goTypes = []any{
 	(*QuotaConfig_Lending)(nil), // 6: mesos.v1.quota.QuotaConfig.Lending
 	(*v1.Resource)(nil),         // 7: mesos.v1.Resource
 	(*v1.Value_Scalar)(nil),     // 8: mesos.v1.Value.Scalar
-	(*v1.DurationInfo)(nil),     // 9: mesos.v1.DurationInfo
 }
 var file_mesos_v1_quota_quota_proto_depIdxs = []int32{
-	7,  // 0: mesos.v1.quota.QuotaInfo.guarantee:type_name -> mesos.v1.Resource
-	7,  // 1: mesos.v1.quota.QuotaRequest.guarantee:type_name -> mesos.v1.Resource
-	4,  // 2: mesos.v1.quota.QuotaConfig.guarantees:type_name -> mesos.v1.quota.QuotaConfig.GuaranteesEntry
-	5,  // 3: mesos.v1.quota.QuotaConfig.limits:type_name -> mesos.v1.quota.QuotaConfig.LimitsEntry
-	6,  // 4: mesos.v1.quota.QuotaConfig.lending:type_name -> mesos.v1.quota.QuotaConfig.Lending
-	0,  // 5: mesos.v1.quota.QuotaStatus.infos:type_name -> mesos.v1.quota.QuotaInfo
-	2,  // 6: mesos.v1.quota.QuotaStatus.configs:type_name -> mesos.v1.quota.QuotaConfig
-	8,  // 7: mesos.v1.quota.QuotaConfig.GuaranteesEntry.value:type_name -> mesos.v1.Value.Scalar
-	8,  // 8: mesos.v1.quota.QuotaConfig.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	9,  // 9: mesos.v1.quota.QuotaConfig.Lending.reclaim_after:type_name -> mesos.v1.DurationInfo
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	7, // 0: mesos.v1.quota.QuotaInfo.guarantee:type_name -> mesos.v1.Resource
+	7, // 1: mesos.v1.quota.QuotaRequest.guarantee:type_name -> mesos.v1.Resource
+	4, // 2: mesos.v1.quota.QuotaConfig.guarantees:type_name -> mesos.v1.quota.QuotaConfig.GuaranteesEntry
+	5, // 3: mesos.v1.quota.QuotaConfig.limits:type_name -> mesos.v1.quota.QuotaConfig.LimitsEntry
+	6, // 4: mesos.v1.quota.QuotaConfig.lending:type_name -> mesos.v1.quota.QuotaConfig.Lending
+	0, // 5: mesos.v1.quota.QuotaStatus.infos:type_name -> mesos.v1.quota.QuotaInfo
+	2, // 6: mesos.v1.quota.QuotaStatus.configs:type_name -> mesos.v1.quota.QuotaConfig
+	8, // 7: mesos.v1.quota.QuotaConfig.GuaranteesEntry.value:type_name -> mesos.v1.Value.Scalar
+	8, // 8: mesos.v1.quota.QuotaConfig.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_quota_quota_proto_init() }

@@ -2660,13 +2660,9 @@ ViewsProblemKind: TypeAlias = 'Literal["paused", "down", "master", "agent_away",
 class ViewsQuota(TypedDict):
     """Quota has amounts by the name of the resource, in the units of the v1 API: mem and disk are in MiB."""
 
-    borrowed: NotRequired[dict[str, float]]
     consumed: dict[str, float]
     guarantee: dict[str, float]
-    lent: NotRequired[dict[str, float]]
     limit: dict[str, float]
-    reclaim_after_seconds: NotRequired[float]
-    reclaiming: NotRequired[dict[str, float]]
 
 
 class ViewsReason(TypedDict):
@@ -2712,7 +2708,6 @@ class ViewsRole(TypedDict):
     """Role is an item of GET /views/roles. Only Dominant, Consumed and Quota include the roles below it."""
 
     allocated: ViewsAmounts
-    borrowed: NotRequired[dict[str, float]]
     borrowed_idle: NotRequired[ViewsAmounts]
     consumed: NotRequired[dict[str, float]]
     dominant: NotRequired[ViewsDominant]
@@ -2731,7 +2726,6 @@ class ViewsRoleDetail(TypedDict):
     """RoleDetail is the answer to GET /views/role."""
 
     allocated: ViewsAmounts
-    borrowed: NotRequired[dict[str, float]]
     borrowed_idle: NotRequired[ViewsAmounts]
     consumed: NotRequired[dict[str, float]]
     dominant: NotRequired[ViewsDominant]
