@@ -115,6 +115,8 @@ type Deps struct {
 	Restrict func(network.Limits)
 	// SyncSites gives the HTTPS proxy a table of sites, unless that is nil, and returns the proxy's state. It may be nil.
 	SyncSites func(*ingress.Table) (ingress.Report, error)
+	// SiteLog reads a site's log. It is required with SyncSites.
+	SiteLog func(context.Context, ingress.LogQuery) (ingress.Report, error)
 	// SetMasters gets the addresses of the leader and of all masters when they change. It may be nil.
 	SetMasters func(leader netip.AddrPort, all []netip.AddrPort)
 	// Identity returns the agent's current certificate, which it uses for TLS both to masters and on
@@ -324,7 +326,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
 		Network: d.Network, Debug: d.Debug, History: a.loop.records.archive.Find, Blobs: blobServer(a.loop.disk, d, apiGuard),
 		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics,
-		UsageBatch: a.loop.tally.batch, EqualsRoot: d.EqualsRoot, SyncSites: d.SyncSites,
+		UsageBatch: a.loop.tally.batch, EqualsRoot: d.EqualsRoot, SyncSites: d.SyncSites, SiteLog: d.SiteLog,
 		VolumeOps: a.loop.volumeOps, Volumes: a.loop.volumes, HasCertificate: d.Identity != nil, Disk: a.loop.disk.manager,
 	})
 	return nil

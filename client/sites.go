@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"net/url"
+	"strconv"
+	"time"
 
 	"mezzo/api/mezzo/sites"
 )
@@ -28,4 +30,14 @@ func (c *Client) UploadCertificate(ctx context.Context, u sites.Upload) (list si
 func (c *Client) LocalAuthority(ctx context.Context) (a sites.Authority, err error) {
 	err = c.Do(ctx, Request{Path: sites.AuthorityPath}, &a)
 	return a, err
+}
+
+// SiteLog returns a part of the log that one agent has for a team's site. agentID is that of a sites.Proxy.
+func (c *Client) SiteLog(ctx context.Context, team, agentID string, q sites.LogQuery) (log sites.Log, err error) {
+	query := url.Values{
+		"team": {team}, "agent": {agentID}, "name": {q.Name}, "errors": {strconv.FormatBool(q.Errors)},
+		"since": {q.Since.UTC().Format(time.RFC3339Nano)}, "last": {strconv.Itoa(q.Last)}, "after": {q.After},
+	}
+	err = c.Do(ctx, Request{Path: sites.LogPath, Query: query}, &log)
+	return log, err
 }

@@ -26,6 +26,7 @@ import (
 	"mezzo/network/datapath"
 	"mezzo/network/dns/standby"
 	"mezzo/network/proxy"
+	"mezzo/network/proxy/trust"
 	"mezzo/network/relay"
 	"mezzo/network/sitenet"
 	"mezzo/network/view"
@@ -67,6 +68,8 @@ type Config struct {
 	UnownedTable bool
 	// NoHTTPS keeps the HTTPS proxy from running on this agent. The other agents still reach its backends.
 	NoHTTPS bool
+	// TrustedProxies lists the load balancers and CDNs whose word on a visitor's address the HTTPS proxy believes.
+	TrustedProxies trust.List
 }
 
 // Deps are what a Network needs from its caller.
@@ -143,6 +146,7 @@ func New(cfg Config, d Deps) (*Network, error) {
 	n.ports.tunnel = frontend(netip.Addr{}, uint16(cfg.TunnelPort), true)
 	n.ports.sites = sites{ports: map[string]view.Port{}, keeper: proxy.NewKeeper(proxy.Config{
 		Dir: ProxyDir(dir), Period: cfg.Period, Log: d.Log, Network: n.forProxy, Problem: func(err error) { n.problems.set("proxy", err) },
+		Trusted: cfg.TrustedProxies,
 	})}
 	return n, nil
 }

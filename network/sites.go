@@ -2,6 +2,7 @@ package network
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -86,7 +87,7 @@ func (n *Network) forProxy() proxy.Network {
 	}
 	s.inUse = [2][]netip.AddrPort{nil, s.inUse[0]}
 	for name, port := range s.ports {
-		result.Routes[name] = proxy.Route{Principal: port.Principal, Backends: n.plan.Usable(port.Backends)}
+		result.Routes[name] = proxy.Route{Principal: port.Principal, Backends: n.plan.Usable(port.Backends), Tasks: port.Tasks}
 		s.inUse[0] = append(s.inUse[0], port.Backends...)
 	}
 	if !s.keeper.HasSites() { // no further round follows
@@ -129,6 +130,14 @@ func (n *Network) SyncSites(table *ingress.Table) (ingress.Report, error) {
 		report.Problem = firewallProblem(n.ClosedPorts())
 	}
 	return report, nil
+}
+
+// SiteLog returns a part of a site's log.
+//
+// Errors: errs.Unavailable.
+func (n *Network) SiteLog(ctx context.Context, q ingress.LogQuery) (ingress.Report, error) {
+	log, err := n.ports.sites.keeper.ReadLog(ctx, q)
+	return ingress.Report{Log: log}, err
 }
 
 // firewallProblem explains that the machine's firewall keeps visitors from the proxy, or returns "". The agent opens no port itself,

@@ -29,6 +29,8 @@ packages() {
 		echo mpich libmpich-dev gcc libc6-dev
 		echo prometheus # with promtool
 		echo pebble     # an ACME server
+		# The proxies in the docs' examples, in front of sites and behind them.
+		echo haproxy caddy
 		echo musl-tools # the resolver of Alpine's C library
 		echo mmdebstrap # for images made from Debian's packages
 		# Shows the settings of the cluster network's devices.
@@ -64,10 +66,15 @@ needed=""
 for group; do
 	needed="$needed $(packages "$group")"
 done
+had_caddy=$(command -v caddy || true)
 # On a systemd host, installing containerd also starts it as a system service. That does not
 # interfere with mezzo.
 # shellcheck disable=SC2086 # a list of words
 "$(dirname "$0")/apt-install.sh" $needed
+# Caddy's package starts a web server on port 80, which no test needs.
+if [ -z "$had_caddy" ] && command -v caddy >/dev/null && [ -d /run/systemd/system ]; then
+	$([ "$(id -u)" = 0 ] || echo sudo) systemctl disable --now --quiet caddy
+fi
 
 case " $* " in *" native "*)
 	"$(dirname "$0")/integration/site/neighbours.sh"

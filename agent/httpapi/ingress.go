@@ -44,7 +44,12 @@ func (s *Server) ingress(w http.ResponseWriter, r *http.Request) error {
 	if sync.Table != nil && slices.ContainsFunc(sync.Table.Sites, hasKey) && !isPrivate(r) {
 		return fmt.Errorf("the keys of sites must not cross the network without TLS: secure the cluster, or use one machine: %w", errs.Forbidden)
 	}
-	report, err := s.SyncSites(sync.Table)
+	var report ingress.Report
+	if sync.Log != nil {
+		report, err = s.SiteLog(r.Context(), *sync.Log)
+	} else {
+		report, err = s.SyncSites(sync.Table)
+	}
 	if err != nil {
 		return err
 	}

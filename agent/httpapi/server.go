@@ -63,6 +63,8 @@ type Config struct {
 
 	// SyncSites is as in package network. It may be nil.
 	SyncSites func(*ingress.Table) (ingress.Report, error)
+	// SiteLog is as in package network. It is required with SyncSites.
+	SiteLog func(context.Context, ingress.LogQuery) (ingress.Report, error)
 
 	// EqualsRoot reports whether a Unix user of this machine is as powerful as root. It may be nil.
 	EqualsRoot func(user string) bool

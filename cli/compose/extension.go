@@ -35,6 +35,7 @@ type extension struct {
 	HTTPS          any             `json:"https"`         // a string, or a list of strings
 	RedirectFrom   any             `json:"redirect_from"` // likewise
 	Affinity       bool            `json:"affinity"`
+	RequestLog     *bool           `json:"request_log"`
 }
 
 func (s *service) extension() {
@@ -66,6 +67,7 @@ func (s *service) extension() {
 	s.sites(x.HTTPS)
 	s.redirects(x.RedirectFrom)
 	s.out.Site.Affinity = x.Affinity
+	s.out.Site.NoRequestLog = x.RequestLog != nil && !*x.RequestLog
 	s.task.ReadyPorts = x.ReadyPorts
 	if x.Cores > 0 {
 		s.addScalar(resources.ExclusiveCores, int64(x.Cores))

@@ -125,6 +125,7 @@ var serviceRules = []rule{
 		"and send its requests to that port of the container"},
 	{"x-mezzo.redirect_from", Honoured, "a host name, or a list of those, that [redirects](../guides/https.md#add-or-redirect-a-name) " +
 		"to the first name in `https`"},
+	{"x-mezzo.request_log", Honoured, "`false` turns off [the request log of a site](../guides/https.md#read-the-request-log)"},
 	{"x-mezzo.affinity", Honoured, "`true` [keeps each visitor of a site on one replica](../guides/https.md#keep-a-visitor-on-one-replica)"},
 	{"x-mezzo.schedule", Honoured, "makes the service a cron job: five fields, `@daily`, `@every 10m` and so on"},
 	{"x-mezzo.time_zone", Honoured, "of the schedule, such as `Europe/Berlin`. Default: `UTC`"},

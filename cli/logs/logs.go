@@ -45,19 +45,26 @@ Without an argument, the project is that of the Compose file in the current dire
 
 For an array or a gang, this prints the latest task of each element, one after the other,
 and starts each line with NAME.INDEX. Pass NAME.INDEX to see one element. --follow continues with
-later elements and retries, until the last one has ended.`
+later elements and retries, until the last one has ended.
+
+--requests prints the requests of a site instead, from the reverse proxies of all agents. Name
+its service, its project or its host name. Each line has the time, the agent, the visitor, the
+request, the status, the duration and the replica, and the cause of any error of the proxy.
+--errors prints only those errors.`
 
 const logsExample = `  mezzo logs web
   mezzo logs -f --tail 10 web
   mezzo logs --previous web      # the task before this one, to see why it ended
   mezzo logs -t web db           # merged by time
   mezzo logs --since 2h web      # the last two hours, of all tasks with that name
-  mezzo logs --failed -n 5 render   # how each failed element of an array has ended`
+  mezzo logs --failed -n 5 render   # how each failed element of an array has ended
+  mezzo logs --requests -f web   # the requests of its site
+  mezzo logs --errors shop.example.com   # why visitors got a 502`
 
 // Command returns `mezzo logs`.
 func Command(d cmdutil.Deps) *cobra.Command {
 	l := logPrinter{d: d, tail: -1}
-	var follow, previous bool
+	var follow, previous, requests, onlyErrors bool
 	var from string
 	cmd := &cobra.Command{
 		Use:     "logs [flags] TASK|SERVICE...|PROJECT",
@@ -80,6 +87,8 @@ func Command(d cmdutil.Deps) *cobra.Command {
 	cmd.Flags().BoolVarP(&l.timestamps, "timestamps", "t", false, "begin each line with its time, and merge the replicas by it")
 	cmd.Flags().BoolVar(&l.failed, "failed", false, "for an array or a gang, print only the elements that did not succeed")
 	cmd.Flags().BoolVar(&l.noLabels, "no-log-prefix", false, "don't begin each line with the name of its replica")
+	cmd.Flags().BoolVar(&requests, "requests", false, "print the requests of a site, instead of the output of its tasks")
+	cmd.Flags().BoolVar(&onlyErrors, "errors", false, "like --requests, but print only the errors of the reverse proxy")
 	cmdutil.AcceptFlags(cmd, "no-color")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
 		if cmd.Flags().Changed("tail") && l.tail < 0 {
@@ -97,6 +106,12 @@ func Command(d cmdutil.Deps) *cobra.Command {
 		l.op, l.since = op, begin
 		if len(args) == 0 {
 			args = []string{resolve.LocalProject(ctx, d) + "/"}
+		}
+		if requests || onlyErrors {
+			if previous || l.failed {
+				return errors.New("--requests and --errors can't be combined with --previous or --failed")
+			}
+			return l.printSites(ctx, args, onlyErrors, follow, o.JSON())
 		}
 		return l.printNamed(ctx, args, follow, previous, o.JSON())
 	})

@@ -62,6 +62,7 @@ func listCommand(d cmdutil.Deps) *cobra.Command {
 			return err
 		}
 		printIdleProxies(d.Stdout, list.Proxies)
+		printEvictions(d.Stdout, list.Proxies)
 		return nil
 	})
 }
@@ -81,6 +82,19 @@ func printIdleProxies(w io.Writer, proxies []sites.Proxy) {
 	}
 	if len(others) > 0 {
 		fmt.Fprintf(w, "Not known to serve the sites: %s.\n", output.OneLine(output.Abridged(others, 20)))
+	}
+}
+
+func printEvictions(w io.Writer, proxies []sites.Proxy) {
+	var counts []string
+	for _, p := range proxies {
+		if p.Evictions > 0 {
+			counts = append(counts, fmt.Sprintf("%d on %s", p.Evictions, p.Agent))
+		}
+	}
+	if len(counts) > 0 {
+		fmt.Fprintf(w, "Connections evicted under overload: %s. `mezzo logs --errors NAME` shows those of your site.\n",
+			output.OneLine(output.Abridged(counts, 20)))
 	}
 }
 

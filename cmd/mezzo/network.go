@@ -14,6 +14,7 @@ import (
 	"mezzo/network"
 	"mezzo/network/cni"
 	"mezzo/network/datapath"
+	"mezzo/network/proxy/trust"
 )
 
 // networkConfig contains an agent's settings for the networks of tasks.
@@ -32,6 +33,11 @@ func (c *networkConfig) add(s *flags.Set) {
 	s.Bool(&c.https, "https",
 		"Serve the cluster's sites on ports 443 and 80 of this machine, as soon as a service has a host name. With false, the agent "+
 			"gets no keys of sites, and the other agents still reach its tasks.")
+	s.Var("trusted_proxies",
+		"Load balancers and CDNs in front of the sites, separated by commas, each as FORM:ADDRESS or FORM:RANGE. The form proxy_protocol "+
+			"requires the PROXY protocol from these addresses. The form headers believes their X-Forwarded-For and X-Forwarded-Proto.",
+		func(v string) (err error) { c.cluster.TrustedProxies, err = trust.Parse(v); return err },
+		func() string { return c.cluster.TrustedProxies.String() })
 	s.Int(&c.cluster.MTU, "network_mtu",
 		"MTU of tasks in the cluster network, in bytes. 0 is 60 less than that of the agent's own device, or 50 less without encryption.")
 	s.Int(&c.cluster.TunnelPort, "network_tunnel_port", "UDP port of the tunnels between agents. All agents must have the same.")

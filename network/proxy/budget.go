@@ -2,53 +2,68 @@ package proxy
 
 import (
 	"cmp"
-	"context"
-	"crypto/tls"
 	"maps"
-	"net"
-	"net/http"
+	"math/bits"
 	"net/netip"
+	"runtime"
+	"runtime/metrics"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"mezzo/api/mezzo/sites"
 	"mezzo/internal/clientnet"
 )
 
-// Estimates of the memory that things take, in bytes.
-const (
-	connectionCost = 64 << 10 // the buffers of TLS and HTTP, and the goroutines
-	requestCost    = 96 << 10 // the buffers for copying, and the connection to the backend
-	fieldCost      = 256      // one header field in all maps that hold it, besides its text
-	// trailersCost is for the most trailer fields that an HTTP/2 request can have. Each counts at least 32 bytes against the limit.
-	trailersCost = maxHeaderBytes / 32 * fieldCost
-	// unparsedFactor applies to the bytes that a visitor sends between requests. They may be a header with thousands of tiny fields.
-	unparsedFactor = 16
-)
-
-const (
-	// An address that holds less than 1/addressShares of the budget never loses a connection because of its size.
-	addressShares = 64
-	// Connections without a site count this many times, so a flood of them takes at most a fifth of the budget from a busy team.
-	namelessWeight = 4
-)
-
-// budget bounds the memory of all connections. It refuses nothing, because the site of a new connection is not known yet. Instead it
-// closes connections of whoever holds the most. It is safe for concurrent use.
+// budget bounds the memory and the descriptors of all connections. It refuses nothing, because the site of a new connection is not
+// known yet. Instead it evicts: measurements decide when, and charges decide only whom. It is safe for concurrent use.
 type budget struct {
-	limit    int64        // bytes
-	held     atomic.Int64 // the sum of the costs of conns
-	trimming sync.Mutex   // is held during trim
+	limit    int64                    // bytes
+	maxFiles int64                    // bounds files
+	measure  func(collect bool) int64 // measureMemory, except in tests
+	files    atomic.Int64             // one for each connection, and one for each request, which needs a connection to a backend
+	evicting sync.Mutex               // is held during evict
+	// brake is set while the memory is far above the limit, and is closed when it is no longer. Meanwhile nothing is read from visitors.
+	brake   atomic.Pointer[chan struct{}]
+	evicted atomic.Uint64 // counts all evictions
+	notices notices
 
-	mu    sync.Mutex
-	conns map[*conn]bool // the open ones
+	mu         sync.Mutex     // guards the rest
+	conns      map[*conn]bool // the open ones
+	isWatching bool           // watch runs
 }
 
-func (b *budget) add(bytes int64) {
-	if b.held.Add(bytes) > b.limit && bytes > 0 {
-		b.trim(b.limit - b.limit/32) // a trim reads all connections, so it frees enough for many new ones
+func newBudget(memoryBytes, maxFiles int64) *budget {
+	return &budget{limit: memoryBytes, maxFiles: maxFiles, measure: measureMemory, conns: map[*conn]bool{}}
+}
+
+// measureMemory returns the bytes of the stacks, and of what the last garbage collection has left. With collect, it runs one first.
+func measureMemory(collect bool) int64 {
+	if collect {
+		runtime.GC()
 	}
+	used := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
+	metrics.Read(used)
+	return int64(used[0].Value.Uint64() + used[1].Value.Uint64())
+}
+
+func (b *budget) add(c *conn) {
+	b.mu.Lock()
+	b.conns[c] = true
+	if !b.isWatching {
+		b.isWatching = true
+		go b.watch()
+	}
+	b.mu.Unlock()
+	b.files.Add(1)
+	b.checkFiles()
+}
+
+func (b *budget) remove(c *conn) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.conns, c)
 }
 
 func (b *budget) all() []*conn {
@@ -57,252 +72,200 @@ func (b *budget) all() []*conn {
 	return slices.Collect(maps.Keys(b.conns))
 }
 
-// trim closes connections until the rest holds at most target bytes. It does nothing while another trim runs.
-func (b *budget) trim(target int64) {
-	if !b.trimming.TryLock() {
-		return
+func (b *budget) holders() (all []*holder) {
+	for _, c := range b.all() {
+		all = append(all, c.holders()...)
 	}
-	defer b.trimming.Unlock()
-	for _, c := range b.ranked() {
-		if b.held.Load() <= target {
+	return all
+}
+
+// watch checks the memory for as long as there are connections.
+func (b *budget) watch() {
+	for isWatching := true; isWatching; {
+		time.Sleep(checkInterval)
+		b.checkMemory()
+		b.mu.Lock()
+		isWatching = len(b.conns) > 0
+		b.isWatching = isWatching
+		b.mu.Unlock()
+	}
+}
+
+const checkInterval = 100 * time.Millisecond
+
+// checkMemory evicts if the memory is above the limit. Garbage must not count, nor what the last eviction has freed, which takes
+// several collections to leave the pools and stacks. So it collects until the figure stops falling.
+func (b *budget) checkMemory() {
+	used := b.measure(false)
+	for collections := 1; used > b.limit; collections++ {
+		if used > b.limit+b.limit/4 && b.brake.Load() == nil { // visitors can allocate faster than a collection runs
+			released := make(chan struct{})
+			b.brake.Store(&released)
+			defer close(released)
+			defer b.brake.Store(nil)
+		}
+		before := used
+		used = b.measure(true)
+		if collections > 1 && used > max(b.limit, before-b.limit/64) {
+			b.evicting.Lock()
+			defer b.evicting.Unlock()
+			b.evict("memory", used, b.limit-b.limit/8, func(h *holder) int64 { return h.bytes })
 			return
 		}
-		c.abort()
 	}
 }
 
-// ranked returns all connections in the order in which they are to be closed. The team that holds the most comes first, within a
-// team the largest site, and within a site any address that holds very much. Otherwise, connections without a request come before
-// those with one, and older ones before newer ones.
-//
-// It lines up the connections, the most deserving first. A connection's rank is what its group holds up to that connection, so
-// sorting by rank interleaves the groups fairly, and keeps the order within each. That is repeated for addresses, sites and teams.
-func (b *budget) ranked() (conns []*conn) {
-	type entry struct {
-		conn *conn
-		usage
-		site *site
-		rank int64
-	}
-	var line []*entry
-	for _, c := range b.all() {
-		line = append(line, &entry{conn: c, usage: c.current(), site: c.site.Load()})
-	}
-	slices.SortFunc(line, func(x, y *entry) int {
-		return cmp.Or(cmp.Compare(min(y.requests, 1), min(x.requests, 1)), y.since.Compare(x.since))
-	})
-	type group struct {
-		site *site
-		name string
-	}
-	interleave := func(of func(*entry) (g group, unit int64)) {
-		held := map[group]int64{}
-		for _, e := range line {
-			g, unit := of(e)
-			held[g] += e.cost
-			e.rank = held[g] / unit
-		}
-		slices.SortStableFunc(line, func(x, y *entry) int { return cmp.Compare(x.rank, y.rank) })
-	}
-	interleave(func(e *entry) (group, int64) { return group{e.site, e.conn.client}, b.limit / addressShares })
-	interleave(func(e *entry) (group, int64) { return group{site: e.site}, 1 })
-	interleave(func(e *entry) (group, int64) {
-		if e.site == nil {
-			return group{}, 1
-		}
-		return group{name: "team " + e.site.principal}, namelessWeight
-	})
-	for _, e := range slices.Backward(line) {
-		conns = append(conns, e.conn)
-	}
-	return conns
-}
-
-// listener charges the connections of a TCP listener to a budget.
-type listener struct {
-	net.Listener
-	budget *budget
-}
-
-// Accept implements net.Listener. It returns a *conn.
-func (l listener) Accept() (net.Conn, error) {
-	accepted, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	c := &conn{tcp: accepted.(*net.TCPConn), budget: l.budget, usage: usage{since: time.Now()}}
-	c.peer = accepted.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap().WithZone("")
-	c.client = clientnet.Of(c.peer)
-	c.closed, c.cancel = context.WithCancel(context.Background())
-	l.budget.mu.Lock()
-	l.budget.conns[c] = true
-	l.budget.mu.Unlock()
-	c.update(func() { c.cost = connectionCost })
-	return c, nil
-}
-
-// tcp is a *net.TCPConn without the methods that would bypass conn.Read.
-type tcp interface {
-	net.Conn
-	CloseWrite() error
-	SetLinger(seconds int) error
-}
-
-// conn is a visitor's connection, below TLS.
-type conn struct {
-	tcp
-	budget *budget              // is charged for the connection
-	peer   netip.Addr           // the other end
-	client string               // the address as limits count it
-	site   atomic.Pointer[site] // nil until the TLS handshake names one, and always on port 80
-	closed context.Context      // ends with Close, and so ends the connection's requests
-	cancel context.CancelFunc   // ends closed
-	// answered is the charge of the HTTP/1 request whose response package http is completing. Only the connection's goroutine uses it.
-	answered *charge
-
-	mu sync.Mutex // guards the rest, and the charges of the requests
-	usage
-	unparsed int64   // the part of cost for the bytes that have arrived since the last request
-	expected []int64 // the parts of cost for the HTTP/2 requests that have not reached the handler
-}
-
-// connOf returns the conn below a connection of package http.
-func connOf(c net.Conn) *conn {
-	if f, ok := c.(*frames); ok {
-		return f.visitor
-	}
-	if encrypted, ok := c.(*tls.Conn); ok {
-		c = encrypted.NetConn()
-	}
-	return c.(*conn)
-}
-
-// usage is what the budget needs to know of a connection.
-type usage struct {
-	cost     int64     // bytes, including those of its requests
-	requests int       // how many are running
-	since    time.Time // when it was opened, or a request last began or ended
-}
-
-func (c *conn) current() usage {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.usage
-}
-
-// update calls change under the lock, and passes the change of the cost on to the budget. It does nothing after Close.
-func (c *conn) update(change func()) {
-	c.mu.Lock()
-	before := c.cost
-	if c.closed.Err() == nil {
-		change()
-	}
-	grown := c.cost - before
-	c.mu.Unlock()
-	if grown != 0 {
-		c.budget.add(grown)
+func (b *budget) awaitBrake() {
+	if released := b.brake.Load(); released != nil {
+		<-*released
 	}
 }
 
-// Read implements net.Conn.
-func (c *conn) Read(p []byte) (int, error) {
-	n, err := c.tcp.Read(p)
-	c.update(func() {
-		if c.requests == 0 {
-			more := min(int64(n)*unparsedFactor, maxHeaderBytes*unparsedFactor-c.unparsed)
-			c.unparsed += more
-			c.cost += more
-		}
-	})
-	return n, err
-}
-
-// Close implements net.Conn.
-func (c *conn) Close() error {
-	c.update(func() {
-		c.cost = 0
-		c.cancel()
-	})
-	c.budget.mu.Lock()
-	delete(c.budget.conns, c)
-	c.budget.mu.Unlock()
-	return c.tcp.Close()
-}
-
-// abort resets the connection, so that the kernel frees its buffers at once.
-func (c *conn) abort() {
-	_ = c.SetLinger(0) // it may be closed already
-	_ = c.Close()
-}
-
-// charge is the cost of one request.
-type charge struct {
-	conn  *conn
-	bytes int64 // 0 after end; conn.mu guards it
-}
-
-// expect charges an HTTP/2 request until begin takes over. One that never reaches the handler stays charged until Close.
-func (c *conn) expect(bytes int64) {
-	c.update(func() {
-		c.expected = append(c.expected, bytes)
-		c.cost += bytes
-	})
-}
-
-// begin charges a request with a positive cost. The caller must call end or endAfterResponse on the result.
-func (c *conn) begin(bytes int64) *charge {
-	c.update(func() {
-		// The handler does not know its stream. It refunds the smallest charge, so that a small request can't hide a large one.
-		if len(c.expected) > 0 {
-			i := slices.Index(c.expected, slices.Min(c.expected))
-			c.cost -= c.expected[i]
-			c.expected = slices.Delete(c.expected, i, i+1)
-		}
-		c.cost += bytes - c.unparsed
-		c.unparsed = 0
-		c.requests++
-		c.since = time.Now()
-	})
-	return &charge{c, bytes}
-}
-
-// grow adds to the cost, unless the request has ended.
-func (r *charge) grow(bytes int64) {
-	r.conn.update(func() {
-		if r.bytes > 0 {
-			r.bytes += bytes
-			r.conn.cost += bytes
-		}
-	})
-}
-
-// endAfterResponse ends the charge when package http has released the request. That can be long after the handler has returned:
-// the visitor may neither take the rest of the response, nor send the rest of its body.
-func (r *charge) endAfterResponse(w http.ResponseWriter, request *http.Request) {
-	if request.ProtoMajor == 1 {
-		r.conn.answered = r
+// checkFiles evicts if there are too many descriptors. The caller must hold no connection's lock.
+func (b *budget) checkFiles() {
+	if b.files.Load() <= b.maxFiles {
 		return
 	}
-	closed := w.(http.CloseNotifier).CloseNotify() //nolint:staticcheck // the request's context ends before its stream
-	go func() {
-		<-closed
-		r.end()
-	}()
-}
-
-// refundAnswered implements http.Server.ConnState for HTTP/1.
-func refundAnswered(accepted net.Conn, state http.ConnState) {
-	if c := connOf(accepted); state == http.StateIdle && c.answered != nil {
-		c.answered.end()
-		c.answered = nil
+	b.evicting.Lock()
+	defer b.evicting.Unlock()
+	if used := b.files.Load(); used > b.maxFiles {
+		// An eviction reads all connections, so it frees enough for many new ones.
+		b.evict("file descriptors", used, b.maxFiles-b.maxFiles/32, func(h *holder) int64 { return h.files })
 	}
 }
 
-func (r *charge) end() {
-	r.conn.update(func() {
-		r.conn.cost -= r.bytes
-		r.bytes = 0
-		r.conn.requests--
-		r.conn.since = time.Now()
+// evict brings the use of a resource down to target, by closing the same fraction of all weights. The caller holds b.evicting.
+func (b *budget) evict(resource string, used, target int64, weight func(*holder) int64) {
+	all, total := b.holders(), int64(0)
+	for _, h := range all {
+		h.weight = weight(h)
+		total += h.weight
+	}
+	excess := int64(float64(total) * float64(used-target) / float64(used))
+	why := "evicted, because the proxy was short of " + resource
+	for _, h := range ranked(all, total) {
+		n := notice{Why: why, Client: clientnet.Of(h.visitor)}
+		if h.site != nil {
+			n.Site = h.site.name
+			h.site.log.Add(sites.LogEntry{Time: time.Now().UTC(), Visitor: h.visitor.String(), Error: why}, true /* isError */)
+		}
+		b.notices.add(n)
+		b.evicted.Add(1)
+		h.close()
+		if excess -= h.weight; excess <= 0 {
+			return
+		}
+	}
+}
+
+// holder is what the budget can evict: a connection, or one request on a connection that many visitors share.
+type holder struct {
+	site         *site // nil until a TLS handshake or a request names one
+	visitor      netip.Addr
+	bytes, files int64     // its charges
+	isBusy       bool      // a request is running
+	since        time.Time // when it last became busy or idle
+	close        func()
+
+	weight, rank int64 // for ranked
+}
+
+const (
+	// Addresses with less than 1/addressShares of all weights count as equal. Otherwise, against a flood from thousands of addresses,
+	// the heaviest address would be an ordinary visitor's.
+	addressShares = 256
+	// Holders without a site count this many times, so a flood of them takes at most a fifth of the budget from a busy team.
+	namelessWeight = 4
+)
+
+// ranked sorts holders, whose weights add up to total, into the order in which they are to be closed. Each is the last of the
+// heaviest team, of that team's heaviest site, and of that site's heaviest address. An address may be a load balancer's, so its
+// holders are grouped by their size, and the heaviest group pays, whether an attacker opens a few large connections or many small ones.
+// Within a group, the longest idle holder goes first, and then the newest busy one.
+//
+// It lines up the holders, the most deserving first. A holder's rank is the weight of its group up to that holder, so sorting by
+// rank interleaves the groups fairly, and keeps the order within each. That is repeated from the smallest groups to the largest.
+func ranked(line []*holder, total int64) []*holder {
+	slices.SortFunc(line, func(x, y *holder) int {
+		switch {
+		case x.isBusy && y.isBusy:
+			return x.since.Compare(y.since)
+		case x.isBusy:
+			return -1
+		case y.isBusy:
+			return 1
+		}
+		return y.since.Compare(x.since)
 	})
+	type group struct {
+		team    string
+		site    *site
+		network netip.Prefix
+		size    int
+	}
+	interleave := func(of func(*holder) (g group, unit int64)) {
+		held := map[group]int64{}
+		for _, h := range line {
+			g, unit := of(h)
+			held[g] += h.weight
+			h.rank = held[g] / unit
+		}
+		slices.SortStableFunc(line, func(x, y *holder) int { return cmp.Compare(x.rank, y.rank) })
+	}
+	interleave(func(h *holder) (group, int64) { return group{site: h.site, size: bits.Len64(uint64(h.weight))}, 1 })
+	for _, ipv6Bits := range []int{64, 48} { // an internet provider gives its customer one of these
+		interleave(func(h *holder) (group, int64) {
+			network, _ := h.visitor.Prefix(min(ipv6Bits, h.visitor.BitLen())) // the length is valid
+			return group{site: h.site, network: network}, max(total/addressShares, 1)
+		})
+	}
+	interleave(func(h *holder) (group, int64) { return group{site: h.site}, 1 })
+	interleave(func(h *holder) (group, int64) {
+		if h.site == nil {
+			return group{}, 1
+		}
+		return group{team: "team " + h.site.principal}, namelessWeight
+	})
+	slices.Reverse(line)
+	return line
+}
+
+// notice tells the operator why the proxy has closed connections.
+type notice struct {
+	Why    string `json:"why"`
+	Site   string `json:"site,omitempty"`
+	Client string `json:"client,omitempty"` // as in package clientnet
+	Count  int    `json:"count"`
+}
+
+// notices collects the notices for the next status. It is safe for concurrent use.
+type notices struct {
+	mu     sync.Mutex
+	counts map[notice]int // the keys have no Count
+}
+
+// maxNotices bounds the lines that one status adds to the agent's log. Further notices are counted by their reason alone.
+const maxNotices = 8
+
+func (s *notices) add(n notice) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.counts == nil {
+		s.counts = map[notice]int{}
+	}
+	if s.counts[n] == 0 && len(s.counts) >= maxNotices {
+		n = notice{Why: n.Why}
+	}
+	s.counts[n]++
+}
+
+func (s *notices) take() (all []notice) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for n, count := range s.counts {
+		n.Count = count
+		all = append(all, n)
+	}
+	clear(s.counts)
+	return all
 }

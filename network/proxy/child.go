@@ -15,13 +15,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/api/wire/ingress"
 	"mezzo/internal/liveness"
 )
 
 const (
 	socketSuffix   = ".sock"
 	crashFile      = "crash.txt"
-	maxStatusBytes = 4 << 20 // enough for all statuses of all sites
+	maxStatusBytes = ingress.MaxReportBytes
 )
 
 // child is the agent's handle on a proxy's process, which an earlier agent may have started.

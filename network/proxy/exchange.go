@@ -45,7 +45,7 @@ var (
 // exchange is one request with its response.
 type exchange struct {
 	server *server
-	site   *site // nil on port 80
+	site   *site // nil unless the request may reach a site
 	conn   *conn
 	cost   *charge
 	w      http.ResponseWriter
@@ -55,6 +55,8 @@ type exchange struct {
 
 	backend  *backend  // the last one that was tried; nil until then
 	cause    error     // why the proxy has answered instead of a backend, for the site's team; nil otherwise
+	status   int       // of the response; 0 until then
+	download download  // wraps the body of the backend's response, unless that is a WebSocket
 	upload   *upload   // nil unless a body is being forwarded
 	response io.Closer // the body of the backend's response; nil until then
 }
@@ -183,12 +185,16 @@ func (x *exchange) accept(r *http.Response) error {
 	if r.Header["Content-Type"] == nil {
 		x.w.Header()["Content-Type"] = nil // or package http would guess one, and could turn a user's upload into a web page
 	}
+	if !isUpgrade {
+		x.download.ReadCloser, r.Body = r.Body, &x.download
+	}
 	x.beginResponse(r.StatusCode)
 	return nil
 }
 
 // beginResponse counts the response, and ends the connection after it if needed. In HTTP/2, "Connection: close" becomes a GOAWAY.
 func (x *exchange) beginResponse(status int) {
+	x.status = status
 	if x.site != nil {
 		x.site.count(status)
 	}
@@ -206,6 +212,7 @@ func (x *exchange) hasUnreadBody() bool {
 func (x *exchange) fail(_ http.ResponseWriter, _ *http.Request, err error) {
 	switch {
 	case x.in.Context().Err() != nil:
+		x.status = statusVisitorGone
 		x.site.count(statusVisitorGone)
 		panic(http.ErrAbortHandler) // a visitor that has only closed its sending side must not get an empty 200
 	case errors.Is(err, errNoBackend):

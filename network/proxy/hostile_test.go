@@ -72,7 +72,7 @@ func TestUnfinishedResponsesStayCharged(t *testing.T) {
 	}{
 		"the proxy has answered":        {nil, requestCost},
 		"package http answers with 400": {[]string{"te", "x"}, requestCost},
-		"package http answers with 431": {[]string{"a", strings.Repeat("X", 40<<10), "b", strings.Repeat("X", 40<<10)}, 1 << 20},
+		"package http answers with 431": {[]string{"a", strings.Repeat("X", 40<<10), "b", strings.Repeat("X", 40<<10)}, headerCost},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -84,55 +84,27 @@ func TestUnfinishedResponsesStayCharged(t *testing.T) {
 				v.get(4*i + 3) // an ordinary request must not cancel the charge of another
 				v.awaitHeaders()
 			}
-			if held := r.budget.held.Load(); held < streams*(c.each+requestCost) {
+			if held := r.budget.charged(); held < streams*(c.each+requestCost) {
 				t.Errorf("only %d bytes are charged", held)
 			}
 		})
 	}
-	t.Run("after a malformed frame with a high stream number", func(t *testing.T) {
+	t.Run("pings that the visitor sends without reading", func(t *testing.T) {
 		r := newRig(t)
 		v := dialHTTP2(r.secure)
 		defer v.conn.Close()
-		v.get(1001, "Capital", "x")
-		for i := range uint32(streams) {
-			v.get(2*i+1, "te", "x")
-			v.awaitHeaders()
-		}
-		if held := r.budget.held.Load(); held < streams*requestCost {
-			t.Errorf("only %d bytes are charged", held)
-		}
-	})
-	t.Run("a request poses as the trailers of a malformed frame", func(t *testing.T) {
-		r := newRig(t)
-		v := dialHTTP2(r.secure)
-		defer v.conn.Close()
-		for i := range uint32(streams) {
-			must(0, v.encoder.WriteField(hpack.HeaderField{Name: "Capital", Value: "x"}))
-			must(0, v.WriteHeaders(http2.HeadersFrameParam{StreamID: 2*i + 1, BlockFragment: v.block.Next(v.block.Len()), EndHeaders: true}))
-			for must(v.ReadFrame()).Header().Type != http2.FrameRSTStream { // A later reset would end the request.
-			}
-			v.get(2*i+1, "a", strings.Repeat("X", 40<<10), "b", strings.Repeat("X", 40<<10))
-			v.awaitHeaders()
-		}
-		if held := r.budget.held.Load(); held < streams<<20 {
-			t.Errorf("only %d bytes are charged", held)
-		}
-	})
-	t.Run("trailers are announced", func(t *testing.T) {
-		r := newRig(t)
-		v := dialHTTP2(r.secure)
-		defer v.conn.Close()
-		v.get(1, "trailer", "sum")
+		v.get(1) // while a request runs, the bytes don't count as an unfinished header
 		v.awaitHeaders()
-		if held := r.budget.held.Load(); held < 2000*fieldCost { // that many empty fields fit into the limit
-			t.Errorf("only %d bytes are charged", held)
+		for range 5000 {
+			must(0, v.WritePing(false, [8]byte{}))
 		}
+		testenv.Until(t, "the pings are charged", func() bool { return r.budget.charged() > 500_000 })
 	})
 	t.Run("an HTTP/1 body never arrives", func(t *testing.T) {
 		r := newRig(t)
 		request := "POST / HTTP/1.1\nHost: shop.test\nContent-Length: 1\n" + strings.Repeat("a:\n", 10_000) + "\n"
 		r.want(must(send(r.dial(ingress.Site{}), request)).Status, "308 Permanent Redirect")
-		if held := r.budget.held.Load(); held < 10_000*fieldCost {
+		if held := r.budget.charged(); held < 10_000*fieldCost {
 			t.Errorf("only %d bytes are charged", held)
 		}
 	})
@@ -157,13 +129,10 @@ func TestFinishedResponsesAreRefunded(t *testing.T) {
 		v := r.visitor(shop, http2)
 		for range 5 {
 			r.want(v.get("/")+v.post(strings.NewReader("!")), "200 ok200 ok!")
-			request := must(http.NewRequest(http.MethodPost, v.site, io.MultiReader(strings.NewReader("!"))))
-			request.Trailer = http.Header{"Sum": {"1"}}
-			r.want(summary(v.Do(request)), "200 ok!")
 		}
 	}
 	testenv.Until(t, "only the connections are charged", func() bool {
-		return r.budget.held.Load() < int64(len(r.budget.all()))*connectionCost+requestCost/2
+		return r.budget.charged() < int64(len(r.budget.all()))*connectionCost+requestCost/2
 	})
 }
 

@@ -2,10 +2,8 @@ package proxy
 
 import (
 	"crypto/tls"
-	"encoding/binary"
 	"net"
 	"net/http"
-	"slices"
 )
 
 // serveHTTP2 serves a connection whose TLS handshake has chosen HTTP/2, and returns when it has ended. The server h takes it for
@@ -34,8 +32,25 @@ func (l *single) Accept() (net.Conn, error) {
 func (l *single) Addr() net.Addr { return l.frames.LocalAddr() }
 func (*single) Close() error     { return nil }
 
-// frames is a visitor's HTTP/2 connection, above TLS. It charges each request as it arrives, because some requests never reach the
-// proxy's handler: package http answers them itself with 400 or 431, and keeps them for as long as the visitor doesn't take the answer.
+// unseen is what package http may hold for an HTTP/2 connection, without the proxy's handler seeing it.
+type unseen struct {
+	// headers counts the headers that have not reached the handler. Package http answers a malformed request itself, and keeps it for as
+	// long as the visitor doesn't take the answer. It also keeps trailers.
+	headers int64
+	data    int64 // the bytes of uploads since the connection was last idle
+	control int64 // the charge for other frames, such as pings, whose answers may wait in a queue; writing to the visitor refunds it
+}
+
+const (
+	headerCost  = 256 << 10 // a few compressed bytes can stand for thousands of fields
+	controlCost = 128
+)
+
+func (u unseen) bytes() int64 {
+	return min(u.headers, maxStreams)*headerCost + min(u.data, connectionWindow) + u.control
+}
+
+// frames is a visitor's HTTP/2 connection, above TLS. It counts the frames that pass, for conn.unseen.
 type frames struct {
 	net.Conn
 	visitor *conn
@@ -43,12 +58,6 @@ type frames struct {
 	skip   int     // the bytes before the next frame's header
 	header [9]byte // of the next frame
 	filled int     // the bytes of header that have arrived
-	block  int     // the bytes in the frames of a request's header, until the last of those frames
-
-	isTrailer bool // the last HEADERS frame has begun the trailers of a request
-	// withBody lists the latest streams whose request has a body, and so may have trailers. Comparing with the highest stream would not
-	// do: package http ignores the number of a malformed frame, so later requests with lower numbers would pass for trailers.
-	withBody []uint32
 }
 
 // Read implements net.Conn.
@@ -67,37 +76,26 @@ func (f *frames) Read(p []byte) (int, error) {
 
 // beginFrame interprets a complete f.header, as in section 4.1 of RFC 9113.
 func (f *frames) beginFrame() {
-	const typeHeaders, typeContinuation, flagEndStream, flagEndHeaders = 0x1, 0x9, 0x1, 0x4
-	length, frameType, flags := int(f.header[0])<<16|int(f.header[1])<<8|int(f.header[2]), f.header[3], f.header[4]
-	f.skip, f.filled = length, 0
-	if frameType == typeHeaders {
-		f.beginHeaders(binary.BigEndian.Uint32(f.header[5:])&^(1<<31), flags&flagEndStream == 0)
+	const typeData, typeHeaders = 0x0, 0x1
+	f.skip, f.filled = int(f.header[0])<<16|int(f.header[1])<<8|int(f.header[2]), 0
+	f.visitor.mu.Lock()
+	defer f.visitor.mu.Unlock()
+	u := &f.visitor.unseen
+	switch f.header[3] {
+	case typeHeaders:
+		u.headers++
+	case typeData:
+		u.data += int64(f.skip + controlCost)
+	default:
+		u.control = min(u.control+controlCost, 10_000*controlCost) // package http closes a connection with a longer queue
 	}
-	if frameType != typeHeaders && frameType != typeContinuation {
-		return
-	}
-	f.block = min(f.block+length, maxHeaderBytes)
-	if flags&flagEndHeaders == 0 {
-		return
-	}
-	if !f.isTrailer || f.block > maxFreeTrailerBytes { // costOf allows for trailers
-		f.visitor.expect(int64(requestCost + unparsedFactor*f.block))
-	}
-	f.block = 0
 }
 
-// maxFreeTrailerBytes is the size above which trailers are charged as a request. They may really be one: package http ignores a
-// malformed frame, and lets the visitor use its stream again. Up to this size, the charge for the malformed frame covers that request.
-const maxFreeTrailerBytes = 1 << 10
-
-// beginHeaders notes whether a HEADERS frame begins a request or its trailers.
-func (f *frames) beginHeaders(stream uint32, hasBody bool) {
-	i := slices.Index(f.withBody, stream)
-	f.isTrailer = i >= 0
-	switch {
-	case f.isTrailer:
-		f.withBody = slices.Delete(f.withBody, i, i+1)
-	case hasBody:
-		f.withBody = append(f.withBody[max(0, len(f.withBody)+1-maxStreams):], stream)
-	}
+// Write implements net.Conn.
+func (f *frames) Write(p []byte) (int, error) {
+	n, err := f.Conn.Write(p)
+	f.visitor.mu.Lock()
+	defer f.visitor.mu.Unlock()
+	f.visitor.unseen.control = max(f.visitor.unseen.control-int64(n), 0)
+	return n, err
 }

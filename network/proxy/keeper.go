@@ -24,6 +24,7 @@ import (
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 	"mezzo/internal/tenantfs"
+	"mezzo/network/proxy/trust"
 )
 
 // The files in Config.Dir, besides the control sockets. Only root can read them.
@@ -49,9 +50,10 @@ const (
 
 // Config has the settings and dependencies of a Keeper.
 type Config struct {
-	Dir    string        // for the keeper's files; it exists only while there are sites
-	Period time.Duration // the time between two checks of the process
-	Log    *slog.Logger
+	Dir     string        // for the keeper's files; it exists only while there are sites
+	Period  time.Duration // the time between two checks of the process
+	Log     *slog.Logger
+	Trusted trust.List // the proxies in front of this one
 	// Network returns the current state of the cluster network. The routes of the previous call stay in use until the next call.
 	Network func() Network
 	// Problem gets the reason why the proxy does not serve, or why the table is not on the disk, or nil, after each check.
@@ -69,12 +71,13 @@ type Network struct {
 
 // Keeper is the agent's side of the proxy. Its methods are safe for concurrent use.
 type Keeper struct {
-	cfg     Config                        // never changes
-	wake    chan struct{}                 // has a value if Run must begin a round
-	holds   atomic.Bool                   // see HoldsPorts
-	table   atomic.Pointer[ingress.Table] // the latest; never nil
-	unsaved atomic.Pointer[failedWrite]   // nil while tableFile matches table
-	storing sync.Mutex                    // orders the changes of table and of the files
+	cfg      Config                        // never changes
+	wake     chan struct{}                 // has a value if Run must begin a round
+	logCalls chan logCall                  // Run receives from it between rounds
+	holds    atomic.Bool                   // see HoldsPorts
+	table    atomic.Pointer[ingress.Table] // the latest; never nil
+	unsaved  atomic.Pointer[failedWrite]   // nil while tableFile matches table
+	storing  sync.Mutex                    // orders the changes of table and of the files
 
 	mu     sync.Mutex     // guards the next two
 	report ingress.Report // the result of the last round
@@ -96,7 +99,8 @@ type failedWrite struct {
 
 // NewKeeper reads the stored table. It changes nothing on the machine.
 func NewKeeper(cfg Config) *Keeper {
-	k := &Keeper{cfg: cfg, wake: make(chan struct{}, 1), next: make(chan struct{})}
+	k := &Keeper{cfg: cfg, wake: make(chan struct{}, 1), logCalls: make(chan logCall), next: make(chan struct{})}
+	k.cfg.Trusted = append(trust.List{}, cfg.Trusted...) // in JSON, a nil list would leave the previous agent's in force
 	stored := &ingress.Table{}
 	if data, err := os.ReadFile(k.path(tableFile)); !errors.Is(err, fs.ErrNotExist) && json.Unmarshal(data, stored) != nil {
 		cfg.Log.Warn("can't read the stored table of sites; waiting for the leader's", "file", k.path(tableFile))
@@ -243,11 +247,22 @@ func (k *Keeper) Run(ctx context.Context) {
 		} else if k.HasSites() {
 			tick = time.After(k.cfg.Period / 5)
 		}
+		k.awaitRound(ctx, tick)
+	}
+}
+
+// awaitRound answers the calls of ReadLog until the next round is due.
+func (k *Keeper) awaitRound(ctx context.Context, tick <-chan time.Time) {
+	for {
 		select {
+		case call := <-k.logCalls:
+			k.answer(ctx, call)
+			continue
 		case <-ctx.Done():
 		case <-k.wake:
 		case <-tick:
 		}
+		return
 	}
 }
 
@@ -292,17 +307,12 @@ func (k *Keeper) round(ctx context.Context) ingress.Report {
 		err = k.ensureProcess(ctx, network.Rival)
 	}
 	send := func(c *child, drain bool, wait time.Duration) (status, error) {
-		s, err := c.send(ctx, order{Table: t, Routes: network.Routes, Drain: drain}, wait, periodsSilent*k.cfg.Period)
-		if err != nil && !errors.Is(err, errLate) && ctx.Err() == nil {
-			k.discard(c, err)
-			k.Wake()
-		}
-		return s, err
+		return k.send(ctx, c, order{Table: t, Routes: network.Routes, Trusted: &k.cfg.Trusted, Drain: drain}, wait)
 	}
 	if c := k.current(); c != nil {
 		var s status
 		s, err = send(c, false, syncTimeout)
-		report.Process, report.Requests = s.Process, s.Requests
+		report.Process, report.Requests, report.Evictions = s.Process, s.Requests, s.Evictions
 		report.Serving = err == nil
 	}
 	for _, c := range slices.Clone(k.children) {
@@ -321,6 +331,19 @@ func (k *Keeper) round(ctx context.Context) ingress.Report {
 		report.Problem = errs.Text(problem)
 	}
 	return report
+}
+
+// send is child.send, but discards a process that has failed, and logs the notices of one that has answered.
+func (k *Keeper) send(ctx context.Context, c *child, o order, wait time.Duration) (status, error) {
+	s, err := c.send(ctx, o, wait, periodsSilent*k.cfg.Period)
+	if err != nil && !errors.Is(err, errLate) && ctx.Err() == nil {
+		k.discard(c, err)
+		k.Wake()
+	}
+	for _, n := range s.Notices {
+		k.cfg.Log.Warn("the HTTPS proxy has closed connections", "count", n.Count, "why", n.Why, "site", n.Site, "client", n.Client)
+	}
+	return s, err
 }
 
 func (k *Keeper) discard(c *child, why error) {

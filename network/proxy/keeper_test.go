@@ -39,7 +39,7 @@ type kept struct {
 
 func newKept(t *testing.T) *kept {
 	k := &kept{rig: newRig(t)}
-	k.rig.routes[shop.Name] = Route{shop.Principal, []netip.AddrPort{k.backend(says("ok"))}}
+	k.rig.routes[shop.Name] = Route{Principal: shop.Principal, Backends: []netip.AddrPort{k.backend(says("ok"))}}
 	k.Keeper = NewKeeper(Config{
 		Dir: filepath.Join(t.TempDir(), "proxy"), Period: time.Hour, Log: slog.New(slog.DiscardHandler),
 		Problem: func(err error) { k.problem.Store(fmt.Sprint(err)) },
@@ -86,9 +86,9 @@ func (l link) Write(p []byte) (int, error) { return l.fake.Write(p) }
 
 // addFake gives the keeper a process.
 func (k *kept) addFake(isCurrent bool) *fake {
-	f := &fake{process: &process{server: newServer(1 << 30)}, standIn: exec.Command("sleep", "600")}
+	f := &fake{process: &process{server: newServer(newBudget(1<<40, 1<<20))}, standIn: exec.Command("sleep", "600")}
 	f.plain, f.secure = must(net.Listen("tcp", "127.0.0.1:0")), must(net.Listen("tcp", "127.0.0.1:0"))
-	f.visitor = (&rig{T: k.T, secure: f.secure.Addr().String()}).visitor(shop, false)
+	f.visitor = (&rig{TB: k.TB, secure: f.secure.Addr().String()}).visitor(shop, false)
 	path := k.path(rand.Text() + socketSuffix)
 	must(0, os.MkdirAll(k.cfg.Dir, 0o700))
 	must(0, inDir(path, func(short string) (err error) {

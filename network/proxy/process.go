@@ -7,7 +7,6 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
-	"runtime/metrics"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -40,7 +39,7 @@ func init() {
 	if !kind.IsThisProcess() {
 		return
 	}
-	p := &process{server: newServer(memoryBudget())}
+	p := &process{server: newServer(machineBudget())}
 	kind.Begin(p.prepare)
 	go p.watch()
 	for { // one agent at a time, so that the last order of a killed agent can't overtake those of the next
@@ -54,14 +53,15 @@ func init() {
 	}
 }
 
-// memoryBudget returns the bytes that connections may take: an eighth of the machine's memory, within fixed bounds. It also keeps
-// them below the limit on open files, since each descriptor costs at least connectionCost.
-func memoryBudget() int64 {
+// machineBudget allows an eighth of the machine's memory, within fixed bounds, and less if the limit on open files allows only a few
+// connections. It leaves a quarter of that limit to idle connections to backends, and to those that are being closed.
+func machineBudget() *budget {
 	var machine unix.Sysinfo_t
 	var files unix.Rlimit
 	_, _ = unix.Sysinfo(&machine), unix.Getrlimit(unix.RLIMIT_NOFILE, &files) // they can't fail
 	share := int64(uint64(machine.Totalram) * uint64(machine.Unit) / 8)       //nolint:unconvert // the type depends on the architecture
-	return min(max(share, 128<<20), 4<<30, int64(min(files.Cur, 1<<20))/2*connectionCost)
+	maxFiles := int64(min(files.Cur, 1<<20))
+	return newBudget(min(max(share, 128<<20), 4<<30, maxFiles/2*connectionCost), maxFiles-maxFiles/4)
 }
 
 // process is the state of the proxy's process.
@@ -114,27 +114,15 @@ func (p *process) obey(agent net.Conn) {
 	}
 }
 
-// watch ends the process when it is no longer needed. It also enforces the budget by the real use of memory, in case a visitor
-// finds something that the estimates miss.
+// watch ends the process when it is no longer needed.
 func (p *process) watch() {
-	used := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
-	isOver := func() bool {
-		metrics.Read(used)
-		return int64(used[0].Value.Uint64()+used[1].Value.Uint64()) > p.budget.limit+p.budget.limit/4
-	}
 	wasDraining := false // a connection that was accepted just before the drain needs a moment to reach the budget
 	for range time.Tick(time.Second) {
 		var socket unix.Stat_t
 		isDeleted := unix.Fstat(pathFD, &socket) == nil && socket.Nlink == 0
-		if isDeleted || wasDraining && p.budget.held.Load() == 0 {
+		if isDeleted || wasDraining && p.budget.files.Load() == 0 {
 			os.Exit(0)
 		}
 		wasDraining = p.draining.Load()
-		if isOver() {
-			runtime.GC() // the figure is that of the last collection
-		}
-		if isOver() {
-			p.budget.trim(p.budget.held.Load() / 4 * 3)
-		}
 	}
 }

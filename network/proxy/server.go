@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -16,6 +17,7 @@ import (
 	"mezzo/api/lazy"
 	"mezzo/api/mezzo/sites"
 	"mezzo/internal/liveness"
+	"mezzo/network/proxy/trust"
 )
 
 const (
@@ -33,9 +35,10 @@ const (
 type server struct {
 	id       string // as ingress.Report.Process
 	budget   *budget
-	table    atomic.Pointer[table] // never nil
-	routes   map[string]Route      // the latest; only apply uses it
-	draining atomic.Bool           // responses ask visitors to open a new connection, which the next process accepts
+	table    atomic.Pointer[table]      // never nil
+	trusted  atomic.Pointer[trust.List] // never nil
+	routes   map[string]Route           // the latest; only apply uses it
+	draining atomic.Bool                // responses ask visitors to open a new connection, which the next process accepts
 
 	// Connections of strict fail within seconds if the backend's machine dies. They also fail if the backend does not read for that
 	// long, so large uploads and WebSockets use patient.
@@ -51,12 +54,13 @@ type table struct {
 
 var silent = log.New(io.Discard, "", 0) // any visitor can cause errors
 
-func newServer(memoryBytes int64) *server {
+func newServer(b *budget) *server {
 	s := &server{
-		id: rand.Text(), budget: &budget{limit: memoryBytes, conns: map[*conn]bool{}},
+		id: rand.Text(), budget: b,
 		strict: newTransport(2 * liveness.Suspect), patient: newTransport(stallTimeout), stall: stallTimeout,
 	}
 	s.table.Store(&table{})
+	s.trusted.Store(&trust.List{})
 	return s
 }
 
@@ -64,6 +68,9 @@ func newServer(memoryBytes int64) *server {
 func (s *server) apply(o order) status {
 	if o.Routes != nil {
 		s.routes = o.Routes
+	}
+	if o.Trusted != nil {
+		s.trusted.Store(o.Trusted)
 	}
 	old := s.table.Load()
 	next := old
@@ -78,8 +85,10 @@ func (s *server) apply(o order) status {
 			kept.options.Store(&listed.Options)
 			next.sites[listed.Name] = kept
 		}
+		s.configureLogs(next, o.Table.Sites)
 	}
 	result := status{Process: s.id, Requests: map[string]sites.Requests{}}
+	result.Evictions, result.Notices = s.budget.evicted.Load(), s.budget.notices.take()
 	for name, current := range next.sites {
 		current.setRoute(s.routes[name])
 		if counts := current.counts(); len(counts) > 0 {
@@ -88,11 +97,14 @@ func (s *server) apply(o order) status {
 	}
 	s.table.Store(next)
 	if next != old {
-		for _, c := range s.budget.all() {
-			if its := c.site.Load(); its != nil && next.sites[its.name] != its {
-				c.abort()
+		for _, h := range s.budget.holders() {
+			if h.site != nil && next.sites[h.site.name] != h.site {
+				h.close()
 			}
 		}
+	}
+	if o.Log != nil {
+		result.Log, result.Requests = s.readLog(o.Log), nil
 	}
 	return result
 }
@@ -115,13 +127,13 @@ func (s *server) serve(plain, secure net.Listener) error {
 			tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
 			tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 		},
-		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-			return hello.Conn.(*conn).site.Load().certificate.Load(), nil // with nil, the visitor gets the alert "unrecognized name"
-		},
+		GetCertificate: certificateFor,
 	}
 	ended := make(chan error, 2)
-	go func() { ended <- h.Serve(listener{plain, s.budget}) }()
-	go func() { ended <- h.Serve(tls.NewListener(listener{secure, s.budget}, encryption)) }()
+	go func() { ended <- h.Serve(listener{Listener: plain, server: s}) }()
+	go func() {
+		ended <- h.Serve(tls.NewListener(listener{Listener: secure, server: s, isEncrypted: true}, encryption))
+	}()
 	return <-ended
 }
 
@@ -143,11 +155,11 @@ func (s *server) newHTTPServer() *http.Server {
 
 // findSite ties a connection to the site that its TLS handshake names. Unlike GetCertificate, it is also called for a resumed session.
 func (s *server) findSite(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-	found := s.table.Load().sites[strings.ToLower(hello.ServerName)]
-	if found == nil {
+	c, found := hello.Conn.(*conn), s.table.Load().sites[strings.ToLower(hello.ServerName)]
+	if found == nil && hello.ServerName != "" && c.form == "" {
 		return &tls.Config{SessionTicketsDisabled: true}, nil // it has no certificate, so the alert is "unrecognized name"
 	}
-	hello.Conn.(*conn).site.Store(found)
+	c.site.Store(found)
 	return nil, nil
 }
 
@@ -155,6 +167,11 @@ const challengePath = "/.well-known/acme-challenge/"
 
 // base64URL matches an ACME token or thumbprint. The proxy repeats the token, so it must not contain markup.
 var base64URL = lazy.Regexp(`^[A-Za-z0-9_-]{1,256}$`)
+
+var (
+	errMisdirected = errors.New("the connection's TLS handshake has not named this site")
+	errTarget      = errors.New("the request's method or target can't be passed on")
+)
 
 // ServeHTTP implements http.Handler for both ports.
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -164,11 +181,15 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.abort()
 		return
 	}
-	cost := c.begin(costOf(r))
-	defer cost.endAfterResponse(w, r)
-	current, connected := s.table.Load(), c.site.Load()
+	current := s.table.Load()
 	named := current.sites[hostName(r.Host)]
-	x := &exchange{server: s, site: connected, conn: c, cost: cost, w: w, in: r, visitor: c.peer}
+	x := &exchange{server: s, conn: c, w: w, in: r}
+	isShared, isMisdirected := x.admit(named)
+	x.cost = c.begin(x, isShared)
+	defer x.cost.endAfterResponse(w, r)
+	if named != nil && r.URL.Path != healthPath {
+		defer x.record(named)
+	}
 	defer func() {
 		if x.hasUnreadBody() { // after the handler, package http reads some more of it without any deadline
 			_ = c.SetReadDeadline(time.Now().Add(headerTimeout))
@@ -178,15 +199,15 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.URL.Path == healthPath:
 		x.answerHealth()
-	case connected != nil && named != connected: // a browser then opens another connection
-		x.answer(http.StatusMisdirectedRequest)
+	case isMisdirected: // a browser then opens another connection
+		x.refuse(http.StatusMisdirectedRequest, errMisdirected)
 	case named == nil:
 		x.answer(http.StatusNotFound)
 	case !hasValidTarget(r):
-		x.answer(http.StatusBadRequest)
+		x.refuse(http.StatusBadRequest, errTarget)
 	case isChallenge && current.thumbprint != "" && base64URL().MatchString(token): // also on port 443, to which a CDN may redirect it
 		x.write(http.StatusOK, token+"."+current.thumbprint)
-	case connected == nil:
+	case x.site == nil:
 		w.Header().Set("Location", "https://"+named.name+strings.TrimPrefix(r.URL.RequestURI(), "*"))
 		x.answer(http.StatusPermanentRedirect)
 	default:
@@ -208,26 +229,6 @@ func hasValidTarget(r *http.Request) bool {
 		return false
 	}
 	return strings.HasPrefix(r.URL.Path, "/") || r.Method == http.MethodOptions && r.RequestURI == "*"
-}
-
-// costOf estimates the memory of a request, in bytes.
-func costOf(r *http.Request) int64 {
-	bytes := requestCost + 2*len(r.RequestURI) + fieldCost*len(r.Trailer)
-	for name, values := range r.Header {
-		for _, value := range values {
-			bytes += fieldCost + len(name) + len(value)
-		}
-	}
-	if r.ProtoMajor == 1 {
-		return int64(bytes)
-	}
-	if len(r.Trailer) > 0 { // package http keeps trailers only if the request announces some
-		bytes += trailersCost
-	}
-	if r.ContentLength < 0 {
-		return int64(bytes + streamWindow)
-	}
-	return int64(bytes) + min(r.ContentLength, streamWindow)
 }
 
 // answer responds with a plain page, which tells a stranger nothing about the cluster.

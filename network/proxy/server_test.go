@@ -39,7 +39,7 @@ func must[T any](v T, err error) T {
 
 // rig is a server in this process, on ports of the loopback device.
 type rig struct {
-	*testing.T
+	testing.TB
 	*server
 	plain, secure string
 	routes        map[string]Route
@@ -47,8 +47,12 @@ type rig struct {
 
 func newRig(t *testing.T, adjust ...func(*server)) *rig {
 	t.Parallel()
+	return newSerialRig(t, adjust...)
+}
+
+func newSerialRig(t testing.TB, adjust ...func(*server)) *rig {
 	plain, secure := must(net.Listen("tcp", "127.0.0.1:0")), must(net.Listen("tcp", "127.0.0.1:0"))
-	r := &rig{t, newServer(1 << 30), plain.Addr().String(), secure.Addr().String(), map[string]Route{}}
+	r := &rig{t, newServer(newBudget(1<<40, 1<<20)), plain.Addr().String(), secure.Addr().String(), map[string]Route{}}
 	for _, f := range adjust {
 		f(r.server)
 	}
@@ -61,7 +65,9 @@ func newRig(t *testing.T, adjust ...func(*server)) *rig {
 func (r *rig) backend(h http.HandlerFunc) netip.AddrPort {
 	s := httptest.NewServer(h)
 	r.Cleanup(func() {
-		r.budget.trim(0)
+		for _, c := range r.budget.all() {
+			c.abort()
+		}
 		s.Close()
 	})
 	return netip.MustParseAddrPort(s.Listener.Addr().String())
@@ -95,7 +101,7 @@ func (r *rig) unlistening() (netip.AddrPort, int) {
 }
 
 func (r *rig) route(s ingress.Site, backends ...netip.AddrPort) {
-	r.routes[s.Name] = Route{s.Principal, backends}
+	r.routes[s.Name] = Route{Principal: s.Principal, Backends: backends}
 	r.apply(order{Routes: maps.Clone(r.routes)})
 }
 
@@ -191,7 +197,7 @@ func TestNamesAndRedirects(t *testing.T) {
 		r.want(summary(send(r.dial(c.via), c.target+" HTTP/1.1\nHost: "+c.host+"\n\n")), c.want)
 	}
 	r.apply(order{Table: proxytest.Table(ingress.Site{Name: "new.test"}, ingress.Site{Name: "bad.test", Chain: "x", Key: "y"}, shop)})
-	for _, name := range []string{"", "evil.test", "new.test", "bad.test"} {
+	for _, name := range []string{"evil.test", "new.test", "bad.test"} {
 		_, err := tls.Dial("tcp", r.secure, &tls.Config{ServerName: name, InsecureSkipVerify: true})
 		r.want(fmt.Sprint(err), "remote error: tls: unrecognized name")
 	}
@@ -412,7 +418,7 @@ func TestDrainEndsConnectionsAfterTheirResponse(t *testing.T) {
 	r.draining.Store(true)
 	for _, http2 := range []bool{false, true} {
 		r.want(r.visitor(shop, http2).get("/"), "200 ok")
-		testenv.Until(t, "the connection has ended", func() bool { return r.budget.held.Load() == 0 })
+		testenv.Until(t, "the connection has ended", func() bool { return r.budget.charged() == 0 })
 	}
 }
 
@@ -433,7 +439,7 @@ func TestOneSiteCannotStarveAnother(t *testing.T) {
 		"HTTP/2 streams":    func(_ *rig, v visitor) { go v.get("/slow") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, func(s *server) { s.budget.limit = limit })
+			r := newRig(t, limitCharges(limit))
 			r.route(shop, r.backend(func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/endless" {
 					_, _ = w.Write(endless)
@@ -454,13 +460,7 @@ func TestOneSiteCannotStarveAnother(t *testing.T) {
 					r.want(summary(send(r.dial(blog), "GET / HTTP/1.1\nHost: blog.test\nConnection: close\n\n")), "200 no upgrade")
 				}
 			}
-			testenv.Until(t, "the flood is within the budget", func() bool {
-				requests := 0
-				for _, c := range r.budget.all() {
-					requests += c.current().requests
-				}
-				return len(r.budget.all())*connectionCost+requests*requestCost <= limit
-			})
+			testenv.Until(t, "the flood is within the budget", func() bool { return r.budget.evicted.Load() > 0 && r.budget.charged() <= limit })
 			r.want(fmt.Sprint(echoes(socket)), "true")
 		})
 	}
@@ -479,43 +479,12 @@ func TestHeadersAreCharged(t *testing.T) {
 	for whose, rest := range map[string]string{"visitor": fields, "backend": "\r\n"} {
 		c := r.dial(shop)
 		fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: shop.test\r\n", rest)
-		testenv.Until(t, "the header of the "+whose+" is charged", func() bool { return r.budget.held.Load() > 600_000 })
+		testenv.Until(t, "the header of the "+whose+" is charged", func() bool { return r.budget.charged() > 600_000 })
 		_ = c.Close()
-		testenv.Until(t, "all is refunded", func() bool { return r.budget.held.Load() == 0 })
+		testenv.Until(t, "all is refunded", func() bool { return r.budget.charged() == 0 })
 	}
 	r.want(summary(send(r.dial(shop), "GET / HTTP/1.1\nHost: shop.test\nA: "+strings.Repeat("a", 2*maxHeaderBytes)+"\n\n")),
 		"431 431 Request Header Fields Too Large")
-}
-
-func TestWhoLosesAConnectionFirst(t *testing.T) {
-	a1, a2, b := &site{principal: "a"}, &site{principal: "a"}, &site{principal: "b"}
-	type group struct {
-		site     *site
-		client   string // empty: each has its own
-		n, going int    // connections, and the requests of each
-	}
-	for name, c := range map[string][]group{ // the first group loses the first connection; later groups are older
-		"the largest team, however many sites it has": {{a1, "", 4, 1}, {a2, "", 3, 1}, {b, "", 5, 0}},
-		"a large address":            {{a1, "x", 20, 1}, {a1, "", 50, 0}},
-		"an idle connection":         {{a1, "", 1, 0}, {a1, "x", 5, 1}},
-		"a flood without a site":     {{nil, "", 30, 0}, {a1, "", 100, 1}},
-		"not a visitor who connects": {{a1, "", 100, 1}, {nil, "", 5, 0}},
-	} {
-		all, of := &budget{limit: 640 * connectionCost, conns: map[*conn]bool{}}, map[*conn]int{}
-		for i, g := range c {
-			for j := range g.n {
-				c := &conn{client: g.client, usage: usage{cost: connectionCost, requests: g.going, since: time.Unix(int64(-1000*i-j), 0)}}
-				if g.client == "" {
-					c.client = fmt.Sprint(i, j)
-				}
-				c.site.Store(g.site)
-				all.conns[c], of[c] = true, i
-			}
-		}
-		if first := all.ranked()[0]; of[first] != 0 || first.since.Unix() != int64(1-c[0].n) {
-			t.Errorf("%s: the first is of group %d, from the time %d", name, of[first], first.since.Unix())
-		}
-	}
 }
 
 func TestTableIsBounded(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"mezzo/api/mezzo/sites"
 	"mezzo/api/wire/ingress"
+	"mezzo/network/proxy/sitelog"
 )
 
 // avoidFor is how long a backend comes last after it has failed to respond. While the agent is down, nothing else removes it.
@@ -22,6 +23,7 @@ type site struct {
 	source          ingress.Site                    // what certificate was parsed from; only server.apply uses it
 	certificate     atomic.Pointer[tls.Certificate] // nil until the site has one
 	options         atomic.Pointer[sites.Options]   // never nil
+	log             sitelog.Log
 
 	mu       sync.Mutex     // guards the rest
 	backends []*backend     // replaced, never changed
@@ -30,8 +32,9 @@ type site struct {
 }
 
 type backend struct {
-	address    string       // "ip:port"
-	avoidUntil atomic.Int64 // in nanoseconds since processStart
+	address    string                 // "ip:port"
+	task       atomic.Pointer[string] // the ID, for the log; never nil
+	avoidUntil atomic.Int64           // in nanoseconds since processStart
 }
 
 var processStart = time.Now()
@@ -69,6 +72,7 @@ func (s *site) setRoute(r Route) {
 		if b == nil {
 			b = &backend{address: a.String()}
 		}
+		b.task.Store(new(r.Tasks[a]))
 		s.backends = append(s.backends, b)
 	}
 }

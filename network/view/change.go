@@ -1,6 +1,7 @@
 package view
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -69,6 +70,11 @@ type Port struct {
 	// client's address. A port with a Host has all, because the proxy passes that address in a header. Backends is empty if
 	// connections are to be refused.
 	Backends []netip.AddrPort
+	Tasks    map[netip.AddrPort]string // the task ID of each backend; nil without a Host
+}
+
+func (p Port) equal(q Port) bool {
+	return p.Holder == q.Holder && p.Principal == q.Principal && slices.Equal(p.Backends, q.Backends) && maps.Equal(p.Tasks, q.Tasks)
 }
 
 // Change is the difference between two states of a View. An element of Peers, Members, Frontends or Ports is new,

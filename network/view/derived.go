@@ -362,7 +362,15 @@ func (d *derived) takePorts(c *Change) {
 			break
 		}
 		for _, b := range best(d.byPort[id], id.Host == "", func(b portEntry) entry { return d.entries[b.entryID] }) {
-			port.Backends = append(port.Backends, netip.AddrPortFrom(routes.Addr(d.entries[b.entryID].record.GetAddress()), b.target))
+			record := d.entries[b.entryID].record
+			address := netip.AddrPortFrom(routes.Addr(record.GetAddress()), b.target)
+			port.Backends = append(port.Backends, address)
+			if id.Host != "" && port.Tasks == nil {
+				port.Tasks = map[netip.AddrPort]string{}
+			}
+			if id.Host != "" {
+				port.Tasks[address] = max(port.Tasks[address], string(record.GetOwner().GetId())) // tasks may share an address
+			}
 		}
 		slices.SortFunc(port.Backends, netip.AddrPort.Compare)
 		port.Backends = slices.Compact(port.Backends)
@@ -370,7 +378,7 @@ func (d *derived) takePorts(c *Change) {
 		case d.byPort[id] == nil && reported:
 			delete(d.ports, id)
 			c.RemovedPorts = append(c.RemovedPorts, id)
-		case d.byPort[id] != nil && (old.Holder != port.Holder || old.Principal != port.Principal || !slices.Equal(old.Backends, port.Backends)):
+		case d.byPort[id] != nil && !old.equal(port):
 			d.ports[id] = port
 			c.Ports = append(c.Ports, port)
 		}

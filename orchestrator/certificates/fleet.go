@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/netip"
@@ -20,6 +21,7 @@ import (
 	"mezzo/api/wire/ingress"
 	"mezzo/internal/cadence"
 	"mezzo/internal/httpcall"
+	"mezzo/internal/lanes"
 	"mezzo/internal/pause"
 	"mezzo/internal/supervise"
 )
@@ -34,7 +36,7 @@ const (
 	hurryInterval = 100 * time.Millisecond
 	// The most calls at the same time. Agents whose last call has failed have a limit of their own, so that they delay no others.
 	maxCalls, maxRepeatedCalls = 64, 16
-	maxReportBytes             = 8 << 20
+	maxLogCalls                = 4 // at the same time, for one team; each answer may have some megabytes
 )
 
 // Agent is an agent that the master knows.
@@ -73,6 +75,7 @@ func (m *member) isAwaited() bool { return m.isOn() && (m.report.Serving || m.re
 type fleet struct {
 	*Server
 	calls, repeatedCalls chan struct{} // each has a value for each running call
+	logCalls             *lanes.Lanes
 
 	mu      sync.Mutex // protects the fields below, and the members
 	table   *table     // nil before the first setTable
@@ -83,7 +86,7 @@ type fleet struct {
 func newFleet(s *Server) *fleet {
 	return &fleet{
 		Server: s, calls: make(chan struct{}, maxCalls), repeatedCalls: make(chan struct{}, maxRepeatedCalls),
-		members: map[string]*member{}, totals: map[string]sites.Requests{},
+		members: map[string]*member{}, totals: map[string]sites.Requests{}, logCalls: lanes.New(maxLogCalls),
 	}
 }
 
@@ -212,10 +215,38 @@ func (f *fleet) call(ctx context.Context, to volumes.Endpoint, body []byte) (rep
 	ctx, cancel := httpcall.WithTimeout(ctx)
 	defer cancel()
 	request := httpcall.Request{
-		Path: ingress.Path, Header: http.Header{"Content-Type": {"application/json"}}, Body: body, MaxBytes: maxReportBytes,
+		Path: ingress.Path, Header: http.Header{"Content-Type": {"application/json"}}, Body: body, MaxBytes: ingress.MaxReportBytes,
 	}
 	err = f.deps.Client.KeepAlive().Decode(ctx, to, request, &report)
 	return report, err
+}
+
+// readLog asks one agent for a part of a site's log.
+func (f *fleet) readLog(ctx context.Context, agentID string, q ingress.LogQuery) (sites.Log, error) {
+	f.mu.Lock()
+	m := f.members[agentID]
+	var to volumes.Endpoint
+	if m != nil {
+		to = volumes.Endpoint{Addr: m.Address, Machine: m.Machine}
+	}
+	f.mu.Unlock()
+	if to.Addr == "" {
+		return sites.Log{}, fmt.Errorf("no agent with the ID %.100q is connected; `mezzo sites -o json` lists them: %w", agentID, errs.NotFound)
+	}
+	leave, err := f.logCalls.Enter(ctx, q.Principal)
+	if err != nil {
+		return sites.Log{}, fmt.Errorf("%w: %w", err, errs.Unavailable)
+	}
+	defer leave()
+	request, _ := json.Marshal(ingress.Sync{Log: &q}) // its time was parsed from RFC 3339
+	report, err := f.call(ctx, to, request)
+	switch {
+	case err != nil:
+		return sites.Log{}, fmt.Errorf("the agent gives no log: %s: %w", printable(errs.Text(err), 300), errs.Unavailable)
+	case report.Log == nil:
+		return sites.Log{}, fmt.Errorf("the agent keeps no log of sites; upgrade it: %w", errs.Unsupported)
+	}
+	return *report.Log, nil
 }
 
 // take records the result of a call that was made while t was the current table.
@@ -232,7 +263,7 @@ func (f *fleet) take(m *member, t *table, r ingress.Report, err error) {
 		return
 	}
 	if r.Process == "" {
-		r.Process, r.Requests = m.report.Process, m.report.Requests
+		r.Process, r.Requests, r.Evictions = m.report.Process, m.report.Requests, m.report.Evictions
 	}
 	for host, counts := range r.Requests {
 		for status, n := range counts {
@@ -293,7 +324,7 @@ func (f *fleet) proxies() (all []sites.Proxy) {
 		return nil
 	}
 	for _, m := range f.members {
-		p := sites.Proxy{Agent: m.Host}
+		p := sites.Proxy{Agent: m.Host, AgentID: m.ID, Evictions: m.report.Evictions}
 		switch {
 		case m.Address == "":
 			p.Problem = "the agent is not connected to the leader; if its machine is down, remove its address from the sites' DNS records"

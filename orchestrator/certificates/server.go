@@ -20,7 +20,9 @@ import (
 	"mezzo/access/authority"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/sites"
+	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/webhooks"
+	"mezzo/api/wire/ingress"
 	"mezzo/api/wire/reach"
 	"mezzo/internal/agentcall"
 	"mezzo/internal/liveness"
@@ -104,6 +106,17 @@ func (s *Server) Requests(host string) sites.Requests {
 		return t.fleet.requests(host)
 	}
 	return nil
+}
+
+// ReadLog returns a part of the log that one agent has for a team's site. The caller must have checked that the user may read it.
+//
+// Errors: errs.NotFound; errs.Unsupported; errs.Unavailable.
+func (s *Server) ReadLog(ctx context.Context, team, agentID string, q sites.LogQuery) (sites.Log, error) {
+	t := s.current.Load()
+	if t == nil {
+		return sites.Log{}, errNotLoaded
+	}
+	return t.fleet.readLog(ctx, agentID, ingress.LogQuery{LogQuery: q, Principal: teams.Principal(team)})
 }
 
 // Proxies describes the proxy of each agent, sorted by the agent's name. It returns nil while no name is in use.

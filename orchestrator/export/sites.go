@@ -40,6 +40,8 @@ func SiteMetrics(projects []api.Project, proxies []sites.Proxy) (series []prom.S
 		if !p.Off {
 			serves := flag(p.Serving && p.Problem == "")
 			add(prom.Gauge, "site_proxy_serving", "1 if the agent is known to serve all sites", prom.Labels{"agent": p.Agent}, serves)
+			add(prom.Counter, "site_proxy_evictions_total", "connections that the agent's proxy has closed for lack of memory or descriptors",
+				prom.Labels{"agent": p.Agent}, int64(p.Evictions))
 		}
 	}
 	return series

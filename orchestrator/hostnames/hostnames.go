@@ -34,6 +34,7 @@ type Certificates interface {
 	Certificate(host string) sites.Certificate
 	Requests(host string) sites.Requests
 	Proxies() []sites.Proxy
+	ReadLog(ctx context.Context, team, agentID string, q sites.LogQuery) (sites.Log, error)
 	Upload(ctx context.Context, team, host string, chainPEM, keyPEM []byte) error
 	LocalAuthority(ctx context.Context) (rootPEM []byte, err error)
 }

@@ -29,7 +29,7 @@ func (r *Registry) List(teams func(team string) bool) sites.List {
 		for _, name := range names {
 			record := t.byName[name]
 			site := sites.Site{
-				Name: name, Team: team, Service: record.Service, ReservedUntil: record.Until,
+				Name: name, Team: team, Service: record.Service, ReservedUntil: record.Until, NoRequestLog: record.Options.NoRequestLog,
 				Certificate: r.deps.Certificates.Certificate(name), Requests: r.deps.Certificates.Requests(name),
 			}
 			if record.Service != "" {
@@ -91,7 +91,7 @@ func (r *Registry) Upload(ctx context.Context, policy *access.Policy, c access.C
 	owned, names := r.All()[u.Name].Team == u.Team, []string{u.Name}
 	if u.Chain == "" && u.Key == "" {
 		if !owned {
-			return fmt.Errorf("team %s has no host name %s; `mezzo sites` lists its names: %w", u.Team, u.Name, errs.NotFound)
+			return errNotOwned(u.Team, u.Name)
 		}
 		return r.deps.Certificates.Upload(ctx, u.Team, u.Name, nil, nil)
 	}
@@ -109,6 +109,20 @@ func (r *Registry) Upload(ctx context.Context, policy *access.Policy, c access.C
 		_ = r.Release(u.Team, u.Name) // A refusal must not reserve a name. If this fails, the reservation ends by itself.
 	}
 	return err
+}
+
+func errNotOwned(team, name string) error {
+	return fmt.Errorf("team %s has no host name %s; `mezzo sites` lists its names: %w", team, name, errs.NotFound)
+}
+
+// ReadLog returns a part of the log that one agent has for a team's name.
+//
+// Errors: errs.NotFound; those of Certificates.ReadLog.
+func (r *Registry) ReadLog(ctx context.Context, team, agentID string, q sites.LogQuery) (sites.Log, error) {
+	if record, taken := r.All()[q.Name]; !taken || record.Team != team {
+		return sites.Log{}, errNotOwned(team, q.Name)
+	}
+	return r.deps.Certificates.ReadLog(ctx, team, agentID, q)
 }
 
 // LocalAuthority returns the root certificate for names below .localhost, in PEM.

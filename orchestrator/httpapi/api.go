@@ -88,6 +88,8 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodPost, (*handler).serveSiteRelease}, true
 	case sites.CertificatePath:
 		return endpoint{http.MethodPost, (*handler).serveSiteCertificate}, true
+	case sites.LogPath:
+		return endpoint{http.MethodGet, (*handler).serveSiteLog}, true
 	case sites.AuthorityPath:
 		return endpoint{http.MethodGet, (*handler).serveSiteAuthority}, true
 	case api.TraefikPath:

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"strconv"
+	"time"
 
 	"mezzo/access"
 	"mezzo/access/guard"
@@ -76,6 +78,30 @@ func (h *handler) serveSiteCertificate(w http.ResponseWriter, r *http.Request) (
 	}
 	h.deps.Guard.AuditChange(r, fmt.Sprintf("%s the certificate of %s in team %s", verb, u.Name, u.Team))
 	return h.Names.List(func(team string) bool { return team == u.Team }), nil
+}
+
+// serveSiteLog needs the permission to manage the team, because viewers and operators see the services of all teams.
+func (h *handler) serveSiteLog(_ http.ResponseWriter, r *http.Request) (any, error) {
+	given := r.URL.Query()
+	scope := api.Scope{Team: given.Get("team")}
+	if err := h.authorize(r, &scope, access.ManageServices); err != nil {
+		return nil, err
+	}
+	name, err := sites.ParseName(given.Get("name"))
+	if err != nil {
+		return nil, err
+	}
+	onlyErrors, errorsErr := strconv.ParseBool(cmp.Or(given.Get("errors"), "false"))
+	last, lastErr := strconv.ParseUint(cmp.Or(given.Get("last"), "0"), 10, 31)
+	since, sinceErr := time.Parse(time.RFC3339, cmp.Or(given.Get("since"), "0001-01-01T00:00:00Z"))
+	const maxCursorBytes = 100
+	if cmp.Or(errorsErr, lastErr, sinceErr) != nil || len(given.Get("after")) > maxCursorBytes {
+		return nil, fmt.Errorf("errors must be true or false, last a number, since a time in RFC 3339, and after the next of a log: %w",
+			errs.Invalid)
+	}
+	intake.EndTurn(r.Context()) // the agent may be slow
+	q := sites.LogQuery{Name: name, Errors: onlyErrors, Since: since, Last: int(last), After: given.Get("after")}
+	return h.Names.ReadLog(r.Context(), scope.Team, given.Get("agent"), q)
 }
 
 // serveSiteAuthority needs no permission besides a login, because a root certificate is public.

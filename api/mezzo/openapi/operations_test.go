@@ -71,6 +71,8 @@ var operations = map[string][]operation{
 		{"release_site", "POST /sites/release", "Free a reserved host name for other teams", "", "sites.Release", "sites.Release", 0},
 		{"upload_site_certificate", "POST /sites/certificate", "Store or remove a team's own certificate for a host name", "",
 			"sites.Upload", "sites.List", 0},
+		{"get_site_log", "GET /sites/log", "Get the requests and errors that one agent has logged for a site",
+			"team site.name! site.agent! site.errors site.since site.last site.after", "", "sites.Log", 0},
 		{"get_local_authority", "GET /sites/authority", "Get the root certificate for names below .localhost", "", "", "sites.Authority", 0},
 		{"export_traefik", "GET /services/traefik", "Get the configuration for Traefik's HTTP provider", "Scope servers", "",
 			"map[string]any", 0},
@@ -215,6 +217,13 @@ var parameters = map[string]parameter{
 	"drain.agent":  {"[]string", "the ID of each agent to drain"},
 	"job_deadline": {"string", "how long the drain lets jobs finish, such as 1h"},
 	"grace":        {"string", "the drain's max_grace_period, such as 30s"},
+
+	"site.name":   {"string", "the site's host name"},
+	"site.agent":  {"string", "the agent_id of one of the proxies in GET /sites"},
+	"site.errors": {"bool", "only the errors of the proxy"},
+	"site.since":  {"time", "leave out the entries before this time"},
+	"site.last":   {"int", "only this many of the newest entries"},
+	"site.after":  {"string", "the field next of an earlier answer, to get only newer entries"},
 
 	"job.name":        {"string", "only the jobs with this name"},
 	"job.user":        {"string", "only the jobs that this account has submitted"},

@@ -8,6 +8,7 @@ const (
 	ReleasePath     = "/sites/release"     // POST takes a Release
 	CertificatePath = "/sites/certificate" // POST takes an Upload
 	AuthorityPath   = "/sites/authority"   // GET returns the Authority
+	LogPath         = "/sites/log"         // GET ?team=&agent=ID with a LogQuery returns a Log
 )
 
 // ReservedFor is how long a team keeps a host name after its last use.
@@ -29,6 +30,8 @@ type Site struct {
 	ReservedUntil time.Time   `json:"reserved_until,omitzero"`
 	Certificate   Certificate `json:"certificate"`
 	Requests      Requests    `json:"requests,omitempty"` // on all agents together
+	// NoRequestLog is true if the team has turned the request log off.
+	NoRequestLog bool `json:"no_request_log,omitempty"`
 	// Agents counts the agents whose reverse proxy is known to serve the site.
 	Agents int `json:"agents"`
 	// Problems says why visitors may not reach the site, now or soon, and what to correct. It names only a few of the agents whose

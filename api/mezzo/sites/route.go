@@ -48,6 +48,8 @@ func (l RouteList) Digest() string {
 type Options struct {
 	// Affinity keeps each visitor on one replica.
 	Affinity bool `json:"affinity,omitempty"`
+	// NoRequestLog makes the proxy log only its errors.
+	NoRequestLog bool `json:"no_request_log,omitempty"`
 	// RedirectTo is the host name to which all requests are redirected. It is empty if the replicas get them.
 	RedirectTo string `json:"redirect_to,omitempty"`
 }

@@ -56,10 +56,13 @@ type Requests map[int]uint64
 
 // Proxy describes the reverse proxy of one agent.
 type Proxy struct {
-	Agent   string `json:"agent"`   // the agent's host name
+	Agent   string `json:"agent"` // the agent's host name
+	AgentID string `json:"agent_id,omitempty"`
 	Serving bool   `json:"serving"` // it listens on both ports, and has the current certificates
 	// Off is true if the operator has turned the proxy off on this agent.
 	Off bool `json:"off,omitempty"`
 	// Problem says why the proxy does not serve although it should, and names the fix.
 	Problem string `json:"problem,omitempty"`
+	// Evictions counts the connections that the proxy has closed since it started, because it was short of memory or descriptors.
+	Evictions uint64 `json:"evictions,omitempty"`
 }

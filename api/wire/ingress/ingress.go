@@ -38,9 +38,19 @@ type Answer struct {
 // MaxChainBytes limits Site.Chain and Site.Key together.
 const MaxChainBytes = 16 << 10
 
+// MaxReportBytes limits a Report in JSON. It allows for all statuses of all sites, or for a whole log.
+const MaxReportBytes = 12 << 20
+
 // Sync asks an agent for its Report, and may first replace its Table.
 type Sync struct {
-	Table *Table `json:"table,omitempty"` // nil leaves the agent's table as it is
+	Table *Table    `json:"table,omitempty"` // nil leaves the agent's table as it is
+	Log   *LogQuery `json:"log,omitempty"`   // asks for a Report that has only Log; the agent then ignores Table
+}
+
+// LogQuery asks for a site's log. The log is empty unless the proxy serves the name for Principal.
+type LogQuery struct {
+	sites.LogQuery
+	Principal string `json:"principal"`
 }
 
 // Table lists all sites that agents serve. An agent stores it before it answers. A Table without sites ends the proxy.
@@ -76,6 +86,8 @@ type Report struct {
 	// machine's firewall closes a port, which may still be open to a load balancer.
 	Problem string `json:"problem,omitempty"`
 	// Process identifies the proxy's process. The counts in Requests start at 0 in each process, and when a name gets a new owner.
-	Process  string                    `json:"process,omitempty"`
-	Requests map[string]sites.Requests `json:"requests,omitempty"` // by the site's name
+	Process   string                    `json:"process,omitempty"`
+	Requests  map[string]sites.Requests `json:"requests,omitempty"`  // by the site's name
+	Evictions uint64                    `json:"evictions,omitempty"` // as in sites.Proxy
+	Log       *sites.Log                `json:"log,omitempty"`       // the answer to Sync.Log; an agent of 0.3.0 gives none
 }

@@ -70,7 +70,7 @@ func (p *prober) useServices(victim known) {
 			for _, path := range []string{
 				api.Path, api.VersionsPath, api.RunsPath, api.VolumesPath, api.TraefikPath, api.PrometheusPath, api.MetricsPath,
 				api.TransfersPath, api.ReleasesPath, api.FailuresPath,
-				api.SnapshotsPath, api.OneOffHistoryPath, api.OversizedPath, sites.Path,
+				api.SnapshotsPath, api.OneOffHistoryPath, api.OversizedPath, sites.Path, sites.LogPath,
 			} {
 				p.send(path, http.MethodGet, p.cluster.Master, path+query, http.Header{}, nil)
 			}

@@ -39,6 +39,7 @@ func (p probes) addServices(c cluster) {
 	}
 	add(access.ManageServices, api.OneOffWatchPath+"?id=x&attach=true", "")
 	add(access.ManageServices, sites.CertificatePath, `{"name": "a.example"}`)
+	add(access.ManageServices, sites.LogPath+"?name=a.example&agent=x", "")
 	add(access.PublishHosts, sites.CertificatePath, `{"name": "a.example", "chain": "x", "key": "x"}`)
 	add(access.ViewServices, api.TransfersPath, "")
 	add(access.ManageServices, api.TransferStartPath, `{"kind": "move", "volume": "v"}`)

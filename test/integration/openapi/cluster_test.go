@@ -165,6 +165,7 @@ func (c *checker) useServices(cluster *native.Cluster) views.Task {
 	upload, _ := json.Marshal(ownCertificate(c.t, "a.localhost"))
 	c.expect(http.StatusOK, "POST /sites/certificate", string(upload))
 	c.succeed("GET /sites")
+	c.expect(http.StatusNotFound, "GET /sites/log?name=a.localhost&agent=none", "")
 	c.expect(http.StatusOK, "POST /sites/release", `{"name": "a.localhost"}`)
 	c.expect(http.StatusNotFound, "POST /sites/release", `{"name": "a.localhost"}`)
 	c.expect(http.StatusOK, "POST /services/snapshots/command", `{"verb": "protect", "volumes": ["shop_data"], "policy": {"every": "2h"}}`)

@@ -13,6 +13,8 @@ type Site struct {
 	Affinity bool `json:"affinity,omitempty"`
 	// RedirectFrom lists those of the service's host names that only redirect to the first of its other names. It is sorted.
 	RedirectFrom []string `json:"redirect_from,omitempty"`
+	// NoRequestLog makes the proxies log only their errors, without the visitor's address and the path.
+	NoRequestLog bool `json:"no_request_log,omitempty"`
 }
 
 // Routes returns the task's host names with their ports.
@@ -32,7 +34,7 @@ func (s *Service) ServedRoutes() []sites.Route {
 
 // SiteOptions returns the options of one of a valid service's host names.
 func (s *Service) SiteOptions(name string) sites.Options {
-	o := sites.Options{Affinity: s.Site.Affinity}
+	o := sites.Options{Affinity: s.Site.Affinity, NoRequestLog: s.Site.NoRequestLog}
 	if slices.Contains(s.Site.RedirectFrom, name) {
 		o.RedirectTo = s.ServedRoutes()[0].Name
 	}
@@ -51,6 +53,7 @@ func (c *checker) checkSiteOptions(s *Service) {
 	const field = "x-mezzo.redirect_from"
 	names := s.Task.Hosts()
 	c.require(!s.Site.Affinity || len(names) > 0, "x-mezzo.affinity", "it applies only to a site; add x-mezzo.https, or remove it")
+	c.require(!s.Site.NoRequestLog || len(names) > 0, "x-mezzo.request_log", "it applies only to a site; add x-mezzo.https, or remove it")
 	if len(s.Site.RedirectFrom) == 0 || !c.count(field, len(s.Site.RedirectFrom), sites.MaxPerTeam) {
 		return
 	}

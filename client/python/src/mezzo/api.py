@@ -549,7 +549,7 @@ class OpenidClient(TypedDict):
     scopes: NotRequired[list[str] | None]
 
 
-ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "agent_lost", "command_not_found", "command_not_executable", "no_cluster_network", "agent_fault", "machine_shutdown", "not_listening", "listens_elsewhere", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "no_room", "agent_silent", "on_hold"]'
+ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "agent_lost", "command_not_found", "command_not_executable", "no_cluster_network", "agent_fault", "machine_shutdown", "not_listening", "listens_elsewhere", "server_error", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "no_room", "agent_silent", "on_hold"]'
 
 
 class Refusal(TypedDict):
@@ -1119,6 +1119,7 @@ class ServicesOneOff(TypedDict):
     notes: NotRequired[list[str]]
     place: NotRequired[int]
     preemptible: NotRequired[bool]
+    preemptions: NotRequired[int]
     priority: NotRequired[int]
     reason: NotRequired[str]
     retried: NotRequired[int]
@@ -1126,10 +1127,12 @@ class ServicesOneOff(TypedDict):
     size: NotRequired[ServicesSize]
     size_source: NotRequired[ServicesSizeSource]
     started: NotRequired[str]
+    starved: NotRequired[int]
     state: str
     submitted: str
     summarized: NotRequired[bool]
     team: NotRequired[str]
+    to_ordinary: NotRequired[str]
     usage: NotRequired[ServicesJobUsage]
     user: NotRequired[str]
     wait_reason: NotRequired[ReasonsCode]
@@ -1138,9 +1141,9 @@ class ServicesOneOff(TypedDict):
 
 class ServicesOneOffChange(TypedDict):
     """OneOffChange holds, releases or changes a one-off job that waits. What it leaves out stays as it is, and so does the job's age. For
-    an array it applies to all elements that have not ended, and at least one must wait. A task that runs is never touched: its element gets
-    the change with its next retry. A gang changes only as a whole. The request can be repeated. Any member may put a job on hold. All else
-    needs the permissions to submit that job, and the job keeps those of its submitter."""
+    an array it applies to all elements that have not ended, and at least one must wait, unless only Preemptible is set. A task that runs is
+    never touched: its element gets the change with its next attempt. A gang changes only as a whole. The request can be repeated. Any
+    member may put a job on hold. All else needs the permissions to submit that job, and the job keeps those of its submitter."""
 
     after: NotRequired[list[ServicesPrerequisite]]
     cpu_limit_milli: NotRequired[int]
@@ -1797,10 +1800,35 @@ class SitesList(TypedDict):
     sites: NotRequired[list[SitesSite] | None]
 
 
+class SitesLog(TypedDict):
+    """Log is a part of a site's log on one agent."""
+
+    began: NotRequired[str]
+    dropped: NotRequired[int]
+    entries: NotRequired[list[SitesLogEntry] | None]
+    next: NotRequired[str]
+
+
+class SitesLogEntry(TypedDict):
+    """LogEntry describes a request, or a connection that the proxy has evicted. Its texts are printable ASCII, and long ones are cut."""
+
+    backend: NotRequired[str]
+    duration_seconds: NotRequired[float]
+    error: NotRequired[str]
+    method: NotRequired[str]
+    path: NotRequired[str]
+    replica: NotRequired[str]
+    status: NotRequired[int]
+    time: str
+    visitor: NotRequired[str]
+
+
 class SitesProxy(TypedDict):
     """Proxy describes the reverse proxy of one agent."""
 
     agent: str
+    agent_id: NotRequired[str]
+    evictions: NotRequired[int]
     off: NotRequired[bool]
     problem: NotRequired[str]
     serving: bool
@@ -1821,6 +1849,7 @@ class SitesSite(TypedDict):
     agents: int
     certificate: SitesCertificate
     name: str
+    no_request_log: NotRequired[bool]
     problems: NotRequired[list[str]]
     requests: NotRequired[SitesRequests]
     reserved_until: NotRequired[str]
@@ -2056,12 +2085,21 @@ SpecService = TypedDict("SpecService", {
     "replicas": "int",
     "restart": "NotRequired[SpecRestart]",
     "rollback": "NotRequired[SpecUpdate]",
+    "site": "NotRequired[SpecSite]",
     "snapshot_hook": "NotRequired[SpecSnapshotHook]",
     "snapshots": "NotRequired[SpecSnapshotPolicy]",
     "sources": "NotRequired[str]",
     "task": "SpecTask",
     "update": "NotRequired[SpecUpdate]"
 })
+
+
+class SpecSite(TypedDict):
+    """Site says how the agents' reverse proxies serve the host names in a service's Task.Ports."""
+
+    affinity: NotRequired[bool]
+    no_request_log: NotRequired[bool]
+    redirect_from: NotRequired[list[str]]
 
 
 class SpecSize(TypedDict):
@@ -3564,6 +3602,11 @@ class Operations:
         """Store or remove a team's own certificate for a host name."""
         request = Request("POST", "/sites/certificate", body=body)
         return cast('SitesList', self.transport.json(request))
+
+    def get_site_log(self, name: str, agent: str, *, team: str | None = None, errors: bool | None = None, since: str | None = None, last: int | None = None, after: str | None = None) -> SitesLog:
+        """Get the requests and errors that one agent has logged for a site."""
+        request = Request("GET", "/sites/log", query={"team": team, "name": name, "agent": agent, "errors": errors, "since": since, "last": last, "after": after})
+        return cast('SitesLog', self.transport.json(request))
 
     def release_site(self, body: SitesRelease) -> SitesRelease:
         """Free a reserved host name for other teams."""
