@@ -81,7 +81,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"The agent will refuse to start, because it can't limit CPU and memory.",
 		"Boot with systemd.unified_cgroup_hierarchy=1, and without cgroup_disable, on the kernel command line."},
 	"cgroups.off": {
-		"One task can take all CPUs and memory of the machine, and the agent lends no idle capacity.",
+		"One task can take all CPUs and memory of the machine, and the agent lends only unreserved capacity.",
 		"Remove --isolation=none, and restart the agent."},
 	"memory.unprotected": {
 		"When memory runs short, a noisy neighbour can slow down a task that stays within its reservation.",

@@ -167,13 +167,16 @@ func TestSlotHook(t *testing.T) {
 			l := newLaunch(t)
 			ctx, cancel := context.WithTimeout(l.ctx, time.Millisecond)
 			defer cancel()
-			l.ctx, l.Plan.Principal = ctx, principal
+			l.ctx = ctx
+			l.Plan.Principal, l.Plan.Spec.Limits.Revocable = strings.CutSuffix(principal, " borrows")
 			err := h.prepare(l)
 			if err != nil {
 				l.finish(err)
 			}
 			return l, err
 		}
+		_, err := prepare("ann borrows") // No owner waits for it.
+		must(t, err)
 		first, err := prepare("ann")
 		must(t, err)
 		_, second := prepare("ann")

@@ -91,7 +91,7 @@ func Weaknesses(workDir string) (found []string, ok bool) {
 		}
 	}
 	if _, err := os.ReadFile(filepath.Join(root, "memory.pressure")); err != nil {
-		found = append(found, "the kernel does not measure stalls (psi=1), so the agent lends no idle capacity")
+		found = append(found, "the kernel does not measure stalls (psi=1), so the agent lends only unreserved capacity")
 	}
 	if line, _ := os.ReadFile("/proc/cmdline"); strings.Contains(string(line), "nosocket") || strings.Contains(string(line), "nokmem") {
 		found = append(found, "the memory of sockets counts for no task (remove nosocket and nokmem from cgroup.memory=)")

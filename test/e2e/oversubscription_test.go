@@ -51,6 +51,21 @@ func startLender(t *testing.T, name string) (s *suite, memMiB int) {
 	return s, memMiB
 }
 
+// TestServiceBesideBorrower checks that a preemptible job of the agent's whole size starts, and that a service then starts beside it.
+func TestServiceBesideBorrower(t *testing.T) {
+	testenv.Long(t)
+	s := startSecond(t, "whole", "--resources=cpus:2;mem:500")
+	s.startTask(t, "whole", []string{"--preemptible", "--cpus=2", "--mem=500", "--kill-grace=1ms"}, "sleep", "3600")
+	s.upApp(t, "shop", "exec sleep 3600", []string{
+		"mem_reservation: 500m", "stop_grace_period: 1ms", "deploy: {resources: {reservations: {cpus: '2'}}}",
+	}, "-d")
+	defer s.mezzo(t, "down", "shop")
+	s.awaitApp(t, "shop")
+	if got := s.lastStatus(t, "whole"); got.GetState() != v1.TaskState_TASK_RUNNING {
+		t.Errorf("the service uses nothing, but the job has the status %v", got)
+	}
+}
+
 // TestStarvedBorrower checks that a borrower gets nearly nothing of a CPU that a small owner wants, and that its time limit
 // then counts as a preemption, even across a restart of the agent.
 func TestStarvedBorrower(t *testing.T) {
@@ -71,6 +86,12 @@ func TestStarvedBorrower(t *testing.T) {
 	if ownerUsed, borrowerUsed = ownerUsed+used(ownerDir), borrowerUsed+used(borrowerDir); 15*borrowerUsed > ownerUsed {
 		t.Errorf("the owner got %d µs, and the borrower %d µs", ownerUsed, borrowerUsed)
 	}
+	s.await(t, "the borrower counts as starved", func(c *usage.Cluster) *usage.TaskUsage {
+		if u := byName(c, "borrower"); u.GetUsed().Starved() {
+			return u
+		}
+		return nil
+	})
 	s.sh(t, ": >"+s.work+".log") // It may have the lines of an earlier run.
 	s.killHard(t)
 	if err := s.start(t.Context(), installDir, "--containerd=private"); err != nil {
@@ -120,10 +141,7 @@ func TestDatabaseBesideBorrowers(t *testing.T) {
 		stall := time.Duration(stalled+counter("memory.pressure", "total")) * time.Microsecond
 		longestStall, longestQuery = max(longestStall, stall), max(longestQuery, query)
 		t.Logf("round %d, script %d, agent stopped: %t: stalled for %v, slowest query %v", round, kind, agentStopped, stall, query)
-		if end := s.finalStatus(t, borrower.GetName()); end.GetReason() != v1.TaskStatus_REASON_CONTAINER_PREEMPTED {
-			t.Errorf("round %d: the borrower ended with %v, want a preemption", round, end)
-		}
-		s.mezzo(t, "queue", "kill", borrower.GetName()) // It would wait for a reservation, ahead of the next borrower.
+		s.expectPreemption(t, borrower)
 	}
 	t.Logf("PostgreSQL reserved %d MiB, and its peak was %s bytes. Its longest stall for memory was %v, and its slowest query took %v",
 		memMiB, s.sh(t, "cat "+dbDir+"/memory.peak"), longestStall, longestQuery)
