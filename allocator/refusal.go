@@ -47,9 +47,7 @@ func expiresBefore(a, b *expiry) bool { return a.endsAt.Before(b.endsAt) }
 // Preconditions: the caller calls setFree afterwards, which drops the agent's cached views of its
 // free resources. They list the refusals that apply, and would miss a new one.
 func (a *Allocator) refuse(now time.Time, ag *agent, c *client, res resources.Resources, d time.Duration) {
-	if a.revocable == nil {
-		res = withMargin(res)
-	} else if res.Equal(ag.Total) {
+	if res.Equal(ag.Total) {
 		res = ag.Total // share the memory instead of retaining an equal copy
 	}
 	i := slices.IndexFunc(ag.refusals, func(o *refusal) bool { return o.resources.Equal(res) })

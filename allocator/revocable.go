@@ -92,12 +92,6 @@ func (a *Allocator) leftoverFor(ag *agent, c *client) resources.Resources {
 	return a.portShareOf(ag, c.framework).trim(part, false /* highest */)
 }
 
-// withMargin returns res and a tenth more. A refusal of revocable resources covers that much, so that it outlasts a small
-// rise of the agent's estimate.
-func withMargin(res resources.Resources) resources.Resources {
-	return res.Add(res.Trim(func(item resources.Resource) resources.Scalar { return item.Scalar() / 10 }))
-}
-
 // explainBorrowing returns the reasons that name a limit which keeps revocable resources from the client.
 func (a *Allocator) explainBorrowing(c *client, agents []ids.AgentID) []Reason {
 	borrower := a.revocable.frameworks[c.framework.ID].clients[c.role.path]
