@@ -63,6 +63,7 @@ type poolGuard struct {
 	borrower   func(ids.ContainerID) (arrived time.Time, memBytes int64) // see core.Core.Borrower
 
 	reclaiming bool // a worker reclaims
+	reclaimed  bool // one has done so since the last call of tookCache
 }
 
 // poolSample is what a round of sampling reads about the Pool.
@@ -253,6 +254,15 @@ func (g *poolGuard) reclaim(decisions []eviction.Decision) {
 			err := g.pool.Reclaim(ctx, ids.ContainerID(d.ID), d.ReclaimBytes)
 			g.log.Debug("reclaimed page cache", "container_id", d.ID, "bytes", d.ReclaimBytes, "err", err)
 		}
-		g.PostResult(func() { g.reclaiming = false })
+		g.PostResult(func() { g.reclaiming, g.reclaimed = false, true })
 	})
+}
+
+// tookCache reports whether a reclaim has ended since the last call.
+func (g *poolGuard) tookCache() bool {
+	if g == nil || !g.reclaimed {
+		return false
+	}
+	g.reclaimed = false
+	return true
 }

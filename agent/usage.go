@@ -85,6 +85,9 @@ func (m *usageMeter) sample() {
 		return
 	}
 	m.busy = true
+	if m.pool.tookCache() { // With the old sample of a sleeping owner, the policy would take the same amount again.
+		m.sleepers = meter.Sleepers{}
+	}
 	running, groups := m.volumeOps.Workers(), make(map[ids.ContainerID]bool)
 	for id, c := range m.runner.Containers() {
 		if !c.Running {
@@ -214,6 +217,9 @@ func (m *usageMeter) setWorkingSets(s samples) {
 func (m *usageMeter) reportFinal(id ids.ContainerID, c *runner.Container, u isolator.Usage) {
 	if u.At.IsZero() || c.Nested { // the usage of nested and standalone containers is not reported
 		return
+	}
+	if c.LastSample != nil { // The kernel's working set may have cold page cache.
+		u.MemWorkingSetBytes = min(u.MemWorkingSetBytes, c.LastSample.MemWorkingSetBytes)
 	}
 	last := usageReport(id, c, u)
 	c.LastSample = &u
