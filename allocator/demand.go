@@ -74,6 +74,17 @@ func (a *Allocator) Launched(now time.Time, id ids.FrameworkID, role string, age
 	}
 }
 
+// SetBorrowsOnly records whether a framework waits only for revocable resources. It then gets no earmark.
+func (a *Allocator) SetBorrowsOnly(id ids.FrameworkID, only bool) {
+	if fw := a.frameworks[id]; fw != nil {
+		if fw.borrowsOnly = only; only {
+			for _, c := range fw.sortedClients() {
+				a.earmarks.cancel(c.earmark)
+			}
+		}
+	}
+}
+
 // Wanted reports whether an unanswered offer keeps another framework waiting: one that could be
 // offered these resources, has not declined as much recently, and whose share is not larger than the
 // holder's. A framework that collects offers for a large job may thus keep its fair share of them.
@@ -107,7 +118,10 @@ func (a *Allocator) Wanted(now time.Time, o Offer, expired bool, hasOffers func(
 // mayUse reports whether an offer of part, which is of agent ag, might lead to a launch by client c.
 func (a *Allocator) mayUse(now time.Time, ag *agent, c *client, part resources.Resources) bool {
 	q := chargeable(part)
-	if len(q) == 0 || c.hasDeclined(now, q) || !a.minimaOf(c).MetBy(q) || !a.surelyAllows(ag, c) {
+	if len(q) == 0 || c.framework.borrowsOnly {
+		return false
+	}
+	if c.hasDeclined(now, q) || !a.minimaOf(c).MetBy(q) || !a.surelyAllows(ag, c) {
 		return false
 	}
 	if a.cfg.isScrap(ag, part) && !a.takesScraps(ag, c) {

@@ -119,6 +119,20 @@ func TestIdleFrameworkCostsLittle(t *testing.T) {
 	})
 }
 
+// TestBorrowingFrameworkCostsNothing checks that no CPU is kept for a framework that waits only for revocable resources.
+func TestBorrowingFrameworkCostsNothing(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		c := newCrowd(t, 10*time.Second)
+		c.a.SetBorrowsOnly("large", true)
+		const seconds = 100
+		cpus := len(c.running)
+		c.run(t, seconds*time.Second, resources.Unlimited)
+		if idle := cpus*seconds - c.busy; idle > 0 {
+			t.Fatalf("%d CPU-seconds were idle in %d s", idle, seconds)
+		}
+	})
+}
+
 // TestEarmarkGrows checks that an earmark survives the decline of what it promised at first, if another
 // framework's task has ended meanwhile and more can be gathered.
 func TestEarmarkGrows(t *testing.T) {

@@ -34,9 +34,10 @@ type Framework struct {
 // framework is the allocator's state for a registered framework. It has one client per role.
 type framework struct {
 	Framework
-	connected bool               // only connected frameworks get offers
-	clients   map[string]*client // by role: those in Roles, and those with allocations
-	requests  []Request          // what it asked for with REQUEST and is still pending; never modified in place
+	connected   bool               // only connected frameworks get offers
+	clients     map[string]*client // by role: those in Roles, and those with allocations
+	requests    []Request          // what it asked for with REQUEST and is still pending; never modified in place
+	borrowsOnly bool               // see SetBorrowsOnly
 
 	// bill is what its account has spent in the pass billPass; see budget.billOf.
 	bill     *int

@@ -33,6 +33,11 @@ func (s *Services) RetryOneOff(ctx context.Context, retry services.OneOffRetry) 
 	return fetch[services.Retried](ctx, s.c, Request{Path: services.OneOffRetryPath, JSON: retry})
 }
 
+// SetQueueDefaults replaces the defaults of a team's new one-off jobs. Queue returns them.
+func (s *Services) SetQueueDefaults(ctx context.Context, d services.QueueDefaults) (*services.QueueDefaults, error) {
+	return fetch[services.QueueDefaults](ctx, s.c, Request{Path: services.QueueDefaultsPath, JSON: d, Repeatable: true})
+}
+
 // JobHistory returns the summaries of a team's one-off jobs that have ended.
 func (s *Services) JobHistory(ctx context.Context, team string, f services.HistoryFilter) (*services.JobHistory, error) {
 	query := url.Values{

@@ -219,6 +219,11 @@ func (m *Master) newAPI(current func() httpapi.Loop) (*httpapi.Server, error) {
 	})
 }
 
+// RequireUpgraded is upgrade.Gate.Require.
+func (m *Master) RequireUpgraded(ctx context.Context, feature string) error {
+	return m.upgradeGate().Require(ctx, feature)
+}
+
 func (m *Master) upgradeGate() upgrade.Gate {
 	return upgrade.Gate{Snapshot: m.Snapshot, Masters: m.masters, TLS: m.deps.MasterTLS}
 }

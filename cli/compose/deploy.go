@@ -88,9 +88,6 @@ func (s *service) restart() {
 		asked := s.in.Restart != "" || s.deploy.RestartPolicy != nil
 		if asked && r.Condition != spec.Never && j.Retries == 0 {
 			j.Retries = cmp.Or(r.MaxAttempts, jobRetries)
-			if !s.task.Size.Revocable {
-				j.Preemptible = new(false) // Only x-mezzo.retries implies it.
-			}
 			s.adapt("restart", "a job is only started again after a failure, up to %d times", j.Retries)
 		}
 		*r = spec.Restart{Delay: r.Delay}

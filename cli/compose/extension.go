@@ -58,10 +58,6 @@ func (s *service) extension() {
 	s.task.Image.PullSecret = x.PullSecret
 	s.task.DisposableVolumes = x.Disposable
 	s.task.Size.Revocable = *cmp.Or(x.Preemptible, x.Revocable, new(false))
-	preemptible := x.Preemptible
-	if x.Revocable != nil && !s.task.Size.Revocable {
-		preemptible = new(false)
-	}
 	x.Preemptible = nil // The key does not make a service a job.
 	s.task.Failover = x.Failover
 	s.sites(x.HTTPS)
@@ -85,9 +81,6 @@ func (s *service) extension() {
 		x.TimeZone = cmp.Or(x.TimeZone, old.TimeZone)
 		x.Missed = cmp.Or(x.Missed, old.Missed)
 		s.out.Job = &x.Job
-	}
-	if s.out.Job != nil {
-		s.out.Job.Preemptible = preemptible
 	}
 	if j := s.out.Job; j != nil && j.Schedule != "" {
 		if _, err := cron.Parse(j.Schedule, cmp.Or(j.TimeZone, "UTC")); err != nil {

@@ -54,7 +54,7 @@ func queueChangeCommand(d cmdutil.Deps) *cobra.Command {
 		Use:   "change [flags] JOB...",
 		Short: "Change the priority, the size or the other terms of waiting jobs",
 		Long: "Change waiting jobs. They keep their ID, their age and what you don't name.\n" +
-			"The running elements of an array get the change with their next retry.\n" +
+			"The running elements of an array get the change with their next retry. So does a running job, with --preemptible alone.\n" +
 			"You need the permissions to submit such a job, and it keeps those of its submitter.",
 		Example: "  mezzo queue change --priority 10 render\n  mezzo queue change --mem 8GiB --timeout 4h train\n" +
 			"  mezzo queue change --parallel 20 render\n  mezzo queue change --after render --after-any clean film",
@@ -62,7 +62,7 @@ func queueChangeCommand(d cmdutil.Deps) *cobra.Command {
 	f := cmd.Flags()
 	f.IntVar(&c.priority, "priority", 0, "start before your team's jobs with a lower `number`; from -1000 to 1000")
 	f.IntVar(&c.retries, "retries", 0, "after a failure, start the command again, up to this `number` of times in all")
-	f.BoolVar(&c.preemptible, "preemptible", false, "let the job borrow idle capacity; --preemptible=false forbids that")
+	f.BoolVar(&c.preemptible, "preemptible", false, "run the job only on idle capacity; --preemptible=false makes it ordinary again")
 	f.IntVar(&c.parallel, "parallel", 0, "run at most this `number` of an array's elements at one time; 0 removes the limit")
 	f.DurationVar(&c.timeout, "timeout", 0, "end the task after it has run for this `time`; 0 removes the limit")
 	f.DurationVar(&c.expire, "expire", 0, "drop the job if it has not started this `time` after its submission; 0 removes the limit")

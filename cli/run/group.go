@@ -17,6 +17,7 @@ import (
 	"mezzo/api/mesos/v1"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/resolve"
+	"mezzo/internal/sorted"
 )
 
 const (
@@ -56,6 +57,18 @@ func (g *group) request() *v1.Request {
 		}
 	}
 	return r
+}
+
+// unborrowable returns the first resource other than CPUs and memory that a task asks for, or "".
+func (g *group) unborrowable() string {
+	for _, want := range g.wants {
+		for _, name := range sorted.Keys(want) {
+			if name != "cpus" && name != "mem" && want[name] > 0 {
+				return name
+			}
+		}
+	}
+	return ""
 }
 
 // wantsDevices reports whether a task asks for a device.

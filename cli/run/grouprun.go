@@ -107,7 +107,10 @@ func (g *groupRun) initClient(ctx context.Context) (err error) {
 	add(true, v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT,
 		v1.FrameworkInfo_Capability_PARTITION_AWARE, v1.FrameworkInfo_Capability_TASK_KILLING_STATE)
 	add(g.group.wantsDevices(), v1.FrameworkInfo_Capability_GPU_RESOURCES) // an agent with other devices may have GPUs too
-	add(g.spec.queue.preemptible, v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES)
+	add(g.borrows(), v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES)
+	if need := g.group.unborrowable(); g.spec.queue.preemptible && need != "" {
+		g.progress("not preemptible, because it needs %s, which agents can't lend; it gets a reservation", need)
+	}
 	if err := g.op.ActForTeam(ctx, info); err != nil {
 		return err
 	}
@@ -141,6 +144,12 @@ func (g *groupRun) active() []*member {
 // onSubscribed asks for the states of the tasks, because updates may have been lost with the old connection.
 func (g *groupRun) onSubscribed(ctx context.Context, _ *wire.Event_Subscribed) error {
 	g.subscribed = true
+	if g.borrows() && !g.launched.Load() { // The master must keep no regular resources for the group.
+		call := &wire.Call{Type: wire.Call_REQUEST.Enum(), Request: &wire.Call_Request{BorrowsOnly: new(true)}}
+		if err := g.client.Call(ctx, call); err != nil {
+			return err
+		}
+	}
 	var tasks []*wire.Call_Reconcile_Task
 	for _, m := range g.active() {
 		tasks = append(tasks, &wire.Call_Reconcile_Task{TaskId: &v1.TaskID{Value: &m.id}, AgentId: &v1.AgentID{Value: &m.agent}})
@@ -159,16 +168,17 @@ func (g *groupRun) onDisconnected(_ context.Context, err error) error {
 	return nil
 }
 
-// choose returns the first offer that has enough for the group, and the resources of its tasks. A preemptible group borrows if no
-// offer has a reservation for it.
+// borrows reports whether the group runs on idle capacity. Only CPUs and memory can be borrowed.
+func (g *groupRun) borrows() bool { return g.spec.queue.preemptible && g.group.unborrowable() == "" }
+
+// choose returns the first offer that has enough for the group, and the resources of its tasks.
 func (g *groupRun) choose(offers []*v1.Offer) (*v1.Offer, [][]*v1.Resource) {
-	for _, o := range offers {
-		if res, fits := scheduler.TakeAll(o, g.group.wants...); fits {
-			return o, res
-		}
+	take := scheduler.TakeAll
+	if g.borrows() {
+		take = scheduler.TakeRevocable
 	}
 	for _, o := range offers {
-		if res, fits := scheduler.TakeRevocable(o, g.group.wants...); fits && g.spec.queue.preemptible {
+		if res, fits := take(o, g.group.wants...); fits {
 			return o, res
 		}
 	}

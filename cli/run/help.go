@@ -68,7 +68,7 @@ its name have used, or at first 0.1 CPUs and 256MiB. It may use any idle CPU and
 It survives a failover of the master. If no master leads for --master-timeout,
 the command exits with 125. --retries repeats it after a failure.
 --array, --after and --priority queue many jobs, and mezzo queue lists them. A job with
---preemptible or --retries can start sooner, on idle capacity that it may have to give back.
+--preemptible can start sooner, on idle capacity that it may have to give back.
 
 With --gang, several ranks start together or not at all, and if one fails, all stop. Each
 has $MEZZO_RANK, $MEZZO_RANKS, $MEZZO_PEERS and the variables that torchrun reads. With

@@ -32,6 +32,9 @@ import (
 // defaultWait is how long a detached run watches a job that waits.
 const defaultWait = 3 * time.Second
 
+// A detached run looks every arrayPoll whether elements of its array wait, for at most arrayWait.
+const arrayWait, arrayPoll = time.Second, 200 * time.Millisecond
+
 // leaveTimeout is how long a run that ends early waits for its stream to close.
 const leaveTimeout = time.Second
 
@@ -198,6 +201,7 @@ func (r *jobRun) follow(ctx context.Context, stop context.CancelCauseFunc, state
 			// An array has no task of its own, and a job with prerequisites or on hold is meant to wait.
 			queued := r.sub.Terms.Elements()+len(r.sub.Terms.After) > 0 || r.sub.Terms.Hold
 			if r.spec.detach && (queued || !job.Started.IsZero()) && r.interrupts == 0 {
+				r.adviseArray(ctx)
 				return errDetached
 			}
 			r.connect(ctx)
@@ -234,6 +238,32 @@ func (r *jobRun) follow(ctx context.Context, stop context.CancelCauseFunc, state
 			}
 		case <-r.d.Interrupts:
 			r.interrupt(ctx, stop)
+		}
+	}
+}
+
+// adviseArray tells the user of a new array if its elements wait beside idle capacity, or if it is preemptible and none has started.
+// It first gives the cluster up to arrayWait to place them.
+func (r *jobRun) adviseArray(ctx context.Context) {
+	terms, left := &r.sub.Terms, min(r.spec.wait, arrayWait)
+	if terms.Elements() == 0 || len(terms.After) > 0 || terms.Hold {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, client.ElectionTime)
+	defer cancel()
+	for left > 0 && pause.For(ctx, min(left, arrayPoll)) == nil {
+		left -= arrayPoll
+		q, err := r.op.Services().Queue(ctx, "", r.sub.ID)
+		if err != nil || q.Whole == nil { // This is only advice.
+			return
+		}
+		started := q.Whole.Array.Launched + q.Whole.Array.Succeeded
+		i := slices.IndexFunc(q.Jobs, func(e services.OneOff) bool { return e.Place > 0 })
+		switch {
+		case i < 0, started > 0 && q.Whole.Preemptible, terms.Parallel > 0 && started >= terms.Parallel:
+			return
+		case left <= 0 && q.Jobs[i].Hint != "":
+			r.warn("element %s waits; %s", q.Jobs[i].ID, output.OneLine(q.Jobs[i].Hint))
 		}
 	}
 }

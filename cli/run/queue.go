@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -45,8 +46,8 @@ func (q *queueFlags) add(f *pflag.FlagSet) {
 	f.StringArrayVar(&q.afterAny, "after-any", nil, "start only after the job or array with this `ID` or name has ended; can be repeated")
 	f.IntVar(&q.Retries, "retries", 0, "with --detach: after a failure, start the command again, up to this `number` of times")
 	f.BoolVar(&q.preemptible, "preemptible", false,
-		"if no capacity can be reserved, borrow idle capacity; the task may then be preempted, and with --detach it runs again.\n"+
-			"--retries implies it for most jobs, unless you add --preemptible=false")
+		"run only on idle capacity, also if others have reserved it; the task may be preempted, and with --detach it then runs again.\n"+
+			"--preemptible=false overrides the default of your team")
 	f.BoolVar(&q.Hold, "hold", false, "submit the job on hold: it starts only after mezzo queue release")
 	f.DurationVar(&q.expire, "expire", 0, "drop the job if it has not started within this `time` (default: never)")
 }
@@ -127,7 +128,7 @@ func QueueCommand(d cmdutil.Deps) *cobra.Command {
 		}
 		return printQueue(d, op, q)
 	})
-	cmd.AddCommand(queueHoldCommand(d), queueReleaseCommand(d), queueChangeCommand(d))
+	cmd.AddCommand(queueHoldCommand(d), queueReleaseCommand(d), queueChangeCommand(d), queueDefaultsCommand(d))
 	cmd.AddCommand(queueWaitCommand(d), queueKillCommand(d))
 	cmd.AddCommand(queueRetryCommand(d), queueHistoryCommand(d))
 	return cmd
@@ -204,13 +205,59 @@ func jobDetails(job *services.OneOff) string {
 	if job.Preemptible && job.Ended.IsZero() {
 		text += output.OrEmpty(text != "", "; ") + "preemptible"
 	}
-	switch {
-	case job.WaitsFor == "":
-		return text
-	case text == "":
-		return "waits for " + job.WaitsFor
+	if job.WaitsFor != "" {
+		text = "waits for " + job.WaitsFor + output.OrEmpty(text != "", "; ") + text
 	}
-	return "waits for " + job.WaitsFor + "; " + text
+	return withBorrowing(text, job)
+}
+
+// withBorrowing adds to the details of a job what borrowing has cost it, and the command that would change that.
+func withBorrowing(text string, job *services.OneOff) string {
+	add := func(applies bool, part string) {
+		if applies {
+			text += output.OrEmpty(text != "", "; ") + part
+		}
+	}
+	add(job.Preemptions > 0, "preempted "+services.Times(job.Preemptions))
+	add(job.Starved > 0 && job.Array.Count == 0, "starved: other tasks use the CPUs that it has borrowed")
+	add(job.Starved > 0 && job.Array.Count > 0, fmt.Sprintf("%d starved: other tasks use the CPUs that they have borrowed", job.Starved))
+	add(!strings.Contains(text, job.Hint), job.Hint)
+	add(!strings.Contains(text, job.ToOrdinary), "to make it ordinary: "+job.ToOrdinary)
+	return text
+}
+
+func queueDefaultsCommand(d cmdutil.Deps) *cobra.Command {
+	var preemptible bool
+	cmd := &cobra.Command{
+		Use:   "defaults",
+		Short: "Show or set whether a team's new jobs are preemptible by default",
+		Long: "Show or set whether a team's new jobs are preemptible by default. That applies to `mezzo run --detach`, except for gangs\n" +
+			"and for jobs that need more than CPUs and memory. A job opts out with --preemptible=false.\n" +
+			"Only those who may set the team's quota may change the default. Jobs that were submitted before stay as they are.",
+		Example: "  mezzo queue defaults\n  mezzo queue defaults --team research --preemptible\n" +
+			"  mezzo queue defaults --team research --preemptible=false",
+		Args: cmdutil.NoArgs,
+	}
+	cmd.Flags().BoolVar(&preemptible, "preemptible", false, "make new detached jobs preemptible; --preemptible=false ends that")
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
+		defaults := services.QueueDefaults{Preemptible: preemptible}
+		if cmd.Flags().Changed("preemptible") {
+			if _, err := op.Services().SetQueueDefaults(ctx, defaults); err != nil {
+				return fmt.Errorf("set the defaults: %w", err)
+			}
+		} else {
+			q, err := op.Services().Queue(ctx, "", "")
+			if err != nil {
+				return fmt.Errorf("get the defaults: %w", err)
+			}
+			defaults = q.Defaults
+		}
+		if o.JSON() {
+			return op.PrintAny(defaults)
+		}
+		_, err := fmt.Fprintf(d.Stdout, "new detached jobs are %s\n", cmp.Or(output.OrEmpty(defaults.Preemptible, "preemptible"), "ordinary"))
+		return err
+	})
 }
 
 func queueWaitCommand(d cmdutil.Deps) *cobra.Command {

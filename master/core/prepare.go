@@ -23,6 +23,7 @@ type prepared struct {
 	gangs       []gang.Request                    // of a REQUEST
 	vacancies   []allocator.Request               // of a REQUEST
 	keptPorts   []*v1.Port                        // of a REQUEST
+	borrowsOnly bool                              // of a REQUEST
 	requestsErr error                             // why they are invalid; the core counts such calls
 }
 
@@ -93,7 +94,7 @@ func (ev *SchedulerCall) CheckBounds() (err error) {
 	case scheduler.Call_ACCEPT:
 		ev.oversized, err = takeOversized(call.GetAccept())
 	case scheduler.Call_REQUEST:
-		ev.keptPorts = call.GetRequest().GetKeptPorts()
+		ev.keptPorts, ev.borrowsOnly = call.GetRequest().GetKeptPorts(), call.GetRequest().GetBorrowsOnly()
 		ev.requests, ev.requestsErr = parseRequests(call.GetRequest().GetRequests())
 		if ev.requestsErr == nil {
 			ev.gangs, ev.requestsErr = parseGangs(call.GetRequest().GetGangs())

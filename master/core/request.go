@@ -21,6 +21,7 @@ import (
 // Mesos differs: it ignores requests.
 func (c *Core) request(f *framework.Member, p prepared) error {
 	c.routes.KeepPorts(c.now, f.Info, p.keptPorts)
+	c.alloc.SetBorrowsOnly(f.ID, p.borrowsOnly)
 	var bytes int64
 	for _, r := range slices.Concat(p.requests, p.vacancies) {
 		bytes += int64(r.Footprint())

@@ -185,7 +185,8 @@ func (c *Core) schedule() {
 	c.mover.Advance(true)
 	c.reconcileDirty()
 
-	if len(c.store.Cluster.Offered) > 0 {
+	offered := len(c.store.Cluster.Offered) > 0
+	if offered {
 		c.placer.KeepRoom()
 		resize.UseOffers(&c.store.Cluster)
 		c.mover.UseOffers()
@@ -198,6 +199,9 @@ func (c *Core) schedule() {
 	c.reconcileDirty()
 	c.queue.Request()
 	c.store.AskForOffers(c.mover.WantsOffers())
+	if offered || c.store.Effects.Revive { // It looks at all waiting jobs, as the use of offers does.
+		c.queue.ReportBorrowing(c.mover.WantsOffers())
+	}
 	c.queue.ExpireResults()
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/wire/usage"
 	"mezzo/orchestrator/core/event"
@@ -28,6 +29,8 @@ var newIn03 = regexp.MustCompile(`,"(preemptible|preemptible_chosen|lent)":\w+`)
 //	unmeasured HOST      the agent lends by stated sizes
 //	starve TASK [no]     a sample shows that the task gets no CPU time, or that it does again
 //	borrowing [ARRAY]    shows what the queue says about preemptions
+//	by_default BOOL      sets whether the team's jobs are preemptible by default
+//	borrows_only         shows what the last REQUEST has said
 //	add_disk HOST        the agent has disk space too
 //	occupy_mem HOST      another team takes the agent's free memory
 //	offer_kind HOST KIND [LINE]   plays the line; the agent's "regular" or "revocable" resources then arrive first, and alone
@@ -53,7 +56,12 @@ func init() {
 			w.replaceInRecords(`"entry":{`, `"entry":{"preemptible":true,`)
 			w.failover(0)
 		},
-		"unmeasured": func(w *world, args []string) { w.machine(args[0]).statedOnly = true },
+		"by_default": func(w *world, args []string) {
+			w.core.OneOffs().SetDefaults(api.QueueDefaults{Preemptible: args[0] == "true"})
+			w.wake = w.now
+		},
+		"borrows_only": func(w *world, _ []string) { w.print("borrows only: %t", w.borrowsOnly) },
+		"unmeasured":   func(w *world, args []string) { w.machine(args[0]).statedOnly = true },
 		"starve": func(w *world, args []string) {
 			used := &usage.ContainerUsage{Memory: &usage.Memory{}, Cpu: &usage.CPU{}}
 			if len(args) == 1 {

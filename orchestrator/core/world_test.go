@@ -47,6 +47,8 @@ import (
 //	vol     has a VOLUME; see anonymous_test.go
 //	tag     is in the registry, and runs as the image that was pushed there; see image_test.go
 type world struct {
+	borrowsOnly bool // as in the last REQUEST
+
 	vacancies map[string]resources.Quantities // of the last REQUEST
 	keptPorts []effect.Port                   // likewise
 
@@ -672,6 +674,7 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 		w.resize(r, nil)
 	}
 	if fx.RequestGangs {
+		w.borrowsOnly = fx.BorrowsOnly
 		w.desk.requests = fx.Gangs
 		w.vacancies, w.keptPorts = fx.Vacancies, fx.KeptPorts
 	}

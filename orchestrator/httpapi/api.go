@@ -54,6 +54,8 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodPost, (*handler).serveOneOffChange}, true
 	case api.OneOffQueuePath:
 		return endpoint{http.MethodGet, (*handler).serveQueue}, true
+	case api.QueueDefaultsPath:
+		return endpoint{http.MethodPost, (*handler).serveQueueDefaults}, true
 	case api.OneOffRetryPath:
 		return endpoint{http.MethodPost, (*handler).serveOneOffRetry}, true
 	case api.OneOffHistoryPath:

@@ -144,6 +144,29 @@ func (h *handler) serveOneOffChange(w http.ResponseWriter, r *http.Request) (any
 	return job, err
 }
 
+func (h *handler) serveQueueDefaults(w http.ResponseWriter, r *http.Request) (any, error) {
+	var d api.QueueDefaults
+	done, err := h.readChange(w, r, &d)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	if d.Team, err = h.teamOfJobs(r, d.Team, access.ViewServices); err != nil {
+		return nil, err
+	}
+	need := access.Need{Action: access.UpdateQuotas, Object: access.Object{Value: d.Team}}
+	if decision := h.deps.Guard.Policy().Decide(guard.Caller(r.Context()), need); !decision.Allowed {
+		return nil, fmt.Errorf("%s: %w", decision.Refusal(), errs.Forbidden)
+	}
+	if err := h.checkTeam(d.Team); err != nil {
+		return nil, err
+	}
+	if err = h.Tenants.SetQueueDefaults(r.Context(), d); err == nil {
+		h.deps.Guard.AuditChange(r, fmt.Sprintf("queue defaults --preemptible=%t in team %s", d.Preemptible, d.Team))
+	}
+	return d, err
+}
+
 func (h *handler) serveOneOffRetry(w http.ResponseWriter, r *http.Request) (any, error) {
 	var request api.OneOffRetry
 	done, err := h.readChange(w, r, &request)

@@ -34,7 +34,9 @@ type silentMaster struct{}
 func (silentMaster) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	w.WriteHeader(http.StatusInternalServerError)
 }
-func (silentMaster) Secret(_, _ string) ([]byte, error)          { return nil, errs.NotFound }
+func (silentMaster) Secret(_, _ string) ([]byte, error)            { return nil, errs.NotFound }
+func (silentMaster) RequireUpgraded(context.Context, string) error { return nil }
+
 func (silentMaster) KeepPorts(ids.FrameworkID, []*v1.Port) error { return nil }
 
 func (silentMaster) Tasks(func(*v1.FrameworkInfo) bool, func(*v1.Task)) error { return nil }

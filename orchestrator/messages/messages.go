@@ -157,6 +157,9 @@ const maxVacancies = 1000
 // Request returns a team's REQUEST.
 func Request(team string, e *effect.Effects) *wire.Call {
 	r := &wire.Call_Request{Gangs: Gangs(team, e.Gangs), KeptPorts: Ports(e.KeptPorts)}
+	if e.BorrowsOnly {
+		r.BorrowsOnly = new(true)
+	}
 	for _, agent := range sorted.Keys(e.Vacancies)[:min(len(e.Vacancies), maxVacancies)] {
 		r.Vacancies = append(r.Vacancies, &v1.Request{AgentId: ids.AgentID(agent).Proto(), Resources: e.Vacancies[agent].Resources().Proto()})
 	}

@@ -1,6 +1,7 @@
 package tenant
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -23,7 +24,9 @@ import (
 // idleMaster is a master without tasks.
 type idleMaster struct{ http.Handler }
 
-func (idleMaster) Secret(_, _ string) ([]byte, error)          { return nil, nil }
+func (idleMaster) Secret(_, _ string) ([]byte, error)            { return nil, nil }
+func (idleMaster) RequireUpgraded(context.Context, string) error { return nil }
+
 func (idleMaster) KeepPorts(ids.FrameworkID, []*v1.Port) error { return nil }
 
 func (idleMaster) Tasks(func(*v1.FrameworkInfo) bool, func(*v1.Task)) error { return nil }

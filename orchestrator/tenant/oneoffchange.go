@@ -2,9 +2,12 @@ package tenant
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"mezzo/access"
+	"mezzo/api/errs"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/state"
@@ -24,6 +27,26 @@ func (set *Set) ChangeJob(ctx context.Context, c access.Caller, team string, req
 		return err
 	})
 	return job, err
+}
+
+// SetQueueDefaults replaces the defaults of a team's new one-off jobs.
+//
+// Errors: as for Submit; errs.Unsupported or errs.Conflict unless all machines are known to be upgraded.
+func (set *Set) SetQueueDefaults(ctx context.Context, d api.QueueDefaults) error {
+	if d.Preemptible {
+		err := set.deps.Master.RequireUpgraded(ctx, "defaults for the queue")
+		if errors.Is(err, errs.Unavailable) { // After that class, a client says that the change may have been made.
+			err = fmt.Errorf("%s: %w", errs.Text(err), errs.Conflict)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return set.with(ctx, d.Team, func(one *tenant) error {
+		one.core.OneOffs().SetDefaults(d)
+		one.dirty = true
+		return nil
+	})
 }
 
 // changeOneOff checks a change by caller c, and applies it.

@@ -65,6 +65,7 @@ type Master interface {
 	Tasks(wanted func(*v1.FrameworkInfo) bool, visit func(*v1.Task)) error // the live tasks of some frameworks
 	// KeepPorts replaces the published ports that a framework keeps, while that framework is not subscribed.
 	KeepPorts(ids.FrameworkID, []*v1.Port) error
+	RequireUpgraded(ctx context.Context, feature string) error // as upgrade.Gate.Require
 	// Secret returns the value of a stored secret. It checks no permission.
 	Secret(principal, name string) ([]byte, error)
 }

@@ -186,11 +186,11 @@ func passesHolds(info *v1.TaskInfo) bool {
 	return labels.IsTrue(l, labels.Endless) || labels.Value(l, taskinfo.LabelPullOnly) != "" || labels.Value(l, labelWorkerOf) != ""
 }
 
-// checkFiller checks that a task on a gap offer has a short time limit, or that its user allows a preemption.
+// checkFiller checks that a task on a gap offer has a short time limit.
 func (g *gangs) checkFiller(t *launched) {
 	limit := time.Duration(t.info.GetMaxCompletionTime().GetNanoseconds())
-	if g.fillers[t.id] && (limit == 0 || limit > maxGap) && t.label(labelPreemptible) == "" {
-		g.w.fail(OutOfTurn, "%s fills a gap, but has no short time limit and can't be preempted", t.id)
+	if g.fillers[t.id] && (limit == 0 || limit > maxGap) {
+		g.w.fail(OutOfTurn, "%s fills a gap, but has no short time limit", t.id)
 	}
 }
 

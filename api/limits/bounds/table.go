@@ -221,7 +221,7 @@ var servicesRows = []row{
 	{text(Word), `Scope.Team Scope.Project Scope.Service Submission.Team Submission.ID Command.Verb OneOffSubmission.Team OneOffKill.Team
 		Pull.Project`},
 	{text(Name), `Command.Volume Command.Agent OneOffSubmission.ID OneOffKill.ID Prerequisite.ID Terms.Driver`},
-	{text(Word), `OneOffChange.Team`},
+	{text(Word), `OneOffChange.Team QueueDefaults.Team`},
 	{text(Name), `OneOffChange.ID`},
 	{list(32), `Terms.After OneOffChange.After`},
 	{list(1000), `Terms.Indexes`},

@@ -60,6 +60,8 @@ var operations = map[string][]operation{
 		{"get_one_off", "GET /services/one-offs", "Get the state of a one-off job", "id! team or_name submitted_since", "", "services.OneOff", 0},
 		{"retry_one_off", "POST /services/one-offs/retry", "Run what has failed of a one-off job again", "", "services.OneOffRetry",
 			"services.Retried", 0},
+		{"set_queue_defaults", "POST /services/one-offs/defaults", "Set the defaults of a team's new one-off jobs", "", "services.QueueDefaults",
+			"services.QueueDefaults", 0},
 		{"get_job_history", "GET /services/one-offs/history", "List the one-off jobs that have ended",
 			"team job.name job.user job.failed job.since limit", "", "services.JobHistory", 0},
 		{"get_queue", "GET /services/one-offs/queue", "List the one-off jobs that wait or run", "team array", "", "services.Queue", 0},

@@ -32,14 +32,15 @@ const (
 	SnapshotsPath       = "/services/snapshots"         // GET ?team, optionally with volume=NAME: Catalogue
 	SnapshotCommandPath = "/services/snapshots/command" // POST SnapshotCommand: Catalogue, with the command's volumes
 
-	OneOffPath        = "/services/one-offs"         // GET ?Scope&id=ID: OneOff
-	OneOffSubmitPath  = "/services/one-offs/submit"  // POST OneOffSubmission: OneOff
-	OneOffKillPath    = "/services/one-offs/kill"    // POST OneOffKill: OneOff
-	OneOffChangePath  = "/services/one-offs/change"  // POST OneOffChange: OneOff
-	OneOffQueuePath   = "/services/one-offs/queue"   // GET ?team, optionally with array=ID: Queue
-	OneOffRetryPath   = "/services/one-offs/retry"   // POST OneOffRetry: Retried
-	OneOffHistoryPath = "/services/one-offs/history" // GET ?team, optionally with name, user, failed, since and limit: JobHistory
-	OneOffWatchPath   = "/services/one-offs/watch"   // GET ?Scope&id=ID, optionally with attach=true: lines of OneOffUpdate
+	OneOffPath        = "/services/one-offs"          // GET ?Scope&id=ID: OneOff
+	OneOffSubmitPath  = "/services/one-offs/submit"   // POST OneOffSubmission: OneOff
+	OneOffKillPath    = "/services/one-offs/kill"     // POST OneOffKill: OneOff
+	OneOffChangePath  = "/services/one-offs/change"   // POST OneOffChange: OneOff
+	OneOffQueuePath   = "/services/one-offs/queue"    // GET ?team, optionally with array=ID: Queue
+	QueueDefaultsPath = "/services/one-offs/defaults" // POST QueueDefaults: QueueDefaults
+	OneOffRetryPath   = "/services/one-offs/retry"    // POST OneOffRetry: Retried
+	OneOffHistoryPath = "/services/one-offs/history"  // GET ?team, optionally with name, user, failed, since and limit: JobHistory
+	OneOffWatchPath   = "/services/one-offs/watch"    // GET ?Scope&id=ID, optionally with attach=true: lines of OneOffUpdate
 )
 
 // MaxRequestBytes limits the body of a request.

@@ -94,6 +94,8 @@ type OneOff struct {
 	WaitsFor string `json:"waits_for,omitempty"`
 	// WaitReason is the code for WaitsFor, if it has one.
 	WaitReason reasons.Code `json:"wait_reason,omitempty"`
+	// Hint says how a choice between preemptible and ordinary would end the wait. WaitsFor may end with it. Only a Queue has it.
+	Hint string `json:"hint,omitempty"`
 	// FailsOn names an agent on which its tasks keep failing while they work on others, or says that they fail on every agent.
 	FailsOn string `json:"fails_on,omitempty"`
 

@@ -41,7 +41,7 @@ type Terms struct {
 	Retries int `json:"retries,omitempty"`
 	// Preemptible makes the job run only on borrowed idle capacity. The cluster may preempt its task. The job then starts again, which
 	// costs no retry, unless it is attached or managed. A job that needs more than CPUs and memory is ordinary, and gets a note.
-	// If the field is not set, the team's default applies, except to a gang and to a job that is attached or managed.
+	// If the field is not set, the team's QueueDefaults apply.
 	Preemptible *bool `json:"preemptible,omitempty"`
 	// Driver is the ID of the team's task that submits this job as one of its workers, and can't end without them. No capacity
 	// is withheld from the workers for a job that waits for the end of that task, or of its other workers. An unknown ID has no effect.
@@ -93,6 +93,17 @@ type Queue struct {
 	Omitted int      `json:"omitted,omitempty"` // how many more there are
 	// Whole is the array or the gang whose elements these are.
 	Whole *OneOff `json:"whole,omitempty"`
+	// Defaults are those of the team, without its name.
+	Defaults QueueDefaults `json:"defaults,omitzero"`
+}
+
+// QueueDefaults are the terms of a team's new one-off jobs that don't state them. A change needs the permission to update the
+// team's quota, and affects no job that was submitted before.
+type QueueDefaults struct {
+	Team string `json:"team,omitempty"` // as in Scope
+	// Preemptible is the default of Terms.Preemptible. It does not apply to a gang, to a job that is attached or managed, or to one
+	// that needs more than CPUs and memory.
+	Preemptible bool `json:"preemptible,omitempty"`
 }
 
 // ElementID returns the ID of an element of an array.

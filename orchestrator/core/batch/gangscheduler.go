@@ -37,16 +37,17 @@ const (
 
 // gangScheduler tracks the core's gang requests, and the gang and gap offers that the allocator has sent.
 type gangScheduler struct {
-	waiting   map[*job]sizing.Size            // by rank 0: the gangs whose terms let them start, with the size of each rank
-	passed    map[*job]bool                   // the jobs that younger ones have passed; see Queue.place
-	requested []effect.GangRequest            // the list that the master has
-	vacancies map[string]resources.Quantities // the vacancies that the master has, by agent
-	listed    bool                            // this subscription has sent a REQUEST
-	asks      map[*job]*ask                   // by rank 0: one for each of requested
-	made      int                             // how many asks there have been
-	ahead     string                          // the ID of a job for which gangs of a lower priority wait, or empty
-	repeatAt  time.Time                       // when to send requested again; zero unless the master has refused it
-	feasible  feasibilityCache                // knows which agents suit the gangs, and the jobs before them
+	waiting     map[*job]sizing.Size            // by rank 0: the gangs whose terms let them start, with the size of each rank
+	passed      map[*job]bool                   // the jobs that younger ones have passed; see Queue.place
+	requested   []effect.GangRequest            // the list that the master has
+	vacancies   map[string]resources.Quantities // the vacancies that the master has, by agent
+	borrowsOnly bool                            // the value of Effects.BorrowsOnly that the master has
+	listed      bool                            // this subscription has sent a REQUEST
+	asks        map[*job]*ask                   // by rank 0: one for each of requested
+	made        int                             // how many asks there have been
+	ahead       string                          // the ID of a job for which gangs of a lower priority wait, or empty
+	repeatAt    time.Time                       // when to send requested again; zero unless the master has refused it
+	feasible    feasibilityCache                // knows which agents suit the gangs, and the jobs before them
 
 	// These fields are empty after each Flush.
 	answers map[string][]*v1.Offer // by the ID of an ask; a list is empty if its offers were rescinded
@@ -135,7 +136,26 @@ func (q *Queue) Request() {
 	}
 	if fx.RequestGangs || !maps.EqualFunc(vacancies, g.vacancies, slices.Equal) {
 		g.vacancies, g.listed = vacancies, true
-		fx.Gangs, fx.Vacancies, fx.KeptPorts, fx.RequestGangs = g.requested, vacancies, q.store.KeptPorts, true
+		q.sendRequest()
+	}
+}
+
+// sendRequest makes the Flush send a REQUEST with the present lists.
+func (q *Queue) sendRequest() {
+	g, fx := &q.gangs, &q.store.Effects
+	fx.Gangs, fx.Vacancies, fx.KeptPorts, fx.BorrowsOnly, fx.RequestGangs = g.requested, g.vacancies, q.store.KeptPorts, g.borrowsOnly, true
+}
+
+// ReportBorrowing sends a REQUEST if the team has begun or ceased to wait only for idle capacity. The allocator would otherwise take
+// the regular offers that the team declines as too small, and keep an agent's free resources from other teams. moves is set if a
+// transfer waits for an offer.
+func (q *Queue) ReportBorrowing(moves bool) {
+	if len(q.store.Wanting) == 0 && len(q.store.Cluster.Growing) == 0 && !moves { // The team is suppressed, and so gets no earmark.
+		return
+	}
+	if only := !moves && q.store.WantsOnlyIdleCapacity(); only != q.gangs.borrowsOnly {
+		q.gangs.borrowsOnly = only
+		q.sendRequest()
 	}
 }
 

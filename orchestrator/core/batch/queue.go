@@ -20,11 +20,12 @@ type Queue struct {
 	placer *placement.Placer
 	claims claims.Planner
 
-	jobs    []*job                             // all that wait or run, sorted by compareJobs
-	arrays  map[string]*queue.Array            // by ID: those that have an element in jobs
-	waiters map[string]map[*state.Service]bool // by the ID of a job or an array: the jobs that wait for its end
-	gangs   gangScheduler
-	results results // of the jobs and arrays that have ended
+	jobs     []*job                             // all that wait or run, sorted by compareJobs
+	arrays   map[string]*queue.Array            // by ID: those that have an element in jobs
+	waiters  map[string]map[*state.Service]bool // by the ID of a job or an array: the jobs that wait for its end
+	gangs    gangScheduler
+	defaults api.QueueDefaults // without Team
+	results  results           // of the jobs and arrays that have ended
 
 	Summaries *summary.Store   // they outlast the results
 	Sizes     *jobsize.Learner // the caller of NewQueue sets it
@@ -41,13 +42,16 @@ func NewQueue(store *state.Store, placer *placement.Placer, planner claims.Plann
 	store.AgentsChanged.Watch(func() { q.gangs.feasible.changes++ })
 	var ended []*result
 	err := state.EachRecord(records, func(kind, id string, data []byte) error {
+		if kind == defaultsKind {
+			return json.Unmarshal(data, &q.defaults)
+		}
 		if kind == "array" {
 			q.arrays[id] = &queue.Array{}
 			return json.Unmarshal(data, q.arrays[id])
 		}
 		ended = append(ended, &result{})
 		return json.Unmarshal(data, ended[len(ended)-1])
-	}, "array", "result")
+	}, defaultsKind, "array", "result")
 	for _, r := range ended {
 		r.Recorded = state.Latest(r.Recorded, r.Shown.Ended)
 	}

@@ -227,7 +227,7 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 		r.PullOnly, r.PullFor = true, sub.Pull.Project
 	}
 	q.noteNewVolumes(&r.Shown, next, elsewhere)
-	choosePreemptible(r, sub, next)
+	q.choosePreemptible(r, sub, next)
 	q.store.HurryOffers()
 	if sub.Terms.Count() == 0 {
 		q.add(by, next, r)
@@ -244,17 +244,6 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 		elements = append(elements, elementOf(*r, i))
 	}
 	q.add(by, next, elements...)
-}
-
-// choosePreemptible stores in a new job's record whether it is preemptible, and takes that choice out of its spec.
-func choosePreemptible(r *state.OneOffRecord, sub *api.OneOffSubmission, next *spec.Service) {
-	need := state.Unborrowable(next)
-	r.Entry.Preemptible = *cmp.Or(sub.Terms.Preemptible, &next.Task.Size.Revocable)
-	next.Task.Size.Revocable = false
-	r.Shown.Preemptible = r.Entry.Preemptible && need == ""
-	if r.Entry.Preemptible && need != "" {
-		r.Shown.Notes = append(r.Shown.Notes, state.WhyOrdinary(need))
-	}
 }
 
 // noteNewVolumes tells the user of a job which volumes it creates. elsewhere is as for Submit.

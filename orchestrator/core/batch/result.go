@@ -80,13 +80,14 @@ func (o *job) end(last v1.TaskState, message string) {
 	o.Delete()
 }
 
-// ForgetResults makes all results expire at the next Flush, and deletes summaries and learned sizes, for a team that is removed.
-// If it returns true, call Flush and then ForgetResults again.
+// ForgetResults makes all results expire at the next Flush, and deletes summaries, learned sizes and defaults, for a team that is
+// removed. If it returns true, call Flush and then ForgetResults again.
 func (q *Queue) ForgetResults() (more bool) {
 	for _, r := range q.results.byID {
 		r.Recorded = time.Time{}
 	}
 	q.Sizes.Forget()
+	q.SetDefaults(api.QueueDefaults{})
 	return q.Summaries.Forget()
 }
 

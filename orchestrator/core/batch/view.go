@@ -45,7 +45,7 @@ func (q *Queue) Unknown(id string) string {
 func (q *Queue) List(now time.Time, array string) api.Queue {
 	q.store.SetNow(now)
 	q.store.Budget.Reset()
-	out := api.Queue{Jobs: []api.OneOff{}}
+	out := api.Queue{Jobs: []api.OneOff{}, Defaults: q.defaults}
 	rows := map[string]int{} // by ID: the index in out.Jobs, or -1 if it is omitted
 	add := func(id string) (row *api.OneOff) {
 		if _, known := rows[id]; !known && len(out.Jobs) < api.MaxQueueShown {
@@ -106,21 +106,11 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 		if row != nil && row.Place == 0 {
 			row.Place = place
 			if row.WaitsFor == "" {
-				row.WaitsFor, row.WaitReason = o.waitsFor(first[borrows])
+				row.WaitsFor, row.WaitReason, row.Hint = o.waitsFor(first[borrows])
 			}
 		}
 	}
 	return out
-}
-
-// showBorrowing adds to the row of a job, or of its array, whether the job is starved, and how to end its preemptions.
-func (o *job) showBorrowing(row *api.OneOff) {
-	if t := o.task(); t != nil && t.Starved && t.InContact() {
-		row.Starved++
-	}
-	if row.Preemptions > 0 && o.OneOff.Shown.Preemptible && row.ToOrdinary == "" {
-		row.ToOrdinary = placement.HowToChoose(o.Service, false)
-	}
 }
 
 // describeFailures returns api.OneOff.FailsOn for a job or an array.
@@ -155,27 +145,27 @@ func (q *Queue) Alerts(now time.Time) (all []webhooks.Alert) {
 	return all
 }
 
-// waitsFor returns api.OneOff.WaitsFor, and its code. first is the first job that waits for room, and may be nil.
-func (o *job) waitsFor(first *api.OneOff) (string, reasons.Code) {
+// waitsFor returns the fields WaitsFor, WaitReason and Hint of api.OneOff. first is the first job that waits for the same kind of
+// resources, and may be nil.
+func (o *job) waitsFor(first *api.OneOff) (text string, code reasons.Code, hint string) {
 	if term := o.heldByTerms(); o.OneOff.Entry.OnHoldBy != "" {
-		return term, reasons.OnHold
+		return term, reasons.OnHold, ""
 	} else if term != "" {
-		return term, ""
+		return term, "", ""
 	}
 	if why := o.queue.placer.WhyAvoiding(o.slot()); why != "" {
-		return why, ""
+		return why, "", ""
 	}
-	w := o.waiting()
-	if w.Why != "" {
-		return placement.WithHint("an agent: "+w.Why, w.Hint), ""
+	switch w, a := o.waiting(), o.queue.gangs.asks[o]; {
+	case w.Why != "":
+		return placement.WithHint("an agent: "+w.Why, w.Hint), "", w.Hint
+	case first != nil && first.Priority > o.OneOff.Shown.Priority:
+		return placement.WithHint("capacity, after "+first.ID+" with a higher priority", w.Hint), "", w.Hint
+	case a != nil && a.gathers:
+		return placement.WithHint("capacity, which is being held for it because newer jobs have overtaken it", w.Hint), "", w.Hint
+	default:
+		return cmp.Or(o.waitsForSize(), api.WaitsForRoom), reasons.NoRoom, w.Hint
 	}
-	if first != nil && first.Priority > o.OneOff.Shown.Priority {
-		return placement.WithHint("capacity, after "+first.ID+" with a higher priority", w.Hint), ""
-	}
-	if a := o.queue.gangs.asks[o]; a != nil && a.gathers {
-		return placement.WithHint("capacity, which is being held for it because newer jobs have overtaken it", w.Hint), ""
-	}
-	return cmp.Or(o.waitsForSize(), api.WaitsForRoom), reasons.NoRoom
 }
 
 // heldByTerms returns the term that keeps a job without a task from starting, or "".

@@ -40,6 +40,8 @@ type Effects struct {
 	Vacancies    map[string]resources.Quantities
 	KeptPorts    []Port
 	RequestGangs bool
+	// BorrowsOnly belongs to the same REQUEST. It is set if all that waits is preemptible, so that the master keeps nothing for it.
+	BorrowsOnly bool
 	// AcceptInverse and DeclineInverse answer all inverse offers, with the same filter.
 	AcceptInverse, DeclineInverse []string
 	// Revive asks for offers, and removes the filters. Suppress stops offers. At most one is set.

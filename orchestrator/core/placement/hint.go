@@ -54,7 +54,7 @@ func (p *Placer) whyNotBorrowing(sl *state.Slot) string {
 	switch {
 	case p.couldBorrow(sl):
 		return ""
-	case sl.Preempted > 0:
+	case sl.Preempted > 0 && sl.Service.OneOff == nil: // The queue shows the count of a one-off job.
 		why = "it was preempted " + api.Times(sl.Preempted) + ", and waits for idle capacity"
 	}
 	return why + "; to make it ordinary: " + HowToChoose(sl.Service, false)

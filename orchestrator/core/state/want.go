@@ -119,6 +119,22 @@ func (s *Service) NoteWants() {
 	}
 }
 
+// WantsOnlyIdleCapacity reports whether no slot and no resize waits for regular CPUs and memory.
+func (st *Store) WantsOnlyIdleCapacity() bool {
+	reserves := func(sl *Slot) bool { return sl.Wants() && !sl.Want.Size.Borrows() }
+	for s := range st.Wanting { // The order does not affect the result.
+		if slices.ContainsFunc(s.Slots, reserves) {
+			return false
+		}
+	}
+	for t := range st.Cluster.Growing {
+		if !t.Borrows() {
+			return false
+		}
+	}
+	return true
+}
+
 // WantingServices returns the services that wait for an offer, sorted, without the one-off jobs.
 func (st *Store) WantingServices() (all []*Service) {
 	for s := range st.Wanting {

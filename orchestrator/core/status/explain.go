@@ -140,6 +140,7 @@ type findings struct {
 	pausing                          *state.Slot
 	pulling                          *state.Pull
 	unready, lost, unknown, tooLarge *state.Task
+	starved                          *state.Task
 }
 
 func (f *findings) incomplete() bool { return f.complete < f.slots }
@@ -153,6 +154,9 @@ func examine(s *state.Service) (f findings) {
 		t := sl.Staying()
 		if t != nil && t.IsTooLarge() {
 			f.tooLarge = t
+		}
+		if t != nil && t.Starved && t.InContact() {
+			f.starved = t
 		}
 		switch {
 		case sl.Pull != nil && !sl.Pull.Done:
@@ -261,6 +265,8 @@ func (f *findings) explainRest(s *state.Service, placer *placement.Placer) Messa
 		return say("task on %s has exited with 0; the next one starts in %s", f.pausing.Last.Host, timeUntil(s, f.pausing.NotBefore))
 	case f.tooLarge != nil:
 		return Message{Text: "task on " + f.tooLarge.Host + " " + f.tooLarge.WhyTooLarge()}
+	case f.starved != nil:
+		return say("task on %s is starved: other tasks use the CPUs that it has borrowed", f.starved.Host)
 	case s.Rollout.IsPaused(): // The message of the rollout says more.
 		return Message{}
 	}

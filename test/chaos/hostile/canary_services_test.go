@@ -97,6 +97,8 @@ func (p *prober) useServices(victim known) {
 			fmt.Appendf(nil, `{"team": %q, "id": "none"}`, team))
 		p.send(api.OneOffChangePath, http.MethodPost, p.cluster.Master, api.OneOffChangePath, http.Header{},
 			fmt.Appendf(nil, `{"team": %q, "id": %q, "hold": false}`, team, victim["run"]))
+		p.send(api.QueueDefaultsPath, http.MethodPost, p.cluster.Master, api.QueueDefaultsPath, http.Header{},
+			fmt.Appendf(nil, `{"team": %q, "preemptible": true}`, team))
 		p.send(api.OneOffRetryPath, http.MethodPost, p.cluster.Master, api.OneOffRetryPath, http.Header{},
 			fmt.Appendf(nil, `{"team": %q, "id": %q}`, team, victim["run"]))
 		p.send(api.OneOffKillPath, http.MethodPost, p.cluster.Master, api.OneOffKillPath, http.Header{},

@@ -52,6 +52,7 @@ func (p probes) addServices(c cluster) {
 	add(access.UseVolumes, api.SnapshotCommandPath, `{"verb": "protect", "all": true}`)
 	add(access.DestroyVolumes, api.SnapshotCommandPath, `{"verb": "remove", "volumes": ["v"], "all": true}`)
 	add(access.ManageServices, api.OneOffChangePath, `{"id": "x", "hold": true}`)
+	add(access.UpdateQuotas, api.QueueDefaultsPath, `{}`)
 	add(access.ManageServices, api.OneOffRetryPath, `{"id": "x"}`)
 	add(access.ManageServices, api.OneOffKillPath, `{"id": "x"}`)
 	add(access.ManageServices, api.OneOffSubmitPath, `{"id": "x", "job": {"name": "x", "task": {"image": {"name": "x"}}}}`)

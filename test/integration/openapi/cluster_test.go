@@ -209,6 +209,7 @@ func (c *checker) useOneOffs(cluster *native.Cluster) {
 	c.expect(http.StatusOK, "POST /services/one-offs/kill", `{"id": "big"}`)
 	c.succeed("GET /services/one-offs/history")
 	c.succeed("GET /services/oversized")
+	c.expect(http.StatusOK, "POST /services/one-offs/defaults", `{"preemptible": false}`)
 	c.expect(http.StatusOK, "POST /services/one-offs/retry", `{"id": "big"}`)
 	c.expect(http.StatusOK, "POST /services/one-offs/kill", `{"id": "big"}`)
 }

@@ -276,6 +276,11 @@ export interface OneOff {
   place?: number;
   waits_for?: string;
   wait_reason?: string;
+  hint?: string;
+  preemptible?: boolean;
+  preemptions?: number;
+  starved?: number;
+  to_ordinary?: string;
   framework_id?: string;
   agent_id?: string;
   host?: string;

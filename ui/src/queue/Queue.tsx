@@ -65,7 +65,7 @@ function TeamQueue({ team, array, waiting, brief }: { team: string; array?: stri
     return `Waits for ${job.waits_for}${cause ? `: ${cause}` : ""}`;
   };
   const exit = ({ exit_code }: OneOff) => (exit_code === undefined ? "" : `exit code ${exit_code}`);
-  const details = (job: OneOff) => <Prose text={reason(job) || capital(job.message ?? exit(job))} />;
+  const details = (job: OneOff) => <Prose text={withAdvice(reason(job) || (job.message ?? exit(job)), job)} />;
   const columns: Column<OneOff>[] = [
     {
       title: "Job",
@@ -113,16 +113,28 @@ function TeamQueue({ team, array, waiting, brief }: { team: string; array?: stri
   );
 }
 
-/** JobStatus does not show an array as good if an element has failed, or if the agent of one is silent. */
+/** withAdvice adds what borrowing has cost a job, and the command that would change that. */
+function withAdvice(details: string, { array, hint, preemptions, starved, to_ordinary }: OneOff): string {
+  const parts = [
+    details,
+    preemptions && `preempted ${preemptions === 1 ? "once" : plural(preemptions, "time")}`,
+    starved && `${array ? `${count(starved)} ` : ""}starved: other tasks use the borrowed CPUs`,
+    hint && !details.includes(hint) && hint,
+    to_ordinary && !hint?.includes(to_ordinary) && `to make it ordinary: ${to_ordinary}`,
+  ];
+  return capital(parts.filter(Boolean).join("; "));
+}
+
+/** JobStatus does not show a job as good if it is starved, if an element has failed, or if the agent of one is silent. */
 function JobStatus({ job }: { job: OneOff }) {
-  const troubled = job.state === "running" && (job.array?.failed?.length || job.wait_reason === "agent_silent");
+  const troubled = job.state === "running" && (job.starved || job.array?.failed?.length || job.wait_reason === "agent_silent");
   return <Status state={job.state} tone={troubled ? "warn" : undefined} />;
 }
 
-function progress({ array, gang, retried, host }: OneOff): string {
+function progress({ array, gang, retried, host, preemptible }: OneOff): string {
   const attempt = retried && `attempt ${retried + 1}`;
-  if (!array) return [host && `on ${host}`, attempt].filter(Boolean).join(", ");
+  if (!array) return [preemptible && "preemptible", host && `on ${host}`, attempt].filter(Boolean).join(", ");
   if (gang) return [`gang of ${count(array.count)}`, attempt].filter(Boolean).join(", ");
   const counts = `${count(array.succeeded)} succeeded, ${count(array.failed?.length ?? 0)} failed, ${count(array.launched)} running`;
-  return `array of ${count(array.count)}: ${counts}`;
+  return `${preemptible ? "preemptible " : ""}array of ${count(array.count)}: ${counts}`;
 }

@@ -2666,7 +2666,10 @@ type Call_Request struct {
 	Vacancies []*v1.Request `protobuf:"bytes,1002,rep,name=vacancies" json:"vacancies,omitempty"`
 	// mezzo's own, and ignored unless it comes from the scheduler behind `mezzo up`. The published ports that no other principal
 	// may take, even while no task has them.
-	KeptPorts     []*v1.Port `protobuf:"bytes,1003,rep,name=kept_ports,json=keptPorts" json:"kept_ports,omitempty"`
+	KeptPorts []*v1.Port `protobuf:"bytes,1003,rep,name=kept_ports,json=keptPorts" json:"kept_ports,omitempty"`
+	// mezzo's own. The framework waits only for revocable resources, so the master keeps no regular ones for it, however often it
+	// declines them. Each REQUEST replaces the value.
+	BorrowsOnly   *bool `protobuf:"varint,1004,opt,name=borrows_only,json=borrowsOnly" json:"borrows_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2727,6 +2730,13 @@ func (x *Call_Request) GetKeptPorts() []*v1.Port {
 		return x.KeptPorts
 	}
 	return nil
+}
+
+func (x *Call_Request) GetBorrowsOnly() bool {
+	if x != nil && x.BorrowsOnly != nil {
+		return *x.BorrowsOnly
+	}
+	return false
 }
 
 // AcceptInverseOffers promises to leave the agents.
@@ -3454,7 +3464,7 @@ const file_mesos_v1_scheduler_scheduler_proto_rawDesc = "" +
 	"\x15attribute_constraints\x18\x01 \x03(\v2'.mesos.v1.scheduler.AttributeConstraintR\x14attributeConstraints\x1ax\n" +
 	"\x14RoleConstraintsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12J\n" +
-	"\x05value\x18\x02 \x01(\v24.mesos.v1.scheduler.OfferConstraints.RoleConstraintsR\x05value:\x028\x01\"\xbd!\n" +
+	"\x05value\x18\x02 \x01(\v24.mesos.v1.scheduler.OfferConstraints.RoleConstraintsR\x05value:\x028\x01\"\xe1!\n" +
 	"\x04Call\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x121\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x1d.mesos.v1.scheduler.Call.TypeR\x04type\x12@\n" +
@@ -3510,13 +3520,14 @@ const file_mesos_v1_scheduler_scheduler_proto_rawDesc = "" +
 	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x125\n" +
 	"\vexecutor_id\x18\x02 \x02(\v2\x14.mesos.v1.ExecutorIDR\n" +
 	"executorId\x12\x12\n" +
-	"\x04data\x18\x03 \x02(\fR\x04data\x1a\xa1\x03\n" +
+	"\x04data\x18\x03 \x02(\fR\x04data\x1a\xc5\x03\n" +
 	"\aRequest\x12-\n" +
 	"\brequests\x18\x01 \x03(\v2\x11.mesos.v1.RequestR\brequests\x12<\n" +
 	"\x05gangs\x18\xe9\a \x03(\v2%.mesos.v1.scheduler.Call.Request.GangR\x05gangs\x120\n" +
 	"\tvacancies\x18\xea\a \x03(\v2\x11.mesos.v1.RequestR\tvacancies\x12.\n" +
 	"\n" +
-	"kept_ports\x18\xeb\a \x03(\v2\x0e.mesos.v1.PortR\tkeptPorts\x1a\xc6\x01\n" +
+	"kept_ports\x18\xeb\a \x03(\v2\x0e.mesos.v1.PortR\tkeptPorts\x12\"\n" +
+	"\fborrows_only\x18\xec\a \x01(\bR\vborrowsOnly\x1a\xc6\x01\n" +
 	"\x04Gang\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x14\n" +

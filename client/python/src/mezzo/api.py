@@ -1110,6 +1110,7 @@ class ServicesOneOff(TypedDict):
     framework_id: NotRequired[str]
     gang: NotRequired[bool]
     healthy: NotRequired[bool]
+    hint: NotRequired[str]
     host: NotRequired[str]
     id: str
     image_digest: NotRequired[str]
@@ -1317,9 +1318,18 @@ class ServicesQueue(TypedDict):
     """Queue lists the jobs and arrays of a team that wait or run, in the order in which they get capacity. For one array it lists the
     elements instead, also those that have ended."""
 
+    defaults: NotRequired[ServicesQueueDefaults]
     jobs: NotRequired[list[ServicesOneOff] | None]
     omitted: NotRequired[int]
     whole: NotRequired[ServicesOneOff]
+
+
+class ServicesQueueDefaults(TypedDict):
+    """QueueDefaults are the terms of a team's new one-off jobs that don't state them. A change needs the permission to update the team's
+    quota, and affects no job that was submitted before."""
+
+    preemptible: NotRequired[bool]
+    team: NotRequired[str]
 
 
 class ServicesRelease(TypedDict):
@@ -3462,6 +3472,11 @@ class Operations:
         """Hold, release or change a one-off job that waits."""
         request = Request("POST", "/services/one-offs/change", body=body)
         return cast('ServicesOneOff', self.transport.json(request))
+
+    def set_queue_defaults(self, body: ServicesQueueDefaults) -> ServicesQueueDefaults:
+        """Set the defaults of a team's new one-off jobs."""
+        request = Request("POST", "/services/one-offs/defaults", body=body)
+        return cast('ServicesQueueDefaults', self.transport.json(request))
 
     def get_job_history(self, *, team: str | None = None, name: str | None = None, user: str | None = None, failed: bool | None = None, since: str | None = None, limit: int | None = None) -> ServicesJobHistory:
         """List the one-off jobs that have ended."""
