@@ -84,7 +84,11 @@ func TestColdCache(t *testing.T) {
 	testenv.Until(t, "the agent has its headroom again", func() bool {
 		return s.mebibytes(t, "cat "+s.cgroup(t, owner)+"/memory.current") < 160
 	})
+	s.sh(t, "sleep 5") // several samples
 	s.awaitLine(t, holder, "full")
+	if got := s.mebibytes(t, "cat "+s.cgroup(t, owner)+"/memory.current"); got < 30 {
+		t.Errorf("the owner has kept only %d MiB, although nobody needs the rest", got)
+	}
 }
 
 // TestDatabaseKeepsItsCache runs a PostgreSQL whose table fits into its reservation, but not into shared_buffers. Borrowers get the
