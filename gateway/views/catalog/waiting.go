@@ -217,7 +217,7 @@ func isHeld(d demand, agents []candidate, heldOn func(*core.Agent) resources.Qua
 }
 
 // nothingLent is the reason of a revocable task in a cluster without revocable resources.
-const nothingLent = "no agent lends CPUs or memory: no capacity is idle, or their oversubscription is off"
+const nothingLent = "no agent lends CPUs or memory: no capacity is idle"
 
 // isAnythingLent reports whether an agent has revocable resources.
 func (r *explainer) isAnythingLent() bool {

@@ -20,7 +20,7 @@ func TestWaitingForLentResources(t *testing.T) {
 	c.waiting[0].Revocable = true
 	c.pass(time.Second)
 	equal(t, "nothing is lent", c.problems(admin()), `
-waiting batch x1: batch waits. no agent lends CPUs or memory: no capacity is idle, or their oversubscription is off`)
+waiting batch x1: batch waits. no agent lends CPUs or memory: no capacity is idle`)
 
 	lent := resources.MustParse("cpus:1").Proto()
 	lent[0].Revocable = &v1.Resource_RevocableInfo{}

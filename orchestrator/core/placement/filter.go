@@ -382,7 +382,7 @@ func (r *request) checkGroup(n *state.Node) Reason {
 
 func (r *request) checkSize(n *state.Node) Reason {
 	if r.needs.Get(state.RevocableCPUs) > 0 && n.Total.Get(state.RevocableCPUs)+n.Total.Get(state.RevocableMem) == 0 {
-		return noRoom("lends nothing: it has no idle capacity, or its oversubscription is off")
+		return noRoom("lends nothing: it has no idle capacity")
 	}
 	needs := n.Charge(r.needs)
 	if short := needs.Minus(n.Total); len(short) > 0 {

@@ -26,7 +26,7 @@ var (
 // diskMiB is the size of each disk. It has room for Spark's image.
 const diskMiB = 16 << 10
 
-// lent is what each agent offers to borrowers. An agent without cgroups does not estimate its idle capacity, so the amount is fixed.
+// lent is what each agent lends on top of its unreserved capacity, so that no owner needs what the borrowers have.
 const lent = "cpus{REV}:20;mem{REV}:1024"
 
 // machines makes all that daemons remember of ended tasks reach its limit during the warm-up of the search for leaks.
