@@ -16,9 +16,9 @@ import (
 
 // Queue has the one-off jobs of a team.
 type Queue struct {
-	store  *state.Store
-	placer *placement.Placer
-	claims claims.Planner
+	store  *state.Store      // has the jobs' services and tasks
+	placer *placement.Placer // finds agents for them
+	claims claims.Planner    // checks what they would do to data
 
 	jobs     []*job                             // all that wait or run, sorted by compareJobs
 	arrays   map[string]*queue.Array            // by ID: those that have an element in jobs
