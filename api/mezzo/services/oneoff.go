@@ -1,7 +1,9 @@
 package services
 
 import (
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"mezzo/api/mesos/labels"
@@ -167,4 +169,15 @@ func Times(n int) string {
 		return "once"
 	}
 	return strconv.Itoa(n) + " times"
+}
+
+// BehindJobs returns the WaitingTask.Hint of a replica that waits for the end of the jobs with these names. It shows three of them.
+func BehindJobs(names []string) string {
+	const most = 3
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	list := strings.Join(names[:min(len(names), most)], ", ")
+	if len(names) > most {
+		list += " and " + strconv.Itoa(len(names)-most) + " more"
+	}
+	return "it waits behind ordinary jobs, which keep their reservations until they end: " + list
 }

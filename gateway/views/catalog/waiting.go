@@ -111,6 +111,7 @@ type explainer struct {
 	c     *Catalog
 	vis   *Visibility
 	known map[string]reason // by demand
+	jobs  map[string]string // the results of jobsInTheWay, by demand
 }
 
 type reason struct {
@@ -123,7 +124,7 @@ type reason struct {
 const maxReasonWork = 100_000
 
 func newExplainer(c *Catalog, vis *Visibility) *explainer {
-	return &explainer{c, vis, map[string]reason{}}
+	return &explainer{c, vis, map[string]reason{}, map[string]string{}}
 }
 
 // show converts t, and explains what it waits for.
@@ -135,6 +136,9 @@ func (r *explainer) show(t *task) api.Task {
 		why := r.of(*t.demand)
 		out.Message, out.Guessed = why.why, !why.certain
 		out.Hint = t.demand.hint
+		if out.Hint == "" && t.inService && !why.quota {
+			out.Hint = r.jobsInTheWay(*t.demand)
+		}
 		if out.Hint != "" {
 			out.Message = strings.TrimPrefix(out.Message+"; "+out.Hint, "; ")
 		}
@@ -192,6 +196,47 @@ func (r *explainer) explain(d demand) reason {
 		why = shortage.NotReregistered(n) + "; of the others, " + why
 	}
 	return reason{why: why, certain: certain}
+}
+
+// jobsInTheWay names the ordinary jobs on the first agent that would have enough for a replica without them, or returns "". A team's
+// scheduler knows only its own jobs. Those that the caller may not see get no names.
+func (r *explainer) jobsInTheWay(d demand) string {
+	key := fmt.Sprint(d)
+	hint, known := r.jobs[key]
+	if known || d.Revocable || d.why != "" || len(r.jobs)*r.c.Size() > maxReasonWork {
+		return hint
+	}
+	r.vis.Work += r.c.Size()
+	for _, a := range r.c.agents {
+		if a.state != api.AgentActive || d.agent != "" && d.agent != string(a.src.ID) {
+			continue
+		}
+		var held resources.Quantities
+		var names []string
+		for _, t := range a.tasks {
+			if t.live && t.borrowed == (loan{}) && !labels.IsTrue(t.src.Info.GetLabels(), labels.Endless) {
+				name := "jobs of other teams"
+				if r.vis.seesAccount(t.account) {
+					name = t.shownName()
+				}
+				held, names = held.Add(t.src.Resources.Quantities()), append(names, name)
+			}
+		}
+		fits, fitsWithout := true, true
+		for name, want := range d.Want {
+			_, free := candidate{a, r.vis, &d}.Amount(name)
+			fits, fitsWithout = fits && free >= want, fitsWithout && free+held.Get(name).Float() >= want
+		}
+		if fits {
+			hint = ""
+			break
+		}
+		if fitsWithout && hint == "" {
+			hint = services.BehindJobs(names)
+		}
+	}
+	r.jobs[key] = hint
+	return hint
 }
 
 // roomIsHeld is the reason of a task that would fit, but for the holds of a gang.

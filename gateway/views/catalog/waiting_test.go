@@ -9,6 +9,7 @@ import (
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/teams"
 	"mezzo/master/core"
 	"mezzo/master/roster"
 )
@@ -36,6 +37,24 @@ waiting batch x1: batch waits. counting only idle capacity, no agent fits cpus:2
 	c.pass(time.Second)
 	equal(t, "the limit is reached", c.problems(admin()), `
 waiting batch x1: batch waits. role ann may borrow 3 CPUs and borrows 2; this task wants 2`)
+}
+
+// TestReplicaBehindOtherTeamsJobs checks that a replica names the jobs in its way only to those who may see them.
+func TestReplicaBehindOtherTeamsJobs(t *testing.T) {
+	c := newCluster(1)
+	c.launch("bob", "secret-plan", "j", 0)
+	c.wait("ann", "shop.web.1", map[string]float64{"cpus": 8})
+	c.waiting[0].Project, c.waiting[0].Name = "shop", "shop/web"
+	c.pass(time.Second)
+	hint := func(vis *Visibility) string {
+		return must(c.Tasks(vis, &Query{States: []string{"waiting"}, Limit: 1})).Items[0].Hint
+	}
+	equal(t, "for an admin", hint(admin()), services.BehindJobs([]string{"secret-plan"}))
+	equal(t, "for its team", hint(tenant(teams.Principal("ann"))), services.BehindJobs([]string{"jobs of other teams"}))
+
+	c.waiting[0].Want = map[string]float64{"cpus": 9}
+	c.pass(time.Second)
+	equal(t, "if it would not fit anyway", hint(admin()), "")
 }
 
 // TestWaitingBesideVacancy checks the reason of a job that would fit only into the capacity of a replica that restarts.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/sizing"
@@ -78,9 +77,6 @@ func (p *Placer) couldBorrow(sl *state.Slot) bool {
 	})
 }
 
-// maxJobsNamed limits the names in the result of jobsInTheWay.
-const maxJobsNamed = 3
-
 // jobsInTheWay names the team's ordinary jobs on the first agent that would take a replica without them. It returns "" if there is
 // no such agent, or if some agent has the capacity already.
 func (p *Placer) jobsInTheWay(sl *state.Slot) string {
@@ -114,17 +110,7 @@ func (p *Placer) jobsInTheWay(sl *state.Slot) string {
 	if len(names) == 0 {
 		return ""
 	}
-	slices.Sort(names)
-	return OrdinaryJobsHint(slices.Compact(names))
-}
-
-// OrdinaryJobsHint says that a service waits for the jobs with these names.
-func OrdinaryJobsHint(names []string) string {
-	list := strings.Join(names[:min(len(names), maxJobsNamed)], ", ")
-	if more := len(names) - maxJobsNamed; more > 0 {
-		list += fmt.Sprintf(" and %d more", more)
-	}
-	return "it waits behind ordinary jobs, which keep their reservations until they end: " + list
+	return api.BehindJobs(names)
 }
 
 // jobName returns the name by which commands find a job, or its array.
