@@ -89,13 +89,11 @@ func (a *Allocator) SetBorrowsOnly(id ids.FrameworkID, only bool) {
 // offered these resources, has not declined as much recently, and whose share is not larger than the
 // holder's. A framework that collects offers for a large job may thus keep its fair share of them.
 // A framework for which hasOffers returns true does not count as waiting. If the offer has expired, shares are not compared.
+// For the revocable part of the offer, call it on Revocable.
 func (a *Allocator) Wanted(now time.Time, o Offer, expired bool, hasOffers func(ids.FrameworkID) bool) bool {
 	fw, ag := a.frameworks[o.Framework], a.agents[o.Agent]
 	if fw == nil || ag == nil || fw.clients[o.Role] == nil {
 		return false
-	}
-	if a.revocable != nil && a.revocable.Wanted(now, o, expired, hasOffers) {
-		return true
 	}
 	offered := a.own(o.Resources)
 	if offered.IsEmpty() {

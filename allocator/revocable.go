@@ -31,6 +31,12 @@ func (a *Allocator) forward(call func(*Allocator) error) error {
 	return call(a.revocable)
 }
 
+// RefuseRevocable withholds the revocable part of an outstanding offer from its framework. The caller then releases the offer.
+func (a *Allocator) RefuseRevocable(now time.Time, o Offer, d time.Duration) {
+	r := a.revocable
+	r.refuse(now, r.agents[o.Agent], r.frameworks[o.Framework].clients[o.Role], o.Resources.Revocable().Unallocated(), d)
+}
+
 // addRevocable runs a cycle for the revocable resources of the agents, and merges the result into the regular offers.
 func (a *Allocator) addRevocable(now time.Time, agents []ids.AgentID, offers []Offer) []Offer {
 	if a.revocable.activeClients.IsEmpty() {

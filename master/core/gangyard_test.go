@@ -61,8 +61,6 @@ func gangText(o *v1.Offer) string {
 		return ", gang " + o.GetGangId()
 	case o.GetRestartsOnly():
 		return ", restarts only"
-	case o.IdleMem != nil:
-		return fmt.Sprint(", idle memory ", o.GetIdleMem())
 	case o.Gap != nil:
 		return fmt.Sprint(", gap of ", time.Duration(o.GetGap().GetNanoseconds()))
 	}
@@ -86,12 +84,13 @@ type tenant struct {
 	crews []*crew
 	// For each CPU of an ordinary offer it launches a task that runs for small, up to wants tasks at a time. For gap
 	// offers it uses gap in the same way, and backfillOption.
-	small, gap     time.Duration
-	wants          int
-	backfillOption string
-	spurns         bool // it never answers the offers for its gangs, nor gap offers
-	serves         int  // it launches up to that many endless tasks on gap offers
-	launched       int  // tasks, without ranks
+	small, gap      time.Duration
+	wants           int
+	backfillOption  string
+	spurns          bool // it never answers the offers for its gangs, nor gap offers
+	serves          int  // it launches up to that many endless tasks on gap offers
+	borrows, hoards bool // it accepts revocable resources; it never answers offers of only those
+	launched        int  // tasks, without ranks
 }
 
 // crew is a gang. Its ranks run for the time runs, once all of them have started.
@@ -154,7 +153,11 @@ func (y *yard) send(t *tenant, kind scheduler.Call_Type, call *scheduler.Call) {
 }
 
 func (y *yard) join(t *tenant) *tenant {
-	y.command(fmt.Sprintf("subscribe %s role=%[1]s principal=%[1]s caps=(GAP_OFFERS)", t.name))
+	caps := "GAP_OFFERS"
+	if t.borrows {
+		caps += ",REVOCABLE_RESOURCES"
+	}
+	y.command(fmt.Sprintf("subscribe %s role=%[1]s principal=%[1]s caps=(%s)", t.name, caps))
 	y.tenants = append(y.tenants, t)
 	return t
 }
@@ -255,6 +258,11 @@ func (y *yard) answer(t *tenant, offers []*v1.Offer) {
 	ranks := map[*crew]int{}
 	for _, o := range offers {
 		r, _ := resources.FromProto(o.GetResources()) // Check has seen them
+		if r.NonRevocable().IsEmpty() {
+			y.borrow(t, o, r)
+			continue
+		}
+		r = r.NonRevocable()
 		n, like := int(min(r.Total("cpus")/1000, r.Total("mem")/100_000)), chore{tenant: t, cpus: 1, runs: t.small}
 		var options []string
 		switch {

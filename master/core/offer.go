@@ -63,9 +63,6 @@ func (c *Core) sendOffers(list []allocator.Offer) {
 			RestartsOnly: condition.RestartsOnly(a.Conditions),
 			StatedOnly:   a.statedSizesOnly && f.Has(v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES),
 		}
-		if f.Has(v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES) {
-			o.IdleMem = a.idleMem()
-		}
 		o.Account, o.Size = c.alloc.SizeOf(allocated)
 		c.offers.Add(c.now, o, &f.Offers, &a.offers)
 		if o.Gap {
@@ -146,9 +143,7 @@ func (c *Core) isOutstanding(o *offer.Offer) bool {
 // share would usually put it first. A gang's offers are exempt: they expire after gang.AnswerTime.
 // It also rescinds an offer that keeps the ports from an agent's free CPUs.
 func (c *Core) rescindIfWanted(o *offer.Offer) {
-	if c.isWanted(o, false /* expired */) {
-		c.rescindFor(o, 2*c.cfg.ContendedOfferTimeout)
-	} else if c.alloc.HoardsPorts(allocationOf(o)) {
+	if !c.rescindForOthers(o, 2*c.cfg.ContendedOfferTimeout, false /* expired */) && c.alloc.HoardsPorts(allocationOf(o)) {
 		c.rescind(o)
 	}
 }
@@ -157,15 +152,28 @@ func (c *Core) rescindIfWanted(o *offer.Offer) {
 // at once. Otherwise a framework that never answers would keep them from every framework with a larger share.
 func (c *Core) rescindExpired(o *offer.Offer) {
 	refusal := min(2*c.cfg.ContendedOfferTimeout, c.cfg.OfferTimeout)
-	if refusal > 0 && !c.isWanted(o, true /* expired */) {
-		refusal = 0
+	if refusal == 0 || !c.rescindForOthers(o, refusal, true /* expired */) {
+		c.rescind(o)
 	}
-	c.rescindFor(o, refusal)
 }
 
-func (c *Core) isWanted(o *offer.Offer, expired bool) bool {
-	hasOffers := func(id ids.FrameworkID) bool { return c.frameworks.Get(id).Offers.Len() > 0 }
-	return o.Gang == "" && c.alloc.Wanted(c.now, allocationOf(o), expired, hasOffers)
+// rescindForOthers rescinds an offer with a refusal if another framework waits for it, and reports whether it did. Revocable
+// resources must delay no regular ones: an offer of them does not satisfy a framework, and a borrower causes no refusal of the others.
+func (c *Core) rescindForOthers(o *offer.Offer, refusal time.Duration, expired bool) bool {
+	hasRegular := func(id ids.FrameworkID) bool { return c.frameworks.Get(id).Offers.HasRegular() }
+	hasAny := func(id ids.FrameworkID) bool { return c.frameworks.Get(id).Offers.Len() > 0 }
+	switch {
+	case o.Gang != "":
+		return false
+	case c.alloc.Wanted(c.now, allocationOf(o), expired, hasRegular):
+		c.rescindFor(o, refusal)
+	case c.alloc.Revocable().Wanted(c.now, allocationOf(o), expired, hasAny):
+		c.alloc.RefuseRevocable(c.now, allocationOf(o), refusal)
+		c.rescind(o)
+	default:
+		return false
+	}
+	return true
 }
 
 func allocationOf(o *offer.Offer) allocator.Offer {

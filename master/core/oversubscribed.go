@@ -46,12 +46,3 @@ func (c *Core) updateRevocable(a *agent, m *link.Oversubscribed) {
 		}
 	}
 }
-
-// idleMem returns the revocable memory of an agent that no task uses, in MiB. It returns nil if tasks use none.
-func (a *agent) idleMem() *float64 {
-	borrowed := a.work.Used().Revocable().Total("mem")
-	if borrowed == 0 {
-		return nil
-	}
-	return new(max(a.Total.Revocable().Total("mem")-borrowed, 0).Float())
-}

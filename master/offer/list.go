@@ -15,7 +15,10 @@ import (
 )
 
 // List is a set of outstanding offers, such as those of one framework. Its zero value is empty. Only the Tracker changes it.
-type List struct{ offers map[ids.OfferID]*Offer }
+type List struct {
+	offers  map[ids.OfferID]*Offer
+	regular int // only in the list of a framework; see HasRegular
+}
 
 func (l *List) add(o *Offer) {
 	if l.offers == nil {
@@ -26,6 +29,18 @@ func (l *List) add(o *Offer) {
 
 // Len returns the number of offers.
 func (l *List) Len() int { return len(l.offers) }
+
+// HasRegular reports whether an offer in the list of a framework has resources that are not revocable.
+func (l *List) HasRegular() bool { return l.regular > 0 }
+
+func (o *Offer) hasRegular() bool {
+	for item := range o.Resources.All() {
+		if !item.Revocable() {
+			return true
+		}
+	}
+	return false
+}
 
 // Get returns the offer with this id, or nil if it is not outstanding.
 func (l *List) Get(id ids.OfferID) *Offer { return l.offers[id] }

@@ -36,7 +36,6 @@ type Offer struct {
 	Info           *v1.AgentInfo      // the agent's description
 	URL            *v1.URL            // URL of its HTTP API
 	Unavailability *v1.Unavailability // when its machine will be down; nil unless maintenance is scheduled
-	IdleMem        *float64           // its revocable memory that no task uses, in MiB; nil if tasks use none
 	RestartsOnly   bool               // see condition.RestartsOnly
 	StatedOnly     bool               // see v1.Offer.StatedSizesOnly
 
@@ -64,7 +63,6 @@ func (o *Offer) protoWith(list []*v1.Resource) *v1.Offer {
 		AllocationInfo: &v1.Resource_AllocationInfo{Role: proto.String(o.Role)},
 		Resources:      list,
 		ExecutorIds:    o.Executors,
-		IdleMem:        o.IdleMem,
 	}
 	if o.RestartsOnly {
 		p.RestartsOnly = new(true)

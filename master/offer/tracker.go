@@ -55,6 +55,9 @@ func (t *Tracker) Add(now time.Time, o *Offer, f *List, a *Agent) {
 	o.agent = a
 	t.all.add(o)
 	f.add(o)
+	if o.hasRegular() {
+		f.regular++
+	}
 	a.add(o)
 	t.count(o.Account, o.Size)
 	a.Resources = a.Resources.Add(o.Resources)
@@ -82,6 +85,9 @@ func (t *Tracker) Remove(o *Offer) {
 	t.timers.Stop(o.expiry)
 	delete(t.all.offers, o.ID)
 	delete(o.framework.offers, o.ID)
+	if o.hasRegular() {
+		o.framework.regular--
+	}
 	delete(o.agent.offers, o.ID)
 	t.count(o.Account, -o.Size)
 	o.agent.Resources = o.agent.Resources.MustSub(o.Resources)

@@ -234,9 +234,6 @@ type Offer struct {
 	// mezzo's own. Set in the first gap offer of an event: the agents on which the framework has tasks, and the gang waits
 	// for tasks to end.
 	AwaitedAgentIds []*AgentID `protobuf:"bytes,1003,rep,name=awaited_agent_ids,json=awaitedAgentIds" json:"awaited_agent_ids,omitempty"`
-	// mezzo's own. Set only while tasks use revocable memory on the agent: the memory, in MiB, that is still idle there. A new task
-	// that reserves more may cause a preemption once it uses its memory.
-	IdleMem *float64 `protobuf:"fixed64,1004,opt,name=idle_mem,json=idleMem" json:"idle_mem,omitempty"`
 	// mezzo's own. Set while the agent's health check program fails. Use the offer only to restart a service that has run on this
 	// agent, or for a task whose data is there.
 	RestartsOnly *bool `protobuf:"varint,1005,opt,name=restarts_only,json=restartsOnly" json:"restarts_only,omitempty"`
@@ -373,13 +370,6 @@ func (x *Offer) GetAwaitedAgentIds() []*AgentID {
 		return x.AwaitedAgentIds
 	}
 	return nil
-}
-
-func (x *Offer) GetIdleMem() float64 {
-	if x != nil && x.IdleMem != nil {
-		return *x.IdleMem
-	}
-	return 0
 }
 
 func (x *Offer) GetRestartsOnly() bool {
@@ -1398,7 +1388,7 @@ var File_mesos_v1_offer_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\n" +
-	"\x14mesos/v1/offer.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x12mesos/v1/net.proto\x1a\x13mesos/v1/node.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\"\xc0\x18\n" +
+	"\x14mesos/v1/offer.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x12mesos/v1/net.proto\x1a\x13mesos/v1/node.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\"\xac\x18\n" +
 	"\x05Offer\x12!\n" +
 	"\x02id\x18\x01 \x02(\v2\x11.mesos.v1.OfferIDR\x02id\x128\n" +
 	"\fframework_id\x18\x02 \x02(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12,\n" +
@@ -1416,8 +1406,7 @@ const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\x06domain\x18\v \x01(\v2\x14.mesos.v1.DomainInfoR\x06domain\x12\x18\n" +
 	"\agang_id\x18\xe9\a \x01(\tR\x06gangId\x12)\n" +
 	"\x03gap\x18\xea\a \x01(\v2\x16.mesos.v1.DurationInfoR\x03gap\x12>\n" +
-	"\x11awaited_agent_ids\x18\xeb\a \x03(\v2\x11.mesos.v1.AgentIDR\x0fawaitedAgentIds\x12\x1a\n" +
-	"\bidle_mem\x18\xec\a \x01(\x01R\aidleMem\x12$\n" +
+	"\x11awaited_agent_ids\x18\xeb\a \x03(\v2\x11.mesos.v1.AgentIDR\x0fawaitedAgentIds\x12$\n" +
 	"\rrestarts_only\x18\xed\a \x01(\bR\frestartsOnly\x12+\n" +
 	"\x11stated_sizes_only\x18\xee\a \x01(\bR\x0fstatedSizesOnly\x1a\x9e\x12\n" +
 	"\tOperation\x122\n" +
@@ -1493,7 +1482,7 @@ const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\rSHRINK_VOLUME\x10\f\x12\x0f\n" +
 	"\vCREATE_DISK\x10\r\x12\x10\n" +
 	"\fDESTROY_DISK\x10\x0e\x12\x10\n" +
-	"\vRESIZE_TASK\x10\xe9\a\"\xae\x02\n" +
+	"\vRESIZE_TASK\x10\xe9\aJ\x06\b\xec\a\x10\xed\a\"\xae\x02\n" +
 	"\fInverseOffer\x12!\n" +
 	"\x02id\x18\x01 \x02(\v2\x11.mesos.v1.OfferIDR\x02id\x12\x1f\n" +
 	"\x03url\x18\x02 \x01(\v2\r.mesos.v1.URLR\x03url\x128\n" +
