@@ -12,7 +12,8 @@ import (
 
 // startSmallLender starts a cluster whose agent offers 500 MiB, and lends idle reservations after that many seconds.
 func startSmallLender(t *testing.T, name string, seconds int) *suite {
-	return startSecond(t, name, "--resources=mem:500", fmt.Sprintf("--slack_window=%dsecs", seconds), "--oversubscribed_resources_interval=1secs")
+	window := fmt.Sprintf("--slack_window=%dsecs", seconds)
+	return startSecond(t, name, "--resources=mem:500", window, "--oversubscribed_resources_interval=1secs")
 }
 
 // mebibytes runs a script that prints a number of bytes.
@@ -45,10 +46,9 @@ func (s *suite) startHolder(t *testing.T, name string, owner *usage.TaskUsage, l
 	return holder
 }
 
-// expectPreemption waits for the end of a borrower's task, and removes its job.
-func (s *suite) expectPreemption(t *testing.T, borrower *usage.TaskUsage) {
+// expectPreemption waits for the end of a borrower's task, removes its job, and returns the task's last status.
+func (s *suite) expectPreemption(t *testing.T, borrower *usage.TaskUsage) (end *v1.TaskStatus) {
 	t.Helper()
-	var end *v1.TaskStatus
 	testenv.Until(t, borrower.GetName()+" has ended", func() bool {
 		r, err := s.operator(t.Context(), `{"type":"GET_TASKS"}`)
 		for _, task := range r.GetGetTasks().GetCompletedTasks() { // The job may have its next task already.
@@ -62,6 +62,7 @@ func (s *suite) expectPreemption(t *testing.T, borrower *usage.TaskUsage) {
 		t.Errorf("%s ended with %v, want a preemption", borrower.GetName(), end)
 	}
 	s.mezzo(t, "queue", "kill", borrower.GetName())
+	return end
 }
 
 // TestColdCache lets an owner fill its reservation with a file that it reads three times, so that the kernel keeps it on the active
@@ -77,7 +78,8 @@ func TestColdCache(t *testing.T) {
 	if got := s.mebibytes(t, active); got < 300 {
 		t.Fatalf("the active list has only %d MiB, so the test would prove nothing", got)
 	}
-	s.kill(t, s.startTask(t, "large", []string{"--preemptible", "--cpus=0.01", "--cpu-limit=2", "--mem=400", "--kill-grace=1ms"}, "sleep", "3600"))
+	large := []string{"--preemptible", "--cpus=0.01", "--cpu-limit=2", "--mem=400", "--kill-grace=1ms"}
+	s.kill(t, s.startTask(t, "large", large, "sleep", "3600"))
 
 	holder := s.startHolder(t, "holder", owner, 200)
 	s.awaitLine(t, holder, "full")

@@ -99,9 +99,10 @@ func TestMemoryHog(t *testing.T) {
 		t.Errorf("the database had to read %d MiB of its table again", n*4096>>20)
 	}
 
-	// The kernel never kills for page cache, so only the agent can give the database its room.
-	db.do("scan index 300")
+	// The kernel never kills for page cache, so only the agent can give the database its room. A single scan would be cold.
+	db.begin("until [ -e enough ]; do scan index 300; done")
 	status := s.finalStatus(t, hog.name)
+	s.sh(t, "cd "+db.sandbox+"; touch enough; until [ -e done ]; do sleep 0.5; done")
 	if m := status.GetMessage(); status.GetState() != v1.TaskState_TASK_FAILED || !strings.Contains(m, "Evicted") ||
 		!strings.Contains(m, "used 1.1GiB") || !strings.Contains(m, "reserved only 32MiB") {
 		t.Errorf("the hog ended with %v, want an eviction that says what it exceeded", status)

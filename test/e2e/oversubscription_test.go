@@ -148,12 +148,27 @@ func TestDatabaseBesideBorrowers(t *testing.T) {
 	if kills := counter("memory.events", "oom_kill"); kills > 0 {
 		t.Errorf("the kernel has killed %d of PostgreSQL's processes", kills)
 	}
+}
 
-	// The kernel can't take shared memory back in time, so the agent preempts this borrower although PostgreSQL is idle.
-	r := s.mezzo(t, "run", "--preemptible", "--host-files", "--cpus=0.01", "--cpu-limit=2", "--mem=600", "--", "python3", "-c",
-		"import mmap, time; m = mmap.mmap(-1, 500 << 20, mmap.MAP_SHARED | mmap.MAP_POPULATE); time.sleep(3600)")
-	if !strings.Contains(r.stderr, "in shared memory, a tmpfs or kernel buffers") {
-		t.Errorf("a borrower with much shared memory: got %+v, want a preemption", r)
+// TestSharedMemoryOfBorrower checks that the agent preempts a borrower whose shared memory reaches into an idle reservation, because
+// the kernel could not take it back in time.
+func TestSharedMemoryOfBorrower(t *testing.T) {
+	testenv.Long(t)
+	s, memMiB := startLender(t, "shared")
+	s.startTask(t, "owner", []string{"--cpus=0.5", fmt.Sprint("--mem=", memMiB), "--kill-grace=1ms"}, "sleep", "3600")
+	r := s.mezzo(t, "run", "--detach", "--name=mapper", "--preemptible", "--host-files", "--cpus=0.01", "--cpu-limit=2", "--mem=600", "--",
+		"python3", "-c", "import mmap, time; m = mmap.mmap(-1, 500 << 20, mmap.MAP_SHARED | mmap.MAP_POPULATE); time.sleep(3600)")
+	if r.code != 0 {
+		t.Fatalf("mezzo run: %+v", r)
+	}
+	end := s.expectPreemption(t, s.await(t, "the borrower has a task", func(c *usage.Cluster) *usage.TaskUsage {
+		if u := byName(c, "mapper"); u.GetUsed() != nil {
+			return u
+		}
+		return nil
+	}))
+	if !strings.Contains(end.GetMessage(), "in shared memory, a tmpfs or kernel buffers") {
+		t.Errorf("the borrower's message does not name its shared memory: %v", end)
 	}
 }
 

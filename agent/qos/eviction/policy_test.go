@@ -16,7 +16,9 @@ var caps = Caps{MemBytes: 1000 * mib, Pids: 1000}
 // task returns a task that has reserved, needs and caches these numbers of MiB.
 func task(id string, class Class, reserved, needed, cache int64) Task {
 	used := (needed + cache) * mib
-	return Task{ID: id, Class: class, ReservedBytes: reserved * mib, NeededBytes: needed * mib, WorkingSetBytes: used, UsedBytes: used, Pids: 1}
+	return Task{
+		ID: id, Class: class, ReservedBytes: reserved * mib, NeededBytes: needed * mib, WorkingSetBytes: used, UsedBytes: used, Pids: 1,
+	}
 }
 
 // cold adds that many MiB of cold page cache to a task.

@@ -18,7 +18,8 @@ func TestWorkingSet(t *testing.T) {
 		"it reads little":               {{seconds: 3600, active: 900, reads: 1, want: 100 + 61}},
 		"mapped files":                  {{seconds: 3600, active: 900, mapped: 300, want: 400}},
 		"evicted pages are read again": {
-			{seconds: 1, want: 100}, {seconds: 600, reads: 1, refaults: 1, want: 700}, {seconds: 3600, reads: 1, want: 700}, {seconds: 71, want: 100},
+			{seconds: 1, want: 100}, {seconds: 600, reads: 1, refaults: 1, want: 700},
+			{seconds: 3600, reads: 1, want: 700}, {seconds: 71, want: 100},
 		},
 	} {
 		var w WorkingSet
