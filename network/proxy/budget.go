@@ -24,7 +24,7 @@ type budget struct {
 	measure  func(collect bool) int64 // measureMemory, except in tests
 	files    atomic.Int64             // one for each connection, and one for each request, which needs a connection to a backend
 	evicting sync.Mutex               // is held during evict
-	// brake is set while the memory is far above the limit, and is closed when it is no longer. Meanwhile nothing is read from visitors.
+	// brake is set while the memory is far above the limit, and is closed at the end. Meanwhile nothing is read from visitors.
 	brake   atomic.Pointer[chan struct{}]
 	evicted atomic.Uint64 // counts all evictions
 	notices notices
@@ -95,10 +95,13 @@ const checkInterval = 100 * time.Millisecond
 
 // checkMemory evicts if the memory is above the limit. Garbage must not count, nor what the last eviction has freed, which takes
 // several collections to leave the pools and stacks. So it collects until the figure stops falling.
+//
+// Far above the limit, it holds the brake until the memory is back within the limit. Otherwise visitors could allocate faster than
+// a collection runs, or keep opening connections with high charges and little memory, which would absorb every eviction.
 func (b *budget) checkMemory() {
-	used := b.measure(false)
-	for collections := 1; used > b.limit; collections++ {
-		if used > b.limit+b.limit/4 && b.brake.Load() == nil { // visitors can allocate faster than a collection runs
+	used, collections := b.measure(false), 0
+	for used > b.limit {
+		if used > b.limit+b.limit/4 && b.brake.Load() == nil {
 			released := make(chan struct{})
 			b.brake.Store(&released)
 			defer close(released)
@@ -106,12 +109,17 @@ func (b *budget) checkMemory() {
 		}
 		before := used
 		used = b.measure(true)
-		if collections > 1 && used > max(b.limit, before-b.limit/64) {
-			b.evicting.Lock()
-			defer b.evicting.Unlock()
-			b.evict("memory", used, b.limit-b.limit/8, func(h *holder) int64 { return h.bytes })
+		if collections++; collections == 1 || used <= max(b.limit, before-b.limit/64) {
+			continue
+		}
+		b.evicting.Lock()
+		b.evict("memory", used, b.limit-b.limit/8, func(h *holder) int64 { return h.bytes })
+		b.evicting.Unlock()
+		if b.brake.Load() == nil || b.files.Load() == 0 {
 			return
 		}
+		time.Sleep(checkInterval) // the goroutines of the evicted connections must end
+		collections = 0
 	}
 }
 

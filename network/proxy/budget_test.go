@@ -123,6 +123,27 @@ func TestRealMemoryIsBounded(t *testing.T) {
 	r.want(fmt.Sprint(noticed, len(logged)), fmt.Sprint(s.Evictions, s.Evictions))
 }
 
+// TestDecoysDoNotAbsorbEvictions has connections that are charged far more than they take, beside others that fill the memory.
+func TestDecoysDoNotAbsorbEvictions(t *testing.T) {
+	const limit = 1 << 20
+	r := newRig(t, func(s *server) { s.budget.limit, s.budget.isWatching = limit, true }) // only this test checks the memory
+	r.budget.measure = func(bool) int64 { return r.budget.files.Load() * limit / 10 }
+	r.route(shop, r.backend(echoOrWait))
+	r.webSockets(shop, 20)
+	for range 5 {
+		v := dialHTTP2(r.secure)
+		defer v.conn.Close()
+		for i := range uint32(50) {
+			v.get(2*i+1, "te", "x")
+			v.awaitHeaders()
+		}
+	}
+	r.budget.checkMemory()
+	if used := r.budget.measure(true); used > limit || used < limit/2 {
+		t.Errorf("%d bytes are in use after one check", used)
+	}
+}
+
 func TestDescriptorsAreBounded(t *testing.T) {
 	const maxFiles = 100
 	r := newRig(t, func(s *server) { s.budget.maxFiles = maxFiles })

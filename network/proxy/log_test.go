@@ -1,11 +1,15 @@
 package proxy
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/netip"
+	"os"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -103,30 +107,50 @@ func TestKeeperReadsLog(t *testing.T) {
 	testenv.Until(t, "the request is logged", func() bool { return len(must(k.ReadLog(t.Context(), q)).Entries) == 1 })
 }
 
-// BenchmarkRequestLog reports the CPU time that the request log adds to a request. The client and the backend run in this process, so
-// their share is measured without the proxy, and subtracted. The settings take turns, so that a noisy machine disturbs all alike.
+// BenchmarkRequestLog reports the CPU time that the request log adds to a request. It runs two proxies, each in a copy of this program,
+// and sends them requests in turn, so that a noisy machine disturbs both alike. Use -benchtime=20000x.
 func BenchmarkRequestLog(b *testing.B) {
-	const batch = 2 * sites.MaxLogEntries // most requests find the log full
+	const variable = "MEZZO_BENCH_PROXY"
+	if text := os.Getenv(variable); text != "" {
+		var o order
+		must(0, json.Unmarshal([]byte(text), &o))
+		s := newServer(newBudget(1<<30, 1<<20))
+		s.apply(o)
+		b.Fatal(s.serve(must(net.Listen("tcp", "127.0.0.1:0")), must(net.FileListener(os.NewFile(3, "listener")))))
+	}
 	r := newSerialRig(b)
-	backend := r.backend(says("ok"))
-	r.route(shop, backend)
-	cpuOf := func(v visitor, isOff bool) time.Duration {
-		site := shop
+	r.route(shop, r.backend(says("ok")))
+	var visitors [2]visitor
+	var clocks [2]int32
+	for i, isOff := range []bool{true, false} {
+		site, l := shop, must(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
 		site.Options.NoRequestLog = isOff
-		r.apply(order{Table: proxytest.Table(site)})
-		var before, after unix.Rusage
-		must(0, unix.Getrusage(unix.RUSAGE_SELF, &before))
-		for range batch {
+		child := exec.CommandContext(b.Context(), os.Args[0], "-test.run=^$", "-test.bench=^BenchmarkRequestLog$")
+		child.Env = append(os.Environ(), variable+"="+string(must(json.Marshal(order{Table: proxytest.Table(site), Routes: r.routes}))))
+		child.ExtraFiles = []*os.File{must(l.File())}
+		must(0, child.Start())
+		b.Cleanup(func() { _, _, _ = child.Wait(), l.Close(), child.ExtraFiles[0].Close() })
+		visitors[i] = (&rig{TB: b, secure: l.Addr().String()}).visitor(shop, false)
+		clocks[i] = ^int32(child.Process.Pid)<<3 | 2 // as clock_getcpuclockid returns it
+	}
+	visitBoth := func() {
+		for _, v := range visitors {
 			r.want(v.get("/products/1234/reviews?page=2"), "200 ok")
 		}
-		must(0, unix.Getrusage(unix.RUSAGE_SELF, &after))
-		return time.Duration(after.Utime.Nano()+after.Stime.Nano()-before.Utime.Nano()-before.Stime.Nano()) / batch
 	}
-	proxied, direct := r.visitor(shop, false), visitor{&http.Client{Timeout: testenv.Timeout}, "http://" + backend.String()}
-	var others, off, on time.Duration
+	cpu := func(i int) float64 {
+		var used unix.Timespec
+		must(0, unix.ClockGettime(clocks[i], &used))
+		return float64(used.Nano())
+	}
+	for range sites.MaxLogEntries { // a full log costs the garbage collector most
+		visitBoth()
+	}
+	off, on := cpu(0), cpu(1)
 	for b.Loop() {
-		others, off, on = others+cpuOf(direct, true), off+cpuOf(proxied, true), on+cpuOf(proxied, false)
+		visitBoth()
 	}
-	b.ReportMetric(float64(off-others)/float64(b.N), "cpu-ns/request")
-	b.ReportMetric(100*float64(on-off)/float64(off-others), "%-more-with-log")
+	off, on = cpu(0)-off, cpu(1)-on
+	b.ReportMetric(off/float64(b.N), "cpu-ns/request")
+	b.ReportMetric(100*(on-off)/off, "%-more-with-log")
 }

@@ -83,7 +83,7 @@ services:
 			admin.Succeeds("mezzo up --team shop -f shop.yaml")
 		}
 		curl := fmt.Sprintf("curl -skL --resolve %s:80:%s --resolve %[1]s:443:%[2]s -H 'X-Forwarded-For: 6.6.6.6' %[1]s", shopHost, front.IP)
-		visitor := regexp.QuoteMeta(netns.ObserverIP)
+		visitor := regexp.QuoteMeta(n.Client.IP)
 
 		useExample(0)
 		n.Write("Caddyfile", blocks(t, "guides/https.md", "caddyfile")[0])
@@ -95,7 +95,7 @@ services:
 			}
 			await(shop, curl+"/api/; "+curl+"/", `^api https \[`+visitor+", ", `^web https \[`+visitor+", ")
 			line := fmt.Sprintf(` %s GET %s/form%d 404 [0-9.]+ms shop\.caddy\.1\.\w+$`, visitor, shopHost, i)
-			visit := fmt.Sprintf("%s/form%d?token=secret; ", curl, i)
+			visit := fmt.Sprintf("%s/form%d?token=secret --proto-default https; ", curl, i) // a redirect would take every other turn
 			log := await(shop, visit+visit+visit+"mezzo logs --requests caddy", c.Agents[0].Name+line, c.Agents[1].Name+line)
 			if strings.Contains(log, "secret") || strings.Contains(log, "health") {
 				t.Errorf("the log has a query, or a health check:\n%s", log)
@@ -112,12 +112,12 @@ services:
 		admin.Succeeds("mezzo logs --errors -o json "+shopHost, `"error":"no backend is ready"`)
 		blog.Fails("mezzo logs --requests " + shopHost)
 		for _, level := range []string{"viewer", "operator"} {
-			c.AddUser(n.Client, level, "--level="+level).Fails("mezzo logs --requests "+shopHost, "may not")
+			c.AddUser(n.Client, level, "--access="+level).Fails("mezzo logs --requests "+shopHost, "may not")
 		}
 
 		deploy(", request_log: false")
 		n.Until("the log no longer names visitors", func() bool {
-			return !strings.Contains(shop.Succeeds("mezzo logs --requests shop", "is off", "no backend is ready"), netns.ObserverIP)
+			return !strings.Contains(shop.Succeeds("mezzo logs --requests shop", "is off", "no backend is ready"), n.Client.IP)
 		})
 
 		admin.Succeeds("mezzo acl allow '*' use_host archives; mezzo acl allow team:blog publish_hosts " + shopHost)
