@@ -326,7 +326,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
 		Network: d.Network, Debug: d.Debug, History: a.loop.records.archive.Find, Blobs: blobServer(a.loop.disk, d, apiGuard),
 		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics,
-		UsageBatch: a.loop.tally.batch, EqualsRoot: d.EqualsRoot, SyncSites: d.SyncSites, SiteLog: d.SiteLog,
+		UsageBatch: a.loop.tally.batch, EqualsRoot: d.EqualsRoot, SyncSites: d.SyncSites, SiteLog: d.SiteLog, ClusterRange: d.ClusterRange,
 		VolumeOps: a.loop.volumeOps, Volumes: a.loop.volumes, HasCertificate: d.Identity != nil, Disk: a.loop.disk.manager,
 	})
 	return nil

@@ -50,14 +50,14 @@ type checks struct {
 
 	clusterRange func() netip.Prefix // see Deps
 	// stoppedSince reports whether a container is frozen, or has been since the given time.
-	stoppedSince func(ids.ContainerID, time.Time) bool
-	isRouted     func(ids.ContainerID) bool // returns core.PortsChecked.Routed; call it only on the loop's goroutine
+	stoppedSince   func(ids.ContainerID, time.Time) bool
+	describeRoutes func(*core.PortsChecked) // sets Routed and Routes; call it only on the loop's goroutine
 }
 
 func newChecks(l *loop, d Deps) *checks {
 	return &checks{
 		Inbox: l.Inbox, log: l.log, daemon: d.Containers, containerd: d.Containerd, step: l.step, slots: lanes.New(maxConcurrentProbes),
-		clusterRange: d.ClusterRange, isRouted: l.routes.tracker.IsRouted,
+		clusterRange: d.ClusterRange, describeRoutes: l.routes.describeRoutes,
 		stoppedSince: func(id ids.ContainerID, t time.Time) bool {
 			return l.disk.manager.StoppedSince(id, t) || l.volumeOps.PausedSince(id, t)
 		},
@@ -89,9 +89,12 @@ func (c *checks) checkPorts(e core.CheckPorts) {
 			if err != nil {
 				c.log.Debug("can't read the sockets of a container", "container_id", e.Container, "err", err)
 			}
+			if ns.Cluster != nil {
+				result.Answers = visitAll(c.Context(), ns.Cluster.Address, e.Visits, result.Served)
+			}
 		}
 		c.PostResult(func() {
-			result.Routed = c.isRouted(e.Container)
+			c.describeRoutes(&result)
 			c.step(result)
 		})
 	})

@@ -67,6 +67,7 @@ type router struct {
 	*inbox.Inbox
 	log       *slog.Logger                     // the agent's log
 	core      *core.Core                       // knows the endpoints
+	step      func(core.Event)                 // applies an event to the core
 	master    *uplink                          // messages to the master
 	network   Network                          // nil in tests without one
 	path      string                           // the file of the saved view
@@ -101,7 +102,7 @@ type waiter struct {
 
 func newRouter(l *loop, d Deps) *router {
 	r := &router{
-		Inbox: l.Inbox, log: l.log, core: l.core, master: l.master, network: d.Network, view: view.New(),
+		Inbox: l.Inbox, log: l.log, core: l.core, step: l.step, master: l.master, network: d.Network, view: view.New(),
 		path: filepath.Join(l.cfg.WorkDir, "meta", "routes"),
 		addressOf: func(id ids.ContainerID) netip.Addr {
 			if ns := d.Containers.Network(id); ns != nil && ns.Cluster != nil {
@@ -170,7 +171,10 @@ func (r *router) syncEndpoints(now time.Time) {
 		if address := r.addressOf(e.Container); address.IsValid() {
 			o := view.Owner{Framework: string(e.Framework), ID: e.ID, Executor: e.Executor}
 			local := view.Local{Address: address, Ready: e.Ready, Fallback: e.Fallback}
-			endpoints = append(endpoints, traffic.Endpoint{Owner: o, Container: e.Container, Local: local, Backend: r.view.IsBackend(o)})
+			names, _ := r.view.RoutesOf(o)
+			endpoints = append(endpoints, traffic.Endpoint{
+				Owner: o, Container: e.Container, Local: local, Backend: r.view.IsBackend(o), Routes: names,
+			})
 		}
 	}
 	r.report(r.tracker.Sync(now, endpoints))
@@ -389,6 +393,32 @@ func (r *router) update(u *routes.Update) {
 	}
 	r.updates.received = max(r.updates.received, u.GetNumber())
 	r.updates.changed, r.updates.unsaved = true, true
+	r.followRoutes(now)
+}
+
+// followRoutes tells the core of the tasks whose host names the master has changed.
+func (r *router) followRoutes(now time.Time) {
+	var changes []core.RoutesChanged
+	for e := range r.core.Endpoints() {
+		o := view.Owner{Framework: string(e.Framework), ID: e.ID, Executor: e.Executor}
+		if names, isKnown := r.view.RoutesOf(o); isKnown && names != e.Routes {
+			changes = append(changes, core.RoutesChanged{Container: e.Container, Routes: names})
+		}
+	}
+	if len(changes) > 0 {
+		r.syncEndpoints(now) // from here on, the tasks do not count as routed
+	}
+	for _, change := range changes {
+		r.step(change)
+	}
+}
+
+// describeRoutes adds to the result of a check what the agent knows about the routes to its container.
+func (r *router) describeRoutes(result *core.PortsChecked) {
+	result.Routed = r.tracker.IsRouted(result.Container)
+	if names, isKnown := r.view.RoutesOf(r.tracker.OwnerIn(result.Container)); isKnown {
+		result.Routes = &names
+	}
 }
 
 func (r *router) wakeLaunches() {

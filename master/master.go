@@ -26,6 +26,7 @@ import (
 	"mezzo/api/limits/ledger"
 	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/wire/link"
 	"mezzo/api/wire/preface"
 	replica "mezzo/api/wire/replog"
@@ -277,6 +278,17 @@ func (m *Master) IsAgentPort(to netip.AddrPort) (is bool, err error) {
 func (m *Master) KeepPorts(framework ids.FrameworkID, ports []*v1.Port) error {
 	_, err := m.loop().Ask(loop.OwnAccount, core.KeepPorts{framework: ports})
 	return err
+}
+
+// SetRoutes replaces the host names of running tasks of one of the orchestrator's frameworks.
+//
+// Errors: errs.Unavailable; the first of routing.Table.SetRoutes.
+func (m *Master) SetRoutes(framework ids.FrameworkID, tasks []sites.TaskRoutes) error {
+	reply, err := m.loop().Ask(loop.OwnAccount, core.SetRoutes{Framework: framework, Tasks: tasks})
+	if err != nil {
+		return err
+	}
+	return reply.Err
 }
 
 // Ping waits until the loop of the current term answers. In a follower it returns immediately.

@@ -188,6 +188,8 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		}
 	case VolumesChecked:
 		c.volumesChecked(ev)
+	case RoutesChanged:
+		c.routesChanged(ev)
 	case PortsChecked:
 		c.portsChecked(ev)
 	case ShimsChecked:

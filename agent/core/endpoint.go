@@ -6,6 +6,7 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/sites"
 )
 
 // Endpoint is a task or a custom executor whose container exists, and so may have an address.
@@ -16,6 +17,7 @@ type Endpoint struct {
 	Container ids.ContainerID // the container that it runs in
 	Ready     bool            // it is a task that runs, is healthy, awaits no port, and is neither frozen nor being killed
 	Fallback  bool            // it would be ready, but fails a check that it has passed before, or lacks only some of its ports
+	Routes    sites.RouteList // the host names whose ports the core watches
 }
 
 // Endpoints returns the endpoints of c.
@@ -26,11 +28,12 @@ func (c *Core) Endpoints() iter.Seq[Endpoint] {
 			if x := e.executor; x != nil && !x.runsTaskGroups && e.life.State() != task.Done {
 				in = &x.container
 			}
-			own := Endpoint{Framework: ids.FrameworkID(e.framework.id()), ID: e.id(), Container: in.id}
+			own := Endpoint{Framework: ids.FrameworkID(e.framework.id()), ID: e.id(), Container: in.id, Routes: e.container.ports.routes}
 			switch ports := &e.container.ports; {
 			case !e.isUp():
 			case ports.awaited == "":
 				own.Ready, own.Fallback = e.isHealthy(), e.probes.Loss() != ""
+			case len(ports.unanswered) > 0: // Visitors could otherwise keep it from answering.
 			case ports.served != "": // It may open the other ports only for a client.
 				own.Fallback = e.isHealthy()
 			}

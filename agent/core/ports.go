@@ -11,6 +11,7 @@ import (
 	"mezzo/api/mesos/network/request"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/reasons"
+	"mezzo/api/mezzo/sites"
 )
 
 // The first check of a task's ports comes before a rollout ends, so that `mezzo up` can show its result. Each further
@@ -44,17 +45,20 @@ const maxUnpublished = 16
 type CheckPorts struct {
 	Container ids.ContainerID
 	Ports     []request.Port // their targets should be open
+	Visits    []sites.Route  // the host names for which to request "/", if their ports are open
 }
 
 // PortsChecked is the event with the result of CheckPorts.
 type PortsChecked struct {
 	Container ids.ContainerID
-	Missing   string       // the value for labels.NotListening; empty if the container listens on all of CheckPorts.Ports
-	Reason    reasons.Code // the code for Missing
-	Served    []int        // all TCP ports on which other tasks can connect to it, sorted
-	Hidden    []int        // the TCP ports that are open only at a loopback address or only for IPv6, sorted
-	Routed    bool         // its endpoint is ready, and the master has confirmed that all agents that answer send it traffic
-	Unknown   bool         // the check has failed, and the other results have no meaning
+	Missing   string           // the value for labels.NotListening; empty if the container listens on all of CheckPorts.Ports
+	Reason    reasons.Code     // the code for Missing
+	Served    []int            // all TCP ports on which other tasks can connect to it, sorted
+	Hidden    []int            // the TCP ports that are open only at a loopback address or only for IPv6, sorted
+	Routed    bool             // its endpoint is ready, and the master has confirmed that all agents that answer send it traffic
+	Answers   []SiteAnswer     // the results of some of CheckPorts.Visits
+	Routes    *sites.RouteList // its host names in the agent's view of the network; nil if the view lacks it
+	Unknown   bool             // the check has failed, and the other results have no meaning
 }
 
 func (CheckPorts) isEffect()  {}
@@ -80,6 +84,11 @@ type portWatch struct {
 	// unrouted is set for a task with a host name until it awaits no port, and the proxies of all agents have its route. Its
 	// endpoint may be ready meanwhile, but its status is not, so that no old task stops and no `mezzo up` ends too early.
 	unrouted bool
+
+	unanswered  []sites.Route   // what is left of the label labels.AwaitAnswers; their ports are in awaited
+	routes      sites.RouteList // the task's host names: those of its launch, until the master changes them
+	rerouting   bool            // routes has changed, and not all agents are known to have it
+	routesLabel string          // the value for labels.Routes; empty until routes has changed
 }
 
 // newPortWatch watches only the tasks of the built-in scheduler's services. Other frameworks don't expect these updates.
@@ -95,11 +104,14 @@ func newPortWatch(info *v1.TaskInfo) portWatch {
 		return labels.ListPorts(labels.PortList(labels.Value(info.GetLabels(), key)).Ports())
 	}
 	w := portWatch{watched: true, published: r.Ports, expected: list(labels.AwaitPorts), optional: list(labels.OptionalPorts)}
+	var named []sites.Route
 	for _, p := range r.Ports {
 		if p.Host != "" {
-			w.sites = append(w.sites, int(p.Target))
+			named = append(named, sites.Route{Name: p.Host, Port: int(p.Target)})
 		}
 	}
+	w.setRoutes(sites.ListRoutes(named))
+	w.unanswered = sites.RouteList(labels.Value(info.GetLabels(), labels.AwaitAnswers)).Routes()
 	w.awaited = labels.ListPorts(append(w.expected.Ports(), w.sites...))
 	w.unrouted = len(w.sites) > 0
 	return w
@@ -113,20 +125,22 @@ func (w *portWatch) restore(newest *v1.TaskStatus) {
 	if newest.GetState() == v1.TaskState_TASK_RUNNING { // Before that, the task awaits all ports of its launch.
 		w.awaited = labels.PortList(labels.Value(l, labels.AwaitPorts))
 		w.unrouted = w.unrouted && w.awaited != ""
+		w.unanswered = slices.DeleteFunc(w.unanswered, func(r sites.Route) bool { return !slices.Contains(w.awaited.Ports(), r.Port) })
+		w.routesLabel = labels.Value(l, labels.Routes)
 	}
 }
 
 // schedule sets the time of the next check.
 func (w *portWatch) schedule(now time.Time) {
 	switch {
-	case w.awaited != "" || w.unrouted:
+	case w.awaited != "" || w.unrouted || w.rerouting:
 		w.wait = max(w.wait*11/10, firstAwaitedWait)
 	case len(w.published) == 0 && w.served == "":
 		w.wait = min(max(w.wait*11/10, firstQuietWait), maxPortWait)
 	default:
 		w.wait = min(max(w.wait*5/4, firstPortWait), maxPortWait)
 	}
-	if w.missing != "" || w.awaited != "" {
+	if w.missing != "" || w.awaited != "" || w.rerouting {
 		w.wait = min(w.wait, closedPortWait)
 	}
 	if len(w.sites) > 0 {
@@ -143,7 +157,7 @@ func (c *Core) checkPorts(e *taskEntry) {
 		w.schedule(c.now)
 	case !w.due.IsZero() && !w.due.After(c.now):
 		w.due = time.Time{}
-		c.emit(CheckPorts{e.container.id, w.wanted()})
+		c.emit(CheckPorts{e.container.id, w.wanted(), w.unanswered})
 	}
 }
 
@@ -171,8 +185,15 @@ func (c *Core) portsChecked(ev PortsChecked) {
 	if e == nil || e.life.State() != task.Running {
 		return
 	}
-	changed := !ev.Unknown && e.container.ports.record(c.now, ev)
-	e.container.ports.schedule(c.now)
+	w, changed := &e.container.ports, false
+	switch {
+	case ev.Routes != nil && *ev.Routes != w.routes: // The agent has restarted, and has checked the ports of the launch.
+		w.reroute(*ev.Routes)
+	case !ev.Unknown:
+		changed = w.record(c.now, ev)
+		changed = w.confirmRoutes(ev) || changed
+	}
+	w.schedule(c.now)
 	e.touch(c)
 	if changed {
 		e.stream.Supersede(v1.TaskState_TASK_RUNNING)
@@ -182,9 +203,11 @@ func (c *Core) portsChecked(ev PortsChecked) {
 
 // record takes the result of a check, and reports whether the task's status changes.
 func (w *portWatch) record(now time.Time, ev PortsChecked) bool {
+	w.noteAnswers(&ev)
 	served := w.listening(ev.Served)
 	needed := append(w.awaited.Without(w.excused).Ports(), w.sites...)
-	awaited := labels.ListPorts(slices.DeleteFunc(needed, func(port int) bool { return has(ev.Served, port) }))
+	closed := slices.DeleteFunc(needed, func(port int) bool { return has(ev.Served, port) })
+	awaited := labels.ListPorts(append(closed, w.unansweredPorts()...))
 	unrouted := len(w.sites) > 0 && (awaited != "" || w.unrouted && !ev.Routed)
 	if unrouted && awaited == "" && w.awaited != "" { // The route takes only moments.
 		w.wait = 0
@@ -259,6 +282,9 @@ func (w *portWatch) describe(s *v1.TaskStatus) {
 		addLabel(s, labels.AwaitPorts, string(w.awaited))
 	} else if w.unrouted {
 		addLabel(s, labels.AwaitPorts, string(labels.ListPorts(w.sites)))
+	}
+	if w.routesLabel != "" {
+		addLabel(s, labels.Routes, w.routesLabel)
 	}
 	if w.missing == "" {
 		return

@@ -20,6 +20,7 @@ func (e *taskEntry) setUpProbes() {
 	e.probes = probe.ForTask(e.checks())
 	e.container.ports = newPortWatch(e.info)
 	if e.checks().GetHealthCheck() != nil {
+		e.container.ports.unanswered = nil // The check decides whether the task is ready.
 		e.probes.SetStartInterval(launch.HealthStartInterval(e.info))
 		e.probes.SetPatience(e.info.GetLabels())
 		e.spareIfWritten()

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -8,12 +9,14 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"strconv"
 
 	"mezzo/access/channel"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/sites"
 	"mezzo/api/wire/ingress"
 	"mezzo/internal/httpserve"
+	"mezzo/network/visit"
 )
 
 // maxIngressBytes allows for the longest certificates of all sites, with their names and the escapes of JSON.
@@ -54,6 +57,25 @@ func (s *Server) ingress(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return httpserve.JSON(w, r, report)
+}
+
+// visit serves ingress.VisitPath.
+func (s *Server) visit(w http.ResponseWriter, r *http.Request) error {
+	if !s.allowMaster(w, r, "mezzo services") {
+		return nil
+	}
+	var v ingress.Visit
+	if r.Method != http.MethodPost || json.NewDecoder(io.LimitReader(r.Body, 1<<10)).Decode(&v) != nil {
+		return fmt.Errorf("expecting a POST with a visit in JSON: %w", errs.Invalid)
+	}
+	replica, err := netip.ParseAddrPort(net.JoinHostPort(v.Address, strconv.Itoa(v.Route.Port)))
+	if err != nil || s.ClusterRange == nil || !s.ClusterRange().Contains(replica.Addr()) || !sites.IsName(v.Route.Name) {
+		return fmt.Errorf("a visit needs a host name, and an address in the cluster network: %w", errs.Invalid)
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), ingress.VisitTimeout)
+	defer cancel()
+	status, _ := visit.Get(ctx, replica, v.Route.Name) // 0 after an error
+	return httpserve.JSON(w, r, ingress.Answer{Status: status})
 }
 
 // isPrivate reports whether the connection of r is encrypted, or never leaves this machine.

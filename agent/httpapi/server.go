@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -65,6 +66,8 @@ type Config struct {
 	SyncSites func(*ingress.Table) (ingress.Report, error)
 	// SiteLog is as in package network. It is required with SyncSites.
 	SiteLog func(context.Context, ingress.LogQuery) (ingress.Report, error)
+	// ClusterRange returns the addresses of the cluster network. It may be nil.
+	ClusterRange func() netip.Prefix
 
 	// EqualsRoot reports whether a Unix user of this machine is as powerful as root. It may be nil.
 	EqualsRoot func(user string) bool
@@ -177,6 +180,7 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		volumes.InventoryPath: s.volumeInventory,
 		dailyusage.BatchPath:  s.usageBatch,
 		ingress.Path:          s.handler(s.ingress),
+		ingress.VisitPath:     s.handler(s.visit),
 		"/health":             s.health,
 		"/help":               s.help,
 		"/logging/toggle":     s.Guard.LogLevel(s.LogLevel),

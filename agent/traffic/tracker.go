@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"mezzo/api/mesos/ids"
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/wire/routes"
 	"mezzo/network/view"
 )
@@ -39,6 +40,8 @@ type Endpoint struct {
 	Container ids.ContainerID // the container that it runs in
 	view.Local
 	Backend bool // it has a service or a published port
+	// Routes has its host names. A change causes a report, whose confirmation shows that all agents have the new names.
+	Routes sites.RouteList
 }
 
 // entry is an Endpoint as it was last reported.
@@ -88,7 +91,7 @@ func (t *Tracker[T]) Sync(now time.Time, endpoints []Endpoint) *routes.Report {
 		if e.coolingDown {
 			current.Ready, current.Fallback = false, e.Fallback
 		}
-		if e.Local != current.Local {
+		if e.Local != current.Local || e.Routes != current.Routes {
 			changed = append(changed, local(current))
 			e.reported = t.number + 1
 		}
@@ -157,6 +160,16 @@ func (t *Tracker[T]) IsRouted(container ids.ContainerID) bool {
 		}
 	}
 	return false
+}
+
+// OwnerIn returns the owner of an endpoint in a container, or the zero value.
+func (t *Tracker[T]) OwnerIn(container ids.ContainerID) view.Owner {
+	for _, e := range t.entries {
+		if e.Container == container {
+			return e.Owner
+		}
+	}
+	return view.Owner{}
 }
 
 // Confirm records that all agents have the reports up to this number.

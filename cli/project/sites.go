@@ -29,7 +29,7 @@ func isRolling(s *services.Service) bool {
 // judgeUnserved returns the verdict on a service whose host names lead to no ready replica, although nothing else keeps the command
 // from succeeding. The command waits only for a replica that is on its way. waited is the time since the submission.
 func judgeUnserved(s *services.Service, waited time.Duration) verdict {
-	isClosed := s.Reason == reasons.NotListening || s.Reason == reasons.ListensElsewhere
+	isClosed := s.Reason == reasons.NotListening || s.Reason == reasons.ListensElsewhere || s.Reason == reasons.ServerError
 	isStarting := hasLiveTask(s) && !isClosed && waited < spec.DefaultDeadline.D()
 	if isRolling(s) || isStarting || waited < returnTime {
 		return pending

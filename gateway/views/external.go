@@ -11,6 +11,7 @@ import (
 	"mezzo/access"
 	"mezzo/api/mezzo/discovery"
 	"mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/sites"
 	api "mezzo/api/mezzo/views"
 	"mezzo/api/readable"
 	"mezzo/gateway/views/catalog"
@@ -199,6 +200,7 @@ func servicesOf(now time.Time, projects []services.Project) (all []catalog.Servi
 				NotListening: s.NotListening > 0, Changed: cmp.Or(s.Rollout, &services.Rollout{}).Started,
 				Well:      s.State == services.Healthy || s.OnlyClosedPort() || s.State == services.Completed || s.LastOutcome == services.Succeeded,
 				ShouldRun: s.Desired > 0, Serves: s.Ready > 0 && !allLoop, Outage: s.Outage, FailedRun: s.FailedRun,
+				Sites: slices.DeleteFunc(slices.Clone(s.Sites), func(site sites.Site) bool { return !site.Certificate.HasFailed() }),
 			})
 			if i == blamed {
 				all[len(all)-1].FailedRelease = p.FailedRelease

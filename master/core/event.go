@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -10,6 +11,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/maintenance"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/wire/grant"
 	"mezzo/api/wire/link"
 	"mezzo/internal/sorted"
@@ -176,6 +178,13 @@ type (
 	// subscribed. The core answers with a Reply.
 	KeepPorts map[ids.FrameworkID][]*v1.Port
 
+	// SetRoutes replaces the host names of some running tasks of one of the orchestrator's frameworks. It is answered with a Reply,
+	// which has the first refusal.
+	SetRoutes struct {
+		Framework ids.FrameworkID
+		Tasks     []sites.TaskRoutes
+	}
+
 	// RevokeMachines reports machines whose certificates were revoked, by ID. Their agents become unreachable.
 	RevokeMachines struct{ Machines []string }
 
@@ -232,6 +241,16 @@ func (e KeepPorts) apply(c *Core) {
 		}
 	}
 	c.emit(Reply{})
+}
+
+func (e SetRoutes) apply(c *Core) {
+	var refusal error
+	if f := c.frameworks.Get(e.Framework); f != nil {
+		for _, task := range e.Tasks {
+			refusal = cmp.Or(refusal, c.routes.SetRoutes(c.now, f.Info, task))
+		}
+	}
+	c.emit(Reply{Err: refusal})
 }
 
 func (e RevokeMachines) apply(c *Core) {

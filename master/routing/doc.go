@@ -8,8 +8,9 @@
 //
 //	Launch ─▶ claimed ─ Report ─▶ connected ◀─ Report ─▶ ready ─ End ─▶ ended ─ Report ─▶ (removed)
 //
-// The master fixes the tenant, networks, service and ports at the launch. The agent supplies only an address in its
-// own subnet, and whether the task is ready. An endpoint outlives its task until the container has left the network.
+// The master fixes the tenant, networks, service and ports at the launch. Only host names can change later (SetRoutes). The
+// agent supplies only an address in its own subnet, and whether the task is ready. An endpoint outlives its task
+// until the container has left the network.
 //
 // All endpoints are in the registry. So a new leader knows the whole network before any agent has returned, and never
 // sends a partial view.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/wire/routes"
 )
 
@@ -25,6 +26,7 @@ type entryID struct {
 type entry struct {
 	record                        *routes.Endpoint
 	own, ready, fallback, suspect bool
+	routes                        sites.RouteList // those of record; set only if own is
 }
 
 // noTraffic is the class of an entry that gets no traffic.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/wire/routes"
 )
 
@@ -189,7 +190,7 @@ func (v *View) setEndpoint(t *topic, id uint64, r *routes.Endpoint) {
 		local := v.local[OwnerOf(r.GetOwner())]
 		serves := local.Serves() && !r.GetEnded() && routes.Number(local.Address) == r.GetAddress()
 		e.ready, e.fallback = serves && local.Ready, serves && local.Fallback
-		e.suspect = false
+		e.suspect, e.routes = false, r.Routes()
 	}
 	v.derived.addEndpoint(entryID{t, id}, e)
 	t.shownEndpoints.Set(id, newEndpoint(r, t.id.Name, e.ready, e.suspect))
@@ -245,6 +246,15 @@ func (v *View) IsBackend(o Owner) bool {
 		}
 	}
 	return false
+}
+
+// RoutesOf returns the host names that the master has for one of the agent's own endpoints. isKnown is false until the master has
+// sent that endpoint.
+func (v *View) RoutesOf(o Owner) (list sites.RouteList, isKnown bool) {
+	for id := range v.derived.own[o] { // the master changes all copies in one Update
+		return v.derived.entries[id].routes, true
+	}
+	return "", false
 }
 
 // Take returns what has changed since the previous call. Its cost depends on the size of the change, not of the view.

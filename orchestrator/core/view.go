@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"time"
 
 	api "mezzo/api/mezzo/services"
@@ -109,6 +110,13 @@ func (c *Core) InUse() []state.Granted { return append(c.store.InUse(), c.releas
 func (c *Core) HostNames() map[string]sites.Use {
 	users := map[string]sites.Use{}
 	c.store.EachService(func(s *state.Service) {
+		for _, sl := range s.Slots {
+			for _, t := range sl.Tasks {
+				for _, r := range t.FormerRoutes.Routes() {
+					users[r.Name] = cmp.Or(users[r.Name], sites.Use{Service: s.Project + "/" + s.Name})
+				}
+			}
+		}
 		for _, v := range s.Versions {
 			if v.Tasks == 0 && (s.Removed || !v.MayLaunch()) {
 				continue
@@ -122,6 +130,14 @@ func (c *Core) HostNames() map[string]sites.Use {
 	})
 	return users
 }
+
+// Visits returns the requests whose results SetSiteFacts needs before some services of a project change to the specs in next.
+func (c *Core) Visits(project string, next []*spec.Service) []state.Visit {
+	return c.store.Visits(project, next)
+}
+
+// SetSiteFacts gives the next submission or command what the shell knows about sites. Reset them afterwards.
+func (c *Core) SetSiteFacts(facts state.SiteFacts) { c.store.Sites = facts }
 
 // AdoptedHostNames returns the host names of the running tasks whose versions a restored backup lacks. A name may be repeated.
 func (c *Core) AdoptedHostNames() (names []string) {

@@ -18,6 +18,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/mezzo/sites"
 	"mezzo/internal/agentcall"
 	"mezzo/internal/liveness"
 	"mezzo/orchestrator/budget"
@@ -38,6 +39,8 @@ func (silentMaster) Secret(_, _ string) ([]byte, error)            { return nil,
 func (silentMaster) RequireUpgraded(context.Context, string) error { return nil }
 
 func (silentMaster) KeepPorts(ids.FrameworkID, []*v1.Port) error { return nil }
+
+func (silentMaster) SetRoutes(ids.FrameworkID, []sites.TaskRoutes) error { return nil }
 
 func (silentMaster) Tasks(func(*v1.FrameworkInfo) bool, func(*v1.Task)) error { return nil }
 

@@ -86,6 +86,9 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 		if l.OptionalPorts != "" {
 			launch.Labels[labels.OptionalPorts] = string(l.OptionalPorts)
 		}
+		if l.AwaitAnswers != "" {
+			launch.Labels[labels.AwaitAnswers] = string(l.AwaitAnswers)
+		}
 		if l.Refill != nil {
 			text, _ := json.Marshal(l.Refill) // strings can't fail
 			launch.Labels[labels.Refill] = string(text)

@@ -18,6 +18,7 @@ import (
 	"mezzo/api/mezzo/uploads"
 	"mezzo/api/wire/reach"
 	"mezzo/orchestrator/core/proposal"
+	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/export"
 	"mezzo/orchestrator/powers"
 	"mezzo/orchestrator/taskinfo"
@@ -40,7 +41,15 @@ func (set *Set) Submit(ctx context.Context, c access.Caller, team string, s *api
 	s.Project.SetDefaults()
 	invalid := s.Project.Validate()
 	set.deps.Observer.RefreshInventories(ctx)
+	var facts state.SiteFacts
+	if len(invalid) == 0 {
+		var err error
+		if facts, err = set.examineSubmission(ctx, team, &s.Project, dryRun); err != nil {
+			return api.Plan{}, err
+		}
+	}
 	return set.planAfterSurveys(ctx, team, func(one *tenant) (api.Plan, error) {
+		defer one.know(facts)()
 		return one.submit(set.ctx, c, s, invalid, dryRun)
 	})
 }
@@ -291,7 +300,13 @@ func (t *tenant) warnings(c access.Caller, p *spec.Project, changed []*spec.Serv
 //
 // Errors: as for Submit; errs.Forbidden; errs.NotFound; errs.Conflict.
 func (set *Set) Command(ctx context.Context, c access.Caller, command api.Command) (plan api.Plan, err error) {
+	var facts state.SiteFacts
+	if command.Verb == api.Restart && len(set.deps.Names.Of(command.Team)) > 0 { // It may bring another image.
+		restarted := func(one *tenant) []*spec.Service { return one.launchedBy(command, nil) }
+		facts, _ = set.examineSites(ctx, command.Scope, command.DryRun, restarted) // The command reports a problem that concerns it.
+	}
 	perform := func(one *tenant) (err error) {
+		defer one.know(facts)()
 		plan, err = one.command(set.ctx, c, command)
 		return err
 	}

@@ -75,6 +75,7 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *effect.Effects
 	for batch := range slices.Chunk(messages.Resizes(e.Resize), maxResizes) {
 		calls.start(func() error { return client.Accept(ctx, nil, batch, nil) })
 	}
+	step(len(e.Reroute) > 0, t.reroute(e.Reroute))
 	refused := make([][]event.Refused, len(e.Accept))
 	logins := map[string]bool{}
 	for i, a := range e.Accept {

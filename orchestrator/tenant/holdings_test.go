@@ -14,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/api/wire/grant"
 	"mezzo/orchestrator/core"
@@ -28,6 +29,8 @@ func (idleMaster) Secret(_, _ string) ([]byte, error)            { return nil, n
 func (idleMaster) RequireUpgraded(context.Context, string) error { return nil }
 
 func (idleMaster) KeepPorts(ids.FrameworkID, []*v1.Port) error { return nil }
+
+func (idleMaster) SetRoutes(ids.FrameworkID, []sites.TaskRoutes) error { return nil }
 
 func (idleMaster) Tasks(func(*v1.FrameworkInfo) bool, func(*v1.Task)) error { return nil }
 

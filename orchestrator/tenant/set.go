@@ -14,6 +14,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/api/mezzo/volumes"
@@ -53,7 +54,7 @@ type Deps struct {
 	Observer Observer
 	Events   *eventlog.Log
 	Names    *hostnames.Registry
-	Steps    *agentcall.Client // calls agents for steps on volumes
+	Steps    *agentcall.Client // calls agents for steps on volumes, and for requests to the replicas of sites
 	// Keep returns an error unless an upload exists, and protects it until Uses reports it.
 	Keep func(context.Context, uploads.Use) error
 	// Repositories has the places and keys for snapshots. It may be nil.
@@ -65,6 +66,8 @@ type Master interface {
 	Tasks(wanted func(*v1.FrameworkInfo) bool, visit func(*v1.Task)) error // the live tasks of some frameworks
 	// KeepPorts replaces the published ports that a framework keeps, while that framework is not subscribed.
 	KeepPorts(ids.FrameworkID, []*v1.Port) error
+	// SetRoutes replaces the host names of a framework's running tasks.
+	SetRoutes(ids.FrameworkID, []sites.TaskRoutes) error
 	RequireUpgraded(ctx context.Context, feature string) error // as upgrade.Gate.Require
 	// Secret returns the value of a stored secret. It checks no permission.
 	Secret(principal, name string) ([]byte, error)

@@ -8,6 +8,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/errs"
+	"mezzo/api/mesos/ids"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/sites"
@@ -90,3 +91,24 @@ func (t *tenant) addSites(projects []api.Project) {
 		}
 	}
 }
+
+// reroute returns the call that gives running tasks other host names. Like a launch, it gives none that the team does not own. The
+// call never fails, because the core repeats its request until the task's agent has confirmed it.
+func (t *tenant) reroute(tasks []sites.TaskRoutes) func() error {
+	isForeign := func(r sites.Route) bool { return t.set.deps.Names.All()[r.Name].Team != t.team }
+	framework := ids.FrameworkID(t.header.Framework)
+	return func() error {
+		owned := slices.DeleteFunc(slices.Clone(tasks), func(task sites.TaskRoutes) bool {
+			return slices.ContainsFunc(task.Routes.Routes(), isForeign)
+		})
+		for batch := range slices.Chunk(owned, maxReroutes) {
+			if err := t.set.deps.Master.SetRoutes(framework, batch); err != nil {
+				t.log.Warn("can't change the host names of a task; trying again", "err", err)
+			}
+		}
+		return nil
+	}
+}
+
+// maxReroutes limits the tasks in one call, so that it does not keep the master busy for long.
+const maxReroutes = 16

@@ -44,6 +44,15 @@ func (l RouteList) Digest() string {
 	return hex.EncodeToString(sum[:8])
 }
 
+// IsGoodAnswer reports whether a replica has answered a request without a server error. The status 0 stands for no answer.
+func IsGoodAnswer(status int) bool { return status > 0 && status < 500 }
+
+// TaskRoutes has all routes that a running task should have.
+type TaskRoutes struct {
+	Task, Agent string // IDs
+	Routes      RouteList
+}
+
 // Options tells the agents' reverse proxies how to serve one host name. It must stay comparable.
 type Options struct {
 	// Affinity keeps each visitor on one replica.

@@ -51,6 +51,11 @@ type Certificate struct {
 	Retry   time.Time `json:"retry,omitzero"` // when the leader tries again; zero if no attempt is planned
 }
 
+// HasFailed reports whether the certificate could not be obtained or renewed, or has expired.
+func (c Certificate) HasFailed() bool {
+	return c.State == Failed || c.State == Expired || c.State == Valid && c.Problem != ""
+}
+
 // Requests counts a site's HTTPS requests by the status code of their response.
 type Requests map[int]uint64
 

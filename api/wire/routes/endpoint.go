@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mezzo/api/mesos/network/request"
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/mezzo/teams"
 )
 
@@ -46,4 +47,15 @@ func (e *Endpoint) Holder() string {
 		return fmt.Sprintf("service %q", e.ServiceTitle())
 	}
 	return fmt.Sprintf("task %q", e.GetOwner().GetId())
+}
+
+// Routes returns e's published ports that have a host name.
+func (e *Endpoint) Routes() sites.RouteList {
+	var all []sites.Route
+	for _, p := range e.GetPublished() {
+		if p.GetHost() != "" {
+			all = append(all, sites.Route{Name: p.GetHost(), Port: int(p.GetTarget())})
+		}
+	}
+	return sites.ListRoutes(all)
 }

@@ -10,6 +10,7 @@ import (
 	"mezzo/api/mesos/labels"
 	"mezzo/api/mesos/resources/shortage"
 	"mezzo/api/mezzo/reasons"
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/mezzo/teams"
 	api "mezzo/api/mezzo/views"
 	"mezzo/api/mezzo/webhooks"
@@ -56,6 +57,7 @@ func (c *Catalog) Attention(vis *Visibility, q *Query, o ExternalState) api.Atte
 	all.addShims(c, vis)
 	groups := all.addTasks(c, vis, indexServices(o.Services))
 	all.addServices(vis, o.Services, groups)
+	all.addCertificates(vis, o.Services)
 	all.addVolumes(vis, o.Volumes)
 	all.addWaiting(c, vis, o.Services)
 	out := api.Attention{Problems: []api.Problem{}, Kinds: map[string]int{}}
@@ -191,6 +193,29 @@ func (all findings) addServices(vis *Visibility, list []Service, groups map[grou
 		})
 	}
 	vis.Work += len(list)
+}
+
+// addCertificates adds the sites whose certificates have failed. Only a failed renewal leaves time to react.
+func (all findings) addCertificates(vis *Visibility, list []Service) {
+	for i := range list {
+		x := &list[i]
+		if len(x.Sites) == 0 || !vis.seesServicesOf(x.Team) {
+			continue
+		}
+		for _, site := range x.Sites {
+			all.add(api.ServiceProblem, 1, site.Name, func() api.Problem {
+				c := site.Certificate
+				p := api.Problem{Title: site.Name + " has no certificate", Detail: c.Problem, Next: c.Next, Critical: true, Target: x.Ref}
+				switch c.State {
+				case sites.Expired:
+					p.Title, p.Since = "The certificate of "+site.Name+" has expired", shown(c.Expires)
+				case sites.Valid:
+					p.Title, p.Critical = "The certificate of "+site.Name+" expires on "+c.Expires.UTC().Format(time.DateOnly), false
+				}
+				return p
+			})
+		}
+	}
 }
 
 // addAlerts adds the bad judgements of a service that webhooks report too. It reports whether they cover its state.

@@ -10,6 +10,7 @@ import (
 	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/mezzo/teams"
 	api "mezzo/api/mezzo/views"
 	"mezzo/internal/supervise"
@@ -44,6 +45,7 @@ type Service struct {
 	Outage            *services.Outage    // as in the API for services
 	FailedRun         *services.FailedRun // likewise
 	FailedRelease     *services.Release   // of its project, with a Failure; only one of a project's services has it
+	Sites             []sites.Site        // those of its sites that have no valid certificate, or whose renewal fails
 }
 
 // ServiceUsage returns the sums over the live tasks of each service and job.

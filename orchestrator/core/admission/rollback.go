@@ -186,7 +186,7 @@ func returnService(p *proposal.Proposal, way *release.Return, k *release.Kept) {
 	case remembered && v.IsCurrent():
 		change.Action = api.Adjust
 	case remembered && v.Family == s.Current.Family && v.Spec.Job == nil:
-		change.Action, change.Notes = api.Resize, []string{resizeNote}
+		change.Action, change.Notes = changeInPlace(s.Current.Spec, v.Spec)
 	}
 	mayRepeat := !remembered && k.Spec.OneShot() && k.Spec.Job == nil
 	switch {

@@ -188,8 +188,8 @@ type nextVersion struct {
 	preemptible *bool  // see takeChoices
 }
 
-// proposeService plans the change of one service. replaced is set if its task differs in more than its size. follows
-// names the service whose update restarts it, if any. rerun is set if it must run its migration again, even with the same spec.
+// proposeService plans the change of one service. replaced is set if its task differs in more than its size and host names.
+// follows names the service whose update restarts it, if any. rerun is set if it must run its migration again, even with the same spec.
 func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, follows string, rerun bool) {
 	project, next, data := p.Plan.Project, wanted.spec, wanted.data
 	s := p.Store.Service(project, next.Name)
@@ -233,8 +233,8 @@ func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, fol
 			change.Notes = append(change.Notes, editsNote)
 		}
 	case !same && s.Current.Hash != next.Hash() && s.Resizes(next):
-		change.Action, change.Notes = api.Resize, []string{resizeNote}
-		if slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool { return t.Version.Family != s.Current.Family }) {
+		change.Action, change.Notes = changeInPlace(s.Current.Spec, next)
+		if slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool { return t.Version.Family != s.Current.Family || !t.ListensFor(next) }) {
 			change.Action, change.Notes = api.Update, updateNotes(s, next, "")
 		}
 	case rollout.NeedsSubmission(s):
@@ -336,8 +336,13 @@ func addRepetition(p *proposal.Proposal, s *state.Service) {
 // editsNote says in a plan how the edits of a writable directory arrive.
 const editsNote = "the edits arrive unless a task has changed the volume; its tasks stop together for that"
 
-// resizeNote says in a plan how the tasks get a new size.
-const resizeNote = "its tasks keep running; one is replaced only if its agent has no free capacity"
+// changeInPlace returns what a plan says about a change that running tasks can adopt: another size, or other host names.
+func changeInPlace(old, next *spec.Service) (api.Action, []string) {
+	if !bytes.Equal(state.Encode(old.Task.Size), state.Encode(next.Task.Size)) || slices.Equal(old.Task.Routes(), next.Task.Routes()) {
+		return api.Resize, []string{"its tasks keep running; one is replaced only if its agent has no free capacity"}
+	}
+	return api.Adjust, []string{"its tasks keep running"}
+}
 
 // updateNotes returns what a plan says about the update of s to next. follows names the service whose update restarts s, if any.
 func updateNotes(s *state.Service, next *spec.Service, follows string) (notes []string) {

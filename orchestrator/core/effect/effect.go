@@ -11,6 +11,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/api/wire/grant"
 	"mezzo/orchestrator/core/gang"
@@ -30,6 +31,8 @@ type Effects struct {
 
 	// Resize lists the resizes that need no offer.
 	Resize []Resize
+	// Reroute lists the running tasks that are to get other host names. A status update with the label labels.Routes answers each.
+	Reroute []sites.TaskRoutes
 	// Accept and Decline answer all offers. Both set the filter RefuseFor.
 	Accept  []Accept
 	Decline []string
@@ -138,6 +141,8 @@ type Launch struct {
 	Patience time.Duration
 	// AwaitPorts and OptionalPorts are the values for the labels of these names, or "".
 	AwaitPorts, OptionalPorts labels.PortList
+	// AwaitAnswers is the value for the label of that name, or "".
+	AwaitAnswers sites.RouteList
 	// Lease is the value for the label labels.Lease, or 0.
 	Lease time.Duration
 	// Pull is set if the task must only get the image onto the agent. It must run nothing, and end with an exit code.

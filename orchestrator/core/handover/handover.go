@@ -8,7 +8,9 @@
 // The old tasks stay in their slots, but their own rollout succeeds without their end, because the heir often depends on that
 // service. If the heir fails, a rollback finds the old tasks still running. They stop first only if package order says so.
 //
-// Nothing here is stored. Each answer follows from the versions and the tasks, so a new leader continues a handover.
+// If only its host names change, a task is not replaced. It takes the new version, and keeps the name as one of its FormerRoutes.
+//
+// A handover is not stored. Each answer follows from the versions and the tasks, so a new leader continues a handover.
 // See docs/design/https.md#when-a-name-moves.
 //
 //mezzo:pure package
@@ -34,7 +36,7 @@ type Handover struct {
 func Of(s *state.Service) Handover {
 	h := Handover{service: s}
 	for _, name := range FormerNames(s) {
-		isBackend := func(t *state.Task) bool { return serves(t) && hasName(t.Version, name) }
+		isBackend := func(t *state.Task) bool { return serves(t) && t.HasName(name) }
 		if heir := waitingHeir(s, name); heir != nil && slices.ContainsFunc(s.AllTasks(), isBackend) {
 			h.names, h.heirs = append(h.names, name), append(h.heirs, heir)
 		}
@@ -55,6 +57,15 @@ func FormerNames(s *state.Service) (names []string) {
 		for _, name := range v.Spec.Task.Hosts() {
 			if (s.Removed || !hasName(s.Current, name)) && slices.ContainsFunc(s.AllTasks(), isReachable) {
 				names = append(names, name)
+			}
+		}
+	}
+	for _, sl := range s.Slots {
+		for _, t := range sl.Tasks {
+			for _, r := range t.FormerRoutes.Routes() {
+				if (s.Removed || !hasName(s.Current, r.Name)) && !t.Lost() {
+					names = append(names, r.Name)
+				}
 			}
 		}
 	}
@@ -115,7 +126,7 @@ func (h Handover) IsPending() bool { return len(h.names) > 0 }
 
 // Needs reports whether a task serves one of the names.
 func (h Handover) Needs(t *state.Task) bool {
-	return slices.ContainsFunc(h.names, func(name string) bool { return hasName(t.Version, name) }) && serves(t)
+	return slices.ContainsFunc(h.names, t.HasName) && serves(t)
 }
 
 // MayDelayUpdate reports whether the handover is pending, and the service's own update may wait for its end, instead of stopping

@@ -159,7 +159,10 @@ func notePorts(t *state.Task, r *state.TaskRecord, status *v1.TaskStatus) {
 	r.NotListening = readable.Cut(labels.Value(l, labels.NotListening), state.MaxMessageBytes)
 	r.PortReason = portReason(status)
 	r.Listening, r.Unopened = ports(labels.Listening), ports(labels.AwaitPorts)
-	if r.PortReason != reasons.ListensElsewhere {
+	if digest := labels.Value(l, labels.Routes); digest != "" {
+		r.RoutesDigest = readable.Cut(digest, 64)
+	}
+	if r.PortReason != reasons.ListensElsewhere && r.PortReason != reasons.ServerError {
 		r.Misbound = time.Time{}
 	} else if r.Misbound.IsZero() {
 		r.Misbound = now
@@ -184,7 +187,7 @@ func recordStartTime(t *state.Task, took time.Duration) {
 
 // portReason returns why a port is closed, or "". It returns only known codes, because the result is stored.
 func portReason(status *v1.TaskStatus) reasons.Code {
-	if code := labels.ReasonOf(status); code == reasons.NotListening || code == reasons.ListensElsewhere {
+	if code := labels.ReasonOf(status); slices.Contains([]reasons.Code{reasons.NotListening, reasons.ListensElsewhere, reasons.ServerError}, code) {
 		return code
 	}
 	return ""

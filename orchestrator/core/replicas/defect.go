@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"mezzo/api/mesos/labels"
+	"mezzo/api/mezzo/reasons"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
 )
@@ -22,6 +23,8 @@ func noteDefect(t *state.Task) {
 		defect = t.Defect
 	case t.CheckMissing:
 		defect = "can't run its health check: " + t.CheckFailure + "; add the program to the image, or change the check"
+	case isDeaf(t) && t.PortReason == reasons.ServerError:
+		defect = "is not ready: " + status.ServerErrorText(t)
 	case isDeaf(t):
 		defect = "refuses connections to a port that it must serve: " + t.NotListening + status.ReadyPortsAdvice(t)
 	case t.IsUnhealthy() || !t.Confirmed: // The master's answers to a new leader lack the agent's labels.
@@ -34,7 +37,8 @@ func noteDefect(t *state.Task) {
 	}
 }
 
-// isDeaf reports whether a task has started, and has listened in the wrong place for too long. While its check fails, the check decides.
+// isDeaf reports whether a task has started, and has listened in the wrong place, or has answered with server errors, for too
+// long. While its check fails, the check decides.
 func isDeaf(t *state.Task) bool {
 	if t.Unopened == "" || t.Misbound.IsZero() || t.IsUnhealthy() {
 		return false

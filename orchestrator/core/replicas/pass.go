@@ -158,6 +158,9 @@ func (p *pass) reconcileSlot(sl *state.Slot) state.Want {
 		sl.FollowTemplate(v.Template, p.earlierEnd(sl, v))
 	}
 	current, old := p.classify(sl)
+	for _, t := range sl.Tasks {
+		p.names.Reroute(t)
+	}
 	if sl.Pull != nil && (current != nil || !p.needsPull(sl.Pull, old, v)) {
 		sl.DropPull()
 	}
@@ -220,7 +223,7 @@ func (p *pass) fill(sl *state.Slot, v *state.Version) state.Want {
 
 // keep reconciles a slot that has a current task. old and v may be nil.
 func (p *pass) keep(sl *state.Slot, current, old *state.Task, v *state.Version) state.Want {
-	isWell := current.ConfirmedReady() && !current.ShimIsSilent()
+	isWell := current.ConfirmedReady() && !current.ShimIsSilent() && !current.AwaitsRoutes()
 	if !current.IsProven() && isWell && p.DueOrRequeue(current.Ready.Add(p.Rollout.Policy.Monitor.D())) {
 		current.Edit().Readiness = state.Proven
 		rollout.TaskProven(p.Service, current)

@@ -55,10 +55,10 @@ func sizeIn(t *state.Task, v *state.Version, next sizing.Size) sizing.Size {
 	return next
 }
 
-// TakeVersion moves a ready task to version v without a restart, if v differs only in its size. next is the size that a new task of v
-// would get. TakeVersion returns false if the slot has to replace the task.
+// TakeVersion moves a ready task to version v without a restart, if v differs only in its size and host names. next is the size that
+// a new task of v would get. TakeVersion returns false if the slot has to replace the task.
 func TakeVersion(t *state.Task, v *state.Version, next sizing.Size) bool {
-	if t.Version.Family != v.Family || v.Family == "" {
+	if t.Version.Family != v.Family || v.Family == "" || !t.ListensFor(v.Spec) {
 		return false
 	}
 	if !t.Confirmed { // Its agent makes no offer before it has registered with this leader.

@@ -127,13 +127,14 @@ func (t *Task) SetSize(size sizing.Size) {
 	t.Slot.Reserved = size
 }
 
-// SetVersion reassigns a ready task to the version v, which must differ from the task's version only in its size.
-// The task must then stay ready for Update.Monitor again before it counts as proven.
+// SetVersion reassigns a ready task to the version v, which must differ from the task's version only in its size and
+// its host names. The task must then stay ready for Update.Monitor again before it counts as proven.
 func (t *Task) SetVersion(v *Version) {
 	t.Version.Tasks--
 	v.Tasks++
-	r := t.Edit()
+	r, routes := t.Edit(), t.Routes()
 	t.Version, r.VersionNumber = v, v.Number
+	t.followRoutes(routes)
 	r.Readiness, r.Ready = min(r.Readiness, OnceReady), t.Store().Now
 	t.Service().MarkDirty()
 }

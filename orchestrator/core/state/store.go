@@ -89,6 +89,8 @@ type Store struct {
 	Budget     WorkBudget     // the search steps that the current Flush or read has spent
 	Compaction Compaction     // decides when to free the unused capacity of maps and slices
 
+	Sites SiteFacts // set only while a submission or a command is handled
+
 	KeptPorts    []effect.Port // the ports of the last REQUEST, sorted
 	PortsChanged bool          // ServiceRecord.Published has changed in some service since the last REQUEST
 

@@ -13,6 +13,7 @@ import (
 	"mezzo/api/mezzo/reasons"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/mezzo/sites"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/api/readable"
 	"mezzo/orchestrator/core/effect"
@@ -48,7 +49,7 @@ type TaskRecord struct {
 	// describes a port on which the task does not listen. PortReason is the matching reason code.
 	NotListening string       `json:"not_listening,omitempty"`
 	PortReason   reasons.Code `json:"port_reason,omitempty"`
-	// Misbound is when PortReason became reasons.ListensElsewhere. It is zero while PortReason is anything else.
+	// Misbound is when PortReason became reasons.ListensElsewhere or ServerError. It is zero while PortReason is neither.
 	Misbound time.Time `json:"misbound,omitzero"`
 	// Listening lists the ports on which the task listens, from the agent's label labels.Listening.
 	Listening labels.PortList `json:"listening,omitempty"`
@@ -56,6 +57,11 @@ type TaskRecord struct {
 	// see Version.PortsToAwait. Unopened lists the awaited ports on which the task does not listen yet.
 	Awaits   labels.PortList `json:"awaits,omitempty"`
 	Unopened labels.PortList `json:"unopened,omitempty"`
+	// RoutesDigest is the agent's label labels.Routes, or until the first one the digest of the routes of the launch. It is empty
+	// if the task's host names have never changed. FormerRoutes has the routes that its version has given up, and that the task
+	// keeps until another service serves them; see package handover.
+	RoutesDigest string          `json:"routes_digest,omitempty"`
+	FormerRoutes sites.RouteList `json:"former_routes,omitempty"`
 	// Shim is the problem that the agent's latest status update reports about the task's shim, the process that
 	// supervises the container. For a task that has ended, it is set only if the shim caused the end.
 	Shim labels.ShimFault `json:"shim,omitempty"`
@@ -134,6 +140,8 @@ type Task struct {
 	// Package recovery sets these fields.
 	AwaitsDecision bool   `json:"-"` // a failure without retries left has arrived, and Health does not reflect it yet
 	LastCheck      string `json:"-"` // why the health check failed most recently
+
+	RoutesSent time.Time `json:"-"` // when package handover last asked the master to give the task its Routes
 
 	// Package resize sets this field.
 	Resize *Resize `json:"-"` // the pending change of the task's size, or nil

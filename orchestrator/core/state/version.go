@@ -11,6 +11,7 @@ import (
 	"mezzo/api/mesos/labels"
 	"mezzo/api/mezzo/services/cron"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/mezzo/sites"
 	"mezzo/orchestrator/core/constraint"
 )
 
@@ -36,8 +37,8 @@ type VersionRecord struct {
 	// replaces no task. For example, a change of only the restart policy creates a version with the same Template,
 	// whereas `mezzo restart` creates one with the same spec and a new Template.
 	Template string `json:"template"`
-	// Family is equal for versions whose tasks differ at most in their size, so that a running task can be resized
-	// from one to the other. It is empty for a placeholder.
+	// Family is equal for versions whose tasks differ at most in their size and host names, so that a running task can
+	// change from one to the other. It is empty for a placeholder.
 	Family   string          `json:"family,omitempty"`
 	SpecJSON json.RawMessage `json:"spec"`
 	Good     bool            `json:"good,omitempty"` // it has been the stable version; cleared if its Trial or its release fails
@@ -51,6 +52,9 @@ type VersionRecord struct {
 	// Compared is set once Served was computed from several tasks. From then on, a single task can't add a port to
 	// Served, because that task may be an elected leader that opens more ports than its peers.
 	Compared bool `json:"compared,omitempty"`
+	// Answered lists the routes for whose host names an old replica answered a request for "/" without a server error, just before
+	// this version was created. The new replicas of its update must do so too. See AnswersToAwait.
+	Answered sites.RouteList `json:"answered,omitempty"`
 	// MinRun is set if the version replaces a program that kept running, such as a worker. During the update and the
 	// Trial, a task that exits with 0 before it has run for so long has failed, and has not completed.
 	MinRun time.Duration `json:"min_run,omitempty"`
@@ -289,8 +293,9 @@ func (s *Service) CanRollBack() bool { return s.StableNumber != 0 && s.StableNum
 // image's digest, or "" if it is unknown. The new version does not become current; call SetCurrent for that.
 //
 // If the new version describes the same task and image as the current version, the stable version or a running
-// placeholder, it inherits that version's Template, so the existing tasks keep running. If only the size differs
-// from the current version, it inherits the Family, so the tasks can be resized in place. With restart set, or for
+// placeholder, it inherits that version's Template, so the existing tasks keep running. If only the size or
+// the host names differ from the current version, it inherits the Family, so the tasks can change in place.
+// With restart set, or for
 // a removed service, it inherits neither, so all tasks are replaced.
 func (s *Service) AddVersion(by Author, data []byte, digest string, patterns spec.Patterns, restart bool) *Version {
 	r := VersionRecord{Number: s.LastVersion + 1, SpecJSON: data, Digest: digest, User: by.Name, Granted: storedGrant{by.Grant}}
@@ -300,7 +305,7 @@ func (s *Service) AddVersion(by Author, data []byte, digest string, patterns spe
 		r.Introduced = s.Current.Release()
 	}
 	v := s.addVersion(r, patterns)
-	v.Family = v.Template
+	v.Family, v.Answered = v.Template, s.answered(v.Spec)
 	if restart || s.Removed {
 		return v
 	}
@@ -342,13 +347,13 @@ func (s *Service) addVersion(r VersionRecord, patterns spec.Patterns) *Version {
 func (s *Service) hasSpec() bool { return s.Exists() && s.Current != nil && !s.Current.IsPlaceholder() }
 
 // Resizes reports whether the running tasks can adopt the spec next without a restart, because it describes the
-// same task and image apart from CPU and memory. It is always false for a job, which runs again instead. s may be
-// nil.
+// same task and image apart from CPU, memory and host names. It is always false for a job, which runs again
+// instead. s may be nil.
 func (s *Service) Resizes(next *spec.Service) bool {
 	if !s.hasSpec() || s.Current.Family == "" || next.Job != nil || s.Current.Spec.LacksEditsOf(next) {
 		return false
 	}
-	return s.Current.Spec.FixedHash() == next.FixedHash() && s.Current.Digest == next.Task.Image.Resolved
+	return s.Current.Spec.FixedHash() == next.FixedHash() && s.Current.Digest == next.Task.Image.Resolved && s.mayReroute(next)
 }
 
 // Has reports whether data equals the JSON of the service's current spec, byte for byte. s may be nil.

@@ -232,6 +232,8 @@ func (f *findings) explainUnreadyTask(s *state.Service) Message {
 		return Message{Text: "task on " + t.Host + " " + t.Defect, Reason: closedSiteReason(t)}
 	case t.Runs() && t.Unopened != "" && !t.IsUnhealthy():
 		return Message{Text: unopenedText(t), Reason: closedSiteReason(t)}
+	case t.Runs() && t.AwaitsRoutes():
+		return say("task on %s waits until the agents' proxies have its host names", t.Host)
 	case t.Runs() && !t.IsProven():
 		return Message{Text: checkText(t)}
 	case t.Runs():
@@ -320,6 +322,8 @@ func unopenedText(t *state.Task) string {
 	switch {
 	case awaitsRoute(t):
 		return "task on " + t.Host + " listens, and waits until the agents' proxies have its address"
+	case t.PortReason == reasons.ServerError:
+		return "task on " + t.Host + " gets no traffic yet: " + ServerErrorText(t)
 	case t.HasBeenReady() && t.NotListening != "":
 		return "task on " + t.Host + " refuses connections: " + t.NotListening
 	case t.PortReason == reasons.ListensElsewhere:
@@ -330,6 +334,11 @@ func unopenedText(t *state.Task) string {
 		text += ReadyPortsAdvice(t)
 	}
 	return text
+}
+
+// ServerErrorText explains why a task whose PortReason is reasons.ServerError is not ready.
+func ServerErrorText(t *state.Task) string {
+	return t.NotListening + ", but an old replica answered it without a server error; see `mezzo logs`, or add a health check if that is intended"
 }
 
 // awaitsRoute reports whether a task listens on the ports that it awaits. An agent reports the ports of host names as awaited until

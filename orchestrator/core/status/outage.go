@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"mezzo/api/mezzo/reasons"
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
@@ -81,6 +82,8 @@ func unreadyText(t *state.Task) string {
 		return text + " lacks the program of its health check"
 	case t.Frozen:
 		return text + " is frozen, because it was filling the disk"
+	case t.PortReason == reasons.ServerError:
+		return text + " is not ready, because " + t.NotListening
 	case t.Unopened != "":
 		return text + " does not listen on port " + string(t.Unopened)
 	case t.IsUnhealthy():

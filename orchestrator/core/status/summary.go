@@ -91,7 +91,7 @@ func summarizeComplete(s *state.Service) api.State {
 	switch { // `mezzo up` must not end while a host name can lead to a service that has given it up.
 	case handover.Of(s).IsPending():
 		return api.Waiting
-	case len(handover.FormerNames(s)) > 0:
+	case len(handover.FormerNames(s)) > 0, slices.ContainsFunc(s.LiveTasks(), (*state.Task).AwaitsRoutes):
 		return api.Updating
 	}
 	return word
