@@ -23,7 +23,8 @@ func ProxyDir(dir string) string { return filepath.Join(dir, "proxy") }
 // sites has the published ports with a host name. The proxy serves them, so they need neither NAT nor a relay.
 type sites struct {
 	keeper *proxy.Keeper
-	ports  map[string]view.Port // by host name
+	ports  map[string]view.Port        // by host name
+	peers  map[netip.Prefix]netip.Addr // the machines of the other agents that this one knows, by their subnets
 	// inUse has the backends that the proxy may still pick: those of the keeper's last two rounds. The firewall admits the proxy to
 	// them too, or a request could be refused while the routes change.
 	inUse [2][]netip.AddrPort
@@ -33,6 +34,15 @@ type sites struct {
 func (s *sites) apply(c view.Change) (changed bool) {
 	if c.All {
 		clear(s.ports)
+	}
+	if c.All || s.peers == nil {
+		s.peers = map[netip.Prefix]netip.Addr{}
+	}
+	for _, subnet := range c.RemovedPeers {
+		delete(s.peers, subnet)
+	}
+	for _, p := range c.Peers {
+		s.peers[p.Subnet] = p.Host
 	}
 	for _, port := range c.Ports {
 		if port.Host != "" {
@@ -89,6 +99,11 @@ func (n *Network) forProxy() proxy.Network {
 	for name, port := range s.ports {
 		result.Routes[name] = proxy.Route{Principal: port.Principal, Backends: n.plan.Usable(port.Backends), Tasks: port.Tasks}
 		s.inUse[0] = append(s.inUse[0], port.Backends...)
+	}
+	for _, machine := range s.peers { // any of them will do
+		if result.Peers = append(result.Peers, netip.AddrPortFrom(machine, proxy.Ports[0])); len(result.Peers) == proxy.MaxPeers {
+			break
+		}
 	}
 	if !s.keeper.HasSites() { // no further round follows
 		s.inUse = [2][]netip.AddrPort{}

@@ -13,6 +13,7 @@ package proxy
 
 import (
 	"net/netip"
+	"time"
 
 	"mezzo/api/mezzo/sites"
 	"mezzo/api/wire/ingress"
@@ -32,6 +33,9 @@ type order struct {
 	Routes  map[string]Route  `json:"routes"`            // by host name; nil leaves the routes unchanged
 	Trusted *trust.List       `json:"trusted,omitempty"` // nil leaves the trusted proxies unchanged
 	Log     *ingress.LogQuery `json:"log,omitempty"`     // asks for status.Log instead of status.Requests
+	Peers   []netip.AddrPort  `json:"peers,omitempty"`   // as in Network; nil leaves them unchanged
+	// Period is the longest pause between two rounds of the agent.
+	Period time.Duration `json:"period,omitempty"`
 	// Drain makes the process close its listening sockets, and exit after its last connection.
 	Drain bool `json:"drain,omitempty"`
 }

@@ -140,9 +140,13 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 		transport = x.server.patient
 	}
 	repeatable := out.Body == nil && slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions}, out.Method)
+	var sticky *affinity
+	if x.site.options.Load().Affinity {
+		sticky = affinityOf(x.in, x.visitor)
+	}
 	tried, err := make([]*backend, 0, maxAttempts), errNoBackend
 	for len(tried) < maxAttempts {
-		b, isLast := x.site.pick(tried)
+		b, isLast := x.site.pick(tried, sticky)
 		if b == nil {
 			break
 		}
@@ -152,9 +156,12 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 			a.dialTimeout = longDial
 		}
 		var response *http.Response
+		b.await()
 		response, err = a.send(transport, out, b)
 		switch {
 		case err == nil:
+			b.isAwaited.Store(false)
+			sticky.remember(b, response)
 			// Only now is it clear that the earlier backends are to blame, and not the request. Otherwise a visitor could steer
 			// the site's traffic with a URL on which the application drops the connection.
 			for _, failed := range tried[:len(tried)-1] {
@@ -199,7 +206,8 @@ func (x *exchange) beginResponse(status int) {
 		x.site.count(status)
 	}
 	// To keep an HTTP/1 connection, package http would first discard the rest of the body, which the backend may still want.
-	if status != http.StatusSwitchingProtocols && (x.hasUnreadBody() || x.server.draining.Load()) {
+	isLeaving := x.server.draining.Load() || x.server.isAside.Load()
+	if status != http.StatusSwitchingProtocols && (x.hasUnreadBody() || isLeaving) {
 		x.w.Header().Set("Connection", "close")
 	}
 }

@@ -139,7 +139,7 @@ func TestPickOrder(t *testing.T) {
 	s := &site{backends: []*backend{a, b, c}}
 	var got []string
 	for _, tried := range [][]*backend{nil, nil, nil, {a}, {a, c}, {a, b}, {a, b, c}} {
-		if picked, isLast := s.pick(tried); picked != nil {
+		if picked, isLast := s.pick(tried, nil); picked != nil {
 			got = append(got, fmt.Sprint(picked.address, " ", isLast))
 		}
 	}

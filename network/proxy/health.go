@@ -6,14 +6,17 @@ import "net/http"
 const healthPath = "/.well-known/mezzo/health"
 
 // isHealthy reports whether a load balancer should send visitors to this machine.
-func (s *server) isHealthy() bool { return true }
+func (s *server) isHealthy() bool { return !s.isAside.Load() }
 
 func (x *exchange) answerHealth() {
 	x.site = nil // a check is no request to a site
 	x.w.Header().Set("Cache-Control", "no-store")
-	if x.server.isHealthy() {
+	switch {
+	case x.server.knowsBetter(x.in.URL.Query()[staleParameter]):
+		x.answer(statusKnowsBetter)
+	case x.server.isHealthy():
 		x.answer(http.StatusOK)
-	} else {
+	default:
 		x.answer(http.StatusServiceUnavailable)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -65,6 +66,8 @@ type Network struct {
 	// Unready says why the network can't carry the proxy's requests. Rival is then unknown, so no port is opened.
 	Unready error
 	Routes  map[string]Route // by host name; nil leaves a running proxy's routes unchanged
+	// Peers has port 80 of up to MaxPeers other agents, whose proxies this one consults while its agent is down.
+	Peers []netip.AddrPort
 	// Rival names a service or task that publishes one of Ports on this agent, even if the agent has not bound that port yet.
 	Rival string
 }
@@ -307,7 +310,9 @@ func (k *Keeper) round(ctx context.Context) ingress.Report {
 		err = k.ensureProcess(ctx, network.Rival)
 	}
 	send := func(c *child, drain bool, wait time.Duration) (status, error) {
-		return k.send(ctx, c, order{Table: t, Routes: network.Routes, Trusted: &k.cfg.Trusted, Drain: drain}, wait)
+		return k.send(ctx, c, order{
+			Table: t, Routes: network.Routes, Trusted: &k.cfg.Trusted, Peers: network.Peers, Period: k.cfg.Period, Drain: drain,
+		}, wait)
 	}
 	if c := k.current(); c != nil {
 		var s status

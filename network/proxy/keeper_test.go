@@ -88,6 +88,9 @@ func (l link) Write(p []byte) (int, error) { return l.fake.Write(p) }
 func (k *kept) addFake(isCurrent bool) *fake {
 	f := &fake{process: &process{server: newServer(newBudget(1<<40, 1<<20))}, standIn: exec.Command("sleep", "600")}
 	f.plain, f.secure = must(net.Listen("tcp", "127.0.0.1:0")), must(net.Listen("tcp", "127.0.0.1:0"))
+	for i, l := range []net.Listener{f.plain, f.secure} {
+		must(0, must(l.(*net.TCPListener).SyscallConn()).Control(func(fd uintptr) { f.sockets[i] = int(fd) }))
+	}
 	f.visitor = (&rig{TB: k.TB, secure: f.secure.Addr().String()}).visitor(shop, false)
 	path := k.path(rand.Text() + socketSuffix)
 	must(0, os.MkdirAll(k.cfg.Dir, 0o700))

@@ -52,9 +52,11 @@ func bindPort(port int) (fd int, err error) {
 		unix.Bind(fd, address))
 }
 
+// listen makes the sockets accept connections, also after suspend. It changes nothing for a socket that listens already.
 func (l *listeners) listen() error {
 	for i, fd := range l {
-		if err := unix.Listen(fd, 1<<16-1); err != nil { // net.core.somaxconn lowers the backlog
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1) // if it fails, so does the next call
+		if err := unix.Listen(fd, 1<<16-1); err != nil {                  // net.core.somaxconn lowers the backlog
 			return portError(Ports[i], err)
 		}
 	}
@@ -71,15 +73,20 @@ func portError(port uint16, err error) error {
 
 const conflictFix = "and the proxy starts automatically; or start this agent with --https=false, and point the names to other agents"
 
-// takeListeners returns copies of a process's listening sockets, or nil if the process has closed them.
+// takeListeners returns copies of a process's listening sockets, or nil if the process has closed them. If the process has
+// stepped aside, they listen again.
 func takeListeners(c *child) *listeners {
 	l := &listeners{-1, -1}
 	for i, port := range Ports {
 		l[i], _ = unix.PidfdGetfd(c.pidfd, plainFD+i, 0) // -1 after an error
-		if listens, _ := unix.GetsockoptInt(l[i], unix.SOL_SOCKET, unix.SO_ACCEPTCONN); listens != 1 || portOf(l[i]) != int(port) {
+		if portOf(l[i]) != int(port) {
 			l.close()
 			return nil
 		}
+	}
+	if l.listen() != nil { // it fails for a visitor's connection that has got the number of a closed socket
+		l.close()
+		return nil
 	}
 	return l
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -49,6 +50,7 @@ func init() {
 			continue
 		}
 		p.obey(agent)
+		p.expectOrder(0)
 		_ = agent.Close()
 	}
 }
@@ -70,6 +72,8 @@ type process struct {
 	control, plain, secure net.Listener
 	files                  [2]*os.File // plainFD and secureFD
 	serving                bool        // it has begun to accept visitors; only obey uses it
+	sockets                listeners   // the same descriptors
+	ports                  sync.Mutex  // is held while the state of the listening sockets changes
 }
 
 func (p *process) prepare() (err error) {
@@ -78,6 +82,7 @@ func (p *process) prepare() (err error) {
 		return os.NewSyscallError("listen", err)
 	}
 	p.files = [2]*os.File{os.NewFile(plainFD, "port 80"), os.NewFile(secureFD, "port 443")}
+	p.sockets = listeners{plainFD, secureFD}
 	var plainErr, secureErr error
 	p.plain, plainErr = net.FileListener(p.files[0])
 	p.secure, secureErr = net.FileListener(p.files[1])
@@ -96,18 +101,22 @@ func (p *process) obey(agent net.Conn) {
 			return
 		}
 		result := p.apply(o)
+		p.ports.Lock()
+		p.setAside(false) // also in a new process, whose predecessor may have stepped aside
 		switch {
 		case o.Drain && !p.draining.Swap(true):
 			_ = errors.Join(p.plain.Close(), p.secure.Close(), p.files[0].Close(), p.files[1].Close()) // the next process has copies
 			time.AfterFunc(drainTimeout, func() { os.Exit(0) })
 		case !p.serving && !o.Drain: // not earlier, or it would refuse visitors that the previous process can serve
 			p.serving = true
+			go p.watchAgent()
 			go func() {
-				if err := p.serve(p.plain, p.secure); !p.draining.Load() {
+				if err := p.serve(patientListener{p.plain}, patientListener{p.secure}); !p.draining.Load() {
 					panic(err)
 				}
 			}()
 		}
+		p.ports.Unlock()
 		if answers.Encode(result) != nil {
 			return
 		}

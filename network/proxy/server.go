@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -33,6 +34,7 @@ const (
 
 // server answers visitors. apply must not be called concurrently with itself; all else is safe for concurrent use.
 type server struct {
+	presence
 	id       string // as ingress.Report.Process
 	budget   *budget
 	table    atomic.Pointer[table]      // never nil
@@ -71,6 +73,12 @@ func (s *server) apply(o order) status {
 	}
 	if o.Trusted != nil {
 		s.trusted.Store(o.Trusted)
+	}
+	if o.Peers != nil {
+		s.peers.Store(&o.Peers)
+	}
+	if o.Period > 0 {
+		s.expectOrder(periodsAway*o.Period + syncTimeout)
 	}
 	old := s.table.Load()
 	next := old
@@ -207,9 +215,10 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		x.refuse(http.StatusBadRequest, errTarget)
 	case isChallenge && current.thumbprint != "" && base64URL().MatchString(token): // also on port 443, to which a CDN may redirect it
 		x.write(http.StatusOK, token+"."+current.thumbprint)
+	case named.options.Load().RedirectTo != "":
+		x.redirect(cmp.Or(named.options.Load().RedirectTo, named.name)) // the options may have changed just now
 	case x.site == nil:
-		w.Header().Set("Location", "https://"+named.name+strings.TrimPrefix(r.URL.RequestURI(), "*"))
-		x.answer(http.StatusPermanentRedirect)
+		x.redirect(named.name)
 	default:
 		x.forward()
 	}
@@ -229,6 +238,12 @@ func hasValidTarget(r *http.Request) bool {
 		return false
 	}
 	return strings.HasPrefix(r.URL.Path, "/") || r.Method == http.MethodOptions && r.RequestURI == "*"
+}
+
+// redirect sends the visitor to the same path and query of a site, over HTTPS.
+func (x *exchange) redirect(name string) {
+	x.w.Header().Set("Location", "https://"+name+strings.TrimPrefix(x.in.URL.RequestURI(), "*"))
+	x.answer(http.StatusPermanentRedirect)
 }
 
 // answer responds with a plain page, which tells a stranger nothing about the cluster.

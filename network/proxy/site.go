@@ -32,6 +32,8 @@ type site struct {
 }
 
 type backend struct {
+	vigil
+	id         uint64                 // a hash of address
 	address    string                 // "ip:port"
 	task       atomic.Pointer[string] // the ID, for the log; never nil
 	avoidUntil atomic.Int64           // in nanoseconds since processStart
@@ -70,26 +72,47 @@ func (s *site) setRoute(r Route) {
 	for _, a := range r.Backends {
 		b := known[a.String()]
 		if b == nil {
-			b = &backend{address: a.String()}
+			b = &backend{address: a.String(), id: hashOf([]byte(a.String()))}
+			b.timer = time.AfterFunc(time.Hour, func() { s.examine(b) })
+			b.timer.Stop()
 		}
 		b.task.Store(new(r.Tasks[a]))
 		s.backends = append(s.backends, b)
 	}
 }
 
-// pick returns the next backend in turn that a request has not tried yet, or nil. isLast is true if there is no other.
-func (s *site) pick(tried []*backend) (picked *backend, isLast bool) {
+// pick returns a backend that a request has not tried yet, or nil. isLast is true if there is no other. Among the backends of the
+// best rank, it takes the next in turn, or the one that a visitor's affinity prefers. a may be nil.
+func (s *site) pick(tried []*backend, a *affinity) (picked *backend, isLast bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, acceptAvoided := range []bool{false, true} {
-		for range s.backends {
-			s.turn = (s.turn + 1) % len(s.backends)
-			if b := s.backends[s.turn]; !slices.Contains(tried, b) && (acceptAvoided || !b.isAvoided()) {
-				return b, !slices.ContainsFunc(s.backends, func(other *backend) bool { return other != b && !slices.Contains(tried, other) })
-			}
+	first, best := s.turn+1, 0
+	for i := range s.backends {
+		at := (first + i) % len(s.backends)
+		b := s.backends[at]
+		if slices.Contains(tried, b) {
+			continue
+		}
+		rank := b.rank()
+		if picked == nil || rank < best || rank == best && a.prefers(b, picked) {
+			picked, best, s.turn = b, rank, at
+		}
+		if a == nil && best == 0 {
+			break
 		}
 	}
-	return nil, true
+	return picked, !slices.ContainsFunc(s.backends, func(other *backend) bool { return other != picked && !slices.Contains(tried, other) })
+}
+
+// rank is 0 for a backend that works. One that hangs comes last, because a request that it gets can't go to another.
+func (b *backend) rank() int {
+	switch {
+	case b.hangs.Load():
+		return 2
+	case b.isAvoided():
+		return 1
+	}
+	return 0
 }
 
 // count counts a response. An unknown status counts as the first of its class, so that a backend can't invent hundreds of metrics.

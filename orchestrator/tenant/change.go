@@ -303,7 +303,9 @@ func (set *Set) Command(ctx context.Context, c access.Caller, command api.Comman
 	var facts state.SiteFacts
 	if command.Verb == api.Restart && len(set.deps.Names.Of(command.Team)) > 0 { // It may bring another image.
 		restarted := func(one *tenant) []*spec.Service { return one.launchedBy(command, nil) }
-		facts, _ = set.examineSites(ctx, command.Scope, command.DryRun, restarted) // The command reports a problem that concerns it.
+		if facts, err = set.examineSites(ctx, command.Scope, command.DryRun, restarted); err != nil {
+			return plan, err
+		}
 	}
 	perform := func(one *tenant) (err error) {
 		defer one.know(facts)()

@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
+	"reflect"
 	"slices"
 	"time"
 
@@ -26,7 +28,8 @@ const visitsAtOnce = 32
 // examineSites finds out what the core must know about sites before some services of a project change. next returns their new specs,
 // and runs in the tenant's goroutine. The slow parts run in the caller's. A dry run sends no request to a replica.
 //
-// Errors: errs.Unsupported if a service sets an option that a machine of the cluster does not know; those of Set.with.
+// Errors: errs.Unsupported if a service sets an option that a machine of the cluster does not know; errs.Unavailable; those
+// of Set.with.
 func (set *Set) examineSites(
 	ctx context.Context, scope api.Scope, dryRun bool, next func(*tenant) []*spec.Service,
 ) (state.SiteFacts, error) {
@@ -38,7 +41,7 @@ func (set *Set) examineSites(
 		for _, s := range specs {
 			current := one.core.Spec(project, s.Name)
 			changesNames = changesNames || current != nil && !slices.Equal(current.Task.Routes(), s.Task.Routes())
-			changesOptions = changesOptions || s.Site.Affinity || len(s.Site.RedirectFrom) > 0
+			changesOptions = changesOptions || !reflect.ValueOf(s.Site).IsZero()
 		}
 		if !dryRun {
 			visits = one.core.Visits(project, specs)
@@ -48,13 +51,16 @@ func (set *Set) examineSites(
 	var facts state.SiteFacts
 	if err == nil && (changesNames || changesOptions) {
 		// A machine that is away does not count, so that a site can change while a master is down.
-		outdated := set.deps.Master.RequireUpgraded(ctx, "x-mezzo.affinity and x-mezzo.redirect_from")
+		outdated := set.deps.Master.RequireUpgraded(ctx, "the options of a site, such as x-mezzo.affinity")
 		if facts.IsMixed = errors.Is(outdated, errs.Unsupported); facts.IsMixed && changesOptions {
 			err = outdated
 		}
 	}
 	if err == nil {
 		facts.Answers = set.askReplicas(ctx, visits)
+		if ctx.Err() != nil { // A release must not begin without the answers just because its client has left.
+			err = fmt.Errorf("ask the sites' replicas: %w: %w", ctx.Err(), errs.Unavailable)
+		}
 	}
 	return facts, err
 }

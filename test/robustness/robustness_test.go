@@ -44,6 +44,7 @@ var roles = []struct {
 	{"streams", 1, playStreams},
 	{"jobs", 1, playJobs},
 	{"intruder", 1, playIntruder},
+	{"visitors", 1, playVisitors},
 }
 
 func TestGuarantees(t *testing.T) {

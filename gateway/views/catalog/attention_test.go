@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/mezzo/sites"
+	api "mezzo/api/mezzo/views"
 	"mezzo/internal/supervise"
 )
 
@@ -18,6 +20,21 @@ func TestFailedComponents(t *testing.T) {
 	}}
 	got := c.Attention(admin(), &Query{}, o).Problems
 	if len(got) != 1 || got[0].Detail != "a secret" || !got[0].Critical || got[0].Next == "" {
+		t.Errorf("an admin sees %+v", got)
+	}
+	if got := c.Attention(tenant("eve"), &Query{}, o).Problems; len(got) > 0 {
+		t.Errorf("a tenant sees %+v", got)
+	}
+}
+
+// TestFailedCertificate checks that a healthy service needs attention if its site has no certificate, and that other teams don't see it.
+func TestFailedCertificate(t *testing.T) {
+	c := newCluster(1)
+	c.pass(time.Second)
+	site := sites.Site{Name: "shop.example", Certificate: sites.Certificate{State: sites.Failed, Problem: "no DNS record", Next: "add one"}}
+	o := ExternalState{Services: []Service{{Ref: api.Ref{Name: "shop/web", Team: "shop"}, State: "healthy", Sites: []sites.Site{site}}}}
+	got := c.Attention(admin(), &Query{}, o).Problems
+	if len(got) != 1 || got[0].Title != "shop.example has no certificate" || got[0].Detail != "no DNS record" || !got[0].Critical {
 		t.Errorf("an admin sees %+v", got)
 	}
 	if got := c.Attention(tenant("eve"), &Query{}, o).Problems; len(got) > 0 {

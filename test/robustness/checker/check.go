@@ -23,6 +23,7 @@ var guarantees = map[string]func([]Event, reportFunc){
 	"Questions":     checkQuestions,
 	"Streams":       checkStreams,
 	"Sites":         checkSites,
+	"Visitors":      checkVisitors,
 	"Jobs":          checkJobs,
 	"Sick machines": checkSickMachines,
 	"Teams":         checkTeams,

@@ -72,6 +72,14 @@ func TestCheck(t *testing.T) {
 		{"half is committed", "sending name=t data=all; received name=t data=half", "Streams"},
 		{"nothing has arrived", "sending name=t data=all; delivered name=t", "Streams"},
 
+		{"visitors lose a request", "deploying; renewed; browsing; browsed count=2 output=status_502", "Visitors"},
+		{"the site is not up yet", "deploying; browsing; renewed; browsed output=status_502", ""},
+		{"one machine is stale", "deploying; renewed; browsing; daemon-fails; browsed count=2 output=refused", ""},
+		{"a daemon takes all machines down", "deploying; renewed; daemon-fails; browsing; browsed output=refused", "Visitors"},
+		{"a machine has failed earlier", "deploying; machine-fails; recovered; renewed; browsing; browsed output=status_502", ""},
+		{"a bad release gets through", "deploying; renewed; breaking; returned; daemon-fails; browsing; browsed output=status_500", "Visitors"},
+		{"old replicas can't be asked", "deploying; renewed; breaking; daemon-fails; returned; browsing; browsed output=status_500", ""},
+
 		{"a site works", "deploying; visited count=3", ""},
 		{"one machine fails to serve it", "daemon-fails; recovered; deploying; visited count=2 output=bad_gateway", "Sites"},
 		{"an agent is down", "deploying; daemon-fails; recovered; visited count=2 output=bad_gateway", ""},

@@ -55,6 +55,13 @@ const (
 	// Visited follows such a command that has exited with 0. Name is a host name of a service with replicas. Count machines have passed
 	// a request on to the service, and Output describes what the other machines did.
 	Visited Kind = "visited"
+	// Renewed says that such a command has exited with 0 after it has replaced all replicas of the site that visitors browse.
+	Renewed Kind = "renewed"
+	// Breaking says that the user is about to deploy a release of that site that answers with 500. The next Returned ends the command.
+	Breaking Kind = "breaking"
+	// Browsing says that visitors are about to send one request through each machine. Browsed has the results, like Visited.
+	Browsing Kind = "browsing"
+	Browsed  Kind = "browsed"
 )
 
 // What happens to the transfer with a Name. Data is a digest of bytes.

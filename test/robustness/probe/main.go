@@ -3,7 +3,7 @@
 //
 //	probe database DIRECTORY…        writes a journal in each directory, until SIGTERM
 //	probe release NUMBER             reports its start, and the SIGTERM that ends it
-//	probe serve ADDRESS DELAY TEXT   answers HTTP requests with TEXT, after a delay
+//	probe serve ADDRESS DELAY TEXT   answers HTTP requests with TEXT, after a delay; with the status 500 if TEXT is "500"
 //	probe load NAME [FILE]           commits its input or a file when it has read the end, as a database does with a dump
 //	probe emit FILE                  prints a file slowly
 //	probe setuid FILE                creates a setuid file
@@ -72,7 +72,12 @@ func main() {
 
 func serve(address string, delay time.Duration, text string) {
 	time.Sleep(delay)
-	check(http.ListenAndServe(address, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, text) })))
+	check(http.ListenAndServe(address, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if text == "500" {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+		fmt.Fprint(w, text)
+	})))
 }
 
 // keepJournal reads the journal in a directory, and then rewrites it forever. The journal holds a random name for the data, and the

@@ -1,9 +1,11 @@
 // The application of the tests. It answers with its greeting and the visitor's address, and echoes WebSocket messages at /echo.
-// With the greeting "mute" it never listens, and after a request for /close it no longer does.
+// With the greeting "mute" it never listens, and after a request for /close it no longer does. With the greeting "broken" it
+// answers with 500. /replica identifies the process.
 package main
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"net/http"
 	"os"
@@ -15,6 +17,9 @@ import (
 
 func main() {
 	http.HandleFunc("/{$}", func(w http.ResponseWriter, r *http.Request) {
+		if os.Getenv("GREETING") == "broken" {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
 		fmt.Fprintln(w, os.Getenv("GREETING"), r.Header.Get("X-Forwarded-Proto"), r.Header.Values("X-Forwarded-For"))
 	})
 	http.HandleFunc("/echo", func(w http.ResponseWriter, r *http.Request) {
@@ -26,6 +31,8 @@ func main() {
 			}
 		}
 	})
+	replica := rand.Text()
+	http.HandleFunc("/replica", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, replica) })
 	server := &http.Server{Addr: ":8000"}
 	stopped, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	http.HandleFunc("/close", func(http.ResponseWriter, *http.Request) { server.Close() })
