@@ -144,6 +144,7 @@ var AgentPaths = map[string]Path{
 	"/volumes/steps":     {Area: Public}, // likewise
 	"/daily-usage/batch": {Area: Public}, // likewise
 	"/ingress":           {Area: Public}, // likewise
+	"/ingress/visit":     {Area: Public}, // likewise
 	"/repositories":      {Area: Public}, // the handler requires a ticket from the masters
 
 	"/debug":            DebugPath,

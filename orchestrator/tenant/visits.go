@@ -18,6 +18,7 @@ import (
 	"mezzo/api/wire/ingress"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/pause"
+	"mezzo/internal/sorted"
 	"mezzo/internal/supervise"
 	"mezzo/orchestrator/core/state"
 )
@@ -58,11 +59,26 @@ func (set *Set) examineSites(
 	}
 	if err == nil {
 		facts.Answers = set.askReplicas(ctx, visits)
+		facts.Silent = silentNames(visits, facts.Answers)
 		if ctx.Err() != nil { // A release must not begin without the answers just because its client has left.
 			err = fmt.Errorf("ask the sites' replicas: %w: %w", ctx.Err(), errs.Unavailable)
 		}
 	}
 	return facts, err
+}
+
+// silentNames returns state.SiteFacts.Silent.
+func silentNames(visits []state.Visit, answers []state.Answer) []string {
+	silent := map[string]bool{}
+	for _, v := range visits {
+		silent[v.Route.Name] = true
+	}
+	for _, a := range answers {
+		if !a.IsPreview {
+			delete(silent, a.Route.Name)
+		}
+	}
+	return sorted.Keys(silent)
 }
 
 // askReplicas has the agents request "/" from their replicas, and returns the answers that arrive in time. One good answer is enough

@@ -39,7 +39,8 @@ import (
 // betweenMachines are the paths with which masters and agents enroll, share logins, work on snapshots, collect usage and share certificates.
 // They are no API for clients.
 var betweenMachines = []string{
-	"/repositories", "/volumes/inventory", "/volumes/steps", "/daily-usage/batch", "/ingress", "/join", "/renew", "/trust", "/access/",
+	"/repositories", "/volumes/inventory", "/volumes/steps", "/daily-usage/batch", "/ingress", "/ingress/visit",
+	"/join", "/renew", "/trust", "/access/",
 }
 
 // onlyRefused are the operations whose success needs more than one process on the loopback interface.
