@@ -120,8 +120,8 @@ func TestReleaseAnswers500(t *testing.T) {
 		c.admin.Succeeds(deploy("shop", "second", "start-first", name))
 
 		c.admin.Succeeds(deploy("shop", "broken", "stop-first", name) + " --detach")
-		c.Masters[0].KillMaster()
-		c.Masters[0].StartMaster()
+		c.Masters[0].Kill()
+		c.Masters[0].Start()
 		awaitRefusal()
 		c.admin.Succeeds(deploy("shop", "third", "stop-first", name))
 		c.wantGreeting(host, "third")
