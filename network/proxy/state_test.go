@@ -116,7 +116,8 @@ func TestAffinity(t *testing.T) {
 	r.route(shop, all...)
 	chosen := map[*backend]int{}
 	for i := range 300 {
-		b, _ := r.table.Load().sites[shop.Name].pick(nil, affinityOf(&http.Request{}, netip.AddrFrom4([4]byte{192, 0, byte(i >> 8), byte(i)})))
+		address := netip.AddrFrom4([4]byte{192, 0, byte(i >> 8), byte(i)})
+		b, _ := r.table.Load().sites[shop.Name].pick(nil, affinityOf(&http.Request{}, address))
 		chosen[b]++
 	}
 	for b, visitors := range chosen {

@@ -235,7 +235,8 @@ func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, fol
 		}
 	case !same && s.Current.Hash != next.Hash() && s.Resizes(next):
 		change.Action, change.Notes = changeInPlace(s.Current.Spec, next)
-		if slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool { return t.Version.Family != s.Current.Family || !t.ListensFor(next) }) {
+		isReplaced := func(t *state.Task) bool { return t.Version.Family != s.Current.Family || !t.ListensFor(next) }
+		if slices.ContainsFunc(s.LiveTasks(), isReplaced) {
 			change.Action, change.Notes = api.Update, updateNotes(s, next, "")
 		}
 	case rollout.NeedsSubmission(s):

@@ -187,7 +187,8 @@ func recordStartTime(t *state.Task, took time.Duration) {
 
 // portReason returns why a port is closed, or "". It returns only known codes, because the result is stored.
 func portReason(status *v1.TaskStatus) reasons.Code {
-	if code := labels.ReasonOf(status); slices.Contains([]reasons.Code{reasons.NotListening, reasons.ListensElsewhere, reasons.ServerError}, code) {
+	known := []reasons.Code{reasons.NotListening, reasons.ListensElsewhere, reasons.ServerError}
+	if code := labels.ReasonOf(status); slices.Contains(known, code) {
 		return code
 	}
 	return ""

@@ -11,7 +11,7 @@ import (
 // SiteFacts is what the shell has found out about sites just before a submission or a command.
 type SiteFacts struct {
 	Answers []Answer // the results of Store.Visits; a replica that has not answered has none
-	Silent []string // the host names of those visits for which no replica has answered, sorted
+	Silent  []string // the host names of those visits for which no replica has answered, sorted
 	// IsMixed is set if a machine runs release 0.3.0, which can't change the host names of a running task.
 	IsMixed bool
 }

@@ -338,7 +338,8 @@ func unopenedText(t *state.Task) string {
 
 // ServerErrorText explains why a task whose PortReason is reasons.ServerError is not ready.
 func ServerErrorText(t *state.Task) string {
-	return t.NotListening + ", but an old replica answered it without a server error; see `mezzo logs`, or add a health check if that is intended"
+	return t.NotListening + ", but an old replica answered it without a server error; " +
+		"see `mezzo logs`, or add a health check if that is intended"
 }
 
 // awaitsRoute reports whether a task listens on the ports that it awaits. An agent reports the ports of host names as awaited until

@@ -105,7 +105,8 @@ func TestReleaseAnswers500(t *testing.T) {
 			return up(n, project, greeting, placed(keysOf(1, order, settings))) + " --prune"
 		}
 		c.admin.Succeeds(deploy("blog", "broken", "start-first", `https: "blog.localhost:8000"`))
-		c.admin.Succeeds(deploy("blog", "broken", "start-first", `https: "blog.localhost:8000", ready_ports: [8000]`)) // It is no worse than before.
+		// This update is no worse than what it replaces.
+		c.admin.Succeeds(deploy("blog", "broken", "start-first", `https: "blog.localhost:8000", ready_ports: [8000]`))
 		c.admin.Succeeds(deploy("shop", "first", "start-first", name))
 		awaitRefusal := func() {
 			t.Helper()
@@ -128,7 +129,7 @@ func TestReleaseAnswers500(t *testing.T) {
 
 		stale.Kill()
 		c.admin.Succeeds(deploy("shop", "fourth", "start-first", name))
-		n.Until("the machine with old routes refuses visitors", func() bool { return strings.HasPrefix(c.get(stale, host, "/"), "curl: (7)") })
+		n.Until("the stale machine refuses visitors", func() bool { return strings.HasPrefix(c.get(stale, host, "/"), "curl: (7)") })
 		if got := c.get(good, host, "/.well-known/mezzo/health"); !strings.HasSuffix(got, " 200") {
 			t.Errorf("the health path of the working machine answers %q", got)
 		}

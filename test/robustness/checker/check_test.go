@@ -77,7 +77,7 @@ func TestCheck(t *testing.T) {
 		{"one machine is stale", "deploying; renewed; browsing; daemon-fails; browsed count=2 output=refused", ""},
 		{"a daemon takes all machines down", "deploying; renewed; daemon-fails; browsing; browsed output=refused", "Visitors"},
 		{"a machine has failed earlier", "deploying; machine-fails; recovered; renewed; browsing; browsed output=status_502", ""},
-		{"a bad release gets through", "deploying; renewed; breaking; returned; daemon-fails; browsing; browsed output=status_500", "Visitors"},
+		{"500 gets through", "deploying; renewed; breaking; returned; daemon-fails; browsing; browsed output=status_500", "Visitors"},
 		{"old replicas can't be asked", "deploying; renewed; breaking; daemon-fails; returned; browsing; browsed output=status_500", ""},
 
 		{"a site works", "deploying; visited count=3", ""},
