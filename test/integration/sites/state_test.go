@@ -21,7 +21,7 @@ func startSitesCluster(t *testing.T, n *netns.Network) sitesCluster {
 	return sitesCluster{netns.StartCluster(n, netns.Options{Masters: 1, Agents: 2}), t, n.Client.Shell()}
 }
 
-// get returns the body, the status and the target of a redirect, for a request through a machine. A failure begins with "curl".
+// get returns the body, the status and the target of a redirect, for a request through a machine.
 func (c sitesCluster) get(through *netns.Host, host, path string) string {
 	out, _ := c.admin.Run(fmt.Sprintf("curl -sSk -m 60 -w '%%{http_code} %%{redirect_url}' --resolve %s:443:%s 'https://%[1]s%[3]s'",
 		host, through.IP, path))
@@ -129,7 +129,7 @@ func TestReleaseAnswers500(t *testing.T) {
 
 		stale.Kill()
 		c.admin.Succeeds(deploy("shop", "fourth", "start-first", name))
-		n.Until("the stale machine refuses visitors", func() bool { return strings.HasPrefix(c.get(stale, host, "/"), "curl: (7)") })
+		n.Until("the stale machine refuses visitors", func() bool { return strings.Contains(c.get(stale, host, "/"), "curl: (7)") })
 		if got := c.get(good, host, "/.well-known/mezzo/health"); !strings.HasSuffix(got, " 200") {
 			t.Errorf("the health path of the working machine answers %q", got)
 		}
