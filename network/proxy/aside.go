@@ -177,7 +177,11 @@ func (p *process) setAside(aside bool) {
 // suspend makes the sockets refuse connections until listen.
 func (l *listeners) suspend() {
 	for _, fd := range l {
-		// Without SO_REUSEADDR, no other program can take the port meanwhile. Both calls fail only if the socket is suspended already.
+		// A second shutdown would outlast listen, and all later connections would inherit it.
+		if listens, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ACCEPTCONN); listens != 1 {
+			continue
+		}
+		// Without SO_REUSEADDR, no other program can take the port meanwhile. Neither call fails for a socket that listens.
 		_, _ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 0), unix.Shutdown(fd, unix.SHUT_RD)
 	}
 }

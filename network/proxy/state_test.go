@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"net"
@@ -185,6 +186,7 @@ func TestSuspendedSocket(t *testing.T) {
 	must(0, must(l.(*net.TCPListener).SyscallConn()).Control(func(fd uintptr) { sockets = listeners{int(fd), int(fd)} }))
 	go func() { _ = http.Serve(patientListener{l}, says("ok")) }()
 	sockets.suspend()
+	sockets.suspend() // as after each further judgement
 	if _, err := net.Dial("tcp", address); !errors.Is(err, unix.ECONNREFUSED) {
 		t.Errorf("a visitor got %v, want a refusal", err)
 	}
@@ -192,7 +194,11 @@ func TestSuspendedSocket(t *testing.T) {
 		t.Errorf("another program got %v, want a conflict", err)
 	}
 	must(0, sockets.listen())
-	if got := summary((&http.Client{Timeout: testenv.Timeout}).Get("http://" + address)); got != "200 ok" {
+	c := must(net.Dial("tcp", address))
+	defer c.Close()
+	<-time.After(200 * time.Millisecond) // The server must wait for a request that comes late.
+	fmt.Fprint(c, "GET / HTTP/1.0\r\n\r\n")
+	if got := summary(http.ReadResponse(bufio.NewReader(c), nil)); got != "200 ok" {
 		t.Errorf("after the return, a visitor got %q", got)
 	}
 }
