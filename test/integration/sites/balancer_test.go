@@ -112,7 +112,7 @@ services:
 		admin.Succeeds("mezzo logs --errors -o json "+shopHost, `"error":"no backend is ready"`)
 		blog.Fails("mezzo logs --requests " + shopHost)
 		for _, level := range []string{"viewer", "operator"} {
-			c.AddUser(n.Client, level, "--access="+level).Fails("mezzo logs --requests "+shopHost, "may not")
+			c.AddUser(n.Client, level, "--access="+level, "--no-team").Fails("mezzo logs --requests "+shopHost, "may not")
 		}
 
 		deploy(", request_log: false")
@@ -122,7 +122,7 @@ services:
 
 		admin.Succeeds("mezzo acl allow '*' use_host archives; mezzo acl allow team:blog publish_hosts " + shopHost)
 		admin.Succeeds(up(n, "other", "other", https("other.localhost", 1)) + " --team blog") // it keeps the proxies running
-		shop.Succeeds("mezzo down shop")
+		admin.Succeeds("mezzo down --team shop shop")
 		await(admin, "mezzo sites release "+shopHost, "is free")
 		blog.Succeeds(up(n, "blog", "blog", https(shopHost, 1)))
 		log := await(blog, curl+"/new; mezzo logs --requests blog", "/new 404")
