@@ -96,7 +96,7 @@ func quotaSetCommand(d cmdutil.Deps) *cobra.Command {
 		// --lend=false still ends the lending under a leader of 0.3.0, as each UPDATE_QUOTA of this release does.
 		if lend, _ := cmd.Flags().GetBool("lend"); lend || cmd.Flags().Changed("reclaim-after") {
 			return errors.New("roles no longer lend their guarantees, so leave out --lend and --reclaim-after; " +
-				"jobs that are submitted with `mezzo run --preemptible` borrow idle guarantees, and other work needs a lower --guarantee")
+				"preemptible jobs borrow idle guarantees, and other work needs a lower --guarantee")
 		}
 		if !slices.ContainsFunc([]string{"guarantee", "limit", "lend"}, cmd.Flags().Changed) {
 			return fmt.Errorf("quota of role %q: set --guarantee, --limit or both; see `%s --help`", args[0], cmd.CommandPath())

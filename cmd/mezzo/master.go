@@ -24,7 +24,7 @@ import (
 	"mezzo/master"
 	"mezzo/master/ensemble"
 	"mezzo/master/routing"
-	"mezzo/master/upgrade"
+	"mezzo/master/upgrade/lenders"
 	"mezzo/network/sitenet"
 	"mezzo/ui"
 	"mezzo/ui/serve"
@@ -74,7 +74,7 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 	if err := backup.CheckWorkDir(d.cfg.WorkDir); err != nil {
 		return err
 	}
-	if err := upgrade.CheckLog(filepath.Join(d.cfg.WorkDir, "log")); err != nil {
+	if err := lenders.CheckLog(filepath.Join(d.cfg.WorkDir, "log")); err != nil {
 		return err
 	}
 	if err := d.resolveSecurity(log); err != nil {

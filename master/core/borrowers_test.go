@@ -40,7 +40,8 @@ func TestNothingWaitsForBorrowers(t *testing.T) {
 			return y.join(&tenant{name: name, borrows: true, hoards: rapid.Bool().Draw(t, name+" hoards")})
 		}
 		for i := range rapid.IntRange(0, 3).Draw(t, "other teams") {
-			y.send(join(fmt.Sprint("other", i)), scheduler.Call_REQUEST, &scheduler.Call{Request: &scheduler.Call_Request{BorrowsOnly: new(true)}})
+			call := &scheduler.Call{Request: &scheduler.Call_Request{BorrowsOnly: new(true)}}
+			y.send(join(fmt.Sprint("other", i)), scheduler.Call_REQUEST, call)
 		}
 		var owner *tenant
 		if len(y.tenants) == 0 || rapid.Bool().Draw(t, "the owner borrows too") {

@@ -18,6 +18,7 @@ import (
 	pb "mezzo/api/wire/registry"
 	wire "mezzo/api/wire/replog"
 	"mezzo/master/registry"
+	"mezzo/master/upgrade/lenders"
 	"mezzo/replog"
 	"mezzo/replog/state"
 )
@@ -51,10 +52,11 @@ func TestCheckLog(t *testing.T) {
 		"marked":  {[][]byte{put(lent), marked}, nil},
 	} {
 		dir := filepath.Join(t.TempDir(), "log")
-		if err := errors.Join(CheckLog(dir), replog.Create(dir, 1, c.entries)); err != nil {
+		if err := errors.Join(lenders.CheckLog(dir), replog.Create(dir, 1, c.entries)); err != nil {
 			t.Fatal(err)
 		}
-		if err := CheckLog(dir); !errors.Is(err, c.want) || err != nil && !strings.Contains(err.Error(), "quota set web --lend=false") {
+		err := lenders.CheckLog(dir)
+		if !errors.Is(err, c.want) || err != nil && !strings.Contains(err.Error(), "quota set web --lend=false") {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"iter"
 	"net/http"
 
 	"mezzo/api/errs"
@@ -14,6 +15,8 @@ import (
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 	"mezzo/master/core"
+	"mezzo/master/registry"
+	"mezzo/master/upgrade/lenders"
 )
 
 // Gate knows where the leader finds the cluster's machines.
@@ -60,6 +63,25 @@ func (g Gate) Require(ctx context.Context, feature string) error {
 		return unknown("agent "+s.Recovered[0].GetHostname(), "it has not yet connected to this leader")
 	}
 	return nil
+}
+
+// CheckTerm returns an error if this master must leave the lead to a master of 0.3.0, because a role has begun to lend its guarantee
+// during the upgrade. If no such master answers, a cluster without a leader would be worse, so this one leads, and reports the role.
+// lends is then true, and the caller asks again from time to time.
+//
+// Errors: errs.Unsupported.
+func (g Gate) CheckTerm(ctx context.Context, variables iter.Seq2[registry.Change, error]) (lends bool, _ error) {
+	roles := lenders.In(variables)
+	if len(roles) == 0 {
+		return false, nil
+	}
+	for _, addr := range g.Masters()[1:] { // the first is this one
+		if revision, err := g.revisionOf(ctx, addr); err == nil && revision < discovery.APIRevision {
+			return true, fmt.Errorf("%s, so master %s must lead. To go on with the upgrade, %s. If that master can't lead, stop it: %w",
+				lenders.Describe(roles), addr, lenders.Advise(roles), errs.Unsupported)
+		}
+	}
+	return true, nil
 }
 
 // revisionOf asks a master for the revision of its API.

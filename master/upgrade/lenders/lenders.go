@@ -1,16 +1,13 @@
-package upgrade
-
-// A role could lend its guarantee in 0.3.0, and can't in this release. This file keeps an upgrade from ending that unasked.
+// Package lenders finds the roles that lend their guarantees. Only 0.3.0 can do that, and an upgrade must not end it unasked.
+package lenders
 
 import (
-	"context"
 	"fmt"
 	"iter"
 	"slices"
 	"strings"
 
 	"mezzo/api/errs"
-	"mezzo/api/mezzo/discovery"
 	"mezzo/api/wire/features"
 	"mezzo/internal/sorted"
 	"mezzo/master/registry"
@@ -50,27 +47,11 @@ func CheckVariables(variables []state.Variable, step string) error {
 		return nil
 	}
 	return fmt.Errorf("%s. Nothing was changed. Use release 0.3.0 to %s, %s, and upgrade again when "+
-		"all masters have caught up: %w", describe(roles), step, advise(roles), errs.Unsupported)
+		"all masters have caught up: %w", Describe(roles), step, Advise(roles), errs.Unsupported)
 }
 
-// CheckTerm returns an error if this master must leave the lead to a master of 0.3.0, because a role has begun to lend its guarantee
-// during the upgrade. If no such master answers, a cluster without a leader would be worse, so this one leads, and reports the role.
-// lends is then true, and the caller asks again from time to time.
-//
-// Errors: errs.Unsupported.
-func (g Gate) CheckTerm(ctx context.Context, variables iter.Seq2[registry.Change, error]) (lends bool, _ error) {
-	roles := lenders(readRoles(variables))
-	if len(roles) == 0 {
-		return false, nil
-	}
-	for _, addr := range g.Masters()[1:] { // the first is this one
-		if revision, err := g.revisionOf(ctx, addr); err == nil && revision < discovery.APIRevision {
-			return true, fmt.Errorf("%s, so master %s must lead. To go on with the upgrade, %s. If that master can't lead, stop it: %w",
-				describe(roles), addr, advise(roles), errs.Unsupported)
-		}
-	}
-	return true, nil
-}
+// In returns the roles that lend in a registry, sorted.
+func In(variables iter.Seq2[registry.Change, error]) []string { return lenders(readRoles(variables)) }
 
 // readRoles returns the roles and the features of a registry. It skips what it can't read, because the leader refuses that.
 func readRoles(variables iter.Seq2[registry.Change, error]) *registry.State {
@@ -87,7 +68,8 @@ func lenders(stored *registry.State) []string {
 	return slices.DeleteFunc(sorted.Keys(stored.Roles), func(role string) bool { return stored.Roles[role].GetReclaimAfterNanos() <= 0 })
 }
 
-func describe(roles []string) string {
+// Describe says which roles lend. roles must not be empty.
+func Describe(roles []string) string {
 	if len(roles) > 1 {
 		return fmt.Sprintf("role %q and %d more lend their guarantees (see `mezzo roles quota ls`), which this release can't do",
 			roles[0], len(roles)-1)
@@ -95,8 +77,8 @@ func describe(roles []string) string {
 	return fmt.Sprintf("role %q lends its guarantee, which this release can't do", roles[0])
 }
 
-// advise returns the commands for 0.3.0, in which a new --guarantee alone does not end the lending.
-func advise(roles []string) string {
-	return fmt.Sprintf("end the lending with `mezzo roles quota set %s --lend=false` (add a lower --guarantee if other roles need "+
-		"that capacity for work that is not preemptible)", roles[0])
+// Advise returns the commands for 0.3.0, in which a new --guarantee alone does not end the lending.
+func Advise(roles []string) string {
+	return fmt.Sprintf("let an admin end the lending with `mezzo roles quota set %s --lend=false` (add a lower --guarantee if other "+
+		"roles need that capacity for work that is not preemptible)", roles[0])
 }
