@@ -117,7 +117,7 @@ services:
       snapshot_hook: {before: prepare, after: [resume, now], timeout: 5m}
   everywhere:
     image: everywhere
-    x-mezzo: {cores: 2, https: "every.example:80"}
+    x-mezzo: {cores: 2, https: "every.example:80", redirect_from: www.every.example, affinity: true, request_log: false}
     deploy:
       mode: global
       rollback_config: *update
