@@ -233,7 +233,7 @@ func queueDefaultsCommand(d cmdutil.Deps) *cobra.Command {
 		Short: "Show or set whether a team's new jobs are preemptible by default",
 		Long: "Show or set whether a team's new jobs are preemptible by default. That applies to `mezzo run --detach`, except for gangs\n" +
 			"and for jobs that need more than CPUs and memory. A job opts out with --preemptible=false.\n" +
-			"Only those who may set the team's quota may change the default. Jobs that were submitted before stay as they are.",
+			"Only an operator or an admin may change the default. Jobs that were submitted before stay as they are.",
 		Example: "  mezzo queue defaults\n  mezzo queue defaults --team research --preemptible\n" +
 			"  mezzo queue defaults --team research --preemptible=false",
 		Args: cmdutil.NoArgs,
