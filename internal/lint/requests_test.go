@@ -17,6 +17,8 @@ var ownRequests = []string{
 	"agent/...",             // it probes tasks, and fetches their URIs
 	"images",                // it speaks to masters as containerd's resolver does
 	"internal/tasktool",     // it carries TCP connections over the input and output of a process
+	"network/visit",         // it asks the replicas of sites
+	"network/proxy",         // it asks the proxies of other machines
 	"orchestrator/httpapi",  // it passes a request on to the leader, and the answer back, unchanged
 	"orchestrator/webhooks", // it calls receivers outside the cluster, and must keep their addresses out of errors
 }

@@ -177,11 +177,8 @@ func TestLeadsNowhere(t *testing.T) {
 // TestSuspendedSocket checks that a socket refuses visitors while the proxy has stepped aside, and that nobody can take its port.
 func TestSuspendedSocket(t *testing.T) {
 	t.Parallel()
-	free := must(net.Listen("tcp", "127.0.0.1:0")) // The kernel would release a port that it has chosen itself.
-	address := free.Addr().String()
-	_ = free.Close()
-	l := must(net.Listen("tcp", address))
-	defer l.Close()
+	l := testenv.Listen(t) // The kernel would release a port that it has chosen itself.
+	address := l.Addr().String()
 	var sockets listeners
 	must(0, must(l.(*net.TCPListener).SyscallConn()).Control(func(fd uintptr) { sockets = listeners{int(fd), int(fd)} }))
 	go func() { _ = http.Serve(patientListener{l}, says("ok")) }()

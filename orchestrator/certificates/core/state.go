@@ -68,9 +68,9 @@ type Site struct {
 	Needed   time.Time    `json:"needed,omitzero"` // since when the site has needed a new certificate; zero if it needs none
 	Attempts Attempts     `json:"attempts,omitzero"`
 
-	host      string
-	inUse     bool
-	options   sites.Options // as in Name
+	host      string        // its key in State.Sites
+	inUse     bool          // as in Name
+	options   sites.Options // likewise
 	finding   Problem       // of the latest check
 	obstacle  Problem       // why the latest check was not followed by an order, unless the reason is Attempts.Failure
 	retry     time.Time     // when the next order may begin, as of the latest check
