@@ -93,7 +93,7 @@ func printEvictions(w io.Writer, proxies []sites.Proxy) {
 		}
 	}
 	if len(counts) > 0 {
-		fmt.Fprintf(w, "Connections evicted under overload: %s. `mezzo logs --errors NAME` shows those of your site.\n",
+		fmt.Fprintf(w, "Connections evicted under overload: %s. The log of a site names the visitors that it has lost.\n",
 			output.OneLine(output.Abridged(counts, 20)))
 	}
 }

@@ -57,7 +57,7 @@ type tcp interface {
 // conn is a visitor's connection, below TLS.
 type conn struct {
 	tcp
-	budget      *budget
+	budget      *budget              // counts the connection and its requests
 	isEncrypted bool                 // it is to port 443
 	form        trust.Form           // of the machine at the other end
 	site        atomic.Pointer[site] // the one that the TLS handshake has named; may be nil

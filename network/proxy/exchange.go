@@ -44,12 +44,12 @@ var (
 
 // exchange is one request with its response.
 type exchange struct {
-	server *server
-	site   *site // nil unless the request may reach a site
-	conn   *conn
-	cost   *charge
-	w      http.ResponseWriter
-	in     *http.Request
+	server *server             // never nil
+	site   *site               // nil unless the request may reach a site
+	conn   *conn               // the visitor's
+	cost   *charge             // of the request
+	w      http.ResponseWriter // to the visitor
+	in     *http.Request       // as the visitor has sent it
 	// visitor is the address that the application, the limits and the log see. It has no zone, and IPv4 is not mapped to IPv6.
 	visitor netip.Addr
 
@@ -280,7 +280,7 @@ func (u *upload) isBroken() bool {
 // attempt sends a request to one backend. The transport's dialer finds it in its context.
 type attempt struct {
 	ctx         context.Context // the request's
-	cost        *charge
+	cost        *charge         // of the request
 	dialTimeout time.Duration
 	conn        *backendConn // nil until the transport has chosen one
 }

@@ -231,7 +231,7 @@ func (f *fleet) readLog(ctx context.Context, agentID string, q ingress.LogQuery)
 	}
 	f.mu.Unlock()
 	if to.Addr == "" {
-		return sites.Log{}, fmt.Errorf("no agent with the ID %.100q is connected; `mezzo sites -o json` lists them: %w", agentID, errs.NotFound)
+		return sites.Log{}, fmt.Errorf("no agent with the ID %.100q is connected; `mezzo sites` says more: %w", agentID, errs.NotFound)
 	}
 	leave, err := f.logCalls.Enter(ctx, q.Principal)
 	if err != nil {
