@@ -14,7 +14,7 @@
 #              10,000 waiting jobs (AGENTS=1000); only if it is named
 #              (ONLY=runc,crun,base,slurm,tuned chooses rows of the first part, and skips the rest; BASE=/path/to/mezzo, TASKS=1000)
 #   sharing    the workloads of `make frameworks` on 1,000 simulated agents, with simulated time (AGENTS=5)
-#   replay     services and jobs in simulated time, with borrowing on and off (TRACES=DIR for a recorded workload, ONLY=reserve,borrow,
+#   replay     services and jobs in simulated time, with borrowing on and off, and a failover (TRACES=DIR for a recorded workload, ONLY=reserve,borrow,
 #              SEED=2, AGENTS=16; `go doc ./test/bench/replay` describes the files); only if it is named
 #   security   launches, calls and /state with and without TLS, logins and ACLs
 #   agent      1, 10, 100, 500 containers at once (WAVES=…, RUNTIME=crun), recovery, updates, sweeps
@@ -25,8 +25,8 @@
 #              in PATH; ROUNDS=5, WINDOW=1s); only if it is named
 #   isolation  PostgreSQL, a request server and the master beside noisy neighbours, in a VM, compared with Docker
 #              (DEB=FILE for a ready package; ONLY=mezzo, HOGS=io,memory, WINDOW=20s); only if it is named
-#   oversubscription  jobs beside PostgreSQL and a web service, in a VM, compared with Nomad; about 23 minutes, and only if it is named
-#              (DEB=FILE; ONLY=mezzo; ALONE=1m WARMUP=2m PERIOD=3m JOB=2m; JOB_MIB=256; QUICK=1 only shows that it works)
+#   oversubscription  jobs beside PostgreSQL and a web service, in a VM, compared with Nomad; about 17 minutes, and only if it is named
+#              (DEB=FILE; ONLY=mezzo; ALONE=1m WARMUP=45s PERIOD=5m JOB=30s; JOB_MIB=256 FILE_MIB=64; QUICK=1 only shows that it works)
 #   peers      the same work for mezzo, Docker Swarm, Nomad and the bare runtime, with limits: in a VM unless this machine has cgroups v2
 #              (ONLY=mezzo,swarm, ROWS=idle,start, REPLICAS=50, ROUNDS=2, IMAGE_MIB=256; NO_LIMITS=1 stays on a machine with
 #              cgroups v1; BASE=/path/to/mezzo adds another binary; `bin/peersbench -h` lists all names); only if it is named
@@ -65,9 +65,9 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 		go run ./test/bench/isolation -deb "${DEB:-$(echo dist/*_amd64.deb)}" ${ONLY:+-only "$ONLY"} ${HOGS:+-hogs "$HOGS"} ${WINDOW:+-window "$WINDOW"} ;;
 	oversubscription) test/deps.sh oversubscription && test/e2e/vm/host-deps.sh && programs=$(test/bench/peers/programs.sh) &&
 		{ [ -n "${DEB:-}" ] || { make build && TEST_DEB=bin/bench.deb packaging/dist.sh; }; } &&
-		go run ./test/bench/oversubscription -deb "${DEB:-bin/bench.deb}" -programs "$programs" ${QUICK:+-alone 20s -learn 0 -warmup 20s -period 1m -job 30s} \
+		go run ./test/bench/oversubscription -deb "${DEB:-bin/bench.deb}" -programs "$programs" ${QUICK:+-alone 10s -warmup 15s -period 45s} \
 			${ONLY:+-only "$ONLY"} ${ALONE:+-alone "$ALONE"} ${WARMUP:+-warmup "$WARMUP"} ${PERIOD:+-period "$PERIOD"} ${JOB:+-job "$JOB"} \
-			${JOB_MIB:+-job_mib "$JOB_MIB"} ;;
+			${JOB_MIB:+-job_mib "$JOB_MIB"} ${FILE_MIB:+-file_mib "$FILE_MIB"} ;;
 	peers) test/deps.sh peers && CGO_ENABLED=0 go build -o bin/peersbench ./test/bench/peers && programs=$(test/bench/peers/programs.sh) &&
 		bin/peersbench -programs "$programs" ${ONLY:+-only "$ONLY"} ${ROWS:+-rows "$ROWS"} -replicas "${REPLICAS:-50}" -rounds "${ROUNDS:-2}" \
 			-image "${IMAGE_MIB:-256}" ${BASE:+-base "$BASE"} ${NO_LIMITS:+-no_limits} ${KEEP:+-keep} ;;

@@ -17,12 +17,10 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
-	"mezzo/agent/qos/revocable"
 	"mezzo/test/bench/guest"
 	"mezzo/test/bench/isolation/image"
 	"mezzo/test/bench/oversubscription/phase"
@@ -54,7 +52,7 @@ const (
 type bench struct {
 	deb, programs                         string // paths
 	alone, learn, warmup, period, jobTime time.Duration
-	jobMiB                                int // the stated size
+	jobMiB, fileMiB                       int // the stated size of a job, and the size of its file
 	keep                                  bool
 
 	dir       string   // a scratch directory
@@ -83,12 +81,12 @@ func main() {
 	flag.StringVar(&b.deb, "deb", "", "mezzo's package")
 	flag.StringVar(&b.programs, "programs", "", "directory with Docker and Nomad, as test/bench/peers/programs.sh prints it")
 	flag.DurationVar(&b.alone, "alone", time.Minute, "measured time in which the services run alone")
-	flag.DurationVar(&b.learn, "learn", revocable.DefaultConfig().Window,
-		"least age of the services when mezzo gets the jobs; it lends no memory of a new service")
-	flag.DurationVar(&b.warmup, "warmup", 2*time.Minute, "time from the submission of the jobs to the measured period")
-	flag.DurationVar(&b.period, "period", 3*time.Minute, "the measured period")
-	flag.DurationVar(&b.jobTime, "job", 2*time.Minute, "approximate time that a job needs on an idle machine; it sets the amount of work")
+	flag.DurationVar(&b.learn, "learn", 0, "least age of the services when mezzo gets the jobs; it lends their memory from the age of 5m")
+	flag.DurationVar(&b.warmup, "warmup", 45*time.Second, "time from the submission of the jobs to the measured period")
+	flag.DurationVar(&b.period, "period", 5*time.Minute, "the measured period; Nomad finishes about thirty jobs in ten times the time of one")
+	flag.DurationVar(&b.jobTime, "job", 30*time.Second, "approximate time that a job needs on an idle machine; it sets the amount of work")
 	flag.IntVar(&b.jobMiB, "job_mib", 256, "memory that a job states; it uses a third")
+	flag.IntVar(&b.fileMiB, "file_mib", 64, "size of the file that each job writes, syncs and reads")
 	flag.BoolVar(&b.keep, "keep", false, "leave the last VM running")
 	systems := flag.String("only", "mezzo,nomad", "systems to measure")
 	flag.Parse()
@@ -191,13 +189,17 @@ func (b *bench) chooseWork(ctx context.Context, load string) error {
 	if err != nil {
 		return err
 	}
-	pagesPerSecond, err := strconv.ParseFloat(out, 64)
-	if err != nil {
+	var pagesPerSecond, secondsPerMiB float64
+	if _, err := fmt.Sscan(out, &pagesPerSecond, &secondsPerMiB); err != nil {
 		return err
 	}
+	steps, hashSeconds := int(b.jobTime/jobStep), jobUsedCPUs*b.jobTime.Seconds()-secondsPerMiB*float64(b.fileMiB)
+	if hashSeconds <= 0 {
+		return fmt.Errorf("a job of %v can't write and read %d MiB on this machine; raise -job, or lower -file_mib", b.jobTime, b.fileMiB)
+	}
 	const programMiB = 4 // what a job needs beside its data
-	b.jobArgs = []string{"job", fmt.Sprint("-mib=", max(b.jobMiB/3-programMiB, 1)), fmt.Sprint("-steps=", int(b.jobTime/jobStep)),
-		fmt.Sprint("-pages=", max(int(pagesPerSecond*jobUsedCPUs*jobStep.Seconds()), 1))}
+	b.jobArgs = []string{"job", fmt.Sprint("-mib=", max(b.jobMiB/3-programMiB, 1)), fmt.Sprint("-file_mib=", b.fileMiB),
+		fmt.Sprint("-steps=", steps), fmt.Sprint("-pages=", max(int(pagesPerSecond*hashSeconds)/steps, 1))}
 	hash, err := exec.CommandContext(ctx, load, b.jobArgs...).Output()
 	b.jobResult = strings.TrimSpace(string(hash))
 	return err

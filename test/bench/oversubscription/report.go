@@ -72,9 +72,11 @@ func (b *bench) printConditions(results []result) {
 		machineCPUs, kind, machineMiB, capacityMiB, runtime.NumCPU())
 	fmt.Printf("- Each of two services reserves %g CPUs and %d MiB. It gets %d to %d requests per second, with a peak every %v.\n",
 		serviceMilli/1000.0, serviceMiB, lowRate, highRate, rateCycle)
-	fmt.Printf("- %d jobs with %d retries state %g CPUs and %d MiB, and use two thirds and a third of that, for about %v: `%s`.\n",
-		b.jobCount(), jobRetries, jobMilli/1000.0, b.jobMiB, b.jobTime, strings.Join(b.jobCommand(), " "))
-	fmt.Printf("- mezzo has its default settings. Under Nomad, a job reserves %d MiB, and its stated memory is its memory_max.\n", b.jobMiB/3)
+	fmt.Printf("- %d jobs with %d retries state %g CPUs and %d MiB, and use two thirds and a third of that, for about %v. "+
+		"Each writes, syncs and reads a file of %d MiB: `%s`.\n",
+		b.jobCount(), jobRetries, jobMilli/1000.0, b.jobMiB, b.jobTime, b.fileMiB, strings.Join(b.jobCommand(), " "))
+	fmt.Printf("- mezzo has its default settings, and its jobs are preemptible. "+
+		"Under Nomad, a job reserves %d MiB, and its stated memory is its memory_max.\n", b.jobMiB/3)
 	fmt.Printf("- The services are measured alone for %v. Under mezzo, they are then %v old. "+
 		"The jobs then get a warm-up of %v, and the measured period is %v.\n\n",
 		b.alone, max(b.alone, b.learn), b.warmup, b.period)

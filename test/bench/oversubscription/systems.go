@@ -57,8 +57,9 @@ func (b *bench) startMezzo(ctx context.Context) (system, error) {
 		return system{}, err
 	}
 	version, err := b.Sh(ctx, "mezzo version")
-	submit := []string{"mezzo", "run", "--detach", "--name=batch", fmt.Sprint("--array=", b.jobCount()), fmt.Sprint("--retries=", jobRetries),
-		fmt.Sprint("--cpus=", jobMilli/1000.0), fmt.Sprint("--mem=", b.jobMiB), "--network=host", mezzoImage}
+	submit := []string{"mezzo", "run", "--detach", "--name=batch", "--preemptible", fmt.Sprint("--array=", b.jobCount()),
+		fmt.Sprint("--retries=", jobRetries), fmt.Sprint("--cpus=", jobMilli/1000.0), fmt.Sprint("--mem=", b.jobMiB),
+		"--network=host", mezzoImage}
 	return system{version: version, lead: max(b.learn-b.alone, 0), submit: append(submit, b.jobCommand()...)}, err
 }
 

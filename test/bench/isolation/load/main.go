@@ -5,7 +5,7 @@
 //	load work KIND        one process of a hog
 //	load probe [flags]    runs outside all containers; it gives the orders, measures the victims, and prints a row for each kind of hog
 //	load job [flags]      a batch job: it does a fixed amount of work, and reports its progress to `load traffic`
-//	load speed            prints how many pages a job hashes in a second of CPU time
+//	load speed            prints what a job's hashes and its I/O cost on this machine
 //	load traffic [flags]  runs outside all containers; it sends a varying load to the victims, and counts the work of the jobs
 package main
 
