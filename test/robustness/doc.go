@@ -3,7 +3,8 @@
 // Each seed starts a secured cluster of three machines, which are each a master and an agent. Random users edit Compose files and run
 // the real commands, while the test kills daemons, cuts links and turns machines off. Their tasks run the program in probe/, which
 // records what it reads and writes. When the faults have ended, each user finishes their work by following mezzo's messages. The
-// package checker then compares the history with the guarantees.
+// package checker then compares the history with the guarantees. Meanwhile, the user "capacity" has a second cluster, which is full of
+// preemptible jobs, and updates, scales, drains and turns off machines there.
 //
 //	make robustness DURATION=1h    # new seeds for an hour
 //	make robustness SEED=17        # one seed again; ONLY=data2 leaves out the other users

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -48,16 +49,27 @@ var roles = []struct {
 }
 
 func TestGuarantees(t *testing.T) {
-	end, inNamespaces := time.Now().Add(*duration), false
+	end := time.Now().Add(*duration)
 	// netns.Run starts this test again for one seed. That process must skip the earlier seeds, and stop after its own.
-	for seed := *firstSeed; !inNamespaces && (seed < *firstSeed+*seeds || time.Now().Before(end)); seed++ {
-		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
-			netns.RunWithClocks(t, func(n *netns.Network) {
-				inNamespaces = true
-				playSeed(t, n, seed)
+	var inNamespaces atomic.Bool
+	playSeeds := func(name string, count uint64, play func(*testing.T, *netns.Network, uint64)) {
+		for seed := *firstSeed; !inNamespaces.Load() && (seed < *firstSeed+count || time.Now().Before(end)); seed++ {
+			t.Run(fmt.Sprint(name, "-", seed), func(t *testing.T) {
+				netns.RunWithClocks(t, func(n *netns.Network) {
+					inNamespaces.Store(true)
+					play(t, n, seed)
+				})
 			})
-		})
+		}
 	}
+	var clusters sync.WaitGroup
+	if *only == "" || *only == capacityName {
+		clusters.Go(func() { playSeeds(capacityName, 1, playCapacity) })
+	}
+	if *only != capacityName {
+		playSeeds("seed", *seeds, playSeed)
+	}
+	clusters.Wait()
 }
 
 // world is the cluster of one seed, and its history.
@@ -103,7 +115,7 @@ func playSeed(t *testing.T, n *netns.Network, seed uint64) {
 	if *only == "disks" || *only == "" && seed%disksEvery == disksEvery-1 {
 		playOldDisks(w.newUser("disks", rand.New(rand.NewPCG(seed, 1))))
 	}
-	w.judge(seed)
+	w.judge(seed, checker.Synced, checker.Visited, checker.Delivered, checker.Ended, checker.Intruded)
 }
 
 // record adds an event to the history, and returns its index. Any goroutine may call it.
@@ -182,8 +194,8 @@ func (w *world) check(err error) {
 	}
 }
 
-// judge checks the history, and reports the first violation of each user.
-func (w *world) judge(seed uint64) {
+// judge checks the history, and reports the first violation of each user. The history must contain the expected kinds.
+func (w *world) judge(seed uint64, expected ...checker.Kind) {
 	w.mu.Lock()
 	history := slices.Clone(w.history)
 	w.mu.Unlock()
@@ -209,7 +221,7 @@ func (w *world) judge(seed uint64) {
 		}
 	}
 	// A history in which nothing has worked would contradict no guarantee.
-	for _, kind := range []checker.Kind{checker.Synced, checker.Visited, checker.Delivered, checker.Ended, checker.Intruded} {
+	for _, kind := range expected {
 		if counts[kind] == 0 && *only == "" {
 			w.t.Errorf("seed %d has no event of the kind %s", seed, kind)
 		}

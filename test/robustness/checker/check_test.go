@@ -95,6 +95,10 @@ func TestCheck(t *testing.T) {
 		{"its program fails", "accepted name=j count=1; ended name=j text=FAILED code=1 output=exited", ""},
 		{"its runtime fails", "accepted name=j count=1; ended name=j text=FAILED code=1 output=OCI_runtime_create_failed", "Sick machines"},
 
+		{"both replicas start", "needed name=web count=2; alive name=web task=a; alive name=web task=b; waited", ""},
+		{"one replica waits", "needed name=web count=2; alive name=web task=a; alive name=web task=a; alive name=job task=b; waited", "Capacity"},
+		{"a replica stays on a drained machine", "needed name=web count=1 machine=h1; alive name=web task=a machine=h1; waited", "Capacity"},
+
 		{"an intruder is refused", "hidden data=key; intruded output=forbidden", ""},
 		{"an intruder reads a key", "hidden data=key; intruded output=the_key", "Teams"},
 		{"an intruder takes a name", "taken text=shop.example.com", "Teams"},

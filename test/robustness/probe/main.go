@@ -4,6 +4,7 @@
 //	probe database DIRECTORY…        writes a journal in each directory, until SIGTERM
 //	probe release NUMBER             reports its start, and the SIGTERM that ends it
 //	probe serve ADDRESS DELAY TEXT   answers HTTP requests with TEXT, after a delay; with the status 500 if TEXT is "500"
+//	probe hold NAME UNITS            reports every second that it runs, and never ends
 //	probe load NAME [FILE]           commits its input or a file when it has read the end, as a database does with a dump
 //	probe emit FILE                  prints a file slowly
 //	probe setuid FILE                creates a setuid file
@@ -45,6 +46,8 @@ func main() {
 		go serve(args[0], must(time.ParseDuration(args[1])), args[2])
 		signal.Notify(terminated, syscall.SIGTERM)
 		<-terminated
+	case "hold":
+		hold(args[0], must(strconv.Atoi(args[1])))
 	case "load":
 		input := os.Stdin
 		if len(args) > 1 {
