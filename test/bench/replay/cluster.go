@@ -31,7 +31,7 @@ const (
 
 var epoch = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// cluster connects the real cores of the master and the orchestrator with modelled machines, in simulated time. Nothing in it fails.
+// cluster connects the real cores of the master and the orchestrator with modelled machines, in simulated time.
 type cluster struct {
 	now      time.Time
 	events   timers.Queue

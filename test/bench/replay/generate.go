@@ -16,6 +16,9 @@ const (
 	jobMemUsage     = 0.35 // the peak, as a fraction of the stated memory
 )
 
+// jobIO is the mean I/O of a job, as a multiple of its stated memory. It is a guess with which most jobs fill that memory with page cache.
+const jobIO = 2
+
 // generate returns the workload of a seed.
 func generate(seed uint64) *workload {
 	random := rand.New(rand.NewPCG(seed, 0))
@@ -69,7 +72,9 @@ func generateWorkflow(random *rand.Rand) (jobs []*job) {
 		usage := amount{request.cpus * around(random, jobCPUUsage, 0.25), request.mem * around(random, jobMemUsage, 0.5)}
 		for range count {
 			used := amount{around(random, usage.cpus, 0.1), around(random, usage.mem, 0.25)}
-			jobs = append(jobs, newJob(step, request, used, around(random, seconds, 0.7)))
+			j := newJob(step, request, used, around(random, seconds, 0.7))
+			j.ioMiB = jobIO * request.mem * j.seconds / seconds
+			jobs = append(jobs, j)
 		}
 	}
 	return jobs

@@ -4,12 +4,13 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"mezzo/internal/testenv"
 )
 
 // small is a replay that takes a second or two.
-var small = conditions{seed: 1, count: 2, size: amount{64, 256 << 10}, reserved: 0.6, queue: 30, hours: 250}
+var small = conditions{seed: 1, count: 2, size: amount{64, 256 << 10}, reserved: 0.6, queue: 30, hours: 250, hot: 0.1}
 
 func mustPlay(t *testing.T, w *workload, c conditions, v variant) result {
 	t.Helper()
@@ -24,7 +25,8 @@ func mustPlay(t *testing.T, w *workload, c conditions, v variant) result {
 func TestGain(t *testing.T) {
 	testenv.Costly(t)
 	w := generate(small.seed)
-	off, on := mustPlay(t, w, small, variant{preemptible: 1}), mustPlay(t, w, small, variant{preemptible: 1, borrowing: true})
+	borrow := variant{tight: true, preemptible: 1, borrowing: true}
+	off, on := mustPlay(t, w, small, variant{tight: true}), mustPlay(t, w, small, borrow)
 	t.Logf("without borrowing: %+v\nwith borrowing: %+v", off, on)
 	if off.succeeded == 0 || on.succeeded == 0 {
 		t.Error("no job has succeeded")
@@ -35,8 +37,39 @@ func TestGain(t *testing.T) {
 	if on.failed+on.ownersKilled > 0 || on.lostShare() > 0.01 {
 		t.Errorf("with borrowing, %d jobs failed, %d owners were killed, and %.1f %% of the work was lost", on.failed, on.ownersKilled, 100*on.lostShare())
 	}
-	if again := mustPlay(t, generate(small.seed), small, variant{preemptible: 1, borrowing: true}); again != on {
+	if again := mustPlay(t, generate(small.seed), small, borrow); again != on {
 		t.Errorf("one seed gives two results:\n%+v\n%+v", on, again)
+	}
+}
+
+// TestFailover checks that the services of a lost machine wait behind ordinary jobs, but not behind the same jobs if they are preemptible.
+func TestFailover(t *testing.T) {
+	w, err := readTrace(filesOf("service,resource,request,t0\nweb,cpu,8,100\nweb,mem,32768,1000\n", jobsHeader+"a,long,0,8,32768,360000,8,30000\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := conditions{seed: 1, count: 4, size: small.size, reserved: 0.5, queue: 10, hours: 50, hot: 0.1}
+	if f := mustPlay(t, w, c, variant{tight: true, borrowing: true}).failover; f.lost == 0 || f.waiting != f.lost {
+		t.Errorf("beside ordinary jobs, %d of %d services wait; want all", f.waiting, f.lost)
+	}
+	r := mustPlay(t, w, c, variant{tight: true, borrowing: true, preemptible: 1})
+	if f := r.failover; f.waiting > 0 || f.slowest > 20*time.Second || r.memUse(c) < 0.5 {
+		t.Errorf("beside preemptible jobs, the failover took: %v, and the memory use was %.2f; want seconds on a full cluster", f, r.memUse(c))
+	}
+}
+
+// TestCache checks that the kernel's model evicts cold pages first, and that a job pays for evicted hot pages.
+func TestCache(t *testing.T) {
+	var c cache
+	c.use(1, 100*mib, 900*mib)
+	if c.reclaim(900 * mib); c.hot != 100*mib || c.stalls() > 0 {
+		t.Errorf("after the eviction of the cold pages: %+v; want all hot pages, and no stalls", c)
+	}
+	if c.reclaim(40 * mib); c.bytes() != 60*mib || c.stalls() == 0 {
+		t.Errorf("after the eviction of hot pages: %+v; want 60 MiB, and stalls", c)
+	}
+	if c.use(rereadSeconds, 100*mib, 0); c.hot != 100*mib || c.refaulted != 40*mib {
+		t.Errorf("after the job has read its files again: %+v; want all hot pages, of which 40 MiB were refaulted", c)
 	}
 }
 
