@@ -225,9 +225,12 @@ func (p *Profile) wantedByJob(e JobEstimate, guessMB int64) (wanted Size, peakMB
 	return wanted, e.PeakMB
 }
 
-// Expected lowers the amounts that a borrower states to those that it would get if it stated none. size is the result of
+// Expected lowers the amounts that a borrower states to the mean CPU usage and the peak memory of its kind. size is the result of
 // ChooseForJob, and keeps its limits. An amount that was never measured stays as it is.
+//
+// The peak gets no headroom. The agent keeps one margin for all its borrowers, and counts each with this size for its whole life.
 func (p *Profile) Expected(job *spec.Service, size Size, e JobEstimate, guessMB int64) Size {
+	e.Exact = true
 	wanted, peakMB := p.wantedByJob(e, guessMB)
 	if job.Task.Size.CPUMilli != 0 && e.CPUMilli > 0 {
 		size.CPUMilli = min(size.CPUMilli, wanted.CPUMilli)
