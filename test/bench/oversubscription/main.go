@@ -83,7 +83,7 @@ func main() {
 	flag.DurationVar(&b.alone, "alone", time.Minute, "measured time in which the services run alone")
 	flag.DurationVar(&b.learn, "learn", 0, "least age of the services when mezzo gets the jobs; it lends their memory from the age of 5m")
 	flag.DurationVar(&b.warmup, "warmup", 45*time.Second, "time from the submission of the jobs to the measured period")
-	flag.DurationVar(&b.period, "period", 5*time.Minute, "the measured period; Nomad finishes about thirty jobs in ten times the time of one")
+	flag.DurationVar(&b.period, "period", 5*time.Minute, "the measured period; ten times -job gives Nomad about thirty jobs")
 	flag.DurationVar(&b.jobTime, "job", 30*time.Second, "approximate time that a job needs on an idle machine; it sets the amount of work")
 	flag.IntVar(&b.jobMiB, "job_mib", 256, "memory that a job states; it uses a third")
 	flag.IntVar(&b.fileMiB, "file_mib", 64, "size of the file that each job writes, syncs and reads")

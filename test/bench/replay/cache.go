@@ -67,7 +67,8 @@ func (t *task) measure(now time.Time) isolator.Usage {
 		At: now, MemCurrentBytes: uint64(t.usedBytes()), MemPeakBytes: uint64(t.peakBytes),
 		MemNeededBytes: uint64(t.memBytes), MemWorkingSetBytes: uint64(t.memBytes + c.activeBytes()),
 		Cache: isolator.Cache{
-			Measured: true, ActiveBytes: uint64(c.activeBytes()), RefaultedBytes: uint64(c.refaulted), ReadBytes: uint64(c.read), ReadsKnown: true,
+			Measured: true, ActiveBytes: uint64(c.activeBytes()), RefaultedBytes: uint64(c.refaulted),
+			ReadBytes: uint64(c.read), ReadsKnown: true,
 		},
 	}
 	t.workingSet = int64(t.meter.Add(revocable.DefaultConfig().Window, u))
