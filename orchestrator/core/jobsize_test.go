@@ -3,6 +3,7 @@ package core
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +21,7 @@ import (
 //	job_exit TASK peak=MIB [cpu=DURATION] [evicted|preempted]   the task ends so, or succeeds; its last status has that usage
 //	job_sizes                                         counts the running jobs by their name, size and its source
 //	job_histories                                     lists the stored histories
+//	job_histories_of_team                             stores the histories without their user, as 0.3.0 did, and fails over
 //	oversized                                         shows Core.Oversized
 func init() {
 	addVerbs(map[string]verb{
@@ -58,6 +60,13 @@ func init() {
 				w.print("%s", state.Encode(row))
 			}
 			w.print("too little data: %d", list.TooLittleData)
+		},
+		"job_histories_of_team": func(w *world, _ []string) {
+			for _, key := range w.histories() {
+				w.records["jobsize/"+path.Dir(key)] = w.records["jobsize/"+key]
+				delete(w.records, "jobsize/"+key)
+			}
+			w.play([]string{"failover"})
 		},
 		"job_histories": func(w *world, _ []string) { w.print("histories: %v", w.histories()) },
 	})
@@ -111,7 +120,7 @@ func TestJobHistoriesAreBounded(t *testing.T) {
 			w.pass(10 * time.Second)
 		}
 	}
-	if all := w.histories(); len(all) < 1800 || len(all) > 2000 || all[0] != "name/nightly" {
+	if all := w.histories(); len(all) < 1800 || len(all) > 2000 || !strings.HasPrefix(all[0], "name/nightly/") {
 		t.Errorf("%d histories are stored, and the first is %v", len(all), all[:min(len(all), 1)])
 	}
 }

@@ -21,7 +21,7 @@ import (
 //
 //	job submit ID [attached] [unique] [name=NAME] [network=NAME] [of=SERVICE] [command] KEY=VALUE…   the keys are those of parseService
 //	job submit ID [array=N] [parallel=N] [priority=N] [retries=N] [expire=DURATION] [after=ID+…] [after_any=ID+…] …
-//	job submit ID [gang=N] [per_agent=N] [limit=DURATION] [[not_]preemptible] [managed] [hold] …
+//	job submit ID [gang=N] [per_agent=N] [limit=DURATION] [[not_]preemptible] [managed] [hold] [user=NAME] …
 //	job submit ID … [JSON] [elsewhere=VOLUME]   JSON sets more of the api.OneOffSubmission; team "ops" has that volume too
 //	job queue [ARRAY]
 //	job kill ID | clients ID N | show ID… | waiting | volumes
@@ -102,7 +102,7 @@ func (w *world) playOneOff(verb string, args []string) {
 func (w *world) submitOneOff(id string, args []string) {
 	_, options := split(args)
 	sub := &api.OneOffSubmission{ID: id, Attached: slices.Contains(args, "attached"), UniqueName: slices.Contains(args, "unique")}
-	const own = "name network of array parallel priority retries expire after after_any gang per_agent limit elsewhere driver"
+	const own = "name network of array parallel priority retries expire after after_any gang per_agent limit elsewhere driver user"
 	keys := slices.DeleteFunc(slices.Clone(args), func(a string) bool {
 		key, _, ok := strings.Cut(a, "=")
 		return !ok || slices.Contains(strings.Fields(own), key)
@@ -142,7 +142,8 @@ func (w *world) submitOneOff(id string, args []string) {
 		w.print("refused: %v", err)
 		return
 	}
-	w.core.OneOffs().Submit(w.now, sub, next, state.Author{Name: "ann"}, map[string]string{options["elsewhere"]: "ops"})
+	by := state.Author{Name: cmp.Or(options["user"], "ann")}
+	w.core.OneOffs().Submit(w.now, sub, next, by, map[string]string{options["elsewhere"]: "ops"})
 }
 
 func parseTerms(options map[string]string) api.Terms {

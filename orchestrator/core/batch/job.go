@@ -44,7 +44,8 @@ type job struct {
 
 	clients   int         // those that are attached now
 	alone     time.Time   // since when it has had no client; zero if that was before this leader
-	keepsRoom bool        // offers were withheld for it from jobs of lower priority
+	keepsRoom bool        // offers were withheld for it from later jobs
+	lender    lender      // see reservation.giveTurn
 	doubted   *state.Task // its agent does not know it, and the shell looks for its record
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mezzo/api/mesos/resources"
+	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/sizing"
 	"mezzo/orchestrator/core/state"
@@ -18,7 +19,7 @@ const passableFor = 20 * time.Second
 func (q *Queue) UseOffers() { q.place(func(*job) bool { return true }) }
 
 // place gives the offers to the eligible jobs, in their order. A job may pass one of the same priority that does not fit. That one then
-// asks for room as a gang of one, so the allocator's rules for holds apply to it.
+// asks for room as a gang of one, so the allocator's rules for holds apply to it. A preemptible one gets its turn from giveTurn.
 func (q *Queue) place(eligible func(*job) bool) {
 	var unplaced []*job // all have the same priority
 	passed := 0         // how many of them a later job has passed
@@ -38,6 +39,7 @@ func (q *Queue) place(eligible func(*job) bool) {
 		case !tried.place(o):
 		case o.task() == nil:
 			unplaced = append(unplaced, o)
+			room.giveTurn(o)
 		case !o.task().Borrows(): // A borrower takes nothing that an earlier job could reserve.
 			for ; passed < len(unplaced); passed++ {
 				q.notePassed(unplaced[passed])
@@ -92,7 +94,7 @@ func (tried attempts) place(o *job) bool {
 	if o.keepsRoom { // Other jobs may use the rest of that room now.
 		o.Store.ReviveOffers()
 	}
-	o.keepsRoom = false
+	o.keepsRoom, o.lender = false, lender{}
 	return true
 }
 
@@ -135,16 +137,91 @@ type reservation struct {
 	queue    *Queue
 	eligible func(*job) bool                      // may use the offers
 	held     map[*state.Node]resources.Quantities // by the tenant's one-off jobs; filled on demand
+
+	turnGiven bool             // giveTurn has found its job
+	examined  map[jobKind]bool // the kinds of jobs for which giveTurn has searched
+}
+
+// maxExamined limits the searches of reservation.giveTurn in one Flush.
+const maxExamined = 16
+
+// lender is the agent whose idle capacity a preemptible job gathers. The core holds no offers, so it must remember that choice.
+type lender struct {
+	node      *state.Node // nil if there is none
+	offeredAt time.Time   // when its revocable resources were last on offer
+}
+
+// giveTurn withholds the revocable offers of one agent for the first preemptible job that has waited for passableFor, and that will
+// fit there once the tenant's borrowers have ended. Smaller preemptible jobs would otherwise pass it forever. No other task waits for that.
+func (r *reservation) giveTurn(o *job) {
+	store, sl := r.queue.store, o.Slots[0]
+	if r.turnGiven || !sl.Wants() || !sl.Want.Size.Borrows() || store.Now.Sub(o.OneOff.Shown.Submitted) < passableFor {
+		return
+	}
+	// While a job waits, the master repeats a declined offer after effect.RefuseFor.
+	if n := o.lender.node; n != nil && !lends(n) && store.Now.Sub(o.lender.offeredAt) < effect.RefuseFor+state.UnplacedTime {
+		r.turnGiven = true
+		return
+	}
+	k := jobKind{hash: o.Current.Hash, size: sl.Want.Size}
+	if r.examined[k] || len(r.examined) == maxExamined {
+		return
+	}
+	if r.examined == nil {
+		r.examined = map[jobKind]bool{}
+	}
+	r.examined[k] = true
+	n := r.lenderFor(o)
+	if o.lender.node != nil && o.lender.node != n { // The other jobs have declined what was kept there.
+		store.ReviveOffers()
+	}
+	if o.lender = (lender{n, store.Now}); n != nil {
+		r.turnGiven = true
+		r.keep(o, []*state.Node{n})
+	}
+}
+
+// lends reports whether revocable resources are left in an agent's present offers.
+func lends(n *state.Node) bool {
+	return n.HasOffers() && n.Free.Get(state.RevocableCPUs)+n.Free.Get(state.RevocableMem) > 0
+}
+
+// lenderFor returns an offered agent on which a preemptible job will fit once the tenant's borrowers there have ended, or nil. It
+// prefers the job's earlier choice, and then the agent with the most idle memory.
+func (r *reservation) lenderFor(o *job) (best *state.Node) {
+	q, sl := r.queue, o.Slots[0]
+	for _, n := range q.store.Cluster.Offered {
+		better := best == nil || n.Free.Get(state.RevocableMem) > best.Free.Get(state.RevocableMem)
+		if !lends(n) || !better && n != o.lender.node {
+			continue
+		}
+		var ending resources.Quantities
+		for t := range n.Tasks {
+			if t.Service().OneOff != nil && t.Borrows() && !q.Sizes.Endless(t) {
+				ending = ending.Add(t.Needs)
+			}
+		}
+		if len(ending) == 0 || !n.Free.Add(ending).Contains(placement.NeedsOn(n, sl.Want)) || q.placer.Check(sl, sl.Want, n).Rejects() {
+			continue
+		}
+		if best = n; n == o.lender.node {
+			break
+		}
+	}
+	return best
 }
 
 // keepFor withholds the offers of each agent on which a job will fit once the tenant's other jobs there have ended.
-// Their workers come first. An ordinary job keeps only regular resources, and a preemptible job only revocable ones.
 func (r *reservation) keepFor(o *job) {
-	q, sl := r.queue, o.Slots[0]
-	if !sl.Wants() {
-		return
+	if sl := o.Slots[0]; sl.Wants() {
+		r.keep(o, r.agentsFor(sl, sl.Want))
 	}
-	kept, borrows := r.agentsFor(sl, sl.Want), sl.Want.Size.Borrows()
+}
+
+// keep withholds the offers of some agents for a job. The workers of the jobs there come first. An ordinary job keeps only regular
+// resources, and a preemptible job only revocable ones.
+func (r *reservation) keep(o *job, kept []*state.Node) {
+	q, borrows := r.queue, o.Slots[0].Want.Size.Borrows()
 	if len(kept) == 0 {
 		return
 	}
@@ -164,9 +241,8 @@ func (r *reservation) keepFor(o *job) {
 
 // agentsFor returns the offered agents on which a slot could have w if the tenant had no other one-off job there.
 func (r *reservation) agentsFor(sl *state.Slot, w state.Want) (agents []*state.Node) {
-	needs := w.Version.Needs(w.Size)
 	for _, n := range r.queue.store.Cluster.Offered {
-		if len(n.Free) > 0 && n.Free.Add(r.heldOn(n)).Contains(n.Charge(needs)) && !r.queue.placer.Check(sl, w, n).Rejects() {
+		if len(n.Free) > 0 && n.Free.Add(r.heldOn(n)).Contains(placement.NeedsOn(n, w)) && !r.queue.placer.Check(sl, w, n).Rejects() {
 			agents = append(agents, n)
 		}
 	}

@@ -1,4 +1,4 @@
-// Package jobsize chooses the size of the jobs that state none, and what preemptible jobs borrow. It learns from the team's other
+// Package jobsize chooses the size of the jobs that state none, and what preemptible jobs borrow. It learns from the user's other
 // jobs of the same kind, which usually means the same name. See docs/design/oversubscription.md#jobs-without-a-size.
 //
 // The package stores one sizing.JobHistory for each kind. Everything else follows from the running tasks and their samples.
@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"mezzo/internal/sorted"
@@ -81,7 +82,7 @@ func New(store *state.Store, records map[string][]byte) (*Learner, error) {
 // keyOf returns the key of a job's kind. It returns "" for a job that teaches nothing: a pull, or a pod, whose name is unique.
 //
 // A default name, such as "python", says little about a job. So the jobs of that name are alike only if they have the same image and
-// command. That also holds for a job that replaces the command of a service.
+// command. That also holds for a job that replaces the command of a service. A colleague's job with the same name may be unrelated.
 func keyOf(s *state.Service, v *state.Version) string {
 	r, task := s.OneOff, &v.Spec.Task
 	switch {
@@ -91,11 +92,20 @@ func keyOf(s *state.Service, v *state.Version) string {
 	case r.PullOnly || r.Entry.Managed:
 	case r.Project != "" || task.HasDefaultName(v.Spec.Name):
 		sum := sha256.Sum256(state.Encode([]any{r.Project, r.Service, task.Image.Name, task.Entrypoint, task.Command}))
-		s.SizeKey = fmt.Sprintf("%s%x", commandPrefix, sum[:16])
+		s.SizeKey = fmt.Sprintf("%s%x%s", commandPrefix, sum[:16], userSuffix(v))
 	default:
-		s.SizeKey = "name/" + v.Spec.Name
+		s.SizeKey = "name/" + v.Spec.Name + userSuffix(v)
 	}
 	return s.SizeKey
+}
+
+// userSuffix ends the keys of a user's one-off jobs. Release 0.3.0 had none.
+func userSuffix(v *state.Version) string {
+	if v.User == "" {
+		return ""
+	}
+	sum := sha256.Sum256([]byte(v.User))
+	return fmt.Sprintf("/%x", sum[:8])
 }
 
 func projectKey(s *state.Service) string { return "project/" + s.Project + "/" + s.Name }
@@ -107,8 +117,15 @@ func (l *Learner) Deleted(s *state.Service) {
 	}
 }
 
-// kindOf returns the kind of a job, or nil if nothing is known about it.
-func (l *Learner) kindOf(s *state.Service, v *state.Version) *kind { return l.kinds[keyOf(s, v)] }
+// kindOf returns the kind of a job, or nil if nothing is known about it. Until a user has a history of a name, the one that release
+// 0.3.0 kept for the whole team stands in.
+func (l *Learner) kindOf(s *state.Service, v *state.Version) *kind {
+	key := keyOf(s, v)
+	if k := l.kinds[key]; k != nil || s.OneOff == nil || key == "" {
+		return k
+	}
+	return l.kinds[key[:strings.LastIndexByte(key, '/')]]
+}
 
 // Added implements state.JobSizes.
 func (l *Learner) Added(t *state.Task) {
@@ -118,8 +135,13 @@ func (l *Learner) Added(t *state.Task) {
 	}
 	k := l.kinds[key]
 	if k == nil {
+		ofTeam := l.kindOf(t.Service(), t.Version)
 		k = &kind{key: key}
 		l.kinds[key] = k
+		if ofTeam != nil && len(ofTeam.tasks) == 0 { // The first user takes it over.
+			l.update(k, func(h *sizing.JobHistory) { *h = ofTeam.history })
+			l.update(ofTeam, forget)
+		}
 	}
 	if k.tasks == nil {
 		k.tasks = map[*state.Task]*measured{}

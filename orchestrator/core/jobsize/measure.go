@@ -84,7 +84,6 @@ func (l *Learner) observeKind(k *kind, byTask map[*state.Task]*usage.ContainerUs
 	var peakMB, cpuMilli float64
 	var samples, steady, growing int
 	var endless bool
-	var members []string // the users of the steady tasks
 	for _, t := range slices.SortedFunc(maps.Keys(k.tasks), state.CompareTasks) {
 		if !t.Runs() {
 			continue
@@ -94,10 +93,9 @@ func (l *Learner) observeKind(k *kind, byTask map[*state.Task]*usage.ContainerUs
 		peakMB = max(peakMB, m.peakMB)
 		cpuMilli += m.cpuMilli
 		samples += m.samples - m.starved
-		endless = endless || l.endless(t)
+		endless = endless || l.Endless(t)
 		if m.steady(now) {
 			steady++
-			members = append(members, t.Version.User)
 		} else if m.first.Before(now) {
 			growing++
 		}
@@ -117,9 +115,6 @@ func (l *Learner) observeKind(k *kind, byTask map[*state.Task]*usage.ContainerUs
 		}
 		if settled {
 			h.AddSteadyRound(now)
-			for _, user := range members {
-				h.AddMember(user)
-			}
 		}
 	})
 }
@@ -149,8 +144,8 @@ func (m *measured) add(now time.Time, used *usage.ContainerUsage, borrows bool) 
 
 func mebibytes(bytes uint64) float64 { return min(math.Ceil(float64(bytes)/(1<<20)), maxPeakMB) }
 
-// endless reports whether a job's task has run for so long that nobody should wait for its end.
-func (l *Learner) endless(t *state.Task) bool {
+// Endless reports whether a job's task has run for so long that nobody should wait for its end.
+func (l *Learner) Endless(t *state.Task) bool {
 	var longest time.Duration
 	if k := l.kindOf(t.Service(), t.Version); k != nil {
 		longest = k.estimate.Longest
@@ -192,7 +187,6 @@ func (l *Learner) Ended(t *state.Task, status *v1.TaskStatus, cause restart.Caus
 		}
 		if cause == restart.Succeeded {
 			h.Project, h.Name, h.Stated = t.Service().Project, t.Version.Spec.Name, sizing.Stated(t.Version.Spec)
-			h.AddMember(t.Version.User)
 			ran := cmp.Or(t.Times.Ended, now).Sub(cmp.Or(t.Times.Started, t.Running, t.Launched))
 			h.AddSuccess(now, ran, cmp.Or(cpu, k.tasks[t].cpuTime(ran)))
 		}

@@ -61,12 +61,11 @@ func (l *Learner) AsBorrower(s *state.Service, v *state.Version) sizing.Size {
 }
 
 func (l *Learner) Knows(s *state.Service, v *state.Version) bool {
-	return v.Preemptible() && (l.kindOf(s, v).describes(v) || s.Profile.HasGrown())
+	return v.Preemptible() && (l.kinds[keyOf(s, v)].isMeasured() || s.Profile.HasGrown())
 }
 
-// describes reports whether jobs of the user who has submitted v have been measured. Otherwise the history may come from a
-// colleague's unrelated job with the same name, and must not override what the user states. k may be nil.
-func (k *kind) describes(v *state.Version) bool { return k != nil && k.history.HasMember(v.User) }
+// isMeasured reports whether a job of the kind has succeeded, or has stopped growing. k may be nil.
+func (k *kind) isMeasured() bool { return k != nil && k.estimate.Confidence > 0 }
 
 // choose returns the size of a job's next task. An ordinary job gets the amounts that it states. A preemptible job borrows only what
 // it is expected to use, and keeps the limits that follow from what it states.
@@ -80,7 +79,7 @@ func (l *Learner) choose(s *state.Service, v *state.Version, lent sizing.Lent, g
 	if size.Lent = lent; !size.Borrows() {
 		return size
 	}
-	if k.describes(v) {
+	if l.kinds[keyOf(s, v)].isMeasured() {
 		e := k.estimate
 		e.CPUMilli = cmp.Or(e.CPUMilli, k.running.cpuMilli)
 		size = s.Profile.Expected(v.Spec, size, e, guess)
@@ -178,7 +177,7 @@ func (l *Learner) largestOn(n *state.Node, sl *state.Slot, wanted, least sizing.
 	cpuMilli, memMB := state.AmountsFor(wanted, room)
 	for t := range n.Tasks {
 		worthWaiting := t.Service() == s || s.OneOff != nil && t.Version.Spec.Job != nil
-		if usable := wanted.Borrows() || !t.Borrows(); worthWaiting && usable && !l.endless(t) {
+		if usable := wanted.Borrows() || !t.Borrows(); worthWaiting && usable && !l.Endless(t) {
 			cpuMilli += t.Size.CPUMilli
 			memMB += t.Size.MemMB
 		}

@@ -386,7 +386,11 @@ func (r *request) checkSize(n *state.Node) Reason {
 	}
 	needs := n.Charge(r.needs)
 	if short := needs.Minus(n.Total); len(short) > 0 {
-		return noRoom("too small for " + state.AmountText(scarcest(short), needs.Get(scarcest(short))))
+		name := scarcest(short)
+		if regular, borrowed := strings.CutPrefix(name, state.RevocablePrefix); borrowed && n.Total.Get(regular) >= needs.Get(name) {
+			return noRoom("too little idle capacity for " + state.AmountText(regular, needs.Get(name)))
+		}
+		return noRoom("too small for " + state.AmountText(name, needs.Get(name)))
 	}
 	return Reason{}
 }

@@ -2,7 +2,6 @@ package sizing
 
 import (
 	"cmp"
-	"hash/crc32"
 	"slices"
 	"time"
 
@@ -18,7 +17,6 @@ const (
 	// maxConfidence is enough to halve any guess down to minJobMemMB.
 	maxConfidence = 16
 	daySeconds    = 86400
-	maxMembers    = 16 // of a JobHistory
 )
 
 // JobHistory is what the jobs of one name have used during the last keptDays days. The zero value is empty. It is stored as JSON.
@@ -28,8 +26,6 @@ type JobHistory struct {
 	Project string `json:"project,omitempty"`
 	Name    string `json:"name,omitempty"`
 	Stated  Size   `json:"stated,omitzero"`
-	// Members has a checksum of the name of each user whose jobs have been measured, the latest at the end.
-	Members []uint32 `json:"members,omitempty"`
 }
 
 // JobDay is one day of a JobHistory.
@@ -57,7 +53,6 @@ type JobEstimate struct {
 	// These fields only make the estimate differ when the history is worth saving again.
 	stated      Size
 	roundedRuns int64
-	lastMember  uint32
 }
 
 func (h *JobHistory) today(now time.Time) *JobDay {
@@ -92,18 +87,6 @@ func (h *JobHistory) AddSteadyRound(now time.Time) {
 	day.Confidence = min(day.Confidence+2, maxConfidence)
 }
 
-// AddMember records that a job of a user has succeeded, or that its memory has stopped growing.
-func (h *JobHistory) AddMember(user string) {
-	if !h.HasMember(user) {
-		h.Members = append(slices.Clone(h.Members[max(0, len(h.Members)+1-maxMembers):]), crc32.ChecksumIEEE([]byte(user)))
-	}
-}
-
-// HasMember reports whether AddMember was called for a user.
-func (h *JobHistory) HasMember(user string) bool {
-	return slices.Contains(h.Members, crc32.ChecksumIEEE([]byte(user)))
-}
-
 // Expiry returns when the oldest day is forgotten. The history must not be empty.
 func (h *JobHistory) Expiry() time.Time {
 	return time.Unix((h.Days[0].Number+keptDays+1)*daySeconds, 0)
@@ -130,9 +113,6 @@ func (h *JobHistory) Estimate() (e JobEstimate) {
 		runs += d.Runs
 	}
 	e.stated, e.roundedRuns = h.Stated, roundUp(float64(runs))
-	if n := len(h.Members); n > 0 {
-		e.lastMember = h.Members[n-1]
-	}
 	if seconds > 0 {
 		e.CPUMilli = JobCPUs(1000 * cpuSeconds / seconds)
 	}
