@@ -206,6 +206,7 @@ var specRows = []row{
 	{list(256), `Task.Options Task.Ports`},
 	{list(1000), `Project.Services Project.Volumes Service.DependsOn Task.Env`},
 	{texts(32, Word), `Placement.Spread Placement.Platforms Network.Aliases Task.CNI OneOff.Networks OneOff.Aliases`},
+	{texts(100, Name), `Site.RedirectFrom`},
 	{texts(128, Address), `Task.URIs`},
 	{texts(1000, Long), `Task.Entrypoint Task.Command Health.Command`},
 	{text(Word), `Service.Sources SecretPart.Variable`},
