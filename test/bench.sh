@@ -26,7 +26,7 @@
 #   isolation  PostgreSQL, a request server and the master beside noisy neighbours, in a VM, compared with Docker
 #              (DEB=FILE for a ready package; ONLY=mezzo, HOGS=io,memory, WINDOW=20s); only if it is named
 #   oversubscription  jobs beside PostgreSQL and a web service, in a VM, compared with Nomad; about 17 minutes, and only if it is named
-#              (DEB=FILE; ONLY=mezzo; ALONE=1m WARMUP=45s PERIOD=5m JOB=30s; JOB_MIB=256 FILE_MIB=64; QUICK=1 only shows that it works)
+#              (DEB=FILE; ONLY=mezzo; ALONE=1m WARMUP=45s PERIOD=5m JOB=30s; JOB_MIB=256 FILE_MIB=32; QUICK=1 only shows that it works)
 #   peers      the same work for mezzo, Docker Swarm, Nomad and the bare runtime, with limits: in a VM unless this machine has cgroups v2
 #              (ONLY=mezzo,swarm, ROWS=idle,start, REPLICAS=50, ROUNDS=2, IMAGE_MIB=256; NO_LIMITS=1 stays on a machine with
 #              cgroups v1; BASE=/path/to/mezzo adds another binary; `bin/peersbench -h` lists all names); only if it is named
@@ -65,7 +65,7 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 		go run ./test/bench/isolation -deb "${DEB:-$(echo dist/*_amd64.deb)}" ${ONLY:+-only "$ONLY"} ${HOGS:+-hogs "$HOGS"} ${WINDOW:+-window "$WINDOW"} ;;
 	oversubscription) test/deps.sh oversubscription && test/e2e/vm/host-deps.sh && programs=$(test/bench/peers/programs.sh) &&
 		{ [ -n "${DEB:-}" ] || { make build && TEST_DEB=bin/bench.deb packaging/dist.sh; }; } &&
-		go run ./test/bench/oversubscription -deb "${DEB:-bin/bench.deb}" -programs "$programs" ${QUICK:+-alone 10s -warmup 15s -period 45s} \
+		go run ./test/bench/oversubscription -deb "${DEB:-bin/bench.deb}" -programs "$programs" ${QUICK:+-alone 10s -warmup 15s -period 75s} \
 			${ONLY:+-only "$ONLY"} ${ALONE:+-alone "$ALONE"} ${WARMUP:+-warmup "$WARMUP"} ${PERIOD:+-period "$PERIOD"} ${JOB:+-job "$JOB"} \
 			${JOB_MIB:+-job_mib "$JOB_MIB"} ${FILE_MIB:+-file_mib "$FILE_MIB"} ;;
 	peers) test/deps.sh peers && CGO_ENABLED=0 go build -o bin/peersbench ./test/bench/peers && programs=$(test/bench/peers/programs.sh) &&

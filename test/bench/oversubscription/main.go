@@ -86,7 +86,7 @@ func main() {
 	flag.DurationVar(&b.period, "period", 5*time.Minute, "the measured period; ten times -job gives Nomad about thirty jobs")
 	flag.DurationVar(&b.jobTime, "job", 30*time.Second, "approximate time that a job needs on an idle machine; it sets the amount of work")
 	flag.IntVar(&b.jobMiB, "job_mib", 256, "memory that a job states; it uses a third")
-	flag.IntVar(&b.fileMiB, "file_mib", 64, "size of the file that each job writes, syncs and reads")
+	flag.IntVar(&b.fileMiB, "file_mib", 32, "size of the file that each job writes, syncs and reads")
 	flag.BoolVar(&b.keep, "keep", false, "leave the last VM running")
 	systems := flag.String("only", "mezzo,nomad", "systems to measure")
 	flag.Parse()
