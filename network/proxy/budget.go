@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"math/bits"
+	"net"
 	"net/netip"
 	"runtime"
 	"runtime/metrics"
@@ -24,10 +25,9 @@ type budget struct {
 	measure  func(collect bool) int64 // measureMemory, except in tests
 	files    atomic.Int64             // one for each connection, and one for each request, which needs a connection to a backend
 	evicting sync.Mutex               // is held during evict
-	// brake is set while the memory is far above the limit, and is closed at the end. Meanwhile nothing is read from visitors.
-	brake   atomic.Pointer[chan struct{}]
-	evicted atomic.Uint64 // counts all evictions
-	notices notices
+	brake    atomic.Pointer[brake]    // nil unless the memory is above the limit
+	evicted  atomic.Uint64            // counts all evictions
+	notices  notices
 
 	mu         sync.Mutex     // guards the rest
 	conns      map[*conn]bool // the open ones
@@ -79,6 +79,14 @@ func (b *budget) holders() (all []*holder) {
 	return all
 }
 
+// charged returns the bytes that all holders are charged.
+func (b *budget) charged() (bytes int64) {
+	for _, h := range b.holders() {
+		bytes += h.bytes
+	}
+	return bytes
+}
+
 // watch checks the memory for as long as there are connections.
 func (b *budget) watch() {
 	for isWatching := true; isWatching; {
@@ -93,39 +101,64 @@ func (b *budget) watch() {
 
 const checkInterval = 100 * time.Millisecond
 
-// checkMemory evicts if the memory is above the limit. Garbage must not count, nor what the last eviction has freed, which takes
+// checkMemory evicts until the memory is within the limit. Garbage must not count, nor what the last eviction has freed, which takes
 // several collections to leave the pools and stacks. So it collects until the figure stops falling.
 //
-// Far above the limit, it holds the brake until the memory is back within the limit. Otherwise visitors could allocate faster than
-// a collection runs, or keep opening connections with high charges and little memory, which would absorb every eviction.
+// Meanwhile it holds the brake. Otherwise visitors could allocate faster than a collection runs, or keep opening connections with
+// high charges and little memory, which would absorb every eviction.
 func (b *budget) checkMemory() {
-	used, collections := b.measure(false), 0
-	for used > b.limit {
-		if used > b.limit+b.limit/4 && b.brake.Load() == nil {
-			released := make(chan struct{})
-			b.brake.Store(&released)
-			defer close(released)
-			defer b.brake.Store(nil)
+	defer b.setBrake(nil)
+	maxBytes, collections, charged := int64(lightBytes), 0, int64(0)
+	for used := b.measure(false); used > b.limit; {
+		if used > 2*b.limit {
+			maxBytes = 0
 		}
+		b.setBrake(&brake{maxBytes: maxBytes, changed: make(chan struct{})})
 		before := used
+		charged = max(charged, b.charged())
 		used = b.measure(true)
 		if collections++; collections == 1 || used <= max(b.limit, before-b.limit/64) {
 			continue
 		}
 		b.evicting.Lock()
-		b.evict("memory", used, b.limit-b.limit/8, func(h *holder) int64 { return h.bytes })
+		b.evict("memory", used, b.limit-b.limit/8, charged, func(h *holder) int64 { return h.bytes })
 		b.evicting.Unlock()
-		if b.brake.Load() == nil || b.files.Load() == 0 {
+		if b.files.Load() == 0 {
 			return
 		}
 		time.Sleep(checkInterval) // the goroutines of the evicted connections must end
-		collections = 0
+		collections, charged = 0, 0
 	}
 }
 
-func (b *budget) awaitBrake() {
-	if released := b.brake.Load(); released != nil {
-		<-*released
+// brake stops the reading from some connections.
+type brake struct {
+	maxBytes int64         // a connection waits if one of its holders is charged more; with 0, new connections wait too
+	changed  chan struct{} // is closed when the brake is replaced or released
+}
+
+// lightBytes allows for any request of HTTP/1 with an ordinary header, and for an upload or about 20 requests of HTTP/2.
+const lightBytes = 2 << 20
+
+// setBrake replaces the brake. next may be nil.
+func (b *budget) setBrake(next *brake) {
+	if last := b.brake.Swap(next); last != nil {
+		close(last.changed)
+	}
+}
+
+// awaitBrake returns when the proxy may read from c. It fails once c is closed, or an evicted connection would keep its memory.
+func (c *conn) awaitBrake() error {
+	for {
+		current := c.budget.brake.Load()
+		if current == nil || !slices.ContainsFunc(c.holders(), func(h *holder) bool { return h.bytes > current.maxBytes }) {
+			return nil
+		}
+		select {
+		case <-current.changed:
+		case <-c.closed.Done():
+			return net.ErrClosed
+		}
 	}
 }
 
@@ -138,20 +171,25 @@ func (b *budget) checkFiles() {
 	defer b.evicting.Unlock()
 	if used := b.files.Load(); used > b.maxFiles {
 		// An eviction reads all connections, so it frees enough for many new ones.
-		b.evict("file descriptors", used, b.maxFiles-b.maxFiles/32, func(h *holder) int64 { return h.files })
+		b.evict("file descriptors", used, b.maxFiles-b.maxFiles/32, used, func(h *holder) int64 { return h.files })
 	}
 }
 
-// evict brings the use of a resource down to target, by closing the same fraction of all weights. The caller holds b.evicting.
-func (b *budget) evict(resource string, used, target int64, weight func(*holder) int64) {
+// evict brings the use of a resource down to target, by keeping the same fraction of all weights. Those added up to measured when
+// used was measured, so nobody pays for holders that have left since then. The caller holds b.evicting.
+func (b *budget) evict(resource string, used, target, measured int64, weight func(*holder) int64) {
 	all, total := b.holders(), int64(0)
 	for _, h := range all {
 		h.weight = weight(h)
 		total += h.weight
 	}
-	excess := int64(float64(total) * float64(used-target) / float64(used))
+	excess := total - int64(float64(max(total, measured))*float64(target)/float64(used))
 	why := "evicted, because the proxy was short of " + resource
 	for _, h := range ranked(all, total) {
+		if excess <= 0 {
+			return
+		}
+		excess -= h.weight
 		n := notice{Why: why, Client: clientnet.Of(h.visitor)}
 		if h.site != nil {
 			n.Site = h.site.name
@@ -160,9 +198,6 @@ func (b *budget) evict(resource string, used, target int64, weight func(*holder)
 		b.notices.add(n)
 		b.evicted.Add(1)
 		h.close()
-		if excess -= h.weight; excess <= 0 {
-			return
-		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -16,13 +17,6 @@ import (
 	"mezzo/api/wire/ingress"
 	"mezzo/internal/testenv"
 )
-
-func (b *budget) charged() (bytes int64) {
-	for _, h := range b.holders() {
-		bytes += h.bytes
-	}
-	return bytes
-}
 
 // limitCharges makes the charges stand in for the measured memory, which all parallel tests share.
 func limitCharges(limit int64) func(*server) {
@@ -64,12 +58,7 @@ func TestChargesAloneEvictNobody(t *testing.T) {
 	r.route(shop, r.backend(echoOrWait))
 	wantAllOpen := r.webSockets(shop, 20)
 	for range 10 {
-		v := dialHTTP2(r.secure)
-		defer v.conn.Close()
-		for i := range uint32(100) {
-			v.get(2*i+1, "te", "x") // it is charged far more than it takes
-			v.awaitHeaders()
-		}
+		r.hoard(100) // it is charged far more than it takes
 	}
 	if r.budget.charged() < 2*r.budget.limit {
 		t.Fatalf("only %d bytes are charged", r.budget.charged())
@@ -131,17 +120,92 @@ func TestDecoysDoNotAbsorbEvictions(t *testing.T) {
 	r.route(shop, r.backend(echoOrWait))
 	r.webSockets(shop, 20)
 	for range 5 {
-		v := dialHTTP2(r.secure)
-		defer v.conn.Close()
-		for i := range uint32(50) {
-			v.get(2*i+1, "te", "x")
-			v.awaitHeaders()
-		}
+		r.hoard(50)
 	}
 	r.budget.checkMemory()
 	if used := r.budget.measure(true); used > limit || used < limit/2 {
 		t.Errorf("%d bytes are in use after one check", used)
 	}
+}
+
+// TestLeavingDoesNotShiftTheEviction has an attacker fill the memory, and leave between the measurement and the eviction.
+func TestLeavingDoesNotShiftTheEviction(t *testing.T) {
+	r := newRig(t, func(s *server) { s.budget.limit, s.budget.isWatching = 16<<20, true }) // only this test checks the memory
+	r.route(blog, r.backend(echoOrWait))
+	wantAllOpen := r.webSockets(blog, 20)
+	v, collections := r.hoard(100), 0
+	r.budget.measure = func(collect bool) int64 {
+		used := r.budget.charged()
+		if collect {
+			if collections++; collections == 2 {
+				tcp := v.conn.(*tls.Conn).NetConn().(*net.TCPConn)
+				_, _ = tcp.SetLinger(0), tcp.Close() // the brake would hold up the last bytes of TLS
+				testenv.Until(t, "the attacker has left", func() bool { return len(r.budget.all()) == 20 })
+			}
+		}
+		return used
+	}
+	r.budget.checkMemory()
+	wantAllOpen()
+}
+
+// hoard opens a connection with requests that package http holds without a handler.
+func (r *rig) hoard(streams uint32) *rawVisitor {
+	v := dialHTTP2(r.secure)
+	r.Cleanup(func() { _ = v.conn.Close() })
+	for i := range streams {
+		v.get(2*i+1, "te", "x")
+		v.awaitHeaders()
+	}
+	return v
+}
+
+// TestBrakeHoldsOnlyHeavyConnections makes requests while the proxy collects garbage above its budget.
+func TestBrakeHoldsOnlyHeavyConnections(t *testing.T) {
+	r := newRig(t, func(s *server) { s.budget.limit, s.budget.isWatching = 16<<20, true }) // only this test checks the memory
+	r.route(blog, r.backend(says("ok")))
+	v := r.hoard(100)
+	r.budget.measure = func(collect bool) int64 {
+		used := r.budget.charged()
+		if collect && used > r.budget.limit {
+			for i := range uint32(20) {
+				v.get(1001+2*i, "te", "x")
+			}
+			r.want(r.visitor(blog, true).get("/"), "200 ok")
+			if grown := r.budget.charged() - used; grown >= 10*headerCost {
+				t.Errorf("the charges have grown by %d bytes", grown)
+			}
+			return 0
+		}
+		return used
+	}
+	r.budget.checkMemory()
+}
+
+// TestEvictionEndsTheWaitForTheBrake has an attacker keep sending while the brake holds. If its evicted connections kept their memory,
+// the proxy would go on to evict everybody.
+func TestEvictionEndsTheWaitForTheBrake(t *testing.T) {
+	r := newSerialRig(t, limitMemory(8<<20), func(s *server) { s.budget.isWatching = true }) // only this test checks the memory
+	r.route(blog, r.backend(echoOrWait))
+	wantAllOpen := r.webSockets(blog, 5)
+	var attackers []*rawVisitor
+	for measureMemory(true) < 3*r.budget.limit {
+		v := dialHTTP2(r.secure)
+		defer v.conn.Close()
+		for i := range uint32(100) {
+			v.get(2*i+1, "te", "x", "a", strings.Repeat("a", 60<<10))
+			v.awaitHeaders()
+		}
+		attackers = append(attackers, v)
+	}
+	r.budget.measure = func(collect bool) int64 {
+		for _, v := range attackers {
+			_ = v.WriteWindowUpdate(0, 1) // it may be evicted
+		}
+		return measureMemory(collect)
+	}
+	r.budget.checkMemory()
+	wantAllOpen()
 }
 
 func TestDescriptorsAreBounded(t *testing.T) {

@@ -33,7 +33,9 @@ type listener struct {
 
 // Accept implements net.Listener. It returns a *conn.
 func (l listener) Accept() (net.Conn, error) {
-	l.server.budget.awaitBrake()
+	for b := l.server.budget.brake.Load(); b != nil && b.maxBytes == 0; b = l.server.budget.brake.Load() {
+		<-b.changed
+	}
 	accepted, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
@@ -104,7 +106,9 @@ func (c *conn) Read(p []byte) (n int, err error) {
 		n, err = c.tcp.Read(p)
 	}
 	if n > 0 {
-		c.budget.awaitBrake()
+		if err := c.awaitBrake(); err != nil {
+			return 0, err
+		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

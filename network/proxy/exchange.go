@@ -225,7 +225,7 @@ func (x *exchange) fail(_ http.ResponseWriter, _ *http.Request, err error) {
 		panic(http.ErrAbortHandler) // a visitor that has only closed its sending side must not get an empty 200
 	case errors.Is(err, errNoBackend):
 		x.refuse(http.StatusServiceUnavailable, err)
-	case x.upload.isBroken():
+	case x.backend == nil || x.upload.isBroken(): // the reverse proxy refuses a malformed request before it tries a backend
 		x.refuse(http.StatusBadRequest, err)
 	default:
 		x.refuse(http.StatusBadGateway, err)

@@ -26,6 +26,7 @@ import (
 type rawVisitor struct {
 	*http2.Framer
 	conn    net.Conn
+	method  string
 	block   bytes.Buffer
 	encoder *hpack.Encoder // writes to block
 }
@@ -35,7 +36,7 @@ func dialHTTP2(address string) *rawVisitor {
 	config.NextProtos = []string{"h2"}
 	c := must(tls.Dial("tcp", address, config))
 	_ = c.SetDeadline(time.Now().Add(testenv.Timeout))
-	v := &rawVisitor{Framer: http2.NewFramer(c, c), conn: c}
+	v := &rawVisitor{Framer: http2.NewFramer(c, c), conn: c, method: http.MethodGet}
 	v.encoder = hpack.NewEncoder(&v.block)
 	must(io.WriteString(c, http2.ClientPreface))
 	must(0, v.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize}))
@@ -44,7 +45,7 @@ func dialHTTP2(address string) *rawVisitor {
 
 // get sends a request with further header fields, given as pairs of name and value.
 func (v *rawVisitor) get(stream uint32, fields ...string) {
-	fields = append([]string{":method", "GET", ":scheme", "https", ":authority", shop.Name, ":path", "/"}, fields...)
+	fields = append([]string{":method", v.method, ":scheme", "https", ":authority", shop.Name, ":path", "/"}, fields...)
 	for i := 0; i < len(fields); i += 2 {
 		must(0, v.encoder.WriteField(hpack.HeaderField{Name: fields[i], Value: fields[i+1]}))
 	}

@@ -62,6 +62,9 @@ type frames struct {
 
 // Read implements net.Conn.
 func (f *frames) Read(p []byte) (int, error) {
+	if err := f.visitor.awaitBrake(); err != nil { // one record of TLS can hold all requests of a connection
+		return 0, err
+	}
 	n, err := f.Conn.Read(p)
 	for rest := p[:n]; len(rest) > 0; {
 		skipped := min(f.skip, len(rest))

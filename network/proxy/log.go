@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"mezzo/api/errs"
@@ -33,6 +34,9 @@ func (x *exchange) record(named *site) {
 		Time: now.UTC(), Visitor: x.visitor.String(), Method: x.in.Method, Path: x.in.URL.EscapedPath(), Status: x.status,
 		DurationSeconds: float64(now.Sub(x.cost.began).Microseconds()) / 1e6,
 	}
+	if strings.Contains(x.in.URL.RawPath, "#") { // package http takes a fragment for a part of the path, and escapes it
+		e.Path, _, _ = strings.Cut(e.Path, "%23")
+	}
 	if x.backend != nil {
 		e.Backend, e.Replica = x.backend.address, *x.backend.task.Load()
 	}
@@ -45,6 +49,8 @@ func (x *exchange) record(named *site) {
 		e.Error = "the backend has closed the connection without a response"
 	case x.cause != nil:
 		e.Error = x.cause.Error()
+	case x.download.err != nil && x.upload.isBroken():
+		e.Error = "the visitor has broken off its request"
 	case x.download.err != nil && !errors.Is(x.download.err, context.Canceled):
 		e.Error, isError = "the backend has broken off its response: "+x.download.err.Error(), true
 	}

@@ -45,6 +45,8 @@ func TestLog(t *testing.T) {
 		"half a response": {
 			"GET / HTTP/1.1", "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\na", "GET / 200 web.1 the backend has broken off its response", true,
 		},
+		"a fragment":    {"GET /a#token=secret HTTP/1.1", "HTTP/1.1 204 OK\r\n\r\n", "GET /a 204", false},
+		"a bad upgrade": {"GET / HTTP/1.1\nConnection: upgrade\nUpgrade: \xff", "", "GET / 400  .*invalid protocol", false},
 		"a bad request": {"CONNECT shop.test:22 HTTP/1.1", "", "CONNECT  400  the request's method", false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -69,6 +71,26 @@ func TestLog(t *testing.T) {
 			r.want(fmt.Sprint(len(all), len(r.logOf(shop, sites.LogQuery{Errors: true})) == 1), fmt.Sprint(1, c.isError))
 		})
 	}
+}
+
+// TestVisitorsFaultsAreNoErrors guards the errors of a site, which a visitor could otherwise push out of its log.
+func TestVisitorsFaultsAreNoErrors(t *testing.T) {
+	r := newRig(t)
+	r.route(shop, r.backend(func(w http.ResponseWriter, r *http.Request) {
+		c := http.NewResponseController(w)
+		_, _ = c.EnableFullDuplex(), c.Flush()
+		_, _ = io.Copy(io.Discard, r.Body)
+	}))
+	upload := r.dial(shop)
+	r.want(must(send(upload, "POST / HTTP/1.1\nHost: shop.test\nTransfer-Encoding: chunked\n\n1\na\n")).Status, "200 OK")
+	must(io.WriteString(upload, "no chunk\r\n"))
+
+	v := dialHTTP2(r.secure)
+	defer v.conn.Close()
+	v.method = "G T"
+	v.get(1)
+	testenv.Until(t, "both requests are logged", func() bool { return len(r.logOf(shop, sites.LogQuery{})) == 2 })
+	r.want(fmt.Sprint(r.logOf(shop, sites.LogQuery{Errors: true})), "[]")
 }
 
 func TestLogStaysWithItsTeam(t *testing.T) {

@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/net/http/httpguts"
+
 	"mezzo/api/lazy"
 	"mezzo/api/mezzo/sites"
 	"mezzo/internal/liveness"
@@ -233,8 +235,9 @@ func hostName(host string) string {
 }
 
 // hasValidTarget reports whether a request can be passed on in HTTP/1.1, whose first line ends the target at a space.
+// Its method must be a token, like the name of a field, which package http does not check in HTTP/2.
 func hasValidTarget(r *http.Request) bool {
-	if r.Method == http.MethodConnect || strings.Contains(r.RequestURI, " ") {
+	if r.Method == http.MethodConnect || !httpguts.ValidHeaderFieldName(r.Method) || strings.Contains(r.RequestURI, " ") {
 		return false
 	}
 	return strings.HasPrefix(r.URL.Path, "/") || r.Method == http.MethodOptions && r.RequestURI == "*"
