@@ -3,13 +3,11 @@ package proxy
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,7 +33,7 @@ const (
 	MaxPeers = 16
 )
 
-// staleParameter in the query of healthPath makes a request a question of a peer. Each value is a result of site.fingerprint.
+// staleParameter in the query of healthPath makes a request a question of a peer. Each value is a host name.
 const staleParameter = "stale"
 
 // presence is what a proxy knows about its agent, and about the other machines. It is safe for concurrent use.
@@ -53,11 +51,11 @@ func (p *presence) expectOrder(d time.Duration) {
 func (p *presence) agentIsDown() bool { return int64(time.Since(processStart)) >= p.awayFrom.Load() }
 
 // leadsNowhere reports whether visitors are better off at another machine. That is so if a site has no backend that accepts
-// connections, and either no other site has one, or a peer has newer backends for the site. Otherwise the site's own service is
+// connections, and either no other site has one, or a peer has one for that site. Otherwise the site's own service is
 // broken, which must not cost the other sites a machine.
 func (s *server) leadsNowhere() bool {
 	var mu sync.Mutex
-	var dead []string // fingerprints
+	var dead []string // host names
 	var dials sync.WaitGroup
 	slots, total := make(chan struct{}, maxDials), 0
 	for _, each := range s.table.Load().sites { // in a random order, so that each dead site gets its turn in a question
@@ -68,10 +66,10 @@ func (s *server) leadsNowhere() bool {
 		slots <- struct{}{}
 		dials.Go(func() {
 			defer func() { <-slots }()
-			if !slices.ContainsFunc(each.allBackends(), accepts) {
+			if !slices.ContainsFunc(each.allBackends(), func(b *backend) bool { return b.accepts(judgeTimeout) }) {
 				mu.Lock()
 				defer mu.Unlock()
-				dead = append(dead, each.fingerprint())
+				dead = append(dead, each.name)
 			}
 		})
 	}
@@ -79,8 +77,8 @@ func (s *server) leadsNowhere() bool {
 	return len(dead) > 0 && (len(dead) == total || s.peerKnowsBetter(dead[:min(len(dead), maxStale)]))
 }
 
-func accepts(b *backend) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), judgeTimeout)
+func (b *backend) accepts(timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	c, err := liveness.Dial(ctx, "tcp", b.address)
 	if err == nil {
@@ -95,22 +93,36 @@ func (s *site) allBackends() []*backend {
 	return s.backends
 }
 
-// fingerprint identifies the site and its backends, as "NAME HASH".
-func (s *site) fingerprint() string {
-	var sum uint64
-	for _, b := range s.allBackends() {
-		sum += b.id
-	}
-	return fmt.Sprintf("%s %x", s.name, sum)
+// trial is an attempt to connect to some backends of a site, for the questions of peers.
+type trial struct {
+	began time.Time
+	works func() bool // waits for the result
 }
 
-// peerKnowsBetter asks the peers whether they have other backends for one of some sites.
-func (s *server) peerKnowsBetter(fingerprints []string) bool {
+// try returns the site's latest trial, or begins one. Anybody can ask a question, so a site gets at most one in each judgeInterval.
+func (s *site) try() trial {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.trial.began) < judgeInterval {
+		return s.trial
+	}
+	backends := slices.Clone(s.backends)
+	slices.SortStableFunc(backends, func(a, b *backend) int { return a.rank() - b.rank() })
+	backends = backends[:min(len(backends), maxAttempts)]
+	s.trial = trial{began: time.Now(), works: sync.OnceValue(func() bool {
+		return slices.ContainsFunc(backends, func(b *backend) bool { return b.accepts(shortDial) })
+	})}
+	go s.trial.works()
+	return s.trial
+}
+
+// peerKnowsBetter asks the peers whether they can serve one of some sites.
+func (s *server) peerKnowsBetter(names []string) bool {
 	peers := s.peers.Load()
 	if peers == nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), judgeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), maxAttempts*shortDial+judgeTimeout) // the first part is for a trial
 	defer cancel()
 	transport := liveness.Transport(nil)
 	transport.DisableKeepAlives, transport.MaxResponseHeaderBytes = true, maxHeaderBytes
@@ -118,7 +130,7 @@ func (s *server) peerKnowsBetter(fingerprints []string) bool {
 	var questions sync.WaitGroup
 	for _, peer := range *peers {
 		questions.Go(func() {
-			target := "http://" + peer.String() + healthPath + "?" + url.Values{staleParameter: fingerprints}.Encode()
+			target := "http://" + peer.String() + healthPath + "?" + url.Values{staleParameter: names}.Encode()
 			request, _ := http.NewRequestWithContext(ctx, http.MethodGet, target, nil) // the URL is valid
 			if response, err := transport.RoundTrip(request); err == nil {
 				_ = response.Body.Close()
@@ -136,13 +148,17 @@ func (s *server) peerKnowsBetter(fingerprints []string) bool {
 const statusKnowsBetter = http.StatusAlreadyReported
 
 // knowsBetter answers the question of a peer. A proxy whose own agent is down says no, so two machines never step aside for each other.
-func (s *server) knowsBetter(fingerprints []string) bool {
-	current := s.table.Load()
-	return !s.agentIsDown() && slices.ContainsFunc(fingerprints[:min(len(fingerprints), maxStale)], func(theirs string) bool {
-		name, _, _ := strings.Cut(theirs, " ")
-		own := current.sites[name]
-		return own != nil && len(own.allBackends()) > 0 && own.fingerprint() != theirs
-	})
+func (s *server) knowsBetter(names []string) bool {
+	if s.agentIsDown() {
+		return false
+	}
+	var trials []trial
+	for _, name := range names[:min(len(names), maxStale)] {
+		if own := s.table.Load().sites[name]; own != nil {
+			trials = append(trials, own.try())
+		}
+	}
+	return slices.ContainsFunc(trials, func(t trial) bool { return t.works() })
 }
 
 // watchAgent makes the process step aside when that is due, and return when it no longer is.

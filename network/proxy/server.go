@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -197,7 +196,9 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	isShared, isMisdirected := x.admit(named)
 	x.cost = c.begin(x, isShared)
 	defer x.cost.endAfterResponse(w, r)
+	var target string
 	if named != nil && r.URL.Path != healthPath {
+		target = current.redirectTarget(named)
 		defer x.record(named)
 	}
 	defer func() {
@@ -217,8 +218,10 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		x.refuse(http.StatusBadRequest, errTarget)
 	case isChallenge && current.thumbprint != "" && base64URL().MatchString(token): // also on port 443, to which a CDN may redirect it
 		x.write(http.StatusOK, token+"."+current.thumbprint)
-	case named.options.Load().RedirectTo != "":
-		x.redirect(cmp.Or(named.options.Load().RedirectTo, named.name)) // the options may have changed just now
+	case target != "":
+		// Without a limit, a browser keeps the redirect for ever: it misses a rollback, and loops once the two names swap their roles.
+		w.Header().Set("Cache-Control", "max-age=60")
+		x.redirect(target)
 	case x.site == nil:
 		x.redirect(named.name)
 	default:

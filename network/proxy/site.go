@@ -29,6 +29,7 @@ type site struct {
 	backends []*backend     // replaced, never changed
 	turn     int            // the position of the last backend that was picked
 	requests sites.Requests // never nil
+	trial    trial          // the latest; see try
 }
 
 type backend struct {
@@ -102,6 +103,21 @@ func (s *site) pick(tried []*backend, a *affinity) (picked *backend, isLast bool
 		}
 	}
 	return picked, !slices.ContainsFunc(s.backends, func(other *backend) bool { return other != picked && !slices.Contains(tried, other) })
+}
+
+// redirectTarget returns the name to which the site redirects now, or "". The options arrive when an update begins, and that update
+// may fail. So the site keeps serving its visitors while the target lacks the certificate or the backends that the site has.
+func (t *table) redirectTarget(from *site) string {
+	to := t.sites[from.options.Load().RedirectTo]
+	switch {
+	case to == nil || to.principal != from.principal:
+		return ""
+	case len(from.allBackends()) == 0:
+		return to.name
+	case len(to.allBackends()) == 0, to.certificate.Load() == nil && from.certificate.Load() != nil:
+		return ""
+	}
+	return to.name
 }
 
 // rank is 0 for a backend that works. One that hangs comes last, because a request that it gets can't go to another.

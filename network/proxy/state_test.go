@@ -130,15 +130,32 @@ func TestAffinity(t *testing.T) {
 
 func TestNameRedirects(t *testing.T) {
 	r := newRig(t)
-	r.setOptions(sites.Options{RedirectTo: blog.Name})
+	from, to := shop, proxytest.Site("new.test", shop.Principal)
+	from.Options.RedirectTo = to.Name
 	v := r.visitor(shop, true)
 	v.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	r.want(v.get("//a%2Fb?c=d"), "308 https://blog.test//a%2Fb?c=d308 Permanent Redirect")
+	app := r.backend(says("ok"))
+	r.route(from, app)
+	r.apply(order{Table: proxytest.Table(from, to)})
+	r.want(v.get("/"), "200 ok") // The update that brings the new name has no ready replica yet.
+	r.route(to, app)
+	r.want(v.get("//a%2Fb?c=d"), "308 https://new.test//a%2Fb?c=d308 Permanent Redirect")
+	response := must(v.Get(v.site))
+	defer response.Body.Close()
+	r.want(response.Header.Get("Cache-Control"), "max-age=60")
+
+	uncertified, foreign := to, to
+	uncertified.Chain, uncertified.Key, foreign.Principal = "", "", "another team"
+	for _, target := range []ingress.Site{uncertified, foreign} {
+		r.apply(order{Table: proxytest.Table(from, target)})
+		r.route(target, app)
+		r.want(v.get("/"), "200 ok")
+	}
 }
 
 // TestLeadsNowhere checks when a proxy whose agent is down steps aside.
 func TestLeadsNowhere(t *testing.T) {
-	type backends map[string]string // by site: "works", "dead" or "none"
+	type backends map[string]string // by site: "works", "dead", "also dead" or "none"
 	for name, c := range map[string]struct {
 		own, peers   backends
 		peerIsOrphan bool // the peer's agent is down too
@@ -150,6 +167,7 @@ func TestLeadsNowhere(t *testing.T) {
 		"a site has recovered":   {own: backends{"shop": "none", "blog": "works"}, peers: backends{"shop": "works"}, want: true},
 		"a site is broken":       {own: backends{"shop": "dead", "blog": "works"}, peers: backends{"shop": "none", "blog": "works"}},
 		"the peer knows no more": {own: backends{"shop": "dead", "blog": "works"}, peers: backends{"shop": "dead"}},
+		"the peer's are dead":    {own: backends{"shop": "dead", "blog": "works"}, peers: backends{"shop": "also dead"}},
 		"the peer is an orphan":  {own: backends{"shop": "dead", "blog": "works"}, peers: backends{"shop": "works"}, peerIsOrphan: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -157,9 +175,11 @@ func TestLeadsNowhere(t *testing.T) {
 			own := &rig{TB: t, server: newServer(peer.budget), routes: map[string]Route{}}
 			own.apply(order{Table: proxytest.Table(shop, blog), Peers: []netip.AddrPort{netip.MustParseAddrPort(peer.plain)}})
 			dead, _ := peer.unlistening()
+			alsoDead, _ := peer.unlistening()
+			addresses := map[string][]netip.AddrPort{"works": {peer.backend(says("ok"))}, "dead": {dead}, "also dead": {alsoDead}}
 			for r, states := range map[*rig]backends{own: c.own, peer: c.peers} {
 				for key, site := range map[string]ingress.Site{"shop": shop, "blog": blog} {
-					r.route(site, map[string][]netip.AddrPort{"works": {peer.backend(says("ok"))}, "dead": {dead}}[states[key]]...)
+					r.route(site, addresses[states[key]]...)
 				}
 			}
 			if !c.peerIsOrphan {

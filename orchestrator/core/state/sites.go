@@ -77,11 +77,11 @@ func (s *Service) servingTasks() []*Task {
 	return slices.DeleteFunc(s.AllTasks(), func(t *Task) bool { return !t.Serving() || t.Lost() })
 }
 
-// answered returns VersionRecord.Answered for the service's next version. If no replica has answered for a host name, the
-// requirement of an update that has not succeeded stays in force, because that update may have stopped the old replicas.
+// answered returns VersionRecord.Answered for the service's next version. If no replica has answered for a host name, the current
+// version's requirement stays in force. Its replicas may hang or have crashed, or its update may have stopped the old ones.
 func (s *Service) answered(next *spec.Service) sites.RouteList {
 	var earlier []sites.Route
-	if s.Current != nil && !s.Current.Good {
+	if s.Current != nil && !s.Removed {
 		earlier = s.Current.Answered.Routes()
 	}
 	return sites.ListRoutes(slices.DeleteFunc(next.ServedRoutes(), func(r sites.Route) bool {
