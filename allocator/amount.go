@@ -4,7 +4,9 @@ import "mezzo/api/mesos/resources"
 
 // PlainAmount returns the part of res that gangs and vacancies can hold: unreserved scalars, without revocable resources and
 // special disks.
-func PlainAmount(res resources.Resources) resources.Quantities { return res.Filter(IsPlain).Quantities() }
+func PlainAmount(res resources.Resources) resources.Quantities {
+	return res.Filter(IsPlain).Quantities()
+}
 
 // IsPlain reports whether PlainAmount counts item.
 func IsPlain(item resources.Resource) bool {
