@@ -204,9 +204,18 @@ func (w *workspace) resume(ctx context.Context, m machine, c *cluster.Cluster, i
 	seed := make([]byte, 32)
 	rand.Read(seed)
 	now := float64(time.Now().UnixMilli()) / 1000
-	return s.run(fmt.Sprintf("identity %s %s %s/24 %.3f %x && printf '%s' >>/etc/hosts",
-		nodeName(i), private.mac(i), private.address(i), now, seed, hosts.String()), t.accel.timeout(20*time.Second))
+	script := fmt.Sprintf("identity %s %s %s/24 %.3f %x && printf '%s' >>/etc/hosts",
+		nodeName(i), private.mac(i), private.address(i), now, seed, hosts.String())
+	if t.accel.Name == tcg.Name && t.size.CPUs > 1 {
+		script += " && " + keepCPUQuota
+	}
+	return s.run(script, t.accel.timeout(20*time.Second))
 }
+
+// keepCPUQuota creates an empty cgroup with a CPU quota. Linux rewrites its scheduler's code when the first quota appears, and when
+// the last one goes. QEMU before 8.1 can miss such a change while another CPU runs that code, and the guest then hangs silently.
+const keepCPUQuota = "echo +cpu >/sys/fs/cgroup/cgroup.subtree_control && " +
+	"mkdir /sys/fs/cgroup/emulator && echo 100000 >/sys/fs/cgroup/emulator/cpu.max"
 
 // down stops this checkout's nodes and deletes their files. It also removes the cluster file, unless
 // that file describes another cluster.
