@@ -21,6 +21,8 @@ type domain struct {
 
 	limitMu sync.Mutex // held while a running container's memory.max is written
 
+	reads readCounter
+
 	ioMu     sync.Mutex // held while CapIO writes
 	ioLifted bool       // the container is ending, and gets no more caps; guarded by ioMu
 
