@@ -202,9 +202,11 @@ func (m *usageMeter) setWorkingSets(s samples) {
 		var w *meter.WorkingSet
 		if c := m.runner.Containers()[id]; c != nil {
 			w = &c.WorkingSet
+			w.Borrows = c.Limits.Revocable
 		} else {
 			w = cmp.Or(m.others[id], new(meter.WorkingSet))
 			others[id] = w
+			w.Borrows = s.pool != nil && s.pool.reservations[id].Revocable
 		}
 		u.MemWorkingSetBytes = w.Add(m.window, u)
 		s.containers[id] = u

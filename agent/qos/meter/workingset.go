@@ -23,6 +23,10 @@ const (
 //
 // The zero value is ready for use.
 type WorkingSet struct {
+	// Borrows says that the container is a borrower. Its reads don't vouch for the active list, because that would protect its cache
+	// before it has missed a page, and every later job of its name would borrow that much.
+	Borrows bool
+
 	before      isolator.Cache    // of the previous sample
 	began       time.Time         // of the current part
 	read        [parts + 1]uint64 // bytes in each part, newest first
@@ -71,6 +75,9 @@ func (w *WorkingSet) usedCache(c isolator.Cache, cacheBytes uint64) uint64 {
 		read += min(bytes, cacheBytes)
 	}
 	w.rereadBytes = min(w.rereadBytes+refaulted, cacheBytes, c.MappedBytes+rereadWindows*read)
+	if w.Borrows {
+		read = 0
+	}
 	return min(cacheBytes, w.rereadBytes+min(c.ActiveBytes, c.MappedBytes+read))
 }
 

@@ -66,3 +66,17 @@ func TestPeak(t *testing.T) {
 		}
 	}
 }
+
+// A borrower's page cache counts only if it is mapped, or if the borrower has had to read it again.
+func TestBorrowersCache(t *testing.T) {
+	w := WorkingSet{Borrows: true}
+	u := isolator.Usage{At: time.Unix(0, 0), MemNeededBytes: 100, MemCurrentBytes: 1100}
+	u.Cache = isolator.Cache{Measured: true, ReadsKnown: true, ActiveBytes: 900, MappedBytes: 50}
+	for i, step := range []struct{ refaults, want uint64 }{{0, 150}, {0, 150}, {300, 450}, {0, 450}, {0, 450}} {
+		u.At = u.At.Add(time.Minute)
+		u.Cache.ReadBytes, u.Cache.RefaultedBytes = u.Cache.ReadBytes+1000, u.Cache.RefaultedBytes+step.refaults
+		if got := w.Add(time.Minute, u); got != step.want {
+			t.Errorf("sample %d has the working set %d, want %d", i, got, step.want)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package sizing
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -14,6 +15,8 @@ const (
 	// launchSeconds is added to each run time when the mean CPU usage is computed. A job of a few milliseconds holds its
 	// reservation mostly while it is launched, and would otherwise seem to need a whole CPU.
 	launchSeconds = 5
+	// peakStepMB is the most that rounding adds to a peak. An eighth of a large job would decide how many fit on an agent.
+	peakStepMB = 256
 	// maxConfidence is enough to halve any guess down to minJobMemMB.
 	maxConfidence = 16
 	daySeconds    = 86400
@@ -66,7 +69,7 @@ func (h *JobHistory) today(now time.Time) *JobDay {
 // AddPeak records that a task has used that much memory.
 func (h *JobHistory) AddPeak(now time.Time, memMB float64) {
 	day := h.today(now)
-	day.MemMB = max(day.MemMB, roundUp(memMB))
+	day.MemMB = max(day.MemMB, min(roundUp(memMB), int64(math.Ceil(min(memMB, 1<<40)/peakStepMB))*peakStepMB))
 }
 
 // AddSuccess records a task that has succeeded after a run time. cpu is nil if its CPU time is unknown.

@@ -71,6 +71,7 @@ func (t *task) measure(now time.Time) isolator.Usage {
 			ReadBytes: uint64(c.read), ReadsKnown: true,
 		},
 	}
+	t.meter.Borrows = t.limits.Revocable
 	t.workingSet = int64(t.meter.Add(revocable.DefaultConfig().Window, u))
 	return u
 }
