@@ -21,7 +21,7 @@ type domain struct {
 
 	limitMu sync.Mutex // held while a running container's memory.max is written
 
-	reads readCounter
+	reads readCounter // has the latest count of the bytes that its processes have read
 
 	ioMu     sync.Mutex // held while CapIO writes
 	ioLifted bool       // the container is ending, and gets no more caps; guarded by ioMu

@@ -229,7 +229,7 @@ func (i *Isolator) Usage(ctx context.Context, id ids.ContainerID, u *isolator.Us
 	if err := d.usage(u); err != nil {
 		return err
 	}
-	d.reads.add(&u.Cache, d.countReads)
+	d.addReads(&u.Cache)
 	i.mu.Lock()
 	limit := d.limits.MemLimitBytes // 0 for a task group
 	i.mu.Unlock()

@@ -26,11 +26,15 @@ type readCounter struct {
 	newest atomic.Pointer[uint64] // the result of the last count; nil if it is unknown
 }
 
-// add sets c.ReadBytes, if that is worth its cost. If count is slow, add uses its previous result.
-func (r *readCounter) add(c *isolator.Cache, count func() *uint64) {
-	if c.ActiveBytes < c.MappedBytes+leastCacheBytes {
-		return
+// addReads sets c.ReadBytes, if that is worth its cost.
+func (d *domain) addReads(c *isolator.Cache) {
+	if c.ActiveBytes >= c.MappedBytes+leastCacheBytes {
+		d.reads.add(c, d.countReads)
 	}
+}
+
+// add sets c.ReadBytes to the result of count. If count is slow, add uses its previous result.
+func (r *readCounter) add(c *isolator.Cache, count func() *uint64) {
 	if r.busy.CompareAndSwap(false, true) {
 		done := make(chan struct{})
 		go func() {
