@@ -33,38 +33,34 @@ func TestFullDisk(t *testing.T) {
 	e := open(disk)
 	_, term := e.elect()
 
-	// Leave room for two more segments, and append until the status reports the full disk. The limit
-	// of 900 appends is far more than fits, and keeps the results channel from filling up.
+	// Leave room for two more segments, and append twice as much. The first entry is written alone, because a batch may not fit.
 	disk.SetCapacity(disk.Used() + 150<<10)
-	results := make(chan string, 1000)
-	full := false
-	sent := 0
-	for ; !full; sent++ {
-		text := fmt.Sprint(sent, strings.Repeat("x", 3000))
+	const sent = 100
+	results := make(chan string, sent)
+	var want []string
+	for i := range sent {
+		text := fmt.Sprint(i, strings.Repeat("x", 3000))
 		err := term.Append(t.Context(), []byte(text), func(p uint64, err error) {
 			if err != nil {
-				t.Errorf("append %d: %v", sent, err)
+				t.Errorf("append %d: %v", i, err)
 			}
 			results <- fmt.Sprint(p, " ", text)
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := e.nodes[0].log.Status(t.Context())
-		if err != nil || sent > 900 {
-			t.Fatalf("after %d appends: %v, %v", sent, s, err)
+		if i == 0 {
+			want = append(want, <-results)
 		}
-		full = strings.Contains(s.GetProblem(), "can't write")
 	}
-	acknowledged := len(results)
-	if acknowledged == 0 || acknowledged == sent {
-		t.Errorf("%d of %d appends are acknowledged on a full disk, want some but not all", acknowledged, sent)
+	e.awaitStatus(0, "the full disk", func(s *api.StatusReply) bool { return strings.Contains(s.GetProblem(), "can't write") })
+	if len(want)+len(results) == sent {
+		t.Errorf("all %d appends are acknowledged on a full disk", sent)
 	}
 
 	// Remove the limit. Every pending append must now succeed.
 	disk.SetCapacity(0)
-	var want []string
-	for range sent {
+	for len(want) < sent {
 		select {
 		case r := <-results:
 			want = append(want, r)
