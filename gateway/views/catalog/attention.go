@@ -205,12 +205,14 @@ func (all findings) addCertificates(vis *Visibility, list []Service) {
 		for _, site := range x.Sites {
 			all.add(api.ServiceProblem, 1, site.Name, func() api.Problem {
 				c := site.Certificate
-				p := api.Problem{Title: site.Name + " has no certificate", Detail: c.Problem, Next: c.Next, Critical: true, Target: x.Ref}
+				p := api.Problem{Detail: c.Problem, Next: c.Next, Critical: true, Target: x.Ref}
 				switch c.State {
 				case sites.Expired:
 					p.Title, p.Since = "The certificate of "+site.Name+" has expired", shown(c.Expires)
 				case sites.Valid:
 					p.Title, p.Critical = "The certificate of "+site.Name+" expires on "+c.Expires.UTC().Format(time.DateOnly), false
+				default:
+					p.Title = site.Name + " has no certificate"
 				}
 				return p
 			})

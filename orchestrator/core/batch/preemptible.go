@@ -19,9 +19,9 @@ const byDefaultNote = "preemptible, which is the default of its team; --preempti
 func (q *Queue) SetDefaults(d api.QueueDefaults) {
 	const key = defaultsKind + "/queue"
 	d.Team = ""
-	switch {
-	case d == q.defaults:
-	case d == api.QueueDefaults{}:
+	switch d {
+	case q.defaults:
+	case api.QueueDefaults{}:
 		q.store.Journal.Put(key, nil)
 	default:
 		q.store.Journal.Put(key, &d)
