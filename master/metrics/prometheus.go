@@ -91,7 +91,7 @@ func serviceSeries(s *core.Snapshot) (series []prom.Series) {
 		}
 		add("mezzo_service_cpus_used", "CPUs that the tasks used in their latest samples", total.cpus)
 		add("mezzo_service_cpus_allocated", "CPUs that the tasks have reserved or borrowed", total.allocatedCPUs)
-		add("mezzo_service_memory_working_set_bytes", "memory of the tasks, without the cache that the kernel can drop at once", total.memory)
+		add("mezzo_service_memory_working_set_bytes", "memory of the tasks, without cold page cache", total.memory)
 		add("mezzo_service_memory_allocated_bytes", "memory that the tasks have reserved or borrowed", total.allocatedMemory)
 	}
 	return series
