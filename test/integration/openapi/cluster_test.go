@@ -47,6 +47,7 @@ var betweenMachines = []string{
 var onlyRefused = map[string]string{
 	"cancel_transfer": "a move needs a second agent; test/integration/volumes cancels one",
 	"remove_machine":  "it needs a dead machine; test/integration/services removes one",
+	"get_site_log":    "a site would open this machine's ports 80 and 443; test/integration/sites reads a log",
 	"change_voters":   "it needs a second master", "try_tunnel": "it opens the tunnel's port", "try_tunnel_at_agent": "it does too",
 }
 
