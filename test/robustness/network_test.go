@@ -21,7 +21,8 @@ func damageNetwork(w *world, h *netns.Host) (end func()) {
 		return devices
 	}
 	before := list()
-	h.Sh(`i=0; for d in $(ls /proc/sys/net/ipv4/conf | grep ^mz | sort -r); do
+	// A device can go with its task at any moment, so a command may fail.
+	h.Sh(`set +e; i=0; for d in $(ls /proc/sys/net/ipv4/conf | grep ^mz | sort -r); do
 		case $((i % 4)) in 0) ip route flush dev $d;; 1) ip link set $d down;; 2) ip neigh flush nud all dev $d;; 3) ip link set $d mtu 600;; esac
 		i=$((i + 1)); done 2>/dev/null; true`)
 	return func() {
