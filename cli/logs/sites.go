@@ -74,8 +74,8 @@ func (l *logPrinter) printSites(ctx context.Context, refs []string, onlyErrors, 
 		if err := cmp.Or(err, l.printSiteLines(lines, asJSON)); err != nil {
 			return err
 		}
-		if !follow && !slices.ContainsFunc(readers, func(r *siteReader) bool { return r.err == nil }) {
-			return errors.New("no agent has answered with a log; `mezzo sites` says why")
+		if !follow && (len(readers) == 0 || slices.ContainsFunc(readers, func(r *siteReader) bool { return r.err != nil })) {
+			return errors.New("the log is incomplete, because not every agent has answered; `mezzo sites` says why")
 		} else if !follow {
 			return nil
 		}

@@ -101,6 +101,11 @@ func quotaSetCommand(d cmdutil.Deps) *cobra.Command {
 		if !slices.ContainsFunc([]string{"guarantee", "limit", "lend"}, cmd.Flags().Changed) {
 			return fmt.Errorf("quota of role %q: set --guarantee, --limit or both; see `%s --help`", args[0], cmd.CommandPath())
 		}
+		if !cmd.Flags().Changed("lend") {
+			if err := refuseLender(ctx, op, args[0]); err != nil {
+				return err
+			}
+		}
 		if err := errors.Join(
 			fill("guarantee", guarantee, &config.Guarantees, func(q *roleQuota) map[string]float64 { return q.Guarantee }),
 			fill("limit", limit, &config.Limits, func(q *roleQuota) map[string]float64 { return q.Limit }),
@@ -113,6 +118,21 @@ func quotaSetCommand(d cmdutil.Deps) *cobra.Command {
 		// Empty flags may have removed the quota altogether, which is not an error.
 		return printQuota(ctx, d, op, o, args[0], emptyQuota(args[0]))
 	})
+}
+
+// refuseLender returns an error if a leader of 0.3.0 lends the guarantee of a role. Any change of the quota would end that unasked.
+func refuseLender(ctx context.Context, op *cmdutil.Operator, name string) error {
+	type role struct {
+		Name  string `json:"name"`
+		Quota struct {
+			ReclaimAfter float64 `json:"reclaim_after_seconds"`
+		} `json:"quota"`
+	}
+	roles, err := cmdutil.ReadList[role](ctx, op, "roles", nil, client.Everything)
+	if err == nil && slices.ContainsFunc(roles.Items, func(r role) bool { return r.Name == name && r.Quota.ReclaimAfter > 0 }) {
+		return fmt.Errorf("role %q lends its guarantee, which this release can't do; add --lend=false to end the lending", name)
+	}
+	return err
 }
 
 // updateQuota atomically replaces the quotas of the given roles. A config without guarantees and

@@ -54,27 +54,39 @@ func (p *presence) agentIsDown() bool { return int64(time.Since(processStart)) >
 // connections, and either no other site has one, or a peer has one for that site. Otherwise the site's own service is
 // broken, which must not cost the other sites a machine.
 func (s *server) leadsNowhere() bool {
-	var mu sync.Mutex
-	var dead []string // host names
-	var dials sync.WaitGroup
-	slots, total := make(chan struct{}, maxDials), 0
+	var all []*site
 	for _, each := range s.table.Load().sites { // in a random order, so that each dead site gets its turn in a question
-		if each.options.Load().RedirectTo != "" {
-			continue
+		if each.options.Load().RedirectTo == "" {
+			all = append(all, each)
 		}
-		total++
+	}
+	dead := deadSites(all)
+	if len(dead) == 0 || len(dead) == len(all) {
+		return len(dead) > 0
+	}
+	dead = dead[:min(len(dead), maxStale)]
+	// The peer may have reached one of this proxy's own backends, which has just begun to listen again.
+	return s.peerKnowsBetter(dead) && len(deadSites(dead)) == len(dead)
+}
+
+// deadSites returns the sites that have no backend that accepts connections.
+func deadSites(all []*site) (dead []*site) {
+	var mu sync.Mutex
+	var dials sync.WaitGroup
+	slots := make(chan struct{}, maxDials)
+	for _, each := range all {
 		slots <- struct{}{}
 		dials.Go(func() {
 			defer func() { <-slots }()
 			if !slices.ContainsFunc(each.allBackends(), func(b *backend) bool { return b.accepts(judgeTimeout) }) {
 				mu.Lock()
 				defer mu.Unlock()
-				dead = append(dead, each.name)
+				dead = append(dead, each)
 			}
 		})
 	}
 	dials.Wait()
-	return len(dead) > 0 && (len(dead) == total || s.peerKnowsBetter(dead[:min(len(dead), maxStale)]))
+	return dead
 }
 
 func (b *backend) accepts(timeout time.Duration) bool {
@@ -117,10 +129,14 @@ func (s *site) try() trial {
 }
 
 // peerKnowsBetter asks the peers whether they can serve one of some sites.
-func (s *server) peerKnowsBetter(names []string) bool {
+func (s *server) peerKnowsBetter(dead []*site) bool {
 	peers := s.peers.Load()
 	if peers == nil {
 		return false
+	}
+	var names []string
+	for _, each := range dead {
+		names = append(names, each.name)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), maxAttempts*shortDial+judgeTimeout) // the first part is for a trial
 	defer cancel()

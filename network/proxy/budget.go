@@ -193,7 +193,7 @@ func (b *budget) evict(resource string, used, target, measured int64, weight fun
 		n := notice{Why: why, Client: clientnet.Of(h.visitor)}
 		if h.site != nil {
 			n.Site = h.site.name
-			h.site.log.Add(sites.LogEntry{Time: time.Now().UTC(), Visitor: h.visitor.String(), Error: why}, true /* isError */)
+			h.site.log.AddEviction(sites.LogEntry{Time: time.Now().UTC(), Visitor: h.visitor.String(), Error: why})
 		}
 		b.notices.add(n)
 		b.evicted.Add(1)

@@ -108,8 +108,17 @@ func TestRealMemoryIsBounded(t *testing.T) {
 		noticed += n.Count
 		r.want(n.Site+" "+n.Why, "shop.test evicted, because the proxy was short of memory")
 	}
+	r.want(fmt.Sprint(noticed), fmt.Sprint(s.Evictions))
+	// A flood must not push the site's other errors out of its log.
 	logged := r.logOf(shop, sites.LogQuery{Errors: true})
-	r.want(fmt.Sprint(noticed, len(logged)), fmt.Sprint(s.Evictions, s.Evictions))
+	for i := 1; i < len(logged); i++ {
+		if logged[i].Time.Sub(logged[i-1].Time) < time.Minute {
+			t.Errorf("two evictions within a minute count as errors: %+v", logged[i-1:i+1])
+		}
+	}
+	if len(logged) == 0 {
+		t.Error("no eviction counts as an error")
+	}
 }
 
 // TestDecoysDoNotAbsorbEvictions has connections that are charged far more than they take, beside others that fill the memory.

@@ -35,9 +35,16 @@ type child struct {
 	ended   chan struct{} // is closed when link has ended, which shows the end of the process
 	wake    func()        // makes the keeper begin a round; it does not block
 
-	late      chan error // nil unless send has stopped waiting for an answer; it then gets the result of that call
-	isCurrent bool       // it runs this agent's program, and has the listening sockets; otherwise it is to drain
-	version   string     // of the last table that this agent has sent it
+	late      chan answer // nil unless send has stopped waiting for an answer; it then gets that answer
+	notices   []notice    // of late answers; the next status in time includes them
+	isCurrent bool        // it runs this agent's program, and has the listening sockets; otherwise it is to drain
+	version   string      // of the last table that this agent has sent it
+}
+
+// answer is the result of child.call.
+type answer struct {
+	status
+	err error
 }
 
 // inDir calls f with a short path of a file, because the address of a unix socket has at most 107 bytes.
@@ -154,16 +161,19 @@ func (c *child) runsThisProgram() bool {
 
 var errLate = errors.New("its process does not answer; the agent replaces it unless it recovers within seconds")
 
+// maxLateNotices bounds child.notices, apart from those of the latest answer.
+const maxLateNotices = 8 * maxNotices
+
 // send is like call, but returns errLate if the process has not answered within wait. The call then goes on in the background, and
 // until it ends, send returns errLate at once. So a frozen process delays only one change. o must have a table, which send leaves out
 // if the process has it already.
 func (c *child) send(ctx context.Context, o order, wait, patience time.Duration) (status, error) {
 	if c.late != nil {
 		select {
-		case err := <-c.late:
-			c.late = nil
-			if err != nil {
-				return status{}, err
+		case a := <-c.late:
+			c.late, c.notices = nil, append(c.notices[:min(len(c.notices), maxLateNotices)], a.Notices...)
+			if a.err != nil {
+				return status{}, a.err
 			}
 		default:
 			return status{}, errLate
@@ -174,19 +184,18 @@ func (c *child) send(ctx context.Context, o order, wait, patience time.Duration)
 	} else {
 		c.version = o.Table.Version
 	}
-	var s status
-	result := make(chan error, 1)
+	result := make(chan answer, 1)
 	go func() {
-		var err error
-		s, err = c.call(ctx, o, patience)
-		result <- err
+		s, err := c.call(ctx, o, patience)
+		result <- answer{s, err}
 	}()
 	select {
-	case err := <-result:
-		return s, err
+	case a := <-result:
+		a.Notices, c.notices = append(c.notices, a.Notices...), nil
+		return a.status, a.err
 	case <-time.After(wait):
 	}
-	late := make(chan error, 1)
+	late := make(chan answer, 1)
 	c.late = late
 	go func() {
 		late <- <-result

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -330,5 +331,23 @@ func TestListeners(t *testing.T) {
 	}
 	if text := portError(80, unix.EACCES).Error(); text != "open port 80: permission denied" {
 		t.Errorf("got %q", text)
+	}
+}
+
+// TestLateAnswerKeepsNotices has a process report its evictions after the agent has stopped waiting, as an overloaded one does.
+func TestLateAnswerKeepsNotices(t *testing.T) {
+	link, other := net.Pipe()
+	_ = other.Close()
+	woken := make(chan struct{})
+	c := &child{link: link, answers: make(chan []byte, 2), wake: func() { close(woken) }}
+	o := order{Table: proxytest.Table(shop)}
+	if _, err := c.send(t.Context(), o, 0, testenv.Timeout); !errors.Is(err, errLate) {
+		t.Fatal(err)
+	}
+	c.answers <- must(json.Marshal(status{Notices: []notice{{Why: "evicted", Count: 3}}}))
+	<-woken
+	c.answers <- []byte("{}")
+	if s, err := c.send(t.Context(), o, testenv.Timeout, testenv.Timeout); err != nil || len(s.Notices) != 1 {
+		t.Errorf("the next status has the notices %+v: %v", s.Notices, err)
 	}
 }

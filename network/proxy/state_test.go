@@ -219,3 +219,19 @@ func TestSuspendedSocket(t *testing.T) {
 		t.Errorf("after the return, a visitor got %q", got)
 	}
 }
+
+// TestRestartedBackendIsNoOldRoute has a site's only backend begin to listen again while the proxy asks its peer.
+func TestRestartedBackendIsNoOldRoute(t *testing.T) {
+	r := newRig(t)
+	restarting, fd := r.unlistening()
+	peer := r.backend(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		must(0, unix.Listen(fd, 8))
+		w.WriteHeader(statusKnowsBetter)
+	}))
+	r.apply(order{Peers: []netip.AddrPort{peer}})
+	r.route(shop, restarting)
+	r.route(blog, r.backend(says("ok")))
+	if r.leadsNowhere() {
+		t.Error("the proxy would step aside")
+	}
+}

@@ -4,7 +4,11 @@
 # A master of 0.4.0 refuses to start while a role lends its guarantee. By then, the agent beside it would be upgraded for good.
 set -e
 mezzo version 2>/dev/null | grep -q '^mezzo 0\.3\.' || exit 0
-timeout 30 mezzo roles quota ls -o json </dev/null 2>/dev/null | grep -q '"reclaim_after_seconds"' || exit 0
+if ! quotas=$(timeout 30 mezzo roles quota ls -o json </dev/null 2>/dev/null); then
+	echo 'mezzo: this machine could not ask the masters whether a role lends its guarantee. If one does, an upgraded master refuses to start.' >&2
+	exit 0
+fi
+echo "$quotas" | grep -q '"reclaim_after_seconds"' || exit 0
 cat >&2 <<'END'
 mezzo: a role lends its guarantee, which 0.4.0 can't do. Nothing was changed.
 mezzo: `sudo mezzo roles quota ls` shows such roles under RECLAIMS AFTER. For each, run:

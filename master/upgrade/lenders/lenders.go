@@ -79,6 +79,10 @@ func Describe(roles []string) string {
 
 // Advise returns the commands for 0.3.0, in which a new --guarantee alone does not end the lending.
 func Advise(roles []string) string {
-	return fmt.Sprintf("let an admin end the lending with `mezzo roles quota set %s --lend=false` (add a lower --guarantee if other "+
-		"roles need that capacity for work that is not preemptible)", roles[0])
+	others := ""
+	if len(roles) > 1 {
+		others = ", and likewise for each other role"
+	}
+	return fmt.Sprintf("let an admin end the lending with `mezzo roles quota set %s --lend=false`%s (add a lower --guarantee if other "+
+		"roles need that capacity for work that is not preemptible)", roles[0], others)
 }

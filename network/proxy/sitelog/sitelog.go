@@ -25,6 +25,7 @@ type Log struct {
 	mu               sync.Mutex
 	id               string // tells the cursors of this log from those of an earlier one
 	began            time.Time
+	evicted          time.Time // of the latest eviction among the errors
 	requests, errors ring
 	isOff            bool
 }
@@ -66,6 +67,17 @@ func (l *Log) Add(e sites.LogEntry, isError bool) {
 	case !l.isOff:
 		l.requests.add(e)
 	}
+}
+
+// AddEviction stores an eviction. Only one in a minute counts as an error, because any visitor can cause them.
+func (l *Log) AddEviction(e sites.LogEntry) {
+	l.mu.Lock()
+	isError := e.Time.Sub(l.evicted).Abs() >= time.Minute
+	if isError {
+		l.evicted = e.Time
+	}
+	l.mu.Unlock()
+	l.Add(e, isError)
 }
 
 // clean returns a copy of text that has only printable ASCII. As a copy, it does not keep a whole request in memory.

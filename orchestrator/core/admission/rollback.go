@@ -185,7 +185,7 @@ func returnService(p *proposal.Proposal, way *release.Return, k *release.Kept) {
 	switch {
 	case remembered && v.IsCurrent():
 		change.Action = api.Adjust
-	case remembered && v.Family == s.Current.Family && v.Spec.Job == nil:
+	case remembered && v.Family == s.Current.Family && v.Spec.Job == nil && allAdopt(s, v.Spec):
 		change.Action, change.Notes = changeInPlace(s.Current.Spec, v.Spec)
 	}
 	mayRepeat := !remembered && k.Spec.OneShot() && k.Spec.Job == nil

@@ -234,10 +234,9 @@ func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, fol
 			change.Notes = append(change.Notes, editsNote)
 		}
 	case !same && s.Current.Hash != next.Hash() && s.Resizes(next):
-		change.Action, change.Notes = changeInPlace(s.Current.Spec, next)
-		isReplaced := func(t *state.Task) bool { return t.Version.Family != s.Current.Family || !t.ListensFor(next) }
-		if slices.ContainsFunc(s.LiveTasks(), isReplaced) {
-			change.Action, change.Notes = api.Update, updateNotes(s, next, "")
+		change.Action, change.Notes = api.Update, updateNotes(s, next, "")
+		if allAdopt(s, next) {
+			change.Action, change.Notes = changeInPlace(s.Current.Spec, next)
 		}
 	case rollout.NeedsSubmission(s):
 		if same {
@@ -337,6 +336,11 @@ func addRepetition(p *proposal.Proposal, s *state.Service) {
 
 // editsNote says in a plan how the edits of a writable directory arrive.
 const editsNote = "the edits arrive unless a task has changed the volume; its tasks stop together for that"
+
+// allAdopt reports whether each live task of s can adopt next, which has the family of the current version.
+func allAdopt(s *state.Service, next *spec.Service) bool {
+	return !slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool { return t.Version.Family != s.Current.Family || !t.ListensFor(next) })
+}
 
 // changeInPlace returns what a plan says about a change that running tasks can adopt: another size, or other host names.
 func changeInPlace(old, next *spec.Service) (api.Action, []string) {

@@ -36,7 +36,7 @@ func (q *Queue) choosePreemptible(r *state.OneOffRecord, sub *api.OneOffSubmissi
 	next.Task.Size.Revocable = false
 	// A preemption would end a job that a client follows or replaces.
 	inQueue := !sub.Attached && !sub.Terms.Managed && sub.Terms.Gang == 0 && sub.Pull == nil
-	byDefault := q.defaults.Preemptible && inQueue && stated == nil
+	byDefault := q.defaults.Preemptible && inQueue && stated == nil && sub.Job.Project == "" // The run of a service follows its file.
 	switch {
 	case chosen && need != "":
 		r.Shown.Notes = append(r.Shown.Notes, state.WhyOrdinary(need))

@@ -42,6 +42,10 @@ func TestLastReleaseLends(t *testing.T) {
 				t.Errorf("the package does not refuse on %s: %s", m, p.Output())
 			}
 		}
+		if p := u.Client.Spawn(u.commandLine(u.newer, []string{"roles", "quota", "set", "owner", "--limit=cpus:20"})...); p.Wait() == 0 ||
+			!strings.Contains(p.Output(), "--lend=false") {
+			t.Errorf("the newer command does not refuse to change the quota: %s", p.Output())
+		}
 		u.refusesLendingLog(others[0])
 		u.awaitReplicas()
 		if !lends() {

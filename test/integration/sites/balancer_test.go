@@ -130,5 +130,8 @@ services:
 			t.Errorf("the new owner reads the old one's log:\n%s", log)
 		}
 		shop.Fails("mezzo logs --requests " + shopHost)
+
+		c.Agents[1].Kill()
+		blog.Fails("mezzo logs --requests blog", "the log is incomplete")
 	})
 }

@@ -67,7 +67,7 @@ func TestNamesAndAffinity(t *testing.T) {
 		before := tasks()
 		deploy(`ready_ports: [8000], https: "shop.localhost:8000"`, "its tasks keep running")
 		both := c.replicas("shop.localhost")
-		if len(both) != 2 || !strings.HasSuffix(both[0]+both[1], " 200") {
+		if len(both) != 2 || !strings.HasSuffix(both[0], " 200") || !strings.HasSuffix(both[1], " 200") {
 			t.Fatalf("right after `mezzo up`, visitors got %q, want two replicas", both)
 		}
 
