@@ -347,6 +347,7 @@ func (a *Agent) coreConfig(info *v1.AgentInfo, version, endpoint, ip string) cor
 		Environment:  a.cfg.ExecutorEnvironment,
 		LibmesosPath: a.cfg.LibmesosPath,
 		CheckURIs:    fetch.Check,
+		KeepResults:  a.cfg.GCDelay,
 
 		MaxCompletedFrameworks:        a.cfg.MaxCompletedFrameworks,
 		MaxCompletedTasksPerFramework: a.cfg.MaxCompletedTasksPerFramework,

@@ -46,6 +46,9 @@ type Config struct {
 	LibmesosPath string                            // path of libmesos.so; empty if there is none
 	CheckURIs    func([]*v1.CommandInfo_URI) error // refuses URIs that can't be fetched
 
+	// KeepResults is how long the shell keeps the sandbox of a job that has succeeded. If it is 0, statuses say nothing about that.
+	KeepResults time.Duration
+
 	MaxCompletedFrameworks        int // how many completed frameworks the agent remembers
 	MaxCompletedTasksPerFramework int // how many completed tasks it remembers for each framework
 
@@ -66,6 +69,8 @@ type Core struct {
 	attached bool           // there is a stream to the master. While false, nothing is sent.
 	stopping *stopping      // nil until the agent begins to shut down
 	rebooted bool           // true only during a Recover that follows a reboot
+
+	diskShort bool // as in the latest DiskChecked
 
 	// Every framework is in exactly one of these lists.
 	frameworks []*framework // frameworks with live tasks or executors, in order of arrival
@@ -194,6 +199,8 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		c.portsChecked(ev)
 	case ShimsChecked:
 		c.shimsChecked(ev)
+	case DiskChecked:
+		c.diskShort = ev.Short
 	case Frozen:
 		c.setFrozen(ev)
 	case Sampled:

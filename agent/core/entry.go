@@ -326,6 +326,7 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 	e.container.ports.describe(s)
 	e.container.image.describe(e.info, s)
 	c.describeShim(e, s)
+	c.describeResults(e, s)
 	if cpus := e.container.exclusiveCPUs; cpus != "" {
 		addLabel(s, labels.ExclusiveCPUs, cpus)
 	}

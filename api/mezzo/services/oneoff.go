@@ -115,6 +115,9 @@ type OneOff struct {
 	// Summarized is set for an element of which only its array's summary is left. It has no agent and no usage, even if it has run,
 	// and its times are those of the array.
 	Summarized bool `json:"summarized,omitempty"`
+	// ResultsUntil is the time until which the agent keeps the files that the job has left in its sandbox, if the job has succeeded. An
+	// agent that runs short of disk space deletes them earlier. An array has the earliest time of its elements. It is unset if unknown.
+	ResultsUntil time.Time `json:"results_until,omitzero"`
 
 	Submitted time.Time `json:"submitted"`
 	Started   time.Time `json:"started,omitzero"` // when its latest task began to run

@@ -391,6 +391,7 @@ func (q *Queue) reopen(run *rerun, shown api.OneOff, attempt int) {
 		a = &queue.Array{Shown: shown, Parallel: recipe.Parallel, Ends: run.ends, LastEnd: old.Ended, Profile: recipe.Profile}
 		a.Shown.Array, a.Shown.Usage, a.Unmet = old.Array, old.Usage, recipe.Entry.After
 		a.FailedOn = recipe.FailedOn
+		a.Shown.ResultsUntil = old.ResultsUntil
 		a.Shown.Submitted = old.Submitted // Only its new elements queue again.
 		q.arrays[old.ID] = a
 	}

@@ -47,6 +47,9 @@ func (a *Array) End(at time.Time, index int, element *api.OneOff, launched bool)
 	a.Shown.Usage.Add(element.Usage)
 	counts := &a.Shown.Array
 	if element.Succeeded() {
+		if counts.Succeeded == 0 || element.ResultsUntil.Before(a.Shown.ResultsUntil) { // An unknown time is the earliest.
+			a.Shown.ResultsUntil = element.ResultsUntil
+		}
 		counts.Succeeded++
 	} else {
 		counts.Failed = append(slices.Clip(counts.Failed), index)

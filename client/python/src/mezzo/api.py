@@ -1123,6 +1123,7 @@ class ServicesOneOff(TypedDict):
     preemptions: NotRequired[int]
     priority: NotRequired[int]
     reason: NotRequired[str]
+    results_until: NotRequired[str]
     retried: NotRequired[int]
     shim: NotRequired[LabelsShimFault]
     size: NotRequired[ServicesSize]
