@@ -74,6 +74,29 @@ func (s *Services) Queue(ctx context.Context, team, array string) (*services.Que
 	return fetch[services.Queue](ctx, s.c, Request{Path: services.OneOffQueuePath, Query: url.Values{"team": {team}, "array": {array}}})
 }
 
+// ArrayEnds returns how and where all elements of an array or a gang have ended, and which have not. It joins the answers for a large
+// array, so several entries of Ends can have the same values. Whole is from the first answer, so the sets are at least as new.
+func (s *Services) ArrayEnds(ctx context.Context, team, id string) (*services.ArrayEnds, error) {
+	read := func(from int) (*services.ArrayEnds, error) {
+		query := url.Values{"team": {team}, "id": {id}, "from": {strconv.Itoa(from)}}
+		return fetch[services.ArrayEnds](ctx, s.c, Request{Path: services.OneOffEndsPath, Query: query})
+	}
+	all, err := read(0)
+	if err != nil {
+		return nil, err
+	}
+	for from := 0; all.Next > from; {
+		from = all.Next
+		more, err := read(from)
+		if err != nil {
+			return nil, err
+		}
+		all.Ends, all.Next = append(all.Ends, more.Ends...), more.Next
+		all.Running, all.Waiting = all.Running.Union(more.Running), all.Waiting.Union(more.Waiting)
+	}
+	return all, nil
+}
+
 var errEnded = errors.New("the job has ended")
 
 // WatchOneOff calls handle with the state of a one-off job, and then with each new one. It returns nil after the job's end.

@@ -103,7 +103,7 @@ func secondsText(s float64) string {
 }
 
 // shortIndexes returns a list of indexes that fits into a cell.
-func shortIndexes(indexes []int) string { return readable.Cut(services.FormatIndexes(indexes), 60) }
+func shortIndexes(indexes fmt.Stringer) string { return readable.Cut(indexes.String(), 60) }
 
 func queueRetryCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{

@@ -57,20 +57,20 @@ type arrayFlag struct{ terms *services.Terms }
 
 func (a arrayFlag) Type() string { return "indexes" }
 
-func (a arrayFlag) String() string { return services.FormatIndexes(a.terms.Indexes) }
+func (a arrayFlag) String() string { return a.terms.Indexes.String() }
 
 func (a arrayFlag) Set(text string) (err error) {
-	a.terms.Indexes = nil
+	a.terms.Indexes = services.IndexList{}
 	if a.terms.Array, err = strconv.Atoi(text); err != nil {
 		a.terms.Array = 0
-		a.terms.Indexes, err = services.ParseIndexes(text)
+		a.terms.Indexes.IndexSet, err = services.ParseIndexes(text)
 	}
 	return err
 }
 
 // checkCounts refuses a count of 0. The API would take it as not set, so `--array $n` would run one job for an empty list.
 func (q *queueFlags) checkCounts(f *pflag.FlagSet) error {
-	counts := map[string]int{"array": cmp.Or(q.Array, len(q.Indexes)), "parallel": q.Parallel, "gang": q.Gang, "per-agent": q.perAgent}
+	counts := map[string]int{"array": cmp.Or(q.Array, q.Indexes.Len()), "parallel": q.Parallel, "gang": q.Gang, "per-agent": q.perAgent}
 	for _, name := range sorted.Keys(counts) {
 		if counts[name] == 0 && f.Changed(name) {
 			return fmt.Errorf("--%s 0: it must be at least 1", name)
@@ -183,11 +183,11 @@ func jobDetails(job *services.OneOff) string {
 	case job.Gang:
 		text = gangDetails(job)
 	case a.Count > 0 && job.Ended.IsZero():
-		text = fmt.Sprintf("of %d: %d succeeded, %d failed, %d running", a.Count, a.Succeeded, len(a.Failed), a.Launched)
+		text = fmt.Sprintf("of %d: %d succeeded, %d failed, %d running", a.Count, a.Succeeded, a.FailedCount, a.Launched)
 	case a.Count > 0 && job.Succeeded():
 		text = fmt.Sprintf("all %d elements succeeded", a.Count)
 	case len(a.Failed) > 1: // The message names only the first.
-		text = fmt.Sprintf("%d of %d elements did not succeed: %s", len(a.Failed), a.Count, shortIndexes(a.Failed))
+		text = fmt.Sprintf("%d of %d elements did not succeed: %s", a.FailedCount, a.Count, shortIndexes(services.IndexesOf(a.Failed...)))
 	case job.Message == "" && job.ExitCode != nil:
 		text = fmt.Sprint("exit code ", *job.ExitCode)
 	case job.Ended.IsZero() && job.Host != "":

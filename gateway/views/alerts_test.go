@@ -34,7 +34,7 @@ func TestAlerts(t *testing.T) {
 		},
 	}
 	volume := services.Volume{Name: "data", Protection: services.Protection{State: services.Overdue, Message: output, Error: output}}
-	array := services.OneOff{Name: "frames", Message: output, Array: services.ArrayStatus{Count: 1000, Failed: make([]int, 1000)}}
+	array := services.OneOff{Name: "frames", Message: output, Array: services.ArrayStatus{Count: 1000, FailedCount: 1000}}
 	var got []string
 	for _, a := range Alerts(time.Now(), []services.Project{project}, []services.Volume{volume}, services.FailedJobs{Count: 10, Latest: array}) {
 		got = append(got, fmt.Sprintf("%s|%s|%s|%s", []string{"bad", "good", "unknown"}[a.Verdict], a.Title, a.Cause, a.Next))

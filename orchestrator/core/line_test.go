@@ -18,7 +18,7 @@ import (
 
 // submitArray submits the largest array, with a variable of that many bytes.
 func (l *large) submitArray(id string, bytes int, terms api.Terms) error {
-	terms.Array = api.MaxArray
+	terms.Array = api.MaxListed
 	sub := &api.OneOffSubmission{ID: id, Terms: terms, Job: spec.OneOff{Name: "a", Task: parseService("a cpus=8").Task}}
 	sub.Job.Task.Env = []spec.Variable{{Name: "DATA", Value: strings.Repeat("x", bytes)}}
 	next, err := l.OneOffs().Plan(sub)
@@ -64,7 +64,7 @@ func TestLargestArrays(t *testing.T) {
 			}
 		}
 	})
-	if left := len(l.OneOffs().List(l.now, "").Jobs); dropped != 12*api.MaxArray || left > 0 {
+	if left := len(l.OneOffs().List(l.now, "").Jobs); dropped != 12*api.MaxListed || left > 0 {
 		t.Errorf("%d jobs were dropped for their prerequisite, and the queue still has %d entries", dropped, left)
 	}
 }

@@ -89,7 +89,7 @@ func (w *world) retryJob(args []string) {
 		return
 	}
 	for _, job := range slices.Concat(result.Jobs, result.Left) {
-		w.print("%s: %s", strings.TrimSpace(job.ID+" "+api.FormatIndexes(job.Indexes)), cmp.Or(job.Why, "waits again"))
+		w.print("%s: %s", strings.TrimSpace(job.ID+" "+job.Indexes.String()), cmp.Or(job.Why, "waits again"))
 	}
 }
 

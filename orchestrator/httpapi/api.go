@@ -60,6 +60,8 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodPost, (*handler).serveOneOffRetry}, true
 	case api.OneOffHistoryPath:
 		return endpoint{http.MethodGet, (*handler).serveJobHistory}, true
+	case api.OneOffEndsPath:
+		return endpoint{http.MethodGet, (*handler).serveArrayEnds}, true
 	case api.OneOffWatchPath:
 		return endpoint{http.MethodGet, (*handler).serveOneOffWatch}, true
 	case api.VersionsPath:

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -81,6 +82,15 @@ func (h *handler) serveOneOff(_ http.ResponseWriter, r *http.Request) (any, erro
 
 func (h *handler) serveQueue(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return viewJobs(h, r, func(one tenant.View) (api.Queue, error) { return one.Queue(r.URL.Query().Get("array")) })
+}
+
+func (h *handler) serveArrayEnds(_ http.ResponseWriter, r *http.Request) (any, error) {
+	q := r.URL.Query()
+	from, err := strconv.Atoi(cmp.Or(q.Get("from"), "0"))
+	if err != nil || from < 0 || from > api.MaxIndex {
+		return nil, fmt.Errorf("?from= wants an index from 0 to %d: %w", api.MaxIndex, errs.Invalid)
+	}
+	return viewJobs(h, r, func(one tenant.View) (api.ArrayEnds, error) { return one.ArrayEnds(q.Get("id"), from) })
 }
 
 func (h *handler) serveJobHistory(_ http.ResponseWriter, r *http.Request) (any, error) {

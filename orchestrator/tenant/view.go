@@ -149,6 +149,18 @@ func (v View) Queue(array string) (api.Queue, error) {
 	return queue, nil
 }
 
+// ArrayEnds returns how the elements of an array or a gang have ended, beginning at the index from.
+//
+// Errors: errs.NotFound; errs.Invalid for a single job.
+func (v View) ArrayEnds(id string, from int) (api.ArrayEnds, error) {
+	if _, known := v.t.oneOff(id); !known {
+		return api.ArrayEnds{}, v.t.unknownJob(id)
+	}
+	ends, err := v.t.core.OneOffs().Ends(id, from)
+	v.t.addOwner(&ends.Whole)
+	return ends, err
+}
+
 // Oversized returns the services and jobs that reserve far more than they use.
 func (v View) Oversized() api.OversizedList {
 	list := v.t.core.Oversized(time.Now())

@@ -35,7 +35,7 @@ func retryJob(w *world, _ arguments) {
 // checkRetried fails if a retry repeats a job or an element whose last task has succeeded.
 func checkRetried(w *world, c *core.Core, retried api.RetriedJob) {
 	ids := []string{retried.ID}
-	for _, i := range retried.Indexes {
+	for i := range retried.Indexes.All() {
 		ids = append(ids, api.ElementID(retried.ID, i))
 	}
 	for _, id := range ids {

@@ -225,7 +225,6 @@ var servicesRows = []row{
 	{text(Word), `OneOffChange.Team QueueDefaults.Team`},
 	{text(Name), `OneOffChange.ID`},
 	{list(32), `Terms.After OneOffChange.After`},
-	{list(1000), `Terms.Indexes`},
 	{text(Word), `OneOffRetry.Team`},
 	{text(Name), `OneOffRetry.ID`},
 	{text(Word), `SnapshotCommand.Team SnapshotCommand.Verb SnapshotCommand.ID SnapshotCommand.Host`},

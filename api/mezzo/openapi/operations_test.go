@@ -65,6 +65,8 @@ var operations = map[string][]operation{
 		{"get_job_history", "GET /services/one-offs/history", "List the one-off jobs that have ended",
 			"team job.name job.user job.failed job.since limit", "", "services.JobHistory", 0},
 		{"get_queue", "GET /services/one-offs/queue", "List the one-off jobs that wait or run", "team array", "", "services.Queue", 0},
+		{"get_array_ends", "GET /services/one-offs/ends", "List how and where the elements of an array have ended", "id! team array.from", "",
+			"services.ArrayEnds", 0},
 		{"watch_one_off", "GET /services/one-offs/watch", "Follow a one-off job, or with the ID * all of them", "id! team attach prefix", "",
 			"lines services.OneOffUpdate", 0},
 		{"get_events", "GET /services/events", "Follow the events of services, or list the latest ones", "Scope after last event.kind", "",
@@ -213,6 +215,7 @@ var parameters = map[string]parameter{
 	"last":       {"int", "answer with this many of the latest events, instead of a stream"},
 	"event.kind": {"string", "only events of this kind, such as change"},
 	"array":      {"string", "the ID of an array, to list its elements"},
+	"array.from": {"int", "begin at this index; the previous answer has it as next"},
 	"attach":     {"bool", "keep an attached job alive"},
 	"servers":    {"names | tasks", "whether a server is the name of a service, which is the default, or each ready task"},
 

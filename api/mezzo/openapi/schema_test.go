@@ -53,8 +53,10 @@ var plain = map[string]object{
 	"digest.Digest": {"type": "string", "description": "sha256: and 64 hex digits"},
 
 	// These have methods that write their JSON.
-	"spec.Duration": {"type": "string"},
-	"views.Values":  {"type": "array", "items": object{"type": []string{"number", "null"}}},
+	"spec.Duration":      {"type": "string"},
+	"services.IndexSet":  {"type": "string"},
+	"services.IndexList": {"anyOf": []object{{"type": "array", "items": object{"type": "integer"}}, {"type": "string"}}},
+	"views.Values":       {"type": "array", "items": object{"type": []string{"number", "null"}}},
 }
 
 func (s *schemas) read(dir string) *source.Package {

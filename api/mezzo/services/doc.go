@@ -40,6 +40,7 @@ const (
 	QueueDefaultsPath = "/services/one-offs/defaults" // POST QueueDefaults: QueueDefaults
 	OneOffRetryPath   = "/services/one-offs/retry"    // POST OneOffRetry: Retried
 	OneOffHistoryPath = "/services/one-offs/history"  // GET ?team, optionally with name, user, failed, since and limit: JobHistory
+	OneOffEndsPath    = "/services/one-offs/ends"     // GET ?team&id=ID, optionally with from=INDEX: ArrayEnds
 	OneOffWatchPath   = "/services/one-offs/watch"    // GET ?Scope&id=ID, optionally with attach=true: lines of OneOffUpdate
 )
 

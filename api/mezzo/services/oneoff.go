@@ -112,8 +112,8 @@ type OneOff struct {
 	// ImageDigest is set when a job with OneOffSubmission.Pull has got its image.
 	ImageDigest string   `json:"image_digest,omitempty"`
 	Usage       JobUsage `json:"usage,omitzero"`
-	// Summarized is set for an element of which only its array's summary is left. It has no agent and no usage, even if it has run,
-	// and its times are those of the array.
+	// Summarized is set for an element of which only its array's summary is left. It has no usage, even if it has run, and
+	// its times are those of the array.
 	Summarized bool `json:"summarized,omitempty"`
 	// ResultsUntil is the time until which the agent keeps the files that the job has left in its sandbox, if the job has succeeded. An
 	// agent that runs short of disk space deletes them earlier. An array has the earliest time of its elements. It is unset if unknown.
@@ -155,6 +155,11 @@ type WaitingTask struct {
 	Slot     int
 	Image    string
 	Since    time.Time
+
+	// Array is set if the entry stands for all waiting elements of the array with that ID, and Count is their number. The other
+	// fields then describe the first of them.
+	Array string
+	Count int
 
 	Want      map[string]float64 // by resource name, in the units of the v1 API; must not be changed
 	Revocable bool               // it can only borrow its CPUs and memory

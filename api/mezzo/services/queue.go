@@ -1,6 +1,7 @@
 package services
 
 import (
+	"encoding/json"
 	"math"
 	"strconv"
 	"strings"
@@ -10,11 +11,14 @@ import (
 
 // The bounds of Terms.
 const (
-	MaxArray    = 1000
+	MaxArray    = 100_000
 	MaxPriority = 1000
 	MaxRetries  = 100
 	MaxGang     = 256
 )
+
+// MaxListed limits the ranges in Terms.Indexes, and each list of single indexes in an answer.
+const MaxListed = 1000
 
 // MaxRestarts limits how often a gang or an ordinary job starts again, including the restarts that cost no retry. A preemptible job
 // may be preempted any number of times.
@@ -25,8 +29,8 @@ type Terms struct {
 	// Array, unless 0, submits that many jobs with the same task. These elements have the IDs ID.0, ID.1 and so on, and the
 	// other terms apply to each. The ID of the submission stands for all of them.
 	Array int `json:"array,omitempty"`
-	// Indexes, in place of Array, submits an array whose elements have these indexes. They must be in ascending order.
-	Indexes []int `json:"indexes,omitempty"`
+	// Indexes, in place of Array, submits an array whose elements have these indexes. They can form 1,000 ranges.
+	Indexes IndexList `json:"indexes,omitzero"`
 	// Parallel, unless 0, is how many elements may have a task at one time.
 	Parallel int `json:"parallel,omitempty"`
 	// Gang, unless 0, submits that many jobs that start together, and restart together if one of them fails. These ranks have
@@ -58,7 +62,7 @@ type Terms struct {
 func (t *Terms) Count() int { return max(t.Elements(), t.Gang) }
 
 // Elements returns how many elements the submission has, or 0 unless it is an array.
-func (t *Terms) Elements() int { return max(t.Array, len(t.Indexes)) }
+func (t *Terms) Elements() int { return max(t.Array, t.Indexes.Len()) }
 
 // Prerequisite is a job or an array for which another job waits.
 type Prerequisite struct {
@@ -75,19 +79,58 @@ const (
 
 // ArrayStatus counts the elements of an array. The others wait.
 type ArrayStatus struct {
-	Count     int   `json:"count"`
-	Launched  int   `json:"launched"` // have a task now
-	Succeeded int   `json:"succeeded"`
-	Failed    []int `json:"failed,omitempty"` // the indexes of those that have ended in any other way, in the order of their ends
+	Count     int `json:"count"`
+	Launched  int `json:"launched"` // have a task now
+	Succeeded int `json:"succeeded"`
+	// FailedCount counts those that have ended in any other way, and Failed lists the indexes of up to 1,000 of them.
+	FailedCount int   `json:"failed_count,omitempty"`
+	Failed      []int `json:"failed,omitempty"`
 	// Indexes are those of Terms. If it is empty, the elements have the indexes from 0 to Count-1.
-	Indexes []int `json:"indexes,omitempty"`
+	Indexes IndexList `json:"indexes,omitzero"`
 }
+
+// UnmarshalJSON also reads the counts of release 0.3.0, which lack FailedCount.
+func (a *ArrayStatus) UnmarshalJSON(data []byte) error {
+	type plain ArrayStatus
+	err := json.Unmarshal(data, (*plain)(a))
+	a.FailedCount = max(a.FailedCount, len(a.Failed))
+	return err
+}
+
+// MaxEndsShown limits the elements in one ArrayEnds.
+const MaxEndsShown = 10_000
+
+// ArrayEnds says how and where the elements of an array, or the ranks of a gang, have ended. One answer covers up to 10,000 elements,
+// in the order of their indexes. Each of them is in exactly one of its sets.
+type ArrayEnds struct {
+	Whole   OneOff        `json:"whole"`
+	Ends    []ElementEnds `json:"ends"`
+	Running IndexSet      `json:"running,omitzero"` // the elements that have a task
+	Waiting IndexSet      `json:"waiting,omitzero"` // the other elements that have not ended
+	// Next, unless 0, is the value of the parameter "from" for the next answer.
+	Next int `json:"next,omitempty"`
+}
+
+// ElementEnds describes elements that have ended in the same way on the same agent. The fields are those of each element's OneOff.
+type ElementEnds struct {
+	Indexes  IndexSet `json:"indexes"`
+	State    string   `json:"state"`
+	Reason   string   `json:"reason,omitempty"`
+	ExitCode *int     `json:"exit_code,omitempty"`
+	Retried  int      `json:"retried,omitempty"` // the ID of the last task is ID.INDEX if this is 0, ID.INDEX~2 if it is 1, and so on
+	// AgentID and Host are empty if the last attempt had no task. They can also be empty if a master of release 0.3.0 has led the array.
+	AgentID string `json:"agent_id,omitempty"`
+	Host    string `json:"host,omitempty"`
+}
+
+// Succeeded reports whether the elements have succeeded.
+func (e *ElementEnds) Succeeded() bool { return e.State == OneOffFinished }
 
 // MaxQueueShown limits Queue.Jobs.
 const MaxQueueShown = 1000
 
 // Queue lists the jobs and arrays of a team that wait or run, in the order in which they get capacity. For one array it lists the
-// elements instead, also those that have ended.
+// elements instead, also those that have ended. If there are too many, it prefers those that run, and then those that have failed.
 type Queue struct {
 	Jobs    []OneOff `json:"jobs"`
 	Omitted int      `json:"omitted,omitempty"` // how many more there are

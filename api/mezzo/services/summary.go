@@ -76,9 +76,9 @@ type Retried struct {
 
 // RetriedJob is a job, a gang or an array that a retry has concerned.
 type RetriedJob struct {
-	ID      string `json:"id"`
-	Indexes []int  `json:"indexes,omitempty"` // of an array's elements
-	Why     string `json:"why,omitempty"`     // it is left
+	ID      string    `json:"id"`
+	Indexes IndexList `json:"indexes,omitzero"` // of an array's elements
+	Why     string    `json:"why,omitempty"`    // it is left
 }
 
 // FailedJobs describes the one-off jobs, arrays and gangs of a team that have failed since some point. It leaves out those that a

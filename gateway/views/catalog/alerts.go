@@ -123,7 +123,7 @@ func judgeOneOffs(failed services.FailedJobs) webhooks.Alert {
 	}
 	switch {
 	case job.Array.Count > 0 && !job.Gang:
-		a.Cause = fmt.Sprintf("%d of its %d elements did not succeed", len(job.Array.Failed), job.Array.Count)
+		a.Cause = fmt.Sprintf("%d of its %d elements did not succeed", job.Array.FailedCount, job.Array.Count)
 	case job.Shim != "":
 		a.Cause, a.Next = "its "+job.Shim.Cause(job.Host), job.Shim.Next(job.Host)
 	case job.ExitCode != nil:

@@ -27,6 +27,7 @@ func PlanDiscard(now time.Time, records map[string][]byte, id string) (d state.D
 		if a := new(queue.Array); json.Unmarshal(records[queue.ArrayKey(other)], a) == nil {
 			for _, element := range jobs[other].Parts {
 				a.Shown.Array.Failed = append(a.Shown.Array.Failed, element.OneOff.Entry.Index)
+				a.Shown.Array.FailedCount++
 			}
 			r.Shown = a.Show()
 		}

@@ -117,7 +117,7 @@ func (q *Queue) checkArray(p *proposal.Proposal, sub *api.OneOffSubmission, next
 	if p.ExceedsLimit() {
 		return
 	}
-	for _, i := range new(countsOf(&t)).All() {
+	for i := range new(countsOf(&t)).All().All() {
 		id := api.ElementID(sub.ID, i)
 		if _, known := q.Get(id); known || q.hasTask(id) {
 			p.Refuse(errs.Conflict, "", "id: %s exists, so it can't be an element; choose another ID", id)
@@ -132,7 +132,7 @@ func (q *Queue) checkArray(p *proposal.Proposal, sub *api.OneOffSubmission, next
 // checkArraySize refuses an array that is too large for one entry of the log.
 func checkArraySize(p *proposal.Proposal, elements int, after []api.Prerequisite, next *spec.Service) {
 	each := state.VersionBytes(len(state.Encode(next))+state.PrerequisiteBytes*len(after), next.Placement.Patterns())
-	if most := maxArrayBytes / each; int64(elements) > most {
+	if most := min(maxArrayBytes/each, api.MaxListed); int64(elements) > most {
 		p.Refuse(errs.Exhausted, "", "array: a task of this size can have %d elements; submit several arrays, or move data into files", most)
 	}
 }
@@ -240,7 +240,7 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 	}
 	q.arrays[sub.ID] = q.editArray(a)
 	var elements []*state.OneOffRecord
-	for _, i := range a.Shown.Array.All() {
+	for i := range a.Shown.Array.All().All() {
 		elements = append(elements, elementOf(*r, i))
 	}
 	q.add(by, next, elements...)
@@ -264,7 +264,7 @@ func (q *Queue) noteNewVolumes(job *api.OneOff, next *spec.Service, elsewhere ma
 
 // countsOf returns the counts of a new array or gang.
 func countsOf(t *api.Terms) api.ArrayStatus {
-	return api.ArrayStatus{Count: t.Count(), Indexes: slices.Clone(t.Indexes)}
+	return api.ArrayStatus{Count: t.Count(), Indexes: t.Indexes}
 }
 
 // elementOf turns a record with the ID of an array into that of an element.

@@ -205,7 +205,7 @@ func (q *Queue) rerunOf(id string, wanted func(index int, e *queue.End) bool) (r
 		}
 	}
 	if run.whole.Gang && len(run.indexes) > 0 {
-		run.indexes = run.whole.Array.All()
+		run.indexes = slices.Collect(run.whole.Array.All().All())
 	}
 	return run
 }
@@ -234,7 +234,7 @@ func (run *rerun) describe(indexes []int, why string) api.RetriedJob {
 	if run.whole.Array.Count == 0 || run.whole.Gang {
 		indexes = nil
 	}
-	return api.RetriedJob{ID: run.whole.ID, Indexes: indexes, Why: why}
+	return api.RetriedJob{ID: run.whole.ID, Indexes: api.IndexList{IndexSet: api.IndexesOf(indexes...)}, Why: why}
 }
 
 // reviveDependent is revive for a job that the request does not name.

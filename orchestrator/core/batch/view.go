@@ -68,7 +68,7 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 		whole.FailsOn = q.describeFailures(array)
 		out.Whole = &whole
 	}
-	for _, i := range whole.Array.All() {
+	for i := range whole.Array.All().All() {
 		if _, known := q.Get(api.ElementID(array, i)); known {
 			add(api.ElementID(array, i))
 		}

@@ -53,6 +53,7 @@ func (a *Array) End(at time.Time, index int, element *api.OneOff, launched bool)
 		counts.Succeeded++
 	} else {
 		counts.Failed = append(slices.Clip(counts.Failed), index)
+		counts.FailedCount++
 		if a.Gang != nil && a.Gang.Cause == "" {
 			a.Gang.Cause = element.Message
 		}
@@ -85,7 +86,7 @@ func (a *Array) Reopen(indexes []int) {
 	counts := &a.Shown.Array
 	failed := without(counts.Failed, indexes)
 	counts.Succeeded -= len(indexes) - (len(counts.Failed) - len(failed)) // A gang repeats all its ranks.
-	counts.Failed = failed
+	counts.Failed, counts.FailedCount = failed, len(failed)
 	a.Ends = a.Ends.Without(indexes)
 	a.Killed = false
 }

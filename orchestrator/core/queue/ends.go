@@ -15,6 +15,8 @@ type End struct {
 	ExitCode *int   `json:"exit_code,omitempty"`
 	Retried  int    `json:"retried,omitempty"`
 	Launched bool   `json:"launched,omitempty"` // the task ID that follows from Retried is used up
+	AgentID  string `json:"agent_id,omitempty"`
+	Host     string `json:"host,omitempty"`
 }
 
 // Succeeded reports whether the elements have succeeded.
@@ -33,22 +35,20 @@ func (e *End) NextRetried() int {
 	return e.Retried
 }
 
-// Ends groups the ended elements of an array. It leaves out the usual ones: those whose first task has succeeded.
+// Ends groups the ended elements of an array. Release 0.3.0 has left out the agents, and the elements whose first task has succeeded.
 type Ends []End
 
 // Add records the last state of an element.
 func (all *Ends) Add(index int, element *api.OneOff, launched bool) {
-	if element.Succeeded() && element.Retried == 0 {
-		return
-	}
 	i := slices.IndexFunc(*all, func(e End) bool {
-		sameTask := e.Retried == element.Retried && e.Launched == launched
+		sameTask := e.Retried == element.Retried && e.Launched == launched && e.AgentID == element.AgentID
 		return sameTask && e.State == element.State && e.Reason == element.Reason && sameCode(e.ExitCode, element.ExitCode)
 	})
 	if i < 0 {
 		i = len(*all)
 		*all = append(*all, End{
 			State: element.State, Reason: element.Reason, ExitCode: element.ExitCode, Retried: element.Retried, Launched: launched,
+			AgentID: element.AgentID, Host: element.Host,
 		})
 	}
 	(*all)[i].Indexes = append((*all)[i].Indexes, index)
@@ -93,5 +93,6 @@ func (all Ends) Element(whole *api.OneOff, index int, ended time.Time) api.OneOf
 	return api.OneOff{
 		ID: api.ElementID(whole.ID, index), Name: whole.Name, User: whole.User, Priority: whole.Priority, FrameworkID: whole.FrameworkID,
 		State: e.State, Reason: e.Reason, ExitCode: e.ExitCode, Retried: e.Retried, Submitted: whole.Submitted, Ended: ended, Summarized: true,
+		AgentID: e.AgentID, Host: e.Host,
 	}
 }

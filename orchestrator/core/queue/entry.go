@@ -76,8 +76,9 @@ func Check(sub *api.OneOffSubmission) (problems []string) {
 		}
 	}
 	require(t.Array >= 0 && t.Array <= api.MaxArray, "array: it can have 1 to %d elements; submit several arrays", api.MaxArray)
-	require(t.Array == 0 || len(t.Indexes) == 0, "indexes: they can't be combined with array")
-	require(validIndexes(t.Indexes), "indexes: there can be %d, from 0 to %d, in ascending order", api.MaxArray, api.MaxIndex)
+	require(t.Array == 0 || t.Indexes.IsZero(), "indexes: they can't be combined with array")
+	require(t.Indexes.Len() <= api.MaxArray && t.Indexes.Ranges() <= api.MaxListed,
+		"indexes: there can be %d, in %d ranges; submit several arrays", api.MaxArray, api.MaxListed)
 	require(t.Parallel == 0 || t.Parallel > 0 && t.Elements() > 0, "parallel: it must be positive, and needs an array")
 	require(t.Priority >= -api.MaxPriority && t.Priority <= api.MaxPriority, "priority: it must be between -%d and %[1]d", api.MaxPriority)
 	require(t.Retries >= 0 && t.Retries <= api.MaxRetries, "retries: it must be between 0 and %d", api.MaxRetries)
@@ -87,21 +88,13 @@ func Check(sub *api.OneOffSubmission) (problems []string) {
 	require(t.Elements() == 0 || !sub.Attached && sub.Pull == nil, "array: it can be neither attached nor a pull")
 	require(sub.Job.Task.Stream == nil || sub.Attached && t.Retries == 0, "stream: the job must be attached, and can have no retries")
 	if t.Count() > 0 {
-		last := slices.Max(append([]int{t.Count() - 1}, t.Indexes...))
+		last := t.Count() - 1
+		if !t.Indexes.IsZero() {
+			last = t.Indexes.At(t.Indexes.Len() - 1)
+		}
 		require(len(api.ElementID(sub.ID, last)) <= spec.MaxIDBytes, "id: it is too long to add the index; choose a shorter one")
 	}
 	return problems
-}
-
-func validIndexes(indexes []int) bool {
-	previous := -1
-	for _, i := range indexes {
-		if i <= previous {
-			return false
-		}
-		previous = i
-	}
-	return previous <= api.MaxIndex && len(indexes) <= api.MaxArray
 }
 
 // Compare orders two jobs: the higher priority first, then the older one, and the elements of an array by their index.

@@ -17,7 +17,7 @@ const waitingJobs = 10_000
 // measureQueue measures the queue of one-off jobs without the cost of containers: a task ends as soon as it has started.
 func measureQueue(ctx context.Context, o options, w *tabwriter.Writer) error {
 	fmt.Fprintf(w, "simulated agents\tslots\t%d accepted\tall ended\ttasks/s\tCPUs at rest: before\twith %d waiting\tmemory\t\n",
-		services.MaxArray, waitingJobs)
+		services.MaxListed, waitingJobs)
 	for _, agents := range []int{1, o.agents} {
 		if err := queueRound(ctx, o, agents, w); err != nil {
 			return err
@@ -50,7 +50,7 @@ func queueRound(ctx context.Context, o options, agents int, w *tabwriter.Writer)
 		task := spec.Task{Image: spec.Image{Name: "registry.example/app:1"}, NetworkMode: spec.NoNetwork}
 		task.Size.CPUMilli, task.Size.MemMB = 1000*int64(taskCPUs), 32
 		_, err := api.SubmitOneOff(ctx, &services.OneOffSubmission{
-			ID: id, Job: spec.OneOff{Name: id, Task: task}, Terms: services.Terms{Array: services.MaxArray},
+			ID: id, Job: spec.OneOff{Name: id, Task: task}, Terms: services.Terms{Array: services.MaxListed},
 		})
 		return err
 	}
@@ -74,12 +74,12 @@ func queueRound(ctx context.Context, o options, agents int, w *tabwriter.Writer)
 	if !last.Succeeded() {
 		return fmt.Errorf("the array has ended as %s: %s", last.State, last.Message)
 	}
-	for i := range waitingJobs / services.MaxArray {
+	for i := range waitingJobs / services.MaxListed {
 		if err := submit(fmt.Sprint("large", i), cpus+1); err != nil {
 			return err
 		}
 	}
 	fmt.Fprintf(w, "%d\t%d\t%v\t%v\t%.0f\t%.3f\t%.3f\t%d MB\t\n", agents, agents*cpus, accepted.Round(time.Millisecond),
-		ended.Round(time.Millisecond), services.MaxArray/ended.Seconds(), before, atRest(), residentMB(lead.pid()))
+		ended.Round(time.Millisecond), services.MaxListed/ended.Seconds(), before, atRest(), residentMB(lead.pid()))
 	return nil
 }

@@ -82,6 +82,7 @@ func (p *prober) useServices(victim known) {
 		p.readEvents(api.EventsPath + "?team=" + team)
 		run := "?" + url.Values{"team": {team}, "id": {victim["run"]}}.Encode()
 		p.send(api.OneOffPath, http.MethodGet, p.cluster.Master, api.OneOffPath+run, http.Header{}, nil)
+		p.send(api.OneOffEndsPath, http.MethodGet, p.cluster.Master, api.OneOffEndsPath+run, http.Header{}, nil)
 		p.send(api.OneOffPath, http.MethodGet, p.cluster.Master, api.OneOffPath+run+"&or_name=true", http.Header{}, nil)
 		p.readEvents(api.OneOffWatchPath + run)
 		if p.onlyReads {

@@ -817,12 +817,24 @@ class ServicesAnonymousVolume(TypedDict):
     target: NotRequired[str]
 
 
+class ServicesArrayEnds(TypedDict):
+    """ArrayEnds says how and where the elements of an array, or the ranks of a gang, have ended. One answer covers up to 10,000 elements,
+    in the order of their indexes. Each of them is in exactly one of its sets."""
+
+    ends: NotRequired[list[ServicesElementEnds] | None]
+    next: NotRequired[int]
+    running: NotRequired[ServicesIndexSet]
+    waiting: NotRequired[ServicesIndexSet]
+    whole: ServicesOneOff
+
+
 class ServicesArrayStatus(TypedDict):
     """ArrayStatus counts the elements of an array. The others wait."""
 
     count: int
     failed: NotRequired[list[int]]
-    indexes: NotRequired[list[int]]
+    failed_count: NotRequired[int]
+    indexes: NotRequired[ServicesIndexList]
     launched: int
     succeeded: int
 
@@ -979,6 +991,18 @@ class ServicesDrainedVolume(TypedDict):
     to: NotRequired[str]
 
 
+class ServicesElementEnds(TypedDict):
+    """ElementEnds describes elements that have ended in the same way on the same agent. The fields are those of each element's OneOff."""
+
+    agent_id: NotRequired[str]
+    exit_code: NotRequired[int]
+    host: NotRequired[str]
+    indexes: ServicesIndexSet
+    reason: NotRequired[str]
+    retried: NotRequired[int]
+    state: str
+
+
 class ServicesEvent(TypedDict):
     """Event reports one change. The leader keeps the latest events in memory. The masters also store the latest ones of the kinds
     ChangeEvent, RolloutEvent, TransferEvent and MachineEvent, and each service's last failures, so these survive a failover. No event has
@@ -1050,6 +1074,12 @@ class ServicesFailures(TypedDict):
     """Failures is the answer to GET /services/failures."""
 
     failures: NotRequired[list[ServicesFailure] | None]
+
+
+ServicesIndexList: TypeAlias = 'list[int] | str'
+
+
+ServicesIndexSet: TypeAlias = 'str'
 
 
 class ServicesJobHistory(TypedDict):
@@ -1317,7 +1347,7 @@ ServicesQuestionKind: TypeAlias = 'Literal["starts_empty", "leaves_data", "needs
 
 class ServicesQueue(TypedDict):
     """Queue lists the jobs and arrays of a team that wait or run, in the order in which they get capacity. For one array it lists the
-    elements instead, also those that have ended."""
+    elements instead, also those that have ended. If there are too many, it prefers those that run, and then those that have failed."""
 
     defaults: NotRequired[ServicesQueueDefaults]
     jobs: NotRequired[list[ServicesOneOff] | None]
@@ -1388,7 +1418,7 @@ class ServicesRetriedJob(TypedDict):
     """RetriedJob is a job, a gang or an array that a retry has concerned."""
 
     id: str
-    indexes: NotRequired[list[int]]
+    indexes: NotRequired[ServicesIndexList]
     why: NotRequired[str]
 
 
@@ -1613,7 +1643,7 @@ class ServicesTerms(TypedDict):
     expire: NotRequired[SpecDuration]
     gang: NotRequired[int]
     hold: NotRequired[bool]
-    indexes: NotRequired[list[int]]
+    indexes: NotRequired[ServicesIndexList]
     managed: NotRequired[bool]
     parallel: NotRequired[int]
     preemptible: NotRequired[bool]
@@ -3478,6 +3508,11 @@ class Operations:
         """Set the defaults of a team's new one-off jobs."""
         request = Request("POST", "/services/one-offs/defaults", body=body)
         return cast('ServicesQueueDefaults', self.transport.json(request))
+
+    def get_array_ends(self, id: str, *, team: str | None = None, from_: int | None = None) -> ServicesArrayEnds:
+        """List how and where the elements of an array have ended."""
+        request = Request("GET", "/services/one-offs/ends", query={"id": id, "team": team, "from": from_})
+        return cast('ServicesArrayEnds', self.transport.json(request))
 
     def get_job_history(self, *, team: str | None = None, name: str | None = None, user: str | None = None, failed: bool | None = None, since: str | None = None, limit: int | None = None) -> ServicesJobHistory:
         """List the one-off jobs that have ended."""
