@@ -168,6 +168,7 @@ func (c *Containerizer) resolveStart(ctx context.Context, rec record, m mark) (r
 // set the owner of the volumes and the sandbox. Mount sources are opened before Spec.PopulateSandbox
 // downloads files into the sandbox, unless one of them is such a file (see populateEarly).
 func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
+	began := time.Now()
 	base, err := c.prepareBase(ctx, s)
 	if err != nil {
 		return Launched{}, err
@@ -175,6 +176,9 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	l, err := c.launchOn(ctx, s, base)
 	if command, ok := errors.AsType[*CommandError](err); ok {
 		command.ImageDigest = base.img.Digest.String()
+	}
+	if err == nil {
+		l.Setup = time.Since(began) - base.downloading
 	}
 	return l, err
 }
@@ -201,9 +205,11 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 	if err := claimVolumes(ctx, s, base.acct, c.bundles); err != nil {
 		return Launched{}, err
 	}
+	asked := time.Now()
 	if s, base.bundles, err = c.bundles.mount(ctx, s); err != nil {
 		return Launched{}, err
 	}
+	base.downloading += time.Since(asked)
 	withSecrets, err := c.cfg.secretsDir(s.ID).writeSecrets(s)
 	if err != nil {
 		return Launched{}, err
@@ -325,6 +331,8 @@ type launchBase struct {
 	bundles   []string           // the directories of the bundles that it mounts
 	shares    *sharemount.Launch // nil before the shares are mounted
 	fetched   bool               // Spec.PopulateSandbox has already run (see populateEarly)
+
+	downloading time.Duration // how long the launch has waited for the image and for bundles
 }
 
 // prepareBase pulls the image, creates the root file system and resolves the user.
@@ -335,10 +343,12 @@ func (c *Containerizer) prepareBase(ctx context.Context, s *Spec) (*launchBase, 
 			return nil, err
 		}
 	}
+	asked := time.Now()
 	img, config, fetchedAs, err := c.pullImage(ctx, s, base)
 	if err != nil {
 		return nil, err
 	}
+	base.downloading = time.Since(asked)
 	root, err := c.engine.prepare(ctx, s.ID, img)
 	if err != nil {
 		return nil, err

@@ -30,6 +30,7 @@ func TestRepeatedLaunch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	first.Setup = 0 // only the Launch that has started the container knows it
 	again, err := b.restart(t).Launch(t.Context(), s)
 	if err != nil || again != first {
 		t.Errorf("second Launch: %+v, %v; want %+v", again, err, first)

@@ -184,6 +184,9 @@ type Launched struct {
 	Healthcheck *images.Healthcheck
 	// ExclusiveCPUs lists the CPUs of its exclusive cores; empty if it has none.
 	ExclusiveCPUs string
+	// Setup is how long the launch took, without its waits for the image and for bundles, which later launches find on the machine. It is
+	// 0 if an earlier Launch started the container.
+	Setup time.Duration
 }
 
 // Termination is how a container ended.

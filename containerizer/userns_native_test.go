@@ -302,6 +302,7 @@ func TestUpgradeToMappedUsers(t *testing.T) {
 		t.Fatalf("taken %v, orphans %v, %v", taken, orphans, err)
 	}
 	// Launch is idempotent: it must return the running container instead of starting another.
+	first.Setup = 0
 	if again, err := b.Launch(t.Context(), old); again != first || err != nil {
 		t.Errorf("launched again: %+v, %v; want %+v", again, err, first)
 	}

@@ -40,7 +40,8 @@ type container struct {
 
 	used *labels.Totals // nil until it has exited, and if it was not measured; it is saved only in the task's last status
 
-	exitedAt time.Time // as in Exited; it is saved only in the task's last status
+	setup    time.Duration // as in Launched; it is saved only in the task's statuses
+	exitedAt time.Time     // as in Exited; it is saved only in the task's last status
 
 	// networks has its addresses from the launch on. It is nil on the host's network. It is not saved: after a
 	// restart, it comes from the shell or from the task's last status.
@@ -156,6 +157,7 @@ func (e *taskEntry) isRunning() bool {
 func (e *taskEntry) launched(c *Core, ev Launched) {
 	e.container.pid = ev.PID
 	e.container.user = ev.User
+	e.container.setup = ev.Setup
 	e.container.networks = ev.Networks
 	e.container.exclusiveCPUs = ev.ExclusiveCPUs
 	e.container.image = imageNotes{digest: ev.ImageDigest, volumes: ev.Volumes, stale: ev.Stale}
@@ -217,7 +219,7 @@ func (e *taskEntry) describeTimes(now time.Time, s *v1.TaskStatus) {
 	}
 	switch {
 	case s.GetState() == v1.TaskState_TASK_RUNNING && !hasRun && times.Started.IsZero():
-		times.Started = now
+		times.Started, times.Setup = now, e.container.setup
 	case !task.Terminal(s.GetState()):
 	case e.container.exitedAt.After(times.Arrived):
 		times.Ended = e.container.exitedAt

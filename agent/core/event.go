@@ -72,6 +72,7 @@ type (
 		Stale       string          // the value of the label labels.Stale, or ""
 		// ExclusiveCPUs lists the CPUs of its exclusive cores; empty if it has none.
 		ExclusiveCPUs string
+		Setup         time.Duration // as in labels.Times
 	}
 
 	// Progressed reports the progress of a launch as human-readable text.

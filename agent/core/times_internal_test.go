@@ -17,11 +17,14 @@ func TestTimesOfAJob(t *testing.T) {
 	} {
 		e := &taskEntry{info: info, statuses: statuses} // A restart of the agent keeps only these.
 		e.container.exitedAt = time.Unix(405, 0)
+		if i == 2 {
+			e.container.setup = time.Second
+		}
 		s := &v1.TaskStatus{State: &state}
 		e.describeTimes(time.Unix(int64(100*(i+1)), 0), s)
 		statuses = append(statuses, s)
 	}
-	want := labels.Times{Arrived: time.Unix(100, 0), Started: time.Unix(300, 0), Ended: time.Unix(405, 0)}
+	want := labels.Times{Arrived: time.Unix(100, 0), Started: time.Unix(300, 0), Ended: time.Unix(405, 0), Setup: time.Second}
 	if got, _ := labels.TimesOf(statuses[4].GetLabels()); got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}

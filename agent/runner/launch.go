@@ -95,7 +95,7 @@ func (r *Runner) start(l *launch, commit func() error) error {
 	}
 	l.launched = core.Launched{
 		Container: l.Container, PID: started.PID, User: started.User, Healthcheck: started.Healthcheck, ImageDigest: started.ImageDigest,
-		Networks: r.cfg.Runtime.Network(l.Container).Infos(), ExclusiveCPUs: started.ExclusiveCPUs,
+		Networks: r.cfg.Runtime.Network(l.Container).Infos(), ExclusiveCPUs: started.ExclusiveCPUs, Setup: started.Setup,
 	}
 	return nil
 }

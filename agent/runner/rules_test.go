@@ -302,10 +302,11 @@ const watching = "wait+watch:a+watch:b"
 func TestOrderOfHooks(t *testing.T) {
 	onBench(t, "a whole life", func(b *bench) {
 		b.launched = containerizer.Launched{PID: 7, User: "u", ImageDigest: "d", ExclusiveCPUs: "2-3", Healthcheck: &images.Healthcheck{}}
+		b.launched.Setup = time.Second
 		b.launch(core.Owner{Task: "t"})
 		b.want("prepare:a prepare:b launch end:b end:a Launched " + watching)
 		equal(b.t, "the event", last[core.Launched](b), core.Launched{
-			Container: "c", PID: 7, User: "u", ImageDigest: "d", ExclusiveCPUs: "2-3", Healthcheck: b.launched.Healthcheck,
+			Container: "c", PID: 7, User: "u", ImageDigest: "d", ExclusiveCPUs: "2-3", Healthcheck: b.launched.Healthcheck, Setup: time.Second,
 		})
 		equal(b.t, "who pulls the image", []any{b.spec.Principal, b.spec.Generation}, []any{"ann", uint64(3)})
 		c := b.Containers()["c"]

@@ -22,6 +22,7 @@ import (
 //	job_history [failed] [name=NAME]
 //	job_usage ID…
 //	job_times ID…                                   the start and the end, after the submission
+//	job_setup HOST DURATION                         it reports this as the time for the start of a container
 //	job_skew HOST DURATION                          its clock is ahead
 //	job_runs                                        how long each run of a project's job has taken
 //	job_specs                                       the jobs whose uploads and secrets are kept
@@ -49,7 +50,8 @@ func init() {
 				w.print("%s: from %v to %v", id, max(job.Started.Sub(job.Submitted), 0), job.Ended.Sub(job.Submitted))
 			}
 		},
-		"job_skew": func(w *world, args []string) { w.machine(args[0]).skew = duration(args[1]) },
+		"job_setup": func(w *world, args []string) { w.machine(args[0]).setup = duration(args[1]) },
+		"job_skew":  func(w *world, args []string) { w.machine(args[0]).skew = duration(args[1]) },
 		"job_runs": func(w *world, _ []string) {
 			for _, r := range w.core.Runs("", "") {
 				w.print("%s: %s after %v", r.Service, r.Outcome, r.Ended.Sub(r.Started))

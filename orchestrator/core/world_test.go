@@ -110,6 +110,7 @@ type update struct {
 type machine struct {
 	statedOnly bool          // it lends by stated sizes
 	skew       time.Duration // how far its clock is ahead
+	setup      time.Duration // what it reports as labels.Times.Setup
 
 	id, host, zone string
 	platform       string               // empty for linux/amd64
@@ -468,6 +469,7 @@ func (w *world) start(p *process) {
 	}
 	w.refill(p)
 	p.state, p.times.Started = v1.TaskState_TASK_RUNNING, w.now.Add(p.agent.skew)
+	p.times.Setup = p.agent.setup
 	w.scribble(p)
 	if w.onStart != nil {
 		w.onStart(p)

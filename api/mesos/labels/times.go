@@ -12,15 +12,21 @@ import (
 const Timed = "mezzo.times"
 
 // Times says when a task reached its agent, began to run and ended, by the agent's clock. Started and Ended are zero until then.
-type Times struct{ Arrived, Started, Ended time.Time }
+type Times struct {
+	Arrived, Started, Ended time.Time
+	// Setup is how long the agent has worked to start the task's container. It leaves out what only a machine's first tasks wait for,
+	// such as the pull of the image. It is 0 if it is unknown.
+	Setup time.Duration
+}
 
-// timesFormat has microseconds since 1970, and 0 for a zero time.
-const timesFormat = "arrived=%d started=%d ended=%d"
+// timesFormat has microseconds since 1970, and 0 for a zero time. Setup is in microseconds too. Agents of 0.3.0 leave it out.
+const timesFormat = "arrived=%d started=%d ended=%d setup=%d"
 
 // AddTimes adds the label Timed to a status, which may share its labels with others.
 func AddTimes(s *v1.TaskStatus, t Times) {
 	micros := func(t time.Time) int64 { return max(t.UnixMicro(), 0) }
-	label := &v1.Label{Key: new(Timed), Value: new(fmt.Sprintf(timesFormat, micros(t.Arrived), micros(t.Started), micros(t.Ended)))}
+	text := fmt.Sprintf(timesFormat, micros(t.Arrived), micros(t.Started), micros(t.Ended), t.Setup.Microseconds())
+	label := &v1.Label{Key: new(Timed), Value: &text}
 	s.Labels = &v1.Labels{Labels: append(slices.Clip(s.GetLabels().GetLabels()), label)}
 }
 
@@ -30,8 +36,8 @@ func TimesOf(l *v1.Labels) (Times, bool) {
 	if text == "" {
 		return Times{}, false
 	}
-	var arrived, started, ended int64
-	if _, err := fmt.Sscanf(text, timesFormat, &arrived, &started, &ended); err != nil || arrived <= 0 {
+	var arrived, started, ended, setup int64
+	if n, _ := fmt.Sscanf(text, timesFormat, &arrived, &started, &ended, &setup); n < 3 || arrived <= 0 {
 		return Times{}, false
 	}
 	at := func(micros int64) time.Time {
@@ -40,5 +46,5 @@ func TimesOf(l *v1.Labels) (Times, bool) {
 		}
 		return time.UnixMicro(micros)
 	}
-	return Times{at(arrived), at(started), at(ended)}, true
+	return Times{at(arrived), at(started), at(ended), max(time.Duration(setup)*time.Microsecond, 0)}, true
 }

@@ -19,12 +19,24 @@ type JobUsage struct {
 	// the launch until the scheduler learned of the end. ReservedCPUSeconds multiplies each of them by the task's CPUs.
 	RunSeconds         float64 `json:"run_seconds,omitempty"`
 	ReservedCPUSeconds float64 `json:"reserved_cpu_seconds,omitempty"`
+	// SetupSeconds sums the times that agents have needed to start the containers of the tasks that have succeeded, without pulls of
+	// images and downloads of uploaded files. ProgramSeconds sums the times for which the programs of those tasks have run.
+	SetupSeconds   float64 `json:"setup_seconds,omitempty"`
+	ProgramSeconds float64 `json:"program_seconds,omitempty"`
 	// ReservedMemMB is the largest reservation of one task.
 	ReservedMemMB float64 `json:"reserved_mem_mb,omitempty"`
 	// CPUSeconds sums the CPU time of the measured tasks. It is absent if it is unknown.
 	CPUSeconds *float64 `json:"cpu_seconds,omitempty"`
 	// PeakMemMB is the most memory that one measured task has had, with its page cache. It is absent if it is unknown.
 	PeakMemMB float64 `json:"peak_mem_mb,omitempty"`
+}
+
+// MinShortElements is how many elements of an array must have succeeded before ElementsTooShort judges it. Fewer starts cost little.
+const MinShortElements = 10
+
+// ElementsTooShort reports whether o is an array whose elements have taken longer to start than to run.
+func (o *OneOff) ElementsTooShort() bool {
+	return !o.Gang && o.Array.Succeeded >= MinShortElements && o.Usage.SetupSeconds > o.Usage.ProgramSeconds
 }
 
 // Add adds the usage of further tasks.
@@ -34,6 +46,8 @@ func (u *JobUsage) Add(other JobUsage) {
 	u.Measured += other.Measured
 	u.RunSeconds += other.RunSeconds
 	u.ReservedCPUSeconds += other.ReservedCPUSeconds
+	u.SetupSeconds += other.SetupSeconds
+	u.ProgramSeconds += other.ProgramSeconds
 	u.ReservedMemMB = max(u.ReservedMemMB, other.ReservedMemMB)
 	u.PeakMemMB = max(u.PeakMemMB, other.PeakMemMB)
 	if u.CPUSeconds == nil {

@@ -37,6 +37,9 @@ func (o *job) countTask(t *state.Task, cause restart.Cause) {
 	if !cause.NoContainer() || !t.Running.IsZero() {
 		o.edit().Shown.Usage.Tasks++
 	}
+	if times := t.Times; cause == restart.Succeeded && times.Setup > 0 && !times.Started.IsZero() {
+		o.edit().Shown.Usage.Add(api.JobUsage{SetupSeconds: seconds(times.Setup), ProgramSeconds: seconds(times.Ended.Sub(times.Started))})
+	}
 }
 
 // countMeasurement adds the usage that a task's last status reports, if it does.

@@ -46,5 +46,5 @@ func onOwnClock(agent labels.Times, launched, now time.Time) labels.Times {
 		offset := min(at.Sub(agent.Arrived), last.Sub(agent.Arrived), now.Sub(arrived))
 		return arrived.Add(max(offset, 0))
 	}
-	return labels.Times{Arrived: arrived, Started: convert(agent.Started), Ended: convert(agent.Ended)}
+	return labels.Times{Arrived: arrived, Started: convert(agent.Started), Ended: convert(agent.Ended), Setup: agent.Setup}
 }

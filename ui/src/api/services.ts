@@ -295,6 +295,8 @@ export interface JobUsage {
   measured?: number;
   run_seconds?: number;
   reserved_cpu_seconds?: number;
+  setup_seconds?: number;
+  program_seconds?: number;
   reserved_mem_mb?: number;
   cpu_seconds?: number;
   peak_mem_mb?: number;

@@ -1096,9 +1096,11 @@ class ServicesJobUsage(TypedDict):
     cpu_seconds: NotRequired[float]
     measured: NotRequired[int]
     peak_mem_mb: NotRequired[float]
+    program_seconds: NotRequired[float]
     reserved_cpu_seconds: NotRequired[float]
     reserved_mem_mb: NotRequired[float]
     run_seconds: NotRequired[float]
+    setup_seconds: NotRequired[float]
     tasks: NotRequired[int]
     wait_seconds: float
 
