@@ -13,10 +13,10 @@ const runExample = `  mezzo run busybox:1.36 echo hello
   mezzo run web ./manage.py migrate
   mezzo run -d --name web -p 8080:80 nginx:1.27
   mezzo run --cpus 2 --mem 4GiB -v results:/out upload://solver
-  mezzo run -d --array 100 --parallel 10 --retries 2 upload://render`
+  mezzo run -d --upload --array 100 --retries 2 python:3.12 python train.py`
 
 // commonFlags are the flags that `mezzo run --help` lists.
-const commonFlags = "detach name stdin tty env secret volume publish network workdir user entrypoint " +
+const commonFlags = "detach name stdin tty env secret upload volume publish network workdir user entrypoint " +
 	"cpus mem gpus timeout retries array parallel preemptible"
 
 // flagGroups sorts the flags of `mezzo run --help-all` by subject.
@@ -25,7 +25,7 @@ var flagGroups = []cmdutil.FlagGroup{
 	{Title: "Input and output flags:", Names: "detach wait stdin tty quiet output"},
 	{Title: "Resource flags:", Names: "cpus cpu-limit cores cpu-shares cpuset-cpus mem mem-limit memory-swap disk gpus device " +
 		"pids-limit ulimit"},
-	{Title: "Storage flags:", Names: "volume share-data leave-data bundle uri tmpfs shm-size read-only"},
+	{Title: "Storage flags:", Names: "upload volume share-data leave-data bundle uri tmpfs shm-size read-only"},
 	{Title: "Network flags:", Names: "network publish service alias hostname add-host dns dns-option dns-search"},
 	{Title: "Batch job flags:", Names: "array parallel gang per-agent retries preemptible priority after after-any hold expire"},
 	{Title: "Timeout and shutdown flags:", Names: "timeout stop-signal kill-grace master-timeout"},
@@ -91,6 +91,11 @@ the ID.
 Each task has a sandbox: a directory on its agent, at $MESOS_SANDBOX, that keeps its output.
 Without a WORKDIR the command starts in /; with --uri, or with --image and a command, in the
 sandbox. A --secret without a PATH is the file $MESOS_SANDBOX/secrets/NAME.
+
+With --upload, the sandbox begins as a copy of the current directory, and the command starts
+there. mezzo cp fetches what the command writes. .mezzoignore has the syntax of .gitignore,
+and the last word: !data/ uploads a folder that Git ignores. uv and pip keep their downloads
+in $MEZZO_CACHE, which the team's jobs on a machine share.
 
 With --group, the tasks of a file run together on one agent, in the foreground. Each line of output starts
 with the name of its task. The exit code is that of the first task that fails. The file

@@ -48,7 +48,7 @@ func (b *bundleSpec) pack(t *spec.Task) error {
 		if source == "" || target == "" || strings.Contains(target, ":") {
 			return fmt.Errorf("--bundle %q: want SOURCE:TARGET or SOURCE:TARGET:seed, as in ./conf:/etc/app", flag)
 		}
-		a, err := bundle.Pack(source, bundle.Options{})
+		a, err := bundle.PackProject(source, nil)
 		if err != nil {
 			return fmt.Errorf("--bundle: %w", err)
 		}
@@ -68,10 +68,11 @@ func (b *bundleSpec) pack(t *spec.Task) error {
 }
 
 // upload sends the packed files to the masters.
-func (b *bundleSpec) upload(ctx context.Context, op *cmdutil.Operator) error {
-	c := op.Uploads()
+func (b *bundleSpec) upload(ctx context.Context, out *console) error {
+	c := out.op.Uploads()
 	c.Report = nil // stderr belongs to the task, and a bundle is small
 	for _, a := range b.archives {
+		cmdutil.ReportLeftOut(a, out.progress, out.warn)
 		if err := c.Bundle(ctx, a); err != nil {
 			return err
 		}

@@ -58,6 +58,8 @@ func Command(d cmdutil.Deps) *cobra.Command {
 	f.StringArrayVar(&s.bundles.flags, "bundle", nil,
 		"upload a file or directory of this machine and mount it read-only: `SOURCE:TARGET`. With :seed, copy it\n"+
 			"into the volume at TARGET instead, if that is new. Can be repeated")
+	f.BoolVar(&s.upload, "upload", false,
+		"run in a copy of the current directory, without .git and what .gitignore and .mezzoignore exclude")
 	s.devices.addFlags(f)
 	s.network.addFlags(f)
 	f.StringVar(&s.pullSecret, "pull-secret", "",
@@ -201,8 +203,14 @@ func run(ctx context.Context, d cmdutil.Deps, o *cmdutil.Options, s *runSpec) (i
 	if err := cmp.Or(err, connect()); err != nil {
 		return 0, err
 	}
-	if len(s.bundles.archives) > 0 {
-		if err := cmdutil.Interruptibly(ctx, d, func(ctx context.Context) error { return s.bundles.upload(ctx, c.op) }); err != nil {
+	if len(s.bundles.archives) > 0 || s.upload {
+		err := cmdutil.Interruptibly(ctx, d, func(ctx context.Context) (err error) {
+			if err = s.bundles.upload(ctx, c); err == nil && s.upload {
+				job.Task.Directory, err = c.op.UploadDirectory(ctx, c.progress, c.warn)
+			}
+			return err
+		})
+		if err != nil {
 			return 0, err
 		}
 	}

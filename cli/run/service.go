@@ -280,7 +280,10 @@ func (r *serviceRun) merge(job *spec.OneOff, s *spec.Service) {
 	labels := maps.Collect(maps.All(t.Labels))
 	maps.Copy(labels, asked.Labels)
 	t.Labels, t.URIs = labels, append(t.URIs, asked.URIs...)
-	t.Terminal, t.TimeLimit, t.Service = asked.Terminal, asked.TimeLimit, asked.Service
+	t.Terminal, t.TimeLimit, t.Service, t.Directory = asked.Terminal, asked.TimeLimit, asked.Service, asked.Directory
+	if t.Directory != "" && !r.flags.Changed("workdir") { // the service's working_dir is for the image's files
+		t.Options = slices.DeleteFunc(t.Options, func(o spec.Option) bool { return o.Key == "workdir" })
+	}
 	t.Health = cmp.Or(asked.Health, &spec.Health{Disabled: true}) // the service's check is for another command
 	t.Image.AlwaysPull = false                                    // the project has its image by now
 	if r.load == nil && asked.Image.AlwaysPull && t.Image.HasTag() {

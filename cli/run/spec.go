@@ -32,6 +32,7 @@ type taskSpec struct {
 	labels         []string      // values of --label
 	volumes        []string      // values of --volume
 	bundles        bundleSpec    // --bundle
+	upload         bool          // --upload
 	secrets        []string      // values of --secret, NAME[:PATH] or NAME=VARIABLE
 	pullSecret     string        // name of the secret with the login for the registry
 	uris           []string      // files to fetch into the sandbox

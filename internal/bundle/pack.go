@@ -38,6 +38,11 @@ type Archive struct {
 	Entries int            // files, directories and symlinks; 0 for an empty directory
 	Source  string         // where the files are, for messages
 
+	// Only PackProject sets these. They have relative paths, and that of a directory ends with a slash.
+	Ignored  []string // left out because of an ignore file
+	Unusable []string // left out because they are devices, pipes or sockets, or have a reserved name
+	Dangling []string // symlinks whose target the archive lacks
+
 	entries map[string]entry // by their path in the archive
 }
 

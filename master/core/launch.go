@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"mezzo/api/errs"
 	"mezzo/api/limits/bounds"
@@ -12,6 +13,7 @@ import (
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/reasons"
+	"mezzo/api/mezzo/uploads"
 	"mezzo/api/wire/features"
 	"mezzo/api/wire/grant"
 	"mezzo/api/wire/link"
@@ -164,6 +166,9 @@ func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 		if acc.grantOf(info).GetUnixUser() != "" && features.IsPrevious(acc.agent.Release) {
 			return invalid("upgrade the agent %s, because its release would ignore the Unix user of the task's account",
 				acc.agent.Info.GetHostname())
+		}
+		if slices.ContainsFunc(info.GetContainer().GetVolumes(), uploads.IsDirectory) && features.IsPrevious(acc.agent.Release) {
+			return invalid("upgrade the agent %s, because its release can't run a task in an uploaded directory", acc.agent.Info.GetHostname())
 		}
 		used, err := acc.checkTask(info, l.inGroup)
 		if err == nil {

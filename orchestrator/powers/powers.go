@@ -98,7 +98,7 @@ func Link(names []string) Holder {
 func mounts(c *v1.ContainerInfo) (all []dockerrun.Volume) {
 	seeds := false
 	for _, v := range c.GetVolumes() {
-		seeds = seeds || v.GetImage() != nil && v.GetMode() != v1.Volume_RO
+		seeds = seeds || v.GetImage() != nil && v.GetMode() != v1.Volume_RO && !uploads.IsDirectory(v)
 		name := cmp.Or(v.GetSource().GetDockerVolume().GetName(), v.GetHostPath()) // a volume_driver makes a host path a name
 		all = append(all, dockerrun.Volume{Name: name, ReadOnly: v.GetMode() == v1.Volume_RO})
 	}

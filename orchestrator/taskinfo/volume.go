@@ -51,6 +51,10 @@ func (l *Launch) volumes() (all []*v1.Volume, err error) {
 			all = append(all, b.Seed(m.Target))
 		}
 	}
+	if digest := l.Service.Task.Directory; digest != "" {
+		b, bundleErr := bundleOf(spec.Mount{Bundle: digest})
+		all, err = append(all, b.Directory()), errors.Join(err, inField("directory", bundleErr))
+	}
 	for _, data := range l.Volumes {
 		if data.Target != "" {
 			source := l.namedVolume(spec.Mount{Source: data.Name})
@@ -191,6 +195,9 @@ func Uploads(s *spec.Service) (refs []string) {
 		if b, err := bundleOf(m); err == nil {
 			refs = append(refs, b.String())
 		}
+	}
+	if b, err := bundleOf(spec.Mount{Bundle: s.Task.Directory}); err == nil {
+		refs = append(refs, b.String())
 	}
 	return refs
 }

@@ -34,6 +34,11 @@ func (set *Set) SubmitJob(
 	if err := set.checkSeesVariables(ctx, c, api.Scope{Team: team, Project: s.Job.Project}); err != nil {
 		return job, false, err
 	}
+	if s.Job.Task.Directory != "" {
+		if err := set.requireDirectories(ctx); err != nil {
+			return job, false, err
+		}
+	}
 	var found problems
 	volumes := s.Job.Task.Volumes()
 	found.add("", set.checkPersistent(ctx, c, team, volumes))

@@ -195,7 +195,7 @@ var specRows = []row{
 	{text(Word), `Project.Name Volume.Name Service.Name Job.Schedule Job.TimeZone Job.Overlap Job.Missed Constraint.Field
 		Constraint.Operator Constraint.Value Restart.Condition Update.Order Update.OnFailure Dependency.Service Dependency.Until
 		Task.NetworkMode Task.Service Image.Digest Image.PullSecret Option.Key Network.Name Port.HostIP Mount.Kind Mount.Bundle
-		Secret.Name Secret.Key Image.Resolved OneOff.Project OneOff.Service Stream.KeyDigest`},
+		Secret.Name Secret.Key Image.Resolved OneOff.Project OneOff.Service Stream.KeyDigest Task.Directory`},
 	{text(Name), `Image.Name Variable.Name Port.Host`},
 	{text(Line), `Volume.Origin HTTPCheck.Path OneOff.Name`},
 	{text(Path), `Mount.Source Mount.Options Mount.Subpath Mount.Target SecretFile.Target`},

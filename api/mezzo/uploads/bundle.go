@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
+	"mezzo/api/lazy"
 	v1 "mezzo/api/mesos/v1"
 )
 
@@ -60,6 +61,24 @@ func (b Bundle) Mount(containerPath string) *v1.Volume { return b.volume(contain
 // while the volume is new and empty, so it never overwrites data. They keep their modes, and belong to the
 // container's user.
 func (b Bundle) Seed(containerPath string) *v1.Volume { return b.volume(containerPath, v1.Volume_RW) }
+
+// SandboxPath is the container path of the volume that Directory returns.
+const SandboxPath = "."
+
+// Directory returns the volume that makes the task's sandbox a writable copy of b, which must have no Path. See
+// docs/design/jobs.md#a-copy-of-the-users-directory.
+func (b Bundle) Directory() *v1.Volume { return b.Seed(SandboxPath) }
+
+// IsDirectory reports whether v is a result of Bundle.Directory.
+func IsDirectory(v *v1.Volume) bool {
+	return v.GetContainerPath() == SandboxPath && v.GetMode() == v1.Volume_RW && IsBundle(v.GetImage().GetDocker().GetName())
+}
+
+// IsOutputName reports whether a name at the top of a sandbox belongs to the task's output: the logs, their rotated parts, and the
+// files of package outputtimes. The copy of a directory leaves such names out.
+func IsOutputName(name string) bool { return outputName().MatchString(name) }
+
+var outputName = lazy.Regexp(`^(std(out|err)|\.{1,2}std(out|err)(\.times|\.next|\.cut)+)(\.[0-9]+)?$`)
 
 func (b Bundle) volume(containerPath string, mode v1.Volume_Mode) *v1.Volume {
 	return &v1.Volume{ContainerPath: &containerPath, Mode: mode.Enum(), Image: &v1.Image{

@@ -179,7 +179,7 @@ func planPull(p *proposal.Proposal, pull *api.Pull, job *spec.Service) {
 	for _, problem := range spec.CheckPull(pull.Project, &pull.Placement) {
 		p.Refuse(errs.Invalid, "", "%s", problem)
 	}
-	if len(job.Task.Mounts) > 0 || job.Task.HostFiles {
+	if len(job.Task.Mounts) > 0 || job.Task.HostFiles || job.Task.Directory != "" {
 		p.Refuse(errs.Invalid, "", "pull: the job needs an image, and can't have mounts")
 	}
 	job.Placement = pull.Placement

@@ -105,8 +105,10 @@ func (c *checker) checkOneOff(t *Task) {
 	if !c.oneOff {
 		plain := !t.HostFiles && t.TimeLimit == 0 && t.Terminal == nil && t.Stream == nil && t.Service == "" && len(t.CNI) == 0
 		c.require(plain, "task", "host_files, time_limit, terminal, stream, service and cni are only for one-off jobs")
+		c.require(t.Directory == "", "directory", "it is only for one-off jobs; mount the files as a bundle")
 		return
 	}
+	c.require(t.Directory == "" || isDigest(t.Directory), "directory", "%.80q is not a sha256 digest", t.Directory)
 	c.durations("time_limit", t.TimeLimit)
 	if t.Terminal != nil {
 		c.between("terminal", t.Terminal.Columns, 0, 65535)

@@ -2188,6 +2188,7 @@ class SpecTask(TypedDict):
 
     cni: NotRequired[list[str]]
     command: NotRequired[list[str]]
+    directory: NotRequired[str]
     disposable_volumes: NotRequired[bool]
     entrypoint: NotRequired[list[str]]
     env: NotRequired[list[SpecVariable]]

@@ -1,0 +1,132 @@
+package bundle
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/git-pkgs/gitignore"
+)
+
+// IgnoreFile is the name of mezzo's own ignore file. It has the syntax of .gitignore, and overrides all of Git's rules.
+const IgnoreFile = ".mezzoignore"
+
+const gitDir, gitIgnoreFile = ".git", ".gitignore"
+
+// ruleFile is the content of an ignore file. Its patterns are relative to dir, which is empty for the top of the repository.
+type ruleFile struct{ dir, text string }
+
+// rules decide which entries of one directory are ignored. All their paths are relative to the top of the repository. They never change.
+type rules struct {
+	git, own []ruleFile // Git's files and mezzo's, the outermost first
+	matcher  *gitignore.Matcher
+}
+
+func newRules(git, own []ruleFile) *rules {
+	r := &rules{git: git, own: own, matcher: gitignore.New("")}
+	add := func(f ruleFile) { r.matcher.AddPatterns([]byte(f.text), f.dir) }
+	for _, f := range git {
+		add(f)
+	}
+	// Git never looks into an ignored directory. For "!data/train.csv" to have the last word, data/ is opened, and its other files stay
+	// ignored.
+	for _, f := range own {
+		for _, dir := range includedParents(f.text) {
+			if r.matcher.MatchPath(path.Join(f.dir, dir), true) {
+				add(ruleFile{f.dir, "!/" + dir + "/\n/" + dir + "/*"})
+			}
+		}
+	}
+	for _, f := range own {
+		add(f)
+	}
+	return r
+}
+
+// includedParents returns the directories that the negated patterns of an ignore file name without wildcards, each after its parent.
+func includedParents(text string) (dirs []string) {
+	for line := range strings.Lines(text) {
+		pattern, negated := strings.CutPrefix(strings.TrimRight(line, "/ \r\n"), "!")
+		parts := strings.Split(strings.TrimPrefix(pattern, "/"), "/")
+		for i := 1; negated && i < len(parts) && !strings.ContainsAny(parts[i-1], `*?[\`); i++ {
+			dirs = append(dirs, path.Join(parts[:i]...))
+		}
+	}
+	return dirs
+}
+
+// enter returns the rules for the entries of a directory, given those of its parent. file is its path on this machine.
+func (r *rules) enter(file, dir string) (*rules, error) {
+	git, gitErr := withFile(r.git, filepath.Join(file, gitIgnoreFile), dir)
+	own, ownErr := withFile(r.own, filepath.Join(file, IgnoreFile), dir)
+	if len(git)+len(own) > len(r.git)+len(r.own) {
+		r = newRules(git, own)
+	}
+	return r, errors.Join(gitErr, ownErr)
+}
+
+// withFile returns a copy of list with one more ignore file, or list itself if there is no such file.
+func withFile(list []ruleFile, file, dir string) ([]ruleFile, error) {
+	info, err := os.Stat(file)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
+		return list, nil
+	}
+	text, err := os.ReadFile(file)
+	return append(slices.Clip(list), ruleFile{dir, string(text)}), err
+}
+
+// inheritedRules returns the rules that apply to an absolute directory from the rest of its repository, and its path in that repository.
+// There are none outside a repository. There are none either if they exclude the whole directory, as "dist/" and "dist/*" do,
+// because the user has asked for that directory.
+func inheritedRules(root string) (r *rules, dir string, err error) {
+	none := newRules(nil, nil)
+	top := root
+	for ; !exists(filepath.Join(top, gitDir)); top = filepath.Dir(top) {
+		if top == filepath.Dir(top) {
+			return none, "", nil
+		}
+	}
+	excludes, err := withFile(nil, filepath.Join(commonDir(top), "info", "exclude"), "")
+	if r = newRules(excludes, nil); err != nil || top == root {
+		return r, "", err
+	}
+	for name := range strings.SplitSeq(strings.TrimPrefix(root[len(top):], "/"), "/") {
+		if r, err = r.enter(filepath.Join(top, dir), dir); err != nil {
+			return nil, "", err
+		}
+		dir = path.Join(dir, name)
+	}
+	anyFile := r.matcher.MatchDetail(dir + "/\x00")
+	if r.matcher.MatchPath(dir, true) || anyFile.Ignored && strings.Contains(anyFile.Pattern, "/") {
+		return none, "", nil
+	}
+	return r, dir, nil
+}
+
+func exists(file string) bool {
+	_, err := os.Lstat(file)
+	return err == nil
+}
+
+// commonDir returns Git's own directory for the repository at top. In a linked work tree or a submodule, .git is a file that names it.
+//
+// Source: gitrepository-layout(5).
+func commonDir(top string) string {
+	follow := func(from, file, prefix, otherwise string) string {
+		text, err := os.ReadFile(filepath.Join(from, file))
+		to := strings.TrimSpace(strings.TrimPrefix(string(text), prefix))
+		switch {
+		case err != nil:
+			return otherwise
+		case filepath.IsAbs(to):
+			return to
+		}
+		return filepath.Join(from, to)
+	}
+	dir := follow(top, gitDir, "gitdir:", filepath.Join(top, gitDir))
+	return follow(dir, "commondir", "", dir)
+}
