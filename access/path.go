@@ -135,6 +135,7 @@ var AgentPaths = map[string]Path{
 	"/task/files":     {Area: Read},
 	"/task/file":      {Area: Read},
 	"/task/archive":   {Area: Read},
+	"/task/results":   {Area: Read},
 	"/task/stream":    {Area: Read},  // input is authorized like ATTACH_CONTAINER_INPUT
 	"/task/exec":      {Area: Write}, // authorized like a session; see AgentCall
 	"/task/terminal":  {Area: Write}, // authorized like a session with input; see AgentCall

@@ -324,8 +324,8 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		Log: d.Log.With("component", "http"), LogLevel: d.LogLevel, LogFile: d.LogFile, Conditions: a.loop.conditions.current,
 		Pulse:   &a.loop.pulse,
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
-		Network: d.Network, Debug: d.Debug, History: a.loop.records.archive.Find, Blobs: blobServer(a.loop.disk, d, apiGuard),
-		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics,
+		Network: d.Network, Debug: d.Debug, History: a.loop.records.find, Blobs: blobServer(a.loop.disk, d, apiGuard),
+		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics, Results: a.loop.records.results,
 		UsageBatch: a.loop.tally.batch, EqualsRoot: d.EqualsRoot, SyncSites: d.SyncSites, SiteLog: d.SiteLog, ClusterRange: d.ClusterRange,
 		VolumeOps: a.loop.volumeOps, Volumes: a.loop.volumes, HasCertificate: d.Identity != nil, Disk: a.loop.disk.manager,
 	})

@@ -58,7 +58,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules,
 	}
 	l.runner = runner.New(runner.Config{
 		Inbox: l.Inbox, Log: l.log, WorkDir: l.cfg.WorkDir, Runtime: d.Containers, Step: l.step, Refusal: l.conditions.refusal,
-		Generation: generation, Judge: l.conditions.judge,
+		Generation: generation, Judge: l.conditions.judge, Seal: l.records.results.Seal,
 		OnExit: func(id ids.ContainerID, c *runner.Container, end containerizer.Termination) {
 			l.tally.exit(id, end)
 			l.usage.reportFinal(id, c, end.Usage)
@@ -73,6 +73,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules,
 
 // startWorkers starts the background work of the parts. Call it after recover, and before run. images may be nil.
 func (l *loop) startWorkers(vitals *health.Reader, images Images) {
+	l.Go(func() { l.records.results.Run(l.Context(), l.log) })
 	l.volumes.Start()
 	l.Go(func() { l.diskReport.watch(l.Inbox) })
 	l.Go(func() { l.disk.manager.Run(l.Context()) })

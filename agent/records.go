@@ -2,9 +2,12 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"log/slog"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,9 +16,12 @@ import (
 	"mezzo/agent/history"
 	"mezzo/agent/inbox"
 	"mezzo/agent/launch"
+	"mezzo/agent/masterlink/lease"
+	"mezzo/agent/sandbox/results"
 	"mezzo/agent/sandbox/tasklog"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
+	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
 	pb "mezzo/api/wire/history"
 	"mezzo/api/wire/link"
@@ -34,6 +40,7 @@ type recorder struct {
 	hostname string
 	master   *uplink
 	archive  *history.Archive
+	results  *results.Store // keeps the records of one-off jobs for as long as their sandboxes
 
 	finalUsage map[ids.ContainerID]*usage.ContainerUsage // last samples of tasks that are not recorded yet
 	writing    map[ids.ContainerID]chan struct{}         // closed once the task's record is written
@@ -41,12 +48,16 @@ type recorder struct {
 }
 
 func openRecorder(l *loop) (*recorder, error) {
+	store, err := results.Open(l.cfg.WorkDir, l.home.bootID, lease.Uptime)
+	if err != nil {
+		return nil, err
+	}
 	archive, err := openArchive(l.cfg, l.log)
 	if err != nil {
 		return nil, err
 	}
 	return &recorder{
-		Inbox: l.Inbox, log: l.log, workDir: l.cfg.WorkDir, hostname: l.cfg.Hostname, master: l.master, archive: archive,
+		Inbox: l.Inbox, log: l.log, workDir: l.cfg.WorkDir, hostname: l.cfg.Hostname, master: l.master, archive: archive, results: store,
 		finalUsage: make(map[ids.ContainerID]*usage.ContainerUsage), writing: make(map[ids.ContainerID]chan struct{}),
 	}, nil
 }
@@ -70,7 +81,12 @@ func openArchive(cfg Config, log *slog.Logger) (*history.Archive, error) {
 	}, log)
 }
 
-func (r *recorder) close() error { return errors.Join(r.archive.Flush(), r.archive.Close()) }
+func (r *recorder) close() error {
+	if err := r.results.Sync(); err != nil { // the machine may be shutting down
+		r.log.Warn("can't write the results of jobs to the disk", "err", err)
+	}
+	return errors.Join(r.archive.Flush(), r.archive.Close())
+}
 
 // record starts a worker goroutine that writes the record of an ended task. The task's container is
 // gone by now, so its output is complete.
@@ -90,7 +106,11 @@ func (r *recorder) record(e core.Ended) {
 		if ended.Stdout != nil && ended.Stderr != nil && ended.Task.GetState() != v1.TaskState_TASK_FINISHED {
 			ended.Stdout.Ranks, ended.Stderr.Ranks = lastRanks(sandbox)
 		}
-		err := r.archive.Add(history.Record(ended))
+		record := history.Record(ended)
+		if _, err := r.results.Keep(record); err != nil {
+			r.log.Warn("can't save a task's record beside its sandbox", "task_id", e.Task.Info.GetTaskId().GetValue(), "err", err)
+		}
+		err := r.archive.Add(record)
 		// The archive keeps a record that it failed to write, so a retry only needs to flush.
 		for try := 1; err != nil && try < recordTries && pause.For(r.Context(), retryPause) == nil; try++ {
 			err = r.archive.Flush()
@@ -218,6 +238,51 @@ func (r *recorder) recordMissed(v *core.View) {
 	}
 }
 
+// sealEarlierResults makes the results of the jobs that have succeeded under 0.3.0 available. Nothing tells whether a loss of power
+// has damaged their files, so they count as complete.
+func (r *recorder) sealEarlierResults(v *core.View) {
+	var problem error
+	seal := func(t *v1.Task, sandbox string) {
+		if t.GetState() == v1.TaskState_TASK_FINISHED {
+			problem = cmp.Or(problem, r.results.Seal(sandbox))
+		}
+	}
+	for _, f := range slices.Concat(v.Frameworks, v.Completed) { // The newest tasks have no record yet.
+		for _, t := range slices.Concat(f.Tasks, f.Completed) {
+			sandbox := t.Run.Path(r.workDir)
+			if _, err := os.Lstat(sandbox); err == nil && t.Parent == "" && labels.Value(t.Info.GetLabels(), labels.OneOff) != "" {
+				seal(t.Task, sandbox)
+			}
+		}
+	}
+	err := r.archive.Each(func(record *pb.Record) {
+		kept, err := r.results.Keep(record)
+		problem = cmp.Or(problem, err)
+		if kept {
+			seal(record.GetTask(), record.GetSandbox())
+		}
+	})
+	if err := errors.Join(problem, err, r.results.Sync()); err != nil {
+		r.log.Warn("can't seal the results of earlier jobs, so some count as gone", "err", err)
+	}
+}
+
+// find is history.Archive.Find. If the query has the exact IDs of a framework and of a one-off job's task, find also returns the
+// record that the archive has dropped, as long as the task's sandbox exists. Any goroutine may call it.
+func (r *recorder) find(q *pb.Query) (records []*pb.Record, more bool, err error) {
+	records, more, err = r.archive.Find(q)
+	isWanted := func(record *pb.Record) bool { return record.GetTask().GetTaskId().GetValue() == q.GetTask() }
+	if err != nil || q.FrameworkId == nil || slices.ContainsFunc(records, isWanted) {
+		return records, more, err
+	}
+	kept := r.results.Record(q.GetFrameworkId().GetValue(), q.GetTask())
+	if kept != nil && kept.GetEnded().GetNanoseconds() >= q.GetSince().GetNanoseconds() {
+		records = slices.Insert(records, 0, kept)
+	}
+	limit := min(len(records), q.EffectiveLimit())
+	return records[:limit], more || limit < len(records), nil
+}
+
 // answer answers a master's query, in a worker.
 func (r *recorder) answer(q *link.HistoryQuery) {
 	queryStream := r.master.stream
@@ -235,7 +300,7 @@ func (r *recorder) answer(q *link.HistoryQuery) {
 	r.queries++
 	r.Go(func() {
 		var err error
-		if answer.Records, answer.More, err = r.archive.Find(q.GetQuery()); err != nil {
+		if answer.Records, answer.More, err = r.find(q.GetQuery()); err != nil {
 			r.log.Error("can't read the history of ended tasks", "err", err)
 			answer.Error = errs.Text(err)
 		}

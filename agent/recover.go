@@ -65,6 +65,9 @@ func (l *loop) recover(ctx context.Context) error {
 	}
 	effects, problems := l.core.Recover(now, r)
 	l.recovery.effects = effects
+	if l.records.results.IsNew() {
+		l.records.sealEarlierResults(l.core.View())
+	}
 	l.routes.syncEndpoints(now) // a signal among the effects may have to wait
 	l.recovery.errors += len(problems)
 	for _, p := range problems {

@@ -37,7 +37,8 @@ var (
 var relayedPaths = map[string][]access.Action{
 	"/health":   nil,
 	web.LogPath: readsSandboxes, web.FilesPath: readsSandboxes, web.FilePath: readsSandboxes, web.ArchivePath: readsSandboxes,
-	"/state": readsAgent, "/files/browse": readsAgent, "/files/read": readsAgent, "/files/download": readsAgent,
+	web.ResultsPath: readsSandboxes,
+	"/state":        readsAgent, "/files/browse": readsAgent, "/files/read": readsAgent, "/files/download": readsAgent,
 	"/api/v1": controlsAgent, web.TerminalPath: controlsAgent, web.ExecPath: controlsAgent,
 	web.StreamPath: readsSandboxes, // its key shows that the caller has chosen the task's command
 }

@@ -122,7 +122,7 @@ func (h *historyReader) History(ctx context.Context, call *master.Call_GetHistor
 	}
 	s := view.Snapshot()
 	targets, unheard := selectHistoryAgents(s, call.GetAgentIds())
-	out := historyCollector{limit: query.EffectiveLimit()}
+	out := historyCollector{query: query, limit: query.EffectiveLimit()}
 	keepVisible := h.visible(ctx, s)
 	g := supervise.Limited(historyFanOut)
 	for _, a := range targets {
@@ -256,10 +256,11 @@ func (h *historyReader) askAgent(
 	}
 }
 
-// historyCollector merges the agents' answers to one GET_HISTORY call, keeping the newest records.
+// historyCollector merges the agents' answers to one GET_HISTORY call, keeping the best matches, and of those the newest.
 // To bound its memory, it trims the records whenever they exceed twice the count or size that the
 // call may return.
 type historyCollector struct {
+	query *history.Query
 	limit int // maximum number of records to return
 
 	mu          sync.Mutex
@@ -305,13 +306,11 @@ func (g *historyCollector) narrow(q *history.Query) *history.Query {
 	return q
 }
 
-// trim sorts the records newest first, drops those beyond limit or maxHistoryBytes, and raises the
-// cutoff. The size limit never drops the first record. The caller must hold mu or be the only user
-// of g.
+// trim sorts the records, drops those beyond limit or maxHistoryBytes, and raises the cutoff. The size limit never drops the
+// first record. The caller must hold mu or be the only user of g.
 func (g *historyCollector) trim() {
 	slices.SortFunc(g.records, func(a, b *history.Record) int {
-		return cmp.Or(cmp.Compare(b.GetEnded().GetNanoseconds(), a.GetEnded().GetNanoseconds()),
-			cmp.Compare(a.GetContainerId(), b.GetContainerId()))
+		return cmp.Or(cmp.Compare(g.query.MatchRecord(a), g.query.MatchRecord(b)), newestFirst(a, b))
 	})
 	g.totalBytes = 0
 	for i, r := range g.records {
@@ -321,7 +320,7 @@ func (g *historyCollector) trim() {
 			g.totalBytes -= proto.Size(r)
 			clear(g.records[i:])
 			g.records, g.more = g.records[:i], true
-			if i > 0 {
+			if i > 0 && g.query.GetTask() == "" { // otherwise an older record may be a better match
 				g.cutoffNanos = g.records[i-1].GetEnded().GetNanoseconds()
 			}
 			return
@@ -329,9 +328,15 @@ func (g *historyCollector) trim() {
 	}
 }
 
-// answer returns the merged result. It does not lock, so all queries must have finished.
+func newestFirst(a, b *history.Record) int {
+	return cmp.Or(cmp.Compare(b.GetEnded().GetNanoseconds(), a.GetEnded().GetNanoseconds()),
+		cmp.Compare(a.GetContainerId(), b.GetContainerId()))
+}
+
+// answer returns the merged result, newest first. It does not lock, so all queries must have finished.
 func (g *historyCollector) answer() *master.Response_GetHistory {
 	g.trim()
+	slices.SortFunc(g.records, newestFirst)
 	slices.SortFunc(g.unheard, func(a, b *master.Response_GetHistory_Unheard) int {
 		return strings.Compare(a.GetAgentId().GetValue(), b.GetAgentId().GetValue())
 	})

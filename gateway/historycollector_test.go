@@ -53,3 +53,28 @@ func TestHistoryCollector(t *testing.T) {
 		t.Errorf("%d of %d records were sent, want at most a quarter", sent, len(endTimes))
 	}
 }
+
+// TestHistoryCollectorKeepsExactMatches checks that newer tasks with similar IDs hide neither a job's tasks nor a task of that name.
+func TestHistoryCollectorKeepsExactMatches(t *testing.T) {
+	query := &history.Query{Task: new("job.1")}
+	collector := historyCollector{query: query, limit: 3}
+	answer := func(id, name string, ended int64) {
+		if ended >= collector.narrow(query).GetSince().GetNanoseconds() {
+			task := &v1.Task{TaskId: &v1.TaskID{Value: &id}, Name: &name}
+			collector.add(&link.HistoryAnswer{Records: []*history.Record{{Task: task, Ended: &v1.TimeInfo{Nanoseconds: &ended}}}})
+		}
+	}
+	for i := range int64(100) {
+		answer(fmt.Sprint("job.1", i), "job", 10+i)
+	}
+	answer("job.1", "job", 1)
+	answer("job.1~2", "job", 2)
+	answer("other", "job.1", 3)
+	var got []string
+	for _, r := range collector.answer().GetRecords() {
+		got = append(got, r.GetTask().GetTaskId().GetValue())
+	}
+	if want := []string{"other", "job.1~2", "job.1"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

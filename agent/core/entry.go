@@ -227,6 +227,7 @@ func (e *taskEntry) owner() Owner {
 	o.Principal, o.Sandbox = e.framework.info.GetPrincipal(), e.sandbox()
 	o.Project, o.ServiceName = labels.ServiceOf(e.info.GetName(), e.info.GetLabels())
 	o.Slot = labels.Value(e.info.GetLabels(), "mezzo.slot")
+	o.OneOff = labels.Value(e.info.GetLabels(), labels.OneOff) != ""
 	if e.executor != nil {
 		o.Group = e.executor.container.id
 	}

@@ -185,6 +185,7 @@ type Owner struct {
 	Group     ids.ContainerID // container of the task's group; empty if it is in none
 	Nested    bool            // an API caller owns the container (nested or standalone); the fields above are empty
 	Limits    isolator.Limits // of the container
+	OneOff    bool            // the task belongs to a one-off job
 	Service   bool            // the task is meant to run for ever, so the agent evicts jobs before it
 
 	Principal string      // of the framework

@@ -188,10 +188,21 @@ func (a *Archive) Missed(container string, ended time.Time) bool {
 	return !a.index.Has(container) && ended.After(a.index.Newest().Add(-maxSkew))
 }
 
+// Each calls visit with every record, in no particular order.
+func (a *Archive) Each(visit func(*pb.Record)) error {
+	values, _, err := a.store.Load() // OpenArchive has dealt with damaged records
+	for _, value := range values {
+		if r := (&pb.Record{}); proto.Unmarshal(value, r) == nil {
+			visit(r)
+		}
+	}
+	return err
+}
+
 // maxAnswerBytes limits the total size of the records that one query returns.
 const maxAnswerBytes = 1 << 20
 
-// Find returns the records that match q, newest first, and reports whether there are more, which q's
+// Find returns the records that match q, in the order of Index.Select, and reports whether there are more, which q's
 // limit or maxAnswerBytes cut off. The records include the tasks' output only if q asks for it.
 func (a *Archive) Find(q *pb.Query) (records []*pb.Record, more bool, err error) {
 	a.mu.Lock()

@@ -84,17 +84,26 @@ func (m *model) expire(now time.Time) (dropped []string) {
 	return dropped
 }
 
-// find mirrors Index.Select: it returns the container IDs of the matching entries, newest first.
+// find mirrors Index.Select: it returns the container IDs of the matching entries. Those with the exact ID come first,
+// then those with the name, and then the rest, each newest first.
 func (m *model) find(q *pb.Query) (found []string) {
 	slices.SortFunc(m.all, func(a, b history.Entry) int { return compareEnded(b, a) })
+	var byID, byName []string
 	for _, e := range m.all {
 		taskMatches := q.Task == nil || e.Name == q.GetTask() || strings.HasPrefix(e.Task, q.GetTask())
 		frameworkMatches := q.FrameworkId == nil || q.GetFrameworkId().GetValue() == e.Framework
 		recentEnough := q.Since == nil || !e.Ended.Before(time.Unix(0, q.GetSince().GetNanoseconds()))
-		if taskMatches && frameworkMatches && recentEnough {
+		switch {
+		case !taskMatches || !frameworkMatches || !recentEnough:
+		case e.Task == q.GetTask():
+			byID = append(byID, e.Container)
+		case e.Name == q.GetTask():
+			byName = append(byName, e.Container)
+		default:
 			found = append(found, e.Container)
 		}
 	}
+	found = slices.Concat(byID, byName, found)
 	return found[:min(len(found), int(q.GetLimit()))]
 }
 

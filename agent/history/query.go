@@ -2,15 +2,15 @@
 package history
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	pb "mezzo/api/wire/history"
 )
 
 // Select returns the container IDs of the records that match q's task, framework and time filters,
-// newest first. It also reports whether the list was truncated to q's limit.
+// the best matches first, and among those the newest. It also reports whether the list was truncated to q's limit.
 func (x *Index) Select(q *pb.Query) (containers []string, truncated bool) {
 	var found []*Entry
 	// visit appends the matching entries of one framework or account to found. g is nil for a framework
@@ -24,7 +24,7 @@ func (x *Index) Select(q *pb.Query) (containers []string, truncated bool) {
 			if q.Since != nil && e.Ended.Before(since) {
 				return false // the remaining entries are older still
 			}
-			if e.matchesTask(q.GetTask()) && (q.FrameworkId == nil || e.Framework == q.GetFrameworkId().GetValue()) {
+			if q.Match(e.Task, e.Name) != pb.NoMatch && (q.FrameworkId == nil || e.Framework == q.GetFrameworkId().GetValue()) {
 				found = append(found, e)
 			}
 			return true
@@ -37,7 +37,9 @@ func (x *Index) Select(q *pb.Query) (containers []string, truncated bool) {
 			visit(r)
 		}
 	}
-	slices.SortFunc(found, func(a, b *Entry) int { return compareEnded(b, a) })
+	slices.SortFunc(found, func(a, b *Entry) int {
+		return cmp.Or(cmp.Compare(q.Match(a.Task, a.Name), q.Match(b.Task, b.Name)), compareEnded(b, a))
+	})
 	if limit := q.EffectiveLimit(); len(found) > limit {
 		found, truncated = found[:limit], true
 	}
@@ -45,10 +47,4 @@ func (x *Index) Select(q *pb.Query) (containers []string, truncated bool) {
 		containers = append(containers, e.Container)
 	}
 	return containers, truncated
-}
-
-// matchesTask reports whether ref is the task's name or a prefix of its ID. An empty ref matches
-// every task.
-func (e *Entry) matchesTask(ref string) bool {
-	return ref == "" || e.Name == ref || strings.HasPrefix(e.Task, ref)
 }

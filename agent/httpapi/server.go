@@ -17,6 +17,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/httpapi/session"
 	"mezzo/agent/qos/disk"
+	"mezzo/agent/sandbox/results"
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
 	"mezzo/api/limits/intake"
@@ -52,7 +53,9 @@ type Config struct {
 	// ViewOf returns the part of that state with one container's task or executor, however large the rest is.
 	ViewOf func(context.Context, ids.ContainerID) (*core.View, error)
 
-	// History returns records of ended tasks, the newest first. It may be nil.
+	// Results finds and checks the results of one-off jobs.
+	Results *results.Store
+	// History returns records of ended tasks, the best matches first, and among those the newest. It may be nil.
 	History func(*history.Query) (records []*history.Record, more bool, err error)
 	// UsageBatch returns the sums of usage for masters that have stored the batch with this number. agent is the ID that they expect.
 	UsageBatch func(ctx context.Context, agent string, stored uint64) (*dailyusage.Batch, error)
@@ -171,6 +174,7 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		web.FilesPath:         read(s.taskFiles),
 		web.FilePath:          s.handler(s.taskFile),
 		web.ArchivePath:       s.handler(s.taskArchive),
+		web.ResultsPath:       s.handler(s.taskResults),
 		web.TerminalPath:      s.taskTerminal,
 		web.StreamPath:        s.handler(s.taskStream),
 		web.ExecPath:          s.taskExec,

@@ -79,23 +79,33 @@ func (s *Server) findRecord(r *http.Request, snap *Snapshot, framework, id strin
 		return nil, nil
 	}
 	records, _, err := s.History(&history.Query{Task: &id, FrameworkId: ids.FrameworkID(framework).Proto(), Output: new(true)})
-	v := viewer{policy: s.Guard.Policy(), caller: guard.Caller(r.Context())}
 	for _, record := range records {
-		may := func(a access.Action, user string) bool {
-			return v.may(a, access.Object{Value: cmp.Or(user, record.GetFrameworkUser()), Owner: record.GetPrincipal()})
-		}
-		user := record.GetTask().GetUser()
-		visible := v.seesEverything() || may(access.ViewFrameworks, "") && may(access.ViewTasks, user)
-		if record.GetTask().GetTaskId().GetValue() != id || !visible {
+		if record.GetTask().GetTaskId().GetValue() != id {
 			continue
 		}
-		found := &namedTask{snap: snap, record: record}
-		if may(access.AccessSandboxes, cmp.Or(record.GetSandboxUser(), user)) {
-			found.dir = cmp.Or(record.GetSandbox(), "/")
+		if found := s.recordedTask(r, record); found != nil {
+			found.snap = snap
+			return found, nil
 		}
-		return found, nil
 	}
 	return nil, err
+}
+
+// recordedTask returns the task of a record, without a snapshot, or nil if r's caller may not see it.
+func (s *Server) recordedTask(r *http.Request, record *history.Record) *namedTask {
+	v := viewer{policy: s.Guard.Policy(), caller: guard.Caller(r.Context())}
+	may := func(a access.Action, user string) bool {
+		return v.may(a, access.Object{Value: cmp.Or(user, record.GetFrameworkUser()), Owner: record.GetPrincipal()})
+	}
+	user := record.GetTask().GetUser()
+	if visible := v.seesEverything() || may(access.ViewFrameworks, "") && may(access.ViewTasks, user); !visible {
+		return nil
+	}
+	found := &namedTask{record: record}
+	if may(access.AccessSandboxes, cmp.Or(record.GetSandboxUser(), user)) {
+		found.dir = cmp.Or(record.GetSandbox(), "/")
+	}
+	return found
 }
 
 // placeInTask returns where a file of the task's sandbox is. No name leads out of the sandbox.

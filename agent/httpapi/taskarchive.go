@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,20 +12,17 @@ import (
 	"path"
 	"time"
 
+	"mezzo/agent/sandbox/results"
 	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/backup"
 	"mezzo/internal/tasktool"
+	"mezzo/internal/tenantfs/tarball"
 )
 
 // taskArchive serves web.ArchivePath, with which `mezzo cp` copies from a task that has ended. Unlike web.FilePath, it never
 // enters a volume: a download lasts as long as its client likes, and a volume can get another owner meanwhile.
 func (s *Server) taskArchive(w http.ResponseWriter, r *http.Request) error {
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // its expiry would cancel the request
-	leave, err := s.accounts.archives.Enter(r.Context(), accountIn(r.Context()))
-	if err != nil {
-		return err
-	}
-	defer leave()
 	t, err := s.findTask(r)
 	if err != nil {
 		return err
@@ -32,16 +30,68 @@ func (s *Server) taskArchive(w http.ResponseWriter, r *http.Request) error {
 	if _, err := s.placeInTask(r, t, "/"); err != nil { // checks the caller's permission
 		return err
 	}
-	root, err := os.OpenRoot(t.dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the agent has removed the task's sandbox; write files that you want to keep to a volume: %w", errs.NotFound)
+	return s.sendArchive(w, r, t.dir, tarball.Options{})
+}
+
+// taskResults serves web.ResultsPath. It is like taskArchive, but refuses files that may be incomplete, and its archive shows what
+// it has left out.
+func (s *Server) taskResults(w http.ResponseWriter, r *http.Request) error {
+	t, err := s.findResults(r)
+	if err == nil {
+		_, err = s.placeInTask(r, t, "/") // checks the caller's permission
 	}
+	if errors.Is(err, errs.NotFound) {
+		return results.ErrRemoved
+	} else if err != nil {
+		return err
+	}
+	if t.container != nil || t.record != nil && t.record.GetTask().GetState() != v1.TaskState_TASK_FINISHED {
+		return fmt.Errorf("the task has no results, because it has not succeeded: %w", errs.Conflict)
+	}
+	if err := s.Results.Check(t.dir); err != nil || isSet(r.URL.Query(), "check") {
+		return err
+	}
+	return s.sendArchive(w, r, t.dir, tarball.Options{MarkSpecial: true})
+}
+
+// findResults is like findTask. It first tries the record beside the sandbox, because a snapshot for each element of a large array
+// would be slow. That record is missing just after the task's end.
+func (s *Server) findResults(r *http.Request) (*namedTask, error) {
+	if record := s.Results.Record(r.URL.Query().Get("framework"), r.URL.Query().Get("task")); record != nil {
+		if t := s.recordedTask(r, record); t != nil {
+			return t, nil
+		}
+	}
+	return s.findTask(r)
+}
+
+// sendArchive answers with the archive of r's path in a sandbox. The archive gets its end only if the sandbox is still in its place,
+// because the collector moves a sandbox away before it deletes the first file.
+func (s *Server) sendArchive(w http.ResponseWriter, r *http.Request, sandbox string, o tarball.Options) error {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // its expiry would cancel the request
+	leave, err := s.accounts.archives.Enter(r.Context(), accountIn(r.Context()))
 	if err != nil {
 		return err
 	}
+	defer leave()
+	root, err := os.OpenRoot(sandbox)
+	if errors.Is(err, fs.ErrNotExist) {
+		return results.ErrRemoved
+	} else if err != nil {
+		return err
+	}
 	defer root.Close()
+	o.BeforeEnd = func() error {
+		opened, _ := root.Stat(".") // SameFile is false for nil
+		if now, _ := os.Stat(sandbox); !os.SameFile(opened, now) {
+			return results.ErrRemoved
+		}
+		return nil
+	}
 	out := &archiveWriter{ctx: r.Context(), w: w}
-	err = tasktool.PackBelow(out, root, path.Clean("."+path.Clean("/"+r.URL.Query().Get("path"))))
+	if err = tasktool.PackBelow(out, root, path.Clean("."+path.Clean("/"+r.URL.Query().Get("path"))), o); err != nil {
+		err = cmp.Or(o.BeforeEnd(), err) // a removal explains any other error
+	}
 	if err == nil || !out.begun {
 		return err
 	}

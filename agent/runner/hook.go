@@ -50,6 +50,9 @@ func (r *Runner) newHooks() []hook {
 		fetchHook{c.Fetcher, c.WorkDir, c.Runtime, c.Network, c.Log},
 		networkHook{c.Network, c.Runtime, c.Log},
 	}
+	if c.Seal != nil {
+		hooks = append(hooks, &resultsHook{seal: c.Seal, workDir: c.WorkDir, log: c.Log})
+	}
 	if c.Logs != nil {
 		hooks = append(hooks, logsHook{c.Logs, c.WorkDir})
 	}

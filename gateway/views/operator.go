@@ -134,8 +134,8 @@ func unheard(h *master.Response_GetHistory) string {
 // maxNamesakes is how many records readRecords asks for.
 const maxNamesakes = 100
 
-// readRecords returns the newest records, with their output, of the tasks that have ref as their name, or as the beginning
-// of their ID. The other arguments may be empty. container is as for recordOf.
+// readRecords returns the newest records, with their output, of the tasks that have ref as their ID, as their name, or as the
+// beginning of their ID. The limit drops them in the reverse order. The other arguments may be empty. container is as for recordOf.
 func (c *call) readRecords(ref, framework, agent, container string) (*master.Response_GetHistory, error) {
 	key := fmt.Sprintf("%q %q %q %q", ref, framework, agent, container)
 	return reuse(c, &c.taskRecords, key, func() result[*master.Response_GetHistory] {

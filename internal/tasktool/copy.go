@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/reasons"
 	"mezzo/internal/tenantfs/tarball"
 )
 
@@ -63,20 +64,20 @@ func Pack(w io.Writer, source string, o tarball.Options) error {
 // PackBelow is Pack for a relative path in a directory that belongs to a tenant. No symlink leads out of root.
 //
 // Errors: errs.NotFound; errs.Invalid; those of tarball.Write.
-func PackBelow(w io.Writer, root *os.Root, source string) error {
+func PackBelow(w io.Writer, root *os.Root, source string, o tarball.Options) error {
 	info, err := root.Stat(source)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%.200q is not in the task's sandbox: %w", source, errs.NotFound)
+		return reasons.With(reasons.NoSuchFile, fmt.Errorf("%.200q is not in the task's sandbox: %w", source, errs.NotFound))
 	case err != nil:
 		return fmt.Errorf("%.200q can't be read, or is a symlink that is absolute or leaves the sandbox: %w", source, errs.Invalid)
 	case info.IsDir():
-		return write(w, root, source+"/.", source, tarball.Options{})
+		return write(w, root, source+"/.", source, o)
 	case !info.Mode().IsRegular():
 		return fmt.Errorf("%.200q is a device, pipe or socket: %w", source, errs.Invalid)
 	}
 	dir, name := splitTarget(root.Readlink, source)
-	return write(w, root, strings.TrimSuffix(dir, "/")+"/"+name, source, tarball.Options{})
+	return write(w, root, strings.TrimSuffix(dir, "/")+"/"+name, source, o)
 }
 
 // write writes the archive of name in root. Its errors call that file source.

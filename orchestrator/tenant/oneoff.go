@@ -296,7 +296,8 @@ func (t *tenant) verify(ctx context.Context, ref effect.TaskRef) {
 	query := &history.Query{Task: &ref.Task, FrameworkId: t.frameworkInfo().GetId()}
 	t.askHistory(ctx, t.framework, ref.Agent, query, func(h *master.Response_GetHistory) {
 		if h != nil {
-			t.handle(event.Verified{Task: ref.Task, Unseen: len(h.GetRecords()) == 0})
+			isTask := func(r *history.Record) bool { return query.MatchRecord(r) == history.MatchesID } // "job.1" also finds "job.10"
+			t.handle(event.Verified{Task: ref.Task, Unseen: !slices.ContainsFunc(h.GetRecords(), isTask)})
 		}
 	})
 }

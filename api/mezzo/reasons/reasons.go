@@ -37,6 +37,9 @@ const (
 	VolumeDiffers Code = "volume_differs" // edits did not arrive, because the volume has the files of no known bundle
 	VolumeInUse   Code = "volume_in_use"  // edits did not arrive, because another container had the volume
 
+	ResultsGone Code = "results_gone" // the agent has removed a job's results, or a loss of power may have damaged them
+	NoSuchFile  Code = "no_such_file" // the task's sandbox exists, but does not contain the requested path
+
 	NoRoom      Code = "no_room"      // a job lacks only an offer that is large enough
 	AgentSilent Code = "agent_silent" // the agent of a job's task does not answer
 	OnHold      Code = "on_hold"      // a user has put the job on hold

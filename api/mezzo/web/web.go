@@ -11,6 +11,7 @@
 //	GET    /relay/AGENT/task/files    → Files
 //	GET    /relay/AGENT/task/file     → the file, as an attachment
 //	GET    /relay/AGENT/task/archive  → a file or a directory, as a tar archive
+//	GET    /relay/AGENT/task/results  → the same for a job that has succeeded, but only if its files are complete
 //	GET    /relay/AGENT/task/terminal → a WebSocket with bytes, Window and TerminalEvent
 //	GET    /relay/AGENT/task/stream   → a WebSocket with the stdin, stdout and stderr of a task that has a stream
 //	POST   /relay/AGENT/task/exec     starts a command that has such a stream
@@ -33,6 +34,7 @@ const (
 	FilesPath    = "/task/files"
 	FilePath     = "/task/file"
 	ArchivePath  = "/task/archive"
+	ResultsPath  = "/task/results"
 	TerminalPath = "/task/terminal"
 	StreamPath   = "/task/stream"
 	ExecPath     = "/task/exec"

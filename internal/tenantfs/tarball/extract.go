@@ -209,7 +209,7 @@ func (u *unpacker) extract(h *tar.Header, content io.Reader) error {
 	case tar.TypeSymlink:
 		return u.addSymlink(name, h)
 	case tar.TypeFifo:
-		u.skip(h.Name, "it is a pipe")
+		u.skip(h.Name, "it is a device, pipe or socket")
 		return nil
 	}
 	return fmt.Errorf("it is not a directory, a file or a link: %w", errs.Invalid)

@@ -22,6 +22,11 @@ type Options struct {
 	Progress func(bytes int64)      // gets the bytes of content so far; may be nil
 	Skipped  func(name, why string) // gets each entry that is left out; may be nil
 
+	// BeforeEnd may refuse a tree after Write has read all of it. It may be nil.
+	BeforeEnd func() error
+	// MarkSpecial makes Write put a pipe in the place of each device, pipe and socket, so that Extract reports it as skipped.
+	MarkSpecial bool
+
 	// Rename returns the path below the root for a clean name in the archive, or refuses it. Only Extract calls it. It may be nil.
 	Rename func(name string) (string, error)
 	// RefuseLink returns why a symlink must be skipped, or "". It gets the clean name in the archive. Only Extract

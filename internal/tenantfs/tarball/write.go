@@ -78,6 +78,11 @@ func (p *packer) write(root *os.Root, name, as string) error {
 	if err := p.add(root, name, as, 0); err != nil {
 		return err
 	}
+	if p.BeforeEnd != nil {
+		if err := p.BeforeEnd(); err != nil {
+			return err
+		}
+	}
 	return p.out.Close()
 }
 
@@ -127,6 +132,9 @@ func (p *packer) tryAdd(dir *os.Root, name, as string, depth int) error {
 		}
 		return about(as, err)
 	default:
+		if p.MarkSpecial {
+			return about(as, p.header(&tar.Header{Typeflag: tar.TypeFifo, Name: as}, info))
+		}
 		p.skip(as, "it is a device, pipe or socket")
 		return nil
 	}

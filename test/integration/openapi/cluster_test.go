@@ -200,7 +200,9 @@ func ownCertificate(t *testing.T, name string) sites.Upload {
 func (c *checker) useOneOffs(cluster *native.Cluster) {
 	c.expect(http.StatusOK, "POST /services/one-offs/submit", fmt.Sprintf(`{"id": "hi-1", "job": {"name": "hi",
 		"task": {"image": {"name": %q}, "network_mode": "none", "command": ["true"]}}}`, cluster.Image))
-	c.awaitTask("q=hi-1&state=ended")
+	ended := c.awaitTask("q=hi-1&state=ended")
+	results := "/task/results?path=stdout&task=hi-1&framework=" + ended.Framework
+	c.succeed("GET "+results, "GET /relay/"+ended.Agent+results)
 	c.succeed("GET /services/one-offs/watch?id=hi-1", "GET /services/one-offs?id=hi-1", "GET /services/one-offs/queue")
 	c.succeed("GET /services/one-offs?id=hi&or_name=true")
 	c.expect(http.StatusOK, "POST /services/one-offs/change", `{"id": "hi-1", "hold": false}`)

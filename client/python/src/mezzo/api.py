@@ -549,7 +549,7 @@ class OpenidClient(TypedDict):
     scopes: NotRequired[list[str] | None]
 
 
-ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "agent_lost", "command_not_found", "command_not_executable", "no_cluster_network", "agent_fault", "machine_shutdown", "not_listening", "listens_elsewhere", "server_error", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "no_room", "agent_silent", "on_hold"]'
+ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "agent_lost", "command_not_found", "command_not_executable", "no_cluster_network", "agent_fault", "machine_shutdown", "not_listening", "listens_elsewhere", "server_error", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "results_gone", "no_such_file", "no_room", "agent_silent", "on_hold"]'
 
 
 class Refusal(TypedDict):
@@ -3440,6 +3440,11 @@ class Operations:
     def get_log_once(self, agent: str, framework: str, task: str, *, stream: Literal["stdout", "stderr"] | None = None, tail: str | None = None, lines: int | None = None, since: str | None = None, cursor: str | None = None, follow: bool | None = None, times: bool | None = None, bytes: bool | None = None, download: bool | None = None) -> bytes:
         """Read or follow a task's output."""
         request = Request("GET", "/relay/{agent}/task/log", parts={"agent": agent}, query={"framework": framework, "task": task, "stream": stream, "tail": tail, "lines": lines, "since": since, "cursor": cursor, "follow": follow, "times": times, "bytes": bytes, "download": download})
+        return self.transport.read(request)
+
+    def get_results(self, agent: str, framework: str, task: str, *, path: str | None = None, check: bool | None = None) -> bytes:
+        """Download complete results of a job's task as a tar archive."""
+        request = Request("GET", "/relay/{agent}/task/results", parts={"agent": agent}, query={"framework": framework, "task": task, "path": path, "check": check})
         return self.transport.read(request)
 
     def get_repository(self) -> RepositoryStatus:
