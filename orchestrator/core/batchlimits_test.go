@@ -96,8 +96,8 @@ func TestExplanationsAreBounded(t *testing.T) {
 	const exact, general = "too small for 9 cpus (500 agents)", "too many tasks of the team wait"
 	waiting := w.core.Waiting(w.now)
 	overspent := w.core.store.Budget > state.MaxSteps+10_000
-	if !strings.Contains(waiting[10].Why, exact) || !strings.Contains(waiting[20].Why, general) || overspent {
-		t.Errorf("after %d steps, the reasons are %q and %q", w.core.store.Budget, waiting[10].Why, waiting[20].Why)
+	if !strings.Contains(waiting[1].Why, exact) || !strings.Contains(waiting[11].Why, general) || overspent {
+		t.Errorf("after %d steps, the reasons are %q and %q", w.core.store.Budget, waiting[1].Why, waiting[11].Why)
 	}
 	rows := w.core.OneOffs().List(w.now, "").Jobs
 	if !strings.Contains(rows[1].WaitsFor, exact) || !strings.Contains(rows[10].WaitsFor, general) {
@@ -114,8 +114,9 @@ func TestQueueCountsWhatItOmits(t *testing.T) {
 	}
 }
 
-func TestArrayOfBulkyTasksIsRefused(t *testing.T) {
+func TestArrayOfBulkyTasksIsRefusedDuringAnUpgrade(t *testing.T) {
 	w := crowd(t, 1)
+	w.core.OneOffs().Mixed = true
 	w.submitOneOff("a", []string{"array=1000", `{"job":{"task":{"command":["` + strings.Repeat("x", 20_000) + `"]}}}`})
 	if !strings.Contains(fmt.Sprint(w.log), "a task of this size can have") {
 		t.Errorf("got %q", w.log)
@@ -140,7 +141,7 @@ func TestGangLooksAtFewJobs(t *testing.T) {
 	for options, requests := range map[string]int{"cpus=9": 1, "after=urgent0000": 0} {
 		w := crowd(t, 1)
 		w.submitJobs("urgent", 1, "priority=1")
-		w.submitJobs("ahead", 1, "priority=2 array=100 "+options)
+		w.submitJobs("ahead", 100, "priority=2 "+options)
 		w.submitJobs("g", 1, "gang=1")
 		w.flushLater(0)
 		w.flushLater(state.UnplacedTime)

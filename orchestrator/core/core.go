@@ -65,6 +65,7 @@ func New(cfg state.Config, records map[string][]byte) (c *Core, err error) {
 	if err := c.store.Load(records); err != nil {
 		return nil, err
 	}
+	c.queue.Loaded()
 	if c.releases, err = release.NewKeeper(c.store, data.OtherData, records); err != nil {
 		return nil, err
 	}

@@ -84,7 +84,7 @@ func TestDiscardJobs(t *testing.T) {
 		}
 		for _, job := range ended {
 			w.core.OneOffs().List(w.now, job.ID)
-			if got, _ := w.core.OneOffs().Get(job.ID); got.State != "killed" || len(got.Array.Failed) != got.Array.Count {
+			if got, _ := w.core.OneOffs().Get(job.ID); got.State != "killed" || got.Array.FailedCount != got.Array.Count {
 				t.Errorf("%s: the result is %+v", id, got)
 			}
 			if _, err := w.core.OneOffs().Retry(w.now, api.OneOffRetry{ID: job.ID}, state.Author{}, nil); err == nil && w.core.store.HasDirty() {

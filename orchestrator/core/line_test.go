@@ -16,9 +16,9 @@ import (
 	"mezzo/orchestrator/core/state"
 )
 
-// submitArray submits the largest array, with a variable of that many bytes.
+// submitArray submits the largest array whose elements are all jobs, as during an upgrade. It has a variable of that many bytes.
 func (l *large) submitArray(id string, bytes int, terms api.Terms) error {
-	terms.Array = api.MaxListed
+	terms.Array, l.OneOffs().Mixed = api.MaxListed, true
 	sub := &api.OneOffSubmission{ID: id, Terms: terms, Job: spec.OneOff{Name: "a", Task: parseService("a cpus=8").Task}}
 	sub.Job.Task.Env = []spec.Variable{{Name: "DATA", Value: strings.Repeat("x", bytes)}}
 	next, err := l.OneOffs().Plan(sub)

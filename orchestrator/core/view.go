@@ -153,7 +153,7 @@ func (c *Core) AdoptedHostNames() (names []string) {
 
 // Footprint estimates the bytes of memory that state.RecordBytes does not cover.
 func (c *Core) Footprint() int64 {
-	return c.store.Footprint() + c.volumes.Snapshots.Footprint() + c.queue.Summaries.Footprint() + c.releases.Footprint()
+	return c.store.Footprint() + c.volumes.Snapshots.Footprint() + c.queue.Footprint() + c.queue.Summaries.Footprint() + c.releases.Footprint()
 }
 
 // MayWait reports whether Waiting or SilentTasks may return anything.

@@ -3,6 +3,7 @@ package tenant
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -39,15 +40,24 @@ func (set *Set) SubmitJob(
 			return job, false, err
 		}
 	}
+	var mixed error // why an array can't be stored as a range
+	if s.Terms.Elements() > 0 {
+		mixed = set.requireRanges(ctx)
+	}
 	var found problems
 	volumes := s.Job.Task.Volumes()
 	found.add("", set.checkPersistent(ctx, c, team, volumes))
 	elsewhere := set.volumesOfOthers(ctx, c, team, volumes)
 	submit := func(one *tenant) (err error) {
-		if job, known = one.oneOff(s.ID); !known {
-			err = one.submitOneOff(set.ctx, c, s, elsewhere, &found)
-			job, _ = one.oneOff(s.ID)
+		if job, known = one.oneOff(s.ID); known {
+			return nil
 		}
+		if mixed != nil && s.Terms.Elements() > api.MaxListed {
+			return mixed
+		}
+		one.core.OneOffs().Mixed = mixed != nil
+		err = one.submitOneOff(set.ctx, c, s, elsewhere, &found)
+		job, _ = one.oneOff(s.ID)
 		return err
 	}
 	needsSurvey := false // No later plan asks about a volume that the job has created.
@@ -62,6 +72,23 @@ func (set *Set) SubmitJob(
 		_, err = set.planAfterSurveys(ctx, team, func(one *tenant) (api.Plan, error) { return api.Plan{}, submit(one) })
 	}
 	return job, known, err
+}
+
+// requireRanges returns an errs.Unsupported or an errs.Conflict unless all masters can read an array that is stored as a range. A master
+// that was upgraded can't go back, so a later outage of one does not matter.
+func (set *Set) requireRanges(ctx context.Context) error {
+	if set.upgraded.Load() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, usesPatience) // A small array does not wait long for a silent master.
+	defer cancel()
+	err := set.deps.Master.RequireUpgraded(ctx, "arrays of more than 1,000 elements")
+	if err == nil {
+		set.upgraded.Store(true)
+	} else if errors.Is(err, errs.Unavailable) { // After that class, a client repeats its request.
+		err = fmt.Errorf("%s: %w", errs.Text(err), errs.Conflict)
+	}
+	return err
 }
 
 // submitOneOff checks a new job of caller c, and records any problems in found. It adds the job only if found has no problems.
@@ -262,7 +289,7 @@ func (t *tenant) setWatchers(id string, list []*watcher) {
 
 // notifyWatchers sends saved states of jobs to their watchers.
 func (t *tenant) notifyWatchers(jobs []api.OneOff) {
-	for _, job := range jobs {
+	for _, job := range append(jobs, t.endedElements(jobs)...) {
 		t.addOwner(&job)
 		for _, id := range []string{job.ID, api.AnyOneOff} {
 			for _, w := range slices.Clone(t.watchers[id]) {
@@ -278,6 +305,26 @@ func (t *tenant) notifyWatchers(jobs []api.OneOff) {
 			}
 		}
 	}
+}
+
+// endedElements returns the watched elements that have ended, if jobs has the state of their array and not their own. The core reports
+// the end of a range in that way.
+func (t *tenant) endedElements(jobs []api.OneOff) (ended []api.OneOff) {
+	if !slices.ContainsFunc(jobs, func(job api.OneOff) bool { return job.Array.FailedCount > 0 }) {
+		return nil
+	}
+	reported := map[string]bool{}
+	for i := range jobs {
+		reported[jobs[i].ID] = true
+	}
+	for id := range t.watchers {
+		if array, _, ok := api.SplitElementID(id); ok && reported[array] && !reported[id] {
+			if job, _ := t.core.OneOffs().Get(id); !job.Ended.IsZero() {
+				ended = append(ended, job)
+			}
+		}
+	}
+	return ended
 }
 
 // dropWatchers ends all watches.

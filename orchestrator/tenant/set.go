@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mezzo/access/guard"
@@ -100,6 +101,8 @@ type Set struct {
 	bucketSurveys, agentSurveys lastSurveys
 	// unreadable is set if the log has a tenant that this release can't identify. It never changes after Start.
 	unreadable error
+	// upgraded is set once all masters are known to read arrays that are stored as ranges.
+	upgraded atomic.Bool
 
 	mu      sync.Mutex         // protects tenants, and additions to running
 	tenants map[string]*tenant // by team

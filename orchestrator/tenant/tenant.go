@@ -413,10 +413,14 @@ func (t *tenant) noteFeatures() {
 	if len(t.set.deps.Names.Of(t.team)) > 0 {
 		used = append(used, features.HostNames)
 	}
+	if t.core.OneOffs().HasRanges() {
+		used = append(used, features.ArrayRanges)
+		t.set.upgraded.Store(true)
+	}
 	differs := func(name string) bool {
 		return slices.Contains(used, name) != slices.Contains(t.header.Features.GetRequired(), name)
 	}
-	if !differs(features.VolumeAliases) && !differs(features.HostNames) {
+	if !differs(features.VolumeAliases) && !differs(features.HostNames) && !differs(features.ArrayRanges) {
 		return
 	}
 	t.header.Features = features.Services.Merge(features.Services.Using(t.set.cfg.Release, used...), t.header.Features)

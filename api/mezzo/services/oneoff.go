@@ -156,8 +156,8 @@ type WaitingTask struct {
 	Image    string
 	Since    time.Time
 
-	// Array is set if the entry stands for all waiting elements of the array with that ID, and Count is their number. The other
-	// fields then describe the first of them.
+	// Array is set if the entry stands for all waiting elements or ranks of the array or the gang with that ID, and Count is their
+	// number. ID is then the same as Array, and the other fields describe the first of them.
 	Array string
 	Count int
 

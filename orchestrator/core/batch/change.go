@@ -26,6 +26,8 @@ type Change struct {
 	req   *api.OneOffChange
 	whole *queue.Array // nil unless the request names a whole array or gang
 	jobs  []jobChange  // only those that change
+	// separates is set if the request names one element of a range. Until Apply, the range's first job then stands for that element.
+	separates bool
 }
 
 // jobChange has the new values of one job.
@@ -49,6 +51,10 @@ func (q *Queue) PlanChange(req *api.OneOffChange, user string) (*Change, error) 
 	p := proposal.New(q.store, "")
 	c := &Change{queue: q, req: req, whole: q.arrays[req.ID]}
 	all := slices.DeleteFunc(slices.Clone(q.jobs), func(o *job) bool { return o.Name != req.ID && o.OneOff.Entry.Array != req.ID })
+	if first, _ := q.firstFor(req.ID); first != nil {
+		all = []*job{first}
+	}
+	c.separates = c.whole == nil && len(all) > 0 && all[0].followers() > 0
 	if len(all) > 0 {
 		c.checkTerms(p, all)
 	}
@@ -109,9 +115,11 @@ func (c *Change) checkTerms(p *proposal.Proposal, all []*job) {
 	}
 	if len(req.After) > 0 {
 		q.checkPrerequisites(p, req.After)
-		var ids []string
-		for _, o := range all {
-			ids = append(ids, o.Name, o.OneOff.Entry.Array)
+		ids := []string{req.ID, first.OneOff.Entry.Array}
+		if c.whole != nil {
+			for _, o := range all {
+				ids = append(append(ids, o.Name), o.awaitedFollowers()...)
+			}
 		}
 		q.checkCycle(p, ids, req.After)
 	}
@@ -120,6 +128,7 @@ func (c *Change) checkTerms(p *proposal.Proposal, all []*job) {
 // checkCycle refuses a prerequisite that waits for one of the jobs and arrays with these IDs, directly or through others.
 func (q *Queue) checkCycle(p *proposal.Proposal, ids []string, after []api.Prerequisite) {
 	later := map[string]bool{} // the IDs of the jobs and arrays that can't end before all of those have
+	waiting := map[*job]bool{} // those of them whose followers can't either
 	for todo := slices.Clone(ids); len(todo) > 0; todo = todo[1:] {
 		id := todo[0]
 		if id == "" || later[id] {
@@ -127,11 +136,14 @@ func (q *Queue) checkCycle(p *proposal.Proposal, ids []string, after []api.Prere
 		}
 		later[id] = true
 		for _, s := range state.SortedServices(q.waiters[id]) {
-			todo = append(todo, s.Name, s.OneOff.Entry.Array)
+			if o := jobOf(s); !waiting[o] {
+				waiting[o] = true
+				todo = append(append(todo, s.Name, s.OneOff.Entry.Array), o.awaitedFollowers()...)
+			}
 		}
 	}
 	for _, one := range after {
-		if later[one.ID] {
+		if first, _ := q.firstFor(one.ID); later[one.ID] || waiting[first] {
 			p.Refuse(errs.Conflict, "", "after: %s can't end before this job, so they would wait for each other", one.ID)
 		}
 	}
@@ -141,7 +153,7 @@ func (q *Queue) checkCycle(p *proposal.Proposal, ids []string, after []api.Prere
 func (c *Change) compare(p *proposal.Proposal, all []*job, user string) {
 	q, req := c.queue, c.req
 	pending := slices.DeleteFunc(slices.Clone(req.After), func(one api.Prerequisite) bool {
-		return q.job(one.ID) == nil && q.arrays[one.ID] == nil // checkPrerequisites has found it met
+		return !q.active(one.ID) // checkPrerequisites has found it met
 	})
 	if len(pending) == 0 {
 		pending = nil
@@ -174,7 +186,15 @@ func (c *Change) compare(p *proposal.Proposal, all []*job, user string) {
 func (c *Change) checkSize(p *proposal.Proposal) {
 	if len(c.req.After) > 0 && !c.Empty() || slices.ContainsFunc(c.jobs, func(one jobChange) bool { return one.next.data != nil }) {
 		most := slices.MaxFunc(c.jobs, func(a, b jobChange) int { return cmp.Compare(len(a.entry.After), len(b.entry.After)) })
-		checkArraySize(p, len(c.jobs), most.entry.After, most.next.Service)
+		if most.array() == nil || most.array().Table == nil {
+			checkArraySize(p, len(c.jobs), most.entry.After, most.next.Service)
+		} else if len(c.jobs)*jobBytes(&most.Current.VersionRecord, most.entry.After) > arrayJobsBytes*4/3 {
+			p.Refuse(errs.Exhausted, "", "%d elements run or wait by themselves, which is too many for this change; try again later", len(c.jobs))
+		}
+	}
+	if c.separates && !c.Empty() {
+		c.jobs[0].checkMoreJobs(p)
+		p.CheckLimit("one-off jobs", len(c.queue.store.OneOffs.Services)+1, maxOneOffs)
 	}
 }
 
@@ -192,6 +212,9 @@ func (c *Change) checkPrerequisitesOfArray(p *proposal.Proposal, all []*job) {
 		}
 	}
 	for _, one := range c.jobs {
+		if c.separates { // The rest of the range keeps its own.
+			one.job = nil
+		}
 		after[one.job] = one.entry.After
 	}
 	distinct := map[api.Prerequisite]bool{}
@@ -229,6 +252,12 @@ func (c *Change) Apply(now time.Time) {
 		return
 	}
 	q.store.SetNow(now)
+	if c.separates {
+		one := &c.jobs[0]
+		one.job = q.separate(req.ID)
+		own := &one.OneOff.Entry
+		one.entry.Index, one.entry.Range, one.entry.Preemptions = own.Index, own.Range, own.Preemptions
+	}
 	for _, one := range c.jobs {
 		one.apply()
 	}

@@ -284,7 +284,7 @@ func (q *Queue) gangsInTurn() (first []*job) {
 
 // lacksOnlyRoom reports whether a job has waited for a while, although an agent suits it.
 func (q *Queue) lacksOnlyRoom(o *job) bool {
-	if o.array().Full() || !o.slot().Unplaced() {
+	if o.array().Full() || o.crowded() || !o.slot().Unplaced() {
 		return false
 	}
 	if q.gangs.passed[o] { // Its entry in the cache lists all of its agents.

@@ -25,7 +25,8 @@ func (q *Queue) place(eligible func(*job) bool) {
 	passed := 0         // how many of them a later job has passed
 	room := reservation{queue: q, eligible: eligible}
 	tried := attempts{}
-	for _, o := range q.jobs {
+	for i := 0; i < len(q.jobs); i++ { // A launch may add the next element.
+		o := q.jobs[i]
 		if !o.wantsRoom() || !eligible(o) {
 			continue
 		}
@@ -58,7 +59,9 @@ func (q *Queue) notePassed(o *job) {
 }
 
 // wantsRoom reports whether only room keeps a job that is no rank from starting.
-func (o *job) wantsRoom() bool { return o.Store.Wanting[o.Service] && !o.array().Full() }
+func (o *job) wantsRoom() bool {
+	return o.Store.Wanting[o.Service] && !o.array().Full() && !o.crowded()
+}
 
 // attempts has the kinds of jobs that have not fitted into the present offers. One search answers for all elements of an array, and for
 // equal tasks that may run anywhere. A kind with only a size says that no offer has that many CPUs and that much memory, which answers
@@ -227,7 +230,8 @@ func (r *reservation) keep(o *job, kept []*state.Node) {
 	}
 	o.keepsRoom = true
 	drivers, tried := q.driversOn(kept), attempts{}
-	for _, worker := range q.jobs {
+	for i := 0; i < len(q.jobs); i++ {
+		worker := q.jobs[i]
 		if drivers[worker.OneOff.Entry.Driver] && worker.task() == nil && worker.wantsRoom() && r.eligible(worker) {
 			tried.place(worker)
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	api "mezzo/api/mezzo/services"
+	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/claims"
 	"mezzo/orchestrator/core/jobsize"
 	"mezzo/orchestrator/core/placement"
@@ -22,10 +23,17 @@ type Queue struct {
 
 	jobs     []*job                             // all that wait or run, sorted by compareJobs
 	arrays   map[string]*queue.Array            // by ID: those that have an element in jobs
+	members  map[string]*members                // by the keys of arrays
 	waiters  map[string]map[*state.Service]bool // by the ID of a job or an array: the jobs that wait for its end
 	gangs    gangScheduler
 	defaults api.QueueDefaults // without Team
 	results  results           // of the jobs and arrays that have ended
+
+	tabled      int // the elements of those arrays that have a queue.Table
+	elementJobs int // how many of these elements are jobs
+
+	// Mixed says that a master of release 0.3.0 may lead again. A new array then gets no queue.Table. Set it before Plan.
+	Mixed bool
 
 	Summaries *summary.Store   // they outlast the results
 	Sizes     *jobsize.Learner // the caller of NewQueue sets it
@@ -40,18 +48,29 @@ func NewQueue(store *state.Store, placer *placement.Placer, planner claims.Plann
 	q.arrays, q.waiters = map[string]*queue.Array{}, map[string]map[*state.Service]bool{}
 	q.gangs.waiting, q.gangs.passed = map[*job]sizing.Size{}, map[*job]bool{}
 	store.AgentsChanged.Watch(func() { q.gangs.feasible.changes++ })
+	q.members = map[string]*members{}
+	tables := queue.Tables{}
 	var ended []*result
 	err := state.EachRecord(records, func(kind, id string, data []byte) error {
 		if kind == defaultsKind {
 			return json.Unmarshal(data, &q.defaults)
 		}
+		if kind == queue.TableKind {
+			return tables.Load(&store.Journal, id, data)
+		}
 		if kind == "array" {
-			q.arrays[id] = &queue.Array{}
-			return json.Unmarshal(data, q.arrays[id])
+			a := &queue.Array{}
+			err := json.Unmarshal(data, a)
+			if tables[id] != nil {
+				a.SetTable(tables[id])
+				delete(tables, id)
+			}
+			q.addArray(id, a)
+			return err
 		}
 		ended = append(ended, &result{})
 		return json.Unmarshal(data, ended[len(ended)-1])
-	}, defaultsKind, "array", "result")
+	}, defaultsKind, queue.TableKind, "array", "result")
 	for _, r := range ended {
 		r.Recorded = state.Latest(r.Recorded, r.Shown.Ended)
 	}
@@ -62,8 +81,26 @@ func NewQueue(store *state.Store, placer *placement.Placer, planner claims.Plann
 	if err != nil {
 		return nil, err
 	}
-	q.Summaries, err = summary.Load(store, records)
-	return q, err
+	if q.Summaries, err = summary.Load(store, records); err != nil {
+		return nil, err
+	}
+	for _, id := range sorted.Keys(tables) {
+		if q.Summaries.Get(id) != nil {
+			q.Summaries.SetTable(id, tables[id])
+		} else { // An operator has deleted a damaged record.
+			tables[id].Delete()
+		}
+	}
+	return q, nil
+}
+
+// Loaded completes the queue after the store is loaded.
+func (q *Queue) Loaded() {
+	for _, a := range q.arrays { // The order does not matter.
+		if a.Table != nil {
+			q.listFailed(a)
+		}
+	}
 }
 
 // SetFramework records the ID of the team's framework. A summary keeps it, because the team may have another one later.
@@ -85,6 +122,7 @@ func (q *Queue) Enter(s *state.Service) state.Controller {
 	if a != nil && s.OneOff.Launched {
 		a.Launched++
 	}
+	o.join()
 	q.await(o)
 	if is := s.Current.Preemptible(); is != s.OneOff.Shown.Preemptible { // An earlier release has written the record.
 		o.edit().Shown.Preemptible = is
@@ -102,6 +140,7 @@ func (q *Queue) await(o *job) {
 			q.waiters[p.ID] = map[*state.Service]bool{}
 		}
 		q.waiters[p.ID][o.Service] = true
+		q.noteAwaited(p.ID)
 	}
 }
 
@@ -111,6 +150,7 @@ func (q *Queue) stopAwaiting(o *job) {
 	for _, p := range o.OneOff.Entry.After {
 		if delete(q.waiters[p.ID], o.Service); len(q.waiters[p.ID]) == 0 {
 			delete(q.waiters, p.ID)
+			q.noteAwaited(p.ID)
 		}
 	}
 }
@@ -125,7 +165,7 @@ func (q *Queue) leave(o *job, ended *api.OneOff) {
 	q.stopAwaiting(o)
 	launched := o.OneOff.Launched
 	o.setLaunched(false)
-	if o.keepsRoom {
+	if o.keepsRoom || !launched && o.array() != nil { // The array may have been crowded.
 		q.store.ReviveOffers()
 	}
 	a := o.array()
@@ -135,15 +175,15 @@ func (q *Queue) leave(o *job, ended *api.OneOff) {
 		o.summarize(*ended, ends)
 		return
 	}
+	o.quit(ended)
 	if !ended.Succeeded() {
 		a.NoteFailure(o.Profile, e.After)
 	}
 	if last := q.editArray(a).End(ended.Ended, e.Index, ended, launched); last {
-		if len(a.Shown.Array.Failed) > 0 {
+		if a.Shown.Array.FailedCount > 0 {
 			a.Shown.FailsOn = q.placer.DescribeFailed(&a.FailedOn, o.Current)
 		}
-		delete(q.arrays, e.Array)
-		q.store.Journal.Put(queue.ArrayKey(e.Array), nil)
+		q.removeArray(a)
 		q.addResult(&result{Shown: a.Show()})
 		o.summarize(a.Show(), a.Ends)
 	}
@@ -155,6 +195,7 @@ func (q *Queue) wake(id string) {
 		s.MarkDirty()
 	}
 	delete(q.waiters, id)
+	q.noteAwaited(id)
 }
 
 // editArray returns an array for a change. The store saves it.
@@ -165,7 +206,8 @@ func (q *Queue) editArray(a *queue.Array) *queue.Array {
 
 // active reports whether a job or an array waits or runs.
 func (q *Queue) active(id string) bool {
-	return q.store.OneOffs.Services[id] != nil || q.arrays[id] != nil
+	first, _ := q.firstFor(id)
+	return q.store.OneOffs.Services[id] != nil || q.arrays[id] != nil || first != nil
 }
 
 // job returns the job with an ID, or nil unless it waits or runs.
@@ -190,6 +232,11 @@ func (q *Queue) Compact(x *state.Compaction) {
 		state.ShrinkMap(x, &waiters)
 		q.waiters[id] = waiters
 	}
+	for _, m := range q.members {
+		state.ShrinkMap(x, &m.jobs)
+		state.ShrinkMap(x, &m.awaited)
+	}
+	state.ShrinkMap(x, &q.members)
 	state.ShrinkMap(x, &q.waiters)
 	state.ShrinkMap(x, &q.results.byID)
 	state.ShrinkSlice(x, &q.jobs)

@@ -25,7 +25,7 @@ import (
 // maxOneOffs limits the one-off jobs of a tenant that wait or run.
 const maxOneOffs = 20_000
 
-// maxArrayBytes limits the memory of one array. Its records take at most half as much.
+// maxArrayBytes limits the memory of a gang, or of an array without a queue.Table. Its records take at most half as much.
 const maxArrayBytes = 9 << 20
 
 // maxNotes limits api.OneOff.Notes.
@@ -89,7 +89,11 @@ func (q *Queue) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 				next.Name, other)
 		}
 	}
-	p.CheckLimit("one-off jobs", len(q.store.OneOffs.Services)+max(sub.Terms.Count(), 1), maxOneOffs)
+	jobs := max(sub.Terms.Count(), 1)
+	if q.getsTable(&sub.Terms) {
+		jobs = 1
+	}
+	p.CheckLimit("one-off jobs", len(q.store.OneOffs.Services)+jobs, maxOneOffs)
 	p.CheckNewVolumes(len(q.newVolumes(next)))
 	claims.RefuseFormerNames(p, &sub.Job, next)
 	q.claims.CheckOneOff(p, sub.ID, &sub.Job, next)
@@ -110,10 +114,18 @@ func (q *Queue) checkPrerequisites(p *proposal.Proposal, after []api.Prerequisit
 	}
 }
 
-// checkArray refuses an array that is too large for one entry of the log, or whose elements collide with other jobs or each other.
+// getsTable reports whether a submission is stored as a range.
+func (q *Queue) getsTable(t *api.Terms) bool { return t.Elements() > 0 && !q.Mixed }
+
+// checkArray refuses an array that is too large, or whose elements collide with other jobs or each other.
 func (q *Queue) checkArray(p *proposal.Proposal, sub *api.OneOffSubmission, next *spec.Service) {
 	t := sub.Terms
-	checkArraySize(p, t.Count(), t.After, next)
+	if !q.getsTable(&t) {
+		checkArraySize(p, t.Count(), t.After, next)
+	} else if most := max(q.Summaries.MostElements(), api.MaxListed); t.Count() > most {
+		p.Refuse(errs.Exhausted, "", "array: the team's service_memory allows %d elements in one array; "+
+			"submit several arrays, or ask an admin to raise that limit", most)
+	}
 	if p.ExceedsLimit() {
 		return
 	}
@@ -129,7 +141,7 @@ func (q *Queue) checkArray(p *proposal.Proposal, sub *api.OneOffSubmission, next
 	}
 }
 
-// checkArraySize refuses an array that is too large for one entry of the log.
+// checkArraySize refuses elements that are too many to be jobs in one entry of the log.
 func checkArraySize(p *proposal.Proposal, elements int, after []api.Prerequisite, next *spec.Service) {
 	each := state.VersionBytes(len(state.Encode(next))+state.PrerequisiteBytes*len(after), next.Placement.Patterns())
 	if most := min(maxArrayBytes/each, api.MaxListed); int64(elements) > most {
@@ -238,12 +250,25 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 	if sub.Terms.Gang > 0 {
 		a.Gang, r.AnyNetwork = gang.New(sub), false
 	}
-	q.arrays[sub.ID] = q.editArray(a)
-	var elements []*state.OneOffRecord
-	for i := range a.Shown.Array.All().All() {
-		elements = append(elements, elementOf(*r, i))
+	if q.getsTable(&sub.Terms) {
+		a.SetTable(queue.NewTable(&q.store.Journal, sub.ID, a.Shown.Array.All()))
 	}
-	q.add(by, next, elements...)
+	q.addArray(sub.ID, q.editArray(a))
+	q.add(by, next, jobsFor(a, r, a.Shown.Array.All())...)
+}
+
+// jobsFor returns the jobs with which some elements of an array begin to wait. whole has the ID of the array. If the array has a
+// queue.Table, only the first element becomes a job, and jobsFor adds a range for the others.
+func jobsFor(a *queue.Array, whole *state.OneOffRecord, indexes api.IndexSet) (jobs []*state.OneOffRecord) {
+	if a.Table != nil && indexes.Len() > 1 {
+		first := elementOf(*whole, indexes.At(0))
+		first.Entry.Range = a.Table.AddRange(indexes)
+		return append(jobs, first)
+	}
+	for i := range indexes.All() {
+		jobs = append(jobs, elementOf(*whole, i))
+	}
+	return jobs
 }
 
 // noteNewVolumes tells the user of a job which volumes it creates. elsewhere is as for Submit.
@@ -295,15 +320,14 @@ func (q *Queue) add(by state.Author, next *spec.Service, all ...*state.OneOffRec
 // user after the records of the next Flush are saved.
 func (q *Queue) Kill(now time.Time, id string, grace *spec.Duration) bool {
 	q.store.SetNow(now)
-	if o := q.job(id); o != nil {
+	if o := q.separate(id); o != nil {
 		o.kill(state.ByUser, killedByUser, grace)
 	}
 	if a := q.arrays[id]; a != nil {
 		q.editArray(a).Killed = true
-		for _, o := range slices.Clone(q.jobs) {
-			if o.array() == a {
-				o.kill(state.ByUser, killedByUser, grace)
-			}
+		jobs := q.members[id].jobs
+		for _, i := range sorted.Keys(jobs) {
+			jobs[i].kill(state.ByUser, killedByUser, grace)
 		}
 	}
 	_, known := q.Get(id)

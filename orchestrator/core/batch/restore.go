@@ -16,7 +16,7 @@ import (
 // running an earlier task. found is what the task shows of its spec.
 func (q *Queue) Adopt(task state.TaskRecord, found *spec.Service) *state.Slot {
 	id, retried := api.JobOf(task.ID)
-	if q.job(id) == nil { // Like a placeholder, it has no grant.
+	if q.separate(id) == nil { // Like a placeholder, it has no grant.
 		q.add(state.Author{}, found, &state.OneOffRecord{Shown: api.OneOff{ID: id, Name: found.Name, Submitted: q.store.Now}})
 	}
 	o := q.job(id)
@@ -51,7 +51,7 @@ func (q *Queue) jobsOfBackup() []*job {
 // Review describes the jobs that EndJobsOfBackup would end.
 func (q *Queue) Review() (all []backup.Finding) {
 	for _, o := range q.jobsOfBackup() {
-		all = append(all, backup.Finding{Name: "task " + o.Name, Message: mayHaveRun})
+		all = append(all, backup.Finding{Name: "task " + o.describeRange(), Message: mayHaveRun})
 	}
 	return all
 }

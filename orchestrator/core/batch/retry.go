@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"mezzo/api/errs"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
@@ -54,9 +52,10 @@ type Retrier struct {
 // rerun is a job, a gang or an array, with the part of it that a retry would make again.
 type rerun struct {
 	whole   api.OneOff
-	ends    queue.Ends
-	recipe  *summary.Recipe // nil if it can't be retried
-	indexes []int           // sorted; a single job counts as index 0
+	all     elements
+	adopted map[int]queue.End // by index: the ends of the elements that a restore has found as jobs of their own
+	recipe  *summary.Recipe   // nil if it can't be retried
+	indexes []int             // sorted; a single job counts as index 0
 }
 
 // Retry makes a job wait again, or the elements of an array that have not succeeded. allowed returns why the user may not start a
@@ -180,27 +179,28 @@ func (q *Queue) dependents() map[string][]string {
 // rerunOf returns a job or an array, with those of its unsuccessful elements that wanted accepts. A gang has all ranks, or none.
 func (q *Queue) rerunOf(id string, wanted func(index int, e *queue.End) bool) (run rerun) {
 	run.whole, _ = q.Get(id)
-	failed := run.whole.Array.Failed
 	switch a, s := q.arrays[id], q.Summaries.Get(id); {
-	case a != nil && len(failed) > 0:
-		i := slices.IndexFunc(q.jobs, func(o *job) bool { return o.array() == a })
-		run.ends, run.recipe = a.Ends, q.jobs[i].recipe()
+	case a != nil:
+		run.recipe = q.jobs[slices.IndexFunc(q.jobs, func(o *job) bool { return o.array() == a })].recipe()
 	case q.active(id), s == nil, s.Recipe == nil:
 		return run
 	default:
-		run.ends, run.recipe = s.Ends, s.Recipe
+		run.recipe = s.Recipe
 	}
+	run.all, _ = q.elementsOf(id)
+	run.adopted = map[int]queue.End{}
+	indexes := run.whole.Array.All()
 	if run.whole.Array.Count == 0 {
-		failed = []int{0}
+		indexes = api.IndexesOf(0)
 	}
-	for _, i := range slices.Sorted(slices.Values(failed)) {
-		// A restore may have found a task of the element, which is then a job of its own.
-		job, _ := q.Get(run.idOf(i))
-		if run.whole.Array.Count > 0 && q.Summaries.Get(job.ID) != nil {
-			run.ends = run.ends.Without([]int{i})
-			run.ends.Add(i, &job, true /* launched */)
+	for i := range indexes.All() {
+		if run.all.job(i) != nil || run.endOf(i).Succeeded() || q.job(run.idOf(i)) != nil {
+			continue
 		}
-		if wanted(i, run.endOf(i)) && !job.Ended.IsZero() && !job.Succeeded() {
+		if own := q.Summaries.Get(run.idOf(i)); own != nil && run.whole.Array.Count > 0 {
+			run.adopted[i] = queue.EndOf(&own.Shown, true /* launched */)
+		}
+		if e := run.endOf(i); wanted(i, e) && !e.Succeeded() {
 			run.indexes = append(run.indexes, i)
 		}
 	}
@@ -217,16 +217,27 @@ func (run *rerun) idOf(index int) string {
 	return api.ElementID(run.whole.ID, index)
 }
 
-func (run *rerun) endOf(index int) *queue.End { return new(run.ends.Of(&run.whole.Array, index)) }
+func (run *rerun) endOf(index int) *queue.End {
+	if e, found := run.adopted[index]; found {
+		return &e
+	}
+	return new(run.all.end(index))
+}
 
-// bytes estimates the records of the new jobs.
+// jobs returns how many jobs the rerun adds.
+func (run *rerun) jobs() int {
+	if run.all.table != nil {
+		return min(len(run.indexes), 1)
+	}
+	return len(run.indexes)
+}
+
+// bytes estimates the records of the new jobs, and of their range.
 func (run *rerun) bytes() int {
 	if run.recipe == nil {
 		return 0
 	}
-	const fields = 1500 // of a service and a version
-	v := &run.recipe.Version
-	return len(run.indexes) * (fields + len(v.SpecJSON) + 2*proto.Size(v.Grant()) + state.PrerequisiteBytes*len(run.recipe.Entry.After))
+	return run.jobs()*jobBytes(&run.recipe.Version, run.recipe.Entry.After) + len(run.indexes)*queue.ReservedBytes
 }
 
 // describe returns some elements for the answer.
@@ -309,7 +320,13 @@ func (q *Queue) checkRerun(run *rerun) error {
 			break
 		}
 	}
-	p.CheckLimit("one-off jobs", len(q.store.OneOffs.Services)+len(run.indexes), maxOneOffs)
+	p.CheckLimit("one-off jobs", len(q.store.OneOffs.Services)+run.jobs(), maxOneOffs)
+	if m := run.all.members; m != nil && run.all.table != nil {
+		m.jobs[sorted.Keys(m.jobs)[0]].checkMoreJobs(p)
+		if len(m.firsts) >= maxRanges {
+			p.Refuse(errs.Exhausted, "", "%d earlier retries of %s still wait; try again when some have started", maxRanges, run.whole.ID)
+		}
+	}
 	p.CheckNewVolumes(len(q.newVolumes(next)))
 	q.claims.CheckOneOff(p, run.whole.ID, run.origin(), next)
 	p.RequireAnswers()
@@ -330,7 +347,7 @@ func (q *Queue) checkPrerequisitesOfRerun(p *proposal.Proposal, run *rerun) {
 		ids = append(ids, run.idOf(i))
 	}
 	q.checkCycle(p, ids, after)
-	if len(run.indexes)*(len(run.recipe.Version.SpecJSON)+state.PrerequisiteBytes*len(after)) > maxArrayBytes/2 {
+	if run.jobs()*(len(run.recipe.Version.SpecJSON)+state.PrerequisiteBytes*len(after)) > maxArrayBytes/2 {
 		p.Refuse(errs.Exhausted, "", "the elements of %s have too many prerequisites together; retry them one by one", run.whole.ID)
 	}
 }
@@ -346,31 +363,26 @@ func (q *Queue) addRerun(run *rerun, by state.Author) {
 	first.Shown.Preemptible = (recipe.Entry.Preemptible || recipe.Spec.Task.Size.Revocable) && state.Unborrowable(recipe.Spec) == ""
 	q.noteNewVolumes(&first.Shown, recipe.Spec, nil)
 	attempt := 0 // of a gang
-	for _, e := range run.ends {
-		attempt = max(attempt, e.NextRetried())
-	}
-	var jobs []*state.OneOffRecord
 	for _, i := range run.indexes {
-		r := elementOf(first, i)
-		if old.Array.Count == 0 {
-			r = &first
-			r.Shown.Usage = old.Usage
-		}
+		attempt = max(attempt, run.endOf(i).NextRetried())
+	}
+	jobs := []*state.OneOffRecord{&first}
+	if old.Array.Count == 0 {
+		first.Shown.Usage = old.Usage
+	} else {
+		jobs = jobsFor(q.reopen(run, first.Shown, attempt), &first, api.IndexesOf(run.indexes...))
+	}
+	for _, r := range jobs {
 		r.Shown.Retried = attempt
 		if !old.Gang {
-			r.Shown.Retried = run.endOf(i).NextRetried()
+			r.Shown.Retried = run.endOf(r.Entry.Index).NextRetried()
 		}
 		r.Entry.Preemptions = r.Shown.Retried
-		jobs = append(jobs, r)
-	}
-	if old.Array.Count > 0 {
-		q.reopen(run, first.Shown, attempt)
 	}
 	q.Summaries.Remove(old.ID)
 	q.store.HurryOffers()
 	q.add(by, recipe.Spec, jobs...)
 	for _, r := range jobs {
-		q.Summaries.Remove(r.Shown.ID) // An element has one only after a restore. It would hide the next end.
 		o := q.job(r.Shown.ID)
 		if profile := recipe.Profile; len(profile.Days) > 0 {
 			profile.Days = slices.Clone(profile.Days)
@@ -381,23 +393,45 @@ func (q *Queue) addRerun(run *rerun, by state.Author) {
 		}
 		o.publish()
 	}
+	if a := q.arrays[old.ID]; a != nil {
+		if a.Table != nil {
+			q.listFailed(a)
+		}
+		q.publish(a.Show())
+	}
 }
 
 // reopen prepares the array or the gang of a rerun for its new jobs. If that has ended, it begins again as shown.
-func (q *Queue) reopen(run *rerun, shown api.OneOff, attempt int) {
+func (q *Queue) reopen(run *rerun, shown api.OneOff, attempt int) *queue.Array {
 	old, recipe := &run.whole, run.recipe
 	a := q.arrays[old.ID]
 	if a == nil {
-		a = &queue.Array{Shown: shown, Parallel: recipe.Parallel, Ends: run.ends, LastEnd: old.Ended, Profile: recipe.Profile}
+		a = &queue.Array{Shown: shown, Parallel: recipe.Parallel, Ends: run.all.ends, LastEnd: old.Ended, Profile: recipe.Profile}
 		a.Shown.Array, a.Shown.Usage, a.Unmet = old.Array, old.Usage, recipe.Entry.After
 		a.FailedOn = recipe.FailedOn
 		a.Shown.ResultsUntil = old.ResultsUntil
 		a.Shown.Submitted = old.Submitted // Only its new elements queue again.
-		q.arrays[old.ID] = a
+		a.Table = run.all.table
+		q.Summaries.SetTable(old.ID, nil)
+		q.addArray(old.ID, a)
 	}
 	if old.Gang {
 		a.Gang, a.Shown.Retried = &gang.Gang{PerAgent: recipe.PerAgent, Retries: recipe.Entry.Retries}, attempt
 	}
-	q.editArray(a).Reopen(run.indexes)
-	q.publish(a.Show())
+	succeeded := 0
+	for _, i := range run.indexes {
+		if run.all.end(i).State == api.OneOffFinished {
+			succeeded++
+		}
+	}
+	for _, i := range run.indexes {
+		if e, found := run.adopted[i]; found {
+			q.Summaries.Remove(run.idOf(i)) // It would hide the next end.
+			if a.Table != nil {
+				a.Table.Set(i, e)
+			}
+		}
+	}
+	q.editArray(a).Reopen(run.indexes, succeeded)
+	return a
 }

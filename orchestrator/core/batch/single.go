@@ -32,6 +32,10 @@ func (o *single) advance() {
 }
 
 func (o *single) PrepareLaunch(t *state.Task, l *effect.Launch) {
+	if next := o.handOver(); next != nil { // The present offers may have room for it too.
+		next.slot().Succeed(t)
+		next.rules.advance()
+	}
 	o.job.PrepareLaunch(t, l)
 	if a := o.array(); a != nil {
 		l.Index, l.Elements = o.OneOff.Entry.Index, a.Shown.Array.Count
@@ -105,6 +109,8 @@ func (o *single) heldBy() string {
 	switch a, wait := o.array(), o.slot().NotBefore.Sub(o.Store.Now); {
 	case a.Full():
 		return fmt.Sprintf("another element to end: its array runs %d at a time", a.Parallel)
+	case o.crowded():
+		return "another element to end: too many run, wait for a retry, or were changed one by one"
 	case o.retriesUsed() > 0 && wait > 0:
 		return fmt.Sprintf("retry %d of %d, in %v", o.retriesUsed(), o.OneOff.Entry.Retries, wait.Round(time.Second))
 	}

@@ -57,7 +57,10 @@ func (o *job) summarize(ended api.OneOff, ends queue.Ends) {
 	}
 	s := &summary.Summary{Shown: ended}
 	s.Shown.FrameworkID = o.queue.framework
-	if !ended.Succeeded() {
+	if a := o.array(); a != nil {
+		s.Table = a.Table
+	}
+	if !ended.Succeeded() || o.array() != nil && o.gang() == nil { // An array may lose the results of its elements.
 		s.Recipe = o.recipe()
 	}
 	if !ended.Succeeded() && !o.hasClient() && !o.killedByUser() {
@@ -121,12 +124,24 @@ func (q *Queue) summarized(id string) (api.OneOff, bool) {
 		return s.Shown, true
 	}
 	array, index, isElement := api.SplitElementID(id)
-	switch a, s := q.arrays[array], q.Summaries.Get(array); {
-	case !isElement:
-	case a != nil && a.Shown.Array.Has(index):
-		return a.Ends.Element(&a.Shown, index, state.Latest(a.LastEnd, a.Shown.Submitted)), true
-	case s != nil && s.Shown.Array.Has(index):
-		return s.Ends.Element(&s.Shown, index, s.Shown.Ended), true
+	all, known := q.elementsOf(array)
+	if !isElement || !known || !all.whole.Array.Has(index) {
+		return api.OneOff{}, false
 	}
-	return api.OneOff{}, false
+	at := all.whole.Ended
+	if a := q.arrays[array]; a != nil {
+		at = state.Latest(a.LastEnd, a.Shown.Submitted)
+	}
+	shown := new(all.end(index)).Element(all.whole, index, at)
+	if r := all.table.EndedRange(index); r != nil {
+		shown.Message, shown.Ended, shown.Summarized = r.Message, r.Ended, false
+	}
+	return shown, true
+}
+
+// endedInRange reports whether an element has last ended in a range. If it has a result, that is of an earlier attempt.
+func (q *Queue) endedInRange(id string) bool {
+	array, index, _ := api.SplitElementID(id)
+	all, _ := q.elementsOf(array)
+	return all.table.EndedRange(index) != nil
 }

@@ -24,7 +24,10 @@ func (q *Queue) Get(id string) (api.OneOff, bool) {
 	if a := q.arrays[id]; a != nil {
 		return a.Show(), true
 	}
-	if r := q.results.byID[id]; r != nil {
+	if first, index := q.firstFor(id); first != nil {
+		return first.showFollower(index), true
+	}
+	if r := q.results.byID[id]; r != nil && (!r.Element || !q.endedInRange(id)) {
 		return r.Shown, true
 	}
 	return q.summarized(id)
@@ -68,7 +71,7 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 		whole.FailsOn = q.describeFailures(array)
 		out.Whole = &whole
 	}
-	for i := range whole.Array.All().All() {
+	for _, i := range q.rowsOf(&whole) {
 		if _, known := q.Get(api.ElementID(array, i)); known {
 			add(api.ElementID(array, i))
 		}
@@ -109,6 +112,11 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 				row.WaitsFor, row.WaitReason, row.Hint = o.waitsFor(first[borrows])
 			}
 		}
+		place += o.followers()
+	}
+	if out.Whole != nil {
+		q.explainFollowers(out.Jobs)
+		out.Omitted = max(whole.Array.Count-api.MaxQueueShown, 0)
 	}
 	return out
 }
@@ -191,23 +199,24 @@ func (o *job) waiting() api.WaitingTask {
 	return w
 }
 
-// Waiting returns the jobs that have no agent yet, in their order, without their owner and framework.
+// Waiting returns the jobs that have no agent yet, in their order, without their team and framework. An array or a gang has one entry.
 func (q *Queue) Waiting() (all []api.WaitingTask) {
-	byArray := map[[2]string]api.WaitingTask{} // Elements with the same task that have not run yet all wait for the same.
+	byArray := map[*queue.Array]int{} // the index in all
 	for _, o := range q.jobs {
 		r := o.OneOff
 		if o.task() != nil || r.RankEnd != "" {
 			continue
 		}
-		key := [2]string{r.Entry.Array, o.Current.Hash}
-		w, known := byArray[key]
-		if !known || r.Shown.Retried > 0 {
-			w = o.waiting()
+		if i, known := byArray[o.array()]; known {
+			all[i].Count += 1 + o.followers()
+			continue
 		}
-		if r.Entry.Array != "" && r.Shown.Retried == 0 {
-			byArray[key] = w
-		}
+		w := o.waiting()
 		w.ID, w.Name, w.Since = o.taskID(), r.Shown.Name, r.Shown.Submitted
+		if a := o.array(); a != nil {
+			byArray[a] = len(all)
+			w.ID, w.Array, w.Count = a.Shown.ID, a.Shown.ID, 1+o.followers()
+		}
 		if term := o.heldByTerms(); term != "" {
 			w.Why, w.Hint = "it waits for "+term, ""
 		}

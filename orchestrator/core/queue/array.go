@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -18,7 +19,9 @@ type Array struct {
 	Parallel int        `json:"parallel,omitempty"`
 	Killed   bool       `json:"killed,omitempty"` // a user has killed the whole array
 	Gang     *gang.Gang `json:"gang,omitempty"`   // nil unless the elements are the ranks of a gang
-	// Ends says how the elements have ended, and LastEnd when the latest one did.
+	// Table has the elements that are no jobs. It is nil for a gang, and for an array that release 0.3.0 must be able to read. All
+	// their elements are jobs until they end, and Ends says how they have ended. LastEnd is when the latest element did.
+	Table   *Table    `json:"-"`
 	Ends    Ends      `json:"ends,omitempty"`
 	LastEnd time.Time `json:"last_end,omitzero"`
 	// Profile is that of the failed element that needs the most memory. A retry starts from it.
@@ -31,6 +34,24 @@ type Array struct {
 	Launched int `json:"-"`
 }
 
+// MarshalJSON leaves out the lists that follow from the Table, so that the record does not grow with the array.
+func (a *Array) MarshalJSON() ([]byte, error) {
+	type plain Array
+	stored := plain(*a)
+	if a.Table != nil {
+		stored.Shown.Array.Failed, stored.Shown.Array.Indexes = nil, api.IndexList{}
+	}
+	return json.Marshal(&stored)
+}
+
+// SetTable gives an array its Table. After a load, the caller must restore Shown.Array.Failed.
+func (a *Array) SetTable(t *Table) {
+	a.Table = t
+	if counts := &a.Shown.Array; t.all.Below(counts.Count) < counts.Count {
+		counts.Indexes.IndexSet = t.all
+	}
+}
+
 // ArrayKey returns the key of the record of the array with an ID.
 func ArrayKey(id string) string { return "array/" + id }
 
@@ -40,7 +61,11 @@ func (a *Array) Full() bool { return a != nil && a.Parallel > 0 && a.Launched >=
 // End records the last state of an element that has ended at a time, and reports whether that ends the array. After an outage,
 // the ends arrive in any order. launched is as in End.
 func (a *Array) End(at time.Time, index int, element *api.OneOff, launched bool) bool {
-	a.Ends.Add(index, element, launched)
+	if a.Table != nil {
+		a.Table.Set(index, EndOf(element, launched))
+	} else {
+		a.Ends.Add(index, element, launched)
+	}
 	if at.After(a.LastEnd) {
 		a.LastEnd = at
 	}
@@ -52,17 +77,39 @@ func (a *Array) End(at time.Time, index int, element *api.OneOff, launched bool)
 		}
 		counts.Succeeded++
 	} else {
-		counts.Failed = append(slices.Clip(counts.Failed), index)
-		counts.FailedCount++
+		a.addFailed(api.IndexesOf(index))
 		if a.Gang != nil && a.Gang.Cause == "" {
 			a.Gang.Cause = element.Message
 		}
 	}
-	if counts.Succeeded+len(counts.Failed) < counts.Count {
+	if counts.Succeeded+counts.FailedCount < counts.Count {
 		return false
 	}
 	a.Shown.Ended = a.LastEnd
 	return true
+}
+
+// EndRange ends the elements of a range that waits, beginning at the index from, as its first element has ended. Call End for that
+// one next.
+func (a *Array) EndRange(r *Range, from int, first *api.OneOff) {
+	r.State, r.Reason, r.Message, r.Ended = first.State, first.Reason, first.Message, first.Ended
+	a.Table.SetIndexes(r, r.Indexes.From(from))
+	a.addFailed(r.Indexes)
+}
+
+// addFailed counts elements that have not succeeded, and keeps the lowest api.MaxListed indexes.
+func (a *Array) addFailed(indexes api.IndexSet) {
+	counts := &a.Shown.Array
+	counts.FailedCount += indexes.Len()
+	if len(counts.Failed) == api.MaxListed && counts.Failed[api.MaxListed-1] < indexes.At(0) && a.Table != nil {
+		return
+	}
+	failed := slices.Clip(counts.Failed) // Published states share the old list.
+	for n := range min(indexes.Len(), api.MaxListed) {
+		failed = append(failed, indexes.At(n))
+	}
+	slices.Sort(failed)
+	counts.Failed = failed[:min(len(failed), api.MaxListed)]
 }
 
 // MaxUnmet limits the distinct prerequisites of all elements of an array, and so Array.Unmet.
@@ -81,13 +128,17 @@ func (a *Array) NoteFailure(p sizing.Profile, after []api.Prerequisite) {
 	}
 }
 
-// Reopen forgets the ends of some elements, which are about to wait again. indexes must be sorted.
-func (a *Array) Reopen(indexes []int) {
+// Reopen forgets the ends of some elements, which are about to wait again. indexes must be sorted, and succeeded says how many of them
+// have succeeded. If the array has a Table, the caller must fill up Shown.Array.Failed.
+func (a *Array) Reopen(indexes []int, succeeded int) {
 	counts := &a.Shown.Array
-	failed := without(counts.Failed, indexes)
-	counts.Succeeded -= len(indexes) - (len(counts.Failed) - len(failed)) // A gang repeats all its ranks.
-	counts.Failed, counts.FailedCount = failed, len(failed)
+	counts.Succeeded -= succeeded
+	counts.FailedCount -= len(indexes) - succeeded
+	counts.Failed = without(counts.Failed, indexes)
 	a.Ends = a.Ends.Without(indexes)
+	if a.Table != nil {
+		a.Table.Reopen(api.IndexesOf(indexes...))
+	}
 	a.Killed = false
 }
 
@@ -101,7 +152,7 @@ func (a *Array) Show() api.OneOff {
 		shown.State = api.OneOffWaiting
 	case shown.Ended.IsZero():
 		shown.State = "running"
-	case len(counts.Failed) == 0:
+	case counts.FailedCount == 0:
 		shown.State = api.OneOffFinished
 	case a.Killed:
 		shown.State = "killed"
@@ -112,7 +163,7 @@ func (a *Array) Show() api.OneOff {
 		shown.Gang, shown.Message, shown.ExitCode = true, a.Gang.Cause, a.Gang.ExitCode
 	} else if len(counts.Failed) > 0 {
 		shown.Message = fmt.Sprintf("%d of %d elements did not succeed, such as %s",
-			len(counts.Failed), counts.Count, api.ElementID(shown.ID, counts.Failed[0]))
+			counts.FailedCount, counts.Count, api.ElementID(shown.ID, counts.Failed[0]))
 		if i := slices.IndexFunc(a.FailedOn.Agents, func(e avoid.Entry) bool { return e.Blamed }); i >= 0 {
 			shown.FailsOn = a.FailedOn.Agents[i].Describe()
 		}

@@ -35,7 +35,16 @@ func (e *End) NextRetried() int {
 	return e.Retried
 }
 
-// Ends groups the ended elements of an array. Release 0.3.0 has left out the agents, and the elements whose first task has succeeded.
+// EndOf returns the end that the last state of an element shows, without Indexes.
+func EndOf(element *api.OneOff, launched bool) End {
+	return End{
+		State: element.State, Reason: element.Reason, ExitCode: element.ExitCode, Retried: element.Retried, Launched: launched,
+		AgentID: element.AgentID, Host: element.Host,
+	}
+}
+
+// Ends groups the ended ranks of a gang, or the ended elements of an array without a Table. Release 0.3.0 has left out the agents,
+// and the elements whose first task has succeeded.
 type Ends []End
 
 // Add records the last state of an element.
@@ -46,10 +55,7 @@ func (all *Ends) Add(index int, element *api.OneOff, launched bool) {
 	})
 	if i < 0 {
 		i = len(*all)
-		*all = append(*all, End{
-			State: element.State, Reason: element.Reason, ExitCode: element.ExitCode, Retried: element.Retried, Launched: launched,
-			AgentID: element.AgentID, Host: element.Host,
-		})
+		*all = append(*all, EndOf(element, launched))
 	}
 	(*all)[i].Indexes = append((*all)[i].Indexes, index)
 }
@@ -88,8 +94,7 @@ func without(list, sorted []int) []int {
 }
 
 // Element returns what is still known about an element of whole that has ended, at a time or earlier.
-func (all Ends) Element(whole *api.OneOff, index int, ended time.Time) api.OneOff {
-	e := all.Of(&whole.Array, index)
+func (e *End) Element(whole *api.OneOff, index int, ended time.Time) api.OneOff {
 	return api.OneOff{
 		ID: api.ElementID(whole.ID, index), Name: whole.Name, User: whole.User, Priority: whole.Priority, FrameworkID: whole.FrameworkID,
 		State: e.State, Reason: e.Reason, ExitCode: e.ExitCode, Retried: e.Retried, Submitted: whole.Submitted, Ended: ended, Summarized: true,

@@ -20,6 +20,7 @@ import (
 type Entry struct {
 	Array   string             `json:"array,omitempty"` // the ID of its array or gang, or empty
 	Index   int                `json:"index,omitempty"`
+	Range   int                `json:"range,omitempty"` // unless 0, the number of the Range whose first element it is
 	After   []api.Prerequisite `json:"after,omitempty"` // those that have not ended; replaced, never changed in place
 	Retries int                `json:"retries,omitempty"`
 	Expires time.Time          `json:"expires,omitzero"`

@@ -34,7 +34,7 @@ import (
 //	result/ID                       a finished one-off job; until then the job is a service whose PROJECT is empty
 //	summary/ID, summaries/gaps      see package summary
 //	jobsize/KIND                    see package jobsize
-//	array/ID                        see package queue
+//	array/ID, elements/ID/…         see package queue
 //	abandoned/TASK                  the ID of an abandoned task's agent; see stray.go
 //	protect/…                       see package snapshots
 //	transfer/ID, chore/ID           see package transfer
@@ -93,11 +93,11 @@ const recordBytes = 1500
 // mountRecordBytes is the stored size of a mount, excluding its source, subpath and target.
 const mountRecordBytes = 80
 
-// These constants estimate the stored size of an array of one-off jobs. Its record may list the index of each
+// These constants estimate the stored size of an array without a queue.Table. Its record may list the index of each
 // element three times, and needs endRecordBytes for each distinct way in which elements have ended.
 const (
 	elementRecordBytes = 3 * len("9999999,")
-	endRecordBytes     = 150
+	endRecordBytes     = 250
 )
 
 // PrerequisiteBytes is the most that one prerequisite adds to the record of a one-off job.
@@ -125,8 +125,11 @@ func sizeOf(value any) int {
 		}
 		return bytes
 	case *queue.Array:
-		return recordBytes + elementRecordBytes*v.Shown.Array.Count + endRecordBytes*len(v.Ends) + PrerequisiteBytes*len(v.Unmet) +
-			failedBytes(&v.FailedOn)
+		bytes := recordBytes + PrerequisiteBytes*len(v.Unmet) + failedBytes(&v.FailedOn)
+		if v.Table == nil {
+			bytes += elementRecordBytes*v.Shown.Array.Count + endRecordBytes*len(v.Ends)
+		}
+		return bytes
 	case interface{ StoredBytes() int }:
 		return recordBytes + v.StoredBytes()
 	case json.RawMessage:

@@ -79,6 +79,12 @@ func (sl *Slot) SetWant(w Want) {
 	sl.Want = w
 }
 
+// Succeed gives a new slot the wait that another slot has had until it launched t. The slot's task is alike, so it neither begins its
+// wait again, nor needs the offers that the other one has declined. Call SetWant next.
+func (sl *Slot) Succeed(t *Task) {
+	sl.Want, sl.Since = Want{Kind: WantFill, Version: sl.Service.Current, Size: t.Size}, t.Slot.Since
+}
+
 // SetAwaitsData records whether a transfer of volumes keeps the slot from starting its task. That is not a lack of
 // capacity, so UnplacedTime counts only from the end of the transfer. A slot that was already unplaced stays
 // unplaced.

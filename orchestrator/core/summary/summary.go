@@ -40,6 +40,8 @@ type Summary struct {
 	Recipe *Recipe    `json:"recipe,omitempty"` // nil unless it can be retried
 	// Serial is set for a failure that nobody has seen or asked for. It orders these within the team; see NextSerial.
 	Serial uint64 `json:"serial,omitempty"`
+	// Table replaces Ends for an array that has one. Store.Remove deletes its records too.
+	Table *queue.Table `json:"-"`
 
 	bytes, footprint int64 // its estimated memory, and the part of that which state.RecordBytes does not cover
 }
@@ -86,6 +88,7 @@ type Store struct {
 	maxBytes  int64               // of each list
 	footprint int64               // the sum of theirs
 	serial    uint64              // the highest Serial that it has had
+	tables    int                 // how many of them have a Table
 	gaps      gaps
 }
 
@@ -126,8 +129,32 @@ func (s *Summary) measure(record []byte) {
 	if s.Recipe != nil {
 		s.footprint = state.VersionBytes(len(record), spec.Patterns{})
 	}
-	s.bytes = int64(state.RecordBytes(keyOf(s.Shown.ID), record)) + s.footprint
+	s.bytes = int64(state.RecordBytes(keyOf(s.Shown.ID), record)) + s.footprint + s.tableBytes()
 }
+
+func (s *Summary) tableBytes() int64 { return int64(s.Table.Bytes(state.RecordBytes("", nil))) }
+
+// SetTable gives the summary with an ID a loaded Table. With nil, it takes the Table away, so that Remove spares it.
+func (st *Store) SetTable(id string, t *queue.Table) {
+	s := st.byID[id]
+	if s.Table != nil {
+		st.tables--
+	}
+	if t != nil {
+		st.tables++
+	}
+	before := s.tableBytes()
+	s.Table = t
+	added := s.tableBytes() - before
+	s.bytes += added
+	st.listOf(s).bytes += added
+}
+
+// HasTables reports whether a summary has a Table.
+func (st *Store) HasTables() bool { return st.tables > 0 }
+
+// MostElements returns the size of the largest array whose Table takes at most half of its list.
+func (st *Store) MostElements() int { return int(st.maxBytes / 2 / queue.ReservedBytes) }
 
 func (st *Store) listOf(s *Summary) *list {
 	switch {
@@ -147,7 +174,7 @@ func (st *Store) Add(s *Summary) {
 	job.Address, job.ContainerID = "", ""
 	record := state.Encode(s)
 	s.measure(record)
-	if s.bytes > st.maxBytes/2 { // It would push out most others.
+	if s.bytes-s.tableBytes() > st.maxBytes/2 { // It would push out most others.
 		s.Recipe = nil
 		record = state.Encode(s)
 		s.measure(record)
@@ -185,6 +212,9 @@ func (st *Store) insert(s *Summary) {
 	l.bytes += s.bytes
 	st.footprint += s.footprint
 	st.byID[s.Shown.ID] = s
+	if s.Table != nil {
+		st.tables++
+	}
 	st.serial = max(st.serial, s.Serial)
 }
 
@@ -214,6 +244,10 @@ func (st *Store) Remove(id string) {
 	l.bytes -= s.bytes
 	st.footprint -= s.footprint
 	delete(st.byID, id)
+	if s.Table != nil {
+		st.tables--
+		s.Table.Delete()
+	}
 	st.store.Compaction.Removed(1)
 	st.store.Journal.Put(keyOf(id), nil)
 }
