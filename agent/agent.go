@@ -44,6 +44,7 @@ import (
 	"mezzo/api/wire/reach"
 	"mezzo/client/election"
 	"mezzo/containerizer"
+	"mezzo/containerizer/cache"
 	"mezzo/containerizer/shim"
 	"mezzo/images"
 	"mezzo/internal/atomicfile"
@@ -94,6 +95,7 @@ type Deps struct {
 	Projects   disk.Projects     // nil if project quotas are off on the file system of the work_dir
 	ImageUse   disk.Cache        // adds up a principal's images; may be nil
 	BundleUse  disk.Cache        // likewise, for its uploaded files
+	Caches     *cache.Store      // the jobs' caches of packages; may be nil
 	EqualsRoot func(string) bool // as in httpapi.Config; may be nil
 	Network    Network           // gets the changes of the cluster network; may be nil
 	LacksCNI   func(string) bool // reports whether the site has no CNI network of this name; nil if it has none at all

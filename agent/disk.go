@@ -25,6 +25,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/wire/usage"
 	"mezzo/containerizer"
+	"mezzo/containerizer/cache"
 )
 
 // diskRefreshDelay lets one refresh of the manager's targets cover many changes of containers.
@@ -42,12 +43,16 @@ type diskWatch struct {
 	due     <-chan time.Time         // fires when the manager's targets must be refreshed; nil while they are up to date
 	adopted map[ids.ContainerID]bool // the containers that an earlier agent process launched
 
+	caches     *cache.Store                          // may be nil
+	cacheUsers map[ids.ContainerID][]ids.ContainerID // the containers that mount each cache, by the ID of its target
+
 	mu       sync.Mutex
 	verdicts []core.Event // from the manager, in order, until the loop takes them
 }
 
 func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
 	w := &diskWatch{Inbox: l.Inbox, workDir: l.cfg.WorkDir, step: l.step, adopted: make(map[ids.ContainerID]bool)}
+	w.caches, w.cacheUsers = d.Caches, make(map[ids.ContainerID][]ids.ContainerID)
 	check := func(r disk.Request) error { return w.manager.Check(context.Background(), r) }
 	w.blobs = blobstore.New(blobstore.Config{Dir: workdir.Repositories(l.cfg.WorkDir), Check: check})
 	cfg := disk.Config{
@@ -88,6 +93,11 @@ func (w *diskWatch) deliver() {
 	w.verdicts = nil
 	w.mu.Unlock()
 	for _, ev := range events {
+		if e, ok := ev.(core.Evict); ok {
+			for _, user := range w.cacheUsers[e.Container] { // nobody knows which of them has filled the cache
+				w.step(core.Evict{Container: user, End: e.End})
+			}
+		}
 		w.step(ev)
 	}
 }
@@ -148,7 +158,7 @@ func (w *diskWatch) refresh(v *core.View) {
 	for _, n := range v.Nested {
 		launching[n.Container] = n.PID == 0 && !n.Ended
 	}
-	w.manager.Set(all)
+	w.manager.Set(w.addCaches(all))
 	w.manager.SetLaunching(launching)
 }
 
@@ -261,6 +271,11 @@ func (w *diskWatch) AddVolume(ctx context.Context, e core.Launch, dir string) er
 	return w.manager.Prepare(ctx, disk.NewContainer{
 		ID: e.Container, Principal: e.Plan.Principal, LimitBytes: e.DiskBytes, Volumes: []string{dir},
 	})
+}
+
+// AddCache implements runner.Disk.
+func (w *diskWatch) AddCache(ctx context.Context, e core.Launch, dir string) error {
+	return w.manager.Prepare(ctx, disk.NewContainer{ID: e.Container, Principal: e.Plan.Principal, LimitBytes: e.DiskBytes, GroupSandbox: dir})
 }
 
 // diskUsage returns the disk space of a container for its usage report, or nil if it has not been measured.

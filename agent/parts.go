@@ -86,6 +86,9 @@ func (l *loop) startWorkers(vitals *health.Reader, images Images) {
 	if l.logs != nil {
 		l.Go(func() { l.logs.Run(l.Context()) })
 	}
+	if l.disk.caches != nil {
+		l.Go(func() { sweepCaches(l.Context(), l.disk.caches, l.log) })
+	}
 	if images != nil {
 		l.Go(func() {
 			collectImages(l.Context(), images, cmp.Or(l.cfg.ImageWatchInterval, l.cfg.DiskWatchInterval), l.log)

@@ -24,7 +24,7 @@ type bundleStore struct {
 	seeding *lanes.Lanes // Containerizer.seeding
 }
 
-// mount fetches the bundles that s mounts, and returns a copy of s whose mounts have them as their sources.
+// mount fetches the bundles of s, and returns a copy of s whose mounts have them as their sources.
 // They stay until the container is removed. dirs are their directories.
 func (b bundleStore) mount(ctx context.Context, s *Spec) (_ *Spec, dirs []string, err error) {
 	resolved := *s
@@ -39,6 +39,11 @@ func (b bundleStore) mount(ctx context.Context, s *Spec) (_ *Spec, dirs []string
 		}
 		resolved.Mounts[i].Source = dir
 		dirs = append(dirs, dir)
+	}
+	if s.Directory != "" {
+		if _, err := b.Pin(ctx, string(s.ID), s.Principal, s.Directory); err != nil {
+			return nil, nil, fmt.Errorf("the uploaded directory: %w", err)
+		}
 	}
 	return &resolved, dirs, nil
 }
@@ -135,7 +140,8 @@ func (b bundleStore) unpack(ctx context.Context, owner, reference string, acct a
 	})
 }
 
-// BundleUse adds up the uploaded files of a principal on this agent.
+// BundleUse adds up the uploaded files of a principal on this agent, and its caches that no container mounts.
 func (c *Containerizer) BundleUse(ctx context.Context, principal string) (tenantfs.Use, error) {
-	return c.bundles.DiskUse(ctx, principal)
+	use, err := c.bundles.DiskUse(ctx, principal)
+	return use.Plus(c.caches.IdleUse(principal)), err
 }

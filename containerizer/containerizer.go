@@ -17,9 +17,11 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
 	"mezzo/containerizer/apparmor"
+	"mezzo/containerizer/cache"
 	"mezzo/containerizer/daemon"
 	"mezzo/containerizer/etcfiles"
 	"mezzo/containerizer/hostids"
+	"mezzo/containerizer/input"
 	"mezzo/containerizer/logger"
 	"mezzo/containerizer/ociruntime"
 	"mezzo/containerizer/protected"
@@ -158,6 +160,8 @@ type Containerizer struct {
 	scanCache *scanCache         // what is known about the files of images
 	uploads   *images.Masters    // Deps.Uploads
 	bundles   bundleStore        // the unpacked bundles that containers mount
+	inputs    input.Records      // their copies of Spec.Directory
+	caches    *cache.Store       // for Spec.CacheKey
 	seeding   *lanes.Lanes       // lets one launch at a time fill a volume, by its path
 	log       *slog.Logger
 	progress  func(ids.ContainerID, images.Progress) // never nil
@@ -221,6 +225,8 @@ func newContainerizer(cfg Config, d Deps, e engine) *Containerizer {
 	c.protected = &protected.Finder{Paths: cfg.ProtectedPaths, UIDs: cfg.ProtectedUIDs, Memory: filepath.Join(cfg.StateDir, "masters.json")}
 	c.networks.store = tasknet.New(cfg.networksDir(), d.Networks, c.log)
 	c.bundles = bundleStore{bundles.New(filepath.Join(cfg.StateDir, bundlesDir), d.Uploads, d.AdmitBundle), c.seeding}
+	c.inputs = input.Records{Dir: filepath.Join(cfg.StateDir, inputsDir), Boot: bootID()}
+	c.caches = cache.Open(filepath.Join(cfg.StateDir, cachesDir), bootID())
 	if c.writable == nil {
 		c.writable = func(string, string) error { return nil }
 	}

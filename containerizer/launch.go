@@ -186,7 +186,9 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 // launchOn does the work of launch once the root file system and the user are known.
 func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase) (_ Launched, err error) {
 	declared := s // the digest must not depend on the image
-	s = withoutMissingTimeZone(s)
+	if s, err = c.withCache(ctx, withoutMissingTimeZone(s), base); err != nil {
+		return Launched{}, err
+	}
 	ownMounts := len(s.Mounts)
 	if s, err = withImageVolumes(s, base.config, base.root, c.cfg.imageVolumesDir(s.ID)); err != nil {
 		return Launched{}, err
@@ -405,7 +407,8 @@ func (c *Containerizer) buildSpec(
 	return spec, nil
 }
 
-// fillSandboxAndVolumes gives the sandbox to the container's user, fills empty volumes and fetches the URIs.
+// fillSandboxAndVolumes gives the sandbox to the container's user, fills empty volumes, fetches the URIs and copies
+// Spec.Directory.
 func (c *Containerizer) fillSandboxAndVolumes(ctx context.Context, s *Spec, base *launchBase, opened sources) error {
 	if err := chownSandbox(s, opened, base.acct); err != nil {
 		return err
@@ -418,7 +421,10 @@ func (c *Containerizer) fillSandboxAndVolumes(ctx context.Context, s *Spec, base
 			return err
 		}
 	}
-	return moveFetched(ctx, s, opened, base.acct)
+	if err := moveFetched(ctx, s, opened, base.acct); err != nil {
+		return err
+	}
+	return c.copyDirectory(ctx, s, base.acct) // last, or moveFetched would replace the data of volumes with its files
 }
 
 // isolate lets the isolators add limits and privileges to spec, and returns the container's labels.

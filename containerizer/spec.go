@@ -72,6 +72,14 @@ type Spec struct {
 	// user the owner of the sandbox, and of any mount source inside the sandbox.
 	Sandbox string
 	Mounts  []Mount // volumes and secrets to mount in the container
+	// Directory is the digest of a bundle that Principal has uploaded, or empty. Launch copies its files into the sandbox. When the
+	// container has ended, the copies that it has not touched are removed.
+	Directory digest.Digest `json:",omitempty"`
+	// CacheKey, unless it is empty, mounts a cache at CachePath. Containers with the same Principal, CacheKey, image and user share
+	// that cache, so each of them can put code into the others. AdmitCache may be nil. It gets the cache's directory before anything is
+	// written there, and may refuse it.
+	CacheKey   string                                      `json:",omitempty"`
+	AdmitCache func(ctx context.Context, dir string) error `json:"-"`
 	// Siblings is a directory above Sandbox that a container without an image sees read-only, or empty. The modes in it decide
 	// which other sandboxes the container can read.
 	Siblings string
@@ -173,6 +181,8 @@ type Mount struct {
 	// empty. Seed is the reference of a bundle that fills the whole named or persistent volume at Source, if that is new.
 	Bundle digest.Digest
 	Seed   string
+
+	isCache bool // Launch has added the mount for Spec.CacheKey
 }
 
 // Launched is the result of a Launch.

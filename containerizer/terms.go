@@ -172,6 +172,9 @@ func (c *Containerizer) givenFiles(s *Spec, bundles []string) speccheck.Facts {
 		s.Sandbox, string(c.cfg.secretsDir(s.ID)), c.cfg.imageVolumesDir(s.ID), filepath.Dir(c.etc.Path(string(s.ID), "hosts")),
 		string(c.cfg.sharesDir(s.ID)), // mountShares has checked these
 	}, s.Terms.Own...)
+	if dir := c.caches.Of(string(s.ID)); dir != "" {
+		own = append(own, dir)
+	}
 	return speccheck.Facts{Own: withSymlinkTargets(own), Lent: lentFiles(s), Bundles: withSymlinkTargets(bundles)}
 }
 

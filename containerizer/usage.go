@@ -9,6 +9,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
+	"mezzo/containerizer/cache"
 	"mezzo/images/bundles"
 	"mezzo/isolator"
 	"mezzo/isolator/cgroups1"
@@ -75,10 +76,17 @@ const (
 	initsDir     = "init"     // see initDir
 	hostRootsDir = "host"     // its root directory, if it has no image
 	terminalsDir = "terminal" // the input of its terminal
+	inputsDir    = "inputs"   // see package input
 )
 
-// containerDirs lists all such directories.
-var containerDirs = []string{etcDir, volumesDir, marksDir, initsDir, hostRootsDir, terminalsDir, filepath.Join(bundlesDir, bundles.PinsDir)}
+// cachesDir is the directory in StateDir with the containers' caches.
+const cachesDir = "caches"
+
+// containerDirs lists the directories with an entry for each container.
+var containerDirs = []string{
+	etcDir, volumesDir, marksDir, initsDir, hostRootsDir, terminalsDir, inputsDir,
+	filepath.Join(bundlesDir, bundles.PinsDir), filepath.Join(cachesDir, cache.PinsDir),
+}
 
 // WritableDirs returns the directories in stateDir to which a container can write. They need not exist.
 // They are not in its LayerDir.

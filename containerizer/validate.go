@@ -24,6 +24,9 @@ func (s *Spec) validate(hidden []string) error {
 			return err
 		}
 	}
+	if s.Directory != "" && s.Directory.Validate() != nil {
+		return invalid("the directory %.80q is not a valid digest", s.Directory)
+	}
 	if !cleanAbs(s.Sandbox) {
 		return invalid("sandbox %q is not a clean absolute path", s.Sandbox)
 	}
@@ -110,8 +113,9 @@ func (m Mount) validate(hidden []string) error {
 		return invalid("mount target %q must be outside /proc, /sys and /dev", m.Target)
 	}
 	// A source must not be in a hidden directory, unless the agent itself chose it. The agent does
-	// so for secrets, bundles and shares, and for the volumes that it creates on demand.
-	if withinAny(m.Source, hidden) && !m.CreateSource && !m.Secret && m.Bundle == "" && m.Share == nil {
+	// so for secrets, bundles, caches and shares, and for the volumes that it creates on demand.
+	isAgents := m.CreateSource || m.Secret || m.Bundle != "" || m.isCache
+	if withinAny(m.Source, hidden) && !isAgents && m.Share == nil {
 		return invalid("mount source %q belongs to containerd or the agent, which no container may see", m.Source)
 	}
 	return nil

@@ -25,6 +25,9 @@ func (p *Plan) addBundle(v *v1.Volume) error {
 	if err != nil {
 		return err
 	}
+	if uploads.IsDirectory(v) {
+		return p.setDirectory(b)
+	}
 	target, err := volumeTarget(&p.Spec, v.GetContainerPath())
 	if err != nil {
 		return err

@@ -223,6 +223,7 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 	p.Spec.ShimGroup = p.shimGroupOf(t)
 	p.Spec.Stream = streamOf(t)
 	p.SiblingKey = p.siblingKeyOf(t)
+	p.Spec.CacheKey = p.cacheKeyOf(t)
 	p.URIs = t.Info.GetCommand().GetUris()
 	return p, nil
 }

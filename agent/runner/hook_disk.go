@@ -15,6 +15,8 @@ type Disk interface {
 	Admit(ctx context.Context, e core.Launch) (_ context.Context, done func(), err error)
 	// AddVolume counts one more volume towards an admitted launch.
 	AddVolume(ctx context.Context, e core.Launch, dir string) error
+	// AddCache puts the cache of an admitted launch under its tenant's quota.
+	AddCache(ctx context.Context, e core.Launch, dir string) error
 }
 
 // diskHook gets a launch its disk space.
@@ -26,6 +28,7 @@ func (h diskHook) prepare(l *launch) error {
 		return err
 	}
 	l.ctx = ctx
+	l.Plan.Spec.AdmitCache = func(ctx context.Context, dir string) error { return h.disk.AddCache(ctx, l.Launch, dir) }
 	l.atEnd(func() {
 		defer done()
 		if cause := context.Cause(ctx); l.err != nil && errors.Is(cause, errs.Exhausted) {

@@ -148,6 +148,8 @@ func (m *machine) AddVolume(context.Context, core.Launch, string) error {
 	return m.diskErr
 }
 
+func (*machine) AddCache(context.Context, core.Launch, string) error { return nil }
+
 var runtimePoints = []string{"pull", "anonymous volume", "created", "network", "starting", "named volume"}
 
 // Launch calls back into the hooks. After an error it leaves its container, as the containerizer does if containerd is down.

@@ -252,6 +252,38 @@ func (c *Cache) Release(container string) error {
 	return err
 }
 
+// Trim removes the trees without a pin, the least recently used first, until enough returns true or ctx ends.
+func (c *Cache) Trim(ctx context.Context, enough func() bool) error {
+	for !enough() && ctx.Err() == nil {
+		moved, err := c.moveOldest()
+		if moved == "" || err != nil {
+			return err
+		}
+		if err := tenantfs.RemoveAll(moved); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// moveOldest moves the least recently used tree without a pin to DIR/tmp. It returns the new path, or "" if there is no such tree.
+func (c *Cache) moveOldest() (to string, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	unused, err := c.unusedTrees()
+	if len(unused) == 0 {
+		return "", nil // the directory need not exist
+	}
+	oldest := slices.MinFunc(unused, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
+	if err == nil {
+		to, err = c.tmpName()
+	}
+	if err == nil {
+		err = os.Rename(filepath.Join(c.dir, "trees", oldest.Name()), to)
+	}
+	return to, err
+}
+
 // moveSurplus moves the unused trees that exceed the limits to DIR/tmp, and returns their new paths.
 func (c *Cache) moveSurplus() (moved []string, err error) {
 	c.mu.Lock()

@@ -41,6 +41,9 @@ func (m *Manager) whyFrozen(e *entry) string {
 	}
 	cause := *group
 	cause.forShare = e.forShare
+	if group.IsCache {
+		return frozenMessage(&cause, m.decision) + ". These are the files in $MEZZO_CACHE, which it shares with other jobs"
+	}
 	return frozenMessage(&cause, m.decision) + ". These are the files that its task group shares, and the size of the group's executor"
 }
 

@@ -72,6 +72,7 @@ type Target struct {
 	Volumes   []string        // the directories of its named and persistent volumes
 
 	IsGroup bool            // see group.go; Members then has only nested containers
+	IsCache bool            // the group is only a cache of packages, and Group of the tasks that mount it
 	Group   ids.ContainerID // the task group of a task, or empty
 
 	ReservedBytes int64 // its disk resource on the disk of the work_dir

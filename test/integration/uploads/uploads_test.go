@@ -27,8 +27,8 @@ func TestUploads(t *testing.T) {
 			name string
 			tell func(ann, bob user)
 		}{
-			{"images", images}, {"bundles", bundles}, {"tenants", tenants}, {"limits", limits}, {"builds", builds}, {"compose", compose},
-			{"faults", faults}, {"garbage", garbage}, {"rollback", rollback},
+			{"images", images}, {"bundles", bundles}, {"tenants", tenants}, {"limits", limits}, {"directories", directories},
+			{"builds", builds}, {"compose", compose}, {"faults", faults}, {"garbage", garbage}, {"rollback", rollback},
 		} {
 			n.Logf("story: %s", story.name)
 			story.tell(ann, bob)
