@@ -13,6 +13,7 @@ import (
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/mezzo/uploads"
 )
 
 // offerIDs expands a script's offer names, such as O1, to IDs such as M-O1. "M" is the ID of the
@@ -130,6 +131,10 @@ var taskOptions = map[string]func(tester, *v1.TaskInfo, string){
 	"label": func(_ tester, info *v1.TaskInfo, v string) {
 		key, value, _ := strings.Cut(v, "=")
 		info.Labels = &v1.Labels{Labels: append(info.GetLabels().GetLabels(), &v1.Label{Key: &key, Value: &value})}
+	},
+	// directory makes the sandbox a copy of a bundle.
+	"directory": func(_ tester, info *v1.TaskInfo, _ string) {
+		info.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), Volumes: []*v1.Volume{uploads.Bundle{}.Directory()}}
 	},
 	// limit=cpus:2 sets a resource limit.
 	"limit": func(t tester, info *v1.TaskInfo, v string) {

@@ -11,6 +11,7 @@ import (
 	"mezzo/access"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/uploads"
 	"mezzo/api/wire/grant"
 )
 
@@ -170,6 +171,7 @@ func TestWritten(t *testing.T) {
 	}{
 		"read-only":                       {option: "a:/a:ro"},
 		"a volume that its image fills":   {option: "new:/a:ro", want: []string{"new"}},
+		"an uploaded directory":           {option: "a:/a:ro", volumes: []*v1.Volume{uploads.Bundle{}.Directory()}},
 		"a host path":                     {option: "/a:/a"},
 		"a name in the place of a path":   {"a:/a:ro", []*v1.Volume{{Mode: v1.Volume_RW.Enum(), HostPath: new("b")}}, []string{"b"}},
 		"a bundle seeds a read-only name": {"a:/a:ro", []*v1.Volume{seed}, []string{"a"}},

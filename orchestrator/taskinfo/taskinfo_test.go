@@ -108,8 +108,9 @@ func TestAllProblems(t *testing.T) {
 
 func TestUploads(t *testing.T) {
 	got := Uploads(service(t, `"image": {"name": "Any Name", "digest": "DIGEST"},
-		"mounts": [{"kind": "host", "source": "/a", "target": "/a"}, {"kind": "volume", "source": "v", "bundle": "DIGEST", "target": "/b"}]`))
-	if want := []string{"upload://image@" + digest, "bundle://" + digest}; !slices.Equal(got, want) {
+		"mounts": [{"kind": "host", "source": "/a", "target": "/a"}, {"kind": "volume", "source": "v", "bundle": "DIGEST", "target": "/b"}],
+		"directory": "DIGEST"`))
+	if want := []string{"upload://image@" + digest, "bundle://" + digest, "bundle://" + digest}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

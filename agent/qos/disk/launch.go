@@ -77,7 +77,8 @@ func (m *Manager) watchLaunch(ctx context.Context, r *Request) error {
 		if release, err := m.reserve(ctx, more); err == nil {
 			release()
 		} else if errors.Is(err, errs.Exhausted) {
-			return fmt.Errorf("the task's URIs and new volumes take %s in %d files, and %s: fetch less, or give the task a larger disk size: %w",
+			return fmt.Errorf("the task's URIs, uploads and new volumes take %s in %d files, and %s: "+
+				"fetch less, or give the task a larger disk size: %w",
 				readable.Bytes(float64(use.Bytes)), use.Files, errs.Text(err), errs.Exhausted)
 		}
 	}

@@ -73,10 +73,10 @@ func TestPackageCache(t *testing.T) {
 			printf '[project]\nname = "p"\nversion = "1"\ndependencies = ["tiny"]\n' >project/pyproject.toml`)
 		image, err := imagetest.WithPrograms(filepath.Join(c.Dir, "image"), "/usr/bin/python3", uv)
 		check(t, err)
-		check(t, imagetest.WriteFile(filepath.Join(c.Dir, "image.tar"), imagetest.Named{Image: image}))
+		check(t, imagetest.WriteFile(filepath.Join(c.Dir, "python.tar"), imagetest.Named{Image: image}))
 		for dir, options := range map[string]string{"project": "", "script": "--with-requirements requirements.txt"} {
 			admin.Succeeds(fmt.Sprintf("cd %s; mezzo run -d --upload --name=%[1]s --array=4 --user=1234 --read-only --network=host "+
-				"-e UV_INDEX_URL=http://127.0.0.1:8000/simple -e UV_PYTHON=/usr/bin/python3 file://%s/image.tar %s run %s job.py", dir, c.Dir, uv, options))
+				"-e UV_INDEX_URL=http://127.0.0.1:8000/simple -e UV_PYTHON=/usr/bin/python3 file://%s/python.tar %s run %s job.py", dir, c.Dir, uv, options))
 		}
 		if out, ok := admin.Run("mezzo queue wait project && mezzo queue wait script"); !ok {
 			t.Fatal(out, admin.Succeeds("mezzo logs project.0; mezzo logs script.0"))
