@@ -17,7 +17,7 @@ const runExample = `  mezzo run busybox:1.36 echo hello
 
 // commonFlags are the flags that `mezzo run --help` lists.
 const commonFlags = "detach name stdin tty env secret upload volume publish network workdir user entrypoint " +
-	"cpus mem gpus timeout retries array parallel preemptible"
+	"cpus mem gpus timeout retries array preemptible"
 
 // flagGroups sorts the flags of `mezzo run --help-all` by subject.
 var flagGroups = []cmdutil.FlagGroup{

@@ -48,7 +48,7 @@ func (b *bundleSpec) pack(t *spec.Task) error {
 		if source == "" || target == "" || strings.Contains(target, ":") {
 			return fmt.Errorf("--bundle %q: want SOURCE:TARGET or SOURCE:TARGET:seed, as in ./conf:/etc/app", flag)
 		}
-		a, err := bundle.PackProject(source, nil)
+		a, err := bundle.PackProject(source, nil, b.mountPointsIn(path.Clean(target), t)...)
 		if err != nil {
 			return fmt.Errorf("--bundle: %w", err)
 		}
@@ -65,6 +65,32 @@ func (b *bundleSpec) pack(t *spec.Task) error {
 		}
 	}
 	return nil
+}
+
+// mountPointsIn returns the relative paths below dir at which t, or another bundle, mounts something.
+func (b *bundleSpec) mountPointsIn(dir string, t *spec.Task) (below []string) {
+	add := func(targetAndOptions string) {
+		target, _, _ := strings.Cut(targetAndOptions, ":")
+		if name, ok := strings.CutPrefix(path.Clean(target), dir+"/"); ok {
+			below = append(below, name)
+		}
+	}
+	for _, flag := range b.flags {
+		_, rest, _ := strings.Cut(flag, ":")
+		add(rest)
+	}
+	for _, m := range t.Mounts {
+		add(m.Target)
+	}
+	for _, f := range t.SecretFiles {
+		add(f.Target)
+	}
+	for _, o := range t.Options {
+		if o.Key == "tmpfs" {
+			add(o.Value)
+		}
+	}
+	return below
 }
 
 // upload sends the packed files to the masters.

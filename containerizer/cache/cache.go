@@ -77,7 +77,8 @@ func (t *tree) owner() string {
 
 // Open returns the Store in a directory that no container can reach. boot is the kernel's boot ID. It creates no file before the first Pin.
 func Open(dir, boot string) *Store {
-	s := &Store{dir: dir, boot: hash(boot), limit: tenantfs.Use{Bytes: maxBytes, Files: maxFiles}, trees: map[string]*tree{}, pins: map[string]*tree{}}
+	s := &Store{dir: dir, boot: hash(boot), trees: map[string]*tree{}, pins: map[string]*tree{}}
+	s.limit = tenantfs.Use{Bytes: maxBytes, Files: maxFiles}
 	trees, _ := os.ReadDir(filepath.Join(dir, "trees")) // a cache that is not listed is never used or removed
 	for _, entry := range trees {
 		if info, err := entry.Info(); err == nil {

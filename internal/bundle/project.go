@@ -18,10 +18,11 @@ import (
 
 // PackProject is like Pack for the files that a user works on. From a directory it leaves out .git, what the ignore files of Git and
 // IgnoreFile exclude, and devices, pipes and sockets. It also leaves out the names at the top for which reserved, which may be nil,
-// returns true. The result lists what is left out, except for .git.
+// returns true. The result lists what is left out, except for .git. mountPoints are relative paths that stay even if they are ignored,
+// but empty, because nothing can create them in a read-only bundle.
 //
 // Errors: errs.Exhausted, which names the largest folders, before any content is read; those of Pack.
-func PackProject(source string, reserved func(name string) bool) (*Archive, error) {
+func PackProject(source string, reserved func(name string) bool, mountPoints ...string) (*Archive, error) {
 	if info, err := os.Stat(source); err != nil || !info.IsDir() {
 		return Pack(source, Options{})
 	}
@@ -42,6 +43,11 @@ func PackProject(source string, reserved func(name string) bool) (*Archive, erro
 	}
 	if checkLimits(p.total.entries, p.total.bytes) != nil {
 		return nil, p.tooMuch()
+	}
+	for _, name := range mountPoints {
+		if info, err := os.Stat(filepath.Join(root, name)); err == nil {
+			p.addMissing(name, info.Mode()&(fs.ModeDir|fs.ModePerm))
+		}
 	}
 	p.findDangling()
 	return p.Archive, p.hash()

@@ -29,7 +29,7 @@ func directories(ann, bob user) {
 		".gitignore .mezzoignore data same stderr stdout\n", "input\n")
 	ann.Succeeds(run+`--user=app -e UV_CACHE_DIR=/own upload://web:2 sh -c 'cat data/in; ls $MEZZO_CACHE/by-*; echo $UV_CACHE_DIR'`,
 		"is unchanged", "input\n/mnt/mesos/cache/by-ann\n/own\n")
-	ann.Succeeds("mezzo run --bundle project:/p upload://web:2 cat /p/data/in", "ignored in project: .venv/", "input\n")
+	ann.Succeeds("mezzo run --bundle project:/p --tmpfs /p/.venv upload://web:2 cat /p/data/in", "ignored in project: .venv/", "input\n")
 	bob.Succeeds("mezzo image push v2.docker.tar && cd nothing && mezzo run --upload --user=app upload://web:2 sh -c '! ls $MEZZO_CACHE/by-*'")
 
 	// The copy never replaces the data of a volume. The cache does not count towards a job's disk limit.
