@@ -12,7 +12,6 @@ import (
 	"github.com/containerd/containerd/api/types/runc/options"
 	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
-	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
@@ -59,27 +58,18 @@ func (e *containerdEngine) image(
 	return e.images.Ensure(ctx, ref, p, who, report)
 }
 
-// prepare creates a container's root file system. If there is an image, prepare pins it and makes a
-// writable snapshot of it.
+// prepare creates a container's root file system. If there is an image, prepare makes a
+// writable snapshot of it, which also pins it.
 func (e *containerdEngine) prepare(ctx context.Context, id ids.ContainerID, img images.Image) (rootfs, error) {
 	if img.Ref == "" {
 		return e.prepareHost(id)
 	}
-	ctx = e.context(ctx)
-	if err := e.images.Pin(ctx, string(id), map[string]string{labelOwner: e.cfg.StateDir}, img); err != nil {
-		return nil, err
-	}
-	// Pin has created a lease named after the container. It also protects the new snapshot from
-	// containerd's garbage collector.
-	ctx = leases.WithLease(ctx, string(id))
-	m, err := e.snapshots().Prepare(ctx, string(id), img.ChainID)
-	if errdefs.IsAlreadyExists(err) { // left over from an interrupted launch
-		if err = e.snapshots().Remove(ctx, string(id)); err == nil {
-			m, err = e.snapshots().Prepare(ctx, string(id), img.ChainID)
-		}
-	}
+	// containerd finishes a call whose caller has given up, so the snapshot of a canceled launch could appear after its removal.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+	m, err := e.images.Pin(e.context(ctx), string(id), map[string]string{labelOwner: e.cfg.StateDir}, img)
 	if err != nil {
-		return nil, fmt.Errorf("prepare snapshot: %w", classify(err))
+		return nil, err
 	}
 	return snapshot(m), nil
 }
@@ -138,6 +128,9 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 		if e.cfg.Runtime.RecompilesSeccomp() {
 			learnFilter = e.filters.reuse(final)
 		}
+	}
+	if e.cfg.Runtime.IsKnownRunc() {
+		final = shim.ForKnownRunc(final)
 	}
 	spec, err := typeurl.MarshalAny(final)
 	if err != nil {
@@ -294,8 +287,8 @@ func (e *containerdEngine) remove(ctx context.Context, id ids.ContainerID) error
 	if err := ignoreNotFound(e.client.ContainerService().Delete(ctx, string(id))); err != nil {
 		return fmt.Errorf("delete record: %w", err)
 	}
-	if err := e.removeSnapshot(ctx, id); err != nil {
-		return fmt.Errorf("remove snapshot: %w", err)
+	if err := e.emptySnapshot(ctx, id); err != nil {
+		return fmt.Errorf("empty snapshot: %w", err)
 	}
 	if err := tenantfs.RemoveAll(string(e.cfg.initDir(id))); err != nil {
 		return err
@@ -310,10 +303,9 @@ func (e *containerdEngine) remove(ctx context.Context, id ids.ContainerID) error
 	return errors.Join(staging.release(), staging.layers().release(), removeHostRoot(e.hostRoot(id)))
 }
 
-// removeSnapshot removes a container's snapshot, if it has one. It deletes the container's files itself: containerd needs a
-// descriptor for each level of a tree, and would fail at a deep one in each of its collections. If ctx ends first, the next
-// call continues.
-func (e *containerdEngine) removeSnapshot(ctx context.Context, id ids.ContainerID) error {
+// emptySnapshot deletes the files in a container's snapshot, if it has one. containerd needs a descriptor for each level of a
+// tree, and would fail at a deep one in each of its collections. If ctx ends first, the next call continues.
+func (e *containerdEngine) emptySnapshot(ctx context.Context, id ids.ContainerID) error {
 	mounts, err := e.snapshots().Mounts(ctx, string(id))
 	if err != nil {
 		return ignoreNotFound(err)
@@ -323,7 +315,7 @@ func (e *containerdEngine) removeSnapshot(ctx context.Context, id ids.ContainerI
 			return err
 		}
 	}
-	return ignoreNotFound(e.snapshots().Remove(ctx, string(id)))
+	return nil
 }
 
 // deleteTask deletes a container's process in containerd. It retries for a while, because after a

@@ -133,7 +133,7 @@ func stateOf(s task.Status) state {
 }
 
 // list returns the containers of the agent that owner identifies. It includes incomplete ones, of
-// which only an image lease, a root directory or a place in a shim exists. Their records have only
+// which only a snapshot, a root directory or a place in a shim exists. Their records have only
 // an ID.
 func (e *containerdEngine) list(ctx context.Context, owner string) ([]record, error) {
 	ctx = e.context(ctx)
@@ -142,10 +142,9 @@ func (e *containerdEngine) list(ctx context.Context, owner string) ([]record, er
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", classify(err))
 	}
-	// prepare pins the image with a lease named after the container, before the container is created.
-	imageLeases, err := e.client.LeasesService().List(ctx, filter)
+	prepared, err := e.images.Owners(ctx, labelOwner, owner) // prepare comes before the container's record
 	if err != nil {
-		return nil, fmt.Errorf("list leases: %w", classify(err))
+		return nil, err
 	}
 	roots, err := os.ReadDir(filepath.Dir(e.hostRoot("any"))) // all IDs have the same parent directory
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -174,8 +173,8 @@ func (e *containerdEngine) list(ctx context.Context, owner string) ([]record, er
 		}
 		add(rec)
 	}
-	for _, l := range imageLeases {
-		add(record{id: ids.ContainerID(l.ID)})
+	for _, id := range prepared {
+		add(record{id: ids.ContainerID(id)})
 	}
 	for _, d := range roots {
 		add(record{id: ids.ContainerID(d.Name())})

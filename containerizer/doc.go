@@ -14,10 +14,10 @@
 // (package isolator) enforce resource limits and protect the host. Package images pulls images.
 // The main calls take these steps:
 //
-//	Launch:  get and pin image ─ snapshot ─ look up user ─ join network ─ build OCI spec ─ Isolators.Prepare ─ create ─ start
+//	Launch:  get image ─ snapshot ─ look up user ─ join network ─ build OCI spec ─ Isolators.Prepare ─ create ─ start
 //	            │ error: everything is removed again, all errors are returned
 //	Wait:    await exit ─ await end of output ─ ask isolators for a limitation ─ read final usage
-//	Destroy: kill all ─ await exit ─ delete containerd's task, record, snapshot and pin ─ Isolators.Cleanup ─ leave network
+//	Destroy: kill all ─ await exit ─ delete containerd's task, record and snapshot ─ Isolators.Cleanup ─ leave network
 //
 // # What a container sees
 //

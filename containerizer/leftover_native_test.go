@@ -1,12 +1,21 @@
 package containerizer_test
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
+	"slices"
+	"sync"
 	"syscall"
 	"testing"
 
+	"github.com/containerd/containerd/v2/core/leases"
+	"github.com/containerd/containerd/v2/pkg/namespaces"
+	"github.com/containerd/errdefs"
+
+	"mezzo/api/mesos/ids"
 	"mezzo/containerizer"
 	"mezzo/internal/testenv"
 )
@@ -77,5 +86,48 @@ func TestLeftoverInShim(t *testing.T) {
 	}
 	if _, err := os.Stat(group); err == nil {
 		t.Error("the group is left")
+	}
+}
+
+// TestSnapshotWithoutContainer checks that the next agent finds and removes what a launch has prepared before its agent died. An
+// agent of release 0.3.0 has left a lease and a snapshot without labels.
+func TestSnapshotWithoutContainer(t *testing.T) {
+	b := newTestbed(t)
+	defer b.wantNothingLeft(t)
+	s := b.spec(t, "true")
+	s.PopulateSandbox = func(context.Context, containerizer.SandboxUser) error {
+		runtime.Goexit()
+		return nil
+	}
+	var launch sync.WaitGroup
+	launch.Go(func() { _, _ = b.Launch(t.Context(), s) })
+	launch.Wait()
+
+	ctx, layers := namespaces.WithNamespace(t.Context(), "mezzo"), b.daemon.Client().SnapshotService("overlayfs")
+	left, err := layers.Stat(ctx, string(s.ID))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const old = "0-old"
+	owner := leases.WithLabel("mezzo/owner", left.Labels["mezzo/owner"])
+	_, leaseErr := b.daemon.Client().LeasesService().Create(ctx, leases.WithID(old), owner)
+	if _, err := layers.Prepare(leases.WithLease(ctx, old), old, left.Parent); err != nil || leaseErr != nil {
+		t.Fatal(leaseErr, err)
+	}
+	if err := os.RemoveAll(filepath.Join(b.dir, "state", "etc")); err != nil { // so that only containerd knows of the launch
+		t.Fatal(err)
+	}
+	agent := b.restart(t)
+	_, orphans, err := agent.Recover(t.Context(), nil)
+	if !slices.Equal(orphans, []ids.ContainerID{old, s.ID}) || err != nil {
+		t.Fatalf("orphans %v, %v", orphans, err)
+	}
+	for _, id := range orphans {
+		if err := agent.Destroy(t.Context(), id); err != nil {
+			t.Error(err)
+		}
+		if _, err := layers.Stat(ctx, string(id)); !errdefs.IsNotFound(err) {
+			t.Errorf("the snapshot of %s: %v; want none", id, err)
+		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 
 	"mezzo/api/errs"
@@ -137,7 +138,7 @@ func output(t testing.TB, s containerizer.Spec, name string) string {
 	return string(text)
 }
 
-// wantNothingLeft checks that no containers, leases, root directories or bundles remain. A lease
+// wantNothingLeft checks that no containers, leases, snapshots, root directories or bundles remain. A lease
 // protects data from containerd's garbage collector.
 func (b *testbed) wantNothingLeft(t testing.TB) {
 	t.Helper()
@@ -149,6 +150,11 @@ func (b *testbed) wantNothingLeft(t testing.TB) {
 	leases, err := b.daemon.Client().LeasesService().List(ctx)
 	if err != nil || len(leases) > 0 {
 		t.Errorf("leases left: %v, %v", leases, err)
+	}
+	if err := b.daemon.Client().SnapshotService("overlayfs").Walk(ctx, func(_ context.Context, info snapshots.Info) error {
+		return fmt.Errorf("snapshot left: %+v", info)
+	}, `labels."mezzo/owner"`); err != nil {
+		t.Error(err)
 	}
 	// Containers without an image have their root directories in <StateDir>/host.
 	if dirs, _ := os.ReadDir(filepath.Join(b.dir, "state", "host")); len(dirs) > 0 {

@@ -64,7 +64,8 @@ func (s *smallStore) start(name string, megabytes int) (end func()) {
 	ctx := namespaces.WithNamespace(s.t.Context(), "mezzo")
 	img, err := s.ensure(name, megabytes)
 	s.must(err)
-	s.must(s.Pin(ctx, name, nil, img))
+	_, err = s.Pin(ctx, name, nil, img)
+	s.must(err)
 	return func() { s.must(s.Unpin(ctx, name)) }
 }
 

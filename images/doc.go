@@ -8,8 +8,8 @@
 // full).
 //
 //	img, err := store.Ensure(ctx, "busybox:1.36", images.IfAbsent, who, nil) // fetch if needed
-//	err = store.Pin(ctx, containerID, labels, img)                      // keep it as long as the container
-//	err = store.Unpin(ctx, containerID)                                 // when the container is removed
+//	mounts, err := store.Pin(ctx, containerID, labels, img)                  // a writable snapshot, which keeps the image
+//	err = store.Unpin(ctx, containerID)                                      // when the container is removed
 //
 // ParseRef accepts these references:
 //
@@ -26,8 +26,8 @@
 //  1. An image gets its name only after every byte was checked against its digest, and is on the disk.
 //  2. There is one fetch per reference, principal and Credentials at a time, and later callers wait for it. A
 //     fetch is cancelled when no caller waits for it any more.
-//  3. containerd deletes content unless an image or a containerd lease refers to it. So each fetch
-//     holds a lease until it finishes or is cancelled, and each container holds one until Unpin.
+//  3. containerd deletes content unless an image, a lease or a snapshot refers to it. So each fetch
+//     holds a lease until it finishes or is cancelled, and each container has a snapshot until Unpin.
 //  4. An image from an archive never replaces one from a registry: their names differ.
 //  5. A Store removes no image between Ensure and Unpin, if Pin follows within Config.PruneGrace.
 //  6. A Requester gets only content that it could have pulled itself, or has pulled earlier (see proof.go).

@@ -8,7 +8,6 @@ import (
 
 	"github.com/containerd/containerd/v2/core/content"
 	ctdimages "github.com/containerd/containerd/v2/core/images"
-	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	"github.com/opencontainers/go-digest"
@@ -153,41 +152,4 @@ func (s *Store) read(ctx context.Context, rec ctdimages.Image) (Image, error) {
 		Healthcheck: healthcheckOf(blob),
 	}
 	return img, img.checkDefaults()
-}
-
-// Pin protects the content of img from garbage collection until Unpin, even if the image's name is
-// deleted or moves to another image. It creates a containerd lease named after the owner. The lease
-// also protects anything that the caller creates under it. Pin is idempotent.
-//
-// Unlike the other methods, Pin and Unpin do not add the containerd namespace to ctx.
-func (s *Store) Pin(ctx context.Context, owner string, labels map[string]string, img Image) error {
-	manager := s.client.LeasesService()
-	lease, err := manager.Create(ctx, leases.WithID(owner), leases.WithLabels(labels))
-	if errdefs.IsAlreadyExists(err) {
-		lease, err = leases.Lease{ID: owner}, nil
-	}
-	if err == nil {
-		err = manager.AddResource(ctx, lease, leases.Resource{ID: img.Digest.String(), Type: "content"})
-	}
-	if err != nil {
-		return fmt.Errorf("pin image %s for %s: %w", img.Ref, owner, classify(err))
-	}
-	s.uses.notePin(img.Ref)
-	return nil
-}
-
-// Unpin releases the image that Pin kept for an owner. It succeeds even if the owner has no pin.
-func (s *Store) Unpin(ctx context.Context, owner string) error {
-	// The image was in use until now. If this call fails, it only seems older than it is.
-	resources, _ := s.client.LeasesService().ListResources(ctx, leases.Lease{ID: owner})
-	for _, r := range resources {
-		if r.Type == "content" {
-			s.uses.noteUnpin(r.ID)
-		}
-	}
-	err := s.client.LeasesService().Delete(ctx, leases.Lease{ID: owner})
-	if err != nil && !errdefs.IsNotFound(err) {
-		return fmt.Errorf("unpin images of %s: %w", owner, classify(err))
-	}
-	return nil
 }

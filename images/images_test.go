@@ -95,7 +95,7 @@ func TestDigestOfATag(t *testing.T) {
 		ref := reg.Push(t, "app:1", buildImage(t, imagetest.Options{Env: []string{version}}))
 		img, err := store.Ensure(t.Context(), ref, images.Always, nobody, nil)
 		if err == nil {
-			err = store.Pin(namespaces.WithNamespace(t.Context(), "mezzo"), version[2:], nil, img)
+			_, err = store.Pin(namespaces.WithNamespace(t.Context(), "mezzo"), version[2:], nil, img)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -438,7 +438,7 @@ func TestPin(t *testing.T) {
 	}
 	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
 	for range 2 { // Pin is idempotent
-		if err := store.Pin(ctx, "task-1", nil, img); err != nil {
+		if _, err := store.Pin(ctx, "task-1", nil, img); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -461,6 +461,9 @@ func TestPin(t *testing.T) {
 	snapshots := daemon.Client().SnapshotService("overlayfs")
 	if _, err := snapshots.Stat(ctx, img.ChainID); err != nil {
 		t.Errorf("the image is pinned, but its snapshot is gone: %v", err)
+	}
+	if _, err := daemon.Client().ContentStore().Info(ctx, img.Digest); err != nil {
+		t.Errorf("the image is pinned, but its manifest is gone: %v", err)
 	}
 	if err := store.Unpin(ctx, "task-1"); err != nil {
 		t.Error(err)
@@ -504,7 +507,7 @@ func TestPrune(t *testing.T) {
 		refs, all = append(refs, "file://"+path), append(all, got)
 	}
 	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
-	if err := store.Pin(ctx, "task-1", nil, all[pinned]); err != nil {
+	if _, err := store.Pin(ctx, "task-1", nil, all[pinned]); err != nil {
 		t.Fatal(err)
 	}
 	removed, err := store.Prune(t.Context(), func(r images.Ref) bool { return r.String() == refs[kept] })

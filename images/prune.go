@@ -8,6 +8,7 @@ import (
 	"time"
 
 	ctdimages "github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/errdefs"
 )
 
@@ -80,8 +81,8 @@ func (s *Store) removeUnused(ctx context.Context, keep func(candidate) bool) (re
 	return removed, errors.Join(problems...)
 }
 
-// pinnedDigests returns the digests of all content that a lease refers to. Pin creates such a
-// containerd lease for each container.
+// pinnedDigests returns the digests of the images that containers have pinned, and of all content that a lease refers to. Fetches and
+// the containers of release 0.3.0 have leases.
 func (s *Store) pinnedDigests(ctx context.Context) (map[string]bool, error) {
 	all, err := s.client.LeasesService().List(ctx)
 	if err != nil {
@@ -102,5 +103,6 @@ func (s *Store) pinnedDigests(ctx context.Context) (map[string]bool, error) {
 			}
 		}
 	}
-	return pinned, nil
+	err = s.walkSnapshots(ctx, fmt.Sprintf("labels.%q", labelPinned), func(info snapshots.Info) { pinned[info.Labels[labelPinned]] = true })
+	return pinned, err
 }

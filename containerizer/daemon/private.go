@@ -260,6 +260,8 @@ disabled_plugins = [
 address = %q
 [debug]
 level = "warn" # at "info", each container adds 1.4 KB to a log that is never rotated
+[plugins."io.containerd.gc.v1.scheduler"]
+pause_threshold = 0.002 # the collector's share of the time; with 0.02, it runs and syncs for almost every short task
 `, p.root, p.state, p.socket)
 }
 

@@ -171,6 +171,11 @@ func (r Runtime) IgnoresZeroOOMScore() bool { return r.Name == Crun && r.before(
 // Source: crun's NEWS for 1.7 and 1.14.
 func (r Runtime) RecompilesSeccomp() bool { return r.Name == Crun && r.before(1, 14, 0) }
 
+// IsKnownRunc reports whether r is a runc whose files for a container are as package shim expects them.
+//
+// Source: runc's libcontainer/container_linux.go and state_linux.go, from 1.1 to 1.4.
+func (r Runtime) IsKnownRunc() bool { return r.Name == Runc && !r.before(1, 1, 0) && r.before(1, 5, 0) }
+
 // CrunProfile locates the profile "crun", which comes with AppArmor on Debian 13 and Ubuntu 24.04.
 type CrunProfile struct {
 	Kernel  apparmor.Kernel // where the profile may be loaded

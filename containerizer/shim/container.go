@@ -27,18 +27,20 @@ import (
 
 // container is one container of a shim.
 type container struct {
-	id, bundle string
-	first      *process
+	id, bundle string   // from containerd; bundle is the directory with the spec
+	first      *process // PID 1 of the container, unless it shares a PID namespace
 
 	// These are set before first.spawned is closed, and then never change. If first.child is nil, the creation has failed.
 	runtime  *ociRuntime
 	output   *output
 	stream   *stream // nil unless a client gets the output
 	uid, gid int     // the owner of the pipes of extra processes: the container's root
+	// endsWithFirst says that the kernel kills all other processes when the first one exits. It is false if the creation has failed.
+	endsWithFirst bool
 
 	deleted bool // guarded by first.busy
 
-	mu     sync.Mutex
+	mu     sync.Mutex          // guards extras
 	extras map[string]*process // by their IDs
 }
 
@@ -94,7 +96,8 @@ func (c *container) create(h *host, r *taskapi.CreateTaskRequest) (err error) {
 	if c.stream != nil {
 		c.startStream(h, first)
 	}
-	if !leadsNamespace(first.pid) {
+	c.endsWithFirst = leadsNamespace(first.pid)
+	if !c.endsWithFirst {
 		go c.killRest(first)
 	}
 	return nil
@@ -163,11 +166,12 @@ func (c *container) signalAll(sig syscall.Signal) error {
 func (c *container) start(ctx context.Context, p *process) (err error) {
 	p.busy.Lock()
 	defer p.busy.Unlock()
-	if _, now := p.state(); now != task.Status_CREATED || p != c.first && isClosed(p.spawned) {
+	target, now := p.state()
+	if now != task.Status_CREATED || p != c.first && isClosed(p.spawned) {
 		return status.Error(codes.FailedPrecondition, "the process was started before, or has exited")
 	}
 	if p == c.first {
-		err = c.runtime.run(call{args: []string{"start", c.id}})
+		err = c.runtime.start(c.id, target)
 	} else {
 		defer close(p.spawned)
 		defer context.AfterFunc(ctx, p.abort)()
@@ -363,7 +367,8 @@ func (c *container) release() {
 
 // undo removes what create has made outside the shim.
 func (c *container) undo() error {
-	if err := c.runtime.run(call{args: []string{"delete", "--force", c.id}}); err != nil {
+	first, _ := c.first.state()
+	if err := c.runtime.delete(c.id, c.endsWithFirst && first.hasExited()); err != nil {
 		return err
 	}
 	err := unix.Unmount(c.rootfs(), unix.MNT_DETACH)

@@ -8,7 +8,7 @@
 // The agent's side is Groups, FindStuck, Log and Streams. All else runs in the shim, which takes over in this package's init function.
 //
 // A shim implements those calls of containerd's task service, version 2, that the agent and containerd's own recovery need. It
-// publishes no events. It talks to the runtime only through its command line.
+// publishes no events. It talks to the runtime through its command line, with two exceptions in runc.go.
 //
 // # Where it differs from containerd's own shim
 //

@@ -1,9 +1,6 @@
 package shim
 
 import (
-	"encoding/json"
-	"os"
-	"path/filepath"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -15,12 +12,8 @@ import (
 //
 // Source: linux, exit_mmap in mm/mmap.c, which sets MMF_OOM_SKIP before tlb_finish_mmu.
 
-// isKilledFirst reports whether the spec in a bundle gives its container the highest OOM score, as it does for a borrower.
-func isKilledFirst(bundle string) bool {
-	var spec struct{ Process struct{ OOMScoreAdj int } }
-	text, _ := os.ReadFile(filepath.Join(bundle, "config.json")) // The runtime reports a spec that is missing or invalid.
-	return json.Unmarshal(text, &spec) == nil && spec.Process.OOMScoreAdj == 1000
-}
+// isKilledFirst reports whether a spec gives its container the highest OOM score, as it does for a borrower.
+func (s bundleSpec) isKilledFirst() bool { return s.Process.OOMScoreAdj == 1000 }
 
 // hugePagesLock guards this process's own setting for transparent huge pages, which all its threads share.
 var hugePagesLock sync.RWMutex

@@ -22,7 +22,7 @@ import (
 // DefaultRoot is where runtimes keep their state if the agent names no directory. It is the default of containerd's own shim.
 const DefaultRoot = "/run/containerd/runc"
 
-// ociRuntime runs runc or crun for one container. It uses only the command line that both document.
+// ociRuntime runs runc or crun for one container. Apart from runc.go, it uses only the command line that both document.
 type ociRuntime struct {
 	*host
 	program string // absolute
@@ -30,7 +30,8 @@ type ociRuntime struct {
 	bundle  string
 	calls   atomic.Int64 // numbers the files of each call
 
-	smallPages bool // the container's processes get no transparent huge pages; see isKilledFirst
+	smallPages  bool // the container's processes get no transparent huge pages; see isKilledFirst
+	isKnownRunc bool // see ForKnownRunc
 }
 
 func newRuntime(h *host, o *options.Options, namespace, bundle string) (*ociRuntime, error) {
@@ -39,7 +40,11 @@ func newRuntime(h *host, o *options.Options, namespace, bundle string) (*ociRunt
 		return nil, err
 	}
 	root := filepath.Join(cmp.Or(o.GetRoot(), DefaultRoot), namespace)
-	return &ociRuntime{host: h, program: program, root: root, bundle: bundle, smallPages: isKilledFirst(bundle)}, nil
+	spec := readBundleSpec(bundle)
+	return &ociRuntime{
+		host: h, program: program, root: root, bundle: bundle,
+		smallPages: spec.isKilledFirst(), isKnownRunc: spec.Annotations[knownRuncAnnotation] != "",
+	}, nil
 }
 
 // call is one run of the runtime.
