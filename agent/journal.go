@@ -28,7 +28,7 @@ import (
 // journal writes the core's Save effects to the checkpoint, and holds back the other effects until
 // that write succeeds. This guarantees that the agent never launches, sends or destroys anything
 // that it would not remember after a crash. The loop passes every effect to add and then calls
-// commit, which writes all pending changes in one transaction.
+// commit, which writes all pending changes in one transaction. It may postpone changes for which no effect waits.
 type journal struct {
 	disk    recordStore
 	log     *slog.Logger
@@ -36,6 +36,7 @@ type journal struct {
 	waiting []core.Effect     // effects that wait until changes are written, in order
 	failure error             // why the last write failed, which will be retried; nil if it succeeded
 	workDir string            // has the ballast
+	due     time.Time         // when the postponed changes must be written; zero if there are none
 
 	progress    progress.Tracker // its record joins each commit
 	savedSerial atomic.Uint64    // the serial in that record, as it is on disk; any goroutine may read it
@@ -291,18 +292,37 @@ const maxWaitingEffects = 4096
 // more events.
 func (j *journal) full() bool { return j.failure != nil && len(j.waiting) >= maxWaitingEffects }
 
-// retry returns a channel that fires when a failed commit should be retried. If the last commit
-// succeeded it returns nil, which blocks forever in a select.
-func (j *journal) retry() <-chan time.Time {
-	if j.failure == nil {
-		return nil
+// maxPostponement is how long changes for which no effect waits can stay unsaved.
+const maxPostponement = 200 * time.Millisecond
+
+// postpone reports whether the changes can wait, so that they may share the syncs of a later commit. That is safe while no effect
+// waits for them: a crash then has the same result as a crash just before their events. An acknowledgement is such an event.
+func (j *journal) postpone(now time.Time) bool {
+	if len(j.changes) == 0 || len(j.waiting) > 0 || j.failure != nil {
+		return false
 	}
-	return time.After(retryPause)
+	if j.due.IsZero() {
+		j.due = now.Add(maxPostponement)
+	}
+	return now.Before(j.due)
+}
+
+// wake returns a channel that fires when a failed commit should be retried, or a postponed one is due. Otherwise
+// it returns nil, which blocks forever in a select.
+func (j *journal) wake() <-chan time.Time {
+	switch {
+	case j.failure != nil:
+		return time.After(retryPause)
+	case !j.due.IsZero():
+		return time.After(time.Until(j.due))
+	}
+	return nil
 }
 
 // commit writes all changes and returns the effects that waited for them. If the disk fails, it
 // returns only those that need no save, such as kills.
 func (j *journal) commit() []core.Effect {
+	j.due = time.Time{}
 	j.addProgress()
 	if len(j.changes) > 0 {
 		changes := make([]checkpoint.Change, 0, len(j.changes))

@@ -107,7 +107,7 @@ func (l *loop) run(ctx context.Context) error {
 			l.Drain() // a caller must see all that was posted before its request
 			l.RunTurns()
 		case <-l.Pings():
-		case <-l.journal.retry(): // flush retries the commit
+		case <-l.journal.wake(): // flush commits
 		case <-wake.C:
 			l.step(core.Tick{})
 		case <-sample:
@@ -125,6 +125,7 @@ func (l *loop) run(ctx context.Context) error {
 			l.disk.refresh(l.core.View())
 		case <-stop:
 			if !l.cfg.DestroyOnExit {
+				l.commit() // the postponed changes
 				l.master.announceRestart()
 				return nil
 			}
@@ -171,9 +172,10 @@ func (l *loop) finishExit() error {
 func (l *loop) flush() {
 	l.pulse.Beat()
 	for {
-		// A task must be in the history before this commit deletes it from the checkpoint.
-		l.records.waitForRecords(l.journal.changes)
-		effects := l.journal.commit()
+		var effects []core.Effect
+		if l.exit != nil || !l.journal.postpone(time.Now()) {
+			effects = l.commit()
+		}
 		for _, e := range effects {
 			l.perform(e)
 		}
@@ -188,6 +190,12 @@ func (l *loop) flush() {
 			l.dispatch(e)
 		}
 	}
+}
+
+// commit writes the pending changes, and returns the effects that were waiting for them.
+func (l *loop) commit() []core.Effect {
+	l.records.waitForRecords(l.journal.changes) // A task must be in the history before the commit deletes it from the checkpoint.
+	return l.journal.commit()
 }
 
 // reclaimDisk enforces disk limits and removes old sandboxes now, instead of at their next interval.
