@@ -10,7 +10,7 @@
 #              (ONLY=failover, AGENTS=1000, ROUNDS=10, CLOSED=1, NO_STANDBY=1)
 #   services   10,000 replicas on 1,000 simulated agents: placements, plans, healing, rest
 #              (AGENTS=200, ROUNDS=3, PER_NETWORK=500, CLOSED=1)
-#   queue      an array of 1,000 short tasks, compared with Slurm (SLOTS=16); the same on simulated agents, and
+#   queue      an array of 1,000 short tasks and their CPU time, compared with Slurm (SLOTS=16); the same on simulated agents, and
 #              10,000 waiting jobs (AGENTS=1000); only if it is named
 #              (ONLY=runc,crun,base,slurm,tuned chooses rows of the first part, and skips the rest; BASE=/path/to/mezzo, TASKS=1000)
 #   sharing    the workloads of `make frameworks` on 1,000 simulated agents, with simulated time (AGENTS=5)

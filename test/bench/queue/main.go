@@ -1,6 +1,7 @@
 // Command queue runs an array of short tasks with mezzo and with Slurm, one after the other: `make bench BENCH=queue`.
 //
 // Each system has one machine that runs the same number of tasks at a time. A task writes a file, which proves that it ran.
+// The table shows the CPU time of all the system's processes for each task. Unlike the rate, it depends little on other load.
 package main
 
 import (
@@ -17,6 +18,8 @@ import (
 	"syscall"
 	"text/tabwriter"
 	"time"
+
+	"mezzo/internal/pause"
 )
 
 // load is the work that each system gets.
@@ -59,6 +62,9 @@ func compare(ctx context.Context, bin, base string, only []string, l load) error
 			return fmt.Errorf("-only: %q is unknown; choose from %s", key, allRows)
 		}
 	}
+	if err := adoptOrphans(); err != nil {
+		return err
+	}
 	rows := []struct {
 		key, name string
 		start     func(load) (system, error)
@@ -70,50 +76,66 @@ func compare(ctx context.Context, bin, base string, only []string, l load) error
 		{"tuned", "Slurm, tuned, no containers", func(l load) (system, error) { return startSlurm(ctx, l, tunedSlurm) }},
 	}
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "%d TASKS, %d AT A TIME\tACCEPTED\tALL ENDED\tTASKS/S\n", l.tasks, l.slots)
+	fmt.Fprintf(w, "%d TASKS, %d AT A TIME\tACCEPTED\tALL ENDED\tTASKS/S\tCPU MS/TASK\tBY PROCESS (+ ITS ENDED CHILDREN)\n", l.tasks, l.slots)
 	for _, row := range rows {
 		if !slices.Contains(only, row.key) || row.key == "base" && base == "" {
 			continue
 		}
 		fmt.Fprintln(os.Stderr, "bench:", row.name)
-		accepted, ended, err := measure(ctx, l, row.start)
+		r, err := measure(ctx, l, row.start)
 		if err != nil {
 			return errors.Join(w.Flush(), fmt.Errorf("%s: %w", row.name, err))
 		}
-		fmt.Fprintf(w, "%s\t%.2f s\t%.1f s\t%.1f\n", row.name, accepted.Seconds(), ended.Seconds(), float64(l.tasks)/ended.Seconds())
+		total, parts := r.cpu.perTask(l.tasks)
+		fmt.Fprintf(w, "%s\t%.2f s\t%.1f s\t%.1f\t%.1f\t%s\n",
+			row.name, r.accepted.Seconds(), r.ended.Seconds(), float64(l.tasks)/r.ended.Seconds(), total, parts)
 	}
 	return w.Flush()
 }
 
-// measure returns the times from the start of the submission.
-func measure(ctx context.Context, l load, start func(load) (system, error)) (accepted, ended time.Duration, err error) {
+// result is what one system has needed.
+type result struct {
+	accepted, ended time.Duration // from the start of the submission
+	cpu             cpuTimes
+}
+
+// cleanUpTime lets a system finish its work for the last tasks, before its CPU time is read.
+const cleanUpTime = time.Second
+
+// measure starts a system, and gives it the load.
+func measure(ctx context.Context, l load, start func(load) (system, error)) (r result, err error) {
 	if l.dir, err = os.MkdirTemp("/var/tmp", "bench"); err != nil {
-		return 0, 0, err
+		return r, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(l.dir)) }()
 	l.marks = filepath.Join(l.dir, "marks")
 	if err := errors.Join(os.Chmod(l.dir, 0o755), os.Mkdir(l.marks, 0o777), os.Chmod(l.marks, 0o777)); err != nil {
-		return 0, 0, err
+		return r, err
 	}
 	s, err := start(l)
 	if err != nil {
-		return 0, 0, err
+		return r, err
 	}
 	defer s.stop()
+	before := readCPU()
 	began := time.Now()
 	if err := s.submit(ctx); err != nil {
-		return 0, 0, err
+		return r, err
 	}
-	accepted = time.Since(began)
+	r.accepted = time.Since(began)
 	if err := s.wait(ctx); err != nil {
-		return 0, 0, err
+		return r, err
 	}
-	ended = time.Since(began)
+	r.ended = time.Since(began)
+	if err := pause.For(ctx, cleanUpTime); err != nil {
+		return r, err
+	}
+	r.cpu = readCPU().since(before)
 	marks, err := os.ReadDir(l.marks)
 	if err == nil && len(marks) != l.tasks {
 		err = fmt.Errorf("%d of %d tasks have run", len(marks), l.tasks)
 	}
-	return accepted, ended, err
+	return r, err
 }
 
 // output runs a command, and returns what it has printed. An error includes its stderr.
