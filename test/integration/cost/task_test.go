@@ -1,11 +1,15 @@
 package cost
 
 import (
+	"encoding/json"
 	"fmt"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"mezzo/api/mezzo/services"
 	"mezzo/test/harness/netns"
 )
 
@@ -15,11 +19,11 @@ var limits = []struct {
 	what string
 	most int
 }{
-	{programs, 12},
-	{calls, 21},
-	{containerdCommits, 13},
-	{agentCommits, 9},
-	{agentSyncs, 43},
+	{programs, 9},
+	{calls, 18},
+	{containerdCommits, 9},
+	{agentCommits, 8}, // 5, unless the machine is so slow that postponed changes need commits of their own
+	{agentSyncs, 35},
 	{diskSyncs, 0},
 	{masterSyncs, 13},
 }
@@ -90,7 +94,34 @@ func TestShortTask(t *testing.T) {
 		}
 		slices.Sort(byMethod)
 		t.Logf("the calls for all %d tasks: %s", tasks, strings.Join(byMethod, ", "))
+		checkShortElements(t, c, image)
 	})
+}
+
+// checkShortElements checks that the agent's times show an array's elements to be too short, and runs the guide's remedy.
+func checkShortElements(t *testing.T, c *netns.Cluster, image string) {
+	array := fmt.Sprint("--array=", services.MinShortElements)
+	id := strings.TrimSpace(c.Mezzo("run", "-d", "-q", array, "--cpus=0.1", "--mem=32", image, "true"))
+	c.Mezzo("queue", "wait", id)
+	var history services.JobHistory
+	if err := json.Unmarshal([]byte(c.Mezzo("queue", "history", "-o", "json")), &history); err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(history.Jobs, func(job services.OneOff) bool { return job.ID == id && job.ElementsTooShort() }) {
+		t.Errorf("the elements of %s do not count as too short: %+v", id, history.Jobs)
+	}
+
+	guide, err := os.ReadFile("../../../docs/guides/queue.md")
+	example := regexp.MustCompile(`--name squares .* sh -ec '([^']*)'`).FindSubmatch(guide)
+	if example == nil {
+		t.Fatalf("the guide lacks its example: %v", err)
+	}
+	id = strings.TrimSpace(c.Mezzo("run", "-d", "-q", "--array=98-99", image, "sh", "-ec", string(example[1])))
+	c.Mezzo("queue", "wait", id)
+	lines := strings.Split(strings.TrimSpace(c.Mezzo("logs", id+".99")), "\n")
+	if len(lines) != 1000 || lines[0] != "99000 9801000000" || lines[999] != "99999 9999800001" {
+		t.Errorf("the last element has printed %d lines, from %q to %q", len(lines), lines[0], lines[len(lines)-1])
+	}
 }
 
 // addAgent starts an agent whose containerd serves its metrics, unlike a private one.
