@@ -31,6 +31,7 @@ func newArray(t *testing.T) (c *cluster, lines []string) {
 		lines = append(lines, fmt.Sprintf("%-9s | scene %d\n", fmt.Sprint("frames.", i), i))
 	}
 	whole := services.OneOff{ID: "frames-1", Name: "frames", Team: "film", Array: services.ArrayStatus{Count: arrayElements}, Ended: at}
+	whole.FrameworkID, whole.Submitted = "fw", at
 	c.queue.Jobs = append(c.queue.Jobs, whole)
 	c.set(master.Call_GET_STATE, `{"type":"GET_STATE","get_state":{"get_agents":{"agents":[{"active":true,"version":"1","pid":"slave(1)@AGENT",
 		"agent_info":{"hostname":"host1","id":{"value":"a1"}}}]},

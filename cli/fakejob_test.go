@@ -70,6 +70,19 @@ func (c *cluster) serveOneOffs(mux *http.ServeMux) {
 			c.afterQueue()
 		}
 	})
+	mux.HandleFunc("GET "+services.OneOffEndsPath, func(w http.ResponseWriter, _ *http.Request) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		var ends services.ArrayEnds
+		for _, job := range c.queue.Jobs {
+			if _, index, isElement := services.SplitElementID(job.ID); !isElement {
+				ends.Whole = job
+			} else if !job.Ended.IsZero() {
+				ends.Ends = append(ends.Ends, services.ElementEnds{Indexes: services.IndexesOf(index), State: job.State, AgentID: job.AgentID})
+			}
+		}
+		_ = json.NewEncoder(w).Encode(ends)
+	})
 	mux.HandleFunc("GET "+services.OneOffWatchPath, func(w http.ResponseWriter, r *http.Request) {
 		j := &fakeJob{OneOff: services.OneOff{ID: r.URL.Query().Get("id"), FrameworkID: "fw"}, c: c, w: w, r: r}
 		c.play(j)

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"mezzo/api/mezzo/services"
-	"mezzo/api/mezzo/teams"
 	"mezzo/cli/internal/resolve"
 	"mezzo/client"
 	"mezzo/internal/pause"
@@ -53,7 +52,7 @@ type part struct {
 // printArray implements `mezzo logs` for an array or a gang.
 func (l *logPrinter) printArray(ctx context.Context, whole *services.OneOff, follow, previous, asJSON bool) error {
 	a := &arrayLogs{logPrinter: l, whole: whole, previous: previous, asJSON: asJSON}
-	elements, err := a.elements(ctx, true /* withForgotten */)
+	elements, err := a.elements(ctx)
 	if err != nil {
 		return err
 	}
@@ -104,42 +103,38 @@ func (a *arrayLogs) label(element *services.OneOff) string {
 	return a.whole.Name + strings.TrimPrefix(element.ID, a.whole.ID)
 }
 
-// elements returns the elements by their index. withForgotten adds those that only the agents remember.
-func (a *arrayLogs) elements(ctx context.Context, withForgotten bool) ([]services.OneOff, error) {
+// elements returns the elements that may have output, by their index.
+func (a *arrayLogs) elements(ctx context.Context) ([]services.OneOff, error) {
 	q, err := a.op.Services().Queue(ctx, "", a.whole.ID)
 	if err != nil {
 		return nil, fmt.Errorf("list the tasks of %s: %w", a.whole.ID, err)
 	}
 	byIndex := map[int]services.OneOff{}
-	summarized := slices.ContainsFunc(q.Jobs, func(job services.OneOff) bool { return job.Summarized })
-	if withForgotten && (summarized || len(q.Jobs) < a.whole.Array.Count) {
-		// An hour covers the difference between the clocks of the master and an agent.
-		tasks, err := a.endedWithName(ctx, teams.Principal(a.whole.Team), a.whole.Name, a.whole.Submitted.Add(-time.Hour), client.Everything)
-		if err != nil {
-			return nil, err
-		}
-		for _, t := range tasks {
-			id, retried := services.JobOf(t.ID)
-			if index, ok := a.indexOf(id); ok && retried >= byIndex[index].Retried {
-				byIndex[index] = services.OneOff{
-					ID: id, Retried: retried, State: string(t.State), FrameworkID: t.Framework, AgentID: t.Agent, Ended: t.Ended,
-				}
-			}
-		}
-	}
 	for _, job := range q.Jobs {
-		index, ok := a.indexOf(job.ID)
-		if task, found := byIndex[index]; found && job.Summarized {
-			job.FrameworkID, job.AgentID, job.Retried, job.Ended = task.FrameworkID, task.AgentID, task.Retried, task.Ended
-		} else if job.Summarized {
-			continue
-		}
-		if ok {
+		if index, ok := a.indexOf(job.ID); ok && !job.Summarized {
 			byIndex[index] = job
 		}
 	}
-	if missing := a.whole.Array.Count - len(byIndex); withForgotten && missing > 0 {
-		a.op.Progress("no task is known for %d of the %d elements", missing, a.whole.Array.Count)
+	if len(byIndex) < a.whole.Array.Count { // The queue lists only some elements, and forgets the details of ended ones.
+		ends, err := a.op.Services().ArrayEnds(ctx, "", a.whole.ID)
+		if err != nil {
+			return nil, fmt.Errorf("list the tasks of %s: %w", a.whole.ID, err)
+		}
+		for _, e := range ends.Ends {
+			job := services.OneOff{
+				State: e.State, Retried: e.Retried, FrameworkID: ends.Whole.FrameworkID, AgentID: e.AgentID,
+				Ended: cmp.Or(ends.Whole.Ended, a.d.Now()), // or earlier
+			}
+			if e.Succeeded() || e.ExitCode != nil { // 0.3.0 has not stored the agent
+				job.Started = ends.Whole.Submitted
+			}
+			for index := range e.Indexes.All() {
+				if byIndex[index].Ended.IsZero() {
+					job.ID = services.ElementID(a.whole.ID, index)
+					byIndex[index] = job
+				}
+			}
+		}
 	}
 	var all []services.OneOff
 	for _, index := range slices.Sorted(maps.Keys(byIndex)) {
@@ -331,7 +326,7 @@ func (a *arrayLogs) poll(ctx context.Context) (elements []services.OneOff, over 
 		now, err := a.op.Services().OneOff(ctx, "", a.whole.ID) // first, so that the list is at least as new
 		if err == nil {
 			over = !now.Ended.IsZero()
-			elements, err = a.elements(ctx, false /* withForgotten */)
+			elements, err = a.elements(ctx)
 		}
 		if !client.IsTransient(err) {
 			return elements, over, err

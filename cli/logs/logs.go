@@ -192,19 +192,33 @@ type logPrinter struct {
 	onGap                func()        // if not nil, it is called after a log that lacks output was printed
 }
 
-// endedWithName returns a principal's tasks of the given name that have ended since the given time, the oldest first. Of more
-// than limit, it returns those that ended last.
-func (l *logPrinter) endedWithName(ctx context.Context, principal, name string, begin time.Time, limit int) ([]views.Task, error) {
-	all, err := resolve.EndedTasks(ctx, l.op, url.Values{"name": {name}, "principal": {principal}}, begin, limit)
+// endedLike returns the tasks with t's name and principal that have ended since the given time, the oldest first. Of more than
+// limit, it returns those that ended last. For an element, it asks by its ID, because the other elements would use up any limit.
+func (l *logPrinter) endedLike(ctx context.Context, t *views.Task, begin time.Time, limit int) ([]views.Task, error) {
+	principal := t.Principal
+	query := url.Values{"name": {t.Name}, "principal": {principal}}
+	if element := elementOf(t); element != "" {
+		query = url.Values{"prefix": {element}, "principal": {principal}}
+	}
+	all, err := resolve.EndedTasks(ctx, l.op, query, begin, limit)
 	slices.SortStableFunc(all, func(a, b views.Task) int { return a.Started.Compare(b.Started) })
 	return slices.DeleteFunc(all, func(t views.Task) bool { return t.Principal != principal }), err // the filter can't select ""
 }
 
-// withoutOtherElements removes the tasks of other jobs from all if t belongs to an array or a gang, whose elements share one name.
-func withoutOtherElements(all []views.Task, t *views.Task) []views.Task {
+// elementOf returns the ID of the element of an array or a gang to which t belongs, or "".
+func elementOf(t *views.Task) string {
 	element, _ := services.JobOf(t.ID)
 	// A task without labels lacks OneOff, so the ID must decide. That of a replica ends with 12 hex digits, which exceed MaxIndex.
 	if _, index, ok := services.SplitElementID(element); !t.BuiltIn || !ok || index > services.MaxIndex {
+		return ""
+	}
+	return element
+}
+
+// withoutOtherElements removes the tasks of other jobs from all if t belongs to an array or a gang, whose elements share one name.
+func withoutOtherElements(all []views.Task, t *views.Task) []views.Task {
+	element := elementOf(t)
+	if element == "" {
 		return all
 	}
 	return slices.DeleteFunc(all, func(o views.Task) bool {
@@ -216,7 +230,7 @@ func withoutOtherElements(all []views.Task, t *views.Task) []views.Task {
 // previousTask returns the last task with t's name and principal that ended before t, as a list of one.
 func (l *logPrinter) previousTask(ctx context.Context, t *views.Task) ([]views.Task, error) {
 	for _, limit := range []int{cmdutil.TaskRows / 10, client.Everything} { // it is nearly always one of the newest
-		all, err := l.endedWithName(ctx, t.Principal, t.Name, time.Time{}, limit)
+		all, err := l.endedLike(ctx, t, time.Time{}, limit)
 		if err != nil {
 			return nil, err
 		}
@@ -236,7 +250,7 @@ func (l *logPrinter) previousTask(ctx context.Context, t *views.Task) ([]views.T
 
 // tasksSince returns the tasks with t's name and principal that have run since the given time, the oldest first.
 func (l *logPrinter) tasksSince(ctx context.Context, t *views.Task, begin time.Time) ([]views.Task, error) {
-	all, err := l.endedWithName(ctx, t.Principal, t.Name, begin, client.Everything)
+	all, err := l.endedLike(ctx, t, begin, client.Everything)
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,8 @@ func (l *logPrinter) replicasSince(ctx context.Context, s resolve.Selection, beg
 	}
 	for _, service := range s.All() {
 		var past []resolve.Replica
-		ended, err := l.endedWithName(ctx, teams.Principal(s.Project.Team), s.Project.Name+"/"+service.Name, begin, client.Everything)
+		like := &views.Task{Principal: teams.Principal(s.Project.Team), Name: s.Project.Name + "/" + service.Name}
+		ended, err := l.endedLike(ctx, like, begin, client.Everything)
 		if err != nil {
 			return nil, err
 		}

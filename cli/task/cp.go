@@ -11,10 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/services"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
+	"mezzo/cli/internal/results"
 	"mezzo/internal/tasktool"
 	"mezzo/internal/tenantfs/tarball"
 )
@@ -33,6 +35,12 @@ After a task has ended, only the directory with its output is left, until its ag
 removes it; docs/guides/inspecting.md says how a task writes there. A relative path then
 begins at that directory. Such a copy needs the same permission as mezzo logs.
 
+For an array or a gang, TARGET gets a folder for each element, named after its index, with
+the files of the attempt that succeeded. A folder appears only when it is complete, and a
+second call fetches only the rest. If any results are missing, the command fails, and lists
+their indexes with the next step. The copy from a single job that has succeeded is
+also complete, or the command fails. A skipped file counts as missing, without --skip-special.
+
 TASK is an ID, the beginning of an ID, a name, or a service, as for mezzo exec.
 Write a local name that has a colon as ./NAME.`
 
@@ -44,7 +52,7 @@ type copied struct {
 // CpCommand returns `mezzo cp`, which copies files between a task and this machine.
 func CpCommand(d cmdutil.Deps) *cobra.Command {
 	var user string
-	var allLinks bool
+	var links results.Links
 	cmd := &cobra.Command{
 		Use:   "cp [TASK:]SOURCE [TASK:]TARGET",
 		Short: "Copy files from or into a task",
@@ -52,11 +60,14 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 		Example: `  mezzo cp web:/etc/nginx/nginx.conf .
   mezzo cp db:/var/log/postgresql logs
   mezzo cp report:results .   # from a job that has ended
+  mezzo cp sweep:out results  # from all elements of an array, into results/INDEX
   mezzo cp site/. web.2:/usr/share/nginx/html`,
 		Args: cmdutil.ArgCount("SOURCE or TARGET", 2, 2),
 	}
 	cmd.Flags().StringVarP(&user, "user", "u", "", "user in the task, `name or uid[:gid]` (default: the task's)")
-	cmd.Flags().BoolVar(&allLinks, "all-links", false, "also create symlinks on this machine that lead out of the copy")
+	cmd.Flags().BoolVar(&links.AllLinks, "all-links", false, "also create symlinks on this machine that lead out of the copy")
+	cmd.Flags().BoolVar(&links.SkipSpecial, "skip-special", false,
+		"accept a job's results without their devices, pipes, sockets and symlinks that lead out of the copy")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		fromTask, source := splitTaskPath(args[0])
 		toTask, target := splitTaskPath(args[1])
@@ -72,16 +83,22 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 		}
 		_, tool, err := newToolRun(ctx, d, op, fromTask+toTask, user, toolArgs...)
 		var ended *resolve.KnownTask
+		var succeeded *services.OneOff
 		if err != nil && fromTask != "" {
-			ended, err = findEnded(ctx, d, op, fromTask, err)
+			ended, succeeded, err = findEnded(ctx, d, op, fromTask, err)
+		}
+		if array, ok := errors.AsType[*resolve.ArrayError](err); ok && fromTask != "" {
+			return collectArray(ctx, op, fromTask, results.Request{Array: array.Job, Path: source, Dir: target, Links: links}, o.JSON())
 		}
 		if err != nil {
 			return err
 		}
 		var result copied
+		skipped := false
 		reported := time.Now()
 		options := tarball.Options{
 			Skipped: func(name, why string) {
+				skipped = true
 				op.Progress("skipped %s: %s", output.OneLine(tasktool.ShownName(name)), output.OneLine(why))
 			},
 			Progress: func(bytes int64) {
@@ -93,9 +110,11 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 			},
 		}
 		unpack := func(archive io.Reader) error {
-			return tasktool.Unpack(archive, target, tasktool.NameOf(source), allLinks, options)
+			return tasktool.Unpack(archive, target, tasktool.NameOf(source), links.AllLinks, options)
 		}
 		switch {
+		case succeeded != nil:
+			err = copyResults(ctx, op, succeeded, fromTask, source, unpack, func() bool { return skipped && !links.SkipSpecial })
 		case ended != nil:
 			err = copyFromSandbox(ctx, op, ended, source, unpack)
 		case toTask != "":

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/mezzo/web"
 	"mezzo/cli/internal/cmdutil"
@@ -25,31 +26,56 @@ import (
 // sandboxInImage is where a task with an image sees its sandbox.
 const sandboxInImage = "/mnt/mesos/sandbox"
 
-// findEnded returns the ended task that ref means; for a service or a project's job, the one that ended last. notRunning is the
-// error of the search for a running task. findEnded returns that error if it has another cause, or if there is no ended task.
-func findEnded(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref string, notRunning error) (*resolve.KnownTask, error) {
+// findEnded returns the one-off job that ref means, if that has succeeded. Otherwise it returns the ended task that ref means; for a
+// service or a project's job, the one that ended last. notRunning is the error of the search for a running task. findEnded returns
+// that error if it has another cause, or if there is no ended task.
+func findEnded(
+	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref string, notRunning error,
+) (*resolve.KnownTask, *services.OneOff, error) {
 	isNotRunning := func(kind error) bool { return errors.Is(notRunning, kind) }
 	if !slices.ContainsFunc([]error{resolve.ErrEnded, resolve.ErrUnknown, resolve.ErrNoReplica}, isNotRunning) {
-		return nil, notRunning
+		return nil, nil, notRunning
 	}
 	l, service, err := resolve.LookUpTaskOrService(ctx, d, op, ref, true /* includeEnded */)
 	if err == nil && service != nil && service.Service != nil {
 		if ref, err = lastEnded(ctx, op, *service); err != nil || ref == "" {
-			return nil, cmp.Or(err, notRunning)
+			return nil, nil, cmp.Or(err, notRunning)
 		}
 		l, err = resolve.LookUp(ctx, op, ref, true /* includeEnded */)
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	if job, err := succeededJob(ctx, op, l, ref); job != nil || err != nil {
+		return nil, job, err
 	}
 	t, err := resolve.TaskOf(l, ref, true /* includeEnded */)
 	if errors.Is(err, resolve.ErrUnknown) {
 		t, err = resolve.FindArchived(ctx, op, ref, notRunning)
 	}
 	if err == nil && !t.HasEnded() {
-		return nil, notRunning
+		return nil, nil, notRunning
 	}
-	return t, err
+	return t, nil, err
+}
+
+// succeededJob returns the job of the user's team that ref means, if it has succeeded, and l has found either its task or none. It
+// returns nil for a full ID, with which a user gets whatever a task has left.
+func succeededJob(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref string) (*services.OneOff, error) {
+	if _, _, isFull := views.SplitFullID(ref); isFull || len(l.Matches) > 0 || l.Task != nil && !l.Task.BuiltIn {
+		return nil, nil
+	}
+	job, err := resolve.Job(ctx, op, ref)
+	if client.IsTransient(err) {
+		return nil, err
+	}
+	if err != nil || !job.Succeeded() { // There is no such job, or the user has no team.
+		return nil, nil
+	}
+	if t := l.Task; t != nil && (t.Framework != job.FrameworkID || t.ID != services.TaskOf(job.ID, job.Retried)) {
+		return nil, nil
+	}
+	return job, nil
 }
 
 // lastEnded returns the full ID of the selected service's task that ended last, or "" if there is none. It tells the user which it is.
@@ -89,8 +115,7 @@ func copyFromSandbox(ctx context.Context, op *cmdutil.Operator, t *resolve.Known
 		name, found = inSandbox(source, recorded.Sandbox)
 	}
 	if !found {
-		return fmt.Errorf("task %s has ended, so only its sandbox is left, and %s is not in it. Let the task write to $MESOS_SANDBOX or "+
-			"to a volume; `mezzo cp %s:. DIR` copies the sandbox, and `mezzo volumes export` a volume", t.ID, source, output.ShellWord(t.ID))
+		return notInSandbox(t.ID, source)
 	}
 	query := url.Values{"framework": {t.Framework}, "task": {t.ID}, "path": {name}}
 	err := op.AgentClient(t.AgentView).Download(ctx, client.Request{Path: web.ArchivePath, Query: query}, unpack)
@@ -98,6 +123,12 @@ func copyFromSandbox(ctx context.Context, op *cmdutil.Operator, t *resolve.Known
 		return nil
 	}
 	return fmt.Errorf("copy from the sandbox of task %s, which has ended: %w", t.ID, err)
+}
+
+// notInSandbox returns the error for a source outside the sandbox of the ended task ref.
+func notInSandbox(ref, source string) error {
+	return fmt.Errorf("task %s has ended, so only its sandbox is left, and %s is not in it. Let the task write to $MESOS_SANDBOX or "+
+		"to a volume; `mezzo cp %s:. DIR` copies the sandbox, and `mezzo volumes export` a volume", ref, source, output.ShellWord(ref))
 }
 
 // inSandbox returns a file's path relative to the sandbox, and whether the file is in it. A relative path begins at the sandbox.

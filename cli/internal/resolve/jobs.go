@@ -48,7 +48,8 @@ func preferJob(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref s
 	if t := l.Task; t != nil {
 		found, _ = services.JobOf(t.ID)
 		byID, ownJob := t.ID == ref || found == ref, t.OneOff && l.Own
-		settled = byID || !ownJob
+		mayBeEarlier := found == ref && t.HasEnded() // the master may have forgotten the job's last attempt
+		settled = byID && !mayBeEarlier || !ownJob
 	}
 	if settled || ref == "" || isFullID(ref) {
 		return l, nil
@@ -64,7 +65,7 @@ func preferJob(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref s
 		return l, nil
 	case job.Array.Count > 0:
 		return nil, &ArrayError{job, ref}
-	case job.ID == found:
+	case job.ID == found && (!job.Succeeded() || l.Task.ID == services.TaskOf(job.ID, job.Retried)):
 		return l, nil
 	case !job.Ended.IsZero() && job.AgentID == "" && job.Retried == 0 && !job.Summarized:
 		return nil, fmt.Errorf("job %s has no task: %s: %s", job.ID, output.StateWord(job.State), output.OneLine(job.Message))
