@@ -39,7 +39,11 @@ func (m *Manager) findLargest(disk diskspace.Space) Largest {
 			volumes[dir] = idleVolume{principal: e.Principal, name: volumeName(dir), use: space.Use(use)}
 			own = own.Minus(space.Use(use))
 		}
-		add(e.Principal, "the files of the container "+string(e.Container), own.Max(space.Use{}))
+		part := "the files of the container " + string(e.Container)
+		if e.IsCache {
+			part = "the files in $MEZZO_CACHE of its jobs"
+		}
+		add(e.Principal, part, own.Max(space.Use{}))
 	}
 	for _, v := range volumes {
 		add(v.principal, v.name, v.use)
