@@ -11,11 +11,10 @@ type GroupSize struct {
 	Bytes     int64 // of their names and values
 }
 
-// group has the variables whose longest matching prefix, of those given to State.Group, is prefix.
+// group counts the variables whose longest matching prefix, of those given to State.Group, is prefix.
 type group struct {
 	prefix string
-	nodes  map[string]*node
-	bytes  int64 // of the names and values of nodes
+	size   GroupSize
 }
 
 // groups is sorted by the length of the prefix, the longest first.
@@ -33,26 +32,26 @@ func (all groups) of(name string) *group {
 
 func (all groups) add(n *node) {
 	if g := all.of(n.name); g != nil {
-		g.nodes[n.name] = n
-		g.bytes += int64(len(n.name) + len(n.value))
+		g.size.Variables++
+		g.size.Bytes += int64(len(n.name) + len(n.value))
 	}
 }
 
 func (all groups) remove(n *node) {
 	if g := all.of(n.name); g != nil {
-		delete(g.nodes, n.name)
-		g.bytes -= int64(len(n.name) + len(n.value))
+		g.size.Variables--
+		g.size.Bytes -= int64(len(n.name) + len(n.value))
 	}
 }
 
 // Group divides the variables among owners: each belongs to the longest of the prefixes that its name has. Sizes then
-// reports what each owner stores, and a listing below one of the prefixes no longer goes through the other variables.
+// reports what each owner stores.
 func (s *State) Group(prefixes []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.groups = nil
 	for _, prefix := range slices.Compact(slices.Sorted(slices.Values(prefixes))) {
-		s.groups = append(s.groups, &group{prefix: prefix, nodes: map[string]*node{}})
+		s.groups = append(s.groups, &group{prefix: prefix})
 	}
 	slices.SortFunc(s.groups, func(a, b *group) int { return len(b.prefix) - len(a.prefix) })
 	for _, n := range s.nodes {
@@ -76,21 +75,7 @@ func (s *State) Sizes() map[string]GroupSize {
 	defer s.mu.Unlock()
 	sizes := make(map[string]GroupSize, len(s.groups))
 	for _, g := range s.groups {
-		sizes[g.prefix] = GroupSize{int64(len(g.nodes)), g.bytes}
+		sizes[g.prefix] = g.size
 	}
 	return sizes
-}
-
-// candidates returns disjoint sets of variables that include all whose names begin with prefix. The caller holds s.mu.
-func (s *State) candidates(prefix string) (sets []map[string]*node) {
-	own := s.groups.of(prefix)
-	if own == nil {
-		return []map[string]*node{s.nodes}
-	}
-	for _, g := range s.groups {
-		if g == own || strings.HasPrefix(g.prefix, prefix) {
-			sets = append(sets, g.nodes)
-		}
-	}
-	return sets
 }

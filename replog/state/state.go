@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"strings"
 	"sync"
 
+	"github.com/tidwall/btree"
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
@@ -57,18 +57,19 @@ type State struct {
 	cancel context.CancelFunc // stops follow
 	ended  chan struct{}      // closed when follow has returned
 
-	mu        sync.Mutex       // guards the following fields
-	nodes     map[string]*node // all live variables, by name
-	ring      node             // sentinel: ring.next has the lowest position, ring.prev the highest
-	liveBytes int64            // bytes of all nodes
-	groups    groups           // the nodes below the prefixes given to Group
-	extents   []extent         // sizes of the applied entries that are not truncated, by position
-	sum       int64            // bytes of all entries applied since Open
-	base      int64            // how many of those bytes were truncated; the log has sum - base bytes
-	applied   uint64           // everything below this position is applied
-	last      uint64           // the position of the last applied entry, which unlike applied does not move with an election
-	err       error            // why follow returned; nil while it runs
-	changed   chan struct{}    // closed and replaced when applied or err changes, or a Term's write is no longer pending
+	mu        sync.Mutex        // guards the following fields
+	nodes     map[string]*node  // all live variables, by name
+	names     btree.Set[string] // the keys of nodes, so that a listing visits only its own prefix
+	ring      node              // sentinel: ring.next has the lowest position, ring.prev the highest
+	liveBytes int64             // bytes of all nodes
+	groups    groups            // the nodes below the prefixes given to Group
+	extents   []extent          // sizes of the applied entries that are not truncated, by position
+	sum       int64             // bytes of all entries applied since Open
+	base      int64             // how many of those bytes were truncated; the log has sum - base bytes
+	applied   uint64            // everything below this position is applied
+	last      uint64            // the position of the last applied entry, which unlike applied does not move with an election
+	err       error             // why follow returned; nil while it runs
+	changed   chan struct{}     // closed and replaced when applied or err changes, or a Term's write is no longer pending
 }
 
 // Open returns the variables in a log, and follows the log until Close.
@@ -200,7 +201,12 @@ func parse(data []byte, into *api.Changes) error {
 
 // put adds a node at the end of the ring, in place of the one with its name. The caller holds s.mu.
 func (s *State) put(n *node) {
-	s.remove(n.name)
+	if old := s.nodes[n.name]; old != nil {
+		n.name = old.name // shares the string with s.names
+		s.unlink(old)
+	} else {
+		s.names.Insert(n.name)
+	}
 	s.nodes[n.name] = n
 	n.prev, n.next = s.ring.prev, &s.ring
 	n.prev.next, n.next.prev = n, n
@@ -215,6 +221,12 @@ func (s *State) remove(name string) {
 		return
 	}
 	delete(s.nodes, name)
+	s.names.Delete(name)
+	s.unlink(n)
+}
+
+// unlink takes a node out of the ring and the sums. The caller holds s.mu.
+func (s *State) unlink(n *node) {
 	n.prev.next, n.next.prev = n.next, n.prev
 	s.liveBytes -= n.bytes()
 	s.groups.remove(n)
@@ -257,15 +269,14 @@ func (s *State) get(name string) Variable {
 func (s *State) All(prefix string) []Variable {
 	var all []Variable
 	s.mu.Lock()
-	for _, nodes := range s.candidates(prefix) {
-		for name, n := range nodes {
-			if strings.HasPrefix(name, prefix) {
-				all = append(all, n.Variable)
-			}
+	defer s.mu.Unlock()
+	s.names.Ascend(prefix, func(name string) bool {
+		if !strings.HasPrefix(name, prefix) {
+			return false
 		}
-	}
-	s.mu.Unlock()
-	slices.SortFunc(all, func(a, b Variable) int { return strings.Compare(a.name, b.name) })
+		all = append(all, s.nodes[name].Variable)
+		return true
+	})
 	return all
 }
 
