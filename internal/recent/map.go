@@ -75,4 +75,13 @@ func (m *Map[K, V]) All() iter.Seq2[K, V] {
 	}
 }
 
+// Latest returns the keys of the newest n entries, the oldest first. It does not visit the others.
+func (m *Map[K, V]) Latest(n int) []K {
+	keys := make([]K, min(n, m.Len()))
+	for i, e := len(keys)-1, m.order.Back(); i >= 0; i, e = i-1, e.Prev() {
+		keys[i] = m.entry(e).Key
+	}
+	return keys
+}
+
 func (*Map[K, V]) entry(e *list.Element) *Entry[K, V] { return e.Value.(*Entry[K, V]) }

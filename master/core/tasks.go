@@ -35,7 +35,11 @@ func (c *Core) taskChanged(ch workload.Change) {
 		c.routes.EndTask(c.now, a.ID, f.ID, ch.After.ID)
 	}
 	if ch.Before.Live() && ch.Before.State != ch.After.State {
-		c.trace(Info, "task state changed", "task_id", string(ch.After.ID), "framework_id", string(f.ID), "agent_id", string(a.ID),
+		level := Info
+		if ch.After.Live() { // The agent logs these steps. The master logs the launch and the end.
+			level = Debug
+		}
+		c.trace(level, "task state changed", "task_id", string(ch.After.ID), "framework_id", string(f.ID), "agent_id", string(a.ID),
 			"from", ch.Before.State.String(), "to", ch.After.State.String(), "reason", reasonText(ch.Status))
 	}
 	if a != nil {

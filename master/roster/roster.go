@@ -329,13 +329,4 @@ func (r *Roster) Unreachable() []Agent {
 }
 
 // LatestGone returns the last n agents that were marked as gone, the oldest first.
-func (r *Roster) LatestGone(n int) (latest []ids.AgentID) {
-	skip := r.gone.Len() - n
-	for id := range r.gone.All() {
-		if skip <= 0 {
-			latest = append(latest, id)
-		}
-		skip--
-	}
-	return latest
-}
+func (r *Roster) LatestGone(n int) []ids.AgentID { return r.gone.Latest(n) }

@@ -75,8 +75,14 @@ func (t *Task) shorten() *Task {
 	return &u
 }
 
-// Completed returns the completed tasks that are remembered, the oldest first.
-func (f *Framework) Completed() []*Task { return slices.Clone(f.completed) }
+// Completed returns the completed tasks that are remembered, the oldest first. The caller must not change the list, because all
+// snapshots share it until the next task ends.
+func (f *Framework) Completed() []*Task {
+	if f.shared == nil {
+		f.shared = slices.Clip(slices.Clone(f.completed))
+	}
+	return f.shared
+}
 
 // Unreachable returns the tasks that may return with their agent, in the order in which they
 // became unreachable.
@@ -97,7 +103,7 @@ func (f *Framework) IsUnreachable(id ids.TaskID) bool { return f.unreachable.Has
 // addCompleted adds a completed task of f.
 func (m *memory) addCompleted(f *Framework, t *Task) {
 	t = t.shorten()
-	f.completed = append(f.completed, t)
+	f.completed, f.shared = append(f.completed, t), nil
 	m.add(f, t.Bytes)
 	if len(f.completed) > m.maxCompleted {
 		m.removeOldestCompleted(f)
@@ -128,7 +134,7 @@ func (m *memory) removeUnreachable(f *Framework, id ids.TaskID) {
 func (m *memory) removeOldestCompleted(f *Framework) {
 	m.add(f, -f.completed[0].Bytes)
 	f.completed[0] = nil // Let the task be garbage collected.
-	f.completed = f.completed[1:]
+	f.completed, f.shared = f.completed[1:], nil
 }
 
 // forget stops counting the remembered tasks of f against the memory limit. It leaves the tasks in

@@ -80,6 +80,8 @@ type Framework struct {
 
 	// completed tasks have ended, and the framework acknowledged that. The oldest is first.
 	completed []*Task
+	// shared is the copy of completed that Completed has returned, or nil if completed has changed since.
+	shared []*Task
 	// unreachable tasks may return with their agent.
 	unreachable *recent.Map[ids.TaskID, *Task]
 	// remembered is the size in bytes of the completed and unreachable tasks. It counts against
