@@ -114,6 +114,8 @@ func refuse(w http.ResponseWriter, a *answer) {
 }
 
 func (t *term) serveGet(w http.ResponseWriter, r *http.Request, name string) error {
+	t.readers.Add(1)
+	defer t.readers.Add(-1)
 	req, err := parseRequest(name + "?" + r.URL.RawQuery)
 	if err != nil {
 		return err

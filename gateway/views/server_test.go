@@ -24,6 +24,7 @@ import (
 	"mezzo/api/limits/ledger"
 	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/services"
 	api "mezzo/api/mezzo/views"
 	"mezzo/internal/pause"
 	"mezzo/master/core"
@@ -84,12 +85,17 @@ func (m *fakeMaster) Snapshot() (*core.Snapshot, error) {
 
 // lead starts a term of a new server. It must be called in a bubble of synctest.
 func lead(t *testing.T, agents int64) (s *Server, m *fakeMaster, resign func()) {
+	return leadWith(t, agents, Config{})
+}
+
+// leadWith is like lead, for a server with a Config.
+func leadWith(t *testing.T, agents int64, cfg Config) (s *Server, m *fakeMaster, resign func()) {
 	log := slog.New(slog.DiscardHandler)
 	g, err := guard.New(guard.Config{}, guard.Deps{Log: log, Audit: log})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, m = New(Config{}, log), &fakeMaster{guard: g, ledger: ledger.New(ledger.Settings{"watches": watchesOfAccount})}
+	s, m = New(cfg, log), &fakeMaster{guard: g, ledger: ledger.New(ledger.Settings{"watches": watchesOfAccount})}
 	m.agents.Store(agents)
 	s.Attach(m)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -396,6 +402,31 @@ func TestCurrentSource(t *testing.T) {
 		if old, now := get(s, "volumes").Body.String(), get(s, "volumes?current=true").Body.String(); strings.Contains(old, "shop_data") ||
 			!strings.Contains(now, "shop_data") || strings.Contains(now, "incomplete") {
 			t.Errorf("want the volume only in the second answer:\n%s\n%s", old, now)
+		}
+	})
+}
+
+// TestIdleUpdatesListNoWaitingTasks checks that a long queue costs nothing while nobody reads, and that the next reader still sees it.
+func TestIdleUpdatesListNoWaitingTasks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var listings atomic.Int64
+		s, m, resign := leadWith(t, 1, Config{Waiting: func(context.Context) []services.WaitingTask {
+			listings.Add(1)
+			return []services.WaitingTask{{Framework: "services-lab", Team: "lab", ID: "patient", Name: "patient"}}
+		}})
+		defer resign()
+		for range 2 {
+			listed, sampled := listings.Load(), m.snapshots.Load()
+			for m.snapshots.Load() < sampled+5 {
+				_ = pause.For(t.Context(), time.Millisecond) // The request then follows an update closely.
+			}
+			synctest.Wait()
+			if n := listings.Load() - listed; n > 0 {
+				t.Errorf("the waiting tasks were listed %d times without a reader", n)
+			}
+			if body := get(s, "tasks").Body.String(); !strings.Contains(body, "patient") {
+				t.Errorf("the waiting task is missing from %s", body)
+			}
 		}
 	})
 }

@@ -3,6 +3,7 @@ package views
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mezzo/api/limits/ledger"
@@ -42,6 +43,7 @@ type term struct {
 	computing       *lanes.Lanes   // by account and kind of request; see maxComputing
 	watches, unsent *ledger.Shared // those of the ledger
 	woken           chan struct{}  // has a value if the first watch has been opened
+	readers         atomic.Int64   // the requests and watches in progress; they may read the catalog at any time
 
 	// updating has a value while one goroutine updates the catalog, or waits until it may.
 	updating chan struct{}
@@ -49,7 +51,7 @@ type term struct {
 	// mu protects the catalog, which even a read may change, and the fields below it.
 	mu          sync.Mutex
 	catalog     *catalog.Catalog
-	updated     time.Time     // the catalog has all changes that were made before this time; zero before the first update
+	updated     time.Time     // the catalog has all changes that were made before this time; zero if it is incomplete
 	cooldownEnd time.Time     // when the next update may begin
 	version     uint64        // counts these updates
 	ticked      chan struct{} // closed and replaced after each round of run
@@ -91,7 +93,11 @@ func (t *term) run() {
 			continue
 		case <-time.After(interval):
 		}
-		if err := t.refresh(t.ctx); err != nil {
+		update := t.refresh
+		if t.readers.Load() == 0 {
+			update = t.sample
+		}
+		if err := update(t.ctx); err != nil {
 			t.log.Debug("can't read the state of the cluster", "err", err)
 		}
 		t.answers.sweep()
@@ -118,6 +124,32 @@ func (t *term) rows() time.Duration {
 func (t *term) refresh(ctx context.Context) error {
 	age := max(minAge, t.rows()*agePerRow)
 	return t.catchUp(ctx, time.Now().Add(-age))
+}
+
+// sample updates the catalog for the history alone. It leaves out the waiting tasks, which use nothing and may be many, so the next
+// request updates the catalog again.
+//
+// Errors: those of Master.Snapshot, or of ctx.
+func (t *term) sample(ctx context.Context) error {
+	select {
+	case t.updating <- struct{}{}:
+		defer func() { <-t.updating }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	now := time.Now()
+	s, err := t.master.Snapshot()
+	if err != nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.readers.Load() == 0 { // A request that has arrived meanwhile may already rely on the catalog.
+		t.catalog.Update(now, s, nil)
+		t.updated = time.Time{}
+		t.version++
+	}
+	return nil
 }
 
 // catchUp returns once the catalog has all changes that were made until a time. Callers that wait share one update.

@@ -28,6 +28,8 @@ type change struct {
 //
 // Errors, only before it has written anything: errs.Invalid; errs.Exhausted; those of refresh.
 func (t *term) serveWatch(w http.ResponseWriter, r *http.Request) error {
+	t.readers.Add(1)
+	defer t.readers.Add(-1)
 	values := r.URL.Query()
 	requests, have := slices.Compact(slices.Sorted(slices.Values(values["get"]))), values["have"]
 	delete(values, "get")
