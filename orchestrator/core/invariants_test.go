@@ -2,6 +2,7 @@ package core
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -46,6 +47,9 @@ func (w *world) checkIndexes() {
 		if !ok {
 			w.fatalf("the store is wrong about the %s of %s", what, of)
 		}
+	}
+	if err := st.CheckIndexes(); err != nil {
+		w.fatalf("%v", err)
 	}
 	exists := func(s *state.Service) bool { return st.Service(s.Project, s.Name) == s }
 	tasks, byVersion := map[string]*state.Task{}, map[*state.Version]int{}
@@ -110,6 +114,7 @@ func (w *world) checkAllIsSaved() {
 	has, loads := lasting(w.core.store), lasting(next.store)
 	if !w.core.store.Paused() {
 		has["releases"], loads["releases"] = storedReleases(w.core), storedReleases(next)
+		has["shelved bytes"], loads["shelved bytes"] = fmt.Sprint(w.core.releases.Footprint()), fmt.Sprint(next.releases.Footprint())
 	}
 	for _, name := range slices.Concat(sorted.Keys(has), sorted.Keys(loads)) {
 		if has[name] != loads[name] {

@@ -58,7 +58,9 @@ func init() {
 			}
 		},
 		"job_specs": func(w *world, _ []string) {
-			for _, s := range w.core.Specs() {
+			specs := w.core.Specs()
+			slices.SortFunc(specs, func(a, b *spec.Service) int { return strings.Compare(a.Name, b.Name) })
+			for _, s := range specs {
 				w.print("spec: %s", s.Name)
 			}
 		},

@@ -81,22 +81,25 @@ func (c *Core) Spec(project, service string) *spec.Service {
 }
 
 // Specs returns the specs of all kept versions, of all projects, and of the jobs that can be retried.
-// Their uploads and secrets must be kept.
+// Their uploads and secrets must be kept. One job stands for all with the same state.InputKey.
 func (c *Core) Specs() []*spec.Service { return append(c.VersionSpecs(), c.RetrySpecs()...) }
 
 // VersionSpecs is Specs without the jobs that have ended.
 func (c *Core) VersionSpecs() (all []*spec.Service) {
-	c.store.EachServiceAndOneOff(func(s *state.Service) {
+	c.store.EachService(func(s *state.Service) {
 		for _, v := range s.Versions {
 			all = append(all, v.Spec)
 		}
 	})
+	for _, v := range c.store.OneOffVersions() {
+		all = append(all, v.Spec)
+	}
 	return append(all, c.releases.Specs()...)
 }
 
 // RetrySpecs returns the specs of the jobs that can be retried.
 func (c *Core) RetrySpecs() (all []*spec.Service) {
-	for s := range c.queue.Summaries.Retryable() {
+	for _, s := range c.queue.Summaries.Recipes() {
 		all = append(all, s.Recipe.Spec)
 	}
 	return all

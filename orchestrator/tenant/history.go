@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -123,29 +122,18 @@ func (t *tenant) eventRecords(events []api.Event) (changes []effect.Record) {
 	if len(events) == 0 {
 		return nil
 	}
-	keys, added := slices.DeleteFunc(sorted.Keys(t.records.below(t.records.event)), incidents.IsKey), map[string]api.Event{}
-	var number uint64
-	if len(keys) > 0 {
-		text, _, _ := strings.Cut(keys[len(keys)-1], "/")
-		number, _ = strconv.ParseUint(text, 16, 64) // this function has written it
-	}
-	for _, e := range events {
+	number, keys := t.records.events.lastNumber(), make([]string, len(events))
+	for i, e := range events {
 		number++
-		key := fmt.Sprintf("%016x/%s/%s", number, e.Kind, hashOf(e.Project))
-		keys, added[key] = append(keys, key), e
+		keys[i] = fmt.Sprintf("%016x/%s/%s", number, e.Kind, hashOf(e.Project))
 	}
-	total, counts := 0, map[string]int{}
-	for _, key := range slices.Backward(keys) {
-		_, group, _ := strings.Cut(key, "/")
-		counts[group]++
-		if counts[group] <= eventlog.MaxOfKind {
-			total++
-		}
-		switch e, isNew := added[key]; {
-		case counts[group] > eventlog.MaxOfKind || total > maxEventsOfTeam:
-			changes = append(changes, effect.Record{Key: t.records.event + key})
-		case isNew:
-			value := encode(storedEvent{Epoch: t.set.deps.Events.Epoch(), Event: eventlog.OfTeam(t.team, e)})
+	dropped := t.records.events.excessWith(keys)
+	for _, key := range sorted.Keys(dropped) {
+		changes = append(changes, effect.Record{Key: t.records.event + key})
+	}
+	for i, key := range keys {
+		if !dropped[key] {
+			value := encode(storedEvent{Epoch: t.set.deps.Events.Epoch(), Event: eventlog.OfTeam(t.team, events[i])})
 			changes = append(changes, effect.Record{Key: t.records.event + key, Value: value})
 		}
 	}

@@ -3,10 +3,14 @@ package tenant
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"mezzo/access"
 	api "mezzo/api/mezzo/services"
+	"mezzo/orchestrator/eventlog"
 	"mezzo/replog/state"
 )
 
@@ -58,6 +62,61 @@ func TestStoredEventsAreBounded(t *testing.T) {
 		add(fmt.Sprint("p", i), 0, 200)
 	}
 	want(4000, map[string]bool{"quiet:0": false, "busy:100": true, "p17:199": true})
+}
+
+// TestEventIndex compares the index with a pass over all events from the newest to the oldest.
+func TestEventIndex(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	var index eventIndex
+	var kept []string
+	for round := range 60 {
+		var added []string
+		for i := range random.IntN(500) {
+			added = append(added, fmt.Sprintf("%016x/change/%d", index.lastNumber()+uint64(i)+1, random.IntN(1+round)))
+		}
+		want, counts, total := map[string]bool{}, map[string]int{}, 0
+		kept = append(kept, added...)
+		for _, key := range slices.Backward(kept) {
+			counts[groupOf(key)]++
+			if counts[groupOf(key)] > eventlog.MaxOfKind || total == maxEventsOfTeam {
+				want[key] = true
+			} else {
+				total++
+			}
+		}
+		if got := index.excessWith(added); !maps.Equal(got, want) {
+			t.Fatalf("round %d drops %d events, want %d others", round, len(got), len(want))
+		}
+		for _, key := range added {
+			index.add(key)
+		}
+		for key := range want {
+			index.remove(key)
+		}
+		kept = slices.DeleteFunc(kept, func(key string) bool { return want[key] })
+	}
+	if len(kept) != maxEventsOfTeam {
+		t.Errorf("only %d events are left, so the test has not reached the team's limit", len(kept))
+	}
+}
+
+// TestCostOfEvent checks that storing an event allocates as much beside 4,000 events as beside 200.
+func TestCostOfEvent(t *testing.T) {
+	one := newShop(t)
+	one.records = &records{store: agreeableStore{}, event: "event/", saved: map[string]state.Variable{}}
+	costBeside := func(projects int) float64 {
+		for i := range projects * eventlog.MaxOfKind {
+			one.record(access.Caller{}, fmt.Sprint("p", i%projects), "web", 1, "updated")
+		}
+		if err := one.records.commit(t.Context(), one.eventRecords(one.recorded)); err != nil {
+			t.Fatal(err)
+		}
+		one.recorded = one.recorded[:1]
+		return testing.AllocsPerRun(20, func() { one.eventRecords(one.recorded) })
+	}
+	if few, many := costBeside(1), costBeside(20); many > few+2 {
+		t.Errorf("an event takes %v allocations beside a few others, and %v beside many", few, many)
+	}
 }
 
 // TestDescribeAdjustment checks that only a retry is recorded as "tried again". A submitted file that merely matches an earlier

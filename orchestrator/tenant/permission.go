@@ -92,15 +92,15 @@ func (t *tenant) powerHolder(v state.Granted) powers.Holder {
 	return h
 }
 
-// powerIndex returns the versions that are in use, the jobs that can be retried, and others. The request's checks note in
-// t.exposed which of those jobs it exposes.
+// powerIndex returns the versions that are in use, the jobs that can be retried, and others. One job stands for all with the same
+// inputs; see state.InputKey. The request's checks note in t.exposed which of those jobs it exposes.
 func (t *tenant) powerIndex(others ...powers.Holder) *powers.Index {
 	known := map[*spec.Service]powers.Holder{}
 	for _, v := range t.core.InUse() {
 		known[v.Spec] = t.powerHolder(v)
 		others = append(others, known[v.Spec])
 	}
-	for s := range t.core.OneOffs().Summaries.Retryable() {
+	for _, s := range t.core.OneOffs().Summaries.Recipes() {
 		if r := s.Recipe; r.ExposedBy == "" {
 			h := t.powerHolder(state.Granted{Spec: r.Spec, Grant: r.Version.Grant()})
 			known[r.Spec] = h

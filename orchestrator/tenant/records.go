@@ -13,6 +13,7 @@ import (
 	"mezzo/internal/supervise"
 	"mezzo/orchestrator/core/effect"
 	corestate "mezzo/orchestrator/core/state"
+	"mezzo/orchestrator/incidents"
 	"mezzo/replog/state"
 )
 
@@ -69,6 +70,11 @@ type records struct {
 	saved     map[string]state.Variable // all of the tenant's variables, by name
 	bytes     int                       // the sum of chargeOf for them
 	uncharged int64                     // the bytes of the writes that the team has not paid for yet
+
+	// These fields index saved, so that no request has to search a team's whole history.
+	coreRecords int             // the number of names below core
+	secrets     map[string]bool // the rest of the names below secret
+	events      eventIndex      // the rest of the names below event, without incidents
 }
 
 // loadRecords returns the records of a tenant. There are none if it is new.
@@ -80,8 +86,7 @@ func loadRecords(set *Set, team string) *records {
 	}
 	for _, part := range []string{r.header, r.core, r.secret, r.event} {
 		for _, v := range set.deps.Stored(part) {
-			r.saved[v.Name()] = v
-			r.bytes += chargeOf(v)
+			r.put(v)
 		}
 	}
 	return r
@@ -115,17 +120,46 @@ func chargeOf(v state.Variable) int {
 // exists reports whether the log has the tenant.
 func (r *records) exists() bool { return r.saved[r.header].Version() != 0 }
 
-// has reports whether some variable has a prefix.
-func (r *records) has(prefix string) bool {
-	for name := range r.saved {
-		if strings.HasPrefix(name, prefix) {
-			return true
-		}
+// put notes that the log has a variable, or a new version of it.
+func (r *records) put(v state.Variable) {
+	old, known := r.saved[v.Name()]
+	r.bytes += chargeOf(v) - chargeOf(old)
+	r.saved[v.Name()] = v
+	if known {
+		return
 	}
-	return false
+	if key, ok := r.eventKey(v); ok {
+		r.events.add(key)
+	} else if name, ok := strings.CutPrefix(v.Name(), r.secret); ok {
+		if r.secrets == nil {
+			r.secrets = map[string]bool{}
+		}
+		r.secrets[name] = true
+	} else if strings.HasPrefix(v.Name(), r.core) {
+		r.coreRecords++
+	}
 }
 
-// below returns the values of the variables with a prefix, by the rest of their names.
+// remove notes that the log no longer has a variable.
+func (r *records) remove(v state.Variable) {
+	r.bytes -= chargeOf(v)
+	delete(r.saved, v.Name())
+	if key, ok := r.eventKey(v); ok {
+		r.events.remove(key)
+	} else if name, ok := strings.CutPrefix(v.Name(), r.secret); ok {
+		delete(r.secrets, name)
+	} else if strings.HasPrefix(v.Name(), r.core) {
+		r.coreRecords--
+	}
+}
+
+// eventKey returns the key of v in r.events, if v belongs there.
+func (r *records) eventKey(v state.Variable) (key string, ok bool) {
+	key, ok = strings.CutPrefix(v.Name(), r.event)
+	return key, ok && !incidents.IsKey(key)
+}
+
+// below returns the values of the variables with a prefix, by the rest of their names. It visits all variables.
 func (r *records) below(prefix string) map[string][]byte {
 	values := map[string][]byte{}
 	for name, v := range r.saved {
@@ -167,12 +201,10 @@ func (r *records) commit(ctx context.Context, changes []effect.Record) error {
 		return fmt.Errorf("%w, because another master wrote to the log: %w", errNotSaved, errs.Unavailable)
 	}
 	for _, v := range txn.Delete {
-		r.bytes -= chargeOf(v)
-		delete(r.saved, v.Name())
+		r.remove(v)
 	}
 	for _, v := range newest {
-		r.bytes += chargeOf(v) - chargeOf(r.saved[v.Name()])
-		r.saved[v.Name()] = v
+		r.put(v)
 	}
 	return nil
 }

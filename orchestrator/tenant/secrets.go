@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/secrets"
@@ -130,7 +131,7 @@ func (t *tenant) sweepSecrets(ctx context.Context) error {
 		return nil
 	}
 	t.sweepIsDue = false
-	unused := t.records.below(t.records.secret)
+	unused := maps.Clone(t.records.secrets)
 	if len(unused) == 0 {
 		return nil
 	}

@@ -228,7 +228,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 				return err
 			}
 			continue
-		case idle && !t.records.has(t.records.core): // not even a volume, a snapshot or a policy
+		case idle && t.records.coreRecords == 0: // not even a volume, a snapshot or a policy
 			return t.dissolve(ctx)
 		case !idle && t.framework == nil && t.seen.Agents != nil: // the core must know the agents before it gets offers
 			if err := t.startFramework(ctx); err != nil {

@@ -27,11 +27,13 @@ import (
 //
 // An orphan is a volume name without data that has snapshots, or whose snapshots are being searched for.
 func (c *Change) askAboutSnapshots() {
-	deleted := map[string]*state.Deleted{}
-	for _, d := range c.Store.Trash { // The order does not matter.
-		if latest := deleted[d.Volume.Name]; !d.Purging && (latest == nil || d.Generation > latest.Generation) {
-			deleted[d.Volume.Name] = d
+	deleted := func(own string) (latest *state.Deleted) {
+		for _, d := range c.Store.DeletedOf(own) {
+			if !d.Purging {
+				latest = d
+			}
 		}
+		return latest
 	}
 	orphans := slices.Concat(c.Volumes.Snapshots.Owned(), c.Volumes.Snapshots.Sought())
 	orphans = slices.DeleteFunc(orphans, func(name string) bool { return c.lookup(name).HasData() })
@@ -58,7 +60,7 @@ func (c *Change) askAboutSnapshots() {
 			if c.Store.Paused() {
 				doubt = "the restored masters look for them only after an admin has run `mezzo admin backup resume`"
 			}
-			switch d := deleted[row.Name]; {
+			switch d := deleted(row.Name); {
 			case answered || c.asked[row.Name] || c.Volumes.Transfers.Open(row.Name) != nil:
 			case len(found) == 1:
 				c.Note("%s gets the data that %s has in volume %s", c.title(row), found[0].At.Host, shown)
@@ -84,7 +86,7 @@ func (c *Change) askAboutSnapshots() {
 			default:
 				empty = append(empty, row)
 			}
-			c.asked[row.Name] = c.asked[row.Name] || len(found) > 0 || deleted[row.Name] != nil
+			c.asked[row.Name] = c.asked[row.Name] || len(found) > 0 || deleted(row.Name) != nil
 		}
 		c.askAboutUnnamed(claims, unnamed)
 	}

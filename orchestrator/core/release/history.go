@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	api "mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -18,10 +18,11 @@ type history struct {
 	flags   []string
 	flagsAt time.Time
 
-	store    *state.Store
-	name     string
-	releases []*record          // sorted by number; at most api.KeptReleases
-	shelf    map[shelfKey]*Kept // the versions of deleted services that the releases name
+	store        *state.Store
+	shelvedBytes *int64 // Keeper.shelvedBytes
+	name         string
+	releases     []*record          // sorted by number; at most api.KeptReleases
+	shelf        map[shelfKey]*Kept // the versions of deleted services that the releases name
 }
 
 type shelfKey struct {
@@ -116,8 +117,20 @@ func (h *history) shelve(service string, r shelved) error {
 		return err
 	}
 	k.Spec.Task.Image.Resolved = r.Digest
-	h.shelf[shelfKey{service, idOf(r.VersionRecord)}] = k
+	h.setShelf(shelfKey{service, idOf(r.VersionRecord)}, k)
 	return nil
+}
+
+// setShelf puts a version on the shelf, or removes it if k is nil. It saves nothing.
+func (h *history) setShelf(key shelfKey, k *Kept) {
+	if old := h.shelf[key]; old != nil {
+		*h.shelvedBytes -= state.SpecBytes(old.SpecJSON, spec.Patterns{})
+		delete(h.shelf, key)
+	}
+	if k != nil {
+		*h.shelvedBytes += state.SpecBytes(k.SpecJSON, spec.Patterns{})
+		h.shelf[key] = k
+	}
 }
 
 // unshelve gives a version on the shelf back to its service, where it gets a new number.
@@ -153,13 +166,12 @@ func (h *history) trim() {
 			}
 		}
 	}
-	maps.DeleteFunc(h.shelf, func(k shelfKey, _ *Kept) bool {
-		unused := !h.needs(k.service, k.versionID)
-		if unused {
+	for k := range h.shelf { // The order does not matter.
+		if !h.needs(k.service, k.versionID) {
+			h.setShelf(k, nil)
 			h.store.Journal.Put(h.shelfRecord(k), nil)
 		}
-		return unused
-	})
+	}
 }
 
 // previous returns the release that a rollback without a number returns to, or nil: the latest one in the line that has succeeded.

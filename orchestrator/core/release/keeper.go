@@ -21,6 +21,8 @@ type Keeper struct {
 	projects map[string]*history // by name; each of these projects exists
 	watched  []*state.Service    // those whose rollout may have decided a release since the last call of Judge
 
+	shelvedBytes int64 // the estimated memory of the versions on all shelves
+
 	otherData dataCheck
 }
 
@@ -62,7 +64,7 @@ func NewKeeper(store *state.Store, otherData dataCheck, records map[string][]byt
 
 func (k *Keeper) ensure(project string) *history {
 	if k.projects[project] == nil {
-		k.projects[project] = &history{store: k.store, name: project, shelf: map[shelfKey]*Kept{}}
+		k.projects[project] = &history{store: k.store, shelvedBytes: &k.shelvedBytes, name: project, shelf: map[shelfKey]*Kept{}}
 	}
 	return k.projects[project]
 }
@@ -126,6 +128,7 @@ func (k *Keeper) Forget(project string) {
 		k.store.Journal.Put(h.releaseKey(r), nil)
 	}
 	for key := range h.shelf {
+		h.setShelf(key, nil)
 		k.store.Journal.Put(h.shelfRecord(key), nil)
 	}
 	delete(k.projects, project)
@@ -160,7 +163,7 @@ func (k *Keeper) ServiceDeleted(s *state.Service) {
 		if key := (shelfKey{s.Name, idOf(&v.VersionRecord)}); v.Excess == nil && h.needs(s.Name, key.versionID) {
 			r := v.VersionRecord // a copy, so that the service's memory is freed
 			unnamed := k.store.CountUnnamed(state.ClaimsOf(s.Project, v.Spec, v.Spec.Replicas))
-			h.shelf[key] = &Kept{VersionRecord: &r, Spec: v.Spec, Unnamed: unnamed}
+			h.setShelf(key, &Kept{VersionRecord: &r, Spec: v.Spec, Unnamed: unnamed})
 			k.store.Journal.Put(h.shelfRecord(key), &shelved{&r, unnamed})
 		}
 	}

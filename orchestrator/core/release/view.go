@@ -74,14 +74,7 @@ func (k *Keeper) Specs() (all []*spec.Service) {
 }
 
 // Footprint estimates the bytes of memory that state.RecordBytes does not cover.
-func (k *Keeper) Footprint() (bytes int64) {
-	for _, h := range k.projects {
-		for _, v := range h.shelf {
-			bytes += state.SpecBytes(v.SpecJSON, spec.Patterns{})
-		}
-	}
-	return bytes
-}
+func (k *Keeper) Footprint() int64 { return k.shelvedBytes }
 
 func (h *history) show(r *record) api.Release {
 	out := api.Release{

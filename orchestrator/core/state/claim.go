@@ -444,16 +444,6 @@ func (st *Store) needsClaims(project string) bool {
 	return st.ClaimsData(project) || st.hasTrash(project)
 }
 
-// hasTrash reports whether the trash contains a deleted volume of a project.
-func (st *Store) hasTrash(project string) bool {
-	for _, d := range st.Trash { // The order does not matter.
-		if d.Volume.Project == project {
-			return true
-		}
-	}
-	return false
-}
-
 // ClaimsOfService returns the claims of the named service: the claims of its current version if it is in the model,
 // and otherwise its stored or retired claims. It returns nil if there are none.
 func (st *Store) ClaimsOfService(project, service string) *Claims {

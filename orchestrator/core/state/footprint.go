@@ -76,26 +76,49 @@ func (s *Service) volumeUses() (most int) {
 
 // Footprint estimates the team's memory, in bytes, beyond what RecordBytes covers. It charges in advance for the
 // slots and the uses of volumes that the kept versions may need later.
-func (st *Store) Footprint() (bytes int64) {
-	for _, s := range st.OneOffs.Services {
-		bytes += slotBytes + s.Current.bytes + useBytes*int64(len(s.Current.Volumes))
+// It visits only the dirty services.
+func (st *Store) Footprint() int64 {
+	for _, s := range st.dirty {
+		s.measure()
 	}
-	for _, p := range st.Projects {
-		for _, s := range p.Services {
-			// A service that is removed, or waits for its start, keeps slots beyond its allowance.
-			bytes += slotBytes*int64(max(s.Allowance(), len(s.Slots))) + useBytes*int64(s.volumeUses())
-			for _, v := range s.Versions {
-				bytes += v.bytes
-			}
-			for _, r := range s.Runs {
-				bytes += attemptBytes * int64(len(r.Attempts))
-			}
-		}
+	return st.servicesBytes + volumeBytes*int64(len(st.Volumes)) + mountBytes*int64(st.mounts)
+}
+
+// measure brings the service's part of Store.Footprint up to date. Each change of a service marks it dirty, so the store calls
+// measure after each reconciliation.
+func (s *Service) measure() {
+	bytes := s.estimate()
+	s.Store.servicesBytes += bytes - s.footprint
+	s.footprint = bytes
+}
+
+func (s *Service) estimate() (bytes int64) {
+	switch {
+	case s.deleted || s.Current == nil:
+		return 0
+	case s.OneOff != nil:
+		return slotBytes + s.Current.bytes + useBytes*int64(len(s.Current.Volumes))
 	}
-	for _, v := range st.Volumes {
-		bytes += volumeBytes + mountBytes*int64(len(v.Tasks))
+	// A service that is removed, or waits for its start, keeps slots beyond its allowance.
+	bytes = slotBytes*int64(max(s.Allowance(), len(s.Slots))) + useBytes*int64(s.volumeUses())
+	for _, v := range s.Versions {
+		bytes += v.bytes
+	}
+	for _, r := range s.Runs {
+		bytes += attemptBytes * int64(len(r.Attempts))
 	}
 	return bytes
+}
+
+// setMounted adds t to v.Tasks, or removes it.
+func (v *Volume) setMounted(t *Task, mounted bool) {
+	before := len(v.Tasks)
+	if mounted {
+		v.Tasks[t] = true
+	} else {
+		delete(v.Tasks, t)
+	}
+	v.store.mounts += len(v.Tasks) - before
 }
 
 // MostReplicas returns the highest number of replicas that a spec can reach without a further request from a user:

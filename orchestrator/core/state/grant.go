@@ -57,13 +57,17 @@ type Granted struct {
 
 // InUse returns the spec and the grant of every version that has tasks, or may get some without a further request
 // from a user.
+// Of the one-off jobs, it returns only OneOffVersions.
 func (st *Store) InUse() (all []Granted) {
-	st.EachServiceAndOneOff(func(s *Service) {
+	st.EachService(func(s *Service) {
 		for _, v := range s.Versions {
 			if v.Tasks > 0 || !s.Removed && (v.InUse() || v.hasActiveRun()) {
 				all = append(all, Granted{s.Project, v.Spec, v.Grant()})
 			}
 		}
 	})
+	for _, v := range st.OneOffVersions() {
+		all = append(all, Granted{"", v.Spec, v.Grant()})
+	}
 	return all
 }

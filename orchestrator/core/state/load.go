@@ -40,6 +40,7 @@ func (st *Store) Load(records map[string][]byte) error {
 		s.Controller = st.newController(s)
 		s.ClaimVolumes()
 		s.quarantine()
+		s.measure()
 	})
 	if err == nil {
 		st.noteEarlierMigrations()
@@ -121,8 +122,10 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 		st.unusedNames[name] = current
 		return err
 	case "deleted":
-		st.Trash[name] = &Deleted{store: st}
-		return json.Unmarshal(data, &st.Trash[name].DeletedRecord)
+		d := &Deleted{store: st}
+		err := json.Unmarshal(data, &d.DeletedRecord)
+		d.enter()
+		return err
 	case "claims":
 		c := &Claims{}
 		err := json.Unmarshal(data, c)

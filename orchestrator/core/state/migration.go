@@ -94,16 +94,11 @@ func (st *Store) ForgetMigrations(project string, selected func(service string) 
 // dropMigrations deletes a project's migration records once the project has no service, no named volume and no
 // deleted volume left.
 func (st *Store) dropMigrations(project string) {
-	if st.migrations[project] == nil || st.Projects[project] != nil {
+	if st.migrations[project] == nil || st.Projects[project] != nil || st.hasTrash(project) {
 		return
 	}
-	for _, v := range st.Volumes { // The order does not matter, here and below.
+	for _, v := range st.Volumes { // The order does not matter.
 		if v.Project == project && !v.IsHostPaths() {
-			return
-		}
-	}
-	for _, d := range st.Trash {
-		if d.Volume.Project == project {
 			return
 		}
 	}

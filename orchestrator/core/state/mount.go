@@ -352,10 +352,10 @@ func (t *Task) HasAnonymous() bool { return t.Unwritten || t.Kept != "" }
 func (t *Task) SetKept(names []string) {
 	store := t.Store()
 	for _, name := range t.Volumes() {
-		delete(store.Volumes[name].Tasks, t)
+		store.Volumes[name].setMounted(t, false)
 	}
 	t.Update(func(r *TaskRecord) { r.Kept = strings.Join(names, " ") })
 	for _, name := range t.Volumes() {
-		store.Volumes[name].Tasks[t] = true
+		store.Volumes[name].setMounted(t, true)
 	}
 }

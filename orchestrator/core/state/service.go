@@ -109,6 +109,7 @@ type Service struct {
 	recordKey string        // the key under which ServiceRecord is stored
 	lastSlot  uint64        // the highest slot ID that was assigned or loaded
 	deleted   bool          // set by Delete; no reference may remain then, because Footprint no longer counts the service
+	footprint int64         // its part of Store.servicesBytes
 	dirty     bool          // the service is queued in Store.dirty
 	wake      time.Time     // when the service must be reconciled again; zero if no timer is set
 	alarm     *timers.Timer // fires at wake
@@ -461,6 +462,7 @@ func (s *Service) Delete() {
 	st := s.Store
 	s.keepClaims()
 	for _, v := range s.Versions {
+		st.oneOffVersions.Delete(v)
 		st.Journal.Put(s.key("version", v.Number), nil)
 	}
 	for _, sl := range s.Slots {
@@ -470,7 +472,8 @@ func (s *Service) Delete() {
 	st.Journal.Put(s.recordKey, nil)
 	s.deleted = true
 	delete(s.Parent.Services, s.Name)
-	delete(st.Wanting, s)
+	s.noteWants(false, false)
+	s.measure()
 	delete(st.Keeping, s)
 	st.Compaction.Removed(8)
 	st.alarms.Stop(s.alarm)

@@ -139,6 +139,16 @@ type Store struct {
 	anonymous anonymousIndex
 	// unreported indexes, by name, the volumes for which IsUnreported is true.
 	unreported map[string]*Volume
+	// wantingServices is Wanting without the one-off jobs, and wantingRegular without the services that want only to borrow.
+	wantingServices, wantingRegular map[*Service]bool
+	// oneOffVersions contains the versions of all services in OneOffs.
+	oneOffVersions ByInputs[*Version]
+	// trash indexes Trash.
+	trash trashIndex
+	// servicesBytes is the sum of Service.footprint. A dirty service may have changed since it was measured.
+	servicesBytes int64
+	// mounts is the sum of the sizes of Volume.Tasks.
+	mounts int
 
 	newController func(*Service) Controller // see New
 	dirty         []*Service                // the services whose field dirty is set, in the order in which they were marked
@@ -182,24 +192,27 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 		Cluster: Cluster{
 			Nodes: map[string]*Node{}, Growing: map[*Task]bool{}, Strays: map[string]map[string]bool{}, Abandoned: map[string]string{},
 		},
-		VolumeEmpty:   func(*Volume) {},
-		Releases:      noReleases{},
-		aliases:       map[string]*Volume{},
-		unusedAliases: map[string]string{},
-		unusedNames:   map[string]string{},
-		removed:       map[string]bool{},
-		renumbered:    map[*Slot]bool{},
-		downClaims:    map[string]map[string]*Claims{},
-		origins:       map[string][]api.Origin{},
-		migrations:    map[string]map[string]int64{},
-		restored:      map[string]*Volume{},
-		tags:          map[tagKey]*tag{},
-		scouts:        map[tagKey]*Task{},
-		anonymous:     anonymousIndex{},
-		unreported:    map[string]*Volume{},
-		newController: newController,
-		random:        rand.New(rand.NewPCG(cfg.Seed, 0)),
-		dataRandom:    rand.New(rand.NewPCG(cfg.Seed, 1)),
+		wantingServices: map[*Service]bool{},
+		wantingRegular:  map[*Service]bool{},
+		trash:           newTrashIndex(),
+		VolumeEmpty:     func(*Volume) {},
+		Releases:        noReleases{},
+		aliases:         map[string]*Volume{},
+		unusedAliases:   map[string]string{},
+		unusedNames:     map[string]string{},
+		removed:         map[string]bool{},
+		renumbered:      map[*Slot]bool{},
+		downClaims:      map[string]map[string]*Claims{},
+		origins:         map[string][]api.Origin{},
+		migrations:      map[string]map[string]int64{},
+		restored:        map[string]*Volume{},
+		tags:            map[tagKey]*tag{},
+		scouts:          map[tagKey]*Task{},
+		anonymous:       anonymousIndex{},
+		unreported:      map[string]*Volume{},
+		newController:   newController,
+		random:          rand.New(rand.NewPCG(cfg.Seed, 0)),
+		dataRandom:      rand.New(rand.NewPCG(cfg.Seed, 1)),
 	}
 }
 
@@ -283,6 +296,7 @@ func (st *Store) ReconcileDirty(reconcile func(*Service)) {
 			st.reconciling = s
 			reconcile(s)
 		}
+		s.measure()
 	}
 	st.reconciling = nil
 	clear(st.dirty)

@@ -227,7 +227,7 @@ func (t *Task) attach(sl *Slot, v *Version, n *Node) {
 		store.JobSizes.Added(t)
 	}
 	for _, name := range t.Volumes() {
-		store.EnsureMounted(v, name, sl.Service.Project).Tasks[t] = true
+		store.EnsureMounted(v, name, sl.Service.Project).setMounted(t, true)
 	}
 }
 
@@ -252,7 +252,7 @@ func (t *Task) Forget() {
 	st.Compaction.Removed(2)
 	for _, name := range t.Volumes() {
 		v := st.Volumes[name]
-		delete(v.Tasks, t)
+		v.setMounted(t, false)
 		st.Compaction.Removed(1)
 		for _, s := range SortedServices(v.Services) {
 			s.MarkDirty()

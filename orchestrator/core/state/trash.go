@@ -1,14 +1,18 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/tidwall/btree"
+
 	"mezzo/api/mezzo/volumes"
 	"mezzo/api/readable"
 	"mezzo/internal/sorted"
+	"mezzo/internal/timers"
 )
 
 // TrashTime is how long an agent keeps the data of a deleted volume, so that a user can undelete it.
@@ -68,7 +72,8 @@ func (d *Deleted) Earlier() string {
 	return strings.Join(all, ", ")
 }
 
-// Edit returns the record so that the caller can change it. The next Flush saves the record.
+// Edit returns the record so that the caller can change it. The next Flush saves the record. The caller must not
+// change the volume's names or project, or the times. Use SetPurging for Purging.
 func (d *Deleted) Edit() *DeletedRecord {
 	d.store.Journal.Put("deleted/"+d.Name(), &d.DeletedRecord)
 	return &d.DeletedRecord
@@ -76,7 +81,7 @@ func (d *Deleted) Edit() *DeletedRecord {
 
 // Forget removes the deleted volume from the trash and deletes its record. It does not erase the data on the agent.
 func (d *Deleted) Forget() {
-	delete(d.store.Trash, d.Name())
+	d.leave()
 	d.store.Compaction.Removed(1)
 	d.store.Journal.Put("deleted/"+d.Name(), nil)
 	d.store.dropMigrations(d.Volume.Project)
@@ -88,7 +93,8 @@ func (d *Deleted) Forget() {
 // see ForgetVolume.
 func (st *Store) AddDeleted(v *Volume, generation int64) *Deleted {
 	d := &Deleted{DeletedRecord{Volume: v.VolumeRecord, Generation: generation, Removed: st.Now, Expires: st.Now.Add(TrashTime)}, st}
-	st.Trash[d.Name()] = d
+	d.Volume.Aliases = slices.Clone(v.Aliases)
+	d.enter()
 	d.Edit().Mark = v.Mark()
 	return d
 }
@@ -97,13 +103,93 @@ func (st *Store) AddDeleted(v *Volume, generation int64) *Deleted {
 // latest comes last.
 func (st *Store) DeletedAs(name string) (all []*Deleted) {
 	found := map[int64]*Deleted{}
-	for _, d := range st.Trash {
-		if d.Volume.HasName(name) {
-			found[d.Generation] = d
-		}
+	for _, d := range st.trash.byName[name] {
+		found[d.Generation] = d
 	}
 	for _, generation := range sorted.Keys(found) {
 		all = append(all, found[generation])
 	}
 	return all
+}
+
+// DeletedOf is like DeletedAs for an own name.
+func (st *Store) DeletedOf(own string) []*Deleted {
+	return slices.DeleteFunc(st.DeletedAs(own), func(d *Deleted) bool { return d.Volume.Name != own })
+}
+
+// hasTrash reports whether the trash contains a deleted volume of a project.
+func (st *Store) hasTrash(project string) bool { return st.trash.ofProject[project] > 0 }
+
+// SetPurging sets DeletedRecord.Purging.
+func (d *Deleted) SetPurging() {
+	d.leave()
+	d.Edit().Purging = true
+	d.enter()
+}
+
+// DueTrash returns the deleted volumes that are being purged or whose time is over, sorted by name. It also returns when the next
+// one is due, or zero. It does not visit the others.
+func (st *Store) DueTrash() (due []*Deleted, next time.Time) {
+	visit := func(d *Deleted) bool {
+		if expiry := st.Clock.Expiry(st.Now, d.Expires.Add(-TrashTime), TrashTime); expiry.After(st.Now) && !d.Purging {
+			next = timers.Earliest(next, expiry)
+			return false
+		}
+		due = append(due, d)
+		return true
+	}
+	st.trash.order.Scan(visit)
+	st.trash.order.Reverse(visit) // A date in the future counts as an earlier one; see clock.Watch.Date.
+	slices.SortFunc(due, func(a, b *Deleted) int { return cmp.Compare(a.Name(), b.Name()) })
+	return slices.Compact(due), next
+}
+
+// trashIndex finds deleted volumes. A team that creates and removes an environment for each change collects thousands in TrashTime.
+type trashIndex struct {
+	order     *btree.BTreeG[*Deleted] // first those that are being purged, and then by their expiry
+	byName    map[string][]*Deleted   // by each own name and alias; no list is empty
+	ofProject map[string]int          // their number, by project; never 0
+}
+
+func newTrashIndex() trashIndex {
+	less := func(a, b *Deleted) bool {
+		if a.Purging != b.Purging {
+			return a.Purging
+		}
+		return cmp.Or(cmp.Compare(a.Expires.UnixNano(), b.Expires.UnixNano()), cmp.Compare(a.Volume.Name, b.Volume.Name),
+			cmp.Compare(a.Generation, b.Generation)) < 0
+	}
+	return trashIndex{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true}), map[string][]*Deleted{}, map[string]int{}}
+}
+
+// enter adds d to Store.Trash and its index.
+func (d *Deleted) enter() {
+	x := &d.store.trash
+	d.leave()
+	d.store.Trash[d.Name()] = d
+	x.order.Set(d)
+	x.ofProject[d.Volume.Project]++
+	for _, name := range append([]string{d.Volume.Name}, d.Volume.Aliases...) {
+		x.byName[name] = append(x.byName[name], d)
+	}
+}
+
+// leave removes the entry with d's name from Store.Trash and its index, if there is one.
+func (d *Deleted) leave() {
+	x, known := &d.store.trash, d.store.Trash[d.Name()]
+	if known == nil {
+		return
+	}
+	delete(d.store.Trash, known.Name())
+	x.order.Delete(known)
+	x.ofProject[known.Volume.Project]--
+	if x.ofProject[known.Volume.Project] == 0 {
+		delete(x.ofProject, known.Volume.Project)
+	}
+	for _, name := range append([]string{known.Volume.Name}, known.Volume.Aliases...) {
+		x.byName[name] = slices.DeleteFunc(x.byName[name], func(other *Deleted) bool { return other == known })
+		if len(x.byName[name]) == 0 {
+			delete(x.byName, name)
+		}
+	}
 }

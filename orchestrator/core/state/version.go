@@ -133,6 +133,9 @@ type Version struct {
 // Edit returns the version's record so that the caller can change it. The next Flush saves the record and
 // reconciles the service.
 func (v *Version) Edit() *VersionRecord {
+	if jobs := &v.service.Store.oneOffVersions; jobs.Has(v) {
+		jobs.Put(v)
+	}
 	v.service.changed(v.service.key("version", v.Number), &v.VersionRecord)
 	return &v.VersionRecord
 }
@@ -158,6 +161,9 @@ func (s *Service) Draft(next *spec.Service) *Version {
 // version; a new version already carries the patterns that were compiled for its submission.
 func (v *Version) prepare(s *Service) (err error) {
 	v.service = s
+	if s.Parent == s.Store.OneOffs {
+		s.Store.oneOffVersions.Put(v)
+	}
 	v.Spec = &spec.Service{}
 	if err := json.Unmarshal(v.SpecJSON, v.Spec); err != nil {
 		return err
@@ -383,6 +389,7 @@ func (s *Service) TrimVersions() {
 			return false
 		}
 		extra--
+		s.Store.oneOffVersions.Delete(v)
 		s.Store.Journal.Put(s.key("version", v.Number), nil)
 		return true
 	})

@@ -118,20 +118,30 @@ func (sl *Slot) Unplaced() bool {
 
 // NoteWants records in Store.Wanting whether a slot of the service waits for an offer.
 func (s *Service) NoteWants() {
-	if slices.ContainsFunc(s.Slots, (*Slot).Wants) {
-		s.Store.Wanting[s] = true
-	} else {
-		delete(s.Store.Wanting, s)
-	}
+	s.noteWants(slices.ContainsFunc(s.Slots, (*Slot).Wants), slices.ContainsFunc(s.Slots, (*Slot).wantsRegular))
 }
 
-// WantsOnlyIdleCapacity reports whether no slot and no resize waits for regular CPUs and memory.
-func (st *Store) WantsOnlyIdleCapacity() bool {
-	reserves := func(sl *Slot) bool { return sl.Wants() && !sl.Want.Size.Borrows() }
-	for s := range st.Wanting { // The order does not affect the result.
-		if slices.ContainsFunc(s.Slots, reserves) {
-			return false
+func (sl *Slot) wantsRegular() bool { return sl.Wants() && !sl.Want.Size.Borrows() }
+
+// noteWants updates Store.Wanting and its subsets.
+func (s *Service) noteWants(wants, reserves bool) {
+	note := func(set map[*Service]bool, isMember bool) {
+		if isMember {
+			set[s] = true
+		} else {
+			delete(set, s)
 		}
+	}
+	st := s.Store
+	note(st.Wanting, wants)
+	note(st.wantingServices, wants && s.Parent != st.OneOffs)
+	note(st.wantingRegular, reserves)
+}
+
+// WantsOnlyIdleCapacity reports whether no slot and no resize waits for regular CPUs and memory. Call it when no service is dirty.
+func (st *Store) WantsOnlyIdleCapacity() bool {
+	if len(st.wantingRegular) > 0 {
+		return false
 	}
 	for t := range st.Cluster.Growing {
 		if !t.Borrows() {
@@ -142,15 +152,7 @@ func (st *Store) WantsOnlyIdleCapacity() bool {
 }
 
 // WantingServices returns the services that wait for an offer, sorted, without the one-off jobs.
-func (st *Store) WantingServices() (all []*Service) {
-	for s := range st.Wanting {
-		if s.Parent != st.OneOffs {
-			all = append(all, s)
-		}
-	}
-	slices.SortFunc(all, CompareServices)
-	return all
-}
+func (st *Store) WantingServices() []*Service { return SortedServices(st.wantingServices) }
 
 // impatient is the special value of Service.patience that marks the end of the wait for a better agent.
 var impatient = time.Unix(0, 0)

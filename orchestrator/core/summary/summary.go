@@ -90,6 +90,7 @@ type Store struct {
 	serial    uint64              // the highest Serial that it has had
 	tables    int                 // how many of them have a Table
 	gaps      gaps
+	recipes   state.ByInputs[*Summary] // those with a Recipe
 }
 
 // Load returns a Store with the summaries of records.
@@ -189,12 +190,15 @@ func (st *Store) Add(s *Summary) {
 	}
 }
 
-// Expose sets Recipe.ExposedBy of the summary with an ID, if that has a Recipe.
+// Expose sets Recipe.ExposedBy of a summary that Recipes has returned, and of those that it stands for.
 func (st *Store) Expose(id, change string) {
-	s := st.byID[id]
-	if s == nil || s.Recipe == nil {
-		return
+	for _, s := range st.recipes.GroupOf(st.byID[id]) {
+		st.expose(s, change)
 	}
+}
+
+func (st *Store) expose(s *Summary, change string) {
+	st.recipes.Put(s)
 	l := st.listOf(s)
 	l.bytes -= s.bytes
 	st.footprint -= s.footprint
@@ -203,7 +207,7 @@ func (st *Store) Expose(id, change string) {
 	s.measure(record)
 	l.bytes += s.bytes
 	st.footprint += s.footprint
-	st.store.Journal.Put(keyOf(id), json.RawMessage(record))
+	st.store.Journal.Put(keyOf(s.Shown.ID), json.RawMessage(record))
 }
 
 func (st *Store) insert(s *Summary) {
@@ -216,6 +220,9 @@ func (st *Store) insert(s *Summary) {
 		st.tables++
 	}
 	st.serial = max(st.serial, s.Serial)
+	if s.Recipe != nil {
+		st.recipes.Put(s)
+	}
 }
 
 func (st *Store) overflows(l *list) bool { return len(l.all) > maxSummaries || l.bytes > st.maxBytes }
@@ -248,6 +255,7 @@ func (st *Store) Remove(id string) {
 		st.tables--
 		s.Table.Delete()
 	}
+	st.recipes.Delete(s)
 	st.store.Compaction.Removed(1)
 	st.store.Journal.Put(keyOf(id), nil)
 }
@@ -356,6 +364,17 @@ func (st *Store) Retryable() iter.Seq[*Summary] {
 	}
 }
 
+// Recipes returns one of the Retryable summaries for each state.InputKey. Exposed jobs stand only for each other.
+func (st *Store) Recipes() []*Summary {
+	return st.recipes.Firsts(func(s *Summary) state.InputKey {
+		key := state.InputKeyOf(s.Recipe.Spec, &s.Recipe.Version)
+		if s.Recipe.ExposedBy != "" {
+			key += " exposed"
+		}
+		return key
+	})
+}
+
 // History returns the summaries that a filter selects, without Team.
 func (st *Store) History(f api.HistoryFilter) api.JobHistory {
 	var found []*api.OneOff
@@ -406,6 +425,7 @@ func (st *Store) Footprint() int64 { return st.footprint }
 // Compact frees the unused room of the lists.
 func (st *Store) Compact(x *state.Compaction) {
 	state.ShrinkMap(x, &st.byID)
+	st.recipes.Compact(x)
 	for i := range st.lists {
 		state.ShrinkSlice(x, &st.lists[i].all)
 	}

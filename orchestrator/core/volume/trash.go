@@ -9,7 +9,6 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/internal/sorted"
-	"mezzo/internal/timers"
 	"mezzo/orchestrator/core/proposal"
 	"mezzo/orchestrator/core/state"
 )
@@ -71,7 +70,7 @@ func (m *Manager) ProposePurge(p *proposal.Proposal, name string) {
 
 func (m *Manager) purge(d *state.Deleted) {
 	if !d.Purging {
-		d.Edit().Purging = true
+		d.SetPurging()
 		m.Transfers.Purge(m.store.Now, d.Volume.Place(), volumes.Retire{Volume: d.Volume.Name, Generation: d.Generation, ID: d.Volume.Data.ID})
 	}
 	if m.store.Cluster.Find(d.Volume.Place()) == nil { // A machine that never returns must not keep it in the list.
@@ -81,22 +80,17 @@ func (m *Manager) purge(d *state.Deleted) {
 
 // EmptyTrash purges the deleted volumes whose time is over. It returns when the next one is due, or zero.
 func (m *Manager) EmptyTrash() (next time.Time) {
-	var due []string
-	deleted := map[string]bool{}
-	for name, d := range m.store.Trash { // The order does not matter.
-		deleted[d.Volume.Name] = true
-		switch expiry := m.store.Clock.Expiry(m.store.Now, d.Expires.Add(-state.TrashTime), state.TrashTime); {
-		case expiry.After(m.store.Now) && !d.Purging:
-			next = timers.Earliest(next, expiry)
-		case m.Transfers.Open(d.Volume.Name) == nil:
-			due = append(due, name)
+	due, next := m.store.DueTrash()
+	purged := map[string]bool{} // Their aliases stay until the next call, as do those of the other deleted volumes.
+	for _, d := range due {
+		if m.Transfers.Open(d.Volume.Name) == nil {
+			purged[d.Volume.Name] = true
+			m.purge(d)
 		}
 	}
-	slices.Sort(due)
-	for _, name := range due {
-		m.purge(m.store.Trash[name])
-	}
-	m.store.DropUnusedAliases(func(_, own string) bool { return !deleted[own] && !m.Snapshots.Has(own) })
+	m.store.DropUnusedAliases(func(_, own string) bool {
+		return !purged[own] && len(m.store.DeletedOf(own)) == 0 && !m.Snapshots.Has(own)
+	})
 	return next
 }
 
