@@ -7,12 +7,14 @@
 #   run        `mezzo run`, compared with another binary in the same run (BASE=/path/to/mezzo, ROUNDS=60); only if it is named
 #   api        one master with many agents and readers (AGENTS=1000,10000,40000; ONLY=documents)
 #   scale      masters with 10,000 agents: launches, failovers, idle load ("rest")
-#              (ONLY=failover, AGENTS=1000, ROUNDS=10, CLOSED=1, NO_STANDBY=1)
+#              (ONLY=cost prints the CPU time and allocations of each operation; ONLY=failover, AGENTS=1000, ROUNDS=10, CLOSED=1, NO_STANDBY=1)
 #   services   10,000 replicas on 1,000 simulated agents: placements, plans, healing, rest
 #              (AGENTS=200, ROUNDS=3, PER_NETWORK=500, CLOSED=1)
 #   queue      an array of 1,000 short tasks and their CPU time, compared with Slurm (SLOTS=16); the same on simulated agents, and
 #              10,000 waiting jobs (AGENTS=1000); only if it is named
 #              (ONLY=runc,crun,base,slurm,tuned chooses rows of the first part, and skips the rest; BASE=/path/to/mezzo, TASKS=1000)
+#   history    CPU time and allocations of a master and an agent, first new and then with full histories; about 9 minutes, and only
+#              if it is named (IDLE=2m, PROFILES=DIR)
 #   sharing    the workloads of `make frameworks` on 1,000 simulated agents, with simulated time (AGENTS=5)
 #   replay     services and jobs in simulated time, with borrowing on and off, and a failover (TRACES=DIR for a recorded workload, ONLY=reserve,borrow,
 #              SEED=2, AGENTS=16; `go doc ./test/bench/replay` describes the files); only if it is named
@@ -54,6 +56,8 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 		if [ -z "${ONLY:-}" ]; then
 			go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-1000}" -only queue ${CLOSED:+-closed}
 		fi ;;
+	history) test/deps.sh native && go build -o bin/historybench ./test/bench &&
+		unshare -n sh -c 'ip link set lo up && exec "$@"' sh bin/historybench -history -idle "${IDLE:-2m}" ${PROFILES:+-profiles "$PROFILES"} ;;
 	sharing) go run ./test/bench/sharing -agents "${AGENTS:-1000}" ;;
 	replay) go run ./test/bench/replay -traces "${TRACES:-}" -only "${ONLY:-}" -seed "${SEED:-1}" -machines "${AGENTS:-8}" ;;
 	security) test/deps.sh native && go run ./test/bench -security -n 100 && go run ./test/bench/scale -agents "${AGENTS:-10000}" -only security ;;
@@ -76,7 +80,7 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 		bench 1x ./agent/volume/snapshot ;;
 	page) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only page -window 30s -rounds "${ROUNDS:-5}" ${PROFILES:+-profiles "$PROFILES"} $([ -n "${STAY:-}" ] && echo -stay || echo -closed) ;;
 	*)
-		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, queue, sharing, replay, security, agent, network, https, isolation, oversubscription, peers, volumes, page" >&2
+		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, queue, history, sharing, replay, security, agent, network, https, isolation, oversubscription, peers, volumes, page" >&2
 		exit 1
 		;;
 	esac

@@ -3,8 +3,8 @@
 // Absolute times depend on the machine, so it also times `ctr run` on the same containerd and prints
 // the ratios.
 //
-// With -waves it measures the agent under many simultaneous launches instead (agent.go), and with
-// -security the overhead of the security features (security.go).
+// With -waves it measures the agent under many simultaneous launches instead (agent.go), with
+// -security the overhead of the security features (security.go), and with -history what full histories cost (history.go).
 package main
 
 import (
@@ -86,6 +86,9 @@ func run(ctx context.Context, bin, runtime string, rounds, tasks int, waves []in
 		return err
 	}
 	defer stopDaemon(d)
+	if *withHistory {
+		return compareHistory(ctx, bin, dir, d.Address(), "file://"+archive)
+	}
 	if security {
 		return compareSecurity(ctx, bin, dir, d.Address(), "file://"+archive, rounds)
 	}

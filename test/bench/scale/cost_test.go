@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"testing"
-	"time"
 
 	"mezzo/test/harness/native"
 )
@@ -31,7 +30,7 @@ func startMaster(t *testing.T) (context.Context, *master) {
 	return t.Context(), lead
 }
 
-func checkAllocations(t *testing.T, m *master, what string, limit int64, work func() (operations int64, err error)) {
+func checkAllocations(t *testing.T, m *master, what string, limit int64, work operation) {
 	t.Helper()
 	got, err := m.allocationsOf(work)
 	if err != nil {
@@ -46,23 +45,11 @@ func checkAllocations(t *testing.T, m *master, what string, limit int64, work fu
 // TestCostOfLaunch counts a task of a framework from its offer to the acknowledgement of its end.
 func TestCostOfLaunch(t *testing.T) {
 	ctx, lead := startMaster(t)
-	frameworks, err := startLaunches(ctx, options{agents: 100, frameworks: 20}, lead)
+	work, err := launches(ctx, options{agents: 100, frameworks: 20}, lead, 2000)
 	if err != nil {
 		t.Fatal(err)
 	}
-	launch := func(atLeast int64) (launched int64, err error) {
-		frameworks.takeResults()
-		err = waitFor(ctx, "launches", 5*time.Minute, func() bool {
-			n, _, _ := frameworks.takeResults()
-			launched += n
-			return launched >= atLeast
-		})
-		return launched, err
-	}
-	if _, err := launch(300); err != nil { // opens the connections
-		t.Fatal(err)
-	}
-	checkAllocations(t, lead, "a launch", launchAllocations, func() (int64, error) { return launch(2000) })
+	checkAllocations(t, lead, "a launch", launchAllocations, work)
 }
 
 // TestCostOfServices counts the placement of 1,000 replicas, and a plan that changes one of their 50 services.
@@ -73,12 +60,6 @@ func TestCostOfServices(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkAllocations(t, lead, "a placement", placementAllocations, func() (int64, error) { return b.total(), b.submit(ctx) })
-	b.sub.Project.Services[0].Task.Image.Name = "registry.example/app:2"
-	checkAllocations(t, lead, "a plan", planAllocations, func() (plans int64, err error) {
-		for ; plans < 50 && err == nil; plans++ {
-			_, err = b.api.Plan(ctx, b.sub)
-		}
-		return plans, err
-	})
+	checkAllocations(t, lead, "a placement", placementAllocations, b.placements(ctx))
+	checkAllocations(t, lead, "a plan", planAllocations, b.plans(ctx, 50))
 }

@@ -55,7 +55,7 @@ func main() {
 	flag.BoolVar(&o.stay, "stay", false, "for page: measure nothing, and keep the cluster running for a browser")
 	flag.StringVar(&o.profiles, "profiles", "", "directory in which launch, failover, network, page and services save profiles of the masters")
 	only := flag.String("only", "launch,failover,rest",
-		"comma-separated measurements: launch, failover, rest (idle cluster), security, services, network, page, queue")
+		"comma-separated measurements: launch, failover, rest (idle cluster), security, services, network, page, queue, cost")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -71,9 +71,10 @@ func main() {
 		measure := map[string]func(context.Context, options, *tabwriter.Writer) error{
 			"launch": measureLaunches, "failover": measureFailovers, "rest": measureIdle, "security": measureSecurity,
 			"services": measureServices, "network": measureNetwork, "page": measurePages, "queue": measureQueue,
+			"cost": measureCosts,
 		}[name]
 		if measure == nil {
-			fmt.Fprintf(os.Stderr, "scale: -only %q: must be launch, failover, rest, security, services, network, page or queue\n", name)
+			fmt.Fprintf(os.Stderr, "scale: -only %q: must be launch, failover, rest, security, services, network, page, queue or cost\n", name)
 			os.Exit(2)
 		}
 		w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
