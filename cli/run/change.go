@@ -120,6 +120,7 @@ func changeCommand(
 ) *cobra.Command {
 	cmd.Long += "\n\n" + resolve.JobNaming
 	cmd.Args = cmdutil.ArgCount(missingJob, 1, math.MaxInt)
+	cmd.ValidArgsFunction = cmdutil.CompleteArguments(d, math.MaxInt, resolve.JobNames)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		req, err := request(ctx, op)
 		if err != nil {

@@ -118,7 +118,7 @@ func queueRetryCommand(d cmdutil.Deps) *cobra.Command {
 	}
 	force := cmd.Flags().Bool("force", false, "also run what may have succeeded unseen, as on a lost agent")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		job, err := resolve.Job(ctx, op, args[0])
+		job, err := resolve.JobToChange(ctx, op, args[0])
 		if err != nil {
 			return err
 		}

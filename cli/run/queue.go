@@ -266,8 +266,9 @@ func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 		Short: "Wait until a job, an array or a gang has ended",
 		Long: "Wait until a job, an array or a gang has ended. The exit code is that of the job, as for `mezzo run`.\n" +
 			"For an array it is 0 if all elements have succeeded, and otherwise 1. Ctrl-C does not stop the job.\n\n" + resolve.JobNaming,
-		Example: "  id=$(mezzo run -d --array 100 upload://render)\n  mezzo queue wait $id",
-		Args:    cmdutil.ArgCount(missingJob, 1, 1),
+		Example:           "  id=$(mezzo run -d --array 100 upload://render)\n  mezzo queue wait $id",
+		Args:              cmdutil.ArgCount(missingJob, 1, 1),
+		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.JobNames),
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		var job *services.OneOff
 		notice := cmdutil.RemindAfter(client.ElectionTime, op.Progress)
@@ -300,8 +301,9 @@ func queueKillCommand(d cmdutil.Deps) *cobra.Command {
 		Short: "End jobs, gangs, whole arrays, or single elements",
 		Long: "End jobs, gangs, whole arrays, or single elements, whether they wait or run. Only `mezzo queue retry` starts them again.\n" +
 			"The command returns when that is saved; `mezzo queue wait` waits for the end.\n\n" + resolve.JobNaming,
-		Example: "  mezzo queue kill render.17\n  mezzo queue kill render-5be0c1d27a43",
-		Args:    cmdutil.ArgCount(missingJob, 1, math.MaxInt),
+		Example:           "  mezzo queue kill render.17\n  mezzo queue kill ann/render\n  mezzo queue kill render-5be0c1d27a43",
+		Args:              cmdutil.ArgCount(missingJob, 1, math.MaxInt),
+		ValidArgsFunction: cmdutil.CompleteArguments(d, math.MaxInt, resolve.JobNames),
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		return eachJob(ctx, op, "kill", args, func(id string) error {
 			job, err := op.Services().KillOneOff(ctx, services.OneOffKill{ID: id})
@@ -323,7 +325,7 @@ const missingJob = "JOB: `mezzo queue` lists them"
 func eachJob(ctx context.Context, op *cmdutil.Operator, verb string, refs []string, act func(id string) error) error {
 	var problems []error
 	for _, ref := range refs {
-		job, err := resolve.Job(ctx, op, ref)
+		job, err := resolve.JobToChange(ctx, op, ref)
 		if err == nil {
 			err = act(job.ID)
 		} else if verb == "kill" && client.StatusOf(err) == http.StatusConflict {

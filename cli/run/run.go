@@ -206,6 +206,7 @@ func run(ctx context.Context, d cmdutil.Deps, o *cmdutil.Options, s *runSpec) (i
 	if len(s.bundles.archives) > 0 || s.upload {
 		err := cmdutil.Interruptibly(ctx, d, func(ctx context.Context) (err error) {
 			if err = s.bundles.upload(ctx, c); err == nil && s.upload {
+				job.Task.Upload.Path = currentDirectory()
 				job.Task.Directory, err = c.op.UploadDirectory(ctx, c.progress, c.warn)
 			}
 			return err

@@ -33,7 +33,7 @@ func KillCommand(d cmdutil.Deps) *cobra.Command {
 		Short: "End tasks and wait until they have ended, or send them a signal",
 		Long: "End tasks, and wait until they have ended. " +
 			"Tasks get SIGTERM first, and SIGKILL after their grace period.\n\n" +
-			"TASK is an ID, the beginning of an ID, or a name. web.2 is replica 2 of the service web, which\nreplaces the task.\n" +
+			"TASK is an ID, the beginning of an ID, or a name. web.2 is replica 2 of the service web, which\nreplaces the task. A colleague's job needs USER/NAME or its whole ID.\n" +
 			resolve.FullIDHelp + "\n\n" +
 			"With --signal, the command only sends that signal to each program. TASK can then also be a whole\n" +
 			"service, project, array or gang. If a program exits because of the signal, that counts like any other exit.",
@@ -128,8 +128,14 @@ func endTask(
 ) (*views.Task, error) {
 	t, err := resolve.AwaitTaskOrService(ctx, op, l, ref, false /* includeEnded */)
 	var waiting *resolve.WaitingError
+	if err == nil {
+		err = resolve.CheckNamedTask(ctx, op, &t.Task, ref)
+	}
 	switch {
 	case errors.As(err, &waiting) && waiting.Task.OneOff:
+		if err := resolve.CheckNamedTask(ctx, op, waiting.Task, ref); err != nil {
+			return nil, err
+		}
 		return waiting.Task, resolve.KillOneOff(ctx, op, waiting.Task, policy)
 	case errors.As(err, &waiting):
 		return nil,

@@ -54,6 +54,9 @@ func tasksToSignal(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, re
 	var array *resolve.ArrayError
 	switch {
 	case errors.As(err, &array):
+		if err := resolve.CheckNamed(array.Job, ref); err != nil {
+			return nil, err
+		}
 		all, err = startedElements(ctx, op, array.Job)
 	case err != nil:
 	case s != nil:
@@ -61,6 +64,9 @@ func tasksToSignal(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, re
 	default:
 		t, err := resolve.AwaitTaskOrService(ctx, op, l, ref, false /* includeEnded */)
 		if err != nil {
+			return nil, err
+		}
+		if err := resolve.CheckNamedTask(ctx, op, &t.Task, ref); err != nil {
 			return nil, err
 		}
 		all = []string{t.FullID()}

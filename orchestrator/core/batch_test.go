@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,7 +16,7 @@ import (
 
 // These verbs show what the clients of one-off jobs see, and control the order of events:
 //
-//	job_resolve REF…               shows the ID that each means
+//	job_resolve REF… [user=NAME]   shows the ID that each means
 //	job_fields ID FIELD…           of its api.OneOff
 //	job_follow ID FIELD…           from now on, the log has each update that its clients get; without fields, it has none
 //	job_grace TASK [DURATION]      kills it with that grace period; shows the one that the shell would use
@@ -31,8 +32,9 @@ func init() {
 	serviceKeys["one_gpu"] = func(s *spec.Service, _ string) { s.Task.Size.Scalars = map[string]int64{"gpus": 1} }
 	addVerbs(map[string]verb{
 		"job_resolve": func(w *world, args []string) {
-			for _, ref := range args {
-				id, err := w.core.OneOffs().Resolve(ref)
+			refs, options := split(args)
+			for _, ref := range refs {
+				id, err := w.core.OneOffs().Resolve(ref, cmp.Or(options["user"], "ann"))
 				if err != nil {
 					id = err.Error()
 				}

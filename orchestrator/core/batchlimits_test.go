@@ -136,12 +136,14 @@ func TestJobCannotTakeTheIDOfATask(t *testing.T) {
 	}
 }
 
-// Only the first hundred jobs that wait for room can hold up a gang. Jobs that wait for something else don't count.
+// Only the first hundred kinds of jobs that wait for room can hold up a gang. Jobs that wait for something else don't count.
 func TestGangLooksAtFewJobs(t *testing.T) {
 	for options, requests := range map[string]int{"cpus=9": 1, "after=urgent0000": 0} {
 		w := crowd(t, 1)
 		w.submitJobs("urgent", 1, "priority=1")
-		w.submitJobs("ahead", 100, "priority=2 "+options)
+		for i := range 100 {
+			w.submitJobs(fmt.Sprint("ahead", i), 1, fmt.Sprintf("priority=2 mem=%d %s", 100+i, options))
+		}
 		w.submitJobs("g", 1, "gang=1")
 		w.flushLater(0)
 		w.flushLater(state.UnplacedTime)

@@ -30,7 +30,7 @@
 //	proposal                a checked request
 //	state                   the model, and the store that saves it
 //	event, effect, queue    what goes in and out; the terms of one-off jobs
-//	restart, avoid, constraint, sizing, gang, transfer, snapshots     rules that need no model
+//	restart, avoid, constraint, sizing, fair, gang, transfer, snapshots     rules that need no model
 //
 // # Invariants
 //

@@ -109,7 +109,7 @@ func TestEffortOfGangs(t *testing.T) {
 	}
 
 	for i := range gangs {
-		l.submitChoosy(fmt.Sprint("hopeless", i), "none", api.Terms{Priority: 2})
+		l.submitChoosy(fmt.Sprint("hopeless", i), fmt.Sprint("none", i), api.Terms{Priority: 2})
 	}
 	l.submitChoosy("urgent", "999", api.Terms{Priority: 1})
 	catchUp()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
@@ -131,5 +132,32 @@ func TestResumeWithManyJobs(t *testing.T) {
 	c.Flush(l.now)
 	if job, _ := c.OneOffs().Get("plain"); job.State != "unknown" || len(c.store.OneOffs.Services) > 0 {
 		t.Errorf("the first job is %q, and %d jobs still wait", job.State, len(c.store.OneOffs.Services))
+	}
+}
+
+// An offer that is too small costs the same behind 100 single jobs as behind 5,000, although each job has its own name and command.
+func TestOfferSkipsWaitingJobs(t *testing.T) {
+	for _, options := range []string{"cpus=3 mem=100", "cpus=1 mem=100 one_gpu", "cpus=3"} {
+		allocations := func(jobs int) float64 {
+			w := crowd(t, 1)
+			for i := range jobs {
+				command := fmt.Sprintf(`{"job":{"task":{"command":["%d"]}}}`, i)
+				w.submitOneOff(fmt.Sprint("j", i), append(strings.Fields(options), command, fmt.Sprint("user=u", i%2)))
+			}
+			for range 20 {
+				w.flushLater(time.Millisecond)
+			}
+			if got := len(w.core.store.Wanting); got != jobs {
+				t.Fatalf("%d of %d jobs wait for an offer: %.300q", got, jobs, w.log)
+			}
+			small := w.agents[0].total.Minus(resources.Quantities{{Name: "cpus", Amount: 2000}})
+			return testing.AllocsPerRun(5, func() {
+				w.core.Handle(w.now, event.Offers{Offers: []*v1.Offer{w.offer(w.agents[0], small)}})
+				w.core.Flush(w.now)
+			})
+		}
+		if few, many := allocations(100), allocations(5000); many > 1.2*few {
+			t.Errorf("%s: an offer takes %v allocations behind 100 jobs, and %v behind 5,000", options, few, many)
+		}
 	}
 }

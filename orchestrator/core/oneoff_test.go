@@ -137,12 +137,12 @@ func (w *world) submitOneOff(id string, args []string) {
 		w.print("%s is known", id)
 		return
 	}
+	by := state.Author{Name: cmp.Or(options["user"], "ann")}
 	next, err := w.core.OneOffs().Plan(sub)
-	if err != nil {
+	if err = cmp.Or(err, w.core.OneOffs().CheckName(sub, by.Name)); err != nil {
 		w.print("refused: %v", err)
 		return
 	}
-	by := state.Author{Name: cmp.Or(options["user"], "ann")}
 	w.core.OneOffs().Submit(w.now, sub, next, by, map[string]string{options["elsewhere"]: "ops"})
 }
 

@@ -76,12 +76,14 @@ func (h *handler) serveOneOff(_ http.ResponseWriter, r *http.Request) (any, erro
 		since = &at
 	}
 	return viewJobs(h, r, func(one tenant.View) (api.OneOff, error) {
-		return one.Job(q.Get("id"), q.Get("or_name") == "true", since)
+		return one.Job(guard.Caller(r.Context()), q.Get("id"), q.Get("or_name") == "true", since)
 	})
 }
 
 func (h *handler) serveQueue(_ http.ResponseWriter, r *http.Request) (any, error) {
-	return viewJobs(h, r, func(one tenant.View) (api.Queue, error) { return one.Queue(r.URL.Query().Get("array")) })
+	return viewJobs(h, r, func(one tenant.View) (api.Queue, error) {
+		return one.Queue(guard.Caller(r.Context()), r.URL.Query().Get("array"))
+	})
 }
 
 func (h *handler) serveArrayEnds(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -107,7 +109,9 @@ func (h *handler) serveJobHistory(_ http.ResponseWriter, r *http.Request) (any, 
 			return nil, fmt.Errorf("?limit= wants a number from 1 to %d: %w", api.MaxQueueShown, errs.Invalid)
 		}
 	}
-	return viewJobs(h, r, func(one tenant.View) (api.JobHistory, error) { return one.JobHistory(filter), nil })
+	return viewJobs(h, r, func(one tenant.View) (api.JobHistory, error) {
+		return one.JobHistory(guard.Caller(r.Context()), filter), nil
+	})
 }
 
 func (h *handler) serveOneOffKill(w http.ResponseWriter, r *http.Request) (any, error) {

@@ -104,6 +104,7 @@ func (t *tenant) submitOneOff(
 	}
 	job, err := t.core.OneOffs().Plan(s)
 	found.add("", err)
+	found.add("", t.core.OneOffs().CheckName(s, userName(c)))
 	found.add("", t.checkSpace())
 	var values map[string][]byte
 	if err == nil {

@@ -111,18 +111,21 @@ func (v View) Transfers(scope api.Scope) (all []api.Transfer) {
 	return all
 }
 
-// Job returns the state of a one-off job. If orName is set, id may also be the job's name. since may be nil, or is a time before the
-// job's submission.
+// Job returns the state of a one-off job. If orName is set, id may also be a name as c means it. since may be nil, or is a time before
+// the job's submission.
 //
 // Errors: errs.NotFound; errs.Conflict if the team may have forgotten a job that was submitted since then.
-func (v View) Job(id string, orName bool, since *time.Time) (job api.OneOff, err error) {
+func (v View) Job(c access.Caller, id string, orName bool, since *time.Time) (job api.OneOff, err error) {
 	if orName {
-		if id, err = v.t.core.OneOffs().Resolve(id); err != nil {
+		if id, err = v.t.core.OneOffs().Resolve(id, userName(c)); err != nil {
 			return job, fmt.Errorf("team %s: %w", v.t.team, err)
 		}
 	}
 	job, known := v.t.oneOff(id)
 	switch {
+	case known && orName:
+		job.OfColleague, job.Upload = isOfColleague(&job, c), v.t.core.OneOffs().UploadOf(id)
+		return job, nil
 	case known:
 		return job, nil
 	case since != nil && !v.t.core.OneOffs().KnowsAllSince(time.Now(), *since):
@@ -132,16 +135,22 @@ func (v View) Job(id string, orName bool, since *time.Time) (job api.OneOff, err
 	return job, v.t.unknownJob(id)
 }
 
+// isOfColleague returns api.OneOff.OfColleague. A job that a restore has found has no submitter.
+func isOfColleague(job *api.OneOff, c access.Caller) bool {
+	return job.User != "" && job.User != userName(c)
+}
+
 // Queue returns the team's queue of one-off jobs, or the jobs of one array if array is not empty.
 //
 // Errors: errs.NotFound.
-func (v View) Queue(array string) (api.Queue, error) {
+func (v View) Queue(c access.Caller, array string) (api.Queue, error) {
 	if _, known := v.t.oneOff(array); array != "" && !known {
 		return api.Queue{}, v.t.unknownJob(array)
 	}
 	queue := v.t.core.OneOffs().List(time.Now(), array)
 	for i := range queue.Jobs {
 		v.t.addOwner(&queue.Jobs[i])
+		queue.Jobs[i].OfColleague = isOfColleague(&queue.Jobs[i], c)
 	}
 	if queue.Whole != nil {
 		v.t.addOwner(queue.Whole)
@@ -171,10 +180,11 @@ func (v View) Oversized() api.OversizedList {
 }
 
 // JobHistory returns the summaries of one-off jobs that have ended.
-func (v View) JobHistory(filter api.HistoryFilter) api.JobHistory {
+func (v View) JobHistory(c access.Caller, filter api.HistoryFilter) api.JobHistory {
 	history := v.t.core.OneOffs().Summaries.History(filter)
 	for i := range history.Jobs {
 		v.t.addOwner(&history.Jobs[i])
+		history.Jobs[i].OfColleague = isOfColleague(&history.Jobs[i], c)
 	}
 	return history
 }

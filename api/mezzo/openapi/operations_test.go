@@ -236,7 +236,7 @@ var parameters = map[string]parameter{
 	"job.user":        {"string", "only the jobs that this account has submitted"},
 	"job.failed":      {"bool", "only the jobs that have not succeeded"},
 	"job.since":       {"time", "leave out the jobs that ended before this time"},
-	"or_name":         {"bool", "id may also be a name, or NAME.INDEX; the status is 409 if several jobs with that name wait or run"},
+	"or_name":         {"bool", "id may also be [USER/]NAME[.INDEX]; the status is 409 if several jobs with that name wait or run"},
 	"submitted_since": {"time", "answer with 409 instead of 404 if a job that was submitted since this time may have been forgotten"},
 
 	"q":             {"string", "words that must all occur in an item's names, IDs or state"},

@@ -20,7 +20,7 @@ type OneOffSubmission struct {
 	Job spec.OneOff `json:"job"`
 	// Attached kills the job when no client has watched it with attach=true for AttachTimeout.
 	Attached bool `json:"attached,omitempty"`
-	// UniqueName refuses the submission with status 409 if a job with the same name waits or runs.
+	// UniqueName refuses the submission with status 409 if a job of the same user with the same name waits or runs.
 	UniqueName bool `json:"unique_name,omitempty"`
 	// DryRun only checks the submission. The answer is empty unless the cluster knows the ID.
 	DryRun bool `json:"dry_run,omitempty"`
@@ -62,6 +62,11 @@ type OneOff struct {
 	Name string `json:"name"`
 	Team string `json:"team,omitempty"`
 	User string `json:"user,omitempty"` // the account that submitted it
+	// OfColleague is set if User is not the caller. A client then changes or ends the job only if its user has given the job's ID or
+	// USER/NAME. Only a Queue, a JobHistory and the answer to a lookup by name have it.
+	OfColleague bool `json:"of_colleague,omitempty"`
+	// Upload describes the directory in which the job's next task runs. Only the answer to a lookup by name has it.
+	Upload *spec.Upload `json:"upload,omitempty"`
 	// State is OneOffWaiting, or a state of the v1 API in lower case and without "TASK_", such as "running".
 	State    string `json:"state"`
 	Reason   string `json:"reason,omitempty"`  // of the last status, in lower case and without "REASON_"
@@ -76,7 +81,7 @@ type OneOff struct {
 	NewVolumes []string `json:"new_volumes,omitempty"`
 
 	Priority int `json:"priority,omitempty"`
-	// Preemptible is set if the job's next task borrows idle capacity. Size.Borrowed says whether its present task does.
+	// Preemptible is set if the job's task borrows idle capacity, or if the job waits and its next task will.
 	Preemptible bool `json:"preemptible,omitempty"`
 	// Preemptions is how often the job, or an element of the array, was preempted.
 	Preemptions int `json:"preemptions,omitempty"`
@@ -90,8 +95,9 @@ type OneOff struct {
 	// end together, so until then they count as launched.
 	Array ArrayStatus `json:"array,omitzero"`
 	Gang  bool        `json:"gang,omitempty"`
-	// Place counts the team's waiting jobs up to this one, and WaitsFor completes the sentence "It waits for". For an array they
-	// describe its first waiting element, unless the agent of another one does not answer. Only a Queue has them.
+	// Place counts the team's waiting jobs up to this one, in the order in which they would start if no task ended meanwhile. WaitsFor
+	// completes the sentence "It waits for". For an array both describe its first waiting element, unless the agent of another one
+	// does not answer. Only a Queue has them.
 	Place    int    `json:"place,omitempty"`
 	WaitsFor string `json:"waits_for,omitempty"`
 	// WaitReason is the code for WaitsFor, if it has one.

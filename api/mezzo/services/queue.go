@@ -37,7 +37,7 @@ type Terms struct {
 	// IDs like the elements of an array. The job's max_per_agent limits the ranks on one agent. Unless the gang is attached, it
 	// also restarts after a drain or a preemption, which costs no retry.
 	Gang int `json:"gang,omitempty"`
-	// Priority orders the waiting jobs of a team: the highest first, and then the oldest. It may be negative.
+	// Priority orders the waiting jobs of a team: the highest first. Within a priority, the members share fairly. It may be negative.
 	Priority int `json:"priority,omitempty"`
 	// After lists jobs of the team that must end first.
 	After []Prerequisite `json:"after,omitempty"`

@@ -1,6 +1,10 @@
 package services
 
-import "time"
+import (
+	"time"
+
+	"mezzo/api/mezzo/services/spec"
+)
 
 // SummaryRetention is how long the cluster keeps the summary of a one-off job or an array that has ended, unless the team has too
 // many. It exceeds a week, so that a weekly job finds the previous one.
@@ -80,6 +84,14 @@ type OneOffRetry struct {
 	ID   string `json:"id"`
 	// Force includes the jobs that may have succeeded unseen: those whose agent was lost, and those of a restored backup.
 	Force bool `json:"force,omitempty"`
+	// Key, unless empty, makes the request safe to repeat: if the job's latest retry had this key, nothing runs again. Choose a random one.
+	Key string `json:"key,omitempty"`
+	// Directory, unless empty, replaces spec.Task.Directory of the job, and Path replaces the path of its spec.Upload. That applies to
+	// all elements of an array that wait or run again from now on. Only the job's submitter may set it.
+	Directory string `json:"directory,omitempty"`
+	Path      string `json:"path,omitempty"`
+	// Missing lists elements that run again although they have succeeded, because their results are gone. A single job has the index 0.
+	Missing IndexSet `json:"missing,omitzero"`
 }
 
 // Retried is the answer to a OneOffRetry.
@@ -93,6 +105,11 @@ type RetriedJob struct {
 	ID      string    `json:"id"`
 	Indexes IndexList `json:"indexes,omitzero"` // of an array's elements
 	Why     string    `json:"why,omitempty"`    // it is left
+	// Upload describes the directory in which it runs, if it has one. NewFiles is set if the retry has replaced that directory with
+	// other files. Updated then counts the elements that were waiting already, and get those files too.
+	Upload   *spec.Upload `json:"upload,omitempty"`
+	NewFiles bool         `json:"new_files,omitempty"`
+	Updated  int          `json:"updated,omitempty"`
 }
 
 // FailedJobs describes the one-off jobs, arrays and gangs of a team that have failed since some point. It leaves out those that a

@@ -1,13 +1,17 @@
 package resolve
 
 import (
+	"cmp"
 	"context"
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -34,10 +38,53 @@ func completeList[T any](
 func TaskIDs(includeEnded bool) cmdutil.Completer {
 	return func(ctx context.Context, op *cmdutil.Operator, typed string) ([]cobra.Completion, error) {
 		query := url.Values{"prefix": {typed}, "sort": {"-phase"}, "state": {output.OrEmpty(!includeEnded, "active")}}
-		return completeList(ctx, op, "tasks", query, func(t *views.Task) cobra.Completion {
-			return cobra.CompletionWithDesc(t.ID, output.StateWord(t.State))
+		colleagues := sync.OnceValue(func() map[string]*services.OneOff { return jobsOfColleagues(ctx, op) })
+		all, err := completeList(ctx, op, "tasks", query, func(t *views.Task) cobra.Completion {
+			id, _ := services.JobOf(t.ID)
+			if !t.OneOff {
+				return cobra.CompletionWithDesc(t.ID, output.StateWord(t.State))
+			}
+			job := cmp.Or(colleagues()[id], colleagues()[arrayOf(t)])
+			switch {
+			case job == nil:
+				return cobra.CompletionWithDesc(t.ID, output.StateWord(t.State))
+			case strings.HasPrefix(job.Name, typed): // A name must not grow into the ID of a colleague's job.
+				return ""
+			}
+			return cobra.CompletionWithDesc(t.ID, output.StateWord(t.State)+", of "+output.OneLine(job.User))
 		})
+		return slices.DeleteFunc(all, func(c cobra.Completion) bool { return c == "" }), err
 	}
+}
+
+// jobsOfColleagues returns the waiting and running jobs of the user's colleagues, by ID. It returns none after an error.
+func jobsOfColleagues(ctx context.Context, op *cmdutil.Operator) map[string]*services.OneOff {
+	found := map[string]*services.OneOff{}
+	if q, err := op.Services().Queue(ctx, "", ""); err == nil {
+		for i := range q.Jobs {
+			if job := &q.Jobs[i]; job.OfColleague {
+				found[job.ID] = job
+			}
+		}
+	}
+	return found
+}
+
+// JobNames completes the argument JOB with the names of the user's jobs, and with USER/NAME for the jobs of colleagues.
+func JobNames(ctx context.Context, op *cmdutil.Operator, _ string) (names []cobra.Completion, err error) {
+	q, err := op.Services().Queue(ctx, "", "")
+	if err != nil {
+		return nil, err
+	}
+	ended, err := op.Services().JobHistory(ctx, "", services.HistoryFilter{Limit: cmdutil.TaskRows})
+	if err != nil {
+		return nil, err
+	}
+	for _, job := range slices.Concat(q.Jobs, ended.Jobs) {
+		names = append(names, output.OneLine(output.OrEmpty(job.OfColleague, job.User+"/")+job.Name))
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
 }
 
 // AgentIDs completes the argument AGENT.

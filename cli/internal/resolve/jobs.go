@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
@@ -15,13 +16,50 @@ import (
 )
 
 // JobNaming is a paragraph for the help of the commands that take a one-off job.
-const JobNaming = `JOB is an ID or a name, and JOB.INDEX is one element or rank. A name means the job that waits
-or runs, and otherwise the one that was submitted last. If several wait or run, use an ID.`
+const JobNaming = `JOB is an ID or a name, and JOB.INDEX is one element or rank. A name means your own job first:
+the one that waits or runs, and otherwise the one that you submitted last. USER/NAME means a
+colleague's job. To change or end a colleague's job, use USER/NAME or the ID.`
 
 // Job returns the one-off job, the array or the gang of the user's team that ref means. The leader applies the rules of JobNaming.
 // Use the result's ID in all further requests.
 func Job(ctx context.Context, op *cmdutil.Operator, ref string) (*services.OneOff, error) {
 	return op.Services().FindOneOff(ctx, "", ref)
+}
+
+// JobToChange is Job for a command that changes or ends the job. It applies CheckNamed.
+func JobToChange(ctx context.Context, op *cmdutil.Operator, ref string) (*services.OneOff, error) {
+	job, err := Job(ctx, op, ref)
+	if err != nil {
+		return nil, err
+	}
+	return job, CheckNamed(job, ref)
+}
+
+// CheckNamed refuses a colleague's job, unless ref is its ID or begins with its owner. job is the result of a lookup of ref.
+func CheckNamed(job *services.OneOff, ref string) error {
+	if id, _ := services.JobOf(ref); !job.OfColleague || id == job.ID || strings.HasPrefix(ref, job.User+"/") {
+		return nil
+	}
+	name := job.Name
+	if _, index, isElement := services.SplitElementID(job.ID); isElement {
+		name = services.ElementID(name, index)
+	}
+	return fmt.Errorf("%s means a job of %s, not one of yours; if you mean that job, name it as %s or by its ID, %s",
+		output.ShellWord(ref), output.OneLine(job.User), output.ShellWord(job.User+"/"+name), output.ShellWord(job.ID))
+}
+
+// CheckNamedTask is CheckNamed for a task that a lookup of ref has found, maybe by the beginning of its ID.
+func CheckNamedTask(ctx context.Context, op *cmdutil.Operator, t *views.Task, ref string) error {
+	if id, _ := services.JobOf(t.ID); !t.OneOff || isFullID(ref) || ref == t.ID || ref == id {
+		return nil
+	}
+	switch job, err := op.Services().FindOneOff(ctx, t.Team, t.ID); {
+	case err == nil:
+		return CheckNamed(job, ref)
+	case client.IsTransient(err):
+		return fmt.Errorf("can't check whose job %s is: %w; name it by its ID, %s", output.ShellWord(ref), err, output.ShellWord(t.ID))
+	}
+	return nil // The user may not see the team's jobs, or the team is suspended.
 }
 
 // ArrayError is the error of a lookup whose ref means a whole array or gang, and so no single task.
@@ -35,8 +73,12 @@ func (e *ArrayError) Error() string {
 	if e.Job.Gang {
 		kind, part = "a gang", "RANK"
 	}
+	ref := e.ref
+	if CheckNamed(e.Job, ref) != nil {
+		ref = e.Job.User + "/" + ref
+	}
 	return fmt.Sprintf("%s is %s; name one of its tasks as %[1]s.%[3]s. `mezzo queue %[1]s` lists them, and `mezzo queue kill %[1]s` ends all",
-		output.ShellWord(e.ref), kind, part)
+		output.ShellWord(ref), kind, part)
 }
 
 // preferJob corrects l, the lookup of ref among tasks, if ref means a one-off job of the user's team. Tasks alone can't show that:

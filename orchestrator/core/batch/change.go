@@ -265,7 +265,9 @@ func (c *Change) Apply(now time.Time) {
 	if c.whole != nil {
 		a := q.editArray(c.whole)
 		a.Shown.Priority, a.Parallel = *cmp.Or(req.Priority, &a.Shown.Priority), *cmp.Or(req.Parallel, &a.Parallel)
-		a.Shown.Preemptible = c.jobs[0].OneOff.Shown.Preemptible
+		if i := slices.IndexFunc(c.jobs, func(one jobChange) bool { return !one.OneOff.Launched }); i >= 0 {
+			a.Shown.Preemptible = c.jobs[i].Current.Preemptible()
+		}
 		if a.Gang != nil {
 			a.Gang.Retries = *cmp.Or(req.Retries, &a.Gang.Retries)
 		}
@@ -277,6 +279,7 @@ func (c *Change) Apply(now time.Time) {
 func (c jobChange) apply() {
 	q, r := c.queue, c.edit()
 	q.stopAwaiting(c.job)
+	q.line.remove(c.job)
 	switches := r.Entry.Preemptible != c.entry.Preemptible
 	r.Entry, r.Shown.Priority = c.entry, c.priority
 	q.await(c.job)
@@ -285,15 +288,15 @@ func (c jobChange) apply() {
 		by := state.Author{Name: old.User, Grant: old.Grant()}
 		c.SetCurrent(c.AddVersion(by, c.next.data, old.Digest, old.Patterns, true /* restart */))
 	}
-	r.Shown.Preemptible = c.Current.Preemptible()
+	r.Shown.Preemptible = c.shownPreemptible()
 	// A full Flush postpones the job's reconciliation, and no offer may launch it on its old terms meanwhile.
 	if c.next.data != nil || switches || r.Entry.OnHoldBy != "" || len(r.Entry.After) > 0 {
 		for _, sl := range c.Slots {
 			sl.ClearWant()
 		}
-		c.NoteWants()
 		delete(q.gangs.waiting, c.job)
 	}
+	c.noteWants()
 	if c.array() == nil { // The elements of an array would flood a watch of all jobs.
 		c.publish()
 	}

@@ -15,6 +15,7 @@ import (
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/event"
+	"mezzo/orchestrator/core/fair"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/sizing"
 	"mezzo/orchestrator/core/state"
@@ -38,7 +39,7 @@ const (
 // gangScheduler tracks the core's gang requests, and the gang and gap offers that the allocator has sent.
 type gangScheduler struct {
 	waiting     map[*job]sizing.Size            // by rank 0: the gangs whose terms let them start, with the size of each rank
-	passed      map[*job]bool                   // the jobs that younger ones have passed; see Queue.place
+	passed      map[*job]bool                   // the jobs that are requested as gangs of one; see Queue.place
 	requested   []effect.GangRequest            // the list that the master has
 	vacancies   map[string]resources.Quantities // the vacancies that the master has, by agent
 	borrowsOnly bool                            // the value of Effects.BorrowsOnly that the master has
@@ -255,31 +256,74 @@ func (q *Queue) chargeCores(v *state.Version, r *effect.GangRequest, find func()
 
 // gangsInTurn returns rank 0 of the first gangs that wait, and the first jobs that were passed, in the order of the queue. It leaves out
 // those behind an ordinary job of a higher priority that finds no room, because they would gather that job's room.
+//
+// The allocator lets a gang keep its turn, so the order only decides who gets the next turn.
 func (q *Queue) gangsInTurn() (first []*job) {
 	g := &q.gangs
 	g.ahead = ""
-	var higher []*job // the jobs before o that wait for room, and are not examined yet
-	singles := 0
-	for _, o := range q.jobs {
-		if _, waits := g.waiting[o]; waits || g.passed[o] && singles < maxPassed {
-			for ; len(higher) > 0 && higher[0].OneOff.Shown.Priority > o.OneOff.Shown.Priority; higher = higher[1:] {
-				if q.lacksOnlyRoom(higher[0]) {
-					g.ahead = higher[0].Name
-					return first
+	if len(g.waiting)+len(g.passed) == 0 {
+		return nil
+	}
+	asking := slices.AppendSeq(slices.Collect(maps.Keys(g.waiting)), maps.Keys(g.passed))
+	slices.SortFunc(asking, compareJobs)
+	others := q.line.firsts(func(l *lane) bool { return !l.borrows }) // those that are not examined yet
+	examined, singles := 0, 0
+	for len(asking) > 0 {
+		priority := asking[0].OneOff.Shown.Priority
+		for ; len(others) > 0 && others[0].OneOff.Shown.Priority > priority; others = others[1:] {
+			if examined++; examined <= maxGangRequests && q.lacksOnlyRoom(others[0]) {
+				g.ahead = others[0].Name
+				return first
+			}
+		}
+		equal := withPriority(asking, priority)
+		asking = asking[len(equal):]
+		for _, o := range q.inFairOrder(equal, withPriority(others, priority)) {
+			if o.gang() == nil {
+				if singles++; singles > maxPassed {
+					continue
 				}
+				g.passed[o] = true
 			}
-			if first = append(first, o); !waits {
-				singles++
+			if first = append(first, o); len(first) == maxGangRequests {
+				return first
 			}
-		}
-		if len(higher) < maxGangRequests && q.store.Wanting[o.Service] && !o.Current.Preemptible() {
-			higher = append(higher, o)
-		}
-		if len(first) == min(len(g.waiting)+min(len(g.passed), maxPassed), maxGangRequests) {
-			break
 		}
 	}
 	return first
+}
+
+// withPriority returns the jobs at the beginning of a list that have a priority.
+func withPriority(jobs []*job, priority int) []*job {
+	if i := slices.IndexFunc(jobs, func(o *job) bool { return o.OneOff.Shown.Priority != priority }); i >= 0 {
+		return jobs[:i]
+	}
+	return jobs
+}
+
+// inFairOrder orders the gangs and the passed jobs of one priority. A turn takes capacity before any job gets an ordinary offer. So it
+// adds the oldest of others for each member who has no such request and goes before a colleague who has one. Both lists are sorted.
+func (q *Queue) inFairOrder(asking, others []*job) []*job {
+	all, asks := slices.Clone(asking), map[fair.Member]bool{}
+	var last fair.Rank
+	for _, o := range asking {
+		asks[o.member()] = true
+		if rank := q.rank(o.member()); rank.Compare(last) > 0 {
+			last = rank
+		}
+	}
+	for _, o := range others {
+		if m := o.member(); !asks[m] && q.rank(m).Compare(last) < 0 && o.fitsLargestAgent() {
+			asks[m] = true
+			all = append(all, o)
+		}
+	}
+	slices.SortFunc(all, compareJobs)
+	ordered := make([]*job, 0, len(all))
+	for _, i := range q.forecast(all, true /* wholeGangs */).Order() {
+		ordered = append(ordered, all[i])
+	}
+	return ordered
 }
 
 // lacksOnlyRoom reports whether a job has waited for a while, although an agent suits it.

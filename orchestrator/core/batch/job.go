@@ -41,6 +41,7 @@ type job struct {
 	*state.Service
 	queue *Queue
 	rules controller // embeds this job
+	inLine
 
 	clients   int         // those that are attached now
 	alone     time.Time   // since when it has had no client; zero if that was before this leader
@@ -204,7 +205,7 @@ func (o *job) waitAgain(why string) {
 		ID: r.Shown.ID, Name: r.Shown.Name, User: r.Shown.User, State: api.OneOffWaiting, Message: why,
 		Notes: r.Shown.Notes, NewVolumes: r.Shown.NewVolumes,
 		Submitted: r.Shown.Submitted, Priority: r.Shown.Priority, Retried: r.Shown.Retried, Usage: r.Shown.Usage,
-		Preemptible: r.Shown.Preemptible, Preemptions: r.Shown.Preemptions,
+		Preemptible: o.Current.Preemptible(), Preemptions: r.Shown.Preemptions,
 	}
 }
 

@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -12,87 +13,29 @@ import (
 	"mezzo/orchestrator/core/state"
 )
 
-// passableFor is how long a job waits before it gathers room because younger jobs pass it.
-const passableFor = 20 * time.Second
-
-// UseOffers gives the ordinary offers to the jobs.
-func (q *Queue) UseOffers() { q.place(func(*job) bool { return true }) }
-
-// place gives the offers to the eligible jobs, in their order. A job may pass one of the same priority that does not fit. That one then
-// asks for room as a gang of one, so the allocator's rules for holds apply to it. A preemptible one gets its turn from giveTurn.
-func (q *Queue) place(eligible func(*job) bool) {
-	var unplaced []*job // all have the same priority
-	passed := 0         // how many of them a later job has passed
-	room := reservation{queue: q, eligible: eligible}
-	tried := attempts{}
-	for i := 0; i < len(q.jobs); i++ { // A launch may add the next element.
-		o := q.jobs[i]
-		if !o.wantsRoom() || !eligible(o) {
-			continue
-		}
-		if len(unplaced) > 0 && unplaced[0].OneOff.Shown.Priority > o.OneOff.Shown.Priority {
-			for _, higher := range unplaced {
-				room.keepFor(higher)
-			}
-			unplaced, passed = nil, 0
-		}
-		switch {
-		case !tried.place(o):
-		case o.task() == nil:
-			unplaced = append(unplaced, o)
-			room.giveTurn(o)
-		case !o.task().Borrows(): // A borrower takes nothing that an earlier job could reserve.
-			for ; passed < len(unplaced); passed++ {
-				q.notePassed(unplaced[passed])
-			}
-		}
-	}
-}
-
-// notePassed records that a younger job has got room while o has not. The allocator holds nothing for a preemptible job.
-func (q *Queue) notePassed(o *job) {
-	w := o.Slots[0].Want
-	waited := q.store.Now.Sub(o.OneOff.Shown.Submitted) >= passableFor
-	if waited && o.Slots[0].Wants() && !w.Size.Borrows() && q.store.Cluster.Largest.Contains(o.Current.Needs(w.Size)) {
-		q.gangs.passed[o] = true
-	}
-}
-
 // wantsRoom reports whether only room keeps a job that is no rank from starting.
 func (o *job) wantsRoom() bool {
 	return o.Store.Wanting[o.Service] && !o.array().Full() && !o.crowded()
 }
 
-// attempts has the kinds of jobs that have not fitted into the present offers. One search answers for all elements of an array, and for
-// equal tasks that may run anywhere. A kind with only a size says that no offer has that many CPUs and that much memory, which answers
-// for a full queue of different jobs in a few searches.
-type attempts map[jobKind]bool
+// attempts has the sizes for which no present offer has enough CPUs and enough memory. That answers for many lanes in a few searches.
+type attempts map[sizing.Size]bool
 
-type jobKind struct {
-	hash, array string
-	retried     bool // its own usage counts, so its next size may differ from that of the others
-	size        sizing.Size
-	user        string // a learned size depends on it
-	avoidance   placement.Avoidance
-}
-
-// place launches a job if it fits, and reports whether it has searched.
+// place launches a job of the line if it fits, and reports whether it has.
 func (tried attempts) place(o *job) bool {
-	w := &o.Slots[0].Want
-	least := jobKind{size: o.leastSize()}
+	q, least := o.queue, o.leastSize()
 	// A job with volumes may also use capacity that is kept for them.
-	if tried[least] && len(o.Current.Volumes) == 0 {
-		return true
-	}
-	k := jobKind{o.Current.Hash, o.OneOff.Entry.Array, o.OneOff.Shown.Retried > 0, w.Size, o.Current.User, placement.AvoidanceOf(o.Slots[0])}
-	if tried[k] {
+	if o.lane == nil || tried[least] && len(o.Current.Volumes) == 0 {
 		return false
 	}
-	o.queue.placer.PlaceNow(o.Service)
+	q.placer.PlaceNow(o.Service)
 	if o.task() == nil {
-		tried[k] = k.array != "" || placement.FollowsFromHash(o.Current)
-		tried[least] = !slices.ContainsFunc(o.Store.Cluster.Offered, func(n *state.Node) bool { return mayFit(least.size, n.Free) })
-		return true
+		tried[least] = !slices.ContainsFunc(o.Store.Cluster.Offered, func(n *state.Node) bool { return mayFit(least, n.Free) })
+		return false
+	}
+	q.line.remove(o)
+	if q.passedBorrowers[o] { // A member gets one turn at a time.
+		maps.DeleteFunc(q.passedBorrowers, func(other *job, _ bool) bool { return other.member() == o.member() })
 	}
 	if o.keepsRoom { // Other jobs may use the rest of that room now.
 		o.Store.ReviveOffers()
@@ -141,8 +84,8 @@ type reservation struct {
 	eligible func(*job) bool                      // may use the offers
 	held     map[*state.Node]resources.Quantities // by the tenant's one-off jobs; filled on demand
 
-	turnGiven bool             // giveTurn has found its job
-	examined  map[jobKind]bool // the kinds of jobs for which giveTurn has searched
+	turnGiven bool           // giveTurn has found its job
+	examined  map[*lane]bool // the lanes for whose jobs giveTurn has searched
 }
 
 // maxExamined limits the searches of reservation.giveTurn in one Flush.
@@ -157,8 +100,8 @@ type lender struct {
 // giveTurn withholds the revocable offers of one agent for the first preemptible job that has waited for passableFor, and that will
 // fit there once the tenant's borrowers have ended. Smaller preemptible jobs would otherwise pass it forever. No other task waits for that.
 func (r *reservation) giveTurn(o *job) {
-	store, sl := r.queue.store, o.Slots[0]
-	if r.turnGiven || !sl.Wants() || !sl.Want.Size.Borrows() || store.Now.Sub(o.OneOff.Shown.Submitted) < passableFor {
+	store := r.queue.store
+	if r.turnGiven || !o.Slots[0].Wants() || store.Now.Sub(o.OneOff.Shown.Submitted) < passableFor {
 		return
 	}
 	// While a job waits, the master repeats a declined offer after effect.RefuseFor.
@@ -166,20 +109,25 @@ func (r *reservation) giveTurn(o *job) {
 		r.turnGiven = true
 		return
 	}
-	k := jobKind{hash: o.Current.Hash, size: sl.Want.Size}
-	if r.examined[k] || len(r.examined) == maxExamined {
+	if r.examined[o.lane] || len(r.examined) == maxExamined {
 		return
 	}
 	if r.examined == nil {
-		r.examined = map[jobKind]bool{}
+		r.examined = map[*lane]bool{}
 	}
-	r.examined[k] = true
+	r.examined[o.lane] = true
 	n := r.lenderFor(o)
 	if o.lender.node != nil && o.lender.node != n { // The other jobs have declined what was kept there.
 		store.ReviveOffers()
 	}
 	if o.lender = (lender{n, store.Now}); n != nil {
 		r.turnGiven = true
+		for _, l := range r.queue.line.lanes { // A job that keeps others waiting must also keep its turn. The order does not matter.
+			if l.level == o.lane.level && l.user != o.lane.user && mayFit(l.jobs[0].leastSize(), n.Free) {
+				r.queue.passedBorrowers[o] = true
+				break
+			}
+		}
 		r.keep(o, []*state.Node{n})
 	}
 }
@@ -230,10 +178,10 @@ func (r *reservation) keep(o *job, kept []*state.Node) {
 	}
 	o.keepsRoom = true
 	drivers, tried := q.driversOn(kept), attempts{}
-	for i := 0; i < len(q.jobs); i++ {
-		worker := q.jobs[i]
-		if drivers[worker.OneOff.Entry.Driver] && worker.task() == nil && worker.wantsRoom() && r.eligible(worker) {
-			tried.place(worker)
+	for more := true; more; {
+		more = false
+		for _, worker := range q.line.firsts(func(l *lane) bool { return drivers[l.driver] }) {
+			more = worker.wantsRoom() && r.eligible(worker) && tried.place(worker) || more
 		}
 	}
 	for _, n := range kept {

@@ -46,12 +46,20 @@ func (q *Queue) choosePreemptible(r *state.OneOffRecord, sub *api.OneOffSubmissi
 	r.Entry.Preemptible, r.Shown.Preemptible = chosen, chosen && need == ""
 }
 
+// shownPreemptible returns api.OneOff.Preemptible. A change does not affect a task that is launched already.
+func (o *job) shownPreemptible() bool {
+	if o.OneOff.Launched {
+		return o.OneOff.Shown.Size.Borrowed
+	}
+	return o.Current.Preemptible()
+}
+
 // showBorrowing adds to the row of a job, or of its array, whether the job is starved, and how to end its preemptions.
 func (o *job) showBorrowing(row *api.OneOff) {
 	if t := o.task(); t != nil && t.Starved && t.InContact() {
 		row.Starved++
 	}
-	if row.Preemptions > 0 && o.OneOff.Shown.Preemptible && row.ToOrdinary == "" {
+	if row.Preemptions > 0 && o.Current.Preemptible() && row.ToOrdinary == "" {
 		row.ToOrdinary = placement.HowToChoose(o.Service, false)
 	}
 }

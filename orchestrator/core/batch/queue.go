@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"mezzo/api/mesos/resources"
 	api "mezzo/api/mezzo/services"
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/claims"
@@ -25,6 +26,8 @@ type Queue struct {
 	arrays   map[string]*queue.Array            // by ID: those that have an element in jobs
 	members  map[string]*members                // by the keys of arrays
 	waiters  map[string]map[*state.Service]bool // by the ID of a job or an array: the jobs that wait for its end
+	names    map[string]map[*job]bool           // by name: those of jobs; no inner map is empty
+	line     line
 	gangs    gangScheduler
 	defaults api.QueueDefaults // without Team
 	results  results           // of the jobs and arrays that have ended
@@ -34,6 +37,11 @@ type Queue struct {
 
 	// Mixed says that a master of release 0.3.0 may lead again. A new array then gets no queue.Table. Set it before Plan.
 	Mixed bool
+
+	passedBorrowers map[*job]bool // the preemptible jobs that keep their turn; see round.placePassedBorrowers
+	// capacity caches the result of total, for a cluster of capacityOf agents. It is nil after a change of the agents.
+	capacity   resources.Quantities
+	capacityOf int
 
 	Summaries *summary.Store   // they outlast the results
 	Sizes     *jobsize.Learner // the caller of NewQueue sets it
@@ -47,9 +55,13 @@ func NewQueue(store *state.Store, placer *placement.Placer, planner claims.Plann
 	q := &Queue{store: store, placer: placer, claims: planner}
 	q.arrays, q.waiters = map[string]*queue.Array{}, map[string]map[*state.Service]bool{}
 	q.gangs.waiting, q.gangs.passed = map[*job]sizing.Size{}, map[*job]bool{}
-	store.AgentsChanged.Watch(func() { q.gangs.feasible.changes++ })
 	q.members = map[string]*members{}
 	tables := queue.Tables{}
+	q.names, q.line.lanes, q.passedBorrowers = map[string]map[*job]bool{}, map[laneKey]*lane{}, map[*job]bool{}
+	store.AgentsChanged.Watch(func() {
+		q.gangs.feasible.changes++
+		q.capacity = nil
+	})
 	var ended []*result
 	err := state.EachRecord(records, func(kind, id string, data []byte) error {
 		if kind == defaultsKind {
@@ -124,10 +136,11 @@ func (q *Queue) Enter(s *state.Service) state.Controller {
 	}
 	o.join()
 	q.await(o)
-	if is := s.Current.Preemptible(); is != s.OneOff.Shown.Preemptible { // An earlier release has written the record.
+	q.addName(o)
+	if is := o.shownPreemptible(); is != s.OneOff.Shown.Preemptible { // An earlier release has written the record.
 		o.edit().Shown.Preemptible = is
 		if a != nil {
-			q.editArray(a).Shown.Preemptible = is
+			q.editArray(a).Shown.Preemptible = s.Current.Preemptible()
 		}
 	}
 	return rules
@@ -163,6 +176,12 @@ func (q *Queue) leave(o *job, ended *api.OneOff) {
 	i := slices.Index(q.jobs, o)
 	q.jobs = slices.Delete(q.jobs, i, i+1)
 	q.stopAwaiting(o)
+	q.removeName(o)
+	q.line.remove(o)
+	delete(q.passedBorrowers, o)
+	if len(q.jobs) == 0 {
+		q.store.Shares.ForgetIdle()
+	}
 	launched := o.OneOff.Launched
 	o.setLaunched(false)
 	if o.keepsRoom || !launched && o.array() != nil { // The array may have been crowded.
@@ -238,6 +257,8 @@ func (q *Queue) Compact(x *state.Compaction) {
 	}
 	state.ShrinkMap(x, &q.members)
 	state.ShrinkMap(x, &q.waiters)
+	state.ShrinkMap(x, &q.names)
+	state.ShrinkMap(x, &q.line.lanes)
 	state.ShrinkMap(x, &q.results.byID)
 	state.ShrinkSlice(x, &q.jobs)
 }

@@ -1,7 +1,6 @@
 package batch
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -34,7 +33,7 @@ const maxNotes = 10
 // killedByUser is the message of a job that a user has killed before it had a task.
 const killedByUser = "it was killed before it started"
 
-// Plan checks a submission whose ID the core does not know, and returns the job as a service, for Submit.
+// Plan checks a submission whose ID the core does not know, and returns the job as a service, for Submit. Call CheckName too.
 //
 // Errors: *proposal.Refusal.
 func (q *Queue) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
@@ -82,12 +81,6 @@ func (q *Queue) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 		// The job runs the same bytes as its service would after a submission.
 		asService := []spec.Service{{Name: sub.Job.Service, Task: next.Task}}
 		image.Resolved = admission.TakeDigests(proposal.New(q.store, sub.Job.Project), asService)[0]
-	}
-	if sub.UniqueName {
-		if other := q.namesake(next.Name, sub.ID); other != "" {
-			p.Refuse(errs.Conflict, "", "--name %s: job %s has this name: choose another one, or end that job with `mezzo queue kill %[2]s`",
-				next.Name, other)
-		}
 	}
 	jobs := max(sub.Terms.Count(), 1)
 	if q.getsTable(&sub.Terms) {
@@ -203,25 +196,13 @@ func (q *Queue) hasTask(task string) bool {
 	return q.store.Tasks[task] != nil || q.store.Pulls[task] != nil
 }
 
-// namesake returns the ID of a job, an array or a gang other than id that has a name, or "". A job on an unreachable agent does not
-// count, so that it can be replaced.
-func (q *Queue) namesake(name, id string) string {
-	var holders []string
-	for _, o := range q.jobs {
-		if t := o.task(); o.OneOff.Shown.Name == name && o.OneOff.Entry.Array != id && (t == nil || !t.Lost()) {
-			holders = append(holders, cmp.Or(o.OneOff.Entry.Array, o.Name))
-		}
-	}
-	if len(holders) == 0 {
-		return ""
-	}
-	return slices.Min(holders)
-}
-
 // Submit adds the job or the array that Plan has just returned for sub. Answer the user after the records of the next Flush
 // are saved. elsewhere maps a volume's name to another team that has a volume with the same name.
 func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Service, by state.Author, elsewhere map[string]string) {
 	q.store.SetNow(now)
+	if next.Task.Directory != "" {
+		next.Task.Upload.Time = now
+	}
 	namesNetwork := len(sub.Job.Networks) > 0 || next.Task.NetworkMode != ""
 	acceptsTraffic := len(next.Task.Ports) > 0 || next.Task.Service != ""
 	r := &state.OneOffRecord{

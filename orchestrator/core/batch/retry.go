@@ -310,8 +310,9 @@ func (q *Queue) checkRerun(run *rerun) error {
 	p.Choice.Share = run.recipe.Shares
 	q.checkPrerequisitesOfRerun(p, run)
 	if run.recipe.Entry.UniqueName {
-		if other := q.namesake(next.Name, run.whole.ID); other != "" {
-			p.Refuse(errs.Conflict, "", "job %s has the name %s now; wait for its end, or run `mezzo queue kill %[1]s`", other, next.Name)
+		if other := q.namesake(run.whole.User, next.Name, run.whole.ID); other != "" {
+			p.Refuse(errs.Conflict, "", "job %s of %s has the name %s now; wait for its end, or run `mezzo queue kill %[1]s`",
+				other, run.whole.User, next.Name)
 		}
 	}
 	for _, i := range run.indexes {

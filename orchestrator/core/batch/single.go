@@ -28,7 +28,7 @@ func (o *single) advance() {
 		w = o.Fill(o.Current)
 	}
 	o.slot().SetWant(w)
-	o.NoteWants()
+	o.noteWants()
 }
 
 func (o *single) PrepareLaunch(t *state.Task, l *effect.Launch) {

@@ -35,10 +35,8 @@ func (q *Queue) Get(id string) (api.OneOff, bool) {
 
 // Unknown returns the text of the error for an ID that Get does not know. Users often give the name of a job instead.
 func (q *Queue) Unknown(id string) string {
-	for _, o := range q.jobs {
-		if r := o.OneOff; r.Shown.Name == id {
-			return fmt.Sprintf("%q is a name, and not an ID; did you mean %s?", id, cmp.Or(r.Entry.Array, o.Name))
-		}
+	if named := q.activeNamed(id); len(named) > 0 {
+		return fmt.Sprintf("%q is a name, and not an ID; did you mean %s?", id, named[0].id)
 	}
 	return fmt.Sprintf("the team has no job %.130q, or has forgotten it; `mezzo queue` and `mezzo queue history` list the jobs", id)
 }
@@ -76,10 +74,10 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 			add(api.ElementID(array, i))
 		}
 	}
-	place := 0
 	first := map[bool]*api.OneOff{} // by whether it is preemptible: the first job that waits for room, and that some agent suits
 	unsuited := ""                  // the last array whose elements no agent suits
-	for _, o := range q.jobs {
+	for _, entry := range q.inOrder() {
+		o := entry.job
 		s, r := o.Service, o.OneOff
 		var row *api.OneOff
 		if array == "" {
@@ -99,7 +97,6 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 		if r.Launched {
 			continue
 		}
-		place++
 		kind, borrows := cmp.Or(r.Entry.Array, s.Name), r.Shown.Preemptible
 		if first[borrows] == nil && kind != unsuited && o.wantsRoom() && !q.store.Budget.Spent() {
 			if unsuited = kind; o.slot().Wants() && len(q.placer.SuitableAgents(o.slot(), 1)) > 0 {
@@ -107,16 +104,20 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 			}
 		}
 		if row != nil && row.Place == 0 {
-			row.Place = place
+			row.Place = entry.place()
 			if row.WaitsFor == "" {
 				row.WaitsFor, row.WaitReason, row.Hint = o.waitsFor(first[borrows])
 			}
 		}
-		place += o.followers()
 	}
 	if out.Whole != nil {
 		q.explainFollowers(out.Jobs)
 		out.Omitted = max(whole.Array.Count-api.MaxQueueShown, 0)
+	}
+	if array == "" { // An array has got its row with its launched elements.
+		slices.SortStableFunc(out.Jobs, func(a, b api.OneOff) int {
+			return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Place, b.Place))
+		})
 	}
 	return out
 }
@@ -170,7 +171,7 @@ func (o *job) waitsFor(first *api.OneOff) (text string, code reasons.Code, hint 
 	case first != nil && first.Priority > o.OneOff.Shown.Priority:
 		return placement.WithHint("capacity, after "+first.ID+" with a higher priority", w.Hint), "", w.Hint
 	case a != nil && a.gathers:
-		return placement.WithHint("capacity, which is being held for it because newer jobs have overtaken it", w.Hint), "", w.Hint
+		return placement.WithHint("capacity, which is being held for it so that other jobs don't overtake it", w.Hint), "", w.Hint
 	default:
 		return cmp.Or(o.waitsForSize(), api.WaitsForRoom), reasons.NoRoom, w.Hint
 	}

@@ -119,6 +119,8 @@ func (c *controller) TaskEnded(t *state.Task, end restart.End) {
 	own := t.Version.Spec
 	if t.NotePreemption(end.Cause) || end.Cause == restart.AgentFailed {
 		r.Preempted = j.Store.Now
+	} else if end.Cause != restart.Dropped { // The next wait is no longer due to a preemption.
+		sl.Edit().Preempted = 0
 	}
 	terms := restart.Terms{RetryLeft: r.Failed < own.Job.Retries, Repeatable: own.Job.Retries > 0, Evictable: t.MayRunAgain()}
 	switch restart.PolicyOf(own).Decide(end, terms).Action {

@@ -127,6 +127,14 @@ func (l *Learner) kindOf(s *state.Service, v *state.Version) *kind {
 	return l.kinds[key[:strings.LastIndexByte(key, '/')]]
 }
 
+// KnownKind returns a key that is the same for the jobs that learn from each other, or "" if nothing is known about the kind of s.
+func (l *Learner) KnownKind(s *state.Service) string {
+	if l.kindOf(s, s.Current) == nil {
+		return ""
+	}
+	return s.SizeKey
+}
+
 // Added implements state.JobSizes.
 func (l *Learner) Added(t *state.Task) {
 	key := keyOf(t.Service(), t.Version)

@@ -14,6 +14,7 @@ import (
 	"mezzo/internal/timers"
 	"mezzo/orchestrator/core/constraint"
 	"mezzo/orchestrator/core/effect"
+	"mezzo/orchestrator/core/fair"
 )
 
 const (
@@ -214,7 +215,7 @@ func (st *Store) AnswerOffers(marked bool) {
 // The scheduler counts revocable CPUs and memory as separate resources under these names, which no resource of an
 // agent can have.
 const (
-	RevocablePrefix = "revocable "
+	RevocablePrefix = fair.RevocablePrefix
 	RevocableCPUs   = RevocablePrefix + "cpus"
 	RevocableMem    = RevocablePrefix + "mem"
 )

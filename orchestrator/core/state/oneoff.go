@@ -3,9 +3,11 @@ package state
 import (
 	"time"
 
+	"mezzo/api/mesos/resources"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/avoid"
+	"mezzo/orchestrator/core/fair"
 	"mezzo/orchestrator/core/gang"
 	"mezzo/orchestrator/core/queue"
 )
@@ -49,6 +51,13 @@ type OneOffRecord struct {
 	RankEnd gang.End `json:"rank_end,omitempty"`
 	// WorkersFailedOn lists the agents on which the jobs have failed that have this one as their driver.
 	WorkersFailedOn avoid.Record `json:"workers_failed_on,omitzero"`
+}
+
+// countShare passes the resources of a one-off job's task to a method of Store.Shares. They count for the job's submitter.
+func (t *Task) countShare(count func(fair.Member, resources.Quantities)) {
+	if r := t.Service().OneOff; r != nil {
+		count(fair.Member{User: r.Shown.User, Borrows: t.Borrows()}, t.Needs)
+	}
 }
 
 // Killer says who has ended a one-off job.

@@ -122,8 +122,10 @@ func (t *Task) HasSizeOf(v *Version) bool {
 func (t *Task) SetSize(size sizing.Size) {
 	needs := t.Version.Needs(size)
 	t.Node.Used = t.Node.Used.Minus(t.Needs).Add(needs)
+	t.countShare(t.Store().Shares.Remove)
 	t.Needs = needs
 	t.Edit().Size = size
+	t.countShare(t.Store().Shares.Add)
 	t.Slot.Reserved = size
 }
 

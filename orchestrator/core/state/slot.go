@@ -45,7 +45,8 @@ type SlotRecord struct {
 	Restarts  int         `json:"restarts,omitempty"`
 	// AgentFaults counts the launches that have ended with restart.AgentFailed since a task of the slot last ran.
 	AgentFaults int `json:"agent_faults,omitempty"`
-	// Preempted counts the preemptions of a preemptible job's tasks in this slot. See borrow.go.
+	// Preempted counts the preemptions of a preemptible job's tasks in this slot. For a project's job, it returns to 0 when
+	// a task ends in another way. See borrow.go.
 	Preempted int `json:"preempted,omitempty"`
 	// Probation is how long a task must stay ready before a replica that has crashed counts as healthy again. It is
 	// 0 if the replica is not on probation. See package replicas.

@@ -13,6 +13,7 @@ import (
 	"mezzo/internal/timers"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/event"
+	"mezzo/orchestrator/core/fair"
 )
 
 // Config contains the settings of one team's scheduler. They are passed to New.
@@ -81,6 +82,7 @@ type Store struct {
 	Trash     map[string]*Deleted // the deleted volumes whose data is still on an agent, by Deleted.Name
 	Keeping   map[*Service]bool   // the services with a slot that keeps capacity for a replacement; see room.go
 	Wanting   map[*Service]bool   // the services with a slot that waits for an offer; see want.go
+	Shares    fair.Ledger         // what the tasks of each member's one-off jobs hold
 	Cluster   Cluster             // what the scheduler knows about the agents
 	Inventory Inventory           // the copies of volumes that agents have reported
 

@@ -223,6 +223,7 @@ func (t *Task) attach(sl *Slot, v *Version, n *Node) {
 	v.Tasks++
 	n.Tasks[t] = true
 	n.Used = n.Used.Add(t.Needs)
+	t.countShare(store.Shares.Add)
 	if sl.Service.LearnsSize(v) {
 		store.JobSizes.Added(t)
 	}
@@ -249,6 +250,7 @@ func (t *Task) Forget() {
 	t.Version.Tasks--
 	delete(t.Node.Tasks, t)
 	t.Node.Used = t.Node.Used.Minus(t.Needs)
+	t.countShare(st.Shares.End)
 	st.Compaction.Removed(2)
 	for _, name := range t.Volumes() {
 		v := st.Volumes[name]

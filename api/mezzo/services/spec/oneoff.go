@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/api/mesos/network/request"
 )
@@ -27,6 +28,12 @@ type OneOff struct {
 	Service string `json:"service,omitempty"`
 	// Placement limits the agents that may run the task.
 	Placement Placement `json:"placement,omitzero"`
+}
+
+// Upload says where and when a user has uploaded Task.Directory.
+type Upload struct {
+	Path string    `json:"path,omitempty"` // the absolute path of the directory on the user's machine; may be empty
+	Time time.Time `json:"time,omitzero"`  // the leader sets it
 }
 
 // CNIPrefix marks a name in OneOff.Networks as that of a CNI network.
@@ -105,7 +112,7 @@ func (c *checker) checkOneOff(t *Task) {
 	if !c.oneOff {
 		plain := !t.HostFiles && t.TimeLimit == 0 && t.Terminal == nil && t.Stream == nil && t.Service == "" && len(t.CNI) == 0
 		c.require(plain, "task", "host_files, time_limit, terminal, stream, service and cni are only for one-off jobs")
-		c.require(t.Directory == "", "directory", "it is only for one-off jobs; mount the files as a bundle")
+		c.require(t.Directory == "" && t.Upload == Upload{}, "directory", "it is only for one-off jobs; mount the files as a bundle")
 		return
 	}
 	c.require(t.Directory == "" || isDigest(t.Directory), "directory", "%.80q is not a sha256 digest", t.Directory)

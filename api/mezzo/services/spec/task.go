@@ -58,6 +58,8 @@ type Task struct {
 	// Directory is the digest "sha256:…" of an uploaded bundle. Each attempt's sandbox begins as a writable copy of those files, and is
 	// its default working directory. With an image, the task also gets its team's cache for packages.
 	Directory string `json:"directory,omitempty"`
+	// Upload tells people where Directory comes from. The task does not see it.
+	Upload Upload `json:"upload,omitzero"`
 	// HostFiles runs Command on the agent's own files. The task then has no Image, and only the options "user" and "workdir".
 	HostFiles bool `json:"host_files,omitempty"`
 	// TimeLimit is how long the task may run before it gets its stop signal and StopGrace. It has then failed. 0 means no limit.

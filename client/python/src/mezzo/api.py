@@ -1150,6 +1150,7 @@ class ServicesOneOff(TypedDict):
     name: str
     new_volumes: NotRequired[list[str]]
     notes: NotRequired[list[str]]
+    of_colleague: NotRequired[bool]
     place: NotRequired[int]
     preemptible: NotRequired[bool]
     preemptions: NotRequired[int]
@@ -1167,6 +1168,7 @@ class ServicesOneOff(TypedDict):
     summarized: NotRequired[bool]
     team: NotRequired[str]
     to_ordinary: NotRequired[str]
+    upload: NotRequired[SpecUpload]
     usage: NotRequired[ServicesJobUsage]
     user: NotRequired[str]
     wait_reason: NotRequired[ReasonsCode]
@@ -1207,8 +1209,12 @@ class ServicesOneOffRetry(TypedDict):
     """OneOffRetry starts a job, a gang, an element, or the elements of an array again, unless they have succeeded or not ended yet. The
     jobs that were dropped because of them wait again."""
 
+    directory: NotRequired[str]
     force: NotRequired[bool]
     id: str
+    key: NotRequired[str]
+    missing: NotRequired[ServicesIndexSet]
+    path: NotRequired[str]
     team: NotRequired[str]
 
 
@@ -1421,6 +1427,9 @@ class ServicesRetriedJob(TypedDict):
 
     id: str
     indexes: NotRequired[ServicesIndexList]
+    new_files: NotRequired[bool]
+    updated: NotRequired[int]
+    upload: NotRequired[SpecUpload]
     why: NotRequired[str]
 
 
@@ -2211,6 +2220,7 @@ class SpecTask(TypedDict):
     stream: NotRequired[SpecStream]
     terminal: NotRequired[SpecTerminal]
     time_limit: NotRequired[SpecDuration]
+    upload: NotRequired[SpecUpload]
     uris: NotRequired[list[str]]
 
 
@@ -2234,6 +2244,13 @@ class SpecUpdate(TypedDict):
     on_failure: NotRequired[SpecAction]
     order: NotRequired[SpecOrder]
     parallelism: NotRequired[int]
+
+
+class SpecUpload(TypedDict):
+    """Upload says where and when a user has uploaded Task.Directory."""
+
+    path: NotRequired[str]
+    time: NotRequired[str]
 
 
 class SpecVariable(TypedDict):

@@ -61,10 +61,15 @@ class Client(api.Operations):
     def find(self, job: str) -> "Job":
         """Follows the job, the array or the gang with an ID or a name. NAME.INDEX is one element.
 
-        A name means the job that waits or runs, and otherwise the one that was submitted last. If several wait or run, find
-        raises Refused with the status 409.
+        A name means your own job first: the one that waits or runs, and otherwise the one that you submitted last. If several
+        wait or run, find raises Refused with the status 409. USER/NAME means a colleague's job. To change or kill that job, find it
+        by USER/NAME or by its ID.
         """
-        return Job(self, self.get_one_off(job, or_name=True), attached=False)
+        state = self.get_one_off(job, or_name=True)
+        found = Job(self, state, attached=False)
+        if state.get("of_colleague") and job.split("~")[0] != state["id"] and not job.startswith(state["user"] + "/"):
+            found._refusal = f"{job} means a job of {state['user']}; to change or kill it, find it as {state['user']}/{job} or by its ID"
+        return found
 
 
 def _with_ids(client: Client, after: Sequence[api.ServicesPrerequisite]) -> list[api.ServicesPrerequisite]:
@@ -83,6 +88,7 @@ class Job:
         self._changed = threading.Condition()
         self._forgotten: Refused | None = None
         self._released = False
+        self._refusal = ""  # why this object must not change or kill the job
         updates = client.watch_one_off(self.id, attach=attached)
         self._note(next(updates, api.ServicesOneOffUpdate()))  # so that the caller gets a refusal
         threading.Thread(target=self._follow, args=(updates,), name=f"mezzo {self.id}", daemon=True).start()
@@ -101,6 +107,7 @@ class Job:
 
     def kill(self) -> None:
         """Ends the job. If no leader answers, an attached job still ends, because this process no longer keeps it alive."""
+        self._check_named()
         try:
             if not self.ended:
                 self._client.kill_one_off({"id": self.id})
@@ -110,17 +117,22 @@ class Job:
 
     def hold(self) -> None:
         """Keeps a job that waits from starting until its release."""
-        self._client.change_one_off({"id": self.id, "hold": True})
+        self.change(hold=True)
 
     def release(self) -> None:
         """Lets a job start that is on hold."""
-        self._client.change_one_off({"id": self.id, "hold": False})
+        self.change(hold=False)
 
     def change(self, **values: Any) -> None:
         """Changes a job that waits. The keywords are those of api.ServicesOneOffChange, as in change(priority=10, time_limit="2h")."""
+        self._check_named()
         if "after" in values:
             values["after"] = _with_ids(self._client, values["after"])
         self._client.change_one_off(cast(api.ServicesOneOffChange, {**values, "id": self.id}))
+
+    def _check_named(self) -> None:
+        if self._refusal:
+            raise Error(self._refusal)
 
     def output(self, tail: int | None = None) -> str:
         """Returns what the job's latest task has printed so far, or the last lines of that. An array has no task of its own.
