@@ -122,7 +122,7 @@ func (a *arrayLogs) elements(ctx context.Context) ([]services.OneOff, error) {
 		}
 		for _, e := range ends.Ends {
 			job := services.OneOff{
-				State: e.State, Retried: e.Retried, FrameworkID: ends.Whole.FrameworkID, AgentID: e.AgentID,
+				State: e.State, Retried: e.Retried, FrameworkID: cmp.Or(e.FrameworkID, ends.Whole.FrameworkID), AgentID: e.AgentID,
 				Ended: cmp.Or(ends.Whole.Ended, a.d.Now()), // or earlier
 			}
 			if e.Succeeded() || e.ExitCode != nil { // 0.3.0 has not stored the agent

@@ -28,9 +28,18 @@ import (
 //	job_specs                                       the jobs whose uploads and secrets are kept
 //	job_mend                                        from now on, one-off jobs with the image "crash" succeed
 //	job_unmeasured HOST                             its agent reports no usage
+//	job_framework ID                                the team's framework has this ID, until the next failover
+//	job_places ID                                   where the sandboxes of an array's ended elements are
 func init() {
 	addVerbs(map[string]verb{
-		"job_retry": (*world).retryJob,
+		"job_retry":     (*world).retryJob,
+		"job_framework": func(w *world, args []string) { w.core.OneOffs().SetFramework(args[0]) },
+		"job_places": func(w *world, args []string) {
+			ends, _ := w.core.OneOffs().Ends(args[0], 0)
+			for _, e := range ends.Ends {
+				w.print("%s: %s under %s", e.Indexes, e.State, cmp.Or(e.FrameworkID, ends.Whole.FrameworkID))
+			}
+		},
 		"job_history": func(w *world, args []string) {
 			_, options := split(args)
 			filter := api.HistoryFilter{Name: options["name"], Failed: slices.Contains(args, "failed")}

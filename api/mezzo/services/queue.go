@@ -121,6 +121,8 @@ type ElementEnds struct {
 	// AgentID and Host are empty if the last attempt had no task. They can also be empty if a master of release 0.3.0 has led the array.
 	AgentID string `json:"agent_id,omitempty"`
 	Host    string `json:"host,omitempty"`
+	// FrameworkID, if it is empty, is that of ArrayEnds.Whole. A team that has been idle gets a new one, so a retry can have another.
+	FrameworkID string `json:"framework_id,omitempty"`
 }
 
 // Succeeded reports whether the elements have succeeded.

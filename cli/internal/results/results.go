@@ -3,6 +3,7 @@
 package results
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -83,7 +84,7 @@ func attemptsOf(ends *services.ArrayEnds) (all []attempt) {
 		}
 		for index := range e.Indexes.All() {
 			task := services.TaskOf(services.ElementID(ends.Whole.ID, index), e.Retried)
-			all = append(all, attempt{index, e.Retried, ends.Whole.FrameworkID, task, e.AgentID, e.Host})
+			all = append(all, attempt{index, e.Retried, cmp.Or(e.FrameworkID, ends.Whole.FrameworkID), task, e.AgentID, e.Host})
 		}
 	}
 	return all

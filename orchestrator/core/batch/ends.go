@@ -76,9 +76,9 @@ func (q *Queue) Ends(id string, from int) (api.ArrayEnds, error) {
 		return out, fmt.Errorf("the team has forgotten the elements of %s; `mezzo ps -a` may still list their tasks: %w", id, errs.NotFound)
 	}
 	type key struct {
-		state, reason, agent string
-		exitCode, retried    int
-		exited               bool
+		state, reason, agent, framework string
+		exitCode, retried               int
+		exited                          bool
 	}
 	groups, left := map[key]int{}, api.MaxEndsShown
 	for i := range out.Whole.Array.All().From(from).All() {
@@ -95,7 +95,7 @@ func (q *Queue) Ends(id string, from int) (api.ArrayEnds, error) {
 			continue
 		}
 		e := all.end(i)
-		k := key{state: e.State, reason: e.Reason, agent: e.AgentID, retried: e.Retried, exited: e.ExitCode != nil}
+		k := key{state: e.State, reason: e.Reason, agent: e.AgentID, framework: e.FrameworkID, retried: e.Retried, exited: e.ExitCode != nil}
 		if k.exited {
 			k.exitCode = *e.ExitCode
 		}
@@ -103,6 +103,7 @@ func (q *Queue) Ends(id string, from int) (api.ArrayEnds, error) {
 			groups[k] = len(out.Ends)
 			out.Ends = append(out.Ends, api.ElementEnds{
 				State: e.State, Reason: e.Reason, ExitCode: e.ExitCode, Retried: e.Retried, AgentID: e.AgentID, Host: e.Host,
+				FrameworkID: e.FrameworkID,
 			})
 		}
 		out.Ends[groups[k]].Indexes.Add(i)

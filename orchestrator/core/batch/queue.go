@@ -198,7 +198,9 @@ func (q *Queue) leave(o *job, ended *api.OneOff) {
 	if !ended.Succeeded() {
 		a.NoteFailure(o.Profile, e.After)
 	}
-	if last := q.editArray(a).End(ended.Ended, e.Index, ended, launched); last {
+	element := *ended
+	element.FrameworkID = q.framework
+	if last := q.editArray(a).End(ended.Ended, e.Index, &element, launched); last {
 		if a.Shown.Array.FailedCount > 0 {
 			a.Shown.FailsOn = q.placer.DescribeFailed(&a.FailedOn, o.Current)
 		}

@@ -413,6 +413,9 @@ func (q *Queue) reopen(run *rerun, shown api.OneOff, attempt int) *queue.Array {
 		a.Shown.ResultsUntil = old.ResultsUntil
 		a.Shown.Submitted = old.Submitted // Only its new elements queue again.
 		a.Table = run.all.table
+		if a.Table == nil && !old.Gang {
+			a.Ends = a.Ends.WithFramework(old)
+		}
 		q.Summaries.SetTable(old.ID, nil)
 		q.addArray(old.ID, a)
 	}

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -17,6 +18,8 @@ type End struct {
 	Launched bool   `json:"launched,omitempty"` // the task ID that follows from Retried is used up
 	AgentID  string `json:"agent_id,omitempty"`
 	Host     string `json:"host,omitempty"`
+	// FrameworkID, if it is empty, is that of the whole array.
+	FrameworkID string `json:"framework_id,omitempty"`
 }
 
 // Succeeded reports whether the elements have succeeded.
@@ -39,7 +42,7 @@ func (e *End) NextRetried() int {
 func EndOf(element *api.OneOff, launched bool) End {
 	return End{
 		State: element.State, Reason: element.Reason, ExitCode: element.ExitCode, Retried: element.Retried, Launched: launched,
-		AgentID: element.AgentID, Host: element.Host,
+		AgentID: element.AgentID, Host: element.Host, FrameworkID: element.FrameworkID,
 	}
 }
 
@@ -51,7 +54,8 @@ type Ends []End
 func (all *Ends) Add(index int, element *api.OneOff, launched bool) {
 	i := slices.IndexFunc(*all, func(e End) bool {
 		sameTask := e.Retried == element.Retried && e.Launched == launched && e.AgentID == element.AgentID
-		return sameTask && e.State == element.State && e.Reason == element.Reason && sameCode(e.ExitCode, element.ExitCode)
+		sameEnd := e.State == element.State && e.Reason == element.Reason && sameCode(e.ExitCode, element.ExitCode)
+		return sameTask && sameEnd && e.FrameworkID == element.FrameworkID
 	})
 	if i < 0 {
 		i = len(*all)
@@ -75,6 +79,25 @@ func (all Ends) Of(counts *api.ArrayStatus, index int) End {
 	return End{State: api.OneOffFinished, ExitCode: new(0), Launched: true}
 }
 
+// WithFramework returns a copy in which each element of an ended array has an End with a framework, because a retry may give the
+// whole array another one.
+func (all Ends) WithFramework(whole *api.OneOff) Ends {
+	all = slices.Clone(all)
+	unlisted := End{State: api.OneOffFinished, ExitCode: new(0), Launched: true}
+	for index := range whole.Array.All().All() {
+		if e := all.Of(&whole.Array, index); e.Indexes == nil && e.Succeeded() {
+			unlisted.Indexes = append(unlisted.Indexes, index)
+		}
+	}
+	if len(unlisted.Indexes) > 0 {
+		all = append(all, unlisted)
+	}
+	for i := range all {
+		all[i].FrameworkID = cmp.Or(all[i].FrameworkID, whole.FrameworkID)
+	}
+	return all
+}
+
 // Without returns a copy without some elements. indexes must be sorted.
 func (all Ends) Without(indexes []int) (rest Ends) {
 	for _, e := range all {
@@ -96,8 +119,8 @@ func without(list, sorted []int) []int {
 // Element returns what is still known about an element of whole that has ended, at a time or earlier.
 func (e *End) Element(whole *api.OneOff, index int, ended time.Time) api.OneOff {
 	return api.OneOff{
-		ID: api.ElementID(whole.ID, index), Name: whole.Name, User: whole.User, Priority: whole.Priority, FrameworkID: whole.FrameworkID,
+		ID: api.ElementID(whole.ID, index), Name: whole.Name, User: whole.User, Priority: whole.Priority,
 		State: e.State, Reason: e.Reason, ExitCode: e.ExitCode, Retried: e.Retried, Submitted: whole.Submitted, Ended: ended, Summarized: true,
-		AgentID: e.AgentID, Host: e.Host,
+		AgentID: e.AgentID, Host: e.Host, FrameworkID: cmp.Or(e.FrameworkID, whole.FrameworkID),
 	}
 }

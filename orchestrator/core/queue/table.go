@@ -39,7 +39,7 @@ type Table struct {
 	all     api.IndexSet
 	ranges  []*Range     // an index is in at most one, apart from those that a range which waits has passed
 	pages   map[int]page // by the position of their elements in all, divided by pageCells
-	names   [][2]string  // each is a state with its reason, or the ID of an agent with its host
+	names   [][3]string  // each is a state with its reason, or the ID of an agent with its host and the task's framework
 	journal Journal
 }
 
@@ -128,10 +128,10 @@ func (all Tables) Load(journal Journal, name string, data []byte) error {
 		t.ranges = append(t.ranges, &Range{})
 		return json.Unmarshal(data, t.ranges[len(t.ranges)-1])
 	case "names":
-		var some [][2]string
+		var some [][3]string
 		err := json.Unmarshal(data, &some)
 		first := int(n) * namesAtOnce
-		t.names = append(t.names, make([][2]string, max(first+len(some)-len(t.names), 0))...)
+		t.names = append(t.names, make([][3]string, max(first+len(some)-len(t.names), 0))...)
 		copy(t.names[first:], some)
 		return err
 	}
@@ -178,7 +178,7 @@ func (t *Table) Bytes(overhead int) (bytes int) {
 		bytes += p.StoredBytes()
 	}
 	for _, name := range t.names {
-		bytes += len(name[0]) + len(name[1]) + len(`["",""],`)
+		bytes += len(name[0]) + len(name[1]) + len(name[2]) + len(`["","",""],`)
 	}
 	return bytes
 }
@@ -243,7 +243,7 @@ func (t *Table) Reopen(indexes api.IndexSet) {
 
 // Set saves how an element has ended as a job. It ignores e.Indexes.
 func (t *Table) Set(index int, e End) {
-	c := cell{outcome: 2 * t.number(e.State, e.Reason), retried: uint64(e.Retried)}
+	c := cell{outcome: 2 * t.number([3]string{e.State, e.Reason}), retried: uint64(e.Retried)}
 	if e.Launched {
 		c.outcome++
 	}
@@ -251,7 +251,7 @@ func (t *Table) Set(index int, e End) {
 		c.exitCode = 1 + uint64(uint32(*e.ExitCode))
 	}
 	if e.AgentID != "" {
-		c.agent = t.number(e.AgentID, e.Host)
+		c.agent = t.number([3]string{e.AgentID, e.Host, e.FrameworkID})
 	}
 	position := t.all.Below(index)
 	n, i := position/pageCells, position%pageCells
@@ -270,11 +270,11 @@ func (t *Table) Set(index int, e End) {
 }
 
 // number returns 1+N for t.names[N]. It adds the name if that is new.
-func (t *Table) number(a, b string) uint64 {
-	i := slices.Index(t.names, [2]string{a, b})
+func (t *Table) number(name [3]string) uint64 {
+	i := slices.Index(t.names, name)
 	if i < 0 {
 		i = len(t.names)
-		t.names = append(t.names, [2]string{a, b})
+		t.names = append(t.names, name)
 		t.journal.Put(t.key("names", i/namesAtOnce), t.names[i-i%namesAtOnce:])
 	}
 	return uint64(i + 1)
@@ -306,7 +306,8 @@ func (r *Reader) End(index int) (e End) {
 			e.ExitCode = new(int(int32(c.exitCode - 1)))
 		}
 		if c.agent != 0 {
-			e.AgentID, e.Host = t.names[c.agent-1][0], t.names[c.agent-1][1]
+			place := t.names[c.agent-1]
+			e.AgentID, e.Host, e.FrameworkID = place[0], place[1], place[2]
 		}
 	}
 	if together := t.EndedRange(index); together != nil {

@@ -996,6 +996,7 @@ class ServicesElementEnds(TypedDict):
 
     agent_id: NotRequired[str]
     exit_code: NotRequired[int]
+    framework_id: NotRequired[str]
     host: NotRequired[str]
     indexes: ServicesIndexSet
     reason: NotRequired[str]
