@@ -223,7 +223,10 @@ func (s *source) download(ctx context.Context, r client.Request, use func(io.Rea
 		return s.silent()
 	case reason == reasons.UnknownPath:
 		return ErrOldAgent
-	case status == http.StatusUnauthorized, status == http.StatusForbidden:
+	case status == http.StatusUnauthorized: // The leader has accepted the login, so this may be only one agent's wrong clock.
+		s.giveUp(&MissingError{Uncopied, fmt.Errorf("on %s: %w", s.view.Host, s.op.Advise(err))})
+		return context.Cause(s.ctx)
+	case status == http.StatusForbidden:
 		return s.op.Advise(err)
 	case unusable != nil, status == http.StatusBadRequest:
 		return &MissingError{Uncopied, err}
