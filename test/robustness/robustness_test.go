@@ -46,6 +46,7 @@ var roles = []struct {
 	{"jobs", 1, playJobs},
 	{"intruder", 1, playIntruder},
 	{"visitors", 1, playVisitors},
+	{"results", 1, playResults},
 }
 
 func TestGuarantees(t *testing.T) {
@@ -112,10 +113,13 @@ func playSeed(t *testing.T, n *netns.Network, seed uint64) {
 	w.injectFaults(rand.New(rand.NewPCG(seed, 0)), *faults)
 	endFaults()
 	users.Wait()
+	if *only == "lost" || *only == "" && seed%lossEvery == 0 {
+		playLostResults(w.newUser("lost", rand.New(rand.NewPCG(seed, 3))))
+	}
 	if *only == "disks" || *only == "" && seed%disksEvery == disksEvery-1 {
 		playOldDisks(w.newUser("disks", rand.New(rand.NewPCG(seed, 1))))
 	}
-	w.judge(seed, checker.Synced, checker.Visited, checker.Delivered, checker.Ended, checker.Intruded)
+	w.judge(seed, checker.Synced, checker.Visited, checker.Delivered, checker.Ended, checker.Intruded, checker.Browsed, checker.Fetched)
 }
 
 // record adds an event to the history, and returns its index. Any goroutine may call it.

@@ -19,7 +19,7 @@ type busySite struct {
 	mayBreak bool   // replicas that answer with 500 may still be stopping
 }
 
-// playVisitors begins no update after the last fault, so it ends before the other users do.
+// playVisitors rarely begins an update after the last fault, so it ends before the other users do.
 func playVisitors(u *user) {
 	s := &busySite{user: u, server: u.newName("web"), extras: object{}}
 	host := u.name + ".localhost"
@@ -51,6 +51,14 @@ func playVisitors(u *user) {
 			s.renew(host)
 		}
 	})
+	for tries := 0; checker.PromisedVisits(u.since(0)) == 0; tries++ { // An early fault can void the promise for all visits so far.
+		if tries == 3 {
+			u.t.Error("the guarantee has covered none of the visitors' requests")
+			return
+		}
+		s.renew(host)
+		<-time.After(2 * time.Second) // the visitors go on
+	}
 }
 
 // renew replaces all replicas with good ones.
@@ -66,7 +74,14 @@ func (s *busySite) renew(host string) {
 }
 
 // fail deploys a release that can't succeed, and leaves it to the next one to end it.
-func (s *busySite) fail(host, arguments string) { s.deploy(host, arguments, "--timeout=5s") }
+func (s *busySite) fail(host, arguments string) {
+	const timeout = 5 * time.Second
+	began := time.Now()
+	s.deploy(host, arguments, "--timeout="+timeout.String())
+	if time.Since(began) < timeout {
+		s.record(checker.Event{Kind: checker.Settled})
+	}
+}
 
 // deploy runs `mezzo up`. arguments are the delay and the text for `probe serve`.
 func (s *busySite) deploy(host, arguments string, flags ...string) result {
@@ -78,7 +93,11 @@ func (s *busySite) deploy(host, arguments string, flags ...string) result {
 		set(service, "x-mezzo", key, value)
 	}
 	s.writeCompose(s.name, object{s.server: service}, nil)
-	return s.run(append([]string{"up", "--prune"}, flags...), nil)
+	r := s.run(append([]string{"up", "--prune"}, flags...), nil)
+	if r.code == 0 {
+		s.record(checker.Event{Kind: checker.Settled})
+	}
+	return r
 }
 
 // browse sends one request through each machine, all at once.

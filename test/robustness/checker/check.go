@@ -25,6 +25,7 @@ var guarantees = map[string]func([]Event, reportFunc){
 	"Sites":         checkSites,
 	"Visitors":      checkVisitors,
 	"Jobs":          checkJobs,
+	"Results":       checkResults,
 	"Capacity":      checkCapacity,
 	"Sick machines": checkSickMachines,
 	"Teams":         checkTeams,

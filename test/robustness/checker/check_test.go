@@ -77,8 +77,9 @@ func TestCheck(t *testing.T) {
 		{"one machine is stale", "deploying; renewed; browsing; daemon-fails; browsed count=2 output=refused", ""},
 		{"a daemon takes all machines down", "deploying; renewed; daemon-fails; browsing; browsed output=refused", "Visitors"},
 		{"a machine has failed earlier", "deploying; machine-fails; recovered; renewed; browsing; browsed output=status_502", ""},
-		{"500 gets through", "deploying; renewed; breaking; returned; daemon-fails; browsing; browsed output=status_500", "Visitors"},
-		{"old replicas can't be asked", "deploying; renewed; breaking; daemon-fails; returned; browsing; browsed output=status_500", ""},
+		{"500 gets through", "deploying; renewed; breaking; settled; daemon-fails; browsing; browsed output=status_500", "Visitors"},
+		{"the release outlasts its command", "deploying; renewed; breaking; returned; daemon-fails; browsing; browsed output=status_500", ""},
+		{"old replicas can't be asked", "deploying; renewed; breaking; daemon-fails; settled; browsing; browsed output=status_500", ""},
 
 		{"a site works", "deploying; visited count=3", ""},
 		{"one machine fails to serve it", "daemon-fails; recovered; deploying; visited count=2 output=bad_gateway", "Sites"},
@@ -91,6 +92,11 @@ func TestCheck(t *testing.T) {
 		{"one element has not finished", "accepted name=j count=2; finished name=j; finished name=j; ended name=j text=OK", "Jobs"},
 		{"its result changes", "accepted name=j count=1; finished name=j; ended name=j text=LOST code=1; ended name=j text=OK", "Jobs"},
 		{"it is retried", "accepted name=j count=1; ended name=j text=FAILED code=1; retrying name=j; finished name=j; ended name=j text=OK", ""},
+
+		{"all results arrive", "produced name=j data=X; fetched name=j data=X; collected name=j count=1 code=1", ""},
+		{"results are cut off", "produced name=j data=X; fetched name=j data=half; collected name=j count=1 code=1", "Results"},
+		{"results of another array", "produced name=k data=X; fetched name=j data=X", "Results"},
+		{"a folder is missing", "collected name=j count=1", "Results"},
 
 		{"its program fails", "accepted name=j count=1; ended name=j text=FAILED code=1 output=exited", ""},
 		{"its runtime fails", "accepted name=j count=1; ended name=j text=FAILED code=1 output=OCI_runtime_create_failed", "Sick machines"},

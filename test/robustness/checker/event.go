@@ -57,8 +57,10 @@ const (
 	Visited Kind = "visited"
 	// Renewed says that such a command has exited with 0 after it has replaced all replicas of the site that visitors browse.
 	Renewed Kind = "renewed"
-	// Breaking says that the user is about to deploy a release of that site that answers with 500. The next Returned ends the command.
+	// Breaking says that the user is about to deploy a release of that site that answers with 500.
 	Breaking Kind = "breaking"
+	// Settled says that no release of that site is under way. A command that ends at its --timeout leaves its release running.
+	Settled Kind = "settled"
 	// Browsing says that visitors are about to send one request through each machine. Browsed has the results, like Visited.
 	Browsing Kind = "browsing"
 	Browsed  Kind = "browsed"
@@ -77,6 +79,14 @@ const (
 	Finished Kind = "finished" // the program of the element Replica has done all its work
 	Retrying Kind = "retrying" // the user is about to retry the job
 	Ended    Kind = "ended"    // mezzo reports the result in Text; Code is 0 for a success
+)
+
+// What happens to the results of the array with a Name. Replica is an element's index, and Data a digest of its files.
+const (
+	Produced  Kind = "produced"  // a program has written all its files, and is about to exit with 0
+	Cut       Kind = "cut"       // a program was stopped halfway, as by a preemption
+	Fetched   Kind = "fetched"   // the destination has this folder after the command of the next Collected
+	Collected Kind = "collected" // `mezzo cp` has exited with Code; Count is the number of elements
 )
 
 // What teams learn.

@@ -9,6 +9,8 @@
 //	probe emit FILE                  prints a file slowly
 //	probe setuid FILE                creates a setuid file
 //	probe job NAME DURATION CODE     works, and exits with CODE; after SIGTERM it exits with 0 at once
+//	probe result NAME DURATION RISK  is like job, writes to out/ in its sandbox, and fails in RISK percent of its runs
+//	probe nothing                    exits with 0 at once
 package main
 
 import (
@@ -70,7 +72,30 @@ func main() {
 			}
 			record(checker.Event{Kind: checker.Finished, Name: args[0], Replica: os.Getenv("MEZZO_ARRAY_INDEX")})
 		}
+	case "result":
+		signal.Notify(terminated, syscall.SIGTERM)
+		produce(args[0], must(time.ParseDuration(args[1])), must(strconv.Atoi(args[2])), terminated)
 	}
+}
+
+// produce writes random files, and does not sync them. Only a run that succeeds reports them.
+func produce(name string, duration time.Duration, risk int, terminated <-chan os.Signal) {
+	out, data := os.Getenv("MESOS_SANDBOX")+"/out", make([]byte, 200<<10)
+	must(rand.Read(data))
+	check(errors.Join(os.MkdirAll(out+"/sub", 0o777), os.WriteFile(out+"/first", data[:100], 0o666)))
+	select {
+	case <-terminated:
+		record(checker.Event{Kind: checker.Cut, Name: name})
+		return
+	case <-time.After(duration):
+	}
+	check(os.WriteFile(out+"/sub/last", data, 0o666))
+	if int(data[0])*100/256 < risk {
+		os.Exit(3)
+	}
+	record(checker.Event{
+		Kind: checker.Produced, Name: name, Replica: os.Getenv("MEZZO_ARRAY_INDEX"), Data: must(checker.DigestTree(os.DirFS(out))),
+	})
 }
 
 func serve(address string, delay time.Duration, text string) {
