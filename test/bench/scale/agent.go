@@ -35,6 +35,7 @@ type agent struct {
 	idle      *link.FromAgent         // its report of revocable resources
 	member    *member                 // nil unless its tasks are in the cluster network
 	replicas  *replicas               // see agentSpec
+	runner    runner                  // see agentSpec
 	reporter  *reporter               // nil unless it reports usage
 	// unacknowledged has the TASK_RUNNING of replicas, by task ID. It belongs to the goroutine that reads the stream.
 	unacknowledged map[string]*link.FromAgent
@@ -45,6 +46,12 @@ type agent struct {
 	freeAt atomic.Int64
 	// registeredAt is the time of the latest registration, in Unix nanoseconds.
 	registeredAt atomic.Int64
+}
+
+// runner replaces the way in which an agent runs tasks. Only the goroutine that reads the agent's stream calls it.
+type runner interface {
+	hello() *link.Hello
+	handle(s *stream, m *link.FromMaster) error // also gets the Welcome
 }
 
 func newAgent(i int, s agentSpec, cluster *closed.Cluster) (a *agent, err error) {
@@ -62,6 +69,9 @@ func newAgent(i int, s agentSpec, cluster *closed.Cluster) (a *agent, err error)
 	idle := parseResources(fmt.Sprintf("cpus{REV}:%.1f;mem{REV}:%d", 0.9*float64(s.cpus), 900*s.cpus))
 	a.idle = &link.FromAgent{Message: &link.FromAgent_Oversubscribed{Oversubscribed: &link.Oversubscribed{Resources: idle}}}
 	h := a.buildHello(s)
+	if s.newRunner != nil {
+		a.runner = s.newRunner(a, h)
+	}
 	if s.reportEvery > 0 {
 		a.reporter = newReporter(a, s.reportEvery, h)
 	}
@@ -90,6 +100,9 @@ func newAgent(i int, s agentSpec, cluster *closed.Cluster) (a *agent, err error)
 func (a *agent) encodedHello() ([]byte, error) {
 	if a.member != nil {
 		return a.member.encodeHello()
+	}
+	if a.runner != nil {
+		return encode(&link.FromAgent{Message: &link.FromAgent_Hello{Hello: a.runner.hello()}})
 	}
 	return a.hello, nil
 }
@@ -138,6 +151,9 @@ func (a *agent) buildHello(s agentSpec) *link.Hello {
 
 // handle handles one message from the master.
 func (a *agent) handle(s *stream, m *link.FromMaster) error {
+	if a.runner != nil && m.GetPing() == nil {
+		return a.runner.handle(s, m)
+	}
 	if a.replicas != nil && m.GetPing() == nil {
 		return a.replicas.handle(a, s, m)
 	}

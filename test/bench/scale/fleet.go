@@ -28,6 +28,8 @@ type agentSpec struct {
 	standby    bool // in a closed cluster, the agents open standby connections
 	// replicas, unless nil, makes new tasks run until they are killed, and counts them.
 	replicas *replicas
+	// newRunner, unless nil, returns what runs the tasks of an agent. h is its first registration.
+	newRunner func(a *agent, h *link.Hello) runner
 	// reportEvery, unless 0, is the time between two reports of the usage of the first tasks.
 	reportEvery time.Duration
 }
@@ -136,7 +138,7 @@ func (f *fleet) serve(
 	defer f.attached.Add(-1)
 	onRegistered()
 	outcome.Welcomed = true
-	if *lend && s.send(a.idle) != nil {
+	if *lend && s.send(a.idle) != nil || a.handle(s, first) != nil {
 		return outcome
 	}
 	go beat(ctx, s, time.Duration(first.GetWelcome().GetBeatMillis())*time.Millisecond)
