@@ -208,7 +208,7 @@ func FlagError(c *cobra.Command, err error) error {
 func wantedValue(f *pflag.Flag) string {
 	switch kind := f.Value.Type(); {
 	case f.Name == "array":
-		return "a number of jobs, or up to 1,000 indexes such as 1,3,7-9,20-50:10; Slurm's 0-99%10 is --array 100 --parallel 10"
+		return "a number of jobs, or indexes such as 1,3,7-9,20-50:10; Slurm's 0-99%10 is --array 100 --parallel 10"
 	case kind == "int":
 		return "a whole number"
 	case kind == "duration":

@@ -63,6 +63,20 @@ func TestQueue(t *testing.T) {
 	mal := c.add("mal", "", "--team=other")
 	mal.Fails(t, "default", "queue", "--team=default")
 
+	// The watch of an element that is no job yet ends with its array.
+	large := run("true", "-d", "--name=large", "--array=100000", "--hold")
+	waited := make(chan struct{})
+	go func() {
+		defer close(waited)
+		wantExit(125, "killed before it started", "large.77777")
+	}()
+	ann.Succeeds(t, "KILLED", "kill", large+".50000")
+	ann.Fails(t, large+".99999: has not started yet", "logs", "large.99999")
+	ann.Succeeds(t, `"failed_count": 1,`, "queue", "-o", "json")
+	ann.Must(t, "queue", "kill", "large")
+	<-waited
+	wantExit(1, "100000 of 100000 elements", large)
+
 	// A job on hold is changed and released by its name. Its log has all tasks, also those that start later.
 	frames := run(`echo one $MEZZO_ARRAY_INDEX; echo two; test $MEZZO_ARRAY_INDEX != 1`, "-d", "--name=frames", "--array=3", "--hold")
 	ann.Succeeds(t, "`mezzo queue release "+frames+"`: ann has put it on hold", "queue")
@@ -140,6 +154,7 @@ func TestQueueMistakes(t *testing.T) {
 	}
 	array, gang := submit("--name=frames", "--array=2", "--cpus=1000"), submit("--name=train", "--gang=2", "--cpus=1000")
 	ann.Succeeds(t, array+".1", "queue", "frames")
+	ann.Fails(t, array+".INDEX", "exec", array, "true")
 	ann.Fails(t, "`mezzo queue kill train`", "kill", "train")
 	ann.Fails(t, "frames.INDEX", "exec", "frames", "true")
 	ann.Fails(t, "has started", "logs", "frames")
