@@ -110,7 +110,7 @@ func (r *jobRunner) handle(s *stream, m *link.FromMaster) error {
 		if id := m.HistoryQuery.GetQuery().GetTask(); len(r.launches.of(id)) > 0 {
 			task := &v1.Task{Name: &id, TaskId: &v1.TaskID{Value: &id}, FrameworkId: r.framework.GetId(), AgentId: r.id}
 			task.State = v1.TaskState_TASK_FINISHED.Enum()
-			answer.Records = []*history.Record{{Task: task, Framework: r.framework}}
+			answer.Records = []*history.Record{{Task: task}}
 		}
 		return s.send(&link.FromAgent{Message: &link.FromAgent_HistoryAnswer{HistoryAnswer: answer}})
 	}
