@@ -17,10 +17,10 @@ func lookUpWaiting(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, r
 	_, _, mayBeElement := services.SplitElementID(ref)
 	switch {
 	case isOwn && t.ID == ref && t.State == views.TaskWaiting:
-	case !mayBeElement, l.Contested, t != nil && (!isOwn || t.ID == ref && !t.HasEnded()):
+	case !mayBeElement, isFullID(ref), l.Contested, t != nil && (!isOwn || t.ID == ref && !t.HasEnded()):
 		return nil, nil
 	}
-	job, _ := Job(ctx, op, ref) // preferJob handles the errors.
+	job, _ := Job(ctx, op, ref) // The caller handles the errors.
 	if job == nil || !job.Ended.IsZero() {
 		return nil, nil
 	} else if job.Array.Count > 0 {

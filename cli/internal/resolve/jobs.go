@@ -86,6 +86,9 @@ func (e *ArrayError) Error() string {
 //
 // Errors: *ArrayError, among others.
 func preferJob(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref string, includeEnded bool) (*views.Lookup, error) {
+	if waiting, err := lookUpWaiting(ctx, op, l, ref); waiting != nil || err != nil {
+		return waiting, err
+	}
 	found, settled := "", false // the job of the task that l has, and whether no job can be a better match
 	if t := l.Task; t != nil {
 		found, _ = services.JobOf(t.ID)

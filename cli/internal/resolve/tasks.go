@@ -76,9 +76,6 @@ func LookUp(ctx context.Context, op *cmdutil.Operator, ref string, includeEnded 
 	if err != nil {
 		return nil, err
 	}
-	if waiting, err := lookUpWaiting(ctx, op, l, ref); waiting != nil || err != nil {
-		return waiting, err
-	}
 	return preferJob(ctx, op, l, ref, includeEnded)
 }
 

@@ -68,7 +68,7 @@ func TestQueue(t *testing.T) {
 	waited := make(chan struct{})
 	go func() {
 		defer close(waited)
-		wantExit(125, "killed before it started", "large.77777")
+		wantExit(137, "killed before it started", "large.77777")
 	}()
 	ann.Succeeds(t, "KILLED", "kill", large+".50000")
 	ann.Fails(t, large+".99999: has not started yet", "logs", "large.99999")
