@@ -93,10 +93,10 @@ type Observer interface {
 // Set runs the tenants of all teams during one term, which is one period in which this master leads. Nothing of it outlives the
 // term, except what is in the replicated log. It is safe for concurrent use.
 type Set struct {
-	cfg   Config
-	deps  Deps
+	cfg   Config          // as passed to NewSet
+	deps  Deps            // likewise
 	ctx   context.Context // ends with the term
-	began time.Time
+	began time.Time       // when the term did
 	// Plans survey the bucket, and after a restore of the masters also the agents.
 	bucketSurveys, agentSurveys lastSurveys
 	// unreadable is set if the log has a tenant that this release can't identify. It never changes after Start.
