@@ -77,6 +77,16 @@ web-0002   FAILED    11m   0     32MiB   host1  mezzo run web  Memory limit exce
 	})
 }
 
+// TestExactIDBeatsPrefix checks that the ID of a task that only its agent remembers does not select a task whose ID begins with it.
+func TestExactIDBeatsPrefix(t *testing.T) {
+	c := historyCluster(t)
+	c.set(master.Call_GET_HISTORY, strings.ReplaceAll(historyResponse, "web-0002", "web-22"))
+	if r := c.run("describe", "task", "web-22"); r.err != nil || !strings.Contains(r.stdout, "Task:       web-22\n") {
+		t.Errorf("got %+v", r)
+	}
+	c.wantErrors([][2]string{{"port-forward|web-22|:80", "has ended"}})
+}
+
 // TestDescribe checks the descriptions of ended and running tasks, of registered and unreachable
 // agents, and of a completed framework.
 func TestDescribe(t *testing.T) {

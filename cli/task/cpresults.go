@@ -34,6 +34,9 @@ type missingResults struct {
 
 // collectArray implements `mezzo cp` for an array or a gang, which the user has named ref.
 func collectArray(ctx context.Context, op *cmdutil.Operator, ref string, r results.Request, asJSON bool) error {
+	if resolve.CheckNamed(r.Array, ref) != nil { // The next steps need an explicit name for a colleague's job.
+		ref = r.Array.ID
+	}
 	source := r.Path
 	var found bool
 	if r.Path, found = inSandbox(source, sandboxInImage); !found {

@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/errs"
 	api "mezzo/api/mezzo/views"
+	"mezzo/api/wire/history"
 	"mezzo/gateway/views/catalog"
 )
 
@@ -166,16 +167,41 @@ func (c *call) tasks() (any, error) {
 }
 
 func (c *call) lookUp() (any, error) {
-	if !c.archive || c.query.Ref == "" {
-		return infallible((*catalog.Catalog).LookUp)(c)
+	if c.archive && c.query.Ref != "" {
+		return c.lookUpArchived()
 	}
+	found, err := read(c, func(all *catalog.Catalog) (api.Lookup, error) { return all.LookUp(c.visibility, &c.query), nil })
+	matches := found.Matches
+	if found.Task != nil {
+		matches = []api.Task{found.Task.Task}
+	}
+	isExact := func(t api.Task) bool {
+		return (&history.Query{Task: &c.query.Ref}).Match(t.ID, t.Name) <= history.MatchesName || t.FullID() == c.query.Ref
+	}
+	if err != nil || len(matches) == 0 || slices.ContainsFunc(matches, isExact) {
+		return found, err
+	}
+	// The ref is the beginning of some IDs, but may also be the exact ID or name of a task that the master has forgotten. That task
+	// comes first, unless a stranger could pose with it as the task that the caller means.
+	ended, err := c.lookUpArchived()
+	if err != nil || ended.Task == nil || !isExact(ended.Task.Task) {
+		return found, nil
+	}
+	if ended.Own || !found.Contested && ended.Task.Principal == matches[0].Principal {
+		return ended, nil
+	}
+	return found, nil
+}
+
+// lookUpArchived looks for the task among the agents' records.
+func (c *call) lookUpArchived() (api.Lookup, error) {
 	framework, id, isFull := api.SplitFullID(c.query.Ref)
 	if !isFull {
 		framework, id = "", c.query.Ref
 	}
 	h, err := c.readRecords(id, framework, "", "")
 	if err != nil {
-		return nil, err
+		return api.Lookup{}, err
 	}
 	found, err := read(c, func(all *catalog.Catalog) (api.Lookup, error) {
 		return all.LookUpArchived(c.visibility, &c.query, h.GetRecords()), nil
