@@ -147,9 +147,6 @@ func (all Tables) Load(journal Journal, name string, data []byte) error {
 	return nil
 }
 
-// All returns the indexes of all elements.
-func (t *Table) All() api.IndexSet { return t.all }
-
 // Delete deletes the records.
 func (t *Table) Delete() {
 	t.journal.Put(TablePrefix(t.id)+"all", nil)
