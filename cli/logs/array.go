@@ -320,7 +320,7 @@ func (a *arrayLogs) follow(ctx context.Context, elements []services.OneOff, pend
 func (a *arrayLogs) poll(ctx context.Context) (elements []services.OneOff, over bool, err error) {
 	for {
 		// A long list costs the leader more, so it is read less often.
-		if err := pause.For(ctx, time.Second+time.Duration(a.whole.Array.Count)*time.Millisecond); err != nil {
+		if err := pause.For(ctx, time.Second+min(time.Duration(a.whole.Array.Count)*time.Millisecond, 10*time.Second)); err != nil {
 			return nil, false, err
 		}
 		now, err := a.op.Services().OneOff(ctx, "", a.whole.ID) // first, so that the list is at least as new

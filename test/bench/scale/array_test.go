@@ -21,25 +21,25 @@ import (
 
 var elements = flag.Int("elements", services.MaxArray, "the size of the array in TestArrayThroughFailover")
 
-// launches records the tasks that the agents have got.
-type launches struct {
+// launchLog records the tasks that the agents have got.
+type launchLog struct {
 	mu     sync.Mutex
 	agents map[string][]string // by task: the ID of the agent, once for each launch
 }
 
-func (l *launches) add(task, agent string) {
+func (l *launchLog) add(task, agent string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.agents[task] = append(l.agents[task], agent)
 }
 
-func (l *launches) of(task string) []string {
+func (l *launchLog) of(task string) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.agents[task]
 }
 
-func (l *launches) count() int {
+func (l *launchLog) count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.agents)
@@ -49,7 +49,7 @@ func (l *launches) count() int {
 // about its tasks.
 type jobRunner struct {
 	*agent
-	launches  *launches
+	launches  *launchLog
 	base      *link.Hello
 	framework *v1.FrameworkInfo
 	tasks     map[string]*v1.Task // by ID; the only status of each is the one that is not acknowledged
@@ -134,7 +134,7 @@ func TestArrayThroughFailover(t *testing.T) {
 	ctx := t.Context()
 	lead, err := all.run(ctx)
 	check(err)
-	launched := &launches{agents: map[string][]string{}}
+	launched := &launchLog{agents: map[string][]string{}}
 	_, err = attach(ctx, lead.allAddrs, lead, agents, agentSpec{cpus: cpus, newRunner: func(a *agent, h *link.Hello) runner {
 		return &jobRunner{agent: a, launches: launched, base: h, tasks: map[string]*v1.Task{}}
 	}})

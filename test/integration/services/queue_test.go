@@ -113,12 +113,12 @@ func TestQueue(t *testing.T) {
 	// A member may hold a job that has more powers, but can't decide when or how it runs.
 	c.root.Must(t, "run", "-dq", "--team=default", "--network=none", "--name=mighty", "--cpus=1000", "--wait=0s", "--privileged",
 		"upload://box", "true")
-	ann.Succeeds(t, "ON HOLD", "queue", "hold", "mighty")
-	ann.Fails(t, "has that host permission", "queue", "release", "mighty")
-	ann.Fails(t, "has that host permission", "queue", "change", "--cpus=1", "mighty")
+	ann.Succeeds(t, "ON HOLD", "queue", "hold", "root/mighty")
+	ann.Fails(t, "has that host permission", "queue", "release", "root/mighty")
+	ann.Fails(t, "has that host permission", "queue", "change", "--cpus=1", "root/mighty")
 	c.root.Succeeds(t, "RELEASED", "queue", "release", "--team=default", "mighty")
-	ann.Must(t, "queue", "kill", "mighty")
-	ann.Fails(t, "has that host permission", "queue", "retry", "mighty")
+	ann.Must(t, "queue", "kill", "root/mighty")
+	ann.Fails(t, "has that host permission", "queue", "retry", "root/mighty")
 
 	// Element 3 fails once. The retry runs only that one, and then the job that was dropped.
 	odd := run(`cd /work; i=$MEZZO_ARRAY_INDEX; echo $i >>odd; test $i != 3 || ! mkdir odd-failed`,
