@@ -202,7 +202,7 @@ func (o *job) waiting() api.WaitingTask {
 
 // Waiting returns the jobs that have no agent yet, in their order, without their team and framework. An array or a gang has one entry.
 func (q *Queue) Waiting() (all []api.WaitingTask) {
-	byArray := map[*queue.Array]int{} // the index in all
+	byArray := map[*queue.Array]int{}    // the index in all
 	for _, listed := range q.inOrder() { // An element that may start describes its array better than one on hold.
 		o, r := listed.job, listed.OneOff
 		if o.task() != nil || r.RankEnd != "" {
