@@ -49,6 +49,7 @@ func TestWritingAFramework(t *testing.T) {
 			s.checkResume(program)
 			s.checkFailures(program)
 		}
+		s.checkResultFile()
 		s.checkRefusal()
 		s.checkRemovedAgent()
 	})
@@ -65,6 +66,7 @@ func buildPrograms(t *testing.T) string {
 	check(t, os.Mkdir(dir+"/batch", 0o755))
 	check(t, os.WriteFile(dir+"/batch/main.go", []byte(source), 0o644))
 	check(t, os.WriteFile(dir+"/batch.py", []byte(testenv.Example(t, page, "batch.py")), 0o644))
+	check(t, os.CopyFS(dir+"/lib", os.DirFS(checkout+"/client/python/src"))) // instead of pip, which TestClient covers
 	build := exec.CommandContext(t.Context(), "sh", "-ec", testenv.Example(t, page, "build", "$HOME/src/mezzo", "'"+checkout+"'"))
 	build.Dir = dir
 	// Without cgo, as in the Makefile, the build cache has the libraries. The checkout's build has verified their checksums.
@@ -120,7 +122,7 @@ func (s *site) followers() (addresses []string) {
 func (s *site) start(script string) *netns.Process {
 	environment := testenv.Example(s.t, page, "environment",
 		"h1:5050,h2:5050,h3:5050", strings.Join(s.followers(), ","), "busybox", "upload://busybox")
-	p := s.Client.Spawn("sh", "-ec", "cd "+s.dir+"\n"+environment+script)
+	p := s.Client.Spawn("sh", "-ec", "cd "+s.dir+"\nexport PYTHONPATH="+s.dir+"/lib\n"+environment+script)
 	s.t.Cleanup(func() {
 		if s.t.Failed() {
 			s.t.Logf("%s\n%s", script, p.Output())
@@ -261,10 +263,16 @@ func (s *site) checkFailures(program string) {
 	}
 }
 
+// checkResultFile makes the Python program read a result from a file, as the page describes.
+func (s *site) checkResultFile() {
+	source := testenv.Example(s.t, page, "batch.py", "self.output(key)", `self.read_file(key, "score.json").decode()`)
+	const command = "echo 0.97 > $MESOS_SANDBOX/score.json"
+	s.expect(s.start("python3 "+s.Write("file.py", source)+" '"+command+"'"), 0, "TASK_FINISHED "+command+" -> 0.97\n")
+}
+
 // checkRefusal takes the container out of the Python program. The task's one update must name the fix, and all missing permissions.
 func (s *site) checkRefusal() {
-	source := testenv.Example(s.t, page, "batch.py", `"nobody"`, `"root"`,
-		`"task_infos": [task]`, `"task_infos": [task | {"container": None}]`)
+	source := testenv.Example(s.t, page, "batch.py", `"batch", login)`, `"batch", login, user="root")`, `os.environ["IMAGE"]`, `""`)
 	p := s.start("python3 " + s.Write("bare.py", source) + " id")
 	s.expect(p, 1, "TASK_ERROR id\n")
 	s.Expect("the refusal", p.Output(),
@@ -281,7 +289,7 @@ func (s *site) checkRemovedAgent() {
 	// The programs wait at the same time, so the Python program gets a directory and an account of its own.
 	other := s.t.TempDir()
 	s.Client.Shell().Succeeds("set -e; cd " + other + "\n" + testenv.Example(s.t, page, "admit", "batch", "other"))
-	python := s.Write("other.py", testenv.Example(s.t, page, "batch.py", `LOGIN = "batch"`, `LOGIN = "other"`))
+	python := s.Write("other.py", testenv.Example(s.t, page, "batch.py", `principal="batch"`, `principal="other"`))
 	store := fmt.Sprintf(`state -X PUT -d "$(state | sed 's/"value":.*/"value":%s}/')" >/dev/null`,
 		`{"framework_id":"","tasks":{"lost":{"state":"TASK_RUNNING","id":"lost","agent":"`+agent+`"}}}`)
 	var programs []*netns.Process

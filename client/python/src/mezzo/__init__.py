@@ -3,5 +3,6 @@
 from .client import Client, Job, task
 from .errors import Error, LoginRequired, Refused, Unavailable
 from .login import Login
+from .scheduler import Offer, Scheduler
 
-__all__ = ["Client", "Error", "Job", "Login", "LoginRequired", "Refused", "Unavailable", "task"]
+__all__ = ["Client", "Error", "Job", "Login", "LoginRequired", "Offer", "Refused", "Scheduler", "Unavailable", "task"]

@@ -6,12 +6,12 @@ import os
 import secrets
 import threading
 import time
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from typing import Any, Self, cast
 
 from . import api
-from .errors import Error, Refused
+from .errors import Error, Refused, Unavailable
 from .login import Login, load
 from .transport import PAUSE_SECONDS, Transport
 
@@ -143,10 +143,7 @@ class Job:
         if "agent_id" not in state:
             return ""
         task_id = f"{self.id}~{state['retried'] + 1}" if state.get("retried") else self.id
-        events = self._client.get_log(
-            agent=state["agent_id"], framework=state["framework_id"], task=task_id, tail="all", lines=tail
-        )
-        return "".join((GAP_NOTE if event.get("gap") else "") + event.get("text", "") for event in events)
+        return read_log(self._client.get_log(state["agent_id"], state["framework_id"], task_id, tail="all", lines=tail))
 
     def __str__(self) -> str:
         return f"job {self.id} ({self.state['state']}): {self.state.get('message', 'no message')}"
@@ -193,6 +190,16 @@ class Job:
             time.sleep(2 * PAUSE_SECONDS)
             self._attached = self._attached and not self._released
             updates = self._client.watch_one_off(self.id, attach=self._attached)
+
+
+def read_log(events: Iterable[api.WebLogEvent]) -> str:
+    """Returns the text of a log. It raises Unavailable if the agent could not send all of it."""
+    parts = []
+    for event in events:
+        if event.get("error"):
+            raise Unavailable(f"can't read the log: {event['error']}")
+        parts.append((GAP_NOTE if event.get("gap") else "") + event.get("text", ""))
+    return "".join(parts)
 
 
 def task(

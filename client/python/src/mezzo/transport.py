@@ -35,6 +35,7 @@ class Request:
     parts: dict[str, Any] = field(default_factory=dict)  # the values for the {names} in path
     query: dict[str, Any] = field(default_factory=dict)  # None leaves a parameter out
     body: Any = None
+    headers: dict[str, str] = field(default_factory=dict)
 
     def target(self) -> str:
         path = self.path.format_map({name: quote(str(value), safe="") for name, value in self.parts.items()})
@@ -58,7 +59,7 @@ class Transport:
     """Calls one cluster. Several threads may use it at once."""
 
     def __init__(self, login: Callable[[], Login], team: str, patience: float) -> None:
-        self._login = login
+        self.login = login
         self._team = team
         self._patience = patience
         self._leader = ""
@@ -69,10 +70,14 @@ class Transport:
     def read(self, request: Request) -> bytes:
         return self._call(request, ANSWER_SECONDS, _read)
 
+    def open(self, request: Request, silence: float | None) -> http.client.HTTPResponse:
+        """Returns a response that the caller must close. A read from it fails after silence seconds without data."""
+        return self._call(request, silence, lambda response: response)
+
     def lines(self, request: Request) -> Generator[Any, None, None]:
         """Yields the values of a stream. It raises Unavailable if the stream breaks."""
         silence = SILENCE_SECONDS if request.path in HEARTBEATS else None
-        with self._call(request, silence, lambda response: response) as response:
+        with self.open(request, silence) as response:
             try:
                 while line := response.readline(MAX_LINE_BYTES):
                     yield json.loads(line)
@@ -82,7 +87,7 @@ class Transport:
     def _call(self, request: Request, silence: float | None, take: Callable[[http.client.HTTPResponse], T]) -> T:
         deadline = time.monotonic() + self._patience
         while True:
-            login = self._login()
+            login = self.login()
             todo = [self._leader, *login.masters]
             failures: dict[str, Exception] = {}
             while todo:
@@ -111,7 +116,7 @@ class Transport:
 
     def _send(self, login: Login, address: str, request: Request, silence: float | None) -> http.client.HTTPResponse:
         """Returns the successful response of one master. The caller must close it."""
-        headers = {"Connection": "close", **_credentials(login, address)}
+        headers = {"Connection": "close", **request.headers, **_credentials(login, address)}
         if self._team:
             headers["Mezzo-Team"] = self._team
         body = None
