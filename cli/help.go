@@ -35,7 +35,7 @@ var allCommands = []struct {
 		{"stop, start, restart", "Stop services; start them again; replace their tasks"},
 		{"scale", "Set the number of replicas of a service"},
 		{"releases, rollback", "List the releases of a project; return to an earlier one"},
-		{"services, jobs", "List your services, with their health; list or run your jobs"},
+		{"services", "List your services, with their health"},
 		{"config", "Print the resolved Compose file, or check a machine's configuration"},
 		{"image, pull", "Upload images and log in to registries; get newer images for your tags"},
 		{"volumes", "List, snapshot, restore, move and remove volumes"},
@@ -44,7 +44,7 @@ var allCommands = []struct {
 	}},
 	{"Tasks:", []row{
 		{"run, mpirun", "Run a command in a container; run an MPI program on several agents"},
-		{"queue", "List, change and wait for the jobs of mezzo run"},
+		{"queue", "List, run, change and wait for jobs"},
 		{"ps, top", "List tasks; show their use of CPU and memory"},
 		{"describe", "Show the details and the history of a service, a task or an agent"},
 		{"logs, attach", "Print the output of a task or a service; follow a task until it ends"},

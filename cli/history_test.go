@@ -56,8 +56,8 @@ func TestPsSince(t *testing.T) {
 	r := c.run("ps", "--since=24h")
 	wantOutput(t, r, `
 TASK       STATE     AGE   CPUS  MEM     AGENT  FRAMEWORK      MESSAGE
-web-1111   STAGING   110s  0.3   1.5GiB  a404   mezzo run web  -
 web-2222   RUNNING   99s   0.5   64MiB   host1  mezzo run web  -
+web-1111   STAGING   110s  0.3   1.5GiB  a404   mezzo run web  -
 done-3333  FINISHED  2h0m  0     0B      host1  mezzo run web  -
 web-0001   FINISHED  2h0m  0     0B      host7  mezzo run web  -
 web-0002   FAILED    11m   0     32MiB   host1  mezzo run web  Memory limit exceeded

@@ -315,8 +315,8 @@ func TestSameRows(t *testing.T) {
 		page   string // the page's request
 		want   string
 	}{
-		{"ps", 0, "id", "tasks?state=active", "web-1111 web-2222"},
-		{"ps -a", 0, "id", "", "web-1111 web-2222 greedy-4444 done-3333 web-0001 web-0002"},
+		{"ps", 0, "id", "tasks?state=active&sort=-phase", "web-2222 web-1111"},
+		{"ps -a", 0, "id", "", "web-2222 web-1111 greedy-4444 done-3333 web-0001 web-0002"},
 		{"agents", -1, "id", "agents", "a1 a2 a4"},
 		{"frameworks", -1, "id", "frameworks?external=true&state=connected", "fw"},
 		{"frameworks -a", -1, "id", "frameworks", "fw old"},
@@ -365,6 +365,7 @@ func TestWatchHasSchemaOfPs(t *testing.T) {
 		t.Fatal(err)
 	}
 	executeWith(t, cli.Deps{Stdout: stdout, Interrupts: interrupts}, "ps", "-w", "--filter=web", "-o", "json", "--master="+c.addr())
+	slices.Reverse(once.Items) // ps begins with the running task, and the watch with the older one
 	if len(once.Items) != 2 || !reflect.DeepEqual(once.Items, watched.Items) {
 		t.Errorf("ps has %+v, and the watch %+v", once.Items, watched.Items)
 	}

@@ -44,13 +44,13 @@ func TestPs(t *testing.T) {
 	c.set(master.Call_GET_STATE, clusterState)
 	wantOutput(t, c.run("ps"), `
 TASK      STATE    AGE   CPUS  MEM     AGENT  FRAMEWORK
-web-1111  STAGING  110s  0.3   1.5GiB  a404   mezzo run web
 web-2222  RUNNING  99s   0.5   64MiB   host1  mezzo run web
+web-1111  STAGING  110s  0.3   1.5GiB  a404   mezzo run web
 `)
 	wantOutput(t, c.run("ps", "-a"), `
 TASK         STATE     AGE   CPUS  MEM     AGENT  FRAMEWORK      MESSAGE
-web-1111     STAGING   110s  0.3   1.5GiB  a404   mezzo run web  -
 web-2222     RUNNING   99s   0.5   64MiB   host1  mezzo run web  -
+web-1111     STAGING   110s  0.3   1.5GiB  a404   mezzo run web  -
 greedy-4444  FAILED    3d    0     0B      host1  batch          Memory limit exceeded: limit 32 MiB
 done-3333    FINISHED  2h0m  0     0B      host1  mezzo run web  -
 `)

@@ -23,7 +23,7 @@ import (
 // listers names the nouns, with their parents, that have no subcommand `ls` of their own, each with the subcommand that lists.
 // That is "" if the noun itself lists.
 var listers = map[string]string{
-	"services": "", "jobs": "", "ps": "", "volumes": "", "agents": "", "frameworks": "", "roles": "", "admin authority": "",
+	"services": "", "ps": "", "volumes": "", "agents": "", "frameworks": "", "roles": "", "admin authority": "",
 	"network": "services", "queue": "", "releases": "",
 }
 

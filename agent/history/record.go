@@ -86,7 +86,7 @@ func EntryOf(r *pb.Record, bytes int) Entry {
 }
 
 // keptLabels name the service, the replica and the job of a task.
-var keptLabels = []string{labels.Project, "mezzo.slot", "mezzo.version", labels.Run, labels.OneOff}
+var keptLabels = []string{labels.Project, "mezzo.slot", "mezzo.version", labels.Run, labels.OneOff, labels.Array, labels.Submitter}
 
 // trimTask returns a bounded copy of t with only the fields that help to explain how the task ended.
 func trimTask(t *v1.Task) *v1.Task {

@@ -4,6 +4,7 @@ package readable
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -87,3 +88,14 @@ func Cut(s string, maxBytes int) string {
 	}
 	return s[:maxBytes] + "…"
 }
+
+// QuoteWord quotes w for a POSIX shell, if necessary.
+func QuoteWord(w string) string {
+	if plainWord.MatchString(w) {
+		return w
+	}
+	return "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
+}
+
+// plainWord matches words that need no quotes in a shell.
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:@%+,=-]+$`)

@@ -115,7 +115,7 @@ func (s *service) schedule() {
 	}
 	s.out.Job = &spec.Job{}
 	if manual := s.triggers.Manual; manual != nil && !*manual {
-		s.adapt("triggers.manual", "the project's owner can still start the job, with `mezzo jobs run`")
+		s.adapt("triggers.manual", "the project's owner can still start the job, with `mezzo queue run`")
 	}
 	if len(s.triggers.Schedule) != 1 {
 		s.refuse("triggers", "a job needs exactly one schedule. To run once for each version, make it a service with `mode: replicated-job`")

@@ -375,7 +375,7 @@ func PrintAll(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, replica
 	var gap error
 	l := logPrinter{d: d, op: op, tail: -1, onGap: func() {
 		gap = errors.New("the output is incomplete, because the log was rotated; " +
-			"`mezzo run PROJECT/JOB` passes on all output, and `mezzo jobs run --detach` prints none")
+			"`mezzo run PROJECT/JOB` passes on all output, and `mezzo queue run --detach` prints none")
 	}}
 	err := l.printReplicas(ctx, replicas, false /* asJSON */)
 	return errors.Join(err, gap)

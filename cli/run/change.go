@@ -126,7 +126,7 @@ func changeCommand(
 		if err != nil {
 			return err
 		}
-		return eachJob(ctx, op, cmd.Name(), args, func(id string) error {
+		return eachJob(ctx, d, op, cmd.Name(), args, func(id string) error {
 			req.ID = id
 			job, err := op.Services().ChangeOneOff(ctx, req)
 			if err != nil {

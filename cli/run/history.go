@@ -48,6 +48,9 @@ func queueHistoryCommand(d cmdutil.Deps) *cobra.Command {
 			return op.PrintAny(h)
 		}
 		err = printSummaries(d.Stdout, d.Now(), h.Jobs...)
+		if filter.Name != "" && len(h.Jobs) > 0 {
+			advise(d, op, &h.Jobs[0])
+		}
 		if h.Omitted > 0 {
 			op.Progress("%d more jobs are not shown; use --limit, --since, --failed or a name", h.Omitted)
 		}

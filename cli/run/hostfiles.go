@@ -8,7 +8,7 @@ import (
 
 	"mezzo/api/lazy"
 	"mezzo/api/mesos/v1"
-	"mezzo/cli/internal/output"
+	"mezzo/api/readable"
 )
 
 // imageLike matches words that can be an image's reference: "busybox",
@@ -53,7 +53,7 @@ func (s *runSpec) checkImageGiven(flags *pflag.FlagSet) error {
 		return fmt.Errorf("missing image: add --image=IMAGE, or run %s on the agent's own files: `%s`", s.command[0], onHost)
 	}
 	return fmt.Errorf("missing image. To run in the image %s: `%s`. To run the program %s on the agent's own files: `%s`",
-		s.command[0], commandLine(flags, "--image="+output.QuoteWord(s.command[0]), s.command[1:]), s.command[0], onHost)
+		s.command[0], commandLine(flags, "--image="+readable.QuoteWord(s.command[0]), s.command[1:]), s.command[0], onHost)
 }
 
 // commandLine builds a corrected `mezzo run` command line to suggest in an error. It consists of the
@@ -70,7 +70,7 @@ func commandLine(flags *pflag.FlagSet, extraFlag string, command []string) strin
 				words = append(words, "--"+f.Name)
 				continue
 			}
-			words = append(words, "--"+f.Name+"="+output.QuoteWord(v))
+			words = append(words, "--"+f.Name+"="+readable.QuoteWord(v))
 		}
 	})
 	words = append(words, extraFlag)
@@ -78,7 +78,7 @@ func commandLine(flags *pflag.FlagSet, extraFlag string, command []string) strin
 		words = append(words, "--")
 	}
 	for _, w := range command {
-		words = append(words, output.QuoteWord(w))
+		words = append(words, readable.QuoteWord(w))
 	}
 	return strings.Join(words, " ")
 }

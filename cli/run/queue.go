@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/readable"
@@ -96,84 +95,6 @@ func prerequisites(ctx context.Context, op *cmdutil.Operator, after, afterAny []
 		all = append(all, services.Prerequisite{ID: job.ID, AnyEnd: i >= len(after)})
 	}
 	return all, nil
-}
-
-// QueueCommand returns `mezzo queue`, which lists one-off jobs, and its subcommands.
-func QueueCommand(d cmdutil.Deps) *cobra.Command {
-	cmd := cmdutil.OperatorCommand(d, &cobra.Command{
-		Use:   "queue [JOB]",
-		Short: "List the jobs of mezzo run that wait or run, and why they wait",
-		Long: "List your team's jobs of `mezzo run` that wait or run, in the order in which they get capacity.\n" +
-			"An array or a gang is one row. Name it to list its elements or ranks, also those that have ended.\n" +
-			"Name another job to show only that job, even if it has ended. `mezzo queue history` lists ended jobs.\n\n" + resolve.JobNaming,
-		Example: "  id=$(mezzo run -d --array 100 --retries 2 upload://render)\n" +
-			"  mezzo run -d --after $id upload://encode\n  mezzo queue\n  mezzo queue $id\n  mezzo queue wait $id",
-		Args: cmdutil.ArgCount("", 0, 1),
-	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		id := ""
-		if len(args) > 0 {
-			job, err := resolve.Job(ctx, op, args[0])
-			if err != nil {
-				return err
-			}
-			id = job.ID
-		}
-		q, err := op.Services().Queue(ctx, "", id)
-		if err != nil {
-			return fmt.Errorf("list the queue: %w", err)
-		}
-		explainRoom(ctx, op, q.Jobs)
-		if o.JSON() {
-			return op.PrintAny(q)
-		}
-		return printQueue(d, op, q)
-	})
-	cmd.AddCommand(queueHoldCommand(d), queueReleaseCommand(d), queueChangeCommand(d), queueDefaultsCommand(d))
-	cmd.AddCommand(queueWaitCommand(d), queueKillCommand(d))
-	cmd.AddCommand(queueRetryCommand(d), queueHistoryCommand(d))
-	return cmd
-}
-
-// maxExplainedJobs limits the requests of explainRoom. A job that never fits rises to the first rows, so it is explained in the end.
-const maxExplainedJobs = 10
-
-// explainRoom adds the cause to the first jobs that wait only for room. The queue does not know the cause, which may be a
-// quota, or a size that no agent has.
-func explainRoom(ctx context.Context, op *cmdutil.Operator, jobs []services.OneOff) {
-	for i, left := 0, maxExplainedJobs; i < len(jobs) && left > 0; i++ {
-		if job := &jobs[i]; job.WaitReason == reasons.NoRoom {
-			why, err := whyWaiting(ctx, op, job.ID)
-			if err != nil {
-				return // The master may not answer, and each further request would wait as long.
-			}
-			job.WaitsFor += output.OrEmpty(why != "", ": "+why)
-			left--
-		}
-	}
-}
-
-// printQueue prints the rows of a queue. A job that has ended gets its summary instead, and an array below its elements.
-func printQueue(d cmdutil.Deps, op *cmdutil.Operator, q *services.Queue) error {
-	if q.Whole == nil && len(q.Jobs) == 1 && !q.Jobs[0].Ended.IsZero() {
-		return printSummaries(d.Stdout, d.Now(), q.Jobs[0])
-	}
-	t := output.NewTable(d.Stdout, "ID", "USER", "PRIORITY", "STATE", "AGE", "PLACE", "DETAILS")
-	for i := range q.Jobs {
-		job, place := &q.Jobs[i], ""
-		if job.Place > 0 {
-			place = strconv.Itoa(job.Place)
-		}
-		t.Row(job.ID, job.User, strconv.Itoa(job.Priority), output.StateWord(job.State), readable.Age(time.Now(), job.Submitted), place,
-			jobDetails(job))
-	}
-	if q.Omitted > 0 {
-		defer op.Progress("%d more jobs are not shown", q.Omitted)
-	}
-	if err := t.Flush(); err != nil || q.Whole == nil || q.Whole.Ended.IsZero() {
-		return err
-	}
-	fmt.Fprintln(d.Stdout)
-	return printSummaries(d.Stdout, d.Now(), *q.Whole)
 }
 
 // jobDetails returns how far a job or an array has got, and what it waits for.
@@ -265,7 +186,8 @@ func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 		Use:   "wait JOB",
 		Short: "Wait until a job, an array or a gang has ended",
 		Long: "Wait until a job, an array or a gang has ended. The exit code is that of the job, as for `mezzo run`.\n" +
-			"For an array it is 0 if all elements have succeeded, and otherwise 1. Ctrl-C does not stop the job.\n\n" + resolve.JobNaming,
+			"For an array it is 0 if all elements have succeeded, and otherwise 1. Ctrl-C does not stop the job.\n" +
+			"For a job of a Compose file, the command waits for the newest run.\n\n" + resolve.JobNaming,
 		Example:           "  id=$(mezzo run -d --array 100 upload://render)\n  mezzo queue wait $id",
 		Args:              cmdutil.ArgCount(missingJob, 1, 1),
 		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.JobNames),
@@ -276,6 +198,9 @@ func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 			job, err = resolve.Job(ctx, op, args[0])
 			return err
 		})
+		if scope, found := projectJobOf(ctx, d, op, args[0], err); found {
+			return waitForRun(ctx, d, op, o, scope)
+		}
 		if err == nil {
 			err = watchJob(ctx, op, job.ID, false /* attach */, func(next *services.OneOff) error {
 				job = next
@@ -284,6 +209,9 @@ func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 		}
 		if err != nil {
 			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: fmt.Errorf("wait for %s: %w", args[0], err)}
+		}
+		if job.Array.Count > 0 {
+			defer advise(d, op, job)
 		}
 		if err := printJob(d, op, o, job, output.StateWord(job.State)); err != nil || job.Succeeded() {
 			return err
@@ -305,7 +233,7 @@ func queueKillCommand(d cmdutil.Deps) *cobra.Command {
 		Args:              cmdutil.ArgCount(missingJob, 1, math.MaxInt),
 		ValidArgsFunction: cmdutil.CompleteArguments(d, math.MaxInt, resolve.JobNames),
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		return eachJob(ctx, op, "kill", args, func(id string) error {
+		return eachJob(ctx, d, op, "kill", args, func(id string) error {
 			job, err := op.Services().KillOneOff(ctx, services.OneOffKill{ID: id})
 			if err != nil {
 				return err
@@ -322,7 +250,7 @@ func queueKillCommand(d cmdutil.Deps) *cobra.Command {
 const missingJob = "JOB: `mezzo queue` lists them"
 
 // eachJob calls act with the ID of the job that each ref means. It goes on after an error, and returns all of them.
-func eachJob(ctx context.Context, op *cmdutil.Operator, verb string, refs []string, act func(id string) error) error {
+func eachJob(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, verb string, refs []string, act func(id string) error) error {
 	var problems []error
 	for _, ref := range refs {
 		job, err := resolve.JobToChange(ctx, op, ref)
@@ -333,6 +261,8 @@ func eachJob(ctx context.Context, op *cmdutil.Operator, verb string, refs []stri
 			if byID := act(ref); !cmdutil.IsNotFound(byID) {
 				err = byID
 			}
+		} else {
+			err = orProjectJob(ctx, d, op, ref, err)
 		}
 		if err != nil {
 			problems = append(problems, fmt.Errorf("%s %s: %w", verb, ref, err))

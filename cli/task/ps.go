@@ -30,8 +30,10 @@ func PsCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ps [SERVICE|PROJECT]...",
 		Short: "List tasks",
-		Long: `List tasks. A task is WAITING until an agent has free capacity for it; MESSAGE then
-shows why. The list contains your team's tasks, and those of other schedulers that you may see.
+		Long: `List tasks, the running ones first. A task is WAITING until an agent has free capacity for it;
+MESSAGE then shows why. The waiting elements of an array are one row.
+
+The list contains your team's tasks, and those of other schedulers that you may see.
 With a SERVICE or a PROJECT, it contains only their tasks.
 
 --all adds the other teams that you may see, unless --team names one. It also adds the tasks
@@ -44,7 +46,7 @@ mezzo describe shows how a task ended.
 states that last less than a second.
 
 -o json prints the same rows as a list of /views/tasks; with --watch, one such list of changed
-tasks on each line. If there are more than 100 tasks, ps shows the waiting and the newest ones, and says
+tasks on each line. If there are more than 100 tasks, ps shows the first 100, and says
 on stderr how many there are.`,
 		Example: `  mezzo ps
   mezzo ps web db
@@ -176,13 +178,15 @@ func printIDs(d cmdutil.Deps, tasks []views.Task) error {
 	return nil
 }
 
-// phase orders waiting tasks before launched ones, and those before ended ones.
+// phase orders the running tasks first, and then the other launched ones, the waiting ones, and those that have ended.
 func phase(t *views.Task) int {
 	switch {
-	case t.State == views.TaskWaiting:
+	case t.State == views.TaskRunning:
 		return 0
-	case t.HasEnded():
+	case t.State == views.TaskWaiting:
 		return 2
+	case t.HasEnded():
+		return 3
 	}
 	return 1
 }
@@ -190,6 +194,10 @@ func phase(t *views.Task) int {
 // psTable prints one row per task.
 func psTable(d cmdutil.Deps, tasks []views.Task, allMessages, wide bool) error {
 	columns := []string{"TASK", "STATE", "AGE", "CPUS", "MEM", "AGENT"}
+	submitters := hasSubmitters(tasks)
+	if submitters {
+		columns = append(columns, "USER")
+	}
 	severalTeams := hasSeveralTeams(tasks)
 	if severalTeams {
 		columns = append(columns, "TEAM")
@@ -215,6 +223,9 @@ func psTable(d cmdutil.Deps, tasks []views.Task, allMessages, wide bool) error {
 			t.ID, output.TaskState(&t), readable.Age(d.Now(), t.Started), readable.CPUs(t.Allocated.CPUs),
 			readable.Bytes(t.Allocated.MemBytes), hosts[t.Agent],
 		}
+		if submitters {
+			cells = append(cells, t.Submitter)
+		}
 		if severalTeams {
 			cells = append(cells, t.Team)
 		}
@@ -227,10 +238,27 @@ func psTable(d cmdutil.Deps, tasks []views.Task, allMessages, wide bool) error {
 		if wide {
 			cells = append(cells, strings.Join(t.Addresses, ","), strings.Join(t.Networks, ","), strings.Join(t.Ports, ","))
 		}
-		cells = append(cells, output.OrEmpty(allMessages || reportsProgress(t), t.Message))
+		cells = append(cells, output.OrEmpty(allMessages || reportsProgress(t), messageCell(&t)))
 		w.Row(cells[:len(columns)]...) // omits the message if there is no MESSAGE column
 	}
 	return w.Flush()
+}
+
+// messageCell returns the cell MESSAGE. For the row of an array, it begins with the number of elements.
+func messageCell(t *views.Task) string {
+	if t.Elements == 0 {
+		return t.Message
+	}
+	count := fmt.Sprintf("%d elements", t.Elements)
+	if t.Elements == 1 {
+		count = "1 element"
+	}
+	return count + output.OrEmpty(t.Message != "", ": "+t.Message)
+}
+
+// hasSubmitters reports whether a table of tasks needs the column USER. Only the tasks of jobs have a user.
+func hasSubmitters(tasks []views.Task) bool {
+	return slices.ContainsFunc(tasks, func(t views.Task) bool { return t.Submitter != "" })
 }
 
 // hasSeveralTeams reports whether a table of tasks needs the column TEAM. Two teams can have tasks of the same name.

@@ -47,6 +47,7 @@ type taskWatch struct {
 	warned     bool            // the user knows that the list is incomplete
 	frameworks bool            // the table has the column FRAMEWORK
 	firstTeam  string          // of the first printed task that has one
+	users      bool            // the table has the column USER
 	teams      bool            // the table has the column TEAM
 }
 
@@ -151,9 +152,12 @@ func (w *taskWatch) print(tasks []views.Task) error {
 	out := &output.Table{Out: w.d.Stdout, Widths: w.widths}
 	row := func(cells ...string) {
 		if !w.frameworks {
-			cells = slices.Delete(cells, 7, 8)
+			cells = slices.Delete(cells, 8, 9)
 		}
 		if !w.teams {
+			cells = slices.Delete(cells, 7, 8)
+		}
+		if !w.users {
 			cells = slices.Delete(cells, 6, 7)
 		}
 		out.Row(cells...)
@@ -163,15 +167,16 @@ func (w *taskWatch) print(tasks []views.Task) error {
 		w.firstTeam = cmp.Or(w.firstTeam, t.Team)
 		teams = teams || t.Team != "" && t.Team != w.firstTeam
 	}
-	// The first task of a framework or of a second team adds a column, and so a new heading.
-	if w.widths == nil || frameworks != w.frameworks || teams != w.teams {
-		w.frameworks, w.teams = frameworks, teams
+	// The first task of a framework, of a job or of a second team adds a column, and so a new heading.
+	users := w.users || hasSubmitters(tasks)
+	if w.widths == nil || frameworks != w.frameworks || teams != w.teams || users != w.users {
+		w.frameworks, w.teams, w.users = frameworks, teams, users
 		out.Widths = []int{len(time.TimeOnly), 24, len("RUNNING (starting)"), 4, 7, 12, 20}
-		row("TIME", "TASK", "STATE", "CPUS", "MEM", "AGENT", "TEAM", "FRAMEWORK", "MESSAGE")
+		row("TIME", "TASK", "STATE", "CPUS", "MEM", "AGENT", "USER", "TEAM", "FRAMEWORK", "MESSAGE")
 	}
 	for _, t := range tasks {
 		row(cmp.Or(t.Ended, w.d.Now()).Local().Format(time.TimeOnly), t.ID, output.TaskState(&t), readable.CPUs(t.Allocated.CPUs),
-			readable.Bytes(t.Allocated.MemBytes), t.Host, t.Team, t.FrameworkName, t.Message)
+			readable.Bytes(t.Allocated.MemBytes), t.Host, t.Submitter, t.Team, t.FrameworkName, messageCell(&t))
 	}
 	err := out.Flush()
 	w.widths = out.Widths

@@ -33,7 +33,9 @@ func TopCommand(d cmdutil.Deps) *cobra.Command {
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended, and other teams")
 	cmd.Flags().DurationVar(&interval, "interval", 2*time.Second, "time between refreshes")
 	cmd.Long = cmd.Short + ".\n\n" +
-		"The tasks that use the most CPU come first. As in mezzo ps, those of other teams need --all.\n\n" +
+		"The tasks that use the most CPU come first. As in mezzo ps, those of other teams need --all.\n" +
+		"The running elements of an array are one row, with their sums and their largest PEAK.\n" +
+		"--filter NAME shows each element.\n\n" +
 		"In a terminal, the table refreshes until you press q or Ctrl-C. Any other key refreshes it\n" +
 		"at once.\n\n" +
 		"BORROWED is what preemptible jobs use without a reservation, and IDLE is what they can\n" +
@@ -99,6 +101,9 @@ func loadUsage(
 	tasks := team.Query()
 	tasks.Set("sort", "-cpu")
 	tasks.Set("state", views.LaunchedStates+output.OrEmpty(all, ",ended"))
+	if rows.Filter == "" {
+		tasks.Set("fold", "true")
+	}
 	var group errgroup.Group // so that the requests share one update of the leader's index
 	group.Go(func() (err error) {
 		u.Agents, err = cmdutil.ReadRows[views.Agent](ctx, op, rows, "agents", url.Values{"state": {resolve.RegisteredStates}})
@@ -132,6 +137,10 @@ func (u *clusterUsage) print(w io.Writer) error {
 		"TASK", "STATE", "CPUS", "LIMIT", "USED", "THROTTLED", "MEM", "LIMIT", "USED", "PEAK", "OOM", "DISK", "READ/WRITE", "NET IN/OUT", "AGENT",
 	}
 	severalTeams, borrowers := hasSeveralTeams(u.Tasks.Items), hasBorrowers(u.Tasks.Items)
+	submitters := hasSubmitters(u.Tasks.Items)
+	if submitters {
+		columns = append(columns, "USER")
+	}
 	if severalTeams {
 		columns = append(columns, "TEAM")
 	}
@@ -148,6 +157,12 @@ func (u *clusterUsage) print(w io.Writer) error {
 			t.ID, output.StateWord(t.State), readable.CPUs(t.Allocated.CPUs), limitText(t.Used, t.CPULimit, readable.CPUs), m.cpus, m.throttled,
 			readable.Bytes(t.Allocated.MemBytes), limitText(t.Used, t.MemLimitBytes, readable.Bytes), m.mem, m.peak, m.oomKills,
 			m.disk, m.io, m.network, hosts[t.Agent],
+		}
+		if t.Elements > 0 {
+			cells[1] += fmt.Sprintf(" (%d)", t.Elements)
+		}
+		if submitters {
+			cells = append(cells, t.Submitter)
 		}
 		if severalTeams {
 			cells = append(cells, t.Team)

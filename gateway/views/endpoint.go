@@ -49,7 +49,7 @@ func endpointAt(path string) *endpoint {
 	case "map/layout":
 		return &endpoint{shared: func(*catalog.Catalog, *catalog.Visibility) bool { return true }, answer: (*call).mapLayout}
 	case "tasks":
-		e := list("agent framework role principal team for_team project service name prefix since archive records_since", (*call).tasks)
+		e := list("agent framework role principal team for_team project service name prefix since archive records_since fold", (*call).tasks)
 		e.shared = ifSeesAllFiles
 		return e
 	case "lookup":

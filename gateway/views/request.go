@@ -80,7 +80,7 @@ func parseRequest(text string) (*request, error) {
 		}
 	}
 	if err := cmp.Or(parseFlag(values, "archive", &r.archive), parseFlag(values, "current", &r.current),
-		parseFlag(values, "external", &r.query.External),
+		parseFlag(values, "external", &r.query.External), parseFlag(values, "fold", &r.query.Fold),
 		parseTime(values, "since", &r.query.Since), parseTime(values, "records_since", &r.recordsSince)); err != nil {
 		return nil, err
 	}

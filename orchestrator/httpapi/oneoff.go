@@ -81,9 +81,16 @@ func (h *handler) serveOneOff(_ http.ResponseWriter, r *http.Request) (any, erro
 }
 
 func (h *handler) serveQueue(_ http.ResponseWriter, r *http.Request) (any, error) {
-	return viewJobs(h, r, func(one tenant.View) (api.Queue, error) {
-		return one.Queue(guard.Caller(r.Context()), r.URL.Query().Get("array"))
-	})
+	q := r.URL.Query()
+	each, err := strconv.Atoi(cmp.Or(q.Get("each"), "0"))
+	if err != nil || each < 0 {
+		return nil, fmt.Errorf("?each= wants a number from 1 to %d: %w", api.MaxQueueShown, errs.Invalid)
+	}
+	queue, err := viewJobs(h, r, func(one tenant.View) (api.Queue, error) { return one.Queue(guard.Caller(r.Context()), q.Get("array")) })
+	if each > 0 {
+		queue.KeepFirst(each)
+	}
+	return queue, err
 }
 
 func (h *handler) serveArrayEnds(_ http.ResponseWriter, r *http.Request) (any, error) {

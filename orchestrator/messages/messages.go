@@ -62,6 +62,12 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 		if launch.Member = l.Member; l.Member != nil {
 			launch.Labels[labels.Gang] = l.Member.Gang
 		}
+		if l.Submitter != "" && (l.OneOff || l.Run != 0) {
+			launch.Labels[labels.Submitter] = l.Submitter
+		}
+		if l.Array != "" {
+			launch.Labels[labels.Array] = l.Array
+		}
 		if l.Preemptible {
 			launch.Labels[labels.Preemptible] = "true"
 		}

@@ -83,6 +83,12 @@ const MaxDependsOn = 64
 // OneOff is a label of the task of a one-off job, such as one of `mezzo run`. The task's ID begins with that of the job.
 const OneOff = "mezzo.one_off"
 
+// Array is a label of the task of an array's element or a gang's rank. Its value is the ID of the array or the gang.
+const Array = "mezzo.array"
+
+// Submitter is a label of the tasks of a one-off job or a project's job. Its value is the account that submitted the job.
+const Submitter = "mezzo.submitter"
+
 // Stream is a label of a task whose stdin, stdout and stderr belong to one client; see web.StreamPath. Its value is the SHA-256 of that
 // client's key, in hexadecimal.
 const Stream = "mezzo.stream"

@@ -36,7 +36,7 @@ const (
 	OneOffSubmitPath  = "/services/one-offs/submit"   // POST OneOffSubmission: OneOff
 	OneOffKillPath    = "/services/one-offs/kill"     // POST OneOffKill: OneOff
 	OneOffChangePath  = "/services/one-offs/change"   // POST OneOffChange: OneOff
-	OneOffQueuePath   = "/services/one-offs/queue"    // GET ?team, optionally with array=ID: Queue
+	OneOffQueuePath   = "/services/one-offs/queue"    // GET ?team, optionally with array=ID and each=N: Queue
 	QueueDefaultsPath = "/services/one-offs/defaults" // POST QueueDefaults: QueueDefaults
 	OneOffRetryPath   = "/services/one-offs/retry"    // POST OneOffRetry: Retried
 	OneOffHistoryPath = "/services/one-offs/history"  // GET ?team, optionally with name, user, failed, since and limit: JobHistory

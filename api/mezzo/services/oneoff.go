@@ -95,6 +95,10 @@ type OneOff struct {
 	// end together, so until then they count as launched.
 	Array ArrayStatus `json:"array,omitzero"`
 	Gang  bool        `json:"gang,omitempty"`
+	// Image and Command say what a whole array or gang runs. Command is one line, quoted as for a shell, and is empty if the image's
+	// own command runs. Each is cut after 500 bytes.
+	Image   string `json:"image,omitempty"`
+	Command string `json:"command,omitempty"`
 	// Place counts the team's waiting jobs up to this one, in the order in which they would start if no task ended meanwhile. WaitsFor
 	// completes the sentence "It waits for". For an array both describe its first waiting element, unless the agent of another one
 	// does not answer. Only a Queue has them.
@@ -160,6 +164,7 @@ type WaitingTask struct {
 	Project  string // empty for a one-off job
 	Slot     int
 	Image    string
+	User     string // the account that submitted its job; empty for a service
 	Since    time.Time
 
 	// Array is set if the entry stands for all waiting elements or ranks of the array or the gang with that ID, and Count is their

@@ -64,6 +64,8 @@ type Service struct {
 	State   State  `json:"state"`
 	// Release is the release that introduced Version, or 0 if that is unknown. Show this number to people, and not Version.
 	Release uint64 `json:"release,omitempty"`
+	// User is set for a job. It is the account that submitted Version.
+	User string `json:"user,omitempty"`
 	// Message explains the state, such as why a task can't be placed, by reason and number of agents.
 	Message string `json:"message,omitempty"`
 	// Reason is the code for Message, if it has one. Detail is then the cause alone: how the last task has failed for

@@ -11,7 +11,9 @@ type Overview struct {
 	Agents     map[string]int `json:"agents"`     // by AgentState
 	Tasks      map[string]int `json:"tasks"`      // by TaskState, with the ended ones that the master remembers
 	Frameworks map[string]int `json:"frameworks"` // by FrameworkState, without those of the built-in scheduler
-	Services   map[string]int `json:"services"`   // with the jobs, by their state in the API for services
+	Services   map[string]int `json:"services"`   // without the jobs, by their state in the API for services
+	// Jobs counts the one-off jobs and the projects' jobs that are "waiting", "running" or "scheduled". An array or a gang is one job.
+	Jobs map[string]int `json:"jobs"`
 
 	Total     Amounts `json:"total"`     // of the registered agents
 	Allocated Amounts `json:"allocated"` // reserved by the tasks and executors that the caller may see
@@ -91,12 +93,12 @@ const (
 	MemoryKill     ProblemKind = "memory_kill"   // a task or one of its processes was killed for memory
 	ServiceProblem ProblemKind = "service"       // a service is degraded, has failed, rolls back, or does not listen on a port
 	VolumeProblem  ProblemKind = "volume"        // a volume lacks the snapshots that it should have, or an old copy has newer data
-	WaitingWork    ProblemKind = "waiting"       // a task, service or framework waits for resources
+	WaitingWork    ProblemKind = "waiting"       // a service or framework waits for resources, or no agent is large enough for a job
 	SlowAgent      ProblemKind = "agent_slow"    // the processes of an agent wait for CPU, memory or disks
 	StalledTask    ProblemKind = "stalled"       // a task waits for CPU, memory or disks because of a neighbour
 	UnhealthyTask  ProblemKind = "unhealthy"     // a task fails its health check
 	ThrottledTask  ProblemKind = "throttled"     // the CPU limit stops a task in a quarter of its periods
-	FailedTask     ProblemKind = "failed"        // a task failed within the last hour, and that is not solved
+	FailedTask     ProblemKind = "failed"        // a task that is no one-off job failed within the last hour, and that is not solved
 )
 
 // SetAside begins the title of a MasterProblem or a ServiceProblem about a stored record that exceeds a bound.

@@ -59,6 +59,14 @@ type Task struct {
 	Service       string `json:"service,omitempty"` // the name of that service or job
 	Slot          int    `json:"slot,omitempty"`    // the number of a service's replica
 
+	// Submitter is the account that submitted its job. It is empty for the tasks of services and of other frameworks.
+	Submitter string `json:"submitter,omitempty"`
+	// Array is the ID of its array or gang.
+	Array string `json:"array,omitempty"`
+	// Elements is set if this item stands for that many elements of Array: those that wait, or with ?fold=true those that run. ID is
+	// then Array. Allocated is the size of one waiting element, or the sum over the running ones.
+	Elements int `json:"elements,omitempty"`
+
 	Addresses []string `json:"addresses"`          // its IP addresses; on the host's network, that of its agent
 	Networks  []string `json:"networks,omitempty"` // their names; or only "host", or only "none"
 	Ports     []string `json:"ports,omitempty"`    // the ports of agents that lead to it, as --publish has them

@@ -14,7 +14,7 @@ import (
 // readOnlyCommands change nothing in the cluster, so a wrong guess costs their user nothing. No other command suggests a
 // name: a user who followed "did you mean h1?" would drain a healthy machine.
 var readOnlyCommands = []string{
-	"ps", "top", "describe", "logs", "frameworks explain", "jobs", "jobs ls", "services events", "roles quota get", "volumes export",
+	"ps", "top", "describe", "logs", "frameworks explain", "queue", "queue ls", "services events", "roles quota get", "volumes export",
 	"port-forward", "admin profile",
 }
 

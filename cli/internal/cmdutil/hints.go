@@ -48,7 +48,7 @@ var CommandHints = map[string]string{
 	"events": eventsHint, "history": eventsHint,
 	"image pull": ImageHint, "push": uploadHint, "build": uploadHint,
 	"rm": removeHint, "delete": removeHint, "remove": removeHint, "prune": removeHint, "system": removeHint, "purge": removeHint,
-	"services rm": removeHint, "jobs rm": removeHint, "ps rm": removeHint,
+	"services rm": removeHint, "queue rm": removeHint, "ps rm": removeHint,
 	"create": upHint, "apply": upHint, "deploy": upHint, "rollout": upHint, "update": upHint,
 	"compose": upHint, "stack": upHint, "services create": upHint, "services update": upHint,
 	"plan": dryRunHint, "diff": dryRunHint,

@@ -16,6 +16,8 @@ var Renamed = map[string]string{
 	"backup":            "admin backup",
 	"cleanup":           "admin cleanup",
 	"explain":           "frameworks explain",
+	"job":               "queue",
+	"jobs":              "queue",
 	"kubeconfig":        "context kubeconfig",
 	"limits":            "admin limits",
 	"prepare-shutdown":  "admin prepare-shutdown",

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/teams"
+	"mezzo/api/readable"
 )
 
 // OrEmpty returns s if ok is true, and otherwise "", which a table shows as "-".
@@ -87,23 +87,12 @@ func TenantText(principal, role string) string {
 }
 
 // ShellWord returns a tenant's text in a form that the user can paste into a command.
-func ShellWord(text string) string { return Printable(QuoteWord(text)) }
+func ShellWord(text string) string { return Printable(readable.QuoteWord(text)) }
 
 // DistinctText returns a few of the different names, sorted.
 func DistinctText(names []string) string {
 	return OneLine(Abridged(slices.Compact(slices.Sorted(slices.Values(names))), 5))
 }
-
-// QuoteWord quotes w for a POSIX shell, if necessary.
-func QuoteWord(w string) string {
-	if plainWord.MatchString(w) {
-		return w
-	}
-	return "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
-}
-
-// plainWord matches words that need no quotes in a shell.
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:@%+,=-]+$`)
 
 // Untrusted returns err without control characters. Its text may come from a task.
 func Untrusted(err error) error {

@@ -348,11 +348,12 @@ type groupKey struct {
 	principal, role, name string
 }
 
-// addTasks adds the problems of tasks that are not solved, and returns their groups.
+// addTasks adds the problems of tasks that are not solved, and returns their groups. How a one-off job ends, and that it uses all of
+// its CPU limit, concerns only its submitter, who finds it in the queue.
 func (all findings) addTasks(c *Catalog, vis *Visibility, services serviceIndex) map[groupKey]group {
 	groups := map[groupKey]group{}
 	for _, t := range c.troubled {
-		if !vis.seesAccount(t.account) {
+		if t.oneOff && t.isEnded || !vis.seesAccount(t.account) {
 			continue
 		}
 		solved, well := services.judge(t)
@@ -377,7 +378,7 @@ func (all findings) addTasks(c *Catalog, vis *Visibility, services serviceIndex)
 		join(t.live && t.lostProcess(c.now), api.MemoryKill, float64(t.used.oomSeen))
 		join(t.isStalled(), api.StalledTask, t.started)
 		join(t.unhealthy && !t.isUnconfirmed(), api.UnhealthyTask, t.started)
-		join(t.live && !t.isUnconfirmed() && t.used.throttled >= throttledShare, api.ThrottledTask, float64(t.used.throttled))
+		join(t.live && !t.oneOff && !t.isUnconfirmed() && t.used.throttled >= throttledShare, api.ThrottledTask, float64(t.used.throttled))
 	}
 	vis.Work += len(c.troubled) / parseWork
 	for key, g := range groups {
@@ -422,19 +423,21 @@ func (g group) describe(vis *Visibility, kind api.ProblemKind) api.Problem {
 	return p
 }
 
-// addWaiting adds the one-off jobs that wait, and the frameworks whose requests can't be met. services speak for their frameworks.
+// addWaiting adds the waits that won't end by themselves: one-off jobs that are too large for every agent, and frameworks whose
+// requests can't be met. services speak for their frameworks.
 func (all findings) addWaiting(c *Catalog, vis *Visibility, services []Service) {
 	explainer := newExplainer(c, vis)
+	largest := c.largestAmounts(vis)
 	for _, f := range c.frameworks {
 		d, waits := f.wish()
 		if !waits || !vis.seesFramework(f) {
 			continue
 		}
 		id := string(f.key.id)
-		if t, n := f.waitingOneOffs(vis); t != nil {
+		if t := f.oversizedJob(vis, largest); t != nil {
 			since := timeOf(t.started)
 			all.add(api.WaitingWork, secondsOf(since), id, func() api.Problem {
-				return api.Problem{Title: t.shownName() + " waits", Detail: explainer.of(*t.demand).why, Since: since, Count: n, Target: t.ref()}
+				return api.Problem{Title: t.shownName() + " waits", Detail: explainer.of(*t.demand).why, Since: since, Target: t.ref()}
 			})
 		} else if len(f.waiting) == 0 && !slices.ContainsFunc(services, func(x Service) bool { return x.Framework == id }) {
 			if r := explainer.of(d); r.certain {

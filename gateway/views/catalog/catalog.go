@@ -87,6 +87,7 @@ func (c *Catalog) tally() {
 	step := stepFor(c.Size())
 	for _, f := range c.frameworks {
 		f.sum = sum{}
+		f.countJobs()
 		for _, t := range f.tasks {
 			t.expirePreemption(c.now)
 			t.account.sum.addTask(t)
@@ -118,7 +119,7 @@ func (c *Catalog) accountOf(f *framework, user, role string, executor bool) *acc
 func (c *Catalog) Overview(vis *Visibility, services []Service) api.Overview {
 	o := api.Overview{
 		Agents: maps.Clone(c.agentStates), Tasks: map[string]int{}, Frameworks: map[string]int{}, Services: map[string]int{},
-		Total: rounded(c.total(vis)),
+		Total: rounded(c.total(vis)), Jobs: c.queuedJobs(vis, services),
 	}
 	var all sum
 	for _, a := range c.accounts {
@@ -143,7 +144,7 @@ func (c *Catalog) Overview(vis *Visibility, services []Service) api.Overview {
 		}
 	}
 	for i := range services {
-		if vis.seesServicesOf(services[i].Team) {
+		if services[i].Kind != api.KindJob && vis.seesServicesOf(services[i].Team) {
 			o.Services[services[i].State]++
 		}
 	}

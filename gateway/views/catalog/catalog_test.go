@@ -316,9 +316,10 @@ throttled modest x1: modest is throttled. Its limit of 0.5 CPUs stops it in 80% 
 	equal(t, "an admin's problems", c.problems(admin()), agents+`
 crash_loop flaky2 x3: flaky has failed 3 times in ten minutes. exit 1
 memory_kill hog x1: hog was killed for memory. over 1GiB
-waiting big x1: big waits. no agent has cpus:7 free: the most is cpus:6 on n0 (n1 reports DISK_FULL)
-waiting small x1: small waits. role di may use 0.5 CPUs; this task wants 1
 agent_slow n0 x1: n0 is slow. Its processes wait for a CPU 70% of the time. burner uses 7 CPUs, and has 1 allocated.`+throttled)
+	equal(t, "the reasons", c.reasons(), `
+big: no agent has cpus:7 free: the most is cpus:6 on n0 (n1 reports DISK_FULL)
+small: role di may use 0.5 CPUs; this task wants 1`)
 	equal(t, "bob's problems", c.problems(tenant("bob")), agents+`
 agent_slow n0 x1: n0 is slow. Its processes wait for a CPU 70% of the time. No task that you may see stands out.`+throttled)
 	equal(t, "the map", []any{c.MapLayout().Hosts, c.Map(admin(), nil).States, c.Map(admin(), nil).CPUUsed}, "[[n0 n1 n9] psu [94 -1 -1]]")

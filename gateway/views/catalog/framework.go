@@ -34,6 +34,8 @@ type framework struct {
 	tasks       []*task                // the rows of all tasks in src, and then those that only its scheduler knows
 	reported    int                    // how many of tasks are in src
 	waiting     []*task                // those of tasks that wait, in the order in which they are served
+	waitingJobs int                    // its one-off jobs that have no task; see countJobs
+	runningJobs int                    // its other one-off jobs that have not ended
 	executors   []*executor            // the rows of its executors
 	sum         sum                    // over all these rows
 	offers      int                    // the number of its offers

@@ -24,6 +24,7 @@ type Query struct {
 
 	// ForTeam leaves out what belongs to other teams. Unlike Team, it keeps what belongs to no team.
 	ForTeam  string
+	Fold     bool // gives the running elements of an array one row
 	External bool // leaves out the frameworks of the built-in scheduler
 
 	// These name an object, or filter a list.

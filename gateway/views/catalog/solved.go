@@ -31,10 +31,9 @@ func indexServices(list []Service) serviceIndex {
 
 // judge reports whether the failure of an ended task is solved, and whether its service is well now. A failure is solved if
 // its service was removed or changed afterwards, or if the task was short-lived and the service has recovered. Only a change
-// solves an out-of-memory kill, because it will happen again. Both results are false for the tasks of other frameworks, and
-// for one-off jobs.
+// solves an out-of-memory kill, because it will happen again. Both results are false for the tasks of other frameworks.
 func (index serviceIndex) judge(t *task) (solved, well bool) {
-	if index == nil || !t.isEnded || !t.framework.isBuiltIn() || t.label(labels.Project) == "" || t.label(labels.OneOff) != "" {
+	if index == nil || !t.isEnded || !t.framework.isBuiltIn() || t.label(labels.Project) == "" {
 		return false, false
 	}
 	x := index[serviceKey{teams.Of(t.account.principal), strings.TrimPrefix(t.name, "pull:")}]

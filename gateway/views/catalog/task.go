@@ -53,6 +53,7 @@ type task struct {
 	memoryKilled, unhealthy bool  // as in api.Task
 	preempted               bool  // a preemption has ended it within the last hour
 	inService               bool  // it belongs to a service or job
+	oneOff                  bool  // as in api.Task
 	watched                 bool  // it is in past.watched
 	unacknowledged          bool  // it has ended, and its framework has yet to acknowledge that
 
@@ -65,6 +66,10 @@ type task struct {
 	id, name       string      // in lower case, for searches
 
 	demand *demand // set only while it waits
+
+	array     string // as in api.Task
+	standsFor int32  // how many waiting elements the scheduler has reported with this one; 0 means 1
+	elements  int32  // as in api.Task; set only in a row of arrayRows
 
 	history series.Series[taskPoint] // while it was live
 }
@@ -86,6 +91,10 @@ func (t *task) describe(now time.Time, src *workload.Task) {
 	t.id, t.name = strings.ToLower(string(src.ID)), strings.ToLower(t.shownName())
 	project, _ := labels.ServiceOf(t.shownName(), src.Info.GetLabels())
 	t.inService = project != ""
+	t.oneOff, t.array = t.framework.isBuiltIn() && t.label(labels.OneOff) != "", ""
+	if t.oneOff {
+		t.array = t.label(labels.Array)
+	}
 	t.used.take(now, src.Usage)
 	// The master keeps only the last of several statuses with one state, so a later time is no news.
 	if len(src.Statuses) > 0 {
@@ -126,6 +135,12 @@ func (t *task) isTroubled(now time.Time) bool {
 		return (t.bad || t.memoryKilled || t.shim == labels.DeadShim) && float64(now.Unix())-t.ended < series.Span.Seconds()
 	}
 	return t.unhealthy || t.shim != "" || t.isStalled() || t.live && (t.used.throttled >= throttledShare || t.lostProcess(now))
+}
+
+// isJob reports whether the task belongs to a one-off job or a project's job, and will end by itself.
+func (t *task) isJob() bool {
+	own := t.src.Info.GetLabels()
+	return t.framework.isBuiltIn() && labels.IsJob(own) && !labels.IsTrue(own, labels.Endless)
 }
 
 // lostProcess reports whether one of the task's processes was killed for memory within the last hour.
@@ -172,11 +187,14 @@ func (t *task) show() api.Task {
 	out := api.Task{
 		ID: string(t.src.ID), Name: t.shownName(), State: taskStates[t.state], MemoryKilled: t.memoryKilled,
 		Framework: string(t.framework.key.id), FrameworkName: t.framework.name, Principal: t.account.principal, Role: t.account.role,
-		BuiltIn: t.framework.isBuiltIn(), OneOff: t.framework.isBuiltIn() && t.label(labels.OneOff) != "",
+		BuiltIn: t.framework.isBuiltIn(), OneOff: t.oneOff, Array: t.array, Elements: int(t.elements),
 		Team:  teams.Of(t.account.principal),
 		Agent: string(t.src.Agent), Host: t.agent.host, Started: timeOf(t.started), Ended: timeOf(t.ended),
 		Allocated: rounded(t.allocated), Borrower: t.borrowed != loan{}, Used: t.used.show(),
 		CPULimit: thousandths(t.used.cpuLimit), MemLimitBytes: float64(t.used.memLimitBytes),
+	}
+	if out.BuiltIn { // Another framework could claim any account.
+		out.Submitter = t.label(labels.Submitter)
 	}
 	if !t.used.known {
 		limits := t.src.Info.GetLimits()

@@ -40,15 +40,17 @@ var taskOrder = order[*task]{
 	identify: func(t *task) identity { return identity{string(t.src.ID), string(t.framework.key.id), t.started} },
 }
 
-// phase is 0 for a task that has ended, 2 for one that waits, and otherwise 1.
+// phase is 3 for a task that runs, 2 for another launched one, 1 for one that waits, and 0 for one that has ended.
 func (t *task) phase() float64 {
 	switch {
 	case t.isEnded:
 		return 0
 	case t.state == waiting:
-		return 2
+		return 1
+	case taskStates[t.state] == api.TaskRunning:
+		return 3
 	}
-	return 1
+	return 2
 }
 
 // whileLive returns the key for an amount that the task uses. It puts the other tasks below all live ones.
@@ -178,10 +180,7 @@ func (c *Catalog) listTasks(vis *Visibility, q *Query, rows iter.Seq[*task]) (ap
 		wanted |= 1 << slices.Index(taskFilters, api.TaskState(state))
 	}
 	counts := make([]int, len(taskFilters))
-	for t := range rows {
-		if !t.passes(q) {
-			continue
-		}
+	add := func(t *task) {
 		set := t.filters()
 		if wanted == 0 || set&wanted != 0 {
 			p.add(t)
@@ -189,6 +188,15 @@ func (c *Catalog) listTasks(vis *Visibility, q *Query, rows iter.Seq[*task]) (ap
 		for ; set != 0; set &= set - 1 {
 			counts[bits.TrailingZeros32(set)]++
 		}
+	}
+	arrays := arrayRows{}
+	for t := range rows {
+		if t.passes(q) && !arrays.take(t, q.Fold) {
+			add(t)
+		}
+	}
+	for _, t := range arrays {
+		add(t)
 	}
 	states := map[string]int{}
 	for i, n := range counts {

@@ -132,7 +132,8 @@ func (vis *Visibility) mayTeardown(f *framework) bool {
 }
 
 func (vis *Visibility) mayReadFiles(t *task) bool {
-	return t.state != waiting && vis.allows(access.AccessSandboxes, cmp.Or(t.account.user, t.account.frameworkUser), t.account.principal)
+	hasSandbox := t.state != waiting && t.elements == 0
+	return hasSandbox && vis.allows(access.AccessSandboxes, cmp.Or(t.account.user, t.account.frameworkUser), t.account.principal)
 }
 
 func (vis *Visibility) mayWithTask(t *task) []api.Permission {

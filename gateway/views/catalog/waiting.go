@@ -1,8 +1,8 @@
 package catalog
 
 import (
-	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -75,7 +75,9 @@ func (c *Catalog) addWaiting(f *framework, waits []*services.WaitingTask) {
 		if w.Project != "" {
 			own = []*v1.Label{{Key: new(labels.Project), Value: &w.Project}, {Key: new(slotLabel), Value: new(strconv.Itoa(w.Slot))}}
 		}
-		t := &task{framework: f, agent: noAgent, account: c.accountOf(f, "", w.Team, false)}
+		own = append(own, &v1.Label{Key: new(labels.Array), Value: &w.Array}, &v1.Label{Key: new(labels.Submitter), Value: &w.User})
+		own = slices.DeleteFunc(own, func(l *v1.Label) bool { return l.GetValue() == "" })
+		t := &task{framework: f, agent: noAgent, account: c.accountOf(f, "", w.Team, false), standsFor: int32(w.Count)}
 		t.describe(w.Since, &workload.Task{ID: ids.TaskID(w.ID), Info: &v1.Task{
 			Name: &w.Name, Labels: &v1.Labels{Labels: own}, Container: &v1.ContainerInfo{Docker: &v1.ContainerInfo_DockerInfo{Image: &w.Image}},
 		}})
@@ -214,7 +216,7 @@ func (r *explainer) jobsInTheWay(d demand) string {
 		var held resources.Quantities
 		var names []string
 		for _, t := range a.tasks {
-			if t.live && t.borrowed == (loan{}) && !labels.IsTrue(t.src.Info.GetLabels(), labels.Endless) {
+			if t.live && t.borrowed == (loan{}) && t.isJob() {
 				name := "jobs of other teams"
 				if r.vis.seesAccount(t.account) {
 					name = t.shownName()
@@ -337,13 +339,38 @@ func (f *framework) wish() (d demand, ok bool) {
 	return d, false
 }
 
-// waitingOneOffs returns the first one-off job of f that waits, and their number, if vis may see them.
-func (f *framework) waitingOneOffs(vis *Visibility) (first *task, n int) {
+// oversizedJob returns the first waiting one-off job of f for which no agent is large enough, or nil. largest is the result of
+// largestAmounts.
+func (f *framework) oversizedJob(vis *Visibility, largest map[string]float64) *task {
+	vis.Work += len(f.waiting) / parseWork
 	for _, t := range f.waiting {
-		if !t.inService && vis.seesAccount(t.account) {
-			first = cmp.Or(first, t)
-			n++
+		if !t.oneOff || !vis.seesAccount(t.account) {
+			continue
+		}
+		for name, want := range t.demand.Want {
+			if largest != nil && want > largest[name] {
+				return t
+			}
 		}
 	}
-	return first, n
+	return nil
+}
+
+// largestAmounts returns the most that one agent has of each regular resource. It returns nil while some agents are yet to reconnect.
+func (c *Catalog) largestAmounts(vis *Visibility) map[string]float64 {
+	if c.agentStates[string(api.AgentReconnecting)] > 0 {
+		return nil
+	}
+	vis.Work += len(c.agents)
+	largest, sums := map[string]float64{}, map[string]float64{}
+	for _, a := range c.agents {
+		clear(sums)
+		for r := range a.src.Total.All() {
+			if name := r.Name(); !r.Revocable() {
+				sums[name] += r.Scalar().Float()
+				largest[name] = max(largest[name], sums[name])
+			}
+		}
+	}
+	return largest
 }

@@ -14,35 +14,43 @@ import (
 	"mezzo/master/roster"
 )
 
+// reasons returns why each waiting task waits.
+func (c *cluster) reasons() (text string) {
+	for _, task := range must(c.Tasks(admin(), &Query{States: []string{"waiting"}, Sort: "name"})).Items {
+		text += "\n" + task.ID + ": " + task.Message
+	}
+	return text
+}
+
 // TestWaitingForLentResources checks that the reason of a revocable job says that only lent resources count.
 func TestWaitingForLentResources(t *testing.T) {
 	c := newCluster(1)
 	c.wait("ann", "batch", map[string]float64{"cpus": 2, "mem": 256})
 	c.waiting[0].Revocable = true
 	c.pass(time.Second)
-	equal(t, "nothing is lent", c.problems(admin()), `
-waiting batch x1: batch waits. no agent lends CPUs or memory: no capacity is idle`)
+	equal(t, "nothing is lent", c.reasons(), `
+batch: no agent lends CPUs or memory: no capacity is idle`)
 
 	lent := resources.MustParse("cpus:1").Proto()
 	lent[0].Revocable = &v1.Resource_RevocableInfo{}
 	c.state.Agents[0].Total = c.state.Agents[0].Total.Add(must(resources.FromProto(lent)))
 	c.pass(time.Second)
-	equal(t, "too little is lent", c.problems(admin()), `
-waiting batch x1: batch waits. counting only idle capacity, no agent fits cpus:2: the largest is n0 with cpus:1`)
+	equal(t, "too little is lent", c.reasons(), `
+batch: counting only idle capacity, no agent fits cpus:2: the largest is n0 with cpus:1`)
 
 	limit := core.QuotaView{}
 	limit.Role, limit.Limit = c.waiting[0].Team, resources.MustParse("cpus:3").Quantities()
 	c.state.Quotas = append(c.state.Quotas, limit)
 	c.state.Borrowing = map[string]resources.Quantities{limit.Role: resources.MustParse("cpus:2").Quantities()}
 	c.pass(time.Second)
-	equal(t, "the limit is reached", c.problems(admin()), `
-waiting batch x1: batch waits. role ann may borrow 3 CPUs and borrows 2; this task wants 2`)
+	equal(t, "the limit is reached", c.reasons(), `
+batch: role ann may borrow 3 CPUs and borrows 2; this task wants 2`)
 }
 
 // TestReplicaBehindOtherTeamsJobs checks that a replica names the jobs in its way only to those who may see them.
 func TestReplicaBehindOtherTeamsJobs(t *testing.T) {
 	c := newCluster(1)
-	c.launch("bob", "secret-plan", "j", 0)
+	job := c.runJob("", "secret-plan", 0)
 	c.wait("ann", "shop.web.1", map[string]float64{"cpus": 8})
 	c.waiting[0].Project, c.waiting[0].Name = "shop", "shop/web"
 	c.pass(time.Second)
@@ -55,6 +63,12 @@ func TestReplicaBehindOtherTeamsJobs(t *testing.T) {
 	c.waiting[0].Want = map[string]float64{"cpus": 9}
 	c.pass(time.Second)
 	equal(t, "if it would not fit anyway", hint(admin()), "")
+
+	c.waiting[0].Want = map[string]float64{"cpus": 8}
+	c.end(job, finished, 0, "")
+	c.launch("bob", "database", "server", 0)
+	c.pass(time.Second)
+	equal(t, "behind a framework's task, which may be a server", hint(admin()), "")
 }
 
 // TestWaitingBesideVacancy checks the reason of a job that would fit only into the capacity of a replica that restarts.
@@ -63,8 +77,8 @@ func TestWaitingBesideVacancy(t *testing.T) {
 	c.wait("ann", "batch", map[string]float64{"cpus": 1})
 	c.state.Agents[0].Vacant = c.state.Agents[0].Total.Quantities()
 	c.pass(time.Second)
-	equal(t, "the problems", c.problems(admin()), `
-waiting batch x1: batch waits. the free capacity is kept for a service whose replica restarts or is updated`)
+	equal(t, "the reason", c.reasons(), `
+batch: the free capacity is kept for a service whose replica restarts or is updated`)
 }
 
 // TestTasksOfAgentLostWithLeader checks the list of tasks of a new leader that has never heard from an agent. Only a team's

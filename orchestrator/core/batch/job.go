@@ -129,6 +129,7 @@ func (o *job) PrepareTask(r *state.TaskRecord) { r.ID = o.taskID() }
 func (o *job) PrepareLaunch(t *state.Task, l *effect.Launch) {
 	r, n := o.edit(), t.Node
 	l.OneOff, l.Project, l.Pull = true, r.Project, r.PullOnly
+	l.Submitter, l.Array = r.Shown.User, r.Entry.Array
 	if p := o.Store.Projects[r.Project]; p != nil {
 		l.ProjectNames = p.NamesFor(&l.Spec.Task)
 	}

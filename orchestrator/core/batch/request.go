@@ -228,6 +228,7 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 	}
 	a := &queue.Array{Shown: r.Shown, Parallel: sub.Terms.Parallel}
 	a.Shown.Array = countsOf(&sub.Terms)
+	a.Shown.Image, a.Shown.Command = next.Task.Describe()
 	if sub.Terms.Gang > 0 {
 		a.Gang, r.AnyNetwork = gang.New(sub), false
 	}

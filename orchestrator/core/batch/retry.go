@@ -409,6 +409,7 @@ func (q *Queue) reopen(run *rerun, shown api.OneOff, attempt int) *queue.Array {
 	if a == nil {
 		a = &queue.Array{Shown: shown, Parallel: recipe.Parallel, Ends: run.all.ends, LastEnd: old.Ended, Profile: recipe.Profile}
 		a.Shown.Array, a.Shown.Usage, a.Unmet = old.Array, old.Usage, recipe.Entry.After
+		a.Shown.Image, a.Shown.Command = recipe.Spec.Task.Describe()
 		a.FailedOn = recipe.FailedOn
 		a.Shown.ResultsUntil = old.ResultsUntil
 		a.Shown.Submitted = old.Submitted // Only its new elements queue again.

@@ -149,6 +149,8 @@ type Launch struct {
 	Pull bool
 	// OneOff is set for the task of a one-off job. Project is empty then.
 	OneOff bool
+	// Submitter and Array are the values for the labels of these names. Only the task of a job gets them.
+	Submitter, Array string
 	// Elements is the size of the job's array, or 0. Index counts its elements from 0.
 	Index, Elements int
 	// LearnedSize is set if the task borrows what it is expected to use; see labels.LearnedSize.

@@ -134,6 +134,11 @@ func (p *Placer) Waiting(sl state.Slot) api.WaitingTask {
 	v := sl.Want.Version
 	needs := p.store.Cluster.LeastCharge(v.Needs(sl.Want.Size))
 	w := api.WaitingTask{Image: v.Spec.Task.Image.Name, Revocable: sl.Want.Size.Borrows(), Want: AmountsOf(needs)}
+	if s.OneOff != nil {
+		w.User = s.OneOff.Shown.User
+	} else if v.Spec.Job != nil {
+		w.User = v.User
+	}
 	if s.WhyCannotLaunch() != "" || p.store.Budget.Spent() {
 		w.Why = cmp.Or(s.WhyCannotLaunch(), unexplained)
 		return w

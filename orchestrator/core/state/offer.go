@@ -161,7 +161,7 @@ func (n *Node) AddLaunch(t *Task) *effect.Launch {
 	n.launched = append(n.launched, t)
 	n.Launches = append(n.Launches, effect.Launch{
 		Task: t.ID, Project: t.Service().Project, Spec: v.Spec, Version: v.Number, Hash: v.Hash, Grant: v.Grant(),
-		Slot: t.Slot.Number, Size: ShowSize(t.Size, &v.Spec.Task.Size),
+		Slot: t.Slot.Number, Size: ShowSize(t.Size, &v.Spec.Task.Size), Submitter: v.User,
 	})
 	return &n.Launches[len(n.Launches)-1]
 }

@@ -58,6 +58,9 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 		Rollout: &api.Rollout{Version: r.Version, Outcome: r.Outcome(), Message: r.Message, Started: r.Started, Ended: r.Ended},
 	}
 	out.Digest, out.Release, out.Rollout.Release = v.Digest, v.Release(), r.Release
+	if v.Spec.Job != nil {
+		out.User = v.User
+	}
 	if out.Size.Cores > 0 {
 		out.Size.CPUs = s.Store.Cluster.LeastCharge(v.Needs(s.Size(v))).Get("cpus").Float()
 	}

@@ -46,7 +46,7 @@ func runsShareWithServices(t *testing.T, c *netns.Cluster, image string) {
 	if list := c.Mezzo("volumes"); strings.Count(list, "shop_data") != 1 || strings.Count(list, "pages") != 1 {
 		t.Errorf("want one volume of each name:\n%s", list)
 	}
-	if list := c.Mezzo("services") + c.Mezzo("jobs"); strings.Contains(list, "one") || strings.Contains(list, "two") {
+	if list := c.Mezzo("services"); strings.Contains(list, "one") || strings.Contains(list, "two") {
 		t.Errorf("runs are listed as services or jobs:\n%s", list)
 	}
 	c.Mezzo("kill", "--grace=0s", "one", "two")

@@ -185,7 +185,7 @@ func (a *aging) await(what string, try func(context.Context) error) {
 			return
 		}
 		if time.Now().After(deadline) {
-			state, _ := a.shop.Run("mezzo services; mezzo jobs nightly; mezzo volumes snapshots; mezzo sites; mezzo services events | tail -30")
+			state, _ := a.shop.Run("mezzo services; mezzo queue nightly; mezzo volumes snapshots; mezzo sites; mezzo services events | tail -30")
 			a.t.Fatalf("on day %d, timed out waiting until %s: %v\n%s", a.leap*leapDays, what, err, state)
 		}
 	}

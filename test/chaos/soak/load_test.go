@@ -28,7 +28,7 @@ var operations = []operation{
 	{"task", 4, func(s *soak, n int) error { return s.task(n, 0) }},
 	{"failing task", 1, func(s *soak, n int) error { return s.task(n, 3) }},
 	{"task with a network", 2, func(s *soak, n int) error { return s.task(n, 0, fmt.Sprint("--network=mezzo/net-", n)) }},
-	{"job", 1, func(s *soak, _ int) error { return s.expect(0, "reported", "jobs", "run", "shop/report") }},
+	{"job", 1, func(s *soak, _ int) error { return s.expect(0, "reported", "queue", "run", "shop/report") }},
 	{"exec that writes to the volume", 4, (*soak).writeEntry},
 	{"logs", 2, func(s *soak, _ int) error { return s.expect(0, "still here", "logs", "--tail=5", "shop/witness") }},
 	{"logs that lose their reader", 2, (*soak).followLogs},

@@ -57,7 +57,7 @@ services:
 		n.Until("the agents are back", func() bool { return c.Active(c.Agents...) })
 		n.Expect("the output of the job", shop.Succeeds("mezzo logs "+job), "kept")
 		runs := func() string {
-			return shop.Succeeds("mezzo jobs app/report | awk '/succeeded/ {print $1}' | sort -n | tail -1")
+			return shop.Succeeds("mezzo queue app/report | awk '/succeeded/ {print $1}' | sort -n | tail -1")
 		}
 		before := runs()
 		n.Until("the job runs again", func() bool { return runs() != before })

@@ -414,9 +414,9 @@ func testTables(t *testing.T, c *native.Cluster) {
 	testenv.Until(t, "top shows the task's usage", func() bool {
 		r := run(t, c, "top", "--once")
 		for line := range strings.Lines(r.stdout) {
-			// TASK STATE CPUS LIMIT USED THROTTLED MEM LIMIT USED PEAK OOM DISK READ/WRITE NET-IN/OUT AGENT
+			// TASK STATE CPUS LIMIT USED THROTTLED MEM LIMIT USED PEAK OOM DISK READ/WRITE NET-IN/OUT AGENT USER
 			f := strings.Fields(line)
-			if len(f) != 15 {
+			if len(f) < 15 {
 				continue
 			}
 			task := f[0]

@@ -78,7 +78,7 @@ func testStream(t *testing.T, c *native.Cluster) {
 			t.Fatal(r.stderr)
 		}
 		defer run(t, c, "down", "rotated")
-		proc := prepare(t, c, "jobs", "run", "rotated/dump")
+		proc := prepare(t, c, "queue", "run", "rotated/dump")
 		proc.Stdout = io.Discard
 		if err := proc.Run(); err == nil || !strings.Contains(proc.stderr.String(), "the output is incomplete") {
 			t.Errorf("got %v, want a failure:\n%s", err, proc.stderr.String())

@@ -39,11 +39,14 @@ func testViews(t *testing.T, c cluster) {
 	running := owner.Must(t, "run", "-d", "--name=steady", "--cpus=0.1", "--image="+c.Image, "--", "sleep", "1000")
 	defer owner.Must(t, "kill", running)
 	owner.Fails(t, "last words", "run", "--name=broken", "--cpus=0.1", "--image="+c.Image, "--", "sh", "-c", "echo last words; exit 3")
-	anns.await(t, "broken has failed")
+	anns.await(t, `"exit_code":3`)
 
 	failed := view[api.List[api.Task]](t, c, ann, "tasks?state=bad").Items
 	if len(failed) != 1 || failed[0].ExitCode == nil || *failed[0].ExitCode != 3 || !failed[0].MayReadFiles {
 		t.Fatalf("ann's failed tasks: %+v", failed)
+	}
+	if kinds := view[api.Attention](t, c, ann, "attention?current=true").Kinds; kinds[string(api.FailedTask)] > 0 {
+		t.Errorf("a failed one-off job needs attention: %v", kinds)
 	}
 	testenv.Until(t, "the failed task has its output", func() bool {
 		return view[api.TaskDetail](t, c, ann, "task?id="+failed[0].ID).Stdout == "last words\n"

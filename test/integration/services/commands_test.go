@@ -133,9 +133,16 @@ func (u *terminal) look() {
 	u.expect("mezzo exec web.1 sh -c 'echo $PASSWORD'", 0, "^hunter2\n$")
 	u.expect("mezzo exec web.7 true", 125, "mezzo describe shop/web")
 	u.expect("mezzo volumes", 0, `a1 +shop_dir.data .* project shop .* store`)
-	u.expect("mezzo jobs run report", 1, "reported", "run 1 of shop/report failed")
-	u.expect("mezzo jobs", 0, `shop/migrate +completed +succeeded`, `shop/report +scheduled +failed .*-02-29T`, "!shop/web")
-	u.expect("mezzo jobs report", 0, `1 +failed`)
+	u.expect("mezzo queue run report", 1, "reported", "run 1 of shop/report failed")
+	u.expect("mezzo queue", 0, `shop/migrate +completed +succeeded`, `shop/report +scheduled +failed .*-02-29T`, "!shop/web")
+	u.expect("mezzo queue report", 0, `1 +failed`)
+	u.expect("mezzo queue wait shop/report", 1, `1 +failed`)
+	u.expect("mezzo queue hold report", 1, "shop/report is a job of a Compose file")
+	u.expect("mezzo queue web", 1, "shop/web is not a job")
+	// These are the spellings of release 0.3.0.
+	u.expect("mezzo jobs run migrate", 0, "migrated")
+	u.expect("mezzo jobs shop", 0, `^JOB +STATE +LAST RUN`, `shop/report +scheduled +failed`)
+	u.expect("mezzo jobs report -o json", 0, `"runs": \[\s+\{`, `"outcome": "failed"`)
 	u.expect("mezzo services events web", 0, "shop/web: .*succeeded", "!shop/store")
 }
 

@@ -3,6 +3,7 @@ package services
 import (
 	"errors"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -38,6 +39,10 @@ func TestQueue(t *testing.T) {
 	wantExit(125, "has not started within 1ms", late)
 	ann.Succeeds(t, "waits for the end of "+gate+"; of 4: 0 succeeded", "queue")
 	c.until(ann, "waits for the end of "+squares, "ps")
+	if ps := ann.Must(t, "ps"); !regexp.MustCompile(`^TASK .* USER .*\n` + gate + ` +RUNNING .* ann .*\n` + squares +
+		` +WAITING .* ann +4 elements: `).MatchString(ps) {
+		t.Errorf("ps must list the running task first, and then the array as one row:\n%s", ps)
+	}
 
 	ann.Succeeds(t, "KILLED", "kill", "squares.2")
 	ann.Must(t, "queue", "kill", gate)
@@ -127,10 +132,15 @@ func TestQueue(t *testing.T) {
 	ann.Succeeds(t, "RELEASED", "queue", "release", odd)
 	wantExit(125, "needs "+odd+" to succeed", sum)
 	ann.Succeeds(t, "did not succeed, such as "+odd+".3", "queue", "history", "odd", "--failed")
-	ann.Succeeds(t, "PEAK MEM", "queue", "odd")
+	if page := ann.Must(t, "queue", "odd", "--limit=1"); !regexp.MustCompile(`(?s)Command: .* 'cd /work; .*x\] 2 of 3 succeeded, 1 failed.*` +
+		`DETAILS\n` + odd + `\.3 [^\n]+\n` + odd + `\.1 [^\n]+\n\n.*PEAK MEM`).MatchString(page) {
+		t.Errorf("the array's page must show its command, its progress, and its failure first:\n%s", page)
+	}
+	mal.Fails(t, "default", "queue", odd, "--team=default")
 	mal.Fails(t, "default", "queue", "history", "--team=default")
 	mal.Fails(t, "default", "queue", "retry", odd, "--team=default")
 	ann.Succeeds(t, sum, "queue", "retry", "odd")
+	ann.Succeeds(t, "'cd /work; ", "queue", "odd")
 	ann.Succeeds(t, "FINISHED", "queue", "wait", sum)
 	ann.Succeeds(t, "ran 1 3 3 5", "logs", sum)
 	ann.Succeeds(t, "FINISHED", "queue", "wait", "odd.3")

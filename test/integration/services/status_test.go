@@ -45,7 +45,7 @@ func TestStatusTellsTheTruth(t *testing.T) {
 		broken.Succeeds("mezzo image push busybox.tar && mezzo run upload://busybox true")
 		finishPull := startSlowPull(t, c)
 		broken.Succeeds("mezzo up --dry-run", "nowhere fits no agent")
-		broken.Succeeds("mezzo up -d && mezzo jobs run -d stuck")
+		broken.Succeeds("mezzo up -d && mezzo queue run -d stuck")
 		until(list, `app/crash +failing +\d/1 +1 +\S+ +- +[3-9] `)
 		until(list, `app/web +degraded .*nothing listens on port 80, only on 8000`)
 		until(list, `app/stuck +running`)

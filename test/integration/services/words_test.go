@@ -55,7 +55,7 @@ func TestNoMesosWords(t *testing.T) {
 		read(ann.Succeeds, "mezzo image push busybox.tar && mezzo images && echo x | mezzo secret put key && mezzo secrets")
 		read(ann.Succeeds, "mezzo up -f day.yaml", "healthy")
 		read(ann.Succeeds, "mezzo up -d -f trouble.yaml", "huge is larger than every agent", "the largest agent has 8GiB")
-		read(ann.Succeeds, "mezzo jobs run report && mezzo run --name=once upload://busybox echo hello", "hello")
+		read(ann.Succeeds, "mezzo queue run report && mezzo run --name=once upload://busybox echo hello", "hello")
 		read(ann.Succeeds, "mezzo run -d --name=big --cpus=100 upload://busybox true")
 		c.Until("one service waits, and the other has crashed", func() bool {
 			out := ann.Succeeds("mezzo services trouble")

@@ -47,7 +47,7 @@ export function ServiceActions({ subject }: { subject: Subject }) {
           ["services", "retry"],
           "Failed replicas start now, despite their back-off. Healthy ones keep running.",
         )}
-      {job && simple("Run now", "run", ["jobs", "run"], "It starts one run of the job. Its schedule, if it has one, stays as it is.")}
+      {job && simple("Run now", "run", ["queue", "run"], "It starts one run of the job. Its schedule, if it has one, stays as it is.")}
       {service.mode === "replicated" && (
         <Action label="Scale">{(close) => <ScaleDialog subject={subject} me={me} onClose={close} />}</Action>
       )}

@@ -42,6 +42,7 @@ export interface Service {
   version: number;
   release?: number;
   state: string;
+  user?: string;
   message?: string;
   desired: number;
   running: number;
@@ -271,8 +272,12 @@ export interface OneOff {
   priority?: number;
   retried?: number;
   exit_code?: number;
-  array?: { count: number; launched: number; succeeded: number; failed?: number[] };
+  array?: { count: number; launched: number; succeeded: number; failed_count?: number };
   gang?: boolean;
+  image?: string;
+  command?: string;
+  fails_on?: string;
+  results_until?: string;
   place?: number;
   waits_for?: string;
   wait_reason?: string;

@@ -149,8 +149,10 @@ export interface Overview {
   tasks: Record<string, number>;
   /** by FrameworkState, without those of the built-in scheduler */
   frameworks: Record<string, number>;
-  /** with the jobs, by their state in the API for services */
+  /** without the jobs, by their state in the API for services */
   services: Record<string, number>;
+  /** Jobs counts the one-off jobs and the projects' jobs that are "waiting", "running" or "scheduled". An array or a gang is one job. */
+  jobs: Record<string, number>;
   /** of the registered agents */
   total: Amounts;
   /** reserved by the tasks and executors that the caller may see */
@@ -683,6 +685,13 @@ export interface Task {
   service?: string;
   /** the number of a service's replica */
   slot?: number;
+  /** Submitter is the account that submitted its job. It is empty for the tasks of services and of other frameworks. */
+  submitter?: string;
+  /** Array is the ID of its array or gang. */
+  array?: string;
+  /** Elements is set if this item stands for that many elements of Array: those that wait, or with ?fold=true those that run. ID is
+   * then Array. Allocated is the size of one waiting element, or the sum over the running ones. */
+  elements?: number;
   /** its IP addresses; on the host's network, that of its agent */
   addresses: string[];
   /** their names; or only "host", or only "none" */

@@ -7,7 +7,7 @@ import { Masters } from "../masters/Masters";
 import { Overview } from "../overview/Overview";
 import { Queue } from "../queue/Queue";
 import { Roles } from "../roles/Roles";
-import { Jobs, Services } from "../services/Services";
+import { Services } from "../services/Services";
 import { Tasks } from "../tasks/Tasks";
 import { Usage } from "../usage/Usage";
 import { Volumes } from "../volumes/Volumes";
@@ -25,7 +25,6 @@ interface Section {
 export const sections: Section[] = [
   { name: "", title: "Overview", key: "o", View: Overview },
   { name: "services", title: "Services", key: "s", View: Services },
-  { name: "jobs", title: "Jobs", key: "j", View: Jobs },
   { name: "queue", title: "Queue", key: "q", View: Queue },
   { name: "tasks", title: "Tasks", key: "t", View: Tasks },
   { name: "agents", title: "Agents", key: "a", View: Agents },

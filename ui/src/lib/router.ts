@@ -4,8 +4,16 @@ import { Store, useStore } from "./store";
 
 export { href };
 
-const route = new Store(parse(location.hash));
-addEventListener("hashchange", () => route.set(parse(location.hash)));
+/** current returns the address. It also takes those of the section "jobs" of release 0.3.0, which is now a part of the queue. */
+function current(): Route {
+  const { path, query } = parse(location.hash);
+  if (path[0] !== "jobs") return { path, query };
+  const rest = path.length > 2 ? path.slice(1) : [];
+  return { path: [rest.length === 2 ? "services" : "queue", ...rest], query };
+}
+
+const route = new Store(current());
+addEventListener("hashchange", () => route.set(current()));
 
 /** useRoute returns the current address. */
 export function useRoute(): Route {
@@ -52,7 +60,8 @@ export const to = {
   master: (address: string) => href(["masters", address]),
   project: (team: string, name: string) => href(["services", team, name]),
   service: (team: string, project: string, name: string, tab?: string) => href(withTab(["services", team, project, name], tab)),
-  job: (team: string, project: string, name: string, tab?: string) => href(withTab(["jobs", team, project, name], tab)),
+  job: (team: string, project: string, name: string, tab?: string) => href(withTab(["queue", team, project, name], tab)),
+  array: (team: string, id: string) => href(["queue", team, id]),
 };
 
 /** linkTo returns the link to the page of any object. tab selects a part of a task's page. */

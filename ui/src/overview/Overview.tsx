@@ -8,7 +8,7 @@ import { href } from "../lib/router";
 import { ShareChart, useShares } from "../roles/ShareChart";
 import { Attention } from "./Attention";
 
-const sum = (counts: Record<string, number>) => Object.values(counts).reduce((a, b) => a + b, 0);
+const sum = (counts: Record<string, number> = {}) => Object.values(counts).reduce((a, b) => a + b, 0);
 
 export function Overview() {
   const totals = useLive<Totals>("views/overview").data;
@@ -16,7 +16,7 @@ export function Overview() {
   const isShared = useShares().roles.length > 1;
   return (
     <Page title="Overview" actions={totals && <Counts totals={totals} />}>
-      <Attention idle={totals && sum(totals.agents) > 0 && sum(totals.tasks) + sum(totals.services) === 0} />
+      <Attention idle={totals && sum(totals.agents) > 0 && sum(totals.tasks) + sum(totals.services) + sum(totals.jobs) === 0} />
       <Section title="Reserved and used" aside="up to the last hour">
         <Grid thirds={isShared}>
           <UsageCharts history={history} />
@@ -37,7 +37,8 @@ function Counts({ totals }: { totals: Totals }) {
   const counts: [number, string, string, string][] = [
     [sum(totals.agents), "agent", "agents", href(["agents"])],
     [totals.tasks.running ?? 0, "running task", "running tasks", href(["tasks"], { state: "active" })],
-    [sum(totals.services), "service or job", "services and jobs", href(["services"])],
+    [sum(totals.services), "service", "services", href(["services"])],
+    [sum(totals.jobs), "job in the queue", "jobs in the queue", href(["queue"])],
   ];
   const frameworks = sum(totals.frameworks);
   if (frameworks > 0) counts.push([frameworks - (totals.frameworks.completed ?? 0), "framework", "frameworks", href(["frameworks"])]);

@@ -2,7 +2,7 @@ import { useLive } from "../api/live";
 import type { JobHistory, JobUsage, OneOff } from "../api/services";
 import { Age, type Column, Loaded, LocalTable, Notice, Prose, Status, Table } from "../components";
 import { capital, dateTime, duration, megabytes, none, plural } from "../lib/format";
-import { href } from "../lib/router";
+import { to } from "../lib/router";
 
 const limit = 200;
 
@@ -27,7 +27,7 @@ export function History({ team }: { team: string }) {
             columns={columns}
             text={(job) => `${job.id} ${job.name} ${job.state} ${job.user}`}
             rowKey={(job) => job.id}
-            rowHref={(job) => href(["queue", team, job.id])}
+            rowHref={(job) => to.array(team, job.id)}
             empty={<p class="muted">No job has ended in the last 8 days.</p>}
           />
         </>
@@ -41,7 +41,7 @@ export function Summary({ job }: { job: OneOff }) {
   return <Table label={`summary of ${job.id}`} rows={[job]} columns={columns} rowKey={({ id }) => id} />;
 }
 
-const seconds = (s = 0) => (s < 10 ? `${Math.round(10 * s) / 10}s` : duration(s));
+export const seconds = (s = 0) => (s < 10 ? `${Math.round(10 * s) / 10}s` : duration(s));
 
 /** beside puts a measurement beside its reservation. It never shows a missing or partial one as complete. */
 function beside(usage: JobUsage | undefined, used: string | undefined, reserved: string): string {

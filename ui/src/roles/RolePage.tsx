@@ -45,7 +45,7 @@ export function RolePage({ name }: { name: string }) {
             </Section>
           )}
           <Section title="Tasks">
-            <TaskTable params={{ role: name }} sort="-cpu" />
+            <TaskTable params={{ role: name, fold: true }} sort="-cpu" />
           </Section>
         </Page>
       )}

@@ -57,7 +57,7 @@ function Parts({ subject, tab }: { subject: Subject; tab: string }) {
   return (
     <Page
       title={fullName(subject)}
-      crumbs={[job ? ["Jobs", href(["jobs"])] : ["Services", href(["services"])], [project.name, to.project(project.team, project.name)]]}
+      crumbs={[job ? ["Queue", href(["queue"])] : ["Services", href(["services"])], [project.name, to.project(project.team, project.name)]]}
       status={<ServiceStatus service={service} />}
       summary={
         <>

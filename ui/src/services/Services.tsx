@@ -1,7 +1,7 @@
 import { useLive } from "../api/live";
 import { isJob, type Project, type Status as Projects, type Run, type Service } from "../api/services";
 import { Age, type Column, Empty, Loaded, LocalTable, Notice, Page, Status } from "../components";
-import { href, type SectionProps, to } from "../lib/router";
+import { type SectionProps, to } from "../lib/router";
 import { useTeam } from "../lib/team";
 import { ProjectPage } from "./ProjectPage";
 import { ServicePage } from "./ServicePage";
@@ -10,16 +10,17 @@ import { SiteLinks, SiteNotices } from "./Sites";
 import { keyOf, useUsageColumns } from "./Usage";
 import "./services.css";
 
-export const Services = ({ path }: SectionProps) => <Route path={path} jobs={false} />;
-export const Jobs = ({ path }: SectionProps) => <Route path={path} jobs />;
-
-function Route({ path: [team, project, service, tab = ""], jobs }: SectionProps & { jobs: boolean }) {
+export function Services({ path: [team, project, service, tab = ""] }: SectionProps) {
   if (team && project && service) {
     const scope = { team, project, service };
     return <ServicePage key={JSON.stringify(scope)} scope={scope} tab={tab} />;
   }
   if (team && project) return <ProjectPage key={`${team} ${project}`} scope={{ team, project }} />;
-  return <Page title={jobs ? "Jobs" : "Services"}>{jobs ? <JobList /> : <ServiceList />}</Page>;
+  return (
+    <Page title="Services">
+      <ServiceList />
+    </Page>
+  );
 }
 
 interface Row {
@@ -65,7 +66,8 @@ function ServiceList() {
   );
 }
 
-function JobList() {
+/** ProjectJobs lists the jobs of Compose files, for the queue. */
+export function ProjectJobs() {
   const runs = useLive<{ runs: Run[] }>("services/runs", { team: "*" }).data?.runs ?? [];
   const latest = new Map(runs.toReversed().map((run) => [keyOf(run.team, run.project, run.service), run]));
   const lastRun = (row: Row) => {
@@ -86,6 +88,7 @@ function JobList() {
       columns={[
         { title: "Last run", cell: lastRun },
         { title: "Next run", wide: true, cell: ({ service }) => <Age at={service.next_run} /> },
+        { title: "User", wide: true, cell: ({ service }) => service.user },
       ]}
     />
   );
@@ -101,10 +104,7 @@ function Rows({ jobs, columns }: { jobs: boolean; columns: Column<Row>[] }) {
     </>
   );
   const empty = jobs ? (
-    <Empty title="There are no jobs of Compose files" command="mezzo up">
-      Arrays, gangs and other jobs of <code>mezzo run</code> are in the <a href={href(["queue"])}>queue</a>. This page lists the services of
-      Compose files that run to completion, once or on a schedule. Run this in such a file's directory:
-    </Empty>
+    <p class="muted">No Compose file has a job, which is a service that runs to completion, once or on a schedule.</p>
   ) : (
     <Empty title="There are no services" command="mezzo up">
       Run this in a directory with a Compose file:
@@ -127,7 +127,8 @@ function Rows({ jobs, columns }: { jobs: boolean; columns: Column<Row>[] }) {
               <Notice title="This list is incomplete">The schedulers of these teams don't answer: {unknown_teams.join(", ")}.</Notice>
             )}
             <LocalTable
-              label={jobs ? "jobs" : "services"}
+              label={jobs ? "jobs of Compose files" : "services"}
+              prefix={jobs ? "compose-" : ""}
               rows={rows}
               columns={[
                 { title: "Name", cell: name },

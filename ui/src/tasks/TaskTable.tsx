@@ -1,7 +1,7 @@
 import type { Task } from "../api/types";
 import { Age, type Column, Empty, LiveTable, usageColumns } from "../components";
 import type { Params } from "../lib/address";
-import { bytes, duration, none, percent } from "../lib/format";
+import { bytes, duration, none, percent, plural } from "../lib/format";
 import { to, useParam } from "../lib/router";
 import { hasEnded, lifetime, muchThrottling, titleOf } from "./state";
 import { TaskStatus } from "./TaskStatus";
@@ -18,7 +18,10 @@ const states: [string, string][] = [
 export const taskKey = (task: Task) => JSON.stringify([task.framework, task.id, task.started]);
 
 /** The agent helps the master to find the record of a task that has ended. */
-export const taskLink = (task: Task, tab?: string) => to.task(task.framework, task.id, tab, { agent: hasEnded(task.state) && task.agent });
+export function taskLink(task: Task, tab?: string): string {
+  if (task.elements && task.team) return to.array(task.team, task.id);
+  return to.task(task.framework, task.id, tab, { agent: hasEnded(task.state) && task.agent });
+}
 
 function Name({ task }: { task: Task }) {
   const throttled = task.state === "running" && (task.used?.throttled ?? 0) >= muchThrottling;
@@ -27,6 +30,7 @@ function Name({ task }: { task: Task }) {
   return (
     <>
       <span title={task.id}>{titleOf(task)}</span>
+      {task.elements && <span class="muted"> ({plural(task.elements, "element")})</span>}
       {note && (
         <span class="row-note" title={note}>
           {note}
@@ -52,7 +56,10 @@ const agent: Column<Task> = {
   wide: true,
   cell: (task) => task.agent && <a href={to.agent(task.agent)}>{task.host || task.agent}</a>,
 };
-const owner: Column<Task> = { title: "Owner", wide: true, cell: (task) => task.team || task.principal || task.framework_name };
+function ownerOf({ submitter, team, principal, framework_name }: Task): string {
+  return submitter && submitter !== team ? `${submitter} (${team})` : team || principal || framework_name;
+}
+const owner: Column<Task> = { title: "Owner", wide: true, cell: ownerOf };
 const age: Column<Task> = { title: "Age", sort: "-started", kind: "number", wide: true, cell: (task) => <Age at={task.started} /> };
 const ended: Column<Task> = { title: "Ended", sort: "-ended", kind: "number", wide: true, cell: (task) => <Age at={task.ended} ago /> };
 const took: Column<Task> = { title: "Took", kind: "number", wide: true, cell: (task) => duration(lifetime(task)) };
@@ -88,7 +95,7 @@ interface Props {
 }
 
 /** TaskTable lists tasks. Each row says why its task ended or waits, and links to its log. */
-export function TaskTable({ params = {}, sort = "-started", state: initial = "active" }: Props) {
+export function TaskTable({ params = {}, sort = "-phase", state: initial = "active" }: Props) {
   const [selected] = useParam("state", initial);
   const [archive, setArchive] = useParam("archive");
   const past = ["bad", "memory_killed", "ended"].includes(selected);

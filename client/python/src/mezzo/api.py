@@ -1136,6 +1136,7 @@ class ServicesOneOff(TypedDict):
     address: NotRequired[str]
     agent_id: NotRequired[str]
     array: NotRequired[ServicesArrayStatus]
+    command: NotRequired[str]
     container_id: NotRequired[str]
     ended: NotRequired[str]
     exit_code: NotRequired[int]
@@ -1146,6 +1147,7 @@ class ServicesOneOff(TypedDict):
     hint: NotRequired[str]
     host: NotRequired[str]
     id: str
+    image: NotRequired[str]
     image_digest: NotRequired[str]
     message: NotRequired[str]
     name: str
@@ -1500,6 +1502,7 @@ class ServicesService(TypedDict):
     state: ServicesState
     tasks: NotRequired[list[ServicesTask]]
     up_to_date: int
+    user: NotRequired[str]
     version: int
 
 
@@ -2721,6 +2724,7 @@ class ViewsOverview(TypedDict):
     borrowed: ViewsAmounts
     frameworks: dict[str, int]
     idle: NotRequired[ViewsAmounts]
+    jobs: dict[str, int]
     preempted: NotRequired[ViewsPreemptions]
     services: dict[str, int]
     tasks: dict[str, int]
@@ -2919,9 +2923,11 @@ class ViewsTask(TypedDict):
     addresses: list[str]
     agent: NotRequired[str]
     allocated: ViewsAmounts
+    array: NotRequired[str]
     borrower: NotRequired[bool]
     built_in: NotRequired[bool]
     cpu_limit: NotRequired[float]
+    elements: NotRequired[int]
     ended: NotRequired[str]
     exit_code: NotRequired[int]
     framework: str
@@ -2950,6 +2956,7 @@ class ViewsTask(TypedDict):
     stall: NotRequired[ViewsStall]
     started: NotRequired[str]
     state: ViewsTaskState
+    submitter: NotRequired[str]
     team: NotRequired[str]
     used: NotRequired[ViewsUsage]
 
@@ -2960,10 +2967,12 @@ class ViewsTaskDetail(TypedDict):
     addresses: list[str]
     agent: NotRequired[str]
     allocated: ViewsAmounts
+    array: NotRequired[str]
     borrower: NotRequired[bool]
     built_in: NotRequired[bool]
     container: NotRequired[str]
     cpu_limit: NotRequired[float]
+    elements: NotRequired[int]
     ended: NotRequired[str]
     events: list[ViewsEvent]
     exclusive_cpus: NotRequired[str]
@@ -3006,6 +3015,7 @@ class ViewsTaskDetail(TypedDict):
     state: ViewsTaskState
     stderr: NotRequired[str]
     stdout: NotRequired[str]
+    submitter: NotRequired[str]
     team: NotRequired[str]
     used: NotRequired[ViewsUsage]
     user: NotRequired[str]
@@ -3550,9 +3560,9 @@ class Operations:
         request = Request("POST", "/services/one-offs/kill", body=body)
         return cast('ServicesOneOff', self.transport.json(request))
 
-    def get_queue(self, *, team: str | None = None, array: str | None = None) -> ServicesQueue:
+    def get_queue(self, *, team: str | None = None, array: str | None = None, each: int | None = None) -> ServicesQueue:
         """List the one-off jobs that wait or run."""
-        request = Request("GET", "/services/one-offs/queue", query={"team": team, "array": array})
+        request = Request("GET", "/services/one-offs/queue", query={"team": team, "array": array, "each": each})
         return cast('ServicesQueue', self.transport.json(request))
 
     def retry_one_off(self, body: ServicesOneOffRetry) -> ServicesRetried:
@@ -3820,9 +3830,9 @@ class Operations:
         request = Request("GET", "/views/task", query={"agent": agent, "current": current, "framework": framework, "id": id})
         return cast('ViewsTaskDetail', self.transport.json(request))
 
-    def view_tasks(self, *, agent: str | None = None, archive: bool | None = None, current: bool | None = None, cursor: str | None = None, for_team: str | None = None, framework: str | None = None, limit: int | None = None, name: str | None = None, prefix: str | None = None, principal: str | None = None, project: str | None = None, q: str | None = None, records_since: str | None = None, role: str | None = None, service: str | None = None, since: str | None = None, sort: str | None = None, state: str | None = None, team: str | None = None) -> ViewsTaskList:
+    def view_tasks(self, *, agent: str | None = None, archive: bool | None = None, current: bool | None = None, cursor: str | None = None, fold: bool | None = None, for_team: str | None = None, framework: str | None = None, limit: int | None = None, name: str | None = None, prefix: str | None = None, principal: str | None = None, project: str | None = None, q: str | None = None, records_since: str | None = None, role: str | None = None, service: str | None = None, since: str | None = None, sort: str | None = None, state: str | None = None, team: str | None = None) -> ViewsTaskList:
         """List tasks."""
-        request = Request("GET", "/views/tasks", query={"agent": agent, "archive": archive, "current": current, "cursor": cursor, "for_team": for_team, "framework": framework, "limit": limit, "name": name, "prefix": prefix, "principal": principal, "project": project, "q": q, "records_since": records_since, "role": role, "service": service, "since": since, "sort": sort, "state": state, "team": team})
+        request = Request("GET", "/views/tasks", query={"agent": agent, "archive": archive, "current": current, "cursor": cursor, "fold": fold, "for_team": for_team, "framework": framework, "limit": limit, "name": name, "prefix": prefix, "principal": principal, "project": project, "q": q, "records_since": records_since, "role": role, "service": service, "since": since, "sort": sort, "state": state, "team": team})
         return cast('ViewsTaskList', self.transport.json(request))
 
     def view_volumes(self, *, agent: str | None = None, current: bool | None = None, cursor: str | None = None, for_team: str | None = None, id: str | None = None, limit: int | None = None, project: str | None = None, q: str | None = None, role: str | None = None, sort: str | None = None, state: str | None = None, team: str | None = None) -> ViewsVolumeList:

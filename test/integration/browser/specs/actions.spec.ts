@@ -27,8 +27,8 @@ test("a tenant scales, restarts and rolls back a service, and runs a job", async
   await tab(page, "Tasks");
   await expect(row(page, "api")).toHaveCount(6);
 
-  await open(page, "Jobs", project);
-  await act(page, "Run now", `mezzo jobs run ${project}/backup`);
+  await open(page, "Queue", project);
+  await act(page, "Run now", `mezzo queue run ${project}/backup`);
   await tab(page, "Logs");
   await expect(page.getByRole("log")).toContainText("saved");
   await mezzo("bob", "down", "-f", `${project}.yaml`);

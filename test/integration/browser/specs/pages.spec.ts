@@ -6,7 +6,7 @@ test("every page shows the cluster, and is accessible", async ({ page }) => {
   await logIn(page, "test");
   await expect(heading(page)).toHaveText("Overview");
   await accessible(page);
-  const lists = { Services: "web", Jobs: "report", Tasks: "web", Agents: "a1", Frameworks: name, Roles: "ann", Volumes: "data" };
+  const lists = { Services: "web", Queue: "report", Tasks: "web", Agents: "a1", Frameworks: name, Roles: "ann", Volumes: "data" };
   for (const [list, text] of Object.entries(lists)) {
     await test.step(list, async () => {
       await section(page, list);

@@ -19,7 +19,11 @@ test("the queue shows places, reasons, arrays and gangs", async ({ page }) => {
 
   await cells(array).getByRole("link").click();
   await expect(heading(page)).toHaveText(array);
+  await expect(page.getByRole("main")).toContainText(script);
+  await expect(page.getByRole("progressbar")).toContainText("Of 3: 0 succeeded, 1 failed, 1 running, 1 waiting");
+  await expect(page.getByRole("heading", { level: 2 })).toHaveText(["Failed", "Running", "Waiting"]);
   await expect(row(page, `${array}.0`)).toContainText("failed");
+  await accessible(page);
   await row(page, `${array}.0`).getByRole("link").click();
   await expect(page.getByRole("main")).toContainText("Failed with exit code 1");
   await mezzo("bob", "queue", "kill", gang, film, huge, array);
@@ -29,4 +33,25 @@ test("the queue shows places, reasons, arrays and gangs", async ({ page }) => {
   await expect(row(page, array)).toContainText("3 of 3 elements did not succeed");
   await expect(row(page, array)).toContainText(/(unknown|\ds) of [\d.]+[sm]/);
   await accessible(page);
+});
+
+test("an array of 100,000 is one row and a short page", async ({ page }) => {
+  const array = (await mezzo("bob", "run", "-d", `--name=${unique("large")}`, "--array=100000", "--hold", "upload://busybox", "true")).trim();
+  await logIn(page, "bob");
+  await section(page, "Tasks");
+  await expect(row(page, "100,000 elements")).toHaveCount(1);
+  await row(page, "100,000 elements").getByRole("link").click();
+  await expect(heading(page)).toHaveText(array);
+  await expect(row(page, `${array}.`)).toHaveCount(20);
+  await mezzo("bob", "queue", "kill", array);
+});
+
+test("the addresses of the former section Jobs lead to the queue", async ({ page }) => {
+  await logIn(page, "ann");
+  const base = page.url().split("#")[0];
+  await page.goto(`${base}#/jobs/ann/shop/report/versions`);
+  await expect(heading(page)).toHaveText("shop/report");
+  await page.goto(`${base}#/jobs`);
+  await expect(heading(page)).toHaveText("Queue");
+  await expect(row(page, "shop/report")).toContainText("scheduled");
 });

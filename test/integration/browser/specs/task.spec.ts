@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { accessible, act, button, cluster, expect, framework, heading, link, logIn, mezzo, open, row, run, tab, test, unique } from "./fixtures";
 
 test("a task's log follows, and its terminal and files work, behind a proxy", async ({ page }) => {
@@ -42,10 +42,13 @@ test("a task's log follows, and its terminal and files work, behind a proxy", as
 test("the overview leads from a failure to its log", async ({ page }) => {
   const name = unique("broken");
   await logIn(page, "ann");
-  await mezzo("ann", "run", `--name=${name}`, "upload://busybox", "sh", "-c", "echo no such table >&2; exit 3").catch(() => {});
+  const services = { load: { image: "upload://busybox", network_mode: "none", restart: "no", command: "sh -c 'echo no such table >&2; exit 3'" } };
+  writeFileSync(`${cluster.dir}/${name}.yaml`, JSON.stringify({ name, services }));
+  await mezzo("ann", "up", "-f", `${name}.yaml`).catch(() => {});
   await page.goto(`${page.url().split("#")[0]}#/?problems=all`); // a busy machine, or another test, may fill the short list
   await page.getByRole("listitem").filter({ hasText: name }).getByRole("link", { name: /^Log of/ }).click();
   await expect(page.getByRole("log")).toContainText("no such table");
+  await mezzo("ann", "down", `${name}/`);
 });
 
 test("a waiting task says why, and can be killed", async ({ page }) => {

@@ -28,7 +28,7 @@ test("a person with an application meets no word of Mesos", async ({ page }) => 
   await plain(page);
 
   await logIn(page, "ann");
-  await expect(page.getByRole("link", { name: /services and jobs/ })).toBeVisible();
+  await expect(page.getByRole("link", { name: /jobs? in the queue/ })).toBeVisible();
   await plain(page);
   await page.keyboard.press("?");
   await expect(page.getByRole("dialog")).toContainText(/mezzo \d/);
@@ -37,7 +37,7 @@ test("a person with an application meets no word of Mesos", async ({ page }) => 
 
   const places: [list: string, row: string, ...tabs: string[]][] = [
     ["Services", "shop/web", "Logs", "Releases"],
-    ["Jobs", "shop/report"],
+    ["Queue", "shop/report"],
     ["Queue", waiting],
     ["Tasks", "web", "Logs", "Files"],
     ["Tasks", running],

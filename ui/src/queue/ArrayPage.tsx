@@ -1,0 +1,117 @@
+import { useLive } from "../api/live";
+import type { Queue as Jobs, OneOff } from "../api/services";
+import type { Task } from "../api/types";
+import { Age, Facts, Loaded, Notice, Page, Prose, Section, Table } from "../components";
+import { count, dateTime, plural, shell, unix } from "../lib/format";
+import { href } from "../lib/router";
+import { Summary, seconds } from "./History";
+import { failedCount, JobStatus, jobColumns, jobLink, Progress } from "./rows";
+
+/** How many failed, running, waiting and succeeded elements the page lists each, whatever the array's size. */
+const each = 20;
+
+const phaseOf = ({ state, ended }: OneOff) => {
+  if (ended) return state === "finished" ? "Succeeded" : "Failed";
+  return state === "waiting" ? "Waiting" : "Running";
+};
+
+/** ArrayPage shows an array or a gang, with its failures first. It also shows a single job. */
+export function ArrayPage({ team, id, waiting }: { team: string; id: string; waiting: Task[] }) {
+  const live = useLive<Jobs>("services/one-offs/queue", { team, array: id, each });
+  return (
+    <Loaded live={live} what="job" page>
+      {({ jobs, whole = jobs?.[0] }) => {
+        if (!whole) return null;
+        const { array } = whole;
+        const totals: Record<string, number | undefined> = array
+          ? {
+              Failed: failedCount(whole),
+              Running: array.launched,
+              Waiting: array.count - failedCount(whole) - array.launched - array.succeeded,
+              Succeeded: array.succeeded,
+            }
+          : {};
+        const columns = jobColumns(team, waiting).filter(
+          (column) => !array || !["Priority", "Place", "User", "Age"].includes(column.title),
+        );
+        return (
+          <Page
+            title={id}
+            crumbs={[["Queue", href(["queue"])]]}
+            status={<JobStatus job={whole} />}
+            summary={
+              <>
+                Submitted by {whole.user || "an unknown user"} <Age at={whole.submitted} ago />
+              </>
+            }
+          >
+            <Head job={whole} />
+            {["Failed", "Running", "Waiting", "Succeeded"].map((phase) => {
+              const rows = (jobs ?? []).filter((job) => phaseOf(job) === phase);
+              const total = totals[phase] ?? 0;
+              return (
+                rows.length > 0 && (
+                  <Section key={phase} title={phase} aside={total > rows.length && `${count(rows.length)} of ${count(total)}`}>
+                    {phase === "Failed" && array && <NextStep job={whole} />}
+                    <Table
+                      label={`${phase.toLowerCase()} jobs of ${id}`}
+                      rows={rows}
+                      columns={columns}
+                      rowKey={(job) => job.id}
+                      rowHref={(job) => (array && !job.agent_id ? undefined : jobLink(team, job))}
+                    />
+                  </Section>
+                )
+              );
+            })}
+          </Page>
+        );
+      }}
+    </Loaded>
+  );
+}
+
+function Head({ job }: { job: OneOff }) {
+  const { array, usage } = job;
+  const setup = usage?.setup_seconds ?? 0;
+  const tooShort = !job.gang && (array?.succeeded ?? 0) >= 10 && setup > (usage?.program_seconds ?? 0); // as OneOff.ElementsTooShort
+  return (
+    <div class="stack array-head">
+      {array && (
+        <Facts
+          items={[
+            ["Command", job.command && <span class="mono array-command">{job.command}</span>],
+            ["Progress", <Progress job={job} />],
+            ["Image", job.image && <span class="mono">{job.image}</span>],
+            ["Agents", job.fails_on],
+            ["Results", array.succeeded > 0 && results(job)],
+          ]}
+        />
+      )}
+      {job.ended && <Summary job={job} />}
+      {!array && job.state === "finished" && <p class="muted">Results: {results(job)}</p>}
+      {tooShort && (
+        <Notice tone="idle" title="These elements are very short">
+          Starting them took longer ({seconds(setup)}) than running them ({seconds(usage?.program_seconds)}). Let each element handle a
+          range of indexes, as the guide to the queue shows.
+        </Notice>
+      )}
+    </div>
+  );
+}
+
+function results({ results_until }: OneOff): string {
+  if (!results_until) return "kept for an unknown time";
+  if ((unix(results_until) ?? 0) < Date.now() / 1000) return `kept until ${dateTime(results_until)}, so some may be gone`;
+  return `kept until ${dateTime(results_until)}, unless an agent runs short of disk space`;
+}
+
+function NextStep({ job }: { job: OneOff }) {
+  const [id, failed] = [shell(job.id), plural(failedCount(job), job.gang ? "rank" : "element")];
+  const text = `${failed} did not succeed. \`mezzo logs --failed ${id}\` shows why, and \`mezzo queue retry ${id}\` tries again.`;
+  return (
+    <p class="queue-next">
+      <Prose text={text} />
+    </p>
+  );
+}
