@@ -315,7 +315,7 @@ func TestSameRows(t *testing.T) {
 		page   string // the page's request
 		want   string
 	}{
-		{"ps", 0, "id", "tasks?state=active&sort=-phase", "web-2222 web-1111"},
+		{"ps", 0, "id", "tasks?state=active", "web-2222 web-1111"},
 		{"ps -a", 0, "id", "", "web-2222 web-1111 greedy-4444 done-3333 web-0001 web-0002"},
 		{"agents", -1, "id", "agents", "a1 a2 a4"},
 		{"frameworks", -1, "id", "frameworks?external=true&state=connected", "fw"},
@@ -335,7 +335,7 @@ func TestSameRows(t *testing.T) {
 		if tc.page != "" {
 			w := httptest.NewRecorder()
 			c.server.Config.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://localhost/views/"+tc.page, nil))
-			if got := slices.Sorted(slices.Values(fieldOf(t, w.Body.String(), tc.field))); !slices.Equal(got, want) {
+			if got := slices.Sorted(slices.Values(fieldOf(t, w.Body.String(), tc.field))); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 				t.Errorf("%s: the page has %v, want %v", tc.line, got, want)
 			}
 		}
