@@ -73,3 +73,17 @@ func TestCache(t *testing.T) {
 		t.Errorf("left: %q", left)
 	}
 }
+
+func TestTrimSparesPinnedTrees(t *testing.T) {
+	c := New(t.TempDir(), &masters{}, nil)
+	running, err1 := c.Pin(t.Context(), "running", "ann", digest.FromString("a"))
+	ended, err2 := c.Pin(t.Context(), "ended", "ann", digest.FromString("b"))
+	if err := errors.Join(err1, err2, c.Release("ended"), c.Trim(t.Context(), func() bool { return false })); err != nil {
+		t.Fatal(err)
+	}
+	for files, want := range map[string]error{running: nil, ended: os.ErrNotExist} {
+		if _, err := os.Stat(files); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
