@@ -27,10 +27,10 @@ func (s *Services) ChangeOneOff(ctx context.Context, change services.OneOffChang
 	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffChangePath, JSON: change, Repeatable: true})
 }
 
-// RetryOneOff starts what has failed of a job again, and returns when that is saved. It sends the request only once: the job could
-// fail again before a second one.
+// RetryOneOff starts what has failed of a job again, and returns when that is saved. Without retry.Key it sends the request only once,
+// because the job could fail again before a second one.
 func (s *Services) RetryOneOff(ctx context.Context, retry services.OneOffRetry) (*services.Retried, error) {
-	return fetch[services.Retried](ctx, s.c, Request{Path: services.OneOffRetryPath, JSON: retry})
+	return fetch[services.Retried](ctx, s.c, Request{Path: services.OneOffRetryPath, JSON: retry, Repeatable: retry.Key != ""})
 }
 
 // SetQueueDefaults replaces the defaults of a team's new one-off jobs. Queue returns them.

@@ -107,38 +107,3 @@ func secondsText(s float64) string {
 
 // shortIndexes returns a list of indexes that fits into a cell.
 func shortIndexes(indexes fmt.Stringer) string { return readable.Cut(indexes.String(), 60) }
-
-func queueRetryCommand(d cmdutil.Deps) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "retry JOB",
-		Short: "Run a job, a gang, or the failed elements of an array again",
-		Long: "Run a job, a gang, one element, or all failed elements of an array again, with the same IDs. Nothing that has succeeded\n" +
-			"runs again, except that a gang repeats all its ranks. The jobs that were dropped because of the failure wait again.\n" +
-			"This works for 8 days, for jobs that were submitted with --detach. The command returns when the retry is saved.\n\n" +
-			resolve.JobNaming,
-		Example: "  mezzo queue retry frames && mezzo queue wait frames\n  mezzo queue retry frames.17",
-		Args:    cmdutil.ArgCount("the ID or the name of a job", 1, 1),
-	}
-	force := cmd.Flags().Bool("force", false, "also run what may have succeeded unseen, as on a lost agent")
-	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		job, err := resolve.JobToChange(ctx, op, args[0])
-		if err != nil {
-			return err
-		}
-		retried, err := op.Services().RetryOneOff(ctx, services.OneOffRetry{ID: job.ID, Force: *force})
-		if err != nil {
-			return fmt.Errorf("retry %s: %w", job.ID, err)
-		}
-		if o.JSON() {
-			return op.PrintAny(retried)
-		}
-		t := output.NewTable(d.Stdout, "ID", "ELEMENTS", "RESULT")
-		for _, one := range retried.Jobs {
-			t.Row(one.ID, shortIndexes(one.Indexes), "waits again")
-		}
-		for _, one := range retried.Left {
-			t.Row(one.ID, shortIndexes(one.Indexes), "not retried: "+one.Why)
-		}
-		return t.Flush()
-	})
-}

@@ -95,7 +95,8 @@ func describeCause(cause results.Cause, ref, source string) (what, next string) 
 	case results.Unfinished:
 		return "unfinished", fmt.Sprintf("`mezzo queue wait %s` waits for them", ref)
 	case results.Unreachable:
-		return "machine unreachable", fmt.Sprintf("`mezzo agents` shows when it is back, or `mezzo queue retry --missing %s` reruns them", ref)
+		return "machine unreachable", fmt.Sprintf(
+			"`mezzo agents` shows when it is back, or `mezzo queue retry --missing --force %s` reruns them", ref)
 	case results.Gone:
 		return "files gone", fmt.Sprintf("`mezzo queue retry --missing %s` creates them again", ref)
 	case results.NoSuchPath:

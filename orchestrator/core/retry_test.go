@@ -19,6 +19,8 @@ import (
 // These verbs are about one-off jobs that have ended:
 //
 //	job_retry ID [force] [deny=NAME] [first_step]   the user may not submit the job NAME; the leader stops after the first Flush
+//	job_retry ID [user=NAME] [key=KEY] [files=DIGIT] [missing=INDEXES]   files is the directory, as for the key "files" of job submit
+//	job_files                                       the directory of each task that runs, and the directories that are kept
 //	job_history [failed] [name=NAME]
 //	job_usage ID…
 //	job_times ID…                                   the start and the end, after the submission
@@ -31,7 +33,18 @@ import (
 //	job_framework ID                                the team's framework has this ID, until the next failover
 //	job_places ID                                   where the sandboxes of an array's ended elements are
 func init() {
+	serviceKeys["files"] = func(s *spec.Service, digit string) { s.Task.Directory = directoryOf(digit) }
 	addVerbs(map[string]verb{
+		"job_files": func(w *world, _ []string) {
+			for _, p := range w.tasks {
+				w.print("%s runs with files %.1s", p.Task, strings.TrimPrefix(p.Spec.Task.Directory, "sha256:"))
+			}
+			var kept []string
+			for _, s := range slices.Concat(w.core.VersionSpecs(), w.core.RetrySpecs()) {
+				kept = append(kept, fmt.Sprintf("%.1s", strings.TrimPrefix(s.Task.Directory, "sha256:")))
+			}
+			w.print("kept: %v", slices.Compact(slices.Sorted(slices.Values(kept))))
+		},
 		"job_retry":     (*world).retryJob,
 		"job_framework": func(w *world, args []string) { w.core.OneOffs().SetFramework(args[0]) },
 		"job_places": func(w *world, args []string) {
@@ -78,11 +91,23 @@ func init() {
 	})
 }
 
+// directoryOf returns a digest that repeats one digit, or "" for no digit.
+func directoryOf(digit string) string {
+	if digit == "" {
+		return ""
+	}
+	return "sha256:" + strings.Repeat(digit, 64)
+}
+
 // retryJob does what the shell does with a retry.
 func (w *world) retryJob(args []string) {
 	_, options := split(args)
 	request := api.OneOffRetry{ID: args[0], Force: slices.Contains(args, "force")}
-	retrier, err := w.core.OneOffs().Retry(w.now, request, state.Author{Name: "ann"}, func(v state.Granted) error {
+	request.Key, request.Directory = options["key"], directoryOf(options["files"])
+	if missing := options["missing"]; missing != "" {
+		request.Missing = must(api.ParseIndexes(missing))
+	}
+	retrier, err := w.core.OneOffs().Retry(w.now, request, state.Author{Name: cmp.Or(options["user"], "ann")}, func(v state.Granted) error {
 		if v.Spec.Name == options["deny"] {
 			return fmt.Errorf("you may not: %w", errs.Forbidden)
 		}
@@ -102,7 +127,11 @@ func (w *world) retryJob(args []string) {
 		return
 	}
 	for _, job := range slices.Concat(result.Jobs, result.Left) {
-		w.print("%s: %s", strings.TrimSpace(job.ID+" "+job.Indexes.String()), cmp.Or(job.Why, "waits again"))
+		files := ""
+		if job.Upload != nil {
+			files = fmt.Sprintf("; files of %v ago, new %t, for %d waiting", w.now.Sub(job.Upload.Time), job.NewFiles, job.Updated)
+		}
+		w.print("%s: %s%s", strings.TrimSpace(job.ID+" "+job.Indexes.String()), cmp.Or(job.Why, "waits again"), files)
 	}
 }
 

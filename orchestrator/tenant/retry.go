@@ -17,6 +17,11 @@ import (
 //
 // Errors: as for Submit; errs.NotFound.
 func (set *Set) RetryJobs(ctx context.Context, c access.Caller, request api.OneOffRetry) (answer api.Retried, err error) {
+	if request.Directory != "" {
+		if err := set.requireDirectories(ctx); err != nil {
+			return answer, err
+		}
+	}
 	err = set.with(ctx, request.Team, func(one *tenant) (err error) {
 		answer, err = one.retry(set.ctx, c, request)
 		return err
@@ -41,7 +46,11 @@ func (t *tenant) retry(ctx context.Context, c access.Caller, request api.OneOffR
 	}
 	answer, err := retrier.Result()
 	if err == nil {
-		t.recordOneOff(c, request.ID, "retried")
+		what := "retried"
+		if answer.Jobs[0].NewFiles {
+			what = "retried with the new files " + request.Directory
+		}
+		t.recordOneOff(c, request.ID, what)
 		t.resume()
 	}
 	return answer, err

@@ -289,15 +289,21 @@ func (c jobChange) apply() {
 		c.SetCurrent(c.AddVersion(by, c.next.data, old.Digest, old.Patterns, true /* restart */))
 	}
 	r.Shown.Preemptible = c.shownPreemptible()
-	// A full Flush postpones the job's reconciliation, and no offer may launch it on its old terms meanwhile.
 	if c.next.data != nil || switches || r.Entry.OnHoldBy != "" || len(r.Entry.After) > 0 {
-		for _, sl := range c.Slots {
-			sl.ClearWant()
-		}
-		delete(q.gangs.waiting, c.job)
+		c.dropWant()
 	}
 	c.noteWants()
 	if c.array() == nil { // The elements of an array would flood a watch of all jobs.
 		c.publish()
 	}
+}
+
+// dropWant keeps a job from starting until it is reconciled. A full Flush postpones that, and no offer may launch the job on its old
+// terms meanwhile.
+func (o *job) dropWant() {
+	for _, sl := range o.Slots {
+		sl.ClearWant()
+	}
+	o.noteWants()
+	delete(o.queue.gangs.waiting, o)
 }

@@ -58,8 +58,8 @@ type rerun struct {
 	indexes []int             // sorted; a single job counts as index 0
 }
 
-// Retry makes a job wait again, or the elements of an array that have not succeeded. allowed returns why the user may not start a
-// task. Call Continue next.
+// Retry makes a job wait again, or the elements of an array that have not succeeded or whose results are missing. allowed returns
+// why the user may not start a task. Call Continue next.
 //
 // Errors, after which nothing has changed: errs.NotFound; errs.Conflict; *proposal.Refusal; those of allowed.
 func (q *Queue) Retry(now time.Time, request api.OneOffRetry, by state.Author, allowed func(state.Granted) error) (*Retrier, error) {
@@ -72,18 +72,61 @@ func (q *Queue) Retry(now time.Time, request api.OneOffRetry, by state.Author, a
 	}
 	id := q.wholeOf(request.ID)
 	r := &Retrier{queue: q, request: request, by: by, allowed: allowed, passed: map[string]bool{}, left: map[string]api.RetriedJob{}}
-	run := q.rerunOf(id, func(index int, _ *queue.End) bool { return id == request.ID || api.ElementID(id, index) == request.ID })
+	run := q.rerunOf(id, func(index int, e *queue.End) bool {
+		isNamed := id == request.ID || api.ElementID(id, index) == request.ID
+		return isNamed && (!e.Succeeded() || request.Missing.Has(index))
+	})
 	if run.whole.Gang && id != request.ID {
 		return nil, fmt.Errorf("the ranks of a gang start together; run `mezzo queue retry %s`: %w", id, errs.Conflict)
 	}
-	if len(run.indexes) > 0 {
-		if err := r.revive(run); err != nil {
-			return nil, err
-		}
+	if err := r.retryNamed(&run); err != nil {
+		return nil, err
 	}
 	r.dependents = q.dependents()
 	r.pass(id)
 	return r, nil
+}
+
+// maxRetryKeys limits the keys that a job remembers of its retries.
+const maxRetryKeys = 8
+
+// retryNamed performs the request for the job that it names, unless it has done so before.
+func (r *Retrier) retryNamed(run *rerun) error {
+	q, key := r.queue, r.request.Key
+	if run.recipe != nil {
+		run.recipe = new(*run.recipe) // The summary must stay as it is after an error.
+		keys := run.recipe.Entry.RetryKeys
+		if slices.Contains(keys, key) { // The client has missed the answer. What has failed since then is for another retry.
+			repeated := run.describe(nil, "")
+			repeated.NewFiles = r.request.Directory != "" && r.request.Directory == run.recipe.Spec.Task.Directory
+			r.done = append(r.done, repeated)
+			return nil
+		}
+		if key != "" {
+			run.recipe.Entry.RetryKeys = append(slices.Clone(keys[max(len(keys)+1-maxRetryKeys, 0):]), key)
+		}
+	}
+	files, err := r.planFiles(run)
+	switch {
+	case err != nil:
+		return err
+	case len(run.indexes) > 0:
+		if err := r.revive(*run); err != nil {
+			return err
+		}
+	case len(files.jobs) > 0:
+		r.done = append(r.done, run.describe(nil, ""))
+	default:
+		return nil
+	}
+	r.done[0].NewFiles, r.done[0].Updated = files.replaces, files.apply(r.by)
+	r.bytes += len(files.jobs) * jobBytes(&run.recipe.Version, nil)
+	if a := q.arrays[run.whole.ID]; a != nil {
+		q.editArray(a).RetryKeys = run.recipe.Entry.RetryKeys
+	} else {
+		q.job(run.whole.ID).edit().Entry.RetryKeys = run.recipe.Entry.RetryKeys
+	}
+	return nil
 }
 
 // Continue makes as many dropped jobs wait again as fit into one Flush. Call Flush next, and repeat while it returns true.
@@ -120,22 +163,27 @@ func (r *Retrier) Result() (api.Retried, error) {
 	for _, other := range sorted.Keys(r.left) {
 		result.Left = append(result.Left, r.left[other])
 	}
-	switch job, _ := r.queue.Get(id); {
+	job, _ := r.queue.Get(id)
+	switch {
 	case len(result.Jobs) > 0:
 		return result, nil
 	case len(result.Left) > 0:
 		return result, fmt.Errorf("%s stays dropped: %s: %w", result.Left[0].ID, result.Left[0].Why, errs.Conflict)
+	case job.Succeeded() && !r.request.Missing.IsZero() && r.queue.wholeOf(id) == id:
 	case job.Succeeded():
 		return result, fmt.Errorf("%s has succeeded; to repeat it, use `mezzo run`: %w", id, errs.Conflict)
 	case job.Ended.IsZero():
 		return result, fmt.Errorf("%s waits or runs, and nothing of it has failed; `mezzo queue %[1]s` shows it: %w", id, errs.Conflict)
 	}
-	return result, errNoRecipe(id)
+	return result, errNoRecipe(&job)
 }
 
-func errNoRecipe(id string) error {
+func errNoRecipe(job *api.OneOff) error {
+	if job.Succeeded() {
+		return fmt.Errorf("the cluster has not kept the task of %s, which has succeeded; submit it again: %w", job.ID, errs.Conflict)
+	}
 	return fmt.Errorf("the cluster has not kept the task of %s, as for a pod or a run without --detach; "+
-		"submit it again: %w", id, errs.Conflict)
+		"submit it again: %w", job.ID, errs.Conflict)
 }
 
 // pass has Continue look at the dependents of a job or an array.
@@ -176,12 +224,15 @@ func (q *Queue) dependents() map[string][]string {
 	return all
 }
 
-// rerunOf returns a job or an array, with those of its unsuccessful elements that wanted accepts. A gang has all ranks, or none.
+// rerunOf returns a job or an array, with those of its ended elements that wanted accepts. A gang has all ranks, or none.
 func (q *Queue) rerunOf(id string, wanted func(index int, e *queue.End) bool) (run rerun) {
 	run.whole, _ = q.Get(id)
-	switch a, s := q.arrays[id], q.Summaries.Get(id); {
-	case a != nil:
-		run.recipe = q.jobs[slices.IndexFunc(q.jobs, func(o *job) bool { return o.array() == a })].recipe()
+	switch jobs, s := q.jobsOf(id), q.Summaries.Get(id); {
+	case len(jobs) > 0:
+		run.recipe = slices.MinFunc(jobs, compareJobs).recipe()
+		if jobs[0].Name == id {
+			return run
+		}
 	case q.active(id), s == nil, s.Recipe == nil:
 		return run
 	default:
@@ -194,13 +245,16 @@ func (q *Queue) rerunOf(id string, wanted func(index int, e *queue.End) bool) (r
 		indexes = api.IndexesOf(0)
 	}
 	for i := range indexes.All() {
-		if run.all.job(i) != nil || run.endOf(i).Succeeded() || q.job(run.idOf(i)) != nil {
+		if run.all.job(i) != nil {
+			continue
+		}
+		if e := run.endOf(i); e.Succeeded() && !wanted(i, e) || q.job(run.idOf(i)) != nil {
 			continue
 		}
 		if own := q.Summaries.Get(run.idOf(i)); own != nil && run.whole.Array.Count > 0 {
 			run.adopted[i] = queue.EndOf(&own.Shown, true /* launched */)
 		}
-		if e := run.endOf(i); wanted(i, e) && !e.Succeeded() {
+		if wanted(i, run.endOf(i)) {
 			run.indexes = append(run.indexes, i)
 		}
 	}
@@ -245,7 +299,11 @@ func (run *rerun) describe(indexes []int, why string) api.RetriedJob {
 	if run.whole.Array.Count == 0 || run.whole.Gang {
 		indexes = nil
 	}
-	return api.RetriedJob{ID: run.whole.ID, Indexes: api.IndexList{IndexSet: api.IndexesOf(indexes...)}, Why: why}
+	shown := api.RetriedJob{ID: run.whole.ID, Indexes: api.IndexList{IndexSet: api.IndexesOf(indexes...)}, Why: why}
+	if why == "" {
+		shown.Upload = uploadIn(run.recipe.Spec)
+	}
+	return shown
 }
 
 // reviveDependent is revive for a job that the request does not name.
@@ -262,7 +320,7 @@ func (r *Retrier) revive(run rerun) error {
 	const doubt = "may have succeeded unseen, as after the loss of its agent, a restore or an upgrade; check that, and add --force"
 	id := run.whole.ID
 	if run.recipe == nil {
-		return errNoRecipe(id)
+		return errNoRecipe(&run.whole)
 	}
 	if change := run.recipe.ExposedBy; change != "" {
 		return fmt.Errorf("%s has direct or indirect host permissions, which have not protected it since its end (%s); "+
@@ -371,6 +429,7 @@ func (q *Queue) addRerun(run *rerun, by state.Author) {
 	if old.Array.Count == 0 {
 		first.Shown.Usage = old.Usage
 	} else {
+		first.Entry.RetryKeys = nil // The array has them.
 		jobs = jobsFor(q.reopen(run, first.Shown, attempt), &first, api.IndexesOf(run.indexes...))
 	}
 	for _, r := range jobs {
@@ -410,7 +469,7 @@ func (q *Queue) reopen(run *rerun, shown api.OneOff, attempt int) *queue.Array {
 		a = &queue.Array{Shown: shown, Parallel: recipe.Parallel, Ends: run.all.ends, LastEnd: old.Ended, Profile: recipe.Profile}
 		a.Shown.Array, a.Shown.Usage, a.Unmet = old.Array, old.Usage, recipe.Entry.After
 		a.Shown.Image, a.Shown.Command = recipe.Spec.Task.Describe()
-		a.FailedOn = recipe.FailedOn
+		a.FailedOn, a.RetryKeys = recipe.FailedOn, recipe.Entry.RetryKeys
 		a.Shown.ResultsUntil = old.ResultsUntil
 		a.Shown.Submitted = old.Submitted // Only its new elements queue again.
 		a.Table = run.all.table

@@ -60,7 +60,8 @@ func (o *job) summarize(ended api.OneOff, ends queue.Ends) {
 	if a := o.array(); a != nil {
 		s.Table = a.Table
 	}
-	if !ended.Succeeded() || o.array() != nil && o.gang() == nil { // An array may lose the results of its elements.
+	// A job that has succeeded may lose its results. Recipes for all single jobs would shorten the team's history too much.
+	if !ended.Succeeded() || o.array() != nil && o.gang() == nil || o.Current.Spec.Task.Directory != "" {
 		s.Recipe = o.recipe()
 	}
 	if !ended.Succeeded() && !o.hasClient() && !o.killedByUser() {
@@ -100,13 +101,14 @@ func (o *job) recipe() *summary.Recipe {
 		Version: state.VersionRecord{User: v.User, Granted: v.Granted, SpecJSON: v.SpecJSON}, Spec: v.Spec, Profile: o.Profile,
 		Entry: queue.Entry{
 			Retries: r.Entry.Retries, Preemptible: r.Entry.Preemptible, OnHoldBy: r.Entry.OnHoldBy, UniqueName: r.Entry.UniqueName,
-			Unmanaged: r.Entry.Array == "",
+			Unmanaged: r.Entry.Array == "", RetryKeys: r.Entry.RetryKeys,
 		},
 		Project: r.Project, Service: r.Service, Shares: r.Shares, AnyNetwork: r.AnyNetwork, FailedOn: *o.Failed(),
 	}
 	after := r.Entry.After
 	if a := o.array(); a != nil {
 		after, recipe.Parallel, recipe.Profile = a.Unmet, a.Parallel, a.Profile
+		recipe.Entry.RetryKeys = a.RetryKeys
 	}
 	recipe.Entry.After = slices.DeleteFunc(slices.Clone(after), func(p api.Prerequisite) bool {
 		other, known := o.queue.Get(p.ID)

@@ -30,6 +30,8 @@ type Array struct {
 	Unmet []api.Prerequisite `json:"unmet,omitempty"`
 	// FailedOn lists the agents on which its tasks have failed.
 	FailedOn avoid.Record `json:"failed_on,omitzero"`
+	// RetryKeys is Entry.RetryKeys for the whole array.
+	RetryKeys []string `json:"retry_keys,omitempty"`
 	// Launched is how many elements have a task. The core counts them.
 	Launched int `json:"-"`
 }

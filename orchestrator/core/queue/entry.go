@@ -38,6 +38,8 @@ type Entry struct {
 	Unmanaged bool `json:"unmanaged,omitempty"`
 	// UniqueName is that of the submission. A user's retry needs it.
 	UniqueName bool `json:"unique_name,omitempty"`
+	// RetryKeys lists api.OneOffRetry.Key of the latest retries of a single job, the oldest first. It is replaced, never changed in place.
+	RetryKeys []string `json:"retry_keys,omitempty"`
 }
 
 // UnmarshalJSON also converts the entries of release 0.3.0. A job that was preemptible only through its retries becomes ordinary.

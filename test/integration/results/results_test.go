@@ -93,6 +93,7 @@ func (l *lab) restartAgent(h *netns.Host) {
 func TestCollect(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		l := startLab(t, n)
+		l.testColleagues()
 		l.testCauses()
 		l.testLossOfPower()
 	})
