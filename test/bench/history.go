@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"flag"
 	"fmt"
@@ -114,11 +113,7 @@ func logf(format string, args ...any) { fmt.Fprintf(os.Stderr, "bench: "+format+
 func (a *aging) fill(ctx context.Context) error {
 	tlsConfig, credential := a.closed.Client()
 	if err := history.Fill(ctx, history.Cluster{
-		Client: a.client, Leader: a.master, TLS: tlsConfig, Credential: credential, Logf: logf,
-		Machine: func(id string) (*tls.Config, error) {
-			cfg, _, err := a.closed.SimulatedAgent(id)
-			return cfg, err
-		},
+		Client: a.client, Leader: a.master, TLS: tlsConfig, Credential: credential, Machine: a.closed.MachineLogin, Logf: logf,
 		Frameworks: 50, Tasks: 1000, GoneAgents: goneAgents, Addresses: oldAddresses,
 	}); err != nil {
 		return err

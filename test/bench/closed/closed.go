@@ -26,7 +26,8 @@ type Cluster struct {
 
 // rules are ACLs that deny nothing that the benchmarks do, but force the master to authorize every
 // framework, every task and every item in a response. The NONE rules forbid a role and a user named
-// "secret", which no benchmark uses. The last rules allow new logins, profiles, host files and image archives.
+// "secret", which no benchmark uses. The last rules allow new logins, profiles, gone agents, host files
+// and image archives.
 const rules = `{
 	"register_frameworks": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}],
 	"run_tasks":  [{"principals": {"type": "NONE"}, "users": {"values": ["secret"]}}],
@@ -34,6 +35,7 @@ const rules = `{
 	"view_roles": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}],
 	"manage_access": [{"principals": {"values": ["bench"]}, "logins": {"type": "ANY"}}],
 	"diagnose_machines": [{"principals": {"values": ["bench"]}, "machines": {"type": "ANY"}}],
+	"mark_agents_gone": [{"principals": {"values": ["bench"]}, "agents": {"type": "ANY"}}],
 	"use_host":   [{"principals": {"values": ["bench"]}, "features": {"values": ["files", "archives", "network"]}}]}`
 
 // Principal is the login that all frameworks use.
@@ -130,4 +132,10 @@ func (c *Cluster) SimulatedAgent(machine string) (*tls.Config, func() *authority
 	cfg := authority.Client(current, authority.Master)
 	cfg.VerifyConnection = nil // skip the check of the master's certificate
 	return cfg, current, nil
+}
+
+// MachineLogin is like SimulatedAgent, and returns only the TLS configuration.
+func (c *Cluster) MachineLogin(machine string) (*tls.Config, error) {
+	cfg, _, err := c.SimulatedAgent(machine)
+	return cfg, err
 }

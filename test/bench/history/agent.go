@@ -33,8 +33,8 @@ type agent struct {
 	stream  grpc.BidiStreamingClient[link.FromAgent, link.FromMaster]
 }
 
-// attach registers a new agent with a host name.
-func (f *filler) attach(ctx context.Context, host string, inNetwork bool) (_ *agent, err error) {
+// attach registers a new agent with a host name. Nothing may listen on its port, and no other agent may have it.
+func (f *filler) attach(ctx context.Context, host string, port int32, inNetwork bool) (_ *agent, err error) {
 	creds := insecure.NewCredentials()
 	if cfg, err := f.Machine(host); err != nil {
 		return nil, err
@@ -51,8 +51,8 @@ func (f *filler) attach(ctx context.Context, host string, inNetwork bool) (_ *ag
 			a.close()
 		}
 	}()
-	hello := &link.Hello{Beats: true, Version: "1.0.0", Address: "127.0.0.1:9", Agent: &v1.AgentInfo{
-		Hostname: &host, Port: new(int32(9)), Resources: resources.MustParse("cpus:1000;mem:1000000;disk:10000000").Proto(),
+	hello := &link.Hello{Beats: true, Version: "1.0.0", Address: fmt.Sprint("127.0.0.1:", port), Agent: &v1.AgentInfo{
+		Hostname: &host, Port: &port, Resources: resources.MustParse("cpus:1000;mem:1000000;disk:10000000").Proto(),
 	}}
 	if inNetwork {
 		hello.Routes, a.report = &routes.Resume{Number: 1}, 1

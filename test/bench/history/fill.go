@@ -52,6 +52,8 @@ const (
 	// maxJobs ends the attempt to fill a list of summaries that seems to have no limit.
 	maxJobs = 30_000
 	workers = 8
+	// firstPort is the first of the simulated agents' ports, which are below those that the kernel hands out.
+	firstPort = 10_001
 )
 
 // Fill fills the histories of the masters. That takes about two minutes of their CPU time. It leaves no job, service or agent behind.
@@ -60,7 +62,7 @@ func Fill(ctx context.Context, c Cluster) error {
 	if err := f.step("gone agents", func() error { return f.goneAgents(ctx) }); err != nil {
 		return err
 	}
-	a, err := f.attach(ctx, f.prefix, c.Addresses > 0)
+	a, err := f.attach(ctx, f.prefix, firstPort, c.Addresses > 0)
 	if err != nil {
 		return err
 	}
@@ -146,7 +148,7 @@ func until(ctx context.Context, what string, done func() (bool, error)) (err err
 
 func (f *filler) goneAgents(ctx context.Context) error {
 	return parallel(workers, f.GoneAgents, func(i int) error {
-		a, err := f.attach(ctx, f.id("agent", i), false /* inNetwork */)
+		a, err := f.attach(ctx, f.id("agent", i), firstPort+int32(i), false /* inNetwork */)
 		if err != nil {
 			return err
 		}

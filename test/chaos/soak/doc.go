@@ -46,12 +46,10 @@
 // apart. In the first, faults hit the leader, which shows what each term leaves behind. In the second, one term lasts throughout. In both,
 // the first machine leads whenever the test measures, because a leader needs more than a follower.
 //
-// Caches with limits, such as ended tasks and their sandboxes, would take days to fill. The test lowers
-// these limits with flags, so that the caches are full within minutes. No flag shortens the hour for which the
-// leader remembers an ended `mezzo run`. At the default rate, that adds about 100 small records between two levels,
-// which is within the tolerance of the heap. At twenty times that rate, it can look like a leak. The leader's
-// event log and job history don't fill up in a run either. Heap profiles show that all of these together add about 1.3 MiB in 20 minutes.
-// The tolerance doesn't grow with DURATION, so a run of three hours can report that as a leak of the leader's heap.
+// A history that fills up would look like a leak, so the search begins with full ones. Package test/bench/history fills those of
+// the masters, which takes some minutes. Before the second phase it fills the leader's event log and the results of jobs again.
+// Flags lower the agents' limits, so that their histories are full after the warm-up. A heap may then rise by only 1 MiB.
+// Results expire after an hour, which can hide a leak in a longer phase.
 //
 // # Aging
 //

@@ -12,7 +12,10 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/client"
 	"mezzo/client/mesoshttp"
+	"mezzo/test/bench/closed"
+	"mezzo/test/bench/history"
 	"mezzo/test/harness/netns"
 )
 
@@ -80,6 +83,7 @@ func lookForLeaks(t *testing.T, c *netns.Cluster, outside *internet, each time.D
 		return terms
 	}
 	run(changing, hitsAnyMaster)
+	check(t, history.Renew(t.Context(), s.pastOf()))
 	if terms := run(lasting, sparesTheFirst); len(terms) > 1 {
 		t.Errorf("the second phase had %d terms, which can hide a leak. Was the machine overloaded?", len(terms))
 	}
@@ -120,6 +124,8 @@ func startLeaks(t *testing.T, c *netns.Cluster, outside *internet) *soak {
 		http:      mesoshttp.NewHTTP(c.TLS, &v1.Credential{Principal: new(netns.Principal), Secret: &c.Secret}),
 		witnesses: map[*netns.Host]string{}, tallies: map[string]tally{}, internet: outside,
 	}
+	s.electFirstMaster()
+	check(t, history.Fill(t.Context(), s.pastOf()))
 	// The volume keeps the ledger on its machine. A constraint that stayed would bar a recovery, so the volume would not be protected.
 	s.constraint = "node.hostname == " + s.Agents[2].Name
 	s.settle()
@@ -127,6 +133,19 @@ func startLeaks(t *testing.T, c *netns.Cluster, outside *internet) *soak {
 	s.settle()
 	s.began = time.Now()
 	return s
+}
+
+// pastOf describes the cluster to package history. The first master must lead.
+func (s *soak) pastOf() history.Cluster {
+	first := s.Masters[0]
+	secrets, err := closed.Open(s.t.Context(), first.Path(first.MasterDir()))
+	check(s.t, err)
+	leader := first.IP + ports["master"]
+	return history.Cluster{
+		Client: client.New(client.Config{HTTP: s.http}).At(leader), Leader: leader, Logf: s.Logf, Machine: secrets.MachineLogin,
+		TLS: s.TLS, Credential: &v1.Credential{Principal: new(netns.Principal), Secret: &s.Secret},
+		Frameworks: completed, Tasks: completed,
+	}
 }
 
 // round starts operations for busyTime. In two rounds of three, a fault hits a machine meanwhile.

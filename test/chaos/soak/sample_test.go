@@ -18,8 +18,8 @@ import (
 
 // The tolerances hold for the rise between two levels that are half a phase apart: 7.5 minutes by default.
 var (
-	memory      = measure{"memory, MiB", tolerance{6, 0.15}} // anonymous and resident
-	heap        = measure{"live heap, MiB", tolerance{1.5, 0.1}}
+	memory      = measure{"memory, MiB", tolerance{6, 0.15}}      // anonymous and resident
+	heap        = measure{"live heap, MiB", tolerance{amount: 1}} // has no share, because full histories make the heap large
 	goroutines  = measure{"goroutines", tolerance{amount: 8}}
 	descriptors = measure{"descriptors", tolerance{amount: 6}}
 	processes   = measure{"processes", tolerance{amount: 6}}

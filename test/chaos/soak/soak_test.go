@@ -2,6 +2,7 @@ package soak
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -29,12 +30,15 @@ const diskMiB = 16 << 10
 // lent is what each agent lends on top of its unreserved capacity, so that no owner needs what the borrowers have.
 const lent = "cpus{REV}:20;mem{REV}:1024"
 
+// completed is how many frameworks the masters remember, and how many tasks of each.
+const completed = 10
+
 // machines makes all that daemons remember of ended tasks reach its limit during the warm-up of the search for leaks.
 var machines = netns.Options{
 	Combined:    true,
 	DiskMiB:     diskMiB,
 	Resources:   "cpus:8;mem:16384;disk:10000;" + lent,
-	MasterFlags: []string{"--max_completed_frameworks=10", "--max_completed_tasks_per_framework=10"},
+	MasterFlags: []string{fmt.Sprint("--max_completed_frameworks=", completed), fmt.Sprint("--max_completed_tasks_per_framework=", completed)},
 	AgentFlags: []string{"--max_completed_frameworks=5", "--max_completed_executors_per_framework=5", "--gc_delay=1mins",
 		"--disk_watch_interval=15secs", "--history_max_age=2mins", "--max_log_size=32KB", "--max_log_files=2",
 		"--container_disk_watch_interval=5secs"},

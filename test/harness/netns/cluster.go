@@ -48,7 +48,7 @@ func StartCluster(n *Network, o Options) *Cluster {
 	logins := c.Write("logins", fmt.Sprintf(`{"credentials": [{"principal": %q, "secret": %q, "access": "admin"}]}`, Principal, c.Secret))
 	c.startMasters(o, logins)
 
-	authority := c.Masters[0].Run("cat", c.Masters[0].masterDir()+"/identity/authority.crt")
+	authority := c.Masters[0].Run("cat", c.Masters[0].MasterDir()+"/identity/authority.crt")
 	c.TLS = &tls.Config{RootCAs: x509.NewCertPool(), Time: n.Client.Now}
 	c.TLS.RootCAs.AppendCertsFromPEM([]byte(authority))
 	c.Leader()
@@ -126,7 +126,7 @@ func ThreeVoters(status string) bool {
 // joinFlag returns the --join flag for a new "master" or "agent".
 func (c *Cluster) joinFlag(kind string) (flag string) {
 	c.Until("the first master has a join token", func() bool {
-		p := c.Masters[0].Spawn(c.Binary, "token", kind, "--work_dir="+c.Masters[0].masterDir())
+		p := c.Masters[0].Spawn(c.Binary, "token", kind, "--work_dir="+c.Masters[0].MasterDir())
 		p.Wait()
 		flag = regexp.MustCompile(`--join=mezzo-\S+`).FindString(p.Output())
 		return flag != ""

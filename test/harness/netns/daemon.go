@@ -35,7 +35,7 @@ func (h *Host) StartMaster(args ...string) {
 	} else {
 		h.net.Logf("HEAL  the master of %s starts", h)
 	}
-	h.Master = h.startDaemon(h.Name+"-master", h.masterDir(), h.masterArgs)
+	h.Master = h.startDaemon(h.Name+"-master", h.MasterDir(), h.masterArgs)
 }
 
 // startDaemon runs `mezzo args…`, and appends its output to the log with this name.
@@ -114,8 +114,8 @@ func (h *Host) ShutDown() {
 // WorkDir returns the daemon's --work_dir, as the host sees it.
 func (h *Host) WorkDir() string { return filepath.Join(h.Disk, "work") }
 
-// masterDir returns the --work_dir of the host's master.
-func (h *Host) masterDir() string {
+// MasterDir returns the --work_dir of the host's master.
+func (h *Host) MasterDir() string {
 	if h.masterArgs == nil {
 		return h.WorkDir()
 	}
@@ -145,11 +145,11 @@ func (h *Host) checkLog() {
 
 // CopyMasterDisk copies the work_dir of the host's master, as a snapshot of its machine would. The master must not run, or be frozen.
 func (h *Host) CopyMasterDisk() {
-	h.Sh(fmt.Sprintf("rm -rf %[1]s.copy; cp -a %[1]s %[1]s.copy; sync -f %[1]s", h.masterDir()))
+	h.Sh(fmt.Sprintf("rm -rf %[1]s.copy; cp -a %[1]s %[1]s.copy; sync -f %[1]s", h.MasterDir()))
 }
 
 // RevertMasterDisk puts the last copy of CopyMasterDisk back. The master must not run.
 func (h *Host) RevertMasterDisk() {
 	h.net.Logf("FAULT the master's disk of %s goes back", h)
-	h.Sh(fmt.Sprintf("rm -r %[1]s; cp -a %[1]s.copy %[1]s; sync -f %[1]s", h.masterDir()))
+	h.Sh(fmt.Sprintf("rm -r %[1]s; cp -a %[1]s.copy %[1]s; sync -f %[1]s", h.MasterDir()))
 }
