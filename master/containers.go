@@ -6,7 +6,9 @@ import (
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/wire/usage"
 	"mezzo/master/core"
+	"mezzo/master/httpapi"
 	"mezzo/master/loop"
 )
 
@@ -48,4 +50,16 @@ func (m *Master) Tasks(wanted func(*v1.FrameworkInfo) bool, visit func(*v1.Task)
 		visit(t)
 	}
 	return err
+}
+
+// Usage returns the tasks of GET_USAGE without the completed ones, of which the master remembers tens of thousands. The caller
+// must not change them.
+//
+// Errors: errs.Unavailable unless this master leads.
+func (m *Master) Usage() ([]*usage.TaskUsage, error) {
+	s, err := m.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	return httpapi.Usage(s.WithoutCompleted()).GetTasks(), nil
 }

@@ -221,6 +221,10 @@ func TestUsageAndKill(t *testing.T) {
 	if got := clusterUsage(t, m).GetTasks()[0]; got.GetState() != v1.TaskState_TASK_KILLED || got.GetUsed() == nil {
 		t.Errorf("usage of the killed task: %v", got)
 	}
+	testenv.Until(t, "the orchestrator no longer reads the usage of the completed task", func() bool {
+		tasks, err := m.Usage()
+		return err == nil && len(tasks) == 0
+	})
 }
 
 func clusterUsage(t *testing.T, m *master.Master) *usage.Cluster {

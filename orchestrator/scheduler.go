@@ -18,6 +18,7 @@ import (
 	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
+	"mezzo/api/wire/usage"
 	"mezzo/internal/agentcall"
 	"mezzo/orchestrator/budget"
 	"mezzo/orchestrator/cluster"
@@ -95,6 +96,8 @@ type Master interface {
 	tenant.Master
 	// Judged receives a value after agents have become suspect or lost, or have come back.
 	Judged() <-chan struct{}
+	// Usage returns what the tasks use that have not completed.
+	Usage() ([]*usage.TaskUsage, error)
 }
 
 // Scheduler serves the API for services, and runs the frameworks of all teams while its master leads. Call Attach

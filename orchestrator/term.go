@@ -47,7 +47,8 @@ func (s *Scheduler) startTerm(ctx context.Context, store state.Store, names *hos
 	var tenants *tenant.Set
 	events := eventlog.New()
 	observer := cluster.NewObserver(ctx, cluster.Deps{
-		Log: s.deps.Log, Client: s.cluster, Judged: s.master.Judged, Changed: func() { tenants.Wake() },
+		Usage: s.master.Usage,
+		Log:   s.deps.Log, Client: s.cluster, Judged: s.master.Judged, Changed: func() { tenants.Wake() },
 	})
 	tenants = tenant.NewSet(ctx, cfg, tenant.Deps{
 		Log: s.deps.Log, Store: store, Stored: func(prefix string) []state.Variable { return s.deps.Ensemble.State().All(prefix) },

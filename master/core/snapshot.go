@@ -109,7 +109,10 @@ func (c *Core) Snapshot() *Unsorted {
 		s.Recovered = append(s.Recovered, c.roster.Get(id).Info)
 	}
 	for _, f := range c.frameworks.Completed() {
-		s.Completed = append(s.Completed, viewWithTasks(f))
+		// A completed framework has no offers, and its counters no longer change.
+		s.Completed = append(s.Completed, FrameworkView{
+			Framework: f.Framework, Tasks: f.Work.Tasks(), Unreachable: f.Work.Unreachable(), Completed: f.Work.Completed(),
+		})
 	}
 	for _, a := range c.agents {
 		v := a.view()
@@ -216,6 +219,16 @@ func (f *FrameworkView) OldestOffer() time.Time {
 		t = earlier(t, o.CreatedAt)
 	}
 	return t
+}
+
+// WithoutCompleted returns a copy of s without completed frameworks and tasks, for a reader that needs neither.
+func (s *Snapshot) WithoutCompleted() *Snapshot {
+	out := *s
+	out.Frameworks, out.Completed = slices.Clone(s.Frameworks), nil
+	for i := range out.Frameworks {
+		out.Frameworks[i].Completed = nil
+	}
+	return &out
 }
 
 // Usages returns the newest samples of all tasks and executors.

@@ -10,6 +10,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/limits/intake"
 	"mezzo/api/mesos/codec"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
@@ -69,7 +70,7 @@ var sharedAnswers = map[master.Call_Type]func(*documents.Writer, *core.Snapshot)
 		w.Fields(&master.Response{Type: master.Response_GET_FRAMEWORKS.Enum(), GetFrameworks: showFrameworks(s)})
 	},
 	master.Call_GET_USAGE: func(w *documents.Writer, s *core.Snapshot) {
-		w.Fields(&master.Response{Type: master.Response_GET_USAGE.Enum(), GetUsage: clusterUsage(s)})
+		w.Fields(&master.Response{Type: master.Response_GET_USAGE.Enum(), GetUsage: Usage(s)})
 	},
 }
 
@@ -141,8 +142,10 @@ func absentAgents(s *core.Snapshot) *master.Response_GetAgents {
 		}
 		rest.ExpiredAgents = append(rest.ExpiredAgents, shown)
 	}
-	for _, id := range s.Gone {
-		rest.GoneAgents = append(rest.GoneAgents, id.Proto())
+	gone := make([]v1.AgentID, len(s.Gone)) // in one allocation, because there may be a thousand
+	for i := range gone {
+		gone[i].Value = (*string)(&s.Gone[i])
+		rest.GoneAgents = append(rest.GoneAgents, &gone[i])
 	}
 	return rest
 }

@@ -75,7 +75,7 @@ func (h *endpoints) usage(w http.ResponseWriter, r *http.Request) {
 		Fail(w, err)
 		return
 	}
-	body, err := mesosjson.Marshal(clusterUsage(s))
+	body, err := mesosjson.Marshal(Usage(s))
 	if err != nil {
 		Fail(w, err)
 		return

@@ -337,8 +337,8 @@ func showFramework(f *core.FrameworkView) *master.Response_GetFrameworks_Framewo
 	return out
 }
 
-// clusterUsage returns, for each agent, task and executor, what it was allocated and what it uses.
-func clusterUsage(s *core.Snapshot) *usage.Cluster {
+// Usage returns, for each agent, task and executor, what it was allocated and what it uses.
+func Usage(s *core.Snapshot) *usage.Cluster {
 	out, used := &usage.Cluster{}, s.Usages()
 	for i := range s.Agents {
 		a := &s.Agents[i]

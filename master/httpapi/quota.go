@@ -137,7 +137,7 @@ func showAmounts(q resources.Quantities) map[string]*v1.Value_Scalar {
 
 // getQuota serves GET /quota.
 func (h *endpoints) getQuota(w http.ResponseWriter, r *http.Request) {
-	s, err := h.reader.read(r.Context())
+	s, err := h.reader.readCurrent(r.Context())
 	if err != nil {
 		Fail(w, err)
 		return

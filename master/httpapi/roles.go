@@ -157,7 +157,7 @@ func modelQuantities(q resources.Quantities) map[string]float64 {
 
 // roles serves GET /roles.
 func (h *endpoints) roles(w http.ResponseWriter, r *http.Request) {
-	s, err := h.reader.read(r.Context())
+	s, err := h.reader.readCurrent(r.Context())
 	if err != nil {
 		Fail(w, err)
 		return

@@ -10,6 +10,7 @@ import (
 	"mezzo/allocator"
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
 	"mezzo/api/wire/history"
 	"mezzo/master/core"
 	"mezzo/master/httpapi/documents"
@@ -39,6 +40,18 @@ func (h *stateReader) read(ctx context.Context) (*core.Snapshot, error) {
 	return h.visible(ctx, s), nil
 }
 
+// readCurrent is like read, without the completed frameworks and tasks, which would each have to be filtered.
+func (h *stateReader) readCurrent(ctx context.Context) (*core.Snapshot, error) {
+	s, err := readAll(ctx, h.loop())
+	if err != nil {
+		return nil, err
+	}
+	return h.visible(ctx, s.WithoutCompleted()), nil
+}
+
+// agentsDocument is the name of the answer to GET_AGENTS. The orchestrator reads it all the time, and it shows no task.
+var agentsDocument = master.Call_GET_AGENTS.String()
+
 // document encodes what the caller of ctx may see of a recent snapshot. See documentOf for caching.
 func (h *stateReader) document(ctx context.Context, f *documents.Format, name string, write documentWriter) (*documents.Document, error) {
 	all, err := h.loop().View(guard.Account(ctx))
@@ -61,7 +74,12 @@ func (h *stateReader) documentOf(
 	if seesAll(h.guard.Policy(), guard.Caller(ctx)) {
 		return h.documents.Document(all, f, name, write)
 	}
-	return h.documents.Document(all.Part(func() *core.Snapshot { return h.visible(ctx, all.Snapshot()) }), f, "", write)
+	return h.documents.Document(all.Part(func() *core.Snapshot {
+		if name == agentsDocument {
+			return h.visible(ctx, all.Snapshot().WithoutCompleted())
+		}
+		return h.visible(ctx, all.Snapshot())
+	}), f, "", write)
 }
 
 // visible returns the part of a snapshot that the caller of ctx may see, or s itself if nothing is

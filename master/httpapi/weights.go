@@ -66,7 +66,7 @@ func showWeights(s *core.Snapshot) []*v1.WeightInfo {
 
 // getWeights serves GET /weights. It omits the roles that the caller may not see.
 func (h *endpoints) getWeights(w http.ResponseWriter, r *http.Request) {
-	s, err := h.reader.read(r.Context())
+	s, err := h.reader.readCurrent(r.Context())
 	if err != nil {
 		Fail(w, err)
 		return

@@ -65,7 +65,7 @@ func checkAlive(ctx context.Context) error {
 	return nil
 }
 
-// Viewer is the caller for the orchestrator's own reads of the whole cluster. A core uses only the usage of its own tasks.
+// Viewer is the caller for the orchestrator's own reads of the whole cluster.
 var Viewer = access.Caller{User: "services", Level: access.Viewer}
 
 // MasterClient returns a client for other masters. It follows no redirects, and keeps no connections.

@@ -77,6 +77,8 @@ type Observer struct {
 type Deps struct {
 	Log    *slog.Logger
 	Client *Client
+	// Usage returns what the tasks use that have not completed.
+	Usage func() ([]*usage.TaskUsage, error)
 	// Judged returns a channel that receives a value after agents have become suspect or lost, or have come back.
 	Judged func() <-chan struct{}
 	// Changed is called after each round, also if nothing has changed, and after each fetch of an inventory. It must not block.
@@ -220,12 +222,12 @@ func (o *Observer) listAgents(ctx context.Context) (*agentList, error) {
 }
 
 func (o *Observer) measure(ctx context.Context, into *Observation) error {
-	resp, err := o.deps.Client.Call(ctx, Viewer, &master.Call{Type: master.Call_GET_USAGE.Enum()})
+	tasks, err := o.deps.Usage()
 	if err != nil {
 		return err
 	}
 	m := &Measurement{tasks: map[string][]*usage.TaskUsage{}, quotas: map[string]roleQuota{}}
-	for _, task := range resp.GetGetUsage().GetTasks() {
+	for _, task := range tasks {
 		id := task.GetFrameworkId().GetValue()
 		m.tasks[id] = append(m.tasks[id], task)
 	}

@@ -11,6 +11,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/limits/ledger"
 	api "mezzo/api/mezzo/services"
+	"mezzo/api/wire/usage"
 	"mezzo/internal/agentcall"
 	"mezzo/internal/liveness"
 	"mezzo/orchestrator/budget"
@@ -44,7 +45,9 @@ type testMaster interface {
 // useMaster connects a Set to another master.
 func useMaster(set *Set, m testMaster) {
 	set.deps.Master, set.deps.Cluster = m, cluster.NewClient(m, set.deps.Guard, agentcall.New(liveness.Transport(nil)))
-	set.deps.Observer = cluster.NewObserver(set.ctx, cluster.Deps{Log: set.deps.Log, Client: set.deps.Cluster, Changed: set.Wake})
+	set.deps.Observer = cluster.NewObserver(set.ctx, cluster.Deps{
+		Log: set.deps.Log, Client: set.deps.Cluster, Changed: set.Wake, Usage: func() ([]*usage.TaskUsage, error) { return nil, nil },
+	})
 }
 
 // fixedObserver is an Observer whose last round has a given result.

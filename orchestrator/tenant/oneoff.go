@@ -17,7 +17,6 @@ import (
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/wire/history"
 	"mezzo/internal/supervise"
-	"mezzo/orchestrator/cluster"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/event"
 )
@@ -145,11 +144,11 @@ func (set *Set) checkPersistent(ctx context.Context, c access.Caller, team strin
 	if len(names) == 0 {
 		return nil
 	}
-	resp, err := set.deps.Cluster.Call(ctx, cluster.Viewer, &master.Call{Type: master.Call_GET_AGENTS.Enum()})
+	now, err := set.deps.Observer.ReadAgents(ctx)
 	if err != nil {
 		return fmt.Errorf("look for volumes: %s: %w", errs.Text(err), errs.Unavailable)
 	}
-	for _, a := range resp.GetGetAgents().GetAgents() {
+	for _, a := range now.Agents.GetAgents() {
 		for _, r := range a.GetTotalResources() {
 			p := r.GetDisk().GetPersistence()
 			foreign := p.GetPrincipal() != c.Owner() && p.GetPrincipal() != teams.Principal(team)

@@ -35,7 +35,7 @@ import (
 var (
 	withHistory = flag.Bool("history", false, "compare a new cluster with one whose histories are full instead")
 	idleTime    = flag.Duration("idle", 2*time.Minute, "for -history: how long to measure at rest; Go collects garbage every two minutes")
-	profiles    = flag.String("profiles", "", "for -history: a directory for the master's profiles of each row")
+	profiles    = flag.String("profiles", "", "for -history: a directory for CPU profiles of each row; they add to the figures")
 )
 
 // These histories have no limit, or one that takes too long to reach.
@@ -238,10 +238,15 @@ func (a *aging) measureAll(ctx context.Context, phase string) (rows []row, err e
 	return rows, nil
 }
 
+// addresses returns that of the master, and that of the agent.
+func (a *aging) addresses() [2]string {
+	port := a.agentArgs[slices.IndexFunc(a.agentArgs, func(arg string) bool { return strings.HasPrefix(arg, "--port=") })]
+	return [2]string{a.master, "127.0.0.1:" + strings.TrimPrefix(port, "--port=")}
+}
+
 // measure returns what the daemons use during work, and how long that takes. It first has them collect their garbage.
 func (a *aging) measure(ctx context.Context, work func() error) (used costs, seconds float64, err error) {
-	port := a.agentArgs[slices.IndexFunc(a.agentArgs, func(arg string) bool { return strings.HasPrefix(arg, "--port=") })]
-	addrs := [2]string{a.master, "127.0.0.1:" + strings.TrimPrefix(port, "--port=")}
+	addrs := a.addresses()
 	processes := [2]*exec.Cmd{a.masterProcess, a.agentProcess}
 	allocations := func(d int) float64 {
 		n, readErr := a.allocations(ctx, addrs[d])
@@ -289,18 +294,20 @@ func (a *aging) allocations(ctx context.Context, addr string) (float64, error) {
 	return strconv.ParseFloat(string(found[1]), 64)
 }
 
-// profile starts a CPU profile of the master's next seconds, if -profiles is set. The result waits for it, and saves it.
+// profile starts CPU profiles of the next seconds, if -profiles is set. The result waits until they are saved.
 func (a *aging) profile(ctx context.Context, name string) (save func() error) {
 	if *profiles == "" {
 		return func() error { return nil }
 	}
-	saved := make(chan error, 1)
-	go func() {
-		_ = pause.For(ctx, time.Second) // after the collection with which measure begins
-		data, err := a.get(ctx, a.master, "/debug/pprof/profile?seconds=10")
-		saved <- errors.Join(err, os.WriteFile(filepath.Join(*profiles, name+".pprof"), data, 0o600))
-	}()
-	return func() error { return <-saved }
+	saved := make(chan error, 2)
+	for d, daemon := range []string{"master", "agent"} {
+		go func() {
+			_ = pause.For(ctx, time.Second) // after the collection with which measure begins
+			data, err := a.get(ctx, a.addresses()[d], "/debug/pprof/profile?seconds=10")
+			saved <- errors.Join(err, os.WriteFile(filepath.Join(*profiles, daemon+"-"+name+".pprof"), data, 0o600))
+		}()
+	}
+	return func() error { return errors.Join(<-saved, <-saved) }
 }
 
 func (a *aging) get(ctx context.Context, addr, path string) ([]byte, error) {

@@ -93,7 +93,7 @@ func (f flows) plus(o flows) flows {
 func (f *framework) countJobs() {
 	f.waitingJobs, f.runningJobs = 0, 0
 	runs := map[string]bool{}
-	for _, t := range f.tasks {
+	for t := range f.currentRows() {
 		if t.oneOff && !t.isEnded {
 			job := cmp.Or(t.array, string(t.src.ID))
 			runs[job] = runs[job] || t.state != waiting

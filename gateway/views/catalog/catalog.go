@@ -55,7 +55,7 @@ func New(now time.Time, roles []string) *Catalog {
 	}
 }
 
-// Size returns the number of tasks and agents. The time that Update takes is proportional to it.
+// Size returns the number of tasks and agents. The time that Update takes is at most proportional to it.
 func (c *Catalog) Size() int { return c.tasks + len(c.agents) }
 
 // AgentCount returns the number of agents.
@@ -88,7 +88,7 @@ func (c *Catalog) tally() {
 	for _, f := range c.frameworks {
 		f.sum = sum{}
 		f.countJobs()
-		for _, t := range f.tasks {
+		for t := range f.currentRows() {
 			t.expirePreemption(c.now)
 			t.account.sum.addTask(t)
 			f.sum.addTask(t)
@@ -97,6 +97,12 @@ func (c *Catalog) tally() {
 				c.troubled = append(c.troubled, t)
 			}
 		}
+		f.completed.sumUp(c.now, step)
+		for a, part := range f.completed.sums {
+			a.sum.add(part)
+			f.sum.add(part)
+		}
+		c.troubled = append(c.troubled, f.completed.troubled...)
 		for _, x := range f.executors {
 			x.account.sum.addExecutor(x)
 			f.sum.addExecutor(x)

@@ -33,6 +33,7 @@ type framework struct {
 
 	tasks       []*task                // the rows of all tasks in src, and then those that only its scheduler knows
 	reported    int                    // how many of tasks are in src
+	completed   completedRows          // the last of the reported ones
 	waiting     []*task                // those of tasks that wait, in the order in which they are served
 	waitingJobs int                    // its one-off jobs that have no task; see countJobs
 	runningJobs int                    // its other one-off jobs that have not ended
@@ -117,7 +118,7 @@ func (c *Catalog) updateFramework(src *core.FrameworkView, state api.FrameworkSt
 	}
 	f.src = *src
 	f.src.Offers, f.src.Executors, f.src.Inverse = nil, nil, nil
-	for _, t := range f.tasks {
+	for t := range f.currentRows() {
 		if t.agent.round != c.round {
 			t.agent = cmp.Or(c.agentByID[t.src.Agent], t.agent)
 		}
@@ -128,6 +129,7 @@ func (c *Catalog) updateFramework(src *core.FrameworkView, state api.FrameworkSt
 			t.setState()
 		}
 	}
+	f.completed.link(c.agentByID)
 	c.frameworks = append(c.frameworks, f)
 	c.tasks += len(f.tasks)
 }
@@ -169,6 +171,7 @@ func (c *Catalog) updateTasks(f *framework, src *core.FrameworkView) {
 		}
 		t.unacknowledged = t.isEnded && i < len(src.Tasks)
 	}
+	f.completed = newCompletedRows(f.tasks[len(all)-len(src.Completed):])
 }
 
 func (c *Catalog) updateExecutors(f *framework, all []*workload.Executor) {

@@ -33,7 +33,7 @@ func (c *Catalog) recordServices() {
 	maps.DeleteFunc(histories, func(_ serviceAccount, s *series.Series[load]) bool { return s.Due(c.now, series.Span) })
 	sums := map[serviceAccount]load{}
 	for _, f := range c.frameworks {
-		for _, t := range f.tasks {
+		for t := range f.currentRows() {
 			if t.inService && t.live {
 				key := serviceAccount{account: t.account}
 				key.project, key.service = t.service()
