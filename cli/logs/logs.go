@@ -215,8 +215,10 @@ func elementOf(t *views.Task) string {
 	return element
 }
 
-// withoutOtherElements removes the tasks of other jobs from all if t belongs to an array or a gang, whose elements share one name.
-func withoutOtherElements(all []views.Task, t *views.Task) []views.Task {
+// withoutOtherJobs removes from all the jobs of colleagues, who may use the same name as t. If t belongs to an array or a gang,
+// whose elements share one name, it removes the tasks of all other jobs.
+func withoutOtherJobs(all []views.Task, t *views.Task) []views.Task {
+	all = slices.DeleteFunc(all, func(o views.Task) bool { return o.Submitter != "" && t.Submitter != "" && o.Submitter != t.Submitter })
 	element := elementOf(t)
 	if element == "" {
 		return all
@@ -235,7 +237,7 @@ func (l *logPrinter) previousTask(ctx context.Context, t *views.Task) ([]views.T
 			return nil, err
 		}
 		complete := len(all) < limit && t.Principal != ""
-		all = withoutOtherElements(all, t)
+		all = withoutOtherJobs(all, t)
 		// Drop t itself and, if t has ended, the tasks that started after it.
 		all = slices.DeleteFunc(all, func(o views.Task) bool { return o.ID == t.ID || t.HasEnded() && o.Started.After(t.Started) })
 		if len(all) > 0 {
@@ -260,7 +262,7 @@ func (l *logPrinter) tasksSince(ctx context.Context, t *views.Task, begin time.T
 		return nil, err
 	}
 	all = append(all, slices.DeleteFunc(active.Items, func(o views.Task) bool { return o.Principal != t.Principal })...)
-	all = withoutOtherElements(all, t)
+	all = withoutOtherJobs(all, t)
 	if len(all) == 0 {
 		return nil, fmt.Errorf("no task with the name %s has run since %s", t.Name, begin.Format(time.RFC3339))
 	}

@@ -33,7 +33,8 @@ func KillCommand(d cmdutil.Deps) *cobra.Command {
 		Short: "End tasks and wait until they have ended, or send them a signal",
 		Long: "End tasks, and wait until they have ended. " +
 			"Tasks get SIGTERM first, and SIGKILL after their grace period.\n\n" +
-			"TASK is an ID, the beginning of an ID, or a name. web.2 is replica 2 of the service web, which\nreplaces the task. A colleague's job needs USER/NAME or its whole ID.\n" +
+			"TASK is an ID, the beginning of an ID, or a name. web.2 is replica 2 of the service web, which\n" +
+			"replaces the task. A colleague's job needs USER/NAME or its whole ID.\n" +
 			resolve.FullIDHelp + "\n\n" +
 			"With --signal, the command only sends that signal to each program. TASK can then also be a whole\n" +
 			"service, project, array or gang. If a program exits because of the signal, that counts like any other exit.",

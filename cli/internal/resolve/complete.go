@@ -49,11 +49,11 @@ func TaskIDs(includeEnded bool) cmdutil.Completer {
 			case job == nil:
 				return cobra.CompletionWithDesc(t.ID, output.StateWord(t.State))
 			case strings.HasPrefix(job.Name, typed): // A name must not grow into the ID of a colleague's job.
-				return ""
+				return output.OneLine(job.User + "/" + job.Name)
 			}
 			return cobra.CompletionWithDesc(t.ID, output.StateWord(t.State)+", of "+output.OneLine(job.User))
 		})
-		return slices.DeleteFunc(all, func(c cobra.Completion) bool { return c == "" }), err
+		return slices.Compact(all), err
 	}
 }
 

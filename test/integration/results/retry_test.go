@@ -21,6 +21,7 @@ func (l *lab) testColleagues() {
 	bob.Fails("mezzo queue retry --upload ann/fit", "only ann")
 	bob.Succeeds(run + "--name=fit upload://box echo from bob && mezzo queue wait fit")
 	bob.Succeeds("mezzo logs fit", "from bob")
+	bob.Fails("mezzo logs --previous fit", "no task with the name fit")
 	bob.Succeeds("mezzo logs ann/fit.1", "tpyo")
 
 	ann.Succeeds("sed -i 's/tpyo/true/; s/old/new/' project/job.sh")
