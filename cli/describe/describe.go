@@ -203,6 +203,7 @@ func describeTask(t *views.TaskDetail) *description {
 	x := &description{}
 	x.addFact("Task", t.ID)
 	x.addFact("Name", t.Name)
+	x.addFact("Submitter", t.Submitter)
 	state := output.TaskState(&t.Task)
 	if t.ExitCode != nil {
 		state += fmt.Sprintf(", exit code %d", *t.ExitCode)

@@ -137,7 +137,7 @@ func TestResumeWithManyJobs(t *testing.T) {
 
 // An offer that is too small costs the same behind 100 single jobs as behind 5,000, although each job has its own name and command.
 func TestOfferSkipsWaitingJobs(t *testing.T) {
-	for _, options := range []string{"cpus=3 mem=100", "cpus=1 mem=100 one_gpu", "cpus=3"} {
+	for _, options := range []string{"cpus=3 mem=100", "cpus=1 mem=100 one_gpu=yes", "cpus=3"} {
 		allocations := func(jobs int) float64 {
 			w := crowd(t, 1)
 			for i := range jobs {
