@@ -149,10 +149,10 @@ func ambiguousTaskError(l *views.Lookup, ref string) error {
 		}
 	}
 	err := severalError("task", ref, names, l.Total)
-	whole := arrayOf(&l.Matches[0])
+	whole, owner := arrayOf(&l.Matches[0]), output.OneLine(l.Matches[0].Submitter)
 	if whole != "" && !slices.ContainsFunc(l.Matches, func(t views.Task) bool { return arrayOf(&t) != whole }) {
-		return fmt.Errorf("%w; `mezzo queue %[2]s` shows the whole array or gang, and `mezzo queue kill %[2]s` ends it",
-			err, output.ShellWord(whole))
+		return fmt.Errorf("%w; `mezzo queue %[2]s` shows the whole array or gang, and `mezzo queue kill %[2]s` ends it%s",
+			err, output.ShellWord(whole), output.OrEmpty(owner != "", "; "+owner+" has submitted it"))
 	}
 	return err
 }

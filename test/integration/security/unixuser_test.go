@@ -140,9 +140,9 @@ func (l lab) checkJobs() {
 
 	l.ann.Succeeds(onShare + "-d --wait 0 --name again upload://box sh -c 'touch /mnt/lab/drop/retried; false'")
 	l.Until("the job has failed", func() bool { return strings.Contains(l.Mezzo("queue", "history"), "again") })
-	l.bob.Fails("mezzo queue retry again", "its own Unix user is 2002")
+	l.bob.Fails("mezzo queue retry ann/again", "its own Unix user is 2002")
 	l.Client.Sh("rm /mnt/lab/drop/retried")
-	l.Mezzo("queue", "retry", "again")
+	l.Mezzo("queue", "retry", "ann/again")
 	l.Until("the admin's retry has run", func() bool { return l.Client.Find("/mnt/lab/drop", "-name retried") != "" })
 	l.wantFile("drop/retried", "2001:2001 644")
 
