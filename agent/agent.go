@@ -110,6 +110,9 @@ type Deps struct {
 	// Tasks must not reach them through their URIs and checks. It may be nil.
 	ClusterRange func() netip.Prefix
 
+	// FreeCaches removes unused caches and bundles from the disk of the work_dir, until enough returns true. It may be nil.
+	FreeCaches func(ctx context.Context, enough func() bool) error
+
 	// TryLaunch starts and removes a container that has nothing of a tenant's, and returns why it can't. It may be nil.
 	TryLaunch func(context.Context) error
 

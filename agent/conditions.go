@@ -45,6 +45,8 @@ type Images interface {
 	Collect(ctx context.Context) error
 	// Reclaim removes unused images, even recent ones, if their disk is nearly full.
 	Reclaim(ctx context.Context) error
+	// Free removes unused images, even recent ones, until enough returns true.
+	Free(ctx context.Context, enough func() bool) error
 }
 
 // conditions is the part of the loop that finds out whether the agent is sick, reports that to the
@@ -58,6 +60,7 @@ type conditions struct {
 	address func() netip.Addr   // see loop.addressWatch
 	follow  func()              // see loop.reconnectIfMoved
 	reclaim func()              // starts to enforce disk limits and to remove old sandboxes
+	garbage *collector          // removes old sandboxes before the disk is that full
 	trial   *health.Check       // launches a container of the agent's own; may be nil
 	program *health.Check       // runs the operator's health check program; may be nil
 
@@ -73,7 +76,7 @@ type conditions struct {
 func newConditions(l *loop, d Deps) *conditions {
 	c := &conditions{
 		Inbox: l.Inbox, log: l.log, master: l.master, saveErr: func() error { return l.journal.failure }, reclaim: l.reclaimDisk,
-		disk: l.disk.manager.Status, address: l.addressWatch(), follow: l.reconnectIfMoved,
+		disk: l.disk.manager.Status, address: l.addressWatch(), follow: l.reconnectIfMoved, garbage: l.sandboxes,
 	}
 	if d.TryLaunch != nil {
 		// An operator who gives executors more than the usual minute has a machine on which programs start slowly.
@@ -128,9 +131,10 @@ func (c *conditions) watch(v *health.Reader) {
 	c.observe(read())
 	c.Go(func() {
 		for cadence.Wait(c.Context(), readingInterval) == nil {
-			r := read()
+			r, short := read(), c.garbage.isShort()
 			c.PostResult(func() {
 				c.follow()
+				c.garbage.observe(short)
 				c.observe(r)
 			})
 		}

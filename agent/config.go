@@ -46,7 +46,7 @@ type Config struct {
 	RegistrationBackoffFactor time.Duration // initial backoff between attempts to register; it doubles
 	ExecutorShutdownGrace     time.Duration // maximum grace period of tasks that end with their framework or the agent
 	ShutdownTimeout           time.Duration // how long all tasks together may take to stop when the machine shuts down
-	GCDelay                   time.Duration // how long a sandbox is kept after its task ends; shrinks as the disk fills
+	GCDelay                   time.Duration // how long a sandbox is kept after its task ends, unless the disk is short of space
 	GCDiskHeadroom            float64       // fraction of the disk that sandboxes should leave free
 	DiskWatchInterval         time.Duration // time between two removals of old sandboxes
 	ImageWatchInterval        time.Duration // time between two removals of unused images; DiskWatchInterval if 0

@@ -117,12 +117,12 @@ func (l *loop) run(ctx context.Context) error {
 			l.bridge.check()
 		case <-l.disk.due:
 			l.pulse.Beat()
-			l.disk.refresh(l.core.View())
+			l.disk.refresh(l.core.LiveView())
 		case <-collect.C:
 			l.pulse.Beat()
-			l.sandboxes.collect(l.core.View())
+			l.sandboxes.collect()
 			l.volumes.Persistent.Retry()
-			l.disk.refresh(l.core.View())
+			l.disk.refresh(l.core.LiveView())
 		case <-stop:
 			if !l.cfg.DestroyOnExit {
 				l.commit() // the postponed changes
@@ -201,7 +201,7 @@ func (l *loop) commit() []core.Effect {
 // reclaimDisk enforces disk limits and removes old sandboxes now, instead of at their next interval.
 func (l *loop) reclaimDisk() {
 	l.disk.manager.Hurry()
-	l.sandboxes.collect(l.core.View())
+	l.sandboxes.collect()
 }
 
 // resetWakeTimer sets t to fire when the core needs its next Tick, or stops t if it needs none.
@@ -267,6 +267,7 @@ func (l *loop) dispatch(e core.Effect) {
 			l.master.send(e.Message)
 		}
 	case core.Launch:
+		l.sandboxes.notice(e)
 		l.runner.Launch(e)
 	case core.Adopt:
 		l.runner.Adopt(e)

@@ -13,7 +13,7 @@ import (
 // mounters implements runner.Config.Mounters.
 func (l *loop) mounters(ctx context.Context, o workdir.Owner, name string) ([]volume.Mounter, error) {
 	return inbox.Ask(ctx, l.Inbox, func() (all []volume.Mounter) {
-		v := l.core.View()
+		v := l.core.LiveView()
 		for _, u := range usersOf(v, o, []string{name}, nil) {
 			id := u.Containers[0]
 			if c := l.runner.Containers()[id]; c != nil && c.MayHaveVolumes() || c == nil && hasContainer(v, id) {

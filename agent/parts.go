@@ -45,10 +45,10 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules,
 	l.disk = newDiskWatch(l, d, l.log)
 	l.volumeOps = operation.New(operation.Config{Log: l.log, Host: operationHost{l}, Volumes: l.volumes, Cgroups: d.Workers})
 	l.tally = openTally(l)
+	l.sandboxes = newCollector(l, d)
 	l.conditions = newConditions(l, d)
 	l.routes = newRouter(l, d)
 	l.bridge = &bridgeReport{Inbox: l.Inbox, master: l.master, lacksCNI: d.LacksCNI}
-	l.sandboxes = newCollector(l, d)
 	l.executors = newExecutors(l)
 	l.checks = newChecks(l, d)
 	if l.cfg.LogSocket != "" {

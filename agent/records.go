@@ -17,6 +17,7 @@ import (
 	"mezzo/agent/inbox"
 	"mezzo/agent/launch"
 	"mezzo/agent/masterlink/lease"
+	"mezzo/agent/sandbox"
 	"mezzo/agent/sandbox/results"
 	"mezzo/agent/sandbox/tasklog"
 	"mezzo/api/errs"
@@ -92,19 +93,20 @@ func (r *recorder) close() error {
 // gone by now, so its output is complete.
 func (r *recorder) record(e core.Ended) {
 	id := e.Task.Container
-	sandbox := e.Task.Run.Path(r.workDir)
+	dir := e.Task.Run.Path(r.workDir)
 	ended := history.Ended{
 		Framework: e.Framework, Task: e.Task.Task, Container: string(id), What: launch.Describe(e.Task.Info),
-		Hostname: r.hostname, Used: r.finalUsage[id], Sandbox: sandbox, User: e.Task.User,
+		Hostname: r.hostname, Used: r.finalUsage[id], Sandbox: dir, User: e.Task.User,
 	}
 	delete(r.finalUsage, id)
 	written := make(chan struct{})
 	r.writing[id] = written
 	r.Go(func() {
-		ended.Stdout = lastOutput(sandbox, "stdout")
-		ended.Stderr = lastOutput(sandbox, "stderr")
+		sandbox.NoteEnd(r.workDir, e.Task.Run)
+		ended.Stdout = lastOutput(dir, "stdout")
+		ended.Stderr = lastOutput(dir, "stderr")
 		if ended.Stdout != nil && ended.Stderr != nil && ended.Task.GetState() != v1.TaskState_TASK_FINISHED {
-			ended.Stdout.Ranks, ended.Stderr.Ranks = lastRanks(sandbox)
+			ended.Stdout.Ranks, ended.Stderr.Ranks = lastRanks(dir)
 		}
 		record := history.Record(ended)
 		if _, err := r.results.Keep(record); err != nil {

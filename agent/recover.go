@@ -251,6 +251,7 @@ func (l *loop) resume() {
 	l.tally.Recovered(time.Now())
 	l.volumes.Persistent.AwaitOrphans()
 	l.records.recordMissed(l.core.View())
+	l.sandboxes.collect() // lists the old sandboxes in a worker
 	if l.cfg.Recover == RecoverCleanup {
 		l.conditions.announceStop(condition.CleaningUp, "the agent stops its tasks, and then exits")
 		l.step(core.Stop{Why: "The agent was started with --recover=cleanup"})

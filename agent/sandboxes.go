@@ -1,141 +1,208 @@
 package agent
 
 import (
-	"fmt"
+	"context"
 	"log/slog"
-	"math"
-	"path/filepath"
 	"time"
 
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
+	"mezzo/agent/fetch"
 	"mezzo/agent/history"
 	"mezzo/agent/httpapi"
 	"mezzo/agent/inbox"
 	"mezzo/agent/qos/disk"
 	"mezzo/agent/sandbox"
-	"mezzo/internal/clock"
+	"mezzo/agent/workdir"
+	"mezzo/api/limits/ledger"
 	"mezzo/internal/clock/system"
+	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 )
 
-// collector is the part of the loop that garbage-collects old sandboxes.
+// collector is the part of the loop that removes old sandboxes, and frees disk space. See docs/design/isolation.md#old-sandboxes.
 type collector struct {
 	*inbox.Inbox // runs workers, and posts their results to the loop
 
-	log      *slog.Logger     // the agent's log
-	workDir  string           // the agent's work_dir
-	delay    time.Duration    // how long a sandbox is kept on an empty disk
-	headroom float64          // fraction of the disk, from 0 to 1, that sandboxes should leave free
-	archive  *history.Archive // the history of ended tasks
-	step     func(core.Event) // applies an event to the core; call it only on the loop
+	log     *slog.Logger      // the agent's log
+	workDir string            // the agent's work_dir
+	delay   time.Duration     // how long a sandbox is kept while the disk has space
+	archive *history.Archive  // the history of ended tasks
+	step    func(core.Event)  // applies an event to the core; call it only on the loop
+	view    func() *core.View // returns what runs; likewise
 
-	projects disk.Projects     // may be nil
-	disk     *disk.Manager     // knows what is free
-	garbage  sandbox.Collector // only the worker of the collection uses it
+	projects disk.Projects // may be nil
+	disk     *disk.Manager // knows what is free
+	garbage  *sandbox.Collector
+
+	caches  func(context.Context, func() bool) error // Deps.FreeCaches; may be nil
+	fetcher *fetch.Fetcher
+	images  Images // may be nil
 
 	busy  bool // a collection is under way
+	short bool // the last collection could not free enough space
 	stats httpapi.Sandboxes
 }
 
 func newCollector(l *loop, d Deps) *collector {
+	var hasProject func(path string) bool
+	if d.Projects != nil {
+		hasProject = func(path string) bool {
+			id, _ := d.Projects.Of(path) // after an error, it is 0
+			return d.Projects.IsOwn(id)
+		}
+	}
 	return &collector{
-		Inbox: l.Inbox, log: l.log, workDir: l.cfg.WorkDir, delay: l.cfg.GCDelay, headroom: l.cfg.GCDiskHeadroom, archive: l.records.archive,
-		step: l.step, projects: d.Projects, disk: l.disk.manager, garbage: sandbox.Collector{WorkDir: l.cfg.WorkDir},
+		Inbox: l.Inbox, log: l.log, workDir: l.cfg.WorkDir, delay: l.cfg.GCDelay, archive: l.records.archive,
+		step: l.step, view: l.core.LiveView, projects: d.Projects, disk: l.disk.manager,
+		garbage: sandbox.NewCollector(l.cfg.WorkDir, hasProject), caches: d.FreeCaches, fetcher: l.fetcher, images: d.Images,
+		stats: httpapi.Sandboxes{MaxAge: l.cfg.GCDelay},
 	}
 }
 
-// collect starts a worker that removes unused sandboxes older than maxSandboxAge, and expires old
-// history records. It does nothing if the previous collection is still running.
-//
-// Source: mesos slave/gc.cpp, Slave::age.
-func (g *collector) collect(v *core.View) {
+// notice tells the collector of the sandboxes that a launch is about to create.
+func (g *collector) notice(e core.Launch) {
+	if e.Dir != "" {
+		g.garbage.Use(e.Dir)
+	}
+	if e.Run != (workdir.Run{}) {
+		g.garbage.Use(collectedDir(e.Run))
+	}
+}
+
+// isShort reports whether the disk has less free than old sandboxes must leave. Any goroutine may call it.
+func (g *collector) isShort() bool {
+	space, err := g.disk.Unreserved(g.workDir)
+	free, want := freeOf(space), g.disk.Wanted(space)
+	return err == nil && (free.Bytes < want.Bytes || free.Files < want.Files)
+}
+
+// observe takes a result of isShort, and starts a collection if that is news. So a fast writer finds space before the next interval.
+func (g *collector) observe(short bool) {
+	if short != g.short {
+		g.collect()
+	}
+}
+
+func freeOf(s diskspace.Space) tenantfs.Use {
+	return tenantfs.Use{Bytes: int64(min(s.FreeBytes, ledger.Unlimited)), Files: int64(min(s.FreeInodes, ledger.Unlimited))}
+}
+
+// collect starts a worker that removes the sandboxes and history records that are due. It does nothing if the previous collection is
+// still running.
+func (g *collector) collect() {
 	if g.busy {
 		return
 	}
 	g.busy = true
-	inUse := sandboxesInUse(v, g.workDir)
-	// A sandbox that is created from now on is not in inUse, and must not seem old even if maxAge is 0.
-	// The second allows for the coarse clock of file systems.
 	now, watch := system.Now()
-	listed, settled := now.Add(-time.Second), watch.Settled(now)
+	g.garbage.Release(sandboxesInUse(g.view()), now)
+	wasShort := g.short
 	g.Go(func() {
-		space, err := g.disk.Unreserved(g.workDir)
-		if err != nil {
-			g.log.Warn("can't measure the free disk space", "err", err)
-		}
-		usage := 1 - space.Free()
-		maxAge := maxSandboxAge(g.delay, g.headroom, usage)
-		if settled {
+		if watch.Settled(now) {
 			if err := g.archive.Expire(now); err != nil {
 				g.log.Warn("can't remove old records of ended tasks", "err", err)
 			}
 		}
-		rules := sandbox.Rules{InUse: inUse, Now: listed, Clock: *watch, MaxAge: func(freed tenantfs.Use) time.Duration {
-			then := space
-			then.FreeBytes = min(space.Bytes, space.FreeBytes+uint64(freed.Bytes))
-			then.FreeInodes = min(space.Inodes, space.FreeInodes+uint64(freed.Files))
-			mayWait := !settled && then.Free() > g.headroom         // only a full disk overrules the doubt about ages
-			if mayWait || clock.StepBetween(now, time.Now()) != 0 { // after a step, a new sandbox may seem older than inUse
-				return math.MaxInt64
-			}
-			return maxSandboxAge(g.delay, g.headroom, 1-then.Free())
-		}}
-		if g.projects != nil { // a sandbox keeps its project ID, so garbage must leave a quarter of them to new tasks
-			total, free, _ := g.projects.Count() // after an error, both are 0
-			rules.MissingProjects, rules.KeepWithProject = total/4-free, total/10
-			rules.HasProject = func(dir string) bool {
-				id, _ := g.projects.Of(dir) // after an error, it is 0
-				return g.projects.IsOwn(id)
-			}
-			// The kernel counts old sandboxes towards their tenant's share, and the tenant can't delete them. So if a tenant has used
-			// up its share, the collector keeps only a small amount of them.
-			bytes, files := space.Minimum()
-			rules.Spent, rules.KeepIfSpent = g.disk.Status().OverShare(), tenantfs.Use{Bytes: int64(bytes / 4), Files: int64(files / 4)}
-		}
-		c, err := g.garbage.Collect(rules)
-		if err != nil {
+		rules := sandbox.Rules{Now: now, Clock: *watch, MaxAge: g.delay, FreeCaches: func(enough func() bool) { g.freeCaches(wasShort, enough) }}
+		g.describeDisk(&rules)
+		c, err := g.garbage.Collect(g.Context(), rules)
+		if err != nil && g.Context().Err() == nil {
 			g.log.Warn("can't remove some sandboxes", "err", err)
 		}
 		if c.Removed > 0 {
-			g.log.Info("sandboxes removed", "count", c.Removed, "max_age", maxAge, "disk_usage", fmt.Sprintf("%.0f%%", 100*usage))
+			g.log.Info("sandboxes removed", "count", c.Removed)
 		}
-		g.PostResult(func() {
-			g.busy = false
-			g.stats.Removed += c.Removed
-			g.stats.Failed += c.Failed
-			g.stats.Pending, g.stats.MaxAge = c.Pending, maxAge
-		})
+		if c.Early > 0 {
+			g.log.Warn("removed the results of jobs early, because the disk is short of space or of project IDs; "+
+				"delete files, enlarge the disk, or lower --gc_disk_headroom", "count", c.Early)
+		}
+		g.PostResult(func() { g.finish(c) })
 	})
 }
 
+// finish takes the result of a collection.
+func (g *collector) finish(c sandbox.Collected) {
+	g.busy = false
+	g.stats.Removed += c.Removed
+	g.stats.Failed += c.Failed
+	g.stats.Pending, g.stats.MaxAge = c.Pending, g.delay
+	if c.Short {
+		g.stats.MaxAge = 0
+	}
+	if c.Short != g.short {
+		g.short = c.Short
+		g.step(core.DiskChecked{Short: c.Short})
+	}
+}
+
+// describeDisk sets the rules that depend on the disk. A disk that can't be measured counts as having space.
+func (g *collector) describeDisk(r *sandbox.Rules) {
+	r.Free = func() tenantfs.Use {
+		space, err := g.disk.Unreserved(g.workDir)
+		if err != nil {
+			return tenantfs.Use{Bytes: ledger.Unlimited, Files: ledger.Unlimited}
+		}
+		return freeOf(space)
+	}
+	space, err := g.disk.Unreserved(g.workDir)
+	if err != nil {
+		g.log.Warn("can't measure the free disk space", "err", err)
+	}
+	bytes, files := space.Minimum()
+	r.Want, r.Spared = g.disk.Wanted(space), tenantfs.Use{Bytes: int64(bytes / 4), Files: int64(files / 4)}
+	if g.projects != nil { // a sandbox keeps its project ID, so garbage must leave a quarter of them to new tasks
+		total, free, _ := g.projects.Count() // after an error, both are 0
+		r.MissingProjects, r.KeepWithProject = total/4-free, total/10
+		r.Spent = g.disk.Status().Spent(space)
+	}
+}
+
+// freeCaches removes what can be fetched again, in the order of its cost, until enough returns true. wasShort says that doing so did not
+// help in the last collection. Images then follow only their own rules, because otherwise each launch would pull its image again.
+func (g *collector) freeCaches(wasShort bool, enough func() bool) {
+	if g.caches != nil {
+		if err := g.caches(g.Context(), enough); err != nil {
+			g.log.Warn("can't remove unused caches", "err", err)
+		}
+	}
+	g.fetcher.FreeCache(g.disk.IsOnDisk, enough)
+	if g.images != nil && g.disk.HasLayers() && !wasShort {
+		ctx, cancel := context.WithTimeout(g.Context(), imagesTimeout)
+		defer cancel()
+		if err := g.images.Free(ctx, enough); err != nil {
+			g.log.Warn("can't remove unused images", "err", err)
+		}
+	}
+}
+
+// imagesTimeout keeps a containerd that hangs, as it may on a full disk, from stopping the removal of sandboxes.
+const imagesTimeout = 30 * time.Second
+
 // sandboxesInUse returns the sandboxes of tasks and executors that have not ended, and those of
-// nested and standalone containers that have not been removed through the API.
-func sandboxesInUse(v *core.View, workDir string) map[string]bool {
+// nested and standalone containers that have not been removed through the API. The paths are below the work_dir.
+func sandboxesInUse(v *core.View) map[string]bool {
 	inUse := make(map[string]bool)
 	for _, f := range v.Frameworks {
 		for _, x := range f.Executors {
-			inUse[x.Run.Path(workDir)] = true
+			inUse[x.Run.Dir()] = true
 		}
 		for _, t := range f.Tasks {
 			if t.Exists || t.State != task.Done { // it still has a container, or is not in a terminal state
-				run := t.Run
-				run.Task = "" // in a task group, this selects the group's sandbox, which is collected as a whole
-				inUse[run.Path(workDir)] = true
+				inUse[collectedDir(t.Run)] = true
 			}
 		}
 	}
 	for _, n := range v.Nested {
-		inUse[filepath.Join(workDir, n.Dir)] = true
+		inUse[n.Dir] = true
 	}
 	return inUse
 }
 
-// maxSandboxAge returns how long a sandbox is kept after its task ends. The age shrinks as usage,
-// the used fraction of the disk, grows. For example, with a delay of 10 days and a headroom of 0.1,
-// it is 4 days on a half-full disk and zero on a disk that is 90% full.
-func maxSandboxAge(delay time.Duration, headroom, usage float64) time.Duration {
-	return time.Duration(float64(delay) * max(0, 1-headroom-usage))
+// collectedDir returns the sandbox of a task, or that of its task group, which is collected as a whole.
+func collectedDir(r workdir.Run) string {
+	r.Task = ""
+	return r.Dir()
 }
 
 // remove deletes a container's sandbox at an API caller's request, and reports the outcome to the

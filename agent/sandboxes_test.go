@@ -9,18 +9,6 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestMaxSandboxAge checks that sandboxes are kept for less time as the disk fills. want is a
-// fraction of the GC delay: 1 - headroom - usage, but at least 0.
-func TestMaxSandboxAge(t *testing.T) {
-	const delay, headroom = 1000 * time.Second, 0.1
-	for _, row := range []struct{ usage, want float64 }{{0, 0.9}, {0.5, 0.4}, {0.9, 0}, {1, 0}} {
-		got := maxSandboxAge(delay, headroom, row.usage)
-		if d := got - time.Duration(row.want*float64(delay)); d < -time.Millisecond || d > time.Millisecond {
-			t.Errorf("disk usage %v: maximum age is %v, want %v of %v", row.usage, got, row.want, delay)
-		}
-	}
-}
-
 // TestSandboxGC checks that garbage collection removes the sandbox of a finished task and keeps
 // that of a running task. The test acts as the master, and containers are faked (see fake_test.go).
 func TestSandboxGC(t *testing.T) {

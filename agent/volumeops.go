@@ -29,7 +29,7 @@ const pidTimeout = 10 * time.Second
 type operationHost struct{ l *loop }
 
 func (h operationHost) view(ctx context.Context) (*core.View, error) {
-	return inbox.Ask(ctx, h.l.Inbox, h.l.core.View)
+	return inbox.Ask(ctx, h.l.Inbox, h.l.core.LiveView)
 }
 
 // Users implements operation.Host.

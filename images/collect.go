@@ -1,9 +1,10 @@
 package images
 
-// Unused images are removed for three reasons, always the least recently used first:
+// Unused images are removed for four reasons, always the least recently used first:
 //
 //   - Collect: less than the headroom is free. This is housekeeping, so it spares images that are likely
 //     to be needed soon. Otherwise a disk that is filled by other data would cause a pull for each launch.
+//   - Free: the agent would otherwise remove sandboxes.
 //   - Reclaim: the disk is so full that the agent is about to stop working.
 //   - withRoom: a fetch ran out of space.
 
@@ -23,7 +24,7 @@ import (
 )
 
 const (
-	// DefaultHeadroom is more than the 10 % at which agents delete all old sandboxes, because an image
+	// DefaultHeadroom is more than the 10 % at which agents delete old sandboxes, because an image
 	// can be fetched again, and a task's output can't.
 	DefaultHeadroom = 0.15
 	// extraHeadroom is how much Collect frees beyond the headroom, so that it need not run after each pull.
@@ -63,6 +64,16 @@ func (s *Store) Reclaim(ctx context.Context) error {
 	s.removing.Lock()
 	defer s.removing.Unlock()
 	return s.evict(s.context(ctx), func() bool { return s.allDisks(s.cfg.Roomy) }, spareNone)
+}
+
+// Free removes unused images, however recently they were used, until enough returns true. It removes none if Config.Headroom is 0.
+func (s *Store) Free(ctx context.Context, enough func() bool) error {
+	if s.cfg.Headroom == 0 || enough() {
+		return nil
+	}
+	s.removing.Lock()
+	defer s.removing.Unlock()
+	return s.evict(s.context(ctx), enough, spareNone)
 }
 
 func spareNone(candidate) bool { return false }

@@ -121,15 +121,24 @@ func (n *Counters) countUpdate(u task.Update) {
 
 // View returns the current state.
 func (c *Core) View() *View {
+	v := c.LiveView()
+	for i, f := range c.frameworks {
+		v.Frameworks[i].Completed = f.viewCompleted()
+	}
+	for _, f := range c.completed {
+		v.Completed = append(v.Completed, Framework{Info: f.info, Completed: f.viewCompleted()})
+	}
+	return v
+}
+
+// LiveView is like View, but leaves out the completed tasks and frameworks, of which there can be thousands.
+func (c *Core) LiveView() *View {
 	v := &View{Agent: c.agent, Master: c.master, Registered: c.attached, Counters: c.counters}
 	for _, o := range c.operations.All() {
 		v.Operations = append(v.Operations, o.Proto())
 	}
 	for _, f := range c.frameworks {
 		v.Frameworks = append(v.Frameworks, f.view())
-	}
-	for _, f := range c.completed {
-		v.Completed = append(v.Completed, f.view())
 	}
 	for _, n := range c.nested.All() {
 		v.Nested = append(v.Nested, Nested{
@@ -164,10 +173,14 @@ func (f *framework) view() Framework {
 	for _, e := range f.tasks {
 		v.Tasks = append(v.Tasks, e.view())
 	}
-	for _, e := range f.completed {
-		v.Completed = append(v.Completed, e.view())
-	}
 	return v
+}
+
+func (f *framework) viewCompleted() (all []Task) {
+	for _, e := range f.completed {
+		all = append(all, e.view())
+	}
+	return all
 }
 
 func (e *taskEntry) view() Task {

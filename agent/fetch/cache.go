@@ -238,6 +238,28 @@ func (c *cache) evictFor(principal string) bool {
 	return victim != nil
 }
 
+// FreeCache removes the cached files that no fetch uses, until enough returns true. It does nothing unless isShort accepts the
+// directory of the cache.
+func (f *Fetcher) FreeCache(isShort func(dir string) bool, enough func() bool) {
+	if f.cache == nil || !isShort(f.cfg.CacheDir) {
+		return
+	}
+	for more := true; more && !enough(); {
+		more = f.cache.dropOldest()
+	}
+}
+
+// dropOldest drops the least recently used entry that is idle, and reports whether there was one.
+func (c *cache) dropOldest() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	oldest := c.idle.Back()
+	if oldest != nil {
+		c.drop(oldest.Value.(*entry))
+	}
+	return oldest != nil
+}
+
 // release unpins an entry. If the last caller releases it during the download, release cancels the
 // download and waits until the file has been removed.
 func (c *cache) release(e *entry) {

@@ -83,7 +83,7 @@ var metrics = []metric{
 	{"slave/executors_preempted", "always 0", nil},
 	{
 		"slave/executor_directory_max_allowed_age_secs",
-		"how long the sandboxes of ended tasks are kept, with the disk as full as it is now",
+		"how long the sandboxes of ended tasks are kept; 0 while the disk is short of space",
 		func(r *reading) float64 { return r.snap.Sandboxes.MaxAge.Seconds() },
 	},
 	{"gc/path_removals_succeeded", "old sandboxes that were removed", func(r *reading) float64 { return float64(r.snap.Sandboxes.Removed) }},

@@ -1,280 +1,396 @@
 package sandbox
 
 import (
-	"cmp"
-	"crypto/sha256"
+	"context"
 	"errors"
 	"fmt"
-	"io/fs"
+	"maps"
+	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
+	"unique"
 
-	"golang.org/x/sys/unix"
-
-	"mezzo/agent/workdir"
+	"mezzo/agent/sandbox/results"
 	"mezzo/internal/clock"
+	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 )
 
-// Collected summarizes one call of Collect.
-type Collected struct {
-	Removed int           // sandboxes that were removed
-	Failed  int           // sandboxes that could not be removed
-	Pending int           // unused sandboxes that are not yet old enough to remove
-	Oldest  time.Duration // age of the oldest pending one
+// Collector removes the unused sandboxes below a work_dir: after a fixed time, or earlier if the disk is short of space. See
+// docs/design/isolation.md#old-sandboxes.
+//
+// Its first collection lists all sandboxes. From then on, it learns of new ones from Use and Release, and reads an old one only to
+// measure it once, or to remove it.
+type Collector struct {
+	workDir    string
+	hasProject func(path string) bool // may be nil
+
+	mu       sync.Mutex       // guards the next three fields
+	inUse    map[string]bool  // by their paths below workDir, as all paths here
+	released map[string]int64 // the sandboxes that the next collection adds to all, each with a time before which it has not ended
+	checked  time.Time        // of the latest call of Release
+
+	// Only Collect uses the fields below.
+	listed      bool     // it has listed the work_dir
+	all         index    // the unused sandboxes
+	withProject index    // copies of those that have a project ID of their own, without sizes
+	leftovers   []string // sandboxes that were moved away, and whose files could not be deleted yet
 }
 
-// Collector garbage-collects the sandboxes below a work_dir. It is not safe for concurrent use.
-//
-// Sandboxes expire sooner as the disk fills, but a tenant must not lose its logs to the garbage of another. So a tenant's
-// sandboxes expire as if every other tenant had at most as much garbage as this one.
-type Collector struct {
-	WorkDir string
+// NewCollector returns the Collector of a work_dir. hasProject reports whether the sandbox at a path has a project ID of its own. It
+// is nil if the disk has no project quotas.
+func NewCollector(workDir string, hasProject func(path string) bool) *Collector {
+	return &Collector{workDir: workDir, hasProject: hasProject, inUse: map[string]bool{}, released: map[string]int64{}}
+}
 
-	sizes map[string]tenantfs.Use // caches the sizes of unused sandboxes, by their path below WorkDir
+// Use must be called before a sandbox is created. dir is its path below the work_dir. Any goroutine may call Use.
+func (g *Collector) Use(dir string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.inUse[dir] = true
+}
+
+// Release tells the Collector that only these sandboxes are in use now, by their paths below the work_dir. The Collector keeps the map.
+// Call Release before each Collect, and never during one.
+func (g *Collector) Release(inUse map[string]bool, now time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for dir := range g.inUse {
+		if !inUse[dir] {
+			g.released[dir] = max(0, g.checked.Unix()) * int64(time.Second)
+		}
+	}
+	g.inUse, g.checked = inUse, now
+}
+
+func (g *Collector) isInUse(dir string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.inUse[dir]
 }
 
 // Rules say which sandboxes one call of Collect removes.
 type Rules struct {
-	InUse map[string]bool // the full paths of those to keep
-	Now   time.Time       // when InUse was determined
-	Clock clock.Watch     // dates the sandboxes that were changed while the clock was far ahead
-	// MaxAge returns how long after its last change a sandbox would be kept if the disk had this much more room.
-	MaxAge func(freed tenantfs.Use) time.Duration
-	// MissingProjects is the number of project IDs to free. HasProject reports whether a sandbox has one.
-	MissingProjects int
-	HasProject      func(path string) bool
-	// KeepWithProject is the number of sandboxes with an ID that stay even if IDs are missing. A tenant can take all IDs with volumes,
-	// or with the tasks of its task groups, and other tenants must not lose all their sandboxes for that.
-	KeepWithProject int
-	// Spent lists the principals that have used up their share. Each keeps only the newest sandboxes that together fit into KeepIfSpent.
-	Spent       []string
-	KeepIfSpent tenantfs.Use
+	Now    time.Time
+	Clock  clock.Watch   // no sandbox is removed for its age until it has settled
+	MaxAge time.Duration // how long a sandbox stays after its end
+
+	Free func() tenantfs.Use // measures the free space of the disk
+	Want tenantfs.Use        // the disk is short of space while less is free
+	// Spent has the principals that have used up their share of the disk, each with the free space at which it can go on.
+	Spent map[string]tenantfs.Use
+	// Spared is a small amount of a tenant's sandboxes. The tenant keeps that much if it is in Spent. It also keeps that much of its
+	// failed attempts while another tenant has more results.
+	Spared tenantfs.Use
+	// FreeCaches removes what can be fetched again, until enough returns true. Collect calls it before it removes a sandbox for space.
+	FreeCaches func(enough func() bool)
+
+	// MissingProjects is the number of project IDs to free. KeepWithProject sandboxes with an ID stay even so: a tenant can take all IDs
+	// with volumes, or with the tasks of its task groups, and other tenants must not lose all their sandboxes for that.
+	MissingProjects, KeepWithProject int
 }
 
-// garbage is a sandbox that is not in use.
-type garbage struct {
-	dir string // below the work_dir
-	age time.Duration
-	due bool
+// sparedProjects is like Rules.Spared, for project IDs.
+const sparedProjects = 50
+
+// Collected summarizes one call of Collect.
+type Collected struct {
+	Removed int  // sandboxes that were removed
+	Early   int  // those among them that were results, and younger than Rules.MaxAge
+	Failed  int  // sandboxes that could not be removed
+	Pending int  // unused sandboxes that are left
+	Short   bool // less than Rules.Want is free, although no unused sandbox is left
 }
 
-// Collect removes the sandboxes that are due, along with parent directories that become empty.
+// collection is one call of Collect.
+type collection struct {
+	*Collector
+	Rules
+	Collected
+	ctx      context.Context
+	root     *os.Root // the work_dir
+	problems []error
+}
+
+// Collect removes the sandboxes that are due, along with parent directories that become empty. Calls must not overlap.
 //
-// Errors: one for each sandbox that could not be removed, joined. A failure does not stop the
-// collection.
-func (g *Collector) Collect(r Rules) (c Collected, err error) {
-	root, err := os.OpenRoot(g.WorkDir)
+// Errors: one for each sandbox that could not be removed, joined. A failure does not stop the collection, and the next one tries again.
+func (g *Collector) Collect(ctx context.Context, r Rules) (Collected, error) {
+	root, err := os.OpenRoot(g.workDir)
 	if err != nil {
-		return c, fmt.Errorf("collect sandboxes: %w", err)
+		return Collected{}, fmt.Errorf("collect sandboxes: %w", err)
 	}
-	defer func() { err = errors.Join(err, root.Close()) }()
-	byTenant, err := g.list(root, r)
-	if err != nil {
-		return c, fmt.Errorf("collect sandboxes: %w", err)
+	defer root.Close()
+	c := &collection{Collector: g, Rules: r, ctx: ctx, root: root}
+	c.addNew()
+	leftovers := g.leftovers
+	g.leftovers = nil
+	for _, dir := range leftovers {
+		c.deleteFiles(dir)
 	}
-	g.markExpired(byTenant, r)
-	g.markForShares(byTenant, r)
-	g.markForProjects(byTenant, r)
-	var problems []error
-	for _, own := range byTenant {
-		for _, s := range own {
-			if !s.due {
-				c.Pending++
-				c.Oldest = max(c.Oldest, s.age)
-				continue
-			}
-			delete(g.sizes, s.dir)
-			if err := tenantfs.RemoveAllIn(root, s.dir); err != nil {
-				c.Failed++
-				problems = append(problems, err)
-				continue
-			}
-			c.Removed++
-			prune(root, s.dir)
-		}
+	c.expire()
+	for principal, want := range r.Spent {
+		c.freeShare(string(principalKey(principal)), want)
 	}
-	return c, errors.Join(problems...)
+	c.Short = !c.freeUntil(r.Want, c.nextOfAll)
+	c.freeProjects()
+	c.Pending = g.all.len()
+	return c.Collected, errors.Join(c.problems...)
 }
 
-// list returns the unused sandboxes of each tenant, the oldest first. Those of nested and standalone containers count as one
-// tenant's.
-func (g *Collector) list(root *os.Root, r Rules) (map[string][]*garbage, error) {
-	byTenant, sizes := make(map[string][]*garbage), make(map[string]tenantfs.Use)
-	for _, pattern := range []string{"slaves/*/frameworks/*/executors/*/runs/*", workdir.Nested("*"), workdir.Standalone("*")} {
-		matches, err := fs.Glob(root.FS(), pattern)
-		if err != nil {
-			return nil, err
-		}
-		for _, dir := range matches {
-			info, err := root.Lstat(dir)
-			if err != nil || !info.IsDir() || r.InUse[filepath.Join(g.WorkDir, dir)] { // the "latest" symlink is no directory
-				continue
-			}
-			tenant := tenantOf(g.WorkDir, dir)
-			byTenant[tenant] = append(byTenant[tenant], &garbage{dir: dir, age: r.Now.Sub(r.Clock.Date(r.Now, lastModified(root, dir, info)))})
-			if size, ok := g.sizes[dir]; ok {
-				sizes[dir] = size
-			}
-		}
+// addNew adds the sandboxes that were released. In the first collection, it also adds all others that are not in use.
+func (c *collection) addNew() {
+	c.mu.Lock()
+	released := c.released
+	c.released = map[string]int64{}
+	c.mu.Unlock()
+	if !c.listed {
+		c.list(released)
 	}
-	g.sizes = sizes
-	for _, own := range byTenant {
-		slices.SortFunc(own, func(a, b *garbage) int { return cmp.Compare(b.age, a.age) })
-	}
-	return byTenant, nil
-}
-
-// markExpired marks the sandboxes that are too old. It measures their sizes only if the result could keep one from removal.
-func (g *Collector) markExpired(byTenant map[string][]*garbage, r Rules) {
-	shortest, anyDue := r.MaxAge(tenantfs.Use{}), false
-	for _, own := range byTenant {
-		anyDue = anyDue || own[0].age > shortest
-	}
-	sums := make(map[string]tenantfs.Use)
-	if anyDue && len(byTenant) > 1 {
-		for tenant, own := range byTenant {
-			sums[tenant] = g.measure(own)
-		}
-	}
-	for tenant, own := range byTenant {
-		var excess tenantfs.Use
-		for _, other := range sums {
-			excess = excess.Plus(tenantfs.Use{Bytes: max(0, other.Bytes-sums[tenant].Bytes), Files: max(0, other.Files-sums[tenant].Files)})
-		}
-		maxAge := r.MaxAge(excess)
-		for _, s := range own {
-			s.due = s.age > maxAge
+	for dir, earliest := range released {
+		if s := c.read(dir); s != nil {
+			s.ended = max(s.ended, earliest) // NoteEnd may still be to come
+			c.add(tenantOf(c.workDir, dir), s)
 		}
 	}
 }
 
-func (g *Collector) measure(own []*garbage) (sum tenantfs.Use) {
-	for _, s := range own {
-		size, known := g.sizes[s.dir]
-		if !known {
-			size, _ = tenantfs.Size(filepath.Join(g.WorkDir, s.dir)) // after an error, the sandbox counts as empty
-			g.sizes[s.dir] = size
-		}
-		sum = sum.Plus(size)
-	}
-	return sum
-}
-
-// markForShares marks further sandboxes of the principals in r.Spent.
-func (g *Collector) markForShares(byTenant map[string][]*garbage, r Rules) {
-	for _, principal := range r.Spent {
-		var kept tenantfs.Use
-		for _, s := range slices.Backward(byTenant[string(principalKey(principal))]) {
-			with := kept.Plus(g.measure([]*garbage{s}))
-			if with.Bytes <= r.KeepIfSpent.Bytes && with.Files <= r.KeepIfSpent.Files {
-				kept = with
-			} else if s.age >= 0 {
-				s.due = true
-			}
-		}
-	}
-}
-
-// markForProjects marks further sandboxes until enough project IDs become free. Each time, it takes the oldest of the tenant whose
-// garbage has the most IDs.
-func (g *Collector) markForProjects(byTenant map[string][]*garbage, r Rules) {
-	missing := r.MissingProjects
-	if missing <= 0 {
-		return
-	}
-	var holders [][]*garbage
-	removable := -r.KeepWithProject
-	for _, own := range byTenant {
-		own = slices.DeleteFunc(slices.Clone(own), func(s *garbage) bool { return s.age < 0 || !r.HasProject(filepath.Join(g.WorkDir, s.dir)) })
-		for ; len(own) > 0 && own[0].due; own = own[1:] {
-			missing--
-		}
-		holders = append(holders, own)
-		removable += len(own)
-	}
-	for missing = min(missing, removable); missing > 0; missing-- {
-		slices.SortFunc(holders, func(a, b []*garbage) int { return cmp.Compare(len(b), len(a)) })
-		holders[0][0].due = true
-		holders[0] = holders[0][1:]
-	}
-}
-
-// principalAttribute is the extended attribute of a framework's directory that names its principal. No task can reach that directory.
-const principalAttribute = "user.mezzo.principal"
-
-// frameworkDir returns the directory of the framework that has a sandbox, or "". Both are relative to the work_dir.
-func frameworkDir(sandbox string) string {
-	if parts := strings.Split(sandbox, "/"); parts[0] == "slaves" {
-		return filepath.Join(parts[:4]...)
-	}
-	return ""
-}
-
-// NotePrincipal records a framework's principal, so that the Collector can group sandboxes by tenant. If the file system can't store
-// that, the framework counts as a tenant of its own.
-func NotePrincipal(workDir string, r workdir.Run, principal string) {
-	_ = unix.Setxattr(filepath.Join(workDir, frameworkDir(r.Dir())), principalAttribute, principalKey(principal), 0)
-}
-
-// principalKey returns the value of principalAttribute, which is short enough to fit into the inode.
-func principalKey(principal string) []byte {
-	sum := sha256.Sum256([]byte(principal))
-	return sum[:16]
-}
-
-// tenantOf returns a key that is the same for all sandboxes of one tenant.
-func tenantOf(workDir, sandbox string) string {
-	dir, key := frameworkDir(sandbox), make([]byte, 16)
-	if n, err := unix.Getxattr(filepath.Join(workDir, dir), principalAttribute, key); err == nil {
-		return string(key[:n])
-	}
-	return dir
-}
-
-// lastModified returns the latest modification time of a sandbox directory, which info describes,
-// and of its entries "stdout", "stderr" and "tasks". It does not look at other files.
-func lastModified(root *os.Root, sandbox string, info fs.FileInfo) time.Time {
-	latest := modTime(info)
-	for _, name := range []string{"stdout", "stderr", "tasks"} {
-		if f, err := root.Lstat(filepath.Join(sandbox, name)); err == nil && modTime(f).After(latest) {
-			latest = modTime(f)
-		}
-	}
-	return latest
-}
-
-// modTime returns when a file was modified. A task could set that time to the future to keep its sandbox
-// for ever, but it can't set the time at which the inode changed.
-func modTime(info fs.FileInfo) time.Time {
-	changed := time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix())
-	if changed.Before(info.ModTime()) {
-		return changed
-	}
-	return info.ModTime()
-}
-
-// parents keeps prune from removing a directory in which a sandbox is about to be created. Those who
-// create one hold it for reading.
-var parents sync.RWMutex
-
-// prune cleans up after the removal of a sandbox. It removes the "latest" symlink if that points to
-// the sandbox, and then the empty parent directories.
-func prune(root *os.Root, sandbox string) {
-	parents.Lock()
-	defer parents.Unlock()
-	parent := filepath.Dir(sandbox)
-	if to, err := root.Readlink(filepath.Join(parent, workdir.Latest)); err == nil && to == filepath.Base(sandbox) {
-		_ = root.Remove(filepath.Join(parent, workdir.Latest)) // the executor's next run recreates it
-	}
-	for dir := parent; dir != "slaves" && dir != "."; dir = filepath.Dir(dir) {
-		if root.Remove(dir) != nil { // usually because dir is not empty
+// list adds the sandboxes on the disk that are neither in use nor released. After an error, the next collection lists them again.
+func (c *collection) list(released map[string]int64) {
+	c.all, c.withProject, c.leftovers, c.listed = index{}, index{}, nil, true
+	framework, tenant := "", ""
+	visit := func(dir string) {
+		_, isReleased := released[dir]
+		if strings.HasPrefix(filepath.Base(dir), removedPrefix) {
+			c.leftovers = append(c.leftovers, dir)
 			return
 		}
+		if isReleased || c.isInUse(dir) {
+			return
+		}
+		if next := frameworkDir(dir); next != framework {
+			framework, tenant = next, tenantOf(c.workDir, dir)
+		}
+		if s := c.read(dir); s != nil {
+			c.add(tenant, s)
+		}
 	}
+	for _, layout := range layouts {
+		if err := walk(c.ctx, c.workDir, "", strings.Split(layout, "/"), visit); err != nil {
+			c.listed = false
+			c.problems = append(c.problems, fmt.Errorf("list the sandboxes: %w", err))
+		}
+	}
+}
+
+// read returns what the disk stores about a sandbox, or nil if it does not exist.
+func (c *collection) read(dir string) *unused {
+	path := filepath.Join(c.workDir, dir)
+	ended, exists := endOf(path)
+	if !exists {
+		return nil
+	}
+	prefix := ""
+	if framework := frameworkDir(dir); framework != "" {
+		prefix = framework + "/executors/"
+	}
+	s := &unused{prefix: unique.Make(prefix), rest: strings.Clone(dir[len(prefix):]), ended: c.Clock.Date(c.Now, ended).UnixNano()}
+	if prefix != "" && results.IsSealed(path) {
+		s.kind = result
+	}
+	s.hasProject = c.hasProject != nil && c.hasProject(path)
+	return s
+}
+
+func (c *collection) add(tenant string, s *unused) {
+	c.all.add(tenant, s)
+	if s.hasProject {
+		c.withProject.add(tenant, new(*s))
+	}
+}
+
+func (c *collection) forget(tenant string, s *unused) {
+	c.all.delete(tenant, s)
+	c.withProject.delete(tenant, s)
+}
+
+// expire removes the sandboxes that are older than MaxAge.
+func (c *collection) expire() {
+	if !c.Clock.Settled(c.Now) {
+		return
+	}
+	cutoff := c.Now.Add(-c.MaxAge).UnixNano()
+	for tenant, own := range maps.Clone(c.all) {
+		for k := range own {
+			for s, found := own[k].Max(); found && c.isPostdated(s); s, found = own[k].Max() {
+				c.forget(tenant, s)
+				s.ended = c.Clock.Date(c.Now, time.Unix(0, s.ended)).UnixNano()
+				c.add(tenant, s)
+			}
+			for s, found := own[k].Min(); found && s.ended < cutoff && c.ctx.Err() == nil; s, found = own[k].Min() {
+				c.remove(tenant, s, cutoff)
+			}
+		}
+	}
+}
+
+// isPostdated reports whether a sandbox has ended while the clock was far ahead.
+func (c *collection) isPostdated(s *unused) bool {
+	return c.Clock.Date(c.Now, time.Unix(0, s.ended)).UnixNano() < s.ended
+}
+
+// freeShare removes sandboxes of a tenant that has used up its share, until want is free. The kernel counts them towards that share,
+// and the tenant can't delete them.
+func (c *collection) freeShare(tenant string, want tenantfs.Use) {
+	next := func(tenantfs.Use) (string, *unused) {
+		own := c.all[tenant]
+		if own == nil || covers(c.Spared, c.measure(own)) {
+			return "", nil
+		}
+		return tenant, c.all.oldest(tenant)
+	}
+	if _, s := next(want); s != nil { // or each collection would empty the caches for a tenant that has large volumes
+		c.freeUntil(want, next)
+	}
+}
+
+// nextOfAll returns the sandbox to remove for a disk that lacks an amount of space, or nil.
+func (c *collection) nextOfAll(missing tenantfs.Use) (tenant string, s *unused) {
+	if len(c.all) > 1 { // sizes matter only between tenants
+		for _, own := range c.all {
+			c.measure(own)
+		}
+	}
+	if missing.Bytes > 0 {
+		return c.all.next(func(l *list) int64 { return l.size.Bytes }, c.Spared.Bytes)
+	}
+	return c.all.next(func(l *list) int64 { return l.size.Files }, c.Spared.Files)
+}
+
+// measure returns the size of a tenant's unused sandboxes.
+func (c *collection) measure(own *[kinds]list) tenantfs.Use {
+	for k := range own {
+		own[k].measure(c.sizeOf)
+	}
+	return own[other].size.Plus(own[result].size)
+}
+
+func (c *collection) sizeOf(s *unused) (use tenantfs.Use) {
+	if c.ctx.Err() == nil {
+		_ = tenantfs.Measure(c.ctx, filepath.Join(c.workDir, s.dir()), &use) // a part is better than nothing
+	}
+	return use
+}
+
+// freeUntil removes caches, and then the sandboxes that next chooses, until want is free. It reports whether it has reached that.
+func (c *collection) freeUntil(want tenantfs.Use, next func(missing tenantfs.Use) (tenant string, s *unused)) bool {
+	if covers(c.Free(), want) {
+		return true
+	}
+	missing := func() tenantfs.Use {
+		diskspace.Settle(c.workDir) // or the disk may still count deleted files
+		return minus(want, c.Free())
+	}
+	c.FreeCaches(func() bool { return covers(tenantfs.Use{}, missing()) })
+	for lack := missing(); !covers(tenantfs.Use{}, lack); {
+		tenant, s := next(lack)
+		if s == nil || c.ctx.Err() != nil {
+			return covers(tenantfs.Use{}, missing())
+		}
+		size := c.sizeOf(s)
+		if c.remove(tenant, s, anyEnd) {
+			lack = minus(lack, size)
+		}
+		if covers(tenantfs.Use{}, lack) || covers(c.Free(), want) { // A sync for each small sandbox would take too long.
+			lack = missing()
+		}
+	}
+	return true
+}
+
+func covers(a, b tenantfs.Use) bool { return a.Bytes >= b.Bytes && a.Files >= b.Files }
+
+func minus(a, b tenantfs.Use) tenantfs.Use {
+	return tenantfs.Use{Bytes: a.Bytes - b.Bytes, Files: a.Files - b.Files}
+}
+
+// freeProjects removes sandboxes until enough project IDs are free.
+func (c *collection) freeProjects() {
+	for c.MissingProjects > 0 && c.withProject.len() > c.KeepWithProject && c.ctx.Err() == nil {
+		tenant, s := c.withProject.next(func(l *list) int64 { return int64(l.Len()) }, sparedProjects)
+		c.remove(tenant, s, anyEnd)
+	}
+}
+
+// anyEnd makes remove ignore the age of a sandbox.
+const anyEnd = math.MaxInt64
+
+// remove reads a sandbox again, removes it, and reports whether it did. If the disk shows that the sandbox has another kind, or has not
+// ended before cutoff, remove only corrects the index.
+func (c *collection) remove(tenant string, s *unused, cutoff int64) bool {
+	c.forget(tenant, s)
+	dir := s.dir()
+	current := c.read(dir)
+	if current == nil { // an operator has deleted it
+		results.Forget(filepath.Join(c.workDir, dir))
+		prune(c.root, dir)
+		return false
+	}
+	if current.kind > s.kind || current.ended >= cutoff {
+		c.add(tenant, current)
+		return false
+	}
+	moved, err := c.moveUnlessInUse(dir)
+	if err != nil {
+		c.fail(err)
+	}
+	if moved == "" {
+		return false
+	}
+	if s.kind == result && s.ended >= c.Now.Add(-c.MaxAge).UnixNano() {
+		c.Early++
+	}
+	if s.hasProject {
+		c.MissingProjects--
+	}
+	c.deleteFiles(moved)
+	return true
+}
+
+// moveUnlessInUse calls moveAway, and returns the new path. It returns "" if the sandbox is in use again, as that of a standalone
+// container can be, or after an error. The sandbox comes back into the index with a later collection.
+func (c *collection) moveUnlessInUse(dir string) (string, error) {
+	parents.Lock() // so that nobody creates the sandbox again meanwhile
+	defer parents.Unlock()
+	if c.isInUse(dir) {
+		return "", nil
+	}
+	moved, err := moveAway(c.root, dir)
+	if err != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.released[dir] = 0
+		return "", err
+	}
+	return moved, nil
+}
+
+// deleteFiles deletes a sandbox that was moved away.
+func (c *collection) deleteFiles(moved string) {
+	results.Forget(filepath.Join(c.workDir, filepath.Dir(moved), strings.TrimPrefix(filepath.Base(moved), removedPrefix)))
+	if err := tenantfs.RemoveAllIn(c.root, moved); err != nil {
+		c.leftovers = append(c.leftovers, moved)
+		c.fail(err)
+		return
+	}
+	c.Removed++
+	prune(c.root, moved)
+}
+
+func (c *collection) fail(err error) {
+	c.Failed++
+	c.problems = append(c.problems, err)
 }

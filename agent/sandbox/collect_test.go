@@ -2,112 +2,176 @@ package sandbox
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
+	"unique"
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/agent/sandbox/results"
 	"mezzo/agent/workdir"
 	"mezzo/api/mesos/ids"
 	"mezzo/internal/tenantfs"
 	"mezzo/internal/testenv"
 )
 
-// TestCollect checks that Collect removes old, unused sandboxes and their empty parents, keeps those
-// that are in use, young or have recent output, and does not follow symlinks.
-func TestCollect(t *testing.T) {
-	work, outside := t.TempDir(), t.TempDir()
-	if err := os.WriteFile(filepath.Join(outside, "kept"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	now := time.Now()
-	// makeSandbox creates a sandbox that contains a file and a symlink that leads out of the work directory.
-	// It backdates the sandbox by the given age.
-	makeSandbox := func(r workdir.Run, age time.Duration) string {
-		t.Helper()
-		path, err := Make(work, r, nil, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(path, "data"), []byte("x"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Symlink(outside, filepath.Join(path, "link")); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Chtimes(r.Path(work), now.Add(-age), now.Add(-age)); err != nil {
-			t.Fatal(err)
-		}
-		return r.Path(work)
-	}
-	used := makeSandbox(workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "used"}, 100*time.Hour)
-	old := makeSandbox(workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "old"}, 100*time.Hour)
-	young := makeSandbox(workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "young"}, time.Hour)
-	// This is the only sandbox of an earlier agent ID, so its parent directories become empty.
-	alone := makeSandbox(workdir.Run{Agent: "earlier", Framework: "g", Executor: "e2", Container: "alone"}, 50*time.Hour)
-	// An old directory with a new stdout. Creating the file touches the directory, so backdate it
-	// again.
-	recentOutput := makeSandbox(workdir.Run{Agent: "a", Framework: "f", Executor: "e3", Container: "written"}, 100*time.Hour)
-	if err := os.WriteFile(filepath.Join(recentOutput, "stdout"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Chtimes(recentOutput, now.Add(-100*time.Hour), now.Add(-100*time.Hour)); err != nil {
-		t.Fatal(err)
-	}
-	// The sandbox of a task in a task group is inside the group's sandbox, which Collect treats as a
-	// unit.
-	group := workdir.Run{Agent: "a", Framework: "f", Executor: "pod", Container: "c", Task: "t1"}
-	makeSandbox(group, 0)
-	group.Task = "" // now identifies the group's sandbox
+// testDisk is a work_dir with a Collector. Only the files named "data" take space on it.
+type testDisk struct {
+	*Collector
+	t     *testing.T
+	dir   string
+	store *results.Store
+	now   time.Time
+	reads int // how often the Collector has read a sandbox
+}
 
-	// The map lists the sandboxes in use. With a maximum age of 10 hours, "old" and "alone" are
-	// removed. "young" and the one with recent output are pending: unused, but not yet old enough.
-	got, err := collect(work, map[string]bool{used: true, group.Path(work): true}, 10*time.Hour, now)
-	if err != nil || got.Removed != 2 || got.Pending != 2 || got.Failed != 0 || got.Oldest.Round(time.Minute) != time.Hour {
-		t.Errorf("Collect = %+v, %v; want 2 removed and 2 pending, the oldest for 1h", got, err)
+func newTestDisk(t *testing.T) *testDisk {
+	d := &testDisk{t: t, dir: t.TempDir(), now: time.Now()}
+	if unix.Setxattr(d.dir, "user.test", []byte("x"), 0) != nil {
+		testenv.Skip(t, "needs a temporary directory with extended attributes")
 	}
-	for path, wantExists := range map[string]bool{
-		used: true, young: true, recentOutput: true, filepath.Join(group.Path(work), "tasks", "t1", "data"): true,
-		old: false, alone: false, filepath.Join(work, "slaves", "earlier"): false, filepath.Join(outside, "kept"): true,
-		filepath.Join(work, "slaves", "a", "frameworks", "f", "executors", "e", "runs", "latest"): true, // a symlink to young
-	} {
-		if _, err := os.Stat(path); (err == nil) != wantExists {
-			t.Errorf("%s was wrongly kept or removed (Stat error: %v)", path, err)
-		}
-	}
+	var err error
+	d.store, err = results.Open(d.dir, "boot", func() time.Duration { return 1 })
+	d.must(err)
+	d.restart()
+	return d
+}
 
-	// A day later, with nothing in use, the other four are removed.
-	got, err = collect(work, nil, 10*time.Hour, now.Add(24*time.Hour))
-	if err != nil || got.Removed != 4 {
-		t.Errorf("collecting everything: got %+v, %v; want 4 removed", got, err)
-	}
-	if left, err := os.ReadDir(filepath.Join(work, "slaves")); err != nil || len(left) > 0 {
-		t.Errorf("slaves/ contains %v, %v; want it empty", left, err)
-	}
-	if _, err := collect(filepath.Join(work, "none"), nil, 0, now); err == nil {
-		t.Error("Collect succeeded with a nonexistent work_dir")
+func (d *testDisk) must(err error) {
+	d.t.Helper()
+	if err != nil {
+		d.t.Fatal(err)
 	}
 }
 
-// TestCollectIgnoresFutureDates checks that a task can't keep its sandbox on a full disk by postdating it.
+// restart replaces the Collector, as a restart of the agent does. Each sandbox has a project.
+func (d *testDisk) restart() {
+	d.Collector = NewCollector(d.dir, func(string) bool { d.reads++; return true })
+}
+
+// runOf returns the run of the task "PRINCIPAL-NAME". Each task has a framework of its own.
+func runOf(task string) workdir.Run {
+	return workdir.Run{Agent: "a", Framework: ids.FrameworkID(task), Executor: ids.ExecutorID(task), Container: "c"}
+}
+
+// leave creates the sandbox of a task that has ended some hours ago. It is a result if the task's name contains "result".
+func (d *testDisk) leave(task string, kib, hours int) string {
+	d.t.Helper()
+	run := runOf(task)
+	d.Use(run.Dir())
+	path, err := Make(d.dir, run, nil, nil)
+	d.must(err)
+	principal, _, _ := strings.Cut(task, "-")
+	NotePrincipal(d.dir, run, principal)
+	d.must(os.WriteFile(path+"/data", make([]byte, kib<<10), 0o600))
+	d.must(os.Chtimes(path, time.Time{}, d.now.Add(-time.Duration(hours)*time.Hour)))
+	if strings.Contains(task, "result") {
+		d.must(d.store.Seal(path))
+	}
+	return path
+}
+
+// freeOf returns Rules.Free for a disk of a size.
+func (d *testDisk) freeOf(kib int64) func() tenantfs.Use {
+	return func() tenantfs.Use {
+		free := tenantfs.Use{Bytes: kib << 10}
+		d.must(filepath.Walk(d.dir, func(_ string, info fs.FileInfo, err error) error {
+			if err == nil && info.Name() == "data" {
+				free.Bytes -= info.Size()
+			}
+			return err
+		}))
+		return free
+	}
+}
+
+// collect runs a collection while some tasks run. By default, sandboxes stay for 100 hours, and the disk has space.
+func (d *testDisk) collect(r Rules, running ...string) Collected {
+	d.t.Helper()
+	inUse := map[string]bool{}
+	for _, task := range running {
+		inUse[runOf(task).Dir()] = true
+	}
+	d.Release(inUse, d.now)
+	r.Now = d.now
+	if r.MaxAge == 0 {
+		r.MaxAge = 100 * time.Hour
+	}
+	if r.Free == nil {
+		r.Free = func() tenantfs.Use { return tenantfs.Use{} }
+	}
+	if r.FreeCaches == nil {
+		r.FreeCaches = func(func() bool) {}
+	}
+	c, err := d.Collect(d.t.Context(), r)
+	d.must(err)
+	return c
+}
+
+// want checks which tasks still have a directory.
+func (d *testDisk) want(tasks ...string) {
+	d.t.Helper()
+	entries, _ := os.ReadDir(d.dir + "/slaves/a/frameworks") // it is missing without tasks
+	var left []string
+	for _, e := range entries {
+		left = append(left, e.Name())
+	}
+	if slices.Sort(tasks); !slices.Equal(left, tasks) {
+		d.t.Fatalf("left are %q, want %q", left, tasks)
+	}
+}
+
+// TestCollectByAge checks that Collect removes old, unused sandboxes and their empty parents, keeps those that are in use, young or have
+// recent output, and does not follow symlinks.
+func TestCollectByAge(t *testing.T) {
+	d, outside := newTestDisk(t), t.TempDir()
+	d.must(os.WriteFile(outside+"/kept", nil, 0o600))
+	backdate := func(path string) { d.must(os.Chtimes(path, time.Time{}, d.now.Add(-200*time.Hour))) }
+	old, written := d.leave("a-old-result", 1, 0), d.leave("a-written", 1, 0)
+	d.must(os.Symlink(outside, old+"/link"))
+	d.must(os.WriteFile(written+"/stdout", nil, 0o600))
+	backdate(old)
+	backdate(written)
+	d.leave("a-running", 1, 200)
+	d.leave("a-young", 1, 99)
+	d.leave("a-silent", 1, 200)
+	NoteEnd(d.dir, runOf("a-silent"))
+	d.must(MakeAt(d.dir, workdir.Standalone("s"), nil, workdir.Run{}, nil))
+	d.restart()
+
+	if c := d.collect(Rules{}, "a-running"); c != (Collected{Removed: 1, Pending: 4}) {
+		t.Errorf("got %+v, want 1 removed and 4 pending", c)
+	}
+	d.want("a-running", "a-young", "a-written", "a-silent")
+	d.now = d.now.Add(2 * time.Hour)
+	d.collect(Rules{}) // The task that ran has just ended, although its files are old.
+	d.want("a-running", "a-written", "a-silent")
+	d.now = d.now.Add(101 * time.Hour)
+	d.collect(Rules{})
+	if left, _ := filepath.Glob(d.dir + "/s*/*"); len(left) > 0 {
+		t.Errorf("left are %q", left)
+	}
+	_, err := os.Stat(outside + "/kept")
+	d.must(err)
+}
+
+// TestCollectIgnoresFutureDates checks that a task can't keep its sandbox by postdating it.
 func TestCollectIgnoresFutureDates(t *testing.T) {
-	work := t.TempDir()
-	path, err := Make(work, workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "c"}, []string{"tasks"}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{path, path + "/tasks"} {
-		if err := os.Chtimes(name, time.Time{}, time.Now().AddDate(5, 0, 0)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if c, err := collect(work, nil, 0, time.Now().Add(time.Minute)); err != nil || c.Removed != 1 {
-		t.Errorf("got %+v, %v; want one sandbox removed", c, err)
-	}
+	d := newTestDisk(t)
+	d.leave("a-sly", 1, -50_000)
+	d.restart()
+	d.now = d.now.Add(101 * time.Hour)
+	d.collect(Rules{})
+	d.want()
 }
 
 // TestMakeDuringPrune checks that the removal of an executor's old sandbox does not fail its next launch.
@@ -136,41 +200,79 @@ func TestMakeDuringPrune(t *testing.T) {
 	}
 }
 
-func collect(workDir string, inUse map[string]bool, maxAge time.Duration, now time.Time) (Collected, error) {
-	return (&Collector{WorkDir: workDir}).Collect(Rules{InUse: inUse, Now: now, MaxAge: func(tenantfs.Use) time.Duration { return maxAge }})
+// TestOrderOfRemoval lets a disk lack more and more, for each reason that removes sandboxes early.
+func TestOrderOfRemoval(t *testing.T) {
+	order := []string{"a-old-failure", "a-new-failure", "a-old-result", "a-new-result"}
+	for name, rules := range map[string]func(d *testDisk, gone int) Rules{
+		"disk": func(d *testDisk, gone int) Rules {
+			return Rules{Free: d.freeOf(4 * 64), Want: tenantfs.Use{Bytes: int64(gone) * 64 << 10}}
+		},
+		"share": func(d *testDisk, gone int) Rules {
+			return Rules{Free: d.freeOf(4 * 64), Spent: map[string]tenantfs.Use{"a": {Bytes: int64(gone) * 64 << 10}}}
+		},
+		"projects": func(_ *testDisk, gone int) Rules { return Rules{MissingProjects: min(gone, 1)} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newTestDisk(t)
+			for i, hours := range []int{2, 1, 4, 3} {
+				d.leave(order[i], 64, hours)
+			}
+			for gone := range 5 {
+				if gone == 2 {
+					d.restart()
+				}
+				c := d.collect(rules(d, gone))
+				d.want(slices.Clone(order[gone:])...)
+				if wantEarly := gone > 2; c.Short || (c.Early == 1) != wantEarly {
+					t.Errorf("got %+v after %d removals", c, gone)
+				}
+			}
+		})
+	}
 }
 
-// TestGarbageIsShared checks that a principal's garbage costs it its own sandboxes when the disk or the project IDs run out, and
-// not the older and larger one of another principal.
+// TestCachesGoFirst checks that no sandbox is removed if caches free enough, and that Collect reports a disk that stays short.
+func TestCachesGoFirst(t *testing.T) {
+	d := newTestDisk(t)
+	d.leave("a-failure", 64, 1)
+	d.must(os.WriteFile(d.dir+"/data", make([]byte, 64<<10), 0o600))
+	r := Rules{Free: d.freeOf(128), Want: tenantfs.Use{Bytes: 64 << 10}, FreeCaches: func(enough func() bool) {
+		if !enough() {
+			_ = os.Remove(d.dir + "/data") // the second collection finds no cache
+		}
+	}}
+	d.collect(r)
+	d.want("a-failure")
+	r.Want.Bytes = 1 << 20
+	if c := d.collect(r); !c.Short || c.Removed != 1 {
+		t.Errorf("got %+v, want one removal and a short disk", c)
+	}
+}
+
+// TestGarbageIsShared checks that a principal's sandboxes cost it its own when the disk or the project IDs run out, and not the older
+// logs and results of another principal. Only large failed attempts go before the results of others.
 func TestGarbageIsShared(t *testing.T) {
-	fullUnlessFreed := func(freed tenantfs.Use) time.Duration { return time.Duration(freed.Bytes>>20) * time.Hour }
-	for name, r := range map[string]Rules{
-		"disk": {MaxAge: fullUnlessFreed},
-		"projects": {
-			MaxAge: func(tenantfs.Use) time.Duration { return time.Hour }, MissingProjects: 8, HasProject: func(string) bool { return true },
-		},
-	} {
-		work := t.TempDir()
-		leave := func(principal string, n, bytes int) string {
-			run := workdir.Run{Agent: "a", Framework: ids.FrameworkID(fmt.Sprint(principal, n)), Executor: "e", Container: "c"}
-			path, err := Make(work, run, nil, nil)
-			if err != nil || os.WriteFile(path+"/stdout", make([]byte, bytes), 0o600) != nil {
-				t.Fatal(err)
+	for _, flood := range []string{"result", "failure"} {
+		for _, short := range []string{"disk", "projects"} {
+			d := newTestDisk(t)
+			d.leave("modest-failure", 64, 50)
+			d.leave("modest-result", 256, 50)
+			for n := range 10 {
+				d.leave(fmt.Sprint("greedy-", flood, n), 128, 10-n)
 			}
-			NotePrincipal(work, run, principal)
-			return path
-		}
-		kept := leave("modest", 0, 1<<20)
-		if unix.Setxattr(work+"/slaves", principalAttribute, []byte("x"), 0) != nil {
-			testenv.Skip(t, "needs a temporary directory with extended attributes")
-		}
-		for n := range 10 {
-			leave("greedy", n, 512<<10)
-		}
-		r.Now = time.Now().Add(time.Minute)
-		c, err := (&Collector{WorkDir: work}).Collect(r)
-		if _, statErr := os.Stat(kept); err != nil || statErr != nil || c.Removed < 8 {
-			t.Errorf("%s: %+v, %v; the other principal's sandbox: %v", name, c, err, statErr)
+			r := Rules{MissingProjects: 7}
+			if short == "disk" {
+				d.leave("sloppy-failure", 512, 1)
+				r = Rules{Free: d.freeOf(64 + 256 + 3*128), Spared: tenantfs.Use{Bytes: 100 << 10}}
+			}
+			if flood == "failure" && short == "disk" { // Results go last, so the large failures go in the order of their tenants' sizes.
+				r.Free = d.freeOf(64 + 256)
+				d.collect(r)
+				d.want("modest-failure", "modest-result")
+				continue
+			}
+			d.collect(r)
+			d.want("modest-failure", "modest-result", "greedy-"+flood+"7", "greedy-"+flood+"8", "greedy-"+flood+"9")
 		}
 	}
 }
@@ -178,56 +280,106 @@ func TestGarbageIsShared(t *testing.T) {
 // TestProjectsInUseLeaveGarbage lets a running task group of one principal hold all other project IDs. Another principal must keep its
 // newest sandboxes, although IDs are still missing.
 func TestProjectsInUseLeaveGarbage(t *testing.T) {
-	work := t.TempDir()
-	create := func(framework ids.FrameworkID, n int) string {
-		path, err := Make(work, workdir.Run{Agent: "a", Framework: framework, Executor: "e", Container: ids.ContainerID(fmt.Sprint(n))}, nil, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
+	d := newTestDisk(t)
 	for n := range 5 {
-		create("modest", n)
+		d.leave(fmt.Sprint("modest-", n), 0, 10-n)
 	}
-	r := Rules{
-		InUse: map[string]bool{create("greedy", 0): true}, Now: time.Now().Add(time.Minute),
-		MaxAge:          func(tenantfs.Use) time.Duration { return time.Hour },
-		MissingProjects: 750, KeepWithProject: 3, HasProject: func(string) bool { return true },
-	}
+	d.leave("greedy-group", 0, 20)
 	for range 2 {
-		if c, err := (&Collector{WorkDir: work}).Collect(r); err != nil || c.Pending != 3 {
-			t.Fatalf("got %+v and %v, want 3 sandboxes left", c, err)
-		}
+		d.collect(Rules{MissingProjects: 750, KeepWithProject: 3}, "greedy-group")
+		d.want("greedy-group", "modest-2", "modest-3", "modest-4")
 	}
 }
 
-// TestCollectForShare checks that only a tenant that has used up its share loses young sandboxes, and only large ones.
+// TestCollectForShare checks that only a tenant that has used up its share loses young sandboxes, and that it keeps a few logs.
 func TestCollectForShare(t *testing.T) {
-	work, wantKept := t.TempDir(), make(map[string]bool)
+	d := newTestDisk(t)
 	for _, principal := range []string{"spent", "other"} {
-		for _, bytes := range []int{1, 2 << 20} {
-			r := workdir.Run{Agent: "a", Framework: ids.FrameworkID(principal), Executor: "e", Container: ids.ContainerID(fmt.Sprint(bytes))}
-			path, err := Make(work, r, nil, nil)
-			if err == nil {
-				err = os.WriteFile(filepath.Join(path, "data"), make([]byte, bytes), 0o600)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			NotePrincipal(work, r, principal)
-			wantKept[path] = principal == "other" || bytes == 1
-		}
+		d.leave(principal+"-large", 2048, 2)
+		d.leave(principal+"-small", 1, 1)
 	}
-	_, err := (&Collector{WorkDir: work}).Collect(Rules{
-		Now: time.Now().Add(time.Minute), MaxAge: func(tenantfs.Use) time.Duration { return time.Hour },
-		Spent: []string{"spent"}, KeepIfSpent: tenantfs.Use{Bytes: 1 << 20, Files: 100},
-	})
-	if err != nil {
-		t.Fatal(err)
+	r := Rules{Spent: map[string]tenantfs.Use{"spent": {Bytes: 1 << 30}}, Spared: tenantfs.Use{Bytes: 1 << 20, Files: 100}}
+	d.collect(r)
+	r.FreeCaches = func(func() bool) { t.Error("the caches are emptied again") }
+	d.collect(r)
+	d.want("spent-small", "other-large", "other-small")
+}
+
+// TestRemovalIsAtomic stops a removal before its first deleted file, as a crash would. Readers must not find the sandbox, and the next
+// process must finish the removal.
+func TestRemovalIsAtomic(t *testing.T) {
+	d := newTestDisk(t)
+	path := d.leave("a-result", 1, 1)
+	d.leave("a-other-result", 1, 0)
+	root, err := os.OpenRoot(d.dir)
+	d.must(err)
+	defer root.Close()
+	_, err = moveAway(root, runOf("a-result").Dir())
+	d.must(err)
+	if d.store.Check(path) == nil {
+		t.Error("a reader takes the sandbox for complete")
 	}
-	for path, want := range wantKept {
-		if _, err := os.Stat(path); (err == nil) != want {
-			t.Errorf("%s: got %v, want kept: %t", path, err, want)
-		}
+	d.restart()
+	d.collect(Rules{})
+	d.want("a-other-result")
+
+	// The kernel reports the order of the changes.
+	events, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
+	d.must(err)
+	defer unix.Close(events)
+	_, err = unix.InotifyAddWatch(events, runOf("a-other-result").Path(d.dir), unix.IN_MOVE_SELF|unix.IN_DELETE)
+	d.must(err)
+	d.collect(Rules{MissingProjects: 1})
+	buffer := make([]byte, 4096)
+	_, err = unix.Read(events, buffer)
+	d.must(err)
+	if mask := binary.NativeEndian.Uint32(buffer[4:]); mask&unix.IN_MOVE_SELF == 0 {
+		t.Errorf("the first change of the sandbox was %#x, want its rename", mask)
+	}
+}
+
+// TestCostOfOldSandboxes counts the reads and the allocations of collections beside many old sandboxes, and measures their memory.
+func TestCostOfOldSandboxes(t *testing.T) {
+	const n = 2000
+	d := newTestDisk(t)
+	for i := range n {
+		run := workdir.Run{Agent: "a", Framework: "f", Executor: ids.ExecutorID(fmt.Sprint("sweep-0123456789.", i))}
+		d.must(os.MkdirAll(filepath.Join(d.dir, run.Runs(), fmt.Sprintf("%036d", i)), 0o700))
+	}
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	d.Collector = NewCollector(d.dir, func(string) bool { d.reads++; return false })
+	before := heap()
+	if c := d.collect(Rules{}); c.Pending != n {
+		t.Fatalf("got %+v, want %d pending", c, n)
+	}
+	if each := (heap() - before) / n; each > 160 {
+		t.Errorf("each old sandbox takes %d bytes", each)
+	}
+	d.reads = 0
+	if allocations := testing.AllocsPerRun(5, func() { d.collect(Rules{}) }); allocations > 50 || d.reads > 0 {
+		t.Errorf("an idle collection makes %v allocations, and reads %d sandboxes", allocations, d.reads)
+	}
+	d.leave("b-new", 1, 0)
+	if c := d.collect(Rules{}); c.Pending != n+1 || d.reads != 1 {
+		t.Errorf("after one task: got %+v and %d reads", c, d.reads)
+	}
+}
+
+// TestSizesAreMeasuredOnce checks that a disk that stays nearly full costs one measurement for each new sandbox.
+func TestSizesAreMeasuredOnce(t *testing.T) {
+	x, measured := index{}, 0
+	for i := range 100 {
+		x.add("t", &unused{prefix: unique.Make(""), ended: int64(i)})
+		x["t"][other].measure(func(*unused) tenantfs.Use { measured++; return tenantfs.Use{Bytes: 1024} })
+	}
+	x.delete("t", x.oldest("t"))
+	if size := x["t"][other].size; measured != 100 || size.Bytes != 99*1024 {
+		t.Errorf("%d measurements gave %+v", measured, size)
 	}
 }

@@ -7,4 +7,5 @@
 //  2. Sandboxes are created and removed through an os.Root, so that neither ".." nor a symlink
 //     planted by a task can lead outside that root.
 //  3. A directory above each sandbox is closed to all users of the host but root.
+//  4. The Collector renames a sandbox before it deletes any file of it.
 package sandbox

@@ -28,6 +28,8 @@ const (
 	diskFile = "disk.json"
 	// rescanInterval is how soon the Store notices a change that it has not made itself.
 	rescanInterval = time.Minute
+	// copiesPerRescan stretches that time by another rescanInterval for each so many copies, so that more volumes cost no more CPU time.
+	copiesPerRescan = 100
 	// rescanRestFactor limits the scans to a tenth of the time, however often the volumes change.
 	rescanRestFactor = 10
 	// unknownRevision is the revision of a disk whose copies can't be listed. The masters ask for its inventory, get the error, and keep
@@ -40,6 +42,7 @@ type inventory struct {
 	mu     sync.Mutex                // held during a scan, so that latest never goes back
 	diskID string                    // empty until it is on disk
 	latest atomic.Pointer[link.Disk] // of the last scan
+	copies atomic.Int64              // how many that scan has found
 	stale  chan struct{}             // has a value if the volumes may have changed since the last scan began
 }
 
@@ -74,6 +77,7 @@ func (s *Store) Inventory() (volumes.Inventory, error) {
 	}
 	all := volumes.Inventory{Disk: i.diskID, Revision: revisionOf(copies), Copies: copies}
 	s.setDisk(all.Revision)
+	i.copies.Store(int64(len(copies)))
 	return all, nil
 }
 
@@ -163,7 +167,7 @@ func (s *Store) watchInventory(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-s.inventory.stale:
-		case <-time.After(rescanInterval):
+		case <-time.After(rescanInterval * time.Duration(1+s.inventory.copies.Load()/copiesPerRescan)):
 		}
 		began := time.Now()
 		s.rescan()

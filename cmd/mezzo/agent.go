@@ -193,10 +193,9 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 		"Time that an executor has to shut down before it is killed, unless its framework sets another. Also the "+
 			"longest grace period of tasks that end because their framework or agent ends.")
 	s.Duration(&c.GCDelay, "gc_delay",
-		"How long to keep the sandbox of an ended task while the disk is empty. The fuller the disk, the "+
-			"sooner sandboxes are removed.")
+		"How long to keep the sandbox of an ended task, with a job's results, unless the disk is short of space.")
 	fractionFlag(s, &c.GCDiskHeadroom, "gc_disk_headroom",
-		"Fraction of the disk, between 0 and 1, to keep free of old sandboxes.")
+		"Fraction of the disk, between 0 and 1, to keep free by removing caches, unused images and old sandboxes.")
 	s.Duration(&c.DiskWatchInterval, "disk_watch_interval", "Time between two checks for sandboxes and images to remove.")
 	s.String(&c.ResourceEstimator, "resource_estimator",
 		"What preemptible jobs may borrow: with \"none\" only unreserved CPUs and memory, and with \"slack\" also the idle part of "+

@@ -228,6 +228,7 @@ func (m *Manager) reserve(ctx context.Context, r Request) (release func(), err e
 	// On most disks the request fits whatever its tenant holds, which saves adding that up.
 	if m.tryReserve(t, space.Use{Bytes: ledger.Unlimited, Files: ledger.Unlimited}) != nil {
 		if err := m.tryReserve(t, m.heldBy(ctx, t)); err != nil {
+			m.noteCopy(t)
 			return nil, err
 		}
 	}
@@ -278,6 +279,7 @@ const floorCooldown = time.Minute
 // sees their scratch files. Each would take two thirds of what the earlier ones have left, so their floors apply too.
 func (m *Manager) admitUntilFloor(ctx context.Context, r Request) (Grant, error) {
 	t := m.newTicket(r)
+	m.noteCopy(t)
 	held := m.heldBy(ctx, t)
 	m.work.mu.Lock()
 	defer m.work.mu.Unlock()

@@ -13,6 +13,7 @@ import (
 	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/volume"
 	"mezzo/internal/cadence"
+	"mezzo/internal/diskspace"
 	"mezzo/internal/pause"
 	"mezzo/internal/tenantfs"
 )
@@ -22,6 +23,7 @@ type idleVolumes struct {
 	mu    sync.Mutex
 	inUse map[string]bool        // by directory; replaced, never changed
 	known map[string]*idleVolume // by directory; never contains a directory that is in inUse
+	stale bool                   // some volumes have left inUse or known since the last call of takeStale
 
 	stored map[string]space.Use // the latest result of Config.Stored
 }
@@ -38,12 +40,16 @@ type idleVolume struct {
 func (v *idleVolumes) setInUse(targets []Target) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	before := v.inUse
 	v.inUse = make(map[string]bool)
 	for _, t := range targets {
 		for _, dir := range t.Volumes {
 			v.inUse[dir] = true
 			delete(v.known, dir)
 		}
+	}
+	for dir := range before {
+		v.stale = v.stale || !v.inUse[dir]
 	}
 }
 
@@ -53,7 +59,17 @@ func (v *idleVolumes) forget(dirs []string) {
 	defer v.mu.Unlock()
 	for _, dir := range dirs {
 		delete(v.known, dir)
+		v.stale = true
 	}
+}
+
+// takeStale reports whether a volume waits for its measurement. The caller must then list the volumes.
+func (v *idleVolumes) takeStale() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	stale := v.stale
+	v.stale = false
+	return stale
 }
 
 // byTenant returns space.Disk.Idle.
@@ -105,8 +121,9 @@ func (v *idleVolumes) update(existing map[string]*idleVolume) map[string]*idleVo
 }
 
 // watchIdleVolumes measures each named volume, and what steps keep for it, once after each use, until ctx ends. It takes at most
-// a tenth of a CPU.
+// a tenth of a CPU, and does not list the volumes of an idle agent.
 func (m *Manager) watchIdleVolumes(ctx context.Context) {
+	var listedOn diskspace.Space
 	for cost := time.Duration(0); pause.For(ctx, max(cadence.Next(min(m.cfg.Interval, 2*time.Second)), 10*cost)) == nil; {
 		began := time.Now()
 		if m.cfg.Stored != nil {
@@ -114,6 +131,10 @@ func (m *Manager) watchIdleVolumes(ctx context.Context) {
 			m.idle.mu.Lock()
 			m.idle.stored = stored
 			m.idle.mu.Unlock()
+		}
+		cost = 0
+		if !m.idle.takeStale() && !m.mayHaveChanged(&listedOn) {
+			continue
 		}
 		named, _ := volume.ListNamed(m.cfg.WorkDir) // the next round tries again
 		all := volume.ListKept(m.cfg.WorkDir)

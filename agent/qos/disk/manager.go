@@ -128,9 +128,10 @@ type Manager struct {
 	fileSystem int64             // its type, as in statfs(2)
 	layerDir   string            // a directory on the disk of the layers, if that is another disk; else empty
 
-	targets  atomic.Pointer[[]Target] // of the latest call of Set
-	status   atomic.Pointer[Status]   // never nil
-	wake     chan struct{}            // there are new targets
+	targets  atomic.Pointer[[]Target]  // of the latest call of Set
+	status   atomic.Pointer[Status]    // never nil
+	copiedAt atomic.Pointer[time.Time] // see noteCopy; nil before the first
+	wake     chan struct{}             // there are new targets
 	hurry    chan struct{}
 	measured chan measurement
 	workers  sync.WaitGroup

@@ -36,7 +36,8 @@ type quotas struct {
 	waiting    []waiter                        // the calls of Prepare that wait for their quotas
 	used       map[space.Project]space.Use     // see space.Quotas
 	limits     map[space.Project]space.Use     // the quotas of the projects that are claimed, or were until now
-	readAllAt  time.Time                       // when the figures of unclaimed projects were last read
+	readAllAt  time.Time                       // when the figures of unclaimed projects were last read, or found not worth reading
+	readAllOn  diskspace.Space                 // the disk when they were last read; see Manager.mayHaveChanged
 	unfinished bool                            // the latest step has put off some raises, so the next must come soon
 	failures   []failure                       // the errors of this step; logFailures clears them
 	lastErr    string                          // as last logged; empty after a step without an error
@@ -213,12 +214,8 @@ func (m *Manager) readQuotas(disk *diskspace.Space) *space.Quotas {
 	// There can be thousands of unclaimed projects, and they can only shrink.
 	if since := time.Since(q.readAllAt); since >= m.cfg.Interval || since >= time.Second && len(m.decision.OverShare) > 0 {
 		q.readAllAt = time.Now()
-		for id := range q.used {
-			if used, _, err := m.cfg.Projects.Get(id); err == nil && used.Files == 0 {
-				delete(q.used, id)
-			} else if err == nil {
-				q.used[id] = space.Use(used)
-			}
+		if m.mayHaveChanged(&q.readAllOn) {
+			m.readAllProjects()
 		}
 	}
 	for id := range q.limits {
@@ -232,6 +229,18 @@ func (m *Manager) readQuotas(disk *diskspace.Space) *space.Quotas {
 		disk.FreeBytes, disk.FreeInodes = min(disk.FreeBytes, after.FreeBytes), min(disk.FreeInodes, after.FreeInodes)
 	}
 	return &space.Quotas{Claims: claims, Used: q.used}
+}
+
+// readAllProjects reads the figures of all known projects, and forgets those that have no files.
+func (m *Manager) readAllProjects() {
+	q := &m.quotas
+	for id := range q.used {
+		if used, _, err := m.cfg.Projects.Get(id); err == nil && used.Files == 0 {
+			delete(q.used, id)
+		} else if err == nil {
+			q.used[id] = space.Use(used)
+		}
+	}
 }
 
 // unclaimedRoom is the room of a project whose containers have ended. It is small, because a task can pass an open file to another
@@ -297,6 +306,3 @@ func (m *Manager) setQuotas() {
 	})
 	m.logFailures()
 }
-
-// OverShare returns the principals that have used up their share.
-func (s Status) OverShare() []string { return slices.Collect(maps.Keys(s.overShare)) }

@@ -142,6 +142,9 @@ var (
 		fmt.Errorf("the machine has crashed, lost power or run out of disk space before the files were on disk: %w", errs.NotFound))
 )
 
+// IsSealed reports whether a sandbox is that of a task that has succeeded.
+func IsSealed(sandbox string) bool { return exists(beside(sandbox, "sealed")) }
+
 // Forget deletes this package's files for a sandbox that is being removed.
 func Forget(sandbox string) {
 	_ = os.Remove(beside(sandbox, "sealed")) // most sandboxes have neither file

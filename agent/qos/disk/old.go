@@ -1,0 +1,63 @@
+package disk
+
+// This file connects the Manager with what no container uses: old sandboxes, caches and idle volumes.
+
+import (
+	"time"
+
+	"mezzo/agent/qos/disk/space"
+	"mezzo/internal/diskspace"
+	"mezzo/internal/tenantfs"
+)
+
+// Snapshots and imports must leave the headroom free, and old sandboxes may fill the disk just up to it. So for copyPatience after
+// such work has needed space, the headroom counts copyFactor times.
+const (
+	copyPatience = time.Hour
+	copyFactor   = 1.5
+)
+
+// noteCopy records that a snapshot or an import needs space.
+func (m *Manager) noteCopy(t *ticket) {
+	if t.local && (t.Purpose == space.ForSnapshot || t.Purpose == space.ForIndex || t.Purpose == space.ForImport) {
+		m.copiedAt.Store(new(time.Now()))
+	}
+}
+
+// Wanted returns the free space, as Unreserved counts it, that caches and old sandboxes must leave on the disk of the work_dir.
+func (m *Manager) Wanted(disk diskspace.Space) tenantfs.Use {
+	headroom := m.cfg.Headroom
+	if at := m.copiedAt.Load(); at != nil && time.Since(*at) < copyPatience {
+		headroom *= copyFactor
+	}
+	return tenantfs.Use(space.Wanted(disk, headroom))
+}
+
+// Spent returns the principals that have used up their share, each with the free space at which it can go on. disk is the result of
+// Unreserved.
+func (s Status) Spent(disk diskspace.Space) map[string]tenantfs.Use {
+	spent := make(map[string]tenantfs.Use)
+	for principal := range s.overShare {
+		spent[principal] = tenantfs.Use(space.EndsSpentShare(disk, s.held[principal]))
+	}
+	return spent
+}
+
+// IsOnDisk reports whether a directory is on the disk of the work_dir.
+func (m *Manager) IsOnDisk(dir string) bool { return m.device.Has(dir) }
+
+// HasLayers reports whether containerd stores its layers on the disk of the work_dir.
+func (m *Manager) HasLayers() bool { return m.layerDir == "" }
+
+// mayHaveChanged reports whether the caller should visit all unused projects or volumes again. *last is the disk at its last visit, and
+// zero before the first. mayHaveChanged updates it.
+func (m *Manager) mayHaveChanged(last *diskspace.Space) bool {
+	disk, err := m.Unreserved(m.cfg.WorkDir)
+	s := m.Status()
+	isCalm := err == nil && !s.Short && len(s.overShare) == 0
+	if isCalm && last.Bytes > 0 && !space.MayChangeShares(*last, disk) {
+		return false
+	}
+	*last = disk
+	return true
+}
