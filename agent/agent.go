@@ -48,6 +48,7 @@ import (
 	"mezzo/containerizer/shim"
 	"mezzo/images"
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/cadence"
 	"mezzo/internal/clock/system"
 	"mezzo/internal/deadline"
 	"mezzo/internal/liveness"
@@ -64,6 +65,8 @@ type Containers interface {
 	Usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error)
 	// CPUTime returns only the field CPU of Usage, which is much cheaper.
 	CPUTime(id ids.ContainerID) (time.Duration, error)
+	// SocketCounts returns a text that changes with the number of sockets in a container's network namespace; "" if that is unknown.
+	SocketCounts(id ids.ContainerID) string
 	// PID returns the ID of a running container's first process.
 	PID(ctx context.Context, id ids.ContainerID) (uint32, error)
 	// SweepNetworks releases the addresses that CNI plugins hold for removed containers, until ctx ends.
@@ -352,6 +355,7 @@ func (a *Agent) coreConfig(info *v1.AgentInfo, version, endpoint, ip string) cor
 		Environment:  a.cfg.ExecutorEnvironment,
 		LibmesosPath: a.cfg.LibmesosPath,
 		CheckURIs:    fetch.Check,
+		Beat:         cadence.Origin(),
 		KeepResults:  a.cfg.GCDelay,
 
 		MaxCompletedFrameworks:        a.cfg.MaxCompletedFrameworks,

@@ -191,6 +191,8 @@ func (*fakeContainers) PID(context.Context, ids.ContainerID) (uint32, error) { r
 
 func (*fakeContainers) FollowNameService(context.Context) {}
 
+func (*fakeContainers) SocketCounts(ids.ContainerID) string { return "" }
+
 func (*fakeContainers) CPUTime(ids.ContainerID) (time.Duration, error) { return 0, errs.Unsupported }
 
 func (f *fakeContainers) Usage(_ context.Context, id ids.ContainerID) (isolator.Usage, error) {

@@ -47,6 +47,7 @@ type checks struct {
 	daemon     Containers       // runs the commands of checks inside containers
 	step       func(core.Event) // applies an event to the core; call it only on the loop's goroutine
 	slots      *lanes.Lanes     // per-principal semaphore, so one tenant's hanging checks can't delay another's
+	scans      listeners.Cache  // the sockets of tasks that sleep
 
 	clusterRange func() netip.Prefix // see Deps
 	// stoppedSince reports whether a container is frozen, or has been since the given time.
@@ -82,7 +83,12 @@ func (c *checks) checkPorts(e core.CheckPorts) {
 	c.Go(func() {
 		result := core.PortsChecked{Container: e.Container, Unknown: true}
 		if ns := c.daemon.Network(e.Container); ns != nil {
-			sockets, err := listeners.Read(ns.Path(), slices.ContainsFunc(e.Ports, func(p request.Port) bool { return p.UDP }))
+			cpu, _ := c.daemon.CPUTime(e.Container) // after an error, it is 0
+			withUDP := slices.ContainsFunc(e.Ports, func(p request.Port) bool { return p.UDP })
+			signs := listeners.Signs{CPU: cpu, Counts: c.daemon.SocketCounts(e.Container), WithUDP: withUDP}
+			sockets, err := c.scans.Get(e.Container, time.Now(), signs, func() ([]listeners.Socket, error) {
+				return listeners.Read(ns.Path(), withUDP)
+			})
 			result.Missing, result.Reason = listeners.Missing(e.Ports, sockets)
 			result.Served, result.Hidden = listeners.Ports(sockets)
 			result.Unknown = err != nil

@@ -22,6 +22,9 @@ type networks struct{ store *tasknet.Store }
 // container is on the host's network, or has only a loopback device. It does no I/O.
 func (n networks) Network(id ids.ContainerID) *tasknet.Namespace { return n.store.Of(id) }
 
+// SocketCounts is tasknet.Store.SocketCounts.
+func (n networks) SocketCounts(id ids.ContainerID) string { return n.store.SocketCounts(id) }
+
 // sweepInterval is the time between two attempts to release addresses in CNI networks.
 const sweepInterval = time.Minute
 

@@ -46,6 +46,8 @@ type Config struct {
 	LibmesosPath string                            // path of libmesos.so; empty if there is none
 	CheckURIs    func([]*v1.CommandInfo_URI) error // refuses URIs that can't be fetched
 
+	// Beat is a time in the past. The shell wakes up at each whole second after it anyway. It may be zero.
+	Beat time.Time
 	// KeepResults is how long the shell keeps the sandbox of a job that has succeeded. If it is 0, statuses say nothing about that.
 	KeepResults time.Duration
 

@@ -130,10 +130,12 @@ func (w *portWatch) restore(newest *v1.TaskStatus) {
 	}
 }
 
-// schedule sets the time of the next check.
-func (w *portWatch) schedule(now time.Time) {
+// schedule sets the time of the next check. Unless the task's start waits for it, that is a whole number of seconds after beat, so that
+// the checks of all tasks share one wake-up of the agent. A zero beat turns that off.
+func (w *portWatch) schedule(now, beat time.Time) {
+	isUrgent := w.awaited != "" || w.unrouted || w.rerouting
 	switch {
-	case w.awaited != "" || w.unrouted || w.rerouting:
+	case isUrgent:
 		w.wait = max(w.wait*11/10, firstAwaitedWait)
 	case len(w.published) == 0 && w.served == "":
 		w.wait = min(max(w.wait*11/10, firstQuietWait), maxPortWait)
@@ -147,6 +149,9 @@ func (w *portWatch) schedule(now time.Time) {
 		w.wait = min(w.wait, sitePortWait)
 	}
 	w.due = now.Add(w.wait)
+	if !isUrgent && !beat.IsZero() { // The wait is at least a second, so the result is after now.
+		w.due = beat.Add(w.due.Sub(beat).Truncate(time.Second))
+	}
 }
 
 // checkPorts emits CheckPorts for a running task if that is due.
@@ -154,7 +159,7 @@ func (c *Core) checkPorts(e *taskEntry) {
 	switch w := &e.container.ports; {
 	case !w.watched || e.life.State() != task.Running:
 	case w.wait == 0:
-		w.schedule(c.now)
+		w.schedule(c.now, c.cfg.Beat)
 	case !w.due.IsZero() && !w.due.After(c.now):
 		w.due = time.Time{}
 		c.emit(CheckPorts{e.container.id, w.wanted(), w.unanswered})
@@ -193,7 +198,7 @@ func (c *Core) portsChecked(ev PortsChecked) {
 		changed = w.record(c.now, ev)
 		changed = w.confirmRoutes(ev) || changed
 	}
-	w.schedule(c.now)
+	w.schedule(c.now, c.cfg.Beat)
 	e.touch(c)
 	if changed {
 		e.stream.Supersede(v1.TaskState_TASK_RUNNING)

@@ -146,7 +146,7 @@ func TestSitePorts(t *testing.T) {
 	// An agent that restarts, also after 0.3.0, finds a ready task, and keeps it ready.
 	*w = newPortWatch(e.info)
 	w.restore(e.statuses[len(e.statuses)-1])
-	w.schedule(checked)
+	w.schedule(checked, time.Time{})
 	if got := check(open); got != `ready true, fallback false, awaits ""` {
 		t.Errorf("after a restart: %s", got)
 	}
@@ -228,5 +228,16 @@ func TestListeningIsBounded(t *testing.T) {
 	c.Step(epoch, PortsChecked{Container: e.container.id})
 	if got := e.container.ports.served; got != "80" {
 		t.Errorf("after all ports were closed, got %q", got)
+	}
+}
+
+// TestPortChecksShareWakeUps checks that routine checks fall on the beat, and that a start does not wait for it.
+func TestPortChecksShareWakeUps(t *testing.T) {
+	now := epoch.Add(10_300 * time.Millisecond)
+	quiet, starting := portWatch{}, portWatch{awaited: "80"}
+	quiet.schedule(now, epoch)
+	starting.schedule(now, epoch)
+	if quiet.due.Sub(epoch) != 11*time.Second || starting.due.Sub(now) != firstAwaitedWait {
+		t.Errorf("the checks are due at %v and %v", quiet.due.Sub(epoch), starting.due.Sub(epoch))
 	}
 }

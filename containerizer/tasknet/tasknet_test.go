@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -182,5 +183,30 @@ func TestUserNamespace(t *testing.T) {
 	err = store.Leave(t.Context(), "task")
 	if _, after := os.Stat(ns.Dir); before != nil || err != nil || after == nil {
 		t.Errorf("the user namespace: %v; Leave: %v; the directory afterwards: %v", before, err, after)
+	}
+}
+
+// TestSocketCounts opens a port from outside any container, as nsenter would.
+func TestSocketCounts(t *testing.T) {
+	testenv.NeedRoot(t, "makes network namespaces")
+	store, _ := newMachine().start(t, t.TempDir())
+	ns, err := store.Join(t.Context(), "task", specOf("task"), nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before := store.SocketCounts("task")
+	if again := store.SocketCounts("task"); before == "" || again != before {
+		t.Errorf("an idle namespace has the counts %q and then %q", before, again)
+	}
+	var listener net.Listener
+	if err := setns.Network(ns.Path(), func() (err error) { listener, err = net.Listen("tcp", ":80"); return err }); err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	if store.SocketCounts("task") == before {
+		t.Errorf("the counts %q don't show a new socket", before)
+	}
+	if err := store.Leave(t.Context(), "task"); err != nil || store.SocketCounts("task") != "" {
+		t.Errorf("Leave: %v; the counts afterwards: %q", err, store.SocketCounts("task"))
 	}
 }

@@ -16,6 +16,9 @@ import (
 
 var origin = time.Now()
 
+// Origin returns the time from which the multiples count.
+func Origin() time.Time { return origin }
+
 // Next returns the time until the next multiple of period. It is positive, and at most period.
 func Next(period time.Duration) time.Duration { return next(time.Since(origin), period) }
 

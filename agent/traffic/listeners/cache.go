@@ -1,0 +1,63 @@
+package listeners
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"mezzo/api/mesos/ids"
+)
+
+// maxReuse is the age at which a scan is repeated in any case. It bounds the delay for a change that Signs miss: another process
+// may replace one socket with another between two looks.
+const maxReuse = 30 * time.Second
+
+// Signs are cheap readings that change if the sockets of a task may have. The caller must take them before the scan.
+type Signs struct {
+	CPU     time.Duration // the CPU time of the task; 0 if it is unknown
+	Counts  string        // the numbers of sockets in its namespace, which other processes can enter too; empty if they are unknown
+	WithUDP bool          // as for Read
+}
+
+// Cache saves the scans of tasks that sleep, because each call of Read costs a thread. The zero value is empty. It is safe for
+// concurrent use.
+type Cache struct {
+	mu      sync.Mutex
+	last    map[ids.ContainerID]scan
+	cleaned time.Time // when the old scans were last dropped
+}
+
+type scan struct {
+	at      time.Time
+	signs   Signs
+	sockets []Socket
+}
+
+// maxCached limits the sockets of a scan that is kept. A task can open thousands.
+const maxCached = 64
+
+// Get returns the sockets of a container, which the caller must not change. It calls read unless a recent scan had the same signs.
+func (c *Cache) Get(id ids.ContainerID, now time.Time, signs Signs, read func() ([]Socket, error)) ([]Socket, error) {
+	c.mu.Lock()
+	last := c.last[id]
+	c.mu.Unlock()
+	isKnown := signs.CPU != 0 && signs.Counts != ""
+	if isKnown && last.signs == signs && now.Sub(last.at) < maxReuse {
+		return last.sockets, nil
+	}
+	sockets, err := read()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.last == nil {
+		c.last = make(map[ids.ContainerID]scan)
+	}
+	if now.Sub(c.cleaned) >= maxReuse { // forgets the containers that have ended
+		maps.DeleteFunc(c.last, func(_ ids.ContainerID, s scan) bool { return now.Sub(s.at) >= maxReuse })
+		c.cleaned = now
+	}
+	delete(c.last, id)
+	if err == nil && len(sockets) <= maxCached {
+		c.last[id] = scan{now, signs, sockets}
+	}
+	return sockets, err
+}
