@@ -39,9 +39,10 @@ type collector struct {
 	fetcher *fetch.Fetcher
 	images  Images // may be nil
 
-	busy  bool // a collection is under way
-	short bool // the last collection could not free enough space
-	stats httpapi.Sandboxes
+	busy     bool // a collection is under way
+	short    bool // the last collection could not free enough space
+	observed bool // the argument of the latest call of observe
+	stats    httpapi.Sandboxes
 }
 
 func newCollector(l *loop, d Deps) *collector {
@@ -79,9 +80,14 @@ func (g *collector) isShort() bool {
 
 // observe takes a result of isShort, and starts a collection if that is news. So a fast writer finds space before the next interval.
 func (g *collector) observe(short bool) {
-	if short != g.short {
+	switch {
+	case short == g.short:
+	case short && !g.observed: // Until the next call, the manager finds out which tenant has filled the disk.
+		g.disk.Hurry()
+	default:
 		g.collect()
 	}
+	g.observed = short
 }
 
 func freeOf(s diskspace.Space) tenantfs.Use {
@@ -151,6 +157,7 @@ func (g *collector) describeDisk(r *sandbox.Rules) {
 	}
 	bytes, files := space.Minimum()
 	r.Want, r.Spared = g.disk.Wanted(space), tenantfs.Use{Bytes: int64(bytes / 4), Files: int64(files / 4)}
+	r.Held = g.disk.Status().Held()
 	if g.projects != nil { // a sandbox keeps its project ID, so garbage must leave a quarter of them to new tasks
 		total, free, _ := g.projects.Count() // after an error, both are 0
 		r.MissingProjects, r.KeepWithProject = total/4-free, total/10

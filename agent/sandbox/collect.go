@@ -80,6 +80,9 @@ type Rules struct {
 
 	Free func() tenantfs.Use // measures the free space of the disk
 	Want tenantfs.Use        // the disk is short of space while less is free
+	// Held has what each principal uses without a reservation, in running tasks and volumes. With project quotas, that includes its
+	// unused sandboxes. No other tenant loses a sandbox for it, unless that tenant has as much.
+	Held map[string]tenantfs.Use
 	// Spent has the principals that have used up their share of the disk, each with the free space at which it can go on.
 	Spent map[string]tenantfs.Use
 	// Spared is a small amount of a tenant's sandboxes. The tenant keeps that much if it is in Spent. It also keeps that much of its
@@ -102,7 +105,7 @@ type Collected struct {
 	Early   int  // those among them that were results, and younger than Rules.MaxAge
 	Failed  int  // sandboxes that could not be removed
 	Pending int  // unused sandboxes that are left
-	Short   bool // less than Rules.Want is free, although no unused sandbox is left
+	Short   bool // less than Rules.Want is free, and no further sandbox may be removed
 }
 
 // collection is one call of Collect.
@@ -111,7 +114,8 @@ type collection struct {
 	Rules
 	Collected
 	ctx      context.Context
-	root     *os.Root // the work_dir
+	root     *os.Root                // the work_dir
+	running  map[string]tenantfs.Use // Rules.Held by tenant, without unused sandboxes; nil until it is needed
 	problems []error
 }
 
@@ -259,15 +263,31 @@ func (c *collection) freeShare(tenant string, want tenantfs.Use) {
 
 // nextOfAll returns the sandbox to remove for a disk that lacks an amount of space, or nil.
 func (c *collection) nextOfAll(missing tenantfs.Use) (tenant string, s *unused) {
-	if len(c.all) > 1 { // sizes matter only between tenants
+	if len(c.all) > 1 || len(c.Held) > 0 { // sizes matter only between tenants
 		for _, own := range c.all {
 			c.measure(own)
 		}
 	}
-	if missing.Bytes > 0 {
-		return c.all.next(func(l *list) int64 { return l.size.Bytes }, c.Spared.Bytes)
+	if c.running == nil {
+		c.running = make(map[string]tenantfs.Use)
+		for principal, use := range c.Held {
+			tenant := string(principalKey(principal))
+			if own := c.all[tenant]; own != nil && c.hasProject != nil {
+				use = minus(use, c.measure(own))
+			}
+			c.running[tenant] = use
+		}
 	}
-	return c.all.next(func(l *list) int64 { return l.size.Files }, c.Spared.Files)
+	amount := func(u tenantfs.Use) int64 { return u.Bytes }
+	if missing.Bytes <= 0 {
+		amount = func(u tenantfs.Use) int64 { return u.Files }
+	}
+	running := make(map[string]int64)
+	for tenant, use := range c.running {
+		running[tenant] = max(0, amount(use))
+	}
+	weight := func(l *list) int64 { return amount(l.size) }
+	return c.all.liable(weight, running, amount(missing)).next(weight, amount(c.Spared))
 }
 
 // measure returns the size of a tenant's unused sandboxes.

@@ -277,6 +277,22 @@ func TestGarbageIsShared(t *testing.T) {
 	}
 }
 
+// TestRunningTasksCostOnlyTheirTenant fills the disk with a running task. Only its own tenant loses sandboxes, until other files fill the
+// disk too.
+func TestRunningTasksCostOnlyTheirTenant(t *testing.T) {
+	d := newTestDisk(t)
+	d.leave("modest-failure", 64, 50)
+	d.leave("modest-result", 64, 50)
+	d.leave("greedy-result", 4, 1)
+	d.leave("greedy-running", 1024, 0)
+	r := Rules{Free: d.freeOf(1200), Want: tenantfs.Use{Bytes: 500 << 10}, Held: map[string]tenantfs.Use{"greedy": {Bytes: 1 << 20}}}
+	d.collect(r, "greedy-running")
+	d.want("modest-failure", "modest-result", "greedy-running")
+	r.Want.Bytes = 2 << 20
+	d.collect(r, "greedy-running")
+	d.want("greedy-running")
+}
+
 // TestProjectsInUseLeaveGarbage lets a running task group of one principal hold all other project IDs. Another principal must keep its
 // newest sandboxes, although IDs are still missing.
 func TestProjectsInUseLeaveGarbage(t *testing.T) {

@@ -131,6 +131,22 @@ func (x index) next(weight func(*list) int64, spared int64) (tenant string, s *u
 	return tenant, x.oldest(tenant)
 }
 
+// liable returns the part of x whose tenants must help to free the amount missing. A tenant need not if the disk is short only because
+// others have more in running tasks and volumes than it has in all. running has those amounts, by tenant.
+func (x index) liable(weight func(*list) int64, running map[string]int64, missing int64) index {
+	part := make(index, len(x))
+	for tenant, own := range x {
+		has, excess := weight(&own[other])+weight(&own[result])+running[tenant], int64(0)
+		for _, theirs := range running {
+			excess += max(0, theirs-has)
+		}
+		if excess < missing {
+			part[tenant] = own
+		}
+	}
+	return part
+}
+
 // largest returns the tenant with the highest weight, and that weight. The weight is -1 if there is no tenant.
 func (x index) largest(weight func(*[kinds]list) int64) (tenant string, most int64) {
 	most = -1

@@ -352,8 +352,9 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		Detector: d.detector, Flags: d.flags, Version: versionInfo(), ListenLocal: adminListener(d.adminUID),
 		Network: cluster, SetMasters: cluster.SetMasters, ClusterRange: cluster.Range, Restrict: cluster.Restrict, Debug: d.debug,
 		EqualsRoot: containers.EqualsRoot, ImageUse: m.images.DiskUse, BundleUse: containers.BundleUse, Address: d.address,
-		Caches:    containers.Caches(),
-		SyncSites: cluster.SyncSites, SiteLog: cluster.SiteLog, TryLaunch: trialOf(cfg.WorkDir, containers, cluster),
+		FreeCaches: containers.FreeCaches,
+		Caches:     containers.Caches(),
+		SyncSites:  cluster.SyncSites, SiteLog: cluster.SiteLog, TryLaunch: trialOf(cfg.WorkDir, containers, cluster),
 	}
 	if m.cfg.network.cni.ConfigDir != "" {
 		deps.LacksCNI = plugins.Lacks

@@ -61,6 +61,8 @@ type Cache struct {
 	unpacking *lanes.Lanes // limits the downloads of each owner, whose space is checked only afterwards
 	cleanTmp  sync.Once    // removes what an earlier process left in DIR/tmp
 	mu        sync.Mutex   // held while a pin is added, and while unpinned trees are chosen and moved away
+
+	fitting map[string]bool // the keys of the trees that moveSurplus has last kept, which fit into the limits together; guarded by mu
 }
 
 // maxUnpacking is the number of bundles that one owner can fetch at a time.
@@ -245,7 +247,7 @@ func (c *Cache) Release(container string) error {
 	if err := errors.Join(err, tenantfs.RemoveAll(pins)); err != nil {
 		return err
 	}
-	moved, err := c.moveSurplus()
+	moved, err := c.moveSurplus(keys)
 	for _, path := range moved {
 		err = errors.Join(err, tenantfs.RemoveAll(path))
 	}
@@ -284,14 +286,20 @@ func (c *Cache) moveOldest() (to string, err error) {
 	return to, err
 }
 
-// moveSurplus moves the unused trees that exceed the limits to DIR/tmp, and returns their new paths.
-func (c *Cache) moveSurplus() (moved []string, err error) {
+// moveSurplus moves the unused trees that exceed the limits to DIR/tmp, and returns their new paths. released are the pins that were
+// just removed. The elements of an array release the same tree again and again, which must not cost a look at all trees each time.
+func (c *Cache) moveSurplus(released []fs.DirEntry) (moved []string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	pinned, err := c.pinnedKeys()
+	if err != nil || !slices.ContainsFunc(released, func(key fs.DirEntry) bool { return !pinned[key.Name()] && !c.fitting[key.Name()] }) {
+		return nil, err
+	}
 	unused, err := c.unusedTrees()
 	if err != nil {
 		return nil, err
 	}
+	c.fitting = make(map[string]bool)
 	slices.SortFunc(unused, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
 	var total int64
 	for i, info := range unused {
@@ -300,6 +308,7 @@ func (c *Cache) moveSurplus() (moved []string, err error) {
 		size, err := strconv.ParseInt(string(text), 10, 64) // fails if a crash has lost the file
 		if err == nil && total+size <= maxUnusedBytes && i < maxUnusedTrees {
 			total += size
+			c.fitting[info.Name()] = true
 			continue
 		}
 		to, err := c.tmpName()
@@ -314,15 +323,21 @@ func (c *Cache) moveSurplus() (moved []string, err error) {
 	return moved, nil
 }
 
-// unusedTrees returns the trees without a pin.
-func (c *Cache) unusedTrees() (unused []fs.FileInfo, err error) {
+// pinnedKeys returns the keys of the trees with a pin.
+func (c *Cache) pinnedKeys() (map[string]bool, error) {
 	pinned := map[string]bool{}
-	err = tenantfs.Walk(context.Background(), filepath.Join(c.dir, PinsDir), func(e *tenantfs.Entry) error {
+	err := tenantfs.Walk(context.Background(), filepath.Join(c.dir, PinsDir), func(e *tenantfs.Entry) error {
 		if !e.IsDir() {
 			pinned[e.Name] = true
 		}
 		return nil
 	})
+	return pinned, err
+}
+
+// unusedTrees returns the trees without a pin.
+func (c *Cache) unusedTrees() (unused []fs.FileInfo, err error) {
+	pinned, err := c.pinnedKeys()
 	if err != nil {
 		return nil, err
 	}

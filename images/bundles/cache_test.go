@@ -87,3 +87,22 @@ func TestTrimSparesPinnedTrees(t *testing.T) {
 		}
 	}
 }
+
+// TestReleaseOfKnownTree checks that the elements of an array don't each look at all unused trees. It plants a tree without a size,
+// which such a look removes.
+func TestReleaseOfKnownTree(t *testing.T) {
+	dir := t.TempDir()
+	c := New(dir, &masters{}, nil)
+	run := func(content string) (looked bool) {
+		planted := filepath.Join(dir, "trees", "planted")
+		_, err := c.Pin(t.Context(), "c", "ann", digest.FromString(content))
+		if err := errors.Join(err, os.MkdirAll(planted, 0o700), c.Release("c")); err != nil {
+			t.Fatal(err)
+		}
+		_, err = os.Stat(planted)
+		return err != nil
+	}
+	if first, again, other := run("a"), run("a"), run("b"); !first || again || !other {
+		t.Errorf("the releases have looked: %t, %t, %t; want true, false, true", first, again, other)
+	}
+}

@@ -121,9 +121,11 @@ func (v *idleVolumes) update(existing map[string]*idleVolume) map[string]*idleVo
 }
 
 // watchIdleVolumes measures each named volume, and what steps keep for it, once after each use, until ctx ends. It takes at most
-// a tenth of a CPU, and does not list the volumes of an idle agent.
+// a tenth of a CPU. While no volume seems to have changed, it lists them less often the more there are.
 func (m *Manager) watchIdleVolumes(ctx context.Context) {
+	const restPerVolume = 200 * time.Millisecond
 	var listedOn diskspace.Space
+	var restUntil time.Time
 	for cost := time.Duration(0); pause.For(ctx, max(cadence.Next(min(m.cfg.Interval, 2*time.Second)), 10*cost)) == nil; {
 		began := time.Now()
 		if m.cfg.Stored != nil {
@@ -133,7 +135,7 @@ func (m *Manager) watchIdleVolumes(ctx context.Context) {
 			m.idle.mu.Unlock()
 		}
 		cost = 0
-		if !m.idle.takeStale() && !m.mayHaveChanged(&listedOn) {
+		if !m.idle.takeStale() && !m.mayHaveChanged(&listedOn) && began.Before(restUntil) {
 			continue
 		}
 		named, _ := volume.ListNamed(m.cfg.WorkDir) // the next round tries again
@@ -142,6 +144,7 @@ func (m *Manager) watchIdleVolumes(ctx context.Context) {
 		for _, n := range named {
 			all = append(all, volume.Kept{Principal: n.Principal, Dir: filepath.Dir(n.Path), Changing: n.Path})
 		}
+		restUntil = began.Add(time.Duration(len(all)) * restPerVolume)
 		existing := make(map[string]*idleVolume)
 		for i, k := range all {
 			name := volumeName(k.Dir)

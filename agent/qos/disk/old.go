@@ -43,6 +43,15 @@ func (s Status) Spent(disk diskspace.Space) map[string]tenantfs.Use {
 	return spent
 }
 
+// Held returns what each principal uses without a reservation. It is empty unless shares limit the tenants.
+func (s Status) Held() map[string]tenantfs.Use {
+	held := make(map[string]tenantfs.Use)
+	for principal, use := range s.held {
+		held[principal] = tenantfs.Use(use)
+	}
+	return held
+}
+
 // IsOnDisk reports whether a directory is on the disk of the work_dir.
 func (m *Manager) IsOnDisk(dir string) bool { return m.device.Has(dir) }
 
