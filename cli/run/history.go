@@ -44,6 +44,11 @@ func queueHistoryCommand(d cmdutil.Deps) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("list the jobs that have ended: %w", err)
 		}
+		if filter.Name != "" && len(h.Jobs) == 0 {
+			if _, scope, err := resolve.ProjectJobs(ctx, d, op, filter.Name); err == nil && scope.Service != "" {
+				return fmt.Errorf("%s/%s is a job of a Compose file; `mezzo queue %[1]s/%[2]s` lists its runs", scope.Project, scope.Service)
+			}
+		}
 		if o.JSON() {
 			return op.PrintAny(h)
 		}

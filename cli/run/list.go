@@ -101,18 +101,19 @@ func loadQueue(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref st
 	return l, nil
 }
 
-func (l *listing) loadOneOffs(ctx context.Context, op *cmdutil.Operator, ref string) error {
-	id := ""
+func (l *listing) loadOneOffs(ctx context.Context, op *cmdutil.Operator, ref string) (err error) {
+	job := &services.OneOff{}
 	if ref != "" {
-		job, err := resolve.Job(ctx, op, ref)
-		if err != nil {
+		if job, err = resolve.Job(ctx, op, ref); err != nil {
 			return err
 		}
-		id = job.ID
 	}
-	q, err := op.Services().Queue(ctx, "", id)
+	q, err := op.Services().Queue(ctx, "", job.ID)
 	if err != nil {
 		return fmt.Errorf("list the queue: %w", err)
+	}
+	if q.Whole != nil {
+		q.Whole.Upload = job.Upload
 	}
 	l.Queue, l.hasOneOff = *q, ref != ""
 	return nil
@@ -222,6 +223,9 @@ func printArray(w io.Writer, now time.Time, job *services.OneOff) {
 	line(kind, fmt.Sprintf("%s, submitted by %s %s", job.ID, cmp.Or(job.User, "an unknown user"), readable.Ago(now, job.Submitted)))
 	line("Command", job.Command)
 	line("Image", job.Image)
+	if u := job.Upload; u != nil {
+		line("Files", "uploaded "+readable.Ago(now, u.Time)+output.OrEmpty(u.Path != "", " from "+u.Path))
+	}
 	line("Progress", fmt.Sprintf("%s %d of %d succeeded, %d failed, %d running, %d waiting",
 		progressBar(&a), a.Succeeded, a.Count, a.FailedCount, a.Launched, a.Count-a.Succeeded-a.FailedCount-a.Launched))
 	if a.FailedCount > 0 {

@@ -47,7 +47,7 @@ func queueRetryCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		job, err := resolve.JobToChange(ctx, op, args[0])
 		if err != nil {
-			return err
+			return orProjectJob(ctx, d, op, args[0], err)
 		}
 		retried, err := r.retry(ctx, op, job)
 		if err != nil {

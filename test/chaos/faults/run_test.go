@@ -47,7 +47,7 @@ func runsShareWithServices(t *testing.T, c *netns.Cluster, image string) {
 		t.Errorf("want one volume of each name:\n%s", list)
 	}
 	if list := c.Mezzo("services"); strings.Contains(list, "one") || strings.Contains(list, "two") {
-		t.Errorf("runs are listed as services or jobs:\n%s", list)
+		t.Errorf("runs are listed as services:\n%s", list)
 	}
 	c.Mezzo("kill", "--grace=0s", "one", "two")
 	c.Until("the volume of the runs is removed", func() bool { return c.SpawnMezzo("volumes", "rm", "pages").Wait() == 0 })

@@ -99,14 +99,18 @@ func newIdleMeter(s *site, gangs map[string]piece) *idleMeter {
 func (m *idleMeter) waiting() []piece {
 	pieces := map[string]piece{}
 	for _, t := range list[views.Task](m.site, "tasks", url.Values{"state": {string(views.TaskWaiting)}}) {
-		id := t.ID
-		gang, isRank := m.gangs[t.Name]
-		if isRank {
-			job, _ := services.JobOf(t.ID)
-			id, _, _ = services.SplitElementID(job)
+		p := piece{id: t.ID, why: t.Message, tasks: 1, cpus: t.Allocated.CPUs, replica: t.Service != ""}
+		gang, isGang := m.gangs[t.Name]
+		if isGang {
+			p.tasks, p.perAgent = t.Elements, gang.perAgent
 		}
-		pieces[id] = piece{
-			id: id, why: t.Message, tasks: pieces[id].tasks + 1, cpus: t.Allocated.CPUs, perAgent: gang.perAgent, replica: t.Service != "",
+		if isGang || t.Elements == 0 {
+			pieces[p.id] = p
+			continue
+		}
+		for i := range t.Elements { // Each element of an array starts on its own.
+			p.id = services.ElementID(t.ID, i)
+			pieces[p.id] = p
 		}
 	}
 	return slices.SortedFunc(maps.Values(pieces), func(p, q piece) int {

@@ -138,6 +138,8 @@ func (u *terminal) look() {
 	u.expect("mezzo queue report", 0, `1 +failed`)
 	u.expect("mezzo queue wait shop/report", 1, `1 +failed`)
 	u.expect("mezzo queue hold report", 1, "shop/report is a job of a Compose file")
+	u.expect("mezzo queue retry report", 1, "`mezzo queue run` runs it now")
+	u.expect("mezzo queue history report", 1, "`mezzo queue shop/report` lists its runs")
 	u.expect("mezzo queue web", 1, "shop/web is not a job")
 	// These are the spellings of release 0.3.0.
 	u.expect("mezzo jobs run migrate", 0, "migrated")

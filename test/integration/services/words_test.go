@@ -64,7 +64,7 @@ func TestNoMesosWords(t *testing.T) {
 		for _, list := range []string{"services", "addresses", "ports"} {
 			read(ann.Succeeds, "mezzo network "+list, "day/web")
 		}
-		for line := range strings.SplitSeq("services, services -a, services events, jobs, jobs report, ps, ps -a, ps -o wide, top --once, "+
+		for line := range strings.SplitSeq("services, services -a, services events, queue, queue report, ps, ps -a, ps -o wide, top --once, "+
 			"volumes, network, network addresses, network ports, agents, describe web, describe web.1, describe report, describe huge, "+
 			"describe crash, describe once, describe big, logs web, exec web.1 true, kill big, kill web.1, "+
 			"restart web, scale web=0, ps -a, describe web, services events, down -f trouble.yaml", ", ") {
