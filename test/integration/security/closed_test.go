@@ -145,7 +145,7 @@ func TestClosedCluster(t *testing.T) {
 	// Nor can it see the directory of the servers' local sockets.
 	root.Fails(t, "No such file", "run", "--host-files", "--", "ls", "/run/mezzo/api")
 
-	ann.Succeeds(t, "site", "kill", "site")
+	ann.Succeeds(t, "site", "kill", "--team=web", "web/site")
 
 	// The admin sees the usage of all teams, a member only that of its own, and only masters collect it from an agent.
 	testenv.Until(t, "the admin sees the usage of two teams", func() bool {

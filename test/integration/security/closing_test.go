@@ -97,5 +97,5 @@ func TestCloseOpenCluster(t *testing.T) {
 		return err == nil && strings.Contains(out, "logged in as ann")
 	})
 	ann.Succeeds(t, "inside", "exec", "steady", "echo", "inside")
-	ann.Succeeds(t, "", "kill", "steady")
+	ann.Succeeds(t, "", "kill", "anonymous/steady")
 }

@@ -302,7 +302,7 @@ func (c *company) protectPowers() {
 	// What gives no control over the service needs no powers, and keeps those of root.
 	c.ci.Succeeds(t, "no changes", "up", tools)
 	c.ci.Must(t, "restart", "tools/runner")
-	c.ci.Must(t, "kill", "once")
+	c.ci.Must(t, "kill", "root/once")
 	c.ci.Succeeds(t, "started", "logs", "tools/runner")
 	c.ci.Must(t, "run", c.group("true", volumeField("tools_jobs", "RO")))
 	c.ci.Must(t, "image", "push", archive, "box")
