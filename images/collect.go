@@ -175,8 +175,17 @@ func (s *Store) deleteStaleLeases(ctx context.Context) error {
 	return err
 }
 
-// saveUses updates labelUsed. A launch does not do that, because it would have to wait for the disk.
-func (s *Store) saveUses(ctx context.Context) error {
+// saveUses updates labelUsed. A launch does not do that, because it would have to wait for the disk. An idle agent
+// does not list its images.
+func (s *Store) saveUses(ctx context.Context) (err error) {
+	if !s.uses.unsaved.Swap(false) {
+		return nil
+	}
+	defer func() {
+		if err != nil {
+			s.uses.unsaved.Store(true)
+		}
+	}()
 	list, err := s.client.ImageService().List(ctx)
 	for _, rec := range list {
 		used := s.candidate(rec).lastUsed

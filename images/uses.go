@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,6 +16,8 @@ type uses struct {
 	mu       sync.Mutex
 	byName   map[string]*use
 	unpinned map[string]time.Time // when a container last released an image, by digest
+
+	unsaved atomic.Bool // an image was used since Store.saveUses last began
 }
 
 // use is the history of one image name.
@@ -68,6 +71,7 @@ func (us *uses) endEnsure(name string, succeeded bool) {
 		}
 		u.awaited++
 		u.last = time.Now()
+		us.unsaved.Store(true)
 		u.returned = !u.removed.IsZero()
 	} else if *u == (use{}) {
 		delete(us.byName, name) // tasks can name any number of images that don't exist
@@ -80,12 +84,14 @@ func (us *uses) notePin(name string) {
 	u := us.of(name)
 	u.awaited = max(0, u.awaited-1)
 	u.last = time.Now()
+	us.unsaved.Store(true)
 }
 
 func (us *uses) noteUnpin(digest string) {
 	us.mu.Lock()
 	defer us.mu.Unlock()
 	us.unpinned[digest] = time.Now()
+	us.unsaved.Store(true)
 }
 
 // lookup returns the history of a name, and when the image with this digest was last unpinned.
