@@ -54,6 +54,16 @@ def test_holds_changes_and_releases_by_name(client: mezzo.Client, image: str) ->
     assert (last["state"], last["priority"], last["size"]["mem_mb"]) == ("finished", 7, 48)
 
 
+def test_a_bare_name_does_not_end_a_colleagues_job(client: mezzo.Client, image: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    job = client.start({"name": "theirs", "task": mezzo.task(image, ["true"])}, terms={"hold": True})
+    get = client.get_one_off
+    monkeypatch.setattr(client, "get_one_off", lambda *args, **options: {**get(*args, **options), "of_colleague": True})
+    with pytest.raises(mezzo.Error, match="shop/theirs"):
+        client.find("theirs").kill()
+    client.find("shop/theirs").kill()
+    assert job.wait(TIMEOUT)["state"] == "killed"
+
+
 def test_a_retry_has_its_own_output(client: mezzo.Client, image: str) -> None:
     job = client.start({"name": "again", "task": mezzo.task(image, ["sh", "-c", "echo $MESOS_TASK_ID; exit 1"])}, terms={"retries": 1})
     assert job.wait(TIMEOUT)["retried"] == 1
