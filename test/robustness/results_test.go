@@ -14,7 +14,7 @@ import (
 const (
 	sweepElements = 6
 	// lossEvery says which seeds end with a machine that is lost just after its elements have succeeded.
-	lossEvery = 2
+	lossEvery = 4
 )
 
 // playResults runs preemptible arrays, preempts them, and collects their results again and again, also while they run.

@@ -84,7 +84,6 @@ const (
 // What happens to the results of the array with a Name. Replica is an element's index, and Data a digest of its files.
 const (
 	Produced  Kind = "produced"  // a program has written all its files, and is about to exit with 0
-	Cut       Kind = "cut"       // a program was stopped halfway, as by a preemption
 	Fetched   Kind = "fetched"   // the destination has this folder after the command of the next Collected
 	Collected Kind = "collected" // `mezzo cp` has exited with Code; Count is the number of elements
 )

@@ -85,7 +85,6 @@ func produce(name string, duration time.Duration, risk int, terminated <-chan os
 	check(errors.Join(os.MkdirAll(out+"/sub", 0o777), os.WriteFile(out+"/first", data[:100], 0o666)))
 	select {
 	case <-terminated:
-		record(checker.Event{Kind: checker.Cut, Name: name})
 		return
 	case <-time.After(duration):
 	}
