@@ -21,6 +21,7 @@ import (
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
+	"mezzo/cli/internal/results"
 	"mezzo/client"
 )
 
@@ -34,8 +35,8 @@ func QueueCommand(d cmdutil.Deps) *cobra.Command {
 			"with their last and next run.\n\n" +
 			"Name an array to see its command, its progress and its elements, the failed ones first. Name a job of a Compose file,\n" +
 			"as JOB or PROJECT/JOB, to list its runs.\n\n" + resolve.JobNaming,
-		Example: "  id=$(mezzo run -d --array 100 --retries 2 upload://render)\n" +
-			"  mezzo run -d --after $id upload://encode\n  mezzo queue\n  mezzo queue $id\n  mezzo queue wait $id\n  mezzo queue shop/backup",
+		Example: "  id=$(mezzo run -d --upload --array 100 python:3.12 python train.py)\n" +
+			"  mezzo run -d --after $id busybox:1.36 echo done\n  mezzo queue\n  mezzo queue $id\n  mezzo queue wait $id\n  mezzo queue shop/backup",
 		Args: cmdutil.ArgCount("", 0, 1), ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.AllJobNames),
 	}
 	limit := cmd.Flags().Uint("limit", 20, "list at most this `number` of an array's failed, running, waiting and succeeded elements each;\n"+
@@ -113,7 +114,7 @@ func (l *listing) loadOneOffs(ctx context.Context, op *cmdutil.Operator, ref str
 		return fmt.Errorf("list the queue: %w", err)
 	}
 	if q.Whole != nil {
-		q.Whole.Upload = job.Upload
+		q.Whole.Upload, q.Whole.OfColleague = job.Upload, job.OfColleague
 	}
 	l.Queue, l.hasOneOff = *q, ref != ""
 	return nil
@@ -230,7 +231,7 @@ func printArray(w io.Writer, now time.Time, job *services.OneOff) {
 		progressBar(&a), a.Succeeded, a.Count, a.FailedCount, a.Launched, a.Count-a.Succeeded-a.FailedCount-a.Launched))
 	if a.FailedCount > 0 {
 		line("Failed", shortIndexes(services.IndexesOf(a.Failed...)))
-		line("Next", fmt.Sprintf("`mezzo logs --failed %s` shows why, and `mezzo queue retry %[1]s` runs them again", job.ID))
+		line("Next", results.AfterFailure(job, job.ID))
 	}
 	line("Results", strings.TrimPrefix(job.DescribeResults(now), "Results are "))
 	fmt.Fprintln(w)

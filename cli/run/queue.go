@@ -21,6 +21,7 @@ import (
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
+	"mezzo/cli/internal/results"
 	"mezzo/client"
 	"mezzo/internal/sorted"
 )
@@ -105,6 +106,8 @@ func jobDetails(job *services.OneOff) string {
 		text = gangDetails(job)
 	case a.Count > 0 && job.Ended.IsZero():
 		text = fmt.Sprintf("of %d: %d succeeded, %d failed, %d running", a.Count, a.Succeeded, a.FailedCount, a.Launched)
+	case a.Count == 1 && job.Succeeded():
+		text = "its only element succeeded"
 	case a.Count > 0 && job.Succeeded():
 		text = fmt.Sprintf("all %d elements succeeded", a.Count)
 	case len(a.Failed) > 1: // The message names only the first.
@@ -126,7 +129,11 @@ func jobDetails(job *services.OneOff) string {
 	if job.Preemptible && job.Ended.IsZero() {
 		text += output.OrEmpty(text != "", "; ") + "preemptible"
 	}
-	if job.WaitsFor != "" {
+	switch {
+	case job.WaitsFor == "":
+	case job.Array.Launched > 0 && !job.Gang: // the progress matters most
+		text += "; the next element waits for " + job.WaitsFor
+	default:
 		text = "waits for " + job.WaitsFor + output.OrEmpty(text != "", "; ") + text
 	}
 	return withBorrowing(text, job)
@@ -188,7 +195,7 @@ func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 		Long: "Wait until a job, an array or a gang has ended. The exit code is that of the job, as for `mezzo run`.\n" +
 			"For an array it is 0 if all elements have succeeded, and otherwise 1. Ctrl-C does not stop the job.\n" +
 			"For a job of a Compose file, the command waits for the newest run.\n\n" + resolve.JobNaming,
-		Example:           "  id=$(mezzo run -d --array 100 upload://render)\n  mezzo queue wait $id",
+		Example:           "  id=$(mezzo run -d --upload --array 100 python:3.12 python train.py)\n  mezzo queue wait $id",
 		Args:              cmdutil.ArgCount(missingJob, 1, 1),
 		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.JobNames),
 	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
@@ -201,7 +208,9 @@ func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 		if scope, found := projectJobOf(ctx, d, op, args[0], err); found {
 			return waitForRun(ctx, d, op, o, scope)
 		}
+		var afterFailure string
 		if err == nil {
+			afterFailure = results.AfterFailure(job, job.ID) // a watch does not report the job's upload
 			err = watchJob(ctx, op, job.ID, false /* attach */, func(next *services.OneOff) error {
 				job = next
 				return nil
@@ -217,6 +226,7 @@ func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 			return err
 		}
 		if job.Array.Count > 0 && !job.Gang {
+			op.Progress("%s", afterFailure)
 			return &cmdutil.ExitError{Code: 1}
 		}
 		return &cmdutil.ExitError{Code: exitCode(statusOf(job))}

@@ -54,7 +54,7 @@ func collectArray(ctx context.Context, op *cmdutil.Operator, ref string, r resul
 	all := collection{Report: report, Complete: have == report.Elements, Missing: []missingResults{}}
 	var problems strings.Builder
 	for _, m := range report.Missing {
-		what, next := describeCause(m.Cause, ref, source)
+		what, next := describeCause(m.Cause, r.Array, ref, source)
 		all.Missing = append(all.Missing, missingResults{m, next})
 		fmt.Fprintf(&problems, "\n  %s: %s\n", what, indexesText(m.Indexes))
 		if m.Example != "" {
@@ -84,12 +84,12 @@ func indexesText(indexes services.IndexSet) string {
 	return fmt.Sprintf("%s,… (%d in all; -o json lists them)", text[:strings.LastIndexByte(text[:maxIndexesText], ',')], indexes.Len())
 }
 
-// describeCause returns the heading and the next step for missing results of the job ref.
-func describeCause(cause results.Cause, ref, source string) (what, next string) {
-	ref = output.ShellWord(ref)
+// describeCause returns the heading and the next step for missing results of a job, which the user has named name.
+func describeCause(cause results.Cause, job *services.OneOff, name, source string) (what, next string) {
+	ref := output.ShellWord(name)
 	switch cause {
 	case results.Failed:
-		return "failed", fmt.Sprintf("`mezzo logs --failed %s` shows why, and `mezzo queue retry %[1]s` runs them again", ref)
+		return "failed", results.AfterFailure(job, name)
 	case results.Lost:
 		return "lost with their machine", fmt.Sprintf("they may have run; `mezzo queue retry --force %s` runs them again", ref)
 	case results.Unfinished:
@@ -137,6 +137,6 @@ func copyResults(
 	if !ok || missing.Cause == results.Uncopied {
 		return err
 	}
-	_, next := describeCause(missing.Cause, ref, name)
+	_, next := describeCause(missing.Cause, job, ref, name)
 	return fmt.Errorf("the results of %s: %w; %s", ref, err, next)
 }

@@ -91,6 +91,7 @@ func (p *project) scan(dir string, inherited *rules) error {
 	if err := cmp.Or(err, rulesErr); err != nil {
 		return err
 	}
+	ignoredBefore, entriesBefore := len(p.Ignored), p.total.entries
 	for _, child := range children {
 		name := path.Join(dir, child.Name())
 		shown := name
@@ -114,6 +115,9 @@ func (p *project) scan(dir string, inherited *rules) error {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // an editor may have removed its temporary file meanwhile
 			return err
 		}
+	}
+	if dir != "" && len(p.Ignored) > ignoredBefore && p.total.entries == entriesBefore { // name the folder, instead of all its files
+		p.Ignored = append(p.Ignored[:ignoredBefore], dir+"/")
 	}
 	return nil
 }

@@ -61,10 +61,12 @@ func TestIgnoresAsGitDoes(t *testing.T) {
 
 func TestProjectSaysWhatIsLeftOut(t *testing.T) {
 	dir := tree(t, helpers+`f outside; mkdir p; cd p; i .gitignore data; f data/x stdout stdout.txt .stderr.times.1 s/stdout "$(printf 'b\377 \n\\')"
+		f results/0/a results/1/a; i results/.mezzoignore '*'
 		mkfifo pipe; ln -s ../outside out; ln -s data/x ignored; ln -s "$(pwd -P)/stdout.txt" s/absolute; ln -s /not/here other`)
 	a := must(PackProject(filepath.Join(dir, "p"), uploads.IsOutputName))
 	got := []string{filesOf(a), strings.Join(a.Ignored, " "), strings.Join(a.Unusable, " "), strings.Join(a.Dangling, " "), a.entries["s/absolute"].target}
-	want := []string{"b\377 \n\\ ignored other out s/absolute s/stdout stdout.txt", "data/", ".stderr.times.1 pipe stdout", "ignored out", "../stdout.txt"}
+	want := []string{"b\377 \n\\ ignored other out s/absolute s/stdout stdout.txt", "data/ results/",
+		".stderr.times.1 pipe stdout", "ignored out", "../stdout.txt"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
