@@ -12,8 +12,8 @@ const runExample = `  mezzo run busybox:1.36 echo hello
   mezzo run -it busybox:1.36 sh
   mezzo run web ./manage.py migrate
   mezzo run -d --name web -p 8080:80 nginx:1.27
-  mezzo run --cpus 2 --mem 4GiB -v results:/out upload://solver
-  mezzo run -d --upload --array 100 --retries 2 python:3.12 python train.py`
+  mezzo run -d --name sweep --upload --array 100 --cpus 2 python:3.12 python train.py
+  mezzo cp sweep:out results   # fetches what each element has written to ./out`
 
 // commonFlags are the flags that `mezzo run --help` lists.
 const commonFlags = "detach name stdin tty env secret upload volume publish network workdir user entrypoint " +
@@ -125,6 +125,6 @@ const runFullExample = `  mezzo run busybox:1.36 echo hello
   mezzo run --network shop_default busybox:1.36 wget -qO- http://web
   mezzo run --cores 4 upload://solver
   mezzo run --gpus 1 ubuntu:24.04 nvidia-smi
-  mezzo run -d --array 100 --parallel 10 --retries 2 upload://render
+  mezzo run -d --upload --array 100 --parallel 10 --retries 2 python:3.12 python train.py
   mezzo run --gang 4 --gpus 1 upload://train torchrun train.py
   mezzo run --group pod.json`

@@ -24,6 +24,7 @@ const (
 	PyTorch App = "pytorch" // for CPUs, from conda-forge; has torchrun and numpy
 	Spark4  App = "spark"   // with the paths, the user and the arguments of the image apache/spark
 	Airflow App = "airflow" // with the provider for Kubernetes, and the paths, the user and the arguments of apache/airflow
+	UV      App = "uv"      // with no other package, like ghcr.io/astral-sh/uv
 )
 
 const programPath = "PATH=/usr/local/bin:/usr/bin:/bin"
@@ -31,6 +32,7 @@ const programPath = "PATH=/usr/local/bin:/usr/bin:/bin"
 var programs = map[App]v1.Config{
 	Dagster: {Env: []string{programPath, "LANG=C.UTF-8"}},
 	Dask:    {Env: []string{programPath}},
+	UV:      {Env: []string{programPath}},
 	Ray:     {Env: []string{programPath}},
 	PyTorch: {Env: []string{"PATH=/opt/conda/bin:/usr/bin:/bin"}},
 	Spark4: {

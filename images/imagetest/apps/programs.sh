@@ -29,6 +29,12 @@ fill_dagster() { add_python; }
 
 fill_dask() { add_python; }
 
+fill_uv() {
+	add_python
+	# The wheels that uv installs need these.
+	cp -L --parents /lib/*-linux-gnu/lib{stdc++.so.6,pthread.so.0,dl.so.2,rt.so.1,util.so.1} root
+}
+
 fill_ray() {
 	add_python
 	rm -rf "root$site/ray/jars"

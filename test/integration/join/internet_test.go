@@ -30,14 +30,17 @@ import (
 	"mezzo/test/harness/netns"
 )
 
-const slack = "hooks.slack.com"
+const (
+	slack = "hooks.slack.com"
+	ghcr  = "ghcr.io"
+)
 
 // publicNames are the servers that internet stands in for.
 var publicNames = []string{
-	"registry-1.docker.io", "index.docker.io", "acme-v02.api.letsencrypt.org", "acme-staging-v02.api.letsencrypt.org", slack,
+	"registry-1.docker.io", "index.docker.io", "acme-v02.api.letsencrypt.org", "acme-staging-v02.api.letsencrypt.org", slack, ghcr,
 }
 
-// internet stands in for DNS, Docker Hub, Slack and Let's Encrypt under their real names, so that the guides need no change.
+// internet stands in for DNS, registries, Slack and Let's Encrypt under their real names, so that the guides need no change.
 type internet struct {
 	t       *testing.T
 	n       *netns.Network
@@ -70,7 +73,7 @@ func startInternet(t *testing.T, n *netns.Network) *internet {
 	front := &httptest.Server{Listener: l, Config: &http.Server{ReadHeaderTimeout: time.Minute}}
 	front.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case strings.HasSuffix(r.Host, ".docker.io"):
+		case strings.HasSuffix(r.Host, ".docker.io"), r.Host == ghcr:
 			i.hub.ServeHTTP(w, r)
 		case r.Host == slack:
 			i.postMessage(w, r)
@@ -167,11 +170,15 @@ func (i *internet) startPebble(cert, key string) http.Handler {
 	}
 }
 
-// push gives Docker Hub an official image, such as "postgres:17".
+// push gives Docker Hub an official image, such as "postgres:17", or ghcr an image whose tag begins with its name.
 func (i *internet) push(tag string, image v1.Image) {
 	local := httptest.NewServer(i.hub)
 	defer local.Close()
-	ref, err := name.ParseReference(local.Listener.Addr().String() + "/library/" + tag)
+	path, ok := strings.CutPrefix(tag, ghcr)
+	if !ok {
+		path = "/library/" + tag
+	}
+	ref, err := name.ParseReference(local.Listener.Addr().String() + path)
 	must(i.t, err)
 	must(i.t, remote.Write(ref, image))
 }

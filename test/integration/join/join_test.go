@@ -1,5 +1,5 @@
-// Package join tests `mezzo init` and `mezzo join` on several hosts, and follows the guides of the first week and the recipes.
-// Scripts stand in for systemd and apt; test/integration/install runs the packaged units.
+// Package join tests `mezzo init` and `mezzo join` on several hosts, and follows the guides of the first week, the recipes
+// and the tutorial for batch work. Scripts stand in for systemd and apt; test/integration/install runs the packaged units.
 package join
 
 import (

@@ -31,7 +31,11 @@ func TestRecipes(t *testing.T) {
 	native.Rsyslog(t)
 	apps.Image(t, apps.Postgres)
 	netns.Run(t, func(n *netns.Network) {
-		r := startReader(t, n)
+		r := startReader(t, n, "cpus:4;mem:8192")
+		busybox, err := imagetest.Build(imagetest.Options{})
+		must(t, err)
+		r.push("busybox:1.36", busybox)
+		r.push("postgres:17", apps.Open(t, apps.Postgres))
 		pages, err := filepath.Glob(guides + recipes + "[a-z]*.md")
 		must(t, err)
 		for _, page := range pages {
@@ -49,28 +53,29 @@ func TestRecipes(t *testing.T) {
 	})
 }
 
-// startReader starts a cluster like that of the first week.
-func startReader(t *testing.T, n *netns.Network) *reader {
+// startReader starts a cluster like that of the first week, whose three agents each have the given resources.
+func startReader(t *testing.T, n *netns.Network, resources string) *reader {
 	r := &reader{&week{internet: startInternet(t, n), unused: map[string]bool{}}, map[string]machine{}}
-	busybox, err := imagetest.Build(imagetest.Options{})
-	must(t, err)
-	r.push("busybox:1.36", busybox)
-	r.push("postgres:17", apps.Open(t, apps.Postgres))
 	for _, name := range []string{"h1", "h2", "h3"} {
 		r.hosts[name] = r.addMachine(name)
 		r.cluster = append(r.cluster, r.hosts[name])
 	}
 	r.h1, r.ann = r.hosts["h1"], r.addMachine("laptop")
-	const size = " --set 'agent.resources=cpus:4;mem:8192'"
+	size := " --set 'agent.resources=" + resources + "'"
 	r.h1.run("mezzo init" + size)
 	join := joinLine(t, r.h1.run("mezzo token master"))
 	for _, m := range r.cluster[1:] {
 		m.run(join + size)
 	}
 	r.awaitCluster()
-	r.ann.run("echo " + strings.TrimSpace(r.h1.run("mezzo user add ann; mezzo context ca >authority.crt")) +
-		" | mezzo login --master=h1 --ca-cert=../h1/authority.crt ann")
+	r.addMember(r.ann, "ann")
 	return r
+}
+
+// addMember creates an account, and logs in with it on a machine.
+func (r *reader) addMember(m machine, name string) {
+	m.run("echo " + strings.TrimSpace(r.h1.run("mezzo user add "+name+"; mezzo context ca >authority.crt")) +
+		" | mezzo login --master=h1 --ca-cert=../h1/authority.crt " + name)
 }
 
 func (r *reader) awaitCluster() {

@@ -15,9 +15,10 @@ type step struct {
 
 var promptPattern = regexp.MustCompile(`^(\w*)\$ (.*)`)
 
-// parseSession splits a block into its steps. Lines before the first prompt become a step without a command.
+// parseSession splits a block into its steps. Lines before the first prompt become a step without a command. A backslash
+// at the end of a line continues that line.
 func parseSession(block string) (steps []step) {
-	for line := range strings.Lines(block) {
+	for line := range strings.Lines(strings.ReplaceAll(block, "\\\n", "")) {
 		line = strings.TrimSpace(line)
 		if m := promptPattern.FindStringSubmatch(line); m != nil {
 			steps = append(steps, step{host: m[1], command: m[2]})

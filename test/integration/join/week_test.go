@@ -26,13 +26,13 @@ const (
 	nextRelease = "v99.0.0"
 )
 
-// TestGuidesNameTheirBlocks checks that each code block of the guides has a name. TestFirstWeek fails unless it uses all names.
+// TestGuidesNameTheirBlocks checks that each code block of the guides has a name. A guide's test fails unless it uses all names.
 func TestGuidesNameTheirBlocks(t *testing.T) {
 	pages, err := filepath.Glob(guides + "[0-9]*.md")
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("found no guides: %v", err)
 	}
-	for _, page := range pages {
+	for _, page := range append(pages, guides+"../sweep.md") {
 		text, err := os.ReadFile(page)
 		must(t, err)
 		all := regexp.MustCompile("\n\n(?:```(?s:.*?)```| {4})").FindAll(text, -1)
