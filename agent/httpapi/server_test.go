@@ -28,6 +28,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
 	"mezzo/agent/fetch"
+	"mezzo/agent/sandbox/results"
 	"mezzo/agent/volume"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/codec"
@@ -121,6 +122,7 @@ func newTestServer(t testing.TB) *Server {
 	}
 	s := New(Config{
 		Guard:    openGuard,
+		Results:  must(results.Open(t.TempDir(), "boot", func() time.Duration { return 0 })),
 		Snapshot: func(context.Context) (*Snapshot, error) { return snap, nil }, Processes: noProcesses{},
 		ViewOf:  func(context.Context, ids.ContainerID) (*core.View, error) { return snap.View, nil },
 		Volumes: volume.Open(volume.Config{WorkDir: t.TempDir()}), WorkDir: "/work", Endpoint: "10.0.0.1:5051",
