@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/agent/sandbox"
 	"mezzo/agent/workdir"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/labels"
@@ -47,8 +46,9 @@ func (m *machine) start(boot string) {
 
 // succeed creates and seals the sandbox of a task.
 func (m *machine) succeed(task string) string {
-	path, err := sandbox.Make(m.dir, workdir.Run{Agent: "a", Framework: "f", Executor: ids.ExecutorID(task), Container: "c"}, nil, nil)
-	m.check(err)
+	path := workdir.Run{Agent: "a", Framework: "f", Executor: ids.ExecutorID(task), Container: "c"}.Path(m.dir)
+	m.check(os.MkdirAll(path, 0o700))
+	_ = os.Symlink("c", filepath.Join(filepath.Dir(path), workdir.Latest)) // it may exist
 	m.check(m.Seal(path))
 	return path
 }
