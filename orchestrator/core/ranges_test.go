@@ -458,3 +458,41 @@ func TestArrayMustFitIntoHistory(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// A colleague's arrays must not limit an array to one element at a time, as long as the team has memory for more.
+func TestArraysDoNotCrowdEachOther(t *testing.T) {
+	start := func() *sweep {
+		s := newSweep(t, api.Terms{Array: 300})
+		s.store.Config.MemoryBytes = 16 << 20 // enough for about 1,000 small jobs
+		return s
+	}
+	s := start()
+	for i := range 1100 {
+		s.submit(fmt.Sprint("held-", i), api.Terms{Array: 2, Hold: true})
+	}
+	if n := len(s.offer(0, 1, 300)); n != 300 {
+		t.Errorf("beside arrays on hold, %d of 300 elements start", n)
+	}
+
+	s = start()
+	s.offer(0, 1, 300)
+	large := &api.OneOffSubmission{ID: "b", Terms: api.Terms{Array: 300}, Job: spec.OneOff{Name: "b", Task: parseService("b cpus=1 mem=64").Task}}
+	large.Job.Task.Command = []string{strings.Repeat("x", 20_000)}
+	s.OneOffs().Submit(s.now, large, must(s.OneOffs().Plan(large)), state.Author{Name: "bob"}, nil)
+	s.flush()
+	if n := len(s.offer(1, 1, 300)); n < 50 || n > 100 {
+		t.Errorf("beside small elements, %d large ones start; the team's memory allows about 70", n)
+	}
+	s.failover()
+	s.store.Config.MemoryBytes = 16 << 20
+	if n := len(s.offer(2, 1, 300)); n > 0 {
+		t.Errorf("a new leader starts %d more", n)
+	}
+	for _, task := range sorted.Keys(s.running) {
+		s.end(task, v1.TaskState_TASK_FINISHED)
+	}
+	s.flush()
+	if n := len(s.offer(3, 1, 300)); n < 80 || n > 100 {
+		t.Errorf("after the end of all tasks, %d large elements start", n)
+	}
+}

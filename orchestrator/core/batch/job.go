@@ -48,6 +48,8 @@ type job struct {
 	keepsRoom bool        // offers were withheld for it from later jobs
 	lender    lender      // see reservation.giveTurn
 	doubted   *state.Task // its agent does not know it, and the shell looks for its record
+
+	countedBytes int // the estimated size of its records when job.count ran
 }
 
 // jobOf returns the job of a service whose field OneOff is set. It returns nil for nil.

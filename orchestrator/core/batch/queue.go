@@ -32,8 +32,9 @@ type Queue struct {
 	defaults api.QueueDefaults // without Team
 	results  results           // of the jobs and arrays that have ended
 
-	tabled      int // the elements of those arrays that have a queue.Table
-	elementJobs int // how many of these elements are jobs
+	tabled       int // the elements of those arrays that have a queue.Table
+	elementJobs  int // how many of these elements are jobs without followers
+	elementBytes int // the sum of job.countedBytes for those jobs
 
 	// Mixed says that a master of release 0.3.0 may lead again. A new array then gets no queue.Table. Set it before Plan.
 	Mixed bool

@@ -22,7 +22,7 @@ import (
 const (
 	// arrayJobsBytes limits the records of an array's jobs, so that one transaction can change or kill them all.
 	arrayJobsBytes = 5600 << 10
-	// maxElementJobs limits the jobs that the ranges of a team create, apart from one for each array.
+	// maxElementJobs limits the jobs that the ranges of a team create, apart from the first element of each range.
 	maxElementJobs = 10_000
 	// maxRanges limits the ranges of one array that wait. Each retry by a user adds one.
 	maxRanges = 100
@@ -62,10 +62,16 @@ func (o *job) join() {
 	m.jobs[o.index()] = o
 	if o.waitingRange() != nil {
 		m.firsts = append(m.firsts, o)
+	} else if o.array().Table != nil {
+		o.count()
 	}
-	if o.array().Table != nil {
-		o.queue.elementJobs++
-	}
+}
+
+// count adds an element that has no followers to Queue.elementJobs and Queue.elementBytes.
+func (o *job) count() {
+	o.countedBytes = o.recordBytes()
+	o.queue.elementJobs++
+	o.queue.elementBytes += o.countedBytes
 }
 
 // quit undoes join for an element. Its followers end as it has.
@@ -83,6 +89,7 @@ func (o *job) quit(ended *api.OneOff) {
 	q.store.Compaction.Removed(1)
 	if a.Table != nil {
 		q.elementJobs--
+		q.elementBytes -= o.countedBytes
 	}
 }
 
@@ -103,6 +110,7 @@ func (o *job) dropRange() {
 	m := o.members()
 	m.firsts = slices.DeleteFunc(m.firsts, func(other *job) bool { return other == o })
 	o.edit().Entry.Range = 0
+	o.count()
 }
 
 // followers returns how many elements wait in the job's range after it.
@@ -230,12 +238,12 @@ func (o *job) crowded() bool {
 	if o.OneOff.Entry.Range == 0 {
 		return false
 	}
-	m, each, most := o.members(), o.recordBytes(), maxElementJobs
-	if limit := o.Store.Config.MemoryBytes; limit > 0 { // The jobs take at most half of it, and about four times their records.
-		most = min(most, int(limit/8)/each)
-	}
+	q, m, memory := o.queue, o.members(), o.Store.Config.MemoryBytes
+	// The jobs take at most half of the team's memory, and about four times their records. That limit is the same for all arrays, so
+	// the fair order decides which one gets the room that an element leaves.
+	teamIsFull := q.elementJobs >= maxElementJobs || memory > 0 && int64(q.elementBytes) >= memory/8
 	others := len(m.jobs) - len(m.firsts)
-	return others > 0 && (others >= arrayJobsBytes/each || o.queue.elementJobs >= most)
+	return others > 0 && (teamIsFull || others >= arrayJobsBytes/o.recordBytes())
 }
 
 // checkMoreJobs refuses a request that adds a job to the array of o, if that has far more than its ranges would create.
