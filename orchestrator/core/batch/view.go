@@ -44,6 +44,13 @@ func (q *Queue) Unknown(id string) string {
 // List returns the jobs and arrays that wait or run, without Team and FrameworkID. If array is not empty, it returns the
 // elements of that array instead, or the job with that ID.
 func (q *Queue) List(now time.Time, array string) api.Queue {
+	if first, index := q.firstFor(array); first != nil { // A follower waits for the same as its first element.
+		out := q.List(now, first.Name)
+		out.Jobs = append(out.Jobs, first.showFollower(index))
+		q.explainFollowers(out.Jobs)
+		out.Jobs = out.Jobs[1:]
+		return out
+	}
 	q.store.SetNow(now)
 	q.store.Budget.Reset()
 	out := api.Queue{Jobs: []api.OneOff{}, Defaults: q.defaults}
