@@ -230,11 +230,17 @@ func printArray(w io.Writer, now time.Time, job *services.OneOff) {
 	line("Progress", fmt.Sprintf("%s %d of %d succeeded, %d failed, %d running, %d waiting",
 		progressBar(&a), a.Succeeded, a.Count, a.FailedCount, a.Launched, a.Count-a.Succeeded-a.FailedCount-a.Launched))
 	if a.FailedCount > 0 {
-		line("Failed", shortIndexes(services.IndexesOf(a.Failed...)))
+		line("Failed", failedIndexes(&a))
 		line("Next", results.AfterFailure(job, job.ID))
 	}
 	line("Results", strings.TrimPrefix(job.DescribeResults(now), "Results are "))
 	fmt.Fprintln(w)
+}
+
+// failedIndexes lists the elements that have not succeeded, for a cell.
+func failedIndexes(a *services.ArrayStatus) string {
+	more := a.FailedCount - len(a.Failed)
+	return shortIndexes(services.IndexesOf(a.Failed...)) + output.OrEmpty(more > 0, fmt.Sprintf(" and %d more", more))
 }
 
 // progressBar returns a text such as "[####x>>....]", for the succeeded, failed, running and waiting elements. Each group that has an

@@ -18,3 +18,12 @@ func TestProgressBar(t *testing.T) {
 		}
 	}
 }
+
+// The leader lists only the lowest failed indexes, which must not look like all of them.
+func TestFailedIndexes(t *testing.T) {
+	for want, count := range map[string]int{"4-6": 3, "4-6 and 5000 more": 5003} {
+		if got := failedIndexes(&services.ArrayStatus{Failed: []int{4, 5, 6}, FailedCount: count}); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

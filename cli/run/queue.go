@@ -111,7 +111,7 @@ func jobDetails(job *services.OneOff) string {
 	case a.Count > 0 && job.Succeeded():
 		text = fmt.Sprintf("all %d elements succeeded", a.Count)
 	case len(a.Failed) > 1: // The message names only the first.
-		text = fmt.Sprintf("%d of %d elements did not succeed: %s", a.FailedCount, a.Count, shortIndexes(services.IndexesOf(a.Failed...)))
+		text = fmt.Sprintf("%d of %d elements did not succeed: %s", a.FailedCount, a.Count, failedIndexes(&a))
 	case job.Message == "" && job.ExitCode != nil:
 		text = fmt.Sprint("exit code ", *job.ExitCode)
 	case job.Ended.IsZero() && job.Host != "":
