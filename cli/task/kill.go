@@ -137,6 +137,10 @@ func endTask(
 		if err := resolve.CheckNamedTask(ctx, op, waiting.Task, ref); err != nil {
 			return nil, err
 		}
+		if id := waiting.Task.ID; id == waiting.Task.Array { // ref is the beginning of the ID, and the row stands for all waiting elements.
+			return nil, fmt.Errorf("%s matches several tasks; name one as %s.INDEX, or end them all with `mezzo queue kill %[2]s`",
+				output.ShellWord(ref), output.ShellWord(id))
+		}
 		return waiting.Task, resolve.KillOneOff(ctx, op, waiting.Task, policy)
 	case errors.As(err, &waiting):
 		return nil,

@@ -75,6 +75,7 @@ func TestQueue(t *testing.T) {
 		defer close(waited)
 		wantExit(137, "killed before it started", "large.77777")
 	}()
+	ann.Fails(t, "`mezzo queue kill "+large+"`", "kill", "larg")
 	ann.Succeeds(t, "KILLED", "kill", large+".50000")
 	ann.Fails(t, large+".99999: has not started yet", "logs", "large.99999")
 	ann.Succeeds(t, `"failed_count": 1,`, "queue", "-o", "json")
