@@ -476,7 +476,8 @@ func TestArraysDoNotCrowdEachOther(t *testing.T) {
 
 	s = start()
 	s.offer(0, 1, 300)
-	large := &api.OneOffSubmission{ID: "b", Terms: api.Terms{Array: 300}, Job: spec.OneOff{Name: "b", Task: parseService("b cpus=1 mem=64").Task}}
+	large := &api.OneOffSubmission{ID: "b", Terms: api.Terms{Array: 300}}
+	large.Job = spec.OneOff{Name: "b", Task: parseService("b cpus=1 mem=64").Task}
 	large.Job.Task.Command = []string{strings.Repeat("x", 20_000)}
 	s.OneOffs().Submit(s.now, large, must(s.OneOffs().Plan(large)), state.Author{Name: "bob"}, nil)
 	s.flush()

@@ -86,7 +86,7 @@ func Defaults() []Limit {
 		{Kind: Uploads, What: "space for uploads", Unit: Bytes, Each: 20 * gb, Total: 100 * gb, Fix: "remove some with `mezzo image rm`"},
 		{Kind: UploadSessions, What: "uploads in progress", Each: 32, Total: 4096, Fix: "try again in a few minutes"},
 		{Kind: ServiceMemory, What: "the leader's memory for services and jobs", Unit: Bytes, Each: 256 * mb, Total: 4 * gb,
-			Soft: true, Fix: "remove some services or replicas"},
+			Soft: true, Fix: "remove some services, replicas or waiting jobs"},
 
 		{Kind: VariableSpace, What: "space for variables", Unit: Bytes, Each: 64 * mb, Total: gb, Soft: true, Fix: "expunge some"},
 		{Kind: ServiceAddresses, What: "service addresses", Each: 8192, Total: Unlimited,
