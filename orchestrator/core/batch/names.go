@@ -17,10 +17,9 @@ const maxNamesakes = 8
 
 // Resolve returns the ID of the job, the array or the gang that a user means by ref. It takes the first rule that applies:
 //
-//  1. ref is an ID, or the ID of a job's task.
-//  2. ref is the name of one of the user's jobs.
-//  3. ref is NAME.INDEX, an element of the user's array or gang NAME.
-//  4. ref is NAME or NAME.INDEX for a job of a colleague.
+//  1. ref is the ID of one of the user's jobs, or of its task.
+//  2. ref is the name of one of the user's jobs, or NAME.INDEX for one of its elements or ranks.
+//  3. The same two rules apply to the jobs of colleagues. They come last, because a colleague can choose any ID.
 //
 // USER/NAME and USER/NAME.INDEX mean only the jobs of that member. Among several jobs, a name means the one that waits or runs, and
 // it is an error if several do. If all have ended, it means the one that was submitted last.
@@ -29,15 +28,19 @@ const maxNamesakes = 8
 //
 // Errors: errs.NotFound; errs.Conflict.
 func (q *Queue) Resolve(ref, user string) (string, error) {
-	id, _ := api.JobOf(ref)
-	if _, known := q.Get(id); known {
-		return id, nil
+	asID, _ := api.JobOf(ref)
+	job, isID := q.Get(asID)
+	if isID && job.User == user {
+		return asID, nil
 	}
 	name, explicit := ref, false
 	if slash := strings.LastIndexByte(ref, '/'); slash > 0 { // No name has a slash.
 		user, name, explicit = ref[:slash], ref[slash+1:], true
 	}
 	id, err := q.namedOrElement(name, func(owner string) bool { return owner == user })
+	if id == "" && err == nil && isID {
+		return asID, nil
+	}
 	if id == "" && err == nil && !explicit {
 		id, err = q.namedOrElement(name, func(owner string) bool { return owner != user })
 	}

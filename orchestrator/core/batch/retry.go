@@ -229,7 +229,11 @@ func (q *Queue) rerunOf(id string, wanted func(index int, e *queue.End) bool) (r
 	run.whole, _ = q.Get(id)
 	switch jobs, s := q.jobsOf(id), q.Summaries.Get(id); {
 	case len(jobs) > 0:
-		run.recipe = slices.MinFunc(jobs, compareJobs).recipe()
+		free := slices.DeleteFunc(slices.Clone(jobs), func(o *job) bool { return o.OneOff.Entry.OnHoldBy != "" })
+		if len(free) == 0 { // The whole array is on hold.
+			free = jobs
+		}
+		run.recipe = slices.MinFunc(free, compareJobs).recipe()
 		if jobs[0].Name == id {
 			return run
 		}
