@@ -62,8 +62,8 @@ func (t *Tracker) Len() int { return t.tasks }
 
 // Framework contains the current and the remembered tasks of one framework. Only its Tracker changes it.
 type Framework struct {
-	id      ids.FrameworkID
-	tracker *Tracker
+	id      ids.FrameworkID // never changes
+	tracker *Tracker        // owns the framework
 	// Describe derives these three fields from the FrameworkInfo.
 	account        string // pays for its tasks and executors
 	infoBytes      int    // the encoded size of the FrameworkInfo

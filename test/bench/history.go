@@ -177,7 +177,8 @@ func (a *aging) release(ctx context.Context) error {
 	a.serial++
 	task := a.task("sleep", strconv.Itoa(1e8+a.serial))
 	task.Networks = []spec.Network{{Name: "app_default"}}
-	return history.Deploy(ctx, a.client.Services(), spec.Project{Name: "app", Services: []spec.Service{{Name: "web", Replicas: 1, Task: task}}})
+	p := spec.Project{Name: "app", Services: []spec.Service{{Name: "web", Replicas: 1, Task: task}}}
+	return history.Deploy(ctx, a.client.Services(), p)
 }
 
 // measureAll returns the rows of the table. The cost of an operation leaves out what the daemons use at rest in the same time.

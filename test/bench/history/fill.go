@@ -56,7 +56,7 @@ const (
 	firstPort = 10_001
 )
 
-// Fill fills the histories of the masters. That takes about two minutes of their CPU time. It leaves no job, service or agent behind.
+// Fill fills the histories of the masters. That takes one to four minutes. It leaves no job, service or agent behind.
 func Fill(ctx context.Context, c Cluster) error {
 	f := &filler{Cluster: c, api: c.Client.Services(), prefix: "past-" + randomName()}
 	if err := f.step("gone agents", func() error { return f.goneAgents(ctx) }); err != nil {
@@ -159,7 +159,8 @@ func (f *filler) goneAgents(ctx context.Context) error {
 // remove marks a simulated agent as gone, and ends it.
 func (f *filler) remove(ctx context.Context, a *agent) error {
 	defer a.close()
-	_, err := f.Client.Call(ctx, &master.Call{Type: master.Call_MARK_AGENT_GONE.Enum(), MarkAgentGone: &master.Call_MarkAgentGone{AgentId: a.id}})
+	gone := &master.Call_MarkAgentGone{AgentId: a.id}
+	_, err := f.Client.Call(ctx, &master.Call{Type: master.Call_MARK_AGENT_GONE.Enum(), MarkAgentGone: gone})
 	return err
 }
 

@@ -62,8 +62,11 @@ func TestSoak(t *testing.T) {
 	if wants("upgrade") && *older == "" {
 		t.Fatal("the upgrade needs -release: run `make soak`")
 	}
-	testenv.NeedProgram(t, "etcd", "etcdctl", "pebble")
-	apps.Image(t, apps.Postgres)
+	testenv.NeedProgram(t, "pebble")
+	if *only != "leaks" {
+		testenv.NeedProgram(t, "etcd", "etcdctl")
+		apps.Image(t, apps.Postgres)
+	}
 	if wants(spark.name) {
 		apps.Image(t, apps.Spark4)
 	}
