@@ -106,7 +106,11 @@ func TestHadoopFails(t *testing.T) {
 		{`mkfifo "$4"`, errs.Invalid, "not a regular file"},
 		{`echo some > "$4"; sleep 1000 & wait`, errs.Unavailable, "no data received for 300ms"},
 	} {
-		f := newFetcher(t, Config{StallTimeout: 300 * time.Millisecond, CacheDir: t.TempDir() + "/cache", HadoopClient: fakeHadoop(t, tc.script)})
+		patience := time.Minute // On a busy machine, a client that does not stall can start late.
+		if strings.Contains(tc.script, "sleep") {
+			patience = 300 * time.Millisecond
+		}
+		f := newFetcher(t, Config{StallTimeout: patience, CacheDir: t.TempDir() + "/cache", HadoopClient: fakeHadoop(t, tc.script)})
 		j := newJob(t, newURI("s3n://AKIA:hush@b/x")) // AKIA stands for an AWS access key ID, which is secret too
 		err := f.Fetch(t.Context(), j)
 		if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.wantText) ||

@@ -53,7 +53,7 @@ func TestDifferencesAreComplete(t *testing.T) {
 
 // notCompared lists the honoured keys that no story of test/compat/conformance has, by the reason. A key covers those below it.
 var notCompared = map[string]string{
-	"Docker Compose has no such key, or ignores it": "x-mezzo queue triggers deploy.mode deploy.endpoint_mode deploy.placement " +
+	"Docker Compose has no such key, or ignores it": "x-mezzo jobs triggers deploy.mode deploy.endpoint_mode deploy.placement " +
 		"volumes.*.x-mezzo deploy.update_config deploy.rollback_config deploy.labels deploy.restart_policy.window " +
 		"deploy.resources.reservations.generic_resources ports.mode configs.*.external configs.*.name secrets.*.external secrets.*.name",
 	"a container can't see it":                 "pull_policy label_file annotations",

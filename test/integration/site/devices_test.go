@@ -44,7 +44,7 @@ func (s *site) checkDevices() {
 	s.Expect("a group beside the long task", held+group.Output(), `cards: card0\.$`, `cards: card1\.$`, `cards: card2\.$`)
 	group.Signal(syscall.SIGINT)
 
-	s.Mezzo("kill", "holder")
+	s.Mezzo("kill", "ann/holder")
 	s.Expect("a task without an image", s.Mezzo("run", "-q", "--gpus=3", "--host-files", "-u", "nobody", "--", "sh", "-c", cards),
 		`^cards: card0 card1 card2\.$`)
 	s.Until("no claim and no device file is left", func() bool {
