@@ -3,6 +3,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -50,19 +51,18 @@ func (g Gate) Require(ctx context.Context, feature string) error {
 			return outdated("agent " + a.Info.GetHostname())
 		}
 	}
+	var doubt error // Some callers accept it, so it must not hide an outdated master.
 	for _, addr := range g.Masters() {
-		revision, err := g.revisionOf(ctx, addr)
-		if err != nil {
-			return unknown("master "+addr, "it does not answer ("+errs.Text(err)+")")
-		}
-		if revision < discovery.APIRevision {
+		if revision, err := g.revisionOf(ctx, addr); err != nil {
+			doubt = cmp.Or(doubt, unknown("master "+addr, "it does not answer ("+errs.Text(err)+")"))
+		} else if revision < discovery.APIRevision {
 			return outdated("master " + addr)
 		}
 	}
-	if len(s.Recovered) > 0 {
+	if doubt == nil && len(s.Recovered) > 0 {
 		return unknown("agent "+s.Recovered[0].GetHostname(), "it has not yet connected to this leader")
 	}
-	return nil
+	return doubt
 }
 
 // CheckTerm returns an error if this master must leave the lead to a master of 0.3.0, because a role has begun to lend its guarantee

@@ -35,11 +35,13 @@ func TestRequire(t *testing.T) {
 		{current, "mezzo 0.3.0", nil, errs.Unsupported, "agent h1"},
 		{previous, "mezzo 0.4.0", nil, errs.Unsupported, previous},
 		{dead, "mezzo 0.4.0", nil, errs.Unavailable, dead},
+		{dead + " " + previous, "mezzo 0.4.0", nil, errs.Unsupported, previous},
 		{current, "mezzo 0.4.0", []*v1.AgentInfo{h1}, errs.Unavailable, "agent h1"},
 	} {
 		s := &core.Snapshot{Recovered: c.recovered, Agents: make([]core.Agent, 1)}
 		s.Agents[0].Info, s.Agents[0].Release = h1, c.agent
-		g := Gate{Snapshot: func() (*core.Snapshot, error) { return s, nil }, Masters: func() []string { return []string{current, c.master} }}
+		masters := strings.Fields(current + " " + c.master)
+		g := Gate{Snapshot: func() (*core.Snapshot, error) { return s, nil }, Masters: func() []string { return masters }}
 		if err := g.Require(t.Context(), "wings"); !errors.Is(err, c.want) || err != nil && !strings.Contains(err.Error(), c.names) {
 			t.Errorf("%+v: got %v", c, err)
 		}

@@ -417,10 +417,12 @@ func (t *tenant) noteFeatures() {
 		used = append(used, features.ArrayRanges)
 		t.set.upgraded.Store(true)
 	}
-	differs := func(name string) bool {
-		return slices.Contains(used, name) != slices.Contains(t.header.Features.GetRequired(), name)
+	required := t.header.Features.GetRequired()
+	if t.core.OneOffs().AddedDirectory || slices.Contains(required, features.Directories) {
+		used = append(used, features.Directories)
 	}
-	if !differs(features.VolumeAliases) && !differs(features.HostNames) && !differs(features.ArrayRanges) {
+	differs := func(name string) bool { return slices.Contains(used, name) != slices.Contains(required, name) }
+	if !slices.ContainsFunc([]string{features.VolumeAliases, features.HostNames, features.ArrayRanges, features.Directories}, differs) {
 		return
 	}
 	t.header.Features = features.Services.Merge(features.Services.Using(t.set.cfg.Release, used...), t.header.Features)

@@ -15,7 +15,8 @@ import (
 const usesPatience = 2 * time.Second
 
 // requireDirectories returns an errs.Unsupported if a machine is known to run a release without spec.Task.Directory. A machine that
-// is away does not count, so that people can submit jobs while a master is down.
+// is away does not count, so that people can submit jobs while a master is down. If that master returns with 0.3.0,
+// features.Directories keeps it from running them.
 func (set *Set) requireDirectories(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, usesPatience)
 	defer cancel()

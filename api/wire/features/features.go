@@ -45,6 +45,9 @@ const HostNames = "host-names"
 // ArrayRanges is in use while the tenant stores an array as ranges. A master that ignored it would never run the waiting elements.
 const ArrayRanges = "array-ranges"
 
+// Directories is in use from a tenant's first job with an uploaded directory on. A master that ignored it would run that job without its files.
+const Directories = "directories"
+
 // The marks of releases. Release04 marks the files that release 0.4.0 has used, so that 0.3.0 refuses them: an agent's files, a replica's
 // log directory, and the registry in a backup. Each daemon marks only its own files. The mark never enters the replicated log of a running
 // cluster or a handshake, so the machines that still run 0.3.0 keep working during a rolling upgrade, and can still lead.
@@ -63,7 +66,7 @@ var (
 	Registry = newFormat(Feature{Name: Release03, Required: true}, Feature{Name: Release04, Required: true})
 	// Services is the state of one tenant's services, in the replicated log.
 	Services = newFormat(Feature{Name: VolumeAliases, Required: true}, Feature{Name: HostNames, Required: true},
-		Feature{Name: ArrayRanges, Required: true})
+		Feature{Name: ArrayRanges, Required: true}, Feature{Name: Directories, Required: true})
 	// Log is the directory of a replica of the replicated log.
 	Log = newFormat(Feature{Name: Release03, Required: true}, Feature{Name: Release04, Required: true})
 	// Replicas is the protocol between replicas of the log.

@@ -38,6 +38,8 @@ type Queue struct {
 
 	// Mixed says that a master of release 0.3.0 may lead again. A new array then gets no queue.Table. Set it before Plan.
 	Mixed bool
+	// AddedDirectory is set once a job with an uploaded directory has been submitted or retried. It is not saved.
+	AddedDirectory bool
 
 	passedBorrowers map[*job]bool // the preemptible jobs that keep their turn; see round.placePassedBorrowers
 	// capacity caches the result of total, for a cluster of capacityOf agents. It is nil after a change of the agents.

@@ -291,6 +291,7 @@ func (q *Queue) newVolumes(next *spec.Service) []string {
 // add adds a service with the spec next for each job.
 func (q *Queue) add(by state.Author, next *spec.Service, all ...*state.OneOffRecord) {
 	data, patterns := state.Encode(next), next.Placement.Patterns()
+	q.AddedDirectory = q.AddedDirectory || next.Task.Directory != ""
 	for _, r := range all {
 		s := q.store.NewService("", r.Shown.ID)
 		s.Edit().OneOff = r
