@@ -6,6 +6,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/discovery"
+	"mezzo/client/internal/revision"
 )
 
 // Cluster returns what the leader knows about its cluster, and the leader's address.
@@ -21,4 +22,14 @@ func (c *Client) Cluster(ctx context.Context) (cluster discovery.Cluster, leader
 			leader, errs.Unsupported)
 	}
 	return cluster, leader, err
+}
+
+// RequireRelease returns an error unless the leader runs this release or a later one. consequence says what an earlier one can't do,
+// as in "has no X". Use it only before a request that such a leader would refuse, because the leader can change meanwhile.
+//
+// Errors: errs.Unsupported; those of the request.
+func (c *Client) RequireRelease(ctx context.Context, consequence string) error {
+	return c.WithLeader(ctx, true, func(ctx context.Context, addr string) error {
+		return revision.Require(ctx, c.http, addr, discovery.APIRevision, consequence+"; upgrade all masters and agents first")
+	})
 }

@@ -22,8 +22,11 @@ func (o *Operator) Uploads() *push.Client {
 // UploadDirectory uploads the current directory, unless the masters have the same files already. It returns the digest for
 // spec.Task.Directory. progress prints how much it uploads, and warn prints what a task will miss although no ignore file says so.
 //
-// Errors: those of bundle.PackProject and of push.Client.Bundle.
+// Errors: errs.Unsupported; those of bundle.PackProject and of push.Client.Bundle.
 func (o *Operator) UploadDirectory(ctx context.Context, progress, warn func(format string, args ...any)) (digest string, err error) {
+	if err := o.Client.RequireRelease(ctx, "has no jobs with --upload"); err != nil {
+		return "", err
+	}
 	a, err := bundle.PackProject(".", uploads.IsOutputName)
 	if err != nil {
 		return "", fmt.Errorf("--upload: %w", err)
