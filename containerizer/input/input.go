@@ -4,10 +4,12 @@
 // rename, new link and change of metadata, and a task can't set it. So a file stays if the task has written it, also with the same
 // bytes. See docs/design/jobs.md#a-copy-of-the-users-directory.
 //
-// The package syncs nothing. After a reboot it removes nothing either, because the disk may have a task's write without its ctime.
+// A ctime can miss a write: on some file systems one through mmap, and after a reboot any, because the package syncs nothing. A file
+// must then also have the content of its original.
 package input
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,6 +36,7 @@ type Records struct {
 // record is the content of a file in Records.
 type record struct {
 	Boot    string
+	From    string // the path of the originals
 	Sandbox string // its path
 	Copies  []copied
 }
@@ -46,11 +49,14 @@ type copied struct {
 	Content []copied `json:"d,omitempty"` // of a directory
 }
 
+// bufferBytes is how much of a file is read at a time.
+const bufferBytes = 256 << 10
+
 // maxNameBytes limits the memory for the names in one directory of a bundle.
 const maxNameBytes = uploads.MaxBundleEntries * 2 * unix.NAME_MAX
 
 // Copy copies the unpacked bundle at from into the sandbox of a container that has not started, and gives the copies to a user. It
-// replaces files that exist, as after an interrupted Copy. It never replaces a directory or the task's logs.
+// replaces files that exist, as after an interrupted Copy. It never replaces a directory or the task's logs. from must stay until Clean.
 //
 // Errors: those of ctx and of the file system. Clean then removes what was copied.
 func (r Records) Copy(ctx context.Context, container, from, sandbox string, uid, gid uint32) error {
@@ -64,12 +70,9 @@ func (r Records) Copy(ctx context.Context, container, from, sandbox string, uid,
 		return err
 	}
 	defer target.Close()
-	c := copier{ctx: ctx, like: tenantfs.Metadata{UID: uid, GID: gid, Modified: time.Now().UnixNano()}, buf: make([]byte, 256<<10)}
+	c := copier{ctx: ctx, like: tenantfs.Metadata{UID: uid, GID: gid, Modified: time.Now().UnixNano()}, buf: make([]byte, bufferBytes)}
 	copies, err := c.copyAll(source, target, uploads.IsOutputName)
-	if !target.TracksWrites() { // a write through mmap may leave the ctime as it is
-		return err
-	}
-	text, _ := json.Marshal(record{r.Boot, sandbox, copies}) // It has nothing that JSON can't encode.
+	text, _ := json.Marshal(record{r.Boot, from, sandbox, copies}) // It has nothing that JSON can't encode.
 	return errors.Join(err, os.MkdirAll(r.Dir, 0o700), os.WriteFile(filepath.Join(r.Dir, container), text, 0o600), awaitTick(ctx, sandbox))
 }
 
@@ -200,12 +203,8 @@ func (r Records) Clean(container string) error {
 		return nil
 	}
 	var rec record
-	if err == nil && json.Unmarshal(text, &rec) == nil && rec.Boot == r.Boot { // a crash may have cut the file off
-		var sandbox *tenantfs.Dir
-		if sandbox, err = tenantfs.OpenDir(rec.Sandbox); err == nil {
-			err = removeUntouched(sandbox, rec.Copies)
-			sandbox.Close()
-		}
+	if err == nil && json.Unmarshal(text, &rec) == nil { // a crash may have cut the file off
+		err = rec.clean(r.Boot)
 	}
 	if err = errors.Join(err, os.Remove(file)); err != nil {
 		return fmt.Errorf("remove the unchanged copies of uploaded files: %w", err)
@@ -213,19 +212,39 @@ func (r Records) Clean(container string) error {
 	return nil
 }
 
-// removeUntouched removes the untouched ones among the copies in dir. It returns the first error.
-func removeUntouched(dir *tenantfs.Dir, copies []copied) (first error) {
+func (rec *record) clean(boot string) error {
+	sandbox, err := tenantfs.OpenDir(rec.Sandbox)
+	if err != nil {
+		return err
+	}
+	defer sandbox.Close()
+	if rec.Boot == boot && sandbox.TracksWrites() {
+		return removeUntouched(sandbox, nil, rec.Copies)
+	}
+	originals, err := tenantfs.OpenDir(rec.From)
+	if err != nil {
+		return err
+	}
+	defer originals.Close()
+	return removeUntouched(sandbox, originals, rec.Copies)
+}
+
+// removeUntouched removes the untouched ones among the copies in dir. Unless originals is nil, a file must also equal the one there.
+// It returns the first error.
+func removeUntouched(dir, originals *tenantfs.Dir, copies []copied) (first error) {
 	for _, c := range copies {
 		name := string(c.Name)
 		st, err := dir.Stat(name)
 		if err != nil || st.Ino != c.Inode {
 			continue
 		}
-		isEmpty := true
+		isUntouched, hasNothingNew := st.Ctim.Nano() == c.Changed, true // cleanDir changes the ctime
 		if isDir(&st) {
-			isEmpty, err = cleanDir(dir, name, c.Content)
+			hasNothingNew, err = cleanDir(dir, originals, name, c.Content)
+		} else if isUntouched && originals != nil && st.Mode&unix.S_IFMT == unix.S_IFREG {
+			hasNothingNew, err = equalsOriginal(dir, originals, name, st.Size)
 		}
-		if err == nil && isEmpty && st.Ctim.Nano() == c.Changed { // st is from before cleanDir
+		if err == nil && isUntouched && hasNothingNew {
 			err = dir.Remove(name)
 		}
 		if first == nil {
@@ -236,13 +255,42 @@ func removeUntouched(dir *tenantfs.Dir, copies []copied) (first error) {
 }
 
 // cleanDir calls removeUntouched for a subdirectory, and reports whether that is empty afterwards.
-func cleanDir(parent *tenantfs.Dir, name string, copies []copied) (isEmpty bool, err error) {
+func cleanDir(parent, originals *tenantfs.Dir, name string, copies []copied) (isEmpty bool, err error) {
 	dir, err := parent.Sub(name)
 	if err != nil {
 		return false, err
 	}
 	defer dir.Close()
-	err = removeUntouched(dir, copies)
+	if originals != nil {
+		if originals, err = originals.Sub(name); err != nil {
+			return false, err
+		}
+		defer originals.Close()
+	}
+	err = removeUntouched(dir, originals, copies)
 	_, _, notEmpty := dir.Names(0)
 	return notEmpty == nil, err
+}
+
+// equalsOriginal reports whether a file of size bytes in dir has the same content as its original.
+func equalsOriginal(dir, originals *tenantfs.Dir, name string, size int64) (bool, error) {
+	if st, err := originals.Stat(name); err != nil || st.Size != size {
+		return false, err
+	}
+	var files [2]*tenantfs.File
+	for i, d := range []*tenantfs.Dir{dir, originals} {
+		f, err := d.Open(name, os.O_RDONLY)
+		if err != nil {
+			return false, err
+		}
+		defer f.Close()
+		files[i] = f
+	}
+	a, b := make([]byte, min(size, bufferBytes)), make([]byte, min(size, bufferBytes))
+	for at := int64(0); at < size; at += bufferBytes {
+		if err := errors.Join(files[0].Fill(a, at), files[1].Fill(b, at)); err != nil || !bytes.Equal(a, b) {
+			return false, err
+		}
+	}
+	return true, nil
 }

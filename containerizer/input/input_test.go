@@ -1,6 +1,7 @@
 package input
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -8,8 +9,6 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
-
-	"mezzo/internal/tenantfs"
 )
 
 func check(t *testing.T, err error) {
@@ -34,13 +33,10 @@ const list = `find . -mindepth 1 -printf '%P\n' | LC_ALL=C sort`
 
 // launch copies a small project into a sandbox in which a script has run, and returns that sandbox.
 func launch(t *testing.T, before string) (r Records, sandbox string) {
-	dir := t.TempDir()
-	top, err := tenantfs.OpenDir(dir)
-	check(t, err)
-	defer top.Close()
-	if !top.TracksWrites() {
-		t.Skip("the temporary directory is on a file system whose copies are kept")
-	}
+	return launchIn(t, t.TempDir(), before)
+}
+
+func launchIn(t *testing.T, dir, before string) (r Records, sandbox string) {
 	sh(t, dir, `mkdir -p from/d/e from/empty sandbox; cd from; echo a >a; echo b >d/b; : >d/e/c; ln -s a link; echo mine >stdout
 		: >"$(printf 'odd\377')"; seq 100000 >large; cd ../sandbox; echo log >stdout; `+before)
 	r, sandbox = Records{Dir: filepath.Join(dir, "records"), Boot: "first"}, filepath.Join(dir, "sandbox")
@@ -81,28 +77,39 @@ func TestCleanRemovesOnlyWhatIsUntouched(t *testing.T) {
 	}
 }
 
-// TestWriteAtOnce writes through a mapping, as soon as Copy has returned.
+// TestWriteAtOnce writes through a mapping, as soon as Copy has returned. tmpfs does not change the ctime for that.
 func TestWriteAtOnce(t *testing.T) {
-	r, sandbox := launch(t, ":")
-	f, err := os.OpenFile(filepath.Join(sandbox, "large"), os.O_RDWR, 0)
+	inMemory, err := os.MkdirTemp("/dev/shm", "input")
 	check(t, err)
-	defer f.Close()
-	mapped, err := unix.Mmap(int(f.Fd()), 0, 1, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
-	check(t, err)
-	mapped[0]++
-	check(t, unix.Munmap(mapped))
-	check(t, r.Clean("c"))
-	if got := sh(t, sandbox, list); got != "large stdout" {
-		t.Errorf("got %q", got)
+	defer os.RemoveAll(inMemory)
+	for _, dir := range []string{t.TempDir(), inMemory} {
+		r, sandbox := launchIn(t, dir, ":")
+		f, err := os.OpenFile(filepath.Join(sandbox, "large"), os.O_RDWR, 0)
+		check(t, err)
+		mapped, err := unix.Mmap(int(f.Fd()), 0, 500_000, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+		check(t, err)
+		mapped[len(mapped)-1]++
+		check(t, errors.Join(unix.Munmap(mapped), f.Close(), r.Clean("c")))
+		if got := sh(t, sandbox, list); got != "large stdout" {
+			t.Errorf("in %s: got %q", dir, got)
+		}
 	}
 }
 
-func TestRebootKeepsAll(t *testing.T) {
-	r, sandbox := launch(t, ":")
-	before := sh(t, sandbox, list)
-	r.Boot = "second"
-	check(t, r.Clean("c"))
-	if got := sh(t, sandbox, list+"; ls "+r.Dir); got != before {
-		t.Errorf("got %q, want %q", got, before)
+// A changed original stands for a write whose ctime has not reached the disk.
+func TestRebootComparesContents(t *testing.T) {
+	for script, want := range map[string]string{
+		`echo a >a`:            "a stdout",
+		`echo B >../from/d/b`:  "d d/b stdout",
+		`echo >>../from/d/e/c`: "d d/e d/e/c stdout",
+		`rm -r ../from/d`:      "d d/b d/e d/e/c stdout",
+	} {
+		r, sandbox := launch(t, ":")
+		sh(t, sandbox, script)
+		r.Boot = "second"
+		_ = r.Clean("c") // A missing original is an error.
+		if got := sh(t, sandbox, list+"; ls "+r.Dir); got != want {
+			t.Errorf("%s: got %q, want %q", script, got, want)
+		}
 	}
 }
