@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
@@ -24,10 +25,11 @@ type ruleFile struct{ dir, text string }
 type rules struct {
 	git, own []ruleFile // Git's files and mezzo's, the outermost first
 	matcher  *gitignore.Matcher
+	onlyOwn  *gitignore.Matcher // for the files that Git tracks, to which its ignore files don't apply
 }
 
 func newRules(git, own []ruleFile) *rules {
-	r := &rules{git: git, own: own, matcher: gitignore.New("")}
+	r := &rules{git: git, own: own, matcher: gitignore.New(""), onlyOwn: gitignore.New("")}
 	add := func(f ruleFile) { r.matcher.AddPatterns([]byte(f.text), f.dir) }
 	for _, f := range git {
 		add(f)
@@ -43,6 +45,7 @@ func newRules(git, own []ruleFile) *rules {
 	}
 	for _, f := range own {
 		add(f)
+		r.onlyOwn.AddPatterns([]byte(f.text), f.dir)
 	}
 	return r
 }
@@ -84,11 +87,9 @@ func withFile(list []ruleFile, file, dir string) ([]ruleFile, error) {
 // because the user has asked for that directory.
 func inheritedRules(root string) (r *rules, dir string, err error) {
 	none := newRules(nil, nil)
-	top := root
-	for ; !exists(filepath.Join(top, gitDir)); top = filepath.Dir(top) {
-		if top == filepath.Dir(top) {
-			return none, "", nil
-		}
+	top := repositoryOf(root)
+	if top == "" {
+		return none, "", nil
 	}
 	excludes, err := withFile(nil, filepath.Join(commonDir(top), "info", "exclude"), "")
 	if r = newRules(excludes, nil); err != nil || top == root {
@@ -107,9 +108,32 @@ func inheritedRules(root string) (r *rules, dir string, err error) {
 	return r, dir, nil
 }
 
-func exists(file string) bool {
-	_, err := os.Lstat(file)
-	return err == nil
+// repositoryOf returns the top of the repository that has an absolute directory, or "".
+func repositoryOf(dir string) string {
+	for ; ; dir = filepath.Dir(dir) {
+		if _, err := os.Lstat(filepath.Join(dir, gitDir)); err == nil {
+			return dir
+		} else if dir == filepath.Dir(dir) {
+			return ""
+		}
+	}
+}
+
+// trackedIn returns the relative paths of the files that Git tracks in an absolute directory, and of their parents. It is empty if
+// the program git is missing, or refuses the repository.
+func trackedIn(root string) map[string]bool {
+	if repositoryOf(root) == "" {
+		return nil
+	}
+	// core.fsmonitor would run a program that the repository names.
+	list, _ := exec.Command("git", "-C", root, "-c", "core.fsmonitor=false", "ls-files", "-z", "--recurse-submodules").Output()
+	tracked := map[string]bool{}
+	for name := range strings.SplitSeq(string(list), "\x00") {
+		for ; !tracked[name]; name = path.Dir(name) {
+			tracked[name] = true
+		}
+	}
+	return tracked
 }
 
 // commonDir returns Git's own directory for the repository at top. In a linked work tree or a submodule, .git is a file that names it.

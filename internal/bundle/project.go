@@ -10,14 +10,15 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/api/readable"
 )
 
-// PackProject is like Pack for the files that a user works on. From a directory it leaves out .git, what the ignore files of Git and
-// IgnoreFile exclude, and devices, pipes and sockets. It also leaves out the names at the top for which reserved, which may be nil,
+// PackProject is like Pack for the files that a user works on. From a directory it leaves out .git, what Git ignores or
+// IgnoreFile excludes, and devices, pipes and sockets. It also leaves out the names at the top for which reserved, which may be nil,
 // returns true. The result lists what is left out, except for .git. mountPoints are relative paths that stay even if they are ignored,
 // but empty, because nothing can create them in a read-only bundle.
 //
@@ -34,6 +35,7 @@ func PackProject(source string, reserved func(name string) bool, mountPoints ...
 		return nil, err
 	}
 	p := &project{Archive: &Archive{Source: source, entries: map[string]entry{}}, root: root, reserved: reserved}
+	p.tracked = sync.OnceValue(func() map[string]bool { return trackedIn(root) })
 	inherited, prefix, err := inheritedRules(root)
 	if p.prefix = prefix; err == nil {
 		err = p.scan("", inherited)
@@ -69,6 +71,7 @@ type project struct {
 	root     string                 // the directory's absolute path, without symlinks
 	prefix   string                 // its path for the rules
 	reserved func(name string) bool // may be nil
+	tracked  func() map[string]bool // returns the result of trackedIn
 
 	total  amount
 	topped []amount // of each name at the top; the scan is in the last one
@@ -102,7 +105,7 @@ func (p *project) scan(dir string, inherited *rules) error {
 		isReserved := dir == "" && p.reserved != nil && p.reserved(name)
 		switch {
 		case child.Name() == gitDir:
-		case r.matcher.MatchPath(path.Join(p.prefix, name), child.IsDir()):
+		case p.ignores(r, name, child.IsDir()):
 			p.Ignored = append(p.Ignored, shown)
 		case isSpecial || isReserved:
 			p.Unusable = append(p.Unusable, shown)
@@ -120,6 +123,12 @@ func (p *project) scan(dir string, inherited *rules) error {
 		p.Ignored = append(p.Ignored[:ignoredBefore], dir+"/")
 	}
 	return nil
+}
+
+// ignores reports whether the rules of its directory leave an entry out.
+func (p *project) ignores(r *rules, name string, isDir bool) bool {
+	full := path.Join(p.prefix, name)
+	return r.matcher.MatchPath(full, isDir) && (!p.tracked()[name] || r.onlyOwn.MatchPath(full, isDir))
 }
 
 // add adds a file, a symlink, or a directory with its content. Beyond the limits it only counts them.

@@ -52,10 +52,18 @@ func TestIgnoresAsGitDoes(t *testing.T) {
 		t.Skip("git is not installed")
 	}
 	dir := tree(t, helpers+`git init -q; i .gitignore '*.log' '!keep.log' /top 'a/**/deep' 'out/*' '!out/.keep' 'cache/' '!cache/x' '\#n' '[!a-c].o'
-		i s/.gitignore '!*.log' /only; f x.log keep.log s/y.log top s/top a/deep a/b/c/deep out/.keep out/r cache/x s/cache '#n' a.o d.o s/only s/t/only`)
-	want := must(exec.Command("git", "-C", dir, "-c", "core.excludesFile=", "ls-files", "--others", "--exclude-standard", "-x", ".gitignore").Output())
-	if got := filesOf(must(PackProject(dir, nil))); !slices.Equal(strings.Fields(got), strings.Fields(string(want))) {
-		t.Errorf("got %q, but Git has %q", got, want)
+		i s/.gitignore '!*.log' /only; f x.log keep.log s/y.log top s/top a/deep a/b/c/deep out/.keep out/r cache/x s/cache '#n' a.o d.o s/only s/t/only
+		f added.log cache/d/added cache/d/other gone.log; git add -f added.log cache/d/added s/only gone.log; rm gone.log`)
+	const list = `git -c core.excludesFile= ls-files --cached --others --exclude-standard | grep -v 'ignore$\|gone' | LC_ALL=C sort | xargs`
+	for _, dir := range []string{dir, filepath.Join(dir, "s")} {
+		want := must(exec.Command("sh", "-c", `cd "$0"; `+list, dir).Output())
+		if got := filesOf(must(PackProject(dir, nil))); got+"\n" != string(want) {
+			t.Errorf("got %q, but Git has %q", got, want)
+		}
+	}
+	dir = tree(t, helpers+`git init -q; i .gitignore '*.csv'; i .mezzoignore a.csv d; f a.csv b.csv d/c.csv; git add -f .`)
+	if got := filesOf(must(PackProject(dir, nil))); got != "b.csv" {
+		t.Errorf("got %q, although %s has the last word", got, IgnoreFile)
 	}
 }
 
