@@ -3,6 +3,7 @@ package tenant
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -233,7 +234,11 @@ func (t *tenant) closedGateway(s *spec.Service) string {
 func (t *tenant) keepUploads(ctx context.Context, services []*spec.Service, found *problems) {
 	for _, s := range services {
 		for _, ref := range taskinfo.Uploads(s) {
-			found.add(s.Name, t.set.deps.Keep(ctx, uploads.Use{Owner: t.principal(), Ref: ref}))
+			err := t.set.deps.Keep(ctx, uploads.Use{Owner: t.principal(), Ref: ref})
+			if b, _ := uploads.ParseBundle(ref); errors.Is(err, errs.NotFound) && s.Task.Directory != "" && b.Digest.String() == s.Task.Directory {
+				err = fmt.Errorf("the masters don't have the job's directory; its submitter can send it with --upload: %w", errs.NotFound)
+			}
+			found.add(s.Name, err)
 		}
 	}
 }

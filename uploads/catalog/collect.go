@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -70,11 +71,16 @@ func (s *shelf) removals(owner string, garbage blobSet) (changes []Change) {
 }
 
 // Collect returns the changes that remove the blobs that nothing has needed for the time delay. uses must
-// list all that tasks and services need now.
+// list all that tasks and services need now. The bundles with only weak uses get half of their owner's space: each edit of a job's
+// directory adds one, and they have no name by which a user could remove them.
 func (c *Catalog) Collect(now time.Time, delay time.Duration, uses []uploads.Use) (changes []Change) {
-	byOwner := map[string][]uploads.Use{}
+	byOwner, forRetries := map[string][]uploads.Use{}, map[string][]uploads.Use{}
 	for _, u := range uses {
-		byOwner[u.Owner] = append(byOwner[u.Owner], u)
+		if u.Weak && uploads.IsBundle(u.Ref) {
+			forRetries[u.Owner] = append(forRetries[u.Owner], u)
+		} else {
+			byOwner[u.Owner] = append(byOwner[u.Owner], u)
+		}
 	}
 	for _, owner := range slices.Sorted(maps.Keys(c.owners)) {
 		s, needed := c.owners[owner], c.needed(owner, byOwner[owner])
@@ -87,6 +93,9 @@ func (c *Catalog) Collect(now time.Time, delay time.Duration, uses []uploads.Use
 				s.reach(kept, d)
 			}
 		}
+		wanted, limit := c.needed(owner, forRetries[owner]), c.bytes.Limit()
+		maps.DeleteFunc(wanted, func(d digest.Digest, _ bool) bool { return needed[d] })
+		s.keepLatest(kept, wanted, limit.Of(limit.Account(owner))/2)
 		garbage := blobSet{}
 		for d := range s.blobs {
 			if !kept[d] {
@@ -96,6 +105,18 @@ func (c *Catalog) Collect(now time.Time, delay time.Duration, uses []uploads.Use
 		changes = append(changes, s.removals(owner, garbage)...)
 	}
 	return changes
+}
+
+// keepLatest adds those wanted blobs to kept that were used last, and that fit into room bytes together.
+func (s *shelf) keepLatest(kept, wanted blobSet, room int64) {
+	latestFirst := func(a, b digest.Digest) int {
+		return cmp.Or(s.used[b].Compare(s.used[a]), s.blobs[b].Pushed.Compare(s.blobs[a].Pushed), cmp.Compare(a, b))
+	}
+	for _, d := range slices.SortedFunc(maps.Keys(wanted), latestFirst) {
+		if room -= s.blobs[d].Size; room >= 0 {
+			kept[d] = true
+		}
+	}
 }
 
 // Untag returns the digest that img names, and the changes that remove its tag. If img has a digest, they

@@ -43,3 +43,23 @@ func TestUseOfAll(t *testing.T) {
 		}
 	}
 }
+
+// A team that edits a large directory many times a week must still be able to upload.
+func TestFilesForRetriesLeaveRoom(t *testing.T) {
+	c, manifest := withImage()
+	uses := []uploads.Use{{Owner: "ann", Ref: uploads.Image{Name: "x", Digest: manifest}.String(), Weak: true}}
+	now, all := time.Unix(1000, 0), []digest.Digest{manifest}
+	for i := range 6 {
+		d := digest.FromBytes([]byte{byte(i)})
+		c.Apply(Change{Owner: "ann", Digest: d, Blob: &Blob{Size: 160, Pushed: now.Add(time.Duration(i))}})
+		uses, all = append(uses, uploads.Use{Owner: "ann", Ref: uploads.Bundle{Digest: d}.String(), Weak: i != 0}), append(all, d)
+	}
+	c.Collect(now, delay, uses)
+	c.Touch("ann", all[2], now.Add(delay)) // A later job has the same files.
+	c.Apply(c.Collect(now.Add(100*delay), delay, uses)...)
+	for i, want := range []bool{true, true, true, false, false, true, true} {
+		if _, kept := c.Blob("ann", all[i]); kept != want {
+			t.Errorf("upload %d is kept: %t", i, kept)
+		}
+	}
+}

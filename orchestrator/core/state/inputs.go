@@ -19,7 +19,7 @@ type InputKey string
 func InputKeyOf(s *spec.Service, v *VersionRecord) InputKey {
 	task := s.Task
 	task.Entrypoint, task.Command, task.Labels = nil, nil, nil
-	task.TimeLimit, task.Terminal, task.Stream = 0, nil, nil
+	task.TimeLimit, task.Terminal, task.Stream, task.Upload = 0, nil, nil, spec.Upload{}
 	task.Env = slices.DeleteFunc(slices.Clone(task.Env), func(e spec.Variable) bool { return e.Secret == nil })
 	sum := sha256.Sum256(Encode([]any{&task, v.Granted}))
 	return InputKey(sum[:])
