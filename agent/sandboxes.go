@@ -156,7 +156,8 @@ func (g *collector) describeDisk(r *sandbox.Rules) {
 		g.log.Warn("can't measure the free disk space", "err", err)
 	}
 	bytes, files := space.Minimum()
-	r.Want, r.Spared = g.disk.Wanted(space), tenantfs.Use{Bytes: int64(bytes / 4), Files: int64(files / 4)}
+	r.Want = func() tenantfs.Use { return g.disk.Wanted(space) }
+	r.Spared = tenantfs.Use{Bytes: int64(bytes / 4), Files: int64(files / 4)}
 	r.Held = g.disk.Status().Held()
 	if g.projects != nil { // a sandbox keeps its project ID, so garbage must leave a quarter of them to new tasks
 		total, free, _ := g.projects.Count() // after an error, both are 0

@@ -79,7 +79,7 @@ type Rules struct {
 	MaxAge time.Duration // how long a sandbox stays after its end
 
 	Free func() tenantfs.Use // measures the free space of the disk
-	Want tenantfs.Use        // the disk is short of space while less is free
+	Want func() tenantfs.Use // the disk is short of space while less is free; a new reservation changes both
 	// Held has what each principal uses without a reservation, in running tasks and volumes. With project quotas, that includes its
 	// unused sandboxes. No other tenant loses a sandbox for it, unless that tenant has as much.
 	Held map[string]tenantfs.Use
@@ -257,7 +257,7 @@ func (c *collection) freeShare(tenant string, want tenantfs.Use) {
 		return tenant, c.all.oldest(tenant)
 	}
 	if _, s := next(want); s != nil { // or each collection would empty the caches for a tenant that has large volumes
-		c.freeUntil(want, next)
+		c.freeUntil(func() tenantfs.Use { return want }, next)
 	}
 }
 
@@ -306,13 +306,13 @@ func (c *collection) sizeOf(s *unused) (use tenantfs.Use) {
 }
 
 // freeUntil removes caches, and then the sandboxes that next chooses, until want is free. It reports whether it has reached that.
-func (c *collection) freeUntil(want tenantfs.Use, next func(missing tenantfs.Use) (tenant string, s *unused)) bool {
-	if covers(c.Free(), want) {
+func (c *collection) freeUntil(want func() tenantfs.Use, next func(missing tenantfs.Use) (tenant string, s *unused)) bool {
+	if covers(c.Free(), want()) {
 		return true
 	}
 	missing := func() tenantfs.Use {
 		diskspace.Settle(c.workDir) // or the disk may still count deleted files
-		return minus(want, c.Free())
+		return minus(want(), c.Free())
 	}
 	c.FreeCaches(func() bool { return covers(tenantfs.Use{}, missing()) })
 	for lack := missing(); !covers(tenantfs.Use{}, lack); {
@@ -324,7 +324,7 @@ func (c *collection) freeUntil(want tenantfs.Use, next func(missing tenantfs.Use
 		if c.remove(tenant, s, anyEnd) {
 			lack = minus(lack, size)
 		}
-		if covers(tenantfs.Use{}, lack) || covers(c.Free(), want) { // A sync for each small sandbox would take too long.
+		if covers(tenantfs.Use{}, lack) || covers(c.Free(), want()) { // A sync for each small sandbox would take too long.
 			lack = missing()
 		}
 	}

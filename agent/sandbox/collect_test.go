@@ -94,6 +94,11 @@ func (d *testDisk) freeOf(kib int64) func() tenantfs.Use {
 	}
 }
 
+// wantKiB returns Rules.Want for a fixed amount.
+func wantKiB(kib int64) func() tenantfs.Use {
+	return func() tenantfs.Use { return tenantfs.Use{Bytes: kib << 10} }
+}
+
 // collect runs a collection while some tasks run. By default, sandboxes stay for 100 hours, and the disk has space.
 func (d *testDisk) collect(r Rules, running ...string) Collected {
 	d.t.Helper()
@@ -105,6 +110,9 @@ func (d *testDisk) collect(r Rules, running ...string) Collected {
 	r.Now = d.now
 	if r.MaxAge == 0 {
 		r.MaxAge = 100 * time.Hour
+	}
+	if r.Want == nil {
+		r.Want = wantKiB(0)
 	}
 	if r.Free == nil {
 		r.Free = func() tenantfs.Use { return tenantfs.Use{} }
@@ -205,7 +213,7 @@ func TestOrderOfRemoval(t *testing.T) {
 	order := []string{"a-old-failure", "a-new-failure", "a-old-result", "a-new-result"}
 	for name, rules := range map[string]func(d *testDisk, gone int) Rules{
 		"disk": func(d *testDisk, gone int) Rules {
-			return Rules{Free: d.freeOf(4 * 64), Want: tenantfs.Use{Bytes: int64(gone) * 64 << 10}}
+			return Rules{Free: d.freeOf(4 * 64), Want: wantKiB(int64(gone) * 64)}
 		},
 		"share": func(d *testDisk, gone int) Rules {
 			return Rules{Free: d.freeOf(4 * 64), Spent: map[string]tenantfs.Use{"a": {Bytes: int64(gone) * 64 << 10}}}
@@ -236,14 +244,14 @@ func TestCachesGoFirst(t *testing.T) {
 	d := newTestDisk(t)
 	d.leave("a-failure", 64, 1)
 	d.must(os.WriteFile(d.dir+"/data", make([]byte, 64<<10), 0o600))
-	r := Rules{Free: d.freeOf(128), Want: tenantfs.Use{Bytes: 64 << 10}, FreeCaches: func(enough func() bool) {
+	r := Rules{Free: d.freeOf(128), Want: wantKiB(64), FreeCaches: func(enough func() bool) {
 		if !enough() {
 			_ = os.Remove(d.dir + "/data") // the second collection finds no cache
 		}
 	}}
 	d.collect(r)
 	d.want("a-failure")
-	r.Want.Bytes = 1 << 20
+	r.Want = wantKiB(1024)
 	if c := d.collect(r); !c.Short || c.Removed != 1 {
 		t.Errorf("got %+v, want one removal and a short disk", c)
 	}
@@ -285,10 +293,10 @@ func TestRunningTasksCostOnlyTheirTenant(t *testing.T) {
 	d.leave("modest-result", 64, 50)
 	d.leave("greedy-result", 4, 1)
 	d.leave("greedy-running", 1024, 0)
-	r := Rules{Free: d.freeOf(1200), Want: tenantfs.Use{Bytes: 500 << 10}, Held: map[string]tenantfs.Use{"greedy": {Bytes: 1 << 20}}}
+	r := Rules{Free: d.freeOf(1200), Want: wantKiB(500), Held: map[string]tenantfs.Use{"greedy": {Bytes: 1 << 20}}}
 	d.collect(r, "greedy-running")
 	d.want("modest-failure", "modest-result", "greedy-running")
-	r.Want.Bytes = 2 << 20
+	r.Want = wantKiB(2048)
 	d.collect(r, "greedy-running")
 	d.want("greedy-running")
 }

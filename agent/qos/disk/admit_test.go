@@ -188,3 +188,14 @@ func TestImportLeavesLaterReservations(t *testing.T) {
 		}
 	}
 }
+
+// TestReservationsCountAsHeadroom checks that tasks with large sizes don't make an empty disk short, which would remove all results.
+func TestReservationsCountAsHeadroom(t *testing.T) {
+	m, disk := New(Config{WorkDir: t.TempDir(), Headroom: 0.1}), diskspace.Space{Bytes: 100_000 * mib}
+	for promised, want := range map[int64]int64{0: 10_000, 4000: 6000, 95_000: 768} {
+		m.status.Store(&Status{PromisedBytes: promised * mib})
+		if got := m.Wanted(disk).Bytes / mib; got != want {
+			t.Errorf("with %d MiB reserved, %d MiB must be free besides, want %d", promised, got, want)
+		}
+	}
+}

@@ -25,12 +25,14 @@ func (m *Manager) noteCopy(t *ticket) {
 }
 
 // Wanted returns the free space, as Unreserved counts it, that caches and old sandboxes must leave on the disk of the work_dir.
+//
+// Reserved space that is free counts towards the headroom, unless a copy needs that. An agent offers more than all but its headroom, so
+// tasks with sizes would otherwise cost an empty disk all its results.
 func (m *Manager) Wanted(disk diskspace.Space) tenantfs.Use {
-	headroom := m.cfg.Headroom
 	if at := m.copiedAt.Load(); at != nil && time.Since(*at) < copyPatience {
-		headroom *= copyFactor
+		return tenantfs.Use(space.Wanted(disk, m.cfg.Headroom*copyFactor, space.Use{}))
 	}
-	return tenantfs.Use(space.Wanted(disk, headroom))
+	return tenantfs.Use(space.Wanted(disk, m.cfg.Headroom, space.Use{Bytes: m.Status().PromisedBytes}))
 }
 
 // Spent returns the principals that have used up their share, each with the free space at which it can go on. disk is the result of

@@ -11,12 +11,14 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/labels"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/wire/history"
 	"mezzo/internal/atomicfile"
 )
 
 // Keep stores the record of a one-off job's task beside its sandbox, and reports whether it has. It skips all other tasks, and
-// those whose sandbox does not exist.
+// those whose sandbox does not exist. It removes the seal of a task that has not succeeded although it has exited with code 0, as a
+// preempted one may.
 func (s *Store) Keep(r *history.Record) (kept bool, err error) {
 	task := r.GetTask()
 	own := workdir.Run{
@@ -26,6 +28,9 @@ func (s *Store) Keep(r *history.Record) (kept bool, err error) {
 	sandbox := own.Path(s.workDir)
 	if labels.Value(task.GetLabels(), labels.OneOff) == "" || own.Validate() != nil || !exists(sandbox) {
 		return false, nil
+	}
+	if task.GetState() != v1.TaskState_TASK_FINISHED {
+		_ = os.Remove(beside(sandbox, "sealed")) // most have none
 	}
 	r = proto.CloneOf(r)
 	r.Stdout, r.Stderr = nil, nil // the sandbox contains the output

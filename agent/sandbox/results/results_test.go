@@ -85,14 +85,30 @@ func TestOnlySyncedResultsSurviveAReboot(t *testing.T) {
 	}
 }
 
+// recordOf returns the record of the one-off task "job.1".
+func recordOf(state v1.TaskState) *history.Record {
+	return &history.Record{ContainerId: new("c"), Principal: new("ann"), Task: &v1.Task{
+		Name: new("job"), State: &state, TaskId: &v1.TaskID{Value: new("job.1")},
+		AgentId: &v1.AgentID{Value: new("a")}, FrameworkId: &v1.FrameworkID{Value: new("f")},
+		Labels: &v1.Labels{Labels: []*v1.Label{{Key: new(labels.OneOff), Value: new("true")}}},
+	}}
+}
+
+// TestOnlyASuccessStaysSealed checks a task that is stopped, and exits with code 0. A short disk must lose it before any result.
+func TestOnlyASuccessStaysSealed(t *testing.T) {
+	for state, want := range map[v1.TaskState]bool{v1.TaskState_TASK_FINISHED: true, v1.TaskState_TASK_KILLED: false} {
+		m := newMachine(t)
+		path := m.succeed("job.1")
+		if _, err := m.Keep(recordOf(state)); err != nil || IsSealed(path) != want {
+			t.Errorf("%v: sealed is %t: %v", state, IsSealed(path), err)
+		}
+	}
+}
+
 func TestRecord(t *testing.T) {
 	m := newMachine(t)
 	path := m.succeed("job.1")
-	kept, err := m.Keep(&history.Record{ContainerId: new("c"), Principal: new("ann"), Task: &v1.Task{
-		Name: new("job"), State: v1.TaskState_TASK_FINISHED.Enum(), TaskId: &v1.TaskID{Value: new("job.1")},
-		AgentId: &v1.AgentID{Value: new("a")}, FrameworkId: &v1.FrameworkID{Value: new("f")},
-		Labels: &v1.Labels{Labels: []*v1.Label{{Key: new(labels.OneOff), Value: new("true")}}},
-	}})
+	kept, err := m.Keep(recordOf(v1.TaskState_TASK_FINISHED))
 	if r := m.Record("f", "job.1"); !kept || err != nil || r.GetPrincipal() != "ann" || r.GetSandbox() != path {
 		t.Fatalf("got %v, %t, %v", r, kept, err)
 	}

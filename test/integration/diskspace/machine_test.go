@@ -28,8 +28,8 @@ type machine struct {
 func newMachine(t *testing.T) *machine { return newMachineOn(t, testenv.SmallDisk(t, 512)) }
 
 // newUnsecuredMachine has no accounts, so its agent neither takes preallocated blocks back nor makes a team wait.
-func newUnsecuredMachine(t *testing.T) *machine {
-	return newMachineOn(t, testenv.SmallDisk(t, 512), "--resources=cpus:8;mem:8192;disk:400", "--insecure")
+func newUnsecuredMachine(t *testing.T, flags ...string) *machine {
+	return newMachineOn(t, testenv.SmallDisk(t, 512), append(flags, "--resources=cpus:8;mem:8192;disk:400", "--insecure")...)
 }
 
 func newMachineOn(t *testing.T, disk string, flags ...string) *machine {

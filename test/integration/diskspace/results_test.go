@@ -14,10 +14,10 @@ import (
 	"mezzo/internal/diskspace"
 )
 
-// TestResultsGoLast fills the disk step by step with a file that is not the agent's. The agent must remove a newer failed attempt before
-// any result, then the oldest result, and never a volume. Each job leaves 50 MiB, and the agent keeps about 66 MiB free.
+// TestResultsGoLast fills the disk step by step with a file that is not the agent's. The agent must remove a cache of packages, then a
+// newer failed attempt, then the oldest result, and never a volume. Each job leaves 50 MiB, and the agent keeps about 66 MiB free.
 func TestResultsGoLast(t *testing.T) {
-	m := newUnsecuredMachine(t)
+	m := newUnsecuredMachine(t, "--uploads_min_free=1MB")
 	run := func(name, then string, flags ...string) {
 		script := "fallocate -l 50M $MESOS_SANDBOX/" + name + "; " + then
 		args := append([]string{"--name=" + name, "--image=" + m.Image}, flags...)
@@ -28,6 +28,11 @@ func TestResultsGoLast(t *testing.T) {
 	run("older", "echo data >/data/kept", "-v", "data:/data")
 	run("newer", "true")
 	run("failure", "exit 1")
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("script", []byte("fallocate -l 50M $MEZZO_CACHE/package"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	m.mezzo("run", "--upload", "--image="+m.Image, "--", "sh", "script")
 	has := func(name string) bool {
 		found, _ := filepath.Glob(m.disk + "/w/*/slaves/*/frameworks/*/executors/*/runs/latest/" + name)
 		return len(found) > 0
@@ -57,6 +62,11 @@ func TestResultsGoLast(t *testing.T) {
 		})
 	}
 
+	leaveFree(35)
+	awaitSpace()
+	if !has("failure") {
+		t.Fatal("the failed attempt was removed before the cache")
+	}
 	leaveFree(35)
 	awaitSpace()
 	if has("failure") || !has("older") || !has("newer") {

@@ -4,12 +4,12 @@ package space
 
 import "mezzo/internal/diskspace"
 
-// Wanted returns the shared space that caches and old sandboxes must leave free on a disk: the fraction headroom, and at least what
-// ends a shortage.
-func Wanted(disk diskspace.Space, headroom float64) (want Use) {
+// Wanted returns the shared space that caches and old sandboxes must leave free on a disk: the fraction headroom, less the space that
+// is free besides, and at least what ends a shortage.
+func Wanted(disk diskspace.Space, headroom float64, besides Use) (want Use) {
 	unit, size := unitOf(Disk{Space: disk}), Use{int64(disk.Bytes), int64(disk.Inodes)}
 	for _, of := range dimensions {
-		*of(&want) = max(shortUntil*(*of(&unit)), int64(headroom*float64(*of(&size))))
+		*of(&want) = max(shortUntil*(*of(&unit)), int64(headroom*float64(*of(&size)))-*of(&besides))
 	}
 	return want
 }
