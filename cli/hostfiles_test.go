@@ -23,6 +23,7 @@ func TestRunWithoutImage(t *testing.T) {
 		{[]string{"-d", "--cpus=2", "-e", "A=b c", "-e", "D=", "--", "registry:5000/team/app:1"}, []string{
 			"`mezzo run --cpus=2 -d --env='A=b c' --env=D= --image=registry:5000/team/app:1`",
 		}},
+		{[]string{"-d", "--array=13", "--", "busybox"}, []string{"`mezzo run --array=13 -d --image=busybox`"}},
 		{[]string{"--", "/bin/ls", "it's"}, []string{
 			"missing image: add --image=IMAGE, or run /bin/ls on the agent's own files: `mezzo run --host-files -- /bin/ls 'it'\\''s'`",
 		}},

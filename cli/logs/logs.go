@@ -285,7 +285,7 @@ func (l *logPrinter) print(ctx context.Context, t *resolve.KnownTask, follow boo
 	}
 	// err records why the sandbox could not be read. It is returned if there is no record either.
 	err := t.AwayError()
-	if t.IsOnRegisteredAgent() {
+	if t := resolve.WithPresentAgent(ctx, l.op, t); t.IsOnRegisteredAgent() {
 		log := l.logOf(t)
 		if err = l.read(ctx, log, t, follow); log.HasGap() && l.onGap != nil {
 			l.onGap()

@@ -57,7 +57,12 @@ type arrayFlag struct{ terms *services.Terms }
 
 func (a arrayFlag) Type() string { return "indexes" }
 
-func (a arrayFlag) String() string { return a.terms.Indexes.String() }
+func (a arrayFlag) String() string {
+	if a.terms.Array != 0 {
+		return strconv.Itoa(a.terms.Array)
+	}
+	return a.terms.Indexes.String()
+}
 
 func (a arrayFlag) Set(text string) (err error) {
 	a.terms.Indexes = services.IndexList{}

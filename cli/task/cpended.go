@@ -103,6 +103,7 @@ func lastEnded(ctx context.Context, op *cmdutil.Operator, s resolve.Selection) (
 
 // copyFromSandbox passes the archive of source, a path as the ended task t has seen it, to unpack.
 func copyFromSandbox(ctx context.Context, op *cmdutil.Operator, t *resolve.KnownTask, source string, unpack func(io.Reader) error) error {
+	t = resolve.WithPresentAgent(ctx, op, t)
 	if !t.IsOnRegisteredAgent() || t.AgentView.Address == "" {
 		return t.AwayError()
 	}
@@ -116,6 +117,9 @@ func copyFromSandbox(ctx context.Context, op *cmdutil.Operator, t *resolve.Known
 	}
 	if !found {
 		return notInSandbox(t.ID, source)
+	}
+	if t.OneOff && t.State != views.TaskFinished {
+		op.Progress("task %s is %s, so its files are no results, and may be incomplete", output.OneLine(t.ID), output.StateWord(t.State))
 	}
 	query := url.Values{"framework": {t.Framework}, "task": {t.ID}, "path": {name}}
 	err := op.AgentClient(t.AgentView).Download(ctx, client.Request{Path: web.ArchivePath, Query: query}, unpack)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"syscall"
 
 	"mezzo/api/mezzo/services"
 	"mezzo/api/readable"
@@ -44,6 +45,9 @@ func collectArray(ctx context.Context, op *cmdutil.Operator, ref string, r resul
 			"and name a path relative to that", source)
 	}
 	report, err := results.Collect(ctx, op, r)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		err = fmt.Errorf("the disk of %s is full: %w; free some space, and repeat this command, which fetches only the rest", r.Dir, err)
+	}
 	if err != nil {
 		return output.Untrusted(err)
 	}

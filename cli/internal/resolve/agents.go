@@ -84,6 +84,24 @@ func AgentByID(ctx context.Context, op *cmdutil.Operator, id string) (*views.Age
 	return &found.Items[0], nil
 }
 
+// WithPresentAgent returns t with the agent that has its sandbox now. That differs from its own only if t has ended, and its machine
+// has come back with a new agent ID, as after a maintenance.
+func WithPresentAgent(ctx context.Context, op *cmdutil.Operator, t *KnownTask) *KnownTask {
+	if t.IsOnRegisteredAgent() || !t.HasEnded() || t.Host == "" {
+		return t
+	}
+	found, err := MatchRef[views.Agent](ctx, op, "agents", t.Host, "" /* states */)
+	if err != nil {
+		return t // The caller reports that the agent is away.
+	}
+	for _, a := range found.Items {
+		if a.Host == t.Host && a.IsRegistered() {
+			return &KnownTask{t.TaskDetail, &a}
+		}
+	}
+	return t
+}
+
 // RegisteredAgent returns a registered agent. If the agent is expected back, the error is transient (see isTransient).
 func RegisteredAgent(ctx context.Context, op *cmdutil.Operator, id string) (*views.Agent, error) {
 	switch a, err := AgentByID(ctx, op, id); {

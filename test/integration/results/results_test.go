@@ -96,6 +96,7 @@ func TestCollect(t *testing.T) {
 		l.testColleagues()
 		l.testCauses()
 		l.testLossOfPower()
+		l.testNewAgentIDs()
 	})
 }
 
@@ -131,6 +132,9 @@ func (l *lab) testCauses() {
 	l.Succeeds("mezzo logs sweep | grep -c '| log'", "12\n")
 	l.Fails("mezzo cp sweep:stdout got", "name another directory")
 	l.Fails("mezzo cp sweep.6:out six", "--skip-special")
+	l.Succeeds("mezzo cp sweep.3:out three", "is FAILED, so its files are no results")
+	l.Fails("mkdir tiny; mount -t tmpfs -o size=16k tmpfs tiny; mezzo cp sweep:out tiny", "the disk of tiny is full")
+	l.Succeeds("umount tiny")
 
 	// The record beside a sandbox also keeps other teams out.
 	framework, _ := filepath.Glob(l.Agents[0].Path(l.Agents[0].WorkDir()) + "/slaves/*/frameworks/*")
@@ -170,6 +174,29 @@ func (l *lab) testLossOfPower() {
 		l.wantMissing("late:out late", lost.Len(), nil)
 	}
 	l.Succeeds("cat early/*/value late/*/value", "0\n1\n2\n3\n0\n1\n2\n3\n")
+}
+
+// testNewAgentIDs reads the results, the logs and a failed attempt after all machines have come back with new agent IDs.
+func (l *lab) testNewAgentIDs() {
+	id := l.submit("old", "--array=2", "echo $i >value; seq 9000; exit $i")
+	l.Fails("mezzo queue wait old")
+	l.Until("the agents have recorded both tasks", func() bool { // A task without a record is forgotten together with the old ID.
+		var records []string
+		for _, h := range l.Agents {
+			found, _ := filepath.Glob(h.Path(h.WorkDir()) + "/slaves/*/frameworks/*/executors/" + id + ".*/record.*")
+			records = append(records, found...)
+		}
+		return len(records) == 2
+	})
+	for _, h := range l.Agents {
+		h.Kill()
+		h.Run("rm", h.WorkDir()+"/meta/identity.json")
+		h.Start()
+	}
+	l.Until("the agents are back", func() bool { return l.Active(l.Agents...) })
+	l.wantMissing("old:out old", 1, map[string]string{"failed": "1"})
+	l.Succeeds("mezzo logs old | grep -c .", "18000\n")
+	l.Succeeds("mezzo cp old.1:out/value failed && cat old/0/value failed", "0\n1\n")
 }
 
 // TestLargeArray runs an array through a restart of an agent. Each element must run once, and all results must arrive.
