@@ -27,19 +27,19 @@ func (p *Plan) setDirectory(b uploads.Bundle) error {
 // cacheKeyOf returns containerizer.Spec.CacheKey. Only a one-off job with an image and a directory has a cache.
 //
 // A member who controls a task can put code into its cache, and so controls all tasks that share the cache. The key therefore
-// lists all that a member may need a permission for to control t: its host permissions, its users, the volumes that it can change, and
-// its secrets. The submitter would not do as a key, because other members may enter that submitter's ordinary jobs.
+// lists all that a member may need a permission for to control t: the host permissions that it uses, its users, the volumes that it
+// can change, and its secrets. The submitter would not do as a key, because other members may enter that submitter's ordinary jobs.
 func (p *Plan) cacheKeyOf(t Task) string {
 	if p.Spec.Directory == "" || p.Spec.Image == "" || t.GroupSandbox != "" || !labels.IsTrue(t.Info.GetLabels(), labels.OneOff) {
 		return ""
 	}
 	parts := []string{"role " + p.Role}
-	needs := access.PowersOf("", t.Info, nil)
-	for _, n := range needs {
+	powers := access.Powers{Needs: access.PowersOf("", t.Info, nil), Grant: t.Grant} // access.Policy.Lacks compares the same parts
+	for _, n := range powers.Held() {
 		parts = append(parts, fmt.Sprintf("%s %s", n.Action, n.Object.Value))
 	}
-	if len(needs) > 0 {
-		parts = append(parts, "as "+t.Grant.GetUnixUser(), "host "+describePermission(t.Grant.GetHost()))
+	if powers.TouchesFiles() {
+		parts = append(parts, "as "+t.Grant.GetUnixUser())
 	}
 	for _, users := range t.Grant.GetUsers() {
 		parts = append(parts, "users "+describePermission(users))

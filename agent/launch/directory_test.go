@@ -36,6 +36,9 @@ func TestCacheKey(t *testing.T) {
 			t.Errorf("the ordinary jobs of a team have the keys %s and %s", plain, same)
 		}
 	}
+	if a, b := key("HOST", "", admin), key("HOST", "", ann+` unix_user: "ann" host { allowed: "network" }`); a != b {
+		t.Errorf("permissions that the jobs don't use give them the keys %s and %s", a, b)
+	}
 	seen := map[string]bool{plain: true}
 	for i, other := range []string{
 		key("HOST", "", admin),

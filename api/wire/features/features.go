@@ -45,7 +45,7 @@ const HostNames = "host-names"
 // ArrayRanges is in use while the tenant stores an array as ranges. A master that ignored it would never run the waiting elements.
 const ArrayRanges = "array-ranges"
 
-// Directories is in use from a tenant's first job with an uploaded directory on. A master that ignored it would run that job without its files.
+// Directories is in use from a tenant's first job with an uploaded directory on. A master that ignored it would run it without files.
 const Directories = "directories"
 
 // The marks of releases. Release04 marks the files that release 0.4.0 has used, so that 0.3.0 refuses them: an agent's files, a replica's
