@@ -136,7 +136,7 @@ func splitWords(line string) (all []string) {
 			word.WriteRune(r)
 		case r == '\'' || r == '"':
 			quote, inWord = r, true
-		case (r == '#' || r == '>' || r == '|') && !inWord:
+		case strings.ContainsRune("#>|&", r) && !inWord:
 			endWord()
 			return all
 		case r == ' ' || r == '\t':
