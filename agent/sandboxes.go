@@ -157,6 +157,7 @@ func (g *collector) describeDisk(r *sandbox.Rules) {
 	}
 	bytes, files := space.Minimum()
 	r.Want = func() tenantfs.Use { return g.disk.Wanted(space) }
+	r.Low = disk.Low(space)
 	r.Spared = tenantfs.Use{Bytes: int64(bytes / 4), Files: int64(files / 4)}
 	r.Held = g.disk.Status().Held()
 	if g.projects != nil { // a sandbox keeps its project ID, so garbage must leave a quarter of them to new tasks

@@ -80,6 +80,8 @@ type Rules struct {
 
 	Free func() tenantfs.Use // measures the free space of the disk
 	Want func() tenantfs.Use // the disk is short of space while less is free; a new reservation changes both
+	// Low is the free space below which tasks suffer. Above it, results stay unless their removal can reach Want.
+	Low tenantfs.Use
 	// Held has what each principal uses without a reservation, in running tasks and volumes. With project quotas, that includes its
 	// unused sandboxes. No other tenant loses a sandbox for it, unless that tenant has as much.
 	Held map[string]tenantfs.Use
@@ -264,9 +266,7 @@ func (c *collection) freeShare(tenant string, want tenantfs.Use) {
 // nextOfAll returns the sandbox to remove for a disk that lacks an amount of space, or nil.
 func (c *collection) nextOfAll(missing tenantfs.Use) (tenant string, s *unused) {
 	if len(c.all) > 1 || len(c.Held) > 0 { // sizes matter only between tenants
-		for _, own := range c.all {
-			c.measure(own)
-		}
+		c.measureAll()
 	}
 	if c.running == nil {
 		c.running = make(map[string]tenantfs.Use)
@@ -287,7 +287,19 @@ func (c *collection) nextOfAll(missing tenantfs.Use) (tenant string, s *unused) 
 		running[tenant] = max(0, amount(use))
 	}
 	weight := func(l *list) int64 { return amount(l.size) }
-	return c.all.liable(weight, running, amount(missing)).next(weight, amount(c.Spared))
+	tenant, s = c.all.liable(weight, running, amount(missing)).next(weight, amount(c.Spared))
+	if s != nil && s.kind == result && covers(c.Free(), c.Low) && amount(c.measureAll()) < amount(missing) {
+		return "", nil // A result is the only copy of a user's data.
+	}
+	return tenant, s
+}
+
+// measureAll returns the size of all unused sandboxes.
+func (c *collection) measureAll() (sum tenantfs.Use) {
+	for _, own := range c.all {
+		sum = sum.Plus(c.measure(own))
+	}
+	return sum
 }
 
 // measure returns the size of a tenant's unused sandboxes.

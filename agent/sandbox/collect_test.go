@@ -114,6 +114,9 @@ func (d *testDisk) collect(r Rules, running ...string) Collected {
 	if r.Want == nil {
 		r.Want = wantKiB(0)
 	}
+	if r.Low == (tenantfs.Use{}) {
+		r.Low = r.Want()
+	}
 	if r.Free == nil {
 		r.Free = func() tenantfs.Use { return tenantfs.Use{} }
 	}
@@ -406,4 +409,19 @@ func TestSizesAreMeasuredOnce(t *testing.T) {
 	if size := x["t"][other].size; measured != 100 || size.Bytes != 99*1024 {
 		t.Errorf("%d measurements gave %+v", measured, size)
 	}
+}
+
+// TestResultsAreNotRemovedInVain has a disk that other programs keep fuller than the agent wants.
+func TestResultsAreNotRemovedInVain(t *testing.T) {
+	d := newTestDisk(t)
+	d.leave("ann-failed", 64, 1)
+	d.leave("ann-result1", 64, 3)
+	d.leave("ann-result2", 64, 2)
+	r := Rules{Free: d.freeOf(1024), Want: wantKiB(2048), Low: wantKiB(512)()}
+	d.collect(r)
+	d.want("ann-result1", "ann-result2")
+
+	r.Free = d.freeOf(600) // Tasks would suffer.
+	d.collect(r)
+	d.want("ann-result2")
 }

@@ -35,6 +35,9 @@ func (m *Manager) Wanted(disk diskspace.Space) tenantfs.Use {
 	return tenantfs.Use(space.Wanted(disk, m.cfg.Headroom, space.Use{Bytes: m.Status().PromisedBytes}))
 }
 
+// Low returns the free space, as Unreserved counts it, that ends a shortage.
+func Low(disk diskspace.Space) tenantfs.Use { return tenantfs.Use(space.Wanted(disk, 0, space.Use{})) }
+
 // Spent returns the principals that have used up their share, each with the free space at which it can go on. disk is the result of
 // Unreserved.
 func (s Status) Spent(disk diskspace.Space) map[string]tenantfs.Use {
