@@ -43,6 +43,8 @@ const (
 	oldSandboxes = 20_000
 	goneAgents   = 1000
 	oldAddresses = 8000
+	// An agent has at most 1,000 volumes, and keeps some of them for other teams.
+	deletedVolumes = 500
 )
 
 // cost is what the master or the agent has used.
@@ -111,6 +113,11 @@ func logf(format string, args ...any) { fmt.Fprintf(os.Stderr, "bench: "+format+
 
 // fill fills the histories of the master and of the agent, which it restarts.
 func (a *aging) fill(ctx context.Context) error {
+	const volumesPerJob = 50
+	if err := repeat(deletedVolumes/volumesPerJob, func() error { return a.deleteVolumes(ctx, volumesPerJob) }); err != nil {
+		return fmt.Errorf("fill deleted volumes: %w", err)
+	}
+	logf("filled deleted volumes")
 	tlsConfig, credential := a.closed.Client()
 	if err := history.Fill(ctx, history.Cluster{
 		Client: a.client, Leader: a.master, TLS: tlsConfig, Credential: credential, Machine: a.closed.MachineLogin, Logf: logf,
@@ -135,6 +142,19 @@ func (a *aging) fill(ctx context.Context) error {
 	return repeat(services.KeptReleases, func() error { return a.release(ctx) })
 }
 
+// deleteVolumes has a job create n volumes, and deletes them. The masters and the agent keep them for a week.
+func (a *aging) deleteVolumes(ctx context.Context, n int) error {
+	names := make([]string, n)
+	for i := range names {
+		names[i] = fmt.Sprintf("old-%d-%d", a.serial, i)
+	}
+	err := a.runJob(ctx, services.Terms{}, names...)
+	for i := 0; i < n && err == nil; i++ {
+		_, err = a.client.Services().Do(ctx, services.Command{Verb: services.RemoveVolume, Volume: names[i]})
+	}
+	return err
+}
+
 func repeat(n int, f func() error) (err error) {
 	for i := 0; i < n && err == nil; i++ {
 		err = f()
@@ -146,21 +166,21 @@ func (a *aging) task(command ...string) spec.Task {
 	return spec.Task{Image: spec.Image{Name: a.image}, Command: command, Size: spec.Size{CPUMilli: 2000, MemMB: 64}}
 }
 
-// submit submits a job that writes to a volume, so that the master has to look for other users of that volume.
-func (a *aging) submit(ctx context.Context, terms services.Terms) (id string, err error) {
+// submit submits a job that writes to some volumes. The master has to look for their other users.
+func (a *aging) submit(ctx context.Context, terms services.Terms, volumes ...string) (id string, err error) {
 	a.serial++
 	id = fmt.Sprint("job-", a.serial)
 	job := spec.OneOff{Name: id, Task: a.task("true")}
-	if terms.Hold {
-		job.Task.Mounts = []spec.Mount{{Kind: spec.VolumeMount, Source: "scratch", Target: "/scratch"}}
+	for _, name := range volumes {
+		job.Task.Mounts = append(job.Task.Mounts, spec.Mount{Kind: spec.VolumeMount, Source: name, Target: "/" + name})
 	}
 	_, err = a.client.Services().SubmitOneOff(ctx, &services.OneOffSubmission{ID: id, Job: job, Terms: terms, UniqueName: true})
 	return id, err
 }
 
 // runJob submits a job, and waits for its success.
-func (a *aging) runJob(ctx context.Context, terms services.Terms) error {
-	id, err := a.submit(ctx, terms)
+func (a *aging) runJob(ctx context.Context, terms services.Terms, volumes ...string) error {
+	id, err := a.submit(ctx, terms, volumes...)
 	if err != nil {
 		return err
 	}
@@ -208,7 +228,7 @@ func (a *aging) measureAll(ctx context.Context, phase string) (rows []row, err e
 		{"a scrape of /metrics", 100, false, get("/metrics")},
 		{"a list of active tasks", 100, false, get("/views/tasks?state=active&current=true")},
 		{"a submission", 500, false, func() error {
-			id, err := a.submit(ctx, services.Terms{Hold: true})
+			id, err := a.submit(ctx, services.Terms{Hold: true}, "scratch")
 			held = append(held, id)
 			return err
 		}},
