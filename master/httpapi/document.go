@@ -10,7 +10,6 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/limits/intake"
 	"mezzo/api/mesos/codec"
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
@@ -112,18 +111,21 @@ func writeTasks(w *documents.Writer, s *core.Snapshot) {
 func writeAgents(w *documents.Writer, s *core.Snapshot) {
 	w.Agents("agents", s.Agents)
 	w.Fields(absentAgents(s))
+	w.GoneAgents(s.Gone)
+	w.Fields(&master.Response_GetAgents{ExpiredAgents: expiredAgents(s)})
 }
 
 // Agents returns the answer to GET_AGENTS as a message, which shares parts of s.
 func Agents(s *core.Snapshot) *master.Response_GetAgents {
 	all := absentAgents(s)
+	all.GoneAgents, all.ExpiredAgents = documents.AgentIDs(s.Gone), expiredAgents(s)
 	for i := range s.Agents {
 		all.Agents = append(all.Agents, showAgent(&s.Agents[i]))
 	}
 	return all
 }
 
-// absentAgents returns the answer to GET_AGENTS without the registered agents.
+// absentAgents returns the recovered, unreachable and suspect agents of the answer to GET_AGENTS.
 func absentAgents(s *core.Snapshot) *master.Response_GetAgents {
 	rest := &master.Response_GetAgents{RecoveredAgents: s.Recovered}
 	for i := range s.Unreachable {
@@ -135,19 +137,18 @@ func absentAgents(s *core.Snapshot) *master.Response_GetAgents {
 			CutOff: trueOrNil(a.CutOff),
 		})
 	}
+	return rest
+}
+
+func expiredAgents(s *core.Snapshot) (all []*master.Response_GetAgents_ExpiredAgent) {
 	for _, a := range s.Expired {
 		shown := &master.Response_GetAgents_ExpiredAgent{Hostname: &a.Host}
 		if a.ID != "" {
 			shown.AgentId = a.ID.Proto()
 		}
-		rest.ExpiredAgents = append(rest.ExpiredAgents, shown)
+		all = append(all, shown)
 	}
-	gone := make([]v1.AgentID, len(s.Gone)) // in one allocation, because there may be a thousand
-	for i := range gone {
-		gone[i].Value = (*string)(&s.Gone[i])
-		rest.GoneAgents = append(rest.GoneAgents, &gone[i])
-	}
-	return rest
+	return all
 }
 
 // respondLegacy calls write to build a document in legacyFormat, and sends it as the response. The

@@ -87,7 +87,7 @@ func (h *meters) metricList(ctx context.Context, s *core.Snapshot) []*v1.Metric 
 func (h *meters) sources(ctx context.Context, s *core.Snapshot) metrics.Sources {
 	sources := h.loop().Metrics()
 	sources.Snapshot, sources.Started, sources.Now = s, h.cfg.Started, time.Now()
-	sources.Shown = h.reader.visible(ctx, s)
+	sources.Shown = h.reader.visible(ctx, s.WithoutCompleted())
 	sources.Calls = maps.Clone(h.limiter.counts())
 	policy, caller := h.reader.guard.Policy(), guard.Caller(ctx)
 	maps.DeleteFunc(sources.Calls, func(principal string, _ limits.Count) bool {

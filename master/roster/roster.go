@@ -82,6 +82,8 @@ type Roster struct {
 	machines        machines
 	// changed contains the agents whose registry record may be stale.
 	changed map[ids.AgentID]bool
+
+	latestGone []ids.AgentID // the last result of LatestGone; nil after a change of gone
 }
 
 // New returns an empty roster. limit caps the number of agents in each of the states Unreachable, Away
@@ -254,6 +256,9 @@ func (r *Roster) setState(id ids.AgentID, a *Agent, to State) {
 	delete(r.recovered, id)
 	r.unreachable.Remove(id)
 	r.away.Remove(id)
+	if to == Gone || r.gone.Has(id) {
+		r.latestGone = nil
+	}
 	r.gone.Remove(id)
 	a.State = to
 	if to != Recovered && to != Registered {
@@ -328,5 +333,11 @@ func (r *Roster) Unreachable() []Agent {
 	return all
 }
 
-// LatestGone returns the last n agents that were marked as gone, the oldest first.
-func (r *Roster) LatestGone(n int) []ids.AgentID { return r.gone.Latest(n) }
+// LatestGone returns the last n agents that were marked as gone, the oldest first. The caller must not change the result, which is the
+// same slice until the gone agents change.
+func (r *Roster) LatestGone(n int) []ids.AgentID {
+	if len(r.latestGone) != min(n, r.gone.Len()) {
+		r.latestGone = r.gone.Latest(n)
+	}
+	return r.latestGone
+}

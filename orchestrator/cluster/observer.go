@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
@@ -191,6 +193,7 @@ func (o *Observer) readAgents(ctx context.Context, into *Observation) error {
 // agentList is an answer to GET_AGENTS. It is immutable.
 type agentList struct {
 	encoded []byte
+	gone    []byte                     // the field gone_agents of encoded
 	agents  *master.Response_GetAgents // without what is allocated and offered
 	// allocated is the content of event.Allocated.
 	allocated map[string]resources.Quantities
@@ -204,21 +207,66 @@ func (o *Observer) listAgents(ctx context.Context) (*agentList, error) {
 	if err != nil {
 		return nil, err
 	}
-	if last := o.listed.Load(); last != nil && bytes.Equal(last.encoded, encoded) {
+	last := cmp.Or(o.listed.Load(), &agentList{})
+	if last.agents != nil && bytes.Equal(last.encoded, encoded) {
 		return last, nil
 	}
-	var resp master.Response
-	if err := codec.Protobuf.Unmarshal(encoded, &resp); err != nil {
+	list, err := last.next(encoded)
+	if err != nil {
 		return nil, inprocess.Plain(err)
 	}
-	list := &agentList{encoded, resp.GetGetAgents(), map[string]resources.Quantities{}}
+	o.listed.Store(list)
+	return list, nil
+}
+
+// These are the numbers of Response.get_agents, and of its field gone_agents.
+const getAgentsField, goneAgentsField = 10, 1003
+
+// next decodes a later answer. Each launch changes what is allocated, but hardly ever the rest. So the result shares the gone agents
+// with last if they are the same, and the whole list of agents if that is.
+func (last *agentList) next(encoded []byte) (*agentList, error) {
+	field, _ := cutField(encoded, getAgentsField)
+	_, _, tagBytes := protowire.ConsumeTag(field)
+	content, _ := protowire.ConsumeBytes(field[max(tagBytes, 0):])
+	gone, rest := cutField(content, goneAgentsField)
+	list := &agentList{encoded, gone, &master.Response_GetAgents{}, map[string]resources.Quantities{}}
+	sameGone := bytes.Equal(gone, last.gone)
+	if sameGone {
+		content = rest
+	}
+	if err := codec.Protobuf.Unmarshal(content, list.agents); err != nil {
+		return nil, err
+	}
+	if sameGone {
+		list.agents.GoneAgents = last.agents.GetGoneAgents()
+	}
 	isReserved := func(r *v1.Resource) bool { return state.ReservedForOther("", r) }
 	for _, a := range list.agents.GetAgents() {
 		list.allocated[a.GetAgentInfo().GetId().GetValue()] = state.Plain(slices.DeleteFunc(a.GetAllocatedResources(), isReserved))
 		a.AllocatedResources, a.OfferedResources = nil, nil
 	}
-	o.listed.Store(list)
+	if proto.Equal(list.agents, last.agents) {
+		list.agents = last.agents
+	}
 	return list, nil
+}
+
+// cutField splits an encoded message into the occurrences of one field, which must be adjacent, and the other fields.
+func cutField(message []byte, number protowire.Number) (field, rest []byte) {
+	begin, end := 0, 0
+	for at := 0; at < len(message); {
+		found, _, size := protowire.ConsumeField(message[at:])
+		if size < 0 {
+			break // The decoder reports that.
+		}
+		if found == number && end == 0 {
+			begin = at
+		}
+		if at += size; found == number {
+			end = at
+		}
+	}
+	return message[begin:end], slices.Concat(message[:begin], message[end:])
 }
 
 func (o *Observer) measure(ctx context.Context, into *Observation) error {

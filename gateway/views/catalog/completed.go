@@ -13,6 +13,7 @@ import (
 type completedRows struct {
 	rows     []*task           // a part of framework.tasks
 	byAgent  []rowsOfAgent     // the same rows
+	kinds    map[kindOfRow]int // how many of the rows are of each kind
 	sums     map[*account]*sum // over the rows; nil until sumUp has run
 	troubled []*task           // those that may need attention
 
@@ -28,9 +29,16 @@ type rowsOfAgent struct {
 	rows  []*task
 }
 
+// kindOfRow has what decides whether a list counts a completed task, and under which states, unless the query filtersEachTask.
+type kindOfRow struct {
+	account *account
+	filters uint32 // the result of task.filters
+}
+
 func newCompletedRows(rows []*task) completedRows {
-	done, at := completedRows{rows: rows}, map[ids.AgentID]int{}
+	done, at := completedRows{rows: rows, kinds: map[kindOfRow]int{}}, map[ids.AgentID]int{}
 	for _, t := range rows {
+		done.kinds[kindOfRow{t.account, t.filters()}]++
 		i, known := at[t.src.Agent]
 		if !known {
 			i = len(done.byAgent)
@@ -40,6 +48,16 @@ func newCompletedRows(rows []*task) completedRows {
 		done.byAgent[i].rows = append(done.byAgent[i].rows, t)
 	}
 	return done
+}
+
+// hasAny reports whether a row has one of a set of states, which is like the result of task.filters.
+func (done *completedRows) hasAny(states uint32) bool {
+	for kind := range done.kinds {
+		if kind.filters&states != 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // link adds the rows to the lists of their agents.

@@ -51,3 +51,26 @@ func TestCompletedRows(t *testing.T) {
 	c.pass(time.Second)
 	equal(t, "the failed tasks", f.sum.failed, 12)
 }
+
+// TestListSkipsCompletedRows compares lists with those for which a filter that rejects nothing makes the catalog visit each row.
+func TestListSkipsCompletedRows(t *testing.T) {
+	c := newCluster(1)
+	for i := range 100 {
+		c.end(c.launch("ann", "job", fmt.Sprint("task-failed", i), 0), v1.TaskState_TASK_FAILED, 0, "")
+		c.end(c.launch("bob", "job", fmt.Sprint("task-finished", i), 0), v1.TaskState_TASK_FINISHED, 0, "")
+	}
+	c.launch("ann", "server", "task-live", 0)
+	c.pass(time.Second)
+	active := []string{"active"}
+	for _, q := range []Query{{States: active}, {States: active, Principal: "bob"}, {States: active, Role: "none"}, {States: []string{"failed"}}, {}} {
+		for _, vis := range []func() *Visibility{admin, func() *Visibility { return tenant("ann") }} {
+			visiting := q
+			visiting.Prefix = "task-"
+			equal(t, fmt.Sprintf("the list for %+v", q), must(c.Tasks(vis(), &q)), must(c.Tasks(vis(), &visiting)))
+		}
+	}
+	vis := admin()
+	if must(c.Tasks(vis, &Query{States: active})); vis.Work >= 100 {
+		t.Errorf("a list of one active task has visited %d rows", vis.Work)
+	}
+}

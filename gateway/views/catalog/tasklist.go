@@ -63,6 +63,11 @@ func (t *task) whileLive(used float32) key {
 
 // visibleTasks yields the tasks that vis may see. It skips most of those that q's filters reject.
 func (c *Catalog) visibleTasks(vis *Visibility, q *Query) iter.Seq[*task] {
+	return c.visibleTasksExcept(vis, q, func(*framework) bool { return false })
+}
+
+// visibleTasksExcept is like visibleTasks, without the completed tasks of the frameworks for which skip returns true.
+func (c *Catalog) visibleTasksExcept(vis *Visibility, q *Query, skip func(*framework) bool) iter.Seq[*task] {
 	return func(yield func(*task) bool) {
 		visit := func(tasks []*task) bool {
 			vis.Work += len(tasks)
@@ -78,7 +83,14 @@ func (c *Catalog) visibleTasks(vis *Visibility, q *Query) iter.Seq[*task] {
 			return
 		}
 		for _, f := range c.frameworks {
-			if selects(q.Framework, string(f.key.id)) && selects(q.Principal, f.key.principal) && vis.seesFramework(f) && !visit(f.tasks) {
+			if !selects(q.Framework, string(f.key.id)) || !selects(q.Principal, f.key.principal) || !vis.seesFramework(f) {
+				continue
+			}
+			current := f.reported
+			if skip(f) {
+				current -= len(f.completed.rows)
+			}
+			if !visit(f.tasks[:current]) || !visit(f.tasks[f.reported:]) {
 				return
 			}
 		}
@@ -87,8 +99,7 @@ func (c *Catalog) visibleTasks(vis *Visibility, q *Query) iter.Seq[*task] {
 
 // passes reports whether t passes all filters of q, except that on the state.
 func (t *task) passes(q *Query) bool {
-	if q.Agent != "" && q.Agent != string(t.src.Agent) || !selects(q.Framework, string(t.framework.key.id)) ||
-		!selects(q.Role, t.account.role) || !selects(q.Principal, t.account.principal) || !q.selectsTeam(teams.Of(t.account.principal)) {
+	if !selects(q.Agent, string(t.src.Agent)) || !selects(q.Framework, string(t.framework.key.id)) || !t.account.passes(q) {
 		return false
 	}
 	if q.Name != "" && q.Name != t.shownName() || q.Prefix != "" && !strings.HasPrefix(string(t.src.ID), q.Prefix) ||
@@ -101,6 +112,34 @@ func (t *task) passes(q *Query) bool {
 		}
 	}
 	return len(q.Words) == 0 || q.matches(t.name, t.id, t.agent.text, t.framework.text, string(taskStates[t.state]))
+}
+
+func (a *account) passes(q *Query) bool {
+	return selects(q.Role, a.role) && selects(q.Principal, a.principal) && q.selectsTeam(teams.Of(a.principal))
+}
+
+// filtersEachTask reports whether task.passes can tell apart two tasks of one framework and account.
+func (q *Query) filtersEachTask() bool {
+	return cmp.Or(q.Agent, q.Name, q.Prefix, q.Project, q.Service) != "" || len(q.Words) > 0 || !q.Since.IsZero()
+}
+
+// wantedStates returns q.States in the form of task.filters. It leaves out the invalid ones.
+func (q *Query) wantedStates() (set uint32) {
+	for _, state := range q.States {
+		if i := slices.Index(taskFilters, api.TaskState(state)); i >= 0 {
+			set |= 1 << i
+		}
+	}
+	return set
+}
+
+// stateCounts has a number of tasks for each bit of task.filters.
+type stateCounts [32]int
+
+func (counts *stateCounts) add(set uint32, n int) {
+	for ; set != 0; set &= set - 1 {
+		counts[bits.TrailingZeros32(set)] += n
+	}
 }
 
 // Tasks returns a page of the tasks that the master knows.
@@ -120,8 +159,22 @@ func (c *Catalog) TasksWithRecords(vis *Visibility, q *Query, records []*history
 	for _, t := range slices.Backward(c.tasksOfRecords(vis, records)) { // the newest record of a task comes first, and wins
 		forgotten[taskKey{t.framework.key.id, t.src.ID}] = t
 	}
-	list, err := c.listTasks(vis, q, func(yield func(*task) bool) {
-		for t := range c.visibleTasks(vis, q) {
+	// A master remembers tens of thousands of completed tasks. A list that shows none of them needs only their numbers.
+	var counts stateCounts
+	wanted := q.wantedStates()
+	countOnly := func(f *framework) bool {
+		if wanted == 0 || len(forgotten) > 0 || q.filtersEachTask() || f.completed.hasAny(wanted) {
+			return false
+		}
+		for kind, n := range f.completed.kinds {
+			if vis.seesAccount(kind.account) && kind.account.passes(q) {
+				counts.add(kind.filters, n)
+			}
+		}
+		return true
+	}
+	list, err := c.listTasks(vis, q, &counts, func(yield func(*task) bool) {
+		for t := range c.visibleTasksExcept(vis, q, countOnly) {
 			if len(forgotten) > 0 {
 				delete(forgotten, taskKey{t.framework.key.id, t.src.ID})
 			}
@@ -154,7 +207,7 @@ func (c *Catalog) missingTasks() string {
 //
 // Errors: errs.Invalid.
 func (c *Catalog) ArchivedTasks(vis *Visibility, q *Query, records []*history.Record) (api.List[api.Task], error) {
-	return c.listTasks(vis, q, slices.Values(c.tasksOfRecords(vis, records)))
+	return c.listTasks(vis, q, &stateCounts{}, slices.Values(c.tasksOfRecords(vis, records)))
 }
 
 // tasksOfRecords returns a row for each record, in their order.
@@ -170,24 +223,19 @@ func (c *Catalog) tasksOfRecords(vis *Visibility, records []*history.Record) []*
 // parseWork is the Visibility.Work of converting or encoding a row, which costs more than visiting it.
 const parseWork = 10
 
-func (c *Catalog) listTasks(vis *Visibility, q *Query, rows iter.Seq[*task]) (api.List[api.Task], error) {
+// listTasks returns a page of rows. It adds them to counts, and reports those when rows has ended.
+func (c *Catalog) listTasks(vis *Visibility, q *Query, counts *stateCounts, rows iter.Seq[*task]) (api.List[api.Task], error) {
 	p, err := newPager(taskOrder, q)
 	if err = cmp.Or(err, checkStates(q, taskFilters)); err != nil {
 		return api.List[api.Task]{}, err
 	}
-	var wanted uint32
-	for _, state := range q.States {
-		wanted |= 1 << slices.Index(taskFilters, api.TaskState(state))
-	}
-	counts := make([]int, len(taskFilters))
+	wanted := q.wantedStates()
 	add := func(t *task) {
 		set := t.filters()
 		if wanted == 0 || set&wanted != 0 {
 			p.add(t)
 		}
-		for ; set != 0; set &= set - 1 {
-			counts[bits.TrailingZeros32(set)]++
-		}
+		counts.add(set, 1)
 	}
 	arrays := arrayRows{}
 	for t := range rows {

@@ -20,8 +20,9 @@ type textCache struct {
 	tasks     map[*v1.Task]cacheEntry[*workload.Task]
 	executors map[*v1.ExecutorInfo]cacheEntry[*workload.Executor]
 	agents    map[ids.AgentID]cacheEntry[*core.Agent]
-	idle      *time.Timer // clears the cache if no document is written for textTTL
-	added     int64       // the bytes of memory of the tasks and executors that were encoded since the last sweep
+	gone      cacheEntry[[]ids.AgentID] // the text is a whole field
+	idle      *time.Timer               // clears the cache if no document is written for textTTL
+	added     int64                     // the bytes of memory of the tasks and executors that were encoded since the last sweep
 }
 
 // cacheEntry holds a value and its encoding as a list element, which in JSON includes a leading comma.

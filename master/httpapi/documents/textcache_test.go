@@ -183,3 +183,17 @@ func TestLargeStaleEntriesAreEvicted(t *testing.T) {
 		}
 	}
 }
+
+// TestGoneAgentsAreEncodedOnce writes the same list twice, and then another one of the same length.
+func TestGoneAgentsAreEncodedOnce(t *testing.T) {
+	encoded := 0
+	cache := newTextCache(&Format{Marshal: func(v any) ([]byte, error) { encoded++; return json.Marshal(v) }})
+	first := []ids.AgentID{"a"}
+	for i, list := range [][]ids.AgentID{first, first, {"b"}} {
+		text, _, err := cache.write(0, func(w *Writer) { w.GoneAgents(list) })
+		want := fmt.Sprintf(`{"gone_agents":[{"value":%q}]}`, list[0])
+		if err != nil || string(text.Bytes()) != want || encoded != 1+i/2 {
+			t.Errorf("document %d is %s after %d encodings, with the error %v; want %s", i, text.Bytes(), encoded, err, want)
+		}
+	}
+}

@@ -8,6 +8,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"mezzo/api/mesos/ids"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
 	"mezzo/master/core"
 	"mezzo/master/workload"
 )
@@ -92,9 +95,14 @@ func (w *Writer) Fields(v any) {
 		w.fields = v.(proto.Message).ProtoReflect().Descriptor().Fields()
 		w.add(text)
 	case len(text) > len("{}"):
-		text[0] = ',' // {"a":1,"b":2} becomes the items ,"a":1,"b":2
-		w.item(text[:len(text)-len("}")])
+		w.item(itemsOf(text))
 	}
+}
+
+// itemsOf turns the JSON object {"a":1,"b":2} into the items ,"a":1,"b":2. It overwrites its argument.
+func itemsOf(object []byte) []byte {
+	object[0] = ','
+	return object[:len(object)-len("}")]
 }
 
 // Object writes a field that is an object. body writes the fields of the object.
@@ -158,6 +166,39 @@ func (w *Writer) Agents(name string, list []core.Agent) {
 		all[i] = w.texts.agent(w, &list[i])
 	}
 	w.list(name, all)
+}
+
+// GoneAgents writes the field gone_agents of a Response.GetAgents. The list is long and rarely changes, so it is encoded only then.
+func (w *Writer) GoneAgents(list []ids.AgentID) {
+	gone := &w.texts.gone
+	if len(list) == 0 {
+		return
+	}
+	if len(gone.value) != len(list) || &gone.value[0] != &list[0] { // Snapshots share the list until it changes.
+		text, ok := w.marshal(&master.Response_GetAgents{GoneAgents: AgentIDs(list)})
+		if !ok {
+			return
+		}
+		if !w.protobuf() {
+			text = itemsOf(text)
+		}
+		gone.value, gone.text = list, text
+	}
+	if w.protobuf() {
+		w.add(gone.text)
+	} else {
+		w.item(gone.text)
+	}
+}
+
+// AgentIDs returns a message for each ID.
+func AgentIDs(list []ids.AgentID) (all []*v1.AgentID) {
+	messages := make([]v1.AgentID, len(list)) // in one allocation, because there may be a thousand
+	for i := range messages {
+		messages[i].Value = (*string)(&list[i])
+		all = append(all, &messages[i])
+	}
+	return all
 }
 
 // element encodes v as a list element, which in JSON includes a leading comma (see item). On failure

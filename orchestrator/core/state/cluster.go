@@ -27,7 +27,8 @@ type Cluster struct {
 	Known bool             // the first list of agents has arrived
 	// gone contains the IDs of the agents that an operator has removed permanently, as far as the master still
 	// lists them.
-	gone map[string]bool
+	gone     map[string]bool
+	goneList []*v1.AgentID // the source of gone; lists of agents share it while it is the same
 	// knownAt is when the first list of agents arrived. It serves as the time at which this leader began, rather
 	// than Store.Subscribed, because the list arrives before the subscription, and some teams never subscribe.
 	knownAt time.Time
@@ -258,9 +259,11 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 	for _, a := range list.GetUnreachableAgents() {
 		absent[k.EnsureNode(a.GetAgentId().GetValue(), a.GetHostname()).ID] = true
 	}
-	k.gone = map[string]bool{}
-	for _, id := range list.GetGoneAgents() {
-		k.gone[id.GetValue()] = true
+	if !slices.Equal(k.goneList, list.GetGoneAgents()) {
+		k.gone, k.goneList = map[string]bool{}, list.GetGoneAgents()
+		for _, id := range k.goneList {
+			k.gone[id.GetValue()] = true
+		}
 	}
 	verdicts := verdictsOf(list)
 	st.noteAwaited(list, verdicts)
