@@ -130,7 +130,7 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 		}
 	}
 	if e.cfg.Runtime.IsKnownRunc() {
-		final = shim.ForKnownRunc(final)
+		final = shim.ForKnownRunc(final, e.cfg.Runtime.File)
 	}
 	spec, err := typeurl.MarshalAny(final)
 	if err != nil {

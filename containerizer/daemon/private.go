@@ -211,10 +211,8 @@ func start(binary string, p paths) (*process, error) {
 	// them from holding up a shutdown after the tasks' end. The kernel never reclaims MemoryMin, whatever the tasks do.
 	scope := reexec.Scope("containerd", "TasksMax=infinity", "TimeoutStopSec=10s", "MemoryMin=128M")
 	args := append(scope, path, "--config", p.config)
-	cmd := exec.Command(args[0], args[1:]...)
+	cmd := exec.Command(args[0], args[1:]...) // It inherits PATH, so its shims find the runc that the agent has checked.
 	cmd.Stdout, cmd.Stderr, cmd.Dir = logFile, logFile, "/"
-	// A shim looks up runc in PATH. Search containerd's own directory first, since the matching one is there.
-	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(path)+":"+os.Getenv("PATH"))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", path, err)

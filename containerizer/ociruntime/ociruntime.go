@@ -18,6 +18,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/containerizer/apparmor"
+	"mezzo/internal/fileid"
 )
 
 // The runtimes that mezzo supports. The containerizer inspects a container's first process through /proc, so
@@ -54,6 +55,8 @@ type Runtime struct {
 	Version string // as the program reports it: "1.1.5+ds1"
 	// Path is the absolute path that the shim runs. If it is empty, the shim looks for runc in its own PATH.
 	Path string
+	// File is the fileid.Of of the program that has reported Version. The shim may find another one, for example after a package upgrade.
+	File string
 
 	features []string // the libraries that crun was built with: "+SECCOMP"
 }
@@ -75,6 +78,7 @@ func Find(ctx context.Context, program string) (Runtime, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()
+	file := fileid.Of(path)
 	out, err := exec.CommandContext(ctx, path, "--version").CombinedOutput()
 	if err != nil {
 		return Runtime{}, fmt.Errorf("%s --version: %w: %.200q: reinstall it, or choose runc or crun: %w", path, err, out, errs.Unsupported)
@@ -89,6 +93,7 @@ func Find(ctx context.Context, program string) (Runtime, error) {
 	if program != Runc { // a package upgrade may move the default runtime while containers run
 		r.Path = path
 	}
+	r.File = file
 	return r, nil
 }
 

@@ -17,8 +17,8 @@ import (
 // So the shim does both itself if the agent knows runc's version. It runs runc whenever the files are not as expected.
 
 const (
-	// knownRuncAnnotation is set in the spec of a container for which the shim may use runc's files. No tenant can set it, because
-	// package speccheck refuses a spec with annotations.
+	// knownRuncAnnotation is set in the spec of a container for which the shim may use runc's files. Its value is the fileid.Of
+	// of the runc that the agent knows. No tenant can set it, because package speccheck refuses a spec with annotations.
 	knownRuncAnnotation = "mezzo.known_runc"
 	// The files in runc's directory for a container.
 	startFIFO = "exec.fifo"
@@ -27,14 +27,14 @@ const (
 	exitPollMillis = 100
 )
 
-// ForKnownRunc returns a copy of spec for which the shim does the work of `runc start` and `runc delete`. A spec stays as it is if
-// it has hooks for those commands.
-func ForKnownRunc(spec *specs.Spec) *specs.Spec {
+// ForKnownRunc returns a copy of spec for which the shim does the work of `runc start` and `runc delete`, provided that its runc
+// has the fileid.Of file. A spec stays as it is if it has hooks for those commands.
+func ForKnownRunc(spec *specs.Spec, file string) *specs.Spec {
 	if spec.Hooks != nil && len(spec.Hooks.Poststart)+len(spec.Hooks.Poststop) > 0 {
 		return spec
 	}
 	marked := *spec
-	marked.Annotations = map[string]string{knownRuncAnnotation: "yes"}
+	marked.Annotations = map[string]string{knownRuncAnnotation: file}
 	maps.Copy(marked.Annotations, spec.Annotations)
 	return &marked
 }

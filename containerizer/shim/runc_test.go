@@ -10,12 +10,15 @@ import (
 	taskapi "github.com/containerd/containerd/api/runtime/task/v2"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 	"google.golang.org/grpc/codes"
+
+	"mezzo/internal/fileid"
 )
 
 // createAsRunc creates the container "c", whose process runs script and then its command, and has runc's named pipe as $fifo.
-func (r *rig) createAsRunc(spec *specs.Spec, script string) {
+// The agent has checked the program with the name checked.
+func (r *rig) createAsRunc(spec *specs.Spec, checked, script string) {
 	request := r.request("c", "echo ran")
-	r.write("c/config.json", string(result(json.Marshal(ForKnownRunc(spec)))))
+	r.write("c/config.json", string(result(json.Marshal(ForKnownRunc(spec, fileid.Of(r.path(checked)))))))
 	r.write("create.hook", `fifo=$root/c/exec.fifo; mkdir -p $root/c; mkfifo $fifo
 		(`+script+`; exec sh c/command) & echo $! >$pidfile; exit 0`)
 	result(r.Create(r.ctx(), request))
@@ -28,7 +31,7 @@ func TestStartWithoutRunc(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
-			r.createAsRunc(&specs.Spec{}, script)
+			r.createAsRunc(&specs.Spec{}, "runtime", script)
 			result(r.Start(r.ctx(), &taskapi.StartRequest{ID: "c"}))
 			same(t, "the output, the pipe, and a call of the runtime",
 				[]any{r.finish("c"), r.has("state/c/exec.fifo"), strings.Contains(r.read("calls"), "start")}, []any{"ran\n", false, false})
@@ -36,16 +39,24 @@ func TestStartWithoutRunc(t *testing.T) {
 	}
 	t.Run("the process dies", func(t *testing.T) {
 		r := newRig(t)
-		r.createAsRunc(&specs.Spec{}, "exec 3>$fifo; exit 1")
+		r.createAsRunc(&specs.Spec{}, "runtime", "exec 3>$fifo; exit 1")
 		same(t, "Start", codeOf(r.Start(r.ctx(), &taskapi.StartRequest{ID: "c"})), codes.Unknown)
 	})
-	t.Run("a hook needs runc", func(t *testing.T) {
-		r := newRig(t)
-		r.createAsRunc(&specs.Spec{Hooks: &specs.Hooks{Poststart: []specs.Hook{{Path: "/hook"}}}}, "echo 0 >$fifo")
-		r.write("start.hook", "cat $root/c/exec.fifo; exit 0")
-		result(r.Start(r.ctx(), &taskapi.StartRequest{ID: "c"}))
-		same(t, "the output, and a call of the runtime", []any{r.finish("c"), strings.Contains(r.read("calls"), "start")}, []any{"ran\n", true})
-	})
+	for name, tt := range map[string]struct {
+		hooks   *specs.Hooks
+		checked string
+	}{
+		"a hook needs runc":                  {&specs.Hooks{Poststart: []specs.Hook{{Path: "/hook"}}}, "runtime"},
+		"the agent has checked another file": {nil, "c/command"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			r.createAsRunc(&specs.Spec{Hooks: tt.hooks}, tt.checked, "echo 0 >$fifo")
+			r.write("start.hook", "cat $root/c/exec.fifo; exit 0")
+			result(r.Start(r.ctx(), &taskapi.StartRequest{ID: "c"}))
+			same(t, "the output, and a call of the runtime", []any{r.finish("c"), strings.Contains(r.read("calls"), "start")}, []any{"ran\n", true})
+		})
+	}
 }
 
 func TestDeleteWithoutRunc(t *testing.T) {

@@ -17,6 +17,8 @@ import (
 	"syscall"
 
 	"github.com/containerd/containerd/api/types/runc/options"
+
+	"mezzo/internal/fileid"
 )
 
 // DefaultRoot is where runtimes keep their state if the agent names no directory. It is the default of containerd's own shim.
@@ -41,9 +43,10 @@ func newRuntime(h *host, o *options.Options, namespace, bundle string) (*ociRunt
 	}
 	root := filepath.Join(cmp.Or(o.GetRoot(), DefaultRoot), namespace)
 	spec := readBundleSpec(bundle)
+	known := spec.Annotations[knownRuncAnnotation]
 	return &ociRuntime{
 		host: h, program: program, root: root, bundle: bundle,
-		smallPages: spec.isKilledFirst(), isKnownRunc: spec.Annotations[knownRuncAnnotation] != "",
+		smallPages: spec.isKilledFirst(), isKnownRunc: known != "" && known == fileid.Of(program),
 	}, nil
 }
 
