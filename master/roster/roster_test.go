@@ -232,4 +232,15 @@ func TestLatestGone(t *testing.T) {
 	if got := r.LatestGone(2); !slices.Equal(got, []ids.AgentID{"b", "a"}) {
 		t.Errorf("got %v, want b and a", got)
 	}
+	if first := r.LatestGone(2); &first[0] != &r.LatestGone(2)[0] {
+		t.Error("two calls without a change have returned different slices")
+	}
+	r.MarkGone(time.Unix(1000, 0), "d")
+	if got := r.LatestGone(2); !slices.Equal(got, []ids.AgentID{"a", "d"}) {
+		t.Errorf("after another removal: got %v, want a and d", got)
+	}
+	r.Forget("d")
+	if got := r.LatestGone(2); !slices.Equal(got, []ids.AgentID{"b", "a"}) {
+		t.Errorf("after d is forgotten: got %v, want b and a", got)
+	}
 }
