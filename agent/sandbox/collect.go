@@ -74,7 +74,7 @@ func (g *Collector) isInUse(dir string) bool {
 
 // Rules say which sandboxes one call of Collect removes.
 type Rules struct {
-	Now    time.Time
+	Now    time.Time     // ages count up to this time
 	Clock  clock.Watch   // no sandbox is removed for its age until it has settled
 	MaxAge time.Duration // how long a sandbox stays after its end
 
