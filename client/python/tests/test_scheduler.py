@@ -39,6 +39,7 @@ class Master(ThreadingHTTPServer):
         self.handled = queue.Queue()
         self.fail = {}  # by type of call, or "PUT": the statuses of the next requests. A PUT with 503 is stored all the same.
         self.redirect = ""
+        self.framework_id = "F"
         self.ended = threading.Event()
         self.address = f"127.0.0.1:{self.server_port}"
 
@@ -89,7 +90,7 @@ class Handler(BaseHTTPRequestHandler):
         handled = m.handled = queue.Queue()
         script = m.scripts.pop(0)
         self.answer(200, Mesos_Stream_Id=stream_id)
-        for step in [{"type": "SUBSCRIBED", "subscribed": {"framework_id": {"value": "F"}}}, {"type": "HEARTBEAT"}, *script]:
+        for step in [{"type": "SUBSCRIBED", "subscribed": {"framework_id": {"value": m.framework_id}}}, {"type": "HEARTBEAT"}, *script]:
             if step == SILENCE:
                 m.ended.wait()
             if step in (CLOSE, SILENCE):
@@ -215,6 +216,14 @@ class SchedulerTest(unittest.TestCase):
         self.scheduler(m, Chain).run(["x"])
         self.assertEqual(m.states_at("ACKNOWLEDGE")[:2], [{"x": "WAITING"}, {"x": "TASK_FINISHED", "after 42": "WAITING"}])
         self.assertEqual((self.launched(m), len(m.sent("REVIVE"))), ([["echo x"], ["echo x"], ["echo after 42"]], 2))
+
+    def test_a_later_run_reads_the_output_of_an_earlier_one(self):
+        m = self.start([offer(), update("x", "TASK_FINISHED")], [])
+        self.scheduler(m).run(["x"])
+        m.framework_id = "G"  # The first run has removed its framework.
+        s = self.scheduler(m)
+        s.run(["x"])
+        self.assertEqual(s.output("x"), "42\n")
 
     def test_refuses_a_second_launch(self):
         class Twice(Batch):

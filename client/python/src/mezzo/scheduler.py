@@ -55,7 +55,7 @@ class Scheduler:
 
     @property
     def tasks(self) -> dict[str, dict[str, Any]]:
-        """Has the "state", the "id" and the "agent" of each key's task. You can add fields, and delete tasks that have ended."""
+        """Has the "state", "id", "agent" and "framework" of each key's task. You can add fields, and delete tasks that have ended."""
         tasks: dict[str, dict[str, Any]] = self.state["tasks"]
         return tasks
 
@@ -95,13 +95,11 @@ class Scheduler:
 
     def output(self, key: str) -> str:
         """Returns the standard output of a task, from the log on its agent."""
-        task = self.tasks[key]
-        return read_log(self.client.get_log(task["agent"], self._framework_id, task["id"], stream="stdout", tail="all"))
+        return read_log(self.client.get_log(*self._address(key), stream="stdout", tail="all"))
 
     def read_file(self, key: str, path: str) -> bytes:
         """Returns a file that a task has written below $MESOS_SANDBOX. It raises Refused with the status 404 if there is none."""
-        task = self.tasks[key]
-        return self.client.get_file(task["agent"], self._framework_id, task["id"], path)
+        return self.client.get_file(*self._address(key), path)
 
     def call(self, kind: str, **fields: Any) -> None:
         """Sends any call of the scheduler API, as in call("REQUEST", requests=[...])."""
@@ -117,7 +115,8 @@ class Scheduler:
         """Adds keys to the stored tasks, and schedules until done. It waits for a leader without a time limit.
 
         It raises Error if the masters refuse the framework, or if another instance has taken over. An exception from one of your
-        methods also ends it. The tasks keep running in each case.
+        methods also ends it, unless it says that a master or an agent is unavailable or busy: run then subscribes again. The tasks
+        keep running in each case.
         """
         keys = list(keys)
         while True:
@@ -199,6 +198,11 @@ class Scheduler:
         if "uuid" in status:
             self.call("ACKNOWLEDGE", agent_id=status["agent_id"], task_id=status["task_id"], uuid=status["uuid"])
 
+    def _address(self, key: str) -> tuple[str, str, str]:
+        """Returns the IDs of a task's agent, of its framework, which may be that of an earlier run, and of the task."""
+        task = self.tasks[key]
+        return task["agent"], task.get("framework", self._framework_id), task["id"]
+
     def _wait(self, key: str) -> None:
         self.tasks.setdefault(key, {}).update(state=WAITING, id="", agent="")
         self._needs_offers = True
@@ -247,7 +251,7 @@ class Offer:
             info["container"] = {"type": "DOCKER", "docker": {"image": image, "network": "USER"}, "network_infos": [{"name": "mezzo"}]}
         info.update(fields)
         self.launches.append(info)
-        scheduler.tasks[key].update(state="TASK_STAGING", id=info["task_id"]["value"], agent=self.agent)
+        scheduler.tasks[key].update(state="TASK_STAGING", id=info["task_id"]["value"], agent=self.agent, framework=scheduler._framework_id)
         return True
 
 
