@@ -5,6 +5,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"time"
 
 	"mezzo/api/mezzo/services/spec"
 )
@@ -107,6 +108,8 @@ type ArrayEnds struct {
 	Ends    []ElementEnds `json:"ends"`
 	Running IndexSet      `json:"running,omitzero"` // the elements that have a task
 	Waiting IndexSet      `json:"waiting,omitzero"` // the other elements that have not ended
+	// Restored is when the masters were last restored, if ever. A restore can make an element use the number of an attempt again.
+	Restored time.Time `json:"restored,omitzero"`
 	// Next, unless 0, is the value of the parameter "from" for the next answer.
 	Next int `json:"next,omitempty"`
 }

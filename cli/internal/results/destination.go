@@ -28,6 +28,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/services"
@@ -58,6 +59,8 @@ type folder struct {
 	Index   int  `json:"index"`
 	Retried int  `json:"retried"`
 	Skipped bool `json:"skipped,omitempty"` // Links.SkipSpecial has left something out
+	// Restored is that of the attempt, which it identifies together with Retried.
+	Restored time.Time `json:"restored,omitzero"`
 	// Files maps the path of each entry below the folder to its size in bytes, or to notAFile. The paths are escaped like a URL's
 	// query, because JSON can't hold every name.
 	Files map[string]int64 `json:"files"`
@@ -210,7 +213,7 @@ func (d *destination) has(a attempt) (bool, error) {
 	if err := f.check(dir); err != nil {
 		return false, &MissingError{InTheWay, err}
 	}
-	return f.Retried == a.retried && (!f.Skipped || d.links.SkipSpecial), nil
+	return f.Retried == a.retried && f.Restored.Equal(a.restored) && (!f.Skipped || d.links.SkipSpecial), nil
 }
 
 // add unpacks the archive of an attempt, and then moves its folder into place. The folder gets the content of a directory, or else the
@@ -221,7 +224,7 @@ func (d *destination) add(a attempt, archive io.Reader, bytes *atomic.Int64) err
 		return err
 	}
 	defer os.RemoveAll(partial)
-	f := &folder{origin: d.origin, Index: a.index, Retried: a.retried, Files: map[string]int64{}}
+	f := &folder{origin: d.origin, Index: a.index, Retried: a.retried, Restored: a.restored, Files: map[string]int64{}}
 	name, unpacked := path.Base("./"+d.origin.Path), partial
 	if name == "." {
 		name = "sandbox"

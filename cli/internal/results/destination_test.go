@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"mezzo/api/mezzo/services"
 )
@@ -142,4 +143,13 @@ func TestIgnoreFile(t *testing.T) {
 	if want := strings.Fields("0 9 1[0-9] 20 21 1[0-9][0-9] 2[0-9][0-9] 301 302 303 304 305 306 307 308 309 310"); !slices.Equal(got, want) {
 		t.Errorf("got the patterns %q, want %q", got, want)
 	}
+}
+
+// After a restore of the masters, an element can run again under the same attempt number, even with other files.
+func TestFoldersFromBeforeARestoreAreFetchedAgain(t *testing.T) {
+	dir, later := t.TempDir(), attempt{restored: time.Unix(1, 0)}
+	want(t, "before", collect(t, dir, sweep, Links{}, attempt{}, archive("top/", "top/x=old")), "fetched")
+	want(t, "after", collect(t, dir, sweep, Links{}, later, archive("top/", "top/x=new")), "fetched")
+	want(t, "once more", collect(t, dir, sweep, Links{}, later, nil), "present")
+	want(t, "the file", read(dir, "0/x"), "new")
 }

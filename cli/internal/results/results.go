@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/url"
 	"slices"
+	"time"
 
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/web"
@@ -62,7 +63,8 @@ func causeOf(err error) Cause {
 type attempt struct {
 	index, retried  int
 	framework, task string
-	agent, host     string // empty if the masters don't know where it ran
+	agent, host     string    // empty if the masters don't know where it ran
+	restored        time.Time // as in services.ArrayEnds
 }
 
 // request returns the request for the archive of a path in the attempt's sandbox.
@@ -73,7 +75,7 @@ func (a attempt) request(path string) client.Request {
 // attemptOf returns the last attempt of a job that is no array.
 func attemptOf(job *services.OneOff) attempt {
 	_, index, _ := services.SplitElementID(job.ID)
-	return attempt{index, job.Retried, job.FrameworkID, services.TaskOf(job.ID, job.Retried), job.AgentID, job.Host}
+	return attempt{index, job.Retried, job.FrameworkID, services.TaskOf(job.ID, job.Retried), job.AgentID, job.Host, time.Time{}}
 }
 
 // attemptsOf returns the attempts of the elements that have succeeded.
@@ -84,7 +86,7 @@ func attemptsOf(ends *services.ArrayEnds) (all []attempt) {
 		}
 		for index := range e.Indexes.All() {
 			task := services.TaskOf(services.ElementID(ends.Whole.ID, index), e.Retried)
-			all = append(all, attempt{index, e.Retried, cmp.Or(e.FrameworkID, ends.Whole.FrameworkID), task, e.AgentID, e.Host})
+			all = append(all, attempt{index, e.Retried, cmp.Or(e.FrameworkID, ends.Whole.FrameworkID), task, e.AgentID, e.Host, ends.Restored})
 		}
 	}
 	return all
