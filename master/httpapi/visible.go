@@ -8,6 +8,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/allocator"
+	"mezzo/api/lazy"
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
@@ -50,7 +51,7 @@ func (h *stateReader) readCurrent(ctx context.Context) (*core.Snapshot, error) {
 }
 
 // agentsDocument is the name of the answer to GET_AGENTS. The orchestrator reads it all the time, and it shows no task.
-var agentsDocument = master.Call_GET_AGENTS.String()
+var agentsDocument = lazy.Value(master.Call_GET_AGENTS.String)
 
 // document encodes what the caller of ctx may see of a recent snapshot. See documentOf for caching.
 func (h *stateReader) document(ctx context.Context, f *documents.Format, name string, write documentWriter) (*documents.Document, error) {
@@ -75,7 +76,7 @@ func (h *stateReader) documentOf(
 		return h.documents.Document(all, f, name, write)
 	}
 	return h.documents.Document(all.Part(func() *core.Snapshot {
-		if name == agentsDocument {
+		if name == agentsDocument() {
 			return h.visible(ctx, all.Snapshot().WithoutCompleted())
 		}
 		return h.visible(ctx, all.Snapshot())
