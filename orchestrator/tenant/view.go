@@ -123,10 +123,11 @@ func (v View) Job(c access.Caller, id string, orName bool, since *time.Time) (jo
 	}
 	job, known := v.t.oneOff(id)
 	switch {
-	case known && orName:
-		job.OfColleague, job.Upload = isOfColleague(&job, c), v.t.core.OneOffs().UploadOf(id)
-		return job, nil
 	case known:
+		job.OfColleague = isOfColleague(&job, c)
+		if orName {
+			job.Upload = v.t.core.OneOffs().UploadOf(id)
+		}
 		return job, nil
 	case since != nil && !v.t.core.OneOffs().KnowsAllSince(time.Now(), *since):
 		return job, fmt.Errorf("team %s may have had the job %.130q, but has forgotten some jobs of that time; "+
@@ -167,6 +168,7 @@ func (v View) ArrayEnds(id string, from int) (api.ArrayEnds, error) {
 	}
 	ends, err := v.t.core.OneOffs().Ends(id, from)
 	v.t.addOwner(&ends.Whole)
+	ends.Restored = v.t.set.cfg.LastRestore
 	return ends, err
 }
 

@@ -63,7 +63,7 @@ type OneOff struct {
 	Team string `json:"team,omitempty"`
 	User string `json:"user,omitempty"` // the account that submitted it
 	// OfColleague is set if User is not the caller. A client then changes or ends the job only if its user has given the job's ID or
-	// USER/NAME. Only a Queue, a JobHistory and the answer to a lookup by name have it.
+	// USER/NAME. Only a Queue, a JobHistory and the answer to a lookup have it.
 	OfColleague bool `json:"of_colleague,omitempty"`
 	// Upload describes the directory in which the job's next task runs. Only the answer to a lookup by name has it.
 	Upload *spec.Upload `json:"upload,omitempty"`

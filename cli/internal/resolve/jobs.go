@@ -50,10 +50,11 @@ func CheckNamed(job *services.OneOff, ref string) error {
 
 // CheckNamedTask is CheckNamed for a task that a lookup of ref has found, maybe by the beginning of its ID.
 func CheckNamedTask(ctx context.Context, op *cmdutil.Operator, t *views.Task, ref string) error {
-	if id, _ := services.JobOf(t.ID); !t.OneOff || isFullID(ref) || ref == t.ID || ref == id {
+	id, _ := services.JobOf(t.ID)
+	if !t.OneOff || isFullID(ref) || ref == t.ID || ref == id {
 		return nil
 	}
-	switch job, err := op.Services().FindOneOff(ctx, t.Team, t.ID); {
+	switch job, err := op.Services().OneOff(ctx, t.Team, id); {
 	case err == nil:
 		return CheckNamed(job, ref)
 	case client.IsTransient(err):
@@ -92,9 +93,9 @@ func preferJob(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref s
 	found, settled := "", false // the job of the task that l has, and whether no job can be a better match
 	if t := l.Task; t != nil {
 		found, _ = services.JobOf(t.ID)
-		byID, ownJob := t.ID == ref || found == ref, t.OneOff && l.Own
-		mayBeEarlier := found == ref && t.HasEnded() // the master may have forgotten the job's last attempt
-		settled = byID && !mayBeEarlier || !ownJob
+		// A job's ID settles nothing: the master may have forgotten its last attempt, or a colleague's ID may be the user's name.
+		isAttempt, ownJob := t.ID == ref && found != ref, t.OneOff && l.Own
+		settled = isAttempt || !ownJob
 	}
 	if settled || ref == "" || isFullID(ref) {
 		return l, nil
@@ -102,7 +103,7 @@ func preferJob(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref s
 	hasRivals := l.Contested || slices.ContainsFunc(l.Matches, func(t views.Task) bool { return !t.OneOff })
 	job, err := Job(ctx, op, ref)
 	switch {
-	case hasRivals && (err != nil || job.ID != ref):
+	case hasRivals && (err != nil || job.ID != ref), err != nil && found == ref && !l.Task.HasEnded():
 		return l, nil
 	case client.StatusOf(err) == http.StatusConflict, client.IsTransient(err) && l.Total > 0:
 		return nil, err

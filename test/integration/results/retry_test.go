@@ -43,5 +43,9 @@ func (l *lab) testColleagues() {
 		bob.Fails("mezzo "+line, "a job of ann", "ann/notebook", server)
 	}
 	bob.Succeeds("mezzo __complete queue kill ''", "\nann/notebook\n", "\nfit\n")
+	// The API lets a member choose any ID, so a colleague's ID can be the name of your job.
+	own := strings.TrimSpace(bob.Succeeds(run + "--name=" + server + " upload://box sleep 600 2>/dev/null"))
+	bob.Succeeds("mezzo kill --grace=0s "+server, own)
+	bob.Fails("mezzo kill note", "a job of ann")
 	bob.Succeeds("mezzo exec ann/notebook true && mezzo kill --grace=0s ann/notebook", "KILLED")
 }

@@ -823,6 +823,7 @@ class ServicesArrayEnds(TypedDict):
 
     ends: NotRequired[list[ServicesElementEnds] | None]
     next: NotRequired[int]
+    restored: NotRequired[str]
     running: NotRequired[ServicesIndexSet]
     waiting: NotRequired[ServicesIndexSet]
     whole: ServicesOneOff
