@@ -130,11 +130,11 @@ func endTask(
 	t, err := resolve.AwaitTaskOrService(ctx, op, l, ref, false /* includeEnded */)
 	var waiting *resolve.WaitingError
 	if err == nil {
-		err = resolve.CheckNamedTask(ctx, op, &t.Task, ref)
+		err = resolve.CheckNamedTask(ctx, op, l, &t.Task, ref)
 	}
 	switch {
 	case errors.As(err, &waiting) && waiting.Task.OneOff:
-		if err := resolve.CheckNamedTask(ctx, op, waiting.Task, ref); err != nil {
+		if err := resolve.CheckNamedTask(ctx, op, l, waiting.Task, ref); err != nil {
 			return nil, err
 		}
 		if id := waiting.Task.ID; id == waiting.Task.Array { // ref is the beginning of the ID, and the row stands for all waiting elements.

@@ -66,7 +66,7 @@ func tasksToSignal(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, re
 		if err != nil {
 			return nil, err
 		}
-		if err := resolve.CheckNamedTask(ctx, op, &t.Task, ref); err != nil {
+		if err := resolve.CheckNamedTask(ctx, op, l, &t.Task, ref); err != nil {
 			return nil, err
 		}
 		all = []string{t.FullID()}

@@ -48,13 +48,16 @@ func CheckNamed(job *services.OneOff, ref string) error {
 		output.ShellWord(ref), output.OneLine(job.User), output.ShellWord(job.User+"/"+name), output.ShellWord(job.ID))
 }
 
-// CheckNamedTask is CheckNamed for a task that a lookup of ref has found, maybe by the beginning of its ID.
-func CheckNamedTask(ctx context.Context, op *cmdutil.Operator, t *views.Task, ref string) error {
+// CheckNamedTask is CheckNamed for a task that the lookup l of ref has led to, maybe by the beginning of its ID.
+func CheckNamedTask(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, t *views.Task, ref string) error {
 	id, _ := services.JobOf(t.ID)
 	if !t.OneOff || isFullID(ref) || ref == t.ID || ref == id {
 		return nil
 	}
 	switch job, err := op.Services().OneOff(ctx, t.Team, id); {
+	case err == nil && !l.Own && CheckNamed(job, ref) != nil: // USER/NAME means only the jobs of the user's own team.
+		return fmt.Errorf("%s means a job of %s in team %s; if you mean that job, name it by its ID, %s",
+			output.ShellWord(ref), output.OneLine(job.User), output.OneLine(t.Team), output.ShellWord(job.ID))
 	case err == nil:
 		return CheckNamed(job, ref)
 	case client.IsTransient(err):

@@ -44,7 +44,10 @@ func (s *site) checkDevices() {
 	s.Expect("a group beside the long task", held+group.Output(), `cards: card0\.$`, `cards: card1\.$`, `cards: card2\.$`)
 	group.Signal(syscall.SIGINT)
 
-	s.Mezzo("kill", "ann/holder")
+	refused := s.SpawnMezzo("kill", "holder") // The admin is in another team, and follows the advice.
+	refused.Wait()
+	_, id, _ := strings.Cut(refused.Output(), "name it by its ID, ")
+	s.Mezzo("kill", strings.TrimSpace(id))
 	s.Expect("a task without an image", s.Mezzo("run", "-q", "--gpus=3", "--host-files", "-u", "nobody", "--", "sh", "-c", cards),
 		`^cards: card0 card1 card2\.$`)
 	s.Until("no claim and no device file is left", func() bool {

@@ -43,7 +43,7 @@ func (s *site) checkNetworks() {
 	s.Expect("a client in two networks", <-client,
 		`eth0 +inet 172\.30\.1\.`, `eth1 +inet 172\.30\.2\.`, `^nameserver 172\.30\.1\.53$`, `^hello hello$`, `^exit 0$`)
 
-	s.Mezzo("kill", "server")
+	s.Expect("the end of the server", s.ann("kill", "server"), `^exit 0$`)
 	s.Until("no lease, device or record is left", func() bool {
 		return s.agent.Find(s.Dir+"/leases", "-name '172.*' -o -name 'fd00*'")+
 			s.agent.Sh("ip -o link show type veth | grep ' veth' || true; ls "+s.agent.WorkDir()+"/cni") == ""
