@@ -87,15 +87,23 @@ func AgentByID(ctx context.Context, op *cmdutil.Operator, id string) (*views.Age
 // WithPresentAgent returns t with the agent that has its sandbox now. That differs from its own only if t has ended, and its machine
 // has come back with a new agent ID, as after a maintenance.
 func WithPresentAgent(ctx context.Context, op *cmdutil.Operator, t *KnownTask) *KnownTask {
-	if t.IsOnRegisteredAgent() || !t.HasEnded() || t.Host == "" {
+	if t.IsOnRegisteredAgent() || !t.HasEnded() {
 		return t
 	}
-	found, err := MatchRef[views.Agent](ctx, op, "agents", t.Host, "" /* states */)
+	host := t.Host
+	if host == "" { // The master has forgotten the agent, but the task's record names the machine.
+		recorded, err := WithRecord(ctx, op.Silenced(), t)
+		if err != nil || recorded.Host == "" {
+			return t
+		}
+		host = recorded.Host
+	}
+	found, err := MatchRef[views.Agent](ctx, op, "agents", host, "" /* states */)
 	if err != nil {
 		return t // The caller reports that the agent is away.
 	}
 	for _, a := range found.Items {
-		if a.Host == t.Host && a.IsRegistered() {
+		if a.Host == host && a.IsRegistered() {
 			return &KnownTask{t.TaskDetail, &a}
 		}
 	}

@@ -195,10 +195,7 @@ func (l *lab) testNewAgentIDs() {
 	}
 	l.Until("the agents are back", func() bool { return l.Active(l.Agents...) })
 	l.wantMissing("old:out old", 1, map[string]string{"failed": "1"})
-	l.Until("the logs are whole", func() bool { // For a moment, the views can still show an agent's earlier ID.
-		out, _ := l.Run("mezzo logs old | grep -c .")
-		return strings.Contains(out, "18000\n")
-	})
+	l.Succeeds("mezzo logs old | grep -c .", "18000\n")
 	l.Succeeds("mezzo cp old.1:out/value failed && cat old/0/value failed", "0\n1\n")
 }
 
