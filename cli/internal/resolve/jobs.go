@@ -105,12 +105,17 @@ func preferJob(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref s
 	}
 	hasRivals := l.Contested || slices.ContainsFunc(l.Matches, func(t views.Task) bool { return !t.OneOff })
 	job, err := Job(ctx, op, ref)
-	switch {
-	case hasRivals && (err != nil || job.ID != ref), err != nil && found == ref && !l.Task.HasEnded():
-		return l, nil
-	case client.StatusOf(err) == http.StatusConflict, client.IsTransient(err) && l.Total > 0:
+	if err != nil {
+		// Without the leader's answer, l stands if it does not depend on that answer, or if there is no such job or no team.
+		isLiveJobsID := found == ref && !l.Task.HasEnded()
+		isUndecided := client.StatusOf(err) == http.StatusConflict || client.IsTransient(err) && l.Total > 0
+		if hasRivals || isLiveJobsID || !isUndecided {
+			return l, nil
+		}
 		return nil, err
-	case err != nil: // There is no such job, or the user has no team.
+	}
+	switch {
+	case hasRivals && job.ID != ref:
 		return l, nil
 	case job.Array.Count > 0:
 		return nil, &ArrayError{job, ref}
