@@ -266,7 +266,7 @@ func (c *collection) freeShare(tenant string, want tenantfs.Use) {
 // nextOfAll returns the sandbox to remove for a disk that lacks an amount of space, or nil.
 func (c *collection) nextOfAll(missing tenantfs.Use) (tenant string, s *unused) {
 	if len(c.all) > 1 || len(c.Held) > 0 { // sizes matter only between tenants
-		c.measureAll()
+		c.measureAll(c.all)
 	}
 	if c.running == nil {
 		c.running = make(map[string]tenantfs.Use)
@@ -287,16 +287,17 @@ func (c *collection) nextOfAll(missing tenantfs.Use) (tenant string, s *unused) 
 		running[tenant] = max(0, amount(use))
 	}
 	weight := func(l *list) int64 { return amount(l.size) }
-	tenant, s = c.all.liable(weight, running, amount(missing)).next(weight, amount(c.Spared))
-	if s != nil && s.kind == result && covers(c.Free(), c.Low) && amount(c.measureAll()) < amount(missing) {
+	liable := c.all.liable(weight, running, amount(missing))
+	tenant, s = liable.next(weight, amount(c.Spared))
+	if s != nil && s.kind == result && covers(c.Free(), c.Low) && amount(c.measureAll(liable)) < amount(missing) {
 		return "", nil // A result is the only copy of a user's data.
 	}
 	return tenant, s
 }
 
-// measureAll returns the size of all unused sandboxes.
-func (c *collection) measureAll() (sum tenantfs.Use) {
-	for _, own := range c.all {
+// measureAll returns the size of the sandboxes in an index.
+func (c *collection) measureAll(x index) (sum tenantfs.Use) {
+	for _, own := range x {
 		sum = sum.Plus(c.measure(own))
 	}
 	return sum

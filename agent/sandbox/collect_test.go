@@ -425,3 +425,13 @@ func TestResultsAreNotRemovedInVain(t *testing.T) {
 	d.collect(r)
 	d.want("ann-result2")
 }
+
+// TestSparedTenantsDoNotCount has a disk that only the sandboxes of a tenant who need not help could relieve.
+func TestSparedTenantsDoNotCount(t *testing.T) {
+	d := newTestDisk(t)
+	d.leave("ann-result", 64, 1)
+	d.leave("bob-result", 640, 1)
+	held := map[string]tenantfs.Use{"ann": {Bytes: 1 << 30}}
+	d.collect(Rules{Free: d.freeOf(1704), Want: wantKiB(1500), Low: wantKiB(100)(), Held: held})
+	d.want("ann-result", "bob-result")
+}
