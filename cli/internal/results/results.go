@@ -155,14 +155,21 @@ func Check(ctx context.Context, op *cmdutil.Operator, job *services.OneOff) (gon
 	return services.IndexesOf(goneList...), services.IndexesOf(unreachableList...), err
 }
 
-// Download passes the archive of a path in the sandbox of a single job, which has succeeded, to unpack. After a broken connection it
-// calls unpack again.
+// Download passes the archive of a path in the sandbox of a single job, which has succeeded, to unpack. It calls unpack at most once,
+// because a second call would take the incomplete copy for the directory to copy into.
 //
 // Errors: *MissingError, among others.
 func Download(ctx context.Context, op *cmdutil.Operator, job *services.OneOff, path string, unpack func(io.Reader) error) error {
 	var missing error
+	begun := false
 	err := visit(ctx, op, []attempt{attemptOf(job)}, func(ctx context.Context, from *source, a attempt) error {
-		return from.download(ctx, a.request(path), unpack)
+		if begun {
+			return &MissingError{Uncopied, errors.New("the connection broke, so the copy is incomplete; remove it, and copy again")}
+		}
+		return from.download(ctx, a.request(path), func(archive io.Reader) error {
+			begun = true
+			return unpack(archive)
+		})
 	}, func(_ attempt, err error) { missing = err })
 	return errors.Join(err, missing)
 }
