@@ -37,3 +37,17 @@ func lookUpWaiting(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, r
 	row.Task.ID = services.TaskOf(job.ID, job.Retried)
 	return row, nil
 }
+
+// UnlistedRunning returns how many elements have a task, but are missing from the list of a large array.
+func UnlistedRunning(list *services.Queue) int {
+	if list.Omitted == 0 || list.Whole == nil {
+		return 0
+	}
+	unlisted := list.Whole.Array.Launched
+	for _, job := range list.Jobs {
+		if job.Ended.IsZero() && job.State != services.OneOffWaiting {
+			unlisted--
+		}
+	}
+	return max(unlisted, 0)
+}
