@@ -50,7 +50,7 @@ demo: ## let a site and a batch framework share a machine, and roll back a bad r
 	@test/tools/demo/run.sh $(if $(STAY),-stay)
 
 # test/tiers.mk has the phases of the next two targets.
-test: ## run the unit tests, and one end-to-end scenario for each capability, also in a VM
+test: ## run one end-to-end scenario for each capability, also in a VM, and the tests of the guarantees, the cores and the log
 	@rm -f bin/phases.txt bin/rest-*.txt
 	@echo "Seven phases run, partly side by side. packages, modules, build and vm-image prepare; unit, scenarios and vm-scenarios test."
 	@$(call timed,phase-unit phase-scenarios phase-vm-scenarios)

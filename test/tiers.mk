@@ -43,7 +43,7 @@ phase-vm-image: phase-packages
 phase-unit: phase-build phase-packages
 	$(PHASE) '$(TESTENV) nice -n 5 $(RUNNER) quick -rest bin/rest-unit.txt unit -timeout $(or $(TIMEOUT),60m)'
 phase-scenarios: phase-build phase-packages
-	$(PHASE) '$(TESTENV) $(RUNNER) quick -rest bin/rest-scenarios.txt system -timeout $(or $(TIMEOUT),60m)'
+	$(PHASE) '$(TESTENV) $(RUNNER) quick -rest bin/rest-scenarios.txt system -p 4 -timeout $(or $(TIMEOUT),60m)'
 phase-vm-scenarios: phase-build phase-vm-image
 	$(PHASE) '$(VM_UP); $(TESTENV) $(RUNNER) quick -rest bin/rest-vm.txt vm -count=1 -timeout $(or $(TIMEOUT),60m)'
 

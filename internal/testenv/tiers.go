@@ -25,16 +25,18 @@ func Story(t testing.TB) { stories.Store(t.Name(), true) }
 func leaveForRest(t testing.TB) {
 	t.Helper()
 	top, _, _ := strings.Cut(t.Name(), "/")
-	if _, isStory := stories.Load(top); !isStory && os.Getenv("MEZZO_TEST_QUICK") != "" {
-		t.Skip(RestReason)
+	if _, isStory := stories.Load(top); !isStory {
+		Costly(t)
 	}
 }
 
-// Costly leaves the test for `make test-all`. It marks long random runs, tests of cost or size, and long waits that can't
-// have a fake clock. Unlike NotShort, it keeps the test in `go test -short`, and so in `make race` and `make mutate`.
+// Costly leaves the test, or a story's subtest, for `make test-all`. It marks long random runs, tests of cost or size, and long waits
+// that can't have a fake clock. Unlike NotShort, it keeps the test in `go test -short`, and so in `make race` and `make mutate`.
 func Costly(t testing.TB) {
 	t.Helper()
-	leaveForRest(t)
+	if os.Getenv("MEZZO_TEST_QUICK") != "" {
+		t.Skip(RestReason)
+	}
 }
 
 // NotShort skips the test under `go test -short`, and in `make test` unless it is a story. Tests that start a daemon

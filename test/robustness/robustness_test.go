@@ -21,6 +21,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 
 	"mezzo/images/imagetest"
+	"mezzo/internal/testenv"
 	"mezzo/test/harness/netns"
 	"mezzo/test/robustness/checker"
 )
@@ -50,12 +51,16 @@ var roles = []struct {
 }
 
 func TestGuarantees(t *testing.T) {
+	testenv.Story(t)
 	end := time.Now().Add(*duration)
 	// netns.Run starts this test again for one seed. That process must skip the earlier seeds, and stop after its own.
 	var inNamespaces atomic.Bool
 	playSeeds := func(name string, count uint64, play func(*testing.T, *netns.Network, uint64)) {
 		for seed := *firstSeed; !inNamespaces.Load() && (seed < *firstSeed+count || time.Now().Before(end)); seed++ {
 			t.Run(fmt.Sprint(name, "-", seed), func(t *testing.T) {
+				if seed != *firstSeed || name == capacityName {
+					testenv.Costly(t)
+				}
 				netns.RunWithClocks(t, func(n *netns.Network) {
 					inNamespaces.Store(true)
 					play(t, n, seed)

@@ -4,21 +4,22 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"slices"
 )
 
 // runQuick runs the part of the packages' tests that belongs to `make test`, and lists all others in the file rest.
 func runQuick(t *tally, packages []*goPackage, rest string, flags []string) error {
-	args := append([]string{"test", "-json", "-vet=off"}, flags...)
+	var quick []string
 	var unbuilt []test
 	for _, p := range packages {
 		if p.isQuick() {
-			args = append(args, p.ImportPath)
+			quick = append(quick, p.ImportPath)
 			t.expected++
 		} else {
 			unbuilt = append(unbuilt, test{pkg: p.ImportPath})
 		}
 	}
-	cmd := exec.Command("go", args...)
+	cmd := exec.Command("go", slices.Concat([]string{"test", "-json", "-vet=off"}, flags, slowestFirst(quick))...)
 	cmd.Env = append(os.Environ(), "MEZZO_TEST_QUICK=1")
 	cmd.Stderr = os.Stderr
 	events, err := cmd.StdoutPipe()

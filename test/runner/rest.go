@@ -51,8 +51,16 @@ func exactly(names []string) string {
 
 // slowest are the packages that start first, so that none of them runs alone at the end.
 var slowest = []string{
-	"mezzo/test/chaos/failover", "mezzo/test/chaos/faults", "mezzo/test/chaos/hostile",
+	"mezzo/test/robustness", "mezzo/test/chaos/failover", "mezzo/test/chaos/faults", "mezzo/test/chaos/hostile",
 	"mezzo/test/integration/browser", "mezzo/test/integration/services", "mezzo/test/compat/jvm",
+	"mezzo/test/integration/volumes", "mezzo/test/integration/network",
+}
+
+// slowestFirst sorts import paths into the order in which their tests start.
+func slowestFirst(packages []string) []string {
+	rank := func(pkg string) int { return slices.Index(append(slices.Clone(slowest), pkg), pkg) }
+	slices.SortFunc(packages, func(a, b string) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b)) })
+	return packages
 }
 
 // runRest runs the tests that the files list. It fails unless each of them has a result.
@@ -61,9 +69,7 @@ func runRest(t *tally, paths []string) error {
 	if err != nil {
 		return err
 	}
-	packages := slices.Sorted(maps.Keys(names))
-	rank := func(pkg string) int { return slices.Index(append(slices.Clone(slowest), pkg), pkg) }
-	slices.SortStableFunc(packages, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
+	packages := slowestFirst(slices.Collect(maps.Keys(names)))
 	var mu sync.Mutex // guards t and problems
 	var problems []error
 	eachPackage(packages, func(pkg string) {

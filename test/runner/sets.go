@@ -74,8 +74,12 @@ func (p *goPackage) isUnit() bool {
 	return !p.isBelow("test") || p.isBelow("test/sim", "test/robustness/checker")
 }
 
-// isQuick reports whether `make test` builds the package's tests.
-func (p *goPackage) isQuick() bool { return p.isUnit() || len(p.marked("Story")) > 0 }
+// isQuick reports whether `make test` builds the package's tests: those with a scenario, and those of the cores, the log and
+// their simulation. Building the tests of all other packages would double its time.
+func (p *goPackage) isQuick() bool {
+	isCore := slices.Contains(strings.Split(p.path(), "/"), "core")
+	return isCore || p.isBelow("allocator", "replog", "test/sim", "test/robustness/checker") || len(p.marked("Story")) > 0
+}
 
 // needsDaemons reports whether a test of the package needs root, a daemon or a VM.
 func (p *goPackage) needsDaemons() bool {

@@ -18,8 +18,8 @@ func enterSampleModule(t *testing.T) {
 	files := fstest.MapFS{}
 	for name, text := range map[string]string{
 		"go.mod":                     "module mezzo\ngo 1.26",
-		"pure/p.go":                  "package p // go on without a sync.Mutex",
-		"pure/p_test.go":             header + "func TestA(t *testing.T) { _ = testenv.LongReason /* testenv.Long(t) */ }",
+		"core/p.go":                  "package p // go on without a sync.Mutex",
+		"core/p_test.go":             header + "func TestA(t *testing.T) { _ = testenv.LongReason /* testenv.Long(t) */ }",
 		"shell/p.go":                 "package p; func f() { go f() }",
 		"shell/p_test.go":            header + "func TestB(t *testing.T) { testenv.NeedRoot(t); testenv.Long(t) }",
 		"test/chaos/story/p_test.go": header + "func TestC(t *testing.T) { testenv.Story(t) }",
@@ -37,10 +37,10 @@ func enterSampleModule(t *testing.T) {
 func TestSets(t *testing.T) {
 	enterSampleModule(t)
 	for set, want := range map[string][]string{
-		"unit":       {"./pure", "./shell"},
+		"unit":       {"./core", "./shell"},
 		"system":     {"./test/chaos/story", "./test/tools"},
 		"vm":         {"./test/e2e"},
-		"native":     {"./pure", "./shell", "./test/chaos/story", "./test/tools"},
+		"native":     {"./core", "./shell", "./test/chaos/story", "./test/tools"},
 		"long":       {"./shell"},
 		"daemons":    {"./shell", "./test/chaos/story", "./test/e2e"},
 		"concurrent": {"./shell"},
@@ -69,5 +69,21 @@ func TestPackageWithoutStory(t *testing.T) {
 	}
 	if err := runRest(second, []string{"rest"}); err != nil || second.passed != 2 {
 		t.Errorf("%d tests passed in the second tier, want 2: %v", second.passed, err)
+	}
+}
+
+// TestUnitTiers checks that the first tier builds only the tests of a core, and leaves other packages to the second tier.
+func TestUnitTiers(t *testing.T) {
+	enterSampleModule(t)
+	packages, err := selectPackages("unit")
+	if err != nil {
+		t.Fatal(err)
+	}
+	first := newTally(io.Discard, nil)
+	if err := runQuick(first, packages, "rest", nil); err != nil || first.passed != 1 {
+		t.Errorf("%d tests passed in the first tier, want 1: %v", first.passed, err)
+	}
+	if rest, err := os.ReadFile("rest"); string(rest) != "mezzo/shell \n" {
+		t.Errorf("the second tier gets %q: %v", rest, err)
 	}
 }
