@@ -149,20 +149,17 @@ func (m *Machine) renew(ctx context.Context, signer authority.Fingerprint) error
 }
 
 // renewLate renews a certificate that has expired through a step of this machine's clock, as if the cluster was created while all
-// clocks were far behind. It keeps trying while the masters' clocks may still follow. A step while the agent was down does not count,
-// because it looks like a long outage.
+// clocks were far behind. Only a master decides whether it has. After a step that this process has seen, it keeps trying while the
+// masters' clocks may still follow. Otherwise it asks once, because the step may have happened while the agent was down.
 func (m *Machine) renewLate(ctx context.Context) error {
 	for {
 		now, watch := system.Now()
-		left := watch.Left(now)
-		switch {
-		case now.Before(m.Identity().Expires()): // the clock has stepped back
+		if now.Before(m.Identity().Expires()) { // the clock has stepped back
 			return nil
-		case !m.Identity().WasCurrent(left) || clock.StepBetween(m.opened, now) < clock.LargeStep:
-			return errExpired
 		}
+		sawStep := m.Identity().WasCurrent(watch.Left(now)) && clock.StepBetween(m.opened, now) >= clock.LargeStep
 		err := m.obtainCertificate(ctx, "/renew", "", authority.LateClient(m.Identity)) // tries once, because it has expired
-		if err == nil || pause.For(ctx, reportInterval) != nil {
+		if err == nil || !sawStep || pause.For(ctx, reportInterval) != nil {
 			return err
 		}
 	}
@@ -231,12 +228,12 @@ func (m *Machine) obtainCertificate(ctx context.Context, path, token string, tls
 		if errors.Is(err, errs.Invalid) {
 			return err
 		}
+		if path == "/renew" && time.Now().After(m.Identity().Expires()) {
+			return errExpired
+		}
 		if time.Now().After(warnAt) {
 			m.cfg.Log.Warn("no certificate yet; retrying", "err", err)
 			warnAt = time.Now().Add(maxBackoff)
-		}
-		if path == "/renew" && time.Now().After(m.Identity().Expires()) {
-			return errExpired
 		}
 		select {
 		case <-time.After(retry.Next()):

@@ -19,9 +19,11 @@ func TestSteps(t *testing.T) {
 		n.Client.StepClock(-10 * year)
 		c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 2})
 		master, agent := c.Masters[0], c.Agents[1]
+		c.Agents[0].Kill() // it misses the correction
 		for _, h := range append([]*netns.Host{n.Client, master}, c.Agents...) {
 			h.StepClock(10 * year)
 		}
+		c.Agents[0].Start()
 		for _, h := range c.Agents {
 			n.Until("the agent has replaced its certificate", func() bool { return strings.Contains(h.Log(), "has a valid one again") })
 		}

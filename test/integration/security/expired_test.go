@@ -36,10 +36,20 @@ func TestExpiredCertificates(t *testing.T) {
 		for _, h := range daemons {
 			h.Kill()
 		}
-		n.PassTime(100 * 24 * time.Hour)
-		for _, h := range daemons {
-			h.Start() // with its token, which has expired too
+		leads := func() (count int) {
+			for _, m := range c.Masters {
+				count += strings.Count(m.Log(), "master leads")
+			}
+			return count
 		}
+		before := leads()
+		n.PassTime(100 * 24 * time.Hour)
+		for _, h := range c.Masters {
+			h.Start()
+		}
+		c.Until("a master leads", func() bool { return leads() > before })
+		n.PassTime(48 * time.Hour) // For a day, the masters take the outage for a step of the clocks, and renew the certificate.
+		agent.Start()              // with its token, which has expired too
 		shows := func(line string, want ...string) (out string) {
 			t.Helper()
 			c.Until(fmt.Sprintf("%s shows %q", line, want), func() bool {
