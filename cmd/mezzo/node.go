@@ -203,7 +203,7 @@ func (c nodeConfig) open(ctx context.Context, dir string, workDirs []string, log
 	if m.daemon, err = daemon.Connect(ctx, containerd, log); err != nil {
 		return nil, err
 	}
-	if m.runtime, err = findRuntime(ctx, ociruntime.Choose(ctx, c.runtime), m.daemon.Private(), log); err != nil {
+	if m.runtime, err = findRuntime(ctx, c.runtime, dir, m.daemon.Private(), log); err != nil {
 		return nil, errors.Join(err, m.stopIfUnused(ctx))
 	}
 	c.images.Owner = dir
@@ -216,9 +216,14 @@ func (c nodeConfig) open(ctx context.Context, dir string, workDirs []string, log
 }
 
 // findRuntime returns the OCI runtime that --oci_runtime names, and logs its version and known security holes.
-func findRuntime(ctx context.Context, program string, privateContainerd bool, log *slog.Logger) (ociruntime.Runtime, error) {
+func findRuntime(ctx context.Context, setting, dir string, privateContainerd bool, log *slog.Logger) (ociruntime.Runtime, error) {
 	log = log.With("component", "containerd")
-	r, err := ociruntime.Find(ctx, program)
+	program := ociruntime.Choose(ctx, setting)
+	r, broken, err := ociruntime.FindOrRecall(ctx, setting, program, filepath.Join(dir, "oci-runtime.json"))
+	if broken != nil {
+		log.Error("the OCI runtime is broken, so no task can start", "err", broken)
+		return r, nil
+	}
 	if program == ociruntime.Runc && !privateContainerd && errors.Is(err, errs.NotFound) { // containerd may have another PATH
 		log.Warn("no runc in the agent's PATH: unless containerd finds one, install it or set --oci_runtime")
 		return ociruntime.Runtime{}, nil

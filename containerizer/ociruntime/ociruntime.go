@@ -7,6 +7,8 @@ package ociruntime
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,6 +20,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/containerizer/apparmor"
+	"mezzo/internal/atomicfile"
 	"mezzo/internal/fileid"
 )
 
@@ -81,7 +84,7 @@ func Find(ctx context.Context, program string) (Runtime, error) {
 	file := fileid.Of(path)
 	out, err := exec.CommandContext(ctx, path, "--version").CombinedOutput()
 	if err != nil {
-		return Runtime{}, fmt.Errorf("%s --version: %w: %.200q: reinstall it, or choose runc or crun: %w", path, err, out, errs.Unsupported)
+		return Runtime{}, fmt.Errorf("%s --version: %w: %.200q: %w", path, err, out, errFails)
 	}
 	r, ok := parse(string(out))
 	if !ok {
@@ -96,6 +99,34 @@ func Find(ctx context.Context, program string) (Runtime, error) {
 	r.File = file
 	return r, nil
 }
+
+// remembered is the file of FindOrRecall, as JSON.
+type remembered struct {
+	Setting  string   `json:"setting"`
+	Runtime  Runtime  `json:"runtime"`
+	Features []string `json:"features,omitempty"`
+}
+
+// FindOrRecall is like Find, and saves the result in a file. program is what Choose has returned for setting. If `--version` fails
+// later with that setting, it returns the saved Runtime, and the failure as broken. An agent then starts as if it had kept running,
+// and its test container shows the fault.
+func FindOrRecall(ctx context.Context, setting, program, file string) (r Runtime, broken, err error) {
+	if r, err = Find(ctx, program); err == nil {
+		data, _ := json.Marshal(remembered{setting, r, r.features}) // it has only strings
+		_ = atomicfile.Write(file, data, 0o600)                     // a full disk must not stop the agent
+		return r, nil, nil
+	}
+	var last remembered
+	data, _ := os.ReadFile(file) // it may be missing
+	if !errors.Is(err, errFails) || json.Unmarshal(data, &last) != nil || last.Setting != setting {
+		return Runtime{}, nil, err
+	}
+	last.Runtime.features = last.Features
+	return last.Runtime, err, nil
+}
+
+// errFails is the error of a runtime that does not even report its version.
+var errFails = fmt.Errorf("reinstall it, or choose runc or crun: %w", errs.Unsupported)
 
 // parse reads the output of --version.
 func parse(text string) (r Runtime, ok bool) {

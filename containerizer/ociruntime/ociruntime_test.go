@@ -2,6 +2,7 @@ package ociruntime
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -146,5 +147,30 @@ func TestFind(t *testing.T) {
 		if _, err := Find(t.Context(), tt.program); !errors.Is(err, tt.class) || !strings.Contains(err.Error(), tt.text) {
 			t.Errorf("Find(%s): %v; want %q and class %v", tt.program, err, tt.text, tt.class)
 		}
+	}
+}
+
+// TestFindOrRecall breaks a runtime that has worked.
+func TestFindOrRecall(t *testing.T) {
+	dir := t.TempDir()
+	program, file := filepath.Join(dir, "runc"), filepath.Join(dir, "runtime.json")
+	find := func(program, script string) (r Runtime, broken, err error) {
+		if err := os.WriteFile(program, []byte("#!/bin/sh\n"+script), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		return FindOrRecall(t.Context(), program, program, file)
+	}
+	if _, _, err := find(program, "exit 1"); err == nil {
+		t.Error("a runtime that has never worked was accepted")
+	}
+	want, _, _ := find(program, "echo runc version 1.4.0; echo +SECCOMP")
+	if got, broken, err := find(program, "exit 1"); err != nil || broken == nil || fmt.Sprintf("%#v", got) != fmt.Sprintf("%#v", want) {
+		t.Errorf("got %+v, %v, %v; want %+v as broken", got, broken, err, want)
+	}
+	if _, _, err := find(program, "echo runsc version 1"); err == nil {
+		t.Error("another kind of runtime passes for the saved one")
+	}
+	if _, _, err := find(program+"2", "exit 1"); err == nil {
+		t.Error("another program passes for the saved one")
 	}
 }

@@ -106,6 +106,22 @@ func TestSickMachines(t *testing.T) {
 	})
 }
 
+// TestRestartWithBrokenRuntime restarts an agent whose runtime does not even report its version.
+func TestRestartWithBrokenRuntime(t *testing.T) {
+	t.Parallel()
+	runBroken(t, 1, func(c brokenCluster) {
+		const runtimes = "for p in $(command -v runc) $(command -v crun); do "
+		a := c.Agents[0]
+		a.Kill()
+		a.Sh(runtimes + "mount --bind /bin/false $p; done")
+		a.Start()
+		job := c.submit("")
+		c.await("mezzo agents", "LAUNCH_FAILING")
+		a.Sh(runtimes + "umount -l $p; done")
+		c.shop.Succeeds("mezzo queue wait " + job)
+	})
+}
+
 // TestOtherLaunchFaults checks that an only agent notices each fault, and that the job that has met it succeeds after the repair.
 func TestOtherLaunchFaults(t *testing.T) {
 	testenv.Long(t)
