@@ -306,13 +306,19 @@ func (k *Keeper) round(ctx context.Context) ingress.Report {
 	}
 	network := k.cfg.Network()
 	var err error
-	if network.Unready == nil {
-		err = k.ensureProcess(ctx, network.Rival)
-	}
 	send := func(c *child, drain bool, wait time.Duration) (status, error) {
 		return k.send(ctx, c, order{
 			Table: t, Routes: network.Routes, Trusted: &k.cfg.Trusted, Peers: network.Peers, Period: k.cfg.Period, Drain: drain,
 		}, wait)
+	}
+	if network.Unready == nil {
+		// The kernel may have refused to copy the sockets of an earlier agent's process, which must then close them.
+		if k.listeners == nil && k.current() == nil && k.mayOpenPorts(network.Rival) {
+			for _, c := range slices.Clone(k.children) {
+				_, _ = send(c, true /* drain */, syncTimeout) // after an error it is late, or discarded
+			}
+		}
+		err = k.ensureProcess(ctx, network.Rival)
 	}
 	if c := k.current(); c != nil {
 		var s status
@@ -387,7 +393,7 @@ func (k *Keeper) ensureProcess(ctx context.Context, rival string) error {
 func (k *Keeper) openPorts(rival string) error {
 	var l *listeners
 	var err error
-	if rival != "" && !k.HoldsPorts() {
+	if !k.mayOpenPorts(rival) {
 		err = fmt.Errorf("%s publishes port 80 or 443 on this machine: remove that port, %s", rival, conflictFix)
 	} else {
 		l, err = bindPorts()
@@ -409,6 +415,8 @@ func (k *Keeper) openPorts(rival string) error {
 	k.setHolder(heldByProxy)
 	return nil
 }
+
+func (k *Keeper) mayOpenPorts(rival string) bool { return rival == "" || k.HoldsPorts() }
 
 // staysFree notes that the ports are free now, and reports whether they have been for long enough.
 func (k *Keeper) staysFree() bool {

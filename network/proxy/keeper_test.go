@@ -275,6 +275,22 @@ func TestUpgrade(t *testing.T) {
 	k.want(fmt.Sprint(old.wasKilled(), next.wasKilled(), exists(k.cfg.Dir), k.HoldsPorts(), len(k.children)), "true true false false 0")
 }
 
+// TestSocketsWithheld has an earlier agent's process whose sockets the keeper could not copy. It must free the ports for a successor.
+func TestSocketsWithheld(t *testing.T) {
+	k := newKept(t)
+	k.cfg.Network = func() Network { return Network{Routes: k.rig.routes} }
+	old := k.addFake(false)
+	must(0, k.Store(proxytest.Table(shop)))
+	k.setHolder(heldByOther) // So the keeper does not listen on the ports of this machine.
+	k.round(t.Context())
+	if !old.draining.Load() {
+		t.Fatal("the old process keeps the ports")
+	}
+	if _, err := old.secure.Accept(); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("the old process still accepts visitors: %v", err)
+	}
+}
+
 // TestFrozenProcess checks that a process that does not answer delays only one change, and gets the later ones when it recovers.
 func TestFrozenProcess(t *testing.T) {
 	k := newKept(t)
