@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/mesos/labels"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mezzo/services"
 	"mezzo/cli"
@@ -88,4 +89,24 @@ func TestArrayLogsFollow(t *testing.T) {
 	if r.err != nil || !slices.Equal(got, lines) {
 		t.Errorf("logs -f: %+v", r)
 	}
+}
+
+// TestArrayLogsUnlisted has running elements that the queue's list of a large array leaves out.
+func TestArrayLogsUnlisted(t *testing.T) {
+	t.Parallel()
+	c, lines := newArray(t)
+	whole, framework := c.queue.Jobs[arrayElements], services.FrameworkPrefix+"film"
+	whole.Ended, whole.Array.Launched, whole.FrameworkID = time.Time{}, arrayElements, framework
+	c.queue = services.Queue{Jobs: []services.OneOff{whole}, Whole: &whole, Omitted: arrayElements}
+	var tasks []string
+	for i := range arrayElements {
+		tasks = append(tasks, fmt.Sprintf(`{"name":"frames","task_id":{"value":"frames-1.%d"},"framework_id":{"value":%q},
+			"agent_id":{"value":"a1"},"state":"TASK_RUNNING","labels":{"labels":[{"key":%q,"value":"1"},{"key":%q,"value":"frames-1"}]}}`,
+			i, framework, labels.OneOff, labels.Array))
+	}
+	c.set(master.Call_GET_STATE, `{"type":"GET_STATE","get_state":{"get_agents":{"agents":[{"active":true,"version":"1","pid":"slave(1)@AGENT",
+		"agent_info":{"hostname":"host1","id":{"value":"a1"}}}]},
+		"get_frameworks":{"frameworks":[{"framework_info":{"id":{"value":"`+framework+`"},"name":"services","user":"","principal":"team:film"},
+		"active":true,"connected":true,"recovered":false}]},"get_tasks":{"tasks":[`+strings.Join(tasks, ",")+`]}}}`)
+	wantOutput(t, c.run("logs", "frames-1"), strings.Join(lines, ""))
 }

@@ -35,7 +35,6 @@ type arrayLogs struct {
 	whole            *services.OneOff
 	previous, asJSON bool
 
-	unlisted int        // the running elements that the latest list has left out
 	width    int        // of the labels
 	mu       sync.Mutex // guards the program's output, and the fields below
 	problems []error    // the first maxArrayErrors
@@ -78,9 +77,6 @@ func (l *logPrinter) printArray(ctx context.Context, whole *services.OneOff, fol
 	if more := a.unread - len(a.problems); more > 0 {
 		a.problems = append(a.problems, fmt.Errorf("the output of %d more tasks is missing too", more))
 	}
-	if a.unlisted > 0 && !follow && !a.failed {
-		a.problems = append(a.problems, fmt.Errorf("the output of %d running elements is missing; name one as %s.INDEX", a.unlisted, whole.ID))
-	}
 	return errors.Join(append(a.problems, err)...)
 }
 
@@ -109,13 +105,12 @@ func (a *arrayLogs) label(element *services.OneOff) string {
 
 // elements returns the elements that may have output, by their index.
 func (a *arrayLogs) elements(ctx context.Context) ([]services.OneOff, error) {
-	q, err := a.op.Services().Queue(ctx, "", a.whole.ID)
+	jobs, err := resolve.Elements(ctx, a.op, a.whole)
 	if err != nil {
 		return nil, fmt.Errorf("list the tasks of %s: %w", a.whole.ID, err)
 	}
-	a.unlisted = resolve.UnlistedRunning(q)
 	byIndex := map[int]services.OneOff{}
-	for _, job := range q.Jobs {
+	for _, job := range jobs {
 		if index, ok := a.indexOf(job.ID); ok && !job.Summarized {
 			byIndex[index] = job
 		}

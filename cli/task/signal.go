@@ -94,14 +94,11 @@ func startedReplicas(ctx context.Context, op *cmdutil.Operator, s resolve.Select
 }
 
 func startedElements(ctx context.Context, op *cmdutil.Operator, array *services.OneOff) (all []string, err error) {
-	list, err := op.Services().Queue(ctx, "", array.ID)
+	jobs, err := resolve.Elements(ctx, op, array)
 	if err != nil {
 		return nil, err
 	}
-	if resolve.UnlistedRunning(list) > 0 {
-		return nil, fmt.Errorf("too many elements of %s run to signal them at once, so none was signalled; name them as %[1]s.INDEX", array.ID)
-	}
-	for _, job := range list.Jobs {
+	for _, job := range jobs {
 		// A rank shows the end of its task before it has ended itself.
 		if job.Ended.IsZero() && slices.Contains([]string{"running", "killing", "unreachable", "unknown"}, job.State) {
 			job.FrameworkID = array.FrameworkID

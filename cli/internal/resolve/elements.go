@@ -2,10 +2,12 @@ package resolve
 
 import (
 	"context"
+	"net/url"
 
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
+	"mezzo/client"
 )
 
 // lookUpWaiting corrects l, the lookup of ref among tasks, because all waiting elements of an array have one row there, with the
@@ -38,16 +40,39 @@ func lookUpWaiting(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, r
 	return row, nil
 }
 
-// UnlistedRunning returns how many elements have a task, but are missing from the list of a large array.
-func UnlistedRunning(list *services.Queue) int {
-	if list.Omitted == 0 || list.Whole == nil {
-		return 0
+// Elements returns the elements that the queue lists for an array or a gang, and all others that have a task. Those have only their
+// ID, State, Retried, FrameworkID, AgentID and Started.
+func Elements(ctx context.Context, op *cmdutil.Operator, array *services.OneOff) ([]services.OneOff, error) {
+	list, err := op.Services().Queue(ctx, "", array.ID)
+	if err != nil {
+		return nil, err
 	}
-	unlisted := list.Whole.Array.Launched
-	for _, job := range list.Jobs {
-		if job.Ended.IsZero() && job.State != services.OneOffWaiting {
-			unlisted--
+	all, listed, launched := list.Jobs, map[string]bool{}, 0
+	for _, job := range all {
+		listed[job.ID] = true
+		if job.Phase() == services.PhaseLaunched {
+			launched++
 		}
 	}
-	return max(unlisted, 0)
+	if list.Omitted == 0 || list.Whole == nil || launched >= list.Whole.Array.Launched {
+		return all, nil
+	}
+	query := url.Values{"q": {array.ID}, "state": {views.LaunchedStates}}
+	tasks, err := cmdutil.ReadList[views.Task](ctx, op, "tasks", query, client.Everything)
+	if err != nil {
+		return nil, err
+	}
+	cmdutil.WarnIncomplete(op.Progress, tasks.Incomplete)
+	for _, t := range tasks.Items {
+		id, retried := services.JobOf(t.ID)
+		if t.Framework != array.FrameworkID || t.Array != array.ID || listed[id] {
+			continue
+		}
+		job := services.OneOff{ID: id, State: string(t.State), Retried: retried, FrameworkID: t.Framework, AgentID: t.Agent}
+		if t.State != views.TaskStaging && t.State != views.TaskStarting {
+			job.Started = t.Started
+		}
+		all = append(all, job)
+	}
+	return all, nil
 }
