@@ -21,6 +21,7 @@ type health struct {
 // These verbs make agents sick.
 //
 //	break_runtime HOST [forgetful]   its launches fail, and it notices that at the first one
+//	fail_disk HOST                   its disk is read-only
 //	fail_check HOST [unlisted]       its health check program fails; unlisted: only its offers say so yet
 //	heal HOST
 //	repeat_fault TASK HOST           that agent says once more that it could not start the task
@@ -37,6 +38,10 @@ func init() {
 			if len(args) == 1 {
 				w.listAgents()
 			}
+		},
+		"fail_disk": func(w *world, args []string) {
+			w.machine(args[0]).conditions = []*condition.Condition{{Type: new("DISK_FAILING"), Message: new("read-only")}}
+			w.listAgents()
 		},
 		"heal": func(w *world, args []string) {
 			w.machine(args[0]).health = health{}

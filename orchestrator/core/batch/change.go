@@ -166,6 +166,10 @@ func (c *Change) compare(p *proposal.Proposal, all []*job, user string) {
 			specs[key] = c.changeSpec(p, o.Current.Spec)
 		}
 		one := jobChange{o, r.Entry.Changed(req, user, &r.Shown), *cmp.Or(req.Priority, &r.Shown.Priority), specs[key]}
+		if req.Hold != nil {
+			namesElement, arrayOnHold := c.whole == nil && r.Entry.Array != "", r.Entry.OnHoldBy != "" && !r.Entry.HeldAlone
+			one.entry.HeldAlone = *req.Hold && namesElement && !arrayOnHold
+		}
 		if req.After != nil && !r.Launched && !slices.Equal(pending, r.Entry.After) {
 			one.entry.After = pending
 		}

@@ -209,7 +209,7 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 		Shown:    api.OneOff{ID: sub.ID, Name: next.Name, User: by.Name, State: api.OneOffWaiting, Submitted: now, Priority: sub.Terms.Priority},
 		Entry:    queue.NewEntry(now, sub.Terms),
 		Attached: sub.Attached, Project: sub.Job.Project, Service: sub.Job.Service,
-		Shares: sub.Data.Share, Joins: claims.Joins(q.store, &sub.Job, next),
+		Shares: sub.Data.Share, Leaves: sub.Data.Leave, Joins: claims.Joins(q.store, &sub.Job, next),
 		AnyNetwork: !namesNetwork && !acceptsTraffic,
 	}
 	r.Entry.UniqueName = sub.UniqueName

@@ -369,7 +369,7 @@ func (run *rerun) origin() *spec.OneOff {
 // checkRerun repeats the checks of Plan whose result may have changed.
 func (q *Queue) checkRerun(run *rerun) error {
 	p, next := proposal.New(q.store, ""), run.recipe.Spec
-	p.Choice.Share = run.recipe.Shares
+	p.Choice.Share, p.Choice.Leave = run.recipe.Shares, run.recipe.Leaves
 	q.checkPrerequisitesOfRerun(p, run)
 	if run.recipe.Entry.UniqueName {
 		if other := q.namesake(run.whole.User, next.Name, run.whole.ID); other != "" {
@@ -421,7 +421,7 @@ func (q *Queue) addRerun(run *rerun, by state.Author) {
 	first := state.OneOffRecord{
 		Shown: api.OneOff{ID: old.ID, Name: old.Name, User: old.User, State: api.OneOffWaiting, Submitted: q.store.Now, Priority: old.Priority},
 		Entry: recipe.Entry, Project: recipe.Project, Service: recipe.Service, AnyNetwork: recipe.AnyNetwork,
-		Shares: recipe.Shares, Joins: claims.Joins(q.store, run.origin(), recipe.Spec),
+		Shares: recipe.Shares, Leaves: recipe.Leaves, Joins: claims.Joins(q.store, run.origin(), recipe.Spec),
 	}
 	first.Shown.Preemptible = (recipe.Entry.Preemptible || recipe.Spec.Task.Size.Revocable) && state.Unborrowable(recipe.Spec) == ""
 	q.noteNewVolumes(&first.Shown, recipe.Spec, nil)

@@ -101,9 +101,12 @@ func (o *job) recipe() *summary.Recipe {
 		Version: state.VersionRecord{User: v.User, Granted: v.Granted, SpecJSON: v.SpecJSON}, Spec: v.Spec, Profile: o.Profile,
 		Entry: queue.Entry{
 			Retries: r.Entry.Retries, Preemptible: r.Entry.Preemptible, OnHoldBy: r.Entry.OnHoldBy, UniqueName: r.Entry.UniqueName,
-			Unmanaged: r.Entry.Array == "", RetryKeys: r.Entry.RetryKeys,
+			Unmanaged: r.Entry.Array == "", RetryKeys: r.Entry.RetryKeys, Driver: r.Entry.Driver,
 		},
-		Project: r.Project, Service: r.Service, Shares: r.Shares, AnyNetwork: r.AnyNetwork, FailedOn: *o.Failed(),
+		Project: r.Project, Service: r.Service, Shares: r.Shares, Leaves: r.Leaves, AnyNetwork: r.AnyNetwork, FailedOn: *o.Failed(),
+	}
+	if r.Entry.HeldAlone {
+		recipe.Entry.OnHoldBy = ""
 	}
 	after := r.Entry.After
 	if a := o.array(); a != nil {

@@ -97,6 +97,8 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 			row.WaitReason = reasons.AgentSilent
 		} else if row != nil && t != nil && t.ShimIsSilent() {
 			row.WaitsFor = "the " + t.Shim.Name(t.Host) + ", which does not answer; " + t.Shim.Next(t.Host)
+		} else if row != nil && t != nil && t.AwaitsRepair() != "" {
+			row.WaitsFor = t.AwaitsRepair()
 		}
 		if row != nil {
 			o.showBorrowing(row)

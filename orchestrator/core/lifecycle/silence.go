@@ -66,12 +66,12 @@ func endOrphans(s *state.Service) {
 	}
 }
 
-// endReplaced ends the lost tasks that keep their replica waiting for a first write, if their agent is back with a new ID. The master
+// endReplaced ends the lost tasks that keep their replacement waiting, if their agent is back with a new ID. The master
 // does that too, but a new leader that has not heard of the tasks only calls them unreachable.
 func endReplaced(s *state.Service) {
 	for _, sl := range s.Slots {
 		for _, t := range sl.Tasks {
-			blocks := t.Lost() && t.MayHaveData() && !t.AtMostOnce()
+			blocks := t.Lost() && (t.MayHaveData() || t.AtMostOnce())
 			if blocks && !s.Store.Paused() && isReplaced(t) && !s.RequeueIfJournalFull() {
 				End(t, v1.TaskState_TASK_GONE, "its agent has a new ID", restart.Vanished)
 			}

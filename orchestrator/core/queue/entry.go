@@ -26,6 +26,8 @@ type Entry struct {
 	Expires time.Time          `json:"expires,omitzero"`
 	// OnHoldBy is the user who has put the job on hold, or empty. Such a job asks for no room, so none is kept for it.
 	OnHoldBy string `json:"on_hold_by,omitempty"`
+	// HeldAlone is set if only this element was put on hold, and not its array. A user's retry passes no such hold on.
+	HeldAlone bool `json:"held_alone,omitempty"`
 	// Driver is api.Terms.Driver, if that can be the task of a one-off job.
 	Driver string `json:"driver,omitempty"`
 	// Preemptible is the choice of the user, or the default of the team. Use state.Version.Preemptible.

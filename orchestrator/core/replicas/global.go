@@ -39,6 +39,7 @@ func (c *global) FitSlots() {
 		v = stable
 	}
 	has, anonymous := map[string]bool{}, anonymousNumbers(s)
+	var vacated []string
 	s.RetireSlots(func(sl *state.Slot) bool {
 		n := k.Nodes[sl.Agent]
 		alive := sl.HasReachableTask()
@@ -50,6 +51,9 @@ func (c *global) FitSlots() {
 			return s.WhyCannotLaunch() == ""
 		}
 		usable := n != nil && (n.State == state.Active || n.State == state.RestartsOnly || awaitsAgent(sl, n))
+		if !alive && !usable && n != nil && n.State != state.Draining {
+			vacated = append(vacated, n.ID)
+		}
 		return !alive && !usable || isSuperseded(sl)
 	})
 	machines := c.volumes.Machines(s)
@@ -60,11 +64,13 @@ func (c *global) FitSlots() {
 				numbers = newSlotNumbers(s, machines, anonymous)
 			}
 			sl := s.AddSlot(numbers.next(n), n.ID)
+			has[n.ID] = true
 			if !s.Rollout.InProgress() { // A reboot may have ended the agent's earlier slot.
 				recovery.Interrupt(sl, "")
 			}
 		}
 	}
+	noteVacated(s, vacated, has)
 	for _, sl := range s.Slots {
 		for _, version := range []*state.Version{s.Stable(), sl.AheadVersion(), s.Current} { // A held update leaves it an earlier one.
 			if version != nil && !sl.Retired && !s.RecordsUnreliable() {
@@ -74,11 +80,21 @@ func (c *global) FitSlots() {
 	}
 }
 
-// takesReplica reports whether an agent may get a slot of a global service. One whose health check fails may have lost its slot in a
-// reboot, so it gets a slot of each service that was deployed before.
+// takesReplica reports whether an agent may get a slot of a global service. One whose health check fails gets only the slot that it
+// has lost, as in a reboot.
 func takesReplica(s *state.Service, n *state.Node) bool {
-	wasDeployed := s.Stable() != nil && s.Stable().Created.Before(n.SickSince)
-	return n.State == state.Active || n.State == state.RestartsOnly && wasDeployed
+	return n.State == state.Active || n.State == state.RestartsOnly && slices.Contains(s.Vacated, n.ID)
+}
+
+// maxVacated limits state.ServiceRecord.Vacated. A forgotten agent gets its replica when its health check passes.
+const maxVacated = 256
+
+// noteVacated adds agents to s.Vacated, and removes those that have a slot again. has contains the agents with a slot, old or new.
+func noteVacated(s *state.Service, vacated []string, has map[string]bool) {
+	all := append(slices.DeleteFunc(slices.Clone(s.Vacated), func(id string) bool { return has[id] }), vacated...)
+	if all = all[max(len(all)-maxVacated, 0):]; !slices.Equal(all, s.Vacated) {
+		s.Edit().Vacated = all
+	}
 }
 
 // agentPatience is how long a replica that is due to start keeps its capacity on an inactive agent. That covers an agent's restart.

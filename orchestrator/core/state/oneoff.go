@@ -25,6 +25,8 @@ type OneOffRecord struct {
 	// lists the volumes for which it may.
 	Shares bool     `json:"shares,omitempty"`
 	Joins  []string `json:"joins,omitempty"`
+	// Leaves is set if the job may start in an empty volume, although there is earlier data. A user's retry needs it.
+	Leaves bool `json:"leaves,omitempty"`
 	// AnyNetwork is set if the job requested no network features, so that it may use the host's network on an agent
 	// without a cluster network.
 	AnyNetwork bool `json:"any_network,omitempty"`

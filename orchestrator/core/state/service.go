@@ -34,6 +34,9 @@ type ServiceRecord struct {
 	// newer than the stable one may have written. The key is the replica's number. For a global service it is the
 	// ID of the agent's disk, or the agent's ID if the disk is unknown. See ahead.go.
 	Ahead map[string]uint64 `json:"ahead,omitempty"`
+	// Vacated lists the IDs of the agents that have lost their slot of a global service while they were away or sick, the earliest
+	// first. It is replaced, never changed in place.
+	Vacated []string `json:"vacated,omitempty"`
 	// Replicas is the desired number of replicas. It can differ from the number in the spec after `mezzo scale`,
 	// and with Autoscale.
 	Replicas int `json:"replicas"`

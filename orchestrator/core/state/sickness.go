@@ -34,3 +34,11 @@ func (s *sickness) CannotLaunch() bool { return len(s.Faults) > 0 && !condition.
 func (n *Node) TakesOnlyRestarts() bool {
 	return n.State == RestartsOnly || slices.ContainsFunc(n.offers, (*v1.Offer).GetRestartsOnly)
 }
+
+// AwaitsRepair names the sick agent on which a task has yet to start, or returns "". An agent that can't save sends no status.
+func (t *Task) AwaitsRepair() string {
+	if !t.Running.IsZero() || !t.Node.CannotLaunch() {
+		return ""
+	}
+	return "the repair of " + t.Host + ", which reports " + condition.Types(t.Node.Faults) + " (see `mezzo agents`)"
+}

@@ -78,7 +78,7 @@ type TaskRecord struct {
 	// UnwrittenVolumes describes the volumes that Unwritten refers to, as the JSON of a []labels.Volume.
 	UnwrittenVolumes string `json:"unwritten_volumes,omitempty"`
 	// Disk and Port are the disk ID and the HTTP port of the task's agent. They are stored only if Unwritten is
-	// set, because a volume that contains data stores its location in its own record.
+	// set or the task runs at most once. A volume that contains data stores its location in its own record.
 	Disk string `json:"disk,omitempty"`
 	Port int32  `json:"port,omitempty"`
 	// Creates is set if the task writes to a volume that contained no data before this task.

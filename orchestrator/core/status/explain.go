@@ -238,6 +238,8 @@ func (f *findings) explainUnreadyTask(s *state.Service) Message {
 		return Message{Text: checkText(t)}
 	case t.Runs():
 		return say("task on %s is not healthy", t.Host)
+	case t.AwaitsRepair() != "":
+		return say("task waits for %s", t.AwaitsRepair())
 	case t.Slot.Failures > 0 && t.Progress == "" && (!t.Slot.Available() || onProbation(t.Slot)): // A move is no retry.
 		return retrying(s, "the next one is starting")
 	}

@@ -54,6 +54,7 @@ type Recipe struct {
 	Project    string              `json:"project,omitempty"`
 	Service    string              `json:"service,omitempty"`
 	Shares     bool                `json:"shares,omitempty"`
+	Leaves     bool                `json:"leaves,omitempty"`
 	AnyNetwork bool                `json:"any_network,omitempty"`
 	Parallel   int                 `json:"parallel,omitempty"`
 	PerAgent   int                 `json:"per_agent,omitempty"`

@@ -68,7 +68,8 @@ func isMissing(t *state.Task) bool { return t.Node.Verdict >= state.Missing }
 // NoteSilence adds the unreported volumes of a task if its agent is missing. The task does not count as one that mounts them. It forgets
 // them if the task turns out to run on, because that task reports its first write by itself.
 func NoteSilence(t *state.Task) {
-	if t.Unwritten && t.Node.Listed { // The next leader may have to add those volumes without ever hearing from the agent.
+	// The next leader may have to add those volumes, or to recognize the agent under a new ID, without ever hearing from this one.
+	if (t.Unwritten || t.AtMostOnce()) && t.Node.Listed {
 		t.Update(func(r *state.TaskRecord) { r.Disk, r.Port = t.Node.Disk, t.Node.Port })
 	}
 	switch {
