@@ -58,7 +58,12 @@ func TestClosedCluster(t *testing.T) {
 
 	t.Log("an agent that was off until its certificate expired needs a token, and keeps its task")
 	c.do("systemctl stop mezzo-closed-agent")
+	steps := "grep -c 'the clock has stepped' " + c.work + ".log"
+	before := c.do(steps + " || true")
 	c.moveClock(100) // certificates are valid for 90 days
+	// The master renews a certificate that its clock's latest step has expired, so it must see another step.
+	c.awaitOutput("noticed", "[ $("+steps+") -gt "+before+" ] && echo noticed")
+	c.moveClock(1)
 	c.startAgent("")
 	c.awaitOutput("--join=TOKEN", "grep 'certificate expired on' "+c.work+".log")
 	c.do("systemctl stop mezzo-closed-agent")
