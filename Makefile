@@ -46,7 +46,7 @@ dist: build ## build a release into dist/: packages for Linux on ARCHS (amd64 ar
 	@test/deps.sh libmesos
 	LDFLAGS='$(LDFLAGS)' MACOS='$(MACOS)' packaging/dist.sh $(ARCHS)
 
-demo: ## let a site and a batch framework share a machine, and roll back a bad release; STAY=1 keeps the cluster running
+demo: ## roll back a bad release, and let an array of jobs borrow the idle CPUs of a site; STAY=1 keeps the cluster running
 	@test/tools/demo/run.sh $(if $(STAY),-stay)
 
 # test/tiers.mk has the phases of the next two targets.

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -74,14 +75,7 @@ const commandTimeout = 20 * time.Minute
 func (env *environment) mezzo(ctx context.Context, args ...string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("timed out after %v", commandTimeout))
 	defer cancel()
-	shown := make([]string, len(args))
-	for i, a := range args {
-		if strings.ContainsAny(a, " ;*") {
-			a = "'" + a + "'"
-		}
-		shown[i] = a
-	}
-	fmt.Println("$ mezzo", strings.Join(shown, " "))
+	fmt.Println("$ mezzo", strings.Join(args, " "))
 	cmd := env.cli(ctx, args...)
 	cmd.Stdout = os.Stdout
 	err := cmd.Run()
@@ -106,11 +100,29 @@ func (env *environment) mezzoFails(ctx context.Context, args ...string) error {
 	return err
 }
 
-// cli returns a mezzo command that talks to the demo's cluster, from the directory of the Compose project.
+// shell prints a command line, and runs it in the current directory of the demo.
+func (env *environment) shell(ctx context.Context, line string) error {
+	fmt.Println("$", line)
+	cmd := exec.CommandContext(ctx, "sh", "-c", line)
+	cmd.Dir = env.dir
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("%s: %w", line, err)
+	}
+	return nil
+}
+
+// cd makes a subdirectory of env.root the current directory of the demo.
+func (env *environment) cd(name string) {
+	env.dir = filepath.Join(env.root, name)
+	fmt.Println("$ cd", env.dir)
+}
+
+// cli returns a mezzo command that talks to the demo's cluster, from the current directory of the demo.
 func (env *environment) cli(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, env.bin, args...)
 	cmd.Env = append(os.Environ(), "MEZZO_MASTER="+masterAddress)
-	cmd.Dir = env.project
+	cmd.Dir = env.dir
 	cmd.Stderr = os.Stderr
 	return cmd
 }

@@ -15,7 +15,8 @@ import (
 type environment struct {
 	description string // shown in the demo's output
 	bin         string // path of the mezzo binary on this machine
-	project     string // the directory with the Compose file, on this machine
+	root        string // the temporary directory with the site's and the array's files, on this machine
+	dir         string // the subdirectory of root in which commands run
 	ip          string // of the cluster's machine, for the site's visitors
 	http        *http.Client
 
@@ -54,7 +55,7 @@ func localArgs(workDir string) []string {
 	return []string{
 		"local", "--port=" + masterPort, "--work_dir=" + workDir,
 		// By default, an agent watches a new task for a minute before it lends that task's CPUs.
-		"--slack_window=15secs", "--oversubscribed_resources_interval=2secs",
+		"--slack_window=10secs", "--oversubscribed_resources_interval=2secs",
 	}
 }
 

@@ -18,7 +18,10 @@ func onHost(bin string) (*environment, error) {
 	if err != nil {
 		return nil, err
 	}
-	env := &environment{description: "on this machine", bin: bin, ip: "127.0.0.1", dial: new(net.Dialer).DialContext, http: http.DefaultClient}
+	env := &environment{
+		description: "on this machine", bin: bin, ip: "127.0.0.1",
+		dial: new(net.Dialer).DialContext, http: &http.Client{Transport: http.DefaultTransport},
+	}
 	log, err := os.Create(filepath.Join(dir, "mezzo.log"))
 	if err != nil {
 		return nil, err

@@ -1,8 +1,8 @@
-// Command demo shows why mezzo exists. It deploys a site with HTTPS that reserves most of a machine, lets a Mesos framework
-// borrow the idle capacity, and lets the site take its reservation back. It also shows a memory kill, and the rollback of
-// a bad release. The demo fails if one of these effects does not occur, or if the site fails a request.
+// Command demo shows why mezzo exists. It deploys a site with HTTPS that reserves most of a machine, and rolls back a bad release.
+// An array of jobs borrows the site's idle CPUs. The site takes them back, and scales up although the queue is full. Then the
+// array's results come back. The demo fails if one of these effects does not occur, or if the site fails a request.
 //
-// run.sh prepares this machine or a VM, and then starts this program. scenario.go has the steps.
+// run.sh prepares this machine or a VM, and then starts this program. scenario.go and array.go have the steps.
 package main
 
 import (
@@ -40,10 +40,10 @@ func run(ctx context.Context, bin string, vm, stay bool) (err error) {
 			err = cerr
 		}
 	}()
-	if env.project, err = os.MkdirTemp("", "mezzo-demo-shop"); err != nil {
+	if env.root, err = os.MkdirTemp("", "demo"); err != nil {
 		return err
 	}
-	defer os.RemoveAll(env.project)
+	defer os.RemoveAll(env.root)
 	heading("`mezzo local` starts a master and an agent %s", env.description)
 	if err := env.start(ctx); err != nil {
 		return err
@@ -65,3 +65,6 @@ func run(ctx context.Context, bin string, vm, stay bool) (err error) {
 func heading(format string, args ...any) {
 	fmt.Printf("\n\x1b[1m# "+format+"\x1b[0m\n", args...)
 }
+
+// note prints a line that explains the output around it.
+func note(format string, args ...any) { fmt.Printf("# "+format+"\n", args...) }

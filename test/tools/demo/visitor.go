@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -11,6 +12,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"mezzo/internal/pause"
 )
 
 // visitor requests the site's pages through the agent's reverse proxy, and verifies the certificate as a browser would.
@@ -18,66 +21,73 @@ type visitor struct {
 	client *http.Client
 
 	mu        sync.Mutex
-	latencies []time.Duration // of all answers for the home page, oldest first
-	shown     int             // the length of latencies at the last call of latency
-	failure   error           // of the first request for the home page that has failed
+	answered  int             // requests for any page that got the status 200
+	latencies []time.Duration // of the answers for the home page since the last call of latency
+	failure   error           // of the first request that has failed
 }
 
-// startVisitor prints the home page, and then requests it twice a second until ctx ends or a request fails.
-func startVisitor(ctx context.Context, env *environment) (*visitor, error) {
+// newVisitor returns a visitor once the reverse proxy has the site's certificate. It sends no request.
+func newVisitor(ctx context.Context, env *environment) (*visitor, error) {
 	root, err := env.cli(ctx, "sites", "root").Output()
 	if err != nil {
 		return nil, fmt.Errorf("mezzo sites root: %w", err)
 	}
-	trusted := x509.NewCertPool()
-	trusted.AppendCertsFromPEM(root)
-	v := &visitor{client: &http.Client{Transport: &http.Transport{
-		TLSClientConfig: &tls.Config{RootCAs: trusted}, ForceAttemptHTTP2: true,
-		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return env.dial(ctx, network, net.JoinHostPort(env.ip, "443"))
-		},
-	}}}
-	var page []byte
-	if err := poll(ctx, func(ctx context.Context) (err error) {
-		page, err = v.get(ctx, "/")
-		return err
-	}); err != nil {
-		return nil, err
+	config := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: host}
+	config.RootCAs.AppendCertsFromPEM(root)
+	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return env.dial(ctx, network, net.JoinHostPort(env.ip, "443"))
 	}
-	fmt.Printf("From now on, a visitor loads https://%s twice a second, and reads: %s", host, page)
-	go func() {
-		for range time.Tick(500 * time.Millisecond) {
-			if !v.visit(ctx) {
-				return
-			}
+	err = poll(ctx, func(ctx context.Context) error {
+		conn, err := dial(ctx, "tcp", "")
+		if err != nil {
+			return err
 		}
-	}()
-	return v, nil
+		defer conn.Close()
+		return tls.Client(conn, config).HandshakeContext(ctx)
+	})
+	transport := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true, DialContext: dial}
+	return &visitor{client: &http.Client{Transport: transport}}, err
 }
 
-// visit requests the home page once, records the outcome, and reports whether the site has answered.
-func (v *visitor) visit(ctx context.Context) bool {
+// repeat starts n loops, each of which requests a page, pauses, and requests it again, until a request fails or stop is called.
+//
+// stop waits for the answers to the requests in flight. If it canceled them, the proxy would count them with the status 499.
+func (v *visitor) repeat(ctx context.Context, path string, n int, gap time.Duration) (stop func()) {
+	repeating, cancel := context.WithCancel(ctx)
+	var loops sync.WaitGroup
+	for range n {
+		loops.Go(func() {
+			for repeating.Err() == nil {
+				if _, err := v.visit(ctx, path); err != nil {
+					return
+				}
+				_ = pause.For(repeating, gap) // the loop checks the context
+			}
+		})
+	}
+	return func() {
+		cancel()
+		loops.Wait()
+	}
+}
+
+// visit requests a page once, and records the outcome.
+func (v *visitor) visit(ctx context.Context, path string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
 	began := time.Now()
-	_, err := v.get(ctx, "/")
+	page, err := v.get(ctx, path)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if err != nil {
-		v.failure = fmt.Errorf("the site has failed a request: %w", err)
-		return false
+		v.failure = cmp.Or(v.failure, fmt.Errorf("the site has failed a request: %w", err))
+		return nil, v.failure
 	}
-	v.latencies = append(v.latencies, time.Since(began))
-	return true
-}
-
-// search keeps n requests for the expensive page in flight, until ctx ends.
-func (v *visitor) search(ctx context.Context, n int) {
-	for range n {
-		go func() {
-			for ctx.Err() == nil {
-				_, _ = v.get(ctx, "/cgi-bin/search") // only the load matters, and the chart checks that
-			}
-		}()
+	v.answered++
+	if path == "/" {
+		v.latencies = append(v.latencies, time.Since(began))
 	}
+	return page, nil
 }
 
 func (v *visitor) get(ctx context.Context, path string) ([]byte, error) {
@@ -100,17 +110,17 @@ func (v *visitor) get(ctx context.Context, path string) ([]byte, error) {
 func (v *visitor) latency() string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	recent := slices.Sorted(slices.Values(v.latencies[v.shown:]))
-	v.shown = len(v.latencies)
+	recent := slices.Sorted(slices.Values(v.latencies))
+	v.latencies = nil
 	if len(recent) == 0 {
-		return "no new answer"
+		return "still loading"
 	}
 	return fmt.Sprintf("OK in %d ms", recent[len(recent)/2].Milliseconds())
 }
 
-// result returns the number of answers for the home page, and an error if a request has failed.
+// result returns the number of answers, and an error if a request has failed.
 func (v *visitor) result() (answered int, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return len(v.latencies), v.failure
+	return v.answered, v.failure
 }
