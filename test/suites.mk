@@ -44,7 +44,7 @@ frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and co
 	client/libmesos/build.sh bin/libmesos.so
 	go run ./test/bench/frameworks $(FLAGS)
 
-framework-tests: build ## run Marathon, Hadoop, Storm, Chronos, DPark, Toil, Nextflow and Snakemake on a secured cluster; docs/frameworks/README.md names the variables for their installations
+framework-tests: build ## run Marathon, Hadoop, Storm, Chronos, DPark, Toil, Nextflow and Snakemake on a secured cluster; docs/design/testing.md names the variables for their installations
 	@test/deps.sh native libmesos
 	client/libmesos/build.sh bin/libmesos.so
 	MEZZO_TEST_LONG=1 MEZZO_LIBMESOS=$(CURDIR)/bin/libmesos.so $(SUITE) ./test/compat/frameworks
