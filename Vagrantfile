@@ -4,8 +4,11 @@
 #
 #   vagrant up && make e2e
 #
+# To try mezzo on the machines yourself, set MEZZO_DEB. The README has the steps.
+#
 # Environment variables, with their defaults:
-#   MEZZO_NODES        number of machines (1)
+#   MEZZO_NODES        number of machines (3)
+#   MEZZO_DEB          package of mezzo to install on each machine (none)
 #   MEZZO_BOX          Vagrant box (debian/bookworm64)
 #   MEZZO_NET          first three octets of the machines' network (192.168.56)
 #   MEZZO_VM_ACCEL     kvm, or tcg for libvirt with QEMU's emulation (kvm)
@@ -16,7 +19,8 @@
 require "fileutils"
 require "json"
 
-NODES = Integer(ENV.fetch("MEZZO_NODES", "1"))
+NODES = Integer(ENV.fetch("MEZZO_NODES", "3"))
+DEB = ENV["MEZZO_DEB"]
 BOX = ENV.fetch("MEZZO_BOX", "debian/bookworm64")
 NET = ENV.fetch("MEZZO_NET", "192.168.56") # VirtualBox allows this network by default
 EMULATED = ENV["MEZZO_VM_ACCEL"] == "tcg"
@@ -79,6 +83,10 @@ Vagrant.configure("2") do |config|
       # test/e2e/vagrant/box.sh has PSI, and Vagrant can wait for ever for its reboot, which closes no SSH session.
       node.vm.provision "node", type: :shell, path: "test/e2e/vm/provision.sh", reboot: !BOX.start_with?("mezzo/")
       node.vm.provision "root", type: :shell, inline: ROOT
+      if DEB
+        node.vm.provision "package", type: :file, source: DEB, destination: "/tmp/mezzo.deb"
+        node.vm.provision "install", type: :shell, inline: "apt-get install -y /tmp/mezzo.deb"
+      end
     end
   end
 
