@@ -24,34 +24,32 @@ func TestCommandReference(t *testing.T) {
 	root := rootCommand(process{args: []string{"mezzo"}})
 	var b strings.Builder
 	for _, group := range root.Groups() {
-		fmt.Fprintf(&b, "\n## %s\n\n| command | what it does |\n|---|---|\n", strings.TrimSuffix(group.Title, ":"))
+		fmt.Fprintf(&b, "\n## %s\n\n| command | what it does | subcommands |\n|---|---|---|\n", strings.TrimSuffix(group.Title, ":"))
 		for _, c := range root.Commands() {
-			if c.GroupID == group.ID {
-				b.WriteString(commandRows(c))
+			if c.GroupID == group.ID && !c.Hidden {
+				b.WriteString(testenv.TableRow("`"+c.Name()+"`", c.Short, strings.Join(subcommands(c, ""), ", ")))
 			}
 		}
 	}
-	// These rows have no backticks, because internal/lint takes each row that begins with one for a command.
-	b.WriteString("\n## Old spellings\n\nThese spellings still work, and so does `--plan` for `--dry-run`. " +
-		"`rollback --to` is now `--release`; for a single service, `--to` still takes the `version` of the JSON API.\n\n" +
-		"| old | current |\n|---|---|\n")
+	var renamed []string
 	for _, old := range slices.Sorted(maps.Keys(cli.Renamed)) {
-		b.WriteString(testenv.TableRow(old, "`"+cli.Renamed[old]+"`"))
+		renamed = append(renamed, "`"+old+"` (`"+cli.Renamed[old]+"`)")
 	}
+	b.WriteString("\n## Old spellings\n\nThese old spellings still work; the current ones are in parentheses: " +
+		strings.Join(renamed, ", ") + ".\n")
 	testenv.Generated(t, "../../docs/reference/commands.md", "./cmd/mezzo", b.String()+"\n", *update)
 }
 
-// commandRows returns the rows of c and its subcommands. A noun lists when it stands alone, so its `ls` needs no row.
-func commandRows(c *cobra.Command) string {
-	if c.Hidden || c.Name() == "ls" {
-		return ""
-	}
-	use := strings.TrimPrefix(c.Parent().CommandPath()+" "+strings.ReplaceAll(c.Use, " [flags]", ""), "mezzo ")
-	rows := testenv.TableRow("`"+use+"`", c.Short)
+// subcommands returns the names of all commands below c, in backticks. A noun lists when it stands alone, so `ls` is left out.
+// internal/lint reads these names from the page.
+func subcommands(c *cobra.Command, prefix string) (names []string) {
 	for _, sub := range c.Commands() {
-		rows += commandRows(sub)
+		if !sub.Hidden && sub.Name() != "ls" {
+			names = append(names, "`"+prefix+sub.Name()+"`")
+			names = append(names, subcommands(sub, prefix+sub.Name()+" ")...)
+		}
 	}
-	return rows
+	return names
 }
 
 // TestSettingsReference checks that the reference lists each flag of the daemons. A flag that is the same in both has one row.

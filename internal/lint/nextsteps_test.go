@@ -87,12 +87,12 @@ type commandSet map[string]bool
 // readCommands returns the commands in the generated reference.
 func readCommands(t *testing.T) commandSet {
 	all := commandSet{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z][a-z-]*(?: [a-z][a-z-]*)*)([^`]*)`").FindAllStringSubmatch(
-		readText(t, "../../docs/reference/commands.md"), -1) {
-		if m[2] != "" && m[2][0] != ' ' { // the last word begins an argument, as in "profile cpu|heap"
-			m[1] = m[1][:strings.LastIndex(m[1], " ")]
-		}
+	row := regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\|.*\\|(.*)\\|$") // the last cell lists the subcommands
+	for _, m := range row.FindAllStringSubmatch(readText(t, "../../docs/reference/commands.md"), -1) {
 		all[m[1]] = true
+		for _, sub := range inlineCode.FindAllString(m[2], -1) {
+			all[m[1]+" "+strings.Trim(sub, "`")] = true
+		}
 	}
 	return all
 }
