@@ -3,7 +3,7 @@
 // a cluster.
 //
 // To add a check, add its evidence to Machine or Cluster, its finding to kinds, and its rule to the judge. A test
-// demands a case for each finding, and a row in docs/operation/doctor.md. docs/design/machines.md#the-doctor gives the reasons.
+// demands a case for each finding, and its ID in docs/operation/doctor.md. docs/design/machines.md#the-doctor gives the reasons.
 //
 //mezzo:pure package
 package doctor

@@ -99,7 +99,6 @@ func summary(r Report) string {
 	return strings.Join(all, "; ")
 }
 
-// The expected findings follow the table in docs/operation/doctor.md.
 var cases = []struct {
 	name string
 	edit func(*world)
@@ -352,8 +351,8 @@ func TestEveryFindingIsTestedAndDocumented(t *testing.T) {
 		if !strings.Contains(strings.ReplaceAll(wanted, ";", " "), " "+id+" ") {
 			t.Errorf("no case expects %s", id)
 		}
-		if !strings.Contains(string(page), "\n| `"+id+"` |") {
-			t.Errorf("docs/operation/doctor.md has no row for %s", id)
+		if !strings.Contains(string(page), "`"+id+"`") {
+			t.Errorf("docs/operation/doctor.md does not list %s", id)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // TestKernelsChoice computes the kernel's points, which are a process's memory plus oom_score_adj thousandths of the machine's. The
-// memory that an agent offers is from the table in docs/operation/isolation.md, and a task's score from docs/design/isolation.md#memory.
+// memory that an agent offers is from docs/operation/requirements.md, and a task's score from docs/design/isolation.md#memory.
 func TestKernelsChoice(t *testing.T) {
 	const mib, gib, usual = 1 << 20, 1 << 30, -900
 	for machine, offered := range map[int64]int64{gib: 512 * mib, 16 * gib: 15 * gib, 512 * gib: 506 * gib, 2048 * gib: 2026 * gib} {

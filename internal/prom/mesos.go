@@ -7,7 +7,7 @@ import (
 )
 
 // FromMesos converts a metric of /metrics/snapshot to a series. It returns false for a name without words.
-// docs/operation/monitoring.md has the rules for names.
+// The names follow Prometheus's conventions: counters end with _total, units are bytes and seconds, and objects are labels.
 //
 //	master/frameworks/web/F1/calls → mezzo_master_framework_calls_total{framework="web",framework_id="F1"}
 //	slave/mem_used, in MiB         → mezzo_agent_mem_allocated_bytes

@@ -17,7 +17,7 @@ func scrape(t testing.TB, series ...Series) string {
 	return w.Body.String()
 }
 
-// TestFromMesos checks the rules in docs/operation/monitoring.md. Each metric has the value 2; "+" marks a counter.
+// TestFromMesos checks the rules for names. Each metric has the value 2; "+" marks a counter.
 func TestFromMesos(t *testing.T) {
 	for name, want := range map[string]string{
 		"master/cpus_total":                            "master_cpus_capacity 2",

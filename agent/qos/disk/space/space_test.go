@@ -347,7 +347,7 @@ func TestTenantLeavesRoom(t *testing.T) {
 	}
 }
 
-// TestFloors checks the table in docs/operation/isolation.md, on a disk of 100 GiB with a headroom of 1 GiB.
+// TestFloors checks how much space each kind of write must leave free, on a disk of 100 GiB with a headroom of 1 GiB.
 func TestFloors(t *testing.T) {
 	// The floors in MiB: without a share, for a tenant with nothing beside 6 GiB of shared space, and for one with 50 GiB.
 	for purpose, want := range map[Purpose][3]int64{
