@@ -110,7 +110,8 @@ func (g *collector) collect() {
 				g.log.Warn("can't remove old records of ended tasks", "err", err)
 			}
 		}
-		rules := sandbox.Rules{Now: now, Clock: *watch, MaxAge: g.delay, FreeCaches: func(enough func() bool) { g.freeCaches(wasShort, enough) }}
+		rules := sandbox.Rules{Now: now, Clock: *watch, MaxAge: g.delay, BeforeResults: g.freeImages}
+		rules.FreeCaches = func(enough func() bool) { g.freeCaches(wasShort, enough) }
 		g.describeDisk(&rules)
 		c, err := g.garbage.Collect(g.Context(), rules)
 		if err != nil && g.Context().Err() == nil {
@@ -168,7 +169,7 @@ func (g *collector) describeDisk(r *sandbox.Rules) {
 }
 
 // freeCaches removes what can be fetched again, in the order of its cost, until enough returns true. wasShort says that doing so did not
-// help in the last collection. Images then follow only their own rules, because otherwise each launch would pull its image again.
+// help in the last collection. Images then go only to spare a result, because otherwise each launch would pull its image again.
 func (g *collector) freeCaches(wasShort bool, enough func() bool) {
 	if g.caches != nil {
 		if err := g.caches(g.Context(), enough); err != nil {
@@ -176,7 +177,14 @@ func (g *collector) freeCaches(wasShort bool, enough func() bool) {
 		}
 	}
 	g.fetcher.FreeCache(g.disk.IsOnDisk, enough)
-	if g.images != nil && g.disk.HasLayers() && !wasShort {
+	if !wasShort {
+		g.freeImages(enough)
+	}
+}
+
+// freeImages removes unused images until enough returns true.
+func (g *collector) freeImages(enough func() bool) {
+	if g.images != nil && g.disk.HasLayers() {
 		ctx, cancel := context.WithTimeout(g.Context(), imagesTimeout)
 		defer cancel()
 		if err := g.images.Free(ctx, enough); err != nil {

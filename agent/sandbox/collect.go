@@ -92,6 +92,9 @@ type Rules struct {
 	Spared tenantfs.Use
 	// FreeCaches removes what can be fetched again, until enough returns true. Collect calls it before it removes a sandbox for space.
 	FreeCaches func(enough func() bool)
+	// BeforeResults is like FreeCaches, for what is costly to fetch again. Collect calls it once, before it removes a result for
+	// space. It may be nil.
+	BeforeResults func(enough func() bool)
 
 	// MissingProjects is the number of project IDs to free. KeepWithProject sandboxes with an ID stay even so: a tenant can take all IDs
 	// with volumes, or with the tasks of its task groups, and other tenants must not lose all their sandboxes for that.
@@ -327,11 +330,17 @@ func (c *collection) freeUntil(want func() tenantfs.Use, next func(missing tenan
 		diskspace.Settle(c.workDir) // or the disk may still count deleted files
 		return minus(want(), c.Free())
 	}
-	c.FreeCaches(func() bool { return covers(tenantfs.Use{}, missing()) })
+	enough := func() bool { return covers(tenantfs.Use{}, missing()) }
+	c.FreeCaches(enough)
 	for lack := missing(); !covers(tenantfs.Use{}, lack); {
 		tenant, s := next(lack)
 		if s == nil || c.ctx.Err() != nil {
-			return covers(tenantfs.Use{}, missing())
+			return enough()
+		}
+		if s.kind == result && c.BeforeResults != nil {
+			c.BeforeResults(enough)
+			c.BeforeResults, lack = nil, missing()
+			continue
 		}
 		size := c.sizeOf(s)
 		if c.remove(tenant, s, anyEnd) {

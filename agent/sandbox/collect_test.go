@@ -260,6 +260,30 @@ func TestCachesGoFirst(t *testing.T) {
 	}
 }
 
+// TestImagesGoBeforeResults checks that BeforeResults can spare the results, and that it is called once and only for them.
+func TestImagesGoBeforeResults(t *testing.T) {
+	d := newTestDisk(t)
+	d.leave("a-failure", 64, 3)
+	d.leave("a-result1", 64, 2)
+	d.leave("a-result2", 64, 1)
+	d.must(os.WriteFile(d.dir+"/data", make([]byte, 64<<10), 0o600)) // an unused image
+	calls := 0
+	r := Rules{Free: d.freeOf(256), BeforeResults: func(enough func() bool) {
+		calls++
+		if !enough() {
+			_ = os.Remove(d.dir + "/data") // the last collection finds no image
+		}
+	}}
+	for i, left := range [][]string{{"a-result1", "a-result2"}, {"a-result1", "a-result2"}, nil} {
+		r.Want = wantKiB(64 << i)
+		d.collect(r)
+		d.want(left...)
+		if calls != i {
+			t.Errorf("collection %d: got %d calls in all", i, calls)
+		}
+	}
+}
+
 // TestGarbageIsShared checks that a principal's sandboxes cost it its own when the disk or the project IDs run out, and not the older
 // logs and results of another principal. Only large failed attempts go before the results of others.
 func TestGarbageIsShared(t *testing.T) {
