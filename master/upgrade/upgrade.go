@@ -15,6 +15,7 @@ import (
 	"mezzo/api/wire/features"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
+	"mezzo/internal/supervise"
 	"mezzo/master/core"
 	"mezzo/master/registry"
 	"mezzo/master/upgrade/lenders"
@@ -51,11 +52,21 @@ func (g Gate) Require(ctx context.Context, feature string) error {
 			return outdated("agent " + a.Info.GetHostname())
 		}
 	}
+	masters := g.Masters()
+	revisions, failures := make([]int, len(masters)), make([]error, len(masters))
+	var calls supervise.Group // A silent master must not use up the time of the others.
+	for i, addr := range masters {
+		calls.Go(ctx, func() { revisions[i], failures[i] = g.revisionOf(ctx, addr) })
+	}
+	calls.Wait()
+	if err := calls.Err(); err != nil {
+		return err
+	}
 	var doubt error // Some callers accept it, so it must not hide an outdated master.
-	for _, addr := range g.Masters() {
-		if revision, err := g.revisionOf(ctx, addr); err != nil {
-			doubt = cmp.Or(doubt, unknown("master "+addr, "it does not answer ("+errs.Text(err)+")"))
-		} else if revision < discovery.APIRevision {
+	for i, addr := range masters {
+		if failures[i] != nil {
+			doubt = cmp.Or(doubt, unknown("master "+addr, "it does not answer ("+errs.Text(failures[i])+")"))
+		} else if revisions[i] < discovery.APIRevision {
 			return outdated("master " + addr)
 		}
 	}

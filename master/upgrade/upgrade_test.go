@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/discovery"
+	"mezzo/internal/liveness"
 	"mezzo/master/core"
 )
 
@@ -45,5 +47,26 @@ func TestRequire(t *testing.T) {
 		if err := g.Require(t.Context(), "wings"); !errors.Is(err, c.want) || err != nil && !strings.Contains(err.Error(), c.names) {
 			t.Errorf("%+v: got %v", c, err)
 		}
+	}
+}
+
+// TestSilentMasterHidesNoOther checks that Require finds a master of the previous release, although another one uses up the caller's time.
+func TestSilentMasterHidesNoOther(t *testing.T) {
+	previous := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(discovery.Cluster{APIRevision: discovery.OldestRevision})
+	}))
+	defer previous.Close()
+	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		<-r.Context().Done()
+	}))
+	defer silent.Close()
+	g := Gate{
+		Snapshot: func() (*core.Snapshot, error) { return &core.Snapshot{}, nil },
+		Masters:  func() []string { return []string{silent.Listener.Addr().String(), previous.Listener.Addr().String()} },
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), liveness.Suspect) // as for a job's submission
+	defer cancel()
+	if err := g.Require(ctx, "wings"); !errors.Is(err, errs.Unsupported) {
+		t.Errorf("got %v", err)
 	}
 }
