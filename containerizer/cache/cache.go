@@ -39,7 +39,7 @@ const (
 	maxIdle   = 7 * 24 * time.Hour
 )
 
-// measureInterval is the shortest time between two measurements of a cache.
+// measureInterval is the shortest time between two measurements of a cache that is in use.
 const measureInterval = 5 * time.Minute
 
 // PinsDir is the subdirectory of a Store that has an entry for each container with a cache.
@@ -231,7 +231,11 @@ func (s *Store) Sweep(ctx context.Context, now time.Time) (err error) {
 // measure updates t.use if that is due.
 func (s *Store) measure(ctx context.Context, t *tree, now time.Time) {
 	s.mu.Lock()
-	isDue := !t.retired && (t.users > 0 || t.usedAt.After(t.measured)) && now.Sub(t.measured).Abs() >= measureInterval
+	isDue := t.usedAt.After(t.measured) // IdleUse is all that counts a cache without users.
+	if t.users > 0 {
+		isDue = now.Sub(t.measured).Abs() >= measureInterval
+	}
+	isDue = isDue && !t.retired
 	s.mu.Unlock()
 	if !isDue {
 		return

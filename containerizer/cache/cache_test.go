@@ -95,6 +95,20 @@ func TestLimit(t *testing.T) {
 	wantKept(t, "01", used, next)
 }
 
+// A job that ends soon after a measurement leaves more than that measurement has found.
+func TestEndedJobCountsAtTheNextSweep(t *testing.T) {
+	const mib = 1 << 20
+	s := Open(t.TempDir(), "boot")
+	dir := pin(t, s, "a", "team", "key", 0)
+	check(t, s.Sweep(t.Context(), time.Now().Add(-time.Minute)))
+	check(t, os.WriteFile(filepath.Join(FilesOf(dir), "package"), make([]byte, mib), 0o600))
+	check(t, s.Release("a"))
+	check(t, s.Sweep(t.Context(), time.Now()))
+	if use := s.IdleUse("team"); use.Bytes < mib {
+		t.Errorf("the idle cache has %v", use)
+	}
+}
+
 func TestTrimBeginsWithTheOldest(t *testing.T) {
 	s := Open(t.TempDir(), "boot")
 	a, b := pin(t, s, "a", "team", "a", 0), pin(t, s, "b", "team", "b", 0)
