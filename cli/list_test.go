@@ -206,7 +206,7 @@ func testFetchedBytes(t *testing.T, c *largeCluster) {
 }
 
 // addLargeService adds shop/web, with 10,000 replicas that all have the given task of framework 77. It obeys the
-// parameters of docs/reference/services-api.md.
+// parameters of api/mezzo/openapi.
 func (c *largeCluster) addLargeService(task string) {
 	c.server.Config.Handler.(*http.ServeMux).HandleFunc("GET /services", func(w http.ResponseWriter, r *http.Request) {
 		q, web, status := r.URL.Query(), services.Service{Name: "web"}, services.Status{}

@@ -14,7 +14,7 @@ import (
 )
 
 // View returns one answer of the read API, such as View[views.List[views.Task]](ctx, c, "tasks", query). name is
-// the path below /views, and query may be nil. docs/reference/views-api.md lists the names, their parameters and their types.
+// the path below /views, and query may be nil. api/mezzo/openapi lists the names, their parameters and their types.
 func View[T any](ctx context.Context, c *Client, name string, query url.Values) (*T, error) {
 	return fetch[T](ctx, c, Request{Path: views.Path + "/" + name, Query: query})
 }

@@ -69,7 +69,7 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	case !known:
 		httpserve.SetReason(w, reasons.UnknownPath)
-		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %.200s; docs/reference/web-api.md lists the paths that masters relay",
+		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %.200s; docs/reference/api.md lists the paths that masters relay",
 			r.URL.Path)
 		return
 	case agent.Hostname == "":

@@ -1,5 +1,5 @@
 // Package debugapi serves the paths below /debug of a master or agent, which `mezzo doctor` and `mezzo admin profile` use.
-// The server that mounts it checks that the caller has the permission access.Diagnose. docs/reference/api.md lists the paths.
+// The server that mounts it checks that the caller has the permission access.Diagnose. /openapi.json lists the paths.
 package debugapi
 
 import (

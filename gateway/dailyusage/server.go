@@ -113,7 +113,7 @@ func (s *Server) load(store state.Store) *term {
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch path := httpserve.Normalize(r.URL.Path, "/master"); {
 	case path != api.Path:
-		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %.200s; docs/reference/api.md lists the paths", path)
+		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %.200s; /openapi.json lists the paths", path)
 	case r.Method != http.MethodGet:
 		w.Header().Set("Allow", "GET")
 		httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting GET, not %.20s", r.Method)

@@ -47,7 +47,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	caller, store := guard.Caller(r.Context()), s.Store()
 	switch {
 	case httpserve.Normalize(r.URL.Path, "/master") != api.Path:
-		httpserve.Refuse(w, http.StatusNotFound, "no such endpoint; docs/reference/api.md lists the paths")
+		httpserve.Refuse(w, http.StatusNotFound, "no such endpoint; /openapi.json lists the paths")
 	case r.Method != http.MethodGet && r.Method != http.MethodPut:
 		w.Header().Set("Allow", "GET, PUT")
 		httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting GET or PUT, not %.20s", r.Method)

@@ -41,7 +41,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := guard.Caller(r.Context())
 	switch path := httpserve.Normalize(r.URL.Path, "/master"); {
 	case path != api.RemovalPath:
-		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %.200s; docs/reference/api.md lists the paths", path)
+		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %.200s; /openapi.json lists the paths", path)
 	case r.Method != http.MethodGet && r.Method != http.MethodPost:
 		w.Header().Set("Allow", "GET, POST")
 		httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting GET or POST, not %.20s", r.Method)

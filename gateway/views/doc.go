@@ -1,4 +1,4 @@
-// Package views serves the read API of api/mezzo/views beside the leading master. docs/reference/views-api.md describes
+// Package views serves the read API of api/mezzo/views beside the leading master. docs/reference/api.md describes
 // the API, and docs/design/observability.md#the-read-api the reasons.
 //
 //	master ── snapshot ──▶ catalog ──▶ answers, encoded once ──▶ GETs and watches

@@ -55,7 +55,7 @@ func parseRequest(text string) (*request, error) {
 		return r, nil
 	}
 	if r.endpoint == nil {
-		return nil, fmt.Errorf("there is no view %.100q; docs/reference/views-api.md lists them: %w", path, errs.NotFound)
+		return nil, fmt.Errorf("there is no view %.100q; /openapi.json lists them: %w", path, errs.NotFound)
 	}
 	known := strings.Fields(r.endpoint.parameters + " current")
 	for _, name := range sorted.Keys(values) {

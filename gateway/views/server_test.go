@@ -262,13 +262,13 @@ func TestRefusals(t *testing.T) {
 
 // TestDocumentedSorts checks that each list has the sort keys that the docs name.
 func TestDocumentedSorts(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/reference/views-api.md")
+	doc, err := os.ReadFile("../../docs/reference/api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, table, _ := strings.Cut(string(doc), "| list | keys for")
 	table, _, _ = strings.Cut(table, "\n\n")
-	rows := regexp.MustCompile("(?m)^\\| `(\\w+)` \\| ([^|]*) \\|([^|]*)\\|").FindAllStringSubmatch(table, -1)
+	rows := regexp.MustCompile("(?m)^\\| `(\\w+)` \\| ([^|]*) \\|").FindAllStringSubmatch(table, -1)
 	if len(rows) != 7 {
 		t.Fatalf("the docs have %d lists", len(rows))
 	}
@@ -276,11 +276,9 @@ func TestDocumentedSorts(t *testing.T) {
 		s, _, _ := lead(t, 1)
 		names := regexp.MustCompile(`[\w-]+`)
 		for _, row := range rows {
-			for i, format := range []string{"%s?sort=%s", "%s?%s="} {
-				for _, name := range names.FindAllString(row[2+i], -1) {
-					if w := get(s, fmt.Sprintf(format, row[1], name)); w.Code != http.StatusOK {
-						t.Errorf("%s with %s: %s", row[1], name, w.Body)
-					}
+			for _, name := range names.FindAllString(row[2], -1) {
+				if w := get(s, row[1]+"?sort="+name); w.Code != http.StatusOK {
+					t.Errorf("%s with %s: %s", row[1], name, w.Body)
 				}
 			}
 		}

@@ -6,7 +6,7 @@
 //	client ◀──WebSocket──▶ agent ◀──pipes──▶ command
 //
 // A Pipe is the lower layer: a byte stream in each direction, which survives broken connections and has flow control. On a Pipe, both
-// ends write records (see Record). docs/design/jobs.md#the-stream-of-a-foreground-run has the reasons, and docs/reference/web-api.md the
+// ends write records (see Record). docs/design/jobs.md#the-stream-of-a-foreground-run has the reasons, and docs/reference/api.md the
 // format.
 //
 // A shim may be of an earlier release than its client, so the format must stay compatible.

@@ -13,7 +13,7 @@ import (
 )
 
 // TestRecordsCutAtEveryByte checks that only an end between two records counts as an end, and that no part of a record is delivered.
-// The bytes come from docs/reference/web-api.md.
+// The bytes come from docs/reference/api.md.
 func TestRecordsCutAtEveryByte(t *testing.T) {
 	const all = "\x01\x00\x02ab" + "\x02\x00\x03cde" + "\x01\x00\x01f"
 	if got := slices.Concat(Record(Stdout, []byte("ab")), Record(Stdin, nil), Record(Stderr, []byte("cde"))); string(got) != all[:11] {

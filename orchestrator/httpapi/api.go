@@ -113,7 +113,7 @@ func (s *Server) Serve(w http.ResponseWriter, r *http.Request, current *Term) {
 	e, known := endpointAt(path)
 	switch {
 	case !known:
-		s.refuse(w, r, fmt.Errorf("no endpoint at %.200s; docs/reference/api.md lists the paths: %w", path, errs.NotFound))
+		s.refuse(w, r, fmt.Errorf("no endpoint at %.200s; /openapi.json lists the paths: %w", path, errs.NotFound))
 	case r.Method != e.method:
 		w.Header().Set("Allow", e.method)
 		httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting %s, not %.20s", e.method, r.Method)

@@ -43,7 +43,7 @@ func readBody(w http.ResponseWriter, r *http.Request, into any) error {
 		err = errors.New("text follows the JSON")
 	}
 	if err != nil {
-		return fmt.Errorf("the request is not what docs/reference/services-api.md describes for this release: %.300s: %w",
+		return fmt.Errorf("the request is not what /openapi.json describes for this release: %.300s: %w",
 			err.Error(), errs.Invalid)
 	}
 	return bounds.CheckValue(into)

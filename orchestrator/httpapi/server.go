@@ -1,5 +1,5 @@
 // Package httpapi has the HTTP handlers of the orchestrator: the API for services, jobs and volumes that
-// docs/reference/services-api.md describes, and the exports for Traefik and Prometheus.
+// docs/reference/api.md describes, and the exports for Traefik and Prometheus.
 //
 // A handler decodes and bounds the request, finds its team, and checks that the caller may view or manage that team's services. It then
 // calls package tenant, writes the audit line of a change, and encodes the answer. It keeps no state of any team, and can't change a

@@ -37,7 +37,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var err error
 	switch {
 	case allowed == "":
-		httpserve.Refuse(w, http.StatusNotFound, "no such endpoint; docs/reference/api.md lists the paths")
+		httpserve.Refuse(w, http.StatusNotFound, "no such endpoint; /openapi.json lists the paths")
 	case !lists && r.Method != http.MethodPost:
 		w.Header().Set("Allow", allowed)
 		httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting %s, not %.20s", allowed, r.Method)

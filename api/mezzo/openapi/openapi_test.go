@@ -15,7 +15,7 @@ import (
 	"mezzo/api/internal/source"
 )
 
-var update = flag.Bool("update", false, "write openapi.json and docs/reference/api.md")
+var update = flag.Bool("update", false, "write openapi.json")
 
 // TestDescription checks that openapi.json agrees with the Go types and with operations_test.go.
 func TestDescription(t *testing.T) {

@@ -1,5 +1,5 @@
 // Package services defines the JSON with which clients deploy and watch services and jobs. The
-// package client sends it, and docs/reference/services-api.md describes it for other languages.
+// package client sends it, and docs/reference/api.md describes it for other languages.
 //
 // A team has projects, such as one Compose file each, and a project has
 // services, jobs and volumes. Each change of a service's description is a new version, and each submission that

@@ -34,7 +34,7 @@ type Caller struct {
 	// Teams are those whose services it may see, sorted. Team is its default among them; empty if it has none.
 	Teams []string `json:"teams"`
 	Team  string   `json:"team,omitempty"`
-	// May has the permissions for the objects that the request names: see docs/reference/views-api.md.
+	// May has the permissions for the objects that the request names.
 	May []Permission `json:"may"`
 
 	Cluster string `json:"cluster,omitempty"` // the masters' --cluster

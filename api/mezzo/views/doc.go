@@ -1,5 +1,5 @@
 // Package views defines the JSON of the masters' read API, which the commands, the web page and scripts use.
-// docs/reference/views-api.md describes the requests. The package is pure.
+// docs/reference/api.md describes the requests. The package is pure.
 //
 // Each answer has only what the caller may see, also in its totals. Lists are never null. Names and
 // messages come from tenants and agents, and may contain any character.

@@ -2,7 +2,7 @@ package views
 
 import "strings"
 
-// Lookup is the answer to GET /views/lookup: the task that a person means by ?ref=. docs/reference/views-api.md has the rules.
+// Lookup is the answer to GET /views/lookup: the task that a person means by ?ref=. docs/reference/api.md has the rules.
 type Lookup struct {
 	// Task is not set if the ref matches no task, or is ambiguous. It has no Others, and no record unless ?archive= is set.
 	Task  *TaskDetail `json:"task,omitempty"`

@@ -1,5 +1,5 @@
 // Package web defines the paths and the JSON of browser sessions, and of the logs, files and terminals
-// that a master relays from its agents. docs/reference/web-api.md describes them for scripts.
+// that a master relays from its agents. docs/reference/api.md describes them for scripts.
 //
 //	GET    /session                   → Session
 //	POST   /session         Login     → Session, with a Key and a cookie

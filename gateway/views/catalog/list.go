@@ -14,7 +14,7 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// Query has the parameters of a request. docs/reference/views-api.md describes them. An empty one selects all.
+// Query has the parameters of a request. api/mezzo/openapi describes them. An empty one selects all.
 type Query struct {
 	Words  []string // in lower case
 	States []string

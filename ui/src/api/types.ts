@@ -180,7 +180,7 @@ export interface Caller {
   /** Teams are those whose services it may see, sorted. Team is its default among them; empty if it has none. */
   teams: string[];
   team?: string;
-  /** May has the permissions for the objects that the request names: see docs/reference/views-api.md. */
+  /** May has the permissions for the objects that the request names. */
   may: Permission[];
   /** the masters' --cluster */
   cluster?: string;
@@ -551,7 +551,7 @@ export interface RoleShares {
   share: Values;
 }
 
-/** Lookup is the answer to GET /views/lookup: the task that a person means by ?ref=. docs/reference/views-api.md has the rules. */
+/** Lookup is the answer to GET /views/lookup: the task that a person means by ?ref=. docs/reference/api.md has the rules. */
 export interface Lookup {
   /** Task is not set if the ref matches no task, or is ambiguous. It has no Others, and no record unless ?archive= is set. */
   task?: TaskDetail;

@@ -2639,7 +2639,7 @@ class ViewsLabel(TypedDict):
 
 
 class ViewsLookup(TypedDict):
-    """Lookup is the answer to GET /views/lookup: the task that a person means by ?ref=. docs/reference/views-api.md has the rules."""
+    """Lookup is the answer to GET /views/lookup: the task that a person means by ?ref=. docs/reference/api.md has the rules."""
 
     agent: NotRequired[ViewsAgent]
     contested: NotRequired[bool]
