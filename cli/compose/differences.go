@@ -91,7 +91,7 @@ var differences = []difference{
 		id: "surroundings", reason: ofCluster,
 		docker: "a container gets only the variables and names that you ask for",
 		mezzo:  "a task also gets the cluster's variables, such as MEZZO_REPLICA, its search domain, and the agent's /etc/hosts",
-		advice: "with `tty`, an exec gets TERM too; see [Inside a task](network.md#inside-a-task)",
+		advice: "with `tty`, an exec gets TERM too; see [Inside a task](../guides/network.md#inside-a-task)",
 	},
 	{
 		id: "commands", reason: ofCluster,

@@ -25,7 +25,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestDecide follows the table in docs/reference/network.md. The task's machine has the address 10.0.0.5.
+// TestDecide follows "Let tasks reach their machine" in docs/guides/network.md. The task's machine has the address 10.0.0.5.
 func TestDecide(t *testing.T) {
 	const all = "10.0.0.5:22 10.0.0.5:5432 10.0.0.6:22 8.8.8.8:53 169.254.169.254:80 [fe80::1]:80 [fd00:ec2::254]:80"
 	for rules, want := range map[string]string{

@@ -1,5 +1,5 @@
 // Package zone decides what the names of a cluster mean to a task. It is pure, and knows nothing of the
-// DNS protocol. docs/reference/network.md lists the names.
+// DNS protocol. docs/guides/network.md lists the names.
 //
 // Each network of each tenant has an index of its own, and a lookup reads only those of the client's
 // networks. So it can't come across a name that the client must not see. An index catches up with the view

@@ -69,7 +69,7 @@ func show(a Answer) string {
 	return hash.ReplaceAllString(strings.TrimSpace(strings.Join(append(words, a.Name), " ")), "-HASH")
 }
 
-// TestNames checks every form of name in docs/reference/network.md. The forms in the domain mesos come from the page
+// TestNames checks every form of name, as in docs/guides/network.md. The forms in the domain mesos come from the page
 // "Service Naming" of Mesos-DNS.
 func TestNames(t *testing.T) {
 	var c cluster
