@@ -41,7 +41,7 @@ type volumeFlags struct{ role, principal, kind string }
 func (f *volumeFlags) addOwner(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.principal, "login", "", "use a volume of the `account` of a program such as Marathon, instead of a team's")
 	cmd.Flags().StringVar(&f.role, "role", "", "`role` of a framework's volume (default *)")
-	_ = cmd.Flags().MarkHidden("role") // `mezzo volumes` shows it, and docs/reference/volumes.md explains it
+	_ = cmd.Flags().MarkHidden("role") // `mezzo volumes` shows it, and docs/reference/scheduler-api.md explains it
 }
 
 // owner returns the role and the principal of the volume that the flags mean.

@@ -35,7 +35,7 @@ machine" if a volume could not be restored reliably. NOTE shows errors and moves
 
 Volumes come from mezzo up and mezzo run -v NAME:/path. They remain after the tasks have
 ended, until you remove them. For a disconnected agent, only the volumes of your projects
-are listed. docs/reference/volumes.md describes the other kinds, which other schedulers create.
+are listed. docs/reference/scheduler-api.md describes the kinds that other schedulers create.
 
 The list also shows copies that no service uses: deleted volumes, old copies of moves and restores,
 and data that the masters have no record of. docs/guides/data.md says what to do with them.

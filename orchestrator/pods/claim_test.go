@@ -72,7 +72,7 @@ func (s shop) startDriver(name, mounts string) (token string) {
 	return token
 }
 
-// The expected values are those of the table in docs/reference/pods.md.
+// The expected values follow "A driver's token" in docs/guides/pods.md.
 func TestTokenPassesOnOnlyItsMounts(t *testing.T) {
 	for _, c := range []struct{ driver, allowed, refused string }{
 		{"", "", "a a:ro"},

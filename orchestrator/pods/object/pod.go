@@ -2,7 +2,7 @@ package object
 
 import "time"
 
-// PodSpec has the supported fields of a pod. Kubernetes's reference defines them, and docs/reference/pods.md lists what differs.
+// PodSpec has the supported fields of a pod. Kubernetes's reference defines them, and docs/guides/pods.md lists what differs.
 type PodSpec struct {
 	Containers       []Container       `json:"containers,omitempty"`
 	Volumes          []Volume          `json:"volumes,omitempty"`

@@ -36,7 +36,7 @@ func translate(spec, container string) string {
 	return string(object.Encode(sub.Job)) + missing
 }
 
-// The expected values follow Kubernetes's reference for Pod v1, and the tables of docs/reference/pods.md.
+// The expected values follow Kubernetes's reference for Pod v1, and the tables of docs/guides/pods.md.
 func TestJob(t *testing.T) {
 	const mount = `, "volumeMounts": [{"name": "v", "mountPath": "/m/"`
 	volume := func(source string) string { return `, "volumes": [{"name": "v", ` + source + `}]` }
