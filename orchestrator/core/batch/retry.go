@@ -100,6 +100,9 @@ func (r *Retrier) retryNamed(run *rerun) error {
 			repeated := run.describe(nil, "")
 			repeated.NewFiles = r.request.Directory != "" && r.request.Directory == run.recipe.Spec.Task.Directory
 			r.done = append(r.done, repeated)
+			if _, doubtful := r.splitDoubtful(run); run.whole.Array.Count > 0 && !run.whole.Gang {
+				r.leave(run, doubtful)
+			}
 			return nil
 		}
 		if key != "" {
@@ -319,9 +322,29 @@ func (r *Retrier) reviveDependent(run rerun) error {
 	return r.revive(run)
 }
 
+const doubt = "may have succeeded unseen, as after the loss of its agent, a restore or an upgrade; check that, and add --force"
+
+// splitDoubtful divides the indexes of a rerun into those that the request may run again, and those that need Force.
+func (r *Retrier) splitDoubtful(run *rerun) (certain, doubtful []int) {
+	for _, i := range run.indexes {
+		if r.request.Force || run.endOf(i).Certain() && !r.queue.Summaries.FromBackup(&run.whole) {
+			certain = append(certain, i)
+		} else {
+			doubtful = append(doubtful, i)
+		}
+	}
+	return certain, doubtful
+}
+
+// leave adds the elements that need Force to the answer.
+func (r *Retrier) leave(run *rerun, doubtful []int) {
+	if len(doubtful) > 0 {
+		r.left[run.whole.ID] = run.describe(doubtful, "each "+doubt)
+	}
+}
+
 // revive checks a rerun like a submission, and makes its jobs. Without Force it leaves out those that may have succeeded.
 func (r *Retrier) revive(run rerun) error {
-	const doubt = "may have succeeded unseen, as after the loss of its agent, a restore or an upgrade; check that, and add --force"
 	id := run.whole.ID
 	if run.recipe == nil {
 		return errNoRecipe(&run.whole)
@@ -330,14 +353,7 @@ func (r *Retrier) revive(run rerun) error {
 		return fmt.Errorf("%s has direct or indirect host permissions, which have not protected it since its end (%s); "+
 			"check its secrets, image and volumes, and submit it again: %w", id, change, errs.Conflict)
 	}
-	var certain, doubtful []int
-	for _, i := range run.indexes {
-		if r.request.Force || run.endOf(i).Certain() && !r.queue.Summaries.FromBackup(&run.whole) {
-			certain = append(certain, i)
-		} else {
-			doubtful = append(doubtful, i)
-		}
-	}
+	certain, doubtful := r.splitDoubtful(&run)
 	if len(certain) == 0 || run.whole.Gang && len(doubtful) > 0 {
 		return fmt.Errorf("%s %s: %w", run.idOf(doubtful[0]), doubt, errs.Conflict)
 	}
@@ -355,9 +371,7 @@ func (r *Retrier) revive(run rerun) error {
 	r.queue.addRerun(&run, by)
 	r.bytes += run.bytes()
 	r.done = append(r.done, run.describe(certain, ""))
-	if len(doubtful) > 0 {
-		r.left[id] = run.describe(doubtful, "each "+doubt)
-	}
+	r.leave(&run, doubtful)
 	return nil
 }
 
