@@ -42,6 +42,8 @@ type Archive struct {
 	Ignored  []string // left out because of an ignore file
 	Unusable []string // left out because they are devices, pipes or sockets, or have a reserved name
 	Dangling []string // symlinks whose target the archive lacks
+	// InnerRules lists each IgnoreFile in a subdirectory that has Ignored entries. It overrides the IgnoreFile at the top.
+	InnerRules []string
 
 	entries map[string]entry // by their path in the archive
 }

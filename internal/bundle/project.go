@@ -119,6 +119,9 @@ func (p *project) scan(dir string, inherited *rules) error {
 			return err
 		}
 	}
+	if dir != "" && len(p.Ignored) > ignoredBefore && len(r.own) > len(inherited.own) {
+		p.InnerRules = append(p.InnerRules, path.Join(dir, IgnoreFile))
+	}
 	if dir != "" && len(p.Ignored) > ignoredBefore && p.total.entries == entriesBefore { // name the folder, instead of all its files
 		p.Ignored = append(p.Ignored[:ignoredBefore], dir+"/")
 	}

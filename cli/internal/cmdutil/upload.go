@@ -55,7 +55,8 @@ func ReportLeftOut(a *bundle.Archive, progress, warn func(format string, args ..
 		if files, _ := a.Content(); files == 0 {
 			progress = warn
 		}
-		progress("ignored in %s: %s; a line !PATH in %s uploads one", a.Source, someOf(a.Ignored), bundle.IgnoreFile)
+		progress("ignored in %s: %s; a line !PATH in %s uploads one%s", a.Source, someOf(a.Ignored), bundle.IgnoreFile,
+			output.OrEmpty(len(a.InnerRules) > 0, ", unless it is excluded by "+someOf(a.InnerRules)))
 	}
 	if len(a.Unusable) > 0 {
 		warn("left out of %s, as sockets, pipes, devices or names of the task's logs: %s", a.Source, someOf(a.Unusable))
