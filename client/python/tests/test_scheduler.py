@@ -10,6 +10,7 @@ from unittest import mock
 import mezzo
 
 CLOSE, SILENCE = "close", "silence"  # end a session's script
+REMOVED = [{"type": "ERROR", "error": {"message": "Framework has been removed"}}, CLOSE]  # a script without SUBSCRIBED
 
 
 def offer(name="o", cpus=1.0):
@@ -90,7 +91,8 @@ class Handler(BaseHTTPRequestHandler):
         handled = m.handled = queue.Queue()
         script = m.scripts.pop(0)
         self.answer(200, Mesos_Stream_Id=stream_id)
-        for step in [{"type": "SUBSCRIBED", "subscribed": {"framework_id": {"value": m.framework_id}}}, {"type": "HEARTBEAT"}, *script]:
+        welcome = [{"type": "SUBSCRIBED", "subscribed": {"framework_id": {"value": m.framework_id}}}, {"type": "HEARTBEAT"}]
+        for step in script if script is REMOVED else welcome + script:
             if step == SILENCE:
                 m.ended.wait()
             if step in (CLOSE, SILENCE):
@@ -127,8 +129,8 @@ class SchedulerTest(unittest.TestCase):
             self.addCleanup(cleanup)
         return master
 
-    def scheduler(self, master, kind=Batch, secret="s", first=()):
-        s = kind("batch", mezzo.Login((*first, master.address), principal="batch", secret=secret))
+    def scheduler(self, master, kind=Batch, secret="s", first=(), name="batch"):
+        s = kind(name, mezzo.Login((*first, master.address), principal="batch", secret=secret))
         s.master, s.updates = master, []
         return s
 
@@ -224,6 +226,32 @@ class SchedulerTest(unittest.TestCase):
         s = self.scheduler(m)
         s.run(["x"])
         self.assertEqual(s.output("x"), "42\n")
+
+    def test_refuses_the_state_of_another_framework(self):
+        m = self.start([offer(), update("x", "TASK_FINISHED")], [])
+        self.scheduler(m).run(["x"])
+        with self.assertRaisesRegex(mezzo.Error, "state of the framework 'batch'"):
+            self.scheduler(m, name="other").run(["x"])
+        self.assertEqual(len(m.sent("SUBSCRIBE")), 1)
+
+    def test_repeats_a_teardown_that_has_failed(self):
+        m = self.start([offer(), update("x", "TASK_FINISHED")], [])
+        m.fail["TEARDOWN"] = [503]
+        self.scheduler(m).run(["x"])
+        self.assertEqual([call["framework_id"] for call in m.sent("SUBSCRIBE")], [None, {"value": "F"}])
+        self.assertEqual((len(m.sent("TEARDOWN")), m.value["framework_id"]), (1, ""))
+
+    def test_ends_if_only_the_answer_to_its_teardown_was_lost(self):
+        m = self.start([offer(), update("x", "TASK_FINISHED")], REMOVED)
+        m.fail["TEARDOWN"] = [503]
+        self.scheduler(m).run(["x"])
+        self.assertEqual((len(m.sent("SUBSCRIBE")), m.value["framework_id"]), (2, ""))
+
+    def test_new_work_gets_a_new_framework_after_a_lost_answer_to_a_teardown(self):
+        m = self.start(REMOVED, [offer(), update("x", "TASK_FINISHED")])
+        m.value = {"framework_id": "", "tearing_down": "E", "tasks": {}}
+        self.scheduler(m).run(["x"])
+        self.assertEqual([call["framework_id"] for call in m.sent("SUBSCRIBE")], [{"value": "E"}, None])
 
     def test_refuses_a_second_launch(self):
         class Twice(Batch):

@@ -15,6 +15,7 @@ from .transport import MAX_LINE_BYTES, Request
 PATH = "/api/v1/scheduler"
 SILENCE_SECONDS = 45.0  # three heartbeats
 RETRY_SECONDS = 1.0  # between two sessions
+REMOVED = "Framework has been removed"  # Mesos's ERROR for an ID after its TEARDOWN
 
 WAITING = "WAITING"  # the state of a task that the scheduler has yet to launch
 # The states of a task that was launched and has not ended.
@@ -36,7 +37,8 @@ class Scheduler:
     def __init__(self, name: str, login: Login | None = None, *, user: str = "nobody", info: Mapping[str, Any] | None = None) -> None:
         """name is that of the framework, and user is the Unix user of tasks without an image. info adds to the FrameworkInfo.
 
-        login must be that of an account with the access level framework. By default it is the stored login.
+        login must be that of an account with the access level framework. By default it is the stored login. An account stores
+        one state, so each framework needs its own account.
         """
         self.name = name
         self.client = Client(login=login, patience=0)  # run repeats the whole session
@@ -114,9 +116,9 @@ class Scheduler:
     def run(self, keys: Iterable[str] = ()) -> None:
         """Adds keys to the stored tasks, and schedules until done. It waits for a leader without a time limit.
 
-        It raises Error if the masters refuse the framework, or if another instance has taken over. An exception from one of your
-        methods also ends it, unless it says that a master or an agent is unavailable or busy: run then subscribes again. The tasks
-        keep running in each case.
+        It raises Error if the masters refuse the framework, if the account stores the state of a framework with another name, or if
+        another instance has taken over. An exception from one of your methods also ends it, unless it says that a master or an agent
+        is unavailable or busy: run then subscribes again. The tasks keep running in each case.
         """
         keys = list(keys)
         while True:
@@ -132,32 +134,50 @@ class Scheduler:
         """Runs one subscription. It begins with the stored state, because the outcome of the last write may be unknown."""
         stored = self.client.get_framework_state()
         self._version, self._saved = stored["version"], json.dumps(stored["value"])
-        self.state = {"framework_id": "", "tasks": {}, **(stored["value"] or {})}
+        self.state = {"framework_name": self.name, "framework_id": "", "tasks": {}, **(stored["value"] or {})}
+        if self.state["framework_name"] != self.name:
+            raise Error(
+                f"this account stores the state of the framework {self.state['framework_name']!r}; "
+                f"give {self.name!r} its own account, or clear that state as docs/frameworks/writing.md#start-over shows"
+            )
         self._unconfirmed = {task["id"]: task["agent"] for task in self.tasks.values() if task["state"] in LAUNCHED}
         for key in keys:
             self.add(key)
         self._needs_offers = False  # A new subscription gets offers.
-        known = {"value": self.state["framework_id"]} if self.state["framework_id"] else None
+        known_id = self.state["framework_id"] or self.state.get("tearing_down")
+        known = {"value": known_id} if known_id else None
         body = {"type": "SUBSCRIBE", "framework_id": known, "subscribe": {"framework_info": {**self._info, "id": known}}}
         with self.client.transport.open(Request("POST", PATH, body=body, headers={"Accept": "application/json"}), SILENCE_SECONDS) as stream:
             self._stream_id = stream.headers["Mesos-Stream-Id"]
             for event in _events(stream):
+                if "tearing_down" in self.state and event["type"] == "ERROR" and event["error"]["message"] == REMOVED:
+                    self._end_teardown()
+                    if self.done():
+                        return
+                    raise Unavailable("the previous run has removed its framework")
                 self._handle(event)
                 self.on_event(event)
                 self._save()
                 if self.done():
-                    self.state["framework_id"] = ""  # An ID can't be used after its TEARDOWN.
+                    self.state.update(framework_id="", tearing_down=self._framework_id)  # The TEARDOWN or its answer may get lost.
                     self._save()
                     self.call("TEARDOWN")
+                    self._end_teardown()
                     return
                 if self._needs_offers:
                     self._needs_offers = False
                     self.call("REVIVE")
 
+    def _end_teardown(self) -> None:
+        """Forgets the framework's ID, which can't be used after its TEARDOWN."""
+        del self.state["tearing_down"]
+        self._save()
+
     def _handle(self, event: Message) -> None:
         if event["type"] == "SUBSCRIBED":
             log.info("subscribed; if no task starts, run: mezzo frameworks explain %s", self.name)
             self._framework_id = self.state["framework_id"] = event["subscribed"]["framework_id"]["value"]
+            self.state.pop("tearing_down", None)
         elif event["type"] == "HEARTBEAT" and self._unconfirmed:  # The first one follows SUBSCRIBED.
             tasks = [{"task_id": {"value": task}, "agent_id": {"value": agent}} for task, agent in self._unconfirmed.items()]
             self.call("RECONCILE", tasks=tasks)
