@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/api/mesos/labels"
+	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
@@ -112,4 +113,18 @@ func TestQueueNeedsNoAttention(t *testing.T) {
 	c.pass(time.Second)
 	equal(t, "a job that can never start", c.problems(admin()), `
 waiting huge x1: huge waits. no agent fits cpus:9: the largest is n0 with cpus:8`)
+}
+
+func TestJobMustFitOneAgent(t *testing.T) {
+	c := newCluster(2)
+	c.state.Agents[0].Total, c.state.Agents[1].Total = resources.MustParse("cpus:8;mem:1024"), resources.MustParse("cpus:1;mem:8192")
+	c.wait("lab", "wide", map[string]float64{"cpus": 8, "mem": 1024})
+	c.wait("lab", "deep", map[string]float64{"cpus": 1, "mem": 8192})
+	c.pass(time.Second)
+	equal(t, "each job fits one agent", c.problems(admin()), "\n")
+
+	c.wait("lab", "both", map[string]float64{"cpus": 2, "mem": 2048})
+	c.pass(time.Second)
+	equal(t, "one agent has the CPUs, and another the memory", c.problems(admin()), `
+waiting both x1: both waits. no agent has cpus:2 mem:2GiB free at the same time`)
 }

@@ -427,14 +427,14 @@ func (g group) describe(vis *Visibility, kind api.ProblemKind) api.Problem {
 // requests can't be met. services speak for their frameworks.
 func (all findings) addWaiting(c *Catalog, vis *Visibility, services []Service) {
 	explainer := newExplainer(c, vis)
-	largest := c.largestAmounts(vis)
+	sizes := c.agentSizes(vis)
 	for _, f := range c.frameworks {
 		d, waits := f.wish()
 		if !waits || !vis.seesFramework(f) {
 			continue
 		}
 		id := string(f.key.id)
-		if t := f.oversizedJob(vis, largest); t != nil {
+		if t := f.oversizedJob(vis, sizes); t != nil {
 			since := timeOf(t.started)
 			all.add(api.WaitingWork, secondsOf(since), id, func() api.Problem {
 				return api.Problem{Title: t.shownName() + " waits", Detail: explainer.of(*t.demand).why, Since: since, Target: t.ref()}

@@ -339,38 +339,46 @@ func (f *framework) wish() (d demand, ok bool) {
 	return d, false
 }
 
-// oversizedJob returns the first waiting one-off job of f for which no agent is large enough, or nil. largest is the result of
-// largestAmounts.
-func (f *framework) oversizedJob(vis *Visibility, largest map[string]float64) *task {
-	vis.Work += len(f.waiting) / parseWork
+// oversizedJob returns the first waiting one-off job of f for which no agent is large enough, or nil. sizes is the result of
+// agentSizes. It changes their order.
+func (f *framework) oversizedJob(vis *Visibility, sizes []resources.Quantities) *task {
+	if sizes == nil {
+		return nil
+	}
+	visited := 0
+	defer func() { vis.Work += (len(f.waiting) + visited) / parseWork }()
 	for _, t := range f.waiting {
 		if !t.oneOff || !vis.seesAccount(t.account) {
 			continue
 		}
-		for name, want := range t.demand.Want {
-			if largest != nil && want > largest[name] {
-				return t
-			}
+		i := slices.IndexFunc(sizes, t.demand.fitsInto)
+		if i < 0 {
+			return t
 		}
+		visited += i
+		sizes[0], sizes[i] = sizes[i], sizes[0] // The next job probably fits the same agent.
 	}
 	return nil
 }
 
-// largestAmounts returns the most that one agent has of each regular resource. It returns nil while some agents are yet to reconnect.
-func (c *Catalog) largestAmounts(vis *Visibility) map[string]float64 {
+func (d *demand) fitsInto(size resources.Quantities) bool {
+	for name, want := range d.Want {
+		if want > size.Get(name).Float() {
+			return false
+		}
+	}
+	return true
+}
+
+// agentSizes returns the regular resources of each agent. It returns nil while some agents are yet to reconnect.
+func (c *Catalog) agentSizes(vis *Visibility) []resources.Quantities {
 	if c.agentStates[string(api.AgentReconnecting)] > 0 {
 		return nil
 	}
 	vis.Work += len(c.agents)
-	largest, sums := map[string]float64{}, map[string]float64{}
-	for _, a := range c.agents {
-		clear(sums)
-		for r := range a.src.Total.All() {
-			if name := r.Name(); !r.Revocable() {
-				sums[name] += r.Scalar().Float()
-				largest[name] = max(largest[name], sums[name])
-			}
-		}
+	sizes := make([]resources.Quantities, len(c.agents))
+	for i, a := range c.agents {
+		sizes[i] = a.src.Total.NonRevocable().Quantities()
 	}
-	return largest
+	return sizes
 }
