@@ -55,7 +55,7 @@ func TestRulesWithoutEffect(t *testing.T) {
 	}
 }
 
-// TestNetworkAndPriority checks the defaults that docs/operation/security.md lists.
+// TestNetworkAndPriority checks the defaults that docs/operation/security.md and securing.md list.
 func TestNetworkAndPriority(t *testing.T) {
 	for _, row := range []struct {
 		policy *access.Policy

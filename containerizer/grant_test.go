@@ -114,7 +114,7 @@ func (a dryAgent) launch(w tenant, info *v1.TaskInfo) (p launch.Plan, run contai
 }
 
 // excess is the oracle. It returns what a launched container has although w does not allow it, following the
-// tables in docs/operation/security.md. It searches the spec's JSON, and shares no code with package speccheck.
+// table in docs/operation/threat-model.md. It searches the spec's JSON, and shares no code with package speccheck.
 func (a dryAgent) excess(w tenant, p launch.Plan, run containerizer.DryRun) (found []string) {
 	encoded, err := json.Marshal(run.Spec)
 	if err != nil {

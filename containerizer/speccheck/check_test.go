@@ -79,7 +79,7 @@ func onHostAs(u specs.User) func(*specs.Spec) {
 	}
 }
 
-// TestContainer checks that each setting needs exactly the features that docs/operation/security.md names for it.
+// TestContainer checks that each setting needs exactly the features that docs/operation/threat-model.md names for it.
 func TestContainer(t *testing.T) {
 	const never = "never"
 	for _, tc := range []struct {

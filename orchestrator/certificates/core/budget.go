@@ -10,7 +10,7 @@ import (
 	"mezzo/internal/clock"
 )
 
-// The budgets stay below the rate limits of Let's Encrypt. docs/operation/https.md#budgets describes them.
+// The budgets stay below the rate limits of Let's Encrypt. docs/guides/https.md#budgets describes them.
 const (
 	week = 7 * 24 * time.Hour
 

@@ -11,10 +11,12 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// readPage returns the named code blocks of the first guide and of docs/operation/install.md.
+// readPage returns the named code blocks of the first guide and of the operators' pages that the steps follow.
 func readPage(t *testing.T) map[string]string {
 	blocks := testenv.Blocks(t, "../../../docs/guides/first-week/1-cluster.md")
-	maps.Copy(blocks, testenv.Blocks(t, "../../../docs/operation/install.md"))
+	for _, page := range []string{"install.md", "configuration.md", "backup.md"} {
+		maps.Copy(blocks, testenv.Blocks(t, "../../../docs/operation/"+page))
+	}
 	return blocks
 }
 
@@ -34,7 +36,7 @@ func TestPageHasTheBlocks(t *testing.T) {
 		for _, m := range regexp.MustCompile(`s\.page\["([^"]+)"\]`).FindAllStringSubmatch(string(source), -1) {
 			used[m[1]] = true
 			if strings.TrimSpace(page[m[1]]) == "" {
-				t.Errorf("%s uses the block %q, which neither page has", file, m[1])
+				t.Errorf("%s uses the block %q, which no page has", file, m[1])
 			}
 		}
 	}

@@ -49,10 +49,10 @@ func TestBetweenProxies(t *testing.T) {
 			}
 			for _, h := range c.Agents {
 				h.Kill()
-				h.StartWith("--" + local.Replace(strings.TrimSpace(blocks(t, "operation/https.md", "ini")[i])))
+				h.StartWith("--" + local.Replace(strings.TrimSpace(blocks(t, "guides/https.md", "ini")[i])))
 			}
 			n.Until("the agents are back", func() bool { return c.Active(c.Agents...) })
-			haproxy = front.Spawn("haproxy", "-f", n.Write("haproxy.cfg", local.Replace(blocks(t, "operation/https.md", "haproxy")[i])))
+			haproxy = front.Spawn("haproxy", "-f", n.Write("haproxy.cfg", local.Replace(blocks(t, "guides/https.md", "haproxy")[i])))
 		}
 		await := func(sh netns.Shell, line string, patterns ...string) (out string) {
 			t.Helper()
