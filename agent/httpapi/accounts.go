@@ -21,7 +21,7 @@ import (
 	"mezzo/internal/recent"
 )
 
-// The limits that callers share. docs/reference/limits.md lists them.
+// The limits that callers share. docs/design/limits.md lists them.
 var (
 	requestLimit = ledger.Limit{What: "requests and streams in progress on this agent", Each: 4096, Total: 16_384, Fix: "close some"}
 	// A task can make each log keep 160 files open.

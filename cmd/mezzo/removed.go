@@ -3,7 +3,7 @@ package main
 // removedSettings lists the daemons' flags that an earlier release had, each with what mezzo does now. A daemon ignores
 // such a setting with a warning, so that it still starts after an upgrade.
 //
-// To remove a flag, delete its registration, add a row here, and run `go test ./cmd/mezzo -update`.
+// To remove a flag, delete its registration and add a row here.
 var removedSettings = map[string]string{
 	"disk_holdback":                "Agents hold back no disk space.",
 	"log_offers":                   "Masters don't log single offers. Their metrics count each framework's offers.",

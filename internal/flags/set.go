@@ -133,9 +133,6 @@ func (s *Set) Names() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.flags)), func(name string) bool { return s.flags[name].hidden && !s.Given(name) })
 }
 
-// Help returns the help text of a flag that Names lists.
-func (s *Set) Help(name string) string { return s.flags[name].usage }
-
 // Given reports whether Parse found a value for a flag, even if it is the default.
 func (s *Set) Given(name string) bool { return s.Source(name) != "" }
 

@@ -11,10 +11,10 @@ import (
 // testName matches the name of a test with its package, such as `master/core.TestRoles`.
 var testName = regexp.MustCompile("`([a-z0-9/]+)\\.(Test\\w+)`")
 
-// TestLimitsHaveTests checks that each test that docs/reference/limits.md names exists. A table whose last column is "test" must
+// TestLimitsHaveTests checks that each test that docs/design/limits.md names exists. A table whose last column is "test" must
 // name one in each row.
 func TestLimitsHaveTests(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/limits.md")
+	page, err := os.ReadFile("../../docs/design/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,12 +33,12 @@ func TestLimitsHaveTests(t *testing.T) {
 		for _, name := range names {
 			found++
 			if !hasTest(t, name[1], name[2]) {
-				t.Errorf("docs/reference/limits.md names %s, which does not exist", name[0])
+				t.Errorf("docs/design/limits.md names %s, which does not exist", name[0])
 			}
 		}
 	}
 	if found == 0 {
-		t.Error("docs/reference/limits.md names no test: has its format changed?")
+		t.Error("docs/design/limits.md names no test: has its format changed?")
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 
 // Text is the bound of one kind of string.
 type Text struct {
-	Name  string // such as "a role", for errors and docs/reference/limits.md
+	Name  string // such as "a role", for errors and docs/design/limits.md
 	Bytes int    // the maximum length
 	Depth int    // the maximum number of parts between slashes; 0 if the text is no path
 }

@@ -27,7 +27,7 @@ var (
 	Data     = Text{"data", 16 * MiB, 0}
 )
 
-// Texts returns the kinds of strings, in the order of docs/reference/limits.md.
+// Texts returns the kinds of strings, in the order of docs/design/limits.md.
 func Texts() []Text { return []Text{Role, Word, Name, Line, Path, FilePath, Address, Long, Data} }
 
 // row gives several fields the same bound.

@@ -156,9 +156,9 @@ func TestCheckURL(t *testing.T) {
 	}
 }
 
-// TestTextsAreDocumented checks the table in docs/reference/limits.md.
+// TestTextsAreDocumented checks the table in docs/design/limits.md.
 func TestTextsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/limits.md")
+	page, err := os.ReadFile("../../../docs/design/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +173,7 @@ func TestTextsAreDocumented(t *testing.T) {
 			size += fmt.Sprintf(", %d parts", text.Depth)
 		}
 		if row := fmt.Sprintf("| %s | %s |", text.Name, size); !strings.Contains(string(page), row) {
-			t.Errorf("docs/reference/limits.md lacks the row %q", row)
+			t.Errorf("docs/design/limits.md lacks the row %q", row)
 		}
 	}
 }

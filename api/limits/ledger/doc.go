@@ -19,5 +19,5 @@
 //	Settings  the limits of a master, with the admin's changes
 //	Ledger    the Shareds and Meters of a master
 //
-// See docs/reference/limits.md.
+// See docs/design/limits.md.
 package ledger

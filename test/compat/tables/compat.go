@@ -1,13 +1,12 @@
 // Package tables generates and checks the tables of docs/reference/compat.md. Every call, event, operation,
-// path and flag of Mesos must have a row there, and each row must agree with the code and the built
-// binary.
+// path and flag that differs from Mesos must have a row there, and each row must agree with the code and the
+// built binary.
 //
 // This file parses the handwritten notes.txt and renders the tables. TestTable collects the names,
 // verifies the notes, and rewrites the page when run with -update.
 package tables
 
 import (
-	"cmp"
 	_ "embed"
 	"fmt"
 	"slices"
@@ -59,7 +58,7 @@ func readNotes(text string) (notes []note, err error) {
 }
 
 // find returns the first note that matches name in a section, or nil. A name without a note is fully
-// supported, and is listed as "done".
+// supported.
 func find(notes []note, section, name string) *note {
 	for i := range notes {
 		if notes[i].section != section {
@@ -101,52 +100,24 @@ type section struct {
 	names             []string // the names that mezzo defines, in order
 }
 
-// render returns a section as Markdown. Names with the same state and remark share a row.
+// render returns the differences of a section as Markdown, or "" if it has none.
 func render(s section, notes []note) string {
-	type row struct {
-		state, why string
-		names      []string
-	}
-	var rows []*row
-	add := func(state, why, name string) {
-		for _, r := range rows {
-			if r.state == state && r.why == why {
-				r.names = append(r.names, name)
-				return
-			}
-		}
-		rows = append(rows, &row{state: state, why: why, names: []string{name}})
-	}
-	known := map[string]bool{}
-	for _, name := range s.names {
-		known[name] = true
-		if n := find(notes, s.key, name); n != nil {
-			add(n.state, n.why, name)
-		} else {
-			add("done", "", name)
-		}
-	}
-	for _, n := range notes { // add names that occur only in notes, such as Mesos flags that mezzo lacks
-		for _, name := range n.names {
-			if n.section == s.key && !known[name] {
-				add(n.state, n.why, name)
+	var rows strings.Builder
+	for _, state := range states {
+		for _, n := range notes {
+			if n.section == s.key && n.state == state && state != "done" {
+				fmt.Fprintf(&rows, "| %s | %s | %s |\n", strings.Join(n.names, ", "), n.state, n.why)
 			}
 		}
 	}
-	slices.SortStableFunc(rows, func(a, b *row) int {
-		return cmp.Or(cmp.Compare(slices.Index(states, a.state), slices.Index(states, b.state)), cmp.Compare(a.why, b.why))
-	})
-	var b strings.Builder
-	fmt.Fprintf(&b, "## %s\n\n", s.title)
+	if rows.Len() == 0 {
+		return ""
+	}
+	head := "## " + s.title + "\n\n"
 	if s.intro != "" {
-		fmt.Fprintf(&b, "%s\n\n", s.intro)
+		head += s.intro + "\n\n"
 	}
-	b.WriteString("| | state | |\n|---|---|---|\n")
-	for _, r := range rows {
-		fmt.Fprintf(&b, "| %s | %s | %s |\n", strings.Join(r.names, ", "), r.state, r.why)
-	}
-	b.WriteString("\n")
-	return b.String()
+	return head + "| | state | |\n|---|---|---|\n" + rows.String() + "\n"
 }
 
 // renderLimits returns the section on size limits as Markdown.

@@ -69,19 +69,18 @@ func TestTable(t *testing.T) {
 		{"master-call", "Operator API of masters: calls of POST /api/v1", "", enumNames(master.Call_UNKNOWN)},
 		{"master-event", "Operator API of masters: events of SUBSCRIBE", "", enumNames(master.Event_UNKNOWN)},
 		{"agent-call", "Operator API of agents: calls of POST /api/v1", "", enumNames(agent.Call_UNKNOWN)},
-		{
-			"master-path", "Paths of masters",
-			"Each path of Mesos also works below /master, with .json, and with a slash at the end. For longer paths, the longest match answers. Paths that only read accept any method. With `--allow_jsonp`, JSON answers accept `jsonp=`. Answers are compressed if the request allows gzip.",
-			listPaths(t, c.Master),
-		},
-		{"agent-path", "Paths of agents", "Each path also works below /slave(1). Otherwise as for masters.", listPaths(t, c.Agents[0])},
-		{"master-flag", "Flags of masters", "A flag that is not listed is refused; the error suggests a similar one.", listFlags(t, "master")},
+		{"master-path", "Paths of masters", "`jsonp=` needs `--allow_jsonp`. [api.md](api.md) lists mezzo's own paths.", listPaths(t, c.Master)},
+		{"agent-path", "Paths of agents", "", listPaths(t, c.Agents[0])},
+		{"master-flag", "Flags of masters", "`--help` lists the flags that exist, and a daemon refuses any other flag.", listFlags(t, "master")},
 		{"agent-flag", "Flags of agents", "", listFlags(t, "agent")},
-		{"field", "Fields", "Fields of all messages. All fields that are not listed are done.", nil},
+		{"field", "Fields", "", nil},
 	}
 	for _, s := range sections {
 		// Compare the notes with the running daemons.
 		checkEndpoints(t, c, s, notes)
+		if strings.HasSuffix(s.key, "-flag") {
+			checkFlags(t, s, notes)
+		}
 		if s.key != "field" {
 			for _, name := range s.names {
 				// A name that mezzo defines must not be marked "not yet", unless it is a flag.
@@ -138,6 +137,18 @@ func listFlags(t *testing.T, daemon string) (list []string) {
 	}
 	slices.Sort(list)
 	return list
+}
+
+// checkFlags checks that a flag with a note is in the daemon's help, unless the note says "never" or "not yet".
+func checkFlags(t *testing.T, s section, notes []note) {
+	t.Helper()
+	for _, n := range notes {
+		for _, name := range n.names {
+			if listed := slices.Contains(s.names, name); n.section == s.key && listed == (n.state == "never" || n.state == "not yet") {
+				t.Errorf("%s %s: in --help: %v, and the note says %q", s.key, name, listed, n.state)
+			}
+		}
+	}
 }
 
 // request sends an HTTP request and returns the response's status and body. For SUBSCRIBE it returns
