@@ -15,7 +15,7 @@ import (
 	"mezzo/api/internal/source"
 )
 
-var update = flag.Bool("update", false, "write openapi.json")
+var update = flag.Bool("update", false, "write openapi.json and ui/src/api/services.ts")
 
 // TestDescription checks that openapi.json agrees with the Go types and with operations_test.go.
 func TestDescription(t *testing.T) {

@@ -56,6 +56,7 @@ function usePlan(agent: string, jobs: string, grace?: string) {
 
 const outcomes: Record<DrainedTask["outcome"], [Tone, string]> = {
   down: ["bad", "will be down"],
+  waits: ["warn", "keeps running for now"],
   ends: ["warn", "ends"],
   may_kill: ["warn", "may be killed"],
   finishes: ["ok", "runs to its end"],
@@ -69,9 +70,11 @@ const outcomes: Record<DrainedTask["outcome"], [Tone, string]> = {
 const most = 100;
 
 function Plan({ plan }: { plan: DrainPlan }) {
-  const rest = Math.max(plan.tasks.length - most, 0) + Math.max(plan.volumes.length - most, 0);
+  const tasks = plan.tasks ?? [];
+  const volumes = plan.volumes ?? [];
+  const rest = Math.max(tasks.length - most, 0) + Math.max(volumes.length - most, 0);
   const hidden = (plan.hidden ?? 0) + (plan.hidden_volumes ?? 0);
-  if (plan.tasks.length + plan.volumes.length + hidden === 0) return <p>It has no task and no volume.</p>;
+  if (tasks.length + volumes.length + hidden === 0) return <p>It has no task and no volume.</p>;
   return (
     <>
       {plan.outages > 0 && (
@@ -87,7 +90,7 @@ function Plan({ plan }: { plan: DrainPlan }) {
         </p>
       )}
       <ul class="drain-plan" aria-label="Plan">
-        {plan.tasks.slice(0, most).map((task) => {
+        {tasks.slice(0, most).map((task) => {
           const [tone, label] = outcomes[task.outcome] ?? ["warn", task.outcome];
           return (
             <li key={`${task.team} ${task.task}`}>
@@ -99,7 +102,7 @@ function Plan({ plan }: { plan: DrainPlan }) {
             </li>
           );
         })}
-        {plan.volumes.slice(0, most).map((volume) => (
+        {volumes.slice(0, most).map((volume) => (
           <li key={`${volume.team} ${volume.name} ${volume.stored}`}>
             <b>{volume.name}</b>
             <Status state="volume" tone={volume.to ? "busy" : "idle"} label={fate(volume)} />

@@ -2,13 +2,13 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { messageOf, post } from "../api/http";
 import { useLive } from "../api/live";
-import { type Change, type Command, isJob, type Plan, type Project } from "../api/services";
+import type { Change, Command, Plan, Project } from "../api/services";
 import type { Caller } from "../api/types";
 import { Notice } from "../components";
 import { amounts, plural } from "../lib/format";
 import { useResult } from "../lib/result";
 import { Differences } from "../services/Differences";
-import { fullName, policyText, type Subject } from "../services/subject";
+import { fullName, isJob, policyText, type Subject } from "../services/subject";
 import { useLiveTasks } from "../services/Usage";
 import { Action, Confirm } from "./Action";
 import { commandLine, type Flags } from "./commands";
@@ -155,7 +155,7 @@ function Planned({ subject, me, label, command, words, name, flags, onClose, chi
   const { data, error, pending } = useResult(JSON.stringify([body, subject.project.revision]), async () =>
     command ? post<Plan>("services/command", { ...body, dry_run: true }) : undefined,
   );
-  const changes = data?.changes.filter((change) => change.action !== "unchanged") ?? [];
+  const changes = data?.changes?.filter((change) => change.action !== "unchanged") ?? [];
   const ready = changes.length > 0 && !pending && !data?.questions?.length;
   const run = data && ready ? () => post("services/command", { ...body, if_revision: data.revision }) : undefined;
   // The user's shell may have chosen another team, unless there is only one.

@@ -29,4 +29,4 @@ export function Events({ subject: { scope, project, service } }: { subject: Subj
 
 const tones: Record<string, Tone> = { error: "bad", warning: "warn", success: "ok" };
 
-const toneOf = ({ kind, severity = "" }: ServiceEvent): Tone => (kind === "blocked" ? "warn" : (tones[severity] ?? "idle"));
+const toneOf = ({ kind, severity }: ServiceEvent): Tone => (kind === "blocked" ? "warn" : (tones[severity ?? ""] ?? "idle"));

@@ -1,6 +1,6 @@
 import { get } from "../api/http";
 import { useLive } from "../api/live";
-import { isJob, type Project, type Status as Projects, type Service, type ServiceEvent, type Version } from "../api/services";
+import type { Project, Status as Projects, Service, ServiceEvent, Version } from "../api/services";
 import type { List, Volume } from "../api/types";
 import { Age, type Column, Empty, Grid, Loaded, Notice, Page, Section, Status, Table, Timeline } from "../components";
 import { none, plural } from "../lib/format";
@@ -11,6 +11,7 @@ import { Addresses } from "./Addresses";
 import { FailedRelease, Releases } from "./Releases";
 import { maxOutageNotices, OutageNotice, readyText, ServiceName, ServiceStatus, toneOfService, urgency } from "./ServiceStatus";
 import { SiteNotices } from "./Sites";
+import { isJob } from "./subject";
 import { keyOf, Stalls, Usage, useUsageColumns } from "./Usage";
 
 type Scope = { team: string; project: string };
@@ -22,9 +23,9 @@ export function ProjectPage({ scope }: { scope: Scope }) {
   const live = useLive<Projects>("services", scope);
   return (
     <Loaded live={live} what="project" page>
-      {({ projects: [project] }) =>
-        project?.services.length ? (
-          <Parts scope={scope} project={project} />
+      {({ projects }) =>
+        projects?.[0]?.services?.length ? (
+          <Parts scope={scope} project={projects[0]} />
         ) : (
           <Page title={scope.project} crumbs={crumbs}>
             <Empty title="This project is not up" command="mezzo up">
@@ -39,7 +40,7 @@ export function ProjectPage({ scope }: { scope: Scope }) {
 }
 
 function Parts({ scope, project }: { scope: Scope; project: Project }) {
-  const services = project.services.toSorted((a, b) => urgency(a) - urgency(b) || Number(isJob(a)) - Number(isJob(b)));
+  const services = (project.services ?? []).toSorted((a, b) => urgency(a) - urgency(b) || Number(isJob(a)) - Number(isJob(b)));
   const jobs = services.filter(isJob).length;
   const counts = [services.length > jobs && plural(services.length - jobs, "service"), jobs && plural(jobs, "job")];
   const versions = useCurrentVersions(project);
@@ -108,7 +109,7 @@ const maxAuthors = 50;
 
 /** useCurrentVersions returns the current version of each service by its name. */
 function useCurrentVersions({ team, name: project, revision, services }: Project) {
-  const asked = services.slice(0, maxAuthors);
+  const asked = (services ?? []).slice(0, maxAuthors);
   return useResult(JSON.stringify([revision, asked.map((service) => service.version)]), async () => {
     const current = new Map<string, Version | undefined>();
     for (const { name: service } of asked) {

@@ -1,12 +1,12 @@
 import { useLive } from "../api/live";
-import { isJob, type Replica, type Run } from "../api/services";
+import type { Replica, Run } from "../api/services";
 import { Empty, Notice } from "../components";
 import { count, unix } from "../lib/format";
 import { useParam } from "../lib/router";
 import { LogView } from "../logs/LogView";
 import { hasEnded, hasFailed, isStarting } from "../tasks/state";
 import { Failures } from "./Failures";
-import type { Subject } from "./subject";
+import { isJob, type Subject } from "./subject";
 
 /** The tasks whose output one page follows at once. */
 const maxSources = 12;

@@ -1,6 +1,6 @@
 import { ServiceActions } from "../actions/ServiceActions";
 import { useLive } from "../api/live";
-import { isJob, type Status as Projects, type Scope, type Version } from "../api/services";
+import type { Status as Projects, Version } from "../api/services";
 import type { List, Task } from "../api/types";
 import { Age, Empty, Loaded, Page, Tabs } from "../components";
 import { href, to } from "../lib/router";
@@ -8,7 +8,7 @@ import { TaskTable } from "../tasks/TaskTable";
 import { ServiceLogs } from "./ServiceLogs";
 import { readyText, ServiceStatus } from "./ServiceStatus";
 import { Summary } from "./Summary";
-import { fullName, type Subject } from "./subject";
+import { fullName, isJob, type Scope, type Subject } from "./subject";
 import { Versions } from "./Versions";
 
 /** ServicePage shows a service or a job. */
@@ -16,7 +16,7 @@ export function ServicePage({ scope, tab }: { scope: Scope; tab: string }) {
   const live = useLive<Projects>("services", scope);
   const versions = useLive<{ versions: Version[] }>("services/versions", scope).data?.versions ?? [];
   // All tasks of a service have one owner, so its newest one stands for the others.
-  const framework = live.data?.projects[0]?.framework_id;
+  const framework = live.data?.projects?.[0]?.framework_id;
   const newest = useLive<List<Task>>(live.data && "views/tasks", {
     framework,
     project: scope.project,
@@ -26,8 +26,9 @@ export function ServicePage({ scope, tab }: { scope: Scope; tab: string }) {
   const readable = newest?.items.every((task) => !task.agent || task.may_read_files);
   return (
     <Loaded live={live} what="service" page>
-      {({ projects: [project] }) => {
-        const service = project?.services[0];
+      {({ projects }) => {
+        const project = projects?.[0];
+        const service = project?.services?.[0];
         if (project && service)
           return <Parts subject={{ scope, project, service, versions, readable, spec: versions.find((v) => v.current)?.spec }} tab={tab} />;
         return (

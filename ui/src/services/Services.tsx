@@ -1,5 +1,5 @@
 import { useLive } from "../api/live";
-import { isJob, type Project, type Status as Projects, type Run, type Service } from "../api/services";
+import type { Project, Status as Projects, Run, Service } from "../api/services";
 import { Age, type Column, Empty, Loaded, LocalTable, Notice, Page, Status } from "../components";
 import { type SectionProps, to } from "../lib/router";
 import { useTeam } from "../lib/team";
@@ -7,6 +7,7 @@ import { ProjectPage } from "./ProjectPage";
 import { ServicePage } from "./ServicePage";
 import { maxOutageNotices, OutageNotice, readyText, ServiceName, ServiceStatus, urgency } from "./ServiceStatus";
 import { SiteLinks, SiteNotices } from "./Sites";
+import { isJob } from "./subject";
 import { keyOf, useUsageColumns } from "./Usage";
 import "./services.css";
 
@@ -69,7 +70,7 @@ function ServiceList() {
 /** ProjectJobs lists the jobs of Compose files, for the queue. */
 export function ProjectJobs() {
   const runs = useLive<{ runs: Run[] }>("services/runs", { team: "*" }).data?.runs ?? [];
-  const latest = new Map(runs.toReversed().map((run) => [keyOf(run.team, run.project, run.service), run]));
+  const latest = new Map(runs.toReversed().map((run) => [keyOf(run.team ?? "", run.project ?? "", run.service ?? ""), run]));
   const lastRun = (row: Row) => {
     const run = latest.get(rowKey(row));
     if (!run) return <span class="muted">none yet</span>;
@@ -113,8 +114,8 @@ function Rows({ jobs, columns }: { jobs: boolean; columns: Column<Row>[] }) {
   return (
     <Loaded live={live} what={jobs ? "jobs" : "services"}>
       {({ projects, unknown_teams }) => {
-        const rows = projects.flatMap((project) =>
-          project.services.filter((s) => isJob(s) === jobs).map((service) => ({ project, service })),
+        const rows = (projects ?? []).flatMap((project) =>
+          (project.services ?? []).filter((s) => isJob(s) === jobs).map((service) => ({ project, service })),
         );
         rows.sort((a, b) => urgency(a.service) - urgency(b.service));
         return (

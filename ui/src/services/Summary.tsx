@@ -1,4 +1,3 @@
-import { isJob } from "../api/services";
 import { Facts, Grid, Notice, Prose, Section, toneOf } from "../components";
 import { capital, unix } from "../lib/format";
 import { to } from "../lib/router";
@@ -11,7 +10,7 @@ import { Runs } from "./Runs";
 import { OutageNotice, toneOfService } from "./ServiceStatus";
 import { SiteNotices, Sites } from "./Sites";
 import { Sizing } from "./Sizing";
-import { policyText, type Subject } from "./subject";
+import { isJob, policyText, type Subject } from "./subject";
 import { Stalls, Usage } from "./Usage";
 
 /** Summary is the first tab of a service or job. What went wrong comes first. */

@@ -1,5 +1,10 @@
-import type { Project, Scope, Service, Spec, UpdatePolicy, Version } from "../api/services";
+import type { Project, Service, Spec, UpdatePolicy, Version } from "../api/services";
 import { count } from "../lib/format";
+
+/** Scope names one service. */
+export type Scope = { team: string; project: string; service: string };
+
+export const isJob = (service: Service) => service.mode.endsWith("job");
 
 /** Subject is the service or job that a page is about. */
 export interface Subject {

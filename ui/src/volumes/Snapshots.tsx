@@ -87,7 +87,7 @@ export function Snapshots({ volume }: { volume: Volume }) {
     <Section title="Snapshots">
       <Loaded live={live} what="snapshots">
         {({ volumes }) =>
-          volumes[0]?.snapshots.length ? (
+          volumes?.[0]?.snapshots?.length ? (
             <Table label="snapshots" columns={snapshotColumns} rows={volumes[0].snapshots} rowKey={(s) => `${s.where} ${s.id}`} />
           ) : (
             <Empty title="No snapshot exists" command={shell("mezzo", "volumes", "snapshot", volume.name, `--team=${volume.team}`)}>
