@@ -12,3 +12,12 @@ export function commandLine(verb: string[], names: string[], flags: Flags = {}):
   const operands = shell(...names);
   return ["mezzo", ...verb, ...(names[0]?.startsWith("-") ? [...options, "--", operands] : [operands, ...options])].join(" ");
 }
+
+/** The commands in a message that act on one team, unless they name it already. */
+const teamCommands =
+  /`(?![^`]*--team)(mezzo (?:cp|describe|down|image|kill|logs|ps|queue|releases|restart|rollback|scale|secret|services|sites|start|stop|up|variables|volumes)\b[^`]*)`/g;
+
+/** forTeam adds --team to the commands that a message names, because the reader's shell may use another team. */
+export function forTeam(message: string, team?: string): string {
+  return team ? message.replace(teamCommands, (_, command) => `\`${command} --team=${shell(team)}\``) : message;
+}

@@ -1,3 +1,4 @@
+import { forTeam } from "../actions/commands";
 import { useLive } from "../api/live";
 import type { Attention as Answer, Problem, ProblemKind } from "../api/types";
 import { Age, Empty, Loaded, Prose, Section } from "../components";
@@ -69,8 +70,8 @@ function Row({ problem }: { problem: Problem }) {
         </span>
       </span>
       <span class={`muted why${problem.next ? " whole" : ""}`}>
-        {problem.detail && <Prose text={capital(problem.detail)} />}
-        {problem.next && <Prose text={`. Next: ${problem.next}.`} />}
+        {problem.detail && <Prose text={forTeam(capital(problem.detail), target.team)} />}
+        {problem.next && <Prose text={`. Next: ${forTeam(problem.next, target.team)}.`} />}
       </span>
       <span class="more">
         {cause && <a href={linkTo(cause)}>{cause.name}</a>}

@@ -52,7 +52,7 @@ export function ArrayPage({ team, id, waiting }: { team: string; id: string; wai
               return (
                 rows.length > 0 && (
                   <Section key={phase} title={phase} aside={total > rows.length && `${count(rows.length)} of ${count(total)}`}>
-                    {phase === "Failed" && array && <NextStep job={whole} />}
+                    {phase === "Failed" && array && <NextStep team={team} job={whole} />}
                     <Table
                       label={`${phase.toLowerCase()} jobs of ${id}`}
                       rows={rows}
@@ -106,9 +106,9 @@ function results({ results_until }: OneOff): string {
   return `kept until ${dateTime(results_until)}, unless an agent runs short of disk space`;
 }
 
-function NextStep({ job }: { job: OneOff }) {
-  const [id, failed] = [shell(job.id), plural(failedCount(job), job.gang ? "rank" : "element")];
-  const text = `${failed} did not succeed. \`mezzo logs --failed ${id}\` shows why, and \`mezzo queue retry ${id}\` tries again.`;
+function NextStep({ team, job }: { team: string; job: OneOff }) {
+  const [args, failed] = [shell(job.id, `--team=${team}`), plural(failedCount(job), job.gang ? "rank" : "element")];
+  const text = `${failed} did not succeed. \`mezzo logs --failed ${args}\` shows why, and \`mezzo queue retry ${args}\` tries again.`;
   return (
     <p class="queue-next">
       <Prose text={text} />

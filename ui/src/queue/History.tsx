@@ -1,3 +1,4 @@
+import { forTeam } from "../actions/commands";
 import { useLive } from "../api/live";
 import type { JobHistory, JobUsage, OneOff } from "../api/services";
 import { Age, type Column, Loaded, LocalTable, Notice, Prose, Status, Table } from "../components";
@@ -15,7 +16,7 @@ export function History({ team }: { team: string }) {
         <>
           {!!omitted && (
             <Notice tone="idle">
-              <Prose text={`The list lacks ${plural(omitted, "older job")}; \`mezzo queue history\` finds them.`} />
+              <Prose text={forTeam(`The list lacks ${plural(omitted, "older job")}; \`mezzo queue history\` finds them.`, team)} />
             </Notice>
           )}
           {forgotten && (

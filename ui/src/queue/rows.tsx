@@ -1,3 +1,4 @@
+import { forTeam } from "../actions/commands";
 import type { OneOff } from "../api/services";
 import type { Task } from "../api/types";
 import { Age, type Column, Prose, Status } from "../components";
@@ -24,7 +25,7 @@ export function jobColumns(team: string, waiting: Task[]): Column<OneOff>[] {
     return `Waits for ${job.waits_for}${cause ? `: ${cause}` : ""}`;
   };
   const exit = ({ exit_code }: OneOff) => (exit_code === undefined ? "" : `exit code ${exit_code}`);
-  const details = (job: OneOff) => <Prose text={withAdvice(reason(job) || (job.message ?? exit(job)), job)} />;
+  const details = (job: OneOff) => <Prose text={forTeam(withAdvice(reason(job) || (job.message ?? exit(job)), job), team)} />;
   return [
     {
       title: "Job",

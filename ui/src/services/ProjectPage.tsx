@@ -70,7 +70,7 @@ function Parts({ scope, project }: { scope: Scope; project: Project }) {
         </Notice>
       )}
       {services.slice(0, maxOutageNotices).map((service) => (
-        <OutageNotice key={service.name} name={service.name} service={service} />
+        <OutageNotice key={service.name} team={project.team} name={service.name} service={service} />
       ))}
       <SiteNotices sites={services.flatMap((service) => service.sites ?? [])} />
       <FailedRelease project={project} />

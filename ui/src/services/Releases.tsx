@@ -1,7 +1,8 @@
+import { forTeam } from "../actions/commands";
 import { ReleaseRollbackAction } from "../actions/ServiceActions";
 import { useLive } from "../api/live";
 import type { Project, Release, Source } from "../api/services";
-import { Age, type Column, Notice, Section, Status, Table } from "../components";
+import { Age, type Column, Notice, Prose, Section, Status, Table } from "../components";
 import { none } from "../lib/format";
 
 /** commitText returns a text such as "1b8004f+changes", as the commands print it. */
@@ -17,7 +18,9 @@ export function FailedRelease({ project }: { project: Project }) {
       <p>{failure.cause}</p>
       {failure.stays && <p>It is not rolled back automatically: {failure.stays}.</p>}
       <p>Now: {failure.running}.</p>
-      <p>Next: {failure.next}.</p>
+      <p>
+        <Prose text={`Next: ${forTeam(failure.next ?? "", project.team)}.`} />
+      </p>
     </Notice>
   );
 }

@@ -1,4 +1,5 @@
 import type { ComponentChildren } from "preact";
+import { forTeam } from "../actions/commands";
 import type { Service } from "../api/services";
 import { Age, Notice, Prose, Status, type Tone, toneOf } from "../components";
 import { capital, count } from "../lib/format";
@@ -14,12 +15,15 @@ export const toneOfService = (service: Service): Tone => (troubleOf(service) ? "
 /** urgency sorts the services that are down first, and then the others in trouble. */
 export const urgency = (service: Service) => (service.state === "down" ? -1 : ["bad", "warn"].indexOf(toneOfService(service)) >>> 0);
 
+type OutageProps = { team: string; name: string; service: Service; children?: ComponentChildren };
+
 /** OutageNotice shows why a service is down, and the next step. Unlike a note in a table, it is never cut off. */
-export function OutageNotice({ name, service: { outage }, children }: { name: string; service: Service; children?: ComponentChildren }) {
+export function OutageNotice({ team, name, service: { outage }, children }: OutageProps) {
   if (!outage) return null;
   return (
     <Notice tone="bad" title={`${name} is down`}>
-      <Prose text={`${capital(outage.cause)}. Next: ${outage.next}.`} /> It went down <Age at={outage.since} ago />.{children}
+      <Prose text={forTeam(`${capital(outage.cause)}. Next: ${outage.next}.`, team)} /> It went down <Age at={outage.since} ago />.
+      {children}
     </Notice>
   );
 }

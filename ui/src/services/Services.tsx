@@ -121,7 +121,12 @@ function Rows({ jobs, columns }: { jobs: boolean; columns: Column<Row>[] }) {
         return (
           <>
             {rows.slice(0, maxOutageNotices).map((row) => (
-              <OutageNotice key={rowKey(row)} name={`${row.project.name}/${row.service.name}`} service={row.service} />
+              <OutageNotice
+                key={rowKey(row)}
+                team={row.project.team}
+                name={`${row.project.name}/${row.service.name}`}
+                service={row.service}
+              />
             ))}
             <SiteNotices sites={rows.flatMap((row) => row.service.sites ?? [])} />
             {unknown_teams && (

@@ -1,3 +1,4 @@
+import { forTeam } from "../actions/commands";
 import { Facts, Grid, Notice, Prose, Section, toneOf } from "../components";
 import { capital, unix } from "../lib/format";
 import { to } from "../lib/router";
@@ -55,10 +56,10 @@ function Why({ subject: { project, service, readable } }: { subject: Subject }) 
   const undone = rollout?.outcome === "rolled_back" || state === "rolling_back";
   return (
     <>
-      <OutageNotice name={service.name} service={service}>
+      <OutageNotice team={project.team} name={service.name} service={service}>
         {message && message !== outage?.cause && (
           <p>
-            <Prose text={capital(message)} />
+            <Prose text={forTeam(capital(message), project.team)} />
           </p>
         )}
         {!undone && log}
@@ -70,7 +71,7 @@ function Why({ subject: { project, service, readable } }: { subject: Subject }) 
       )}
       {message && !progress && !outage && (
         <Notice tone={tone === "ok" ? "idle" : tone} title={service.failing && state !== "failed" ? "Its tasks fail" : titles[state]}>
-          <Prose text={capital(message)} />
+          <Prose text={forTeam(capital(message), project.team)} />
           {!undone && log}
         </Notice>
       )}
@@ -78,7 +79,7 @@ function Why({ subject: { project, service, readable } }: { subject: Subject }) 
         <Notice
           title={`The rollout${rollout.release ? ` of release ${rollout.release}` : ""} failed, and this service ${state === "rolling_back" ? "is being" : "was"} rolled back`}
         >
-          <Prose text={capital(rollout.message)} />
+          <Prose text={forTeam(capital(rollout.message), project.team)} />
           {log}
         </Notice>
       )}

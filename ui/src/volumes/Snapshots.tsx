@@ -1,3 +1,4 @@
+import { forTeam } from "../actions/commands";
 import { useLive } from "../api/live";
 import type { Catalogue, Snapshot } from "../api/services";
 import type { Volume, VolumeProtection } from "../api/types";
@@ -46,12 +47,12 @@ export function ProtectionNotices({ volume }: { volume: Volume }) {
       )}
       {volume.advice && (tone === "bad" || tone === "warn") && (
         <Notice tone={tone} title={capital(label)}>
-          <Prose text={capital(volume.advice)} />
+          <Prose text={forTeam(capital(volume.advice), volume.team)} />
         </Notice>
       )}
       {volume.error && !volume.advice?.includes(volume.error) && (
         <Notice title="The last error">
-          <Prose text={capital(volume.error)} />
+          <Prose text={forTeam(capital(volume.error), volume.team)} />
         </Notice>
       )}
     </>

@@ -3,7 +3,7 @@
 import { execFileSync } from "node:child_process";
 import { expect, test } from "@playwright/test";
 import { amountText, parseAmount } from "../../../../ui/src/actions/amounts";
-import { commandLine } from "../../../../ui/src/actions/commands";
+import { commandLine, forTeam } from "../../../../ui/src/actions/commands";
 import { freedText } from "../../../../ui/src/actions/scale";
 import { plain, spans } from "../../../../ui/src/logs/ansi";
 import { LogBuffer, maxCharacters, maxLineLength, maxLines } from "../../../../ui/src/logs/buffer";
@@ -21,6 +21,12 @@ test("a real shell passes hostile names to mezzo unchanged", () => {
   }
   expect(received(commandLine(["kill"], ["--master=evil"], { grace: "1s" }))).toEqual(["kill", "--grace=1s", "--", "--master=evil"]);
   expect(received(commandLine(["quota"], ["a"], { limit: "", force: true, to: undefined }))).toEqual(["quota", "a", "--limit=", "--force"]);
+});
+
+test("the commands of a message get its team, if they act on one", () => {
+  expect(forTeam("run `mezzo logs a/b`, and then `mezzo up`", "shop")).toBe("run `mezzo logs a/b --team=shop`, and then `mezzo up --team=shop`");
+  for (const text of ["`mezzo volumes rm v --team shop`", "`mezzo agents rm h1`", "mezzo stops it"]) expect(forTeam(text, "shop")).toBe(text);
+  expect(forTeam("`mezzo logs a/b`", undefined)).toBe("`mezzo logs a/b`");
 });
 
 test("amounts have the units of mezzo roles quota set", () => {
