@@ -166,7 +166,8 @@ func TestReference(t *testing.T) {
 		title string
 		rules []rule
 	}{{"Services and jobs", serviceRules}, {"Top-level keys", fileRules}, {"Marathon's JSON", marathonRules}} {
-		fmt.Fprintf(&b, "\n## %s\n\n| keys | outcome | |\n|---|---|---|\n", section.title)
+		fmt.Fprintf(&b, "\n## %s\n\n| keys | in mezzo |\n|---|---|\n", section.title)
+		var ignored, refused []string // the check explains these keys, so the page only names them
 		for _, r := range section.rules {
 			var shown []string
 			for key := range strings.FieldsSeq(r.keys) {
@@ -177,8 +178,17 @@ func TestReference(t *testing.T) {
 			if strings.HasPrefix(r.keys, extensionKey) {
 				shown = strings.Fields(r.keys)
 			}
-			fmt.Fprintf(&b, "| `%s` | %s | %s |\n", strings.Join(shown, "`, `"), r.outcome, r.text)
+			keys := "`" + strings.Join(shown, "`, `") + "`"
+			switch {
+			case r.outcome == Refused:
+				refused = append(refused, keys)
+			case r.outcome == Adapted && strings.HasPrefix(r.text, "no effect:"):
+				ignored = append(ignored, keys)
+			default:
+				fmt.Fprintf(&b, "| %s | %s |\n", keys, r.text)
+			}
 		}
+		fmt.Fprintf(&b, "\n**No effect:** %s.\n\n**Refused:** %s.\n", strings.Join(ignored, ", "), strings.Join(refused, ", "))
 	}
 	testenv.Generated(t, "../../docs/reference/compose.md", "./cli/compose", b.String()+"\n", *update)
 }
