@@ -15,6 +15,7 @@ import (
 	"mezzo/cli/role"
 	"mezzo/cli/run"
 	"mezzo/cli/secret"
+	"mezzo/cli/selftest"
 	"mezzo/cli/site"
 	"mezzo/cli/task"
 	"mezzo/cli/volume"
@@ -44,6 +45,7 @@ func Commands(d Deps, admin ...*cobra.Command) []*cobra.Command {
 		task.PsCommand(d), task.TopCommand(d), task.AttachCommand(d), task.ExecCommand(d),
 		task.CpCommand(d), task.PortForwardCommand(d), task.KillCommand(d),
 		volume.RecoverCommand(d), volume.Command(d),
+		selftest.Command(d),
 		site.Command(d),
 	}
 }

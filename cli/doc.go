@@ -31,7 +31,7 @@
 //	cluster    doctor, network, ui, and admin with authority, backup, limits, profile and repository
 //	auth       login, logout, context with kubeconfig, user, team, whoami, acl
 //
-// The packages describe, image, logs, registry and secret each have the command of that name. What they share is below internal:
+// The packages describe, image, logs, registry, secret and selftest each have the command of that name. What they share is below internal:
 // cmdutil builds a command and its client, resolve finds the object that a user means, and output formats it.
 //
 // The commands make these calls:

@@ -64,7 +64,7 @@ var allCommands = []struct {
 		{"master, agent", "Run the daemons"},
 		{"agents, drain, recover", "List the machines; empty one; bring back the services of a lost one"},
 		{"frameworks, roles", "List Mesos frameworks and explain their offers; set quotas and weights"},
-		{"doctor", "Check a machine or a cluster, and explain how to fix it"},
+		{"doctor, selftest", "Find problems and their fixes; measure a cluster under load"},
 		{"admin", "Backups, snapshot storage, certificates, the replicated log, cleanup"},
 		{"version, completion", "Print the version; print a script for shell completion"},
 	}},

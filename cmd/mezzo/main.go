@@ -7,7 +7,8 @@
 //
 // When invoked as mesos-master, mesos-agent, mesos-slave or mesos-local, it runs that
 // daemon directly. The same binary is also containerd's shim, and a logger: the init functions of packages containerizer/shim and
-// containerizer/logger then take over before main runs. In containers it runs as package internal/tasktool.
+// containerizer/logger then take over before main runs. In containers it runs as package internal/tasktool,
+// or as its package workload.
 // An agent starts it as package agent/volume/operation/worker for each snapshot or restore.
 //
 // This package only wires the others together: it turns flags into the Config of each
@@ -31,6 +32,7 @@ import (
 	"mezzo/cmd/internal/program"
 	_ "mezzo/internal/startheap" // saves each command three garbage collections
 	"mezzo/internal/tasktool"
+	"mezzo/internal/tasktool/workload"
 )
 
 func main() {
@@ -61,6 +63,9 @@ func run(p process) int {
 	case "mesos-agent", "mesos-slave":
 		return newAgent(p, filepath.Base(p.args[0])).main(p.args[1:])
 	case tasktool.Name:
+		if len(p.args) > 1 && p.args[1] == workload.Verb {
+			return workload.Main(p.args[2:], p.stdout, p.stderr)
+		}
 		return tasktool.Main(p.args[1:], p.stdin, p.stdout, p.stderr)
 	case operation.Worker.Name:
 		return worker.Main(p.stdin, p.stdout)
