@@ -29,9 +29,8 @@ type note struct {
 	names               []string
 }
 
-// states are the possible support states, in the order of the table rows. "ours" marks an extension
-// that Mesos does not have.
-var states = []string{"done", "differs", "ours", "not yet", "never"}
+// states are the possible support states, in the order of the table rows.
+var states = []string{"done", "differs", "not yet", "never"}
 
 // readNotes parses the text of notes.txt.
 func readNotes(text string) (notes []note, err error) {

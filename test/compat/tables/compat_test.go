@@ -49,8 +49,8 @@ func enumNames(e protoreflect.Enum) (names []string) {
 // paths are tried on a running master and agent. Fields, events and operations are searched for in
 // the source code.
 //
-// A note is a line of notes.txt. It says how far mezzo supports a name: "done", "differs", "ours" (an
-// extension that Mesos lacks), "not yet" or "never". A name without a note counts as "done".
+// A note is a line of notes.txt. It says how far mezzo supports a name: "done", "differs",
+// "not yet" or "never". A name without a note counts as "done".
 func TestTable(t *testing.T) {
 	notes, err := readNotes(notesText)
 	if err != nil {
@@ -69,7 +69,7 @@ func TestTable(t *testing.T) {
 		{"master-call", "Operator API of masters: calls of POST /api/v1", "", enumNames(master.Call_UNKNOWN)},
 		{"master-event", "Operator API of masters: events of SUBSCRIBE", "", enumNames(master.Event_UNKNOWN)},
 		{"agent-call", "Operator API of agents: calls of POST /api/v1", "", enumNames(agent.Call_UNKNOWN)},
-		{"master-path", "Paths of masters", "`jsonp=` needs `--allow_jsonp`. [api.md](api.md) lists mezzo's own paths.", listPaths(t, c.Master)},
+		{"master-path", "Paths of masters", "`jsonp=` needs `--allow_jsonp`.", listPaths(t, c.Master)},
 		{"agent-path", "Paths of agents", "", listPaths(t, c.Agents[0])},
 		{"master-flag", "Flags of masters", "`--help` lists the flags that exist, and a daemon refuses any other flag.", listFlags(t, "master")},
 		{"agent-flag", "Flags of agents", "", listFlags(t, "agent")},
