@@ -76,6 +76,10 @@ func (env *environment) waitForAgent(ctx context.Context, log string) error {
 
 // stay waits until ctx ends or `mezzo local` exits.
 func (env *environment) stay(ctx context.Context) {
+	heading("The site shrinks to one replica, so that your own tasks have room")
+	if err := env.mezzo(ctx, "scale", "shop/web=1"); err != nil {
+		fmt.Fprintln(os.Stderr, "demo:", err)
+	}
 	heading("The cluster runs at http://%s until you press Ctrl-C. Try `%s top` or `%s run %s echo hi` in another terminal",
 		masterAddress, env.bin, env.bin, image)
 	// The ticket in this address also logs in a browser that comes through ssh or a forwarded port, which the master can't identify.
