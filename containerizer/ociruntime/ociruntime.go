@@ -118,11 +118,17 @@ func FindOrRecall(ctx context.Context, setting, program, file string) (r Runtime
 	}
 	var last remembered
 	data, _ := os.ReadFile(file) // it may be missing
-	if !errors.Is(err, errFails) || json.Unmarshal(data, &last) != nil || last.Setting != setting {
+	if json.Unmarshal(data, &last) != nil || last.Setting != setting {
+		return Runtime{}, nil, err
+	}
+	if broken = err; setting == Auto && last.Runtime.Path != "" { // Choose skips a crun that is broken, and also one that is removed
+		_, broken = Find(ctx, last.Runtime.Path)
+	}
+	if !errors.Is(broken, errFails) {
 		return Runtime{}, nil, err
 	}
 	last.Runtime.features = last.Features
-	return last.Runtime, err, nil
+	return last.Runtime, broken, nil
 }
 
 // errFails is the error of a runtime that does not even report its version.

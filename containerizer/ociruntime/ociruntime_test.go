@@ -174,3 +174,29 @@ func TestFindOrRecall(t *testing.T) {
 		t.Error("another program passes for the saved one")
 	}
 }
+
+// TestRecallAfterAuto has a saved runtime that Choose no longer returns.
+func TestRecallAfterAuto(t *testing.T) {
+	dir := t.TempDir()
+	saved, next, file := filepath.Join(dir, "saved"), filepath.Join(dir, "next"), filepath.Join(dir, "runtime.json")
+	write := func(program, script string) {
+		if err := os.WriteFile(program, []byte("#!/bin/sh\n"+script), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write(saved, "echo runc version 1.4.0")
+	if _, _, err := FindOrRecall(t.Context(), Auto, saved, file); err != nil {
+		t.Fatal(err)
+	}
+	write(saved, "exit 1")
+	if r, broken, err := FindOrRecall(t.Context(), Auto, next, file); err != nil || broken == nil || r.Path != saved {
+		t.Errorf("the only runtime is broken: got %+v, %v, %v", r, broken, err)
+	}
+	write(next, "exit 1")
+	if err := os.Remove(saved); err != nil {
+		t.Fatal(err)
+	}
+	if r, _, err := FindOrRecall(t.Context(), Auto, next, file); err == nil {
+		t.Errorf("got %+v, which is no longer installed", r)
+	}
+}
