@@ -118,7 +118,7 @@ func (m *machine) diskID() string {
 }
 
 func (m *machine) place() volumes.Place {
-	return volumes.Place{Agent: m.id, Disk: m.diskID(), Host: m.host, Port: 5051}
+	return volumes.Place{Agent: m.id, Disk: m.diskID(), Host: m.host, Port: 5051 + m.portsMoved}
 }
 
 // identity returns that of a copy. As a real agent does, the machine gives an ID to one that lacks it.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/orchestrator/core/event"
@@ -12,12 +13,27 @@ import (
 	"mezzo/orchestrator/core/volume"
 )
 
-// remove_agent HOST   an operator marks the lost agent as gone
+// These verbs are about machines that don't return as they were.
+//
+//	remove_agent HOST       an operator marks the lost agent as gone
+//	change_port HOST        the lost agent gets another address
+//	remove_former_id HOST   an operator marks the ID from before "renew HOST unseen" as gone
 func init() {
-	addVerbs(map[string]verb{"remove_agent": func(w *world, args []string) {
-		w.machine(args[0]).gone = true
-		w.listAgents()
-	}})
+	addVerbs(map[string]verb{
+		"remove_agent": func(w *world, args []string) {
+			w.machine(args[0]).gone = true
+			w.listAgents()
+		},
+		"change_port": func(w *world, args []string) { w.machine(args[0]).portsMoved++ },
+		"remove_former_id": func(w *world, args []string) {
+			m := w.machine(args[0])
+			for t := range w.core.store.Cluster.Nodes[m.formerID].Tasks {
+				w.updates = append(w.updates, update{nil, statusOf(t.ID, m.formerID, v1.TaskState_TASK_GONE_BY_OPERATOR)})
+			}
+			m.formerID = ""
+			w.listAgents()
+		},
+	})
 }
 
 // TestRemovedMachineHadAnotherID checks that the copies of a removed machine are forgotten although its agent has changed its ID

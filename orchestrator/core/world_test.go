@@ -118,6 +118,7 @@ type machine struct {
 	lost, draining bool
 	gone           bool   // it is lost, and an operator has removed it
 	formerID       string // the master still calls this ID and its tasks unreachable
+	portsMoved     int32  // how often its port has changed
 	expired        bool   // it runs with an expired certificate
 	shutDown       bool   // it has reported a shutdown of its machine, and has not returned
 	drainStart     time.Time
@@ -304,8 +305,8 @@ func (w *world) agentList() *master.Response_GetAgents {
 			continue
 		}
 		a := &master.Response_GetAgents_Agent{
-			AgentInfo: &v1.AgentInfo{Id: id, Hostname: &m.host, Port: new(int32(5051)), Attributes: m.attributes()}, Active: new(!m.lost),
-			TotalResources: resourcesOf(m.total), AllocatedResources: resourcesOf(m.total.Minus(w.free(m))),
+			AgentInfo: &v1.AgentInfo{Id: id, Hostname: &m.host, Port: new(5051 + m.portsMoved), Attributes: m.attributes()},
+			Active:    new(!m.lost), TotalResources: resourcesOf(m.total), AllocatedResources: resourcesOf(m.total.Minus(w.free(m))),
 			Unavailability: m.unavailability(), DiskId: new(m.diskID()), Platform: new(cmp.Or(m.platform, "linux/amd64")),
 		}
 		m.health.describe(a)
@@ -604,7 +605,7 @@ func (w *world) offer(m *machine, q resources.Quantities) *v1.Offer {
 	return &v1.Offer{
 		Id: &v1.OfferID{Value: new(fmt.Sprint("o", w.offers))}, AgentId: &v1.AgentID{Value: proto.String(m.id)}, Hostname: &m.host,
 		Attributes: m.attributes(), Resources: resourcesOf(q), Unavailability: m.unavailability(),
-		Url: &v1.URL{Address: &v1.Address{Port: proto.Int32(5051)}}, RestartsOnly: new(len(m.conditions) > 0),
+		Url: &v1.URL{Address: &v1.Address{Port: proto.Int32(5051 + m.portsMoved)}}, RestartsOnly: new(len(m.conditions) > 0),
 		StatedSizesOnly: &m.statedOnly,
 	}
 }

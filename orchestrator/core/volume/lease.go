@@ -52,15 +52,29 @@ func DescribeLease(t *state.Task) string {
 }
 
 // NextStep says what brings back a task with data whose agent is silent. It is empty for other tasks, unless the agent's
-// certificate has expired.
+// certificate has expired, or its disk is back at another address.
 func NextStep(t *state.Task) string {
 	switch _, ok := t.LeaseEnd(); {
 	case ok:
 		return "it is replaced when its lease has run out"
+	case t.Lost() && (t.MayHaveData() || t.AtMostOnce()) && isDiskElsewhere(t): // `mezzo recover` refuses a disk that is connected.
+		step := "its disk is back with a new agent ID and address; if that is no copy of the machine, " +
+			"ask an admin to send the operator API's MARK_AGENT_GONE for agent " + t.Agent
+		if t.MayHaveData() { // The end of the task gives up its unreported volumes.
+			step += ", but only once `mezzo volumes --all` lists the volumes of that disk again"
+		}
+		return step
 	case t.Version.Spec.Task.WritesToShare() || MovesWithData(t) || t.MayHaveData():
 		return t.Node.NextStep(fmt.Sprintf("if that machine is off, ask an admin to run `mezzo recover %s`", t.Host))
 	}
 	return t.Node.NextStep("")
+}
+
+// isDiskElsewhere reports whether the disk of a task's agent belongs to an agent with another ID and another address.
+func isDiskElsewhere(t *state.Task) bool {
+	old := t.Place()
+	n := t.Store().Cluster.Find(old)
+	return n != nil && n != t.Node && n.Verdict == state.Present && n.Disk != "" && n.Disk == old.Disk && !old.SameDiskAndAddress(n.Place())
 }
 
 // NoteLeases adds a note to a plan that names the services that stop when their agents lose the masters.
