@@ -115,7 +115,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var err error
 	switch {
 	case !known:
-		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %.200s; docs/operation/backup.md lists the paths", path)
+		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %.200s; /openapi.json lists the paths", path)
 	case r.Method != method:
 		w.Header().Set("Allow", method)
 		httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting %s, not %.20s", method, r.Method)

@@ -30,7 +30,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var err error
 	switch path := httpserve.Normalize(r.URL.Path, "/master"); {
 	case path != api.Path && path != api.KeyPath:
-		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %.200s; docs/operation/repository.md lists the paths", path)
+		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %.200s; /openapi.json lists the paths", path)
 	case path == api.Path && r.Method == http.MethodGet:
 		err = s.serveStatus(w, r)
 	case r.Method != http.MethodPost:

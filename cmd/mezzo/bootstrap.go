@@ -43,7 +43,7 @@ func (s *secureConfig) checkMayCreateAuthority(ctx context.Context, c *master.Co
 	if r.masters == "" {
 		if r.zk != "" && r.quorum != 1 { // several masters, but no list that determines the first
 			return fmt.Errorf("add --masters with the addresses of all masters: "+
-				"the first of them creates the cluster's certificate authority, and the others join it (docs/operation/security.md). "+
+				"the first of them creates the cluster's certificate authority, and the others join it (docs/operation/replog.md). "+
 				"To allow anyone access, as Mesos does, add --insecure: %w", errs.Invalid)
 		}
 		return nil // this is the only master

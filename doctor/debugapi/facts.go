@@ -33,7 +33,7 @@ func decode(w http.ResponseWriter, r *http.Request, into any) bool {
 		err = bounds.CheckValue(into)
 	}
 	if err != nil {
-		httpserve.Refuse(w, http.StatusBadRequest, "expecting JSON as in docs/operation/doctor.md: %.200s", err)
+		httpserve.Refuse(w, http.StatusBadRequest, "expecting JSON as in /openapi.json: %.200s", err)
 	}
 	return err == nil
 }
