@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,19 @@ import (
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/state"
 )
+
+// imageVolumeFields matches the stored fields about an image's VOLUMEs, which the records of release 0.3.0 lack.
+var imageVolumeFields = regexp.MustCompile(`,"image_volumes":\[[^]]*]|,"inspected":true`)
+
+// forget_image_volumes: a new leader finds the versions as release 0.3.0 wrote them.
+func init() {
+	addVerbs(map[string]verb{"forget_image_volumes": func(w *world, _ []string) {
+		for key, record := range w.records {
+			w.records[key] = imageVolumeFields.ReplaceAll(record, nil)
+		}
+		w.failover(0)
+	}})
+}
 
 // anonymousName returns the name of the VOLUME /store of a replica, such as "db.1", in the image "vol".
 func anonymousName(replica string) string {

@@ -45,6 +45,7 @@ type Earlier struct {
 	// (see state.Claim.IsUnnamed).
 	Unnamed      int
 	ImageVolumes []string // see state.VersionRecord
+	Inspected    bool     // likewise
 }
 
 // Change is the comparison of the claims before and after one request. Planner.Compare creates it, and it lives

@@ -2,6 +2,7 @@ package claims
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -30,11 +31,13 @@ func (c *Change) compareMounts() {
 	for _, before := range c.claimsOf(c.project()) {
 		if after := c.claimsAfter[before.Service]; after != nil && c.mayChangeMounts(before) {
 			all = append(all, c.lossesOf(before, []*state.Claims{after})...)
+			c.askAboutUnseen(before, after)
 		}
 	}
 	replaced := c.replacedClaims()
 	for _, before := range replaced {
 		all = append(all, c.lossesOf(before, c.added)...)
+		c.askAboutUnseen(before, nil)
 	}
 	c.askAboutLosses(all)
 	for _, after := range c.after {
@@ -101,6 +104,41 @@ func (c *Change) dataOf(before *state.Claims) (all []loss) {
 		}
 	}
 	return all
+}
+
+// askAboutUnseen asks if a task of a service has not been seen running, and so may be writing to a VOLUME that is not known yet.
+// Any new mount in after may cover that VOLUME. after is nil for a service that a new one may replace.
+func (c *Change) askAboutUnseen(before, after *state.Claims) {
+	s := c.Store.Service(before.Project, before.Service)
+	if s == nil || after != nil && !after.KeepsAnonymous {
+		return
+	}
+	for _, t := range s.AllTasks() {
+		isNew := func(m spec.Mount) bool {
+			isThere := func(own spec.Mount) bool { return own.Target == m.Target }
+			return m.Kind != spec.AnonymousMount && !slices.ContainsFunc(t.Version.Spec.Task.Mounts, isThere)
+		}
+		if !t.Running.IsZero() || after != nil && !slices.ContainsFunc(after.Mounts, isNew) || !mayHaveUnseenVolume(t) {
+			continue
+		}
+		c.askOnce(api.DataQuestion{
+			Kind: api.LeavesData, Service: s.Name, Leave: leaveText,
+			Text: fmt.Sprintf("%s data in a VOLUME of its image, if there is any; its task on %s is starting, and has not reported that yet",
+				c.describeLoser(state.Claim{Claims: before}), t.Host),
+		}, "unseen "+s.Project)
+		return
+	}
+}
+
+// mayHaveUnseenVolume reports whether a task that is starting may have an anonymous volume about which dataOf knows nothing.
+func mayHaveUnseenVolume(t *state.Task) bool {
+	s, own := t.Service(), t.Version.Spec
+	if !own.KeepsVolumes() || !isInspected(s, own) {
+		return own.KeepsVolumes()
+	}
+	hasVolumes := func(v *state.Version) bool { return len(v.ImageVolumes) > 0 && sameImage(v.Spec, own) }
+	hasReported := func(other *state.Task) bool { return other.HasAnonymous() && sameImage(other.Version.Spec, own) }
+	return slices.ContainsFunc(s.Versions, hasVolumes) && !slices.ContainsFunc(s.AllTasks(), hasReported)
 }
 
 // withTarget completes the mount point of an anonymous volume from its name, if the service declares a mount there
@@ -232,7 +270,8 @@ func (c *Change) reclaim() {
 // neither the new spec nor, as far as is known, its image declares that mount point.
 //
 // For a new image it returns false, because the agent does not start an image that lacks the VOLUME with a replica's
-// data. The agent makes no such check for a version that has worked before, so a rollback needs the question.
+// data. The agent makes no such check for a version that has worked before and whose VOLUMEs are known, so a rollback to
+// that version needs the question.
 func (c *Change) dropsMount(row state.Claim) bool {
 	after := c.claimsAfter[row.Service]
 	if row.Mount.Kind != spec.AnonymousMount || after == nil || row.Project != c.project() {
@@ -247,7 +286,8 @@ func (c *Change) dropsMount(row state.Claim) bool {
 	}
 	v := c.Store.Lookup(row.Name)
 	comesFromImage := v == nil || v.Name == row.Name && !v.NeedsNoImage // An agent mounts a renamed volume in any image.
-	return declares(c.Store.ClaimsOfService(c.project(), row.Service)) || comesFromImage && c.returnsToOtherImage(row.Service)
+	imageLacksIt := c.returnsToOtherImage(row.Service) && c.returnsToInspected(row.Service)
+	return declares(c.Store.ClaimsOfService(c.project(), row.Service)) || comesFromImage && imageLacksIt
 }
 
 // heirAt returns the row that the mount m of a service produces for the same replica as the earlier row was. It

@@ -18,6 +18,16 @@ func (c *Change) returnsToOtherImage(service string) bool {
 	return returns && (s == nil || !sameImage(s.Current.Spec, c.specs[service]))
 }
 
+// returnsToInspected reports whether a rollback returns a service to an image whose VOLUMEs are known.
+func (c *Change) returnsToInspected(service string) bool {
+	return c.Returns[service].Inspected || isInspected(c.Store.Service(c.project(), service), c.specs[service])
+}
+
+// isInspected reports whether a task of the service s has reported the VOLUMEs of a spec's image. s may be nil.
+func isInspected(s *state.Service, of *spec.Service) bool {
+	return s != nil && slices.ContainsFunc(s.Versions, func(v *state.Version) bool { return v.Inspected && sameImage(v.Spec, of) })
+}
+
 // returnsToImageWith reports whether a rollback returns to an image that is known to declare the VOLUME of a row.
 func (c *Change) returnsToImageWith(row state.Claim) bool {
 	earlier, returns := c.Returns[row.Service]
@@ -46,7 +56,7 @@ func sameImage(a, b *spec.Service) bool {
 func (pl Planner) OtherData(s *state.Service, to *state.Version) []api.DataQuestion {
 	next := *to.Spec
 	next.Replicas = s.ReplicasWith(to)
-	returns := map[string]Earlier{s.Name: {ImageVolumes: to.ImageVolumes}}
+	returns := map[string]Earlier{s.Name: {ImageVolumes: to.ImageVolumes, Inspected: to.Inspected}}
 	c := pl.newChange(proposal.New(s.Store, s.Project), Request{Next: []*spec.Service{&next}, Returns: returns})
 	hasAnonymous := s.Store.HasAnonymous(s.Project, s.Name) || slices.ContainsFunc(s.AllTasks(), (*state.Task).HasAnonymous)
 	if s.Claims().SameMounts(c.after[0]) && !hasAnonymous { // The comparison would read the whole project.

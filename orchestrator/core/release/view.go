@@ -116,9 +116,21 @@ func (h *history) show(r *record) api.Release {
 		if len(r.Consent) > 0 {
 			name, effect = name+" "+strings.Join(r.Consent, " "), "agrees to that change of data"
 		}
-		f.Next += fmt.Sprintf("; or roll back to release %d with `mezzo rollback %s`, which %s", to.Number, name, effect)
+		f.Next += fmt.Sprintf("; or%s roll back to release %d with `mezzo rollback %s`, which %s", h.conditionOf(to), to.Number, name, effect)
 	}
 	return out
+}
+
+// conditionOf returns the first state.Service.RollbackCondition of a release's services, between commas, or "".
+func (h *history) conditionOf(to *record) string {
+	for _, m := range to.Members {
+		if k := h.version(m.Service, m.versionID); k != nil {
+			if condition := h.store.Service(h.name, m.Service).RollbackCondition(k.Spec); condition != "" {
+				return "," + condition + ","
+			}
+		}
+	}
+	return ""
 }
 
 // wasLeft reports whether a user has rolled the project back to before a release. An automatic rollback also leaves the releases

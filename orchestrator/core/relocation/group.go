@@ -343,6 +343,9 @@ func (g *group) whyNotOn(n *state.Node, t *transfer.Transfer, needs resources.Qu
 		return why
 	}
 	for _, sl := range g.slots {
+		if sl.Agent != "" && sl.Agent != n.ID && n == g.newDisk(t) { // A stopped global service keeps the slot of the former agent.
+			sl = &state.Slot{Service: sl.Service, SlotRecord: state.SlotRecord{Number: sl.Number, Agent: n.ID}}
+		}
 		if why := g.placer.Check(sl, state.Want{Kind: state.WantRoom, Version: sl.Service.Current, WithData: true}, n); why.Rejects() {
 			return sl.Service.Name + " " + why.AboutService()
 		}

@@ -190,7 +190,7 @@ func (g *group) planRecovery(v *state.Volume, empty bool, unanswered ...string) 
 	case t.Phase == api.Impossible:
 	case len(lacking) > 0 && g.assumedOff:
 		forbid(t, "it also needs volume %s, which has no snapshot on another machine; run `mezzo volumes protect %[1]s`", shown[0])
-	case len(found) == 0 && len(g.slots) == 0:
+	case len(found) == 0 && len(g.slots) == 0 && !g.neededByRun(lacking):
 		forbid(t, "%s, and no service needs the data", none)
 	case len(lacking) > 0 && !empty && other.ID != "":
 		forbid(t, "the data of %s is not known to descend from any snapshot that can be read; "+
@@ -207,6 +207,17 @@ func (g *group) planRecovery(v *state.Volume, empty bool, unanswered ...string) 
 		t.Warnings = append(t.Warnings, none+"; the services start without that data")
 	}
 	return g.complete(t, nil)
+}
+
+// neededByRun reports whether an active run of a job mounts one of the named volumes. The job's current version may not.
+func (m *Mover) neededByRun(names []string) (needed bool) {
+	isNamed := func(name string) bool { return slices.Contains(names, name) }
+	m.store.EachService(func(s *state.Service) {
+		for _, r := range s.ActiveRuns() {
+			needed = needed || slices.ContainsFunc(s.VolumesWith(s.Version(r.Version)), isNamed)
+		}
+	})
+	return needed
 }
 
 // neverRestarts reports whether a task belongs to a service with `restart: "no"` that should still run.

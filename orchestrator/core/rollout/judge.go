@@ -104,16 +104,17 @@ func LacksOnlyRoom(s *state.Service) bool {
 	return n.Proven > 0 && n.Unplaced > 0 && n.Proven+n.Unplaced == n.Slots
 }
 
-// rollbackCommand returns the command with which a user rolls a paused update back, with the flags that it needs.
+// rollbackCommand returns the command with which a user rolls a paused update back, with the flags and the ports that it needs.
 func rollbackCommand(s *state.Service) string {
 	words := []string{"mezzo", "rollback"}
 	if !s.Store.Releases.Covers(s) {
 		words = append(words, s.Title())
 	}
+	condition := ""
 	if to := s.Previous(); to != nil {
-		words = append(words, s.Store.Releases.RollbackFlags(s, to)...)
+		words, condition = append(words, s.Store.Releases.RollbackFlags(s, to)...), s.RollbackCondition(to.Spec)
 	}
-	return "`" + strings.Join(words, " ") + "`"
+	return "`" + strings.Join(words, " ") + "`" + condition
 }
 
 // failUpdate applies Update.OnFailure.

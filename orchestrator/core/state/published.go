@@ -2,10 +2,12 @@ package state
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/effect"
 )
 
@@ -65,6 +67,25 @@ func (s *Service) owns(p effect.Port) bool {
 func (v *Version) hasRunningTask() bool {
 	isRunning := func(t *Task) bool { return t.Version == v && t.State == v1.TaskState_TASK_RUNNING }
 	return v.Tasks > 0 && slices.ContainsFunc(v.service.Slots, func(sl *Slot) bool { return slices.ContainsFunc(sl.Tasks, isRunning) })
+}
+
+// RollbackCondition returns a clause such as " if nobody has taken port 8000", for a message that suggests a rollback to the spec
+// earlier. It returns "" if the service still holds all ports and host names of that spec. s may be nil.
+func (s *Service) RollbackCondition(earlier *spec.Service) string {
+	for _, p := range earlier.Task.Ports {
+		same := func(own spec.Port) bool {
+			return own.Published == p.Published && own.UDP == p.UDP && own.Host == p.Host
+		}
+		holds := func(v *Version) bool { return slices.ContainsFunc(v.Spec.Task.Ports, same) }
+		switch {
+		case s.Exists() && slices.ContainsFunc(s.Launchable(), holds):
+		case p.Host != "":
+			return " if nobody has taken the name " + p.Host
+		default:
+			return fmt.Sprint(" if nobody has taken port ", p.Published)
+		}
+	}
+	return ""
 }
 
 // PublishedPorts returns the ports that the team's services own, sorted.

@@ -132,6 +132,10 @@ func (t *Task) SetSize(size sizing.Size) {
 // SetVersion reassigns a ready task to the version v, which must differ from the task's version only in its size and
 // its host names. The task must then stay ready for Update.Monitor again before it counts as proven.
 func (t *Task) SetVersion(v *Version) {
+	if t.Version.Inspected && !v.Inspected { // Both have the same image.
+		own := v.Edit()
+		own.Inspected, own.ImageVolumes = true, t.Version.ImageVolumes
+	}
 	t.Version.Tasks--
 	v.Tasks++
 	r, routes := t.Edit(), t.Routes()

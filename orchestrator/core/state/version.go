@@ -61,9 +61,11 @@ type VersionRecord struct {
 	// Digest is the digest of the image, if the spec names the image by a tag. It is empty until the digest is
 	// known; see image.go.
 	Digest string `json:"digest,omitempty"`
-	// ImageVolumes lists the VOLUMEs of the image that tasks of this version have reported, each as its ImageVolumeKey. A
-	// rollback to the version asks about the data in any other VOLUME. To change it, assign a new slice.
+	// ImageVolumes lists the VOLUMEs of the image that tasks of this version have reported, each as its ImageVolumeKey. To
+	// change it, assign a new slice. Inspected is set once a task was seen running, so that the list is complete. A rollback to
+	// the version then asks about the data in any other VOLUME. Release 0.3.0 stored neither field.
 	ImageVolumes []string `json:"image_volumes,omitempty"`
+	Inspected    bool     `json:"inspected,omitempty"`
 	// Skipped is set if the version is a migration that a user has chosen not to run. Its replicas then count as
 	// completed.
 	Skipped bool `json:"skipped,omitempty"`

@@ -47,6 +47,9 @@ func SlotWithout(store *state.Store, name string) (found *state.Slot) {
 // NoteAnonymous handles any status of a task, for what it reports about anonymous volumes.
 func NoteAnonymous(t *state.Task, status *v1.TaskStatus) {
 	reported := labels.VolumesOf(status.GetLabels())
+	if v := t.Version; !v.Inspected && v.Spec.KeepsVolumes() && status.GetState() == v1.TaskState_TASK_RUNNING {
+		v.Edit().Inspected = true
+	}
 	if len(reported) > 0 || t.Kept != "" && state.RunsOnAgent(status) {
 		RecordAnonymous(t, reported, state.IsLive(status.GetState()))
 	}
@@ -125,9 +128,9 @@ func noteOrigins(t *state.Task, kept []string, live bool) {
 }
 
 // neededVolume returns effect.Volume.InImage for an anonymous volume that a task gets under a name. A version that has worked needs
-// none, because a rollback must not fail for a VOLUME that only a later image has had.
+// none if its VOLUMEs are known: a rollback to it has asked about the others, and must not fail for them.
 func neededVolume(t *state.Task, v *state.Volume, name string) string {
-	if v.NeedsNoImage || t.Version.Good || t.Version.Declares(v) {
+	if v.NeedsNoImage || t.Version.Good && t.Version.Inspected || t.Version.Declares(v) {
 		return ""
 	}
 	return name
