@@ -148,7 +148,6 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 	noteRunTwice(p, specs)
 	pl.volumes.NoteLeases(p, &sub.Project, specs)
 	noteStarts(p)
-	noteSilentSites(p, specs)
 	skipDependencies(p, sub.Only)
 	volume.DescribeAnonymous(p, specs)
 	pl.releases.Propose(p, sub.Source, sub.Project.AcceptsMigrations)
@@ -403,18 +402,6 @@ func noteStarts(p *proposal.Proposal) {
 		c := &p.Plan.Changes[i]
 		if p.Store.Service(p.Plan.Project, c.Service).Stopped() && slices.Contains([]api.Action{api.Update, api.Resize, api.Adjust}, c.Action) {
 			c.Notes = append(c.Notes, "starts: it was stopped")
-		}
-	}
-}
-
-// noteSilentSites warns of each changed service whose new replicas can't be compared with the old ones.
-func noteSilentSites(p *proposal.Proposal, specs []spec.Service) {
-	for _, name := range p.Store.Sites.Silent {
-		for i := range specs {
-			isRewritten := func(r proposal.Rewrite) bool { return r.Service == specs[i].Name }
-			if slices.Contains(specs[i].Task.Hosts(), name) && slices.ContainsFunc(p.Rewrites, isRewritten) {
-				p.Warn("no running replica has answered a request for https://%s/, so a server error of the new ones may go unnoticed", name)
-			}
 		}
 	}
 }

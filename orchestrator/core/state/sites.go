@@ -77,25 +77,30 @@ func (s *Service) servingTasks() []*Task {
 	return slices.DeleteFunc(s.AllTasks(), func(t *Task) bool { return !t.Serving() || t.Lost() })
 }
 
-// answered returns VersionRecord.Answered for the service's next version. If no replica has answered for a host name, the current
-// version's requirement stays in force. Its replicas may hang or have crashed, or its update may have stopped the old ones.
-func (s *Service) answered(next *spec.Service) sites.RouteList {
-	var earlier []sites.Route
+// answered returns VersionRecord.Answered and Unheard for the service's next version. If no replica has answered for a host name, the
+// current version's requirement stays in force. Its replicas may hang or have crashed, or its update may have stopped the old ones.
+func (s *Service) answered(next *spec.Service) (answered, unheard sites.RouteList) {
+	var earlier VersionRecord
 	if s.Current != nil && !s.Removed {
-		earlier = s.Current.Answered.Routes()
+		earlier = s.Current.VersionRecord
 	}
-	return sites.ListRoutes(slices.DeleteFunc(next.ServedRoutes(), func(r sites.Route) bool {
-		hasAnswer := false
-		for _, a := range s.Store.Sites.Answers {
-			if a.Route.Name == r.Name && !a.IsPreview {
-				if a.IsGood {
-					return false
-				}
-				hasAnswer = true
-			}
+	var all, slow []sites.Route
+	for _, r := range next.ServedRoutes() {
+		isIn := func(list sites.RouteList) bool {
+			return slices.ContainsFunc(list.Routes(), func(e sites.Route) bool { return e.Name == r.Name })
 		}
-		return hasAnswer || !slices.ContainsFunc(earlier, func(e sites.Route) bool { return e.Name == r.Name })
-	}))
+		isAnswer := func(a Answer) bool { return a.Route.Name == r.Name && !a.IsPreview }
+		switch facts := &s.Store.Sites; {
+		case slices.ContainsFunc(facts.Answers, func(a Answer) bool { return isAnswer(a) && a.IsGood }):
+			all = append(all, r)
+		case slices.ContainsFunc(facts.Answers, isAnswer):
+		case isIn(earlier.Answered) && !isIn(earlier.Unheard):
+			all = append(all, r)
+		case isIn(earlier.Unheard) || slices.Contains(facts.Silent, r.Name):
+			all, slow = append(all, r), append(slow, r)
+		}
+	}
+	return sites.ListRoutes(all), sites.ListRoutes(slow)
 }
 
 // mayReroute reports whether the service's running tasks may get the host names of next. They may not if one of them fails for a
@@ -104,18 +109,19 @@ func (s *Service) mayReroute(next *spec.Service) bool {
 	if sites.ListRoutes(next.Task.Routes()) == sites.ListRoutes(s.Current.Spec.Task.Routes()) {
 		return true
 	}
-	required := s.answered(next).Routes()
+	answered, _ := s.answered(next)
+	required := answered.Routes()
 	fails := func(a Answer) bool { return a.IsPreview && !a.IsGood && slices.Contains(required, a.Route) }
 	return !s.Store.Sites.IsMixed && !slices.ContainsFunc(s.Store.Sites.Answers, fails)
 }
 
-// AnswersToAwait returns the label labels.AwaitAnswers for a new task. Once a version has proven itself, a task that replaces a
-// crashed one must get traffic even while the site's database is down.
-func (v *Version) AnswersToAwait() sites.RouteList {
+// AnswersToAwait returns the labels labels.AwaitAnswers and labels.OptionalAnswers for a new task. Once a version has proven itself,
+// a task that replaces a crashed one must get traffic even while the site's database is down.
+func (v *Version) AnswersToAwait() (all, optional sites.RouteList) {
 	if r := &v.service.Rollout; v.Good && (r.Trigger != Deploy || !r.Updating()) {
-		return ""
+		return "", ""
 	}
-	return v.Answered
+	return v.Answered, v.Unheard
 }
 
 // Routes returns the host names that the task should have: those of its version, and FormerRoutes.

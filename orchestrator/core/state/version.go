@@ -54,7 +54,9 @@ type VersionRecord struct {
 	Compared bool `json:"compared,omitempty"`
 	// Answered lists the routes for whose host names an old replica answered a request for "/" without a server error, just before
 	// this version was created. The new replicas of its update must do so too. See AnswersToAwait.
+	// It also lists the routes of Unheard, for which the old replicas were too slow. The new ones may be as slow, but must not fail.
 	Answered sites.RouteList `json:"answered,omitempty"`
+	Unheard  sites.RouteList `json:"unheard,omitempty"`
 	// MinRun is set if the version replaces a program that kept running, such as a worker. During the update and the
 	// Trial, a task that exits with 0 before it has run for so long has failed, and has not completed.
 	MinRun time.Duration `json:"min_run,omitempty"`
@@ -313,7 +315,8 @@ func (s *Service) AddVersion(by Author, data []byte, digest string, patterns spe
 		r.Introduced = s.Current.Release()
 	}
 	v := s.addVersion(r, patterns)
-	v.Family, v.Answered = v.Template, s.answered(v.Spec)
+	v.Family = v.Template
+	v.Answered, v.Unheard = s.answered(v.Spec)
 	if restart || s.Removed {
 		return v
 	}
