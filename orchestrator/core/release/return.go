@@ -238,6 +238,16 @@ func changesOf(releases []*record) map[string]*change {
 	return all
 }
 
+// ScaleBefore implements state.Releases.
+func (k *Keeper) ScaleBefore(s *state.Service) int {
+	if !k.Covers(s) {
+		return 0
+	}
+	h := k.projects[s.Project]
+	undone, _ := h.span(s.Name, s.Current.Trial.Lost)
+	return scalesBefore(undone)[s.Name]
+}
+
 // scalesBefore returns Return.Scales for some releases.
 func scalesBefore(releases []*record) map[string]int {
 	all := map[string]int{}

@@ -264,6 +264,11 @@ func Fail(s *state.Service, why string) {
 // rollBack turns a failed rollout into a return to the stable version.
 func rollBack(s *state.Service, why string) {
 	r, now := &s.Edit().Rollout, s.Store.Now
+	// The release will restore a user's scale. Its replicas keep running meanwhile, unless other volumes need the checks of a scale.
+	kept, to := 0, s.Stable()
+	if to.Spec.Autoscale == nil && slices.Equal(to.Volumes, s.Current.Volumes) && slices.Equal(to.Writes, s.Current.Writes) {
+		kept = min(s.Replicas, s.Store.Releases.ScaleBefore(s))
+	}
 	s.ReportAs(api.SeverityError, api.RolloutEvent, "%s failed, rolling back: %s", title(r), why)
 	r.ID++
 	r.Phase, r.Message = state.RollingBack, why
@@ -273,6 +278,10 @@ func rollBack(s *state.Service, why string) {
 	}
 	r.Failed, r.Progress, r.NextTurn = now, now, time.Time{}
 	s.SetCurrent(s.Stable())
+	if kept > s.Replicas {
+		s.Edit().Replicas = kept
+		s.ClaimVolumes()
+	}
 }
 
 func finish(s *state.Service, phase state.Phase, message string) {

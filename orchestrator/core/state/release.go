@@ -26,6 +26,8 @@ type Releases interface {
 	// RollbackFlags returns the flags that answer the questions about data in a user's rollback of the service to the
 	// given version, or in the rollback of its whole project if Covers is true.
 	RollbackFlags(s *Service, to *Version) []string
+	// ScaleBefore returns the number of replicas that a user's scale had given to the service before its failing release, or 0.
+	ScaleBefore(s *Service) int
 }
 
 // noReleases is the default of Store.Releases. It behaves as if no project had a release.
@@ -38,6 +40,7 @@ func (noReleases) TaskLaunched(*Task)                        {}
 func (noReleases) TaskEnded(*Task, restart.Cause)            {}
 func (noReleases) WhyNoReturn(*Service, *Version) string     { return "" }
 func (noReleases) RollbackFlags(*Service, *Version) []string { return nil }
+func (noReleases) ScaleBefore(*Service) int                  { return 0 }
 
 // SetRelease records the number of the project's current release. 0 means that its releases were deleted.
 func (st *Store) SetRelease(p *Project, number uint64) {
