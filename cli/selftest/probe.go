@@ -110,7 +110,7 @@ func (p *probe) checkCPULimit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	lines, err := observe(ctx, p.duration/30, limited, control)
+	lines, err := observe(ctx, p.duration/30, 0 /* requests */, limited, control)
 	if err != nil {
 		return err
 	}
@@ -211,15 +211,12 @@ func (p *probe) awaitIdle(ctx context.Context, want float64) (idle float64, err 
 func (p *probe) period(ctx context.Context, name string, service *job, batch ...*job) (result period, err error) {
 	length := p.duration / 4
 	p.progress("measuring the service %s for %v", name, length.Round(time.Second))
-	lines, err := observe(ctx, length, slices.Concat([]*job{service}, batch)...)
+	lines, err := observe(ctx, length, minRequests, slices.Concat([]*job{service}, batch)...)
 	if err != nil {
 		return result, err
 	}
-	var latencies []time.Duration
-	for _, line := range lines[0] {
-		latencies = append(latencies, line.Latencies...)
-	}
-	result.Latency = spreadOf(latencies)
+	result.Latency = spreadOf(latencies(lines[0]))
+	result.ServiceUsed, _ = rates(lines[0])
 	for _, ofJob := range lines[1:] {
 		_, mib := rates(ofJob)
 		result.MiBPerSecond += mib
@@ -227,19 +224,39 @@ func (p *probe) period(ctx context.Context, name string, service *job, batch ...
 	return result, nil
 }
 
-// observe returns the lines that each job prints in a period. The period begins once all jobs are at work.
-func observe(ctx context.Context, length time.Duration, jobs ...*job) ([][]workload.Line, error) {
+// observe returns the lines that each job prints in a period. The period begins once all jobs are at work. It is extended, by
+// patience at most, until the first job has answered that many requests.
+func observe(ctx context.Context, length time.Duration, requests int, jobs ...*job) ([][]workload.Line, error) {
 	lines, problems := make([][]workload.Line, len(jobs)), make([]error, len(jobs))
-	for _, wait := range []time.Duration{0, 0, length} { // the first round waits for the slowest job, and the second drops its start
+	collect := func(wait time.Duration) error {
 		if err := pause.For(ctx, wait); err != nil {
-			return nil, err
+			return err
 		}
-		cmdutil.InParallel(len(jobs), func(i int) { lines[i], problems[i] = jobs[i].catchUp(ctx) })
-		if err := errors.Join(problems...); err != nil {
+		cmdutil.InParallel(len(jobs), func(i int) {
+			var more []workload.Line
+			more, problems[i] = jobs[i].catchUp(ctx)
+			lines[i] = append(lines[i], more...)
+		})
+		return errors.Join(problems...)
+	}
+	for range 2 { // the first round waits for the slowest job, and the second drops its start
+		if err := collect(0); err != nil {
 			return nil, err
 		}
 	}
-	return lines, nil
+	clear(lines)
+	err := collect(length)
+	for deadline := time.Now().Add(patience); err == nil && len(latencies(lines[0])) < requests && time.Now().Before(deadline); {
+		err = collect(10 * time.Second)
+	}
+	return lines, err
+}
+
+func latencies(lines []workload.Line) (all []time.Duration) {
+	for _, line := range lines {
+		all = append(all, line.Latencies...)
+	}
+	return all
 }
 
 // rates returns the CPUs that a job has used, and the MiB that it has hashed per second.

@@ -53,9 +53,13 @@ type machine struct {
 type period struct {
 	Latency      spread  `json:"latency"`
 	MiBPerSecond float64 `json:"mib_per_second"` // hashed by all jobs together
+	ServiceUsed  float64 `json:"service_used_cpus"`
 }
 
-// spread summarizes times. P99 is zero for fewer than 100 of them.
+// minRequests is the smallest number of times that have a 99th percentile.
+const minRequests = 100
+
+// spread summarizes times. P99 is zero for fewer than minRequests of them.
 type spread struct {
 	Count  int           `json:"count"`
 	Median time.Duration `json:"median_ns"`
@@ -70,7 +74,7 @@ func spreadOf(times []time.Duration) spread {
 	}
 	sorted := slices.Sorted(slices.Values(times))
 	s.Median, s.Max = sorted[(s.Count-1)/2], sorted[s.Count-1]
-	if s.Count >= 100 {
+	if s.Count >= minRequests {
 		s.P99 = sorted[(s.Count*99+99)/100-1]
 	}
 	return s
@@ -152,7 +156,7 @@ func judgeLatency(name string, p period) check {
 	c := check{Name: name}
 	if l := p.Latency; l.P99 > 0 {
 		c.Result = measured
-		c.Seen = fmt.Sprintf("median %s, p99 %s (%d requests)", ms(l.Median), ms(l.P99), l.Count)
+		c.Seen = fmt.Sprintf("median %s, p99 %s (%d requests, %.2f CPUs used)", ms(l.Median), ms(l.P99), l.Count, p.ServiceUsed)
 	} else if l.Count > 0 {
 		c.Seen = fmt.Sprintf("only %d requests were answered", l.Count)
 	}

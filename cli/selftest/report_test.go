@@ -14,7 +14,7 @@ func healthy() *machine {
 	latency := spread{Count: 3000, Median: time.Millisecond, P99: 2 * time.Millisecond}
 	return &machine{
 		Starts: spread{Count: 20}, LimitedCPUs: 0.2, ControlCPUs: 0.99, Memory: passed,
-		Alone: period{latency, 0}, Ordinary: period{latency, 100}, Borrowing: period{latency, 230},
+		Alone: period{latency, 0, 0.01}, Ordinary: period{latency, 100, 0.01}, Borrowing: period{latency, 230, 0.01},
 	}
 }
 

@@ -32,8 +32,8 @@ import (
 // Verb is the first argument of the program.
 const Verb = "selftest"
 
-// requestsPerSecond is the rate at which the service gets requests.
-const requestsPerSecond = 20
+// The service gets a request every minGap. On a slow machine it gets fewer, so that it uses about serviceCPUs and leaves the rest idle.
+const minGap, serviceCPUs = 50 * time.Millisecond, 0.1
 
 // Line is one line of the output.
 type Line struct {
@@ -136,11 +136,22 @@ func compute(out *json.Encoder, threads int) error {
 			}
 		}()
 	}
-	for began, used := time.Now(), cpuSeconds(); ; {
+	return repeat(out, func() (Line, error) {
 		time.Sleep(time.Second)
+		return Line{MiB: float64(blocks.Swap(0)) * float64(len(block)) / (1 << 20)}, nil
+	})
+}
+
+// repeat calls step until it fails. It prints each result, with the time and the CPU time that the step took.
+func repeat(out *json.Encoder, step func() (Line, error)) error {
+	for began, used := time.Now(), cpuSeconds(); ; {
+		line, err := step()
+		if err != nil {
+			return err
+		}
 		now, total := time.Now(), cpuSeconds()
-		mib := float64(blocks.Swap(0)) * float64(len(block)) / (1 << 20)
-		if err := out.Encode(Line{Seconds: now.Sub(began).Seconds(), CPUSeconds: total - used, MiB: mib}); err != nil {
+		line.Seconds, line.CPUSeconds = now.Sub(began).Seconds(), total-used
+		if err := out.Encode(line); err != nil {
 			return err
 		}
 		began, used = now, total
@@ -165,25 +176,34 @@ func serve(out *json.Encoder) error {
 	})}
 	go func() { _ = server.Serve(listener) }() // after an error, the next request fails
 	client := &http.Client{Transport: liveness.Transport(nil), Timeout: time.Minute}
-	for due := time.Now(); ; {
-		var line Line
-		for range requestsPerSecond {
-			due = due.Add(time.Second / requestsPerSecond)
+	due, gap := time.Now(), minGap
+	send := func(n int) (line Line, err error) {
+		for range n {
+			due = due.Add(gap)
 			sleepUntil(due)
 			resp, err := client.Get("http://" + listener.Addr().String())
 			if err != nil {
-				return err
+				return line, err
 			}
 			_, err = io.Copy(io.Discard, resp.Body)
 			if err = cmp.Or(err, resp.Body.Close()); err != nil {
-				return err
+				return line, err
 			}
 			line.Latencies = append(line.Latencies, time.Since(due))
 		}
-		if err := out.Encode(line); err != nil {
+		return line, nil
+	}
+	const trial = 20       // requests
+	var perRequest float64 // in CPU seconds
+	for range 2 {          // the first round only warms up
+		before := cpuSeconds()
+		if _, err := send(trial); err != nil {
 			return err
 		}
+		perRequest = (cpuSeconds() - before) / trial
 	}
+	due, gap = time.Now(), max(minGap, time.Duration(perRequest/serviceCPUs*float64(time.Second)))
+	return repeat(out, func() (Line, error) { return send(max(1, int(time.Second/gap))) })
 }
 
 // sleepUntil waits in the kernel. Go's timers can be a millisecond late, which is more than a request takes. The kernel may

@@ -1,6 +1,7 @@
 package selftest
 
 import (
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,11 +16,13 @@ type lab struct {
 }
 
 func start(t *testing.T, n *netns.Network) lab {
-	return lab{netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1}), t}
+	return lab{netns.StartCluster(n, netns.Options{Masters: 1, Agents: 2}), t}
 }
 
 // runsTasks reports whether a process of the selftest's tasks exists.
-func (l lab) runsTasks() bool { return l.Agents[0].Processes("selftest (compute|serve)") != "" }
+func (l lab) runsTasks() bool {
+	return slices.ContainsFunc(l.Agents, func(h *netns.Host) bool { return h.Processes("selftest (compute|serve)") != "" })
+}
 
 // startLong starts a selftest of ten minutes, and waits until it keeps a CPU busy.
 func (l lab) startLong() *netns.Process {
@@ -49,8 +52,8 @@ func TestSelftest(t *testing.T) {
 		if code != 2 {
 			t.Errorf("the exit code is %d, want 2", code)
 		}
-		l.Expect("the report", report, `no other work$`, `hardware.* CPUs?\b`, `kernel:? +\d+\.\d+`, `containerd \S+`, `^task start +measured`,
-			`^CPU limit +(FAILED|UNKNOWN)`, `^memory limit +FAILED`, `^batch work +UNKNOWN`)
+		l.Expect("the report", report, `2 of 2 agents .* no other work$`, `hardware.* CPUs?\b`, `kernel +\d+\.\d+`, `containerd \S+`,
+			`^task start +measured`, `^CPU limit +(FAILED|UNKNOWN)`, `(?s)^memory limit +FAILED.*^memory limit +FAILED`, `^batch work +UNKNOWN`)
 		for _, private := range []string{l.Secret, l.Agents[0].IP, l.Masters[0].IP, " " + l.Agents[0].Name, l.Dir} {
 			if strings.Contains(report, private) {
 				t.Errorf("the report contains %q", private)
@@ -63,6 +66,7 @@ func TestSelftest(t *testing.T) {
 		user := l.Client.Shell().With("MEZZO_MASTER=" + l.MasterList)
 		user.Fails("mezzo selftest", "1 other task", "add --yes")
 		user.Fails("echo no | script -qec '"+l.Binary+" selftest' /dev/null", "Load the cluster anyway?", "nothing has changed")
+		l.AddTeam(l.Client, "ann").Fails("mezzo selftest", "add --yes") // a member can't see the task
 		l.expectNothingLeft()
 
 		l.Logf("Ctrl-C removes the selftest's jobs and its image, and nothing else")
