@@ -86,7 +86,6 @@ type portWatch struct {
 	unrouted bool
 
 	unanswered  []sites.Route   // what is left of the label labels.AwaitAnswers; their ports are in awaited
-	unheard     sites.RouteList // the task's label labels.OptionalAnswers
 	routes      sites.RouteList // the task's host names: those of its launch, until the master changes them
 	rerouting   bool            // routes has changed, and not all agents are known to have it
 	routesLabel string          // the value for labels.Routes; empty until routes has changed
@@ -113,7 +112,6 @@ func newPortWatch(info *v1.TaskInfo) portWatch {
 	}
 	w.setRoutes(sites.ListRoutes(named))
 	w.unanswered = sites.RouteList(labels.Value(info.GetLabels(), labels.AwaitAnswers)).Routes()
-	w.unheard = sites.RouteList(labels.Value(info.GetLabels(), labels.OptionalAnswers))
 	w.awaited = labels.ListPorts(append(w.expected.Ports(), w.sites...))
 	w.unrouted = len(w.sites) > 0
 	return w

@@ -66,7 +66,7 @@ func (w *portWatch) confirmRoutes(ev PortsChecked) bool {
 // noteAnswers takes the results of requests for "/". If one is bad, and no port is closed, it describes that in ev.
 func (w *portWatch) noteAnswers(ev *PortsChecked) {
 	for _, a := range ev.Answers {
-		if sites.IsGoodAnswer(a.Status) || a.Status == 0 && slices.Contains(w.unheard.Routes(), a.Route) {
+		if sites.IsGoodAnswer(a.Status) {
 			w.unanswered = slices.DeleteFunc(slices.Clone(w.unanswered), func(r sites.Route) bool { return r == a.Route })
 			continue
 		}

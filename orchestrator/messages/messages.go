@@ -95,9 +95,6 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 		if l.AwaitAnswers != "" {
 			launch.Labels[labels.AwaitAnswers] = string(l.AwaitAnswers)
 		}
-		if l.OptionalAnswers != "" {
-			launch.Labels[labels.OptionalAnswers] = string(l.OptionalAnswers)
-		}
 		if l.Refill != nil {
 			text, _ := json.Marshal(l.Refill) // strings can't fail
 			launch.Labels[labels.Refill] = string(text)

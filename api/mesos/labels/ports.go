@@ -22,10 +22,6 @@ const OptionalPorts = "mezzo.optional_ports"
 // "/" for each of these host names, and the route's port stays in AwaitPorts until the task has answered without a server error (5xx).
 const AwaitAnswers = "mezzo.await_answers"
 
-// OptionalAnswers is a label of a service's task. Its value is the part of AwaitAnswers for which the task's predecessors gave no answer
-// in time. The task may give none either, so only a server error keeps the port in AwaitPorts.
-const OptionalAnswers = "mezzo.optional_answers"
-
 // Routes is a label of the statuses of a service's running task whose host names have changed since its launch. Its value is the
 // Digest of the sites.RouteList that the proxies of all agents have for the task.
 const Routes = "mezzo.routes"

@@ -141,8 +141,8 @@ type Launch struct {
 	Patience time.Duration
 	// AwaitPorts and OptionalPorts are the values for the labels of these names, or "".
 	AwaitPorts, OptionalPorts labels.PortList
-	// AwaitAnswers and OptionalAnswers are the values for the labels of these names, or "".
-	AwaitAnswers, OptionalAnswers sites.RouteList
+	// AwaitAnswers is the value for the label of that name, or "".
+	AwaitAnswers sites.RouteList
 	// Lease is the value for the label labels.Lease, or 0.
 	Lease time.Duration
 	// Pull is set if the task must only get the image onto the agent. It must run nothing, and end with an exit code.

@@ -77,30 +77,27 @@ func (s *Service) servingTasks() []*Task {
 	return slices.DeleteFunc(s.AllTasks(), func(t *Task) bool { return !t.Serving() || t.Lost() })
 }
 
-// answered returns VersionRecord.Answered and Unheard for the service's next version. If no replica has answered for a host name, the
-// current version's requirement stays in force. Its replicas may hang or have crashed, or its update may have stopped the old ones.
-func (s *Service) answered(next *spec.Service) (answered, unheard sites.RouteList) {
-	var earlier VersionRecord
+// answered returns VersionRecord.Answered for the service's next version. Only a server error excuses the next version, and
+// silence does not. If no replica could be asked for a host name, the current version's requirement stays in force. Its replicas may
+// have crashed, or its update may have stopped the old ones.
+func (s *Service) answered(next *spec.Service) sites.RouteList {
+	var earlier []sites.Route
 	if s.Current != nil && !s.Removed {
-		earlier = s.Current.VersionRecord
+		earlier = s.Current.Answered.Routes()
 	}
-	var all, slow []sites.Route
-	for _, r := range next.ServedRoutes() {
-		isIn := func(list sites.RouteList) bool {
-			return slices.ContainsFunc(list.Routes(), func(e sites.Route) bool { return e.Name == r.Name })
+	return sites.ListRoutes(slices.DeleteFunc(next.ServedRoutes(), func(r sites.Route) bool {
+		hasAnswer := false
+		for _, a := range s.Store.Sites.Answers {
+			if a.Route.Name == r.Name && !a.IsPreview {
+				if a.IsGood {
+					return false
+				}
+				hasAnswer = true
+			}
 		}
-		isAnswer := func(a Answer) bool { return a.Route.Name == r.Name && !a.IsPreview }
-		switch facts := &s.Store.Sites; {
-		case slices.ContainsFunc(facts.Answers, func(a Answer) bool { return isAnswer(a) && a.IsGood }):
-			all = append(all, r)
-		case slices.ContainsFunc(facts.Answers, isAnswer):
-		case isIn(earlier.Answered) && !isIn(earlier.Unheard):
-			all = append(all, r)
-		case isIn(earlier.Unheard) || slices.Contains(facts.Silent, r.Name):
-			all, slow = append(all, r), append(slow, r)
-		}
-	}
-	return sites.ListRoutes(all), sites.ListRoutes(slow)
+		wasRequired := slices.ContainsFunc(earlier, func(e sites.Route) bool { return e.Name == r.Name })
+		return hasAnswer || !wasRequired && !slices.Contains(s.Store.Sites.Silent, r.Name)
+	}))
 }
 
 // mayReroute reports whether the service's running tasks may get the host names of next. They may not if one of them fails for a
@@ -109,19 +106,18 @@ func (s *Service) mayReroute(next *spec.Service) bool {
 	if sites.ListRoutes(next.Task.Routes()) == sites.ListRoutes(s.Current.Spec.Task.Routes()) {
 		return true
 	}
-	answered, _ := s.answered(next)
-	required := answered.Routes()
+	required := s.answered(next).Routes()
 	fails := func(a Answer) bool { return a.IsPreview && !a.IsGood && slices.Contains(required, a.Route) }
 	return !s.Store.Sites.IsMixed && !slices.ContainsFunc(s.Store.Sites.Answers, fails)
 }
 
-// AnswersToAwait returns the labels labels.AwaitAnswers and labels.OptionalAnswers for a new task. Once a version has proven itself,
-// a task that replaces a crashed one must get traffic even while the site's database is down.
-func (v *Version) AnswersToAwait() (all, optional sites.RouteList) {
+// AnswersToAwait returns the label labels.AwaitAnswers for a new task. Once a version has proven itself, a task that replaces a
+// crashed one must get traffic even while the site's database is down.
+func (v *Version) AnswersToAwait() sites.RouteList {
 	if r := &v.service.Rollout; v.Good && (r.Trigger != Deploy || !r.Updating()) {
-		return "", ""
+		return ""
 	}
-	return v.Answered, v.Unheard
+	return v.Answered
 }
 
 // Routes returns the host names that the task should have: those of its version, and FormerRoutes.

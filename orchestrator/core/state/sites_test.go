@@ -21,19 +21,14 @@ func TestSilentReplicasKeepTheRequiredAnswers(t *testing.T) {
 	x.expect("while those replicas hang", mustAnswer("e"), false)
 }
 
-func TestSuccessorsOfSilentReplicasMustNotFail(t *testing.T) {
+func TestSuccessorsOfSilentReplicasMustAnswer(t *testing.T) {
 	x, route := newTeam(t), sites.Route{Name: "shop.test", Port: 80}
 	named := func(s *spec.Service) { s.Task.Ports = []spec.Port{{Host: route.Name, Target: route.Port}} }
-	awaits := func(tag string, facts SiteFacts) [2]bool {
+	mustAnswer := func(tag string, facts SiteFacts) bool {
 		x.Sites = facts
-		v := succeed(x.up("s", named, image(tag))).Current
-		return [2]bool{v.Answered != "", v.Unheard != ""}
+		return succeed(x.up("s", named, image(tag))).Current.Answered != ""
 	}
-	silent, mayStaySilent := SiteFacts{Silent: []string{route.Name}}, [2]bool{true, true}
-	x.expect("the first release", awaits("a", SiteFacts{}), [2]bool{})
-	x.expect("after silence", awaits("b", silent), mayStaySilent)
-	x.expect("after silence again", awaits("c", silent), mayStaySilent)
-	x.expect("without a ready replica", awaits("d", SiteFacts{}), mayStaySilent)
-	x.expect("after a good answer", awaits("e", SiteFacts{Answers: []Answer{{Visit{Route: route}, true}}}), [2]bool{true, false})
-	x.expect("silence after that", awaits("f", silent), [2]bool{true, false})
+	x.expect("the first release", mustAnswer("a", SiteFacts{}), false)
+	x.expect("after silence", mustAnswer("b", SiteFacts{Silent: []string{route.Name}}), true)
+	x.expect("without a ready replica", mustAnswer("c", SiteFacts{}), true)
 }

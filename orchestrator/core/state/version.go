@@ -52,11 +52,9 @@ type VersionRecord struct {
 	// Compared is set once Served was computed from several tasks. From then on, a single task can't add a port to
 	// Served, because that task may be an elected leader that opens more ports than its peers.
 	Compared bool `json:"compared,omitempty"`
-	// Answered lists the routes for whose host names an old replica answered a request for "/" without a server error, just before
-	// this version was created. The new replicas of its update must do so too. See AnswersToAwait.
-	// It also lists the routes of Unheard, for which the old replicas were too slow. The new ones may be as slow, but must not fail.
+	// Answered lists the routes for whose host names an old replica answered a request for "/" without a server error, or stayed
+	// silent, just before this version was created. The new replicas of its update must answer without one. See AnswersToAwait.
 	Answered sites.RouteList `json:"answered,omitempty"`
-	Unheard  sites.RouteList `json:"unheard,omitempty"`
 	// MinRun is set if the version replaces a program that kept running, such as a worker. During the update and the
 	// Trial, a task that exits with 0 before it has run for so long has failed, and has not completed.
 	MinRun time.Duration `json:"min_run,omitempty"`
@@ -315,8 +313,7 @@ func (s *Service) AddVersion(by Author, data []byte, digest string, patterns spe
 		r.Introduced = s.Current.Release()
 	}
 	v := s.addVersion(r, patterns)
-	v.Family = v.Template
-	v.Answered, v.Unheard = s.answered(v.Spec)
+	v.Family, v.Answered = v.Template, s.answered(v.Spec)
 	if restart || s.Removed {
 		return v
 	}

@@ -135,7 +135,7 @@ func (c *Controller) PrepareLaunch(t *state.Task, l *effect.Launch) {
 	if t.Slot.Run == 0 {
 		t.Slot.NoteLaunch(t)
 		l.AwaitPorts, l.OptionalPorts = t.Version.PortsToAwait()
-		l.AwaitAnswers, l.OptionalAnswers = t.Version.AnswersToAwait()
+		l.AwaitAnswers = t.Version.AnswersToAwait()
 		r := t.Edit()
 		r.Awaits, r.Unopened = l.AwaitPorts, l.AwaitPorts
 	}
