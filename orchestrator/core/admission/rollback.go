@@ -101,7 +101,8 @@ func (pl *Planner) proposeReturn(p *proposal.Proposal, way *release.Return) {
 			next.Replicas = s.ReplicasWith(state.Draft(k.Spec))
 		}
 		request.Next, specs = append(request.Next, &next), append(specs, *k.Spec)
-		request.Returns[next.Name] = claims.Earlier{Unnamed: k.Unnamed, ImageVolumes: k.ImageVolumes, Inspected: k.Inspected}
+		inspected := k.Inspected || way.Why != ""
+		request.Returns[next.Name] = claims.Earlier{Unnamed: k.Unnamed, ImageVolumes: k.ImageVolumes, Inspected: inspected}
 	}
 	for _, s := range way.Removed {
 		request.Removed[s.Name] = true

@@ -45,7 +45,9 @@ type Earlier struct {
 	// (see state.Claim.IsUnnamed).
 	Unnamed      int
 	ImageVolumes []string // see state.VersionRecord
-	Inspected    bool     // likewise
+	// Inspected says that ImageVolumes counts as complete. An automatic rollback always sets it, because it must pause rather than
+	// stop a replica whose next task the agent may refuse.
+	Inspected bool
 }
 
 // Change is the comparison of the claims before and after one request. Planner.Compare creates it, and it lives
@@ -108,6 +110,7 @@ func (pl Planner) Compare(p *proposal.Proposal, r Request) *Change {
 	}
 	c.findMounts()
 	c.compareMounts()
+	c.noteUnasked()
 	c.reclaim()
 	if len(c.aliases) > 0 {
 		c.findMounts()

@@ -23,6 +23,23 @@ func (c *Change) returnsToInspected(service string) bool {
 	return c.Returns[service].Inspected || isInspected(c.Store.Service(c.project(), service), c.specs[service])
 }
 
+// noteUnasked adds the steps that set state.VersionRecord.Unasked for the versions to which a rollback returns.
+func (c *Change) noteUnasked() {
+	for _, next := range c.Next {
+		if _, returns := c.Returns[next.Name]; !returns {
+			continue
+		}
+		// A rollback that keeps the image asks nothing either.
+		stillUnasked := !c.returnsToOtherImage(next.Name) && c.Store.Service(c.project(), next.Name).Current.Unasked
+		unasked := stillUnasked || !c.returnsToInspected(next.Name)
+		c.later = append(c.later, func() {
+			if v := c.Store.Service(c.project(), next.Name).Current; v.Unasked != unasked {
+				v.Edit().Unasked = unasked
+			}
+		})
+	}
+}
+
 // isInspected reports whether a task of the service s has reported the VOLUMEs of a spec's image. s may be nil.
 func isInspected(s *state.Service, of *spec.Service) bool {
 	return s != nil && slices.ContainsFunc(s.Versions, func(v *state.Version) bool { return v.Inspected && sameImage(v.Spec, of) })
@@ -52,11 +69,12 @@ func sameImage(a, b *spec.Service) bool {
 
 // OtherData returns the questions that `mezzo rollback` would ask about the mounts of the service s, if it returned to
 // the version to. Package release uses it to decide whether a failed update may be rolled back automatically; see the
-// package documentation. OtherData does not compare snapshots, writers or constraints. It changes nothing.
+// package documentation. OtherData also asks if the VOLUMEs of that version's image are unknown. It does not compare snapshots,
+// writers or constraints. It changes nothing.
 func (pl Planner) OtherData(s *state.Service, to *state.Version) []api.DataQuestion {
 	next := *to.Spec
 	next.Replicas = s.ReplicasWith(to)
-	returns := map[string]Earlier{s.Name: {ImageVolumes: to.ImageVolumes, Inspected: to.Inspected}}
+	returns := map[string]Earlier{s.Name: {ImageVolumes: to.ImageVolumes, Inspected: true}}
 	c := pl.newChange(proposal.New(s.Store, s.Project), Request{Next: []*spec.Service{&next}, Returns: returns})
 	hasAnonymous := s.Store.HasAnonymous(s.Project, s.Name) || slices.ContainsFunc(s.AllTasks(), (*state.Task).HasAnonymous)
 	if s.Claims().SameMounts(c.after[0]) && !hasAnonymous { // The comparison would read the whole project.

@@ -66,6 +66,9 @@ type VersionRecord struct {
 	// the version then asks about the data in any other VOLUME. Release 0.3.0 stored neither field.
 	ImageVolumes []string `json:"image_volumes,omitempty"`
 	Inspected    bool     `json:"inspected,omitempty"`
+	// Unasked is set if the latest rollback to this version did not know the image's VOLUMEs, and so could not ask about their data.
+	// The agents then check the image for each replica, also after another replica has reported the VOLUMEs.
+	Unasked bool `json:"unasked,omitempty"`
 	// Skipped is set if the version is a migration that a user has chosen not to run. Its replicas then count as
 	// completed.
 	Skipped bool `json:"skipped,omitempty"`

@@ -128,9 +128,9 @@ func noteOrigins(t *state.Task, kept []string, live bool) {
 }
 
 // neededVolume returns effect.Volume.InImage for an anonymous volume that a task gets under a name. A version that has worked needs
-// none if its VOLUMEs are known: a rollback to it has asked about the others, and must not fail for them.
+// none unless it is Unasked: a rollback to it has asked about the VOLUMEs that it lacks, and must not fail for them.
 func neededVolume(t *state.Task, v *state.Volume, name string) string {
-	if v.NeedsNoImage || t.Version.Good && t.Version.Inspected || t.Version.Declares(v) {
+	if v.NeedsNoImage || t.Version.Good && !t.Version.Unasked || t.Version.Declares(v) {
 		return ""
 	}
 	return name
