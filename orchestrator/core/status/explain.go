@@ -340,7 +340,7 @@ func unopenedText(t *state.Task) string {
 
 // ServerErrorText explains why a task whose PortReason is reasons.ServerError is not ready.
 func ServerErrorText(t *state.Task) string {
-	return t.NotListening + ", but an old replica answered it without a server error; " +
+	return t.NotListening + ", and no old replica gave a server error for it; " +
 		"see `mezzo logs`, or add a health check if that is intended"
 }
 
