@@ -33,7 +33,8 @@ import (
 const Verb = "selftest"
 
 // The service gets a request every minGap. On a slow machine it gets fewer, so that it uses about serviceCPUs and leaves the rest idle.
-const minGap, serviceCPUs = 50 * time.Millisecond, 0.1
+// With a round minGap, all requests would arrive at the same points of the kernel's ticks, and of a neighbour's CPU limit period.
+const minGap, serviceCPUs = 38197 * time.Microsecond, 0.1
 
 // Line is one line of the output.
 type Line struct {
