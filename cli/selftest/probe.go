@@ -84,7 +84,7 @@ func (p *probe) timeStarts(ctx context.Context) error {
 			return err
 		}
 		if !end.Succeeded() {
-			return j.failure("failed; the agent needs mezzo 0.4.0 or later")
+			return j.failure("failed")
 		}
 		if len(times) == 0 {
 			lines, err := j.read(ctx)
@@ -196,13 +196,12 @@ func (p *probe) awaitIdle(ctx context.Context, want float64) (idle float64, err 
 		if err != nil {
 			return 0, err
 		}
-		if a.Idle == nil {
-			return 0, publicError("the agent does not lend")
+		if a.Idle != nil { // a new leader does not know it at first
+			idle = a.Idle.CPUs
 		}
-		idle = a.Idle.CPUs
 	}
 	if idle < smallCPUs {
-		return 0, publicError("the agent lends no idle CPUs: lending by usage is off, or other work uses them")
+		return 0, publicError("the agent lends no idle CPUs: lending by usage is off, other work uses them, or it is not active")
 	}
 	return idle, nil
 }

@@ -1,12 +1,18 @@
 package selftest
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"mezzo/api/mezzo/views"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/client"
 )
 
 // healthy returns the measurements of a machine on which everything has worked.
@@ -70,6 +76,7 @@ func TestOtherWork(t *testing.T) {
 	}{
 		"a running task":       {agent: views.Agent{Tasks: 1}},
 		"a waiting task":       {overview: views.Overview{Tasks: map[string]int{"waiting": 1}}},
+		"a failing service":    {overview: views.Overview{Services: map[string]int{"failing": 1}}},
 		"a scheduled job":      {overview: views.Overview{Jobs: map[string]int{"scheduled": 1}}},
 		"a framework":          {overview: views.Overview{Frameworks: map[string]int{"connected": 1}}},
 		"a reconnecting agent": {agent: views.Agent{State: views.AgentReconnecting}},
@@ -102,5 +109,50 @@ func TestChoose(t *testing.T) {
 	}
 	if _, err := choose(all, []string{"a", "full"}); err == nil {
 		t.Error("an agent without free CPUs is left out silently")
+	}
+}
+
+// TestUsable checks that the command skips an agent on which its tasks could never run.
+func TestUsable(t *testing.T) {
+	for name, c := range map[string]struct {
+		agent views.Agent
+		free  float64 // 0 if it is skipped
+	}{
+		"empty":                      {views.Agent{Idle: &views.Amounts{CPUs: 256}}, 256},
+		"has not reported idle CPUs": {views.Agent{}, 256},
+		"with an idle owner":         {views.Agent{Allocated: views.Amounts{CPUs: 56}, Idle: &views.Amounts{CPUs: 230}}, 200},
+		"full of borrowers":          {views.Agent{Borrowed: views.Amounts{CPUs: 256}, Idle: &views.Amounts{}}, 256},
+		"a role has a part":          {views.Agent{Idle: &views.Amounts{CPUs: 192}}, 192},
+		"a role has all":             {views.Agent{Idle: &views.Amounts{}}, 0},
+		"lacks the workload":         {views.Agent{Version: "0.3.0 (aab8fa24)"}, 0},
+	} {
+		c.agent.State, c.agent.Total = views.AgentActive, views.Amounts{CPUs: 256, MemBytes: 1 << 40}
+		var free float64
+		if chosen, err := choose([]views.Agent{c.agent}, nil); err == nil {
+			free = freeCPUs(&chosen[0])
+		}
+		if free != c.free {
+			t.Errorf("%s: the command would reserve %g CPUs, want %g", name, free, c.free)
+		}
+	}
+}
+
+// TestIdleAfterFailover checks that the command waits until the agent has told a new leader what it lends.
+func TestIdleAfterFailover(t *testing.T) {
+	var requests atomic.Int32
+	leader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if r.URL.Path == views.Path+"/agent" && requests.Add(1) > 1 {
+			fmt.Fprint(w, `{"idle":{"cpus":128}}`)
+		} else {
+			fmt.Fprint(w, `{}`)
+		}
+	}))
+	defer leader.Close()
+	masters := client.Addresses{leader.Listener.Addr().String()}
+	op := &cmdutil.Operator{Client: client.New(client.Config{Masters: masters, HTTP: leader.Client()}), Progress: t.Logf}
+	p := probe{run: &run{op: op}, agent: &views.Agent{ID: "a"}}
+	if idle, err := p.awaitIdle(t.Context(), 77); idle != 128 || err != nil {
+		t.Errorf("got %g, %v; want 128", idle, err)
 	}
 }

@@ -180,6 +180,8 @@ func otherWork(me *views.Caller, o *views.Overview, agents []views.Agent) string
 		return "the cluster has " + output.Counted(n, "other task")
 	case o.Jobs[services.OneOffWaiting]+o.Jobs["scheduled"] > 0:
 		return "the cluster has jobs that wait, or have a schedule"
+	case o.Services[string(services.Waiting)]+o.Services[string(services.Failing)]+o.Services[string(services.IsDown)] > 0:
+		return "the cluster has services that may start a task"
 	case o.Frameworks[string(views.FrameworkConnected)]+o.Frameworks[string(views.FrameworkReconnecting)] > 0:
 		return "a framework uses the cluster"
 	case !me.SeesAll:
@@ -190,14 +192,22 @@ func otherWork(me *views.Caller, o *views.Overview, agents []views.Agent) string
 	return ""
 }
 
-func freeCPUs(a *views.Agent) float64 { return a.Total.CPUs - a.Allocated.CPUs }
+// freeCPUs returns what the tasks can reserve. Total includes the CPUs that are reserved for a role, but the agent never lends those.
+func freeCPUs(a *views.Agent) float64 {
+	free := a.Total.CPUs - a.Allocated.CPUs
+	if a.Idle != nil {
+		return min(free, a.Idle.CPUs+a.Borrowed.CPUs)
+	}
+	return free
+}
 
 // choose returns the agents with the IDs in named. Without any, it takes one agent of each size before it takes a second one,
 // prefers those with few tasks, and takes only one agent of a machine.
 func choose(all []views.Agent, named []string) (chosen []views.Agent, err error) {
-	const needs = "is active, and has 0.5 CPUs and 288 MiB free; see `mezzo agents`"
+	const needs = "is active, runs mezzo 0.4.0 or later, and has 0.5 CPUs and 288 MiB that nothing uses or reserves; see `mezzo agents`"
 	usable := slices.DeleteFunc(slices.Clone(all), func(a views.Agent) bool {
-		return a.State != views.AgentActive || freeCPUs(&a) < minFreeCPUs || a.Total.MemBytes-a.Allocated.MemBytes < 3*taskMiB<<20
+		return a.State != views.AgentActive || strings.HasPrefix(a.Version, "0.3.") ||
+			freeCPUs(&a) < minFreeCPUs || a.Total.MemBytes-a.Allocated.MemBytes < 3*taskMiB<<20
 	})
 	if len(named) > 0 {
 		chosen = slices.DeleteFunc(usable, func(a views.Agent) bool { return !slices.Contains(named, a.ID) })
