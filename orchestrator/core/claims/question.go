@@ -144,14 +144,19 @@ func (l loss) where() string {
 func (c *Change) ask(l loss, certain bool) {
 	q := api.DataQuestion{Kind: api.LeavesData, Service: l.was.Service, Volume: c.resolve(l.was.Name), Leave: leaveText}
 	subject, target := c.describeLoser(l.was), cmp.Or(l.was.Mount.Target, "a VOLUME")
+	remains := c.describeRemaining(l)
 	switch {
 	case l.data == nil:
 		q.Text = fmt.Sprintf("%s anonymous volume in %s, to which its task on %s may have written", subject, target, l.host)
+	case len(l.heirs) == 0 && remains != "":
+		q.Leave = "remove the mount all the same"
+		q.Text = fmt.Sprintf("%s would no longer mount %s by its name", c.title(l.was), l.where())
 	case len(l.heirs) == 0:
 		q.Text = fmt.Sprintf("%s data in %s, which stays in %s", subject, target, l.where())
 	default:
 		c.describeHeir(&q, l, certain)
 	}
+	q.Text += remains
 	if s := c.Store.Service(l.was.Project, l.was.Service); c.File != nil && s.Exists() && s.Project == c.project() && c.stays(s) {
 		q.Text += ". " + s.Name + " stays in the project unless you add --prune"
 	}
@@ -166,6 +171,33 @@ func (c *Change) ask(l loss, certain bool) {
 	case answer == q.Leave && l.data != nil && l.data.Target != "": // The volume is or was anonymous.
 		c.Do(func() { l.data.Edit().NeedsNoImage = true })
 	}
+}
+
+// describeRemaining returns the sentences to add to a question if the service can still get the lost data, because that named
+// volume began as its anonymous volume. Otherwise it returns "". The service can't get an empty anonymous volume instead, because
+// the agent derives that volume's name from the mount point, and a renamed volume keeps its former names.
+func (c *Change) describeRemaining(l loss) string {
+	after := c.claimsAfter[l.was.Service]
+	if l.data == nil || l.was.Mount.Kind == spec.AnonymousMount || c.isReplaced(l.was.Claims) ||
+		!after.KeepsAnonymous || l.data.HiddenBy(after.Mounts) {
+		return ""
+	}
+	isNamedMount := func(row state.Claim) bool { return row.Mount.Kind == spec.VolumeMount && c.Store.Lookup(row.Name) == l.data }
+	for _, name := range l.data.Names() {
+		if stem, _ := spec.AnonymousOwner(name); stem != spec.AnonymousStem(after.Project, after.Service) {
+			continue
+		}
+		condition := " if its image has that VOLUME"
+		if name != l.data.Name { // A launch mounts such a volume in any image, unless the file mounts it too.
+			if slices.ContainsFunc(c.Store.Expand(after), isNamedMount) {
+				return ""
+			}
+			condition = ""
+		}
+		return fmt.Sprintf(". But that volume was its anonymous volume, so %s STILL gets the data in %s%s. "+
+			"To start empty, mount a new volume there", c.title(l.was), cmp.Or(l.data.Target, "its VOLUME"), condition)
+	}
+	return ""
 }
 
 // describeLoser returns the start of a question about a row, such as "db would no longer get its".
