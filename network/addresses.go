@@ -55,9 +55,6 @@ func (a *addresses) take(owner wiring.Tag) (netip.Addr, error) {
 			return netip.Addr{}, err
 		}
 	}
-	if a.pool.ReservedFor(next) != owner {
-		a.setReservation(next, 0)
-	}
 	a.pool.Take(next)
 	a.save(next)
 	return next, nil
@@ -87,19 +84,24 @@ func (a *addresses) save(address netip.Addr) {
 // count returns the number of addresses in the subnet.
 func (a *addresses) count() int { return 1 << (32 - a.subnet.Bits()) }
 
-// reserve reserves the addresses of the backends that are in the subnet.
+// isForeign reports whether an address of the subnet is reserved for another principal than owner.
+func (a *addresses) isForeign(address netip.Addr, owner wiring.Tag) bool {
+	reserved := a.pool.ReservedFor(address)
+	return reserved != 0 && reserved != owner
+}
+
+// reserve reserves the addresses of the backends that are in the subnet, unless they are reserved already.
 func (a *addresses) reserve(backends []netip.AddrPort, owner wiring.Tag) {
 	for _, b := range backends {
-		if a.subnet.Contains(b.Addr()) {
-			a.setReservation(b.Addr(), owner)
+		if a.subnet.Contains(b.Addr()) && a.pool.ReservedFor(b.Addr()) == 0 {
+			_ = a.setReservation(b.Addr(), owner) // The task runs already. A launch reports such an error; see ReserveForUDP.
 		}
 	}
 }
 
-func (a *addresses) setReservation(address netip.Addr, owner wiring.Tag) {
-	if a.pool.ReservedFor(address) != owner {
-		a.pool.Reserve(address, owner)
-		index, _ := a.pool.Stamp(address)
-		_, _ = a.file.WriteAt(binary.LittleEndian.AppendUint64(nil, uint64(owner)), 8*int64(a.count()+index))
-	}
+func (a *addresses) setReservation(address netip.Addr, owner wiring.Tag) error {
+	a.pool.Reserve(address, owner)
+	index, _ := a.pool.Stamp(address)
+	_, err := a.file.WriteAt(binary.LittleEndian.AppendUint64(nil, uint64(owner)), 8*int64(a.count()+index))
+	return err
 }

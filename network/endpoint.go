@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/network/request"
 	"mezzo/api/wire/ingress"
+	"mezzo/internal/atomicfile"
 	"mezzo/network/datapath"
 	"mezzo/network/dns/zone"
 	"mezzo/network/wiring"
@@ -48,6 +50,9 @@ type Attachment struct {
 	Address netip.Addr `json:"address"`
 	// Gateway is the endpoint's router and name server. It is also an address of the agent's machine.
 	Gateway netip.Addr `json:"gateway"`
+	// Borrowed is set if Address is reserved for another principal, whose datagrams a stale route may still send there. The
+	// endpoint then gets no datagram that another agent forwards from a published port.
+	Borrowed bool `json:"borrowed,omitempty"`
 }
 
 func (e *Endpoint) member() *wiring.Member {
@@ -96,11 +101,12 @@ func (n *Network) connect(e Endpoint) (*Attachment, error) {
 	if err := n.checkAddresses(e.Tenant); err != nil {
 		return nil, err
 	}
-	address, err := n.kernel.addresses.take(wiring.TagOfTenant(e.Tenant))
+	owner := wiring.TagOfTenant(e.Tenant)
+	address, err := n.kernel.addresses.take(owner)
 	if err != nil {
 		return nil, err
 	}
-	a := &Attachment{Endpoint: e, Address: address, Gateway: n.place.Gateway}
+	a := &Attachment{Endpoint: e, Address: address, Gateway: n.place.Gateway, Borrowed: n.kernel.addresses.isForeign(address, owner)}
 	n.endpoints[e.ID] = a
 	n.names.add(a)
 	n.names.saveClients()
@@ -114,6 +120,35 @@ func (n *Network) connect(e Endpoint) (*Attachment, error) {
 		return a, err
 	}
 	return a, n.commit()
+}
+
+// ReserveForUDP reserves an endpoint's address for its principal, and waits for the disk. Call it before a task starts that publishes
+// a UDP port on all agents, because these may keep that route after the task has ended; see docs/design/network.md#stale-routes.
+//
+// Errors: errs.Exhausted if the address is reserved for another principal; errs.Unavailable if the endpoint is not connected.
+func (n *Network) ReserveForUDP(id string) error {
+	file, err := n.reserveForUDP(id)
+	if err != nil {
+		return err
+	}
+	return errors.Join(file.Sync(), atomicfile.SyncDir(n.cfg.Dir))
+}
+
+// reserveForUDP returns the file to which it has written the reservation.
+func (n *Network) reserveForUDP(id string) (*os.File, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	a := n.endpoints[id]
+	if a == nil || n.kernel == nil || !n.place.Subnet.Contains(a.Address) {
+		return nil, fmt.Errorf("endpoint %s is not in the cluster network: %w", id, errs.Unavailable)
+	}
+	all, owner := n.kernel.addresses, wiring.TagOfTenant(a.Tenant)
+	if a.Borrowed || all.isForeign(a.Address, owner) {
+		return nil, fmt.Errorf("this agent had only addresses left that are reserved for the UDP ports of other teams, so the task "+
+			"can't publish a UDP port: run it on another agent, or ask an admin to end the reservations "+
+			"(docs/guides/network.md#reserved-addresses): %w", errs.Exhausted)
+	}
+	return all.file, all.setReservation(a.Address, owner)
 }
 
 // Disconnect removes an endpoint's device and ports, and frees its address. It does nothing for an unknown ID, and

@@ -102,6 +102,7 @@ func (a *Agent) Repairs(_ int, out *int64) error {
 }
 
 func (a *Agent) Recover(live []Attachment, _ *int) error { return a.n.Recover(live) }
+func (a *Agent) ReserveForUDP(id string, _ *int) error   { return a.n.ReserveForUDP(id) }
 func (a *Agent) Disconnect(id string, _ *int) error      { return a.n.Disconnect(id) }
 func (a *Agent) Close(int, *int) error                   { return a.n.Close() }
 

@@ -141,7 +141,7 @@ func New(cfg Config, d Deps) (*Network, error) {
 	n.names.previous = n.names.files.Clients()
 	owner, _ := datapath.Owner()
 	n.inherited = owner == dir
-	n.ports = ports{claims: map[claimID]*claim{}, limit: relay.NewLimit(maxRelayed), problems: n.problems}
+	n.ports = ports{claims: map[claimID]*claim{}, borrowed: map[netip.Addr]bool{}, limit: relay.NewLimit(maxRelayed), problems: n.problems}
 	n.ports.carrier = relay.NewCarrier(d.Log)
 	n.ports.tunnel = frontend(netip.Addr{}, uint16(cfg.TunnelPort), true)
 	n.ports.sites = sites{ports: map[string]view.Port{}, keeper: proxy.NewKeeper(proxy.Config{

@@ -23,7 +23,8 @@ type ports struct {
 	limit    *relay.Limit
 	carrier  *relay.Carrier
 	problems *problems
-	sites    sites // the published ports with a host name
+	sites    sites               // the published ports with a host name
+	borrowed map[netip.Addr]bool // Attachment.Borrowed of the latest endpoint with each address
 }
 
 type claimID struct {
@@ -115,8 +116,9 @@ func (p *ports) publish(plan *wiring.Plan, c view.Change) {
 	}
 }
 
-// add notes an endpoint's port mappings.
+// add notes an endpoint's port mappings, and whether its address is borrowed.
 func (p *ports) add(a *Attachment) {
+	p.borrowed[a.Address] = a.Borrowed
 	_, principal := request.SplitTenant(a.Tenant)
 	for _, port := range a.Ports {
 		p.claims[mapping(a, port)] = &claim{
@@ -149,7 +151,9 @@ func (p *ports) route(plan *wiring.Plan, id claimID) {
 	c := p.claims[id]
 	if id.endpoint == "" && !id.Addr.IsValid() { // other agents may have bound the port even if this one could not
 		for _, b := range c.backends {
-			plan.Expose(id.Protocol, b)
+			if !id.isUDP() || !p.borrowed[b.Addr()] {
+				plan.Expose(id.Protocol, b)
+			}
 		}
 		plan.SetOwner(id, c.principal, c.backends)
 	}

@@ -249,7 +249,9 @@ func TestStaleTCPRoutes(t *testing.T) {
 		t.Errorf("the stale published port: got %q, want a refusal", got)
 	}
 	h1.start()
-	l.outsider.expect("192.0.2.1:9090", "thief sees 10.42.1.3")
+	if got := l.outsider.get("tcp", "192.0.2.1:9090"); got != "thief sees 10.42.1.3" { // its borrowed address gets no datagrams
+		t.Errorf("the new published port: got %q", got)
+	}
 }
 
 // TestUntaggedConnection checks that an agent that sends no tag can still forward a published port.
@@ -277,6 +279,54 @@ func TestStaleUDPRoutes(t *testing.T) {
 		l.outsider.cannotReach(thief, "192.0.2.1:8080")
 		l.publish(9090)
 		h2.end(thief)
+	}
+}
+
+// TestStaleUDPRoutesInAFullSubnet gives another team the last free address, to which a dead agent still forwards a UDP port.
+func TestStaleUDPRoutesInAFullSubnet(t *testing.T) {
+	l := newLab(t, 2, func(h *host) { h.place.Subnet = netip.PrefixFrom(h.place.Subnet.Addr(), 30) })
+	h1, h2 := l.hosts[0], l.hosts[1]
+	old := h2.task("old", "* ann", "a")
+	h2.task("filler", "* ann", "a")
+	l.publish(8080, old)
+	h1.kill()
+	l.publish(8080)
+	h2.end(old)
+	for _, name := range []string{"first", "second"} { // the first task must not end the reservation
+		thief := h2.task(name, "* bob", "a")
+		if thief.address != old.address {
+			t.Fatalf("got %s, want %s", thief, old)
+		}
+		l.publish(9090, thief)
+		l.outsider.cannotReach(thief, "192.0.2.1:8080")
+		h2.kill()
+		h2.start()
+		l.publish(9090, thief)
+		l.outsider.cannotReach(thief, "192.0.2.1:8080")
+		if err := h2.client.Call("Agent.ReserveForUDP", name, new(int)); !strings.Contains(fmt.Sprint(err), "can't publish a UDP port") {
+			t.Errorf("got %v, want a refusal", err)
+		}
+		l.publish(9090)
+		h2.end(thief)
+	}
+	next := h2.task("next", "* ann", "a")
+	h2.must("ReserveForUDP", "next")
+	l.publish(8080, next)
+	l.outsider.expect("192.0.2.1:8080", "next sees 10.42.1.3")
+	h2.end(next)
+
+	// An admin ends the reservations. A reservation needs no route, and outlives the agent.
+	l.publish(8080)
+	h2.kill()
+	check(t, os.Remove(filepath.Join(h2.cfg.Dir, "addresses")))
+	h2.start()
+	last := h2.task("last", "* bob", "a")
+	h2.must("ReserveForUDP", "last")
+	h2.end(last)
+	h2.kill()
+	h2.start()
+	if h2.task("again", "* ann", "a"); !h2.records["again"].Borrowed {
+		t.Error("the agent has lost bob's reservation")
 	}
 }
 

@@ -35,6 +35,7 @@ import (
 // Cluster connects namespaces to the cluster network. *network.Network implements it.
 type Cluster interface {
 	Connect(ctx context.Context, e network.Endpoint) (network.Attachment, error)
+	ReserveForUDP(id string) error
 	Disconnect(id string) error
 	Recover(live []network.Attachment) error
 }
@@ -52,7 +53,7 @@ type Links struct {
 	Plugins Plugins
 }
 
-// Spec describes a namespace. Only the Spec of the first member counts.
+// Spec describes a namespace. Only the Spec of the first member counts, except for published UDP ports.
 type Spec struct {
 	Owner    ids.ContainerID // the task, executor, group or standalone container that the namespace belongs to
 	Tenant   string          // as request.Tenant returns it
@@ -88,7 +89,7 @@ func New(dir string, links Links, log *slog.Logger) *Store {
 // the namespace; users and groups then become Namespace.Users and Namespace.Groups. Join is
 // idempotent. The caller must call Leave, also after an error.
 //
-// Errors: errs.Unsupported if the agent lacks such networks; those of Cluster.Connect and Plugins.Add.
+// Errors: errs.Unsupported if the agent lacks such networks; those of Cluster.Connect, Cluster.ReserveForUDP and Plugins.Add.
 func (s *Store) Join(ctx context.Context, member ids.ContainerID, spec Spec, users, groups hostids.Mapping) (*Namespace, error) {
 	unlock, err := s.locks.Enter(ctx, string(spec.Owner))
 	if err != nil {
@@ -103,7 +104,7 @@ func (s *Store) Join(ctx context.Context, member ids.ContainerID, spec Spec, use
 		}
 	}
 	if rec.Namespace != nil {
-		return rec.Namespace, nil
+		return rec.Namespace, s.reserve(rec.Namespace, spec.Request)
 	}
 	if err := s.dismantle(ctx, spec.Owner); err != nil { // an earlier attempt may have left something
 		return nil, err
@@ -111,7 +112,19 @@ func (s *Store) Join(ctx context.Context, member ids.ContainerID, spec Spec, use
 	if rec.Namespace, err = s.create(ctx, spec, users, groups); err != nil {
 		return nil, err
 	}
-	return rec.Namespace, s.save(spec.Owner, rec)
+	if err := s.save(spec.Owner, rec); err != nil {
+		return nil, err
+	}
+	return rec.Namespace, s.reserve(rec.Namespace, spec.Request)
+}
+
+// reserve reserves the address of a namespace if a member publishes a UDP port on all agents.
+func (s *Store) reserve(ns *Namespace, r request.Request) error {
+	isForwarded := func(p request.Port) bool { return p.UDP && p.Scope == request.Everywhere }
+	if ns.Cluster == nil || !slices.ContainsFunc(r.Ports, isForwarded) {
+		return nil
+	}
+	return s.links.Cluster.ReserveForUDP(ns.Cluster.ID)
 }
 
 // create pins and connects a namespace.

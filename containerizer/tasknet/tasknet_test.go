@@ -49,6 +49,10 @@ func (m *machine) Connect(_ context.Context, e network.Endpoint) (network.Attach
 	return a, m.change(func() { m.connected[e.ID] = a })
 }
 
+var errReserved = errors.New("the address is reserved for another principal")
+
+func (m *machine) ReserveForUDP(string) error { return errReserved }
+
 func (m *machine) Disconnect(id string) error { return m.change(func() { delete(m.connected, id) }) }
 
 func (m *machine) Recover(live []network.Attachment) error {
@@ -87,6 +91,32 @@ func (m *machine) start(t *testing.T, dir string) (*tasknet.Store, []ids.Contain
 		t.Fatal(err)
 	}
 	return s, members
+}
+
+// TestUDPNeedsAReservation checks that any member of a namespace fails if it publishes a UDP port on all agents without a reservation.
+func TestUDPNeedsAReservation(t *testing.T) {
+	testenv.NeedRoot(t, "makes network namespaces")
+	store, _ := newMachine().start(t, t.TempDir())
+	for i, row := range []struct {
+		port request.Port
+		want error
+	}{
+		{request.Port{UDP: true}, errReserved},
+		{request.Port{}, nil},
+		{request.Port{UDP: true, Scope: request.Local}, nil},
+		{request.Port{UDP: true}, errReserved},
+	} {
+		id, spec := ids.ContainerID(fmt.Sprint("task", i)), specOf("group")
+		spec.Request.Ports = []request.Port{row.port}
+		if _, err := store.Join(t.Context(), id, spec, nil, nil); !errors.Is(err, row.want) {
+			t.Errorf("%s: got %v, want %v", id, err, row.want)
+		}
+		defer func() {
+			if err := store.Leave(t.Context(), id); err != nil {
+				t.Error(err)
+			}
+		}()
+	}
 }
 
 // TestRandomHistory lets containers join and leave three namespaces, while calls fail and the agent is killed. The

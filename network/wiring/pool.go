@@ -22,8 +22,8 @@ type Pool struct {
 }
 
 // maxIdleReserved is the number of free, reserved addresses at which a principal starts to reuse them. Otherwise a service that
-// keeps restarting would reserve the whole subnet.
-const maxIdleReserved = 32
+// keeps restarting would reserve the whole subnet. It is small because reservations never expire.
+const maxIdleReserved = 8
 
 // NewPool returns a pool in which all addresses are free. stamps are the results of Stamp before a
 // restart, by index; any may be missing.
@@ -38,8 +38,9 @@ func NewPool(subnet netip.Prefix, stamps []uint64) *Pool {
 // Size returns the number of addresses for tasks.
 func (p *Pool) Size() int { return len(p.busy) - 2 }
 
-// Reserve keeps an address of the subnet for one principal, even after its task has ended; 0 ends the reservation. Other principals
-// get the address only if no other is free. That protects published UDP ports from stale routes, because a datagram carries no Tag.
+// Reserve keeps an address of the subnet for one principal, even after its task has ended. Other principals get the address only if
+// no other is free, and the caller must then not Expose it for UDP. That protects published UDP ports from stale routes, because a
+// datagram carries no Tag.
 func (p *Pool) Reserve(a netip.Addr, owner Tag) { p.owners[p.index(a)] = owner }
 
 // ReservedFor returns the principal for which an address of the subnet is reserved, or 0.
