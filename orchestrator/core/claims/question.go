@@ -182,7 +182,9 @@ func (c *Change) describeRemaining(l loss) string {
 		!after.KeepsAnonymous || l.data.HiddenBy(after.Mounts) {
 		return ""
 	}
-	isNamedMount := func(row state.Claim) bool { return row.Mount.Kind == spec.VolumeMount && c.Store.Lookup(row.Name) == l.data }
+	isNamedMount := func(row state.Claim) bool {
+		return row.Mount.Kind == spec.VolumeMount && c.Store.Lookup(row.Name) == l.data
+	}
 	for _, name := range l.data.Names() {
 		if stem, _ := spec.AnonymousOwner(name); stem != spec.AnonymousStem(after.Project, after.Service) {
 			continue
