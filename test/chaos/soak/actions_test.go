@@ -79,6 +79,7 @@ func (m *month) upShop(r release) []string {
 // deploy deploys a good release.
 func (m *month) deploy(r release, flags ...string) {
 	m.do(m.shop, append(m.upShop(r), flags...)...)
+	m.replicas = 3
 	m.expectRelease(r)
 }
 
@@ -96,7 +97,6 @@ func (m *month) expectRelease(r release) {
 		r.number = current.Number
 	}
 	m.releases = append(m.releases, r)
-	m.replicas = 3
 }
 
 func (m *month) releaseWeb() {
@@ -150,6 +150,7 @@ func (m *month) rollback() {
 		m.do(m.shop, "rollback", "shop", fmt.Sprint("--to=", r.number))
 		if r.volume != now.volume { // The team reverts its files too, which renames the volume back.
 			m.do(m.shop, append(m.upShop(r), "--keep-data")...)
+			m.replicas = 3 // `up` ends a scale, and a rollback does not
 		}
 		m.expectRelease(r)
 		return
