@@ -475,7 +475,8 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		return nil
 	})
 	err = g.Wait()
-	if a.cfg.DestroyOnExit || a.loop.exit != nil && a.loop.exit.Removed {
+	if a.cfg.DestroyOnExit || a.loop.exit != nil && a.loop.exit.Removed { // no later agent cleans up
+		a.loop.conditions.trial.AwaitTests()
 		a.dropSites()
 	}
 	a.loop.usage.io.stop()

@@ -89,7 +89,7 @@ func newAgentOn(t *testing.T, masters string, f *fakeContainers, change func(*Co
 	cfg.SetDefaults()
 	r := &testAgent{t: t, containers: f, runErr: make(chan error, 1)}
 	r.Agent, err = New(t.Context(), cfg, Deps{
-		Log: testLog(t), Containers: r.containers, Containerd: f, Projects: f.projects,
+		Log: testLog(t), Containers: r.containers, Containerd: f, Projects: f.projects, TryLaunch: f.try,
 		Detector: det, Flags: map[string]string{"work_dir": cfg.WorkDir},
 		Version: &v1.VersionInfo{Version: proto.String("1.2.3")},
 	})
@@ -460,6 +460,33 @@ func TestDestroyOnExit(t *testing.T) {
 	}
 	if a.containers.count() > 0 {
 		t.Error("containers are left")
+	}
+}
+
+// TestExitDuringTrial checks that an agent which has no successor exits only after its trial launch has removed its container.
+func TestExitDuringTrial(t *testing.T) {
+	began, removed := make(chan struct{}), make(chan struct{})
+	m := startMaster(t)
+	a := startAgent(t, m.addr, func(c *Config) { c.DestroyOnExit = true }, func(f *fakeContainers) {
+		f.try = func(ctx context.Context) error {
+			began <- struct{}{}
+			<-ctx.Done()
+			time.Sleep(500 * time.Millisecond) // the removal is slower than the rest of the exit
+			close(removed)
+			return ctx.Err()
+		}
+	})
+	s := m.accept()
+	s.welcome("a1")
+	s.run("t1", "fail") // the agent suspects itself
+	receive(t, "the trial", began)
+	if err := a.stop(); err != nil {
+		t.Error(err)
+	}
+	select {
+	case <-removed:
+	default:
+		t.Error("the trial's container is left")
 	}
 }
 

@@ -54,6 +54,7 @@ type fakeContainers struct {
 	signalled       map[ids.ContainerID]int                 // number of signals that each container received
 	execExitCode    int                                     // exit code of processes started by Exec
 	projects        disk.Projects                           // the agent's project quotas; may be nil
+	try             func(context.Context) error             // see Deps.TryLaunch; may be nil
 	failingExecs    int                                     // this many calls of Exec fail, as on a full disk
 	destroyFailures int                                     // number of upcoming Destroy calls that fail
 	sample          func(containerizer.Spec) isolator.Usage // computes the result of Usage; if nil, the usage is constant

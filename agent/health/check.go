@@ -21,6 +21,8 @@ type Check struct {
 	// Rest is the least time between two tests. It limits what a tenant can cause through Fresh.
 	Rest time.Duration
 
+	running sync.WaitGroup // the calls of Test
+
 	mu      sync.Mutex
 	err     error         // the latest result
 	next    chan struct{} // is closed when the next test to begin has its result; nil if nobody waits for one
@@ -103,6 +105,22 @@ func (c *Check) Watch(ctx context.Context) {
 	}
 }
 
+// AwaitTests waits until all tests have returned, so that they can clean up, but for at most Timeout. Call it after Watch has returned.
+func (c *Check) AwaitTests() {
+	if c == nil {
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		c.running.Wait()
+		close(done)
+	}()
+	select {
+	case <-done:
+	case <-time.After(c.Timeout):
+	}
+}
+
 // maxDoublings keeps the wait of awaitTurn from overflowing.
 const maxDoublings = 16
 
@@ -132,7 +150,7 @@ func (c *Check) test(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	result := make(chan error, 1)
-	go func() { result <- c.Test(ctx) }()
+	c.running.Go(func() { result <- c.Test(ctx) })
 	select {
 	case err := <-result:
 		if ctx.Err() == nil {
