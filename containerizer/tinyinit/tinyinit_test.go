@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -202,6 +203,8 @@ func TestNoFalseEndInPipeline(t *testing.T) {
 	if err := os.WriteFile(last, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // Under nohup, the pipeline would otherwise inherit that SIGHUP is ignored.
+	defer signal.Reset(syscall.SIGHUP)
 	pipeline := append(sh(`cat | "$0" 20; true`), last)
 	for name, end := range map[string]syscall.Signal{"the lifeline is cut": syscall.SIGKILL, "an exec is interrupted": syscall.SIGHUP,
 		"a task is stopped": syscall.SIGTERM} {
