@@ -1,6 +1,7 @@
 package robustness
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"regexp"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/mezzo/services"
 	"mezzo/test/robustness/checker"
 )
 
@@ -89,8 +91,21 @@ func playData(u *user) {
 	})
 	d.detach = ""
 	u.finish(func() result { return d.deploy("", false, "up --prune", false) })
+	// A move stops its services for a moment, and `mezzo up` fails while a service that it leaves alone has no ready replica.
+	u.Until("the moves of "+d.name+" have ended", d.movesHaveEnded)
 	u.mustWork(d.deploy("", false, "up", false))
 	<-time.After(time.Second) // the last programs report what they have found
+}
+
+// movesHaveEnded reports whether no transfer concerns a service of the user's project.
+func (d *dataUser) movesHaveEnded() bool {
+	var list services.Transfers
+	if json.Unmarshal([]byte(d.mezzo("volumes transfers -o json").output), &list) != nil {
+		return false
+	}
+	return !slices.ContainsFunc(list.Transfers, func(t services.Transfer) bool {
+		return t.Phase.Active() && slices.ContainsFunc(t.Services, func(s string) bool { return strings.HasPrefix(s, d.name+"/") })
+	})
 }
 
 func (d *dataUser) newMount(path string) mount {
