@@ -26,7 +26,7 @@ func TestDailyUsage(t *testing.T) {
 	const shorts, reservedCPUs = 3, 0.5
 	const longLife = time.Minute // at least; on a busy host, about two seconds at the ends of the task have no samples
 	flags := []string{"--team=" + team, "--cpus=0.5", "--cpu-limit=2", "--mem=160"}
-	const stop = "/tmp/usage-stop"
+	const stop, trials = "/tmp/usage-stop", "/tmp/usage-trials"
 
 	// The first task only reveals the cgroup. It has another team.
 	scout := s.startTask(t, "usage-scout", []string{"--cpus=0.5", "--mem=32"}, "sleep", "1000")
@@ -34,16 +34,31 @@ func TestDailyUsage(t *testing.T) {
 	tasks := own[:strings.LastIndexByte(own, '/')]
 	s.kill(t, scout)
 	s.awaitNoContainers(t)
-	kernelCPU := func() float64 { return float64(stat(t, s.sh(t, "cat "+tasks+"/cpu.stat"), "usage_usec")) / 1e6 }
+	// During a slow launch, the agent tests itself with a trial container. That runs in the same cgroup, but belongs to no team.
+	s.sh(t, "rm -f "+stop+"; : >"+trials)
+	kernelCPU := func() float64 {
+		micros := float64(stat(t, s.sh(t, "cat "+tasks+"/cpu.stat"), "usage_usec"))
+		latest := map[string]float64{}
+		for line := range strings.Lines(s.sh(t, "cat "+trials)) {
+			fields := strings.Fields(line)
+			latest[fields[0]] = parseFloat(t, fields[1])
+		}
+		for _, used := range latest {
+			micros -= used
+		}
+		return micros / 1e6
+	}
 	cpuBefore := kernelCPU()
 
 	// Each line has the uptime, and then memory.current and inactive_file of each task. Only the shell's own commands read them.
+	// Each line of the file trials has a trial's cgroup, and its CPU time so far.
 	watch := `while [ ! -e ` + stop + ` ]; do read up _ </proc/uptime; line=$up
 		for d in ` + tasks + `/*/; do
+			case $d in */trial-*) { read _ v <$d/cpu.stat && echo $d $v >>` + trials + `; } 2>/dev/null; continue; esac
 			{ read current <$d/memory.current && while read k v && [ $k != inactive_file ]; do :; done <$d/memory.stat &&
 				line="$line $current $v"; } 2>/dev/null
-		done; echo $line; sleep 0.2; done >/tmp/usage-lines; rm ` + stop
-	s.sh(t, "rm -f "+stop+"; ("+watch+") </dev/null >/dev/null 2>&1 &")
+		done; echo $line; sleep 0.2; done >/tmp/usage-lines`
+	s.sh(t, "("+watch+") </dev/null >/dev/null 2>&1 &")
 	t.Cleanup(func() { _, _ = s.node.Run(context.WithoutCancel(t.Context()), "touch", stop) })
 
 	// dd keeps a buffer of 96 MiB while it waits for sleep to read, and the loop uses a part of a CPU.
@@ -69,7 +84,7 @@ func TestDailyUsage(t *testing.T) {
 	s.awaitNoContainers(t)
 
 	cpuAfter := kernelCPU()
-	lines := s.sh(t, "touch "+stop+"; while [ -e "+stop+" ]; do sleep 0.1; done; cat /tmp/usage-lines")
+	lines := s.sh(t, "cat /tmp/usage-lines")
 	var mibSeconds, taskSeconds, before, bytesBefore, tasksBefore float64
 	for line := range strings.Lines(lines) {
 		fields := strings.Fields(line)
