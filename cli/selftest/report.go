@@ -144,10 +144,12 @@ func (m *machine) judgeCPU() check {
 
 func (m *machine) judgeMemory() check {
 	c := check{Name: "memory limit", Result: m.Memory}
-	if m.Memory == passed {
+	switch m.Memory {
+	case passed:
 		c.Seen = fmt.Sprintf("a task was killed when it exceeded its %d MiB", taskMiB)
-	} else if m.Memory == failed {
+	case failed:
 		c.Seen = fmt.Sprintf("a task with a limit of %d MiB filled %d MiB", taskMiB, excessMiB)
+	default: // nothing was seen
 	}
 	return c
 }
