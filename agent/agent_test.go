@@ -471,8 +471,7 @@ func TestExitDuringTrial(t *testing.T) {
 		f.try = func(ctx context.Context) error {
 			began <- struct{}{}
 			<-ctx.Done()
-			time.Sleep(500 * time.Millisecond) // the removal is slower than the rest of the exit
-			close(removed)
+			<-removed
 			return ctx.Err()
 		}
 	})
@@ -480,13 +479,18 @@ func TestExitDuringTrial(t *testing.T) {
 	s.welcome("a1")
 	s.run("t1", "fail") // the agent suspects itself
 	receive(t, "the trial", began)
-	if err := a.stop(); err != nil {
-		t.Error(err)
-	}
+	a.cancel()
+	s.expect(v1.TaskState_TASK_STARTING)
+	s.expect(v1.TaskState_TASK_KILLED)
 	select {
-	case <-removed:
-	default:
-		t.Error("the trial's container is left")
+	case err := <-a.runErr:
+		t.Error("the agent has exited before the trial's container was removed")
+		a.runErr <- err
+	case <-time.After(500 * time.Millisecond):
+	}
+	close(removed)
+	if err := a.waitForExit(); err != nil {
+		t.Error(err)
 	}
 }
 

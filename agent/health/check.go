@@ -23,7 +23,7 @@ type Check struct {
 
 	running sync.WaitGroup // the calls of Test
 
-	mu      sync.Mutex
+	mu      sync.Mutex    // guards the fields below
 	err     error         // the latest result
 	next    chan struct{} // is closed when the next test to begin has its result; nil if nobody waits for one
 	wake    chan struct{} // has a value if the next test should begin soon
