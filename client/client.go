@@ -26,7 +26,7 @@ type Config struct {
 	HTTP *http.Client
 	// Team returns the team that requests are about. If it is nil or returns "", the masters pick the caller's default team.
 	Team func() string
-	// AlwaysRelay sends the requests for agents through the leader, without trying the agent first.
+	// AlwaysRelay sends the requests for agents through the leader, without trying the agent first. Archives of volumes go directly.
 	AlwaysRelay bool
 	// LeaderTimeout is how long a request waits for a leader; 0 means DefaultLeaderTimeout.
 	LeaderTimeout time.Duration

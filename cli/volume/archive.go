@@ -20,7 +20,6 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mezzo/accounts"
 	"mezzo/api/mezzo/backup"
-	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/views"
@@ -63,12 +62,8 @@ func (f *volumeFlags) matches(v backup.Volume) bool {
 
 func archivePath(v backup.Volume) string { return backup.VolumePath + "?" + v.Query() }
 
-// adviseArchive explains the answer of a server that lacks backup.VolumePath. Other errors may have the names of a tenant's
-// files, so it removes control characters.
-func adviseArchive(err error) error {
-	if client.ReasonOf(err) == reasons.UnknownPath {
-		return errors.New("this needs a direct connection to the agent")
-	}
+// cleanArchiveError removes control characters from an agent's error, which may have the names of a tenant's files.
+func cleanArchiveError(err error) error {
 	if text := err.Error(); text != output.OneLine(text) {
 		return output.Untrusted(err)
 	}
@@ -123,7 +118,7 @@ The volume of a project needs no AGENT.`,
 			})
 		})
 		if err != nil {
-			return fmt.Errorf("volume %s was not exported: %w", v.Name, showCurrentName(adviseArchive(err), stored, v.Name))
+			return fmt.Errorf("volume %s was not exported: %w", v.Name, showCurrentName(cleanArchiveError(err), stored, v.Name))
 		}
 		if o.JSON() && path != "-" {
 			return op.PrintAny(movedVolume(a, v, size))
@@ -320,7 +315,7 @@ func (i *volumeImport) send(ctx context.Context, stored string) error {
 	if err := i.op.AgentClient(i.agent).Upload(ctx, client.Request{
 		Method: http.MethodPut, Path: archivePath(onAgent), Header: http.Header{"Content-Type": {"application/gzip"}}, Stream: i.archive,
 	}); err != nil {
-		return fmt.Errorf("import volume %s: %w", i.Name, showCurrentName(adviseArchive(err), stored, i.Name))
+		return fmt.Errorf("import volume %s: %w", i.Name, showCurrentName(cleanArchiveError(err), stored, i.Name))
 	}
 	return nil
 }

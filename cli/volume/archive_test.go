@@ -26,7 +26,7 @@ func TestDownloadShowsWhyItBrokeOff(t *testing.T) {
 			_, _ = io.Copy(io.Discard, body)
 			return io.ErrUnexpectedEOF
 		})
-	if got := adviseArchive(err).Error(); got != "\ufffd[2J has changed" {
+	if got := cleanArchiveError(err).Error(); got != "\ufffd[2J has changed" {
 		t.Errorf("got %q", got)
 	}
 }
