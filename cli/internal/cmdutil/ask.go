@@ -12,6 +12,17 @@ import (
 	"mezzo/api/errs"
 )
 
+// Confirm gets the user's consent to something that is probably a mistake. Call it before anything has changed, and only if the user
+// has not passed flag, which gives that consent in advance. problem says what would go wrong, as a clause without a full stop.
+// At a terminal, Confirm prints the problem and asks the question. Without a terminal it fails, and names the flag.
+func Confirm(ctx context.Context, d Deps, problem, question, flag string) error {
+	if d.Keyboard == nil {
+		return fmt.Errorf("nothing has changed: %s; to go on, add %s", problem, flag)
+	}
+	fmt.Fprintf(d.Stderr, "mezzo: %s\n", problem)
+	return AskYes(ctx, d, question)
+}
+
 // AskYes asks a question at the terminal, and returns an error unless the user answers "yes".
 func AskYes(ctx context.Context, d Deps, question string) error {
 	_, err := ask(ctx, d, question+" (yes/no) ", []string{"yes"})
