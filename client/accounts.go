@@ -16,7 +16,7 @@ func (c *Client) ChangeUser(ctx context.Context, change accounts.UserChange) (an
 	err = c.WithLeader(ctx, r.MayRepeat(), func(ctx context.Context, addr string) error {
 		if change.UnixUser != nil {
 			const consequence = "has no Unix users for accounts; upgrade all masters and agents first"
-			if err := revision.Require(ctx, c.http, addr, discovery.APIRevision, consequence); err != nil {
+			if err := revision.Require(ctx, c.http, addr, discovery.Revision04, consequence); err != nil {
 				return err
 			}
 		}

@@ -24,12 +24,21 @@ func (c *Client) Cluster(ctx context.Context) (cluster discovery.Cluster, leader
 	return cluster, leader, err
 }
 
-// RequireRelease returns an error unless the leader runs this release or a later one. consequence says what an earlier one can't do,
+// RequireRelease returns an error unless the leader runs 0.4.0 or a later release. consequence says what an earlier one can't do,
 // as in "has no X". Use it only before a request that such a leader would refuse, because the leader can change meanwhile.
 //
 // Errors: errs.Unsupported; those of the request.
 func (c *Client) RequireRelease(ctx context.Context, consequence string) error {
+	return c.requireRevision(ctx, discovery.Revision04, consequence)
+}
+
+// RequireCurrent is RequireRelease for a request that needs this release.
+func (c *Client) RequireCurrent(ctx context.Context, consequence string) error {
+	return c.requireRevision(ctx, discovery.APIRevision, consequence)
+}
+
+func (c *Client) requireRevision(ctx context.Context, wanted int, consequence string) error {
 	return c.WithLeader(ctx, true, func(ctx context.Context, addr string) error {
-		return revision.Require(ctx, c.http, addr, discovery.APIRevision, consequence+"; upgrade all masters and agents first")
+		return revision.Require(ctx, c.http, addr, wanted, consequence+"; upgrade all masters and agents first")
 	})
 }

@@ -89,7 +89,7 @@ func (s *agentLink) read(
 		return err
 	}
 	// Such an agent would let the callers of its own API act as any user.
-	if release := hello.GetFeatures().GetRelease(); features.IsPrevious(release) && s.m.guard.Policy().HasUnixUsers() {
+	if release := hello.GetFeatures().GetRelease(); features.IsBefore04(release) && s.m.guard.Policy().HasUnixUsers() {
 		return fmt.Errorf("accounts of this cluster have Unix users, which an agent of %.100q would ignore: upgrade this agent: %w",
 			release, errs.Unavailable)
 	}

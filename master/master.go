@@ -220,6 +220,11 @@ func (m *Master) newAPI(current func() httpapi.Loop) (*httpapi.Server, error) {
 	})
 }
 
+// RequireCurrent is upgrade.Gate.RequireCurrent.
+func (m *Master) RequireCurrent(ctx context.Context, feature string) error {
+	return m.upgradeGate().RequireCurrent(ctx, feature)
+}
+
 // RequireUpgraded is upgrade.Gate.Require.
 func (m *Master) RequireUpgraded(ctx context.Context, feature string) error {
 	return m.upgradeGate().Require(ctx, feature)

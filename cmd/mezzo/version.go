@@ -7,7 +7,7 @@ import (
 )
 
 // release is mezzo's own version number. Between releases it is that of the next one.
-const release = "0.4.0"
+const release = "0.5.0"
 
 // mesosRelease is the version of Mesos whose API mezzo implements. The API returns it as the
 // version, because schedulers and tools read that field to learn which calls they can use, and some

@@ -163,11 +163,11 @@ func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 		return err
 	}
 	for _, info := range l.infos {
-		if acc.grantOf(info).GetUnixUser() != "" && features.IsPrevious(acc.agent.Release) {
+		if acc.grantOf(info).GetUnixUser() != "" && features.IsBefore04(acc.agent.Release) {
 			return invalid("upgrade the agent %s, because its release would ignore the Unix user of the task's account",
 				acc.agent.Info.GetHostname())
 		}
-		if slices.ContainsFunc(info.GetContainer().GetVolumes(), uploads.IsDirectory) && features.IsPrevious(acc.agent.Release) {
+		if slices.ContainsFunc(info.GetContainer().GetVolumes(), uploads.IsDirectory) && features.IsBefore04(acc.agent.Release) {
 			return invalid("upgrade the agent %s, because its release can't run a task in an uploaded directory", acc.agent.Info.GetHostname())
 		}
 		used, err := acc.checkTask(info, l.inGroup)

@@ -28,14 +28,24 @@ type Gate struct {
 	TLS      *tls.Config                    // for calls to masters; nil in a cluster without certificates
 }
 
-// Require returns an error unless all masters and all registered agents are known to run this release, or a later one. feature names
+// Require returns an error unless all masters and all registered agents are known to run 0.4.0, or a later release. feature names
 // what has to wait, such as "Unix users for accounts".
 //
 // An agent of the previous release can still join later, or return from being unreachable. So a feature that such an agent would get
-// wrong must also check features.IsPrevious where the master sends work to an agent.
+// wrong must also check features.IsBefore04 where the master sends work to an agent.
 //
 // Errors: errs.Unsupported if a machine runs the previous release; errs.Unavailable if the release of a machine is not known.
 func (g Gate) Require(ctx context.Context, feature string) error {
+	return g.require(ctx, feature, discovery.Revision04, features.IsBefore04)
+}
+
+// RequireCurrent is Require for a feature of this release.
+func (g Gate) RequireCurrent(ctx context.Context, feature string) error {
+	return g.require(ctx, feature, discovery.APIRevision, features.IsBefore05)
+}
+
+// require returns an error unless all masters serve the revision of the API, and no agent's release lacks the feature.
+func (g Gate) require(ctx context.Context, feature string, revision int, lacks func(release string) bool) error {
 	outdated := func(machine string) error {
 		return fmt.Errorf("%s runs a release without %s; upgrade all masters and agents first: %w", machine, feature, errs.Unsupported)
 	}
@@ -48,7 +58,7 @@ func (g Gate) Require(ctx context.Context, feature string) error {
 		return err
 	}
 	for i := range s.Agents {
-		if a := &s.Agents[i]; features.IsPrevious(a.Release) {
+		if a := &s.Agents[i]; lacks(a.Release) {
 			return outdated("agent " + a.Info.GetHostname())
 		}
 	}
@@ -66,7 +76,7 @@ func (g Gate) Require(ctx context.Context, feature string) error {
 	for i, addr := range masters {
 		if failures[i] != nil {
 			doubt = cmp.Or(doubt, unknown("master "+addr, "it does not answer ("+errs.Text(failures[i])+")"))
-		} else if revisions[i] < discovery.APIRevision {
+		} else if revisions[i] < revision {
 			return outdated("master " + addr)
 		}
 	}
@@ -87,7 +97,7 @@ func (g Gate) CheckTerm(ctx context.Context, variables iter.Seq2[registry.Change
 		return false, nil
 	}
 	for _, addr := range g.Masters()[1:] { // the first is this one
-		if revision, err := g.revisionOf(ctx, addr); err == nil && revision < discovery.APIRevision {
+		if revision, err := g.revisionOf(ctx, addr); err == nil && revision < discovery.Revision04 {
 			return true, fmt.Errorf("%s, so master %s must lead. To go on with the upgrade, %s. If that master can't lead, stop it: %w",
 				lenders.Describe(roles), addr, lenders.Advise(roles), errs.Unsupported)
 		}

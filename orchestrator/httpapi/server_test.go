@@ -37,6 +37,7 @@ func (silentMaster) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 }
 func (silentMaster) Secret(_, _ string) ([]byte, error)            { return nil, errs.NotFound }
 func (silentMaster) RequireUpgraded(context.Context, string) error { return nil }
+func (silentMaster) RequireCurrent(context.Context, string) error  { return nil }
 
 func (silentMaster) KeepPorts(ids.FrameworkID, []*v1.Port) error { return nil }
 

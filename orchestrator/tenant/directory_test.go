@@ -25,6 +25,7 @@ type mixedMaster struct {
 }
 
 func (m mixedMaster) RequireUpgraded(context.Context, string) error { return m.answer }
+func (m mixedMaster) RequireCurrent(context.Context, string) error  { return m.answer }
 
 func TestDirectoriesWaitForTheUpgrade(t *testing.T) {
 	set := newTestSet(t.Context(), nil)

@@ -27,6 +27,7 @@ type idleMaster struct{ http.Handler }
 
 func (idleMaster) Secret(_, _ string) ([]byte, error)            { return nil, nil }
 func (idleMaster) RequireUpgraded(context.Context, string) error { return nil }
+func (idleMaster) RequireCurrent(context.Context, string) error  { return nil }
 
 func (idleMaster) KeepPorts(ids.FrameworkID, []*v1.Port) error { return nil }
 

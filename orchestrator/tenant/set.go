@@ -70,6 +70,7 @@ type Master interface {
 	// SetRoutes replaces the host names of a framework's running tasks.
 	SetRoutes(ids.FrameworkID, []sites.TaskRoutes) error
 	RequireUpgraded(ctx context.Context, feature string) error // as upgrade.Gate.Require
+	RequireCurrent(ctx context.Context, feature string) error  // as upgrade.Gate.RequireCurrent
 	// Secret returns the value of a stored secret. It checks no permission.
 	Secret(principal, name string) ([]byte, error)
 }

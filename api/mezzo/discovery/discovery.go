@@ -34,8 +34,10 @@ const LeaderName = "leader.mesos"
 const (
 	// OldestRevision is the revision of release 0.3.0, the oldest whose masters this release's clients work with.
 	OldestRevision = 7
+	// Revision04 is the revision of release 0.4.0.
+	Revision04 = 8
 	// APIRevision is the revision of this release. All that this release adds to the API shares it.
-	APIRevision = 8
+	APIRevision = 9
 )
 
 // Cluster is what one master knows about its cluster.

@@ -7,11 +7,18 @@ import (
 	"mezzo/api/errs"
 )
 
-// IsPrevious reports whether a release, as Set.Release names it, is the one before this one. New features wait until no machine runs it;
+// IsBefore05 reports whether a release, as Set.Release names it, lacks the features of 0.5.0. They wait until no machine runs it;
 // see package master/upgrade.
 //
 //mezzo:readstext because the master keeps only the name of an agent's release
-func IsPrevious(release string) bool { return strings.HasPrefix(release, "mezzo 0.3.") }
+func IsBefore05(release string) bool {
+	return IsBefore04(release) || strings.HasPrefix(release, "mezzo 0.4.")
+}
+
+// IsBefore04 is IsBefore05 for the features of 0.4.0.
+//
+//mezzo:readstext because the master keeps only the name of an agent's release
+func IsBefore04(release string) bool { return strings.HasPrefix(release, "mezzo 0.3.") }
 
 // isTooOld reports whether a release is older than the previous one. This release neither works with it nor upgrades from it.
 //
