@@ -71,6 +71,8 @@ type Note struct {
 	Message string `json:"message,omitempty"`
 	// Warning marks an adapted key about which the user should decide. `mezzo up` prints only these, unless it is verbose.
 	Warning bool `json:"warning,omitempty"`
+	// Question marks a warning that predicts a wrong result. A plan that deploys the key needs the user's consent.
+	Question bool `json:"question,omitempty"`
 
 	needsHost bool // the key needs the permission use_host
 }
@@ -131,6 +133,12 @@ func (r reporter) adapt(key, format string, args ...any) {
 func (r reporter) warn(key, format string, args ...any) {
 	r.adapt(key, format, args...)
 	r.result.Notes[len(r.result.Notes)-1].Warning = true
+}
+
+// ask is warn for a note with Question. The message says what would go wrong, and how to fix the file.
+func (r reporter) ask(key, format string, args ...any) {
+	r.warn(key, format, args...)
+	r.result.Notes[len(r.result.Notes)-1].Question = true
 }
 
 func (r reporter) refuse(key, format string, args ...any) {

@@ -206,7 +206,7 @@ func (v *variables) report(r reporter) {
 		case v.strict:
 			r.refuse(key, "not set, or empty; %s. Write ${%s:-} if it may be empty", v.advice(), name)
 		case v.unset[name]:
-			r.warn(key, "not set, so it is empty; %s", v.advice())
+			r.ask(key, "not set, so it is empty; %s", v.advice())
 		}
 	}
 	r.result.hidden = slices.SortedFunc(maps.Values(v.passwords()), func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) })
