@@ -17,7 +17,7 @@ UI_MODULES := ui/node_modules/.package-lock.json
 
 include test/tiers.mk test/suites.mk
 
-.PHONY: help build ui libmesos dist demo test test-all lint lint-go lint-ui gen clean distclean
+.PHONY: help build ui libmesos dist demo test test-all lint lint-go lint-ui lint-scripts golangci-lint gen clean distclean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sort | awk -F':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
@@ -61,23 +61,26 @@ test-all: test ## run `make test`, then all other tests but the long ones, lint,
 GOLANGCI_VERSION := v2.15.0
 GOLANGCI_PACKAGE := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 GOLANGCI := $(shell go env GOPATH)/bin/golangci-lint-$(GOLANGCI_VERSION)
-lint: lint-ui lint-go ## run gofmt, this project's own checks, lint-ui, and golangci-lint (which includes go vet)
+lint: lint-scripts lint-ui lint-go ## run gofmt, this project's own checks, lint-scripts, lint-ui, and golangci-lint (which includes go vet)
 	go test -vet=off ./internal/lint
 
-lint-go: $(GOLANGCI)
+lint-go: golangci-lint
 	@out=$$(gofmt -l $$(git ls-files '*.go' | grep -v '\.pb\.go$$')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
-	$(GOLANGCI) run
+	"$(GOLANGCI)" run
 # This benchmark is a module of its own, so a change of the main go.mod can break it unnoticed.
 	go vet -C test/bench/replog .
+
+lint-scripts: ## check Python files with ruff and shell scripts with shellcheck, apart from those in test/unlinted.txt
+	@test/lint-scripts.sh
 
 lint-ui: $(UI_MODULES) ## check the types, the format and the lint rules of the web UI
 	cd ui && npm run --silent lint
 
 # golangci-lint is built from source, which takes two minutes the first time. The file name
 # includes the version so that it does not conflict with another installed version.
-$(GOLANGCI):
-	d=$$(mktemp -d); GOBIN=$$d go install $(GOLANGCI_PACKAGE); \
-	mkdir -p $(@D); mv $$d/golangci-lint $@; rmdir $$d
+golangci-lint:
+	@test -x "$(GOLANGCI)" || { d=$$(mktemp -d); GOBIN=$$d go install $(GOLANGCI_PACKAGE); \
+	install -D "$$d/golangci-lint" "$(GOLANGCI)"; rm -r "$$d"; }
 
 gen: ## generate Go code from the .proto files
 	@test/deps.sh gen
@@ -88,4 +91,4 @@ clean: ## remove what was built here
 
 distclean: clean ## clean, and remove the VM and its cache
 	-go run ./test/e2e/vm down
-	rm -rf .e2e $${XDG_CACHE_HOME:-$$HOME/.cache}/mezzo
+	rm -rf .e2e "$${XDG_CACHE_HOME:-$$HOME/.cache}/mezzo" /var/cache/mezzo-test-bin

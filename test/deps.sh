@@ -1,7 +1,7 @@
 #!/bin/sh
 # deps.sh GROUP… installs the Debian packages that each group needs, unless they are already
 # installed. Groups: demo, scenarios (`make test`), native (all tests on this machine), gen (code generation), libmesos
-# (building libmesos.so), ui (the web UI), bench (benchmarks). test/e2e/vm/host-deps.sh installs the
+# (building libmesos.so), ui (the web UI), scripts (their linters), bench (benchmarks). test/e2e/vm/host-deps.sh installs the
 # packages for running VMs.
 set -eu
 
@@ -19,6 +19,7 @@ packages() {
 		;;
 	native)
 		packages scenarios
+		packages scripts
 		echo crun golang-github-mesos-mesos-go-dev
 		# A real ZooKeeper, which runs on Java, and its client for Python.
 		echo zookeeper default-jre-headless python3-kazoo
@@ -46,6 +47,7 @@ packages() {
 		echo python3-pip
 		;;
 	ui) command -v npm >/dev/null || echo nodejs npm ;;
+	scripts) echo shellcheck python3-pip ;;
 	bench) echo etcd-server ;;
 	queue) echo crun slurmctld slurmd slurm-client munge ;;
 	long) echo postgresql etcd-server etcd-client xfsprogs btrfs-progs python3-pip python3-cryptography pebble libvirt-daemon libvirt-clients dnsmasq-base ;;
@@ -56,7 +58,7 @@ packages() {
 	peers) packages demo && echo crun iptables libdevmapper1.02.1 ;;
 	gen) echo protobuf-compiler libprotobuf-dev ;; # the latter has google/protobuf/*.proto
 	*)
-		echo "deps.sh: no group $1; there are demo, scenarios, native, libmesos, ui, bench, queue, long, isolation, oversubscription, peers, vagrant and gen" >&2
+		echo "deps.sh: no group $1; there are demo, scenarios, native, libmesos, ui, scripts, bench, queue, long, isolation, oversubscription, peers, vagrant and gen" >&2
 		exit 2
 		;;
 	esac

@@ -1,7 +1,7 @@
 # The targets that each run one suite or tool, outside the tiers.
 .PHONY: release-check install-test smallest-test server-test reboot-test platform-test frameworks framework-tests mixed vagrant-test conformance shop faults robustness leaks soak aging upgrade bench sim properties mutate fuzz
 
-SUITE := MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test -v -count=1 -timeout 0
+SUITE := MEZZO_TEST_REQUIRED=1 MEZZO_BIN="$(CURDIR)/bin/mezzo" go test -v -count=1 -timeout 0
 
 release-check: ## run all checks of a release on this commit, for many hours; it continues where it stopped, and PARTS="a b" selects some
 	@test/release-check.sh $(PARTS)
@@ -36,7 +36,7 @@ platform-test: ## run tasks with limits on an emulated arm64 VM, and on one with
 	test/e2e/vm/host-deps.sh
 	rc=0; for kind in $(or $(KINDS),arm64 selinux); do \
 		GOARCH=$${kind/selinux/amd64} go build -ldflags '$(LDFLAGS)' -o bin/mezzo-$$kind ./cmd/mezzo && go run ./test/e2e/vm up -kind $$kind && \
-		MEZZO_E2E_REQUIRED=1 go test ./test/integration/platform -vet=off -v -count=1 -timeout 0 -kind $$kind -bin $(CURDIR)/bin/mezzo-$$kind || rc=$$?; \
+		MEZZO_E2E_REQUIRED=1 go test ./test/integration/platform -vet=off -v -count=1 -timeout 0 -kind $$kind -bin "$(CURDIR)/bin/mezzo-$$kind" || rc=$$?; \
 	done; $(if $(KEEP),,go run ./test/e2e/vm down;) exit $$rc
 
 frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and compare it with a cluster for each; FLAGS=-h lists options
@@ -47,7 +47,7 @@ frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and co
 framework-tests: build ## run Marathon, Hadoop, Storm, Chronos, DPark, Toil, Nextflow and Snakemake on a secured cluster; docs/design/testing.md names the variables for their installations
 	@test/deps.sh native libmesos
 	client/libmesos/build.sh bin/libmesos.so
-	MEZZO_TEST_LONG=1 MEZZO_LIBMESOS=$(CURDIR)/bin/libmesos.so $(SUITE) ./test/compat/frameworks
+	MEZZO_TEST_LONG=1 MEZZO_LIBMESOS="$(CURDIR)/bin/libmesos.so" $(SUITE) ./test/compat/frameworks
 
 mixed: build ## run Spark 4, MPI, gangs, an array and a crashing service together through a drain, and print how long CPUs were idle while work waited; ARRAY=--timeout=3m lets the array backfill
 	@test/deps.sh native long
@@ -79,7 +79,7 @@ faults: build ## inject all faults into clusters of network namespaces, and SEED
 robustness: build ## check docs/guarantees.md with random users and faults, for DURATION (10m) with new seeds; or run SEED again, ONLY=USER with one user
 	@test/deps.sh scenarios
 	cp --remove-destination bin/mezzo bin/mezzo-robustness
-	MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo-robustness go test ./test/robustness -vet=off -v -count=1 -timeout 0 -only '$(ONLY)' \
+	MEZZO_TEST_REQUIRED=1 MEZZO_BIN="$(CURDIR)/bin/mezzo-robustness" go test ./test/robustness -vet=off -v -count=1 -timeout 0 -only '$(ONLY)' \
 		-seeds 1 -seed $(or $(SEED),$$(date +%s)) -duration $(or $(DURATION),$(if $(SEED),0s,10m)) | tee bin/robustness.log
 
 leaks: build ## start STARTS (500) tasks in the cluster network while their agent is killed at random, and look for leftovers
@@ -91,16 +91,16 @@ soak: build ## simulate a month of three teams with an upgrade and faults, then 
 	@test/deps.sh native long
 	cp --remove-destination bin/mezzo bin/mezzo-soak
 	release=$$(test/last-release.sh); first=$(or $(SEED),1); for seed in $$(seq $$first $$((first + $(or $(SEEDS),1) - 1))); do \
-		MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo-soak go test ./test/chaos/soak -v -count=1 -timeout 0 -run TestSoak \
+		MEZZO_TEST_REQUIRED=1 MEZZO_BIN="$(CURDIR)/bin/mezzo-soak" go test ./test/chaos/soak -v -count=1 -timeout 0 -run TestSoak \
 			-release "$$release" -only '$(ONLY)' -duration $(or $(DURATION),$(if $(ONLY),1s,1h)) -rate $(or $(RATE),40) -seed $$seed \
-			-samples $(CURDIR)/bin/soak-$$seed.tsv | tee bin/soak-$$seed.log; \
+			-samples "$(CURDIR)/bin/soak-$$seed.tsv" | tee bin/soak-$$seed.log; \
 	done
 
 aging: build ## let DAYS (400) days pass on a cluster without an operator, and check that certificates are renewed and that disks and heaps level off
 	@test/deps.sh native
 	cp --remove-destination bin/mezzo bin/mezzo-aging
-	MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo-aging go test ./test/chaos/soak -v -count=1 -timeout 0 -run TestAging \
-		-days $(or $(DAYS),400) -samples $(CURDIR)/bin/aging.tsv | tee bin/aging.log
+	MEZZO_TEST_REQUIRED=1 MEZZO_BIN="$(CURDIR)/bin/mezzo-aging" go test ./test/chaos/soak -v -count=1 -timeout 0 -run TestAging \
+		-days $(or $(DAYS),400) -samples "$(CURDIR)/bin/aging.tsv" | tee bin/aging.log
 
 upgrade: build ## upgrade a busy cluster from the latest release, one machine at a time, and check that a rollback is refused
 	@test/deps.sh native

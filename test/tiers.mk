@@ -18,7 +18,7 @@ PHASE = @test/phase.sh $(@:phase-%=%) $(SHELL) $(.SHELLFLAGS)
 phase-%: export RAPID_SEED ?= 1
 
 # go test runs no vet, because lint does.
-TESTENV := MEZZO_BIN=$(CURDIR)/bin/mezzo MEZZO_TEST_REQUIRED=1 MEZZO_E2E_REQUIRED=1
+TESTENV := MEZZO_BIN="$(CURDIR)/bin/mezzo" MEZZO_TEST_REQUIRED=1 MEZZO_E2E_REQUIRED=1
 # Agents read this variable too, and don't start if its file is missing. So only targets that build the file set it.
 phase-rest unit e2e flakes test-long: export MEZZO_LIBMESOS := $(LIBMESOS)
 GOTEST := $(TESTENV) go test -json -vet=off -timeout $(or $(TIMEOUT),60m)
@@ -52,9 +52,9 @@ phase-all-packages:
 	$(PHASE) '$(MAKE) --no-print-directory deps $(UI_MODULES)'
 # A download can time out at a low priority, so this phase fetches the linter's modules. The installation reports errors.
 phase-lint-modules:
-	$(PHASE) 'test -x $(GOLANGCI) || go install -n $(GOLANGCI_PACKAGE) >/dev/null 2>&1 || true'
+	$(PHASE) 'test -x "$(GOLANGCI)" || go install -n $(GOLANGCI_PACKAGE) >/dev/null 2>&1 || true'
 phase-libmesos: phase-all-packages
-	$(PHASE) 'client/libmesos/build.sh $(LIBMESOS)'
+	$(PHASE) 'client/libmesos/build.sh "$(LIBMESOS)"'
 phase-rest: phase-libmesos
 	$(PHASE) '$(TESTENV) $(RUNNER) rest bin/rest-scenarios.txt bin/rest-unit.txt'
 phase-vm-rest: phase-all-packages
@@ -65,23 +65,23 @@ phase-race-build: phase-all-packages
 phase-race: phase-race-build phase-vm-rest
 	$(PHASE) '$(MAKE) --no-print-directory race'
 phase-lint: phase-race-build phase-lint-modules
-	$(PHASE) 'nice -n 10 $(MAKE) --no-print-directory lint-ui lint-go'
+	$(PHASE) 'nice -n 10 $(MAKE) --no-print-directory lint-scripts lint-ui lint-go'
 
 unit: build ## run the tests that need no VM, except the long ones
 	@test/deps.sh native
-	client/libmesos/build.sh $(LIBMESOS)
+	client/libmesos/build.sh "$(LIBMESOS)"
 	$(GOTEST) $$($(RUNNER) list native) | $(REPORT)
 
 e2e: build ## run the end-to-end tests in a VM, or on the machines of MEZZO_E2E_CLUSTER or Vagrant; RUN=PATTERN selects some
 	@$(VM_UP)
 	@test/deps.sh native
-	client/libmesos/build.sh $(LIBMESOS)
+	client/libmesos/build.sh "$(LIBMESOS)"
 	rc=0; $(GOTEST) -count=1 -run '$(RUN)' ./test/e2e/... | $(REPORT) || rc=$$?; $(VM_DOWN); exit $$rc
 
 FLAKY = $(shell $(if $(PKG),go list $(PKG) | sed 's|^mezzo|.|',$(RUNNER) list daemons))
 flakes: build ## repeat the tests with daemons in random order under load, and list each failure; ROUNDS (3), PKG, RUN, SEED, LOAD
 	@test/deps.sh native
-	client/libmesos/build.sh $(LIBMESOS)
+	client/libmesos/build.sh "$(LIBMESOS)"
 	$(if $(filter ./test/e2e%,$(FLAKY)),$(VM_UP))
 	@rc=0; $(TESTENV) $(RUNNER) flakes -run '$(value RUN)' $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(SEED),-seed $(SEED)) \
 		$(if $(LOAD),-load $(LOAD)) $(FLAKY) || rc=$$?; $(if $(filter ./test/e2e%,$(FLAKY)),$(VM_DOWN);) exit $$rc
@@ -89,7 +89,7 @@ flakes: build ## repeat the tests with daemons in random order under load, and l
 test-long: export MEZZO_TEST_LONG := 1
 test-long: deps build ## run what `make test-all` leaves out: Spark, 200 containers at once, containerd 2.x, restores, joins, and the slow tests in the VM
 	@test/deps.sh long
-	client/libmesos/build.sh $(LIBMESOS)
+	client/libmesos/build.sh "$(LIBMESOS)"
 	containerd2=$$(test/containerd2.sh); \
 	( set +e; $(GOTEST) -timeout 3h -run "$$($(RUNNER) long native)" $$($(RUNNER) list long); \
 	  MEZZO_TEST_CONTAINERD=$$containerd2 $(GOTEST) ./containerizer/... ./images/... ) | $(REPORT)

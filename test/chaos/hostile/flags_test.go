@@ -119,7 +119,7 @@ func TestStartErrors(t *testing.T) {
 	})
 	t.Run("not root", func(t *testing.T) {
 		t.Parallel()
-		cmd := exec.CommandContext(t.Context(), native.SharedBinary(t), agent("--work_dir=/tmp")...)
+		cmd := exec.CommandContext(t.Context(), native.Binary(t), agent("--work_dir=/tmp")...)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}} // nobody
 		out, _ := cmd.CombinedOutput()
 		checkStartFailure(t, cmd.ProcessState.ExitCode(), string(out), "root", "sudo")

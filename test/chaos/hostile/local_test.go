@@ -31,7 +31,7 @@ func runAs(uid uint32, master, home string, args ...string) (string, error) {
 // plain HTTP.
 func TestLocalUsers(t *testing.T) {
 	testenv.NeedRoot(t, "acts as several users")
-	bin := native.SharedBinary(t)
+	bin := native.Binary(t)
 	t.Setenv("SUDO_UID", itoa(ownerUID)) // makes `mezzo local` believe that ownerUID ran it with sudo
 	c := native.Start(t)
 	busybox, err := exec.LookPath("busybox")
@@ -70,7 +70,7 @@ func TestLocalUsers(t *testing.T) {
 // user who started it. They need it when a proxy, container or VM hides the caller's UID.
 func TestLocalToken(t *testing.T) {
 	testenv.NeedRoot(t, "acts as several users")
-	bin := native.SharedBinary(t)
+	bin := native.Binary(t)
 	dir := filepath.Dir(bin)
 	// `mezzo local` writes the token to $XDG_CONFIG_HOME/mezzo/local/PORT.json.
 	config := t.TempDir()

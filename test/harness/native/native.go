@@ -55,38 +55,6 @@ func Cache(tb testing.TB) string {
 	return dir
 }
 
-// Binary returns the path of the mezzo under test, from MEZZO_BIN.
-func Binary(tb testing.TB) string {
-	tb.Helper()
-	testenv.NotShort(tb, "starts the built mezzo")
-	bin := os.Getenv("MEZZO_BIN")
-	if bin == "" {
-		testenv.Skip(tb, "MEZZO_BIN is not set: run `make build`, and set it to bin/mezzo")
-	}
-	// `go test` reuses a result until a file changes that the test has looked at. It doesn't see what child processes use.
-	if _, err := os.Stat(bin); err != nil {
-		tb.Fatal(err)
-	}
-	return bin
-}
-
-// SharedBinary returns the path of a copy of Binary that every user can run, in a new directory. A test needs it to run mezzo
-// as another user, because the checkout may be in a private directory such as /root.
-func SharedBinary(tb testing.TB) string {
-	tb.Helper()
-	bin, dir := Binary(tb), ShortDir(tb)
-	if err := os.Chmod(dir, 0o755); err != nil {
-		tb.Fatal(err)
-	}
-	path := filepath.Join(dir, "mezzo")
-	// Let a separate process make the copy. If this process had the file open for writing, a child
-	// of a parallel test could inherit it, and running the copy would fail with "text file busy".
-	if out, err := exec.Command("install", "-m", "755", bin, path).CombinedOutput(); err != nil {
-		tb.Fatalf("%v: %s", err, out)
-	}
-	return path
-}
-
 // Start starts `mezzo local` with args on a free port and waits until its agent is
 // active. When the test ends, the cluster is stopped. If the test failed, its log is
 // printed.

@@ -43,7 +43,6 @@ func (u User) run(tb testing.TB, stdout, stderr io.Writer, args []string) error 
 		cmd.Env = append(cmd.Env, "MEZZO_RELAY=always")
 	}
 	if u.Unprivileged {
-		cmd.Path = SharedBinary(tb)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobodyID, Gid: nobodyID}}
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(u.input), stdout, stderr
