@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
 	"mezzo/cli/internal/cmdutil"
@@ -23,6 +25,11 @@ const DefaultMaster = cmdutil.DefaultMaster
 // CutProjectFlags returns the ProjectFlags before the command in a command line, and the line without them.
 func CutProjectFlags(args []string) (p ProjectFlags, rest []string, err error) {
 	return cmdutil.CutProjectFlags(args)
+}
+
+// Confirm gets the user's consent to a probable mistake. Without a terminal it fails, and names the flag that gives the consent.
+func Confirm(ctx context.Context, d Deps, problem, question, flag string) error {
+	return cmdutil.Confirm(ctx, d, problem, question, flag)
 }
 
 // PrintCommand makes cmd a command without arguments that needs no cluster. It calls printText, or with -o json prints value.

@@ -15,6 +15,7 @@ import (
 
 	"mezzo/containerizer/hostids"
 	"mezzo/containerizer/lowports"
+	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 )
 
@@ -191,24 +192,32 @@ func cloneDir(dir string, attr unix.MountAttr, u *userMapping) (*os.File, error)
 
 // openHostIDs opens the table that assigns each tenant a range of host user IDs. It returns nil if
 // user namespaces are turned off, or if this machine does not support them. Missing support is an
-// error with --user_namespaces=required, and otherwise only logged.
+// error with --user_namespaces=required, and on an agent that has used user namespaces before: its
+// tenants rely on them. Otherwise it is only logged.
 func openHostIDs(cfg Config, log *slog.Logger) (*hostids.Table, error) {
 	if cfg.UserNamespaces == UsersOff {
 		return nil, nil
 	}
 	supportErr := cfg.Runtime.CheckUserNamespaces()
 	if supportErr == nil {
-		supportErr = probeUserNamespaces(cfg.StateDir, log)
+		if err := probeUserNamespaces(cfg.StateDir, log); !IsInconclusive(err, cfg.StateDir) {
+			supportErr = err
+		}
 	}
 	if supportErr == nil {
 		supportErr = lowports.Permit(hostids.Lowest, hostids.Highest) // lets containers listen on ports below 1024
 	}
+	table := filepath.Join(cfg.StateDir, "hostids") // written when the first container gets a user namespace
+	_, neverUsed := os.Stat(table)
+	const wayOut = "`sudo mezzo doctor` says how to fix that; with --user_namespaces=off, root in a container is root on this machine"
 	switch {
 	case supportErr == nil:
 		log.Info("root in a container with an image is an ordinary user of this machine")
-		return hostids.Open(filepath.Join(cfg.StateDir, "hostids"))
+		return hostids.Open(table)
 	case cfg.UserNamespaces == UsersRequired:
-		return nil, fmt.Errorf("--user_namespaces=required: this machine can't run containers in user namespaces: %w", supportErr)
+		return nil, fmt.Errorf("--user_namespaces=required: this machine can't run containers in user namespaces: %w; %s", supportErr, wayOut)
+	case neverUsed == nil:
+		return nil, fmt.Errorf("this agent has run containers in user namespaces, but the machine can't now: %w; %s", supportErr, wayOut)
 	}
 	log.Warn("user namespaces are unavailable, so root in a container is root on the host", "err", supportErr)
 	return nil, nil
@@ -218,6 +227,16 @@ func openHostIDs(cfg Config, log *slog.Logger) (*hostids.Table, error) {
 // It leaves nothing in dir.
 func TryUserNamespaces(dir string) error {
 	return probeUserNamespaces(dir, slog.New(slog.DiscardHandler))
+}
+
+// IsInconclusive reports whether err, from TryUserNamespaces, only shows that the disk of dir is full. An agent then starts with
+// user namespaces, because it must run to free disk space. The kernel has the same error for too many namespaces.
+func IsInconclusive(err error, dir string) bool {
+	if err == nil || !diskspace.IsFull(err) {
+		return false
+	}
+	space, _ := diskspace.Of(dir) // a disk that can't be measured counts as full
+	return !space.Roomy()
 }
 
 // probeUserNamespaces returns an error if the machine can't run containers in user namespaces. It

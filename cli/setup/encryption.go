@@ -12,7 +12,7 @@ import (
 // encryption returns the value of Result.Encryption. It is empty if the cluster has run before, and its leader can't be asked.
 func (r *run) encryption(ctx context.Context) string {
 	var l routes.Listing
-	switch flag := r.master.flag("network_encryption"); {
+	switch flag := r.master.flag(encryptionFlag); {
 	case len(r.result.Commands) == 0 && askAsRoot(ctx, r.master, "/network", &l) == nil:
 		return l.Encryption
 	case flag != "auto":

@@ -24,6 +24,10 @@ type Machine struct {
 	HasWireGuard func() bool // reports whether the kernel has it
 	Units        Units       // nil if systemd does not run
 
+	// TryUserNamespaces returns an error if an agent with this --work_dir and --oci_runtime could not use user namespaces.
+	TryUserNamespaces func(ctx context.Context, workDir, runtime string) error
+	// Accept returns an error unless the operator accepts all gaps. Nothing has been changed when it is called.
+	Accept func(ctx context.Context, gaps []Gap) error
 	// FirstRange returns the range of the cluster network that a new master on this machine prefers. It may be nil.
 	FirstRange func() netip.Prefix
 	// HasQuotas reports whether the file system of a directory has project quotas. It may be nil.
@@ -85,7 +89,7 @@ type run struct {
 // Init creates a cluster with a master and an agent on this machine. If the machine has a master, that keeps its cluster.
 //
 // Errors: errs.Invalid for the options or the configuration; errs.Conflict if the machine has data that contradict
-// the request; errs.Unavailable if a daemon fails, or is not in the cluster when ctx ends.
+// the request; errs.Unavailable if a daemon fails, or is not in the cluster when ctx ends; the error of Accept.
 func (m *Machine) Init(ctx context.Context, o Options) (Result, error) {
 	r := &run{Machine: m, Options: o}
 	err := r.do(ctx)
@@ -120,6 +124,9 @@ func (r *run) do(ctx context.Context) error {
 		if err := r.reachMasters(ctx); err != nil {
 			return err
 		}
+	}
+	if err := r.planProtection(ctx); err != nil {
+		return err
 	}
 	if err := r.plan(ctx); err != nil {
 		return err

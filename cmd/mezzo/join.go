@@ -18,6 +18,7 @@ import (
 	"mezzo/access/channel"
 	"mezzo/api/errs"
 	"mezzo/api/wire/routes"
+	"mezzo/cli"
 	"mezzo/cli/setup"
 	"mezzo/client/election"
 	"mezzo/doctor/examine"
@@ -45,7 +46,9 @@ func (o *setupOptions) add(c *cobra.Command) {
 	f.StringVarP(&o.output, "output", "o", "table", "output `format`: table or json")
 }
 
-const repeatHelp = "You can repeat the command. With the same arguments it changes nothing; with others it prints what\n" +
+const repeatHelp = "The command asks before it creates a cluster without encryption, or an agent without user namespaces.\n" +
+	"--set=master.network_encryption=off and --set=agent.user_namespaces=off answer these questions.\n\n" +
+	"You can repeat the command. With the same arguments it changes nothing; with others it prints what\n" +
 	"it changes, or refuses. It never deletes data. Without systemd, it prints the commands to run."
 
 // initCommand returns `mezzo init`.
@@ -215,6 +218,8 @@ func newSetupMachine(p process) *setup.Machine {
 	return &setup.Machine{
 		ConfigDir: setup.ConfigDir, Program: program, Progress: p.stderr, Units: setup.Systemd(), IdentityDir: identityDir,
 		HasWireGuard: datapath.HasWireGuard, FirstRange: firstRange, HasQuotas: examine.HasQuotas,
+		TryUserNamespaces: examine.TryUserNamespaces,
+		Accept:            func(ctx context.Context, gaps []setup.Gap) error { return acceptGaps(ctx, p, gaps) },
 		NewFlags: func(k authority.Kind) (*flags.Set, func() error) {
 			s := newDaemon(p, k)
 			return s.flags, s.check
@@ -229,6 +234,24 @@ func newSetupMachine(p process) *setup.Machine {
 			return replicas
 		},
 	}
+}
+
+// acceptGaps asks about each gap. Without a terminal it names all gaps and their flags at once, so that one repeat is enough.
+func acceptGaps(ctx context.Context, p process, gaps []setup.Gap) error {
+	d := cli.Deps{Stdin: p.stdin, Stderr: p.stderr, Keyboard: p.keyboard}
+	if d.Keyboard == nil {
+		var problems, settings []string
+		for _, g := range gaps {
+			problems, settings = append(problems, g.Problem), append(settings, g.Flag)
+		}
+		gaps = []setup.Gap{{Problem: strings.Join(problems, "; and "), Flag: strings.Join(settings, " ")}}
+	}
+	for _, g := range gaps {
+		if err := cli.Confirm(ctx, d, g.Problem, g.Question, g.Flag); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // wasSetUp reports whether `mezzo init` or `mezzo join` has configured this machine's master or agent.

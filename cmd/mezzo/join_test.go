@@ -31,6 +31,8 @@ type testMachine struct {
 func newTestMachine(t *testing.T, name string) testMachine {
 	m := testMachine{Machine: newSetupMachine(process{stderr: io.Discard}), t: t, dir: t.TempDir()}
 	m.ConfigDir, m.Units = m.dir, nil
+	m.HasWireGuard = func() bool { return true }
+	m.TryUserNamespaces = func(context.Context, string, string) error { return nil }
 	addr, port := freeAddr()
 	m.addr = addr
 	m.write("master.conf", fmt.Sprintf("work_dir=%s/master\nip=127.0.0.1\nport=%s\n", m.dir, port))
@@ -306,7 +308,7 @@ func TestInitNamesTheEncryption(t *testing.T) {
 		want         string
 	}{
 		{true, nil, "is encrypted"},
-		{false, nil, "CLEAR TEXT, because the first agent's kernel has no WireGuard"},
+		{false, []string{"master.network_encryption=auto"}, "CLEAR TEXT, because the first agent's kernel has no WireGuard"},
 		{true, []string{"master.network_encryption=off"}, "CLEAR TEXT, because of --network_encryption=off"},
 	} {
 		m := newTestMachine(t, "first")

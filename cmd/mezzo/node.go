@@ -93,7 +93,8 @@ func (c *nodeConfig) add(s *flags.Set) {
 			"started them.")
 	s.Var("user_namespaces",
 		"Whether to map root in containers with an image to an unprivileged host user: auto (if the machine "+
-			"supports it), required (otherwise the agent does not start) or off (the default in unsecured clusters).",
+			"supports it; an agent that has used them keeps requiring them), required (otherwise the agent does not start) or off "+
+			"(the default in unsecured clusters).",
 		c.setUserNamespaces, func() string { return c.userNamespaces })
 	s.Path(&c.seccomp.Dir, "seccomp_config_dir",
 		"Directory with seccomp profiles in Docker's format, one file for each. They say which system calls a "+

@@ -14,7 +14,6 @@ import (
 	"mezzo/containerizer/ociruntime"
 	"mezzo/containerizer/shim"
 	"mezzo/doctor"
-	"mezzo/internal/diskspace"
 	"mezzo/isolator/cgroups2"
 )
 
@@ -83,8 +82,8 @@ func tryUserNamespaces(c *doctor.Containers, s Settings) {
 	}
 	dir := existing(s.WorkDir)
 	err := containerizer.TryUserNamespaces(dir)
-	if space, _ := diskspace.Of(dir); err != nil && diskspace.IsFull(err) && !space.Roomy() {
-		c.UserNamespaces = "" // the kernel has the same error for too many namespaces
+	if containerizer.IsInconclusive(err, dir) {
+		c.UserNamespaces = ""
 	} else if err != nil {
 		c.UserNamespacesError = errs.Text(err)
 	}

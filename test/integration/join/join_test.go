@@ -34,7 +34,8 @@ func newMachine(t *testing.T, n *netns.Network, name string) machine {
 	m.mount()
 	m.Sh(`cp /run/machine-id /etc/machine-id
 		rm -rf /etc/mezzo; mkdir /etc/mezzo
-		printf 'isolation=none\ncontainerd="private" # as in the package\n' >/etc/mezzo/agent.conf`)
+		printf 'isolation=none\ncontainerd="private" # as in the package\n' >/etc/mezzo/agent.conf
+		echo network_encryption=auto >/etc/mezzo/master.conf # many kernels of test machines have no WireGuard`)
 	return m
 }
 

@@ -102,7 +102,7 @@ func TestPlatform(t *testing.T) {
 			mezzo doctor agent >/tmp/before || true; chcon -t bin_t $programs; mezzo doctor agent >/tmp/after || true
 			grep -A4 selinux.confined /tmp/before; grep selinux.unlabeled /tmp/after; test "$(grep -c selinux.confined /tmp/after)" = 0`)
 	}
-	m.sh(t, "systemctl -q is-enabled mezzo-agent || mezzo init --address "+m.node.Address)
+	m.sh(t, "systemctl -q is-enabled mezzo-agent || mezzo init --set master.network_encryption=auto --address "+m.node.Address)
 	m.await(t, "mezzo agents | grep -q ' ACTIVE'")
 	t.Run("memory", m.memory)
 	t.Run("cpu and output", m.cpuAndOutput)
