@@ -4,6 +4,7 @@
 //     lost it, and gets a new one from Resume or ResumeDeadline when it is loaded.
 //   - A stored time is never trusted to lie further in the future than it could. Resume and ResumeDeadline replace it with now.
 //   - Nothing is deleted for its age until the clock has run for SettleTime since its last large step. A Watch knows that.
+//     The time that a step forward has skipped is no age.
 //
 // The package reads no clock. Package system has the Watch of the running process. See docs/design/machines.md#clocks.
 //
@@ -115,10 +116,36 @@ func (w *Watch) Date(now, at time.Time) time.Time {
 	return at
 }
 
+// Shifted returns the stored time at as today's clock would have shown it. If the last large step went forward, at may come from the
+// clock that was behind, so the result is later by the skipped time, but not after the step. An older time from a correct clock is
+// shifted too, which only makes a wait longer.
+func (w *Watch) Shifted(at time.Time) time.Time {
+	if skipped := w.skipped(); !hasMonotonic(at) && at.Before(w.since) {
+		return at.Add(min(skipped, w.since.Sub(at)))
+	}
+	return at
+}
+
+// Cutoff returns the time before which stored times are older than age, without the time that the clock has skipped.
+func (w *Watch) Cutoff(now time.Time, age time.Duration) time.Time {
+	if cutoff := now.Add(-age); cutoff.After(w.since) {
+		return cutoff
+	}
+	return now.Add(-age).Add(-w.skipped())
+}
+
+// skipped returns how far the last large step went forward, or 0.
+func (w *Watch) skipped() time.Duration {
+	if w.left.IsZero() {
+		return 0
+	}
+	return max(0, w.since.Sub(w.left))
+}
+
 // Expiry returns when to delete something that dates from the time at, and is kept for the duration keep. The result lies after now
 // until the clock has settled.
 func (w *Watch) Expiry(now, at time.Time, keep time.Duration) time.Time {
-	due := w.Date(now, at).Add(keep)
+	due := w.Date(now, w.Shifted(at)).Add(keep)
 	if !due.After(now) && !w.Settled(now) {
 		return w.since.Add(SettleTime)
 	}
@@ -135,12 +162,12 @@ type Note struct {
 	At      time.Time     `json:"at"`                // by the wall clock of the writer
 	Ran     time.Duration `json:"ran"`               // how long that clock had run without a large step, in nanoseconds
 	Stepped bool          `json:"stepped,omitempty"` // Ran began with a large step
-	Left    time.Time     `json:"left,omitzero"`     // see Watch.Left
+	Left    time.Time     `json:"left,omitzero"`     // what the clock showed before that step
 }
 
 // Note returns the Note for the time now, which Observe must have seen.
 func (w *Watch) Note(now time.Time) Note {
-	return Note{At: now.UTC(), Ran: now.Sub(w.since), Stepped: w.stepped, Left: w.Left(now).UTC()}
+	return Note{At: now.UTC(), Ran: now.Sub(w.since), Stepped: w.stepped, Left: w.left.UTC()}
 }
 
 // Held returns the Note as it stands after its reader has held it for d by the monotonic clock. The reader has seen that time pass, so

@@ -115,3 +115,24 @@ func TestOffEveryNight(t *testing.T) {
 		t.Errorf("the clock has settled on %d of 12 days, want every fourth", settled)
 	}
 }
+
+// TestSkippedTimeIsNoAge deletes something under a clock that is a year behind, corrects the clock, and restarts the daemon.
+func TestSkippedTimeIsNoAge(t *testing.T) {
+	const keep, day = 7 * 24 * time.Hour, 24 * time.Hour
+	var first, second Watch
+	behind := clocktest.Step(start, -year)
+	first.Observe(behind)
+	deleted, corrected := behind.Round(0), start.Add(day)
+	first.Observe(corrected)
+	restarted := corrected.Add(2 * day)
+	second.Observe(restarted)
+	second.Continue(restarted, first.Note(restarted))
+	for name, w := range map[string]Watch{"running": first, "restarted": second} {
+		for age, want := range map[time.Duration]bool{keep - time.Minute: false, keep + time.Minute: true} {
+			now := start.Add(age)
+			if w.Expired(now, deleted, keep) != want || deleted.Before(w.Cutoff(now, keep)) != want {
+				t.Errorf("%s daemon, real age %v: want expired = %v", name, age, want)
+			}
+		}
+	}
+}

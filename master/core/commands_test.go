@@ -20,6 +20,7 @@ import (
 	"mezzo/api/wire/grant"
 	"mezzo/api/wire/link"
 	"mezzo/api/wire/usage"
+	"mezzo/internal/clock"
 	"mezzo/master/core"
 	"mezzo/master/registry"
 	"mezzo/master/validation"
@@ -115,9 +116,9 @@ func configCommand(w *world, d *datadriven.TestData) {
 
 var testProofKey = []byte("the masters' key")
 
-// failoverCommand starts a new leader. An open one gives no proofs.
+// failoverCommand starts a new leader. An open one gives no proofs. With "ahead", its clock is an hour ahead.
 //
-//	failover [open|closed|restored|resumed]
+//	failover [open|closed|restored|resumed|ahead]
 func failoverCommand(w *world, d *datadriven.TestData) {
 	switch {
 	case d.HasArg("restored"): // from the registry at the last "backup"
@@ -125,6 +126,11 @@ func failoverCommand(w *world, d *datadriven.TestData) {
 		w.stored[registry.RestoreName] = []byte("{}")
 	case d.HasArg("resumed"): // after the pause
 		delete(w.stored, registry.RestoreName)
+	case d.HasArg("ahead"):
+		note := clock.Note{At: w.now}
+		w.now = w.now.Add(time.Hour)
+		w.cfg.Clock.Observe(w.now)
+		w.cfg.Clock.Continue(w.now, note)
 	case d.HasArg("open"):
 		w.cfg.ProofKey = nil
 	case d.HasArg("closed"):
@@ -225,7 +231,7 @@ func callCommand(w *world, d *datadriven.TestData) {
 // helloCommand opens a new agent connection and sends a Hello. With "id", the agent reregisters. The
 // optional input lines list what the agent reports. "machine" is the machine named in its certificate,
 // "requires" is a feature that the master must know, and "principal" applies to the reported frameworks.
-// The agent presents all proofs that were sent to it, or to the agent in "proofs", unless it is "old".
+// The agent presents all proofs that were sent to it, or to the agent in "proofs", unless it is "old". All tasks get the label in "job".
 //
 //	hello a1 [resources=cpus:4;mem:4096] [id=a1] [port=5051] [ip=…] [machine=m1] [generation=1] [requires=feature] [principal=p]
 //	task M-0000 t1 TASK_RUNNING cpus@*:1;mem@*:32
@@ -286,6 +292,9 @@ func helloCommand(w *world, d *datadriven.TestData) {
 			State:       v1.TaskState(v1.TaskState_value[l[3]]).Enum(),
 			Resources:   mustResources(w.t, l[4]),
 		})
+		if label := a.text("job", ""); label != "" {
+			hello.Tasks[len(hello.Tasks)-1].Labels = &v1.Labels{Labels: []*v1.Label{{Key: &label, Value: proto.String("1")}}}
+		}
 		if len(l) > 5 {
 			hello.Tasks[len(hello.Tasks)-1].ExecutorId = executorID(l[5])
 		}

@@ -125,7 +125,7 @@ func (c *Core) killTasksForDrain(a *agent, repeatKills bool) {
 	var wait time.Duration // until the first notice or the job_deadline runs out; 0 if no task has one
 	for _, t := range a.work.Tasks() {
 		earlier, alreadyKilled := a.work.Killed(t)
-		if left := a.timeToFinish(t, c.now); left > 0 && t.Live() {
+		if left := c.timeToFinish(a, t); left > 0 && t.Live() {
 			wait = min(left, cmp.Or(wait, left))
 			continue
 		}
@@ -137,7 +137,7 @@ func (c *Core) killTasksForDrain(a *agent, repeatKills bool) {
 		asked := askedNotice(t)
 		notice, config := roster.DrainNotice(a.Drain.GetConfig(), asked)
 		spared := roster.SparesTask(a.Drain.GetConfig(), asked)
-		left := min(notice, a.DrainStarted.Add(notice).Sub(c.now))
+		left := min(notice, c.cfg.Clock.Shifted(a.DrainStarted).Add(notice).Sub(c.now))
 		if (left > 0 || spared) && !alreadyKilled {
 			if f := c.frameworks.Get(t.Framework); f != nil && f.Connected {
 				c.send(f, updateEvent(f.Work.StateOf(c.now, t, v1.TaskStatus_REASON_AGENT_DRAINING, "Its agent is being drained")))
@@ -170,12 +170,12 @@ func (a *agent) waitsFor(t *workload.Task) bool {
 }
 
 // timeToFinish returns how much longer the agent's drain spares a task, which may be nil. The result is positive only for a job.
-func (a *agent) timeToFinish(t *workload.Task, now time.Time) time.Duration {
+func (c *Core) timeToFinish(a *agent, t *workload.Task) time.Duration {
 	if !a.waitsFor(t) {
 		return 0
 	}
 	whole := time.Duration(a.Drain.GetConfig().GetJobDeadline().GetNanoseconds())
-	return min(whole, a.DrainStarted.Add(whole).Sub(now)) // An earlier leader's clock may have been ahead.
+	return min(whole, c.cfg.Clock.Shifted(a.DrainStarted).Add(whole).Sub(c.now)) // An earlier leader may have had another clock.
 }
 
 // askedNotice returns the notice of a drain that a task asks for. A task that asks for any gets the longest once it has written to an

@@ -92,7 +92,7 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 	}
 	id := ids.FrameworkID(u.GetFrameworkId().GetValue())
 	t := a.work.Task(id, ids.TaskID(status.GetTaskId().GetValue()))
-	if a.timeToFinish(t, c.now) <= 0 { // Before that, the drain is not why a job was killed.
+	if c.timeToFinish(a, t) <= 0 { // Before that, the drain is not why a job was killed.
 		status, newest = a.withDrainReason(status), a.withDrainReason(newest)
 	}
 	// The master itself acknowledges the updates of a removed framework. A new framework may have
