@@ -421,6 +421,9 @@ func (t *tenant) noteFeatures() {
 	if t.core.OneOffs().AddedDirectory || slices.Contains(required, features.Directories) {
 		used = append(used, features.Directories)
 	}
+	if slices.Contains(required, features.InternalNetworks) {
+		used = append(used, features.InternalNetworks)
+	}
 	differs := func(name string) bool { return slices.Contains(used, name) != slices.Contains(required, name) }
 	if !slices.ContainsFunc([]string{features.VolumeAliases, features.HostNames, features.ArrayRanges, features.Directories}, differs) {
 		return

@@ -207,6 +207,7 @@ var specRows = []row{
 	{list(256), `Task.Options Task.Ports`},
 	{list(1000), `Project.Services Project.Volumes Service.DependsOn Task.Env`},
 	{texts(32, Word), `Placement.Spread Placement.Platforms Network.Aliases Task.CNI OneOff.Networks OneOff.Aliases`},
+	{texts(32, Word), `Task.InternalNetworks Task.InternalElsewhere`},
 	{texts(100, Name), `Site.RedirectFrom`},
 	{texts(128, Address), `Task.URIs`},
 	{texts(1000, Long), `Task.Entrypoint Task.Command Health.Command`},

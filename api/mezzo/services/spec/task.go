@@ -36,6 +36,11 @@ type Task struct {
 	// Networks is sorted by name. It is not empty if NetworkMode is empty.
 	Networks []Network `json:"networks,omitempty"`
 	Ports    []Port    `json:"ports,omitempty"`
+	// InternalNetworks names those of Networks that the project declares as internal, sorted. A task that is only in internal networks
+	// reaches nothing outside them.
+	InternalNetworks []string `json:"internal_networks,omitempty"`
+	// InternalElsewhere names the others of Networks that are internal, because another project declares that. The leader sets it.
+	InternalElsewhere []string `json:"internal_elsewhere,omitempty"`
 	// ReadyPorts lists the TCP ports in the container on which a task must listen before it is ready, and may be empty. If it is
 	// not set, a task must listen on the ports on which the previous version listened. Published ports are awaited in both cases.
 	ReadyPorts []int `json:"ready_ports,omitzero"`
