@@ -75,6 +75,8 @@ type Containers interface {
 	LayerDir(ctx context.Context, id ids.ContainerID) (string, error)
 	// Exec starts an extra process in a running container.
 	Exec(ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error)
+	// WriteLog adds a line to the log of a running container.
+	WriteLog(ctx context.Context, id ids.ContainerID, line string) error
 	// WatchShims reports the containers whose shims are stuck or dead, at first and after each change, until ctx ends.
 	WatchShims(ctx context.Context, report func(shim.Faults))
 	// ShimAnswers reports whether the shim of a container answers a ping within a second.

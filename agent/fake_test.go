@@ -52,6 +52,7 @@ type fakeContainers struct {
 	orphans   []ids.ContainerID // extra IDs that Recover reports as orphans
 
 	signalled       map[ids.ContainerID]int                 // number of signals that each container received
+	logged          []string                                // the lines that WriteLog has got
 	execExitCode    int                                     // exit code of processes started by Exec
 	projects        disk.Projects                           // the agent's project quotas; may be nil
 	try             func(context.Context) error             // see Deps.TryLaunch; may be nil
@@ -189,6 +190,13 @@ func (f *fakeContainers) LayerDir(_ context.Context, id ids.ContainerID) (string
 }
 
 func (*fakeContainers) PID(context.Context, ids.ContainerID) (uint32, error) { return 0, errs.NotFound }
+
+func (f *fakeContainers) WriteLog(_ context.Context, _ ids.ContainerID, line string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.logged = append(f.logged, line)
+	return nil
+}
 
 func (*fakeContainers) FollowNameService(context.Context) {}
 

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"mezzo/agent/core"
@@ -19,6 +20,7 @@ import (
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/network/request"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/services"
 	"mezzo/api/wire/grant"
 	"mezzo/containerizer"
 	"mezzo/internal/lanes"
@@ -34,8 +36,8 @@ const (
 	probeStartTimeout = time.Minute
 	// shimPingInterval is the time before and between the pings of followShim.
 	shimPingInterval = time.Second
-	// maxCheckOutput is how many bytes of a command's output a status update quotes.
-	maxCheckOutput = 300
+	// maxCheckOutput is how many bytes of a failed command's output the task's log gets.
+	maxCheckOutput = 1000
 )
 
 // checks is the part of the loop that runs tasks' health checks and other checks. The core decides
@@ -72,10 +74,23 @@ func (c *checks) attempt(e core.Probe) {
 		for runsCommand(e) && c.awaitContainerd() {
 			o, late = c.probe(e)
 		}
+		if e.Attempt.WorthLogging(time.Now(), o) { // before the core may kill the task
+			c.logOutput(e.Container, services.CheckLogPrefix+o.Why, o.Output)
+		}
 		c.PostResult(func() {
 			c.step(core.Probed{Container: e.Container, Kind: e.Kind, Number: e.Attempt.Number, Outcome: o, ShimLate: late})
 		})
 	})
+}
+
+// logOutput adds the output of a failed check or hook to a task's log, in one line. Status messages and events reach viewers,
+// webhooks and backups, so they must not contain it.
+func (c *checks) logOutput(id ids.ContainerID, lead, output string) {
+	ctx, cancel := context.WithTimeout(c.Context(), pidTimeout)
+	defer cancel()
+	if err := c.daemon.WriteLog(ctx, id, lead+": "+strings.Join(strings.Fields(output), " ")); err != nil {
+		c.log.Debug("can't add the output of a check or a hook to a task's log", "container_id", id, "err", err)
+	}
 }
 
 // checkPorts reads the sockets of a container in a worker goroutine, and has the loop pass the result to the core.

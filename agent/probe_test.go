@@ -7,6 +7,7 @@ package agent
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -63,14 +64,20 @@ func TestHealth(t *testing.T) {
 	a.containers.execExitCode = 3
 	a.containers.mu.Unlock()
 	unhealthy := s.expect(v1.TaskState_TASK_RUNNING)
-	if unhealthy.Healthy == nil || unhealthy.GetHealthy() || !strings.Contains(unhealthy.GetMessage(), "status 3: checked") {
-		t.Errorf("got %v, want an unhealthy status with the exit code and output of the check", unhealthy)
+	if unhealthy.Healthy == nil || unhealthy.GetHealthy() || unhealthy.GetMessage() != "its command exited with status 3, see the task's log" {
+		t.Errorf("got %v, want an unhealthy status with the exit code of the check, and without its output", unhealthy)
 	}
 	end := s.expect(v1.TaskState_TASK_KILLED)
 	if end.GetHealthy() ||
 		end.GetReason() != v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED ||
 		!strings.Contains(end.GetMessage(), "Killed because its health check failed") {
 		t.Errorf("got %v, want a kill caused by the health check", end)
+	}
+	a.containers.mu.Lock()
+	defer a.containers.mu.Unlock()
+	const line = "[mezzo] a check failed: its command exited with status 3: checked"
+	if got := a.containers.logged; !slices.Equal(got, []string{line, line}) || strings.Contains(end.GetMessage(), "checked") {
+		t.Errorf("the log has %q and the last status %q, want the check's output only in the log", got, end.GetMessage())
 	}
 }
 

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -130,8 +131,13 @@ func (h operationHost) Enter(ctx context.Context, principal, id string) (operati
 			if !runs || f.Info.GetPrincipal() != principal || t.Info.GetTaskId().GetValue() != id {
 				continue
 			}
-			return func(ctx context.Context, argv []string, timeout time.Duration) (int, string, error) {
-				return h.l.checks.exec(ctx, t.Container, containerizer.ExecSpec{Value: argv[0], Args: argv, Grant: t.Grant}, timeout)
+			return func(ctx context.Context, argv []string, timeout time.Duration) (int, error) {
+				command := containerizer.ExecSpec{Value: argv[0], Args: argv, Grant: t.Grant}
+				code, output, err := h.l.checks.exec(ctx, t.Container, command, timeout)
+				if code != 0 || err != nil {
+					h.l.checks.logOutput(t.Container, "[mezzo] a snapshot hook failed", cmp.Or(output, "it printed nothing"))
+				}
+				return code, err
 			}, nil
 		}
 	}

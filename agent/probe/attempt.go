@@ -103,11 +103,7 @@ func checkCommand(ctx context.Context, t Target, c *v1.CommandInfo) Outcome {
 		o.Reason = reasons.Of(err)
 		return o
 	case code != 0:
-		why := fmt.Sprintf("its command exited with status %d", code)
-		if output != "" {
-			why += ": " + output
-		}
-		return Outcome{Done: true, Code: code, Why: why}
+		return Outcome{Done: true, Code: code, Why: fmt.Sprintf("its command exited with status %d", code), Output: output}
 	}
 	return Outcome{Done: true, OK: true}
 }
@@ -151,6 +147,8 @@ func checkTCP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, port uin
 // maxRedirects limits the length of a redirect chain, as in Mesos.
 const maxRedirects = 10
 
+var errRedirects = errors.New("too many redirects")
+
 // maxHeaderBytes limits the header of a response. The task writes it, and its short lines take 20 times their size in memory.
 const maxHeaderBytes = 64 << 10
 
@@ -184,16 +182,33 @@ func checkHTTP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme 
 	client := http.Client{Transport: transport, CheckRedirect: func(next *http.Request, via []*http.Request) error {
 		next.Response = nil // or the chain keeps all its headers
 		if len(via) >= maxRedirects {
-			return errors.New("too many redirects")
+			return errRedirects
 		}
 		return nil
 	}}
 	resp, err := client.Do(req)
 	if err != nil {
-		return failure(ctx, err)
+		return httpFailure(ctx, err)
 	}
 	_ = resp.Body.Close() // only the status counts
 	return Outcome{Done: true, OK: true, Code: resp.StatusCode}
+}
+
+// httpFailure is failure for a request that got no usable answer. Its error can quote the task's header or the target of a redirect,
+// so Why gets only the kind of the error.
+func httpFailure(ctx context.Context, err error) Outcome {
+	o := failure(ctx, err)
+	errno, isErrno := errors.AsType[syscall.Errno](err)
+	switch {
+	case o.Why == timedOut:
+	case isErrno:
+		o.Why = "its HTTP request failed: " + errno.Error()
+	case errors.Is(err, errRedirects):
+		o.Why, o.Output = "it answers with "+errRedirects.Error(), o.Why
+	default:
+		o.Why, o.Output = "its HTTP request got no valid answer", o.Why
+	}
+	return o
 }
 
 func loopback(p v1.NetworkInfo_Protocol) string {
@@ -203,6 +218,8 @@ func loopback(p v1.NetworkInfo_Protocol) string {
 	return "127.0.0.1"
 }
 
+const timedOut = "it did not answer in time"
+
 // failure returns the outcome of an attempt that ended with err. It is Skipped if the agent could not start the attempt, or
 // has run out of descriptors or memory.
 func failure(ctx context.Context, err error) Outcome {
@@ -211,7 +228,7 @@ func failure(ctx context.Context, err error) Outcome {
 	case slices.ContainsFunc(agentFaults, func(fault error) bool { return errors.Is(err, fault) }):
 		return Outcome{Skipped: true, Why: err.Error()}
 	case errors.Is(ctx.Err(), context.DeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
-		return Outcome{Why: "it did not answer in time"}
+		return Outcome{Why: timedOut}
 	}
 	return Outcome{Why: readable.Cut(err.Error(), maxErrorBytes)}
 }

@@ -128,7 +128,7 @@ func TestCommand(t *testing.T) {
 		want Outcome
 	}{
 		{0, nil, Outcome{Done: true, OK: true}},
-		{4, nil, Outcome{Done: true, Code: 4, Why: "its command exited with status 4: some output"}},
+		{4, nil, Outcome{Done: true, Code: 4, Why: "its command exited with status 4", Output: "some output"}},
 		{0, errors.New("no shell"), Outcome{Why: "no shell"}},
 	} {
 		run := func(context.Context, *v1.CommandInfo) (int, string, error) { return row.code, "some output", row.err }
@@ -257,8 +257,8 @@ func TestLongHeader(t *testing.T) {
 		}))
 		o := checkHTTP(t.Context(), Target{}, v1.NetworkInfo_IPv4, "", *portOf(t, server.Listener.Addr().String()), "/")
 		t.Cleanup(server.Close)
-		if o.OK || len(o.Why) > maxErrorBytes {
-			t.Errorf("%.10q: the check passes: %v, and its reason has %d bytes", header, o.OK, len(o.Why))
+		if o.OK || len(o.Output) > maxErrorBytes || o.Why != "its HTTP request got no valid answer" {
+			t.Errorf("%.10q: the check passes: %v, and has %d bytes of output and the reason %q", header, o.OK, len(o.Output), o.Why)
 		}
 	}
 }

@@ -41,7 +41,10 @@ type Outcome struct {
 	Done bool   // there is a result, good or bad: the command exited, an HTTP response arrived, or a TCP dial returned
 	OK   bool   // the attempt succeeded
 	Code int    // exit code of a command, or HTTP status code
-	Why  string // human-readable reason for a failure
+	Why  string // the reason for a failure, for status messages; it never quotes the task
+	// Output is what a failed command has printed, or what was wrong with an HTTP answer. It may contain secrets, so it belongs only in the
+	// task's log.
+	Output string
 	// Skipped means that the attempt says nothing about the task: the agent could not start it, or the task was frozen.
 	Skipped bool
 	// Harmless means that a failure is reported as usual, but must not kill the task.
@@ -55,6 +58,18 @@ type Outcome struct {
 type Attempt struct {
 	Number  uint64
 	Timeout time.Duration
+	// ExcusedUntil is the end of the grace period, if that still applies. An earlier failure is expected, and does not count.
+	ExcusedUntil time.Time
+	// Logged is the Output of the previous attempt, if the task's log need not get the same text again.
+	Logged string
+}
+
+// WorthLogging reports whether the output of an attempt that has just ended belongs in the task's log. A healthy start leaves no line
+// there, unless the check's program is missing.
+func (a Attempt) WorthLogging(now time.Time, o Outcome) bool {
+	const margin = time.Second // Result gets the outcome a moment later, when the grace period may be over.
+	counts := o.Reason != "" || now.Add(margin).After(a.ExcusedUntil)
+	return counts && !o.Skipped && o.Output != "" && o.Output != a.Logged
 }
 
 // timer schedules the attempts of one check, one at a time. Health and Check embed it.

@@ -44,7 +44,13 @@ type Probes struct {
 	// reason is the value for that label, or "". why is the message of the last attempt.
 	reason reasons.Code
 	why    string
+	// logged has, for each Kind, the Outcome.Output of the last attempt if its failure was reported, and otherwise "".
+	logged [2]string
 }
+
+// relogEvery is after how many failures in a row the same output of a health check is logged again. Logging each would bury the
+// task's own output.
+const relogEvery = 10
 
 // ForTask returns the checks of a task. Call Start or Resume once the task is running.
 func ForTask(info *v1.TaskInfo) (p Probes) {
@@ -160,11 +166,19 @@ func (p *Probes) Excuse(now time.Time) {
 func (p *Probes) Due(now time.Time, start func(Kind, Attempt)) {
 	if p.health != nil {
 		if a, ok := p.health.Due(now); ok {
+			h := p.health
+			if !h.healthKnown {
+				a.ExcusedUntil = h.started.Add(h.cfg.Grace)
+			}
+			if n := h.failures + 1; n != h.cfg.MaxFailures && n%relogEvery != 0 { // The log of a killed task ends with the cause.
+				a.Logged = p.logged[HealthCheck]
+			}
 			start(HealthCheck, a)
 		}
 	}
 	if p.check != nil {
 		if a, ok := p.check.Due(now); ok {
+			a.Logged = p.logged[GeneralCheck]
 			start(GeneralCheck, a)
 		}
 	}
@@ -193,6 +207,9 @@ type Update struct {
 // Result records the outcome of an attempt, identified by the kind and the attempt number that Due
 // supplied. It returns the update to send to the framework, or nil if there is nothing to report.
 func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *Update {
+	if o.Output != "" {
+		o.Why += ", see the task's log"
+	}
 	switch {
 	case o.Skipped && kind == HealthCheck && p.health != nil:
 		p.health.complete(now, number)
@@ -203,6 +220,9 @@ func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *Upd
 		v := p.health.Result(now, number, o.OK)
 		v.Kill = v.Kill && !o.Harmless
 		news := current && p.noteReason(now, o)
+		if v.Report || current && o.Reason != "" {
+			p.logged[HealthCheck] = o.Output
+		}
 		switch {
 		case v.Report:
 		case news:
@@ -221,6 +241,7 @@ func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *Upd
 		}
 		return update
 	case kind == GeneralCheck && p.check != nil:
+		p.logged[GeneralCheck] = o.Output
 		if changed := p.check.Result(now, number, o); !changed {
 			return nil
 		}

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -225,5 +226,31 @@ func TestLoss(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: got %s, want %s", results, got, want)
 		}
+	}
+}
+
+// TestWhichOutputIsLogged checks that a failing check neither marks a healthy start nor floods the log, and that no update quotes it.
+func TestWhichOutputIsLogged(t *testing.T) {
+	p := ForTask(&v1.TaskInfo{HealthCheck: &v1.HealthCheck{
+		DelaySeconds: new(0.0), IntervalSeconds: new(10.0), GracePeriodSeconds: new(15.0), ConsecutiveFailures: new(uint32(4)),
+	}})
+	now := time.Unix(1000, 0)
+	p.Start(now)
+	var logged []int
+	for i, output := range []string{"secret a", "secret a", "secret a", "secret a", "secret b", "secret b", "secret b"} {
+		p.Due(now, func(k Kind, a Attempt) {
+			o := Outcome{Done: true, Code: 1, Why: "it failed", Output: output}
+			if a.WorthLogging(now, o) {
+				logged = append(logged, i)
+			}
+			if u := p.Result(now, k, a.Number, o); u != nil && strings.Contains(u.Message, "secret") {
+				t.Errorf("attempt %d is reported as %q", i, u.Message)
+			}
+		})
+		now = now.Add(10 * time.Second)
+	}
+	// The first failure that counts, the one with another output, and the one that kills.
+	if want := []int{2, 4, 5}; !slices.Equal(logged, want) {
+		t.Errorf("the logged attempts are %v, want %v", logged, want)
 	}
 }

@@ -11,9 +11,11 @@ import (
 
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/mezzo/views"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
+	"mezzo/cli/logs"
 )
 
 func (x *describer) namedService(ctx context.Context, ref string) error {
@@ -114,6 +116,9 @@ func (x *describer) service(ctx context.Context, sel resolve.Selection) error {
 			current.Update.Order = spec.StopFirst // whatever the spec says
 		}
 		addSpecFacts(&out, &current)
+	}
+	if i := slices.IndexFunc(s.Tasks, func(t services.Task) bool { return t.State == "TASK_RUNNING" && !t.Ready }); i >= 0 {
+		out.addFact("Failed check", logs.LastCheck(ctx, x.d, x.op, views.FullID(sel.Project.FrameworkID, s.Tasks[i].ID)))
 	}
 	if len(s.Tasks) > 0 {
 		out.texts = append(out.texts, [2]string{"Tasks", x.replicaTable(s)})

@@ -155,8 +155,9 @@ func TestImportRules(t *testing.T) {
 func TestCommandPackages(t *testing.T) {
 	shared := []string{"cli/internal/...", "cli/builder", "cli/compose", "cli/engine", "cli/origin", "cli/tunnel"}
 	performs := map[string][]string{
-		"cli/project": {"cli/logs", "cli/task", "cli/volume"}, // up shows logs, stop kills tasks, and down removes volumes
-		"cli/run":     {"cli/project"},                        // `mezzo run SERVICE` starts the service's dependencies
+		"cli/project":  {"cli/logs", "cli/task", "cli/volume"}, // up shows logs, stop kills tasks, and down removes volumes
+		"cli/describe": {"cli/logs"},                           // it shows the output of a failed check
+		"cli/run":      {"cli/project"},                        // `mezzo run SERVICE` starts the service's dependencies
 	}
 	for _, p := range packages(t) {
 		if !strings.HasPrefix(p.relPath(), "cli/") {

@@ -112,7 +112,7 @@ func runHook(ctx context.Context, exec Exec, h volumes.Hook, when string, argv [
 		return nil
 	}
 	timeout := within(h.Timeout, defaultHook, longestHook)
-	code, output, err := exec(ctx, argv, timeout)
+	code, err := exec(ctx, argv, timeout)
 	const what = "the hook that runs %s a snapshot in task %.200s "
 	switch {
 	case ctx.Err() != nil:
@@ -121,10 +121,8 @@ func runHook(ctx context.Context, exec Exec, h volumes.Hook, when string, argv [
 		return fail(volumes.HookFailed, what+"was killed after %v; raise its timeout", when, h.Task, timeout)
 	case err != nil:
 		return fmt.Errorf("%w: %s", fail(volumes.HookFailed, what+"could not start", when, h.Task), errs.Text(err))
-	case code != 0 && output == "":
-		return fail(volumes.HookFailed, what+"exited with status %d", when, h.Task, code)
 	case code != 0:
-		return fmt.Errorf("%w: %s", fail(volumes.HookFailed, what+"exited with status %d", when, h.Task, code), output)
+		return fail(volumes.HookFailed, what+"exited with status %d, see the task's log", when, h.Task, code)
 	}
 	return nil
 }

@@ -46,8 +46,8 @@ type Host interface {
 	SweepMoves(now time.Time) error
 }
 
-// Exec runs a command in a task, as the task's user. It returns the exit code and the end of the output.
-type Exec func(ctx context.Context, argv []string, timeout time.Duration) (code int, output string, err error)
+// Exec runs a command in a task, as the task's user. The output of a command that fails goes to the task's log.
+type Exec func(ctx context.Context, argv []string, timeout time.Duration) (code int, err error)
 
 // User is a task or an executor that has a volume.
 type User struct {

@@ -90,11 +90,7 @@ func (w *work) run(ctx context.Context) volumes.Report {
 	ended(err != nil, ctx.Err() != nil)
 	if err != nil {
 		report = volumes.Report{Failure: failureOf(err), Error: w.publishable(errs.Text(err))}
-		logged := report.Error
-		if f, ok := errors.AsType[*failure](err); ok && f.kind == volumes.HookFailed {
-			logged = f.text // without the task's output, which the error wraps around f
-		}
-		w.log.Warn("a step on a volume has failed", "failure", report.Failure, "err", logged)
+		w.log.Warn("a step on a volume has failed", "failure", report.Failure, "err", report.Error)
 	} else {
 		w.log.Info("a step on a volume has ended", "took", time.Since(began).Round(time.Millisecond))
 	}

@@ -59,7 +59,7 @@ func badReleases(alarm string) []badRelease {
 			override: web(serve, `healthcheck: {test: "false", interval: 1s, retries: 2}`),
 		},
 		{
-			name: "no-curl", cause: "can't run its health check: .*no-curl",
+			name: "no-curl", cause: "(?s)can't run its health check: .*a check failed: .*no-curl",
 			override: web(serve, `healthcheck: {test: "no-curl -f http://localhost || exit 1"}`),
 		},
 		{name: "no-image", override: `web: {image: "127.0.0.1:1/site:2"}`, cause: "127.0.0.1:1/site"},

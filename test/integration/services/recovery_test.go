@@ -42,6 +42,11 @@ func TestOutageOfADependency(t *testing.T) {
 		before := c.Mezzo("ps", "-q", "shop/web")
 		c.Mezzo("stop", "shop/db")
 		shows("2 tasks fail their health checks, but keep running, because the dependency db is down", "describe", "shop/web")
+		shows("a check failed: its command exited with status 1: wget: ", "logs", "shop/web")
+		shows("its command exited with status 1: wget: ", "describe", "shop/web")
+		if public := c.Mezzo("services", "-o", "json") + c.Mezzo("services", "events", "shop"); strings.Contains(public, "wget: ") {
+			t.Errorf("the output of the health check is outside the log:\n%s", public)
+		}
 		c.Client.Shell().Succeeds("curl -sf http://a1:8080/", "page")
 		if after := c.Mezzo("ps", "-q", "shop/web"); after != before {
 			t.Fatalf("the tasks were\n%sand are\n%s", before, after)

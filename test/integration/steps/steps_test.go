@@ -130,7 +130,7 @@ func checkHooks(t *testing.T, a *agent, writer string) {
 		t.Error("the hooks did not run just before and after the snapshot")
 	}
 	r := a.take(with(writer, "seq 100000; echo no room; exit 3"), "b").ends(t, volumes.HookFailed)
-	if !strings.Contains(r.Error, "status 3") || !strings.HasSuffix(r.Error, "no room") || len(r.Error) > 1000 {
+	if !strings.Contains(r.Error, "status 3") || strings.Contains(r.Error, "no room") || len(r.Error) > 1000 {
 		t.Errorf("the error is %.2000q", r.Error)
 	}
 	slow := with(writer, "sleep 1000")
