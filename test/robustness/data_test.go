@@ -30,6 +30,20 @@ func (m mount) isShared() bool {
 	return m.kind != "anonymous" && m.kind != "replica" && m.kind != "none"
 }
 
+// volumePattern returns a regular expression for the name of the volume that has the journal of a service. That is the volume that the
+// mount names, or an anonymous one, which the image can declare too. The probe replaces REPLICA with its number.
+func (m mount) volumePattern(service string) string {
+	anonymous := `_` + service + `\.anon\.\w+\.REPLICA\.` + m.home[1:]
+	switch m.kind {
+	case "anonymous", "none":
+		return anonymous
+	case "replica":
+		return anonymous + `|_` + m.source + `-REPLICA`
+	default:
+		return anonymous + `|[-_.]` + m.source + `(\D|\z)`
+	}
+}
+
 // database is a service that keeps a journal in each of its mounts.
 type database struct {
 	name, image string
@@ -213,19 +227,20 @@ func (d *dataUser) deploy(formerly string, isBroken bool, line string, mayCancel
 
 // writeFile writes the Compose file. A variable differs each time, so that the services get new tasks.
 func (d *dataUser) writeFile(formerly string, isBroken bool) {
-	d.write(".env", "EDIT="+d.newName("e"))
+	edit := d.newName("e")
 	services, volumes := object{}, object{}
 	web := d.service("sleep 9999")
 	if isBroken {
 		web = d.service(`sh -c "sleep 0.5; exit 1"`)
 	}
-	set(web, "environment", "EDIT", "$EDIT")
+	set(web, "environment", "EDIT", edit)
 	after := object{}
 	for _, db := range d.file.databases {
-		command, mounts := "probe database", []any{}
+		command, mounts, patterns := "probe database", []any{}, []string{}
 		for _, m := range db.mounts {
 			if m.path != "" {
 				command += " " + m.home + "/db"
+				patterns = append(patterns, m.volumePattern(db.name))
 				mounts = append(mounts, d.declare(m, volumes)...)
 			}
 			if m.path != "" && m.isShared() {
@@ -239,7 +254,8 @@ func (d *dataUser) writeFile(formerly string, isBroken bool) {
 		s["image"], s["volumes"] = "upload://"+db.image, mounts
 		addHealthCheck(s)
 		set(s, "environment", "SERVICE", db.name)
-		set(s, "environment", "EDIT", "$EDIT")
+		set(s, "environment", "EDIT", edit)
+		set(s, "environment", "VOLUMES", strings.Join(patterns, " "))
 		set(s, "deploy", "replicas", db.replicas)
 		if formerly != "" && !slices.ContainsFunc(d.running.databases, func(old database) bool { return old.name == db.name }) {
 			set(s, "environment", "FORMERLY", formerly)
@@ -304,14 +320,15 @@ var dataCommands = map[string]func(d *dataUser){
 		d.up(nil, false)
 	},
 	"delete": func(d *dataUser) {
-		d.request("down %s --volumes --yes", d.name)
+		d.request(d.name, "down %s --volumes%s", d.name, pick(d.r, "", " --yes"))
 		if volume := d.anyVolume(`@\d+`, "deleted"); volume != "" && d.chance(50) {
-			d.request("volumes undelete %s --replace", volume)
+			d.request(volume, "volumes undelete %s --replace", volume)
 		}
 	},
 	"snapshot and restore": func(d *dataUser) {
 		if len(d.snapshots) > 0 && d.chance(50) {
-			d.request("volumes restore %s --replace", pick(d.r, d.snapshots...))
+			snapshot := pick(d.r, d.snapshots...)
+			d.request(strings.Fields(snapshot)[0], "volumes restore %s --replace", snapshot)
 		} else if volume := d.anyVolume("", "project"); volume != "" {
 			for _, match := range regexp.MustCompile(`Snapshot (\w+) of`).FindAllStringSubmatch(d.mezzo("volumes snapshot %s", volume).output, 1) {
 				d.snapshots = append(d.snapshots, volume+" --snapshot "+match[1])
@@ -332,10 +349,10 @@ func (d *dataUser) change(format string, args ...any) {
 	d.negotiate(fmt.Sprintf(format, args...), true)
 }
 
-// request runs a command that restores or deletes data.
-func (d *dataUser) request(format string, args ...any) {
+// request runs a command that restores or deletes a volume, or all volumes of a project.
+func (d *dataUser) request(name, format string, args ...any) {
 	d.running = nil
-	d.record(checker.Event{Kind: checker.Requested})
+	d.record(checker.Event{Kind: checker.Requested, Name: name})
 	d.mezzo(format, args...)
 }
 
@@ -347,7 +364,7 @@ func (d *dataUser) importAgain() {
 	}
 	d.running = nil
 	if d.mezzo("volumes rm %s", volume).code != 0 || d.mezzo("volumes import %s %s %s", pick(d.r, d.Agents...), volume, archive).code != 0 {
-		d.record(checker.Event{Kind: checker.Requested})
+		d.record(checker.Event{Kind: checker.Requested, Name: volume})
 	}
 }
 

@@ -3,19 +3,25 @@ package robustness
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"mezzo/test/robustness/checker"
 )
 
-// playJobs submits jobs and arrays, kills and retries some, and asks for their results again and again.
+// playJobs submits single jobs, arrays and gangs, some of them after an earlier job. It kills and retries some, and asks for
+// their results again and again. In the end it follows the next steps for each job that has not succeeded.
 func playJobs(u *user) {
 	var names []string
 	ids := map[string]string{} // by name
 	u.steps(8, func() {
 		if len(names) == 0 || u.chance(45) {
 			name := u.newName("job")
-			if id := u.submit(name); id != "" {
+			after := ""
+			if len(names) > 0 && u.chance(30) {
+				after = pick(u.r, "--after=", "--after=", "--after-any=") + ids[pick(u.r, names...)]
+			}
+			if id := u.submit(name, after); id != "" {
 				names, ids[name] = append(names, name), id
 			}
 			return
@@ -31,19 +37,27 @@ func playJobs(u *user) {
 			u.await(name, ids[name])
 		}
 	})
+	for _, name := range slices.Backward(names) { // so that some prerequisites have failed still
+		if r := u.await(name, ids[name]); r.code != 0 && u.chance(50) {
+			u.follow(result{output: r.output + u.mezzo("queue %s", ids[name]).output})
+		}
+	}
 	for _, name := range names {
 		u.await(name, ids[name])
 	}
 }
 
 // submit submits a job, and returns its ID, or "" if the command has failed.
-func (u *user) submit(name string) string {
+func (u *user) submit(name, after string) string {
 	elements, flags := 1, sample(u.r, 0, 2, "--retries=1", "--timeout=3s", "--preemptible")
-	if u.chance(30) {
+	switch u.r.IntN(6) {
+	case 0, 1:
 		elements, flags = 3, append(flags, "--array=3")
+	case 2:
+		elements, flags = 2, []string{"--gang=2"}
 	}
-	r := u.mezzo("run -d --name=%s --cpus=0.05 --mem=32 -e RECORDER=%s -e OWNER=%s %s upload://probe probe job %[1]s %[5]s %d",
-		name, u.recorder, u.name, strings.Join(flags, " "), pick(u.r, "0s", "2s", "6s"), pick(u.r, 0, 0, 0, 3))
+	r := u.mezzo("run -d --name=%s -e RECORDER=%s -e OWNER=%s %s upload://probe probe job %[1]s %[5]s %d",
+		name, u.recorder, u.name, strings.Join(append(flags, after, u.size()), " "), pick(u.r, "0s", "2s", "6s"), pick(u.r, 0, 0, 0, 3))
 	if r.code != 0 {
 		return ""
 	}
@@ -52,9 +66,10 @@ func (u *user) submit(name string) string {
 }
 
 // await waits for a job, and records its result if the command prints one.
-func (u *user) await(name, id string) {
+func (u *user) await(name, id string) result {
 	r := u.mezzo("queue wait %s", id)
 	if match := regexp.MustCompile(fmt.Sprintf("(?m)^%s\t([A-Z_]+)", id)).FindStringSubmatch(r.output); match != nil {
 		u.record(checker.Event{Kind: checker.Ended, Name: name, Text: match[1], Code: r.code, Output: r.output})
 	}
+	return r
 }

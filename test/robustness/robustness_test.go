@@ -85,6 +85,7 @@ type world struct {
 	share    string          // a directory that all machines mount, like NFS
 	recorder string          // the address to which programs send their events
 	calm     context.Context // done once the last fault has ended
+	lenient  atomic.Bool     // set at that time too; programs then stop failing on purpose
 
 	mu      sync.Mutex
 	began   time.Time
@@ -116,6 +117,7 @@ func playSeed(t *testing.T, n *netns.Network, seed uint64) {
 		}
 	}
 	w.injectFaults(rand.New(rand.NewPCG(seed, 0)), *faults)
+	w.lenient.Store(true)
 	endFaults()
 	users.Wait()
 	if *only == "lost" || *only == "" && seed%lossEvery == 0 {
@@ -155,7 +157,7 @@ func (w *world) startRecorder() {
 				if json.NewDecoder(conn).Decode(&e) == nil {
 					e.Machine = conn.RemoteAddr().(*net.TCPAddr).IP.String()
 					w.record(e)
-					_, _ = conn.Write([]byte("\n")) // the program may be gone
+					_ = json.NewEncoder(conn).Encode(w.lenient.Load()) // the program may be gone
 				}
 			}()
 		}

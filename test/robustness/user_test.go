@@ -80,6 +80,9 @@ func (u *user) write(name, text string) {
 // object is a mapping in a Compose file.
 type object = map[string]any
 
+// size returns the flags of a job that needs no certain size. Half of the users' jobs have the default.
+func (u *user) size() string { return pick(u.r, "", "--cpus=0.05 --mem=32") }
+
 // service returns a small service that runs a command in the image "probe".
 func (u *user) service(command string) object {
 	return object{"extends": object{"file": "base.yaml", "service": "base"}, "command": command}
@@ -199,46 +202,13 @@ func (u *user) answer(line string, asked []string) result {
 	u.amend(index, func(e *checker.Event) {
 		for _, q := range append(asked, checker.Questions(r.output)...) {
 			keeps := strings.Contains(line, "--keep-data") && strings.Contains(q, "--keep-data")
-			if keeps && restoring.MatchString(q) {
-				e.Kind = checker.Requested
-			}
-			if keeps && moving.MatchString(q) || !keeps && strings.Contains(line, "--leave-data") {
+			if keeps && (restoring.MatchString(q) || moving.MatchString(q)) || !keeps && strings.Contains(line, "--leave-data") {
 				e.Output += q + "\n"
 			}
 		}
 	})
 	return r
 }
-
-// namedCommand matches a command in a message. A command with a placeholder, such as AGENT, does not match. The last group is set if
-// the message only refers to a kind of command, as in "as `mezzo volumes move` does".
-var namedCommand = regexp.MustCompile("`mezzo ([a-z0-9 ./@_=-]+)`( does| and `import`)?")
-
-// follow runs one of the next steps in the output of a command that has failed after the last fault. The step must work. `mezzo up`
-// is left to the caller, who must first correct the file.
-func (u *user) follow(failed result) {
-	var steps []string
-	for line := range strings.Lines(failed.output) {
-		for _, match := range namedCommand.FindAllStringSubmatch(line, -1) {
-			if strings.Fields(match[1])[0] != "up" && match[2] == "" && !strings.HasPrefix(line, "Warning: ") {
-				steps = append(steps, match[1])
-			}
-		}
-	}
-	if len(steps) > 0 {
-		step := pick(u.r, steps...)
-		if restoreOrDelete.MatchString(step) {
-			u.record(checker.Event{Kind: checker.Requested})
-		}
-		if strings.Contains(step, "--leave-data") {
-			u.record(checker.Event{Kind: checker.Left, Output: failed.output})
-		}
-		_, last := u.negotiate(step, false)
-		u.mustWork(last)
-	}
-}
-
-var restoreOrDelete = regexp.MustCompile(`^(recover|volumes (restore|undelete|return|use|rm|purge)) `)
 
 // finish waits for the end of the faults, and then deploys the user's file, which must be good. That must work, at the latest after
 // the next steps that mezzo names.

@@ -39,7 +39,7 @@ func parse(t *testing.T, text string) (history []Event) {
 
 func TestCheck(t *testing.T) {
 	const (
-		wrote = "opening service=db task=a; found service=db task=a; synced service=db task=a data=X count=5 machine=h1;"
+		wrote = "opening service=db task=a; found service=db task=a; synced service=db task=a data=X count=5 machine=h1 volume=v1;"
 		empty = "opening service=db task=b; found service=db task=b"
 		moved = wrote + "opening service=db task=b; found service=db task=b data=X count=5; synced service=db task=b data=X count=6 machine=h2;"
 	)
@@ -56,7 +56,10 @@ func TestCheck(t *testing.T) {
 		{"a question has named it", wrote + "left output=db_would_start_empty;" + empty, ""},
 		{"a question has named another service", wrote + "left output=db2_would_start_empty;" + empty, "Data"},
 		{"another user has deleted data", wrote + "requested user=bob;" + empty, "Data"},
-		{"its user has deleted data", wrote + "requested;" + empty, ""},
+		{"its user has deleted the project's volumes", wrote + "requested;" + empty, ""},
+		{"its user has deleted its volume", wrote + "requested name=shop-v1;" + empty, ""},
+		{"its user has deleted another volume", wrote + "requested name=shop-v2;" + empty, "Data"},
+		{"its volume is restored under a new name", wrote + "requested name=shop-v2;" + empty + " volume=v2", ""},
 		{"an answer counts once", wrote + "left output=db;" + empty + "; synced service=db task=b data=Y count=1; opening service=db task=c; found service=db task=c", "Data"},
 		{"it is renamed", wrote + "opening service=pg formerly=db task=b; found service=pg task=b", "Data"},
 		{"an unrelated service", wrote + "opening service=pg task=b; found service=pg task=b", ""},

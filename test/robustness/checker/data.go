@@ -2,6 +2,7 @@ package checker
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -20,10 +21,14 @@ type programState struct {
 }
 
 // checkData checks that each program finds its last synced write. Each Left event with a question that names the service
-// excuses one loss, and so does each request for a restore, a recovery or a deletion.
+// excuses one loss, and so does each request for a restore, a recovery or a deletion of the volume that has the data.
 func checkData(history []Event, report reportFunc) {
 	programs := map[program]*programState{}
+	volumes := map[string][]string{} // by data: the Volume of each program that has had it
 	for i, e := range history {
+		if e.Volume != "" && e.Data != "" && !slices.Contains(volumes[e.Data], e.Volume) {
+			volumes[e.Data] = append(volumes[e.Data], e.Volume)
+		}
 		id := programOf(e)
 		p := programs[id]
 		switch {
@@ -42,7 +47,8 @@ func checkData(history []Event, report reportFunc) {
 			p.last = e
 		case e.Kind == Found:
 			want := p.expected
-			if want.Data != "" && (e.Data != want.Data || e.Count < want.Count) && !p.excuse(history[:i], e) {
+			isLost := want.Data != "" && (e.Data != want.Data || e.Count < want.Count)
+			if isLost && !p.excuse(history[:i], e, append([]string{e.Volume}, volumes[want.Data]...)) {
 				report(i, "%s finds %q up to write %d in %s, but has synced write %d of %q",
 					e.Service, e.Data, e.Count, e.Directory, want.Count, want.Data)
 			}
@@ -51,12 +57,15 @@ func checkData(history []Event, report reportFunc) {
 	}
 }
 
-// excuse uses up the earliest event that allows the program to lose its data, and reports whether there is one.
-func (p *programState) excuse(history []Event, found Event) bool {
+// excuse uses up the earliest event that allows the program to lose its data, and reports whether there is one. volumes has the
+// patterns for the names of its volume, which the user may have renamed.
+func (p *programState) excuse(history []Event, found Event, volumes []string) bool {
 	for i := p.used + 1; i < len(history); i++ {
 		e := history[i]
 		asked := e.Kind == Left && (names(e.Output, found.Service) || names(e.Output, p.formerly))
-		if e.User == found.User && (asked || e.Kind == Requested) {
+		isNamed := func(pattern string) bool { return pattern != "" && regexp.MustCompile(pattern).MatchString(e.Name) }
+		requested := e.Kind == Requested && (e.Name == e.User || slices.ContainsFunc(volumes, isNamed))
+		if e.User == found.User && (asked || requested) {
 			p.used = i
 			return true
 		}

@@ -35,13 +35,15 @@ const (
 
 // What users and programs do with volumes. A program is identified by Service, Directory and Replica.
 const (
-	// Left says that the user has answered the questions in Output with "leave the data", or "mount it elsewhere".
+	// Left says that the user has answered the questions in Output with "leave the data", "mount it elsewhere", or "restore it".
 	Left Kind = "left"
-	// Requested says that the user has asked for a restore, a recovery or a deletion in the project.
+	// Requested says that the user has asked for a restore, a recovery or a deletion of the volume with a Name. The name of
+	// the user's project stands for all its volumes.
 	Requested Kind = "requested"
 	// Opening says that Task is about to read the directory. If the user has just renamed the service, Formerly is its old name.
 	Opening Kind = "opening"
-	// Found says that Task has read the Data and the Count of its writes. Data is empty if the directory was.
+	// Found says that Task has read the Data and the Count of its writes. Data is empty if the directory was. Volume is a
+	// regular expression for the name that the user's file gives to the directory's volume.
 	Found Kind = "found"
 	// Synced says that Task, on Machine, has written and synced write number Count of Data to a volume. The task does not write again
 	// before this event is recorded.
@@ -81,8 +83,10 @@ const (
 	Ended    Kind = "ended"    // mezzo reports the result in Text; Code is 0 for a success
 )
 
-// What happens to the results of the array with a Name. Replica is an element's index, and Data a digest of its files.
+// What happens to the results of the array, the gang or the single job with a Name. Replica is an index or a rank, and 0 for a
+// single job. Data is a digest of its files.
 const (
+	Failing   Kind = "failing"   // a program is about to fail on purpose, unless the faults have ended
 	Produced  Kind = "produced"  // a program has written all its files, and is about to exit with 0
 	Fetched   Kind = "fetched"   // the destination has this folder after the command of the next Collected
 	Collected Kind = "collected" // `mezzo cp` has exited with Code; Count is the number of elements
@@ -117,6 +121,7 @@ type Event struct {
 	Service   string `json:"service,omitempty"`
 	Formerly  string `json:"formerly,omitempty"`
 	Directory string `json:"directory,omitempty"`
+	Volume    string `json:"volume,omitempty"`
 	Replica   string `json:"replica,omitempty"`
 	Task      string `json:"task,omitempty"`
 	Machine   string `json:"machine,omitempty"`

@@ -1,7 +1,7 @@
 // Command probe is the program in the image of the robustness test. It behaves like a database, a web server or a job, and tells the
 // recorder at $RECORDER what it has read and written.
 //
-//	probe database DIRECTORY…        writes a journal in each directory, until SIGTERM
+//	probe database DIRECTORY…        writes a journal in each directory, until SIGTERM; $VOLUMES has a word about each one
 //	probe release NUMBER             reports its start, and the SIGTERM that ends it
 //	probe serve ADDRESS DELAY TEXT   answers HTTP requests with TEXT, after a delay; with the status 500 if TEXT is "500"
 //	probe hold NAME UNITS            reports every second that it runs, and never ends
@@ -10,10 +10,12 @@
 //	probe setuid FILE                creates a setuid file
 //	probe job NAME DURATION CODE     works, and exits with CODE; after SIGTERM it exits with 0 at once
 //	probe result NAME DURATION RISK  is like job, writes to out/ in its sandbox, and fails in RISK percent of its runs
+//	                                 while the faults last; it reports the file "input", if $UPLOADED is set
 //	probe nothing                    exits with 0 at once
 package main
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -24,6 +26,7 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -35,8 +38,9 @@ func main() {
 	switch args := os.Args[2:]; os.Args[1] {
 	case "database":
 		signal.Notify(terminated, syscall.SIGTERM)
-		for _, arg := range args {
-			go keepJournal(arg)
+		volumes := strings.Fields(os.Getenv("VOLUMES"))
+		for i, arg := range args {
+			go keepJournal(arg, strings.ReplaceAll(volumes[i], "REPLICA", os.Getenv("MEZZO_REPLICA")))
 		}
 		<-terminated
 	case "release":
@@ -70,7 +74,7 @@ func main() {
 			if code := must(strconv.Atoi(args[2])); code != 0 {
 				os.Exit(code)
 			}
-			record(checker.Event{Kind: checker.Finished, Name: args[0], Replica: os.Getenv("MEZZO_ARRAY_INDEX")})
+			record(checker.Event{Kind: checker.Finished, Name: args[0], Replica: index()})
 		}
 	case "result":
 		signal.Notify(terminated, syscall.SIGTERM)
@@ -78,8 +82,14 @@ func main() {
 	}
 }
 
+// index returns the number of an array's element or of a gang's rank, and "" for a single job.
+func index() string { return cmp.Or(os.Getenv("MEZZO_ARRAY_INDEX"), os.Getenv("MEZZO_RANK")) }
+
 // produce writes random files, and does not sync them. Only a run that succeeds reports them.
 func produce(name string, duration time.Duration, risk int, terminated <-chan os.Signal) {
+	if os.Getenv("UPLOADED") != "" {
+		record(checker.Event{Kind: checker.Received, Name: name, Data: must(checker.Digest(must(os.Open("input"))))})
+	}
 	out, data := os.Getenv("MESOS_SANDBOX")+"/out", make([]byte, 200<<10)
 	must(rand.Read(data))
 	check(errors.Join(os.MkdirAll(out+"/sub", 0o777), os.WriteFile(out+"/first", data[:100], 0o666)))
@@ -90,11 +100,11 @@ func produce(name string, duration time.Duration, risk int, terminated <-chan os
 	}
 	check(os.WriteFile(out+"/sub/last", data, 0o666))
 	if int(data[0])*100/256 < risk {
-		os.Exit(3)
+		if isCalm := record(checker.Event{Kind: checker.Failing, Name: name}); !isCalm {
+			os.Exit(3)
+		}
 	}
-	record(checker.Event{
-		Kind: checker.Produced, Name: name, Replica: os.Getenv("MEZZO_ARRAY_INDEX"), Data: must(checker.DigestTree(os.DirFS(out))),
-	})
+	record(checker.Event{Kind: checker.Produced, Name: name, Replica: cmp.Or(index(), "0"), Data: must(checker.DigestTree(os.DirFS(out)))})
 }
 
 func serve(address string, delay time.Duration, text string) {
@@ -109,9 +119,9 @@ func serve(address string, delay time.Duration, text string) {
 
 // keepJournal reads the journal in a directory, and then rewrites it forever. The journal holds a random name for the data, and the
 // number of writes.
-func keepJournal(dir string) {
+func keepJournal(dir, volume string) {
 	e := checker.Event{Kind: checker.Opening, Service: os.Getenv("SERVICE"), Formerly: os.Getenv("FORMERLY"), Directory: dir,
-		Replica: os.Getenv("MEZZO_REPLICA"), Task: rand.Text()[:8]}
+		Volume: volume, Replica: os.Getenv("MEZZO_REPLICA"), Task: rand.Text()[:8]}
 	record(e)
 	check(os.MkdirAll(dir, 0o777))
 	journal := must(os.OpenFile(dir+"/journal", os.O_RDWR|os.O_CREATE, 0o666))
@@ -137,8 +147,8 @@ func keepJournal(dir string) {
 }
 
 // record returns once the recorder has added the event to the history. It never sends an event twice, so the program exits if the
-// connection breaks.
-func record(e checker.Event) {
+// connection breaks. The result says whether the faults have ended.
+func record(e checker.Event) (isCalm bool) {
 	e.User = os.Getenv("OWNER")
 	conn, err := net.DialTimeout("tcp", os.Getenv("RECORDER"), time.Second)
 	for ; err != nil; conn, err = net.DialTimeout("tcp", os.Getenv("RECORDER"), time.Second) {
@@ -146,7 +156,8 @@ func record(e checker.Event) {
 	}
 	defer conn.Close()
 	check(json.NewEncoder(conn).Encode(e))
-	must(conn.Read(make([]byte, 1)))
+	check(json.NewDecoder(conn).Decode(&isCalm))
+	return isCalm
 }
 
 func must[T any](value T, err error) T {
