@@ -38,7 +38,7 @@ func (s *Scheduler) Run(ctx context.Context, _ *v1.MasterInfo) error {
 func (s *Scheduler) startTerm(ctx context.Context, store state.Store, names *hostnames.Registry) *httpapi.Term {
 	cfg := tenant.Config{
 		MemoryCeilingBytes: s.cfg.MemoryCeilingBytes, Lease: s.cfg.Lease, Suspended: s.cfg.Suspended,
-		Prefix: s.deps.Prefix, Release: s.deps.Release, HasVault: s.deps.HasVault,
+		Prefix: s.deps.Prefix, Release: s.deps.Release, HasVault: s.deps.SealKey != nil,
 	}
 	if s.deps.Restored != nil {
 		pause, last := s.deps.Restored()
@@ -53,7 +53,7 @@ func (s *Scheduler) startTerm(ctx context.Context, store state.Store, names *hos
 	tenants = tenant.NewSet(ctx, cfg, tenant.Deps{
 		Log: s.deps.Log, Store: store, Stored: func(prefix string) []state.Variable { return s.deps.Ensemble.State().All(prefix) },
 		Master: s.master, Guard: s.master.Guard(), Budget: s.budget, Cluster: s.cluster, Observer: observer, Events: events,
-		Steps: s.deps.Agents.KeepAlive(), Keep: s.deps.Keep, Repositories: s.deps.Repositories, Names: names,
+		Steps: s.deps.Agents.KeepAlive(), Keep: s.deps.Keep, Repositories: s.deps.Repositories, Names: names, SealKey: s.deps.SealKey,
 	})
 	tenants.Start()
 	return &httpapi.Term{Done: ctx.Done(), Tenants: tenants, Observer: observer, Events: events, Names: names}

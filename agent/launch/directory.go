@@ -51,7 +51,9 @@ func (p *Plan) cacheKeyOf(t Task) string {
 		parts = append(parts, "volume "+v.Host)
 	}
 	for _, s := range secrets.All(t.Info) {
-		parts = append(parts, "secret "+s.GetReference().GetName())
+		if name := s.GetReference().GetName(); name != "" { // no permission protects a value that came with the task, as with `run -e`
+			parts = append(parts, "secret "+name)
+		}
 	}
 	slices.Sort(parts)
 	return fmt.Sprintf("%q", slices.Compact(parts))

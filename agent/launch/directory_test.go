@@ -31,7 +31,8 @@ func TestCacheKey(t *testing.T) {
 	const named, path = `source { type: DOCKER_VOLUME docker_volume { name: "data" } }`, `host_path: "/mnt"`
 	const ann, admin = `users { caller: "ann" others_allowed: true }`, `users { caller: "admin" others_allowed: true } host { others_allowed: true }`
 	plain := key("NONE", "", ann)
-	for _, same := range []string{key("NONE", "", admin), key("NONE", volume("RO", named), ann+` unix_user: "ann"`)} {
+	inline := key("NONE", volume("RO", `source { type: SECRET secret { type: VALUE value { data: "x" } } }`), ann)
+	for _, same := range []string{inline, key("NONE", "", admin), key("NONE", volume("RO", named), ann+` unix_user: "ann"`)} {
 		if same != plain || same == "" {
 			t.Errorf("the ordinary jobs of a team have the keys %s and %s", plain, same)
 		}

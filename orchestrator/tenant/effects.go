@@ -80,9 +80,9 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *effect.Effects
 	logins := map[string]bool{}
 	for i, a := range e.Accept {
 		var infos []*v1.TaskInfo
-		foreign := t.refuseForeignNames(&a)
+		unfit := slices.Concat(t.refuseForeignNames(&a), t.unsealEnv(&a))
 		infos, refused[i] = messages.Tasks(a, t.secretForTask)
-		refused[i] = append(refused[i], foreign...)
+		refused[i] = append(refused[i], unfit...)
 		if err := t.addLogins(infos, logins); err != nil {
 			calls.wait()
 			return err

@@ -43,6 +43,7 @@ func (set *Set) SubmitJob(
 	if s.Terms.Elements() > 0 {
 		mixed = set.requireRanges(ctx)
 	}
+	set.checkSealsEnv(ctx, &s.Job.Task)
 	var found problems
 	volumes := s.Job.Task.Volumes()
 	found.add("", set.checkPersistent(ctx, c, team, volumes))
@@ -107,6 +108,7 @@ func (t *tenant) submitOneOff(
 	found.add("", t.checkSpace())
 	var values map[string][]byte
 	if err == nil {
+		found.add("", t.sealEnv(&job.Task))
 		// Seal changes the job in place. Its secrets get the same names as those of its service.
 		values = (&spec.Project{Name: s.Job.Project, Services: []spec.Service{*job}}).Seal(t.header.Salt)
 		t.review(ctx, c, "", []*spec.Service{job}, values, found)
@@ -128,6 +130,7 @@ func (t *tenant) submitOneOff(
 			return err
 		}
 	}
+	t.sealedEnv = t.sealedEnv || len(job.Task.SealedEnv) > 0
 	t.core.OneOffs().Submit(time.Now(), s, job, t.author(c), elsewhere)
 	if s.Pull != nil {
 		t.recordOneOff(c, s.ID, "pull of the image "+job.Task.Image.Name)

@@ -34,14 +34,21 @@ func (t *tenant) storedSecret(name string) (r secretRecord, ok bool) {
 	return r, ok && json.Unmarshal(v.Value(), &r) == nil
 }
 
-// secretForTask returns how a task gets a secret of its service.
+// secretForTask returns how a task gets a secret of its service, or a variable from unsealEnv.
 func (t *tenant) secretForTask(s spec.Secret) *v1.Secret {
+	if s.Name == "" {
+		return inlineSecret(s.Value)
+	}
 	if r, _ := t.storedSecret(s.Name); r.Plain {
 		if value, err := secrets.Pick(r.Value, s.Key); err == nil { // otherwise the master reports that it is missing
-			return &v1.Secret{Type: v1.Secret_VALUE.Enum(), Value: &v1.Secret_Value{Data: append([]byte{}, value...)}}
+			return inlineSecret(value)
 		}
 	}
 	return taskinfo.Reference(s)
+}
+
+func inlineSecret(value []byte) *v1.Secret {
+	return &v1.Secret{Type: v1.Secret_VALUE.Enum(), Value: &v1.Secret_Value{Data: append([]byte{}, value...)}}
 }
 
 // addLogins gives each task that names no login for its image the team's login for that registry, if there is one. known has the

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mezzo/access/authority"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
@@ -44,7 +45,7 @@ type Config struct {
 
 // Deps holds what a Set needs from the rest of the program.
 type Deps struct {
-	// All fields but Repositories are required.
+	// All fields but Repositories and SealKey are required.
 	Log      *slog.Logger
 	Store    state.Store                          // write access to the replicated log during this term
 	Stored   func(prefix string) []state.Variable // reads this master's copy of the variables
@@ -60,6 +61,8 @@ type Deps struct {
 	Keep func(context.Context, uploads.Use) error
 	// Repositories has the places and keys for snapshots. It may be nil.
 	Repositories Repositories
+	// SealKey encrypts the variables of one-off jobs. It is nil unless Config.HasVault is set.
+	SealKey *authority.SealKey
 }
 
 // Master is what tenants need from the master besides its public API.
@@ -104,6 +107,8 @@ type Set struct {
 	unreadable error
 	// upgraded is set once all masters are known to read arrays that are stored as ranges.
 	upgraded atomic.Bool
+	// sealsEnv is set once the upgrade to a release that reads spec.Task.SealedEnv is over.
+	sealsEnv atomic.Bool
 
 	mu      sync.Mutex         // protects tenants, and additions to running
 	tenants map[string]*tenant // by team

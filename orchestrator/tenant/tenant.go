@@ -81,6 +81,7 @@ type memory struct {
 	seen       cluster.Observation     // what the core has got from the observer
 	seenCopies cluster.SeenInventories // what it has got from the inventories
 	sweepIsDue bool                    // some of the tenant's secrets may be unused
+	sealedEnv  bool                    // the tenant has accepted a job with spec.Task.SealedEnv
 	charged    int64                   // the bytes of memory that the team's account pays for
 	measured   time.Time               // when charged was set
 	behind     time.Time               // when it began a rest, if it has had unread input ever since; see isStale
@@ -424,8 +425,13 @@ func (t *tenant) noteFeatures() {
 	if slices.Contains(required, features.InternalNetworks) {
 		used = append(used, features.InternalNetworks)
 	}
+	if t.sealedEnv || slices.Contains(required, features.SealedEnv) {
+		used = append(used, features.SealedEnv)
+		t.set.sealsEnv.Store(true)
+	}
 	differs := func(name string) bool { return slices.Contains(used, name) != slices.Contains(required, name) }
-	if !slices.ContainsFunc([]string{features.VolumeAliases, features.HostNames, features.ArrayRanges, features.Directories}, differs) {
+	all := []string{features.VolumeAliases, features.HostNames, features.ArrayRanges, features.Directories, features.SealedEnv}
+	if !slices.ContainsFunc(all, differs) {
 		return
 	}
 	t.header.Features = features.Services.Merge(features.Services.Using(t.set.cfg.Release, used...), t.header.Features)

@@ -200,7 +200,7 @@ var specRows = []row{
 	{text(Line), `Volume.Origin HTTPCheck.Path OneOff.Name`},
 	{text(Long), `Upload.Path`},
 	{text(Path), `Mount.Source Mount.Options Mount.Subpath Mount.Target SecretFile.Target`},
-	{text(Long), `Variable.Value Option.Value Secret.Value`},
+	{text(Long), `Variable.Value Option.Value Secret.Value Task.SealedEnv`},
 	{list(16), `Task.Networks Task.ReadyPorts`},
 	{list(32), `Placement.Constraints`},
 	{list(128), `Task.Mounts Task.SecretFiles`},

@@ -51,6 +51,9 @@ const Directories = "directories"
 // InternalNetworks is in use from a tenant's first internal network on. A master that ignored it would let the tasks reach the outside.
 const InternalNetworks = "internal-networks"
 
+// SealedEnv is in use from a tenant's first job with encrypted variables on. A master that ignored it would run the job with empty values.
+const SealedEnv = "sealed-env"
+
 // The marks of releases. Release04 marks the files that release 0.4.0 has used, so that 0.3.0 refuses them: an agent's files, a replica's
 // log directory, and the registry in a backup. Each daemon marks only its own files. The mark never enters the replicated log of a running
 // cluster or a handshake, so the machines that still run 0.3.0 keep working during a rolling upgrade, and can still lead.
@@ -70,7 +73,7 @@ var (
 	// Services is the state of one tenant's services, in the replicated log.
 	Services = newFormat(Feature{Name: VolumeAliases, Required: true}, Feature{Name: HostNames, Required: true},
 		Feature{Name: ArrayRanges, Required: true}, Feature{Name: Directories, Required: true},
-		Feature{Name: InternalNetworks, Required: true})
+		Feature{Name: InternalNetworks, Required: true}, Feature{Name: SealedEnv, Required: true})
 	// Log is the directory of a replica of the replicated log.
 	Log = newFormat(Feature{Name: Release03, Required: true}, Feature{Name: Release04, Required: true})
 	// Replicas is the protocol between replicas of the log.

@@ -18,7 +18,7 @@ type InputKey string
 // InputKeyOf returns the key of a job. It leaves out only fields that are known not to matter, so a new field counts.
 func InputKeyOf(s *spec.Service, v *VersionRecord) InputKey {
 	task := s.Task
-	task.Entrypoint, task.Command, task.Labels = nil, nil, nil
+	task.Entrypoint, task.Command, task.Labels, task.SealedEnv = nil, nil, nil, nil
 	task.TimeLimit, task.Terminal, task.Stream, task.Upload = 0, nil, nil, spec.Upload{}
 	task.Env = slices.DeleteFunc(slices.Clone(task.Env), func(e spec.Variable) bool { return e.Secret == nil })
 	sum := sha256.Sum256(Encode([]any{&task, v.Granted}))

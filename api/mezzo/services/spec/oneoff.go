@@ -14,7 +14,8 @@ type OneOff struct {
 	// Name is the name of the task: letters, digits, ".", "-" and "_".
 	Name string `json:"name"`
 	// Task has no Networks and no CNI, and names its secrets instead of carrying their values. A volume that does not exist
-	// is created. Targets of mounts and secret files may be relative to the task's own directory.
+	// is created. Targets of mounts and secret files may be relative to the task's own directory. The leader hides the
+	// values of its variables, except for templates, as it hides secrets. Each value may have 64 KiB.
 	Task Task `json:"task"`
 	// Networks lists the networks to join. Each is "mezzo" for the default one, "mezzo/NAME", "cni:NAME", or just NAME,
 	// which means mezzo/NAME if a service or job uses that, and otherwise the CNI network. With neither Networks nor
@@ -109,6 +110,7 @@ func (o *OneOff) join(t *Task, inUse func(string) bool) {
 
 // checkOneOff checks the fields that only a one-off job may have.
 func (c *checker) checkOneOff(t *Task) {
+	c.require(len(t.SealedEnv) == 0, "sealed_env", "only the leader sets it; put the values into env")
 	if !c.oneOff {
 		plain := !t.HostFiles && t.TimeLimit == 0 && t.Terminal == nil && t.Stream == nil && t.Service == "" && len(t.CNI) == 0
 		c.require(plain, "task", "host_files, time_limit, terminal, stream, service and cni are only for one-off jobs")

@@ -65,6 +65,8 @@ type Task struct {
 	Directory string `json:"directory,omitempty"`
 	// Upload tells people where Directory comes from. The task does not see it.
 	Upload Upload `json:"upload,omitzero"`
+	// SealedEnv contains the values of Env, encrypted, in a job that the leader has stored. A submission must leave it empty.
+	SealedEnv []byte `json:"sealed_env,omitempty"`
 	// HostFiles runs Command on the agent's own files. The task then has no Image, and only the options "user" and "workdir".
 	HostFiles bool `json:"host_files,omitempty"`
 	// TimeLimit is how long the task may run before it gets its stop signal and StopGrace. It has then failed. 0 means no limit.
