@@ -3,7 +3,9 @@ package access
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
+	"mezzo/api/mezzo/shares"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/wire/reach"
 )
@@ -12,7 +14,7 @@ import (
 // its role, so a member can't evade them with a framework of its own. Its denials also hold in a member's own role. Access
 // levels have no effect here.
 func (p *Policy) Reach(role, principal string) reach.Rules {
-	r := reach.Rules{Subject: principal, Open: p.open}
+	r := reach.Rules{Subject: principal, Open: p.open, NFS: p.otherNFSPorts()}
 	if p.HasTeam(role) {
 		r.Subject = teams.Principal(role)
 	}
@@ -38,6 +40,24 @@ func (p *Policy) Reach(role, principal string) reach.Rules {
 	return r
 }
 
+// otherNFSPorts returns the NFS servers that a rule for use_host names by an address and a port other than the standard one.
+func (p *Policy) otherNFSPorts() (all []reach.Target) {
+	for _, rule := range p.rules.lists[UseHost] {
+		for _, object := range rule.objects.values {
+			if !strings.HasPrefix(object, shares.NFSPrefix) {
+				continue
+			}
+			share, _ := shares.Parse(object) // an invalid one has no server
+			addr, err := netip.ParseAddr(share.Server)
+			server := reach.Target{Range: netip.PrefixFrom(addr, addr.BitLen()), Port: share.Port}
+			if err == nil && share.Port != shares.NFSPort && !slices.Contains(all, server) {
+				all = append(all, server)
+			}
+		}
+	}
+	return all
+}
+
 // decideReach answers `mezzo acl test` for one address, or for the task's own machine.
 func (p *Policy) decideReach(d *Decision) {
 	target, err := reach.Parse(d.need.Object.Value)
@@ -54,6 +74,8 @@ func (p *Policy) decideReach(d *Decision) {
 		d.why = whyOpen
 	case rule.Allow:
 		d.why = "no rule matches, and tasks reach other machines by default"
+	case rule.Port != 0:
+		d.why = "no rule names this port or this one address, and tasks reach no NFS server by default"
 	default:
 		d.why = "no rule matches, and tasks reach neither their own machine nor a metadata service by default"
 	}

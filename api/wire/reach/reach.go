@@ -1,10 +1,11 @@
 // Package reach decides which addresses outside the cluster network the tasks of a tenant may connect to. Package access
 // derives the Rules from the action reach_addresses. The agent's kernel, its fetcher and its pulls follow them.
 //
-// There are three kinds of destinations:
+// There are four kinds of destinations:
 //
 //	the task's own machine   closed; only "host", one of its addresses, or a rule without an object opens it
 //	metadata services        closed; only a range within theirs, or a rule without an object opens them
+//	the ports of NFS         closed; only a rule with that port or for one address, or a rule without an object opens them
 //	all others               open
 //
 // So `allow 10.0.0.0/8` never opens the machine by accident, and `allow 0.0.0.0/0` gives away no cloud's credentials.
@@ -149,6 +150,8 @@ func (r Rule) Explain(to netip.AddrPort) (why string, opens Target) {
 	switch {
 	case r.Name != "":
 		return "is denied by " + r.Name, opens
+	case r.Port != 0:
+		return "is the port of an NFS server", opens
 	case r.Range.IsValid():
 		return "is a link-local address or a metadata service", opens
 	}
@@ -160,6 +163,8 @@ type Rules struct {
 	Subject string // the principal that rules must name to apply to the tenant; may be empty
 	List    []Rule // the first that matches decides
 	Open    bool   // the cluster is open, so everything is allowed that no rule denies
+	// NFS lists the NFS servers that are known to use another port than the standard one. Each has one address and a port.
+	NFS []Target
 }
 
 // Machine returns the rules for the task's own machine. The first that matches decides, and the last matches everything. A
@@ -170,9 +175,11 @@ func (r Rules) Machine() []Rule {
 }
 
 // Outside is like Machine for all other destinations.
-func (r Rules) Outside() []Rule {
+func (r Rules) Outside() []Rule { return r.outside(r.forNFS()) }
+
+func (r Rules) outside(forNFS []Rule) []Rule {
 	others := slices.DeleteFunc(slices.Clone(r.List), func(rule Rule) bool { return rule.Host })
-	return slices.Concat(r.forMetadata(), others, []Rule{{Allow: true}})
+	return slices.Concat(r.forMetadata(), forNFS, others, []Rule{{Allow: true}})
 }
 
 // forMetadata returns rules that decide about all addresses of metadata services, and about no others.
@@ -199,9 +206,14 @@ func (r Rules) forMetadata() (all []Rule) {
 // then be unknown. The port is 0 if it is unknown.
 func (r Rules) Decide(to netip.AddrPort, isOwn bool) Rule {
 	addr := to.Addr().WithZone("").Unmap()
-	list := r.Outside()
-	if isOwn {
+	var list []Rule
+	switch {
+	case isOwn:
 		list = r.Machine()
+	case to.Port() == 0: // the default for NFS does not close a whole machine
+		list = r.outside(nil)
+	default:
+		list = r.Outside()
 	}
 	return list[slices.IndexFunc(list, func(rule Rule) bool {
 		// A denial for one port holds if the port is unknown.
