@@ -26,6 +26,8 @@ type Endpoint struct {
 	Tenant string `json:"tenant"`
 	// Networks are the tenant's networks that the endpoint is in, named as in the view.
 	Networks []string `json:"networks"`
+	// Confined is true if all these networks are internal. The endpoint then reaches nothing outside them.
+	Confined bool `json:"confined,omitempty"`
 	// Project and ProjectNames are as in request.Naming.
 	Project      string   `json:"project,omitempty"`
 	ProjectNames []string `json:"project_names,omitempty"`
@@ -60,7 +62,9 @@ func (e *Endpoint) member() *wiring.Member {
 }
 
 func (a *Attachment) client() zone.Client {
-	return zone.Client{Tenant: a.Tenant, Networks: a.Networks, Address: a.Address, Project: a.Project, ProjectNames: a.ProjectNames}
+	return zone.Client{
+		Tenant: a.Tenant, Networks: a.Networks, Address: a.Address, Project: a.Project, ProjectNames: a.ProjectNames, Confined: a.Confined,
+	}
 }
 
 // Connect gives an endpoint the device eth0 with an address, and forwards its ports. It starts the network if needed,

@@ -82,7 +82,7 @@ func (s *names) client(address netip.Addr) (c zone.Client, ok bool) {
 	if saved := s.previous[address]; ok && saved.Tenant == m.Tenant {
 		return saved, true
 	}
-	return zone.Client{Tenant: m.Tenant, Networks: m.Networks, Address: address}, ok
+	return zone.Client{Tenant: m.Tenant, Networks: m.Networks, Address: address, Confined: true}, ok // only its record can tell
 }
 
 func (s *names) hasClients() bool {

@@ -188,7 +188,8 @@ var fileRules = []rule{
 	{"networks networks.* networks.*.name networks.*.external networks.*.driver", Honoured,
 		"the drivers `bridge` and `overlay` mean the cluster's network. Your projects share networks that have the same name"},
 	{"networks.*.attachable", Honoured, "changes nothing: any task of yours can join any network of yours"},
-	{"networks.*.internal", Adapted, notInternal},
+	{"networks.*.internal", Honoured,
+		"a service that is only in [internal networks](../guides/network.md#internal-networks) reaches nothing else"},
 	{"networks.*.ipam networks.*.driver_opts", Adapted, "no effect: the cluster chooses addresses and settings"},
 	{"networks.*.enable_ipv4 networks.*.enable_ipv6", Adapted, "no effect: the cluster's network has only IPv4"},
 
@@ -204,6 +205,3 @@ var fileRules = []rule{
 	{"secrets.*.driver secrets.*.driver_opts", Refused, "there are no plugins for secrets; use `mezzo secret put` and `external: true`"},
 	{"networks.*.labels volumes.*.labels configs.*.labels secrets.*.labels", Adapted, noLabels},
 }
-
-// notInternal is the only text of the table that is a warning, because the user relies on the key for safety.
-const notInternal = "other networks are kept out, but tasks can still connect to addresses outside the cluster"

@@ -68,6 +68,9 @@ func (s *service) network(key string, use *types.ServiceNetworkConfig) {
 	}
 	s.used["networks."+key] = true
 	if n.External && n.Name == "host" || n.Driver == "host" {
+		if n.Internal {
+			s.translator.refuse("networks."+key+".internal", "the host's network can't be internal; remove the driver")
+		}
 		s.task.NetworkMode = spec.HostNetwork
 		return
 	}
@@ -94,6 +97,11 @@ func (s *service) join(name string, aliases []string) {
 		}
 	}
 	s.task.Networks = append(s.task.Networks, spec.Network{Name: name, Aliases: aliases})
+	for key, n := range s.project.Networks {
+		if n.Internal && cmp.Or(n.Name, s.project.Name+"_"+key) == name {
+			s.task.InternalNetworks = append(s.task.InternalNetworks, name)
+		}
+	}
 }
 
 // mentions reports whether the settings of any service contain the IP address, other than as its own.
@@ -111,6 +119,10 @@ func (t *translator) mentions(ip string) bool {
 func (s *service) ports() {
 	if len(s.in.Ports) > 0 && s.task.NetworkMode != "" {
 		s.adapt("ports", "no effect with `network_mode: %s`, as in Docker", s.task.NetworkMode)
+		return
+	}
+	if len(s.in.Ports) > 0 && s.task.Confined() {
+		s.adapt("ports", "no effect, as in Docker, because all networks of the service are internal; add another one to publish them")
 		return
 	}
 	for _, in := range s.in.Ports {

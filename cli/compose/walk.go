@@ -83,8 +83,6 @@ func (k *keyTree) report(r reporter, path string, value any) {
 			// The specification reserves these for other programs, and for YAML's anchors.
 		case child == nil:
 			r.refuse(key, "%s", k.unknown(name, value))
-		case child.text == notInternal && !isEmpty(value):
-			r.warn(key, notInternal)
 		case child.outcome != Honoured:
 			if !isEmpty(value) {
 				r.add(child.outcome, key, child.text)

@@ -165,7 +165,7 @@ func (s *Store) create(ctx context.Context, spec Spec, users, groups hostids.Map
 func endpoint(spec Spec, path string) network.Endpoint {
 	e := network.Endpoint{
 		ID: string(spec.Owner), Namespace: path, Tenant: spec.Tenant, Networks: spec.Request.NetworkNames(), Holder: spec.Holder,
-		Project: spec.Request.Project, ProjectNames: spec.Request.ProjectNames,
+		Project: spec.Request.Project, ProjectNames: spec.Request.ProjectNames, Confined: spec.Request.Confined(),
 	}
 	for _, p := range spec.Request.Ports {
 		if p.Scope == request.Mapped {

@@ -10,6 +10,7 @@ import (
 	"mezzo/api/limits/bounds"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/labels"
+	"mezzo/api/mesos/network/request"
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/reasons"
@@ -156,6 +157,12 @@ func checkGroup(op *v1.Offer_Operation_LaunchGroup) error {
 	return nil
 }
 
+// isConfined reports whether a task is in internal networks only.
+func isConfined(task *v1.TaskInfo, executor *v1.ExecutorInfo) bool {
+	r, _ := request.OfTask(task, executor) // an invalid task is refused later
+	return r.Confined()
+}
+
 // checkLaunch checks that the tasks of l are valid and fit into the remaining offered resources. It
 // fills in l's resources and executor, and changes no other state.
 func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
@@ -169,6 +176,10 @@ func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 		}
 		if slices.ContainsFunc(info.GetContainer().GetVolumes(), uploads.IsDirectory) && features.IsBefore04(acc.agent.Release) {
 			return invalid("upgrade the agent %s, because its release can't run a task in an uploaded directory", acc.agent.Info.GetHostname())
+		}
+		if features.IsBefore05(acc.agent.Release) && isConfined(info, l.executor) {
+			return invalid("upgrade the agent %s, because its release would let a task in an internal network reach the outside",
+				acc.agent.Info.GetHostname())
 		}
 		used, err := acc.checkTask(info, l.inGroup)
 		if err == nil {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/mesos/labels"
+	"mezzo/api/mesos/network/request"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mezzo/uploads"
@@ -135,6 +136,12 @@ var taskOptions = map[string]func(tester, *v1.TaskInfo, string){
 	// directory makes the sandbox a copy of a bundle.
 	"directory": func(_ tester, info *v1.TaskInfo, _ string) {
 		info.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), Volumes: []*v1.Volume{uploads.Bundle{}.Directory()}}
+	},
+	// internal puts the task into an internal network.
+	"internal": func(t tester, info *v1.TaskInfo, _ string) {
+		if err := (request.Request{Networks: []request.Network{{Name: "mezzo/back", Internal: true}}}).Apply(info); err != nil {
+			t.Fatalf("internal: %v", err)
+		}
 	},
 	// limit=cpus:2 sets a resource limit.
 	"limit": func(t tester, info *v1.TaskInfo, v string) {

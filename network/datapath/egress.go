@@ -20,18 +20,22 @@ import (
 //	a packet of a task ─┬▶ this machine  ─▶ map reach_machine ─▶ chain machine_HASH
 //	                    └▶ anywhere else ─▶ map reach_outside ─▶ chain outside_HASH
 //
+// A task in internal networks has no entry in the maps, nor in the set of tasks that may leave. So a missing element never opens a way out.
+//
 // Each packet is checked, not only the first of its flow, so closing a range also ends the open connections.
 
 const (
 	machineMap wiring.Set = "reach_machine" // address of a local task : verdict
 	outsideMap wiring.Set = "reach_outside" // likewise
+	leaveSet   wiring.Set = "may_leave"     // address of a local task that the maps list
 	apiSet     wiring.Set = "apis"          // address . TCP port of a master or of this agent
 )
 
-// Egress is what the tasks of this machine may reach. A task that it does not list reaches nothing outside the cluster network.
+// Egress is what the tasks of this machine may reach. A task that it does not list reaches only the tasks and services of its
+// networks, and the name server.
 type Egress struct {
 	Tenants []Reach
-	APIs    []netip.AddrPort // IPv4; all tasks reach these over TCP
+	APIs    []netip.AddrPort // IPv4; all listed tasks reach these over TCP
 }
 
 // Reach has the rules of some tasks.
@@ -51,7 +55,7 @@ func newEgress(e Egress) egress {
 	out := egress{map[string]reach.Rules{}, map[netip.Addr]string{}, map[netip.AddrPort]bool{}}
 	for _, t := range e.Tenants {
 		hash := sha256.New()
-		fmt.Fprintln(hash, t.Rules.Open)
+		fmt.Fprintln(hash, t.Rules.Open, t.Rules.NFS)
 		for _, rule := range t.Rules.List {
 			fmt.Fprintln(hash, rule.Host, rule.Range, rule.Port, rule.Allow)
 		}
@@ -85,6 +89,7 @@ func (r *ruleset) restrictions() {
 	for _, name := range []wiring.Set{machineMap, outsideMap} {
 		r.set(name, key{source}, nil, number(unix.NFTA_SET_FLAGS, unix.NFT_SET_MAP), number(unix.NFTA_SET_DATA_TYPE, unix.NFT_DATA_VERDICT))
 	}
+	r.set(leaveSet, key{source}, nil)
 	r.set(apiSet, key{destination, port}, nil)
 	dispatch := func(name wiring.Set) clause {
 		lookup := &expr.Lookup{SourceRegister: first, SetName: string(name), IsDestRegSet: true, DestRegister: unix.NFT_REG_VERDICT}
@@ -96,14 +101,19 @@ func (r *ruleset) restrictions() {
 		r.anyFamilyRule("", inDevice.isNot([]byte(wiring.TaskDevicePrefix)...), r.accept)
 		r.rule("", flowDirection.is(reply), r.accept)
 		r.rule("", protocol.is(unix.IPPROTO_ICMP), flowState.hasAny(expr.CtStateBitRELATED), r.accept)
-		r.rule("mezzo's own APIs", protocol.is(unix.IPPROTO_TCP), key{destination, port}.in(apiSet), r.accept)
 	}
 	// While Load replaces the table, the kernel can run the old rules for a moment with their maps already empty. A sender repeats a
 	// dropped packet, but a refusal would end its connection.
+	r.chain("unlisted")
+	r.rule("the table is being replaced", flowState.hasAny(expr.CtStateBitESTABLISHED), r.drop)
+	r.rule("", goTo("refuse"))
+	leave := func() {
+		r.rule("only internal networks", key{source}.notIn(leaveSet), goTo("unlisted"))
+		r.rule("mezzo's own APIs", protocol.is(unix.IPPROTO_TCP), key{destination, port}.in(apiSet), r.accept)
+	}
 	end := func(name wiring.Set) {
 		r.rule("", dispatch(name))
-		r.rule("the table is being replaced", flowState.hasAny(expr.CtStateBitESTABLISHED), r.drop)
-		r.rule("", goTo("refuse"))
+		r.rule("", goTo("unlisted"))
 	}
 
 	begin("task_to_machine", unix.NF_INET_LOCAL_IN)
@@ -111,13 +121,16 @@ func (r *ruleset) restrictions() {
 	for _, p := range []wiring.Protocol{wiring.UDP, wiring.TCP} {
 		r.rule("", gateway, protocol.is(byte(p)), port.is(portBytes(r.DNSPorts[p])...), r.accept)
 	}
+	leave()
 	r.rule("the agent relays a published port", gateway, isFrontend(wiring.Ports), r.accept)
 	r.rule("the HTTPS proxy", protocol.is(unix.IPPROTO_TCP), key{port}.in(wiring.ProxyPorts), r.accept)
 	r.rule("", isPing(), r.accept)
 	end(machineMap)
 
 	begin("task_to_outside", unix.NF_INET_FORWARD)
-	r.rule("", destination.isUsed(), r.accept)
+	r.rule("", destination.isUsed(), called.isUsed(), r.accept)
+	leave()
+	r.rule("a published port", destination.isUsed(), r.accept)
 	r.rule("a port that other software forwards", flowStatus.hasAny(statusDNAT), dispatch(machineMap))
 	end(outsideMap)
 }
@@ -172,6 +185,16 @@ func (e egress) since(old egress) []message {
 			if _, used := e.profiles[name]; !used { // this deletes its rules too
 				unused = append(unused, newMessage(unix.NFT_MSG_DELCHAIN, 0, "chain "+prefix+name, text(unix.NFTA_CHAIN_NAME, prefix+name)))
 			}
+		}
+	}
+	for task := range old.tasks {
+		if e.tasks[task] == "" {
+			removed = append(removed, oneElement(unix.NFT_MSG_DELSETELEM, leaveSet, task.AsSlice(), nil))
+		}
+	}
+	for task := range e.tasks {
+		if old.tasks[task] == "" {
+			added = append(added, oneElement(unix.NFT_MSG_NEWSETELEM, leaveSet, task.AsSlice(), nil))
 		}
 	}
 	apiKey := func(a netip.AddrPort) []byte {

@@ -54,6 +54,9 @@ func (s *Server) respond(c client, known bool, packet []byte, size func(*wire.Ms
 	s.mu.Unlock()
 	a := part.Lookup(c.Client, strings.ToLower(strings.TrimSuffix(question.Name, ".")))
 	if !a.Exists && (a.Authority == "" || isBelowMesos(q)) {
+		if c.Confined { // A query can carry data to the owner of a domain. Docker gives the same code.
+			return q, reply(q, wire.RcodeServerFailure)
+		}
 		return q, nil
 	}
 	return q, answer(q, a, s.turn.Add(1), min(size(q)/minRecordSize, maxRecords))

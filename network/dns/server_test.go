@@ -27,6 +27,7 @@ const (
 	task      = "127.0.0.1"
 	otherTask = "127.0.0.2"
 	stranger  = "127.0.0.3" // a task of another tenant
+	confined  = "127.0.0.4" // a task in an internal network
 )
 
 // manyTasks is the number of tasks behind the service "web". Their addresses exceed any UDP message.
@@ -104,8 +105,8 @@ func newSite(t testing.TB, udp net.PacketConn, tcp net.Listener) *site {
 		udp, tcp = u[0], l[0]
 	}
 	client := func(addr netip.Addr) (zone.Client, bool) {
-		tenant := map[string]string{task: "a", otherTask: "a", stranger: "b"}[addr.String()]
-		return zone.Client{Tenant: tenant, Networks: []string{"mezzo"}, Address: addr}, tenant != ""
+		tenant := map[string]string{task: "a", otherTask: "a", stranger: "b", confined: "a"}[addr.String()]
+		return zone.Client{Tenant: tenant, Networks: []string{"mezzo"}, Address: addr, Confined: addr.String() == confined}, tenant != ""
 	}
 	s.Server = New(udp, tcp, Deps{Log: slog.New(slog.DiscardHandler), Client: client, ResolvConf: s.resolvConf})
 	s.forwarder.port = us[0].LocalAddr().(*net.UDPAddr).AddrPort().Port()
@@ -215,6 +216,9 @@ func TestResponses(t *testing.T) {
 		{task, query("_leader._tcp.mesos.", wire.TypeSRV), "NOERROR 0 1 5050 leader.mesos."},
 		{stranger, query("db.mezzo.internal.", wire.TypeA), "NXDOMAIN +SOA"},
 		{stranger, query("db.", wire.TypeA), "NXDOMAIN"},
+		{confined, query("db.", wire.TypeA), "NOERROR 10.127.0.2"},
+		{confined, query("db.example.com.", wire.TypeA), "SERVFAIL"},
+		{confined, query("onhost.marathon.mesos.", wire.TypeA), "SERVFAIL"},
 
 		{task, query("db.example.com.", wire.TypeA), "NOERROR 127.0.0.53"},
 		{task, query("missing.example.com.", wire.TypeA), "NXDOMAIN"},

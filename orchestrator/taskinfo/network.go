@@ -20,8 +20,9 @@ func ServiceName(project, service string) string { return strings.ToLower(servic
 func (l *Launch) applyNetwork(info *v1.TaskInfo) error {
 	t := &l.Service.Task
 	r := request.Request{LoopbackOnly: t.NetworkMode == spec.NoNetwork}
+	confined := t.Confined() // Otherwise the internal networks change nothing, and the spec's hash leaves them out.
 	for _, n := range t.Networks {
-		r.Networks = append(r.Networks, request.Network{Name: n.FullName(), Aliases: n.Aliases})
+		r.Networks = append(r.Networks, request.Network{Name: n.FullName(), Aliases: n.Aliases, Internal: confined})
 	}
 	for _, name := range t.CNI {
 		r.CNI = append(r.CNI, request.CNINetwork{Name: name})

@@ -78,6 +78,9 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 		t.observeAgents(now)
 		t.observeInventories()
 	}
+	if len(invalid) == 0 {
+		t.confineProject(ctx, s, &found)
+	}
 	values := s.Project.Seal(t.header.Salt)
 	var plan api.Plan
 	var rewrites []proposal.Rewrite
@@ -135,6 +138,7 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 		if plan, err = t.core.Submit(time.Now(), *s, t.author(c)); err != nil {
 			return api.Plan{}, err
 		}
+		t.noteInternalNetworks(all...)
 		t.recordPlan(c, "", plan)
 		t.recordPolicies(c, plan)
 		t.resume()

@@ -33,6 +33,7 @@ type Client struct {
 	Tenant   string
 	Networks []string   // full names, such as "mezzo/back"; the first one that has a short name decides
 	Address  netip.Addr // its own
+	Confined bool       // it is only in internal networks, so the host's resolvers must not get its queries
 
 	// As in request.Naming. The project's names come before the order of Networks.
 	Project      string

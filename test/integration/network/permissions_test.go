@@ -22,6 +22,7 @@ func TestPermissions(t *testing.T) {
 		c.Mezzo("acl", "allow", "*", "use_host", "archives")
 		c.hostNetworkNeedsRule(ann)
 		c.machineIsClosed(ann)
+		c.internalNetworks(ann)
 		c.quotaBinds()
 	})
 }

@@ -57,6 +57,9 @@ func (r Request) withNetworks(c *v1.ContainerInfo) *v1.ContainerInfo {
 		for _, alias := range n.Aliases {
 			info.Labels = withLabel(info.Labels, LabelAlias, alias)
 		}
+		if n.Internal {
+			info.Labels = withLabel(info.Labels, LabelInternal, "true")
+		}
 		if i == 0 {
 			info.PortMappings = Mappings(r.Ports)
 		}

@@ -114,7 +114,10 @@ func (r *Request) readInfo(name string, info *v1.NetworkInfo) error {
 		return err
 	}
 	aliases := valuesOf(info.GetLabels(), LabelAlias)
+	internal := valuesOf(info.GetLabels(), LabelInternal)
 	switch {
+	case len(internal) > 0 && (!IsMezzo(name) || !slices.Equal(internal, []string{"true"})):
+		return invalid("%s: write it once, with the value true, for the network %s or %s/NAME", LabelInternal, Default, Default)
 	case name == "" && len(ports)+len(aliases)+len(info.GetIpAddresses()) > 0:
 		return invalid("name is missing: set it to %s, or to the name of a CNI network", Default)
 	case name == "": // the host's network
@@ -126,7 +129,7 @@ func (r *Request) readInfo(name string, info *v1.NetworkInfo) error {
 					"use the label %s for a stable address, or a CNI network", LabelService)
 			}
 		}
-		r.Networks = append(r.Networks, Network{Name: name})
+		r.Networks = append(r.Networks, Network{Name: name, Internal: len(internal) > 0})
 		r.Ports = append(r.Ports, ports...)
 		return r.Networks[len(r.Networks)-1].addAliases(aliases)
 	case len(aliases) > 0:
@@ -195,7 +198,7 @@ func (r *Request) readLabels(labels *v1.Labels) error {
 			err = r.publish(l.GetValue(), Everywhere)
 		case LabelPublishLocal:
 			err = r.publish(l.GetValue(), Local)
-		case LabelAlias:
+		case LabelAlias, LabelInternal:
 			err = invalid("it belongs in the labels of one of container.network_infos")
 		}
 		if err != nil {

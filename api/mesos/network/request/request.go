@@ -5,7 +5,7 @@
 // A framework asks with these fields:
 //
 //	network_infos[].name            mezzo, mezzo/NAME, or the name of a CNI network; see also MesosBridge
-//	network_infos[].labels          mezzo.alias=NAME
+//	network_infos[].labels          mezzo.alias=NAME and mezzo.internal=true
 //	network_infos[].port_mappings   ports of the task's own agent
 //	docker.network                  BRIDGE is mezzo; USER takes the names from network_infos
 //	docker.parameters               network, network-alias and publish, as in docker run
@@ -47,6 +47,7 @@ const (
 	LabelPublish      = "mezzo.publish"       // of a task: PORT:TARGET[/udp], or HOST:443:TARGET; of a port in DiscoveryInfo: PORT
 	LabelPublishLocal = "mezzo.publish_local" // of a task: [IP:]PORT:TARGET[/udp]
 	LabelAlias        = "mezzo.alias"         // of a NetworkInfo: NAME
+	LabelInternal     = "mezzo.internal"      // of a NetworkInfo: true
 )
 
 // The labels of a task that decide what names mean. They count only in mezzo networks. Only LabelHostname can be repeated.
@@ -93,6 +94,8 @@ type Request struct {
 type Network struct {
 	Name    string   // Default, or Default + "/" + NAME
 	Aliases []string // short names in this network, in lower case
+	// Internal is true if the network gives the task no way out; see Request.Confined.
+	Internal bool
 }
 
 // CNINetwork is a task's membership in a network that CNI plugins build.
@@ -112,6 +115,11 @@ func (r Request) Connected() bool { return len(r.Networks) > 0 || len(r.CNI) > 0
 // Guarded reports whether the task is in mezzo networks only. Its host then drops the packets that it forges, and
 // it sees no packets of others, so raw sockets give it no power.
 func (r Request) Guarded() bool { return len(r.Networks) > 0 && len(r.CNI) == 0 }
+
+// Confined reports whether the task is in internal networks only. It then reaches nothing but their tasks and services.
+func (r Request) Confined() bool {
+	return r.Guarded() && !slices.ContainsFunc(r.Networks, func(n Network) bool { return !n.Internal })
+}
 
 // NetworkNames returns the names of r.Networks.
 func (r Request) NetworkNames() []string {

@@ -101,6 +101,7 @@ func (t *Task) setDefaults() {
 	}
 	slices.Sort(t.ReadyPorts)
 	sortBy(t.Networks, func(n Network) string { return n.Name })
+	t.InternalNetworks = distinct(t.InternalNetworks)
 	if h := t.Health; !h.FromImage() && !h.Disabled {
 		h.Interval = cmp.Or(h.Interval, Duration(30*time.Second))
 		h.Timeout = cmp.Or(h.Timeout, Duration(30*time.Second))

@@ -54,6 +54,10 @@ func (s *Service) Hash() string {
 	t := s.Task
 	t.Image.Resolved = ""
 	t.Stream = nil // each run has another key
+	t.InternalNetworks, t.InternalElsewhere = nil, nil
+	if s.Task.Confined() { // Only that matters to a task, and not which project declares its networks.
+		t.InternalNetworks = []string{"*"}
+	}
 	t.Mounts = slices.Clone(t.Mounts)
 	for i := range t.Mounts {
 		if t.Mounts[i].Kind == VolumeMount {

@@ -160,7 +160,7 @@ jobs:
 networks:
   named: {name: other}
   shared: {external: true}
-  host: {driver: bridge}
+  host: {driver: bridge, internal: true}
 volumes:
   named: {name: other, x-mezzo: {snapshots: {every: 15m, keep: 8, max_pause: 2s, failover: true}}}
   shared: {external: true}
