@@ -108,6 +108,7 @@ func (t *tenant) submitOneOff(
 	found.add("", t.checkSpace())
 	var values map[string][]byte
 	if err == nil {
+		t.confineJob(ctx, job, found)
 		found.add("", t.sealEnv(&job.Task))
 		// Seal changes the job in place. Its secrets get the same names as those of its service.
 		values = (&spec.Project{Name: s.Job.Project, Services: []spec.Service{*job}}).Seal(t.header.Salt)
@@ -132,6 +133,7 @@ func (t *tenant) submitOneOff(
 	}
 	t.sealedEnv = t.sealedEnv || len(job.Task.SealedEnv) > 0
 	t.core.OneOffs().Submit(time.Now(), s, job, t.author(c), elsewhere)
+	t.noteInternalNetworks(job)
 	if s.Pull != nil {
 		t.recordOneOff(c, s.ID, "pull of the image "+job.Task.Image.Name)
 	} else {
