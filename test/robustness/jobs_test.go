@@ -10,7 +10,7 @@ import (
 )
 
 // playJobs submits single jobs, arrays and gangs, some of them after an earlier job. It kills and retries some, and asks for
-// their results again and again. In the end it follows the next steps for each job that has not succeeded.
+// their results again and again. In the end it follows the next steps for the latest jobs that have not succeeded.
 func playJobs(u *user) {
 	var names []string
 	ids := map[string]string{} // by name
@@ -37,8 +37,10 @@ func playJobs(u *user) {
 			u.await(name, ids[name])
 		}
 	})
+	left := 3                                     // Each retry takes some seconds.
 	for _, name := range slices.Backward(names) { // so that some prerequisites have failed still
-		if r := u.await(name, ids[name]); r.code != 0 && u.chance(50) {
+		if r := u.await(name, ids[name]); r.code != 0 && left > 0 {
+			left--
 			u.follow(result{output: r.output + u.mezzo("queue %s", ids[name]).output})
 		}
 	}
