@@ -2,8 +2,12 @@ package client
 
 import (
 	"context"
+	"slices"
+	"sync"
 
+	"mezzo/api/mezzo/repository"
 	"mezzo/client/push"
+	"mezzo/internal/bundle"
 )
 
 // Uploads returns the client for images and bundles. report gets the progress of uploads, and may be nil.
@@ -16,5 +20,18 @@ func (c *Client) Uploads(report func(push.Progress)) *push.Client {
 		})
 		return leader, err
 	}
-	return &push.Client{HTTP: c.Master("").HTTP, Leader: leader, Report: report} // after a redirect, it asks for the leader again
+	// After a redirect, it asks for the leader again.
+	return &push.Client{HTTP: c.Master("").HTTP, Leader: leader, Report: report, KeyTest: c.KeyTest}
+}
+
+// KeyTest returns a function that recognizes the cluster's keys for snapshots by their fingerprints. Its first call asks the leader.
+// Without an answer it recognizes no key.
+func (c *Client) KeyTest(ctx context.Context) bundle.KeyTest {
+	keys := sync.OnceValue(func() []repository.KeyStatus {
+		status, _ := c.Repository(ctx) // the upload reports a cluster that does not answer
+		return status.Keys
+	})
+	return func(text string) bool {
+		return slices.ContainsFunc(keys(), func(k repository.KeyStatus) bool { return k.Fingerprint == repository.Fingerprint(text) })
+	}
 }

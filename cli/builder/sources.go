@@ -29,12 +29,7 @@ import (
 //
 // Errors: errs.Unsupported if a context is not on this machine; those of reading the files.
 func (b Build) Sources(ctx context.Context) (string, error) {
-	dockerfile := cmp.Or(b.Dockerfile, "Dockerfile")
-	if b.Inline != "" {
-		dockerfile = "" // it has no ignore file of its own
-	} else if !filepath.IsAbs(dockerfile) {
-		dockerfile = filepath.Join(b.Context, dockerfile)
-	}
+	dockerfile := b.dockerfilePath()
 	files, err := contextDigest(ctx, b.Context, dockerfile)
 	if err != nil {
 		return "", err
@@ -60,25 +55,47 @@ func (b Build) Sources(ctx context.Context) (string, error) {
 	return digest.FromBytes(text).String(), err
 }
 
+// dockerfilePath returns where the Dockerfile is, or "" for an inline one, which has no ignore file of its own.
+func (b Build) dockerfilePath() string {
+	dockerfile := cmp.Or(b.Dockerfile, "Dockerfile")
+	switch {
+	case b.Inline != "":
+		return ""
+	case filepath.IsAbs(dockerfile):
+		return dockerfile
+	}
+	return filepath.Join(b.Context, dockerfile)
+}
+
 // contextDigest returns a digest of the files below dir that a build can see. dockerfile may be empty.
 func contextDigest(ctx context.Context, dir, dockerfile string) (string, error) {
 	if !filepath.IsAbs(dir) {
 		return "", fmt.Errorf("%.200s is not a directory of this machine: %w", dir, errs.Unsupported)
 	}
+	sum := digest.Canonical.Digester()
+	err := walkContext(ctx, dir, dockerfile, func(path, name string, entry fs.DirEntry) error {
+		content, err := describeFile(path, entry)
+		fmt.Fprintf(sum.Hash(), "%q %s\n", name, content)
+		return err
+	})
+	return sum.Digest().String(), err
+}
+
+// walkContext calls visit for each file below dir that a build can see, with its path on this machine and its name in the context.
+func walkContext(ctx context.Context, dir, dockerfile string, visit func(path, name string, entry fs.DirEntry) error) error {
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
-		return "", err
+		return err
 	}
 	rules, err := readIgnoreRules(dir, dockerfile)
 	if err != nil {
-		return "", err
+		return err
 	}
-	sum := digest.Canonical.Digester()
-	err = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if path == dir || ctx.Err() != nil {
 			return cmp.Or(err, ctx.Err())
 		}
-		name, _ := filepath.Rel(dir, path) // both are absolute
+		name, _ := filepath.Rel(dir, path) // dir begins path
 		isGit := entry.Name() == ".git"
 		ignored := isGit || rules.ignore(name)
 		mayHoldExceptions := !isGit && err == nil && rules.haveExceptions()
@@ -88,11 +105,8 @@ func contextDigest(ctx context.Context, dir, dockerfile string) (string, error) 
 		case err != nil || ignored || entry.IsDir():
 			return err
 		}
-		content, err := describeFile(path, entry)
-		fmt.Fprintf(sum.Hash(), "%q %s\n", name, content)
-		return err
+		return visit(path, name, entry)
 	})
-	return sum.Digest().String(), err
 }
 
 // describeFile returns the kind and the content of a file, in one line.

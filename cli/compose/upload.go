@@ -2,6 +2,7 @@ package compose
 
 import (
 	"cmp"
+	"errors"
 	"io/fs"
 	"path"
 	"slices"
@@ -30,12 +31,31 @@ func (s *service) packUploads() {
 	others := slices.Clone(s.task.Mounts)
 	for _, u := range s.uploads {
 		a, err := s.pack(u, others)
-		if err != nil {
+		if own, ok := errors.AsType[*bundle.OwnError](err); ok {
+			s.refuse(u.key, "the file for %s contains credentials of mezzo (%s), and the whole team can read an upload; use the key secrets",
+				u.target, own.What)
+			continue
+		} else if err != nil {
 			s.refuse(u.key, "the files for %s can't be uploaded: %s. Put them into the image", u.target, errs.Text(err))
 			continue
 		}
+		s.reportCredentials(u.key, a)
 		m := spec.Mount{Kind: spec.BundleMount, Bundle: s.keep(a), Subpath: a.Bundle.Path, Target: u.target}
 		s.task.Mounts = append(s.task.Mounts, m)
+	}
+}
+
+// reportCredentials says which credentials were left out of a directory, and asks about those that are in it.
+func (s *service) reportCredentials(key string, a *bundle.Archive) {
+	if len(a.Own) > 0 {
+		s.warn(key, "left out of %s, as mezzo's own credentials: %s", s.shown(a.Source), bundle.SomeOf(a.Own))
+	}
+	if len(a.Ignored) > 0 {
+		s.warn(key, "left out of %s, as ignored files with credentials: %s; a line !PATH in its %s uploads one",
+			s.shown(a.Source), bundle.SomeOf(a.Ignored), bundle.IgnoreFile)
+	}
+	if len(a.Credentials) > 0 {
+		s.ask(key, "%s", a.CredentialsProblem(s.shown(a.Source)))
 	}
 }
 
@@ -86,11 +106,23 @@ func isRepository(name string) bool { return path.Base(name) == ".git" }
 
 // seed is the content for the volume for a local directory.
 type seed struct {
-	digest string // empty if the directory is empty or does not exist
+	digest string          // empty if the directory is empty or does not exist
+	files  *bundle.Archive // nil after an error, or if the directory does not exist
 	err    error
 }
 
-func (t *translator) seedOf(root string) seed {
+// seedOf returns the content for the volume of a directory that s mounts.
+func (s *service) seedOf(root string) seed {
+	result := s.packSeed(root)
+	if own, ok := errors.AsType[*bundle.OwnError](result.err); ok {
+		s.refuse("volumes", "%s contains credentials of mezzo (%s), and the whole team can read an upload", s.shown(root), own.What)
+	} else if result.files != nil {
+		s.reportCredentials("volumes", result.files)
+	}
+	return result
+}
+
+func (t *translator) packSeed(root string) seed {
 	result, known := t.seeds[root]
 	if known || !exists(root) {
 		return result
@@ -100,7 +132,7 @@ func (t *translator) seedOf(root string) seed {
 		return isRepository(name) || slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, path.Base(name))
 	}
 	a, err := bundle.Pack(root, bundle.Options{Skip: skip})
-	result.err = err
+	result.files, result.err = a, err
 	if err == nil && a.Entries > 0 {
 		result.digest = t.keep(a)
 	}

@@ -144,6 +144,8 @@ variable ` + builder.Variable + ` names.`,
 	f.StringToStringVar(&build.Args, "build-arg", nil, "a build argument, as `NAME=VALUE`; repeatable")
 	f.BoolVar(&build.NoCache, "no-cache", false, "run every step again")
 	f.BoolVar(&build.Pull, "pull", false, "look for newer base images")
+	var allowed bool
+	cmdutil.AddCredentialsFlag(f, &allowed)
 	return uploadCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, c *push.Client, o *cmdutil.Options, args []string) error {
 		name, err := parseUploadName(args[1])
 		if err != nil {
@@ -169,12 +171,19 @@ variable ` + builder.Variable + ` names.`,
 			return err
 		}
 		defer img.Close()
+		problem, err := build.CopiedCredentials(ctx, img)
+		if err == nil && problem != "" && !allowed {
+			err = cmdutil.Confirm(ctx, d, output.OneLine(problem), "Upload it?", bundle.AllowFlag)
+		}
+		if err != nil {
+			return err
+		}
 		return pushImage(ctx, op, c, o, img, name)
 	})
 }
 
 func imageBundleCommand(d cmdutil.Deps) *cobra.Command {
-	return uploadCommand(d, &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "bundle PATH NAME[:TAG]",
 		Short: "Upload a file or directory that tasks can mount",
 		Long: `Upload a file or directory as a bundle, and print its reference. A task mounts it by naming that
@@ -183,15 +192,22 @@ reference as the image of a volume. The masters keep the bundle until you remove
 ` + "`mezzo up` and `mezzo run --bundle` upload their files themselves.",
 		Example: "  mezzo image bundle ./conf web-conf",
 		Args:    cmdutil.ArgCount("PATH or NAME", 2, 2),
-	}, func(ctx context.Context, op *cmdutil.Operator, c *push.Client, o *cmdutil.Options, args []string) error {
+	}
+	var allowed bool
+	cmdutil.AddCredentialsFlag(cmd.Flags(), &allowed)
+	return uploadCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, c *push.Client, o *cmdutil.Options, args []string) error {
 		name, err := parseUploadName(args[1])
 		if err != nil {
 			return err
 		}
-		a, err := bundle.Pack(args[0], bundle.Options{})
+		a, err := bundle.Pack(args[0], bundle.Options{IsKey: op.Client.KeyTest(ctx)})
+		if err == nil {
+			err = cmdutil.ConfirmCredentials(ctx, d, a, allowed)
+		}
 		if err != nil {
 			return err
 		}
+		cmdutil.ReportLeftOut(a, op.Progress, op.Progress)
 		if err := c.NamedBundle(ctx, a, name); err != nil {
 			return err
 		}

@@ -83,9 +83,20 @@ func (g *group) operation(o *v1.Offer, res [][]*v1.Resource) *v1.Offer_Operation
 	for i, t := range g.tasks {
 		t = proto.CloneOf(t)
 		t.AgentId, t.Resources = o.GetAgentId(), res[i]
+		hideVariables(t.GetCommand().GetEnvironment())
 		launch.TaskGroup.Tasks = append(launch.TaskGroup.Tasks, t)
 	}
 	return &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH_GROUP.Enum(), LaunchGroup: launch}
+}
+
+// hideVariables turns variables into secrets that carry their values, as the leader does for a job. env may be nil.
+func hideVariables(env *v1.Environment) {
+	for _, v := range env.GetVariables() {
+		if v.GetValue() != "" && v.Secret == nil && v.GetType() == v1.Environment_Variable_VALUE {
+			v.Secret = &v1.Secret{Type: v1.Secret_VALUE.Enum(), Value: &v1.Secret_Value{Data: []byte(v.GetValue())}}
+			v.Type, v.Value = v1.Environment_Variable_SECRET.Enum(), nil
+		}
+	}
 }
 
 // readGroup reads the file of `mezzo run --group`, a JSON TaskGroupInfo as for mesos-execute. The file

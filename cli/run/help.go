@@ -33,6 +33,7 @@ var flagGroups = []cmdutil.FlagGroup{
 		"health-grace health-failures"},
 	{Title: "Compose service flags:", Names: "build no-deps no-tty index service-ports use-aliases keep-data " +
 		"rerun-migrations skip-migrations"},
+	{Title: "Flags that answer a question:", Names: "allow-credentials allow-public allow-broken-links ignore-sbatch"},
 	{Title: "Security and isolation flags:", Names: "cap-add cap-drop privileged security-opt group-add userns ipc cgroupns sysctl"},
 }
 
@@ -94,8 +95,9 @@ sandbox. A --secret without a PATH is the file $MESOS_SANDBOX/secrets/NAME.
 
 With --upload, the sandbox begins as a copy of the current directory, and the command starts
 there. mezzo cp fetches what the command writes. .mezzoignore has the syntax of .gitignore,
-and the last word: !data/ uploads a folder that Git ignores. uv and pip keep their downloads
-in $MEZZO_CACHE, which the team's jobs on a machine share.
+and the last word: !data/ uploads a folder that Git ignores. mezzo's own logins, keys and
+backups are never uploaded, and it asks about .env, .ssh and the like. uv and pip keep their
+downloads in $MEZZO_CACHE, which the team's jobs on a machine share.
 
 With --group, the tasks of a file run together on one agent, in the foreground. Each line of output starts
 with the name of its task. The exit code is that of the first task that fails. The file

@@ -38,6 +38,7 @@ func (s *taskSpec) applyVolumes(t *spec.Task) error {
 type bundleSpec struct {
 	flags    []string          // its values, SOURCE:TARGET[:seed]
 	archives []*bundle.Archive // set by pack
+	isKey    bundle.KeyTest    // for pack; may be nil
 }
 
 // pack reads the files, and gives t the mounts that name them. t must have its volumes.
@@ -48,7 +49,7 @@ func (b *bundleSpec) pack(t *spec.Task) error {
 		if source == "" || target == "" || strings.Contains(target, ":") {
 			return fmt.Errorf("--bundle %q: want SOURCE:TARGET or SOURCE:TARGET:seed, as in ./conf:/etc/app", flag)
 		}
-		a, err := bundle.PackProject(source, nil, b.mountPointsIn(path.Clean(target), t)...)
+		a, err := bundle.PackProject(source, bundle.ProjectOptions{MountPoints: b.mountPointsIn(path.Clean(target), t), IsKey: b.isKey})
 		if err != nil {
 			return fmt.Errorf("--bundle: %w", err)
 		}

@@ -49,7 +49,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 	f.StringVar(&s.disk, "disk", "", "`amount` of disk reserved, and the limit; written like --mem")
 	f.StringVar(&s.cpuLimit, "cpu-limit", "", "maximum CPUs that the task may use: a `number`, or none for no limit")
 	f.StringVar(&s.memLimit, "mem-limit", "", "maximum memory that the task may use: an `amount` like --mem, or none for no limit")
-	f.StringArrayVarP(&s.env, "env", "e", nil, "set an environment variable, `KEY=VALUE`; KEY alone copies yours; can be repeated")
+	f.StringArrayVarP(&s.env, "env", "e", nil, "set a variable with a hidden value, `KEY=VALUE`; KEY alone copies yours; can be repeated")
 	f.StringArrayVarP(&s.labels, "label", "l", nil, "give the task a label, `KEY=VALUE`; can be repeated")
 	f.StringArrayVarP(&s.volumes, "volume", "v", nil,
 		"mount a volume, `SOURCE:/path[:ro]`. SOURCE is a path on the agent, or the name of a volume of your team,\n"+
@@ -60,6 +60,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 			"into the volume at TARGET instead, if that is new. Can be repeated")
 	f.BoolVar(&s.upload, "upload", false,
 		"run in a copy of the current directory, without .git and what .gitignore and .mezzoignore exclude")
+	s.consent.addFlags(f)
 	s.devices.addFlags(f)
 	s.network.addFlags(f)
 	f.StringVar(&s.pullSecret, "pull-secret", "",
@@ -137,6 +138,7 @@ type runSpec struct {
 	serviceFlags
 	service       *serviceRun // nil unless the first argument names a service
 	queue         queueFlags
+	consent       consentFlags
 	groupFile     string
 	quiet, detach bool
 	wait          time.Duration // how long a detached run watches a task that waits
@@ -199,21 +201,16 @@ func run(ctx context.Context, d cmdutil.Deps, o *cmdutil.Options, s *runSpec) (i
 		c.labelled = true
 		return (&groupRun{console: c, spec: s, group: g}).run(ctx)
 	}
+	connectErr := connect()
+	if connectErr == nil {
+		s.bundles.isKey = c.op.Client.KeyTest(ctx)
+	}
 	job, err := s.job(d.Env)
-	if err := cmp.Or(err, connect()); err != nil {
+	if err := cmp.Or(err, connectErr); err != nil {
 		return 0, err
 	}
-	if len(s.bundles.archives) > 0 || s.upload {
-		err := cmdutil.Interruptibly(ctx, d, func(ctx context.Context) (err error) {
-			if err = s.bundles.upload(ctx, c); err == nil && s.upload {
-				job.Task.Upload.Path = currentDirectory()
-				job.Task.Directory, err = c.op.UploadDirectory(ctx, c.progress, c.warn)
-			}
-			return err
-		})
-		if err != nil {
-			return 0, err
-		}
+	if err := cmdutil.Interruptibly(ctx, d, func(ctx context.Context) error { return s.askAndUpload(ctx, c, job) }); err != nil {
+		return 0, err
 	}
 	prepare := func(ctx context.Context) error { return setPlatforms(ctx, c.op, job) }
 	if s.service != nil {

@@ -37,14 +37,15 @@ type Image struct {
 	dir    string
 	store  content.Store
 	upload upload // without its names
-	opened int    // how many manifests and indexes were read
+	layers []ocispec.Descriptor
+	opened int // how many manifests and indexes were read
 }
 
 // ReadImage reads a docker or OCI archive with one image, which may be compressed and may have several platforms. It
 // needs no cluster. The digest depends only on the configuration and the layers, not on the archive's names,
 // annotations or attestations.
 //
-// Errors: errs.Invalid; those of r and of the temporary directory.
+// Errors: errs.Invalid, also if the image contains one of mezzo's logins, keys or backups; those of r and of the temporary directory.
 func ReadImage(ctx context.Context, r io.Reader) (*Image, error) {
 	dir, err := os.MkdirTemp("", "mezzo-image-")
 	if err != nil {
@@ -112,7 +113,7 @@ func (img *Image) read(ctx context.Context, r io.Reader) (err error) {
 	}
 	img.Platforms = platformsOf(found)
 	img.Ref.Digest = img.upload.manifests[len(img.upload.manifests)-1].descriptor().Digest
-	return nil
+	return img.screen(ctx)
 }
 
 // interruptible fails as soon as interrupted does. containerd's importer does not look at its context.
@@ -216,6 +217,7 @@ func (img *Image) addManifest(ctx context.Context, d ocispec.Descriptor) ([]ocis
 		parts = append(parts, ocispec.Descriptor{MediaType: part.MediaType, Digest: part.Digest, Size: part.Size})
 		img.addBlob(ctx, part)
 	}
+	img.layers = append(img.layers, parts[1:]...)
 	bare := ocispec.Manifest{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: d.MediaType, Config: parts[0], Layers: parts[1:]}
 	added, err := img.addEncoded(d.MediaType, bare)
 	for i := range added {

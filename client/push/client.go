@@ -20,6 +20,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/uploads"
+	"mezzo/internal/bundle"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
@@ -38,6 +39,8 @@ type Client struct {
 	Owner *string
 	// Report gets the progress of uploads, from one goroutine at a time. It may be nil.
 	Report func(Progress)
+	// KeyTest returns the test that keeps the cluster's key out of uploads. It may be nil.
+	KeyTest func(context.Context) bundle.KeyTest
 }
 
 // Progress describes the upload of one image or bundle. SentBytes starts over after a failover.

@@ -26,7 +26,8 @@ type upload struct {
 	label     string // for Progress.Name
 	name, tag string // the tag is for the last manifest
 	blobs     []blob
-	manifests []manifest // an index comes after its manifests
+	manifests []manifest        // an index comes after its manifests
+	keys      map[string]string // as in bundle.Archive
 }
 
 // blob is a layer, a configuration or a bundle.
@@ -70,11 +71,14 @@ func (c *Client) NamedBundle(ctx context.Context, a *bundle.Archive, name upload
 }
 
 func bundleUpload(a *bundle.Archive) upload {
-	return upload{label: a.Source, name: uploads.BundleRepository, blobs: []blob{{a.Bundle.Digest, a.Size, a.Write}}}
+	return upload{label: a.Source, name: uploads.BundleRepository, blobs: []blob{{a.Bundle.Digest, a.Size, a.Write}}, keys: a.Keys}
 }
 
 // push uploads u, and starts over if the leader fails.
 func (c *Client) push(ctx context.Context, u upload) error {
+	if err := c.checkKeys(ctx, u); err != nil {
+		return err
+	}
 	m := &meter{report: c.Report}
 	err := c.atLeader(ctx, func(l leader) error {
 		err := l.sendAll(ctx, u, m)

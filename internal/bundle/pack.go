@@ -21,6 +21,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/uploads"
+	"mezzo/internal/credfile"
 )
 
 // Options change what Pack takes from a directory. Their paths are relative to it, such as "conf/data".
@@ -29,6 +30,7 @@ type Options struct {
 	// Dirs and Files are added empty if the tree lacks them. A bundle is read-only, so it must contain the
 	// mount points of the volumes below it.
 	Dirs, Files []string
+	IsKey       KeyTest // may be nil
 }
 
 // Archive is a packed file or tree. It holds the list of the files, but not their contents.
@@ -38,10 +40,19 @@ type Archive struct {
 	Entries int            // files, directories and symlinks; 0 for an empty directory
 	Source  string         // where the files are, for messages
 
-	// Only PackProject sets these. They have relative paths, and that of a directory ends with a slash.
-	Ignored  []string // left out because of an ignore file
+	// These have relative paths, and that of a directory ends with a slash.
+	Ignored []string // left out because of an ignore file; Pack reads ignore files only for stores of credentials
+	Own     []string // mezzo's own files, which are left out; each path is followed by what the file is: "old/b.tar (a backup)"
+	// Credentials lists the stores of credentials in the archive on which no ignore file has decided. Ask before you upload them.
+	Credentials []string
+	// Keys maps each text in the archive that may be a cluster's key to its file. package push checks them with the cluster.
+	Keys map[string]string
+
+	// Only PackProject sets these.
 	Unusable []string // left out because they are devices, pipes or sockets, or have a reserved name
 	Dangling []string // symlinks whose target the archive lacks
+	// OuterDirs maps each of Dangling that leads to a directory outside of the source to its target. A program may take it for empty.
+	OuterDirs map[string]string
 	// InnerRules lists each IgnoreFile in a subdirectory that has Ignored entries. It overrides the IgnoreFile at the top.
 	InnerRules []string
 
@@ -61,10 +72,11 @@ type entry struct {
 const soleFile = "file"
 
 // Pack reads a file or a directory tree and computes its digest. It needs no cluster. It follows source itself
-// if that is a symlink, and keeps the symlinks below it as they are.
+// if that is a symlink, and keeps the symlinks below it as they are. It leaves out mezzo's own logins, keys and backups, and the stores of
+// credentials that an ignore file excludes.
 //
-// Errors: errs.Invalid for a device, pipe or socket; errs.Exhausted beyond the limits in package uploads; those
-// of the file system, such as fs.ErrNotExist.
+// Errors: *OwnError if source itself is one of mezzo's files; errs.Invalid for a device, pipe or socket; errs.Exhausted beyond
+// the limits in package uploads; those of the file system, such as fs.ErrNotExist.
 func Pack(source string, o Options) (*Archive, error) {
 	a := &Archive{Source: source, entries: map[string]entry{}}
 	if err := a.scan(o); err != nil {
@@ -78,19 +90,23 @@ func Pack(source string, o Options) (*Archive, error) {
 
 // PackContent is like Pack for a single file that is in memory.
 //
-// Errors: errs.Exhausted.
+// Errors: *OwnError; errs.Exhausted.
 func PackContent(content []byte, mode fs.FileMode) (*Archive, error) {
 	a := &Archive{Source: "inline content", Bundle: uploads.Bundle{Path: soleFile}}
 	a.entries = map[string]entry{soleFile: {mode: mode.Perm(), size: int64(len(content)), content: content}}
+	if err := (&screen{Archive: a}).admitNamed(credfile.Inspect("", int64(len(content)), bytes.NewReader(content))); err != nil {
+		return nil, err
+	}
 	return a, a.hash()
 }
 
 // scan lists the entries.
 func (a *Archive) scan(o Options) error {
-	root, err := filepath.EvalSymlinks(a.Source)
+	s, err := newScreen(a, o.IsKey)
 	if err != nil {
 		return err
 	}
+	root := s.root
 	var total int64
 	err = filepath.Walk(root, func(file string, info fs.FileInfo, walkErr error) error {
 		name, err := filepath.Rel(root, file)
@@ -107,6 +123,12 @@ func (a *Archive) scan(o Options) error {
 		case name == ".":
 			name = soleFile
 			a.Bundle.Path = soleFile
+		case info.IsDir() && !s.admitDirectory(name):
+			return filepath.SkipDir
+		case info.Mode().IsRegular():
+			if admitted, err := s.admit(name, info.Size()); !admitted {
+				return err
+			}
 		}
 		e := entry{mode: info.Mode()}
 		switch info.Mode().Type() {

@@ -10,32 +10,35 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/api/readable"
 )
 
-// PackProject is like Pack for the files that a user works on. From a directory it leaves out .git, what Git ignores or
-// IgnoreFile excludes, and devices, pipes and sockets. It also leaves out the names at the top for which reserved, which may be nil,
-// returns true. The result lists what is left out, except for .git. mountPoints are relative paths that stay even if they are ignored,
-// but empty, because nothing can create them in a read-only bundle.
+// ProjectOptions change what PackProject takes from a directory. All may be empty.
+type ProjectOptions struct {
+	Reserved func(name string) bool // reports whether to leave out a name at the top
+	// MountPoints are relative paths that stay even if they are left out, but empty, because nothing can create them in a read-only bundle.
+	MountPoints []string
+	IsKey       KeyTest
+}
+
+// PackProject is like Pack for the files that a user works on. From a directory it also leaves out .git, what Git ignores or
+// IgnoreFile excludes, and devices, pipes and sockets. The result lists what is left out, except for .git. A private key that Git does
+// not track counts as a store of credentials.
 //
-// Errors: errs.Exhausted, which names the largest folders, before any content is read; those of Pack.
-func PackProject(source string, reserved func(name string) bool, mountPoints ...string) (*Archive, error) {
+// Errors: errs.Exhausted, which names the largest folders, before any content is hashed; those of Pack.
+func PackProject(source string, o ProjectOptions) (*Archive, error) {
 	if info, err := os.Stat(source); err != nil || !info.IsDir() {
-		return Pack(source, Options{})
+		return Pack(source, Options{IsKey: o.IsKey})
 	}
-	root, err := filepath.Abs(source)
-	if err == nil {
-		root, err = filepath.EvalSymlinks(root)
-	}
+	s, err := newScreen(&Archive{Source: source, entries: map[string]entry{}}, o.IsKey)
 	if err != nil {
 		return nil, err
 	}
-	p := &project{Archive: &Archive{Source: source, entries: map[string]entry{}}, root: root, reserved: reserved}
-	p.tracked = sync.OnceValue(func() map[string]bool { return trackedIn(root) })
+	s.asksAboutKeys = true
+	p, root := &project{screen: s, reserved: o.Reserved}, s.root
 	inherited, prefix, err := inheritedRules(root)
 	if p.prefix = prefix; err == nil {
 		err = p.scan("", inherited)
@@ -46,7 +49,7 @@ func PackProject(source string, reserved func(name string) bool, mountPoints ...
 	if checkLimits(p.total.entries, p.total.bytes) != nil {
 		return nil, p.tooMuch()
 	}
-	for _, name := range mountPoints {
+	for _, name := range o.MountPoints {
 		if info, err := os.Stat(filepath.Join(root, name)); err == nil {
 			p.addMissing(name, info.Mode()&(fs.ModeDir|fs.ModePerm))
 		}
@@ -67,11 +70,9 @@ func (a *Archive) Content() (files int, bytes int64) {
 
 // project is the state of one PackProject.
 type project struct {
-	*Archive
-	root     string                 // the directory's absolute path, without symlinks
+	*screen
 	prefix   string                 // its path for the rules
 	reserved func(name string) bool // may be nil
-	tracked  func() map[string]bool // returns the result of trackedIn
 
 	total  amount
 	topped []amount // of each name at the top; the scan is in the last one
@@ -105,7 +106,7 @@ func (p *project) scan(dir string, inherited *rules) error {
 		isReserved := dir == "" && p.reserved != nil && p.reserved(name)
 		switch {
 		case child.Name() == gitDir:
-		case p.ignores(r, name, child.IsDir()):
+		case p.ignores(r, p.prefix, name, child.IsDir()):
 			p.Ignored = append(p.Ignored, shown)
 		case isSpecial || isReserved:
 			p.Unusable = append(p.Unusable, shown)
@@ -128,18 +129,20 @@ func (p *project) scan(dir string, inherited *rules) error {
 	return nil
 }
 
-// ignores reports whether the rules of its directory leave an entry out.
-func (p *project) ignores(r *rules, name string, isDir bool) bool {
-	full := path.Join(p.prefix, name)
-	return r.matcher.MatchPath(full, isDir) && (!p.tracked()[name] || r.onlyOwn.MatchPath(full, isDir))
-}
-
 // add adds a file, a symlink, or a directory with its content. Beyond the limits it only counts them.
 func (p *project) add(name string, child fs.DirEntry, r *rules) error {
 	const block = 512 // of a tar archive
 	info, err := child.Info()
 	if err != nil {
 		return err
+	}
+	if info.IsDir() && !p.admitDirectory(name) {
+		return nil
+	}
+	if info.Mode().IsRegular() && p.total.entries <= uploads.MaxBundleEntries {
+		if admitted, err := p.admit(name, info.Size()); !admitted {
+			return err
+		}
 	}
 	file, e := filepath.Join(p.root, name), entry{mode: info.Mode()}
 	if info.Mode().IsRegular() {
@@ -190,8 +193,9 @@ func (p *project) tooMuch() error {
 		p.root, uploads.MaxBundleBytes>>20, uploads.MaxBundleEntries, strings.Join(largest, ", "), IgnoreFile, errs.Exhausted)
 }
 
-// findDangling sets p.Dangling. A symlink that dangles on this machine too is not listed: its target may be in the task's image.
+// findDangling sets p.Dangling and p.OuterDirs. A symlink that dangles on this machine too is not listed: its target may be in the task's image.
 func (p *project) findDangling() {
+	p.OuterDirs = map[string]string{}
 	for name, e := range p.entries {
 		if e.target == "" {
 			continue
@@ -199,6 +203,9 @@ func (p *project) findDangling() {
 		target, err := filepath.EvalSymlinks(filepath.Join(p.root, name))
 		if _, packed := p.entries[strings.TrimPrefix(target, p.root+"/")]; err == nil && !packed && target != p.root {
 			p.Dangling = append(p.Dangling, name)
+			if info, err := os.Stat(target); err == nil && info.IsDir() && !strings.HasPrefix(target, p.root+"/") {
+				p.OuterDirs[name] = e.target
+			}
 		}
 	}
 	slices.Sort(p.Dangling)

@@ -40,7 +40,7 @@ func TestIgnoreFiles(t *testing.T) {
 		{"an ignored file by its name", `f .git/HEAD a.env; i .gitignore '*.env'`, "a.env", soleFile},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if got := filesOf(must(PackProject(filepath.Join(tree(t, helpers+c.script), c.source), nil))); got != c.want {
+			if got := filesOf(must(PackProject(filepath.Join(tree(t, helpers+c.script), c.source), ProjectOptions{}))); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
@@ -57,12 +57,12 @@ func TestIgnoresAsGitDoes(t *testing.T) {
 	const list = `git -c core.excludesFile= ls-files --cached --others --exclude-standard | grep -v 'ignore$\|gone' | LC_ALL=C sort | xargs`
 	for _, dir := range []string{dir, filepath.Join(dir, "s")} {
 		want := must(exec.Command("sh", "-c", `cd "$0"; `+list, dir).Output())
-		if got := filesOf(must(PackProject(dir, nil))); got+"\n" != string(want) {
+		if got := filesOf(must(PackProject(dir, ProjectOptions{}))); got+"\n" != string(want) {
 			t.Errorf("got %q, but Git has %q", got, want)
 		}
 	}
 	dir = tree(t, helpers+`git init -q; i .gitignore '*.csv'; i .mezzoignore a.csv d; f a.csv b.csv d/c.csv; git add -f .`)
-	if got := filesOf(must(PackProject(dir, nil))); got != "b.csv" {
+	if got := filesOf(must(PackProject(dir, ProjectOptions{}))); got != "b.csv" {
 		t.Errorf("got %q, although %s has the last word", got, IgnoreFile)
 	}
 }
@@ -71,7 +71,7 @@ func TestProjectSaysWhatIsLeftOut(t *testing.T) {
 	dir := tree(t, helpers+`f outside; mkdir p; cd p; i .gitignore data; f data/x stdout stdout.txt .stderr.times.1 s/stdout "$(printf 'b\377 \n\\')"
 		f results/0/a results/1/a; i results/.mezzoignore '*'
 		mkfifo pipe; ln -s ../outside out; ln -s data/x ignored; ln -s "$(pwd -P)/stdout.txt" s/absolute; ln -s /not/here other`)
-	a := must(PackProject(filepath.Join(dir, "p"), uploads.IsOutputName))
+	a := must(PackProject(filepath.Join(dir, "p"), ProjectOptions{Reserved: uploads.IsOutputName}))
 	got := []string{filesOf(a), strings.Join(a.Ignored, " "), strings.Join(a.Unusable, " "), strings.Join(a.Dangling, " "), a.entries["s/absolute"].target}
 	want := []string{"b\377 \n\\ ignored other out s/absolute s/stdout stdout.txt", "data/ results/",
 		".stderr.times.1 pipe stdout", "ignored out", "../stdout.txt"}
@@ -86,7 +86,7 @@ func TestProjectNamesItsLargestFolders(t *testing.T) {
 		`mkdir a z; truncate -s 2000G a/x; truncate -s 4000G z/x; : >small`:  `are "z/" (3.9TiB in 2 files), "a/" (2TiB in 2 files): list`,
 		`mkdir many; truncate -s 9M model; cd many; seq 20000 | xargs touch`: `are "many/" (9.8MiB in 20001 files), "model" (9MiB): list`,
 	} {
-		if _, err := PackProject(tree(t, script), nil); !errors.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), want) {
+		if _, err := PackProject(tree(t, script), ProjectOptions{}); !errors.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}

@@ -3,9 +3,10 @@ package cmdutil
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
+
+	"github.com/spf13/pflag"
 
 	"mezzo/api/mezzo/uploads"
 	"mezzo/api/readable"
@@ -19,19 +20,50 @@ func (o *Operator) Uploads() *push.Client {
 	return o.Client.Uploads((&uploadProgress{print: o.Progress}).report)
 }
 
-// UploadDirectory uploads the current directory, unless the masters have the same files already. It returns the digest for
-// spec.Task.Directory. progress prints how much it uploads, and warn prints what a task will miss although no ignore file says so.
-//
-// Errors: errs.Unsupported; those of bundle.PackProject and of push.Client.Bundle.
-func (o *Operator) UploadDirectory(ctx context.Context, progress, warn func(format string, args ...any)) (digest string, err error) {
-	if err := o.Client.RequireRelease(ctx, "has no jobs with --upload"); err != nil {
-		return "", err
+// AddCredentialsFlag adds the flag that answers the question of ConfirmCredentials.
+func AddCredentialsFlag(f *pflag.FlagSet, allowed *bool) {
+	f.BoolVar(allowed, strings.TrimPrefix(bundle.AllowFlag, "--"), false, "also upload .env, .ssh and similar files with credentials")
+}
+
+// ConfirmCredentials asks before an archive with stores of credentials is uploaded, unless allowed is set.
+func ConfirmCredentials(ctx context.Context, d Deps, a *bundle.Archive, allowed bool) error {
+	if allowed || len(a.Credentials) == 0 {
+		return nil
 	}
-	a, err := bundle.PackProject(".", uploads.IsOutputName)
+	return Confirm(ctx, d, output.OneLine(a.CredentialsProblem(a.Source)), "Upload them?", bundle.AllowFlag)
+}
+
+// PackDirectory packs the current directory for spec.Task.Directory. It asks about stores of credentials, unless allowed is set.
+//
+// Errors: errs.Unsupported; those of bundle.PackProject and of Confirm.
+func (o *Operator) PackDirectory(ctx context.Context, d Deps, allowed bool) (*bundle.Archive, error) {
+	if err := o.Client.RequireRelease(ctx, "has no jobs with --upload"); err != nil {
+		return nil, err
+	}
+	a, err := bundle.PackProject(".", bundle.ProjectOptions{Reserved: uploads.IsOutputName, IsKey: o.Client.KeyTest(ctx)})
 	if err != nil {
-		return "", fmt.Errorf("--upload: %w", err)
+		return nil, fmt.Errorf("--upload: %w", err)
 	}
 	a.Source = "this directory"
+	return a, ConfirmCredentials(ctx, d, a, allowed)
+}
+
+// UploadDirectory is PackDirectory and SendDirectory for a command that can't ask.
+func (o *Operator) UploadDirectory(ctx context.Context, progress, warn func(format string, args ...any)) (digest string, err error) {
+	a, err := o.PackDirectory(ctx, Deps{}, false /* allowed */)
+	if err != nil {
+		return "", err
+	}
+	return o.SendDirectory(ctx, a, progress, warn)
+}
+
+// SendDirectory uploads the result of PackDirectory, unless the masters have the same files already. It returns the digest for
+// spec.Task.Directory. progress prints how much it uploads, and warn prints what a task will miss although no ignore file says so.
+//
+// Errors: those of push.Client.Bundle.
+func (o *Operator) SendDirectory(
+	ctx context.Context, a *bundle.Archive, progress, warn func(format string, args ...any),
+) (digest string, err error) {
 	ReportLeftOut(a, progress, warn)
 	files, bytes := a.Content()
 	size := fmt.Sprintf("%s, %s", output.Counted(files, "file"), readable.Bytes(float64(bytes)))
@@ -49,7 +81,7 @@ func (o *Operator) UploadDirectory(ctx context.Context, progress, warn func(form
 	return a.Bundle.Digest.String(), err
 }
 
-// ReportLeftOut prints which files of a result of bundle.PackProject a task will not get.
+// ReportLeftOut prints which files of an archive a task will not get.
 func ReportLeftOut(a *bundle.Archive, progress, warn func(format string, args ...any)) {
 	if len(a.Ignored) > 0 {
 		if files, _ := a.Content(); files == 0 {
@@ -57,6 +89,9 @@ func ReportLeftOut(a *bundle.Archive, progress, warn func(format string, args ..
 		}
 		progress("ignored in %s: %s; a line !PATH in %s uploads one%s", a.Source, someOf(a.Ignored), bundle.IgnoreFile,
 			output.OrEmpty(len(a.InnerRules) > 0, ", unless it is excluded by "+someOf(a.InnerRules)))
+	}
+	if len(a.Own) > 0 {
+		warn("left out of %s, as mezzo's own credentials: %s", a.Source, someOf(a.Own))
 	}
 	if len(a.Unusable) > 0 {
 		warn("left out of %s, as sockets, pipes, devices or names of the task's logs: %s", a.Source, someOf(a.Unusable))
@@ -66,17 +101,7 @@ func ReportLeftOut(a *bundle.Archive, progress, warn func(format string, args ..
 	}
 }
 
-// someOf lists the paths that are nearest to the top of their tree.
-func someOf(paths []string) string {
-	const most = 5
-	depth := func(p string) int { return strings.Count(strings.TrimSuffix(p, "/"), "/") }
-	paths = slices.SortedStableFunc(slices.Values(paths), func(a, b string) int { return depth(a) - depth(b) })
-	text := output.OneLine(strings.Join(paths[:min(len(paths), most)], ", "))
-	if len(paths) > most {
-		text += fmt.Sprintf(" and %d more", len(paths)-most)
-	}
-	return text
-}
+func someOf(paths []string) string { return output.OneLine(bundle.SomeOf(paths)) }
 
 // uploadProgress prints a line every few seconds during an upload, and one at its end if anything was sent.
 type uploadProgress struct {

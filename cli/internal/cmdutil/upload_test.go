@@ -19,7 +19,7 @@ func TestHintNamesInnerIgnoreFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	a, err := bundle.PackProject(dir, nil)
+	a, err := bundle.PackProject(dir, bundle.ProjectOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

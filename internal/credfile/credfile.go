@@ -1,0 +1,83 @@
+// Package credfile recognizes files that contain credentials, so that no upload takes them by accident. It knows mezzo's own files by
+// their content, under any name, and the stores of other programs by their usual paths. See docs/design/security.md#secrets.
+package credfile
+
+import (
+	"bufio"
+	"bytes"
+	"io"
+	"os"
+	"strings"
+)
+
+// Kind says how sure it is that a file must not be uploaded.
+type Kind int
+
+// The kinds of files, from harmless to certain.
+const (
+	Ordinary   Kind = iota
+	PrivateKey      // it contains a private key, which may be a server's own or a test's
+	Store           // a store of credentials, such as .env, or a file that is only a key or a password
+	LikelyOwn       // it has the form of one of mezzo's files, but another program may have written it
+	Own             // a login, key or backup of mezzo
+)
+
+// Finding is what Inspect knows about a file.
+type Finding struct {
+	Kind Kind
+	// What describes a file of the kind Own or LikelyOwn for messages, such as "a backup".
+	What string
+	// Path is the file's path, or that of the directory which is the store, with a final slash: "home/.ssh/".
+	Path string
+	// Keys lists the lines of a file that has only lines in the format of a cluster's key. A checksum has that format too, so only the
+	// cluster can tell them apart.
+	Keys []string
+}
+
+// maxTextBytes is the size of the largest file that Inspect reads completely. It holds the logins of a hundred clusters.
+const maxTextBytes = 256 << 10
+
+// InspectFile is Inspect for a file of this machine.
+func InspectFile(file, name string, size int64) Finding {
+	f, err := os.Open(file)
+	if err != nil {
+		return Inspect(name, size, strings.NewReader(""))
+	}
+	defer f.Close()
+	return Inspect(name, size, f)
+}
+
+// Inspect classifies a regular file of size bytes. name is its path, with slashes, below the directory that the user has named. A file
+// that can't be read counts by its name alone; whoever packs it reports that error.
+func Inspect(name string, size int64, content io.Reader) Finding {
+	if size == 0 {
+		return Finding{}
+	}
+	var text []byte
+	if size <= maxTextBytes {
+		text = make([]byte, size)
+		n, _ := io.ReadFull(content, text)
+		text = text[:n]
+		content = bytes.NewReader(text)
+	}
+	r := bufio.NewReaderSize(content, headBytes)
+	f := Finding{Path: name, Keys: keysIn(text)}
+	if f.What = ownText(name, text); f.What != "" {
+		f.Kind = Own
+		return f
+	}
+	store := storeOf(name, text, len(f.Keys) > 0)
+	switch {
+	case store != "":
+		f.Kind, f.Path = Store, store
+	case hasPrivateKey(text) && !isInPackage(name):
+		f.Kind = PrivateKey
+	}
+	switch {
+	case isEncryptedArchive(r, size):
+		f.Kind, f.What, f.Path = LikelyOwn, "probably an encrypted backup", name
+	case isBackup(r):
+		f.Kind, f.What, f.Path = Own, "a backup", name
+	}
+	return f
+}
