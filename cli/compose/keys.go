@@ -19,7 +19,7 @@ const (
 // serviceRules has the keys of a service or job.
 var serviceRules = []rule{
 	{"image", Honoured, "an image in a registry, or `upload://NAME` after `mezzo image push`"},
-	{"pull_policy", Honoured, "`always`, `daily` and the like ask the registry at `up` and `restart`; `never` pulls a missing image too"},
+	{"pull_policy", Honoured, "`always`, `daily` and the like ask the registry at `up` and `restart`; `never` needs an image that is built or uploaded"},
 	{"pull_refresh_after", Adapted, "no effect: with `pull_policy: refresh`, each `up` and `restart` asks the registry"},
 	{"platform", Adapted, "the tasks run only on agents with that platform, and a build is for it; nothing is emulated"},
 	{"build build.context build.dockerfile build.dockerfile_inline build.target build.args build.labels build.network build.pull " +
@@ -65,7 +65,7 @@ var serviceRules = []rule{
 		"deploy.resources.reservations.memory", Honoured, "mezzo measures and chooses what you leave out"},
 	{deviceKeys("gpus") + " " + deviceKeys("deploy.resources.reservations.devices") + " deploy.resources.reservations.generic_resources " +
 		"deploy.resources.reservations.devices.capabilities",
-		Honoured, "the task gets that number of devices, and the agent chooses which. `all` means one"},
+		Honoured, "the task gets that number of devices, and the agent chooses which. `all` is refused"},
 	{"gpus.capabilities", Adapted, "no effect: the task gets all functions of its GPUs"},
 	{"gpus.options deploy.resources.reservations.devices.options", Adapted, "no effect: the agent's CDI files configure devices"},
 	{"cpuset", Honoured, "other tasks may use these CPUs too, and [exclusive cores](../guides/cores.md) take precedence. " +

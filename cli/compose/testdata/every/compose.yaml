@@ -10,6 +10,7 @@ services:
     scale: 2
     network_mode: host
     dns: [192.0.2.53]
+    volumes: ["shared:/shared"]
     cpu_quota: 25000
     cpu_period: 50000
     healthcheck: {disable: true}
