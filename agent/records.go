@@ -24,6 +24,7 @@ import (
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/services"
 	pb "mezzo/api/wire/history"
 	"mezzo/api/wire/link"
 	"mezzo/api/wire/usage"
@@ -53,6 +54,7 @@ func openRecorder(l *loop) (*recorder, error) {
 	if err != nil {
 		return nil, err
 	}
+	store.KeepFor = min(l.cfg.GCDelay, services.SummaryRetention) // The queue shows no later date.
 	archive, err := openArchive(l.cfg, l.log)
 	if err != nil {
 		return nil, err

@@ -42,7 +42,9 @@ type collector struct {
 	busy     bool // a collection is under way
 	short    bool // the last collection could not free enough space
 	observed bool // the argument of the latest call of observe
-	stats    httpapi.Sandboxes
+	// patientSince is the end of the first of the latest collections that have all set sandbox.Collected.Patient. Otherwise it is zero.
+	patientSince time.Time
+	stats        httpapi.Sandboxes
 }
 
 func newCollector(l *loop, d Deps) *collector {
@@ -78,9 +80,20 @@ func (g *collector) isShort() bool {
 	return err == nil && (free.Bytes < want.Bytes || free.Files < want.Files)
 }
 
+// shortagePatience is how long results stay on a short disk if even their removal would not end the shortage. Another program often fills
+// a disk only for a moment.
+const shortagePatience = time.Minute
+
+// isLasting returns sandbox.Rules.IsLasting.
+func (g *collector) isLasting() bool {
+	return !g.patientSince.IsZero() && time.Since(g.patientSince) >= shortagePatience
+}
+
 // observe takes a result of isShort, and starts a collection if that is news. So a fast writer finds space before the next interval.
 func (g *collector) observe(short bool) {
 	switch {
+	case g.isLasting():
+		g.collect()
 	case short == g.short:
 	case short && !g.observed: // Until the next call, the manager finds out which tenant has filled the disk.
 		g.disk.Hurry()
@@ -103,14 +116,14 @@ func (g *collector) collect() {
 	g.busy = true
 	now, watch := system.Now()
 	g.garbage.Release(sandboxesInUse(g.view()), now)
-	wasShort := g.short
+	wasShort, lasting := g.short, g.isLasting()
 	g.Go(func() {
 		if watch.Settled(now) {
 			if err := g.archive.Expire(now); err != nil {
 				g.log.Warn("can't remove old records of ended tasks", "err", err)
 			}
 		}
-		rules := sandbox.Rules{Now: now, Clock: *watch, MaxAge: g.delay, BeforeResults: g.freeImages}
+		rules := sandbox.Rules{Now: now, Clock: *watch, MaxAge: g.delay, BeforeResults: g.freeImages, IsLasting: lasting}
 		rules.FreeCaches = func(enough func() bool) { g.freeCaches(wasShort, enough) }
 		g.describeDisk(&rules)
 		c, err := g.garbage.Collect(g.Context(), rules)
@@ -136,6 +149,11 @@ func (g *collector) finish(c sandbox.Collected) {
 	g.stats.Pending, g.stats.MaxAge = c.Pending, g.delay
 	if c.Short {
 		g.stats.MaxAge = 0
+	}
+	if !c.Patient {
+		g.patientSince = time.Time{}
+	} else if g.patientSince.IsZero() {
+		g.patientSince = time.Now()
 	}
 	if c.Short != g.short {
 		g.short = c.Short
@@ -164,6 +182,7 @@ func (g *collector) describeDisk(r *sandbox.Rules) {
 	if g.projects != nil { // a sandbox keeps its project ID, so garbage must leave a quarter of them to new tasks
 		total, free, _ := g.projects.Count() // after an error, both are 0
 		r.MissingProjects, r.KeepWithProject = total/4-free, total/10
+		r.ShareProject = g.disk.ShareProject
 		r.Spent = g.disk.Status().Spent(space)
 	}
 }

@@ -76,12 +76,14 @@ func (g *Collector) isInUse(dir string) bool {
 type Rules struct {
 	Now    time.Time     // ages count up to this time
 	Clock  clock.Watch   // no sandbox is removed for its age until it has settled
-	MaxAge time.Duration // how long a sandbox stays after its end
+	MaxAge time.Duration // how long a sandbox stays after its end, unless its seal promises more
 
 	Free func() tenantfs.Use // measures the free space of the disk
 	Want func() tenantfs.Use // the disk is short of space while less is free; a new reservation changes both
-	// Low is the free space below which tasks suffer. Above it, results stay unless their removal can reach Want.
-	Low tenantfs.Use
+	// Low is the free space below which tasks suffer. Above it, results stay unless their removal can reach Want. Below it, they stay
+	// unless their removal can reach Low, or IsLasting says that the shortage has not passed by itself.
+	Low       tenantfs.Use
+	IsLasting bool
 	// Held has what each principal uses without a reservation, in running tasks and volumes. With project quotas, that includes its
 	// unused sandboxes. No other tenant loses a sandbox for it, unless that tenant has as much.
 	Held map[string]tenantfs.Use
@@ -99,6 +101,9 @@ type Rules struct {
 	// MissingProjects is the number of project IDs to free. KeepWithProject sandboxes with an ID stay even so: a tenant can take all IDs
 	// with volumes, or with the tasks of its task groups, and other tenants must not lose all their sandboxes for that.
 	MissingProjects, KeepWithProject int
+	// ShareProject moves a result into the common project of its tenant, and reports whether that has freed the result's own project ID.
+	// The result then stays. tenant is the first 16 bytes of the SHA-256 hash of its principal. ShareProject may be nil.
+	ShareProject func(path, tenant string) bool
 }
 
 // sparedProjects is like Rules.Spared, for project IDs.
@@ -111,6 +116,7 @@ type Collected struct {
 	Failed  int  // sandboxes that could not be removed
 	Pending int  // unused sandboxes that are left
 	Short   bool // less than Rules.Want is free, and no further sandbox may be removed
+	Patient bool // results have stayed only because Rules.IsLasting was not set
 }
 
 // collection is one call of Collect.
@@ -207,8 +213,8 @@ func (c *collection) read(dir string) *unused {
 		prefix = framework + "/executors/"
 	}
 	s := &unused{prefix: unique.Make(prefix), rest: strings.Clone(dir[len(prefix):]), ended: c.Clock.Date(c.Now, ended).UnixNano()}
-	if prefix != "" && results.IsSealed(path) {
-		s.kind = result
+	if keepFor, sealed := results.ReadSeal(path); sealed && prefix != "" {
+		s.kind, s.keepFor = result, uint32(keepFor/time.Second)
 	}
 	s.hasProject = c.hasProject != nil && c.hasProject(path)
 	return s
@@ -231,7 +237,7 @@ func (c *collection) expire() {
 	if !c.Clock.Settled(c.Now) {
 		return
 	}
-	cutoff := c.Now.Add(-c.MaxAge).UnixNano()
+	cutoff := c.Clock.Cutoff(c.Now, c.MaxAge).UnixNano()
 	for tenant, own := range maps.Clone(c.all) {
 		for k := range own {
 			for s, found := own[k].Max(); found && c.isPostdated(s); s, found = own[k].Max() {
@@ -239,11 +245,24 @@ func (c *collection) expire() {
 				s.ended = c.Clock.Date(c.Now, time.Unix(0, s.ended)).UnixNano()
 				c.add(tenant, s)
 			}
-			for s, found := own[k].Min(); found && s.ended < cutoff && c.ctx.Err() == nil; s, found = own[k].Min() {
-				c.remove(tenant, s, cutoff)
+			var due []*unused
+			own[k].Scan(func(s *unused) bool {
+				if s.ended < c.cutoffFor(s) {
+					due = append(due, s)
+				}
+				return s.ended < cutoff
+			})
+			for i := 0; i < len(due) && c.ctx.Err() == nil; i++ {
+				c.remove(tenant, due[i], c.cutoffFor(due[i]))
 			}
 		}
 	}
+}
+
+// cutoffFor returns the time, in Unix nanoseconds, before which a sandbox must have ended to be too old. A result stays until the date
+// that the queue has shown, even if MaxAge is lower by now.
+func (c *collection) cutoffFor(s *unused) int64 {
+	return c.Clock.Cutoff(c.Now, max(c.MaxAge, time.Duration(s.keepFor)*time.Second)).UnixNano()
 }
 
 // isPostdated reports whether a sandbox has ended while the clock was far ahead.
@@ -292,10 +311,21 @@ func (c *collection) nextOfAll(missing tenantfs.Use) (tenant string, s *unused) 
 	weight := func(l *list) int64 { return amount(l.size) }
 	liable := c.all.liable(weight, running, amount(missing))
 	tenant, s = liable.next(weight, amount(c.Spared))
-	if s != nil && s.kind == result && covers(c.Free(), c.Low) && amount(c.measureAll(liable)) < amount(missing) {
-		return "", nil // A result is the only copy of a user's data.
+	if s != nil && s.kind == result && !c.isWorthResults(liable, amount, missing) {
+		return "", nil
 	}
 	return tenant, s
+}
+
+// isWorthResults reports whether a disk that lacks some space gains enough from the removal of the liable sandboxes. A result is the only
+// copy of a user's data. amount selects what is short, bytes or files.
+func (c *collection) isWorthResults(liable index, amount func(tenantfs.Use) int64, missing tenantfs.Use) bool {
+	free := c.Free()
+	if covers(free, c.Low) {
+		return amount(c.measureAll(liable)) >= amount(missing)
+	}
+	c.Patient = !c.IsLasting && !covers(free.Plus(c.measureAll(liable)), c.Low)
+	return !c.Patient
 }
 
 // measureAll returns the size of the sandboxes in an index.
@@ -359,10 +389,15 @@ func minus(a, b tenantfs.Use) tenantfs.Use {
 	return tenantfs.Use{Bytes: a.Bytes - b.Bytes, Files: a.Files - b.Files}
 }
 
-// freeProjects removes sandboxes until enough project IDs are free.
+// freeProjects takes project IDs from sandboxes until enough are free. It removes a result only if that keeps its ID.
 func (c *collection) freeProjects() {
 	for c.MissingProjects > 0 && c.withProject.len() > c.KeepWithProject && c.ctx.Err() == nil {
 		tenant, s := c.withProject.next(func(l *list) int64 { return int64(l.Len()) }, sparedProjects)
+		if s.kind == result && c.ShareProject != nil && c.ShareProject(filepath.Join(c.workDir, s.dir()), tenant) {
+			c.withProject.delete(tenant, s)
+			c.MissingProjects--
+			continue
+		}
 		c.remove(tenant, s, anyEnd)
 	}
 }
@@ -392,7 +427,7 @@ func (c *collection) remove(tenant string, s *unused, cutoff int64) bool {
 	if moved == "" {
 		return false
 	}
-	if s.kind == result && s.ended >= c.Now.Add(-c.MaxAge).UnixNano() {
+	if s.kind == result && s.ended >= c.cutoffFor(s) {
 		c.Early++
 	}
 	if s.hasProject {

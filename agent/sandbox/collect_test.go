@@ -20,6 +20,8 @@ import (
 	"mezzo/agent/sandbox/results"
 	"mezzo/agent/workdir"
 	"mezzo/api/mesos/ids"
+	"mezzo/internal/clock"
+	"mezzo/internal/clock/clocktest"
 	"mezzo/internal/tenantfs"
 	"mezzo/internal/testenv"
 )
@@ -31,6 +33,7 @@ type testDisk struct {
 	dir   string
 	store *results.Store
 	now   time.Time
+	clock clock.Watch
 	reads int // how often the Collector has read a sandbox
 }
 
@@ -107,7 +110,7 @@ func (d *testDisk) collect(r Rules, running ...string) Collected {
 		inUse[runOf(task).Dir()] = true
 	}
 	d.Release(inUse, d.now)
-	r.Now = d.now
+	r.Now, r.Clock = d.now, d.clock
 	if r.MaxAge == 0 {
 		r.MaxAge = 100 * time.Hour
 	}
@@ -181,6 +184,23 @@ func TestCollectIgnoresFutureDates(t *testing.T) {
 	d.leave("a-sly", 1, -50_000)
 	d.restart()
 	d.now = d.now.Add(101 * time.Hour)
+	d.collect(Rules{})
+	d.want()
+}
+
+// TestCollectAfterSlowClock ends a task under a clock that is a year behind. The correction of the clock does not age its sandbox.
+func TestCollectAfterSlowClock(t *testing.T) {
+	const year = 365 * 24
+	d := newTestDisk(t)
+	d.leave("a-result", 1, year)
+	d.restart()
+	start := clocktest.Reading(d.now, 0)
+	d.clock.Observe(clocktest.Step(start, -year*time.Hour))
+	d.clock.Observe(start.Add(time.Hour))
+	d.now = start.Add(99 * time.Hour)
+	d.collect(Rules{})
+	d.want("a-result")
+	d.now = start.Add(101 * time.Hour)
 	d.collect(Rules{})
 	d.want()
 }
@@ -320,7 +340,7 @@ func TestRunningTasksCostOnlyTheirTenant(t *testing.T) {
 	d.leave("modest-result", 64, 50)
 	d.leave("greedy-result", 4, 1)
 	d.leave("greedy-running", 1024, 0)
-	r := Rules{Free: d.freeOf(1200), Want: wantKiB(500), Held: map[string]tenantfs.Use{"greedy": {Bytes: 1 << 20}}}
+	r := Rules{Free: d.freeOf(1200), Want: wantKiB(500), Held: map[string]tenantfs.Use{"greedy": {Bytes: 1 << 20}}, IsLasting: true}
 	d.collect(r, "greedy-running")
 	d.want("modest-failure", "modest-result", "greedy-running")
 	r.Want = wantKiB(2048)
@@ -458,4 +478,58 @@ func TestSparedTenantsDoNotCount(t *testing.T) {
 	held := map[string]tenantfs.Use{"ann": {Bytes: 1 << 30}}
 	d.collect(Rules{Free: d.freeOf(1704), Want: wantKiB(1500), Low: wantKiB(100)(), Held: held})
 	d.want("ann-result", "bob-result")
+}
+
+// TestResultsOutlastPassingShortage has a disk that another program has filled so far that all results together would not end the shortage.
+func TestResultsOutlastPassingShortage(t *testing.T) {
+	d := newTestDisk(t)
+	d.leave("ann-failed", 64, 1)
+	d.leave("ann-result", 64, 2)
+	r := Rules{Free: d.freeOf(256), Want: wantKiB(768)}
+	if c := d.collect(r); !c.Patient || !c.Short {
+		t.Errorf("got %+v, want a short disk and spared results", c)
+	}
+	d.want("ann-result")
+	r.IsLasting = true
+	if c := d.collect(r); c.Patient {
+		t.Errorf("got %+v for a lasting shortage", c)
+	}
+	d.want()
+}
+
+// TestResultsStayAsPromised lowers gc_delay, and then raises it. A result stays for the longer one of its promise and the present delay.
+func TestResultsStayAsPromised(t *testing.T) {
+	d := newTestDisk(t)
+	d.store.KeepFor = 100 * time.Hour
+	d.leave("a-failure", 1, 50)
+	d.leave("a-promised-result", 1, 50)
+	d.store.KeepFor = time.Hour
+	d.leave("a-later-result", 1, 2)
+	d.restart()
+	d.collect(Rules{MaxAge: time.Hour})
+	d.want("a-promised-result")
+	d.now = d.now.Add(51 * time.Hour)
+	d.collect(Rules{MaxAge: 200 * time.Hour})
+	d.want("a-promised-result")
+	if c := d.collect(Rules{MaxAge: time.Hour}); c.Early > 0 {
+		t.Errorf("got %+v, but the promise has ended", c)
+	}
+	d.want()
+}
+
+// TestResultsGiveUpTheirProjects checks that a lack of project IDs costs only the results that can't leave their project.
+func TestResultsGiveUpTheirProjects(t *testing.T) {
+	d := newTestDisk(t)
+	d.leave("a-result1", 1, 3)
+	stuck := d.leave("a-result2", 1, 2)
+	d.leave("a-result3", 1, 1)
+	var asked int
+	d.collect(Rules{MissingProjects: 2, ShareProject: func(path, tenant string) bool {
+		asked++
+		return path != stuck && tenant == string(principalKey("a"))
+	}})
+	d.want("a-result1", "a-result3")
+	if asked != 2 {
+		t.Errorf("%d results were moved, want 2", asked)
+	}
 }

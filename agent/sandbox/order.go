@@ -29,6 +29,7 @@ type unused struct {
 	rest       string                // the rest of that path
 	ended      int64                 // in Unix nanoseconds
 	kib, files uint32                // its size; files is 0 until it has been measured
+	keepFor    uint32                // the seconds after its end for which the agent has promised to keep a result
 	kind       kind
 	hasProject bool // it has a project ID of its own
 }

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"log/slog"
 	"os"
@@ -55,6 +56,9 @@ func (p *fakeProjects) Assign(dir string, id space.Project) error {
 	defer p.mu.Unlock()
 	if id != 0 && id == p.broken {
 		return unix.EIO
+	}
+	if old := p.of[dir]; old != 0 {
+		p.used[old] = p.used[old].Plus(tenantfs.Use{Files: -1})
 	}
 	p.of[dir], p.used[id] = id, p.used[id].Plus(tenantfs.Use{Files: 1})
 	return nil
@@ -358,5 +362,29 @@ func TestLayerGetsNoWayAroundQuota(t *testing.T) {
 	}
 	if _, bytes := p.quotaOf(layer); bytes != mib {
 		t.Errorf("the layer has a quota of %d bytes", bytes)
+	}
+}
+
+// TestShareProject checks that an old sandbox moves into the project that its tenant's other directories have.
+func TestShareProject(t *testing.T) {
+	p := newFakeProjects(2)
+	m, newDir := runWithQuotas(t, p)
+	unsized, plain, withLink := newDir("unsized"), newDir("plain"), newDir("link")
+	for dir, limit := range map[string]int64{unsized: 0, plain: 1 << 20, withLink: 1 << 20} {
+		c := NewContainer{ID: ids.ContainerID(filepath.Base(dir)), Principal: "ann", Sandbox: dir, LimitBytes: limit}
+		if err := m.Prepare(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.mu.Lock()
+	p.used[p.of[withLink]] = tenantfs.Use{Files: 2} // A symlink stays in its project.
+	p.mu.Unlock()
+	hash := sha256.Sum256([]byte("ann"))
+	common, _ := p.quotaOf(unsized)
+	for dir, want := range map[string]bool{plain: true, withLink: false} {
+		freed := m.ShareProject(dir, string(hash[:16]))
+		if got, _ := p.quotaOf(dir); freed != want || got != common {
+			t.Errorf("%s: its ID is free: %t, and it has the project %d; want %t and %d", dir, freed, got, want, common)
+		}
 	}
 }

@@ -4,7 +4,8 @@
 // Two small files lie in the task's directory "executors/TASK_ID", which the task can't reach:
 //
 //	record.CONTAINER   the task's history record, without output. It names the owner, so access needs no bounded history.
-//	sealed.CONTAINER   the seal: a symlink whose target is the boot ID and the uptime at which the task exited with code 0.
+//	sealed.CONTAINER   the seal: a symlink whose target is the boot ID and the uptime at which the task exited with code 0,
+//	                   and then the seconds for which the agent has promised to keep the sandbox.
 //
 // Neither is synced, and neither are the task's own files. A Store syncs the whole file system in the background, and then saves
 // the uptime at which that sync began. A seal is valid if it is from the present boot, or older than its boot's last sync.
@@ -19,6 +20,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -61,6 +63,9 @@ func parseMoment(text string) (m moment) {
 // Layout: work_dir/meta/results-synced has one moment for each boot, the oldest first. The empty file
 // work_dir/meta/results-unsynced exists while a sync is due, so that the next process of the agent makes up for it.
 type Store struct {
+	// KeepFor is how long the agent promises to keep new results. Set it before the first call of Seal.
+	KeepFor time.Duration
+
 	workDir string
 	boot    string
 	uptime  func() time.Duration
@@ -105,7 +110,7 @@ func beside(sandbox, kind string) string {
 
 // Seal records that the files in a sandbox are complete now. It does not wait for the disk. A second call changes nothing.
 func (s *Store) Seal(sandbox string) error {
-	err := os.Symlink(moment{s.boot, s.uptime()}.String(), beside(sandbox, "sealed"))
+	err := os.Symlink(fmt.Sprintf("%s %d", moment{s.boot, s.uptime()}, s.KeepFor/time.Second), beside(sandbox, "sealed"))
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
@@ -142,8 +147,15 @@ var (
 		fmt.Errorf("the machine has crashed, lost power or run out of disk space before the files were on disk: %w", errs.NotFound))
 )
 
-// IsSealed reports whether a sandbox is that of a task that has succeeded.
-func IsSealed(sandbox string) bool { return exists(beside(sandbox, "sealed")) }
+// ReadSeal reports whether a sandbox is that of a task that has succeeded, and returns the Store.KeepFor of that time, or 0.
+func ReadSeal(sandbox string) (keepFor time.Duration, sealed bool) {
+	text, err := os.Readlink(beside(sandbox, "sealed"))
+	if fields := strings.Fields(text); len(fields) > 2 {
+		seconds, _ := strconv.ParseUint(fields[2], 10, 32) // a damaged seal promises nothing
+		keepFor = time.Duration(seconds) * time.Second
+	}
+	return keepFor, !errors.Is(err, fs.ErrNotExist)
+}
 
 // Forget deletes this package's files for a sandbox that is being removed.
 func Forget(sandbox string) {

@@ -99,8 +99,9 @@ func TestOnlyASuccessStaysSealed(t *testing.T) {
 	for state, want := range map[v1.TaskState]bool{v1.TaskState_TASK_FINISHED: true, v1.TaskState_TASK_KILLED: false} {
 		m := newMachine(t)
 		path := m.succeed("job.1")
-		if _, err := m.Keep(recordOf(state)); err != nil || IsSealed(path) != want {
-			t.Errorf("%v: sealed is %t: %v", state, IsSealed(path), err)
+		_, err := m.Keep(recordOf(state))
+		if _, sealed := ReadSeal(path); err != nil || sealed != want {
+			t.Errorf("%v: sealed is %t: %v", state, sealed, err)
 		}
 	}
 }
