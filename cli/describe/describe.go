@@ -18,6 +18,7 @@ import (
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
+	"mezzo/cli/logs"
 )
 
 const describeLong = `Show the details of a service, a task, an agent or a volume, and what happened to it.
@@ -63,7 +64,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 		} else {
 			var s *resolve.Selection
 			if found, s, err = resolve.LookUpTaskOrService(ctx, d, op, ref, true /* includeEnded */); err != nil {
-				return err
+				return x.arrayOr(ctx, err)
 			}
 			if s != nil && (s.Slot >= 0 || s.MayLackTasks()) {
 				if *s, err = s.WithAllTasks(ctx, op); err != nil {
@@ -172,7 +173,7 @@ func (x *description) print(d cmdutil.Deps) error {
 func (x *describer) task(ctx context.Context, ref string, l *views.Lookup) (err error) {
 	if l == nil {
 		if l, err = resolve.LookUp(ctx, x.op, ref, true /* includeEnded */); err != nil {
-			return err
+			return x.arrayOr(ctx, err)
 		}
 	}
 	t, err := resolve.TaskOf(l, ref, true /* includeEnded */)
@@ -196,7 +197,11 @@ func (x *describer) task(ctx context.Context, ref string, l *views.Lookup) (err 
 	if l.Total > 1 && ref != t.ID {
 		defer x.op.Progress("%q also matches %s that ended; `mezzo ps -a` lists their IDs", ref, output.Pluralize(l.Total-1, "other task"))
 	}
-	return describeTask(&t.TaskDetail).print(x.d)
+	out := describeTask(&t.TaskDetail)
+	if t.State == views.TaskRunning && (t.HealthStarting || t.Healthy != nil && !*t.Healthy) {
+		out.addFact("Failed check", logs.LastCheck(ctx, x.d, x.op, views.FullID(t.Framework, t.ID)))
+	}
+	return out.print(x.d)
 }
 
 func describeTask(t *views.TaskDetail) *description {

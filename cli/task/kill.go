@@ -14,12 +14,14 @@ import (
 
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
 	"mezzo/client"
 	"mezzo/internal/liveness"
+	"mezzo/internal/pause"
 )
 
 // KillCommand returns `mezzo kill`. It uses KILL_TASK, a mezzo extension of the operator API, so it
@@ -34,7 +36,8 @@ func KillCommand(d cmdutil.Deps) *cobra.Command {
 		Long: "End tasks, and wait until they have ended. " +
 			"Tasks get SIGTERM first, and SIGKILL after their grace period.\n\n" +
 			"TASK is an ID, the beginning of an ID, or a name. web.2 is replica 2 of the service web, which\n" +
-			"replaces the task. A colleague's job needs USER/NAME or its whole ID.\n" +
+			"replaces the task. A colleague's job needs USER/NAME or its whole ID. The whole ID of an array or a gang,\n" +
+			"which `mezzo ps` shows while elements wait, ends all of its elements.\n" +
 			resolve.FullIDHelp + "\n\n" +
 			"With --signal, the command only sends that signal to each program. TASK can then also be a whole\n" +
 			"service, project, array or gang. If a program exits because of the signal, that counts like any other exit.",
@@ -98,6 +101,9 @@ func Kill(
 // fails for a whole service, which would only replace its tasks.
 func taskToKill(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref string) (string, *views.Lookup, error) {
 	l, s, err := resolve.LookUpTaskOrService(ctx, d, op, ref, false /* includeEnded */)
+	if array, isArray := errors.AsType[*resolve.ArrayError](err); isArray && array.Job.ID == ref {
+		return ref, &views.Lookup{Task: &views.TaskDetail{Task: rowOf(array.Job)}}, nil
+	}
 	if err != nil || s == nil {
 		return ref, l, err
 	}
@@ -137,7 +143,10 @@ func endTask(
 		if err := resolve.CheckNamedTask(ctx, op, l, waiting.Task, ref); err != nil {
 			return nil, err
 		}
-		if id := waiting.Task.ID; id == waiting.Task.Array { // ref is the beginning of the ID, and the row stands for all waiting elements.
+		if id := waiting.Task.ID; id == waiting.Task.Array { // The row stands for all waiting elements.
+			if ref == id || ref == waiting.Task.FullID() {
+				return endArray(ctx, op, waiting.Task, policy, detach)
+			}
 			return nil, fmt.Errorf("%s matches several tasks; name one as %s.INDEX, or end them all with `mezzo queue kill %[2]s`",
 				output.ShellWord(ref), output.ShellWord(id))
 		}
@@ -160,6 +169,40 @@ func endTask(
 		return nil, err
 	}
 	return &t.Task, nil
+}
+
+// rowOf returns the row that `mezzo ps` shows for the waiting elements of an array or a gang.
+func rowOf(array *services.OneOff) views.Task {
+	return views.Task{
+		ID: array.ID, Array: array.ID, Name: array.Name, Team: array.Team, Framework: array.FrameworkID, Submitter: array.User,
+		OneOff: true, BuiltIn: true, State: views.TaskWaiting,
+	}
+}
+
+// endArray is endTask for the row of an array or a gang. It also ends the elements that run, because they may have begun since the user
+// has seen the row.
+func endArray(ctx context.Context, op *cmdutil.Operator, row *views.Task, policy *v1.KillPolicy, detach bool) (*views.Task, error) {
+	if err := resolve.KillOneOff(ctx, op, row, policy); err != nil || detach {
+		return row, err
+	}
+	notice := cmdutil.RemindAfter(cmdutil.SlowEnd, op.Progress)
+	for wait := cmdutil.FollowInterval; ; wait = min(2*wait, cmdutil.MaxPollInterval) {
+		var array *services.OneOff
+		if err := op.Outlast(ctx, func() (err error) {
+			array, err = op.Services().OneOff(ctx, row.Team, row.ID)
+			return err
+		}); err != nil {
+			return nil, err
+		}
+		if !array.Ended.IsZero() {
+			row.State, row.Message = views.TaskState(array.State), array.Message
+			return row, nil
+		}
+		notice.Remind("waiting for %s of %s to end", output.Counted(array.Array.Launched, "task"), output.OneLine(row.ID))
+		if err := pause.For(ctx, wait); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // killAndWait kills a task, and returns it once it has ended. It repeats the kill, because a master

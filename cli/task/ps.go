@@ -67,11 +67,14 @@ on stderr how many there are.`,
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended, and other teams")
 	cmd.Flags().BoolVarP(&follow, "watch", "w", false, "keep running, and print each change")
 	cmd.Flags().StringVar(&sinceFlag, "since", "", "include tasks that ended since a `time`, or in the last 90m, 24h or 7d")
-	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "print only the IDs")
+	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "print only the IDs, of all tasks unless you pass --limit")
 	rows.Add(cmd, cmdutil.TaskRows)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		if follow && (sinceFlag != "" || o.Output == "wide") {
 			return errors.New("--watch can't be combined with --since or -o wide")
+		}
+		if quiet && !cmd.Flags().Changed("limit") { // A script that reads the IDs would not notice that some are missing.
+			_ = cmd.Flags().Set("limit", "0") // the value is valid
 		}
 		team, err := cmdutil.TeamToList(ctx, op, o, all)
 		if err != nil {
