@@ -104,6 +104,11 @@ func (s *Services) ArrayEnds(ctx context.Context, team, id string) (*services.Ar
 	return all, nil
 }
 
+// NextSteps returns the commands that would help the caller with the failures or the lost results of a one-off job.
+func (s *Services) NextSteps(ctx context.Context, team, id string) (*services.NextSteps, error) {
+	return fetch[services.NextSteps](ctx, s.c, Request{Path: services.OneOffNextPath, Query: url.Values{"team": {team}, "id": {id}}})
+}
+
 var errEnded = errors.New("the job has ended")
 
 // WatchOneOff calls handle with the state of a one-off job, and then with each new one. It returns nil after the job's end.

@@ -53,6 +53,9 @@ func QueueCommand(d cmdutil.Deps) *cobra.Command {
 		if o.JSON() {
 			return op.PrintAny(l)
 		}
+		if job := l.failedJob(); job != nil {
+			l.next = results.Advise(ctx, op, job, job.ID).AfterFailure()
+		}
 		return l.print(d, op)
 	})
 	cmd.AddCommand(queueHoldCommand(d), queueReleaseCommand(d), queueChangeCommand(d), queueDefaultsCommand(d))
@@ -67,7 +70,19 @@ type listing struct {
 	ProjectJobs []projectJob   `json:"project_jobs"`
 	Runs        []services.Run `json:"runs"` // of ProjectJobs, the newest first
 
-	hasOneOff, hasJob, hasProject bool // what the user's argument has named
+	hasOneOff, hasJob, hasProject bool   // what the user's argument has named
+	next                          string // the next steps after the failure of the one-off job that it has named
+}
+
+// failedJob returns the one-off job, the array or the gang that the user has named, if a part of it has ended without success.
+func (l *listing) failedJob() *services.OneOff {
+	switch {
+	case l.Whole != nil && l.Whole.Array.FailedCount > 0:
+		return l.Whole
+	case l.hasOneOff && l.Whole == nil && len(l.Jobs) == 1 && !l.Jobs[0].Ended.IsZero() && !l.Jobs[0].Succeeded():
+		return &l.Jobs[0]
+	}
+	return nil
 }
 
 // projectJob is a job of a Compose file.
@@ -167,7 +182,7 @@ func explainRoom(ctx context.Context, op *cmdutil.Operator, q *services.Queue) {
 func (l *listing) print(d cmdutil.Deps, op *cmdutil.Operator) error {
 	hasProjects := len(l.ProjectJobs) > 0 || l.hasProject && !l.hasOneOff
 	if len(l.Jobs) > 0 || l.Whole != nil || !hasProjects {
-		if err := printQueue(d, op, &l.Queue, l.hasOneOff); err != nil || !hasProjects {
+		if err := l.printQueue(d, op); err != nil || !hasProjects {
 			return err
 		}
 		fmt.Fprintln(d.Stdout)
@@ -179,14 +194,18 @@ func (l *listing) print(d cmdutil.Deps, op *cmdutil.Operator) error {
 }
 
 // printQueue prints the rows of a queue. If the user has named a job that has ended, it prints the job's summary instead.
-func printQueue(d cmdutil.Deps, op *cmdutil.Operator, q *services.Queue, named bool) error {
-	if named && q.Whole == nil && len(q.Jobs) == 1 && !q.Jobs[0].Ended.IsZero() {
+func (l *listing) printQueue(d cmdutil.Deps, op *cmdutil.Operator) error {
+	q := &l.Queue
+	if l.hasOneOff && q.Whole == nil && len(q.Jobs) == 1 && !q.Jobs[0].Ended.IsZero() {
+		if l.next != "" {
+			defer op.Progress("%s", l.next)
+		}
 		defer advise(d, op, &q.Jobs[0])
 		return printSummaries(d.Stdout, d.Now(), q.Jobs[0])
 	}
 	more := "%d more jobs are not shown"
 	if q.Whole != nil {
-		printArray(d.Stdout, d.Now(), q.Whole)
+		printArray(d.Stdout, d.Now(), q.Whole, l.next)
 		slices.SortStableFunc(q.Jobs, func(a, b services.OneOff) int { return cmp.Compare(a.Phase(), b.Phase()) })
 		more = "%d more elements are not shown; raise --limit, or name one as JOB.INDEX"
 		defer adviseOnLength(op, q.Whole)
@@ -210,8 +229,8 @@ func printQueue(d cmdutil.Deps, op *cmdutil.Operator, q *services.Queue, named b
 	return printSummaries(d.Stdout, d.Now(), *q.Whole)
 }
 
-// printArray prints what an array or a gang runs, and how far it has got. An empty line follows.
-func printArray(w io.Writer, now time.Time, job *services.OneOff) {
+// printArray prints what an array or a gang runs, how far it has got, and the next steps after a failure. An empty line follows.
+func printArray(w io.Writer, now time.Time, job *services.OneOff, next string) {
 	line := func(label, text string) {
 		if text != "" {
 			fmt.Fprintf(w, "%-10s %s\n", label+":", output.OneLine(text))
@@ -231,7 +250,7 @@ func printArray(w io.Writer, now time.Time, job *services.OneOff) {
 		progressBar(&a), a.Succeeded, a.Count, a.FailedCount, a.Launched, a.Count-a.Succeeded-a.FailedCount-a.Launched))
 	if a.FailedCount > 0 {
 		line("Failed", failedIndexes(&a))
-		line("Next", results.AfterFailure(job, job.ID))
+		line("Next", next)
 	}
 	line("Results", strings.TrimPrefix(job.DescribeResults(now), "Results are "))
 	fmt.Fprintln(w)
@@ -267,7 +286,7 @@ func progressBar(a *services.ArrayStatus) string {
 
 // advise tells the user until when the results of a job are kept, and whether its elements are too short.
 func advise(d cmdutil.Deps, op *cmdutil.Operator, job *services.OneOff) {
-	if !job.ResultsUntil.IsZero() {
+	if !job.ResultsUntil.IsZero() || job.ResultsUnpromised {
 		if text := job.DescribeResults(d.Now()); text != "" {
 			op.Progress("%s", text)
 		}

@@ -213,9 +213,7 @@ func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 		if scope, found := projectJobOf(ctx, d, op, args[0], err); found {
 			return waitForRun(ctx, d, op, o, scope)
 		}
-		var afterFailure string
 		if err == nil {
-			afterFailure = results.AfterFailure(job, job.ID) // a watch does not report the job's upload
 			err = watchJob(ctx, op, job.ID, false /* attach */, func(next *services.OneOff) error {
 				job = next
 				return nil
@@ -231,7 +229,9 @@ func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 			return err
 		}
 		if job.Array.Count > 0 && !job.Gang {
-			op.Progress("%s", afterFailure)
+			if next := results.Advise(ctx, op, job, job.ID).AfterFailure(); next != "" {
+				op.Progress("%s", next)
+			}
 			return &cmdutil.ExitError{Code: 1}
 		}
 		return &cmdutil.ExitError{Code: exitCode(statusOf(job))}

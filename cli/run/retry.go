@@ -98,7 +98,8 @@ func (r *retryFlags) retry(ctx context.Context, op *cmdutil.Operator, job *servi
 		}
 	}
 	switch {
-	case !r.missing || !job.Succeeded() || !request.Missing.IsZero():
+	case !r.missing || !request.Missing.IsZero() || job.Array.FailedCount > 0:
+	case !job.Succeeded() && (!job.Ended.IsZero() || r.upload): // It has failed, or it waits and gets the new files.
 	case unreachable.IsZero():
 		op.Progress("no result of %s is missing", job.ID)
 		return &services.Retried{Jobs: []services.RetriedJob{}}, nil

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"syscall"
 
 	"mezzo/api/mezzo/services"
@@ -35,9 +36,6 @@ type missingResults struct {
 
 // collectArray implements `mezzo cp` for an array or a gang, which the user has named ref.
 func collectArray(ctx context.Context, op *cmdutil.Operator, ref string, r results.Request, asJSON bool) error {
-	if resolve.CheckNamed(r.Array, ref) != nil { // The next steps need an explicit name for a colleague's job.
-		ref = r.Array.ID
-	}
 	source := r.Path
 	var found bool
 	if r.Path, found = inSandbox(source, sandboxInImage); !found {
@@ -57,8 +55,9 @@ func collectArray(ctx context.Context, op *cmdutil.Operator, ref string, r resul
 	have := report.Fetched + report.Present
 	all := collection{Report: report, Complete: have == report.Elements, Missing: []missingResults{}}
 	var problems strings.Builder
+	advice := sync.OnceValue(func() *results.Advice { return results.Advise(ctx, op, r.Array, ref) })
 	for _, m := range report.Missing {
-		what, next := describeCause(m.Cause, r.Array, ref, source)
+		what, next := describeCause(m.Cause, advice(), source)
 		all.Missing = append(all.Missing, missingResults{m, next})
 		fmt.Fprintf(&problems, "\n  %s: %s\n", what, indexesText(m.Indexes))
 		if m.Example != "" {
@@ -88,23 +87,21 @@ func indexesText(indexes services.IndexSet) string {
 	return fmt.Sprintf("%s,… (%d in all; -o json lists them)", text[:strings.LastIndexByte(text[:maxIndexesText], ',')], indexes.Len())
 }
 
-// describeCause returns the heading and the next step for missing results of a job, which the user has named name.
-func describeCause(cause results.Cause, job *services.OneOff, name, source string) (what, next string) {
-	ref := output.ShellWord(name)
+// describeCause returns the heading and the next step for missing results of a job.
+func describeCause(cause results.Cause, advice *results.Advice, source string) (what, next string) {
 	switch cause {
 	case results.Failed:
-		return "failed", results.AfterFailure(job, name)
+		return "failed", advice.For(advice.Failed)
 	case results.Lost:
-		return "lost with their machine", fmt.Sprintf("they may have run; `mezzo queue retry --force %s` runs them again", ref)
+		return "lost with their machine", advice.For(advice.Lost)
 	case results.Unfinished:
-		return "unfinished", fmt.Sprintf("`mezzo queue wait %s` waits for them", ref)
+		return "unfinished", advice.For(advice.Unfinished)
 	case results.Unreachable:
-		return "machine unreachable", fmt.Sprintf(
-			"`mezzo agents` shows when it is back, or `mezzo queue retry --missing --force %s` reruns them", ref)
+		return "machine unreachable", "`mezzo agents` shows when it is back; otherwise " + advice.For(advice.Unreachable)
 	case results.Gone:
-		return "files gone", fmt.Sprintf("`mezzo queue retry --missing %s` creates them again", ref)
+		return "files gone", advice.For(advice.Gone)
 	case results.NoSuchPath:
-		return "succeeded without " + output.ShellWord(source), fmt.Sprintf("`mezzo cp %s:. DIR` copies all that is in the sandbox", ref)
+		return "succeeded without " + output.ShellWord(source), advice.Command("cp", ":. DIR", "copies all that is in the sandbox")
 	case results.Special:
 		return "special files", "--skip-special leaves such files out, and --all-links copies all symlinks"
 	case results.InTheWay:
@@ -141,6 +138,6 @@ func copyResults(
 	if !ok || missing.Cause == results.Uncopied {
 		return err
 	}
-	_, next := describeCause(missing.Cause, job, ref, name)
+	_, next := describeCause(missing.Cause, results.Advise(ctx, op, job, ref), name)
 	return fmt.Errorf("the results of %s: %w; %s", ref, err, next)
 }

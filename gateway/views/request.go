@@ -50,7 +50,7 @@ func parseRequest(text string) (*request, error) {
 	r := &request{text: path + "?" + values.Encode(), endpoint: endpointAt(path)}
 	if slices.Contains([]string{
 		services.Path, services.VersionsPath, services.ReleasesPath, services.RunsPath, services.VolumesPath, services.SnapshotsPath,
-		services.OneOffQueuePath, services.OneOffHistoryPath, services.OneOffEndsPath,
+		services.OneOffQueuePath, services.OneOffHistoryPath, services.OneOffEndsPath, services.OneOffNextPath,
 	}, path) {
 		return r, nil
 	}

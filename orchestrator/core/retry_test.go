@@ -13,6 +13,7 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/wire/grant"
+	"mezzo/orchestrator/core/batch"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -20,6 +21,7 @@ import (
 //
 //	job_retry ID [force] [deny=NAME] [first_step]   the user may not submit the job NAME; the leader stops after the first Flush
 //	job_retry ID [user=NAME] [key=KEY] [files=DIGIT] [missing=INDEXES]   files is the directory, as for the key "files" of job submit
+//	job_retry ID recorded=TASK,…                    the agents have records of these tasks
 //	job_files                                       the directory of each task that runs, and the directories that are kept
 //	job_history [failed] [name=NAME]
 //	job_usage ID…
@@ -107,6 +109,13 @@ func (w *world) retryJob(args []string) {
 	if missing := options["missing"]; missing != "" {
 		request.Missing = must(api.ParseIndexes(missing))
 	}
+	unused := batch.UnusedAttempts{}
+	for _, id := range w.core.OneOffs().RetriedFromBackup(request.ID) {
+		for task := range strings.SplitSeq(options["recorded"], ",") {
+			unused.Note(id, task)
+		}
+	}
+	w.core.OneOffs().UnusedAttempts = unused
 	retrier, err := w.core.OneOffs().Retry(w.now, request, state.Author{Name: cmp.Or(options["user"], "ann")}, func(v state.Granted) error {
 		if v.Spec.Name == options["deny"] {
 			return fmt.Errorf("you may not: %w", errs.Forbidden)

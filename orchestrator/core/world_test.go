@@ -108,9 +108,10 @@ type update struct {
 }
 
 type machine struct {
-	statedOnly bool          // it lends by stated sizes
-	skew       time.Duration // how far its clock is ahead
-	setup      time.Duration // what it reports as labels.Times.Setup
+	statedOnly  bool          // it lends by stated sizes
+	skew        time.Duration // how far its clock is ahead
+	setup       time.Duration // what it reports as labels.Times.Setup
+	keepResults time.Duration // what it reports as labels.KeepResults, unless it is 0
 
 	id, host, zone string
 	platform       string               // empty for linux/amd64
@@ -372,6 +373,9 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 	if (p.OneOff || p.Run != 0) && !p.agent.unmeasured {
 		p.times.Ended = w.now.Add(p.agent.skew)
 		labels.AddTimes(s, p.times)
+	}
+	if keep := p.agent.keepResults; keep > 0 && p.OneOff && state == v1.TaskState_TASK_FINISHED {
+		s.Labels.Labels = append(s.Labels.Labels, &v1.Label{Key: new(labels.KeepResults), Value: new(fmt.Sprint(int(keep.Seconds())))})
 	}
 	p.describeImage(s)
 	p.describeVolume(s)

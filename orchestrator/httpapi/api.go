@@ -62,6 +62,8 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodGet, (*handler).serveJobHistory}, true
 	case api.OneOffEndsPath:
 		return endpoint{http.MethodGet, (*handler).serveArrayEnds}, true
+	case api.OneOffNextPath:
+		return endpoint{http.MethodGet, (*handler).serveNextSteps}, true
 	case api.OneOffWatchPath:
 		return endpoint{http.MethodGet, (*handler).serveOneOffWatch}, true
 	case api.VersionsPath:

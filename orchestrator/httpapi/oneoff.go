@@ -102,6 +102,12 @@ func (h *handler) serveArrayEnds(_ http.ResponseWriter, r *http.Request) (any, e
 	return viewJobs(h, r, func(one tenant.View) (api.ArrayEnds, error) { return one.ArrayEnds(q.Get("id"), from) })
 }
 
+func (h *handler) serveNextSteps(_ http.ResponseWriter, r *http.Request) (any, error) {
+	return viewJobs(h, r, func(one tenant.View) (api.NextSteps, error) {
+		return one.NextSteps(guard.Caller(r.Context()), r.URL.Query().Get("id"))
+	})
+}
+
 func (h *handler) serveJobHistory(_ http.ResponseWriter, r *http.Request) (any, error) {
 	q := r.URL.Query()
 	filter := api.HistoryFilter{Name: q.Get("name"), User: q.Get("user"), Failed: q.Get("failed") == "true"}

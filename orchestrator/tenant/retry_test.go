@@ -114,3 +114,27 @@ func TestRetryOfExposedJob(t *testing.T) {
 		}
 	}
 }
+
+// The next steps name only commands that the user who asks may run.
+func TestNextStepsFollowPermissions(t *testing.T) {
+	one, _ := tenantsWith(nil)
+	admin, viewer := access.Caller{Principal: "root", Level: access.Admin}, access.Caller{Principal: "eve", Level: access.Viewer}
+	task := spec.Task{Image: spec.Image{Name: "x"}, NetworkMode: spec.NoNetwork}
+	sub := &api.OneOffSubmission{ID: "job", Job: spec.OneOff{Name: "job", Task: task}}
+	next, err := one.core.OneOffs().Plan(sub)
+	if err != nil {
+		t.Fatal(err)
+	}
+	one.core.OneOffs().Submit(time.Now(), sub, next, one.author(admin), nil)
+	one.core.OneOffs().Kill(time.Now(), "job", nil)
+	for _, c := range []struct {
+		asker access.Caller
+		want  string
+	}{{admin, "`mezzo queue retry job` runs it again"}, {viewer, "a retry of job would be refused: "}} {
+		steps, err := View{one}.NextSteps(c.asker, "job")
+		got := api.DescribeSteps(steps.Failed, func(id string) string { return id })
+		if err != nil || !strings.HasPrefix(got, c.want) || strings.Contains(got[len(c.want):], "`") {
+			t.Errorf("%s gets %q (%v), want %q", c.asker.Principal, got, err, c.want)
+		}
+	}
+}

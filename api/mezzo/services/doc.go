@@ -41,6 +41,7 @@ const (
 	OneOffRetryPath   = "/services/one-offs/retry"    // POST OneOffRetry: Retried
 	OneOffHistoryPath = "/services/one-offs/history"  // GET ?team, optionally with name, user, failed, since and limit: JobHistory
 	OneOffEndsPath    = "/services/one-offs/ends"     // GET ?team&id=ID, optionally with from=INDEX: ArrayEnds
+	OneOffNextPath    = "/services/one-offs/next"     // GET ?team&id=ID: NextSteps
 	OneOffWatchPath   = "/services/one-offs/watch"    // GET ?Scope&id=ID, optionally with attach=true: lines of OneOffUpdate
 )
 

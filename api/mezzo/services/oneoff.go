@@ -128,6 +128,9 @@ type OneOff struct {
 	// ResultsUntil is the time until which the agent keeps the files that the job has left in its sandbox, if the job has succeeded. An
 	// agent that runs short of disk space deletes them earlier. An array has the earliest time of its elements. It is unset if unknown.
 	ResultsUntil time.Time `json:"results_until,omitzero"`
+	// ResultsUnpromised is set, in place of ResultsUntil, if the job's submitter has used up their part of the team's space for summaries.
+	// Later jobs can then push out the job's summary, without which nobody finds its results.
+	ResultsUnpromised bool `json:"results_unpromised,omitempty"`
 
 	Submitted time.Time `json:"submitted"`
 	Started   time.Time `json:"started,omitzero"` // when its latest task began to run

@@ -9,6 +9,9 @@ func (o *OneOff) DescribeResults(now time.Time) string {
 	switch {
 	case !o.Succeeded() && o.Array.Succeeded == 0:
 		return ""
+	case o.ResultsUnpromised:
+		return "Results are not kept for a certain time, because the submitter has too many recent jobs for the team's service_memory. " +
+			"Collect them now."
 	case o.ResultsUntil.IsZero():
 		return "It is unknown until when the results are kept."
 	case o.ResultsUntil.After(now):

@@ -6,8 +6,8 @@ import (
 	"mezzo/api/mezzo/services/spec"
 )
 
-// SummaryRetention is how long the cluster keeps the summary of a one-off job or an array that has ended, unless the team has too
-// many. It exceeds a week, so that a weekly job finds the previous one.
+// SummaryRetention is how long the cluster keeps the summary of a one-off job or an array that has ended. A team with too many loses
+// those without OneOff.ResultsUntil sooner. The time exceeds a week, so that a weekly job finds the previous one.
 const SummaryRetention = 8 * 24 * time.Hour
 
 // JobUsage is what the ended tasks of a one-off job have reserved and used. That of an array covers its ended elements.

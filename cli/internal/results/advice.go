@@ -1,14 +1,55 @@
 package results
 
 import (
-	"fmt"
+	"context"
+	"slices"
 
 	"mezzo/api/mezzo/services"
+	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
 )
 
-// AfterFailure returns the next steps for the failed elements of a job, which the commands name as ref.
-func AfterFailure(job *services.OneOff, ref string) string {
-	text := fmt.Sprintf("`mezzo logs --failed %s` shows why, and `mezzo queue retry %[1]s` runs them again", output.ShellWord(ref))
-	return text + output.OrEmpty(job.Upload != nil && !job.OfColleague, "; add --upload if you have changed the files")
+// Advice has the leader's next steps for one job, and words them for the user's shell.
+type Advice struct {
+	services.NextSteps
+	id, ref string // the job's ID, and how the commands name the job
+	team    string // the flag that the commands need, if any
+}
+
+// Advise asks the leader what the user can do about a job that ref has named. Without an answer, the Advice has no steps.
+func Advise(ctx context.Context, op *cmdutil.Operator, job *services.OneOff, ref string) *Advice {
+	a := &Advice{id: job.ID, ref: ref, team: output.OrEmpty(op.Flags.Team != "", " --team "+output.ShellWord(op.Flags.Team))}
+	if _, retried := services.JobOf(ref); retried > 0 || resolve.CheckNamed(job, ref) != nil {
+		a.ref = job.ID
+	}
+	if next, err := op.Services().NextSteps(ctx, job.Team, job.ID); err == nil {
+		a.NextSteps = *next
+	}
+	return a
+}
+
+// AfterFailure returns the next steps for all elements that have not succeeded, or "".
+func (a *Advice) AfterFailure() string { return a.describe(slices.Concat(a.Failed, a.Lost)) }
+
+// For returns one of the lists of steps as a sentence. If the list is empty, it names the command that shows the job.
+func (a *Advice) For(steps []services.NextStep) string {
+	if len(steps) == 0 {
+		return a.Command("queue", "", "shows the job")
+	}
+	return a.describe(steps)
+}
+
+// Command returns a step that needs no check by the leader. suffix follows the name of the job.
+func (a *Advice) Command(command, suffix, does string) string {
+	return "`mezzo " + command + " " + output.ShellWord(a.ref) + suffix + a.team + "` " + does
+}
+
+func (a *Advice) describe(steps []services.NextStep) string {
+	return output.OneLine(services.DescribeSteps(steps, func(id string) string {
+		if id == a.id {
+			id = a.ref
+		}
+		return output.ShellWord(id) + a.team
+	}))
 }

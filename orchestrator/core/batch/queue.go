@@ -38,6 +38,8 @@ type Queue struct {
 
 	// Mixed says that a master of release 0.3.0 may lead again. A new array then gets no queue.Table. Set it before Plan.
 	Mixed bool
+	// UnusedAttempts keeps a retry after a restore from using a task ID again. Set it before Retry. It may be nil.
+	UnusedAttempts UnusedAttempts
 	// AddedDirectory is set once a job with an uploaded directory has been submitted or retried. It is not saved.
 	AddedDirectory bool
 
@@ -115,6 +117,7 @@ func (q *Queue) Loaded() {
 		if a.Table != nil {
 			q.listFailed(a)
 		}
+		q.renewPromise(a)
 	}
 }
 

@@ -102,7 +102,7 @@ func (q *Queue) checkPrerequisites(p *proposal.Proposal, after []api.Prerequisit
 		if job, known := q.Get(one.ID); !known {
 			p.Refuse(errs.NotFound, "", "after: %s", q.Unknown(one.ID))
 		} else if why := queue.Unmet(one, &job); !job.Ended.IsZero() && why != "" {
-			p.Refuse(errs.Conflict, "", "after: %s; run `mezzo queue retry %s` first, or use --after-any", why, one.ID)
+			p.Refuse(errs.Conflict, "", "after: %s; retry that job first, as `mezzo queue %s` shows, or use --after-any", why, one.ID)
 		}
 	}
 }

@@ -40,6 +40,7 @@ type Retrier struct {
 	request api.OneOffRetry
 	by      state.Author
 	allowed func(state.Granted) error
+	unused  UnusedAttempts
 
 	dependents map[string][]string       // by the ID of a job or an array: those that wait for it, or were dropped
 	todo       []string                  // dependents that it has yet to look at
@@ -53,7 +54,7 @@ type Retrier struct {
 type rerun struct {
 	whole   api.OneOff
 	all     elements
-	adopted map[int]queue.End // by index: the ends of the elements that a restore has found as jobs of their own
+	adopted map[int]queue.End // by index: ends that all lacks, because they are from after a backup
 	recipe  *summary.Recipe   // nil if it can't be retried
 	indexes []int             // sorted; a single job counts as index 0
 }
@@ -71,13 +72,11 @@ func (q *Queue) Retry(now time.Time, request api.OneOffRetry, by state.Author, a
 		return nil, fmt.Errorf("%s: %w", state.PausedReason, errs.Conflict)
 	}
 	id := q.wholeOf(request.ID)
-	r := &Retrier{queue: q, request: request, by: by, allowed: allowed, passed: map[string]bool{}, left: map[string]api.RetriedJob{}}
-	run := q.rerunOf(id, func(index int, e *queue.End) bool {
-		isNamed := id == request.ID || api.ElementID(id, index) == request.ID
-		return isNamed && (!e.Succeeded() || request.Missing.Has(index))
-	})
+	r := &Retrier{queue: q, request: request, by: by, allowed: allowed, unused: q.UnusedAttempts}
+	r.passed, r.left = map[string]bool{}, map[string]api.RetriedJob{}
+	run := r.named()
 	if run.whole.Gang && id != request.ID {
-		return nil, fmt.Errorf("the ranks of a gang start together; run `mezzo queue retry %s`: %w", id, errs.Conflict)
+		return nil, fmt.Errorf("the ranks of a gang start together; name the whole gang, %s: %w", id, errs.Conflict)
 	}
 	if err := r.retryNamed(&run); err != nil {
 		return nil, err
@@ -85,6 +84,15 @@ func (q *Queue) Retry(now time.Time, request api.OneOffRetry, by state.Author, a
 	r.dependents = q.dependents()
 	r.pass(id)
 	return r, nil
+}
+
+// named returns the rerun of the job that the request names.
+func (r *Retrier) named() rerun {
+	id := r.queue.wholeOf(r.request.ID)
+	return r.queue.rerunOf(id, func(index int, e *queue.End) bool {
+		isNamed := id == r.request.ID || api.ElementID(id, index) == r.request.ID
+		return isNamed && (!e.Succeeded() || r.request.Missing.Has(index))
+	})
 }
 
 // maxRetryKeys limits the keys that a job remembers of its retries.
@@ -182,11 +190,11 @@ func (r *Retrier) Result() (api.Retried, error) {
 }
 
 func errNoRecipe(job *api.OneOff) error {
-	if job.Succeeded() {
-		return fmt.Errorf("the cluster has not kept the task of %s, which has succeeded; submit it again: %w", job.ID, errs.Conflict)
+	why := "as for a pod or a run without --detach"
+	if job.ResultsUnpromised {
+		why = "because its submitter has too many recent jobs"
 	}
-	return fmt.Errorf("the cluster has not kept the task of %s, as for a pod or a run without --detach; "+
-		"submit it again: %w", job.ID, errs.Conflict)
+	return fmt.Errorf("the cluster has not kept the task of %s, %s; submit it again: %w", job.ID, why, errs.Conflict)
 }
 
 // pass has Continue look at the dependents of a job or an array.
@@ -316,8 +324,7 @@ func (run *rerun) describe(indexes []int, why string) api.RetriedJob {
 // reviveDependent is revive for a job that the request does not name.
 func (r *Retrier) reviveDependent(run rerun) error {
 	if user := run.whole.User; user != r.by.Name && r.HasLeft != nil && r.HasLeft(user) {
-		return fmt.Errorf("its submitter %s has left the team; if you trust it, run `mezzo queue retry %s`: %w",
-			user, run.whole.ID, errs.Forbidden)
+		return fmt.Errorf("its submitter %s has left the team; if you trust it, retry it by its own ID: %w", user, errs.Forbidden)
 	}
 	return r.revive(run)
 }
@@ -343,36 +350,43 @@ func (r *Retrier) leave(run *rerun, doubtful []int) {
 	}
 }
 
-// revive checks a rerun like a submission, and makes its jobs. Without Force it leaves out those that may have succeeded.
+// revive makes the jobs of a rerun that passes review.
 func (r *Retrier) revive(run rerun) error {
-	id := run.whole.ID
-	if run.recipe == nil {
-		return errNoRecipe(&run.whole)
-	}
-	if change := run.recipe.ExposedBy; change != "" {
-		return fmt.Errorf("%s has direct or indirect host permissions, which have not protected it since its end (%s); "+
-			"check its secrets, image and volumes, and submit it again: %w", id, change, errs.Conflict)
-	}
-	certain, doubtful := r.splitDoubtful(&run)
-	if len(certain) == 0 || run.whole.Gang && len(doubtful) > 0 {
-		return fmt.Errorf("%s %s: %w", run.idOf(doubtful[0]), doubt, errs.Conflict)
-	}
-	run.indexes = certain
-	if err := r.queue.checkRerun(&run); err != nil {
-		return err
-	}
-	by := r.by
-	if v := &run.recipe.Version; v.User != by.Name { // A user with more powers lends none to the command of another.
-		by = state.Author{Name: v.User, Grant: v.Grant()}
-	}
-	if err := r.allowed(state.Granted{Spec: run.recipe.Spec, Grant: by.Grant}); err != nil {
+	by, doubtful, err := r.review(&run)
+	if err != nil {
 		return err
 	}
 	r.queue.addRerun(&run, by)
 	r.bytes += run.bytes()
-	r.done = append(r.done, run.describe(certain, ""))
+	r.done = append(r.done, run.describe(run.indexes, ""))
 	r.leave(&run, doubtful)
 	return nil
+}
+
+// review checks a rerun like a submission, and returns the author of its jobs. Without Force it takes the elements that may have succeeded
+// out of the rerun, and returns them too. It does not change the queue.
+func (r *Retrier) review(run *rerun) (by state.Author, doubtful []int, err error) {
+	id := run.whole.ID
+	if run.recipe == nil {
+		return by, nil, errNoRecipe(&run.whole)
+	}
+	if change := run.recipe.ExposedBy; change != "" {
+		return by, nil, fmt.Errorf("%s has direct or indirect host permissions, which have not protected it since its end (%s); "+
+			"check its secrets, image and volumes, and submit it again: %w", id, change, errs.Conflict)
+	}
+	run.indexes, doubtful = r.splitDoubtful(run)
+	if len(run.indexes) == 0 || run.whole.Gang && len(doubtful) > 0 {
+		return by, nil, fmt.Errorf("%s %s: %w", run.idOf(doubtful[0]), doubt, errs.Conflict)
+	}
+	run.skipAttempts(r.unused[id])
+	if err := r.queue.checkRerun(run); err != nil {
+		return by, nil, err
+	}
+	by = r.by
+	if v := &run.recipe.Version; v.User != by.Name { // A user with more powers lends none to the command of another.
+		by = state.Author{Name: v.User, Grant: v.Grant()}
+	}
+	return by, doubtful, r.allowed(state.Granted{Spec: run.recipe.Spec, Grant: by.Grant})
 }
 
 // origin returns what package claims reads of the job's submission.
@@ -475,6 +489,7 @@ func (q *Queue) addRerun(run *rerun, by state.Author) {
 		if a.Table != nil {
 			q.listFailed(a)
 		}
+		q.renewPromise(a)
 		q.publish(a.Show())
 	}
 }
@@ -488,7 +503,7 @@ func (q *Queue) reopen(run *rerun, shown api.OneOff, attempt int) *queue.Array {
 		a.Shown.Array, a.Shown.Usage, a.Unmet = old.Array, old.Usage, recipe.Entry.After
 		a.Shown.Image, a.Shown.Command = recipe.Spec.Task.Describe()
 		a.FailedOn, a.RetryKeys = recipe.FailedOn, recipe.Entry.RetryKeys
-		a.Shown.ResultsUntil = old.ResultsUntil
+		a.Shown.ResultsUntil, a.Shown.ResultsUnpromised = old.ResultsUntil, old.ResultsUnpromised
 		a.Shown.Submitted = old.Submitted // Only its new elements queue again.
 		a.Table = run.all.table
 		if a.Table == nil && !old.Gang {
@@ -515,5 +530,8 @@ func (q *Queue) reopen(run *rerun, shown api.OneOff, attempt int) *queue.Array {
 		}
 	}
 	q.editArray(a).Reopen(run.indexes, succeeded)
+	if succeeded > 0 {
+		q.updateResultsUntil(a, api.IndexesOf(run.indexes...))
+	}
 	return a
 }

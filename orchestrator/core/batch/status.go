@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/reasons"
-	api "mezzo/api/mezzo/services"
 	"mezzo/api/readable"
 	"mezzo/orchestrator/core/event"
 	"mezzo/orchestrator/core/lifecycle"
@@ -122,10 +120,7 @@ func (o *job) describe(t *state.Task, status *v1.TaskStatus) {
 	}
 	shown.Address, shown.Shim = t.Address, t.Shim
 	o.notePull(status)
-	shown.ResultsUntil = time.Time{}
-	if keep, ok := labels.KeepResultsOf(status.GetLabels()); ok { // Without the job's summary, nobody could find its results.
-		shown.ResultsUntil = cmp.Or(t.Times.Ended, o.Store.Now).Add(min(keep, api.SummaryRetention))
-	}
+	o.showResults(t, status)
 	shown.Reason, shown.Message = "", readable.Cut(status.GetMessage(), state.MaxLongMessageBytes)
 	shown.ContainerID = cmp.Or(readable.Cut(status.GetContainerStatus().GetContainerId().GetValue(), 255), shown.ContainerID)
 	if code, exited := labels.ExitCodeOf(status.GetLabels()); exited {

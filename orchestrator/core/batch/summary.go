@@ -60,8 +60,8 @@ func (o *job) summarize(ended api.OneOff, ends queue.Ends) {
 	if a := o.array(); a != nil {
 		s.Table = a.Table
 	}
-	// A job that has succeeded may lose its results. Recipes for all single jobs would shorten the team's history too much.
-	if !ended.Succeeded() || o.array() != nil && o.gang() == nil || o.Current.Spec.Task.Directory != "" {
+	// A job that has succeeded may lose its results. But the recipes of a flood of single jobs would shorten the team's history too much.
+	if !ended.ResultsUnpromised || o.array() != nil || o.Current.Spec.Task.Directory != "" {
 		s.Recipe = o.recipe()
 	}
 	if !ended.Succeeded() && !o.hasClient() && !o.killedByUser() {

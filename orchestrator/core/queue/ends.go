@@ -20,6 +20,8 @@ type End struct {
 	Host     string `json:"host,omitempty"`
 	// FrameworkID, if it is empty, is that of the whole array.
 	FrameworkID string `json:"framework_id,omitempty"`
+	// ResultsUntil is api.OneOff.ResultsUntil of an element, or a little earlier. Only a Table stores it.
+	ResultsUntil time.Time `json:"-"`
 }
 
 // Succeeded reports whether the elements have succeeded.
@@ -42,7 +44,7 @@ func (e *End) NextRetried() int {
 func EndOf(element *api.OneOff, launched bool) End {
 	return End{
 		State: element.State, Reason: element.Reason, ExitCode: element.ExitCode, Retried: element.Retried, Launched: launched,
-		AgentID: element.AgentID, Host: element.Host, FrameworkID: element.FrameworkID,
+		AgentID: element.AgentID, Host: element.Host, FrameworkID: element.FrameworkID, ResultsUntil: element.ResultsUntil,
 	}
 }
 

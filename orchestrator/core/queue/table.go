@@ -39,7 +39,7 @@ type Table struct {
 	all     api.IndexSet
 	ranges  []*Range     // an index is in at most one, apart from those that a range which waits has passed
 	pages   map[int]page // by the position of their elements in all, divided by pageCells
-	names   [][3]string  // each is a state with its reason, or the ID of an agent with its host and the task's framework
+	names   [][3]string  // each is a state with its reason and its date, or the ID of an agent with its host and the task's framework
 	journal Journal
 }
 
@@ -240,7 +240,7 @@ func (t *Table) Reopen(indexes api.IndexSet) {
 
 // Set saves how an element has ended as a job. It ignores e.Indexes.
 func (t *Table) Set(index int, e End) {
-	c := cell{outcome: 2 * t.number([3]string{e.State, e.Reason}), retried: uint64(e.Retried)}
+	c := cell{outcome: 2 * t.number([3]string{e.State, e.Reason, t.dateFor(e.ResultsUntil)}), retried: uint64(e.Retried)}
 	if e.Launched {
 		c.outcome++
 	}
@@ -264,6 +264,33 @@ func (t *Table) Set(index int, e End) {
 	}
 	t.pages[n] = p
 	t.journal.Put(t.key("page", n), p)
+}
+
+// dateFor returns the text under which a cell stores End.ResultsUntil: the Unix time, or "" for no date. Elements share a date that is
+// too early by at most a 16th of its distance from the array's first date. So an array that runs for a week has fewer than 200 dates.
+func (t *Table) dateFor(until time.Time) string {
+	if until.IsZero() {
+		return ""
+	}
+	exact := until.Unix()
+	first, closest := exact, int64(0)
+	for _, name := range t.names {
+		if date := dateIn(name); date != 0 && date <= exact {
+			first, closest = min(first, date), max(closest, date)
+		}
+	}
+	if exact-closest > (exact-first)/16 {
+		closest = exact
+	}
+	return strconv.FormatInt(closest, 10)
+}
+
+// dateIn returns the Unix time that dateFor has put into a name, or 0.
+func dateIn(name [3]string) (date int64) {
+	if name[0] == api.OneOffFinished && name[2] != "" {
+		date, _ = strconv.ParseInt(name[2], 10, 64)
+	}
+	return date
 }
 
 // number returns 1+N for t.names[N]. It adds the name if that is new.
@@ -299,6 +326,9 @@ func (r *Reader) End(index int) (e End) {
 		c := r.cells[i]
 		outcome := t.names[c.outcome/2-1]
 		e = End{State: outcome[0], Reason: outcome[1], Retried: int(c.retried), Launched: c.outcome%2 == 1}
+		if date := dateIn(outcome); date != 0 {
+			e.ResultsUntil = time.Unix(date, 0).UTC()
+		}
 		if c.exitCode != 0 {
 			e.ExitCode = new(int(int32(c.exitCode - 1)))
 		}

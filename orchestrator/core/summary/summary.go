@@ -1,8 +1,9 @@
 // Package summary keeps what remains of a team's one-off jobs for api.SummaryRetention: how each job, array or gang has ended, what
-// it has used, and how to run it again if it has not succeeded. See docs/design/jobs.md#summaries-and-retries.
+// it has used, and how to run it again. See docs/design/jobs.md#summaries-and-retries.
 //
-// The summaries are in three lists, each with its own bounds, so that one kind of job can't push out another. A team that ends
-// 100,000 single jobs a day keeps the last 10,000 successes, and still has last week's arrays and failures.
+// A summary for whose results the queue has shown a date stays for its whole time; promise.go bounds those. The others are in three
+// lists, each with its own bounds, so that one kind of job can't push out another. A team that ends 100,000 single jobs a day still has
+// last week's arrays and failures.
 //
 //mezzo:pure package
 package summary
@@ -23,12 +24,15 @@ import (
 	"mezzo/orchestrator/core/state"
 )
 
-// The bounds of each list. It takes at most one of memoryParts parts of the team's service_memory, too.
+// The bounds of each list of summaries without a promise. It takes at most one of memoryParts parts of the team's service_memory, too.
 const (
 	maxSummaries = 10_000
 	maxBytes     = 8 << 20
 	memoryParts  = 32
 )
+
+// maxRecipeBytes limits the promised summaries with a recipe that one Flush saves.
+const maxRecipeBytes = 2 << 20
 
 // maxMessageBytes limits the message of a summary.
 const maxMessageBytes = 200
@@ -84,7 +88,7 @@ type list struct {
 // Store has the summaries of one team.
 type Store struct {
 	store     *state.Store
-	lists     [3]list             // see listOf
+	lists     [4]list             // see listOf
 	byID      map[string]*Summary // those of all lists
 	maxBytes  int64               // of each list
 	footprint int64               // the sum of theirs
@@ -92,13 +96,18 @@ type Store struct {
 	tables    int                 // how many of them have a Table
 	gaps      gaps
 	recipes   state.ByInputs[*Summary] // those with a Recipe
+
+	singlePool, arrayPool pool                   // count the summaries of promisedList, and reserved
+	reserved              map[string]reservation // by ID
+	recipeBytes           int                    // of the records with a Recipe that Add has got since the last call of Expire
 }
 
 // Load returns a Store with the summaries of records.
 //
 // Errors: errs.Corrupt.
 func Load(store *state.Store, records map[string][]byte) (*Store, error) {
-	st := &Store{store: store, byID: map[string]*Summary{}, maxBytes: maxBytes}
+	st := &Store{store: store, byID: map[string]*Summary{}, maxBytes: maxBytes, reserved: map[string]reservation{}}
+	st.singlePool, st.arrayPool = newPool(store.Config.MemoryBytes, singleParts), newPool(store.Config.MemoryBytes, arrayParts)
 	if limit := store.Config.MemoryBytes; limit > 0 {
 		st.maxBytes = min(maxBytes, limit/memoryParts)
 	}
@@ -149,7 +158,15 @@ func (st *Store) SetTable(id string, t *queue.Table) {
 	s.Table = t
 	added := s.tableBytes() - before
 	s.bytes += added
-	st.listOf(s).bytes += added
+	st.count(s, added)
+}
+
+// count adds bytes of a summary to the sums of its list and its pool.
+func (st *Store) count(s *Summary, bytes int64) {
+	st.listOf(s).bytes += bytes
+	if s.isPromised() {
+		st.poolOf(&s.Shown).add(s.Shown.User, bytes)
+	}
 }
 
 // HasTables reports whether a summary has a Table.
@@ -158,8 +175,13 @@ func (st *Store) HasTables() bool { return st.tables > 0 }
 // MostElements returns the size of the largest array whose Table takes at most half of its list.
 func (st *Store) MostElements() int { return int(st.maxBytes / 2 / queue.ReservedBytes) }
 
+// promisedList is the index of the list that loses no summary before its time.
+const promisedList = 3
+
 func (st *Store) listOf(s *Summary) *list {
 	switch {
+	case s.isPromised():
+		return &st.lists[promisedList]
 	case s.Shown.Array.Count > 0:
 		return &st.lists[0]
 	case s.Shown.Succeeded():
@@ -176,11 +198,16 @@ func (st *Store) Add(s *Summary) {
 	job.Address, job.ContainerID = "", ""
 	record := state.Encode(s)
 	s.measure(record)
-	if s.bytes-s.tableBytes() > st.maxBytes/2 { // It would push out most others.
+	if s.Recipe != nil {
+		st.recipeBytes += len(record)
+	}
+	// A large recipe would push out most other summaries. And no list limits how many promised ones enter one entry of the log.
+	if s.bytes-s.tableBytes() > st.maxBytes/2 || s.isPromised() && st.recipeBytes > maxRecipeBytes {
 		s.Recipe = nil
 		record = state.Encode(s)
 		s.measure(record)
 	}
+	st.release(job.ID)
 	st.Remove(job.ID)
 	st.insert(s)
 	st.store.Journal.Put(keyOf(job.ID), json.RawMessage(record))
@@ -200,13 +227,12 @@ func (st *Store) Expose(id, change string) {
 
 func (st *Store) expose(s *Summary, change string) {
 	st.recipes.Put(s)
-	l := st.listOf(s)
-	l.bytes -= s.bytes
+	st.count(s, -s.bytes)
 	st.footprint -= s.footprint
 	s.Recipe.ExposedBy = readable.Cut(change, maxMessageBytes)
 	record := state.Encode(s)
 	s.measure(record)
-	l.bytes += s.bytes
+	st.count(s, s.bytes)
 	st.footprint += s.footprint
 	st.store.Journal.Put(keyOf(s.Shown.ID), json.RawMessage(record))
 }
@@ -214,7 +240,7 @@ func (st *Store) expose(s *Summary, change string) {
 func (st *Store) insert(s *Summary) {
 	l := st.listOf(s)
 	l.all = append(l.all, s)
-	l.bytes += s.bytes
+	st.count(s, s.bytes)
 	st.footprint += s.footprint
 	st.byID[s.Shown.ID] = s
 	if s.Table != nil {
@@ -226,7 +252,9 @@ func (st *Store) insert(s *Summary) {
 	}
 }
 
-func (st *Store) overflows(l *list) bool { return len(l.all) > maxSummaries || l.bytes > st.maxBytes }
+func (st *Store) overflows(l *list) bool {
+	return l != &st.lists[promisedList] && (len(l.all) > maxSummaries || l.bytes > st.maxBytes)
+}
 
 // pushOut removes the oldest summary of a list before its time.
 func (st *Store) pushOut(l *list) {
@@ -249,7 +277,7 @@ func (st *Store) Remove(id string) {
 		l.all[0] = nil
 		l.all = l.all[1:]
 	}
-	l.bytes -= s.bytes
+	st.count(s, -s.bytes)
 	st.footprint -= s.footprint
 	delete(st.byID, id)
 	if s.Table != nil {
@@ -263,6 +291,7 @@ func (st *Store) Remove(id string) {
 
 // Expire deletes what is too old, and sets the time of the next Flush. hasArrays says that some arrays have not ended.
 func (st *Store) Expire(hasArrays bool) {
+	st.recipeBytes = 0
 	for i := range st.lists {
 		st.expire(&st.lists[i])
 	}
@@ -426,6 +455,7 @@ func (st *Store) Footprint() int64 { return st.footprint }
 // Compact frees the unused room of the lists.
 func (st *Store) Compact(x *state.Compaction) {
 	state.ShrinkMap(x, &st.byID)
+	state.ShrinkMap(x, &st.reserved)
 	st.recipes.Compact(x)
 	for i := range st.lists {
 		state.ShrinkSlice(x, &st.lists[i].all)

@@ -82,3 +82,63 @@ func TestBounds(t *testing.T) {
 		t.Errorf("%d records never expire", len(m.records))
 	}
 }
+
+// A summary whose date the queue has shown outlasts whatever ends after it. The member who causes the growth gets no further dates, and
+// the colleagues still do.
+func TestPromises(t *testing.T) {
+	const memoryBytes = 1 << 20
+	for _, elements := range []int{0, 9} {
+		start, m := time.Unix(1e9, 0).UTC(), &team{records: map[string][]byte{}}
+		m.load(t, start, memoryBytes)
+		var promised []string
+		end := func(id, user string) bool {
+			job := api.OneOff{ID: id, User: user, State: api.OneOffFinished, Ended: start, Array: api.ArrayStatus{Count: elements}}
+			if m.Promise(&job, 300) {
+				job.ResultsUntil, promised = start.Add(7*24*time.Hour), append(promised, id)
+			}
+			m.Add(&Summary{Shown: job})
+			return !job.ResultsUntil.IsZero()
+		}
+		end("first", "ann")
+		for i := range 2000 {
+			end(fmt.Sprint(i), "bob")
+		}
+		m.flush()
+		m.load(t, start.Add(time.Hour), memoryBytes)
+		if bob, ann := end("more", "bob"), end("second", "ann"); bob || !ann {
+			t.Errorf("after Bob's flood, Bob gets a date: %t, and Ann: %t", bob, ann)
+		}
+		if bytes := m.flush(); bytes > memoryBytes/4 {
+			t.Errorf("the records have %d bytes", bytes)
+		}
+		for _, id := range promised {
+			if m.Get(id) == nil {
+				t.Fatalf("the summary of %s is gone before its date", id)
+			}
+		}
+		m.store.SetNow(start.Add(api.SummaryRetention))
+		if m.flush() != 0 || !end("later", "bob") {
+			t.Error("the promises never end")
+		}
+	}
+}
+
+// Arrays that have not ended count too, or a member could get any number of dates at once.
+func TestPromisesOfRunningArrays(t *testing.T) {
+	m := &team{records: map[string][]byte{}}
+	m.load(t, time.Unix(1e9, 0), 0)
+	array := func(n int) *api.OneOff {
+		return &api.OneOff{ID: fmt.Sprint(n), User: "bob", Array: api.ArrayStatus{Count: api.MaxArray}}
+	}
+	n := 0
+	for n < 100 && m.Promise(array(n), 2000) {
+		n++
+	}
+	if n != 10 || !m.Promise(array(0), 2000) {
+		t.Fatalf("%d of the largest arrays get a date, want 10 that keep it", n)
+	}
+	m.Add(&Summary{Shown: *array(0)})
+	if !m.Promise(array(n), 2000) {
+		t.Error("an array that has ended without results still counts")
+	}
+}

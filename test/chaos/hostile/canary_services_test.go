@@ -83,6 +83,7 @@ func (p *prober) useServices(victim known) {
 		run := "?" + url.Values{"team": {team}, "id": {victim["run"]}}.Encode()
 		p.send(api.OneOffPath, http.MethodGet, p.cluster.Master, api.OneOffPath+run, http.Header{}, nil)
 		p.send(api.OneOffEndsPath, http.MethodGet, p.cluster.Master, api.OneOffEndsPath+run, http.Header{}, nil)
+		p.send(api.OneOffNextPath, http.MethodGet, p.cluster.Master, api.OneOffNextPath+run, http.Header{}, nil)
 		p.send(api.OneOffPath, http.MethodGet, p.cluster.Master, api.OneOffPath+run+"&or_name=true", http.Header{}, nil)
 		p.readEvents(api.OneOffWatchPath + run)
 		if p.onlyReads {

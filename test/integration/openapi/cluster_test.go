@@ -211,7 +211,7 @@ func (c *checker) useOneOffs(cluster *native.Cluster) {
 	c.expect(http.StatusOK, "POST /services/one-offs/submit", `{"id": "big", "terms": {"indexes": [3]}, "job": {"name": "big",
 		"task": {"image": {"name": "none"}, "network_mode": "none", "size": {"cpu_milli": 1000000}}}}`)
 	c.expect(http.StatusOK, "POST /services/one-offs/kill", `{"id": "big"}`)
-	c.succeed("GET /services/one-offs/history", "GET /services/one-offs/ends?id=big&from=0")
+	c.succeed("GET /services/one-offs/history", "GET /services/one-offs/ends?id=big&from=0", "GET /services/one-offs/next?id=big")
 	c.succeed("GET /services/oversized")
 	c.expect(http.StatusOK, "POST /services/one-offs/defaults", `{"preemptible": false}`)
 	c.expect(http.StatusOK, "POST /services/one-offs/retry", `{"id": "big"}`)

@@ -15,6 +15,8 @@ func (l *lab) testColleagues() {
 	ann.Succeeds(run + "--name=report --after=fit upload://box true")
 	ann.Fails("mezzo queue wait fit")
 
+	ann.Succeeds("mezzo queue report", "`mezzo queue retry "+id+"` runs that prerequisite again")
+	bob.Fails("mezzo cp fit:out other", "`mezzo logs --failed --tail 20 "+id+"` shows why, and `mezzo queue retry "+id+"` runs them again\n")
 	for _, command := range []string{"queue retry", "queue kill", "queue hold"} {
 		bob.Fails("mezzo "+command+" fit", "a job of ann", "ann/fit")
 	}
@@ -33,8 +35,10 @@ func (l *lab) testColleagues() {
 
 	ann.Succeeds("mezzo queue retry --missing fit", "no result")
 	for _, h := range l.Agents {
-		h.Sh(fmt.Sprintf("rm -rf %s/slaves/*/frameworks/*/executors/%s.2", h.WorkDir(), id))
+		h.Sh(fmt.Sprintf("cd %s && rm -rf slaves/*/frameworks/*/executors/%s.2 slaves/*/frameworks/*/executors/report-*", h.WorkDir(), id))
 	}
+	ann.Fails("mezzo cp report:. report", "`mezzo queue retry --missing report`")
+	ann.Succeeds("mezzo queue retry --missing report && mezzo queue wait report && mezzo cp report:. report")
 	ann.Succeeds("mezzo queue retry --missing fit && mezzo queue wait fit")
 	ann.Succeeds("mezzo cp fit:out second && cat second/*/value", "old\nnew\nnew\n")
 
@@ -48,4 +52,10 @@ func (l *lab) testColleagues() {
 	bob.Succeeds("mezzo kill --grace=0s "+server, own)
 	bob.Fails("mezzo kill note", "a job of ann")
 	bob.Succeeds("mezzo exec ann/notebook true && mezzo kill --grace=0s ann/notebook", "KILLED")
+
+	// The waiting elements of an array or a gang are one row of `mezzo ps`, with the ID of the whole.
+	ann.Succeeds(run + "--name=busy --array=3 --parallel=1 upload://box sleep 600 && " + run + "--hold --gang=2 upload://box true")
+	ann.Succeeds("for id in $(mezzo ps -q); do mezzo describe $id || exit 1; done", "Array:", "Gang:")
+	ann.Fails("mezzo kill busy", "is an array")
+	bob.Succeeds(`mezzo kill --grace=0s $(mezzo ps -q) && test -z "$(mezzo ps -q)"`, "KILLED")
 }

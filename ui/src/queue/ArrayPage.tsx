@@ -1,5 +1,6 @@
+import { forTeam } from "../actions/commands";
 import { useLive } from "../api/live";
-import type { Queue as Jobs, OneOff } from "../api/services";
+import type { Queue as Jobs, NextSteps, OneOff } from "../api/services";
 import type { Task } from "../api/types";
 import { Age, Facts, Loaded, Notice, Page, Prose, Section, Table } from "../components";
 import { count, dateTime, plural, shell, unix } from "../lib/format";
@@ -100,15 +101,18 @@ function Head({ job }: { job: OneOff }) {
   );
 }
 
-function results({ results_until }: OneOff): string {
+function results({ results_until, results_unpromised }: OneOff): string {
+  if (results_unpromised) return "not kept for a certain time, because the submitter has too many recent jobs; collect them now";
   if (!results_until) return "kept for an unknown time";
   if ((unix(results_until) ?? 0) < Date.now() / 1000) return `kept until ${dateTime(results_until)}, so some may be gone`;
   return `kept until ${dateTime(results_until)}, unless an agent runs short of disk space`;
 }
 
 function NextStep({ team, job }: { team: string; job: OneOff }) {
-  const [args, failed] = [shell(job.id, `--team=${team}`), plural(failedCount(job), job.gang ? "rank" : "element")];
-  const text = `${failed} did not succeed. \`mezzo logs --failed ${args}\` shows why, and \`mezzo queue retry ${args}\` tries again.`;
+  const { failed = [], lost = [] } = useLive<NextSteps>("services/one-offs/next", { team, id: job.id }).data ?? {};
+  const steps = [...failed, ...lost].map(({ command, job: id, text }) => (command ? `\`mezzo ${command} ${shell(id ?? "")}\` ${text}` : text));
+  const summary = `${plural(failedCount(job), job.gang ? "rank" : "element")} did not succeed.`;
+  const text = steps.length > 0 ? `${summary} Next: ${forTeam(steps.join(", and "), team)}.` : summary;
   return (
     <p class="queue-next">
       <Prose text={text} />
