@@ -19,6 +19,9 @@ func addPods(ens *ensemble.Ensemble, scheduler *orchestrator.Scheduler, d *maste
 			return trust.Roots, err
 		}
 	}
+	if d.SealKey != nil {
+		deps.SealKey = d.SealKey
+	}
 	s := pods.New(deps)
 	// The handler requires the login itself, because its refusals must have Kubernetes's form.
 	d.Routes = append(d.Routes, httpapi.Route{Path: api.PodsPrefix, Public: true, Forwarded: true, Front: s.Front, Handler: s})

@@ -1,5 +1,5 @@
 // Package credfile recognizes files that contain credentials, so that no upload takes them by accident. It knows mezzo's own files by
-// their content, under any name, and the stores of other programs by their usual paths. See docs/design/security.md#secrets.
+// their content, under any name, and the stores of other programs by their usual paths. See docs/design/compose.md#uploads.
 package credfile
 
 import (

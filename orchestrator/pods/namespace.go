@@ -151,8 +151,12 @@ func (n *namespace) save(step history.Step) error {
 	variables := n.term.deps.Ensemble.State()
 	var txn state.Txn
 	if step.Add != nil {
-		value := step.Add.Stored()
-		txn.Put = append(txn.Put, state.New(n.prefix+strconv.FormatUint(step.Add.Number, 10)).Mutate(value))
+		name := n.prefix + strconv.FormatUint(step.Add.Number, 10)
+		value, err := n.seal(name, step.Add)
+		if err != nil {
+			return err
+		}
+		txn.Put = append(txn.Put, state.New(name).Mutate(value))
 		n.term.writes.Spend(time.Now(), n.principal(), int64(len(value)))
 	}
 	if step.Floor != n.history.Floor() {

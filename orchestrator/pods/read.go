@@ -23,7 +23,7 @@ func (q *request) read() error {
 	if found == nil {
 		return q.key.NotFound()
 	}
-	if q.wantsTable() {
+	if found = q.visible(found)[0]; q.wantsTable() {
 		answer(q.w, http.StatusOK, q.table(found.Object.Metadata.ResourceVersion, found))
 	} else {
 		answer(q.w, http.StatusOK, found.Text)
@@ -53,7 +53,7 @@ func (q *request) readAll() error {
 }
 
 func (q *request) answerList(all []*history.Revision, last uint64) {
-	if q.wantsTable() {
+	if all = q.visible(all...); q.wantsTable() {
 		httpserve.Respond(q.w, q.r, jsonType, q.table(strconv.FormatUint(last, 10), all...))
 		return
 	}
@@ -219,7 +219,9 @@ func (q *request) pay(ctx context.Context, cost time.Duration) bool {
 // A client that wants a table gets the row of r instead of text.
 func (q *request) sendPaid(ctx context.Context, event string, r *history.Revision, text []byte) bool {
 	if q.wantsTable() {
-		text = q.table(r.Object.Metadata.ResourceVersion, r)
+		text = q.table(r.Object.Metadata.ResourceVersion, q.visible(r)...)
+	} else {
+		text = q.visibleText(text)
 	}
 	q.term.watchTime.Spend(time.Now(), guard.Account(ctx), int64(byteCost)*int64(len(text)))
 	return q.send(event, text)

@@ -44,6 +44,8 @@ type Deps struct {
 	Authority func() (string, error)
 	// Lag returns how long a team's scheduler has gone without checking for task updates. The field may be nil.
 	Lag func(team string) time.Duration
+	// SealKey encrypts the objects in the log. It is nil without certificates.
+	SealKey SealKey
 }
 
 // Master is the master beside which a Server runs.
@@ -51,13 +53,15 @@ type Master interface {
 	http.Handler
 	Guard() *guard.Guard
 	Ledger() *ledger.Ledger
+	RequireCurrent(ctx context.Context, feature string) error // as upgrade.Gate.RequireCurrent
 }
 
 // Server serves the API while its master leads. Call Attach before anything else. All other methods are safe for concurrent use.
 type Server struct {
-	deps   Deps
-	master inprocess.Master
-	guard  *guard.Guard
+	deps           Deps
+	master         inprocess.Master
+	guard          *guard.Guard
+	requireCurrent func(ctx context.Context, feature string) error // see Master
 
 	memory, streams *ledger.Shared
 	writes          *ledger.Meter
@@ -82,7 +86,7 @@ func New(d Deps) *Server {
 // Attach connects s to its master, which must not be running yet.
 func (s *Server) Attach(m Master) {
 	s.master = inprocess.Master{Handler: m, Component: "pods"}
-	s.guard = m.Guard()
+	s.guard, s.requireCurrent = m.Guard(), m.RequireCurrent
 	l := m.Ledger()
 	s.memory, s.streams, s.writes = l.Shared(ledger.ServiceMemory), l.Shared(ledger.Streams), l.Meter(ledger.LogWrites)
 	s.watchTime = ledger.NewMeter(l.Settings().Limit(ledger.SchedulerTime))

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
@@ -21,7 +22,7 @@ import (
 // The names of a namespace's variables, below Deps.Prefix. They are persistent, so they must not change.
 //
 //	TEAM/floor    the floor of its history, in decimal; it is missing until the floor has moved
-//	TEAM/NUMBER   a history.Revision
+//	TEAM/NUMBER   a history.Revision, encrypted if it begins with sealedMark
 const floorName = "floor"
 
 var errStopped = fmt.Errorf("no master runs the pods at this moment; try again in a second: %w", errs.Unavailable)
@@ -36,6 +37,10 @@ type term struct {
 	mu         sync.Mutex            // protects the fields below, namespace.users, and additions to running
 	namespaces map[string]*namespace // by team: those that have variables or users
 	running    supervise.Group       // the runners
+
+	upgradeMu      sync.Mutex // protects the two fields below; see seals
+	upgraded       bool
+	upgradeChecked time.Time
 }
 
 // startTerm loads the namespaces that the log has, and starts their runners.
@@ -70,7 +75,10 @@ func (n *namespace) load(variables []state.Variable) (err error) {
 		} else {
 			r := &history.Revision{Object: &object.Object{}}
 			revisions = append(revisions, r)
-			err = json.Unmarshal(v.Value(), r)
+			var text []byte
+			if text, err = n.unseal(v.Name(), v.Value()); err == nil {
+				err = json.Unmarshal(text, r)
+			}
 		}
 		if err != nil {
 			return fmt.Errorf("variable %s: %w: %w", v.Name(), err, errs.Corrupt)
