@@ -2,6 +2,7 @@ package project
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 
@@ -36,6 +37,9 @@ For tasks that belong to no service, this command does what mezzo kill does.
 		onlyTasks := len(args) > 0
 		for i := 0; onlyTasks && i < len(args); i++ {
 			found, service, err := resolve.LookUpTaskOrService(ctx, d, op, args[i], false /* includeEnded */)
+			if array, isArray := errors.AsType[*resolve.ArrayError](err); isArray && array.Job.ID == args[i] {
+				continue // `mezzo ps` shows this ID while elements wait.
+			}
 			if err != nil {
 				return err
 			}
