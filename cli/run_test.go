@@ -157,13 +157,13 @@ func TestRunPreemptible(t *testing.T) {
 // TestNetworkFlags checks what masters and agents read from the task that the flags of `mezzo run` build.
 func TestNetworkFlags(t *testing.T) {
 	for flags, want := range map[string]string{
-		"x":                        "[{mezzo []}] [] service= []", // the name of an image must not become an alias
+		"x":                        "[{mezzo [] false}] [] service= []", // the name of an image must not become an alias
 		"--network=host x":         "[] [] service= []",
 		"--host-files true":        "[] [] service= []",
-		"--network=shop_default x": "[{mezzo/shop_default []}] [] service= []",
-		"--name=app -p 8080:80 -p 127.0.0.1:1:2/udp x": "[{mezzo [app]}] [] service= [8080:80 127.0.0.1:1:2/udp]",
-		"--service=Web --alias=www x":                  "[{mezzo [web www]}] [] service=web []",
-		"--name=app --network=mezzo/a --network=lab x": "[{mezzo/a [app]}] [lab] service= []",
+		"--network=shop_default x": "[{mezzo/shop_default [] false}] [] service= []",
+		"--name=app -p 8080:80 -p 127.0.0.1:1:2/udp x": "[{mezzo [app] false}] [] service= [8080:80 127.0.0.1:1:2/udp]",
+		"--service=Web --alias=www x":                  "[{mezzo [web www] false}] [] service=web []",
+		"--name=app --network=mezzo/a --network=lab x": "[{mezzo/a [app] false}] [lab] service= []",
 		"--network=host -p 80:80 x":                    "need --network mezzo",
 		"--network=lab -p 80:80 x":                     "needs a network of the cluster",
 		"--network=none --network=mezzo/a x":           "can't be combined",
