@@ -20,7 +20,7 @@ import (
 )
 
 // retryFlags are the flags of `mezzo queue retry`.
-type retryFlags struct{ force, upload, otherDirectory, missing bool }
+type retryFlags struct{ force, upload, otherDirectory, missing, allowCredentials bool }
 
 func queueRetryCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
@@ -41,7 +41,8 @@ func queueRetryCommand(d cmdutil.Deps) *cobra.Command {
 	f := cmd.Flags()
 	f.BoolVar(&r.upload, "upload", false, "replace the job's files with those of the current directory")
 	f.BoolVar(&r.otherDirectory, "other-directory", false, "with --upload: accept a directory other than that of the job's last upload")
-	f.BoolVar(&r.missing, "missing", false, "also run the elements that have succeeded, but whose results are gone")
+	cmdutil.AddCredentialsFlag(f, &r.allowCredentials)
+	f.BoolVar(&r.missing, "missing", false, "also run the job, the gang or the elements that have succeeded, but whose results are gone")
 	f.BoolVar(&r.force, "force", false,
 		"also run what may have succeeded unseen, as on a lost agent; with --missing, also what has its results on an unreachable machine")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
@@ -49,7 +50,7 @@ func queueRetryCommand(d cmdutil.Deps) *cobra.Command {
 		if err != nil {
 			return orProjectJob(ctx, d, op, args[0], err)
 		}
-		retried, err := r.retry(ctx, op, job)
+		retried, err := r.retry(ctx, d, op, job)
 		if err != nil {
 			return fmt.Errorf("retry %s: %w", job.ID, err)
 		}
@@ -76,14 +77,18 @@ func queueRetryCommand(d cmdutil.Deps) *cobra.Command {
 }
 
 // retry prepares the request for a job, and sends it.
-func (r *retryFlags) retry(ctx context.Context, op *cmdutil.Operator, job *services.OneOff) (_ *services.Retried, err error) {
+func (r *retryFlags) retry(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, job *services.OneOff) (_ *services.Retried, err error) {
 	request := services.OneOffRetry{ID: job.ID, Force: r.force, Key: rand.Text()}
 	if r.upload {
 		request.Path = currentDirectory()
 		if err := r.checkUpload(job, request.Path); err != nil {
 			return nil, err
 		}
-		if request.Directory, err = op.UploadDirectory(ctx, op.Progress, op.Progress); err != nil {
+		files, err := op.PackDirectory(ctx, d, r.allowCredentials)
+		if err == nil {
+			request.Directory, err = op.SendDirectory(ctx, files, op.Progress, op.Progress)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
