@@ -9,6 +9,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/wire/condition"
 	"mezzo/orchestrator/core/edits"
 	"mezzo/orchestrator/core/lifecycle"
 	"mezzo/orchestrator/core/placement"
@@ -18,6 +19,10 @@ import (
 
 // lostTime is how long a run waits for a task whose agent is out of reach before it counts the task as failed.
 const lostTime = 10 * time.Minute
+
+// repairTime is how long the run of a global job waits for sick agents after its task has succeeded on all others. A longer wait would
+// keep a scheduled job from its next run on the healthy agents.
+const repairTime = 2 * time.Minute
 
 // StartRun starts a run. It ends the active ones, unless runs may overlap.
 func StartRun(j *state.Service, scheduled time.Time) {
@@ -135,6 +140,7 @@ func (c *controller) reconcileRun(r *state.Run) {
 		}
 		sl.SetWant(w)
 	}
+	sick := onlySickAgentLeft(j, r)
 	switch {
 	case !r.Active():
 	case !more && r.Unseen:
@@ -143,10 +149,36 @@ func (c *controller) reconcileRun(r *state.Run) {
 		endRun(j, r, api.GaveUp, "all its agents were drained or have left before a task succeeded")
 	case !more:
 		endRunAt(j, r, cmp.Or(r.Exited, j.Store.Now), api.Succeeded, "")
+	case sick != nil && j.DueOrRequeue(r.Exited.Add(repairTime)):
+		endRun(j, r, api.GaveUp, fmt.Sprintf("it has not run on %s, which reports %s; repair or drain that agent, and run the job again",
+			sick.Host, condition.Types(sick.Faults)))
 	case overdue && !borrows:
 		endRun(j, r, api.GaveUp, fmt.Sprintf("it took longer than %s", timeout))
 	}
 }
+
+// onlySickAgentLeft returns one of the sick agents for which the run of a global job waits, if it has succeeded on all other agents.
+// Otherwise it returns nil.
+func onlySickAgentLeft(j *state.Service, r *state.Run) (sick *state.Node) {
+	if r.Succeeded == 0 {
+		return nil
+	}
+	for _, sl := range j.Slots {
+		if sl.Run != r.Number || sl.Retired {
+			continue
+		}
+		n := j.Store.Cluster.Nodes[sl.Agent]
+		if n == nil || len(sl.Tasks) > 0 || !isSick(n) {
+			return nil
+		}
+		sick = cmp.Or(sick, n)
+	}
+	return sick
+}
+
+// isSick reports whether an agent takes no tasks because of a condition. Nobody has taken it out of service, so a global job is not
+// complete without it.
+func isSick(n *state.Node) bool { return len(n.Faults) > 0 && n.State != state.Draining }
 
 // waitsAfterPreemption reports whether a slot of a run has lost its task to a preemption, and has no new one yet.
 func waitsAfterPreemption(j *state.Service, r *state.Run) bool {
@@ -179,7 +211,7 @@ func addCompletions(j *state.Service, r *state.Run, v *state.Version) (more bool
 	if v.Spec.Global {
 		if r.Begun == 0 && j.Store.Cluster.Known && !j.RequeueIfJournalFull() {
 			for _, n := range j.Store.Cluster.Sorted() {
-				if n.State == state.Active && placement.KnownEligible(v, n) {
+				if (n.State == state.Active || isSick(n)) && placement.KnownEligible(v, n) {
 					add(n.ID)
 				}
 			}

@@ -1,6 +1,7 @@
 package relocation
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -23,6 +24,7 @@ import (
 //	a task that can't leave its agent                 stops last, because it stays down
 //	several such tasks on one agent                   stop together, unless they belong apart: no wait would help them
 //	a replica that fails, or is on a lost machine     holds up the others until it is ready, or until a user stops its service
+//	a global replica on a drained or lost machine     holds up the other replicas of its service in the same way
 //
 // The wait for a turn has no limit of its own, although a transfer gives up after waiting for an hour. A drain
 // then plans a new one. `mezzo drain` cancels the drain at its deadline, and the master kills a task with data
@@ -53,8 +55,20 @@ func steadyFrom(sl *state.Slot) (at time.Time, ready bool) {
 // holdsUp reports whether other replicas must wait for a replica, because it has data and should run, but is
 // not steady.
 func (m *Mover) holdsUp(sl *state.Slot) bool {
+	if sl.ID == 0 { // a result of absentReplica
+		return slices.Contains(sl.Service.Absent, state.AbsentReplica{Agent: sl.Agent, Number: sl.Number})
+	}
 	at, ready := steadyFrom(sl)
 	return (!ready || at.After(m.store.Now)) && volume.IsMember(sl)
+}
+
+// absentReplica returns a temporary slot for a replica of a global service that is down without a slot, or nil. It holds up only its
+// own service, because many global services, such as log shippers, have nothing to do with the project's databases.
+func absentReplica(s *state.Service) *state.Slot {
+	if len(s.Absent) == 0 || !s.Current.Spec.Global {
+		return nil
+	}
+	return &state.Slot{Service: s, SlotRecord: state.SlotRecord{Number: s.Absent[0].Number, Agent: s.Absent[0].Agent}}
 }
 
 // firstUnsteady returns the first replica of the given services that holds up the group, or nil. It skips the
@@ -89,14 +103,15 @@ func (g *group) awaitTurn(tasks []*state.Task, excused func(*state.Slot) bool) s
 		if _, known := found[project]; !known {
 			found[project] = g.firstUnsteady(project.Sorted(), excused)
 		}
-		w := g.waits[t]
-		if found[project] == nil {
+		w, awaited := g.waits[t], cmp.Or(found[project], absentReplica(t.Service()))
+		if awaited == nil {
 			delete(g.waits, t)
 			continue
 		}
-		if w.awaited != found[project] || g.isUnderWay(w.awaited) {
-			w = wait{found[project], g.store.Now}
+		if w.awaited == nil || w.awaited.Service != awaited.Service || w.awaited.Number != awaited.Number || g.isUnderWay(awaited) {
+			w.since = g.store.Now
 		}
+		w.awaited = awaited
 		g.waits[t], why = w, w.text()
 	}
 	return why

@@ -40,6 +40,7 @@ func (c *global) FitSlots() {
 	}
 	has, anonymous := map[string]bool{}, anonymousNumbers(s)
 	var vacated []string
+	var absent []state.AbsentReplica
 	s.RetireSlots(func(sl *state.Slot) bool {
 		n := k.Nodes[sl.Agent]
 		alive := sl.HasReachableTask()
@@ -53,6 +54,9 @@ func (c *global) FitSlots() {
 		usable := n != nil && (n.State == state.Active || n.State == state.RestartsOnly || awaitsAgent(sl, n))
 		if !alive && !usable && n != nil && n.State != state.Draining {
 			vacated = append(vacated, n.ID)
+		}
+		if !alive && !usable && volume.IsMember(sl) {
+			absent = append(absent, state.AbsentReplica{Agent: sl.Agent, Number: sl.Number})
 		}
 		return !alive && !usable || isSuperseded(sl)
 	})
@@ -71,6 +75,7 @@ func (c *global) FitSlots() {
 		}
 	}
 	noteVacated(s, vacated, has)
+	noteAbsent(s, v, absent)
 	for _, sl := range s.Slots {
 		for _, version := range []*state.Version{s.Stable(), sl.AheadVersion(), s.Current} { // A held update leaves it an earlier one.
 			if version != nil && !sl.Retired && !s.RecordsUnreliable() {
@@ -94,6 +99,29 @@ func noteVacated(s *state.Service, vacated []string, has map[string]bool) {
 	all := append(slices.DeleteFunc(slices.Clone(s.Vacated), func(id string) bool { return has[id] }), vacated...)
 	if all = all[max(len(all)-maxVacated, 0):]; !slices.Equal(all, s.Vacated) {
 		s.Edit().Vacated = all
+	}
+}
+
+// noteAbsent adds replicas to s.Absent, and removes those that are back, or that will not return: their agent is gone, does not suit
+// the version v, or has a new ID. One entry is enough to hold up a drain, so it keeps at most maxVacated.
+func noteAbsent(s *state.Service, v *state.Version, added []state.AbsentReplica) {
+	if len(s.Absent)+len(added) == 0 {
+		return
+	}
+	k := &s.Store.Cluster
+	agents, machines := map[string]bool{}, map[string]bool{} // those with a slot
+	machineOf := func(n *state.Node) string { return cmp.Or(n.Disk, n.Host) }
+	for _, sl := range s.Slots {
+		if n := k.Nodes[sl.Agent]; n != nil && !sl.Retired {
+			agents[n.ID], machines[machineOf(n)], machines[n.Host] = true, true, true
+		}
+	}
+	all := slices.DeleteFunc(slices.Concat(s.Absent, added), func(a state.AbsentReplica) bool {
+		n := k.Nodes[a.Agent]
+		return n == nil || n.State == state.Unlisted || placement.Misplaced(v, n) || agents[n.ID] || !n.Registered() && machines[machineOf(n)]
+	})
+	if all = all[max(len(all)-maxVacated, 0):]; !slices.Equal(all, s.Absent) {
+		s.Edit().Absent = all
 	}
 }
 

@@ -37,6 +37,9 @@ type ServiceRecord struct {
 	// Vacated lists the IDs of the agents that have lost their slot of a global service while they were away or sick, the earliest
 	// first. It is replaced, never changed in place.
 	Vacated []string `json:"vacated,omitempty"`
+	// Absent lists the replicas with data of a global service that have no slot, because their agents are drained, away or sick. They
+	// count as down when a drain wants to stop another replica. It is replaced, never changed in place.
+	Absent []AbsentReplica `json:"absent,omitempty"`
 	// Replicas is the desired number of replicas. It can differ from the number in the spec after `mezzo scale`,
 	// and with Autoscale.
 	Replicas int `json:"replicas"`
@@ -488,4 +491,10 @@ func (s *Service) Delete() {
 	}
 	st.Releases.ServiceDeleted(s)
 	s.Report(api.ServiceEvent, "is removed")
+}
+
+// AbsentReplica is an item of ServiceRecord.Absent.
+type AbsentReplica struct {
+	Agent  string `json:"agent"`  // the ID of the agent that has its data
+	Number int    `json:"number"` // of its last slot
 }
