@@ -56,8 +56,8 @@ func TestDrain(t *testing.T) {
 	// --detach returns while the agent is still draining.
 	c.set(master.Call_GET_STATE, drainState("DRAINING"))
 	wantOutput(t, c.run("drain", "host1", "--detach", "--grace=1500ms"), "m-S0\thost1\tDRAINING\n")
-	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } max_grace_period { seconds: 1 nanos: 500000000 }
-		job_deadline { seconds: 1 nanos: 500000000 } }`)
+	const call = `type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } max_grace_period { seconds: 1 nanos: 500000000 } job_deadline `
+	c.wantCalls(call+`{ seconds: 3600 } }`, call+`{ seconds: 1 nanos: 500000000 } }`) // The second follows the check for new jobs.
 
 	// The agent disappears from the state.
 	c.set(master.Call_GET_AGENTS, strings.Replace(agentList, `"host1","id":{"value":"m-S0"}`, `"host9","id":{"value":"m-S9"}`, 1))

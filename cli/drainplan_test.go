@@ -69,7 +69,7 @@ func TestDrainAsksBeforeItKillsJobs(t *testing.T) {
 	c.set(master.Call_GET_STATE, drainState("DRAINED"))
 	refused := func(flag string) {
 		t.Helper()
-		if r := c.run("drain", "host1", flag); !strings.HasPrefix(fmt.Sprint(r.err), "1 job may be killed, so nothing has changed") {
+		if r := c.run("drain", "host1", flag); !strings.HasPrefix(fmt.Sprint(r.err), "1 job may be killed and can't run again, so nothing") {
 			t.Errorf("with %s: %v", flag, r.err)
 		}
 		c.wantCalls()
@@ -80,6 +80,30 @@ func TestDrainAsksBeforeItKillsJobs(t *testing.T) {
 	c.run("drain", "host1", "--job-deadline=0")
 	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } job_deadline { seconds: 60 } }`,
 		`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } }`)
+
+	c.drainPlan = `{"jobs_killed": 1, "jobs_repeated": 1, "tasks": [{"name": "train", "outcome": "may_kill"}],
+		"results": [{"team": "ann", "jobs": 1, "latest": ["sweep-1"]}]}`
+	if r := c.run("drain", "host1"); r.err != nil || !strings.Contains(r.stderr, "The results of 1 job of team ann (sweep-1) stay.") {
+		t.Errorf("with a job that runs again: %v\n%s", r.err, r.stderr)
+	}
+}
+
+// TestDrainSparesLateJob checks that a job which starts after the plan was shown is not killed without consent.
+func TestDrainSparesLateJob(t *testing.T) {
+	c := drainCluster(t)
+	c.set(master.Call_GET_STATE, drainState("DRAINED"))
+	c.drainPlan = `{"tasks": [{"task": "spark-1", "name": "spark", "outcome": "ends"}]}`
+	var printed strings.Builder
+	stderr := writerFunc(func(p []byte) (int, error) {
+		c.drainPlan = `{"jobs_killed": 1, "tasks": [{"task": "train-1", "name": "train", "outcome": "ends", "lost": true}]}`
+		return printed.Write(p)
+	})
+	r := executeWith(t, cli.Deps{Stderr: stderr}, "drain", "host1", "--grace=0s", "--master="+c.addr())
+	if r.err != nil || !strings.Contains(printed.String(), "job train has started since the plan") {
+		t.Errorf("got %v\n%s", r.err, &printed)
+	}
+	const call = `type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } max_grace_period {} job_deadline { seconds: %d } }`
+	c.wantCalls(fmt.Sprintf(call, 3600), fmt.Sprintf(call, 30*24*3600))
 }
 
 // TestDrainAwaitsHiddenVolumes checks that `mezzo drain` waits for the moves that its plan does not name.

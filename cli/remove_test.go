@@ -29,6 +29,7 @@ type deadMachine struct {
 	voters  string   // as JSON
 	removed []string // the masters that requests have removed
 	stored  string   // the volumes with snapshots on the machine, as JSON
+	results string   // the results of jobs on it, as the items of a JSON list
 }
 
 func newDeadMachine(t *testing.T) *deadMachine {
@@ -64,6 +65,9 @@ func newDeadMachine(t *testing.T) *deadMachine {
 		}
 		_, _ = io.WriteString(w, `{"copies": [{"team": "eng", "name": "old@7", "kind": "deleted", "agent_id": "m-S1", "host": "127.0.0.9"},
 		  {"team": "eng", "name": "other@8", "kind": "deleted", "agent_id": "m-S0", "host": "alive"}]}`)
+	})
+	mux.HandleFunc("GET "+services.DrainProgressPath, func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"results": [%s]}`, c.results)
 	})
 	remover := &machines.Server{Master: viewedMaster{mux, c.cluster, c.guard}, Now: func() time.Time { return time.Unix(now, 0) }}
 	mux.HandleFunc("/machines/removal", func(w http.ResponseWriter, r *http.Request) {
@@ -185,4 +189,24 @@ func TestLeaderRefusesRemoval(t *testing.T) {
 	if len(c.removed) > 0 {
 		t.Errorf("the masters %q were removed", c.removed)
 	}
+}
+
+// TestRemoveMachineWithResults checks that neither --yes nor a plain request gives up the results of jobs.
+func TestRemoveMachineWithResults(t *testing.T) {
+	c := newDeadMachine(t)
+	c.set(master.Call_REVOKE_MACHINE, `{"type":"REVOKE_MACHINE","revoke_machine":{"machine":{"id":"c9"}}}`)
+	c.stored, c.results = "{}", `{"team": "eng", "jobs": 2, "latest": ["sweep-1", "train-2"]}`
+	c.expect(cli.Deps{}, "127.0.0.9", "results  of 2 jobs of team eng (sweep-1, train-2)", "")
+	c.expect(cli.Deps{}, "127.0.0.9", "add --yes --lose-results", "")
+	c.expect(cli.Deps{}, "127.0.0.9 --yes", "To give them up, add --lose-results", "")
+	resp, err := http.Post("http://"+c.addr+"/machines/removal?machine=127.0.0.9", "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if resp.Body.Close(); resp.StatusCode != http.StatusConflict {
+		t.Errorf("a request without lose_results gets %s", resp.Status)
+	}
+	c.wantCalls()
+	c.expect(cli.Deps{Keyboard: silentKeyboard{}, Stdin: strings.NewReader("yes\n")}, "127.0.0.9", "127.0.0.9 is removed", "127.0.0.9:1")
+	c.expect(cli.Deps{}, "127.0.0.9 --yes --lose-results", "127.0.0.9 is removed", "127.0.0.9:1")
 }

@@ -21,11 +21,14 @@ func (c *Client) PlanMachineRemoval(ctx context.Context, machine string, keepMas
 }
 
 // RemoveMachine removes a dead machine for good. Unless tag is empty, it fails if the plan no longer has that tag. After an
-// interruption, a call with the new plan's tag finishes the removal. Unless loseSnapshots is set, it fails if the machine stores
-// snapshots.
-func (c *Client) RemoveMachine(ctx context.Context, machine string, keepMaster, loseSnapshots bool, tag string) (*machines.Plan, error) {
+// interruption, a call with the new plan's tag finishes the removal. It fails if the machine stores snapshots or results that
+// lose does not give up.
+func (c *Client) RemoveMachine(ctx context.Context, machine string, keepMaster bool, lose machines.Losses, tag string) (*machines.Plan, error) {
 	query := url.Values{"machine": {machine}, "keep_master": {strconv.FormatBool(keepMaster)}, "if_tag": {tag}}
-	if loseSnapshots {
+	if lose.Results {
+		query.Set("lose_results", "true")
+	}
+	if lose.Snapshots {
 		query.Set("lose_snapshots", "true")
 	}
 	return c.machineRemoval(ctx, http.MethodPost, query)

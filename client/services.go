@@ -136,6 +136,12 @@ func (s *Services) DrainProgress(ctx context.Context, agents []string) (*service
 	return fetch[services.DrainProgress](ctx, s.c, Request{Path: services.DrainProgressPath, Query: url.Values{"agent": agents}})
 }
 
+// ResultsOn returns the results of jobs that one machine keeps, in the field Results. agents and hosts are its IDs and its names.
+func (s *Services) ResultsOn(ctx context.Context, agents, hosts []string) (*services.DrainProgress, error) {
+	q := url.Values{"agent": agents, "results_on": hosts}
+	return fetch[services.DrainProgress](ctx, s.c, Request{Path: services.DrainProgressPath, Query: q})
+}
+
 // Snapshots returns the policies and snapshots of a team's volumes, or only of volume if that is not empty.
 func (s *Services) Snapshots(ctx context.Context, team, volume string) (*services.Catalogue, error) {
 	q := query(services.Scope{Team: team})

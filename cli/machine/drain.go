@@ -11,11 +11,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
@@ -39,8 +37,8 @@ again elsewhere, without using up a retry.
 
 The command first shows the scheduler's plan for each task, and asks you to confirm if a
 task will be down or end. Without a terminal, it needs --yes if a service would lose its last
-replica or its quorum, or if the drain would not finish. If a job may be killed, it needs
---yes or --job-deadline. It fails if a service does not move as planned.
+replica or its quorum, or if the drain would not finish. If a job that can't run again may
+be killed, it needs --yes or --job-deadline. It fails if a service does not move as planned.
 
 In each project, the tasks with data stop one at a time, and only while the others are ready.
 If one is not ready within --deadline, the command cancels the drain of the agents that are not
@@ -80,14 +78,15 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 		if *jobs < 0 || *jobs > services.MaxJobDeadline {
 			return fmt.Errorf("--job-deadline %v: must be between 0 and %v", *jobs, services.MaxJobDeadline)
 		}
-		r := drainer{d: d, op: op, detach: *detach, deadline: *deadline, jobs: *jobs, jobsChosen: cmd.Flags().Changed("job-deadline")}
+		jobsChosen := cmd.Flags().Changed("job-deadline")
+		r := drainer{d: d, op: op, detach: *detach, deadline: *deadline, jobs: *jobs, killsAnyJob: *yes || jobsChosen}
 		if cmd.Flags().Changed("grace") {
 			r.grace = grace
 		}
 		if r.grace != nil && !cmd.Flags().Changed("deadline") { // The user wants the drain to end in any case.
 			r.deadline = 0
 		}
-		if r.grace != nil && !r.jobsChosen {
+		if r.grace != nil && !jobsChosen {
 			r.jobs = min(r.jobs, *r.grace)
 		}
 		targets, err := resolve.FindAgents(ctx, op, args)
@@ -105,14 +104,14 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 			plan, r.unplanned = &services.DrainPlan{}, true
 		case *dryRun && o.JSON():
 			return op.PrintAny(plan)
-		case *dryRun && len(plan.Tasks)+len(plan.Volumes)+len(plan.UnknownTeams)+plan.Hidden+plan.HiddenVolumes == 0:
+		case *dryRun && len(plan.Tasks)+len(plan.Volumes)+len(plan.Results)+len(plan.UnknownTeams)+plan.Hidden+plan.HiddenVolumes == 0:
 			op.Progress("the drain would stop no task, and move no volume")
 			return nil
 		case *dryRun:
 			return printDrainPlan(d.Stdout, plan)
 		}
 		if err = printDrainPlan(d.Stderr, plan); err == nil && !*yes {
-			err = confirmDrain(ctx, d, plan, r.jobsChosen)
+			err = confirmDrain(ctx, d, plan, jobsChosen)
 		}
 		if err != nil {
 			return err
@@ -128,35 +127,24 @@ type drainer struct {
 	grace    *time.Duration // nil: each task has its own
 	detach   bool
 	deadline time.Duration // as in drainFollower
-	// jobs is how long jobs may keep running. jobsChosen is set if the user has named that time, and so agrees to their end.
-	jobs       time.Duration
-	jobsChosen bool
+	// jobs is how long jobs may keep running. killsAnyJob is set if a flag agrees to the end of all jobs, also of those that the plan lacks.
+	jobs        time.Duration
+	killsAnyJob bool
 	// unplanned is set if the masters gave no plan.
 	unplanned bool
 }
 
-// drain drains all agents at the same time, so that no replica moves twice, and prints their states.
+// drain drains the agents, and prints their states.
 func (r drainer) drain(ctx context.Context, o *cmdutil.Options, targets []string, plan *services.DrainPlan) error {
 	results := make([]*views.Agent, len(targets))
-	problems := make([]error, len(targets))
+	problems := r.begin(ctx, targets, plan)
 	var agents, follower sync.WaitGroup
 	waiting, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	for i, id := range targets {
-		call := &master.Call_DrainAgent{AgentId: &v1.AgentID{Value: &id}}
-		if r.grace != nil {
-			call.MaxGracePeriod = durationpb.New(*r.grace)
+		if problems[i] == nil {
+			agents.Go(func() { results[i], problems[i] = awaitDrained(waiting, r.op, id, plan, r.detach) })
 		}
-		if r.jobs > 0 {
-			call.JobDeadline = durationpb.New(r.jobs)
-		}
-		agents.Go(func() {
-			if _, err := r.op.Call(ctx, &master.Call{Type: master.Call_DRAIN_AGENT.Enum(), DrainAgent: call}); err != nil {
-				problems[i] = fmt.Errorf("drain agent %s: %w", id, err)
-				return
-			}
-			results[i], problems[i] = awaitDrained(waiting, r.op, id, plan, r.detach)
-		})
 	}
 	following, stop := context.WithCancel(ctx)
 	defer stop()

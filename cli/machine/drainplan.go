@@ -54,6 +54,9 @@ func printDrainPlan(w io.Writer, plan *services.DrainPlan) error {
 	if plan.HiddenVolumes > 0 {
 		fmt.Fprintf(w, "Volumes that you may not see: %d, of which %d will move.\n", plan.HiddenVolumes, plan.HiddenMoves)
 	}
+	for _, kept := range plan.Results {
+		fmt.Fprintf(w, "The results of %s stay. Nobody can fetch them while their machine is off.\n", output.OneLine(kept.Describe()))
+	}
 	if text := plan.Describe(); text != "" {
 		fmt.Fprintf(w, "This plan is incomplete: %s.\n", output.OneLine(text))
 	}
@@ -85,7 +88,7 @@ func printTurns(w io.Writer, plan *services.DrainPlan) {
 
 // confirmDrain returns an error unless the user accepts what a plan takes down. A script needs --yes only for the outage of
 // a whole service, for a drain that would not finish, or for a team whose state is unknown, because a drain is meant to end
-// tasks. It also needs that to kill a job, whose work is lost, unless killJobs is set.
+// tasks. It also needs that to kill a job that can't run again, unless killJobs is set.
 func confirmDrain(ctx context.Context, d cmdutil.Deps, plan *services.DrainPlan, killJobs bool) error {
 	stops := func(t services.DrainedTask) bool {
 		return t.Outcome == services.DrainDown || t.Outcome == services.DrainEnds
@@ -103,11 +106,11 @@ func confirmDrain(ctx context.Context, d cmdutil.Deps, plan *services.DrainPlan,
 		risks = append(risks, output.OneLine(unknown))
 	}
 	consent := "--yes"
-	if plan.JobsKilled > 0 && !killJobs {
+	if plan.JobsLost() > 0 && !killJobs {
 		if len(risks) == 0 {
 			consent = "--yes, or say with --job-deadline how long jobs may run"
 		}
-		risks = append(risks, output.Counted(plan.JobsKilled, "job")+" may be killed")
+		risks = append(risks, output.Counted(plan.JobsLost(), "job")+" may be killed and can't run again")
 	}
 	outages := strings.Join(risks, ", and ")
 	switch {

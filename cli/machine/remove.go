@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mezzo/machines"
+	"mezzo/api/mezzo/views"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -19,12 +20,13 @@ import (
 )
 
 const removeMachineLong = `Remove a machine that will not return: its agent, its master's vote in the replicated log,
-and its certificates. The command first shows the volumes and tasks that are lost with it,
-and asks. It deletes no data.
+and its certificates. The command first shows the volumes, results and tasks that are lost
+with it, and asks. It deletes no data.
 
 It refuses a machine that answers. To retire one, drain it and switch it off first. It waits
 until the agent is UNREACHABLE. It also refuses a machine that still stores snapshots, which a
-drain would have moved, unless you add --lose-snapshots. After an interruption, repeat the command.
+drain would have moved, unless you add --lose-snapshots. If the machine keeps results of jobs, --yes
+also needs --lose-results. After an interruption, repeat the command.
 
 MACHINE is a host name, an IP address, the address of a master, or the whole ID of an agent.`
 
@@ -40,6 +42,7 @@ func removeMachineCommand(d cmdutil.Deps) *cobra.Command {
 	yes := cmd.Flags().Bool("yes", false, "don't ask; without this flag and without a terminal, the command only shows what it would remove")
 	keepMaster := cmd.Flags().Bool("keep-master", false, "remove only the agent, because the machine stays a master")
 	loseSnapshots := cmd.Flags().Bool("lose-snapshots", false, "remove it although it has the only copy of some snapshots")
+	loseResults := cmd.Flags().Bool("lose-results", false, "remove it although it has the only copy of some results of jobs")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		m := remover{d: d, op: op, ref: args[0], keepMaster: *keepMaster}
 		p, err := m.prepare(ctx)
@@ -55,11 +58,15 @@ func removeMachineCommand(d cmdutil.Deps) *cobra.Command {
 			if !*loseSnapshots {
 				err = p.CheckSnapshots()
 			}
+			lacksConsent := p.CheckResults() != nil && !*loseResults
 			if err == nil && !*yes {
-				err = m.confirm(ctx, p)
+				err = m.confirm(ctx, p, lacksConsent)
+			} else if err == nil && lacksConsent { // A script that passes --yes has not seen the list.
+				err = fmt.Errorf("nothing has changed: %w", p.CheckResults())
 			}
 			if err == nil {
-				_, err = op.Client.RemoveMachine(ctx, m.ref, m.keepMaster, *loseSnapshots, p.Tag)
+				lose := machines.Losses{Snapshots: *loseSnapshots, Results: p.CheckResults() != nil}
+				_, err = op.Client.RemoveMachine(ctx, m.ref, m.keepMaster, lose, p.Tag)
 			}
 		}
 		r.Removed = err == nil
@@ -127,12 +134,14 @@ func (m *remover) prepare(ctx context.Context) (*machines.Plan, error) {
 	}
 }
 
-// confirm asks the user, and then checks that the machine has not returned meanwhile.
-func (m *remover) confirm(ctx context.Context, p *machines.Plan) error {
+// confirm asks the user, and then checks that the machine has not returned meanwhile. With results, the question includes
+// their loss.
+func (m *remover) confirm(ctx context.Context, p *machines.Plan, results bool) error {
 	if m.d.Keyboard == nil {
-		return fmt.Errorf("nothing has changed; to remove %s, add --yes", m.ref)
+		return fmt.Errorf("nothing has changed; to remove %s, add --yes%s", m.ref, output.OrEmpty(results, " --lose-results"))
 	}
-	if err := cmdutil.AskYes(ctx, m.d, "Remove "+m.ref+"?"); err != nil {
+	question := "Remove " + m.ref + output.OrEmpty(results, ", and give up the results of jobs that it keeps") + "?"
+	if err := cmdutil.AskYes(ctx, m.d, question); err != nil {
 		return err
 	}
 	client.ProbeDaemons(ctx, p.Daemons)
@@ -169,6 +178,9 @@ func printRemoval(w io.Writer, p *machines.Plan, now time.Time) {
 	for _, v := range r.Snapshots {
 		losses = append(losses, [2]string{"snapshots", output.OneLine("of volume " + v.Name + " of team " + v.Team)})
 	}
+	for _, kept := range r.Results {
+		losses = append(losses, [2]string{"results", output.OneLine("of " + kept.Describe())})
+	}
 	for _, t := range r.Tasks[:min(len(r.Tasks), maxTasksShown)] {
 		text := fmt.Sprintf("%s (%s) of %s", t.Name, t.ID, output.TenantText(t.Principal, t.Role))
 		losses = append(losses, [2]string{"task", output.OneLine(text)})
@@ -197,9 +209,14 @@ func printNextSteps(w io.Writer, p *machines.Plan) {
 		fmt.Fprintf(w, "The master at %s does not answer either. If it is lost too, run `mezzo agents rm %[1]s`.\n", output.OneLine(address))
 	}
 	if len(r.Volumes) > 0 {
-		fmt.Fprintf(w, "Services wait for the lost volumes, and don't start empty. `mezzo recover %s` restores their last snapshots.\n"+
-			"For a volume without a snapshot, run `mezzo down PROJECT/SERVICE`, then `mezzo volumes import AGENT VOLUME FILE --force`\n"+
-			"or `mezzo volumes rm VOLUME --force`, and then `mezzo up`.\n", output.OneLine(r.Volumes[0].Host))
+		fmt.Fprintln(w, "Services wait for the lost volumes, and don't start empty.")
+	}
+	if i := slices.IndexFunc(r.Volumes, func(v views.Volume) bool { return !v.Snapshot.IsZero() }); i >= 0 {
+		fmt.Fprintf(w, "`mezzo recover %s` restores their last snapshots.\n", output.OneLine(r.Volumes[i].Host))
+	}
+	if slices.ContainsFunc(r.Volumes, func(v views.Volume) bool { return v.Snapshot.IsZero() }) {
+		fmt.Fprintln(w, "For a volume without a snapshot, run `mezzo down PROJECT/SERVICE`, then `mezzo volumes import AGENT VOLUME FILE --force`\n"+
+			"or `mezzo volumes rm VOLUME --force`, and then `mezzo up`.")
 	}
 	if len(r.Snapshots) > 0 {
 		fmt.Fprintln(w, "Some volumes have lost snapshots. Check with `mezzo volumes snapshots` that they get new ones.")

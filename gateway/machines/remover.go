@@ -72,7 +72,7 @@ func (m *remover) readMembers(ctx context.Context) (*members, error) {
 	return &members{agents.Items, replicas, authority.GetGetAuthority().GetMachines()}, nil
 }
 
-// addLosses sets the volumes, the tasks and the snapshots of p. A volume may name an earlier ID of its agent, so its host counts too.
+// addLosses sets the volumes, tasks, snapshots and results of p. A volume may name an earlier ID of its agent, so its host counts too.
 func (m *remover) addLosses(ctx context.Context, p *plan) error {
 	r := &p.Removal
 	volumes, err := client.List[views.Volume](ctx, m.client, "volumes", url.Values{"state": {string(views.VolumeLost)}}, client.Everything)
@@ -106,7 +106,26 @@ func (m *remover) addLosses(ctx context.Context, p *plan) error {
 	if err := m.warnOfDeleted(ctx, p); err != nil {
 		return err
 	}
+	if err := m.addResults(ctx, p); err != nil {
+		return err
+	}
 	return m.addSnapshots(ctx, p)
+}
+
+func (m *remover) addResults(ctx context.Context, p *plan) error {
+	var ids, hosts []string
+	for _, a := range p.Removal.Agents {
+		ids, hosts = append(ids, a.ID), append(hosts, a.Host)
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	kept, err := m.client.Services().ResultsOn(ctx, ids, hosts)
+	if err != nil {
+		return err
+	}
+	p.Removal.Results, p.ResultsUnknown = kept.Results, len(kept.UnknownTeams) > 0
+	return nil
 }
 
 // warnOfDeleted names the deleted volumes on the machine, because the masters forget them after the removal.

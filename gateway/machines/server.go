@@ -57,15 +57,17 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, c access.Caller) error {
 	query := r.URL.Query()
 	for name := range query { // a misspelled keep_master must not cost a master
-		if name != "machine" && name != "keep_master" && name != "if_tag" && name != "lose_snapshots" {
-			return fmt.Errorf("unknown parameter %.100q; want machine, keep_master, lose_snapshots or if_tag: %w", name, errs.Invalid)
+		if name != "machine" && name != "keep_master" && name != "if_tag" && name != "lose_snapshots" && name != "lose_results" {
+			return fmt.Errorf("unknown parameter %.100q; want machine, keep_master, lose_snapshots, lose_results or if_tag: %w", name, errs.Invalid)
 		}
 	}
 	keepMaster, err := strconv.ParseBool(cmp.Or(query.Get("keep_master"), "false"))
 	loseSnapshots, loseErr := strconv.ParseBool(cmp.Or(query.Get("lose_snapshots"), "false"))
+	loseResults, resultsErr := strconv.ParseBool(cmp.Or(query.Get("lose_results"), "false"))
 	ref := query.Get("machine")
-	if err != nil || loseErr != nil || ref == "" || len(ref) > maxNameBytes {
-		return fmt.Errorf("want a machine of 1 to %d bytes, and true or false for keep_master and lose_snapshots: %w", maxNameBytes, errs.Invalid)
+	if cmp.Or(err, loseErr, resultsErr) != nil || ref == "" || len(ref) > maxNameBytes {
+		return fmt.Errorf("want a machine of 1 to %d bytes, and true or false for keep_master, lose_snapshots and lose_results: %w",
+			maxNameBytes, errs.Invalid)
 	}
 	m := remover{client: inprocess.Master{Handler: s.Master, Component: "machines"}.As(c), ref: ref, keepMaster: keepMaster}
 	p, err := m.plan(r.Context(), s.Now())
@@ -80,6 +82,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, c access.Caller) 
 			return err
 		}
 		if err := p.CheckSnapshots(); err != nil && !loseSnapshots {
+			return fmt.Errorf("%w: %w", err, errs.Conflict)
+		}
+		if err := p.CheckResults(); err != nil && !loseResults {
 			return fmt.Errorf("%w: %w", err, errs.Conflict)
 		}
 		// The audit lines of the steps lack the caller's address.

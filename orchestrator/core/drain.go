@@ -48,6 +48,11 @@ func (c *Core) DrainWaits(now time.Time, agents []string) []api.DrainWait {
 // StoredOn returns the volumes, also removed ones, that have snapshots on some agents.
 func (c *Core) StoredOn(agents []string) []api.DrainedVolume { return c.volumes.StoredOn(agents) }
 
+// ResultsOn returns the results of jobs that some machines keep, without the team. machines lists agent IDs and host names.
+func (c *Core) ResultsOn(now time.Time, machines []string) api.KeptResults {
+	return c.queue.ResultsOn(now, machines)
+}
+
 // Copy is the state of a Core at one time. It shares nothing that the Core changes, so any goroutine may use it.
 type Copy struct {
 	cfg     state.Config

@@ -21,6 +21,15 @@ import (
 	"mezzo/orchestrator/core/volume"
 )
 
+func init() {
+	addVerbs(map[string]verb{
+		"results_on": func(w *world, hosts []string) { // HOST…: shows whose results these machines keep
+			kept := w.core.ResultsOn(w.now, hosts)
+			w.print("results on %v: %d %v", hosts, kept.Jobs, kept.Latest)
+		},
+	})
+}
+
 func (w *world) idsOf(hosts []string) (ids []string) {
 	for _, host := range hosts {
 		ids = append(ids, w.machine(host).id)
@@ -57,7 +66,7 @@ func (w *world) showDrainPlan(hosts []string, grace string, jobs time.Duration) 
 		w.print("%s", strings.TrimSuffix(fmt.Sprintf("drain: %s on %s goes to %s: %s", name, v.Host, cmp.Or(v.To, "-"), v.Detail), ": "))
 	}
 	if jobs > 0 {
-		w.print("drain: %d jobs may be killed", plan.JobsKilled)
+		w.print("drain: %d jobs may be killed, and %d can't run again", plan.JobsKilled, plan.JobsLost())
 	}
 	w.print("drain: %d outages", plan.Outages)
 }

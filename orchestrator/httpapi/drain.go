@@ -33,15 +33,21 @@ func (h *handler) serveDrain(w http.ResponseWriter, r *http.Request) (any, error
 		return nil, err
 	}
 	defer done()
+	machines := slices.Clone(drain.Agents)
 	for _, id := range drain.Agents {
 		isIt := func(a *master.Response_GetAgents_Agent) bool { return a.GetAgentInfo().GetId().GetValue() == id }
-		if !slices.ContainsFunc(drain.Cluster.GetAgents(), isIt) {
+		i := slices.IndexFunc(drain.Cluster.GetAgents(), isIt)
+		if i < 0 {
 			return nil, fmt.Errorf("agent %.100q is not registered; `mezzo agents` lists them: %w", id, errs.Invalid)
 		}
+		machines = append(machines, drain.Cluster.GetAgents()[i].GetAgentInfo().GetHostname())
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // a large plan may outlast it
 	plan := api.DrainPlan{Tasks: []api.DrainedTask{}, Volumes: []api.DrainedVolume{}}
 	if err := h.addTeamsToDrain(ctx, drain, &plan); err != nil {
+		return nil, err
+	}
+	if plan.Results, _, err = h.resultsOn(ctx, machines); err != nil { // The plan names the teams that don't answer already.
 		return nil, err
 	}
 	for _, agent := range drain.Agents {
@@ -73,6 +79,12 @@ func (h *handler) serveDrainProgress(_ http.ResponseWriter, r *http.Request) (an
 		return nil, err
 	}
 	defer done()
+	if hosts := r.URL.Query()["results_on"]; len(hosts) > api.MaxDrainedAgents {
+		return nil, fmt.Errorf("name at most %d hosts with ?results_on=: %w", api.MaxDrainedAgents, errs.Invalid)
+	} else if len(hosts) > 0 {
+		results, unknown, err := h.resultsOn(r.Context(), slices.Concat(drain.Agents, hosts))
+		return api.DrainProgress{Unknown: unknown, Results: results}, err
+	}
 	c := guard.Caller(r.Context())
 	parts, unknown, err := tenant.Gather(r.Context(), h.Tenants, tenant.AnyTeam, func(one tenant.View) (p teamProgress) {
 		p.DrainProgress, p.err = one.DrainProgress(drain.Agents)
@@ -101,6 +113,25 @@ func (h *handler) serveDrainProgress(_ http.ResponseWriter, r *http.Request) (an
 		}
 	}
 	return progress, err
+}
+
+// resultsOn returns the results of jobs that some machines keep, and the teams that have not answered. machines lists agent IDs and
+// host names.
+func (h *handler) resultsOn(ctx context.Context, machines []string) (all []api.KeptResults, _ api.Unknown, _ error) {
+	c := guard.Caller(ctx)
+	parts, unknown, err := tenant.Gather(ctx, h.Tenants, tenant.AnyTeam, func(one tenant.View) api.KeptResults {
+		return one.ResultsOn(machines)
+	})
+	for _, p := range parts {
+		kept := p.Value
+		if kept.Team = p.Team; !h.Tenants.Visible(c, p.Team) {
+			kept.Team, kept.Latest = api.HiddenTeam, nil
+		}
+		if kept.Jobs > 0 {
+			all = append(all, kept)
+		}
+	}
+	return all, h.hideTeams(c, unknown), err
 }
 
 // hideTeams returns the teams that have not answered, without the names that c may not see.
@@ -230,6 +261,7 @@ func (h *handler) addBytesToDrain(ctx context.Context, plan *api.DrainPlan, volu
 func addToPlan(plan *api.DrainPlan, part api.DrainPlan, team string, seen bool) {
 	plan.Outages += part.Outages
 	plan.JobsKilled += part.JobsKilled
+	plan.JobsRepeated += part.JobsRepeated
 	for _, task := range part.Tasks {
 		task.Team = team
 		addTask(plan, task, seen)

@@ -32,6 +32,11 @@ func (v View) DrainProgress(agents []string) (p api.DrainProgress, err error) {
 	return p, err
 }
 
+// ResultsOn returns the results of the team's jobs that some machines keep. machines lists agent IDs and host names.
+func (v View) ResultsOn(machines []string) api.KeptResults {
+	return v.t.core.ResultsOn(time.Now(), machines)
+}
+
 // checkDrain is core.Core.CheckDrain during the first maxAgentWait of the term.
 func (t *tenant) checkDrain() error {
 	if time.Since(t.set.began) > maxAgentWait {

@@ -14,7 +14,7 @@ import (
 
 // RemovalPath answers GET with a Plan. POST removes the machine, and returns the Plan that it has carried out. Both take the
 // parameters machine and keep_master. With if_tag, POST fails unless the plan still has that Tag. Without lose_snapshots, POST
-// fails if the machine stores snapshots, or may.
+// fails if the machine stores snapshots, or may. Without lose_results, it likewise fails for the results of jobs.
 const RemovalPath = "/machines/removal"
 
 // Removal lists what is removed of one machine, and what is lost with it.
@@ -29,6 +29,8 @@ type Removal struct {
 
 	// Snapshots lists the volumes, also removed ones, of which the machine stores snapshots. Each has only its scope and its name.
 	Snapshots []services.Volume `json:"snapshots"`
+	// Results lists, for each team, the jobs whose results the machine keeps.
+	Results []services.KeptResults `json:"results,omitempty"`
 }
 
 // IsEmpty reports whether there is nothing to remove, because an earlier request has removed the machine.
@@ -51,6 +53,8 @@ type Plan struct {
 	Warnings []string `json:"warnings,omitempty"` // why the losses may be incomplete
 	// UnknownTeams lists the teams that have not said whether the machine stores their snapshots.
 	UnknownTeams []string `json:"unknown_teams,omitempty"`
+	// ResultsUnknown is set if a team has not said whether the machine keeps results of its jobs.
+	ResultsUnknown bool `json:"results_unknown,omitempty"`
 }
 
 // Daemon is an agent or a master of the machine.
@@ -89,6 +93,22 @@ func (p *Plan) CheckSnapshots() error {
 	return fmt.Errorf("%s has the only copy of some snapshots, such as those of volume %s of team %s. To keep them, start it and run "+
 		"`mezzo drain %[1]s`, which moves them. If it is permanently lost, add --lose-snapshots", p.Removal.Machine, v.Name, v.Team)
 }
+
+// CheckResults returns an error if the machine keeps the results of jobs, or if that is unknown.
+func (p *Plan) CheckResults() error {
+	switch r := &p.Removal; {
+	case len(r.Results) > 0:
+		return fmt.Errorf("%s has the only copy of some results, such as those of %s. To keep them, start it, and let their owners fetch them "+
+			"with `mezzo cp`. To give them up, add --lose-results", r.Machine, r.Results[0].Describe())
+	case p.ResultsUnknown:
+		return fmt.Errorf("%s may have the only copy of some results, because a team does not answer. Try again, or add --lose-results",
+			r.Machine)
+	}
+	return nil
+}
+
+// Losses says what a caller agrees to lose with a machine.
+type Losses struct{ Snapshots, Results bool }
 
 // RemainingVoters returns how many masters vote after the removal, and those of them that don't answer.
 func (p *Plan) RemainingVoters() (n int, silent []string) {

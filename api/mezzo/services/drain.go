@@ -1,6 +1,10 @@
 package services
 
-import "time"
+import (
+	"fmt"
+	"strings"
+	"time"
+)
 
 // DefaultJobDeadline is how long `mezzo drain` lets jobs finish, and MaxJobDeadline is the longest time that a drain accepts.
 const DefaultJobDeadline, MaxJobDeadline = time.Hour, 30 * 24 * time.Hour
@@ -15,6 +19,10 @@ type DrainPlan struct {
 	Outages int `json:"outages"`
 	// JobsKilled counts the tasks of jobs that the drain kills, or may kill, also those that the caller may not see.
 	JobsKilled int `json:"jobs_killed,omitempty"`
+	// JobsRepeated counts those of them that start again elsewhere, or that are ending already. The work of the others is lost.
+	JobsRepeated int `json:"jobs_repeated,omitempty"`
+	// Results lists, for each team, the results of jobs that stay on the agents.
+	Results []KeptResults `json:"results,omitempty"`
 	// Hidden counts the tasks that the caller may not see. HiddenDown counts those of them that will be down or end.
 	Hidden     int `json:"hidden,omitempty"`
 	HiddenDown int `json:"hidden_down,omitempty"`
@@ -23,6 +31,35 @@ type DrainPlan struct {
 	HiddenMoves   int `json:"hidden_moves,omitempty"`
 	// SnapshotsStaying counts the volumes of all teams whose snapshots will stay on the agents.
 	SnapshotsStaying int `json:"snapshots_staying,omitempty"`
+}
+
+// JobsLost counts the tasks of jobs that the drain may kill, and that can't run again.
+func (p *DrainPlan) JobsLost() int { return p.JobsKilled - p.JobsRepeated }
+
+// KeptResults describes the results of one team's jobs that some machines keep. No other machine has a copy.
+type KeptResults struct {
+	Team   string   `json:"team"`             // HiddenTeam if the caller may not see it; Latest is then empty
+	Jobs   int      `json:"jobs"`             // how many jobs, arrays and gangs have results there
+	Latest []string `json:"latest,omitempty"` // the IDs of those that were submitted last, at most MaxKeptResultsNamed
+}
+
+// MaxKeptResultsNamed limits KeptResults.Latest.
+const MaxKeptResultsNamed = 5
+
+// Describe returns a text such as "2 jobs of team ann (sweep-1, train-2)".
+func (r KeptResults) Describe() string {
+	text := fmt.Sprintf("%d jobs of team %s", r.Jobs, r.Team)
+	if r.Jobs == 1 {
+		text = "1 job of team " + r.Team
+	}
+	switch names := strings.Join(r.Latest, ", "); {
+	case names == "":
+		return text
+	case len(r.Latest) < r.Jobs:
+		return text + " (" + names + ", …)"
+	default:
+		return text + " (" + names + ")"
+	}
 }
 
 // DrainProgress counts the volumes that are still on some drained agents. The master calls an agent drained without regard
@@ -44,6 +81,8 @@ type DrainProgress struct {
 	HiddenVolumes int `json:"hidden_volumes"`
 	// Waits has, for each project in which the drain waits, one task with data that must keep running. It is cut at MaxDrainWaits.
 	Waits []DrainWait `json:"waits,omitempty"`
+	// Results is as in DrainPlan. Only a request with results_on gets it, and gets no counts.
+	Results []KeptResults `json:"results,omitempty"`
 }
 
 // DrainWait is a task with data that a drain does not stop, because another replica with data of its project is not ready.
@@ -71,7 +110,7 @@ const (
 	DrainMovesData DrainOutcome = "moves_data" // its volumes move, and it is briefly down
 	DrainRestarts  DrainOutcome = "restarts"   // it stops, and then starts on another agent
 	DrainMoves     DrainOutcome = "moves"      // its replacement is ready before it stops
-	DrainFinishes  DrainOutcome = "finishes"   // it belongs to a job whose time limit ends before that deadline, and the drain waits
+	DrainFinishes  DrainOutcome = "finishes"   // it belongs to a job whose time limit and grace period end before that deadline, and the drain waits
 	DrainLeaves    DrainOutcome = "leaves"     // it belongs to a global service, which runs on the other agents too
 )
 
@@ -92,6 +131,7 @@ type DrainedTask struct {
 	To      string       `json:"to,omitempty"`     // the host that would get it; the drain may choose an equally good one
 	Detail  string       `json:"detail,omitempty"` // why it has this outcome, or which data moves
 	Outage  bool         `json:"outage,omitempty"` // its service counts in DrainPlan.Outages
+	Lost    bool         `json:"lost,omitempty"`   // it counts in DrainPlan.JobsKilled, but not in JobsRepeated
 	Turn    int          `json:"turn,omitempty"`   // from 1: when it stops among its project's tasks with data, if there are several turns
 }
 

@@ -101,9 +101,8 @@ func reviewVolume(store *state.Store, name string, inventory Inventory, final bo
 	case len(places) == 0 && knownAbsent && expected:
 		return "no agent has it; its services fail instead of starting empty, " +
 			"until `mezzo volumes restore --replace`, `mezzo volumes import` or `mezzo volumes rm`"
-	case len(places) == 0 && !hasHome && expected:
-		return fmt.Sprintf("no agent has the disk of %s; if that is lost, "+
-			"an admin can restore its snapshot after the pause with `mezzo recover %[1]s`", v.Host)
+	case len(places) == 0 && !hasHome && expected: // The search for snapshots may not have ended, so the later status names the step.
+		return fmt.Sprintf("no agent has the disk of %s; if that is lost, `mezzo services` says after the pause how to go on", v.Host)
 	case len(places) == 0:
 		return ""
 	case len(places) == 1 && hasHome && home.ID == places[0].Agent:

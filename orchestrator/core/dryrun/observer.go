@@ -30,6 +30,8 @@ type watched struct {
 	awaited   *state.Slot     // the replica with data that was not ready when its notice ended, or nil
 	left      time.Duration   // until the time limit of its job, at the start of the drain; valid if limited is set
 	limited   bool
+	pending   bool     // its time limit begins only when it runs, which it did not at the start of the drain
+	ending    bool     // it was being stopped at the start of the drain
 	spared    bool     // it has data, and still ran when its notice ended
 	reachable bool     // its agent answered at the start of the drain
 	warnings  []string // of the move of its volumes
@@ -90,8 +92,9 @@ func newObserver(s *simulator) *observer {
 		if newest := cmp.Or(t.Slot.Staying(), t); newest != t && slices.Contains(s.Agents, newest.Agent) {
 			continue
 		}
-		w := &watched{Task: t, reachable: t.InContact()}
+		w := &watched{Task: t, reachable: t.InContact(), ending: t.Stopping}
 		w.left, w.limited = timeLeft(t, s.now)
+		w.pending = t.Slot.Run == 0 && t.Running.IsZero()
 		for _, name := range t.Volumes() {
 			w.volumes = append(w.volumes, store.Volumes[name])
 		}
@@ -204,11 +207,15 @@ func (o *observer) plan() (plan api.DrainPlan) {
 			}
 		}
 		row.Outcome, row.Detail = o.outcome(w)
+		repeats := row.Outcome != api.DrainEnds || w.ending
 		if o.spares(w.Task) && w.reachable {
 			row.Outcome, row.Detail = o.jobOutcome(w, row.Detail)
 		}
 		if isJob(w.Task) && row.Outcome != api.DrainFinishes {
 			plan.JobsKilled++
+			if row.Lost = !repeats; repeats {
+				plan.JobsRepeated++
+			}
 		}
 		if next := w.Slot.Staying(); row.Outcome.Returns() && next != nil { // A one-off job may have to wait for room.
 			row.To = next.Host
@@ -326,11 +333,15 @@ func (o *observer) outcome(w *watched) (api.DrainOutcome, string) {
 func (o *observer) jobOutcome(w *watched, ifKilled string) (api.DrainOutcome, string) {
 	short := func(d time.Duration) string { return spec.Duration(d.Round(time.Second)).Short() }
 	limit := "it has no time limit"
-	if w.limited {
+	switch grace := w.Spec().Task.StopGrace.D(); {
+	case w.limited && w.pending:
+		limit = "its time limit has not begun"
+	case w.limited && w.left+grace < o.JobDeadline:
+		return api.DrainFinishes, "its time limit ends in " + short(w.left)
+	case w.limited && w.left < o.JobDeadline:
+		limit = "its time limit ends in " + short(w.left) + ", and its grace period is " + short(grace)
+	case w.limited:
 		limit = "its time limit ends in " + short(w.left)
-	}
-	if w.limited && w.left < o.JobDeadline {
-		return api.DrainFinishes, limit
 	}
 	return api.DrainMayKill, fmt.Sprintf("%s; if it is killed after %s, %s", limit, short(o.JobDeadline), ifKilled)
 }

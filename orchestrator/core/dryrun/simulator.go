@@ -170,7 +170,8 @@ func isJob(t *state.Task) bool { return t.Service().OneOff != nil || t.Slot.Run 
 func timeLeft(t *state.Task, now time.Time) (time.Duration, bool) {
 	limit, since := t.Version.Spec.Task.TimeLimit, cmp.Or(t.Running, now)
 	if i := slices.IndexFunc(t.Service().Runs, func(r *state.Run) bool { return r.Number == t.Slot.Run }); i >= 0 {
-		limit, since = t.Version.Spec.Job.Timeout, t.Service().Runs[i].Started
+		r := t.Service().Runs[i]
+		limit, since = t.Version.Spec.Job.Timeout, state.Latest(state.Latest(r.Started, r.Preempted), t.Store().LimitsFrom)
 	}
 	return max(limit.D()-now.Sub(since), 0), limit > 0
 }

@@ -87,18 +87,20 @@ func explainTwin(t *state.Task) string {
 func (p *Placer) explainAtVolume(r *request, v *state.Volume) Explanation {
 	n := p.store.Cluster.Home(v)
 	if v.IsUnreported() && n == nil {
-		return Explanation{Text: volume.WhyUnreported(&p.store.Cluster, v)}
+		return Explanation{Text: volume.WhyUnreported(p.store, v)}
 	}
 	if n != nil {
 		why := p.checkAll(r, n)
 		if v.IsUnreported() && why.Rejects() && !n.Leaving(p.store.Now) { // Otherwise the status has that as the reason against a move.
-			return Explanation{Text: fmt.Sprintf("%s: %s; %s", n.Host, why.Text, volume.WhyUnreported(&p.store.Cluster, v))}
+			return Explanation{Text: fmt.Sprintf("%s: %s; %s", n.Host, why.Text, volume.WhyUnreported(p.store, v))}
 		}
 		return Explanation{Text: fmt.Sprintf("%s is on %s: %s", v.Title(), n.Host, cmp.Or(why.Text, lookingForRoom)), Pending: !why.Rejects()}
 	}
 	wayOn := "and does not start empty"
 	successor := p.store.Cluster.Successor(v.Place())
-	if s, ok := p.volumes.Snapshots.Newest(v.Name); ok && !s.Former || successor != nil && !v.IsHostPaths() {
+	if why := p.store.WhyNoRecovery(v); why != "" {
+		wayOn += "; if that disk is lost: " + why
+	} else if !v.IsHostPaths() {
 		wayOn = "or for an admin to run `mezzo recover " + v.Host + "`"
 	}
 	where := v.Host + ", which is away"

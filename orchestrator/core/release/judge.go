@@ -224,12 +224,18 @@ func (h *history) fail(s *state.Service, planner Planner) {
 	h.report(api.SeverityError, "release %d has failed because of %s; %s", current.Number, s.Name, result)
 }
 
-// lastTask returns the ID of the last task that has ended in the version of a service's rollout, or "".
+// lastTask returns the ID of the last task that has ended in the version of a service's rollout. If there is none, it returns one
+// that fails its health check, or "".
 func lastTask(s *state.Service) (id string) {
 	var latest time.Time
 	for _, t := range s.EndedTasks() {
 		if t.VersionNumber == s.Rollout.Version && t.Ended.After(latest) {
 			id, latest = t.ID, t.Ended
+		}
+	}
+	for _, t := range s.LiveTasks() {
+		if id == "" && t.VersionNumber == s.Rollout.Version && (t.CheckMissing || t.CheckFailure != "") {
+			id = t.ID
 		}
 	}
 	return id

@@ -125,6 +125,7 @@ func New(store *state.Store, manager *volume.Manager, placer *placement.Placer, 
 		m.holdSnapshots(t)
 	}
 	store.VolumeMayLeave.Watch(m.reviewSoon)
+	store.WhyNoRecovery = m.whyNoRecovery
 	return m, nil
 }
 

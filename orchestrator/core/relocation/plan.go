@@ -88,8 +88,7 @@ func (g *group) complete(t *transfer.Transfer, to *state.Node) *transfer.Transfe
 	}
 	for _, task := range g.tasks {
 		if g.mounts(t, task) && task.Unknown() {
-			forbid(t, "task %s may still run on %s, which does not answer; %s", task.ID, task.Host,
-				task.Node.NextStep("if that machine is off, ask an admin to run `mezzo recover "+task.Host+"`"))
+			forbid(t, "task %s may still run on %s, which does not answer; %s", task.ID, task.Host, volume.RecoveryStep(task))
 		}
 	}
 	if why := g.whyBound(t, to); why != "" && !t.InPlace() && t.From.Agent != "" {
@@ -120,7 +119,7 @@ func (g *group) planMove(v *state.Volume, to *state.Node) *transfer.Transfer {
 			forbid(t, "%s", volume.WhichCopy(member.CurrentName(), member.Copies))
 		}
 		if member.IsUnreported() {
-			forbid(t, "%s", volume.WhyUnreported(&g.store.Cluster, member))
+			forbid(t, "%s", volume.WhyUnreported(g.store, member))
 		}
 		if !member.Touched {
 			forbid(t, "the first task with volume %s is still starting", member.CurrentName())
@@ -128,7 +127,7 @@ func (g *group) planMove(v *state.Volume, to *state.Node) *transfer.Transfer {
 	}
 	if _, presence := g.Locate(t.From); presence != transfer.Connected {
 		forbid(t, "%s does not answer; %s", v.Host,
-			g.store.Cluster.NextStep(v, "if that machine is off, ask an admin to run `mezzo recover "+v.Host+"`"))
+			g.store.Cluster.NextStep(v, g.store.RecoveryStep("if that machine is off, ask an admin to run `mezzo recover "+v.Host+"`", v)))
 	}
 	return g.complete(t, to)
 }

@@ -118,6 +118,17 @@ func (k *Cluster) NextStep(v *Volume, ifOff string) string {
 	return nextStep(v.Agent != "" && k.hasExpired(v.Agent, v.Host), v.Host, ifOff)
 }
 
+// RecoveryStep returns the next step for some volumes on one machine that does not answer. That is advice, which names `mezzo recover`,
+// only if the leader would accept that command.
+func (st *Store) RecoveryStep(advice string, volumes ...*Volume) string {
+	for _, v := range volumes {
+		if why := st.WhyNoRecovery(v); why != "" {
+			return "bring that machine back if you can, because " + why
+		}
+	}
+	return advice
+}
+
 func nextStep(expired bool, host, ifOff string) string {
 	if expired {
 		return "its certificate has expired: " + condition.Rejoin(host)

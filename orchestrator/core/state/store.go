@@ -91,6 +91,10 @@ type Store struct {
 	Budget     WorkBudget     // the search steps that the current Flush or read has spent
 	Compaction Compaction     // decides when to free the unused capacity of maps and slices
 
+	// WhyNoRecovery returns why the leader would refuse a plain `mezzo recover` for a volume on a silent machine, together with the
+	// command that works instead, if there is one. It returns "" if the recovery is possible. Package relocation sets it.
+	WhyNoRecovery func(*Volume) string
+
 	Sites SiteFacts // set only while a submission or a command is handled
 
 	KeptPorts    []effect.Port // the ports of the last REQUEST, sorted

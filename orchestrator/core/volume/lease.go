@@ -65,9 +65,20 @@ func NextStep(t *state.Task) string {
 		}
 		return step
 	case t.Version.Spec.Task.WritesToShare() || MovesWithData(t) || t.MayHaveData():
-		return t.Node.NextStep(fmt.Sprintf("if that machine is off, ask an admin to run `mezzo recover %s`", t.Host))
+		return RecoveryStep(t)
 	}
 	return t.Node.NextStep("")
+}
+
+// RecoveryStep returns the next step for a task on a silent agent that only a recovery gives up.
+func RecoveryStep(t *state.Task) string {
+	var there []*state.Volume
+	for _, name := range t.Volumes() {
+		if v := t.Store().Volumes[name]; v != nil && v.On(t.Node) {
+			there = append(there, v)
+		}
+	}
+	return t.Node.NextStep(t.Store().RecoveryStep("if that machine is off, ask an admin to run `mezzo recover "+t.Host+"`", there...))
 }
 
 // isDiskElsewhere reports whether the disk of a task's agent belongs to an agent with another ID and another address.

@@ -213,11 +213,12 @@ func (m *Manager) Listed(ev event.Listed) {
 }
 
 // WhyUnreported returns why the core waits for the agent of an unreported volume, and the way out.
-func WhyUnreported(k *state.Cluster, v *state.Volume) string {
+func WhyUnreported(store *state.Store, v *state.Volume) string {
+	k := &store.Cluster
 	if n := k.Home(v); n != nil && n.Verdict == state.Present && n.State != state.Inactive {
 		return fmt.Sprintf("%s may have data in its anonymous volume, and has not listed its volumes yet; "+
 			"`mezzo volumes rm %s` gives that data up", v.Host, v.CurrentName())
 	}
 	return v.Host + " may have data in its anonymous volume; " +
-		k.NextStep(v, "if that is lost, ask an admin to run `mezzo recover "+v.Host+"`")
+		k.NextStep(v, store.RecoveryStep("if that is lost, ask an admin to run `mezzo recover "+v.Host+"`", v))
 }

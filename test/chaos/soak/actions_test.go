@@ -279,7 +279,7 @@ func (m *month) replace() {
 	m.await("the other machines make up for "+lost.Name, func() error { return m.servedWithout(lost, off, true) })
 	m.now.clock = time.Now()
 	m.recoverDatabase(lost, *protection.Last)
-	m.do(m.admin, "agents", "rm", lost.Name, "--yes", "--lose-snapshots")
+	m.do(m.admin, "agents", "rm", lost.Name, "--yes", "--lose-snapshots", "--lose-results")
 
 	m.replaceMember(slot)
 	fresh := m.Replace(lost, fmt.Sprint("h", m.rounds), diskMiB)
