@@ -36,7 +36,7 @@ func (s *service) build() {
 		if s.in.Image == "" {
 			s.refuse("build", "%s does not exist; correct build.context or build.dockerfile", missing)
 		} else {
-			s.warn("build", "%s does not exist, so agents pull %s", missing, s.in.Image)
+			s.ask("build", "%s does not exist, so agents pull %s; correct the path, or add --no-build", missing, s.in.Image)
 		}
 		return
 	}

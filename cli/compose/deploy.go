@@ -142,7 +142,7 @@ func (s *service) placement() {
 		field, known := agentField(name)
 		switch {
 		case name == "node.role":
-			s.warn(key, "%s has no effect: agents have no roles. Choose agents by an attribute, node.labels.NAME", text)
+			s.ask(key, "%s has no effect: agents have no roles. Choose agents by an attribute, node.labels.NAME", text)
 		case name == "node.platform.os" && strings.EqualFold(value, "linux") == (operator == spec.Equal): // all agents satisfy it
 		case name == "node.platform.arch":
 			s.refuse(key, "%.80q can't be tested; choose the architecture with the key platform, as in `platform: linux/arm64`", text)

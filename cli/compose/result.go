@@ -38,9 +38,10 @@ type Result struct {
 	// ExternalNetworks names the networks that services join, and that the files mark as external.
 	ExternalNetworks []string `json:"-"`
 
-	fromCluster [][2]string     // service and field; see FromCluster
-	hidden      []string        // values of variables that look like passwords
-	common      map[string]bool // those of them that the files or a path also contain
+	secrets   secretFacts
+	unsetUses map[string][]use // where the files use each variable that is not set, by the key of its note
+	hidden    []string         // values of variables that look like passwords
+	common    map[string]bool  // those of them that the files or a path also contain
 }
 
 // Unseeded is a mounted directory whose files can't be uploaded, such as the large or private one of a database.
@@ -73,8 +74,11 @@ type Note struct {
 	Warning bool `json:"warning,omitempty"`
 	// Question marks a warning that predicts a wrong result. A plan that deploys the key needs the user's consent.
 	Question bool `json:"question,omitempty"`
+	// Flag gives that consent in advance.
+	Flag string `json:"flag,omitempty"`
 
 	needsHost bool // the key needs the permission use_host
+	always    bool // the question is asked even if the plan changes nothing
 }
 
 // IsAboutVariable reports whether the note is about a variable, and not about a key of the file.
@@ -136,10 +140,23 @@ func (r reporter) warn(key, format string, args ...any) {
 }
 
 // ask is warn for a note with Question. The message says what would go wrong, and how to fix the file.
-func (r reporter) ask(key, format string, args ...any) {
+func (r reporter) ask(key, format string, args ...any) { r.askFor(YesFlag, key, format, args...) }
+
+// askFor is ask for a question that has a flag of its own.
+func (r reporter) askFor(flag, key, format string, args ...any) {
 	r.warn(key, format, args...)
-	r.result.Notes[len(r.result.Notes)-1].Question = true
+	n := &r.result.Notes[len(r.result.Notes)-1]
+	n.Question, n.Flag = true, flag
 }
+
+// askAlways is ask for a problem that may be the very reason why a plan changes nothing.
+func (r reporter) askAlways(key, format string, args ...any) {
+	r.ask(key, format, args...)
+	r.result.Notes[len(r.result.Notes)-1].always = true
+}
+
+// Ask adds a question about a key of a service, for a problem that shows only on a cluster.
+func (r *Result) Ask(service, key, message string) { reporter{r, service}.ask(key, "%s", message) }
 
 func (r reporter) refuse(key, format string, args ...any) {
 	r.add(Refused, key, fmt.Sprintf(format, args...))

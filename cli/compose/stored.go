@@ -13,6 +13,7 @@ import (
 
 	"mezzo/api/lazy"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/internal/secretlike"
 	"mezzo/internal/sorted"
 )
 
@@ -60,7 +61,7 @@ func (v *variables) useStored(project string, all map[string]StoredVariable) {
 		switch one := all[name]; {
 		case one.Plain:
 			value = one.Value
-			v.plain[name], v.onlyStored[name+"="+value] = true, true
+			v.plain[name] = true
 		case !one.Empty: // ${NAME:-default} must see an empty value
 			value = placeholder(name)
 		}
@@ -68,6 +69,7 @@ func (v *variables) useStored(project string, all map[string]StoredVariable) {
 			v.shadowed = append(v.shadowed, name)
 		}
 		v.stored[name], v.values[name] = value, value
+		v.sources[name+"="+value] = FromCluster
 	}
 }
 
@@ -95,9 +97,18 @@ func (s *service) secret(field, value string, texts ...string) spec.Secret {
 		before, rest, _ = strings.Cut(rest, placeholder(name))
 		parts = append(parts, spec.SecretPart{Text: before, Variable: spec.VariableSecret(v.project, name)})
 	}
-	if isPlaceholder(value) || slices.ContainsFunc(append(texts, value), func(text string) bool { return v.onlyStored[text] }) {
-		s.result.fromCluster = append(s.result.fromCluster, [2]string{s.out.Name, field})
+	source := FromFile
+	for _, text := range append([]string{value}, texts...) {
+		if known, found := v.sources[text]; found {
+			source = known
+		}
 	}
+	if value == "" {
+		source = Incomplete
+	} else if isPlaceholder(value) {
+		source = FromCluster
+	}
+	v.secrets.sources[[2]string{s.out.Name, field}] = source
 	if len(parts) == 0 {
 		return spec.Secret{Value: []byte(value)}
 	}
@@ -107,10 +118,38 @@ func (s *service) secret(field, value string, texts ...string) spec.Secret {
 	return spec.Secret{Parts: parts}
 }
 
-// FromCluster reports whether a secret gets its value only from stored variables and the Compose files, and so is the same on every
-// machine. field is as in a plan, such as "env.NAME".
-func (r *Result) FromCluster(service, field string) bool {
-	return slices.Contains(r.fromCluster, [2]string{service, field})
+// Source says where the value of a secret comes from. Of several sources, the highest one counts.
+type Source int
+
+// The sources.
+const (
+	FromCluster     Source = iota // only stored variables and the Compose files, so it is the same on every machine
+	FromEnvironment               // the environment of the command
+	FromFile                      // a file on this machine, such as .env
+	Incomplete                    // it is empty, or it has a variable without a value and without a default
+)
+
+// secretFacts describes the secrets of a project. Each key has a service and a field.
+type secretFacts struct {
+	sources map[[2]string]Source
+	lossy   map[[2]string]bool // see MayHaveLost; the field "" stands for all variables
+}
+
+// SourceOf returns the source of a service's secret. field is as in a plan, such as "env.NAME".
+func (r *Result) SourceOf(service, field string) Source {
+	if source, found := r.secrets.sources[[2]string{service, field}]; found {
+		return source
+	}
+	if s := r.Project.Service(service); s != nil && s.Task.SecretAt(field) != nil && s.Task.SecretAt(field).Name != "" {
+		return FromCluster // an external secret
+	}
+	return FromFile
+}
+
+// MayHaveLost reports whether a service may lack a secret only on this machine: the Compose file names the variable but nothing sets it,
+// or the service reads an env file. field is as for SourceOf.
+func (r *Result) MayHaveLost(service, field string) bool {
+	return r.secrets.lossy[[2]string{service, field}] || r.secrets.lossy[[2]string{service, ""}] && strings.HasPrefix(field, "env.")
 }
 
 // refuseStoredUses refuses each use of a secret variable outside of a secret, and each use of any stored variable that chooses
@@ -206,7 +245,7 @@ func (t *translator) reportStored() {
 		r.Notes[i].Message = placeholderPattern().ReplaceAllString(r.Notes[i].Message, "$${${1}}")
 	}
 	for _, name := range t.vars.shadowed {
-		report := t.warn
+		report := t.askAlways
 		if t.vars.strict && t.vars.plain[name] { // `TAG=2 mezzo up --strict` must not deploy another tag
 			report = t.refuse
 		}
@@ -234,7 +273,9 @@ func Exposures(ctx context.Context, o Options) map[string]Exposure {
 }
 
 // LooksSecret reports whether the name of a variable suggests a password or a key, or its value is a URL with a password.
-func LooksSecret(name, value string) bool { return suggestsPassword(name) || hasLogin(value) }
+func LooksSecret(name, value string) bool {
+	return suggestsPassword(name) || hasLogin(value) || secretlike.Variable(name, value)
+}
 
 // ReadEnvFile returns the variables of an env file, or of o.Stdin for "-".
 func ReadEnvFile(o Options, name string) (map[string]string, error) {

@@ -128,7 +128,7 @@ func (s *service) variable(name, value string, secret bool) spec.Variable {
 	}
 	// The scheduler fills in the placeholders, and it can't read secrets.
 	has := func(password string) bool { return strings.Contains(value, password) }
-	if secret && (suggestsPassword(name) || hasLogin(value) || slices.ContainsFunc(slices.Collect(maps.Values(s.passwords)), has)) {
+	if secret && (LooksSecret(name, value) || slices.ContainsFunc(slices.Collect(maps.Values(s.passwords)), has)) {
 		s.refuse("environment", "%s seems to have a password, but its template keeps it from being a secret; use two variables", name)
 		return spec.Variable{Name: name}
 	}

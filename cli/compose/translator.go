@@ -14,6 +14,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/uploads"
+	"mezzo/internal/bundle"
 	"mezzo/internal/sorted"
 )
 
@@ -24,6 +25,7 @@ type translator struct {
 	vars      *variables
 	project   *types.Project
 	passwords map[string]string // see variables.passwords
+	isKey     bundle.KeyTest    // Options.IsKey
 	// uses returns where the files use variables. It reads the files again at the first call.
 	uses func() []use
 	// active has the services and jobs that the profiles select, with the services that they require.
@@ -90,8 +92,10 @@ func (t *translator) translate() {
 		s.updates()
 		s.placement()
 		s.dependencies()
+		s.askAboutPasswords()
 		p.Services = append(p.Services, s.out)
 	}
+	t.locateUnset()
 	p.Volumes = slices.Collect(maps.Values(t.volumes))
 	slices.Sort(t.result.ExternalNetworks)
 	t.result.ExternalNetworks = slices.Compact(t.result.ExternalNetworks)
@@ -165,10 +169,7 @@ func (s *service) image() {
 	case "", types.PullPolicyMissing, types.PullPolicyIfNotPresent, types.PullPolicyBuild:
 	case types.PullPolicyAlways:
 		s.task.Image.AlwaysPull = true
-	case types.PullPolicyNever:
-		if in.Build == nil {
-			s.adapt("pull_policy", "agents pull the image if they lack it; upload a local one with `mezzo image push`, and name it upload://NAME")
-		}
+	case types.PullPolicyNever: // see checkNeverPulled
 	default:
 		s.task.Image.AlwaysPull = true
 		s.adapt("pull_policy", "each `mezzo up` and `mezzo restart` asks the registry")
@@ -185,8 +186,6 @@ func (s *service) process() {
 	if s.in.Command != nil && len(s.in.Command) == 0 && s.in.Entrypoint == nil {
 		s.adapt("command", "it is empty, so the image's command runs; set entrypoint to run without arguments")
 	}
-	s.warnOfPasswords("command", s.in.Command...)
-	s.warnOfPasswords("entrypoint", s.in.Entrypoint...)
 	if d := s.in.StopGracePeriod; d != nil {
 		s.task.StopGrace = max(spec.Duration(*d), 1) // 0 would mean the default
 	}
@@ -204,7 +203,6 @@ func (s *service) labels() {
 	s.task.Labels = labels
 	s.out.Labels = s.deploy.Labels
 	for key, set := range map[string]map[string]string{"labels": labels, "deploy.labels": s.deploy.Labels} {
-		s.warnOfPasswords(key, slices.Collect(maps.Values(set))...)
 		if slices.ContainsFunc(sorted.Keys(set), func(name string) bool { return strings.HasPrefix(name, "traefik.") }) {
 			s.adapt(key, "Traefik gets the traefik.* labels through its HTTP provider, not from Docker; see docs/guides/traefik.md")
 		}
@@ -237,7 +235,6 @@ func (s *service) health() {
 	default:
 		s.refuse("healthcheck.test", "a list must be [NONE], or begin with CMD or CMD-SHELL and a command")
 	}
-	s.warnOfPasswords("healthcheck.test", in.Test...)
 	s.task.Health = &h
 }
 

@@ -3,10 +3,12 @@ package compose
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/template"
@@ -14,6 +16,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/lazy"
+	"mezzo/internal/secretlike"
 	"mezzo/internal/sorted"
 )
 
@@ -36,19 +39,27 @@ type variables struct {
 	wanted   bool     // the files may take a value from outside
 	lacking  bool     // a variable or an env file that they name is missing, even if they have a default
 
-	project    string          // the owner of stored
-	stored     types.Mapping   // the variables of the cluster, each with its placeholder or its plain value, or empty; values has them too
-	plain      map[string]bool // the names in stored that are no secrets
-	shadowed   []string        // the names in stored that replace another value of the user's environment
-	onlyStored map[string]bool // the tainted strings whose variables are all stored ones
+	project  string          // the owner of stored
+	stored   types.Mapping   // the variables of the cluster, each with its placeholder or its plain value, or empty; values has them too
+	plain    map[string]bool // the names in stored that are no secrets
+	shadowed []string        // the names in stored that replace another value of the user's environment
+
+	// sources has the source of each tainted string, and of "NAME=VALUE" for the variables of the environment and of the cluster.
+	sources map[string]Source
+	secrets secretFacts // for the result
 }
 
 func newVariables(environ []string) *variables {
 	values := types.NewMapping(environ)
+	sources := map[string]Source{}
+	for name, value := range values {
+		sources[name+"="+value] = FromEnvironment
+	}
 	return &variables{
 		values: values, home: values["HOME"],
 		literal: map[string]bool{}, tainted: map[string]bool{}, used: map[string]string{}, unset: map[string]bool{},
-		missing: map[string]bool{}, known: map[string]bool{}, onlyStored: map[string]bool{},
+		missing: map[string]bool{}, known: map[string]bool{}, sources: sources,
+		secrets: secretFacts{sources: map[[2]string]Source{}, lossy: map[[2]string]bool{}},
 	}
 }
 
@@ -114,13 +125,14 @@ func (v *variables) parseEnv(name string, data []byte, format string, into types
 
 // substitute replaces the variables in one string of a file.
 func (v *variables) substitute(text string, lookup template.Mapping) (string, error) {
-	tainted, local, empty := false, false, false
+	tainted, empty, source := false, false, FromCluster
 	result, err := template.Substitute(text, func(name string) (string, bool) {
 		value, ok := lookup(name)
 		if value != "" {
 			v.used[name] = value
-			tainted = tainted || name != "COMPOSE_PROJECT_NAME"
-			local = local || name != "COMPOSE_PROJECT_NAME" && !isPlaceholder(value) && !v.plain[name]
+		}
+		if value != "" && name != "COMPOSE_PROJECT_NAME" {
+			tainted, source = true, max(source, v.sourceOf(name, value))
 		}
 		v.wanted = true
 		v.lacking = v.lacking || value == ""
@@ -130,17 +142,28 @@ func (v *variables) substitute(text string, lookup template.Mapping) (string, er
 	})
 	if empty {
 		_, _ = template.Substitute(markDefaults(text), watchBare(lookup, func(name string, isSet bool) { // same errors as above
-			v.missing[name] = true
+			v.missing[name], source = true, Incomplete
 			v.unset[name] = v.unset[name] || !isSet
 		}))
 	}
 	if tainted {
 		v.tainted[result] = true
-		v.onlyStored[result] = !local
+		v.sources[result] = max(v.sources[result], source)
 	} else {
 		v.literal[result] = true
 	}
 	return result, err
+}
+
+// sourceOf returns where a variable has got a value.
+func (v *variables) sourceOf(name, value string) Source {
+	if source, found := v.sources[name+"="+value]; found {
+		return source
+	}
+	if isPlaceholder(value) {
+		return FromCluster
+	}
+	return FromFile
 }
 
 // compose-go does not tell a lookup whether that use of the variable has a default. So a second pass reads a copy of the text
@@ -178,7 +201,7 @@ func (v *variables) isSecret(name, value string) bool {
 func (v *variables) passwords() map[string]string {
 	found := maps.Clone(v.used)
 	maps.DeleteFunc(found, func(name, value string) bool {
-		return len(value) < 4 || !suggestsPassword(name) || isPlaceholder(value)
+		return len(value) < 4 || !suggestsPassword(name) && !secretlike.Variable(name, value) || isPlaceholder(value)
 	})
 	return found
 }
@@ -201,12 +224,13 @@ func (v *variables) advice() string {
 }
 
 func (v *variables) report(r reporter) {
+	r.result.secrets = v.secrets
 	for _, name := range sorted.Keys(v.missing) {
 		switch key := "${" + name + "}"; {
 		case v.strict:
 			r.refuse(key, "not set, or empty; %s. Write ${%s:-} if it may be empty", v.advice(), name)
 		case v.unset[name]:
-			r.ask(key, "not set, so it is empty; %s", v.advice())
+			r.ask(key, "not set, so it is empty; %s. Write ${%s:-} if it may be empty", v.advice(), name)
 		}
 	}
 	r.result.hidden = slices.SortedFunc(maps.Values(v.passwords()), func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) })
@@ -235,6 +259,7 @@ func (s *service) environment() {
 	fromFiles := types.Mapping{}
 	for _, f := range s.in.EnvFiles {
 		name := s.localPath(f.Path)
+		s.vars.secrets.lossy[[2]string{s.out.Name, ""}] = true
 		// The stored variables stand for the project's own env file, so a service that reads that file gets them all.
 		isStored := len(s.vars.stored) > 0 && (name == filepath.Join(s.dir, ".env") || slices.Contains(s.vars.envFiles, name))
 		if isStored {
@@ -274,7 +299,7 @@ func (s *service) environment() {
 	for _, name := range sorted.Keys(explicit) {
 		if _, inFile := fromFiles[name]; explicit[name] == nil && !inFile {
 			s.option("environment", "unset-env", name)
-			s.vars.missing[name] = true
+			s.vars.missing[name], s.vars.secrets.lossy[[2]string{s.out.Name, "env." + name}] = true, true
 		}
 		// The file may have only the name of a variable that is empty in the user's environment.
 		if outer, ok := s.vars.values[name]; ok && outer == "" && explicit[name] != nil && *explicit[name] == "" && !s.vars.known[name] {
@@ -283,18 +308,48 @@ func (s *service) environment() {
 	}
 }
 
-// warnOfPasswords notes each password in texts, which belong to a key whose values can't be secrets. The key must get the password
-// from a variable: a simple one such as "taiga" is often the name of the user or the database too.
-func (s *service) warnOfPasswords(key string, texts ...string) {
-	top, _, _ := strings.Cut(key, ".")
-	for name, value := range s.passwords {
-		brings := func(u use) bool {
-			inKey := u.service == s.out.Name && (u.key == top || u.key == "annotations" && top == "labels")
-			other := s.vars.values[u.variable]
-			return inKey && (u.variable == name || hasLogin(other) && strings.Contains(other, ":"+value+"@"))
+// askAboutPasswords adds a question for each variable that looks secret, and whose value the translated service shows. The key must get
+// the password from a variable: a simple one such as "taiga" is often the name of the user or the database too.
+func (s *service) askAboutPasswords() {
+	if len(s.vars.used) == 0 {
+		return
+	}
+	public, _ := json.Marshal(s.out) // it has only strings and numbers
+	for _, u := range s.uses() {
+		if u.service != s.out.Name || slices.Contains([]string{"environment", "env_file", "build"}, u.key) {
+			continue
 		}
-		if slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, value) }) && slices.ContainsFunc(s.uses(), brings) {
-			s.warn(key, "anyone who may see the service sees the value of %s here; only environment and secrets hide it", name)
+		name, value := s.vars.passwordIn(u.variable)
+		// A command is split into words, and loses its quotes.
+		parts := strings.FieldsFunc(value, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`"'\`, r) })
+		isShown := func(part string) bool {
+			quoted, _ := json.Marshal(part)
+			return bytes.Contains(public, bytes.Trim(quoted, `"`))
+		}
+		if slices.ContainsFunc(parts, isShown) {
+			s.askFor(PublicFlag, u.key, "anyone who may see the service sees the value of %s here; pass it through environment, "+
+				"where a shell finds it as $$%[1]s", name)
 		}
 	}
+}
+
+// passwordIn returns the variable that looks secret, and that a use of some variable reveals: that variable itself, or one from which an
+// env file has built it. name is empty if there is none. The user has declared a plain variable of the cluster to be no secret.
+func (v *variables) passwordIn(variable string) (name, value string) {
+	whole := v.used[variable]
+	if whole == "" || isPlaceholder(whole) || v.plain[variable] {
+		return "", ""
+	}
+	for _, name := range sorted.Keys(v.values) {
+		value := v.values[name]
+		before, _, found := strings.Cut(whole, value)
+		isPart := found && value != whole && (strings.Contains(whole, ":"+value+"@") || len(value) >= 4 && suggestsPassword(before))
+		if isPart && !v.plain[name] && !isPlaceholder(value) && secretlike.Variable(name, value) {
+			return name, value
+		}
+	}
+	if secretlike.Variable(variable, whole) {
+		return variable, whole
+	}
+	return "", ""
 }

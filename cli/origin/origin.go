@@ -64,24 +64,25 @@ type Verdict int
 const (
 	Unsure Verdict = iota // nothing shows whether they have the same application
 	Other                 // they have different applications
+	Likely                // they are at the same path in Git checkouts, but a shallow clone hides whether the history is the same
 	Same                  // they have the same application
 )
 
 // Judge compares here with the known origins of a project. It also returns the one that has decided. A project without
-// origins is the Same.
-func Judge(here services.Origin, known []services.Origin) (Verdict, services.Origin) {
+// origins is the Same. named is set unless the project has its name only from its directory.
+func Judge(here services.Origin, named bool, known []services.Origin) (Verdict, services.Origin) {
 	if len(known) == 0 {
 		return Same, here
 	}
-	decisive := slices.MaxFunc(known, func(a, b services.Origin) int { return int(compare(here, a) - compare(here, b)) })
-	return compare(here, decisive), decisive
+	decisive := slices.MaxFunc(known, func(a, b services.Origin) int { return int(compare(here, a, named) - compare(here, b, named)) })
+	return compare(here, decisive, named), decisive
 }
 
 // commonNames are names of directories that say nothing about their application. The name of the parent does.
 var commonNames = strings.Fields(`app apps backend ci compose config containers dev deploy deployment deployments docker
 	docker-compose etc frontend infra local ops prod production server services src stack staging test web`)
 
-func compare(a, b services.Origin) Verdict {
+func compare(a, b services.Origin, named bool) Verdict {
 	both := func(x, y string) bool { return x != "" && y != "" }
 	parent := func(o services.Origin) string { return path.Base(path.Dir(o.Dir)) }
 	switch {
@@ -98,8 +99,8 @@ func compare(a, b services.Origin) Verdict {
 	case both(a.RootCommit, b.RootCommit):
 		return Other
 	case both(a.Path, b.Path): // One is a shallow clone, whose directory may have any name.
-		return Unsure
-	case a.Host == b.Host && slices.Contains(commonNames, strings.ToLower(path.Base(a.Dir))) && parent(a) != parent(b):
+		return Likely
+	case !named && a.Host == b.Host && slices.Contains(commonNames, strings.ToLower(path.Base(a.Dir))) && parent(a) != parent(b):
 		return Other
 	}
 	return Unsure

@@ -51,13 +51,13 @@ func TestJudge(t *testing.T) {
 		{"plain/shop/deploy", "plain/blog/deploy", Other},
 		{"plain/shop/deploy", "other/shop/deploy", Unsure},
 		{"plain/shop", "other/shop", Unsure},
-		{"fork/deploy", "ci/deploy", Unsure},
+		{"fork/deploy", "ci/deploy", Likely},
 	} {
-		if got, _ := Judge(of(c.a), []services.Origin{of(c.b)}); got != c.want {
+		if got, _ := Judge(of(c.a), false /* named */, []services.Origin{of(c.b)}); got != c.want {
 			t.Errorf("%s and %s: got the verdict %d, want %d", c.a, c.b, got, c.want)
 		}
 	}
-	if got, _ := Judge(of("ci/deploy"), []services.Origin{of("wiki/blog/deploy"), of("ann/deploy")}); got != Same {
+	if got, _ := Judge(of("ci/deploy"), false /* named */, []services.Origin{of("wiki/blog/deploy"), of("ann/deploy")}); got != Same {
 		t.Errorf("one of two origins is the same, but the verdict is %d", got)
 	}
 }

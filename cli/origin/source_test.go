@@ -47,8 +47,31 @@ func TestStaleClone(t *testing.T) {
 	git(bob, "pull", "-q")
 	expect(bob, fix, "")
 	expect(bob, services.Source{Commit: "--output=x"}, "")
+
+	// A shallow clone learns its history from its remote.
+	git(ann, "commit", "--allow-empty", "-qm", "third")
 	git(ci, "clone", "-q", "--depth=1", "file://"+ann, ".")
+	git(ann, "commit", "--allow-empty", "-qm", "fourth")
+	expect(ci, first, "")
+	expect(ci, SourceOf(ctx, ann), "not an ancestor")
+	if commits, _ := gitIn(ctx, ci, "rev-list", "--all", "--count"); commits != "1" {
+		t.Errorf("the shallow clone now has %s commits", commits)
+	}
+	git(ci, "remote", "remove", "origin")
+	expect(ci, fix, "") // its parent
 	expect(ci, first, "shallow")
+
+	// A new message loses no change.
+	if err := os.WriteFile(filepath.Join(ann, "file"), []byte("text\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	git(ann, "add", "file")
+	git(ann, "commit", "-qm", "typo")
+	typo := SourceOf(ctx, ann)
+	git(ann, "commit", "--amend", "-qm", "type")
+	expect(ann, typo, "")
+	git(ann, "reset", "-q", "--hard", "HEAD~")
+	expect(ann, typo, "not an ancestor")
 
 	if err := os.WriteFile(filepath.Join(bob, "new"), nil, 0o600); err != nil {
 		t.Fatal(err)

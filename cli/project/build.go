@@ -18,6 +18,7 @@ import (
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/client/push"
+	"mezzo/internal/bundle"
 )
 
 // A service with the key build gets the first of these images:
@@ -191,7 +192,18 @@ func (u *upper) runBuilder(ctx context.Context, b compose.Build) (*push.Image, e
 		return nil, err
 	}
 	u.op.Progress("%s: building%s with %s", b.Service, output.OrEmpty(b.Platform != "", " for "+b.Platform), program.Path)
-	return program.Run(ctx, b.Build, u.d.Stderr)
+	img, err := program.Run(ctx, b.Build, u.d.Stderr)
+	if err != nil {
+		return nil, err
+	}
+	problem, err := b.CopiedCredentials(ctx, img)
+	if err == nil && problem != "" {
+		err = u.answers.settle(ctx, u.d, question{b.Service + ": " + problem, "Upload it?", bundle.AllowFlag})
+	}
+	if err != nil {
+		return nil, errors.Join(err, img.Close())
+	}
+	return img, nil
 }
 
 // gainsPowers reports whether a running image might get powers over the host that it does not have yet. Only its submitter vouches

@@ -15,6 +15,7 @@ import (
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/resolve"
+	"mezzo/cli/origin"
 	"mezzo/client"
 )
 
@@ -24,16 +25,17 @@ func changeCommand(
 	d cmdutil.Deps, cmd *cobra.Command, prepare func(c *resolve.Catalog, args []string) ([]services.Command, error),
 ) *cobra.Command {
 	wait := addWaitFlags(cmd)
+	origin.AddFlag(cmd.Flags())
 	cmd.Long += "\n\n" + resolve.ServiceNaming
 	cmd.ValidArgsFunction = cmdutil.CompleteArguments(d, math.MaxInt, resolve.ServiceNames)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		return change(ctx, d, op, o, wait, args, prepare)
+		return change(ctx, d, op, o, wait, NewAnswers(cmd.Flags()), args, prepare)
 	})
 }
 
 // change is the work of a changeCommand.
 func change(
-	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, wait *waitFlags, args []string,
+	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, wait *waitFlags, answers *Answers, args []string,
 	prepare func(c *resolve.Catalog, args []string) ([]services.Command, error),
 ) error {
 	c, err := resolve.LoadCatalog(ctx, d, op, services.Scope{})
@@ -44,11 +46,11 @@ func change(
 	if err != nil {
 		return err
 	}
-	if err := checkOriginOf(ctx, d, op, args, commands); err != nil {
-		return err
-	}
 	if len(commands) == 1 && commands[0].DryRun {
-		return preview(ctx, d, op, o, commands[0])
+		return preview(ctx, d, op, o, answers, commands[0])
+	}
+	if err := confirmCommands(ctx, d, op, answers, commands); err != nil {
+		return err
 	}
 	defer warnOfEditedVariables(ctx, d, op, commands)
 	var plans []*services.Plan // one for each run of commands on the same project
@@ -64,6 +66,7 @@ func change(
 			}
 			plans[last].Changes = append(plans[last].Changes, slices.DeleteFunc(plan.Changes, isRepeated)...)
 			plans[last].Warnings = append(plans[last].Warnings, plan.Warnings...)
+			plans[last].Risks = append(plans[last].Risks, plan.Risks...)
 			plans[last].Questions = append(plans[last].Questions, plan.Questions...)
 		} else {
 			plans = append(plans, plan)
@@ -74,6 +77,7 @@ func change(
 			op.Progress("rolling %s", rollbackText(plan))
 		}
 		if !o.JSON() {
+			takeRisks(plan) // The user has seen them.
 			printPlan(d.Stdout, plan)
 		}
 		err = errors.Join(err, wait.finish(ctx, d, op, plan, o.JSON()))
@@ -90,21 +94,32 @@ func rollbackText(plan *services.Plan) string {
 	return fmt.Sprintf("%s back from release %d to release %d", plan.Project, plan.Replaces.Number, plan.Release)
 }
 
-// preview prints the plan of a command that is a dry run, with its questions about data.
-func preview(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, command services.Command) error {
+// preview prints the plan of a command that is a dry run, with its questions.
+func preview(
+	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, answers *Answers, command services.Command,
+) error {
 	plan, err := op.Services().Do(ctx, command)
 	if err != nil {
 		return explainRefusal(err)
 	}
-	if o.JSON() {
-		return op.PrintAny(plan)
+	questions := append(takeRisks(plan), versionQuestion(command, plan)...)
+	answers.preview = d.Stderr
+	if !o.JSON() {
+		answers.preview = d.Stdout
+		if plan.Replaces != nil {
+			op.Progress("this would roll %s", rollbackText(plan))
+		}
+		printPlan(d.Stdout, plan)
+		(&consent{flags: command.Data}).print(d.Stdout, plan.Questions)
 	}
-	if plan.Replaces != nil {
-		op.Progress("this would roll %s", rollbackText(plan))
+	if err := confirmOrigins(ctx, d, op, answers, []services.Command{command}); err != nil {
+		return err
 	}
-	printPlan(d.Stdout, plan)
-	(&consent{flags: command.Data}).print(d.Stdout, plan.Questions)
-	return nil
+	if err := answers.settle(ctx, d, questions...); err != nil || !o.JSON() {
+		return err
+	}
+	plan.Risks = answers.open
+	return op.PrintAny(plan)
 }
 
 // send performs a command. If the master refuses it for an open question, send asks the user, and tries again.
@@ -163,6 +178,7 @@ func ScaleCommand(d cmdutil.Deps) *cobra.Command {
   mezzo scale shop/web=2 shop/worker=0`,
 		Args: cmdutil.ArgCount("SERVICE=REPLICAS: `mezzo services` lists the services", 1, math.MaxInt),
 	}
+	addYesFlag(cmd.Flags())
 	var data services.DataChoice
 	AddDataFlags(cmd.Flags(), &data)
 	return changeCommand(d, cmd, func(c *resolve.Catalog, args []string) (commands []services.Command, err error) {
@@ -187,7 +203,7 @@ func ScaleCommand(d cmdutil.Deps) *cobra.Command {
 
 // RestartCommand returns `mezzo restart`.
 func RestartCommand(d cmdutil.Deps) *cobra.Command {
-	return changeCommand(d, &cobra.Command{
+	cmd := changeCommand(d, &cobra.Command{
 		Use:   "restart [SERVICE|PROJECT]...",
 		Short: "Replace the tasks of a service, in turns",
 		Long: "Replace the tasks of a service in turns, as an update does. The new tasks get the current\nvalues of stored secrets. " +
@@ -197,6 +213,8 @@ func RestartCommand(d cmdutil.Deps) *cobra.Command {
   mezzo restart shop             # all services of the project
   mezzo restart                  # all those of the Compose file in this directory`,
 	}, forEach(services.Restart))
+	addYesFlag(cmd.Flags())
+	return cmd
 }
 
 func retryCommand(d cmdutil.Deps) *cobra.Command {

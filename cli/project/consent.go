@@ -19,11 +19,10 @@ import (
 
 // AddDataFlags adds the flags that answer the questions of a plan.
 func AddDataFlags(f *pflag.FlagSet, choice *services.DataChoice) {
-	name := func(flag string) string { return strings.TrimPrefix(flag, "--") }
-	f.BoolVar(&choice.Keep, name(services.KeepDataFlag), false,
+	f.BoolVar(&choice.Keep, flagName(services.KeepDataFlag), false,
 		"if a service would start without its data: keep the data under the new name, move it, or restore it")
-	f.BoolVar(&choice.Leave, name(services.LeaveDataFlag), false, "continue without the earlier data, which stays where it is")
-	f.BoolVar(&choice.Share, name(services.ShareDataFlag), false, "let a volume have a further writer at the same time")
+	f.BoolVar(&choice.Leave, flagName(services.LeaveDataFlag), false, "continue without the earlier data, which stays where it is")
+	f.BoolVar(&choice.Share, flagName(services.ShareDataFlag), false, "let a volume have a further writer at the same time")
 }
 
 // AddMigrationFlags adds the flags that answer the question about a migration. Only a submitted file gets that question.

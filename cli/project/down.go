@@ -49,7 +49,8 @@ For seven days, mezzo volumes undelete can restore a deleted volume. Until then 
 	cmd.Flags().StringVarP(&load.Name, "project", "p", "", "`name` of the project")
 	cmd.Flags().BoolVarP(&volumes, "volumes", "v", false, "also delete the project's volumes, with their data")
 	cmd.Flags().BoolVar(&how.Purge, "purge", false, "with --volumes: free their disk space at once; this can't be undone")
-	cmd.Flags().BoolVar(&yes, "yes", false, "with --volumes: don't ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask before deleting volumes, or before stopping a task that may still be setting up its data")
+	origin.AddFlag(cmd.Flags())
 	cmdutil.AcceptFlags(cmd, "prune") // it removes all services of the project, whatever the file has
 	cmd.Flags().SetNormalizeFunc(cmdutil.ComposeFlagNames)
 	scope, wait := &services.Scope{}, addWaitFlags(cmd)
@@ -70,9 +71,6 @@ For seven days, mezzo volumes undelete can restore a deleted volume. Until then 
 		}
 		if scope.Project == "" {
 			scope.Project, _ = compose.Locate(ctx, load)
-			if err := checkOriginFor(ctx, op, load, volumes); err != nil {
-				return err
-			}
 		}
 		switch {
 		case scope.Project == "":
@@ -80,6 +78,7 @@ For seven days, mezzo volumes undelete can restore a deleted volume. Until then 
 		case volumes && scope.Service != "":
 			return errors.New("--volumes needs a whole project; `mezzo volumes rm VOLUME` deletes a single volume")
 		}
+		answers := NewAnswers(cmd.Flags())
 		catalog, err := resolve.LoadCatalog(ctx, d, op, services.Scope{})
 		if client.StatusOf(err) == http.StatusConflict && !volumes {
 			return downSuspended(ctx, op, *scope, o.JSON())
@@ -91,6 +90,9 @@ For seven days, mezzo volumes undelete can restore a deleted volume. Until then 
 		if unknown != nil && (!volumes || !errors.Is(unknown, resolve.ErrUnknown)) {
 			return unknown
 		}
+		if err := confirmOrigin(ctx, d, op, answers, load, scope.Project, volumes); err != nil {
+			return err
+		}
 		x := &deletion{d: d, op: op, project: scope.Project, how: how}
 		if volumes {
 			if err := x.prepare(ctx, load, d.Keyboard != nil && !yes); err != nil {
@@ -98,7 +100,13 @@ For seven days, mezzo volumes undelete can restore a deleted volume. Until then 
 			}
 		}
 		if unknown == nil {
-			plan, err := op.Services().Do(ctx, services.Command{Scope: selected.Scope(), Verb: services.Down})
+			command := services.Command{Scope: selected.Scope(), Verb: services.Down}
+			if !volumes { // Otherwise it does not matter whether the data is complete.
+				if err := confirmPlans(ctx, d, op, answers, []services.Command{command}); err != nil {
+					return err
+				}
+			}
+			plan, err := op.Services().Do(ctx, command)
 			if err != nil {
 				return explainRefusal(err)
 			}
@@ -191,8 +199,8 @@ func comesFromHere(ctx context.Context, load compose.Options, origins []services
 		return false
 	}
 	_, place := compose.Locate(ctx, load)
-	verdict, there := origin.Judge(origin.Of(ctx, place.Dir), origins)
-	return verdict == origin.Same || verdict == origin.Unsure && there.Instance
+	verdict, there := origin.Judge(origin.Of(ctx, place.Dir), place.Named, origins)
+	return verdict == origin.Same || verdict != origin.Other && there.Instance
 }
 
 // loadFile sets x.file. It fails if a file that may be the project's has problems.

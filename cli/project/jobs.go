@@ -11,6 +11,7 @@ import (
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
 	"mezzo/cli/logs"
+	"mezzo/cli/origin"
 )
 
 // RunJobCommand returns `mezzo queue run`.
@@ -26,6 +27,7 @@ func RunJobCommand(d cmdutil.Deps) *cobra.Command {
 		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.ServiceNames),
 	}
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return once the run is saved")
+	origin.AddFlag(cmd.Flags())
 	scope := &services.Scope{}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		c, err := resolve.LoadCatalog(ctx, d, op, *scope)
@@ -36,7 +38,11 @@ func RunJobCommand(d cmdutil.Deps) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if _, err := op.Services().Do(ctx, services.Command{Scope: s.Scope(), Verb: services.RunNow}); err != nil {
+		command := services.Command{Scope: s.Scope(), Verb: services.RunNow}
+		if err := confirmCommands(ctx, d, op, NewAnswers(cmd.Flags()), []services.Command{command}); err != nil {
+			return err
+		}
+		if _, err := op.Services().Do(ctx, command); err != nil {
 			return explainRefusal(err)
 		}
 		run, err := resolve.AwaitRun(ctx, op, s.Scope(), func(run *services.Run) bool {

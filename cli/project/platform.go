@@ -8,7 +8,6 @@ import (
 
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/internal/cmdutil"
-	"mezzo/cli/internal/output"
 )
 
 // This file keeps tasks away from agents with another CPU architecture. The client knows the platforms of the images that were built
@@ -63,8 +62,8 @@ func (u *upper) setPlatforms(ctx context.Context, s *spec.Service, ofImage []str
 		return err
 	}
 	// Files often have `platform: linux/amd64` only for the Macs of their developers, and the image exists for other platforms too.
-	u.op.Progress("warning: %s: no connected agent has the platform %s, so each pulls the image for its own", s.Name,
-		output.OneLine(p.Platforms[0]))
+	u.file.Ask(s.Name, "platform", "no connected agent has the platform "+p.Platforms[0]+", so each pulls the image for its own; "+
+		"remove the key if that is right")
 	p.Platforms = ofImage
 	return nil
 }

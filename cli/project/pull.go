@@ -20,6 +20,7 @@ import (
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
+	"mezzo/cli/origin"
 	"mezzo/client"
 	"mezzo/internal/pause"
 )
@@ -45,6 +46,7 @@ func PullCommand(d cmdutil.Deps) *cobra.Command {
 	cmdutil.AddProjectFlags(cmd.Flags(), &load)
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "print only errors")
 	cmd.Flags().BoolVar(&ignoreFailures, "ignore-pull-failures", false, "exit with 0 although some images can't be pulled")
+	origin.AddFlag(cmd.Flags())
 	cmdutil.AcceptFlags(cmd, "ignore-buildable")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
 		load.Services = args
@@ -63,7 +65,7 @@ func PullCommand(d cmdutil.Deps) *cobra.Command {
 		if file.Count(compose.Refused) > 0 {
 			return cmdutil.ReportCheck(d, file, cmdutil.RefusedKeys, o.JSON())
 		}
-		if err := checkOriginFor(ctx, op, load, false /* deletes */); err != nil {
+		if err := confirmOrigin(ctx, d, op, NewAnswers(cmd.Flags()), load, file.Project.Name, false /* deletes */); err != nil {
 			return err
 		}
 		built, err := builtServices(ctx, op, file)
@@ -304,6 +306,13 @@ func (u *upper) puller() puller {
 // and those that --pull or pull_policy selects. The cluster knows the others.
 func (u *upper) resolve(ctx context.Context) error {
 	all := u.file.Project.Services
+	for _, s := range all {
+		name, applied := s.Task.Image.Name, len(u.only) == 0 || slices.Contains(u.only, s.Name)
+		if applied && u.pull == pullNever && s.Task.Image.Digest == "" && !uploads.IsImage(name) && !strings.HasPrefix(name, "file:") {
+			return fmt.Errorf("--pull=never: agents may have to pull %s for %s; upload it with `mezzo image push`, or pass --pull=missing",
+				name, s.Name)
+		}
+	}
 	pulled, err := u.puller().pullAll(ctx, all, func(s *spec.Service) bool {
 		applied := len(u.only) == 0 || slices.Contains(u.only, s.Name)
 		return applied && u.mustPull(s) && u.pulled[s.Task.Image.Name] == ""

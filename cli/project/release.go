@@ -19,7 +19,6 @@ import (
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
 	"mezzo/cli/logs"
-	"mezzo/cli/origin"
 )
 
 // ReleasesCommand returns `mezzo releases`.
@@ -127,6 +126,7 @@ With SERVICE, only that service is rolled back; ` + "`mezzo describe SERVICE` li
 	cmd.MarkFlagsMutuallyExclusive("release", "to")
 	var data services.DataChoice
 	AddDataFlags(cmd.Flags(), &data)
+	addYesFlag(cmd.Flags())
 	dryRun := cmd.Flags().Bool("dry-run", false, "only show what would change")
 	return changeCommand(d, cmd, func(c *resolve.Catalog, args []string) ([]services.Command, error) {
 		ref := strings.Join(args, "")
@@ -140,18 +140,19 @@ With SERVICE, only that service is rolled back; ` + "`mezzo describe SERVICE` li
 		if s.Project.Name != ref && slices.ContainsFunc(c.Projects, func(p services.Project) bool { return p.Name == ref }) {
 			return nil, fmt.Errorf("%s is both a project and a service; write %[1]s/ for the project, or %s", ref, s)
 		}
-		if to != 0 {
-			fmt.Fprintln(d.Stderr, "mezzo: warning: for a service, --to takes an internal version number; to name a release, use --release")
-		}
 		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: number, Version: to, Data: data, DryRun: *dryRun}}, nil
 	})
 }
 
-// warnIfStale adds a warning to the plan of a release if this checkout may lack the commit that runs.
-func (u *upper) warnIfStale(ctx context.Context, plan *services.Plan, here services.Source) {
-	if text := origin.Staleness(ctx, u.file.Place.Dir, here, plan.Replaces); text != "" {
-		plan.Warnings = append(plan.Warnings, text)
+// versionQuestion returns a question if the plan of `mezzo rollback SERVICE --to N` returns to another release than N.
+func versionQuestion(command services.Command, plan *services.Plan) []question {
+	isMeant := func(c services.Change) bool { return c.Service == command.Service && c.Release == command.Version }
+	if command.Version == 0 || slices.ContainsFunc(plan.Changes, isMeant) {
+		return nil
 	}
+	problem := fmt.Sprintf("for a service, --to takes an internal version number, which need not be that of release %d; "+
+		"to name a release, use --release", command.Version)
+	return []question{{problem, "Roll back to that version?", yesFlag}}
 }
 
 // failedRelease returns the release that the plan has made if that has failed, or nil.

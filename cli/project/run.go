@@ -21,9 +21,9 @@ import (
 // its task. pull and rebuild are the values of --pull and --build.
 func PrepareService(
 	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, file *compose.Result, name string,
-	added *spec.Task, pull string, rebuild bool,
+	added *spec.Task, pull string, rebuild bool, answers *Answers,
 ) (*spec.Service, error) {
-	u := upper{d: d, op: op, file: file.Clone(), only: []string{name}, added: added, pull: pull, rebuild: rebuild}
+	u := upper{d: d, op: op, file: file.Clone(), only: []string{name}, added: added, pull: pull, rebuild: rebuild, answers: answers}
 	if err := u.file.Select(u.only, false /* withDependencies */); err != nil {
 		return nil, err
 	}
@@ -40,6 +40,7 @@ func PrepareService(
 // StartDependencies submits the services that s depends on, and removes all others from file.
 func StartDependencies(
 	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, file *compose.Result, s *spec.Service, data services.DataChoice,
+	answers *Answers,
 ) (*services.Plan, error) {
 	var names []string
 	for _, dependency := range s.DependsOn {
@@ -48,7 +49,7 @@ func StartDependencies(
 	if err := file.Select(names, true /* withDependencies */); err != nil {
 		return nil, err
 	}
-	others := upper{d: d, op: op, file: file, terse: true, pull: PullPolicy, consent: consent{flags: data}}
+	others := upper{d: d, op: op, file: file, terse: true, pull: PullPolicy, consent: consent{flags: data}, answers: answers}
 	return others.apply(ctx)
 }
 
@@ -76,6 +77,13 @@ func (u *upper) prepareRun(ctx context.Context) error {
 		return err
 	}
 	if err := u.resolvePlatforms(ctx); err != nil {
+		return err
+	}
+	u.file.Notes = slices.DeleteFunc(u.file.Notes, func(n compose.Note) bool { // The task does not get these keys.
+		return n.Key == "healthcheck" || n.Key == "command" && len(u.added.Command)+len(u.added.Entrypoint) > 0
+	})
+	task := []services.Change{{Service: u.only[0], Action: services.Create}}
+	if err := u.answers.settle(ctx, u.d, noteQuestions(u.file, task)...); err != nil {
 		return err
 	}
 	return u.upload(ctx)

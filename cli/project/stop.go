@@ -12,6 +12,7 @@ import (
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
+	"mezzo/cli/origin"
 	"mezzo/cli/task"
 )
 
@@ -33,6 +34,8 @@ For tasks that belong to no service, this command does what mezzo kill does.
 		ValidArgsFunction: cmdutil.CompleteArguments(d, math.MaxInt, resolve.ServiceNames),
 	}
 	wait := addWaitFlags(cmd)
+	addYesFlag(cmd.Flags())
+	origin.AddFlag(cmd.Flags())
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		onlyTasks := len(args) > 0
 		for i := 0; onlyTasks && i < len(args); i++ {
@@ -48,7 +51,7 @@ For tasks that belong to no service, this command does what mezzo kill does.
 		if onlyTasks {
 			return task.Kill(ctx, d, op, o, args, nil /* policy */, wait.detach)
 		}
-		return change(ctx, d, op, o, wait, args, func(c *resolve.Catalog, args []string) ([]services.Command, error) {
+		return change(ctx, d, op, o, wait, NewAnswers(cmd.Flags()), args, func(c *resolve.Catalog, args []string) ([]services.Command, error) {
 			commands, err := forEach(services.Stop)(c, args)
 			if err != nil {
 				return nil, err

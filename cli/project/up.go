@@ -19,6 +19,7 @@ import (
 	"mezzo/cli/internal/resolve"
 	"mezzo/cli/origin"
 	"mezzo/client"
+	"mezzo/internal/bundle"
 )
 
 const upLong = `Run the services of a Compose file on the cluster, and keep them running. Run it again after
@@ -38,11 +39,10 @@ you did not name with -f. Without a terminal it fails instead, unless you add --
 It builds an image only if its sources differ from those of the running version. A service with
 both image and build gets the published image if there is one, unless its pull_policy is build.
 
-In a terminal, it asks before it changes a secret. Without a terminal it continues, but with --strict it
-fails, unless the new value comes from the cluster's variables. --yes agrees to the change.
-
-If a service would start without its data, if data would be left behind, or if a volume would get
-a second writer, it asks you first. Without a terminal it fails, and names the flag that you need.
+It asks before a probable mistake: if a variable is not set, a secret would get another value from a local
+file, a password would become public, your Git clone lacks the deployed commit, the project comes from an
+unrelated directory, a service would start without its data, or a volume would get a second writer.
+Without a terminal it fails instead, and names the flag that you need. --dry-run only shows the questions.
 
 With SERVICE it runs only these services and those that they depend on. The others are not changed.`
 
@@ -74,7 +74,10 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 	f.BoolVar(&u.planOnly, "dry-run", false, "only show what would change; this may build images, but uploads nothing")
 	f.BoolVar(&u.exitCode, "exit-code", false, "with --dry-run: exit with 2 if something would change, or if the plan needs your confirmation")
 	f.BoolVar(&load.Strict, "strict", false, "fail if a variable without a default is not set or is empty, or if a secret would change")
-	f.BoolVar(&u.yes, "yes", false, "change secrets, and deploy an override file, without asking")
+	AddQuestionFlags(f)
+	f.Bool(flagName(compose.PublicFlag), false, "deploy a variable that looks secret in a key that others can read, such as command")
+	f.Bool(flagName(bundle.AllowFlag), false, "upload files that look like credentials, such as .env or .ssh")
+	u.answers = NewAnswers(f)
 	f.BoolVar(&u.verbose, "verbose", false, "also print the adapted keys, and how a cluster differs from Docker Compose")
 	f.BoolVar(&u.rebuild, "build", false, "build the image of each service with a build section, "+
 		"even if its sources are unchanged or it can be pulled")
@@ -137,8 +140,13 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 			if err := connect(); err != nil {
 				return err
 			}
-			u.json, u.secrets.strict = o.JSON(), load.Strict
-			u.secrets.agreedToAll, u.overrideAgreed = u.yes, u.yes
+			u.json, u.strict = o.JSON(), load.Strict
+			if u.planOnly {
+				u.answers.preview = u.report()
+			}
+			if u.noBuild { // Then it does not matter that a build lacks its files.
+				u.file.Notes = slices.DeleteFunc(u.file.Notes, func(n compose.Note) bool { return n.Question && n.Key == "build" })
+			}
 			return u.run(ctx)
 		})
 	}
@@ -151,27 +159,27 @@ type upper struct {
 	op                             *cmdutil.Operator // the client
 	wait                           *waitFlags        // nil unless run is called
 	planOnly, prune, noBuild, json bool              // the flags
-	yes                            bool              // the flag
+	strict                         bool              // the flag
 	exitCode, verbose, rebuild     bool              // the flags; the last is --build
 	pull                           string            // the value of --pull
 	only                           []string          // see services.Submission.Only
 	terse                          bool              // print no plan that changes nothing
-	consent                        consent           // the answers to the plan's questions
-	secrets                        secretConsent     // whether the plan may change secrets
-	overrideAgreed                 bool              // the plan may deploy file.Override
+	consent                        consent           // the answers to the plan's questions about data
+	answers                        *Answers          // to all other questions
 
-	file   *compose.Result   // what to submit
-	origin services.Origin   // of file; checkVolumes sets it
-	added  *spec.Task        // what the flags of `mezzo run` add to the service; nil for `mezzo up`
-	images []builtImage      // not uploaded yet
-	pulled map[string]string // the digests that build has got from registries, by the name of the image
+	file       *compose.Result   // what to submit
+	origin     services.Origin   // of file; checkVolumes sets it
+	isStranger bool              // the project comes from a directory that may be unrelated; checkVolumes sets it
+	added      *spec.Task        // what the flags of `mezzo run` add to the service; nil for `mezzo up`
+	images     []builtImage      // not uploaded yet
+	pulled     map[string]string // the digests that build has got from registries, by the name of the image
 
 	agentPlatforms func() ([]string, error) // asks the cluster once; build sets it
 
 	shownPlan, shownQuestions string // the texts of the last plan
 }
 
-// checkVolumes fails if the project is another application's, or if a directory must be imported first.
+// checkVolumes asks if the project may be another application's, and fails if a directory must be imported first.
 func (u *upper) checkVolumes(ctx context.Context) error {
 	volumes, err := u.op.Services().Volumes(ctx, services.Scope{Project: u.file.Project.Name})
 	if err != nil {
@@ -179,8 +187,14 @@ func (u *upper) checkVolumes(ctx context.Context) error {
 	}
 	u.origin = origin.Of(ctx, u.file.Place.Dir)
 	u.origin.Instance = u.file.Place.Instance
-	if err := checkOrigin(ctx, u.op, u.file, u.origin, volumes.Origins); err != nil {
+	problem, err := origin.Doubt(ctx, u.op, u.file, u.origin, volumes)
+	if err != nil {
 		return err
+	}
+	if u.isStranger = problem != ""; u.isStranger {
+		if err := u.answers.settle(ctx, u.d, question{problem, origin.Prompt, origin.Flag}); err != nil {
+			return err
+		}
 	}
 	if len(u.file.Unseeded) == 0 {
 		return nil
@@ -227,11 +241,12 @@ func (u *upper) run(ctx context.Context) error {
 		return u.wait.finish(ctx, u.d, u.op, plan, u.json)
 	}
 	if u.json {
+		plan.Risks = u.answers.open
 		if err := u.op.PrintAny(plan); err != nil {
 			return err
 		}
 	}
-	if u.exitCode && changesAnything(plan) {
+	if u.exitCode && (changesAnything(plan) || len(u.answers.open) > 0) {
 		return &cmdutil.ExitError{Code: codeChanges}
 	}
 	return nil
@@ -260,22 +275,19 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 			return nil, explainRefusal(err)
 		}
 		annotatePlan(plan, u.file)
-		u.warnIfStale(ctx, plan, s.Source)
+		questions := u.questions(ctx, plan, s.Source)
 		u.show(plan)
+		if err := u.answers.settle(ctx, u.d, questions...); err != nil {
+			return nil, err
+		}
 		if u.planOnly {
 			return plan, nil
-		}
-		if err := u.askAboutOverride(ctx, plan); err != nil {
-			return nil, err
 		}
 		answered, err := u.consent.ask(ctx, u.d, plan.Questions)
 		if err != nil {
 			return nil, err
 		} else if answered {
 			continue
-		}
-		if err := u.secrets.ask(ctx, u.d, u.file, plan); err != nil {
-			return nil, err
 		}
 		if !uploaded {
 			if err := u.upload(ctx); err != nil {
@@ -297,7 +309,6 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 			return nil, explainRefusal(err)
 		}
 		annotatePlan(done, u.file)
-		u.warnIfStale(ctx, done, s.Source)
 		return done, nil
 	}
 }

@@ -1,68 +1,14 @@
 package project
 
 import (
-	"io"
-	"strings"
 	"testing"
 	"time"
 
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/builder"
-	"mezzo/cli/compose"
 	"mezzo/cli/internal/cmdutil"
 )
-
-// keyboard only shows that there is a terminal.
-type keyboard struct{ cmdutil.Keyboard }
-
-func TestSecretConsent(t *testing.T) {
-	file, err := compose.Load(t.Context(), compose.Options{
-		Dir: t.TempDir(), Name: "shop", Files: []string{"-"}, Environ: []string{"L=laptop"},
-		Stdin: strings.NewReader(`services: {db: {image: db, environment: ["STORED=a:${S}", "LOCAL=${L}", "BOTH=${S}:${L}"]}}`),
-		Stored: func(string) (map[string]compose.StoredVariable, error) {
-			return map[string]compose.StoredVariable{"S": {}}, nil
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	changed := func(name string) services.Difference {
-		return services.Difference{Field: "env." + name, Old: services.SecretValue, New: services.SecretChanged}
-	}
-	for name, c := range map[string]struct {
-		difference services.Difference
-		consent    secretConsent
-		typed      string // empty: there is no terminal
-		refused    bool
-	}{
-		"yes":                    {changed("LOCAL"), secretConsent{strict: true}, "yes\n", false},
-		"no":                     {changed("STORED"), secretConsent{}, "no\n", true},
-		"--yes":                  {changed("LOCAL"), secretConsent{agreedToAll: true, strict: true}, "no\n", false},
-		"a new secret":           {services.Difference{Field: "env.LOCAL", New: services.SecretValue}, secretConsent{}, "no\n", false},
-		"a lost secret":          {services.Difference{Field: "env.GONE", Old: services.SecretValue}, secretConsent{}, "no\n", true},
-		"a script":               {changed("LOCAL"), secretConsent{}, "", false},
-		"--strict":               {changed("LOCAL"), secretConsent{strict: true}, "", true},
-		"--strict, partly local": {changed("BOTH"), secretConsent{strict: true}, "", true},
-		"--strict, stored":       {changed("STORED"), secretConsent{strict: true}, "", false},
-		"--strict, a default": {
-			services.Difference{Field: "env.A", Old: services.SecretValue, New: "dev"}, secretConsent{strict: true}, "", true,
-		},
-	} {
-		d := cmdutil.Deps{Stdin: strings.NewReader(c.typed), Stderr: io.Discard}
-		if c.typed != "" {
-			d.Keyboard = keyboard{}
-		}
-		plan := &services.Plan{Changes: []services.Change{{Service: "db", Differences: []services.Difference{c.difference}}}}
-		err := c.consent.ask(t.Context(), d, file, plan)
-		if err == nil { // a second plan must not ask again
-			err = c.consent.ask(t.Context(), d, file, plan)
-		}
-		if (err != nil) != c.refused {
-			t.Errorf("%s: got %v, want a refusal: %t", name, err, c.refused)
-		}
-	}
-}
 
 func TestBuildPlatform(t *testing.T) {
 	ofAgents := []string{"linux/amd64", "linux/arm64"}
@@ -97,13 +43,6 @@ func TestRecipes(t *testing.T) {
 		if other == first {
 			t.Errorf("a build with %s gets the same image", name)
 		}
-	}
-}
-
-func TestSecretQuestion(t *testing.T) {
-	users := map[string][]string{"env.KEY": {"cron", "web", "worker"}}
-	if got, want := secretQuestion(users), "Change the secret env.KEY (cron, web, worker)?"; got != want {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -1,61 +1,77 @@
 package project
 
 import (
-	"context"
 	"fmt"
-	"slices"
 
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/compose"
-	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/internal/sorted"
 )
 
-// secretConsent keeps the password of a laptop from replacing that of production unnoticed. A plan shows no values, so only
+// secretQuestions keeps the password of a laptop, or none at all, from replacing that of production. A plan shows no values, so only
 // the user knows whether a change is meant. A new secret harms nothing, and needs no consent.
-type secretConsent struct {
-	agreedToAll bool     // --yes
-	strict      bool     // --strict
-	agreed      []string // the changes that the user has agreed to at the terminal, such as "env.PASSWORD of db"
-}
-
-// ask fails if a plan replaces or removes a secret, and the user does not agree. Without a terminal, it fails only with --strict,
-// and only for a new value that depends on this machine: a pipeline may roll out what a person has stored in the cluster.
-func (c *secretConsent) ask(ctx context.Context, d cmdutil.Deps, file *compose.Result, plan *services.Plan) error {
-	var open, local []string
-	users := map[string][]string{} // the services in open, by field
+func (u *upper) secretQuestions(plan *services.Plan) (questions []question) {
+	users := map[string]map[string][]string{} // the services by field, by what happens to the secret
 	for _, change := range plan.Changes {
 		for _, diff := range change.Differences {
-			name := output.OneLine(diff.Field + " of " + change.Service)
-			if diff.Old != services.SecretValue || slices.Contains(c.agreed, name) {
-				continue
-			}
-			open = append(open, name)
-			users[diff.Field] = append(users[diff.Field], change.Service)
-			if diff.New != "" && !file.FromCluster(change.Service, diff.Field) {
-				local = append(local, name)
+			if what := u.secretChange(change.Service, diff); what != "" {
+				if users[what] == nil {
+					users[what] = map[string][]string{}
+				}
+				users[what][diff.Field] = append(users[what][diff.Field], change.Service)
 			}
 		}
 	}
-	switch {
-	case c.agreedToAll || len(open) == 0:
-	case d.Keyboard != nil:
-		c.agreed = append(c.agreed, open...)
-		return cmdutil.AskYes(ctx, d, secretQuestion(users))
-	case c.strict && len(local) > 0:
-		return fmt.Errorf("nothing has changed: --strict changes no secret to a value from this machine (%s). If you mean it, add --yes, "+
-			"or store the value with `mezzo variables set`", output.Abridged(local, 5))
+	for _, what := range sorted.Keys(users) {
+		// The texts have no count, because one changed variable often reaches several services and fields.
+		var fields, owned []string
+		for _, field := range sorted.Keys(users[what]) {
+			names := output.Abridged(users[what][field], 5)
+			fields, owned = append(fields, field+" ("+names+")"), append(owned, field+" of "+names)
+		}
+		secrets := "the secret" + output.OrEmpty(len(fields) > 1, "s")
+		problem := fmt.Sprintf("%s %s would %s", secrets, output.Abridged(owned, 5), what)
+		if u.strict && u.d.Keyboard == nil && !u.answers.has(yesFlag) {
+			problem = "--strict changes no secret without consent, and " + problem
+		}
+		questions = append(questions, question{
+			problem: problem + "; `mezzo variables set` stores a value for everybody",
+			prompt:  output.OneLine("Change " + secrets + " " + output.Abridged(fields, 5) + "?"), flag: yesFlag,
+		})
 	}
-	return nil
+	return questions
 }
 
-// secretQuestion returns a question such as "Change the secret env.PASSWORD (db, web)?". users lists the services of each field. The
-// question has no count, because one changed variable often reaches several services and fields.
-func secretQuestion(users map[string][]string) string {
-	var fields []string
-	for _, field := range sorted.Keys(users) {
-		fields = append(fields, field+" ("+output.Abridged(users[field], 5)+")")
+// secretChange says what a difference of a service does to a secret, if that needs consent. Otherwise it returns "".
+func (u *upper) secretChange(service string, diff services.Difference) string {
+	if diff.Old != services.SecretValue {
+		return ""
 	}
-	return output.OneLine("Change the secret" + output.OrEmpty(len(fields) > 1, "s") + " " + output.Abridged(fields, 5) + "?")
+	switch diff.New {
+	case "":
+		if !u.file.MayHaveLost(service, diff.Field) { // The user has deleted it from the Compose file.
+			return ""
+		}
+		return "be removed"
+	case `""`:
+		return "become empty"
+	case services.SecretChanged, services.SecretUnsure:
+	default:
+		return "be replaced with a value from the Compose file"
+	}
+	switch u.file.SourceOf(service, diff.Field) {
+	case compose.FromCluster:
+		return ""
+	case compose.FromEnvironment:
+		// A pipeline passes its variables on purpose. A person's shell may have exported one for development, long ago.
+		if u.d.Keyboard == nil && !u.strict {
+			return ""
+		}
+		return "get another value from your environment"
+	case compose.Incomplete:
+		return "become empty, or lose a part of the value"
+	case compose.FromFile:
+	}
+	return "get another value from a file on this machine"
 }

@@ -24,7 +24,7 @@ func (u *upper) report() io.Writer {
 	return u.d.Stdout
 }
 
-// showInputs names the cluster and the files, and warns of variables. It comes before a long build.
+// showInputs names the cluster and the files. It comes before a long build.
 func (u *upper) showInputs(ctx context.Context) error {
 	if u.terse {
 		return nil
@@ -45,8 +45,6 @@ func (u *upper) showInputs(ctx context.Context) error {
 	if u.verbose {
 		cmdutil.PrintNotes(u.d.Stderr, u.file, compose.Adapted)
 		cmdutil.PrintNotes(u.d.Stderr, u.file, compose.Differs)
-	} else {
-		cmdutil.PrintWarnings(u.d.Stderr, u.file, compose.Note.IsAboutVariable)
 	}
 	return nil
 }
@@ -82,8 +80,11 @@ func (u *upper) showNotes(plan *services.Plan) {
 		creates = creates || c.Action == services.Create
 	}
 	cmdutil.PrintWarnings(u.d.Stderr, u.file, func(n compose.Note) bool {
-		if n.Service == "" {
-			return creates && !n.IsAboutVariable()
+		switch {
+		case u.file.Asks(n, plan.Changes): // It is printed as a question.
+			return false
+		case n.Service == "":
+			return creates || n.IsAboutVariable()
 		}
 		return actions[n.Service] == services.Create || actions[n.Service] == services.Update
 	})

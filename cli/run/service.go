@@ -44,6 +44,10 @@ func (s *serviceFlags) add(f *pflag.FlagSet) {
 	f.BoolVar(&s.aliases, "use-aliases", false, "with SERVICE: answer to its names in its networks")
 	project.AddDataFlags(f, &s.data)
 	project.AddMigrationFlags(f, &s.data)
+	project.AddQuestionFlags(f)
+	for _, name := range []string{"yes", "allow-stale", "same-project"} {
+		f.Lookup(name).Usage = "with SERVICE: as for mezzo up"
+	}
 	f.Lookup("keep-data").Usage = "with SERVICE: as for mezzo up, when it starts the services that it depends on"
 	f.Lookup("leave-data").Usage = "start with an empty volume although earlier data exists; with SERVICE, also for its dependencies"
 }
@@ -224,14 +228,15 @@ func (r *serviceRun) fromFile(
 	if r.flags.Changed("network") {
 		added.CNI = job.Networks // Only the leader knows which of them are CNI networks.
 	}
-	s, err := project.PrepareService(ctx, d, op, file, r.name, &added, pull, rebuild)
+	answers := project.NewAnswers(r.flags)
+	s, err := project.PrepareService(ctx, d, op, file, r.name, &added, pull, rebuild, answers)
 	if err != nil {
 		return nil, nil, err
 	}
 	if r.noDeps || len(s.DependsOn) == 0 {
 		return s, nil, nil
 	}
-	plan, err := project.StartDependencies(ctx, d, op, file, s, r.data)
+	plan, err := project.StartDependencies(ctx, d, op, file, s, r.data, answers)
 	return s, plan, err
 }
 

@@ -21,6 +21,7 @@ import (
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
+	"mezzo/cli/origin"
 	"mezzo/internal/sorted"
 	"mezzo/internal/tenantfs/tarball"
 )
@@ -43,14 +44,23 @@ func adoptVolumesCommand(d cmdutil.Deps) *cobra.Command {
 	cmdutil.AddProjectFlags(cmd.Flags(), &load)
 	planOnly := cmd.Flags().Bool("dry-run", false, "only list what would be copied; the containers may still run")
 	resume := cmd.Flags().Bool("skip-existing", false, "leave the volumes that the cluster has as they are, to go on after a failure")
+	sameProject := origin.AddFlag(cmd.Flags())
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		a, err := resolve.FindAgent(ctx, op, args[0])
 		if err != nil {
 			return err
 		}
+		if load, err = d.ComposeOptions(load); err != nil {
+			return err
+		}
 		docker, copies, err := findCopies(ctx, d, op, load, *planOnly)
 		if err != nil {
 			return err
+		}
+		if !*sameProject {
+			if err := confirmOrigin(ctx, d, op, load, *planOnly); err != nil {
+				return err
+			}
 		}
 		if copies, err = withoutExisting(ctx, op, copies, *resume); err != nil {
 			return err
@@ -79,6 +89,19 @@ func adoptVolumesCommand(d cmdutil.Deps) *cobra.Command {
 	})
 }
 
+// confirmOrigin asks before volumes are copied into a project that may be another application. A dry run only prints the question.
+func confirmOrigin(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, load compose.Options, dryRun bool) error {
+	problem, err := origin.DoubtOfCommand(ctx, op, load, compose.ProjectName(ctx, load), false /* deletes */)
+	switch {
+	case err != nil || problem == "":
+		return err
+	case dryRun:
+		fmt.Fprintf(d.Stderr, "Question: %s; to go on, add %s\n", problem, origin.Flag)
+		return nil
+	}
+	return cmdutil.Confirm(ctx, d, problem, origin.Prompt, origin.Flag)
+}
+
 // volumeCopy says where Docker has the files for one volume.
 type volumeCopy struct {
 	volume    string
@@ -99,10 +122,6 @@ func findEngine(env func(string) string) (engine.Engine, error) {
 func findCopies(
 	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, load compose.Options, mayRun bool,
 ) (engine.Engine, []volumeCopy, error) {
-	load, err := d.ComposeOptions(load)
-	if err != nil {
-		return "", nil, err
-	}
 	file, err := op.LoadProject(ctx, load)
 	if err != nil {
 		return "", nil, err

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"mezzo/api/errs"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/compose"
@@ -82,6 +84,7 @@ that have one; mo stands for months. docs/guides/snapshots.md has the details.`,
 	f.set.BoolVar(&f.failover, "failover", false, "restore the volume elsewhere when its machine is lost; the latest writes are lost then")
 	f.set.BoolVar(&f.off, "off", false, "stop the scheduled snapshots")
 	f.set.BoolVar(&f.reset, "reset", false, "undo this command, so that the file or the team's default applies again")
+	yes := f.set.Bool("yes", false, "don't ask if the new policy deletes existing snapshots sooner")
 	for _, name := range []string{"every", "keep", "max-pause", "failover"} {
 		cmd.MarkFlagsMutuallyExclusive("reset", "off", name)
 	}
@@ -96,6 +99,11 @@ that have one; mo stands for months. docs/guides/snapshots.md has the details.`,
 		commands, err := f.commands(ctx, op, args)
 		if err != nil {
 			return err
+		}
+		if !*yes {
+			if err := confirmPolicies(ctx, d, op, commands); err != nil {
+				return err
+			}
 		}
 		return setPolicies(ctx, d, op, o, commands)
 	})
@@ -149,6 +157,29 @@ func (f *policyFlags) commands(ctx context.Context, op *cmdutil.Operator, names 
 		}
 	}
 	return all, nil
+}
+
+// confirmPolicies asks the user if some commands would delete existing snapshots sooner.
+func confirmPolicies(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, commands []services.SnapshotCommand) error {
+	if err := op.Client.RequireCurrent(ctx, "it can't tell whether the policy deletes snapshots"); errors.Is(err, errs.Unsupported) {
+		op.Progress("warning: %s", errs.Text(err)) // Volumes must be able to get a policy during an upgrade.
+		return nil
+	} else if err != nil {
+		return err
+	}
+	var risks []string
+	for _, c := range commands {
+		c.DryRun = true
+		answer, err := op.Services().DoSnapshots(ctx, c)
+		if err != nil {
+			return err
+		}
+		risks = append(risks, answer.Risks...)
+	}
+	if len(risks) == 0 {
+		return nil
+	}
+	return cmdutil.Confirm(ctx, d, output.OneLine(strings.Join(risks, "; ")), "Change the policy?", "--yes")
 }
 
 // setPolicies sends commands, and prints the policies that are in force afterwards.

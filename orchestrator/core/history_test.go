@@ -228,7 +228,11 @@ func (w *world) printPlan(plan api.Plan, err error) {
 		w.print("question: %s [%s]", q.Text, strings.Join(ways, " | "))
 	}
 	for _, warning := range plan.Warnings {
-		w.print("warning: %s", warning)
+		if slices.Contains(plan.Risks, warning) {
+			w.print("risk: %s", warning)
+		} else {
+			w.print("warning: %s", warning)
+		}
 	}
 }
 

@@ -41,6 +41,10 @@ func (set *Set) CommandSnapshots(
 		if err := one.allowSnapshotCommand(c, command, controller.Concerned(command)); err != nil {
 			return err
 		}
+		if command.DryRun {
+			answer, err = one.previewPolicy(command)
+			return err
+		}
 		if what, err = one.commandSnapshots(command); err != nil {
 			return err
 		}
@@ -54,6 +58,23 @@ func (set *Set) CommandSnapshots(
 		answer, err = set.scanAll(ctx, c, team, command.Host, current.Agents)
 	}
 	return answer, what, err
+}
+
+// previewPolicy returns the answer to a dry run of a command for policies.
+//
+// Errors: errs.Invalid for another command.
+func (t *tenant) previewPolicy(command api.SnapshotCommand) (api.Catalogue, error) {
+	answer := api.Catalogue{Volumes: []api.VolumeSnapshots{}}
+	if command.Verb != api.Protect && command.Verb != api.Unprotect && command.Verb != api.ResetPolicy {
+		return answer, fmt.Errorf("dry_run works only for a command that changes policies: %w", errs.Invalid)
+	}
+	if names := t.core.Snapshots(time.Now()).ShortenedByCommand(command); len(names) > 0 {
+		for i := range names {
+			names[i] = t.core.CurrentName(names[i])
+		}
+		answer.Risks = []string{fmt.Sprintf("the new policy deletes snapshots of %.300s sooner", strings.Join(names, ", "))}
+	}
+	return answer, nil
 }
 
 // commandSnapshots performs a command as snapshots.Controller.Command does, but never mistakes an agent that is still reconnecting

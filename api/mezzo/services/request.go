@@ -101,6 +101,8 @@ type Plan struct {
 	Changes  []Change `json:"changes"`            // sorted by service
 	Warnings []string `json:"warnings,omitempty"` // about things that will not work as the user may expect
 	Notes    []string `json:"notes,omitempty"`    // what else the user should know about the changes
+	// Risks repeats those of Warnings that predict a loss of data. Get the user's consent to them after a plan or a dry run.
+	Risks []string `json:"risks,omitempty"`
 	// Release is the number of the release that the request makes, or to which it returns; 0 if it does neither.
 	// Replaces is then the release that the project had before, if it had one.
 	Release  uint64   `json:"release,omitempty"`

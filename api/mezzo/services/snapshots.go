@@ -107,6 +107,8 @@ type Catalogue struct {
 	OtherTeams []string `json:"other_teams,omitempty"`
 	// Warnings names stores and repositories that could not be listed, so that Volumes may lack their snapshots.
 	Warnings []string `json:"warnings,omitempty"`
+	// Risks is set in the answer to a dry run, as in a Plan.
+	Risks []string `json:"risks,omitempty"`
 }
 
 // VolumeSnapshots is the part of a Catalogue for one volume.
@@ -160,4 +162,6 @@ type SnapshotCommand struct {
 	Host string `json:"host,omitempty"`
 	// Force lets RemoveSnapshots forget snapshots whose store can't be reached or opened. Their data stays there.
 	Force bool `json:"force,omitempty"`
+	// DryRun makes a command for policies change nothing. Its answer has only Catalogue.Team and Catalogue.Risks.
+	DryRun bool `json:"dry_run,omitempty"`
 }

@@ -115,22 +115,35 @@ func PrintNotes(w io.Writer, r *compose.Result, outcome compose.Outcome) {
 	fmt.Fprintf(w, "%s:\n%s\n", heading, output.Indented(rows))
 }
 
-// PrintWarnings prints the notes with Warning that wanted selects. A note that several services share takes one line.
-func PrintWarnings(w io.Writer, r *compose.Result, wanted func(compose.Note) bool) {
-	var texts []string
-	who := map[string][]string{}
+// Warning is a note with compose.Note.Warning, for all services that share it.
+type Warning struct {
+	Text string // with the services and the key
+	Flag string // as in the note
+}
+
+// Warnings returns the notes with Warning that wanted selects.
+func Warnings(r *compose.Result, wanted func(compose.Note) bool) (all []Warning) {
+	who := map[Warning][]string{}
 	for _, n := range r.Notes {
 		if !n.Warning || !wanted(n) {
 			continue
 		}
-		text := n.Key + ": " + MaskNote(r, n.Key, n.Message)
-		if who[text] == nil {
-			texts = append(texts, text)
+		w := Warning{n.Key + ": " + MaskNote(r, n.Key, n.Message), n.Flag}
+		if who[w] == nil {
+			all = append(all, w)
 		}
-		who[text] = append(who[text], n.Service)
+		who[w] = append(who[w], n.Service)
 	}
-	for _, text := range texts {
-		fmt.Fprintf(w, "Warning: %s\n", output.OneLine(strings.TrimPrefix(output.Abridged(who[text], 4)+": "+text, ": ")))
+	for i, w := range all {
+		all[i].Text = strings.TrimPrefix(output.Abridged(who[w], 4)+": "+w.Text, ": ")
+	}
+	return all
+}
+
+// PrintWarnings prints the result of Warnings, one on each line.
+func PrintWarnings(w io.Writer, r *compose.Result, wanted func(compose.Note) bool) {
+	for _, warning := range Warnings(r, wanted) {
+		fmt.Fprintf(w, "Warning: %s\n", output.OneLine(warning.Text))
 	}
 }
 

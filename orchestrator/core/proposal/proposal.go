@@ -86,6 +86,12 @@ func (p *Proposal) Warn(format string, args ...any) {
 	p.Plan.Warnings = append(p.Plan.Warnings, fmt.Sprintf(format, args...))
 }
 
+// Risk adds a warning that predicts a loss of data, and that clients therefore ask the user about.
+func (p *Proposal) Risk(format string, args ...any) {
+	p.Warn(format, args...)
+	p.Plan.Risks = append(p.Plan.Risks, fmt.Sprintf(format, args...))
+}
+
 // Note adds a note to the plan.
 func (p *Proposal) Note(format string, args ...any) {
 	p.Plan.Notes = append(p.Plan.Notes, fmt.Sprintf(format, args...))
@@ -137,16 +143,22 @@ func (p *Proposal) Add(change api.Change, step func()) {
 	}
 }
 
-// warnOfInitializing adds a warning if a change stops a task that may be setting up its data.
+// warnOfInitializing adds a warning if a change stops a task that may be setting up its data. On a new volume that is a risk, because
+// the next task would take the half-written files for a complete database. Data that was there before is complete.
 func (p *Proposal) warnOfInitializing(change api.Change) {
 	s := p.Store.Service(p.Plan.Project, change.Service)
-	stops := change.Action == api.Update || change.Action == api.Remove
-	if !stops || !s.Exists() || s.Current.Spec.Job != nil {
+	if !s.Exists() || s.Current.Spec.Job != nil {
 		return
 	}
-	if t := s.Initializing(); t != nil {
-		p.Warn("this stops the task of %s on %s, which has never been healthy; if it was still setting up its data, that data is incomplete",
-			s.Name, t.Host)
+	const text = "this stops the task of %s on %s, which has never been healthy; if it was still setting up its data, that data is incomplete"
+	replaces := change.Action == api.Update || change.Action == api.Remove
+	stops := change.Action == api.StopTasks ||
+		slices.ContainsFunc(change.Differences, func(d api.Difference) bool { return d.Field == "replicas" && d.New == "0" })
+	switch t := s.Initializing(); {
+	case t != nil && t.Creates && (replaces || stops):
+		p.Risk(text, s.Name, t.Host)
+	case t != nil && replaces:
+		p.Warn(text, s.Name, t.Host)
 	}
 }
 

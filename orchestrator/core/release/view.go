@@ -107,6 +107,10 @@ func (h *history) show(r *record) api.Release {
 		return out
 	}
 	f.Running = h.describeMixture(r)
+	settingUp := h.settingUp()
+	if settingUp != "" {
+		f.Next += ", which asks before it stops " + settingUp
+	}
 	if to := h.previous(); to != nil {
 		name := h.name
 		if h.store.Service(name, name) != nil { // The command would mean that service.
@@ -116,9 +120,24 @@ func (h *history) show(r *record) api.Release {
 		if len(r.Consent) > 0 {
 			name, effect = name+" "+strings.Join(r.Consent, " "), "agrees to that change of data"
 		}
+		if settingUp != "" {
+			name, effect = name+" --yes", effect+", and may stop "+settingUp+" halfway through its setup"
+		}
 		f.Next += fmt.Sprintf("; or%s roll back to release %d with `mezzo rollback %s`, which %s", h.conditionOf(to), to.Number, name, effect)
 	}
 	return out
+}
+
+// settingUp returns the name of a service that may be setting up a new volume, or "". A plan that stops it has a risk.
+func (h *history) settingUp() string {
+	for _, s := range h.project().Sorted() {
+		if s.Exists() && s.Current.Spec.Job == nil {
+			if t := s.Initializing(); t != nil && t.Creates {
+				return s.Name
+			}
+		}
+	}
+	return ""
 }
 
 // conditionOf returns the first state.Service.RollbackCondition of a release's services, between commas, or "".

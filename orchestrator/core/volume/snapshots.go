@@ -34,7 +34,7 @@ func (m *Manager) ProposePolicies(p *proposal.Proposal, project *spec.Project) {
 	}
 	p.Do(plan.Apply)
 	if names := m.Snapshots.ShortenedByFile(project); len(names) > 0 {
-		p.Warn("the new policy deletes snapshots of %.300s sooner, and no rollback brings them back",
+		p.Risk("the new policy deletes snapshots of %.300s sooner, and no rollback brings them back",
 			strings.Join(m.store.CurrentNames(names), ", "))
 	}
 }

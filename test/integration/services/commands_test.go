@@ -112,13 +112,15 @@ func (u *terminal) otherDirectories() {
 	u.expect("mkdir -p ../ann/shop ../other/shop; cp compose.yaml .env ../ann/shop", 0)
 	u.expect("echo 'services: {web: {image: wiki}}' >../other/shop/compose.yaml", 0)
 	from := "project shop comes from " + regexp.QuoteMeta(u.dir)
-	u.expect("cd ../other/shop; mezzo up", 1, from, "`name: NAME`", "!Plan for")
-	for _, command := range []string{"down --volumes", "down", "stop", "start", "restart web", "scale web=2", "pull"} {
-		u.expect("cd ../other/shop; mezzo "+command, 1, from, "`-p shop`")
+	u.expect("cd ../other/shop; mezzo up --yes", 1, from, "`name: NAME`", "add --same-project", "!Plan for")
+	for _, command := range []string{
+		"down --volumes --yes", "down", "down shop", "stop", "start", "restart web", "scale web=2", "rollback", "pull", "queue run report",
+		"up -p shop",
+	} {
+		u.expect("cd ../other/shop; mezzo "+command, 1, from, "add --same-project")
 	}
-	u.expect("cd ../other/shop; mezzo -p shop start web", 0)
-	u.expect("cd ../other/shop; mezzo up --dry-run -p shop", 0, "warning: "+from, `~ web`)
-	u.expect("cd ../ann/shop; mezzo up", 0, "warning: "+from, "no changes")
+	u.expect("cd ../other/shop; mezzo -p shop start web && mezzo start web --same-project", 0)
+	u.expect("cd ../other/shop; mezzo up --dry-run", 0, "Question: "+from, `~ web`)
 	u.expect("cd ../ann/shop; mezzo up", 0, "!comes from")
 }
 
@@ -169,7 +171,8 @@ func (u *terminal) change() {
 	u.expect("mezzo restart store", 0, `store +healthy +1/1 +1 `)
 	u.expect("mezzo describe store", 0, `1, restarted \(current\)`, "!(?i)version")
 	u.expect("mezzo rollback store --release 9", 1, "can't be rolled back to release 9")
-	u.expect("mezzo rollback store --to 2", 0, `~ store +adjust`, "use --release") // The restart has made version 2.
+	u.expect("mezzo rollback store --to 2", 1, "use --release; to go on, add --yes")
+	u.expect("mezzo rollback store --to 2 --yes", 0, `~ store +adjust`) // The restart has made version 2.
 	u.expect("mezzo logs store", 0, "^start 2\n$")
 	u.expect("DATA=./data/store mezzo up", 1, "store would start EMPTY")
 	u.expect("PORT=5050 mezzo up", 1, "port 5050/tcp is reserved for the masters", "!Plan for")

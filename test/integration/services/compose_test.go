@@ -152,7 +152,7 @@ func (u *terminal) execAndLogs() {
 
 func (u *terminal) stopAndStart() {
 	u.expect("mkdir -p a/web b/web; echo 'services: {x: {image: x, scale: 0}}' | tee a/web/compose.yaml >b/web/compose.yaml; "+
-		"cd a/web; mezzo up -d && cd ../../b/web && mezzo stop", 1, "`-p web`")
+		"cd a/web; mezzo up -d && cd ../../b/web && mezzo stop", 1, "add --same-project")
 	u.expect("mezzo stop db app", 0, `shop/app +stopped`, `shop/db +stopped +0/0`)
 	u.expect("mezzo ps shop", 0, "!RUNNING")
 	u.expect("mezzo logs app", 0, "^app one\n$")

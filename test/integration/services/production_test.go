@@ -95,6 +95,8 @@ func (u *terminal) changeSecrets() {
 	u.expect(ann+"mezzo up", 1, "PASSWORD.* there is no file .env")
 	u.expect(ann+"printf 'PASSWORD=laptop\\nMOOD=good\\n' >.env; mezzo up --strict", 1, "--strict changes no secret .*env.URL of db",
 		"!env.MOOD", "!laptop")
+	u.expect(ann+"mezzo up", 1, "env.URL of db would get another value from a file.*add --yes")
+	u.expect(ann+"mezzo up --dry-run", 0, "Question: the secret env.URL of db")
 	u.expect(ann+"echo no | script -qec 'mezzo up' /dev/null", 1, `Change the secret env.URL \(db\)\?`, "nothing has changed")
 	u.expect("mezzo up --plan --exit-code", 0)
 }
@@ -106,6 +108,7 @@ func (u *terminal) storeVariables() {
 		"shop +TAG .* published")
 	u.expect(ann+"mezzo variables set TAG=next && mezzo up --plan --no-build db; mezzo variables set TAG=published", 0,
 		"image: 127.0.0.1:5000/db:published -> 127.0.0.1:5000/db:next")
+	u.expect(ann+"TAG=next mezzo up", 1, "the cluster's value counts.*add --yes")
 	u.expect(ann+"TAG=next mezzo up --strict", 1, "the cluster's value counts")
 	u.expect(ann+"mezzo variables set PASSWORD=visible", 1, "can see an argument")
 	u.expect(ann+`echo 'services: {db: {env_file: "${DIR}/env"}}' >local.yaml; mezzo variables set -f compose.yaml -f local.yaml --plain DIR=x`,

@@ -35,7 +35,7 @@ func TestRealPrograms(t *testing.T) {
 		up := func(release string) {
 			file := n.Write("variables", variables+"RELEASE="+release+"\n")
 			p.inEachProject(func(project string) []string {
-				return []string{"up", "--env-file", file, "-f", filepath.Join(p.dir, project, "compose.yaml")}
+				return []string{"up", "--yes", "--env-file", file, "-f", filepath.Join(p.dir, project, "compose.yaml")}
 			})
 		}
 		up("one")

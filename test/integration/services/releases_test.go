@@ -40,7 +40,7 @@ func TestReleases(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		return []string{"up", "--prune", "-f", filepath.Join(dir, "compose.yaml")}
+		return []string{"up", "--prune", "--yes", "-f", filepath.Join(dir, "compose.yaml")}
 	}
 	sees := func(service, word string) {
 		t.Helper()

@@ -50,7 +50,7 @@ func TestShop(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.Logf("mezzo up, with the version %s", version)
-			return c.SpawnMezzo("up", "-f", dir+"/compose.yaml")
+			return c.SpawnMezzo("up", "--yes", "-f", dir+"/compose.yaml")
 		}
 		expect := func(p *netns.Process, success bool) {
 			t.Helper()

@@ -51,6 +51,8 @@ func TestProtection(t *testing.T) {
 		s.member.Succeeds("mezzo volumes snapshot shop_data", "of shop_data is in "+first.Where, "The writers paused for")
 		s.member.Succeeds("mezzo volumes snapshots verify shop_data --all")
 		c.keepsRows("snapshots")
+		s.member.Fails("mezzo volumes protect shop_data --keep=1", "deletes snapshots of shop_data sooner; to go on, add --yes")
+		s.member.Succeeds("mezzo volumes snapshots", "every 1h")
 
 		s.Logf("a viewer only lists")
 		viewer := s.AddUser(n.Client, "vera", "--team=shop", "--access=viewer")
