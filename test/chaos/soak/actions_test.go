@@ -180,7 +180,8 @@ func (m *month) releaseEtcd() {
 	}
 	m.etcdVersion++
 	m.Write("store/.env", fmt.Sprintf("VERSION=%d\nSTATE=%s\n", m.etcdVersion, state))
-	m.do(m.infra, "up", "-f", m.Write("store/compose.yaml", workloads.EtcdFile(m.t)), "-f", m.Write("store/soak.yaml", m.testdata("store.yaml")))
+	m.do(m.infra, "up", "--yes", "-f", m.Write("store/compose.yaml", workloads.EtcdFile(m.t)),
+		"-f", m.Write("store/soak.yaml", m.testdata("store.yaml")))
 }
 
 func (m *month) snapshot() { m.do(m.shop, "volumes", "snapshot", m.release().volume) }
