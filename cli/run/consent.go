@@ -39,6 +39,9 @@ func (s *runSpec) askAndUpload(ctx context.Context, c *console, job *spec.OneOff
 	t := &job.Task
 	confirm(s.consent.ignoreSbatch, s.sbatchProblem(t, c.d.Stdin), "--ignore-sbatch")
 	confirm(s.consent.public, publicSecret(t, c.d.Environ), "--allow-public")
+	if name := s.missingSecret(t); name != "" {
+		confirm(false, name+" is not set in your environment, or is empty, so the job would get an empty value", "-e "+name+"=")
+	}
 	if i := slices.IndexFunc(t.Env, func(v spec.Variable) bool { return secretlike.Variable(v.Name, v.Value) }); i >= 0 && err == nil {
 		// The submission reports any other error.
 		old := c.op.Client.RequireCurrent(ctx, "would show the value of "+t.Env[i].Name+" to everybody who sees the job")
@@ -67,6 +70,16 @@ func (s *runSpec) askAndUpload(ctx context.Context, c *console, job *spec.OneOff
 		return err
 	}
 	return s.bundles.upload(ctx, c)
+}
+
+// missingSecret returns the name of a variable that looks secret, and for which `-e NAME` has found no value, or "".
+func (s *runSpec) missingSecret(t *spec.Task) string {
+	for _, v := range t.Env {
+		if v.Value == "" && v.Secret == nil && !slices.Contains(s.env, v.Name+"=") && secretlike.Variable(v.Name, "any") {
+			return v.Name
+		}
+	}
+	return ""
 }
 
 // brokenLinks describes the symlinks in a that lead to directories which t will lack, or returns "". A program fails on a missing file,

@@ -29,6 +29,15 @@ func TestPublicSecret(t *testing.T) {
 	}
 }
 
+func TestMissingSecret(t *testing.T) {
+	for flags, want := range map[string]string{"COLOUR API_TOKEN": "API_TOKEN", "API_TOKEN API_TOKEN=": "", "API_TOKEN=x": ""} {
+		s, task := &runSpec{taskSpec: taskSpec{env: strings.Fields(flags)}}, &spec.Task{}
+		if err := s.applyEnv(task, func(string) string { return "" }); err != nil || s.missingSecret(task) != want {
+			t.Errorf("-e %s: got %q, %v", flags, s.missingSecret(task), err)
+		}
+	}
+}
+
 func TestBrokenLinks(t *testing.T) {
 	t.Chdir(t.TempDir())
 	outside := t.TempDir()

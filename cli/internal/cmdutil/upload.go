@@ -48,15 +48,6 @@ func (o *Operator) PackDirectory(ctx context.Context, d Deps, allowed bool) (*bu
 	return a, ConfirmCredentials(ctx, d, a, allowed)
 }
 
-// UploadDirectory is PackDirectory and SendDirectory for a command that can't ask.
-func (o *Operator) UploadDirectory(ctx context.Context, progress, warn func(format string, args ...any)) (digest string, err error) {
-	a, err := o.PackDirectory(ctx, Deps{}, false /* allowed */)
-	if err != nil {
-		return "", err
-	}
-	return o.SendDirectory(ctx, a, progress, warn)
-}
-
 // SendDirectory uploads the result of PackDirectory, unless the masters have the same files already. It returns the digest for
 // spec.Task.Directory. progress prints how much it uploads, and warn prints what a task will miss although no ignore file says so.
 //
