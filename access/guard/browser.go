@@ -1,16 +1,19 @@
 package guard
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
+
+	"mezzo/access/channel"
 )
 
 // browserCheck protects against cross-site request forgery and DNS rebinding. Guard.Enter applies it
-// to every request. Clients other than browsers are not affected.
+// to every request. Clients other than browsers are not affected if they log in.
 type browserCheck struct {
 	crossOrigin http.CrossOriginProtection
 	hosts       []string // names of this server, in lower case
@@ -24,9 +27,27 @@ func (b *browserCheck) check(r *http.Request) error {
 	if !FromBrowser(r) || b.isOwnHost(r.Host) {
 		return nil
 	}
+	return unknownHost(r)
+}
+
+// unknownHost returns the error for a request whose Host is not a name of this server.
+func unknownHost(r *http.Request) error {
 	host := hostOf(r.Host)
 	return fmt.Errorf("%q is not a name of this server: use its address, or start it with --allowed_hosts=%s", host, host)
 }
+
+type foreignHostKey struct{}
+
+// markForeignHost returns r with a mark if it came over TCP, and its Host is not a name of this server. The owner of its connection
+// then counts for nothing: after DNS rebinding, a script in that user's browser can send a GET that FromBrowser does not recognize.
+func (b *browserCheck) markForeignHost(r *http.Request) *http.Request {
+	if _, overTCP := channel.From(r.Context()).Addr.(*net.TCPAddr); !overTCP || r.Host == "" || b.isOwnHost(r.Host) {
+		return r
+	}
+	return r.WithContext(context.WithValue(r.Context(), foreignHostKey{}, true))
+}
+
+func hasForeignHost(r *http.Request) bool { return r.Context().Value(foreignHostKey{}) != nil }
 
 // asChecked returns r as the check of origins must see it. A WebSocket begins with a GET, but any site may open one
 // and read from it, so it counts as a POST. Browsers send the origin of such a request, and some proxies change its
@@ -46,7 +67,7 @@ func asChecked(r *http.Request) *http.Request {
 	return &checked
 }
 
-// FromBrowser reports whether r has a header that browsers set and scripts can't remove.
+// FromBrowser reports whether r has a header that browsers set. A script can remove all of them from a GET over plain HTTP.
 func FromBrowser(r *http.Request) bool {
 	return r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("Origin") != "" || strings.HasPrefix(r.UserAgent(), "Mozilla/")
 }

@@ -172,6 +172,7 @@ func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *ht
 			"jsonp lets any web site read the answer; start this server with --allow_jsonp to permit it")
 		return nil
 	}
+	r = g.browsers.markForeignHost(r)
 	c, err := g.Login(r)
 	if err != nil {
 		g.Unauthorized(w, r, err)
@@ -255,8 +256,11 @@ func (g *Guard) loginByCertificate(r *http.Request) (access.Caller, bool) {
 
 // User returns the name of the local user that sent r if the server trusts that user as an
 // administrator, and "" otherwise. It also returns "" for requests with proxy headers, because the
-// connection then identifies the proxy and not the real caller.
+// connection then identifies the proxy and not the real caller, and for those that Enter has found to name a foreign host.
 func User(r *http.Request) string {
+	if hasForeignHost(r) {
+		return ""
+	}
 	for _, name := range []string{"Forwarded", "Via", "X-Forwarded-For", "X-Real-Ip"} {
 		if r.Header.Get(name) != "" {
 			return ""
@@ -289,7 +293,11 @@ func (g *Guard) LoggedIn(w http.ResponseWriter, r *http.Request, a access.Area) 
 	if !g.cfg.Login.required(a) || Caller(r.Context()) != (access.Caller{}) {
 		return true
 	}
-	g.Unauthorized(w, r, errNoLogin)
+	err := errNoLogin
+	if hasForeignHost(r) && channel.From(r.Context()).User() != "" {
+		err = fmt.Errorf("you have to log in, because %w", unknownHost(r))
+	}
+	g.Unauthorized(w, r, err)
 	return false
 }
 
