@@ -136,13 +136,3 @@ func (p *Policy) actsAsOther(c Caller, taskUser string) (denial Decision, found 
 			"ask the task's submitter or an admin", own),
 	}, true
 }
-
-// RootThroughShares returns the shared paths that rules allow c by name, unless c has a Unix user. A task of c can leave a
-// setuid file of root there.
-func (p *Policy) RootThroughShares(c Caller) (names []string) {
-	if p.UnixUser(c) != "" {
-		return nil
-	}
-	allowed := p.permission(c, UseHost).GetAllowed()
-	return slices.DeleteFunc(allowed, func(name string) bool { return !strings.HasPrefix(name, shares.PathPrefix) })
-}

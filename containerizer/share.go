@@ -1,6 +1,7 @@
 package containerizer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -30,7 +31,7 @@ func (c *Containerizer) mountShares(ctx context.Context, s *Spec) (*Spec, error)
 	}
 	mounted := *s
 	mounted.Mounts = slices.Clone(s.Mounts)
-	// Root in a container can be root on a shared path, so such a path must expose no more than its name says.
+	// A container without a user namespace can be root on a shared path, so such a path must expose no more than its name says.
 	check := func(f *os.File) error { return c.checkExposure(s.Terms.Grant, grant.Paths, "mounts", f) }
 	d := c.cfg.sharesDir(s.ID)
 	err := d.prepare()
@@ -44,7 +45,7 @@ func (c *Containerizer) mountShares(ctx context.Context, s *Spec) (*Spec, error)
 		if outer := s.Terms.Grant.EnclosingPath(share.Name(), shares.Root(s.Terms.SharedPaths, share.Path)); outer != "" {
 			share.Path, share.Subpath = outer, path.Join(share.Path[len(outer)+1:], share.Subpath)
 		}
-		if err = speccheck.Share(s.Terms.Grant, share); err != nil {
+		if err = cmp.Or(speccheck.Share(s.Terms.Grant, share), c.checkRootOnShare(s, m)); err != nil {
 			break
 		}
 		m.Source, m.Subpath = d.mountPoint(i), share.Subpath
@@ -61,6 +62,19 @@ func (c *Containerizer) mountShares(ctx context.Context, s *Spec) (*Spec, error)
 		return nil, errors.Join(err, d.release())
 	}
 	return &mounted, nil
+}
+
+// checkRootOnShare returns an errs.Forbidden if m would let a container write to a shared path as the host's root, although its
+// account is not equal to root. It could leave a setuid program for every machine that mounts the storage. Without an image,
+// package speccheck refuses the same users.
+func (c *Containerizer) checkRootOnShare(s *Spec, m *Mount) error {
+	g := s.Terms.Grant
+	if m.ReadOnly || m.Share.Server != "" || s.Image == "" || c.mapsUsers(s) || c.needsUnixUser(s) ||
+		slices.ContainsFunc([]string{grant.Paths, grant.Capabilities, grant.Privileged}, g.Allows) {
+		return nil
+	}
+	return g.CheckHostAdvising(grant.Root, "without a user namespace, it could write to "+m.Share.Name()+" as root",
+		"mount the path read-only, or let an admin give the account a Unix user with `mezzo user set`")
 }
 
 // shareNames returns the names of the shares that s mounts.

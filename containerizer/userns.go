@@ -23,7 +23,7 @@ import (
 // File ownership on disk does not change. The files of the image, the sandbox and the volumes keep
 // the IDs that the container sees, such as 0 for its root, and the container accesses them through
 // idmapped mounts. So tenants can share images, and a volume can later be used by a task with a
-// different mapping or with none.
+// different mapping or with none. Shared storage is the exception: it sees the IDs of the host, as an NFS server does.
 
 // Values of Config.UserNamespaces.
 const (
@@ -157,11 +157,11 @@ func (c *Containerizer) mapUsers(s *Spec, base *launchBase, opened sources) (*us
 		return nil, opened, err
 	}
 	mapped := append(slices.Clone(opened), sandboxSource(sandbox, SandboxPath))
-	if unixUser != nil { // With an idmapped mount, the runtime would be the host's root there.
-		files := c.givenFiles(s, base.bundles)
-		for i, f := range mapped {
-			mapped[i].unmapped = files.OfHost(f.described())
-		}
+	// With an idmapped mount, the container's root and the runtime are the host's root. Nobody may be that on shared storage, nor
+	// on the host's files if the account has a Unix user.
+	files := c.givenFiles(s, base.bundles)
+	for i, f := range mapped {
+		mapped[i].unmapped = f.Share != nil || unixUser != nil && files.OfHost(f.described())
 	}
 	err = u.mapSources(image, mapped)
 	if err == nil {
@@ -176,7 +176,7 @@ func (c *Containerizer) mapUsers(s *Spec, base *launchBase, opened sources) (*us
 // mapSources sets u as the mapping of each source that is not marked as unmapped. It uses trial mounts to check that the sources
 // and the image's layers support idmapped mounts. After an error, some sources may already have been
 // changed. A read-only source, such as /sys, is mounted without the mapping if it has to be. The container
-// then has the rights of a stranger to its files. The same holds on NFS, whose server sees the IDs of the host.
+// then has the rights of a stranger to its files.
 func (u *userMapping) mapSources(image snapshot, all sources) error {
 	const reason = "%s can't be used in a user namespace: its file system does not support idmapped mounts: %w"
 	if _, err := mapImage(image, func(dir string) (string, error) {
@@ -194,7 +194,7 @@ func (u *userMapping) mapSources(image snapshot, all sources) error {
 		}
 		all[i].users = u
 		tree, err := all[i].clone()
-		if err != nil && (all[i].ReadOnly || all[i].Share != nil) {
+		if err != nil && all[i].ReadOnly {
 			all[i].users = nil
 			all[i].unmapped = true
 			continue

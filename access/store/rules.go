@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/accounts"
-	"mezzo/api/mezzo/shares"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/wire/grant"
 	"mezzo/api/wire/reach"
@@ -36,40 +34,7 @@ func (a *API) ListRules(w http.ResponseWriter, _ *http.Request) {
 		}
 	}
 	slices.SortStableFunc(list.Rules, func(a, b accounts.Rule) int { return cmp.Compare(a.Action, b.Action) })
-	list.Warnings = a.shareWarnings(v)
 	respond(w, list, nil)
-}
-
-// shareWarnings returns a sentence for each principal that can become root through a shared path. An admin is root anyway.
-func (a *API) shareWarnings(v *directory.View) (all []string) {
-	policy := a.guard.Policy()
-	names := slices.Collect(maps.Keys(v.Accounts))
-	for _, o := range v.Orders { // a person who uses single sign-on may have no account
-		if strings.Contains(o.Principal, "@") {
-			names = append(names, o.Principal)
-		}
-	}
-	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
-		account := v.Accounts[name]
-		if account.Locked || !account.HasLogin && !strings.Contains(name, "@") {
-			continue
-		}
-		if paths := policy.RootThroughShares(access.Caller{Principal: name, Level: cmp.Or(account.Level, access.Member)}); len(paths) > 0 {
-			all = append(all, shareWarning(name, paths[0]))
-		}
-	}
-	return all
-}
-
-// shareWarning says that a principal without a Unix user can become root through a shared path.
-func shareWarning(name, share string) string {
-	who := name
-	if name == access.Everyone {
-		who = "each account without a Unix user"
-	}
-	return fmt.Sprintf("for %s, a writable %s is equal to root on every machine that mounts it, because a task can read all files there, "+
-		"and leave a setuid program of root%s", who, share, unixUserAdvice(name))
 }
 
 // unixUserAdvice returns the end of a warning, with the command that gives a principal a Unix user.
@@ -150,8 +115,6 @@ func hostWarnings(p *access.Policy, added []access.Order) (all []string) {
 		case o.Action == access.UseHost && o.Object == grant.Files && mayChooseUser(p, name):
 			all = append(all, fmt.Sprintf("with `%s`, tasks can act as any ordinary Unix user of the agents, and read that user's files and "+
 				"tokens%s", o, unixUserAdvice(name)))
-		case o.Action == access.UseHost && strings.HasPrefix(o.Object, shares.PathPrefix) && p.UnixUser(access.Caller{Principal: name}) == "":
-			all = append(all, shareWarning(name, o.Object))
 		}
 	}
 	return all

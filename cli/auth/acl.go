@@ -116,9 +116,6 @@ func aclListCommand(d cmdutil.Deps) *cobra.Command {
 			}
 			w.Row(verb, names(r.Principals, "*"), r.Action, names(r.Objects, "(all)"), from)
 		}
-		for _, warning := range list.Warnings {
-			fmt.Fprintln(d.Stderr, "warning:", output.OneLine(warning))
-		}
 		if !list.Permissive {
 			fmt.Fprintln(d.Stderr, "--acls is not permissive: callers without an access level may do only what a rule allows.")
 		}

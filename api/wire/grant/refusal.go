@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"mezzo/api/errs"
-	"mezzo/api/mezzo/shares"
 )
 
 // useHost is the action whose objects are the features of the host.
@@ -112,8 +111,6 @@ func Fix(principal, action string, objects ...string) string {
 		}
 	}
 	switch {
-	case len(asRoot) == 0 && slices.ContainsFunc(objects, func(o string) bool { return strings.HasPrefix(o, shares.PathPrefix) }):
-		return "; for an account without a Unix user, a writable shared path is equal to root" + fix
 	case len(asRoot) == 0:
 		return fix
 	case len(objects) == 1:

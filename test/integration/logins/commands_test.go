@@ -93,11 +93,10 @@ func testSurprisingRules(t *testing.T, c cluster) {
 		admin.Must(t, append([]string{"acl", "rm", "web"}, strings.Fields(rule)...)...)
 	}
 	warns("allow web use_host files", "to allow only one user, run: mezzo user set web --unix-user USER")
-	warns("allow web use_host shared:/mnt/lab", "is equal to root")
 	admin.Fails(t, "equal to root", "user", "set", "web", "--unix-user=root")
 	admin.Must(t, "user", "set", "web", "--unix-user=nobody")
 	warns("allow web use_host files network uris archives realtime shared:/mnt/lab", "")
 	admin.Must(t, "user", "set", "web", "--no-unix-user")
-	warns("allow web use_host shared:/mnt/lab", "is equal to root")
+	warns("allow web use_host shared:/mnt/lab", "")
 	admin.Must(t, "acl", "rm", "web", "use_host", "shared:/mnt/lab")
 }

@@ -80,8 +80,9 @@ func TestLimitedHostPermissions(t *testing.T) {
 		ann.Succeeds(fetch("1000:1000", "/srv/data/file"), "public")
 		ann.Fails(fetch("1000:1000", "/var/lib/mezzo/file"), "no such file")
 		ann.Fails(fetch("root", "/srv/data/file"), needsRoot)
-		ann.Succeeds("mezzo run -v /mnt/data:/data "+n.Busybox()+" cat /data/file", "public")
-		ann.Fails("mezzo run -v /mnt/srv:/data "+n.Busybox()+" true", "exposes /srv/master")
+		ann.Succeeds("mezzo run -v /mnt/data:/data:ro "+n.Busybox()+" cat /data/file", "public")
+		ann.Fails("mezzo run -v /mnt/data:/data "+n.Busybox()+" true", "mount the path read-only", needsRoot)
+		ann.Fails("mezzo run -v /mnt/srv:/data:ro "+n.Busybox()+" true", "exposes /srv/master")
 
 		// Without a user namespace, the runtime is root, and must not enter a directory for an account with a Unix user.
 		c.Mezzo("user", "set", "ann", "--unix-user=nobody")

@@ -90,20 +90,18 @@ func (l lab) file(project, script, fields string) string {
 	return " -f " + path
 }
 
-// tieBobLater gives bob a Unix user while a service of his runs as root.
+// tieBobLater gives bob a Unix user while a service of his runs as root, which is a stranger on the shared path.
 func (l lab) tieBobLater() {
 	l.bob.Succeeds("mezzo up" + l.file("early", "rm -f /lab/drop/early-$$(id -u); touch /lab/drop/early-$$(id -u)", ""))
-	l.wantFile("drop/early-0", "0:0 644")
-	l.Client.Sh("rm /mnt/lab/drop/early-0")
 	l.ann.Fails("mezzo exec early/app true", "its own Unix user is ann")
-	l.Expect("the rules", l.Mezzo("acl", "ls", "-o", "json"), `for bob, a writable shared:/mnt/lab is equal to root`)
+	l.bob.Succeeds("mezzo exec early/app -- sh -c 'cd /lab/drop; cp /bin/busybox setuid; chown 0:0 setuid; chmod 6755 setuid; " +
+		"! mknod disk b 8 0 && ! touch /lab/top && ! cat /lab/ann/open/file'")
+	l.Expect("what root in the container has left", l.Client.Sh("cd /mnt/lab/drop; stat -c '%n %u:%g' *; rm early-0 setuid"),
+		`\Aearly-0 [1-9]\d{5,}:[1-9]\d{5,}\nsetuid [1-9]\d{5,}:[1-9]\d{5,}\s*\z`)
 
 	l.Mezzo("user", "set", "bob", "--unix-user=2002")
 	l.bob.Succeeds("mezzo whoami", "the Unix user 2002")
 	l.Expect("the accounts", l.Mezzo("user", "ls"), `^ann .* ann$`, `^bob .* 2002$`)
-	if rules := l.Mezzo("acl", "ls", "-o", "json"); strings.Contains(rules, "equal to root") {
-		l.t.Errorf("a warning is left:\n%s", rules)
-	}
 	l.Until("the agent keeps bob out of his task of root", func() bool { _, ok := l.bob.Run("mezzo exec early/app true"); return !ok })
 	l.ann.Succeeds("mezzo restart early/app")
 	l.Until("the service runs as bob", func() bool { return l.Client.Find("/mnt/lab/drop", "-name early-2002") != "" })
