@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"strconv"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -50,7 +51,7 @@ func UICommand(d cmdutil.Deps) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		show := func(addr string) error {
+		show := func(addr string) (*privateLink, error) {
 			page := "http://" + addr + "/"
 			if ticket != "" {
 				page += "?ticket=" + ticket
@@ -59,16 +60,21 @@ func UICommand(d cmdutil.Deps) *cobra.Command {
 		}
 		portGiven := cmd.Flags().Changed("port")
 		if !portGiven && len(op.Logins.Masters()) == 1 && cmdutil.AllLoopback([]string{master}) {
-			return show(master)
+			link, err := show(master)
+			defer link.close()
+			link.await(ctx)
+			return err
 		}
 		l, err := listenForBrowser(ctx, port, portGiven)
 		if err != nil {
 			return err
 		}
 		defer l.Close()
-		if err := show(l.Addr().String()); err != nil {
+		link, err := show(l.Addr().String())
+		if err != nil {
 			return err
 		}
+		defer link.close()
 		op.Progress("the web UI works until you press Ctrl-C")
 		return tunnel.Serve(ctx, l, tunnel.Cluster{Transport: op.Logins.Anonymous(), Leader: master, NextLeader: op.Client.NextLeader})
 	})
@@ -100,10 +106,11 @@ func listenForBrowser(ctx context.Context, port uint16, given bool) (net.Listene
 	return l, nil
 }
 
-// showPage prints the address of the page at addr, "host:port", and opens it in a browser if there is one.
-func showPage(d cmdutil.Deps, op *cmdutil.Operator, page, addr string, asJSON, printOnly bool) error {
+// showPage prints the address of the page at addr, "host:port", and opens it in a browser if there is one. It returns the link
+// that the browser got, or nil. The caller must close that link.
+func showPage(d cmdutil.Deps, op *cmdutil.Operator, page, addr string, asJSON, printOnly bool) (*privateLink, error) {
 	if asJSON {
-		return op.PrintAny(map[string]string{"url": page})
+		return nil, op.PrintAny(map[string]string{"url": page})
 	}
 	fmt.Fprintln(d.Stdout, page)
 	browser := d.Env("BROWSER")
@@ -119,15 +126,53 @@ func showPage(d cmdutil.Deps, op *cmdutil.Operator, page, addr string, asJSON, p
 		browser = "xdg-open"
 	}
 	if browser == "" || printOnly {
-		return nil
+		return nil, nil
 	}
-	opener := exec.Command(browser, page)
+	link, err := newPrivateLink(page)
+	if err != nil {
+		return nil, err
+	}
+	opener := exec.Command(browser, link.url)
 	opener.Env = d.Environ
 	opener.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that Ctrl-C does not end the browser
 	if err := opener.Start(); err != nil {
+		link.close()
 		op.Progress("can't start a browser (%v): open the address yourself", err)
-		return nil
+		return nil, nil
 	}
-	go func() { _ = opener.Wait() }() // a browser may run for days, and reports its own errors
-	return nil
+	go func() { // a browser may run for days, and reports its own errors
+		if opener.Wait() != nil {
+			link.finish()
+		}
+	}()
+	return link, nil
+}
+
+// privateLink is an address that leads only this user's browser to a page. The page's own address logs in whoever opens it first,
+// so it must not be a browser's argument, which all users of the machine can read. Its methods accept nil.
+type privateLink struct {
+	url      string
+	finished context.Context // ends when the browser has followed the link, or will not do so
+	finish   func()
+	release  func()
+}
+
+// browserPatience is how long a browser may take to start and to follow a privateLink.
+const browserPatience = time.Minute
+
+// await waits until the link is no longer needed.
+func (l *privateLink) await(ctx context.Context) {
+	if l != nil {
+		select {
+		case <-l.finished.Done():
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (l *privateLink) close() {
+	if l != nil {
+		l.finish()
+		l.release()
+	}
 }
