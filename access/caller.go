@@ -21,6 +21,9 @@ type Caller struct {
 	Generation uint64
 	// Session is the ID of the caller's browser session, which can be ended on its own. It is empty for other logins.
 	Session string
+	// Login is the ID of the login that has given the caller its token. `mezzo logout` ends it, and with it the tokens for agents
+	// and the browser sessions that came from that token. It is empty for other callers.
+	Login string
 	// Local is true if the caller got its token as a trusted user of a master's machine. Principal is then
 	// the name of that user's account.
 	Local bool

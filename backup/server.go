@@ -41,6 +41,8 @@ type Deps struct {
 	// Authority returns the current authority, and SealKey is its key. Both are nil without certificates.
 	Authority func() *authority.Authority
 	SealKey   *authority.SealKey
+	// Accounts is nil without certificates, because the masters then read the accounts from their files.
+	Accounts Accounts
 	// Review compares the services with the running cluster, with the permissions of a caller. It saves what the end of the
 	// pause needs if final, which gets the obstacles, returns true.
 	Review func(ctx context.Context, c access.Caller, final func(obstacles []string) bool) (api.Review, error)
@@ -141,17 +143,29 @@ func (s *Server) resume(w http.ResponseWriter, r *http.Request, term *state.Term
 	if err != nil {
 		return err
 	}
-	status := api.Status{Restore: Paused(s.deps.Ensemble.State())}
+	query := r.URL.Query()
+	dryRun := query.Get("dry_run") == "true"
+	status := api.Status{Restore: Paused(s.deps.Ensemble.State()), Accounts: s.unconfirmed(r)}
+	var confirmed []api.Account
+	if query.Get("let_in") == "true" && !dryRun {
+		confirmed = status.Accounts
+	}
 	if status.Restore == nil {
+		if len(confirmed) > 0 {
+			if err := s.letIn(r, confirmed); err != nil {
+				return err
+			}
+			status.Accounts = nil
+		}
 		return httpserve.JSON(w, r, status)
 	}
+	stranded := lockedFrameworks(status.Accounts[len(confirmed):]) // force is about agents, and does not override these
 	// The backup can't name the agents that joined after it, so the pause lasts until each agent has had a few attempts to
 	// connect. That also holds with force, which is meant for agents that are gone: the others would lose their newer tasks.
 	early := time.Since(began) < 3*backoff.Cluster.Max
 	status.Paused = true
 	review, err := s.deps.Review(r.Context(), guard.Caller(r.Context()), func(obstacles []string) bool {
-		query := r.URL.Query()
-		status.Paused = query.Get("dry_run") == "true" || early || query.Get("force") != "true" && len(obstacles) > 0
+		status.Paused = dryRun || early || len(stranded) > 0 || query.Get("force") != "true" && len(obstacles) > 0
 		return !status.Paused
 	})
 	if err != nil {
@@ -160,8 +174,13 @@ func (s *Server) resume(w http.ResponseWriter, r *http.Request, term *state.Term
 	if early {
 		review.Obstacles = append(review.Obstacles, "the master has just begun to lead, and agents may still be connecting")
 	}
+	review.Obstacles = append(review.Obstacles, stranded...)
 	status.Review = &review
 	if !status.Paused {
+		if err := s.letIn(r, confirmed); err != nil {
+			return err
+		}
+		status.Accounts = s.unconfirmed(r)
 		last := s.deps.Ensemble.State().Get(history.LastRestoreName).Mutate(history.LastRestore(time.Now()).Value)
 		if _, _, err := term.Commit(r.Context(), state.Txn{Put: []state.Variable{last}, Delete: []state.Variable{v}}); err != nil {
 			return err

@@ -30,3 +30,9 @@ func (c *Client) RemoveWebhook(ctx context.Context, s webhooks.Selection) (list 
 	err = c.Do(ctx, Request{Path: webhooks.RemovePath, JSON: s}, &list)
 	return list, err
 }
+
+// AdoptWebhook makes the caller the account on which a webhook depends, and returns the team's webhooks. A stopped one starts again.
+func (c *Client) AdoptWebhook(ctx context.Context, s webhooks.Selection) (list webhooks.List, err error) {
+	err = c.Do(ctx, Request{Path: webhooks.AdoptPath, JSON: s, Repeatable: true}, &list)
+	return list, err
+}

@@ -49,8 +49,8 @@ func (j *judge) cluster(c *Cluster) {
 	for _, p := range c.DeadShims {
 		j.add(Warning, "shim.died", "", p.Title, "%s. %s", p.Title, p.Detail)
 	}
-	for _, sentence := range c.RootThroughShares {
-		j.add(Warning, "volume.shared_root", "", sentence, "%s", sentence)
+	for _, p := range c.Access {
+		j.add(Warning, "daemon.accounts", "", p.Title, "%s: %s (%s)", p.Title, p.Detail, p.Next)
 	}
 	j.repository(c.Repository)
 	j.addresses(c)

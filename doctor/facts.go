@@ -254,8 +254,8 @@ type Cluster struct {
 	OldDisks   []views.Problem        `json:"old_disks,omitempty"`        // the pause after a restore, and the agents with reverted disks
 	Volumes    []views.Volume         `json:"volumes,omitempty"`          // of projects and runs
 	Unchecked  []string               `json:"unchecked,omitempty"`
-	// RootThroughShares has a sentence for each account that can become root through a shared path.
-	RootThroughShares []string `json:"root_through_shares,omitempty"`
+	// Access has the teams whose webhooks have stopped, and the accounts that are locked since a restore.
+	Access []views.Problem `json:"access,omitempty"`
 	// PassedFirewalls has a sentence for each published port that is open although an agent's firewall closes it.
 	PassedFirewalls []string `json:"passed_firewalls,omitempty"`
 	// Firewalls has the ports that the firewalls of connected agents close to strangers.

@@ -260,9 +260,9 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"record.set_aside": {
 		"An earlier release stored it, and it exceeds a limit. Running tasks continue, but nothing new can use it.",
 		"Replace or remove it, as the message says. docs/reference/limits.md lists the limits."},
-	"volume.shared_root": {
-		"Whoever has that account and a login on such a machine can become root there. Root on a master has the cluster's keys.",
-		"As an admin, run `mezzo user set NAME --unix-user USER`, and then restart the account's tasks."},
+	"daemon.accounts": {
+		"An account that has left or is locked gets nothing, so nobody may hear of a team's next outage.",
+		"Follow the message. `mezzo team webhooks` and `mezzo user ls` show the details."},
 	"repository.key": {
 		"If all masters are lost, nobody can read a snapshot, nor a scheduled backup of the masters.",
 		"As an admin, run `mezzo admin repository key --all`, and keep its output outside the cluster, such as in a password manager."},

@@ -256,7 +256,7 @@ var cases = []struct {
 	{"a pause", func(w *world) { w.Cluster.OldDisks = []views.Problem{{Kind: views.PausedCluster}} }, "failure daemon.paused"},
 	{"an older disk", func(w *world) { w.Cluster.OldDisks = []views.Problem{{Kind: views.RevertedDisk}} }, "warning volume.reverted"},
 	{"a record that is set aside", func(w *world) { w.Cluster.SetAside = []views.Problem{{Title: "x"}} }, "warning record.set_aside"},
-	{"root through a shared path", func(w *world) { w.Cluster.RootThroughShares = []string{"x"} }, "warning volume.shared_root"},
+	{"a team without a webhook", func(w *world) { w.Cluster.Access = []views.Problem{{Title: "x"}} }, "warning daemon.accounts"},
 	{"a port that passes a firewall", func(w *world) { w.Cluster.PassedFirewalls = []string{"x"} }, "warning network.firewall"},
 	{"a network problem", func(w *world) { w.Cluster.Problems = []routes.ListedProblem{{Text: "x", Agents: []string{"a2"}}} },
 		"failure network.problem a2"},

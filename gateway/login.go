@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"net/http"
 	"time"
@@ -50,7 +51,7 @@ func (h *logins) login(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case caller.Principal != "" && (hasPassword || byConnection):
-		h.issueToken(w, r, caller, "", time.Now().Add(tokenLifetime))
+		h.beginLogin(w, r, caller)
 	default:
 		h.guard.Unauthorized(w, r, errors.New("send a principal and its secret, or a certificate that has an account"))
 	}
@@ -127,8 +128,14 @@ func (h *logins) loginOpenID(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		h.guard.Unauthorized(w, r, err)
 	default:
-		h.issueToken(w, r, caller, "", time.Now().Add(tokenLifetime))
+		h.beginLogin(w, r, caller)
 	}
+}
+
+// beginLogin responds with a token that a logout can end.
+func (h *logins) beginLogin(w http.ResponseWriter, r *http.Request, caller access.Caller) {
+	caller.Login = rand.Text()
+	h.issueToken(w, r, caller, "", time.Now().Add(tokenLifetime))
 }
 
 // withPrincipal returns c as a caller that a token can name. A trusted user of this machine becomes the principal

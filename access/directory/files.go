@@ -85,7 +85,7 @@ func Import(master string, f Files, rules string, notes *Notes) Change {
 func (s *State) importLogins(before, after Files, notes *Notes) {
 	for _, name := range slices.Sorted(maps.Keys(before.Logins)) {
 		if _, kept := after.Logins[name]; !kept && s.Accounts[name].Imported != nil {
-			s.put(name, Account{Removed: File, Locked: s.Accounts[name].Locked})
+			s.remove(name, File)
 			notes.Changed = append(notes.Changed, "removed the account "+name)
 		}
 	}
@@ -99,7 +99,8 @@ func (s *State) importLogins(before, after Files, notes *Notes) {
 		case a.Removed == Command, a.Removed == File && (isFirstFile || listed):
 			notes.Ignored = append(notes.Ignored, "the account "+name+" was removed; `mezzo user add --reuse` adds it again")
 		case a.Login == nil:
-			a = Account{Login: &entry, Imported: &entry, Locked: a.Locked, Teams: s.FirstTeams(entry.Level)}
+			s.noteNewHolder(name)
+			a = Account{Login: &entry, Imported: &entry, Locked: a.lockOutlastsLogin(name), Teams: s.FirstTeams(entry.Level)}
 			s.Accounts[name] = a
 			if known {
 				s.put(name, a)

@@ -17,7 +17,7 @@ func (s *State) KeepingSessions(c Change) Change {
 	}
 }
 
-// EndSession ends the browser session with an ID, whose token expires at the given time.
+// EndSession ends the browser session or the login with an ID, whose token expires at the given time.
 func EndSession(id string, expires time.Time) Change {
 	return func(s *State) error {
 		s.Ended[id] = expires.Unix()

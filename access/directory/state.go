@@ -34,8 +34,10 @@ type State struct {
 	FileRules *string `json:"file_rules,omitempty"`
 	// Files records what each master's files contained when it last reported them, by machine ID.
 	Files map[string]Files `json:"files,omitempty"`
-	// Ended has the browser sessions that were ended early, by ID, with the Unix time at which their tokens expire.
+	// Ended has the browser sessions and the logins that were ended early, by ID, with the Unix time at which their tokens expire.
 	Ended map[string]int64 `json:"ended_sessions,omitempty"`
+	// Restore is the latest restore of the masters after which the accounts were locked; see AfterRestore.
+	Restore Restore `json:"restore,omitzero"`
 
 	// newer is true if a newer release has added fields, which a change would lose.
 	newer bool
@@ -48,7 +50,9 @@ type Account struct {
 	Generation uint64 `json:"generation,omitempty"`
 	Login      *Login `json:"login,omitempty"` // nil if it was removed, or if the principal uses single sign-on
 	Locked     bool   `json:"locked,omitempty"`
-	Removed    Source `json:"removed,omitempty"` // what removed the login; empty if nothing did
+	// Unconfirmed is true if the lock comes from a restore, and not from an admin. It implies Locked.
+	Unconfirmed bool   `json:"unconfirmed,omitempty"`
+	Removed     Source `json:"removed,omitempty"` // what removed the login; empty if nothing did
 	// Imported is the login as a file last described it, and nil unless Login came from a file.
 	Imported *Login `json:"imported,omitempty"`
 	// Teams are those that the principal is a member of, sorted. A change replaces the slice. A removal empties it.
@@ -97,7 +101,7 @@ func (s *State) Apply(now time.Time, change Change) (*State, error) {
 	version := max(s.Version+1, uint64(max(0, now.UnixMilli())))
 	next := &State{
 		Version: version, Accounts: map[string]Account{}, Orders: slices.Clone(s.Orders), FileRules: s.FileRules, Files: map[string]Files{},
-		Ended: s.endedAt(now), Teams: slices.Clone(s.Teams), RemovedTeams: slices.Clone(s.RemovedTeams),
+		Ended: s.endedAt(now), Teams: slices.Clone(s.Teams), RemovedTeams: slices.Clone(s.RemovedTeams), Restore: s.Restore,
 	}
 	maps.Copy(next.Accounts, s.Accounts)
 	maps.Copy(next.Files, s.Files)
@@ -169,7 +173,29 @@ func (s *State) put(name string, a Account) {
 	s.Accounts[name] = a
 }
 
-// Add adds a login that is in no team. A lock on the name stays.
+// lockOutlastsLogin reports whether the account's lock also applies to the next holder of its name. An admin's lock does. That of
+// a restore does not, nor does the one that only keeps single sign-on away from a removed account.
+func (a Account) lockOutlastsLogin(name string) bool {
+	return a.Locked && !a.Unconfirmed && (a.Removed == "" || !maySignOn(name))
+}
+
+// maySignOn reports whether single sign-on can give a person this name.
+func maySignOn(name string) bool { return strings.Contains(name, "@") }
+
+// remove replaces an account by the record of its removal. A name that single sign-on can give is locked, because a person with
+// that address would get the account's rules, frameworks and data.
+func (s *State) remove(name string, by Source) {
+	s.put(name, Account{Removed: by, Locked: s.Accounts[name].lockOutlastsLogin(name) || maySignOn(name)})
+}
+
+// noteNewHolder records that a name which was in use is about to go to somebody else; see View.HasNewHolder.
+func (s *State) noteNewHolder(name string) {
+	if _, known := s.Accounts[name]; known {
+		s.put(reuseOf(name), Account{})
+	}
+}
+
+// Add adds a login that is in no team. An admin's lock on the name stays.
 //
 // Errors: errs.Invalid; errs.Conflict if the login exists.
 func Add(name string, l Login) Change {
@@ -186,7 +212,8 @@ func Add(name string, l Login) Change {
 		if s.Accounts[name].Login != nil {
 			return fmt.Errorf("the account %s exists already; `mezzo user passwd` and `mezzo user set` change it: %w", name, errs.Conflict)
 		}
-		s.put(name, Account{Login: &l, Locked: s.Accounts[name].Locked})
+		s.noteNewHolder(name)
+		s.put(name, Account{Login: &l, Locked: s.Accounts[name].lockOutlastsLogin(name)})
 		return s.checkRoles(name, l.Level)
 	}
 }
@@ -201,7 +228,7 @@ func checkName(name string) error {
 
 func noLogin(name string) error {
 	hint := "`mezzo user ls` lists them"
-	if strings.Contains(name, "@") {
+	if maySignOn(name) {
 		hint = "`mezzo user lock` locks out a person who uses single sign-on"
 	}
 	return fmt.Errorf("there is no account %.254q; %s: %w", name, hint, errs.NotFound)
@@ -215,7 +242,7 @@ func Remove(name string) Change {
 		if s.Accounts[name].Login == nil {
 			return noLogin(name)
 		}
-		s.put(name, Account{Removed: Command, Locked: s.Accounts[name].Locked})
+		s.remove(name, Command)
 		return nil
 	}
 }
@@ -261,7 +288,7 @@ func SetLevel(name string, level access.Level) Change {
 func SetUnixUser(name, user string) Change {
 	return func(s *State) error {
 		a := s.Accounts[name]
-		if a.Login == nil && (checkName(name) != nil || !strings.Contains(name, "@")) {
+		if a.Login == nil && (checkName(name) != nil || !maySignOn(name)) {
 			return noLogin(name)
 		}
 		if err := grant.CheckUnixUser(user); err != nil && user != "" {
@@ -287,8 +314,14 @@ func SetLocked(name string, locked bool) Change {
 		if !locked && !a.Locked {
 			return fmt.Errorf("%s is not locked: %w", name, errs.NotFound)
 		}
-		if a.Locked != locked {
-			a.Locked = locked
+		switch {
+		case a.Unconfirmed && !locked:
+			s.confirm(name)
+		case a.Unconfirmed || a.Locked != locked:
+			if a.Removed != "" && !locked && len(a.Teams) == 0 {
+				s.noteNewHolder(name)
+			}
+			a.Locked, a.Unconfirmed = locked, false
 			s.put(name, a)
 		}
 		return nil

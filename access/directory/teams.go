@@ -109,7 +109,7 @@ func Join(team string, names ...string) Change {
 		for _, name := range names {
 			a := s.Accounts[name]
 			switch {
-			case a.Login == nil && (checkName(name) != nil || !strings.Contains(name, "@")):
+			case a.Login == nil && (checkName(name) != nil || !maySignOn(name)):
 				return fmt.Errorf("there is no account %.254q; `mezzo user add` adds one: %w", name, errs.NotFound)
 			case slices.Contains(a.Teams, team):
 				continue
@@ -167,7 +167,8 @@ func (v *View) AllTeams() access.Teams {
 	return all
 }
 
-// reuseOf returns the name of the Account that holds a TeamGeneration. Nobody can log in under it.
+// reuseOf returns the name of the Account whose generation says when a principal's name last went to another team or person.
+// Nobody can log in under it.
 func reuseOf(principal string) string { return principal + " reused" }
 
 // TeamGeneration tells the team with a principal from the removed teams of its name. It is 0 for the first one, and for a login.
@@ -176,4 +177,9 @@ func (v *View) TeamGeneration(principal string) uint64 {
 		return 0
 	}
 	return v.Accounts[reuseOf(principal)].Generation
+}
+
+// HasNewHolder reports whether the name of an account has gone to somebody else after the View with the given version.
+func (v *View) HasNewHolder(name string, version uint64) bool {
+	return v.Accounts[reuseOf(name)].Generation > version
 }

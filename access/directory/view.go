@@ -7,6 +7,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/errs"
+	"mezzo/api/wire/grant"
 )
 
 // Permanent is the generation of a token that no change of a login ends. `mezzo local` gives one to
@@ -22,6 +23,7 @@ type View struct {
 	Teams     []string                 `json:"teams,omitempty"` // as in State
 	FileRules string                   `json:"file_rules,omitempty"`
 	Ended     map[string]int64         `json:"ended_sessions,omitempty"`
+	Paused    bool                     `json:"paused,omitempty"` // as in Restore
 
 	orders, file *access.Rules // Orders and FileRules, parsed; file is nil if there is none
 }
@@ -33,6 +35,8 @@ type PublicAccount struct {
 	Certificate bool         `json:"certificate,omitempty"`
 	HasLogin    bool         `json:"has_login,omitempty"` // it is a local account; see Account.Login
 	Locked      bool         `json:"locked,omitempty"`
+	Unconfirmed bool         `json:"unconfirmed,omitempty"` // as in Account
+	Removed     bool         `json:"removed,omitempty"`     // a local account with this name was removed
 	Teams       []string     `json:"teams,omitempty"`
 	UnixUser    string       `json:"unix_user,omitempty"`
 }
@@ -42,9 +46,10 @@ type PublicAccount struct {
 // Errors: errs.Invalid if this release can't read the rules.
 func (s *State) View() (*View, error) {
 	v := &View{Version: s.Version, Accounts: make(map[string]PublicAccount, len(s.Accounts)), Orders: s.Orders, FileRules: s.fileRules()}
-	v.Ended, v.Teams = s.Ended, s.Teams
+	v.Ended, v.Teams, v.Paused = s.Ended, s.Teams, s.Restore.Paused
 	for name, a := range s.Accounts {
 		account := PublicAccount{Generation: a.Generation, HasLogin: a.Login != nil, Locked: a.Locked, Teams: a.Teams, UnixUser: a.UnixUser}
+		account.Unconfirmed, account.Removed = a.Unconfirmed, a.Removed != ""
 		if a.Login != nil {
 			account.Level, account.Certificate = a.Login.Level, a.Login.Certificate
 		}
@@ -95,12 +100,20 @@ func (v *View) Policy(own *access.Rules) *access.Policy {
 //
 // Errors: errs.Invalid.
 func (v *View) Check(c access.Caller) error {
-	switch a := v.Accounts[c.Principal]; {
+	a := v.Accounts[c.Principal]
+	// Root on a master must be able to unlock, and an admin must be able to end the pause after a restore.
+	isLocked := a.Locked && !c.Local && (!a.Unconfirmed || !v.Paused || c.Level != access.Admin)
+	switch {
+	case v.Ended[c.Login] != 0:
+		return fmt.Errorf("you have logged out; log in again with `mezzo login`: %w", errs.Invalid)
 	case v.Ended[c.Session] != 0:
 		return fmt.Errorf("this session has ended; log in again: %w", errs.Invalid)
 	case c.Principal == "" || c.Generation > v.Version:
 		return nil
-	case a.Locked && !c.Local: // root on a master must be able to unlock
+	case isLocked && a.Unconfirmed:
+		return fmt.Errorf("%s is locked since the masters were restored, until an admin runs `mezzo user unlock %s`: %w",
+			c.Principal, grant.ShellWord(c.Principal), errs.Invalid)
+	case isLocked && (!a.Removed || c.Generation == a.Generation):
 		return fmt.Errorf("%s is locked out; an administrator can run `mezzo user unlock`: %w", c.Principal, errs.Invalid)
 	case c.Generation != a.Generation:
 		return fmt.Errorf("the account %s was changed or removed; log in again with `mezzo login`: %w", c.Principal, errs.Invalid)

@@ -51,6 +51,8 @@ type Config struct {
 	Credentials string
 	Rules       string // the value of --acls: JSON, a path, or empty
 	Log, Audit  *slog.Logger
+	// Restored returns the time of the restore after which the cluster is paused, or the zero time. It may be nil.
+	Restored func() time.Time
 }
 
 const (
@@ -151,6 +153,9 @@ func (st *Store) Run(ctx context.Context) {
 			}
 		}
 		err := errors.Join(st.syncFiles(ctx), st.save())
+		if _, leads := st.log.Leader(); leads && err == nil { // agents need the locks even if nobody logs in at a master
+			err = st.lockAfterRestore(ctx)
+		}
 		if err != nil && err.Error() != lastErr && ctx.Err() == nil {
 			st.cfg.Log.Warn("the accounts and rules can't be stored yet; retrying", "err", err)
 		}

@@ -28,7 +28,7 @@ func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request) {
 	s, list := a.store.state(), accounts.Users{Users: []accounts.User{}}
 	for _, name := range slices.Sorted(maps.Keys(s.Accounts)) {
 		account := s.Accounts[name]
-		u := accounts.User{Name: name, Locked: account.Locked, Teams: account.Teams, UnixUser: account.UnixUser}
+		u := accounts.User{Name: name, Locked: account.Locked, Unconfirmed: account.Unconfirmed, Teams: account.Teams, UnixUser: account.UnixUser}
 		if l := account.Login; l != nil {
 			u.Access = string(cmp.Or(l.Level, a.guard.DefaultLevel()))
 			u.Password, u.Certificate = l.Hash != "", l.Certificate

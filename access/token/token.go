@@ -85,6 +85,7 @@ type callerClaims struct {
 	Level      string `json:"access,omitempty"`
 	Generation uint64 `json:"gen,omitempty"`
 	Local      bool   `json:"local,omitempty"`
+	Login      string `json:"login,omitempty"`
 }
 
 // Sign returns a token that identifies caller c until the given time. If agent is not empty, the
@@ -96,6 +97,7 @@ func Sign(key ed25519.PrivateKey, c access.Caller, agent string, expires time.Ti
 		Level:            string(c.Level),
 		Generation:       c.Generation,
 		Local:            c.Local,
+		Login:            c.Login,
 	}
 	if agent != "" {
 		claims.Audience = append(jwt.ClaimStrings{agent}, machines...)
@@ -130,7 +132,7 @@ func Check(keys []ed25519.PublicKey, text string, isThisAgent func(name string) 
 		if len(claims.Audience) > 1 && !slices.ContainsFunc(claims.Audience[1:], isThisAgent) {
 			return access.Caller{}, fmt.Errorf("the token is for another machine with the name %s: %w", claims.Audience[0], errs.Invalid)
 		}
-		c := access.Caller{Principal: claims.Subject, Generation: claims.Generation, Local: claims.Local, Session: claims.ID}
+		c := access.Caller{Principal: claims.Subject, Generation: claims.Generation, Local: claims.Local, Session: claims.ID, Login: claims.Login}
 		if claims.Level != "" {
 			if c.Level, err = access.ParseLevel(claims.Level); err != nil {
 				return access.Caller{}, err

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -14,7 +15,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/accounts"
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/web"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/client"
 	"mezzo/client/login"
@@ -75,8 +78,8 @@ func LogoutCommand(d cmdutil.Deps) *cobra.Command {
 	var flags cmdutil.ClusterFlags
 	c := &cobra.Command{
 		Use: "logout", Short: "Log out of a cluster", Args: cmdutil.NoArgs,
-		Long: "Remove your token or secret for a cluster from this machine. The context is kept, so that\n" +
-			"`mezzo login` is enough to log in again. `mezzo context rm` removes it too.",
+		Long: "Make the cluster refuse your token, and remove your token or secret from this machine. The context is\n" +
+			"kept, so that `mezzo login` is enough to log in again. `mezzo context rm` removes it too.",
 		Example: "  mezzo logout\n  mezzo logout --context=staging",
 		RunE: func(c *cobra.Command, _ []string) error {
 			target, _, err := flags.WithEnv(d.Env).Target()
@@ -108,7 +111,11 @@ func logout(ctx context.Context, d cmdutil.Deps, target login.Target) error {
 	if found == nil || found.Token == "" && found.Secret == "" {
 		return errors.New("you are not logged in to this cluster: `mezzo context` lists your contexts")
 	}
-	err = d.Logins.Store.Update(func(all *login.Contexts) error {
+	var endErr error
+	if found.Token != "" && time.Now().Before(found.Expires) {
+		endErr = endToken(ctx, d, found.Name)
+	}
+	err = d.Logins.Store.Update(func(all *login.Contexts) error { // even after an error: the user may be leaving a shared machine
 		l, err := all.Get(found.Name)
 		if err == nil {
 			l.Token, l.Secret = "", ""
@@ -116,8 +123,33 @@ func logout(ctx context.Context, d cmdutil.Deps, target login.Target) error {
 		}
 		return err
 	})
-	if err == nil {
-		fmt.Fprintf(d.Stdout, "logged out of %s\n", found.Name)
+	switch {
+	case err != nil:
+		return err
+	case endErr != nil:
+		return fmt.Errorf("the token is removed from this machine, but a copy would work until %s, or until the account is changed or "+
+			"locked: %w", expiryText(found.Expires), endErr)
+	}
+	fmt.Fprintf(d.Stdout, "logged out of %s\n", found.Name)
+	return nil
+}
+
+// logoutPatience is how long a logout waits for a leader.
+const logoutPatience = 15 * time.Second
+
+// endToken makes the cluster of a context refuse that context's token.
+func endToken(ctx context.Context, d cmdutil.Deps, name string) error {
+	d.LeaderTimeout = cmp.Or(d.LeaderTimeout, logoutPatience)
+	op, err := cmdutil.NewOperator(cmdutil.ClusterFlags{Context: name}, d)
+	if err != nil {
+		return err
+	}
+	err = op.Client.Do(ctx, client.Request{Method: http.MethodDelete, Path: web.SessionPath, Repeatable: true}, nil)
+	if err == nil { // A master also accepts that request for a token that it can't end.
+		err = cmp.Or(op.Exchange(ctx, "/whoami", nil, &accounts.Identity{}), errors.New("the leader still accepts it"))
+	}
+	if client.StatusOf(err) == http.StatusUnauthorized {
+		return nil
 	}
 	return err
 }

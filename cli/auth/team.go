@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -39,7 +38,8 @@ Only admins may add and remove teams and members.`,
 		}),
 		teamChangeCommand(d, accounts.Leave, &cobra.Command{
 			Use: "leave TEAM ACCOUNT...", Short: "Remove members from a team; its services keep running",
-			Long:    "Remove members from a team. Their streams end at once, and they must log in again. The team's services keep running.",
+			Long: "Remove members from a team. Their streams and their webhooks stop at once, and they must log in again.\n" +
+				"The team's services keep running.",
 			Example: "  mezzo team leave payments bob", Args: cmdutil.ArgCount("TEAM or ACCOUNT", 2, math.MaxInt),
 		}),
 		teamChangeCommand(d, accounts.Remove, &cobra.Command{
@@ -76,12 +76,19 @@ func teamListCommand(d cmdutil.Deps) *cobra.Command {
 // teamChangeCommand makes cmd send a change whose arguments are a team and logins.
 func teamChangeCommand(d cmdutil.Deps, do string, cmd *cobra.Command) *cobra.Command {
 	var reuse bool
+	hooks := handOver{d: d}
+	if do == accounts.Leave {
+		hooks.addFlag(cmd)
+	}
 	if do == accounts.Add {
 		cmd.Flags().BoolVar(&reuse, "reuse", false, "accept the name of a removed team; the new one gets its quota, rules and old logs")
 	} else {
 		cmd.ValidArgsFunction = cmdutil.CompleteArguments(d, 1, cmdutil.TeamNames)
 	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
+		if err := hooks.check(ctx, op); err != nil {
+			return err
+		}
 		var team accounts.Team
 		change := accounts.TeamChange{Do: do, Name: args[0], Members: args[1:], Reuse: reuse}
 		if err := op.Exchange(ctx, "/teams", change, &team); err != nil {
@@ -90,7 +97,9 @@ func teamChangeCommand(d cmdutil.Deps, do string, cmd *cobra.Command) *cobra.Com
 		if do == accounts.Leave {
 			op.Progress("%s must run `mezzo login` again, and `mezzo team use` in a context that uses the team %s",
 				output.OneLine(output.Abridged(args[1:], 10)), args[0])
-			nameWebhooksOf(ctx, op, args[0], args[1:]...)
+			if err := hooks.offer(ctx, op, args[0], args[1:]); err != nil {
+				return err
+			}
 		}
 		switch members := cmp.Or(output.OneLine(output.Abridged(team.Members, 10)), "none"); {
 		case o.JSON():
@@ -104,18 +113,6 @@ func teamChangeCommand(d cmdutil.Deps, do string, cmd *cobra.Command) *cobra.Com
 		}
 		return err
 	})
-}
-
-// nameWebhooksOf prints the webhooks that some former members have added to a team. They go on, because they are usually the team's
-// own chat, but their receivers may be private. An error prints nothing: the change is made, and the leader may have no webhooks.
-func nameWebhooksOf(ctx context.Context, op *cmdutil.Operator, team string, logins ...string) {
-	list, _ := op.Client.Webhooks(ctx, team)
-	for _, h := range list.Webhooks {
-		if slices.Contains(logins, h.User) {
-			op.Progress("the webhook %s, which %s has added, still gets the messages of the team %s; if it is private, run "+
-				"`mezzo team webhooks rm %[1]s --team %[3]s`", output.OneLine(h.Name), output.OneLine(h.User), output.OneLine(team))
-		}
-	}
 }
 
 func teamUseCommand(d cmdutil.Deps) *cobra.Command {

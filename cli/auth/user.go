@@ -34,13 +34,15 @@ Only admins, and root on a master, may manage accounts. Everybody may change the
 		Example: "  mezzo user add ann\n  mezzo user ls\n  mezzo user passwd ann\n  mezzo user rm ann",
 	}, userAddCommand(d), userListCommand(d), userPasswdCommand(d), userSetCommand(d),
 		userChangeCommand(d, accounts.Remove, "removed the account %s", &cobra.Command{
-			Use: "rm NAME", Short: "Remove an account, and end its tokens and streams",
+			Use: "rm NAME", Short: "Remove an account, and end its tokens, streams and webhooks",
 			Long: `Remove an account, and end its tokens and streams. It leaves its teams, whose services keep running.
+Its webhooks stop, because their receivers may be private. In a terminal, the command offers them to you.
 
 A program such as Spark is disconnected, and its tasks end after its failover timeout. The account's
 rules are kept, and so are a program's own secrets and volumes. So the name stays reserved: only
-"mezzo user add --reuse" gives the name, and all of these, to a new account.`,
-			Example: "  mezzo user rm ann",
+"mezzo user add --reuse" gives the name, and all of these, to a new account, and only
+"mezzo user unlock" gives them to a person who has that address under single sign-on.`,
+			Example: "  mezzo user rm ann\n  mezzo user rm ann --adopt-webhooks",
 		}),
 		userChangeCommand(d, accounts.Lock, "%s is locked out", &cobra.Command{
 			Use: "lock NAME", Short: "Lock out a user, even one that uses single sign-on", Example: "  mezzo user lock ann@example.org",
@@ -111,7 +113,7 @@ The account joins the cluster's only team. If there are several, name one with -
 A scheduler's account joins none unless you name one.
 
 With --unix-user, the account's tasks run as that user, and as no other, whenever they use the agents'
-files or shared storage. Give one to each account that may use those.`,
+files or shared storage. Give one to each account that may use the agents' files.`,
 		Example: "  mezzo user add ann --unix-user ann\n  SECRET=$(mezzo user add ci --team payments)\n" +
 			"  mezzo user add spark --access framework\n" +
 			"  mezzo user add prometheus --access viewer --secret-stdin < secret.txt",
@@ -209,9 +211,7 @@ existing services and queued jobs. Running tasks keep their user until they are 
 			return err
 		}
 		warnOfAdmin(d, change.Access)
-		if *noUnixUser {
-			fmt.Fprintln(d.Stderr, "warning: for an account without a Unix user, a writable shared path is equal to root")
-		} else if change.UnixUser != nil {
+		if change.UnixUser != nil {
 			fmt.Fprintln(d.Stderr, "Tasks that already run keep their user until they are restarted.")
 		}
 		return report(d, op, o, answer, change.Name+" has "+strings.Join(has, " and "))
@@ -221,21 +221,22 @@ existing services and queued jobs. Running tasks keep their user until they are 
 // userChangeCommand makes cmd send a change that takes only a name. done is its message, with %s for the name.
 func userChangeCommand(d cmdutil.Deps, do, done string, cmd *cobra.Command) *cobra.Command {
 	cmd.Args = cmdutil.ArgCount(missingLogin, 1, 1)
+	hooks := handOver{d: d}
+	if do != accounts.Unlock {
+		hooks.addFlag(cmd)
+	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		var before accounts.Teams
-		if do != accounts.Unlock {
-			_ = op.Exchange(ctx, "/teams", nil, &before) // the change reports a refusal or an outage
+		if err := hooks.check(ctx, op); err != nil {
+			return err
 		}
 		answer, err := op.Client.ChangeUser(ctx, accounts.UserChange{Do: do, Name: args[0]})
 		if err != nil {
 			return err
 		}
-		for _, team := range before.Teams {
-			if slices.Contains(team.Members, args[0]) {
-				nameWebhooksOf(ctx, op, team.Name, args[0])
-			}
+		if err := report(d, op, o, answer, fmt.Sprintf(done, args[0])); err != nil || do == accounts.Unlock {
+			return err
 		}
-		return report(d, op, o, answer, fmt.Sprintf(done, args[0]))
+		return hooks.offerInAllTeams(ctx, op, args[0])
 	})
 }
 
@@ -304,7 +305,9 @@ func userListCommand(d cmdutil.Deps) *cobra.Command {
 				with = append(with, "certificate")
 			}
 			state := "ACTIVE"
-			if u.Locked {
+			if u.Unconfirmed {
+				state = "UNCONFIRMED"
+			} else if u.Locked {
 				state = "LOCKED"
 			}
 			w.Row(u.Name, u.Access, output.Abridged(u.Teams, 5), strings.Join(with, ", "), u.Source, state, u.UnixUser)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -250,16 +251,25 @@ func backupResumeCommand(d cmdutil.Deps) *cobra.Command {
 		Long: `End the pause after a restore, as soon as all agents in the backup have returned. Check that those which
 joined later are back too: once the pause is over, services stop the tasks that they have no record of.
 
-A service that runs another version than the backup's keeps its tasks, and waits for mezzo up.`,
+A service that runs another version than the backup's keeps its tasks, and waits for mezzo up.
+
+A restore locks all accounts, because some may have been removed since the backup. The command lists them,
+and asks whether to let them in. Without a terminal and without --yes, they stay locked, apart from your own.
+You can then run the command again, or unlock them one by one with mezzo user unlock.`,
 		Example: "  mezzo admin backup resume\n  mezzo admin backup resume --force     # some agents will not return",
 		Args:    cmdutil.NoArgs,
 	}
 	force := cmd.Flags().Bool("force", false, "go on without the agents that have not returned")
+	yes := cmd.Flags().Bool("yes", false, "let all restored accounts in, without asking")
 	wait := cmd.Flags().Duration("wait", 2*time.Minute, "how long to wait for agents")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
+		letIn, err := askAboutAccounts(ctx, d, op, *yes)
+		if err != nil {
+			return err
+		}
 		notice := cmdutil.Reminder{Print: op.Progress}
 		for start := time.Now(); ; {
-			status, err := askResume(ctx, op, fmt.Sprint("?force=", *force))
+			status, err := askResume(ctx, op, fmt.Sprint("?force=", *force, "&let_in=", letIn))
 			switch {
 			case err != nil:
 				return err
@@ -277,6 +287,50 @@ A service that runs another version than the backup's keeps its tasks, and waits
 	})
 }
 
+// askAboutAccounts lists the accounts that a restore has locked, and reports whether the user wants to let them in. Without a
+// terminal they stay locked, which a later command can undo. But frameworks would lose their tasks, so with those it fails.
+func askAboutAccounts(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, yes bool) (letIn bool, err error) {
+	status, err := askResume(ctx, op, "?dry_run=true")
+	hasFrameworks := status.Paused && slices.ContainsFunc(status.Accounts, func(a backup.Account) bool { return len(a.Frameworks) > 0 })
+	if err != nil || len(status.Accounts) == 0 || d.Keyboard == nil && !hasFrameworks && !yes {
+		return false, err
+	}
+	if err := printAccounts(d.Stderr, status.Accounts); err != nil {
+		return false, err
+	}
+	if yes {
+		op.Progress("letting these accounts in")
+		return true, nil
+	}
+	const problem = "these accounts would work again, with the secrets that they had in the backup; " +
+		"first run `mezzo user rm` or `mezzo user lock` for each that must stay out"
+	err = cmdutil.Confirm(ctx, d, problem, "Let them all in?", "--yes")
+	return err == nil, err
+}
+
+func printAccounts(out io.Writer, accounts []backup.Account) error {
+	w := output.NewTable(out, "LOCKED ACCOUNT", "ACCESS", "TEAMS", "FRAMEWORKS")
+	for _, a := range accounts {
+		w.Row(a.Name, a.Access, output.Abridged(a.Teams, 5), output.Abridged(a.Frameworks, 5))
+	}
+	return w.Flush()
+}
+
+// printLockedAccounts lists the accounts that a restore has locked, if there are any, and says how to let them in.
+func printLockedAccounts(out io.Writer, accounts []backup.Account) error {
+	if len(accounts) == 0 {
+		return nil
+	}
+	fmt.Fprintln(out)
+	if err := printAccounts(out, accounts); err != nil {
+		return err
+	}
+	_, err := fmt.Fprint(out, "\nThe restore has locked these accounts, because they may have been removed since the backup.\n"+
+		"Run `mezzo user rm` or `mezzo user lock` for each that must stay out. `mezzo admin backup resume --yes` lets all others in,\n"+
+		"and `mezzo user unlock NAME` lets in one.\n")
+	return err
+}
+
 func askResume(ctx context.Context, op *cmdutil.Operator, query string) (status backup.Status, err error) {
 	err = streamFromLeader(ctx, op, backup.ResumePath+query, func(body io.Reader) error {
 		return json.NewDecoder(io.LimitReader(body, 64<<20)).Decode(&status)
@@ -292,8 +346,8 @@ func printBackupStatus(op *cmdutil.Operator, o *cmdutil.Options, s backup.Status
 		return op.PrintAny(s)
 	}
 	if s.Restore == nil {
-		_, err := fmt.Fprintln(op.Out, "The cluster is not paused after a restore.")
-		return err
+		fmt.Fprintln(op.Out, "The cluster is not paused after a restore.")
+		return printLockedAccounts(op.Out, s.Accounts)
 	}
 	printRestore(op.Out, s.Restore)
 	for _, reason := range s.Review.Obstacles {
@@ -309,12 +363,12 @@ func printBackupStatus(op *cmdutil.Operator, o *cmdutil.Options, s backup.Status
 			return err
 		}
 	}
-	end := "\nThe pause is over. Check that no removed account has returned, and take a new backup.\n"
+	end := "\nThe pause is over. Take a new backup.\n"
 	if s.Paused {
 		end = "\nThe cluster is paused: services launch no task until you run `mezzo admin backup resume`.\n"
 	}
 	end += "Retention spares the snapshots from before the restore, because the backup's policies may be outdated.\n" +
 		"Check each policy with `mezzo volumes snapshots`, and confirm it with `mezzo volumes protect VOLUME`.\n"
-	_, err := fmt.Fprint(op.Out, end)
-	return err
+	fmt.Fprint(op.Out, end)
+	return printLockedAccounts(op.Out, s.Accounts)
 }

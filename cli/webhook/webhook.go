@@ -31,7 +31,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 		Long: `Get a message in Slack, Mattermost or ntfy when a service of your team is down or up again, when a
 release or a job has failed, and when snapshots are overdue.`,
 		Example: addExample + "\n  mezzo team webhooks ls\n  mezzo team webhooks rm chat",
-	}, addCommand(d), listCommand(d), testCommand(d), removeCommand(d))
+	}, addCommand(d), listCommand(d), testCommand(d), adoptCommand(d), removeCommand(d))
 }
 
 func addCommand(d cmdutil.Deps) *cobra.Command {
@@ -108,7 +108,9 @@ func listCommand(d cmdutil.Deps) *cobra.Command {
 		t := output.NewTable(d.Stdout, "NAME", "FORMAT", "ADDED BY", "PENDING", "LAST DELIVERY", "RESULT")
 		for _, h := range list.Webhooks {
 			result := "accepted"
-			if h.Last.Error != "" {
+			if h.Stopped != "" {
+				result = "stopped: " + h.Stopped
+			} else if h.Last.Error != "" {
 				result = "failed: " + h.Last.Error
 			}
 			t.Row(h.Name, string(h.Format), h.User, strconv.Itoa(h.Pending), readable.Age(d.Now(), h.Last.Time), result)
@@ -131,6 +133,26 @@ func testCommand(d cmdutil.Deps) *cobra.Command {
 			return op.PrintAny(list)
 		}
 		op.Progress("the receiver has accepted a test")
+		return nil
+	})
+}
+
+func adoptCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "adopt NAME", Short: "Take over a colleague's webhook, so that it runs without that account",
+		Long: `Take over a colleague's webhook. A webhook stops when the account that has added it is removed or
+locked, or leaves the team. Adopt it only if its receiver belongs to the team: the address stays the same.`,
+		Example: "  mezzo team webhooks adopt chat", Args: cmdutil.ArgCount(missingName, 1, 1),
+	}
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		list, err := op.Client.AdoptWebhook(ctx, webhooks.Selection{Name: args[0]})
+		switch {
+		case err != nil:
+			return err
+		case o.JSON():
+			return op.PrintAny(list)
+		}
+		op.Progress("the webhook %s is yours now", args[0])
 		return nil
 	})
 }

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"time"
 
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
 	"mezzo/access/store"
 	"mezzo/agent"
+	"mezzo/backup"
 	"mezzo/client/election"
 	"mezzo/master"
 	"mezzo/master/ensemble"
@@ -31,6 +33,7 @@ func startAccessStore(
 		TLS: d.MasterTLS, Rules: c.Guard.Rules,
 		Credentials: c.Guard.Credentials,
 		Log:         d.Log.With("component", "access"), Audit: cmp.Or(d.Audit, d.Log.With("component", "audit")),
+		Restored: func() time.Time { return backup.Paused(ens.State()).Time() },
 	}, ens.Logins())
 	if err != nil {
 		return nil, fmt.Errorf("configure master: %w", err)

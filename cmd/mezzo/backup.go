@@ -32,6 +32,9 @@ func addBackup(u *uploadsFeature, f *servicesFeature, ens *ensemble.Ensemble, d 
 	if d.Registrar != nil {
 		deps.Authority = d.Registrar.Authority
 	}
+	if d.AccessStore != nil {
+		deps.Accounts = d.AccessStore
+	}
 	s := backup.NewServer(deps)
 	// The handler checks the permissions, which differ between its paths.
 	d.Routes = append(d.Routes, httpapi.Route{Path: api.Path, Access: access.Path{Area: access.Read}, Handler: s})

@@ -3,6 +3,7 @@ package main
 import (
 	"mezzo/access"
 	api "mezzo/api/mezzo/views"
+	"mezzo/backup"
 	"mezzo/gateway/views"
 	"mezzo/master"
 	"mezzo/master/httpapi"
@@ -14,6 +15,12 @@ func addViews(cfg *master.Config, f *servicesFeature, d *master.Deps) *views.Ser
 	s := views.New(views.Config{
 		Cluster: cfg.Cluster, Warning: cfg.Warning, Roles: cfg.Roles, Version: versionText(), Waiting: f.scheduler.Waiting,
 		Failures: d.Supervisor.Failures, Suspended: f.cfg.Suspended, Pause: f.pause,
+		AccessProblems: func() []api.Problem {
+			if d.AccessStore == nil {
+				return nil
+			}
+			return append(backup.AccountProblems(d.AccessStore.View()), f.webhooks.Problems()...)
+		},
 	}, d.Log)
 	// The handler filters each answer down to what the caller may see.
 	d.Routes = append(d.Routes, httpapi.Route{Path: api.Path, Access: access.Path{Area: access.Read}, Handler: s})

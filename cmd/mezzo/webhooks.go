@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mezzo/access"
+	backupapi "mezzo/api/mezzo/backup"
 	api "mezzo/api/mezzo/webhooks"
 	"mezzo/backup"
 	"mezzo/gateway/views"
@@ -25,6 +26,7 @@ func addWebhooks(
 ) *webhooks.Server {
 	s := webhooks.New(webhooks.Deps{
 		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "webhooks/", SealKey: d.SealKey, Cluster: cluster,
+		Pause: func() *backupapi.Restore { return backup.Paused(ens.State()) },
 		Alerts: func(ctx context.Context, team string, oneOffs uint64) ([]api.Alert, error) {
 			r, err := scheduler.Report(ctx, team, oneOffs)
 			ofSites, sitesErr := certs.Alerts(team)

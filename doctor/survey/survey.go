@@ -21,13 +21,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mezzo/api/mesos/v1/master"
-	"mezzo/api/mezzo/accounts"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/wire/condition"
 	"mezzo/api/wire/routes"
-	"mezzo/client"
 	"mezzo/doctor"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
@@ -88,7 +86,6 @@ func Run(ctx context.Context, cfg Config) (*doctor.Cluster, []*Target) {
 	s.findAsides(ctx)
 	s.listVolumes(ctx)
 	s.repository(ctx)
-	s.reviewRules(ctx)
 	group.Wait()
 	if statusErr == nil {
 		s.sampleAgain(ctx, sampled)
@@ -321,23 +318,6 @@ func (s *survey) repository(ctx context.Context) {
 	}
 }
 
-// reviewRules asks the leader which accounts can become root through a shared path. Only an admin may know, and a cluster without
-// certificates stores no accounts.
-func (s *survey) reviewRules(ctx context.Context) {
-	if s.Leader == "" {
-		return
-	}
-	var rules accounts.Rules
-	body, err := s.master(s.Leader).Get(ctx, "/acls", 0)
-	if err == nil {
-		err = json.Unmarshal(body, &rules)
-	}
-	if err != nil && !slices.Contains([]int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden}, client.StatusOf(err)) {
-		s.skip("the rules for shared paths: %v", err)
-	}
-	s.facts.RootThroughShares = rules.Warnings
-}
-
 // findAsides asks the leader for the records that it has set aside, the problems of its components, and the shims that have died.
 func (s *survey) findAsides(ctx context.Context) {
 	if s.Leader == "" {
@@ -354,6 +334,9 @@ func (s *survey) findAsides(ctx context.Context) {
 	for _, p := range a.Problems {
 		if p.Kind == views.PausedCluster || p.Kind == views.RevertedDisk {
 			s.facts.OldDisks = append(s.facts.OldDisks, p)
+		}
+		if p.Kind == views.AccessProblem {
+			s.facts.Access = append(s.facts.Access, p)
 		}
 		if p.Kind == views.MasterProblem && p.Next != "" { // The problems of replicas have no next step, and doctor judges those itself.
 			s.facts.Components = append(s.facts.Components, p)

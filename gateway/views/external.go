@@ -129,7 +129,7 @@ func (c *call) readExternalState() catalog.ExternalState {
 		Services: c.external.services.get(c, briefly, (*term).fetchServices),
 		Volumes:  c.external.volumes.get(c, briefly, (*term).fetchVolumes),
 		Masters:  c.external.masters.get(c, briefly, (*term).fetchMasters),
-		Failures: c.cfg.Failures(), Suspended: c.cfg.Suspended, Pause: c.cfg.Pause(),
+		Failures: c.cfg.Failures(), Suspended: c.cfg.Suspended, Pause: c.cfg.Pause(), AccessProblems: c.cfg.AccessProblems(),
 	}
 }
 

@@ -35,6 +35,8 @@ type Config struct {
 	Suspended []string // the master's --suspend_teams
 	// Pause returns the restore after which the cluster is paused, or nil. It may be nil.
 	Pause func() *backup.Restore
+	// AccessProblems returns catalog.ExternalState.AccessProblems. It may be nil.
+	AccessProblems func() []api.Problem
 }
 
 // Master is what the API needs of its master.
@@ -61,6 +63,9 @@ func New(cfg Config, log *slog.Logger) *Server {
 	}
 	if cfg.Pause == nil {
 		cfg.Pause = func() *backup.Restore { return nil }
+	}
+	if cfg.AccessProblems == nil {
+		cfg.AccessProblems = func() []api.Problem { return nil }
 	}
 	if cfg.Failures == nil {
 		cfg.Failures = func() []supervise.Failure { return nil }

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"mezzo/access"
-	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/lazy"
 	"mezzo/api/limits/bounds"
@@ -32,7 +31,7 @@ var validName = lazy.Regexp(`^[a-z0-9][a-z0-9-]{0,39}$`)
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	path, t := httpserve.Normalize(r.URL.Path, "/master"), s.current.Load()
-	allowed := map[string]string{api.Path: "GET, POST", api.TestPath: "POST", api.RemovePath: "POST"}[path]
+	allowed := map[string]string{api.Path: "GET, POST", api.TestPath: "POST", api.RemovePath: "POST", api.AdoptPath: "POST"}[path]
 	lists := path == api.Path && r.Method == http.MethodGet
 	var err error
 	switch {
@@ -95,17 +94,17 @@ func (t *term) respondWithList(w http.ResponseWriter, r *http.Request, name stri
 
 func (t *term) list(name string) (api.List, error) {
 	list := api.List{Webhooks: []api.Webhook{}}
-	if one := t.find(name); one != nil {
-		one.mu.Lock()
-		defer one.mu.Unlock()
-		if one.unreadable != nil {
-			return list, one.unreadable
-		}
-		for _, h := range one.core.Hooks {
+	one := t.find(name)
+	if one == nil {
+		return list, nil
+	}
+	err := one.change(func(c *core.Team) error {
+		for _, h := range c.All() {
 			list.Webhooks = append(list.Webhooks, one.show(h))
 		}
-	}
-	return list, nil
+		return nil
+	})
+	return list, err
 }
 
 func (t *team) show(h *core.Hook) api.Webhook {
@@ -163,7 +162,8 @@ func (t *term) serveAddition(w http.ResponseWriter, r *http.Request) error {
 //
 // Errors: errs.Conflict; errs.Invalid if the test fails; errs.Exhausted; errs.Unavailable.
 func (t *team) add(ctx context.Context, a *api.Addition) (shown api.Webhook, err error) {
-	h := &core.Hook{Name: a.Name, Format: a.Format, User: cmp.Or(guard.Caller(ctx).Owner(), "anonymous")}
+	by := t.subscriber(ctx)
+	h := &core.Hook{Name: a.Name, Format: a.Format, User: by.Name, Level: string(by.Level), AccountsVersion: by.Version}
 	if h.Sealed, err = t.term.deps.SealKey.Seal(t.sealName(a.Name), []byte(a.Address)); err != nil {
 		return shown, err
 	}
@@ -200,6 +200,8 @@ func (t *team) add(ctx context.Context, a *api.Addition) (shown api.Webhook, err
 		}
 		if !exists(c) {
 			err = c.Add(time.Now(), h)
+		} else if old := c.Hook(a.Name); old.Show().Stopped != "" {
+			err = t.adopt(ctx, c, old)
 		}
 		if err == nil {
 			shown = t.show(c.Hook(a.Name))
@@ -243,7 +245,7 @@ func (t *team) warn(ctx context.Context, address string) string {
 	return ""
 }
 
-// serveSelection tests or removes a webhook.
+// serveSelection tests, adopts or removes a webhook.
 func (t *term) serveSelection(w http.ResponseWriter, r *http.Request, path string) error {
 	var sel api.Selection
 	if err := readBody(w, r, &sel); err != nil {
@@ -261,25 +263,37 @@ func (t *term) serveSelection(w http.ResponseWriter, r *http.Request, path strin
 	}
 	var test core.Send
 	err = one.change(func(c *core.Team) error {
-		h := c.Hook(sel.Name)
-		if h == nil {
+		switch h := c.HookOrOrphan(sel.Name); {
+		case h == nil:
 			return missing
-		}
-		test = h.Test()
-		if path == api.RemovePath {
+		case path == api.RemovePath:
 			c.Remove(sel.Name)
+		case path == api.AdoptPath:
+			return one.adopt(r.Context(), c, h)
+		case h.Show().Stopped != "":
+			return fmt.Errorf("the webhook has stopped, because %s; if its receiver is the team's, run "+
+				"`mezzo team webhooks adopt %s --team %s`: %w", h.Show().Stopped, h.Name, name, errs.Conflict)
+		default:
+			test = h.Test()
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	if path == api.RemovePath {
+	switch path {
+	case api.RemovePath:
 		t.master.Guard().AuditChange(r, "removed the webhook "+sel.Name+" of team "+name)
-	} else if err := one.admitTest(r.Context()); err != nil {
-		return err
-	} else if failure := one.deliver(test); failure != "" {
-		return fmt.Errorf("the test has failed: %s: %w", failure, errs.Invalid)
+	case api.AdoptPath:
+		one.watch()
+		t.master.Guard().AuditChange(r, "adopted the webhook "+sel.Name+" of team "+name)
+	default:
+		if err := one.admitTest(r.Context()); err != nil {
+			return err
+		}
+		if failure := one.deliver(test); failure != "" {
+			return fmt.Errorf("the test has failed: %s: %w", failure, errs.Invalid)
+		}
 	}
 	return t.respondWithList(w, r, name)
 }

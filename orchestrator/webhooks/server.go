@@ -22,6 +22,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/limits/ledger"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/backup"
 	api "mezzo/api/mezzo/webhooks"
 	"mezzo/internal/supervise"
 	"mezzo/orchestrator/webhooks/core"
@@ -50,6 +51,8 @@ type Deps struct {
 	Prefix   string             // begins the names of the variables; only masters may have access to them
 	SealKey  *authority.SealKey // encrypts the addresses; nil without certificates, and then there are no webhooks
 	Cluster  string             // its name; may be empty
+	// Pause returns the restore after which the cluster is paused, or nil.
+	Pause func() *backup.Restore
 	// Alerts returns all current alerts of a team, or an error if some are unknown. The one about one-off jobs covers those after the
 	// alert with the Number oneOffs.
 	Alerts func(ctx context.Context, team string, oneOffs uint64) ([]api.Alert, error)
@@ -139,8 +142,8 @@ func (s *Server) release(name string) error {
 	}
 	return one.change(func(c *core.Team) error {
 		one.releases++
-		for len(c.Hooks) > 0 {
-			c.Remove(c.Hooks[0].Name)
+		for _, h := range c.All() {
+			c.Remove(h.Name)
 		}
 		return nil
 	})

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -12,6 +13,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/limits/ledger"
 	"mezzo/api/mezzo/teams"
+	api "mezzo/api/mezzo/webhooks"
 	"mezzo/internal/pause"
 	"mezzo/internal/supervise"
 	"mezzo/orchestrator/webhooks/core"
@@ -36,6 +38,8 @@ type team struct {
 	term  *term
 	name  string
 	tests *rate.Limiter
+	// unreplaced is core.Team.Unreplaced as of the last change, or nil. Its readers don't wait for the log.
+	unreplaced atomic.Pointer[api.Webhook]
 
 	mu       sync.Mutex // is held while the record is stored, but never during a delivery
 	core     core.Team
@@ -57,6 +61,10 @@ func (t *team) load(record []byte) {
 		t.term.deps.Log.Error("can't load the webhooks of a team", "team", t.name, "err", err)
 		return
 	}
+	t.core.Review(func(*core.Hook) core.Permit { return core.NotNow }) // until the first round
+	if len(t.core.Hooks) == 0 {
+		t.noteUnreplaced() // there will be no round
+	}
 	t.watch()
 }
 
@@ -71,7 +79,8 @@ func (t *team) dropUnreadable() error {
 	return nil
 }
 
-// change applies f to the core, and stores the record if that has changed. If that fails, the next change stores it.
+// change reviews the hooks' accounts, applies f to the core, and stores the record if that has changed. If that fails, the next
+// change stores it.
 //
 // Errors: that of f; errs.Unavailable.
 func (t *team) change(f func(*core.Team) error) error {
@@ -80,6 +89,8 @@ func (t *team) change(f func(*core.Team) error) error {
 	if t.unreadable != nil {
 		return t.unreadable
 	}
+	t.core.Review(t.judge)
+	defer t.noteUnreplaced()
 	if err := f(&t.core); err != nil || !t.core.Unsaved() {
 		return err
 	}
@@ -91,6 +102,15 @@ func (t *team) change(f func(*core.Team) error) error {
 	return nil
 }
 
+// noteUnreplaced updates t.unreplaced. The caller holds t.mu.
+func (t *team) noteUnreplaced() {
+	var shown *api.Webhook
+	if h := t.core.Unreplaced(); h != nil {
+		shown = new(t.show(h))
+	}
+	t.unreplaced.Store(shown)
+}
+
 // save stores the record, or deletes it if the team has no webhook.
 func (t *team) save() error {
 	ctx, store := t.term.ctx, t.term.store
@@ -99,7 +119,7 @@ func (t *team) save() error {
 		return err
 	}
 	ok, value := true, []byte(nil)
-	if len(t.core.Hooks) > 0 {
+	if len(t.core.All()) > 0 {
 		value, _ = json.Marshal(&t.core) // it has nothing that can't be encoded
 		t.written += len(value)
 		t.term.master.Ledger().Meter(ledger.LogWrites).Spend(time.Now(), teams.Principal(t.name), int64(len(value)))
@@ -155,6 +175,9 @@ func (t *team) round() time.Duration {
 	oneOffs := t.core.OneOffs
 	t.mu.Unlock()
 
+	if t.term.master.Guard().Await(t.term.ctx) != nil { // the accounts may be those of a backup
+		return minInterval
+	}
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(t.term.ctx, maxInterval)
 	alerts, err := t.term.deps.Alerts(ctx, t.name, oneOffs)

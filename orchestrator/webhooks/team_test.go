@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/limits/ledger"
 	"mezzo/orchestrator/webhooks/core"
@@ -19,6 +20,8 @@ type masterWithLedger struct {
 }
 
 func (m masterWithLedger) Ledger() *ledger.Ledger { return m.ledger }
+
+func (masterWithLedger) Guard() *guard.Guard { return &guard.Guard{} }
 
 // noLog accepts every variable, and stores nothing.
 type noLog struct{ unusedStore }

@@ -44,6 +44,9 @@ type User struct {
 	Locked      bool   `json:"locked"`           // it can't log in at all
 	Source      string `json:"source,omitempty"` // "command" or "file"; empty if there is no account
 
+	// Unconfirmed is true if a restore of the masters has locked it, and no admin has decided on it yet.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
+
 	Teams []string `json:"teams,omitempty"` // those that it is a member of, sorted
 	// UnixUser is the only identity of the account's tasks on the agents' files and on shared storage. It is empty if there is none.
 	UnixUser string `json:"unix_user,omitempty"`
@@ -120,8 +123,6 @@ type Rules struct {
 	Rules []Rule `json:"rules"`
 	// Permissive is whether a caller without an access level is allowed when no rule matches.
 	Permissive bool `json:"permissive"`
-	// Warnings has a sentence for each account that may mount a shared path and has no Unix user, which is equal to root.
-	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Rule is one rule. A list that is null stands for all principals or all objects.

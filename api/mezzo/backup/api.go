@@ -8,6 +8,9 @@ const (
 	StatusPath = "/backup/status" // GET returns a Status without Review
 	// ResumePath ends the pause after a restore with a POST, and returns a Status. The pause goes on if the review has
 	// obstacles, unless the parameter force is "true". It always goes on with dry_run=true, and in the first seconds of a term.
+	//
+	// With let_in=true, it also unlocks all Status.Accounts, even if the pause is over already. Without that, it unlocks only the
+	// caller's account, and the pause goes on while one of the others has a framework.
 	ResumePath = "/backup/resume"
 )
 
@@ -61,6 +64,17 @@ type Status struct {
 	Paused  bool     `json:"paused"`
 	Restore *Restore `json:"restore,omitempty"` // nil unless the cluster was paused when the request arrived
 	Review  *Review  `json:"review,omitempty"`
+	// Accounts are locked since a restore, because they may have been removed after the backup. Only ResumePath lists them.
+	Accounts []Account `json:"accounts,omitempty"`
+}
+
+// Account is an account that a restore has brought back, and on which no admin has decided yet.
+type Account struct {
+	Name   string   `json:"name"`
+	Access string   `json:"access,omitempty"` // its access level; empty for a person who uses single sign-on
+	Teams  []string `json:"teams,omitempty"`
+	// Frameworks names its frameworks. They lose their tasks if the account is still locked when their failover timeouts end.
+	Frameworks []string `json:"frameworks,omitempty"`
 }
 
 // Review compares the running cluster with the backup.

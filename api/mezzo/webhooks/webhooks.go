@@ -11,6 +11,7 @@ const (
 	Path       = "/webhooks"        // GET returns a List; POST takes an Addition
 	TestPath   = "/webhooks/test"   // POST takes a Selection
 	RemovePath = "/webhooks/remove" // likewise
+	AdoptPath  = "/webhooks/adopt"  // likewise; makes the caller the webhook's User
 )
 
 // MaxPerTeam is how many webhooks a team may have.
@@ -52,10 +53,12 @@ type Webhook struct {
 	Team    string    `json:"team"`
 	Name    string    `json:"name"`
 	Format  Format    `json:"format"`
-	User    string    `json:"user"` // the account that has added it
+	User    string    `json:"user"` // the account that has added or adopted it
 	Created time.Time `json:"created"`
 	Last    Delivery  `json:"last"`
 	Pending int       `json:"pending,omitempty"` // the notices that its receiver has not accepted yet
+	// Stopped says why it gets nothing, such as "bob is locked out". It is empty while its User may see the team's services.
+	Stopped string `json:"stopped,omitempty"`
 	// Warning is set in the answer to a test if a later delivery may fail.
 	Warning string `json:"warning,omitempty"`
 }

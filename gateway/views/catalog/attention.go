@@ -21,8 +21,8 @@ import (
 var problemKinds = []api.ProblemKind{
 	api.PausedCluster, api.ServiceDown, api.MasterProblem, api.AgentAway, api.SickAgent, api.RevertedDisk,
 	api.StuckShim, api.DeadShim, api.CrashLoop, api.MemoryKill,
-	api.ServiceProblem, api.VolumeProblem, api.WaitingWork, api.SlowAgent, api.StalledTask, api.UnhealthyTask, api.ThrottledTask,
-	api.FailedTask,
+	api.ServiceProblem, api.VolumeProblem, api.AccessProblem, api.WaitingWork, api.SlowAgent, api.StalledTask, api.UnhealthyTask,
+	api.ThrottledTask, api.FailedTask,
 }
 
 const (
@@ -59,6 +59,7 @@ func (c *Catalog) Attention(vis *Visibility, q *Query, o ExternalState) api.Atte
 	all.addServices(vis, o.Services, groups)
 	all.addCertificates(vis, o.Services)
 	all.addVolumes(vis, o.Volumes)
+	all.addAccess(vis, o)
 	all.addWaiting(c, vis, o.Services)
 	out := api.Attention{Problems: []api.Problem{}, Kinds: map[string]int{}}
 	for _, kind := range problemKinds {
@@ -89,6 +90,19 @@ func (all findings) addMasters(list []api.Master) {
 			}
 			return p
 		})
+	}
+}
+
+// addAccess adds the problems of the teams that vis may see. Those of the whole cluster are for callers that see everything.
+func (all findings) addAccess(vis *Visibility, o ExternalState) {
+	for _, p := range o.AccessProblems {
+		visible := vis.seesServicesOf(p.Target.ID)
+		if p.Target.Kind == api.KindMaster {
+			p.Target, visible = leaderRef(o.Masters), vis.SeesAll()
+		}
+		if visible {
+			all.add(api.AccessProblem, 0, p.Title, func() api.Problem { return p })
+		}
 	}
 }
 

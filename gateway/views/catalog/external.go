@@ -25,6 +25,8 @@ type ExternalState struct {
 	Failures  []supervise.Failure // of the leader's components
 	Suspended []string            // the teams whose schedulers an admin has suspended
 	Pause     *backup.Restore     // nil unless the cluster is paused
+	// AccessProblems are about accounts and webhooks. The Target of each is a team's role, or else the masters.
+	AccessProblems []api.Problem
 }
 
 // Service is a service or job.

@@ -26,13 +26,18 @@ type Hook struct {
 	Name    string       `json:"name"`
 	Format  api.Format   `json:"format"`
 	Sealed  []byte       `json:"sealed"` // its address, encrypted
-	User    string       `json:"user"`
+	User    string       `json:"user"`   // the account that has added or adopted it
 	Created time.Time    `json:"created"`
 	Last    api.Delivery `json:"last"` // the stored time may be older, if the result has not changed since
+
+	// Level and AccountsVersion describe User at the time when it added or adopted the hook; see guard.Subscriber.
+	Level           string `json:"level,omitempty"`
+	AccountsVersion uint64 `json:"accounts_version,omitempty"`
 
 	Outbox  []Notice `json:"outbox,omitempty"`  // the oldest first
 	Omitted int      `json:"omitted,omitempty"` // the notices for which Outbox has had no room
 
+	permit         Permit        // the result of the last Review
 	sending        bool          // the result of a Send is still to come
 	retry          time.Duration // the pause after the last failure; 0 after a success
 	notBefore      time.Time     // of the next Send
@@ -43,7 +48,10 @@ func (h *Hook) getsMessages() bool { return h.Format != api.Heartbeat }
 
 // Show describes the hook, without its Team.
 func (h *Hook) Show() api.Webhook {
-	return api.Webhook{Name: h.Name, Format: h.Format, User: h.User, Created: h.Created, Last: h.Last, Pending: len(h.Outbox) + h.Omitted}
+	return api.Webhook{
+		Name: h.Name, Format: h.Format, User: h.User, Created: h.Created, Last: h.Last, Pending: len(h.Outbox) + h.Omitted,
+		Stopped: h.whyStopped(),
+	}
 }
 
 // post adds a notice. In a full outbox, the oldest one makes room, but one about an outage only for another such.
@@ -98,9 +106,9 @@ func (t *Team) Due(now time.Time, informed bool) (all []Send) {
 		if h.sending || now.Before(h.notBefore) {
 			continue
 		}
-		s := Send{Hook: h.ID, Name: h.Name, Format: h.Format, Sealed: h.Sealed, Message: nextMessage(h.Outbox, h.Omitted)}
+		s := Send{Hook: h.ID, Name: h.Name, Format: h.Format, Sealed: h.Sealed, Message: h.nextMessage()}
 		a, spacing := h.allowanceFor(&s.Message)
-		if !h.getsMessages() && informed || !s.Message.isEmpty() && a.has(now, spacing) {
+		if !h.getsMessages() && informed && h.permit == Everything || !s.Message.isEmpty() && a.has(now, spacing) {
 			h.sending = true
 			all = append(all, s)
 		}

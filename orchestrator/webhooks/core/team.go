@@ -21,9 +21,11 @@ import (
 
 // Team is the state of one team's webhooks. It is stored as JSON. The zero value has none.
 type Team struct {
-	Hooks []*Hook          `json:"hooks"`
-	Since time.Time        `json:"since"`           // when it got its first hook for messages; zero without one
-	Marks map[string]*Mark `json:"marks,omitempty"` // by keyOf
+	Hooks []*Hook `json:"hooks"`
+	// Orphans are the hooks whose accounts have left, the oldest first. They get nothing, and no name is in both lists.
+	Orphans []*Hook          `json:"orphans,omitempty"`
+	Since   time.Time        `json:"since"`           // when it got its first hook for messages; zero without one
+	Marks   map[string]*Mark `json:"marks,omitempty"` // by keyOf
 	// OneOffs is the Number of the last alert about one-off jobs that has been handled.
 	OneOffs uint64 `json:"one_offs,omitempty"`
 	LastID  uint64 `json:"last_id,omitempty"` // the highest ID of a hook or a notice
@@ -40,8 +42,20 @@ func (t *Team) Saved() { t.unsaved = false }
 
 // Hook returns the hook with a name, or nil.
 func (t *Team) Hook(name string) *Hook {
-	if i := slices.IndexFunc(t.Hooks, func(h *Hook) bool { return h.Name == name }); i >= 0 {
-		return t.Hooks[i]
+	return find(t.Hooks, name)
+}
+
+// All returns the hooks, and then the orphans.
+func (t *Team) All() []*Hook { return slices.Concat(t.Hooks, t.Orphans) }
+
+// HookOrOrphan is like Hook, but also finds an orphan.
+func (t *Team) HookOrOrphan(name string) *Hook { return find(t.All(), name) }
+
+func named(name string) func(*Hook) bool { return func(h *Hook) bool { return h.Name == name } }
+
+func find(hooks []*Hook, name string) *Hook {
+	if i := slices.IndexFunc(hooks, named(name)); i >= 0 {
+		return hooks[i]
 	}
 	return nil
 }
@@ -66,7 +80,15 @@ func (t *Team) Add(now time.Time, h *Hook) error {
 	if err := t.CheckRoom(h.Name); err != nil {
 		return err
 	}
-	h.ID, h.Created, h.Last = t.nextID(), now, api.Delivery{Time: now}
+	h.Created, h.Last = now, api.Delivery{Time: now}
+	t.activate(now, h)
+	return nil
+}
+
+// activate puts a hook into t.Hooks, which must have room for it. It replaces an orphan with the same name.
+func (t *Team) activate(now time.Time, h *Hook) {
+	t.Orphans = slices.DeleteFunc(t.Orphans, named(h.Name))
+	h.ID = t.nextID()
 	if h.getsMessages() && t.Since.IsZero() {
 		t.Since = now
 	}
@@ -75,12 +97,11 @@ func (t *Team) Add(now time.Time, h *Hook) error {
 	}
 	t.Hooks = append(t.Hooks, h)
 	t.unsaved = true
-	return nil
 }
 
-// Remove removes the hook with a name, if there is one.
+// Remove removes the hook or the orphan with a name, if there is one.
 func (t *Team) Remove(name string) {
-	t.Hooks = slices.DeleteFunc(t.Hooks, func(h *Hook) bool { return h.Name == name })
+	t.Hooks, t.Orphans = slices.DeleteFunc(t.Hooks, named(name)), slices.DeleteFunc(t.Orphans, named(name))
 	if !slices.ContainsFunc(t.Hooks, (*Hook).getsMessages) {
 		t.Since, t.Marks, t.differs = time.Time{}, nil, nil
 	}

@@ -108,7 +108,9 @@ command: "sh -c 'echo start >>/posts/log; exec sleep 3600'"}}}`
 		c.expectRunning(before)
 		c.awaitExec("shop/worker", "timeout 5 wget -qO- http://late", "hello")
 		c.expect(c.SpawnMezzo("run", "--secret=key=KEY", "--image=upload://tools", "--", "sh", "-c", "echo $KEY"), true, "hunter2")
-		c.expect(c.SpawnMezzo("user", "ls"), true, "ann +operator")
+		c.expect(c.SpawnMezzo("user", "ls"), true, "ann +operator .*UNCONFIRMED")
+		c.expect(c.SpawnMezzo("backup", "resume", "--yes"), true, "ann +operator")
+		c.expect(c.SpawnMezzo("user", "ls"), true, "ann +operator .*ACTIVE")
 		c.expect(c.SpawnMezzo("team", "ls"), true, "default .*ann", "payments +no +ann\n")
 		c.expect(c.SpawnMezzo("secret", "ls", "--all"), true, "default +key", "payments +card")
 		c.expect(c.SpawnMezzo("services", "events", "shop"), true,

@@ -171,6 +171,14 @@ func testSessions(t *testing.T, c cluster) {
 	first.expect(t, "/session", 200, `"login_required":true`)
 	derived.expect(t, "/whoami", 401, "this session has ended")
 	second.expect(t, "/session", 200, `"principal":"sessions"`)
+
+	// `mezzo logout` ends its token and the sessions that came from it, and no other login.
+	laptop := c.login(t, "sessions", secret)
+	address, _ = url.Parse(laptop.Must(t, "ui", "--print"))
+	third := stranger.logIn(t, fmt.Sprintf(`{"ticket":%q}`, address.Query().Get("ticket")))
+	laptop.Succeeds(t, "logged out", "logout")
+	third.expect(t, "/whoami", 401, "you have logged out")
+	second.expect(t, "/session", 200, `"principal":"sessions"`)
 	c.user(t).Must(t, "user", "lock", "sessions")
 	second.expect(t, "/whoami", 401, "locked out")
 }

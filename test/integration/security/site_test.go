@@ -60,6 +60,8 @@ func TestSingleSignOn(t *testing.T) {
 	root.Must(t, "user", "add", "ann@example.org", "--access=member")
 	ann.Fails(t, "is a local account", "login", caFlag, "--sso")
 	root.Must(t, "user", "rm", "ann@example.org")
+	ann.Fails(t, "was removed", "login", caFlag, "--sso")
+	root.Must(t, "user", "unlock", "ann@example.org")
 	ann.Succeeds(t, "logged in as ann@example.org", "login", caFlag, "--sso")
 }
 

@@ -42,7 +42,7 @@ func TestMastersAreLost(t *testing.T) {
 		m.Sh("rm -r " + m.WorkDir())
 		m.Run(s.Binary, "backup", "restore", backup, "--passphrase-file="+key, "--work_dir="+m.WorkDir())
 		m.Start(slices.DeleteFunc(slices.Clone(s.MasterArgs), func(a string) bool { return strings.HasPrefix(a, "--join=") })...)
-		s.Until("the pause has ended", func() bool { return s.SpawnMezzo("backup", "resume").Wait() == 0 })
+		s.Until("the pause has ended", func() bool { return s.SpawnMezzo("backup", "resume", "--yes").Wait() == 0 })
 		db.keepsRows("a restore of the masters")
 		s.await("mezzo volumes snapshots shop_data", unknown.ID[:12])
 		s.await("mezzo volumes move shop_data " + first.Name)

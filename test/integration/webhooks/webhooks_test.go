@@ -57,7 +57,16 @@ services:
 		shop.Succeeds("mezzo team webhooks test chat && mezzo team webhooks rm chat && mezzo team webhooks", "no webhooks")
 
 		other.Succeeds("mezzo team webhooks add " + chat.Address)
+		heir := c.AddUser(n.Client, "heir", "--team=other")
 		c.Mezzo("user", "rm", "other")
+		c.Mezzo("user", "add", "other", "--reuse", "--team=other")
+		heir.Fails("mezzo team webhooks test chat", "other has left the team")
+		n.Until("the team needs attention", func() bool {
+			report, _ := heir.Run("mezzo doctor")
+			return strings.Contains(report, "Team other gets no messages")
+		})
+		heir.Succeeds("mezzo team webhooks adopt chat && mezzo team webhooks test chat && mezzo team webhooks", "heir")
+		c.Mezzo("team", "leave", "other", "heir")
 		c.Mezzo("team", "rm", "other")
 		c.Mezzo("team", "add", "other", "--reuse")
 		n.Expect("the webhooks of a later team", c.Mezzo("webhooks", "--team", "other", "-o", "json"), `"webhooks": ?\[\]`)
