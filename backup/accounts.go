@@ -61,7 +61,7 @@ func lockedFrameworks(accounts []api.Account) (obstacles []string) {
 	for _, a := range accounts {
 		if len(a.Frameworks) > 0 {
 			obstacles = append(obstacles, fmt.Sprintf("the account %s is locked, so its frameworks (%.200s) would lose their tasks: "+
-				"unlock, lock or remove it with `mezzo user`", a.Name, strings.Join(a.Frameworks, ", ")))
+				"an admin can unlock, lock or remove it with `mezzo user`", a.Name, strings.Join(a.Frameworks, ", ")))
 		}
 	}
 	return obstacles

@@ -262,7 +262,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Replace or remove it, as the message says. docs/reference/limits.md lists the limits."},
 	"daemon.accounts": {
 		"An account that has left or is locked gets nothing, so nobody may hear of a team's next outage.",
-		"Follow the message. `mezzo team webhooks` and `mezzo user ls` show the details."},
+		"Follow the message. `mezzo team webhooks` shows which webhooks have stopped."},
 	"repository.key": {
 		"If all masters are lost, nobody can read a snapshot, nor a scheduled backup of the masters.",
 		"As an admin, run `mezzo admin repository key --all`, and keep its output outside the cluster, such as in a password manager."},

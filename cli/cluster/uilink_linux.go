@@ -3,11 +3,12 @@ package cluster
 import (
 	"context"
 	"net/http"
+	"net/netip"
 	"os"
 	"time"
 
-	"mezzo/access/socket"
 	"mezzo/internal/liveness"
+	"mezzo/internal/tcpowner"
 )
 
 // newPrivateLink serves a redirect to page on a free port of this machine. A file would not do, because browsers from Snap and
@@ -34,7 +35,8 @@ func newPrivateLink(page string) (*privateLink, error) {
 // redirectOwner returns the handler of a server at addr. It redirects the processes of one user to page, and then calls done.
 func redirectOwner(uid int, addr, page string, done func()) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if peer, ok := socket.PeerOf(r.RemoteAddr, addr); !ok || peer.UID() != uid || r.Host != addr {
+		client, _ := netip.ParseAddrPort(r.RemoteAddr) // the listener has an IP address
+		if owner, _, ok := tcpowner.Lookup(client, netip.MustParseAddrPort(addr)); !ok || owner != uid || r.Host != addr {
 			http.Error(w, "This link is for another user. Open the address that `mezzo ui` has printed.", http.StatusForbidden)
 			return
 		}
