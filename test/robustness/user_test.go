@@ -169,14 +169,15 @@ func (u *user) run(args []string, start func(*exec.Cmd) error) result {
 // mustWork tells the checker that a command had no reason to fail.
 func (u *user) mustWork(r result) { u.amend(r.index, func(e *checker.Event) { e.MustWork = true }) }
 
-// negotiate runs a command, and answers its questions about data with the flags that the questions offer, apart from --share-data. It
+// negotiate runs a command, and answers its questions with the flags that the questions offer, apart from --share-data. It
 // returns the first and the last result. A user who may cancel sometimes does.
 func (u *user) negotiate(line string, mayCancel bool) (first, last result) {
 	first = u.mezzo("%s", line)
 	for last = first; last.code != 0; {
 		asked := checker.Questions(last.output)
 		open := strings.Join(slices.DeleteFunc(slices.Clone(asked), func(q string) bool { return strings.Contains(q, "chosen:") }), "\n")
-		offered := slices.DeleteFunc([]string{"--prune", "--keep-data", "--leave-data"}, func(flag string) bool {
+		open += agreeing.FindString(last.output)
+		offered := slices.DeleteFunc([]string{"--prune", "--keep-data", "--leave-data", "--yes"}, func(flag string) bool {
 			return strings.Contains(line, flag) || !strings.Contains(open, flag)
 		})
 		if len(offered) == 0 || mayCancel && u.chance(10) {
@@ -187,6 +188,9 @@ func (u *user) negotiate(line string, mayCancel bool) (first, last result) {
 	}
 	return first, last
 }
+
+// agreeing matches the end of a question that is not about data. Its answer excuses no loss.
+var agreeing = regexp.MustCompile(`to go on, add --yes`)
 
 // restoring matches an answer that gives a service the data of a snapshot or of a deleted volume.
 var restoring = regexp.MustCompile(`--keep-data .*(restore|snapshot|undelete|deleted)`)
