@@ -43,7 +43,7 @@ func playOldDisks(u *user) {
 	<-time.After(between(u.r, 3*time.Second, 10*time.Second)) // Masters that have noticed nothing need time to do harm.
 	u.mezzo("services")
 	u.record(checker.Event{Kind: checker.Resuming, Text: "an admin ends the pause"})
-	if out := u.Mezzo("admin", "backup", "resume"); !strings.Contains(out, "The pause is over") {
+	if out := u.Mezzo("admin", "backup", "resume", "--yes"); !strings.Contains(out, "The pause is over") {
 		u.t.Errorf("the cluster was not paused:\n%s", out)
 	}
 	u.Until("the cluster has recovered", u.isWell)

@@ -358,6 +358,7 @@ func (c *checker) useCluster(cluster *native.Cluster) {
 	native.NewUser(c.t, cluster.Master).Must(c.t, "acl", "allow", "team:default", "reach_addresses", "host"+port)
 	c.expect(http.StatusOK, "POST /webhooks", fmt.Sprintf(`{"address": %q}`, chat.URL))
 	c.expect(http.StatusOK, "POST /webhooks/test", `{"name": "chat"}`)
+	c.expect(http.StatusOK, "POST /webhooks/adopt", `{"name": "chat"}`)
 	c.expect(http.StatusOK, "POST /webhooks/remove", `{"name": "chat"}`)
 	c.expect(http.StatusNotFound, "POST /webhooks/remove", `{"name": "chat"}`)
 }
