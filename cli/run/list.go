@@ -54,7 +54,8 @@ func QueueCommand(d cmdutil.Deps) *cobra.Command {
 			return op.PrintAny(l)
 		}
 		if job := l.failedJob(); job != nil {
-			l.next = results.Advise(ctx, op, job, job.ID).AfterFailure()
+			advice := results.Advise(ctx, op, job, job.ID)
+			l.next = advice.Describe(advice.AfterFailure())
 		}
 		return l.print(d, op)
 	})

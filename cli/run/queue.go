@@ -229,9 +229,8 @@ func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 			return err
 		}
 		if job.Array.Count > 0 && !job.Gang {
-			if next := results.Advise(ctx, op, job, job.ID).AfterFailure(); next != "" {
-				op.Progress("%s", next)
-			}
+			advice := results.Advise(ctx, op, job, job.ID)
+			op.Progress("%s", advice.Why(advice.AfterFailure()))
 			return &cmdutil.ExitError{Code: 1}
 		}
 		return &cmdutil.ExitError{Code: exitCode(statusOf(job))}

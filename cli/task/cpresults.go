@@ -91,7 +91,7 @@ func indexesText(indexes services.IndexSet) string {
 func describeCause(cause results.Cause, advice *results.Advice, source string) (what, next string) {
 	switch cause {
 	case results.Failed:
-		return "failed", advice.For(advice.Failed)
+		return "failed", advice.Why(advice.Failed)
 	case results.Lost:
 		return "lost with their machine", advice.For(advice.Lost)
 	case results.Unfinished:

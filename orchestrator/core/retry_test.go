@@ -21,7 +21,7 @@ import (
 //
 //	job_retry ID [force] [deny=NAME] [first_step]   the user may not submit the job NAME; the leader stops after the first Flush
 //	job_retry ID [user=NAME] [key=KEY] [files=DIGIT] [missing=INDEXES]   files is the directory, as for the key "files" of job submit
-//	job_retry ID recorded=TASK,…                    the agents have records of these tasks
+//	job_retry ID [recorded=TASK,…] [unheard]        the agents have records of these tasks; an agent is away
 //	job_files                                       the directory of each task that runs, and the directories that are kept
 //	job_history [failed] [name=NAME]
 //	job_usage ID…
@@ -113,6 +113,9 @@ func (w *world) retryJob(args []string) {
 	for _, id := range w.core.OneOffs().RetriedFromBackup(request.ID) {
 		for task := range strings.SplitSeq(options["recorded"], ",") {
 			unused.Note(id, task)
+		}
+		if slices.Contains(args, "unheard") {
+			unused.NoteUnheard(id)
 		}
 	}
 	w.core.OneOffs().UnusedAttempts = unused

@@ -39,7 +39,7 @@ func (set *Set) RetryJobs(ctx context.Context, c access.Caller, request api.OneO
 }
 
 // unusedAttempts asks the agents which tasks of a request's jobs have run, if those jobs are from before a restore. Only a request with
-// Force starts such jobs. An agent that is away can't tell, and must not prevent the retry of what it has lost.
+// Force starts such jobs. It does not wait for an agent that is away, whose loss may be the reason for the retry.
 //
 // Errors: errs.Unavailable.
 func (set *Set) unusedAttempts(ctx context.Context, request api.OneOffRetry) (batch.UnusedAttempts, error) {
@@ -60,6 +60,9 @@ func (set *Set) unusedAttempts(ctx context.Context, request api.OneOffRetry) (ba
 		resp, err := set.deps.Cluster.Call(ctx, access.Caller{Principal: teams.Principal(request.Team)}, call)
 		if err != nil {
 			return nil, fmt.Errorf("ask the agents which tasks of %s have run: %s: %w", id, errs.Text(err), errs.Unavailable)
+		}
+		if resp.GetGetHistory().GetUnheardCount() > 0 {
+			unused.NoteUnheard(id)
 		}
 		for _, r := range resp.GetGetHistory().GetRecords() {
 			unused.Note(id, r.GetTask().GetTaskId().GetValue())

@@ -3,6 +3,7 @@ package results
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
@@ -29,15 +30,23 @@ func Advise(ctx context.Context, op *cmdutil.Operator, job *services.OneOff, ref
 	return a
 }
 
-// AfterFailure returns the next steps for all elements that have not succeeded, or "".
-func (a *Advice) AfterFailure() string { return a.describe(slices.Concat(a.Failed, a.Lost)) }
+// AfterFailure returns the next steps for all elements that have not succeeded.
+func (a *Advice) AfterFailure() []services.NextStep { return slices.Concat(a.Failed, a.Lost) }
+
+// Why is Describe for the steps after a failure. If none of them shows output, it begins with the command that shows the job's messages.
+func (a *Advice) Why(steps []services.NextStep) string {
+	if !slices.ContainsFunc(steps, func(s services.NextStep) bool { return strings.HasPrefix(s.Command, "logs") }) {
+		steps = append([]services.NextStep{{Command: "queue", Job: a.id, Text: "shows why"}}, steps...)
+	}
+	return a.Describe(steps)
+}
 
 // For returns one of the lists of steps as a sentence. If the list is empty, it names the command that shows the job.
 func (a *Advice) For(steps []services.NextStep) string {
 	if len(steps) == 0 {
 		return a.Command("queue", "", "shows the job")
 	}
-	return a.describe(steps)
+	return a.Describe(steps)
 }
 
 // Command returns a step that needs no check by the leader. suffix follows the name of the job.
@@ -45,7 +54,8 @@ func (a *Advice) Command(command, suffix, does string) string {
 	return "`mezzo " + command + " " + output.ShellWord(a.ref) + suffix + a.team + "` " + does
 }
 
-func (a *Advice) describe(steps []services.NextStep) string {
+// Describe returns some steps as a sentence, or "" if there are none.
+func (a *Advice) Describe(steps []services.NextStep) string {
 	return output.OneLine(services.DescribeSteps(steps, func(id string) string {
 		if id == a.id {
 			id = a.ref

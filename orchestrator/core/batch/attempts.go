@@ -20,6 +20,10 @@ func (u UnusedAttempts) Note(id, task string) {
 	}
 }
 
+// NoteUnheard records that an agent has not told which tasks of a job have run there. The job then skips as many attempts as it can have
+// had without a user's retry.
+func (u UnusedAttempts) NoteUnheard(id string) { u[id] = max(u[id], api.MaxRetries+1) }
+
 // RetriedFromBackup returns the jobs, arrays and gangs from before a restore that a retry of id may start, including its dependents.
 func (q *Queue) RetriedFromBackup(id string) []string {
 	all, dependents := []string{q.wholeOf(id)}, q.dependents()
