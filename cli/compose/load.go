@@ -20,6 +20,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/internal/bundle"
 	"mezzo/internal/sorted"
 )
 
@@ -49,10 +50,12 @@ type Options struct {
 	// Stored returns the variables that the cluster holds for a project, by name. They take precedence over
 	// Environ and over all env files; see stored.go. Without Stored, Load needs no cluster.
 	Stored func(project string) (map[string]StoredVariable, error)
+	// IsKey keeps the cluster's key out of the uploaded directories. It may be nil.
+	IsKey bundle.KeyTest
 }
 
-// Load reads and translates a project. It reports all problems of the files as notes. It only reads files and calls o.Stored,
-// and sends nothing anywhere.
+// Load reads and translates a project. It reports all problems of the files as notes. It only reads files and calls o.Stored
+// and o.IsKey, and sends nothing anywhere.
 //
 // Errors: errs.NotFound if there is no file; others if a file that o names can't be read; those of o.Stored.
 func Load(ctx context.Context, o Options) (*Result, error) {
@@ -98,7 +101,7 @@ func (o *Options) translate(ctx context.Context, files []types.ConfigFile, vars 
 		r.EnvFiles = append(r.EnvFiles, relativeTo(o.Dir, name))
 	}
 	r.Place.Named, r.Place.Instance = o.names(vars, files), o.namesApart(vars)
-	t := &translator{reporter: reporter{result: r}, dir: dir, vars: vars, named: o.Services}
+	t := &translator{reporter: reporter{result: r}, dir: dir, vars: vars, named: o.Services, isKey: o.IsKey}
 	t.uses = sync.OnceValue(func() []use { return t.findUses(ctx, *o, files) })
 	if t.refuseStoredUses(ctx, *o, files) {
 		return r, nil

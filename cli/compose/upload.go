@@ -55,7 +55,7 @@ func (s *service) reportCredentials(key string, a *bundle.Archive) {
 			s.shown(a.Source), bundle.SomeOf(a.Ignored), bundle.IgnoreFile)
 	}
 	if len(a.Credentials) > 0 {
-		s.ask(key, "%s", a.CredentialsProblem(s.shown(a.Source)))
+		s.askFor(bundle.AllowFlag, key, "%s", a.CredentialsProblem(s.shown(a.Source)))
 	}
 }
 
@@ -76,7 +76,7 @@ func (s *service) pack(u upload, others []spec.Mount) (*bundle.Archive, error) {
 // mountPoints returns the options for a bundle at dir. A bundle is read-only, so it must already contain
 // the places where the task mounts something else.
 func (s *service) mountPoints(dir string, others []spec.Mount) bundle.Options {
-	o := bundle.Options{Skip: isRepository}
+	o := bundle.Options{Skip: isRepository, IsKey: s.isKey}
 	add := func(target string, file bool) {
 		if below, ok := strings.CutPrefix(target, dir+"/"); ok && file {
 			o.Files = append(o.Files, below)
@@ -131,7 +131,7 @@ func (t *translator) packSeed(root string) seed {
 	skip := func(name string) bool {
 		return isRepository(name) || slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, path.Base(name))
 	}
-	a, err := bundle.Pack(root, bundle.Options{Skip: skip})
+	a, err := bundle.Pack(root, bundle.Options{Skip: skip, IsKey: t.isKey})
 	result.files, result.err = a, err
 	if err == nil && a.Entries > 0 {
 		result.digest = t.keep(a)

@@ -49,5 +49,6 @@ func (o *Operator) LoadProject(ctx context.Context, load compose.Options) (*comp
 	load.Stored = func(project string) (map[string]compose.StoredVariable, error) {
 		return o.StoredVariables(ctx, project)
 	}
+	load.IsKey = o.Client.KeyTest(ctx)
 	return compose.Load(ctx, load)
 }
