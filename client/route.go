@@ -3,12 +3,10 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"sync/atomic"
 	"time"
 
-	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/web"
 	"mezzo/client/login"
@@ -63,16 +61,12 @@ func (t *agentRoute) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		t.way.CompareAndSwap(wayUnknown, way)
 	}
-	// No master relays a volume's archive. The direct way may work although the relay has answered first.
-	prefersRelay := t.way.Load() == wayRelayed
-	if prefersRelay && r.URL.Path != backup.VolumePath {
+	if t.way.Load() == wayRelayed {
 		return t.relay(r)
 	}
 	resp, err := t.send(r.WithContext(login.ToAgent(r.Context(), t.agent)))
 	if err == nil {
 		t.way.CompareAndSwap(wayUnknown, wayDirect)
-	} else if prefersRelay {
-		err = fmt.Errorf("this needs a direct connection to the agent: %w", err)
 	}
 	return resp, err
 }

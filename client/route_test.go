@@ -14,7 +14,6 @@ import (
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/web"
 	"mezzo/internal/httpcall"
-	"mezzo/internal/liveness"
 )
 
 // TestLostAgent checks that a call ends as soon as the leader calls the machine lost, and that the same client works when it is back.
@@ -46,43 +45,25 @@ func TestLostAgent(t *testing.T) {
 	})
 }
 
-// TestArchiveOfSlowAgent checks that a volume's archive, which no master relays, comes from the agent although the relay has
-// answered first, and that the error says what is missing if only the relay reaches the agent.
-func TestArchiveOfSlowAgent(t *testing.T) {
+// TestArchiveThroughRelay checks that a volume's archive takes the relay if only the leader reaches the agent.
+func TestArchiveThroughRelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var isBlocked atomic.Bool
 		send := func(r *http.Request) (*http.Response, error) {
 			resp := &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(strings.NewReader("")), Request: r}
 			switch {
-			case r.URL.Path == web.RelayPath+"/id/health":
-				resp.Header.Set(web.RelayedHeader, "true")
 			case strings.HasPrefix(r.URL.Path, web.RelayPath):
-				resp.StatusCode = http.StatusNotFound
-				resp.Header.Set(reasons.Header, string(reasons.UnknownPath))
+				resp.Header.Set(web.RelayedHeader, "true")
 			case r.URL.Path == "/api/v1": // the search for the leader
 				resp.StatusCode = http.StatusMethodNotAllowed
-			case r.URL.Host == "a1:5051" && isBlocked.Load():
+			case r.URL.Host == "a1:5051":
 				return nil, errors.New("connection refused")
-			case r.URL.Host == "a1:5051" && r.URL.Path == "/health":
-				select {
-				case <-time.After(2 * liveness.Suspect):
-				case <-r.Context().Done():
-					return nil, r.Context().Err()
-				}
 			}
 			return resp, nil
 		}
 		c := New(Config{HTTP: httpcall.Direct(httpcall.Transport(send)), Masters: Addresses{"m1:5050"}})
-		export := func() error {
-			return c.Agent("id", "a1:5051").Download(t.Context(), Request{Path: backup.VolumePath + "?name=data"},
-				func(io.Reader) error { return nil })
-		}
-		if err := export(); err != nil {
-			t.Errorf("slow agent: %v", err)
-		}
-		isBlocked.Store(true)
-		if err := export(); err == nil || !strings.Contains(err.Error(), "needs a direct connection to the agent: connection refused") {
-			t.Errorf("blocked agent: %v", err)
+		request := Request{Path: backup.VolumePath + "?name=data"}
+		if err := c.Agent("id", "a1:5051").Download(t.Context(), request, func(io.Reader) error { return nil }); err != nil {
+			t.Error(err)
 		}
 	})
 }

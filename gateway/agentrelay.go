@@ -2,12 +2,14 @@ package gateway
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 
 	"mezzo/access"
 	"mezzo/access/authority"
 	"mezzo/access/guard"
 	"mezzo/api/mesos/ids"
+	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/web"
 	"mezzo/gateway/relay"
@@ -31,6 +33,7 @@ var (
 	controlsAgent  = append([]access.Action{
 		access.LaunchNestedSessionsUnderParent, access.AttachContainersInput, access.LaunchStandaloneContainers, access.UseHost,
 	}, readsAgent...)
+	copiesVolumes = append([]access.Action{access.ManageServices, access.UseVolumes, access.RegisterFrameworks}, controlsAgent...)
 )
 
 // relayedPaths lists the paths of an agent that the master relays.
@@ -41,6 +44,8 @@ var relayedPaths = map[string][]access.Action{
 	"/state":        readsAgent, "/files/browse": readsAgent, "/files/read": readsAgent, "/files/download": readsAgent,
 	"/api/v1": controlsAgent, web.TerminalPath: controlsAgent, web.ExecPath: controlsAgent,
 	web.StreamPath: readsSandboxes, // its key shows that the caller has chosen the task's command
+
+	backup.VolumePath: copiesVolumes,
 }
 
 // isDebug reports whether a path of an agent is below /debug. The master relays these too.
@@ -105,7 +110,8 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 // mayRelayAnonymously reports whether the caller of r may use a path of an agent that can't identify it. If not, it writes
 // the error response. Such an agent may allow everything and rely on a firewall, which the relay would bypass.
 func (h *agentRelay) mayRelayAnonymously(w http.ResponseWriter, r *http.Request, path string, actions []access.Action) bool {
-	if (path == "/api/v1" || path == web.TerminalPath || path == web.ExecPath || isDebug(path)) && !h.guard.LoggedIn(w, r, access.Write) {
+	mayChange := slices.Contains([]string{"/api/v1", web.TerminalPath, web.ExecPath, backup.VolumePath}, path) || isDebug(path)
+	if mayChange && !h.guard.LoggedIn(w, r, access.Write) {
 		return false
 	}
 	policy, c := h.guard.Policy(), guard.Caller(r.Context())

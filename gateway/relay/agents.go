@@ -3,6 +3,7 @@ package relay
 import (
 	"crypto/tls"
 	"errors"
+	"io"
 	"mime"
 	"net/http"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"mezzo/api/mezzo/web"
 	"mezzo/internal/agentcall"
 	"mezzo/internal/httpserve"
+	"mezzo/internal/liveness"
 )
 
 // Agents relays requests to agents. An agent may be hostile, and its responses appear in the origin of the web page,
@@ -53,7 +55,7 @@ const recordIO = "application/recordio"
 
 // requestHeaders are passed to the agent. The caller's own credentials are not among them.
 var requestHeaders = []string{
-	"Accept", "Content-Type", "Message-Accept", "Message-Content-Type", "Range",
+	"Accept", "Content-Type", "Message-Accept", "Message-Content-Type", "Range", "Te",
 	"Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version", web.StreamKeyHeader,
 }
 
@@ -66,12 +68,16 @@ func (a *Agents) Serve(w http.ResponseWriter, r *http.Request, t Target) {
 		return
 	}
 	defer done()
-	if strings.HasPrefix(r.Header.Get("Content-Type"), recordIO) {
+	isUpload := r.Method == http.MethodPut // of a volume
+	if isUpload {
+		r = r.WithContext(r.Context()) // a copy, because net/http still needs its own body
+		r.Body = steadyBody{r.Body, http.NewResponseController(w)}
+	} else if strings.HasPrefix(r.Header.Get("Content-Type"), recordIO) {
 		defer streamInput(w, r)()
 	}
 	hop{
 		name: "the agent at " + t.Address, transport: a.transportTo(t), status: http.StatusBadGateway,
-		patient: r.Method == http.MethodPost, // such as a call that waits for a container
+		patient: isUpload || r.Method == http.MethodPost, // such as a call that waits for a container
 		rewrite: func(out *http.Request) {
 			out.URL.Host = t.Address
 			out.URL.Path, out.URL.RawPath = t.Path, ""
@@ -82,6 +88,22 @@ func (a *Agents) Serve(w http.ResponseWriter, r *http.Request, t Target) {
 		},
 		check: disarm,
 	}.serve(w, r)
+}
+
+// steadyBody reads the body of a request for as long as bytes keep coming.
+type steadyBody struct {
+	io.ReadCloser
+	control *http.ResponseController
+}
+
+func (b steadyBody) Read(p []byte) (int, error) {
+	_ = b.control.SetWriteDeadline(time.Time{}) // each write sets its own
+	_ = b.control.SetReadDeadline(time.Now().Add(liveness.StallTimeout))
+	n, err := b.ReadCloser.Read(p)
+	if errors.Is(err, io.EOF) {
+		_ = b.control.SetReadDeadline(time.Time{})
+	}
+	return n, err
 }
 
 // streamInput prepares for a request whose body is the input of a process, which may be idle for hours and may outlast

@@ -3,13 +3,16 @@ package relay
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"log"
+	"maps"
 	"net/http"
 	"net/http/httputil"
 	"time"
 
+	"mezzo/api/mezzo/backup"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
 	"mezzo/internal/supervise"
@@ -69,9 +72,7 @@ func (h hop) serve(w http.ResponseWriter, r *http.Request) {
 			if err != nil {
 				return nil, err
 			}
-			withoutTrailer := *resp
-			withoutTrailer.Trailer = nil
-			return &withoutTrailer, nil
+			return withErrorTrailer(resp), nil
 		}),
 		ModifyResponse: h.check,
 		FlushInterval:  -1,
@@ -85,6 +86,32 @@ func (h hop) serve(w http.ResponseWriter, r *http.Request) {
 		},
 	}
 	proxy.ServeHTTP(w, r.WithContext(ctx))
+}
+
+// withErrorTrailer returns a copy of resp without any trailer but backup.ErrorTrailer, which says why a download has failed midway.
+func withErrorTrailer(resp *http.Response) *http.Response {
+	passed := *resp
+	passed.Trailer = nil
+	if _, announced := resp.Trailer[backup.ErrorTrailer]; announced && resp.StatusCode == http.StatusOK {
+		passed.Trailer = http.Header{backup.ErrorTrailer: nil}
+		passed.Body = trailedBody{resp.Body, resp, passed.Trailer}
+	}
+	return &passed
+}
+
+// trailedBody copies backup.ErrorTrailer at the end of a response's body.
+type trailedBody struct {
+	io.ReadCloser
+	from *http.Response
+	to   http.Header
+}
+
+func (b trailedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if errors.Is(err, io.EOF) {
+		maps.Copy(b.to, only(b.from.Trailer, backup.ErrorTrailer))
+	}
+	return n, err
 }
 
 type roundTripFunc func(*http.Request) (*http.Response, error)

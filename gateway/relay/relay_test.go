@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"mezzo/api/limits/ledger"
+	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/web"
 )
 
@@ -146,5 +147,29 @@ func TestWebSocketToLeaderKeepsProtocols(t *testing.T) {
 	NewLeader(&tls.Config{InsecureSkipVerify: true, NextProtos: []string{"http/1.1"}}, func() string { return addr }).Serve(w, r, addr)
 	if got, want := w.Body.String(), "websocket over http/1.1"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// TestVolumeArchives checks that an upload reaches the agent, and that the client learns why a download has failed midway.
+func TestVolumeArchives(t *testing.T) {
+	agent := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		w.Header().Set("Trailer", backup.ErrorTrailer+", Late")
+		fmt.Fprintf(w, "%s %s", body, r.Header.Get("Te"))
+		w.Header().Set(backup.ErrorTrailer, "changed")
+		w.Header().Set("Late", "evil")
+	})
+	a := NewAgents(nil, relays())
+	master := serve(t, func(w http.ResponseWriter, r *http.Request) { a.Serve(w, r, Target{Address: agent, Path: "/x"}) })
+	r, _ := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+master, strings.NewReader("archive"))
+	r.Header.Set("Te", "trailers")
+	resp, err := http.DefaultTransport.RoundTrip(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if got := fmt.Sprint(string(body), resp.Trailer); err != nil || got != "archive trailersmap[Mezzo-Error:[changed]]" {
+		t.Errorf("got %q, %v", got, err)
 	}
 }
