@@ -8,6 +8,8 @@
 //	failed   1 2 3 … 10 11 12 13 14          15
 //	stored   1 2 3 … 10             14 (a minute later)   15 (two minutes later)
 //
+// While a failure waits, only the leader's memory has it. So a gap is stored in its place, and remains if the failure is lost.
+//
 //mezzo:pure package
 package incidents
 
@@ -99,6 +101,7 @@ type series struct {
 	last    api.Event // its latest failure
 	spent   time.Time // see rate
 	waiting *Record   // that failure, if it has yet to be stored
+	gapKey  string    // the key of the gap that stands for the waiting failure; empty without one
 }
 
 // Book has the incidents of one team. Its methods collect changes of records, which Take returns.
@@ -107,7 +110,7 @@ type Book struct {
 	hash  func(project string) string // returns the last part of a key
 
 	number   uint64                // of the newest key
-	failures []*entry              // the oldest first
+	failures []*entry              // the oldest first; with the gaps that earlier Books have left
 	machines []*entry              // the oldest first
 	services map[api.Scope]*series // those with a stored or a waiting failure
 	waiting  []*series             // those with a waiting failure, in the order of their turns
@@ -134,7 +137,10 @@ func Open(epoch string, records map[string][]byte, hash func(project string) str
 			continue
 		}
 		b.failures = append(b.failures, e)
-		b.services[e.Scope] = &series{last: e.Event}
+		b.services[e.Scope] = cmp.Or(b.services[e.Scope], &series{})
+		if e.Kind != api.Gap {
+			b.services[e.Scope].last = e.Event
+		}
 	}
 	return b
 }
@@ -157,6 +163,10 @@ func (b *Book) Fail(now time.Time, r Record) api.Event {
 		b.waiting = append(b.waiting, s)
 		b.services[r.Scope] = s
 		b.storeWaiting(now)
+		if s.waiting != nil {
+			text := fmt.Sprintf("%s/%s has failed again, but that failure and any that followed soon are not kept", r.Project, r.Service)
+			s.gapKey = b.add(Record{Event: api.Event{Time: r.Time, Kind: api.Gap, Scope: r.Scope, Message: text}, Complete: true}).key
+		}
 	}
 	return r.Event
 }
@@ -173,19 +183,27 @@ func (b *Book) storeWaiting(now time.Time) {
 			return false
 		}
 		r := *s.waiting
-		s.waiting = nil
+		if s.gapKey != "" {
+			b.changes[s.gapKey] = nil
+		}
+		s.waiting, s.gapKey = nil, ""
 		b.store(now, s, r)
 		return true
 	})
 }
 
-// store stores a failure, and drops an older one if there are too many.
+// store stores a failure, and drops older ones if there are too many.
 func (b *Book) store(now time.Time, s *series, r Record) {
 	s.spent = serviceRate.spend(s.spent, now)
 	b.spent = teamRate.spend(b.spent, now)
 	b.services[r.Scope] = s
 	b.failures = append(b.failures, b.add(r))
+	for b.dropExcess() {
+	}
+}
 
+// dropExcess drops one stored failure or gap if there are too many, and reports whether it has.
+func (b *Book) dropExcess() bool {
 	byService := map[api.Scope][]*entry{}
 	for _, e := range b.failures {
 		byService[e.Scope] = append(byService[e.Scope], e)
@@ -197,7 +215,7 @@ func (b *Book) store(now time.Time, s *series, r Record) {
 		}
 	}
 	if len(most) <= maxOfService && len(b.failures) <= MaxOfTeam {
-		return
+		return false
 	}
 	// The first failure of a series often has the cause, so those in the older half go last.
 	dropped := most[max(0, slices.IndexFunc(most[:len(most)/2+1], func(e *entry) bool { return !e.First && e != most[len(most)-1] }))]
@@ -206,6 +224,7 @@ func (b *Book) store(now time.Time, s *series, r Record) {
 	if len(most) == 1 && b.services[dropped.Scope].waiting == nil {
 		delete(b.services, dropped.Scope)
 	}
+	return true
 }
 
 // add stores a new record.

@@ -58,7 +58,7 @@ func (x *team) stored(service string) (all []Record) {
 	return all
 }
 
-// TestLoop checks that ten failures in each second of an hour cost a write in each minute, and what is left of them.
+// TestLoop checks that ten failures in each second of an hour cost two writes in each minute, and what is left of them.
 func TestLoop(t *testing.T) {
 	x := newTeam()
 	x.fail("db", 1)
@@ -68,7 +68,7 @@ func TestLoop(t *testing.T) {
 	}
 	x.pass(x.Wake(time.Time{}, false).Sub(x.now))
 	kept := x.stored("web")
-	if x.writes > 72 || len(kept) != maxOfService || len(x.stored("db")) != 1 {
+	if x.writes > 12+2*60 || len(kept) != maxOfService || len(x.stored("db")) != 1 {
 		t.Fatalf("%d writes have left %d records", x.writes, len(x.log))
 	}
 	if first, last := kept[0].Failure, kept[len(kept)-1].Failure; first != 1 || last != 36000 {
@@ -96,6 +96,21 @@ func TestLoop(t *testing.T) {
 	}
 }
 
+// TestLostFailureLeavesGap checks that the log says so if a failover loses a failure that waits for its turn.
+func TestLostFailureLeavesGap(t *testing.T) {
+	x := newTeam()
+	for range serviceRate.burst + 2 {
+		x.fail("web", 1)
+	}
+	x.failOver()
+	x.pass(time.Hour)
+	x.fail("web", 1)
+	kept := x.stored("web")
+	if len(kept) != serviceRate.burst+2 || kept[serviceRate.burst].Kind != api.Gap || kept[len(kept)-1].Failure <= uint64(serviceRate.burst) {
+		t.Errorf("the log has %+v", kept)
+	}
+}
+
 // TestTeamLimits checks that many services are bounded together, and that loops don't push out a single failure.
 func TestTeamLimits(t *testing.T) {
 	x := newTeam()
@@ -104,14 +119,14 @@ func TestTeamLimits(t *testing.T) {
 		x.fail(fmt.Sprint("loop", i%50), 1)
 		x.pass(200 * time.Millisecond)
 	}
-	if x.writes > 100+600 || len(x.log) != MaxOfTeam || len(x.stored("db")) != 1 {
+	if x.writes > 100+2*600+50 || len(x.log) != MaxOfTeam+len(x.waiting) || len(x.stored("db")) != 1 {
 		t.Errorf("%d writes have left %d records", x.writes, len(x.log))
 	}
 	for i := range 5000 {
 		x.fail(fmt.Sprint("brief", i), 1)
 		x.pass(200 * time.Millisecond)
 	}
-	if len(x.log) != MaxOfTeam || len(x.services) > 2*MaxOfTeam {
+	if len(x.log) != MaxOfTeam+len(x.waiting) || len(x.waiting) > MaxOfTeam || len(x.services) > 2*MaxOfTeam {
 		t.Errorf("%d records of %d services", len(x.log), len(x.services))
 	}
 }
